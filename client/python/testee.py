@@ -50,7 +50,10 @@ class Testee:
             case "acquire":
                 wait = {0: None, -1: 0.0}.get(request["wait_ms"], request["wait_ms"] / 1000)
                 renew = request.get("renew", False)
-                lock = await self.client.acquire(request["key"], wait=wait, lease=lease, renew=renew)
+                share = request.get("share", 1)
+                lock = await self.client.acquire(
+                    request["key"], wait=wait, lease=lease, renew=renew, share=share or 1, shared=share == 0
+                )
                 self.locks[request["id"]] = lock
                 self.watchers.add(asyncio.create_task(self.watch(request["id"], lock.lost)))
                 return {"ok": True, "token": str(lock.token), "expires_in_ms": left(lock)}
@@ -117,7 +120,7 @@ class Testee:
         self.say(id=request["id"], **line)
 
     async def run(self) -> None:
-        profiles = ["core", "keep", "ping", "hello", "resume", "secret", "limits", "fork", "block", "forget"]
+        profiles = ["core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "fork", "block", "forget"]
         self.say(stile_testee=1, client="stile-python", version=version("stile-lock"), profiles=profiles)
         reader = asyncio.StreamReader(limit=1 << 20)
         await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)

@@ -19,6 +19,7 @@ interface Asked {
 	lock: number;
 	call: number;
 	renew?: boolean;
+	share?: number;
 	ms: number;
 }
 
@@ -57,7 +58,8 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 			return { ok: true };
 		case "acquire": {
 			const waitMs = asked.wait_ms === 0 ? undefined : asked.wait_ms === -1 ? 0 : asked.wait_ms;
-			const lock = await client.acquire(asked.key, { waitMs, leaseMs, signal, renew: asked.renew ?? false });
+			const share = asked.share === 0 ? { shared: true } : { share: asked.share };
+			const lock = await client.acquire(asked.key, { waitMs, leaseMs, signal, renew: asked.renew ?? false, ...share });
 			locks.set(asked.id, lock);
 			lock.signal.addEventListener("abort", () => say({ event: "lost", lock: asked.id }));
 			return { ok: true, token: String(lock.token), expires_in_ms: lock.expiresInMs };
@@ -125,7 +127,7 @@ say({
 	stile_testee: 1,
 	client: "stile-typescript",
 	version,
-	profiles: ["core", "keep", "ping", "hello", "resume", "secret", "limits", "block", "forget"],
+	profiles: ["core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "block", "forget"],
 });
 createInterface({ input: process.stdin })
 	.on("line", (line) => void reply(JSON.parse(line)))

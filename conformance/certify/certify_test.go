@@ -161,7 +161,7 @@ func TestClient(t *testing.T) {
 	makeKept(t)
 	suite := program(t, "conformance", "./cmd/stile-conformance")
 	t.Chdir(filepath.Join("..", ".."))
-	certify(t, suite, "client-"+*language, []string{"core", "keep", "ping", "hello", "resume", "secret", "limits"},
+	certify(t, suite, "client-"+*language, []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits"},
 		"client", "--testee", *command)
 }
 
@@ -220,7 +220,7 @@ func TestCertify(t *testing.T) {
 	})
 	t.Run("client", func(t *testing.T) {
 		t.Parallel()
-		certify(t, suite, "client-go", append(all, "secret", "limits"), "client", "--testee", testee)
+		certify(t, suite, "client-go", append(all, "share", "secret", "limits"), "client", "--testee", testee)
 	})
 	t.Run("client and cluster in plain words", func(t *testing.T) {
 		t.Parallel()

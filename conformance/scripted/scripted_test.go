@@ -68,7 +68,7 @@ func TestServes(t *testing.T) {
 		two, _ := n.NewServer()
 		p := dial(t, one)
 		for line, want := range map[string]string{
-			"H 1 me":        "H 1 " + one.Addr + " keep,ping,hello,resume",
+			"H 1 me":        "H 1 " + one.Addr + " keep,ping,hello,resume,share",
 			"P word":        "P word",
 			"R door 7":      "R door 7",
 			"K door 7 2.50": "K door 7 2.5",

@@ -73,7 +73,7 @@ func (n *Network) NewServer() (*Server, error) {
 	}
 	s := &Server{
 		Name: fmt.Sprintf("server %d", len(n.Servers)+1), Addr: l.Addr().String(), n: n,
-		rules: map[string][]*rule{}, profiles: "keep,ping,hello,resume",
+		rules: map[string][]*rule{}, profiles: "keep,ping,hello,resume,share",
 	}
 	n.Servers = append(n.Servers, s)
 	n.W.Note(s.Name, "listens on %s", s.Addr)

@@ -32,6 +32,7 @@ type Request struct {
 	Key     *string `json:"key,omitempty"`
 	WaitMS  *int64  `json:"wait_ms,omitempty"`
 	LeaseMS *int64  `json:"lease_ms,omitempty"`
+	Share   *int    `json:"share,omitempty"`
 	Lock    int     `json:"lock,omitempty"`
 	Call    int     `json:"call,omitempty"`
 	Renew   bool    `json:"renew,omitempty"`

@@ -30,6 +30,7 @@ type request struct {
 	Key        string   `json:"key"`
 	WaitMS     int64    `json:"wait_ms"`
 	LeaseMS    int64    `json:"lease_ms"`
+	Share      *int     `json:"share"`
 	Lock       int      `json:"lock"`
 	Call       int      `json:"call"`
 }
@@ -52,7 +53,7 @@ func run(stdin io.Reader, stdout io.Writer) {
 	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}}
 	t.write(reply{
 		"stile_testee": 1, "client": "stile-go", "version": "1.0.0",
-		"profiles": []string{"core", "keep", "ping", "hello", "resume", "secret", "limits"},
+		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits"},
 	})
 	in := bufio.NewScanner(stdin)
 	in.Buffer(nil, 1<<20)
@@ -115,6 +116,11 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		return reply{"ok": true}
 	case "acquire":
 		opts := []client.AcquireOption{client.Wait(ms(r.WaitMS)), client.Lease(ms(r.LeaseMS))}
+		if r.Share != nil && *r.Share == 0 {
+			opts = append(opts, client.Shared())
+		} else if r.Share != nil {
+			opts = append(opts, client.Share(*r.Share))
+		}
 		lock, err := c.Acquire(ctx, r.Key, opts...)
 		if err != nil {
 			return failed(err)

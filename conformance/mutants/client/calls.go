@@ -36,6 +36,7 @@ type acquire struct {
 	c           *Client
 	key         string
 	wait, lease time.Duration
+	share       *int // nil for a lock
 	start       time.Time
 	unserved    time.Time // since the call, or the loss of a place in the queue
 	deadline    time.Time // zero: no limit
@@ -55,7 +56,7 @@ type acquire struct {
 	dialling    bool // it waits for a dial
 }
 
-func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Duration) (*lock, *failure) {
+func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Duration, share *int) (*lock, *failure) {
 	strict := c.f.KeysTooStrict && strings.ContainsFunc(key, func(r rune) bool { return r > 0x7e })
 	if !c.f.KeysUnchecked && !protocol.ValidKey([]byte(key)) || strict {
 		return nil, fail("bad_argument", "no", "bad key")
@@ -63,8 +64,15 @@ func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Durat
 	if !c.f.DurationsUnchecked && (lease < 0 || lease > protocol.MaxSeconds || wait > protocol.MaxSeconds) {
 		return nil, fail("bad_argument", "no", "bad duration")
 	}
+	switch {
+	case share == nil:
+	case *share > protocol.MaxShare && !c.f.ShareUnchecked:
+		return nil, fail("bad_argument", "no", "bad share")
+	case *share == 1 && !c.f.ShareOfOne, *share == 0 && c.f.ReaderIsALock:
+		share = nil
+	}
 	now := time.Now()
-	a := &acquire{c: c, key: key, wait: wait, lease: lease, start: now, unserved: now, caller: ctx}
+	a := &acquire{c: c, key: key, wait: wait, lease: lease, share: share, start: now, unserved: now, caller: ctx}
 	c.mu.Lock()
 	a.round()
 	c.mu.Unlock()
@@ -289,6 +297,12 @@ func (a *acquire) unservedBy() (time.Time, *failure) {
 // send sends the acquire to n.
 func (a *acquire) send(n *conn) *failure {
 	c := a.c
+	if a.sent && c.f.ShareOnce || !n.share && c.f.LockForAShare {
+		a.share = nil
+	}
+	if a.share != nil && !n.share {
+		return fail("unsupported", a.outcome(), "the server has no shares")
+	}
 	left := a.wait
 	if a.wait > 0 && a.sent {
 		left = time.Until(a.deadline)
@@ -320,6 +334,9 @@ func (a *acquire) send(n *conn) *failure {
 			}
 		}
 		line += " " + a.nonce
+	}
+	if a.share != nil {
+		line += " /" + strconv.Itoa(*a.share)
 	}
 	r := n.send("A", a.key, line, make(chan answer, 1))
 	r.call = a

@@ -70,6 +70,7 @@ type conn struct {
 	live, dead   bool
 	everRead     bool
 	keep, resume bool
+	share        bool
 	pend         map[string][]*request // by op and key
 	order        []*request
 	answeredSent time.Time
@@ -293,7 +294,7 @@ func (n *conn) welcome(a answer) {
 			}
 			return false
 		}
-		n.keep, n.resume = has("keep"), has("resume")
+		n.keep, n.resume, n.share = has("keep"), has("resume"), has("share")
 	case a.field(0) != "E" || a.field(3) != "unknown-op":
 		n.fail(errors.New("hello refused"))
 		return
@@ -482,7 +483,7 @@ func (n *conn) take(line string, now time.Time) {
 		bad = true
 	}
 	for profile := range strings.SplitSeq(string(a.Profiles), ",") {
-		if c.f.KnownProfilesOnly && !slices.Contains([]string{"", "-", "core", "cluster", "keep", "ping", "hello", "resume"}, profile) {
+		if c.f.KnownProfilesOnly && !slices.Contains([]string{"", "-", "core", "cluster", "keep", "ping", "hello", "resume", "share"}, profile) {
 			bad = true
 		}
 	}

@@ -39,7 +39,7 @@ func (d *driver) write(v any) {
 }
 
 func (d *driver) run(in io.Reader) {
-	profiles := []string{"core", "keep", "ping", "hello", "resume", "secret", "limits", "fork", "block", "forget"}
+	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "fork", "block", "forget"}
 	d.write(testee.Hello{Contract: testee.Contract, Client: "plain", Version: "1", Profiles: profiles})
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
@@ -92,11 +92,16 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		d.mu.Unlock()
 		return testee.Reply{OK: true}
 	case "acquire":
-		l, f := c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS))
+		l, f := c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS), r.Share)
 		if f != nil {
 			return describe(f)
 		}
 		d.mu.Lock()
+		for id, older := range d.locks {
+			if d.f.OneTokenPerKey && r.Share != nil && older.key == l.key {
+				d.locks[id] = l
+			}
+		}
 		d.locks[r.ID] = l
 		d.mu.Unlock()
 		c.mu.Lock()
@@ -199,7 +204,7 @@ func (d *driver) fork(ctx context.Context, c *Client, l *lock, key string) teste
 			c.mu.Unlock()
 		}
 	}
-	if _, f := child.acquire(ctx, key, 0, 30*time.Second); f != nil {
+	if _, f := child.acquire(ctx, key, 0, 30*time.Second, nil); f != nil {
 		return describe(f)
 	}
 	return testee.Reply{OK: true}

@@ -121,6 +121,14 @@ type Faults struct {
 	DurationsUnchecked bool
 	SecretUnchecked    bool
 
+	// Shares: 6.7, 10.2, 13.15.
+	ReaderIsALock  bool // /0 is left out
+	ShareOfOne     bool // 1 counts as a share
+	ShareOnce      bool // only the first request of a call has it
+	OneTokenPerKey bool // a release takes the token of the key's latest share
+	LockForAShare  bool // if the server has no shares
+	ShareUnchecked bool
+
 	// The program: 9.8, 13.1, 13.11.
 	StaysOpen          bool // when it is closed
 	ForkedNonces       bool // a child counts on from its parent's

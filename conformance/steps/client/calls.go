@@ -28,6 +28,8 @@ func (s *scenario) registerCalls(sc *godog.ScenarioContext) {
 	})
 	step(sc, who+` (acquires|tries) (\w+)(?: with(?: a wait of ([\d.]+) s)?(?: and)?(?: a lease of ([\d.]+) s| (the default lease))?)?`, s.acquires)
 	step(sc, who+` acquires (\w+) with a (wait|lease) of (-?\d+) ms`, s.acquiresMS)
+	step(sc, who+` acquires (\w+) as one of (\d+)`, s.acquiresShare)
+	step(sc, who+` acquires (\w+) as a reader`, func(name, key string) error { return s.acquiresShare(name, key, 0) })
 	step(sc, who+` acquires the key (.+)`, s.acquiresKey)
 	step(sc, who+` holds (\w+)(?: with a lease of ([\d.]+) s)?`, s.holds)
 	step(sc, who+` releases the lock`, s.releases)
@@ -173,6 +175,10 @@ func (s *scenario) acquiresMS(name, key, what, ms string) error {
 		r.LeaseMS = &n
 	}
 	return s.acquire(name, r)
+}
+
+func (s *scenario) acquiresShare(name, key string, share int) error {
+	return s.acquire(name, testee.Request{Key: &key, WaitMS: new(int64), LeaseMS: testee.Milliseconds(30 * time.Second), Share: &share})
 }
 
 func (s *scenario) acquiresKey(name, quoted string) error {

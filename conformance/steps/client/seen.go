@@ -62,18 +62,12 @@ func (s *scenario) registerSeen(sc *godog.ScenarioContext) {
 }
 
 // matches reports whether a line fits a pattern: its fields, where * stands for
-// any one. A nonce at the end of an A may be there or not.
+// any one. The pattern of an A may leave the nonce out.
 func matches(pattern string, e *entry) bool {
-	want := strings.Split(pattern, " ")
-	if len(want) != len(e.Fields) && !(want[0] == "A" && len(want) == 4 && len(e.Fields) == 5) {
-		return false
+	fits := func(fields []string) bool {
+		return slices.EqualFunc(strings.Split(pattern, " "), fields, func(want, got string) bool { return want == "*" || want == got })
 	}
-	for i, f := range want {
-		if f != "*" && f != e.Fields[i] {
-			return false
-		}
-	}
-	return true
+	return fits(e.Fields) || e.Op() == "A" && nonce(e) != "" && fits(slices.Concat(e.Fields[:4], e.Fields[5:]))
 }
 
 // received says what came since the mark, for a failure.
@@ -251,7 +245,7 @@ func (s *scenario) word(n int, word string, want bool) error {
 
 func nonce(e *entry) string {
 	switch {
-	case e == nil:
+	case e == nil, strings.HasPrefix(e.Field(4), "/"): // a share follows the lease directly
 		return ""
 	case e.Op() == "A":
 		return e.Field(4)
