@@ -5,7 +5,8 @@ import "time"
 // ChangeKind is the kind of a [Change].
 type ChangeKind uint8
 
-// The comments name the fields that are set, besides Key.
+// The comments name the fields that are set, besides Key. The numbers are sent to other nodes and
+// stored in quorum mode, so a new kind goes to the end.
 const (
 	// GrantMade: Token, Lease (remaining), Age, Nonce, Share. A waiter with this nonce
 	// is no longer queued.

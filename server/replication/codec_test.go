@@ -28,45 +28,35 @@ var wire = []struct {
 	hex  string
 }{
 	{"grant", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("door"), Token: 0x102030405060708, Lease: 30 * time.Second, Nonce: nonce("n-1")}),
-		"01 04 646f6f72 0102030405060708 8087a70e 03 6e2d31"},
-	{"grant without a nonce", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1, Lease: 0}),
-		"01 01 6b 0000000000000001 00 00"},
-	{"grant that is held", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1, Lease: time.Millisecond, Age: 10 * time.Hour, Nonce: nonce("n")}),
-		"0a 01 6b 0000000000000001 e807 80a29511 01 6e"},
-	{"grant that is held, without a nonce", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1, Lease: 0, Age: time.Millisecond}),
-		"0a 01 6b 0000000000000001 00 01 00"},
-	{"grant of a share", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1, Share: 3}),
-		"11 01 6b 03 0000000000000001 00 00"},
-	{"grant of a share that is held", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1, Age: time.Millisecond, Nonce: nonce("n"), Share: 10000}),
-		"1a 01 6b 904e 0000000000000001 00 01 01 6e"},
-	{"keep", change(locktable.Change{Kind: locktable.GrantKept, Key: []byte("k"), Token: math.MaxInt64, Lease: time.Millisecond}),
-		"02 01 6b 7fffffffffffffff e807"},
-	{"end", change(locktable.Change{Kind: locktable.GrantEnded, Key: []byte("k"), Token: 2}),
-		"03 01 6b 0000000000000002"},
+		"0019 01 04 646f6f72 03 6e2d31 0102030405060708 80d88ee16f 00 00"},
+	{"grant without a nonce", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1}),
+		"000f 01 01 6b 00 0000000000000001 00 00 00"},
+	{"older grant of a share", change(locktable.Change{Kind: locktable.GrantMade, Key: []byte("k"), Token: 1, Lease: 1, Age: 10 * time.Hour, Nonce: nonce("n"), Share: 10000}),
+		"0017 01 01 6b 01 6e 0000000000000001 01 8080d9b9de9708 904e"},
+	{"keep", change(locktable.Change{Kind: locktable.GrantKept, Key: []byte("k"), Token: math.MaxInt64, Lease: 1000}),
+		"000d 02 01 6b 7fffffffffffffff e807"},
+	{"release", change(locktable.Change{Kind: locktable.GrantEnded, Key: []byte("k"), Token: 2}),
+		"000c 03 01 6b 0000000000000002 00"},
+	{"expired lease", change(locktable.Change{Kind: locktable.GrantEnded, Key: []byte("k"), Token: 2, Expired: true}),
+		"000c 03 01 6b 0000000000000002 01"},
 	{"undo", change(locktable.Change{Kind: locktable.GrantUndone, Key: []byte("k"), Token: 2}),
-		"04 01 6b 0000000000000002"},
-	{"waiter", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Arrival: 300, Wait: 127 * time.Microsecond, Asked: time.Microsecond}),
-		"05 01 6b 01 6e ac02 8001 01"},
-	{"waiter without limit", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Arrival: 0, Wait: locktable.Forever}),
-		"05 01 6b 01 6e 00 00 00"},
-	{"waiter that has waited", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Arrival: 300, Wait: 127 * time.Microsecond, Asked: time.Microsecond, Age: 10 * time.Hour}),
-		"0b 01 6b 01 6e ac02 8001 01 80a29511"},
-	{"waiter that has waited, without limit", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Wait: locktable.Forever, Age: time.Millisecond}),
-		"0b 01 6b 01 6e 00 00 00 01"},
-	{"waiter for a share", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Wait: locktable.Forever, Share: 2}),
-		"15 01 6b 02 01 6e 00 00 00"},
+		"000b 04 01 6b 0000000000000002"},
+	{"waiter", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Arrival: 300, Wait: 128, Asked: 1, Age: 5, Share: 2}),
+		"000c 05 01 6b 01 6e ac02 8001 01 05 02"},
+	{"waiter without limit", change(locktable.Change{Kind: locktable.WaiterQueued, Key: []byte("k"), Nonce: nonce("n"), Wait: locktable.Forever}),
+		"0012 05 01 6b 01 6e 00 ffffffffffffffff7f 00 00 00"},
 	{"waiter left", change(locktable.Change{Kind: locktable.WaiterLeft, Key: []byte("k"), Nonce: nonce("n")}),
-		"06 01 6b 01 6e"},
-	{"request finished", change(locktable.Change{Kind: locktable.RequestFinished, Key: []byte{0xFF}, Nonce: nonce("n")}),
-		"07 01 ff 01 6e"},
-	{"finished earlier", change(locktable.Change{Kind: locktable.FinishedEarlier, Pair: [16]byte{1, 15: 2}, Age: time.Second}),
-		"08 01000000000000000000000000000002 c0843d"},
+		"0005 06 01 6b 01 6e"},
+	{"request finished", change(locktable.Change{Kind: locktable.RequestFinished, Key: []byte{0xFF}, Nonce: nonce("n"), Expired: true}),
+		"0006 07 01 ff 01 6e 01"},
+	{"finished earlier", change(locktable.Change{Kind: locktable.FinishedEarlier, Pair: [16]byte{1, 15: 2}, Age: time.Millisecond, Expired: true}),
+		"0015 08 01000000000000000000000000000002 c0843d 01"},
 	{"token seen", change(locktable.Change{Kind: locktable.TokenSeen, Token: 3}),
-		"09 0000000000000003"},
+		"0009 09 0000000000000003"},
 	{"epoch", Record{Kind: EpochTaken, Epoch: Epoch{N: 0x01020304, Node: 15}},
-		"40 01020304 0f"},
-	{"longest", change(locktable.Change{Kind: locktable.WaiterQueued, Key: bytes.Repeat([]byte("k"), 255), Nonce: nonce(strings.Repeat("n", 32)), Arrival: math.MaxUint64, Wait: locktable.Forever - 807, Asked: locktable.Forever - 807, Age: time.Duration(maxMillis) * time.Millisecond, Share: 10000}),
-		"1b ff " + strings.Repeat("6b", 255) + " 904e 20 " + strings.Repeat("6e", 32) + " ffffffffffffffffff01 f8a78dafba93b110 f7a78dafba93b110 f6b5c1deb78c02"},
+		"0006 40 01020304 0f"},
+	{"longest", change(locktable.Change{Kind: locktable.WaiterQueued, Key: bytes.Repeat([]byte("k"), 255), Nonce: nonce(strings.Repeat("n", 32)), Arrival: math.MaxUint64, Wait: math.MaxInt64, Asked: math.MaxInt64, Age: math.MaxInt64, Share: 10000}),
+		"0149 05 ff " + strings.Repeat("6b", 255) + " 20 " + strings.Repeat("6e", 32) + " ffffffffffffffffff01 " + strings.Repeat("ffffffffffffffff7f", 3) + " 904e"},
 }
 
 func unhex(t testing.TB, s string) []byte {
@@ -76,6 +66,11 @@ func unhex(t testing.TB, s string) []byte {
 		t.Fatal(err)
 	}
 	return b
+}
+
+// withLength returns the record with this kind and these fields.
+func withLength(body []byte) []byte {
+	return append([]byte{byte(len(body) >> 8), byte(len(body))}, body...)
 }
 
 func TestCodec(t *testing.T) {
@@ -99,6 +94,11 @@ func TestCodec(t *testing.T) {
 			}
 			if got := recordLen(append(want, "after"...)); got != len(want) {
 				t.Errorf("recordLen is %d, want %d", got, len(want))
+			}
+			for n := lengthLen; n < len(want); n++ {
+				if _, err := DecodeRecord(withLength(want[lengthLen:n]), &rec); !errors.Is(err, errTruncated) {
+					t.Errorf("a record that ends after %d bytes: %v", n, err)
+				}
 			}
 			for n := range want {
 				rec.Epoch.N = 1
@@ -131,40 +131,31 @@ func TestDecodeRecordRefuses(t *testing.T) {
 		{"a key longer than the rest", "03 ff 6b 0000000000000001", errTruncated},
 		{"token 0", "03 01 6b 0000000000000000", errToken},
 		{"token 2^63", "03 01 6b 8000000000000000", errToken},
-		{"token 0 of a grant", "01 01 6b 0000000000000000 00 00", errToken},
+		{"token 0 of a grant", "01 01 6b 00 0000000000000000 00 00 00", errToken},
 		{"token 0 seen", "09 0000000000000000", errToken},
+		{"a byte too many", "09 0000000000000001 00", errTrailing},
 		{"a nonce of 33", "06 01 6b 21 " + long, errNonce},
-		{"a nonce of 33 of a grant", "01 01 6b 0000000000000001 00 21" + long, errNonce},
+		{"a nonce of 33 of a grant", "01 01 6b 21" + long + "0000000000000001 00 00 00", errNonce},
 		{"a nonce with a space", "06 01 6b 02 6e20", errNonce},
-		{"a nonce with a NUL", "01 01 6b 0000000000000001 00 01 00", errNonce},
-		{"a waiter without a nonce", "05 01 6b 00 00 00 00", errNonce},
+		{"a nonce with a NUL", "01 01 6b 01 00 0000000000000001 00 00 00", errNonce},
+		{"a waiter without a nonce", "05 01 6b 00 00 00 00 00 00", errNonce},
 		{"waiter left without a nonce", "06 01 6b 00", errNonce},
-		{"a lease too long", "02 01 6b 0000000000000001 f8a78dafba93b110", errDuration},
-		{"a lease of 2^64-1", "02 01 6b 0000000000000001 ffffffffffffffffff01", errDuration},
+		{"a lease too long", "02 01 6b 0000000000000001 80808080808080808001", errVarint},
 		{"a lease above 2^64", "02 01 6b 0000000000000001 ffffffffffffffffff02", errVarint},
 		{"a lease not in its shortest form", "02 01 6b 0000000000000001 8000", errVarint},
-		{"a wait too long", "05 01 6b 01 6e 00 f9a78dafba93b110 00", errDuration},
-		{"a lease asked for, too long", "05 01 6b 01 6e 00 00 f8a78dafba93b110", errDuration},
-		{"an age too long", "08 00000000000000000000000000000000 f8a78dafba93b110", errDuration},
-		{"an age of a grant that has none", "0a 01 6b 0000000000000001 00 00 00", errDuration},
-		{"an age of a grant not in its shortest form", "0a 01 6b 0000000000000001 00 8100 00", errVarint},
-		{"an age of a grant, too long", "0a 01 6b 0000000000000001 00 f7b5c1deb78c02 00", errDuration},
-		{"an age of a waiter that has none", "0b 01 6b 01 6e 00 00 00 00", errDuration},
-		{"an age of a waiter not in its shortest form", "0b 01 6b 01 6e 00 00 00 8100", errVarint},
-		{"an age of a waiter, too long", "0b 01 6b 01 6e 00 00 00 f7b5c1deb78c02", errDuration},
-		{"a waiter with an age and no nonce", "0b 01 6b 00 00 00 00 01", errNonce},
-		{"a wait too long, with an age", "0b 01 6b 01 6e 00 f9a78dafba93b110 00 01", errDuration},
-		{"a lease asked for, too long, with an age", "0b 01 6b 01 6e 00 00 f8a78dafba93b110 01", errDuration},
-		{"a share of 1", "11 01 6b 01 0000000000000001 00 00", errShare},
-		{"a share too great", "15 01 6b 914e 01 6e 00 00 00", errShare},
-		{"a share in the end of a grant", "13 01 6b 02 0000000000000001", errKind},
+		{"a wait too long", "05 01 6b 01 6e 00 80808080808080808001 00 00 00", errVarint},
+		{"a requested lease too long", "05 01 6b 01 6e 00 00 80808080808080808001 00 00", errVarint},
+		{"an age too long", "05 01 6b 01 6e 00 00 00 80808080808080808001 00", errVarint},
+		{"a share of 1", "01 01 6b 00 0000000000000001 00 00 01", errVarint},
+		{"a share too great", "05 01 6b 01 6e 00 00 00 00 914e", errVarint},
+		{"neither expired nor not", "03 01 6b 0000000000000001 02", errVarint},
 		{"no epoch", "40 00000000 00", errEpoch},
 		{"an epoch of 2^31", "40 80000000 00", errEpoch},
 		{"node 16", "40 00000001 10", errEpoch},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
 			rec := Record{Epoch: Epoch{N: 1}}
-			if rest, err := DecodeRecord(unhex(t, tt.hex), &rec); !errors.Is(err, tt.want) || rest != nil {
+			if rest, err := DecodeRecord(withLength(unhex(t, tt.hex)), &rec); !errors.Is(err, tt.want) || rest != nil {
 				t.Errorf("DecodeRecord: %x, %v, want %v", rest, err, tt.want)
 			}
 			if diff := cmp.Diff(Record{}, rec, equalRecords); diff != "" {
@@ -174,49 +165,12 @@ func TestDecodeRecordRefuses(t *testing.T) {
 	}
 }
 
-// TestRounding checks that a copy ends leases and waits late, never early.
-func TestRounding(t *testing.T) {
-	const us = time.Microsecond
-	longest := time.Duration(maxMicros) * us
-	for _, tt := range []struct{ in, up, down time.Duration }{
-		{-1, 0, 0},
-		{math.MinInt64, 0, 0},
-		{0, 0, 0},
-		{1, us, 0},
-		{us, us, us},
-		{us + 1, 2 * us, us},
-		{longest, longest, longest},
-		{longest + 1, longest, longest},
-	} {
-		var got Record
-		decode := func(c locktable.Change) *locktable.Change {
-			c.Key, c.Token, c.Nonce = []byte("k"), 1, nonce("n")
-			rec := change(c)
-			if rest, err := DecodeRecord(AppendRecord(nil, &rec), &got); err != nil || len(rest) > 0 {
-				t.Fatalf("%v: %q, %v", tt.in, rest, err)
-			}
-			return &got.Change
-		}
-		if got := decode(locktable.Change{Kind: locktable.GrantMade, Lease: tt.in}).Lease; got != tt.up {
-			t.Errorf("a lease of %d is sent as %d, want %d", tt.in, got, tt.up)
-		}
-		if got := decode(locktable.Change{Kind: locktable.GrantKept, Lease: tt.in}).Lease; got != tt.up {
-			t.Errorf("a lease of %d is kept as %d, want %d", tt.in, got, tt.up)
-		}
-		if got := decode(locktable.Change{Kind: locktable.WaiterQueued, Wait: tt.in}).Wait; got != tt.up {
-			t.Errorf("a wait of %d is sent as %d, want %d", tt.in, got, tt.up)
-		}
-		if got := decode(locktable.Change{Kind: locktable.WaiterQueued, Asked: tt.in}).Asked; got != tt.up {
-			t.Errorf("a lease of %d, asked for, is sent as %d, want %d", tt.in, got, tt.up)
-		}
-		if got, want := decode(locktable.Change{Kind: locktable.GrantMade, Age: tt.in}).Age, max(0, tt.in).Truncate(time.Millisecond); got != want {
-			t.Errorf("an age of %d of a grant is sent as %d, want %d", tt.in, got, want)
-		}
-		if got, want := decode(locktable.Change{Kind: locktable.WaiterQueued, Age: tt.in}).Age, max(0, tt.in).Truncate(time.Millisecond); got != want {
-			t.Errorf("an age of %d of a waiter is sent as %d, want %d", tt.in, got, want)
-		}
-		if got := decode(locktable.Change{Kind: locktable.FinishedEarlier, Age: tt.in}).Age; got != tt.down {
-			t.Errorf("an age of %d is sent as %d, want %d", tt.in, got, tt.down)
+func TestNegativeDurationsCountAsZero(t *testing.T) {
+	for _, kind := range []locktable.ChangeKind{locktable.GrantMade, locktable.GrantKept, locktable.WaiterQueued, locktable.FinishedEarlier} {
+		rec := change(locktable.Change{Kind: kind, Key: []byte("k"), Token: 1, Nonce: nonce("n"), Lease: -1, Wait: -1, Asked: -1, Age: math.MinInt64})
+		_, err := DecodeRecord(AppendRecord(nil, &rec), &rec)
+		if c := rec.Change; err != nil || c.Lease|c.Wait|c.Asked|c.Age != 0 {
+			t.Errorf("kind %d: %+v, %v", kind, c, err)
 		}
 	}
 }
@@ -240,9 +194,9 @@ func TestAppendRecordPanics(t *testing.T) {
 	}
 }
 
-func TestPlaces(t *testing.T) {
+func TestPositions(t *testing.T) {
 	// These are in ascending order.
-	places := []Position{
+	positions := []Position{
 		{},
 		{Epoch{1, 0}, 0},
 		{Epoch{1, 0}, math.MaxUint64},
@@ -250,8 +204,8 @@ func TestPlaces(t *testing.T) {
 		{Epoch{2, 0}, 0},
 		{Epoch{maxEpoch, 15}, 1},
 	}
-	for i, p := range places {
-		for j, q := range places {
+	for i, p := range positions {
+		for j, q := range positions {
 			if got := p.Compare(q); (got < 0) != (i < j) || (got > 0) != (i > j) {
 				t.Errorf("%v compared to %v: %d", p, q, got)
 			}

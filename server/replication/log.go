@@ -200,8 +200,7 @@ func (l *Log) read(c *cursor, buf []byte, most int, last uint64) (out []byte, co
 	if err != nil || left == 0 {
 		return buf, 0, err
 	}
-	// Records have no length prefix, so finding the last whole one takes a while. That is done
-	// without the lock.
+	// Finding the last whole record takes a while, so it is done without the lock.
 	used := len(buf) - start
 	if want := last - c.pos; used == most || left > want {
 		left, used = span(buf[start:], most, min(left, want))

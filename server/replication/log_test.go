@@ -60,7 +60,7 @@ func TestLogRing(t *testing.T) {
 			}
 		}
 	}
-	perBlock := uint64((blockLen-MaxRecord)/14 + 1)
+	perBlock := uint64((blockLen-MaxRecord)/17 + 1)
 	if most != 4*perBlock || least != 3*perBlock+1 {
 		t.Errorf("%d to %d records were kept, want %d to %d", least, most, 3*perBlock+1, 4*perBlock)
 	}
@@ -291,7 +291,7 @@ func TestLogAt(t *testing.T) {
 	} {
 		log := NewLogAt(Position{Epoch{4, 1}, 100}, tt.forkPoint, 0)
 		if log.Pos() != 100 || log.First() != 101 || log.Term() != (Epoch{4, 1}) || log.ForkPoint() != tt.forkPoint {
-			t.Errorf("a new log: Pos %d, First %d, Reign %v, Base %v", log.Pos(), log.First(), log.Term(), log.ForkPoint())
+			t.Errorf("a new log: Pos %d, First %d, Term %v, ForkPoint %v", log.Pos(), log.First(), log.Term(), log.ForkPoint())
 		}
 		for range 3 {
 			rec := numbered(log.Pos() + 1)
