@@ -506,7 +506,7 @@ func (m *Member) failList(id uint8, list string, err error) {
 func (m *Member) tell() {
 	s := m.status()
 	news := s
-	news.Position.Pos, news.Clock = 0, 0 // these change all the time
+	news.Position.Pos = 0 // it changes all the time
 	changed := news != m.lastSent
 	m.lastSent = news
 	for _, p := range m.peers {
@@ -515,8 +515,8 @@ func (m *Member) tell() {
 		}
 		p.answerNow = false
 		p.beatAt = m.now + m.cfg.Heartbeat
-		own := s
-		own.Beat, own.Echo, own.Answer = m.nextBeat(), p.theirBeat, p.theirAsk
+		own := m.stamp(s)
+		own.Echo, own.Answer = p.theirBeat, p.theirAsk
 		if !p.in.up {
 			own.Echo = 0 // it came over a link that is down
 		}
@@ -526,15 +526,22 @@ func (m *Member) tell() {
 
 // Hello is the first payload of a new link.
 func (m *Member) Hello() []byte {
-	hello := Hello{m.status(), []byte(m.Addr(m.cfg.Self)), []byte(m.list)}
-	hello.Beat = m.nextBeat()
+	hello := Hello{m.stamp(m.status()), []byte(m.Addr(m.cfg.Self)), []byte(m.list)}
 	return Append(nil, &hello)
 }
 
-// nextBeat numbers heartbeats by the time, and never uses a number twice.
-func (m *Member) nextBeat() uint64 {
+// stamp completes a heartbeat that is about to be sent. Heartbeats are numbered by the
+// time, and no number is used twice.
+func (m *Member) stamp(s Heartbeat) Heartbeat {
 	m.beat = max(uint64(m.now), m.beat+1)
-	return m.beat
+	s.Beat = m.beat
+	if m.cfg.Clients != nil {
+		s.Clients = m.cfg.Clients(m.cfg.Incarnation)
+	}
+	if m.cfg.Clock != nil {
+		s.Clock = m.cfg.Clock()
+	}
+	return s
 }
 
 // witnessFor is how long after a message from an active node this node tells others
@@ -550,12 +557,6 @@ func (m *Member) status() Heartbeat {
 		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.known,
 		Stopping: m.stopping, CannotPersist: m.cannotPersist, NoSavedEpoch: m.noSavedEpoch, Diverged: m.actions.Diverged(), Paused: m.guard, Sync: m.cfg.Sync,
 		Ask: m.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
-	}
-	if m.cfg.Clients != nil {
-		s.Clients = m.cfg.Clients(m.cfg.Incarnation)
-	}
-	if m.cfg.Clock != nil {
-		s.Clock = m.cfg.Clock()
 	}
 	if m.role == Active {
 		s.Epoch = m.topEpoch()

@@ -71,10 +71,10 @@ type Runtime struct {
 	failed chan error
 	once   sync.Once
 
-	hello  atomic.Pointer[[]byte]
-	dialed atomic.Bool // a peer has connected to this node
-	tokens atomic.Pointer[fencing.Allocator]
-	watch  context.CancelFunc // of the loop: ends the watch of the allocator
+	lastHello []byte      // set when the loop ends
+	dialed    atomic.Bool // a peer has connected to this node
+	tokens    atomic.Pointer[fencing.Allocator]
+	watch     context.CancelFunc // of the loop: ends the watch of the allocator
 
 	unreached [16]unreached // of the loop
 	peerLogs  [16]ratelog.Line
@@ -113,7 +113,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		List:   h.peers.String(),
 		Secret: cfg.ClusterSecret, LocalIP: loopbackOf(cfg.Addr), Host: h.certifiedHost(),
 		Next:             h.next,
-		Hello:            func() []byte { return *h.hello.Load() },
+		Hello:            h.hello,
 		HandshakeTimeout: cfg.FailureTimeout,
 		Log:              cfg.Log,
 	}
@@ -158,7 +158,6 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	} else {
 		h.member = cluster.New(mc, env, env, now)
 	}
-	h.updateHello() // links that come up need it
 	h.member.Tick(now)
 	h.node.Passed(h.member.LastLook())
 	h.noteRole()
@@ -242,6 +241,7 @@ func (h *Runtime) loop() {
 		select {
 		case <-h.quit:
 			h.watch()
+			h.lastHello = h.member.Hello()
 			return
 		case f := <-h.posts:
 			h.pass(f)
@@ -264,7 +264,6 @@ func (h *Runtime) loop() {
 // gets the time of its last look.
 func (h *Runtime) pass(f func(time.Duration)) {
 	f(clock())
-	h.updateHello()
 	h.node.Passed(h.member.LastLook())
 	if h.member.Role() != h.role {
 		h.noteRole()
@@ -284,10 +283,27 @@ func (h *Runtime) noteRole() {
 	})
 }
 
-// updateHello updates the first message for new links.
-func (h *Runtime) updateHello() {
-	hello := h.member.Hello()
-	h.hello.Store(&hello)
+// hello returns the first message of a new link.
+func (h *Runtime) hello() (hello []byte) {
+	if !h.call(func() { hello = h.member.Hello() }) {
+		return h.lastHello // a link can come up while the node stops
+	}
+	return hello
+}
+
+// call has the loop call f, and waits for that. It returns false if the loop has ended.
+func (h *Runtime) call(f func()) bool {
+	done := make(chan struct{})
+	h.post(func(time.Duration) {
+		f()
+		close(done)
+	})
+	select {
+	case <-done:
+		return true
+	case <-h.ended:
+		return false
+	}
 }
 
 // post has the loop call f. It returns false if the loop has ended.
@@ -395,8 +411,7 @@ func (h *Runtime) next(id uint8, buf []byte) ([]byte, bool) {
 
 // Status returns the state of the cluster as this node sees it.
 func (h *Runtime) Status() (s cluster.Status) {
-	got := make(chan struct{})
-	status := func(time.Duration) {
+	h.call(func() {
 		s = h.member.Status()
 		for i := range s.Peers {
 			p := &s.Peers[i]
@@ -404,14 +419,7 @@ func (h *Runtime) Status() (s cluster.Status) {
 				p.Problem = h.unreached[p.ID].why
 			}
 		}
-		close(got)
-	}
-	if h.post(status) {
-		select {
-		case <-got:
-		case <-h.ended:
-		}
-	}
+	})
 	return s
 }
 
