@@ -107,7 +107,7 @@ func TestRestoredStateDirectory(t *testing.T) {
 				}
 			}
 			if months != 0 {
-				body := fmt.Sprintf("stile-epoch-1 %d 0", time.Now().AddDate(0, months, 0).Unix()-fencing.Origin.Unix())
+				body := fmt.Sprintf("stile-epoch-1 %d 0 0 0", time.Now().AddDate(0, months, 0).Unix()-fencing.Origin.Unix())
 				write(fmt.Sprintf("%s %08x\n", body, crc32.ChecksumIEEE([]byte(body))))
 			}
 			last := uint64(0)

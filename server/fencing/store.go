@@ -39,7 +39,7 @@ func (p Pair) less(q Pair) bool { return p.N < q.N || p.N == q.N && p.Node < q.N
 // record is the content of the epoch file.
 type record struct {
 	Pair
-	at    uint32 // when it was stored, by this machine's clock, as an epoch; 0: unknown
+	at    uint32 // when it was stored, by this machine's clock, as an epoch; 0: the clock was not set
 	ahead uint32 // seconds; see Store.lead
 }
 
@@ -170,22 +170,17 @@ func (s *Store) read() (r record, err error) {
 }
 
 // The file is one line: the version of the format, the epoch, the node that has taken it, the
-// rest of the record if the time is known, and a checksum of all that.
+// rest of the record, and a checksum of all that.
+const epochFormat = "stile-epoch-1 %d %d %d %d"
+
 func encodeEpoch(r record) string {
-	body := fmt.Sprintf("stile-epoch-1 %d %d", r.N, r.Node)
-	if r.at > 0 {
-		body += fmt.Sprintf(" %d %d", r.at, r.ahead)
-	}
+	body := fmt.Sprintf(epochFormat, r.N, r.Node, r.at, r.ahead)
 	return fmt.Sprintf("%s %08x\n", body, crc32.ChecksumIEEE([]byte(body)))
 }
 
 func decodeEpoch(line string) (record, error) {
 	var r record
-	format, fields := "stile-epoch-1 %d %d", []any{&r.N, &r.Node}
-	if strings.Count(line, " ") > 3 {
-		format, fields = format+" %d %d", append(fields, &r.at, &r.ahead)
-	}
-	if _, err := fmt.Sscanf(line, format, fields...); err != nil {
+	if _, err := fmt.Sscanf(line, epochFormat, &r.N, &r.Node, &r.at, &r.ahead); err != nil {
 		return record{}, fmt.Errorf("not an epoch file: %w", err)
 	}
 	if encodeEpoch(r) != line || r.N == 0 || r.N > maxEpoch || r.Node >= MaxNodes {

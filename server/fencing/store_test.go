@@ -334,11 +334,11 @@ func TestPutOnADiskThatHangs(t *testing.T) {
 func TestRestoredCopies(t *testing.T) {
 	const now = 61_000_000
 	for name, first := range map[string]string{
-		"a new directory":                          "",
-		"an epoch of just now":                     encodeEpoch(record{Pair{N: now - 1}, now - 1, 0}),
-		"an epoch of 13 months ago":                encodeEpoch(record{Pair{N: now - 34_000_000}, now - 34_000_000, 0}),
-		"an epoch of next year":                    encodeEpoch(record{Pair{N: now + 30_000_000}, now - 100, 0}),
-		"an epoch of next year, of an older build": encodeEpoch(record{Pair{N: now + 30_000_000}, 0, 0}),
+		"a new directory":                        "",
+		"an epoch of just now":                   encodeEpoch(record{Pair{N: now - 1}, now - 1, 0}),
+		"an epoch of 13 months ago":              encodeEpoch(record{Pair{N: now - 34_000_000}, now - 34_000_000, 0}),
+		"an epoch of next year":                  encodeEpoch(record{Pair{N: now + 30_000_000}, now - 100, 0}),
+		"an epoch of next year, without a clock": encodeEpoch(record{Pair{N: now + 30_000_000}, 0, 0}),
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
