@@ -8,16 +8,18 @@
 // has its file:
 //
 //   - election.go: which node becomes active (CLUSTER.md 1.1)
-//   - failure.go: which peers are reachable (CLUSTER.md 1.2)
+//   - failure.go, heartbeat.go: which peers are reachable (CLUSTER.md 1.2)
 //   - pause.go: what a node does after it was paused (CLUSTER.md 1.3)
 //   - epoch.go: which epochs are known, stored and taken (CLUSTER.md 1.4)
 //   - mode.go: whether clients are answered (CLUSTER.md 1.5)
 //   - handoff.go, eligibility.go: the handoff of the role, at a stop or to a
 //     node of higher priority (CLUSTER.md 1.6)
 //   - splitbrain.go, merge.go: two active nodes that meet (CLUSTER.md 1.7)
+//   - standbys.go: which standbys are sent changes (CLUSTER.md 1.8)
 //   - insync.go: which standbys must have applied a change before it is
 //     answered (CLUSTER.md 1.9)
-//   - peers.go: the list of peers (CLUSTER.md 1.11)
+//   - peers.go, settings.go: the list of peers, and settings that differ between
+//     nodes (CLUSTER.md 1.11)
 //
 // The rest serves them all:
 //
@@ -25,7 +27,7 @@
 //   - replica.go, feed.go: the table and the streams that keep it in step
 //   - environment.go: the interfaces to the outside
 //   - message.go, codec.go: the messages between nodes
-//   - view.go: what an operator sees
+//   - status.go: what an operator sees
 //
 // The rules are level-triggered: an event only changes what the node knows, and
 // then all rules are applied to that. So an event that comes in an unexpected

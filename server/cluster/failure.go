@@ -1,10 +1,7 @@
 package cluster
 
 import (
-	"fmt"
 	"log/slog"
-	"slices"
-	"strconv"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/broken"
@@ -178,21 +175,6 @@ func (m *Member) links() {
 	}
 }
 
-// noteStarved logs once that a standby is live and receives no data. Heartbeats are
-// small and packets of the stream are large: most likely the network drops those.
-func (m *Member) noteStarved(p *peer) {
-	switch {
-	case m.role != Active || m.appliedBy(p) >= m.Position().Pos:
-		p.starved = false
-	case !p.starved && p.feeding != 0 && p.behind != 0 && !p.st.CannotPersist &&
-		m.now-max(p.behind, p.ackedAt, p.fedSince, m.resumedAt) > 3*m.cfg.FailureTimeout:
-		p.starved = true
-		m.log(slog.LevelError, "standby receives no data: "+starved, slog.Int("peer", int(p.id)))
-	}
-}
-
-const starved = "its heartbeats arrive, and large packets to it are lost; check the MTU of the network between the nodes"
-
 // unlink ends what depends on the link.
 func (m *Member) unlink(p *peer) {
 	if p.feeding != 0 {
@@ -297,11 +279,6 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 	m.receiveHello(p, hello)
 }
 
-func (m *Member) receiveHello(p *peer, hello *Hello) {
-	p.advertise, p.list = string(hello.Advertise), string(hello.Peers)
-	m.receiveStatus(p, &hello.Heartbeat)
-}
-
 // newInstance forgets what the previous process of the peer has said.
 func (m *Member) newInstance(p *peer, incarnation uint64) {
 	if p.incarnation != 0 {
@@ -378,200 +355,4 @@ func (m *Member) dialFailed(id uint8, refused, incompatible bool) {
 	} else if incompatible {
 		p.refused, p.incompatible = false, m.now
 	}
-}
-
-func (m *Member) receiveStatus(p *peer, s *Heartbeat) {
-	if m.cfg.MetClock != nil {
-		m.cfg.MetClock(s.Clock)
-	}
-	if s.Incarnation != p.incarnation || p.known && s.Beat <= p.theirBeat {
-		return // of an earlier process, or older than the last one
-	}
-	first := !p.known
-	if p.known && p.st.Role != s.Role {
-		m.skipped &^= bit(p.id)
-		m.due[p.id] = 0
-	}
-	p.known, p.st, p.theirBeat = true, *s, s.Beat
-	if s.Echo <= m.beat && Time(s.Echo) > m.startedAt {
-		p.echo = max(p.echo, min(Time(s.Echo), m.now))
-	}
-	if r := p.duplicate; r != nil && p.echo > r.at {
-		p.duplicate = nil
-		m.do().Ban(r.hello.Incarnation)
-		m.log(slog.LevelError, "duplicate node id: rejected the newer process", slog.Int("peer", int(p.id)))
-	}
-	if s.Ask > p.theirAsk {
-		p.theirAsk, p.answerNow = s.Ask, true
-	}
-	if s.Role == Active {
-		m.lastActive = m.now
-	}
-	if first {
-		m.checkList(p)
-	}
-	m.checkSettings(p)
-	if p.mismatch {
-		// Otherwise two active nodes that can't merge would take ever higher
-		// epochs in turn. The next epoch of this node is higher all the same.
-		m.tried = max(m.tried, s.Known.N, s.Epoch.N)
-	} else {
-		m.learn(s.Known)
-		m.learn(s.Epoch)
-	}
-	if p.feeding != 0 && m.role != Active && (s.Role == Active || m.seesOther(s)) {
-		// It has what it lacked, or receives it from the active node.
-		p.feeding = 0
-		m.do().Unfeed(p.id)
-	}
-}
-
-// seesOther reports whether a peer has a link to an active node other than this one.
-// It follows that one, and receives no stream from this node.
-func (m *Member) seesOther(s *Heartbeat) bool {
-	others := s.Sees
-	others[m.cfg.Self] = 0
-	return others != [MaxPeers]uint8{}
-}
-
-// checkList compares the lists of peers (CLUSTER.md 1.11).
-func (m *Member) checkList(p *peer) {
-	if p.list == m.list {
-		p.mismatch = false
-		return
-	}
-	err := m.listConflict(p.list)
-	p.mismatch = err != nil
-	switch {
-	case err != nil && m.role == Joining:
-		m.failList(p.id, p.list, err)
-	case err != nil:
-		m.log(slog.LevelError, "incompatible lists of peers: no data is exchanged", slog.Int("peer", int(p.id)),
-			slog.String("ours", m.list), slog.String("theirs", p.list), slog.String("difference", err.Error()))
-	default:
-		m.log(slog.LevelWarn, "lists of peers differ, but are compatible", slog.Int("peer", int(p.id)),
-			slog.String("ours", m.list), slog.String("theirs", p.list))
-	}
-}
-
-// checkSettings logs which settings differ that should be the same on all nodes. It
-// is called for each heartbeat, as secrets can change while both nodes run.
-func (m *Member) checkSettings(p *peer) {
-	before := p.differs
-	p.differs = m.differences(&p.st)
-	for _, text := range p.differs {
-		if !slices.Contains(before, text) {
-			m.log(slog.LevelWarn, "peer has different settings", slog.Int("peer", int(p.id)), slog.String("difference", text))
-		}
-	}
-	if len(before) > 0 && len(p.differs) == 0 {
-		m.log(slog.LevelInfo, "peer has the same settings again", slog.Int("peer", int(p.id)))
-	}
-}
-
-// differences returns the settings that should be the same on the peer and are not.
-func (m *Member) differences(s *Heartbeat) (all []string) {
-	if s.Sync != m.cfg.Sync {
-		modes := map[bool]string{false: "async", true: "sync"}
-		all = append(all, fmt.Sprintf("--replication is %s there and %s here: use the same on all nodes, as the active node's setting counts", modes[s.Sync], modes[m.cfg.Sync]))
-	}
-	if theirs := time.Duration(s.FailureTimeout); theirs != m.cfg.FailureTimeout {
-		all = append(all, fmt.Sprintf("--failure-timeout is %v there and %v here: use the same on all nodes, or two may be active for a moment", theirs, m.cfg.FailureTimeout))
-	}
-	if m.cfg.Clients != nil {
-		ours := m.cfg.Clients(s.Incarnation)
-		if !slices.ContainsFunc(s.Clients[:], func(d uint64) bool { return d != 0 && slices.Contains(ours[:], d) }) {
-			all = append(all, "clients need another secret or certificate there than here: use the same --secret-file and --tls-client-ca on all nodes, or clients are refused after a failover")
-		}
-	}
-	return all
-}
-
-// listConflict returns why a peer's list conflicts with this node's, nil if it does
-// not.
-func (m *Member) listConflict(list string) error {
-	theirs, err := Parse(list)
-	if err != nil {
-		return err
-	}
-	return Compatible(m.cfg.Peers, theirs)
-}
-
-func (m *Member) failList(id uint8, list string, err error) {
-	m.do().Fail("the peers list of this node, " + m.list + ", is incompatible with that of the running node " + strconv.Itoa(int(id)) + ", " + list + ": " + err.Error())
-}
-
-// tell sends heartbeats: at their interval, at once to a peer that asked something,
-// and at once to all when something in them has changed.
-func (m *Member) tell() {
-	s := m.status()
-	news := s
-	news.Position.Pos = 0 // it changes all the time
-	changed := news != m.lastSent
-	m.lastSent = news
-	for _, p := range m.peers {
-		if !p.out.up || !changed && !p.answerNow && m.now < p.beatAt {
-			continue
-		}
-		p.answerNow = false
-		p.beatAt = m.now + m.cfg.Heartbeat
-		own := m.stamp(s)
-		own.Echo, own.Answer = p.theirBeat, p.theirAsk
-		if !p.in.up {
-			own.Echo = 0 // it came over a link that is down
-		}
-		m.send(p.id, &own)
-	}
-}
-
-// Hello is the first payload of a new link.
-func (m *Member) Hello() []byte {
-	hello := Hello{m.stamp(m.status()), []byte(m.Addr(m.cfg.Self)), []byte(m.list)}
-	return Append(nil, &hello)
-}
-
-// stamp completes a heartbeat that is about to be sent. Heartbeats are numbered by the
-// time, and no number is used twice.
-func (m *Member) stamp(s Heartbeat) Heartbeat {
-	m.beat = max(uint64(m.now), m.beat+1)
-	s.Beat = m.beat
-	if m.cfg.Clients != nil {
-		s.Clients = m.cfg.Clients(m.cfg.Incarnation)
-	}
-	if m.cfg.Clock != nil {
-		s.Clock = m.cfg.Clock()
-	}
-	return s
-}
-
-// witnessFor is how long after a message from an active node this node tells others
-// that it is there. Two heartbeats may be late in a row. It is less than the failure
-// timeout, which is at least three heartbeats: when a silent node is given up, no
-// peer still claims that it is active.
-func (m *Member) witnessFor() time.Duration {
-	return min(m.cfg.Heartbeat*5/2, m.cfg.FailureTimeout-m.cfg.Heartbeat/4)
-}
-
-func (m *Member) status() Heartbeat {
-	s := Heartbeat{
-		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.known,
-		Stopping: m.stopping, CannotPersist: m.cannotPersist, NoSavedEpoch: m.noSavedEpoch, Diverged: m.actions.Diverged(), Paused: m.guard, Sync: m.cfg.Sync,
-		Ask: m.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
-	}
-	if m.role == Active {
-		s.Epoch = m.topEpoch()
-		if m.merging != nil && m.merging.begun {
-			s.Merging = m.merging.with + 1
-		}
-	}
-	for _, p := range m.peers {
-		if p.reached != live {
-			continue
-		}
-		s.Reach |= bit(p.id)
-		if p.st.Role == Active && m.now-p.heard <= m.witnessFor() {
-			s.Sees[p.id] = 1 + p.st.Merging
-		}
-	}
-	return s
 }

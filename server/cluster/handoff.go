@@ -321,3 +321,18 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 	p.st.Role = Standby // as its next heartbeat will say
 	m.becomeActive(s.epoch, s.start, true, "it was handed the role")
 }
+
+// stop decides when a node that was told to stop may end.
+func (m *Member) stop() {
+	if !m.stopping || m.done {
+		return
+	}
+	switch {
+	case m.modeSet && m.mode == Ending, m.modeSet && m.mode == Redirect && m.role != Active:
+		// The mode was set before, so all clients have been answered by it.
+		m.done = true
+		m.do().Done()
+	case m.role != Active && (m.handedTo < 0 || m.now-max(m.stopSince, m.lastActive) > m.cfg.FailureTimeout+time.Second):
+		m.finished = m.knownActive() < 0
+	}
+}

@@ -1,0 +1,140 @@
+package cluster
+
+import (
+	"log/slog"
+	"time"
+)
+
+// tell sends heartbeats: at their interval, at once to a peer that asked something,
+// and at once to all when something in them has changed.
+func (m *Member) tell() {
+	s := m.status()
+	news := s
+	news.Position.Pos = 0 // it changes all the time
+	changed := news != m.lastSent
+	m.lastSent = news
+	for _, p := range m.peers {
+		if !p.out.up || !changed && !p.answerNow && m.now < p.beatAt {
+			continue
+		}
+		p.answerNow = false
+		p.beatAt = m.now + m.cfg.Heartbeat
+		own := m.stamp(s)
+		own.Echo, own.Answer = p.theirBeat, p.theirAsk
+		if !p.in.up {
+			own.Echo = 0 // it came over a link that is down
+		}
+		m.send(p.id, &own)
+	}
+}
+
+// Hello is the first payload of a new link.
+func (m *Member) Hello() []byte {
+	hello := Hello{m.stamp(m.status()), []byte(m.Addr(m.cfg.Self)), []byte(m.list)}
+	return Append(nil, &hello)
+}
+
+// stamp completes a heartbeat that is about to be sent. Heartbeats are numbered by the
+// time, and no number is used twice.
+func (m *Member) stamp(s Heartbeat) Heartbeat {
+	m.beat = max(uint64(m.now), m.beat+1)
+	s.Beat = m.beat
+	if m.cfg.Clients != nil {
+		s.Clients = m.cfg.Clients(m.cfg.Incarnation)
+	}
+	if m.cfg.Clock != nil {
+		s.Clock = m.cfg.Clock()
+	}
+	return s
+}
+
+func (m *Member) status() Heartbeat {
+	s := Heartbeat{
+		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.known,
+		Stopping: m.stopping, CannotPersist: m.cannotPersist, NoSavedEpoch: m.noSavedEpoch, Diverged: m.actions.Diverged(), Paused: m.guard, Sync: m.cfg.Sync,
+		Ask: m.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
+	}
+	if m.role == Active {
+		s.Epoch = m.topEpoch()
+		if m.merging != nil && m.merging.begun {
+			s.Merging = m.merging.with + 1
+		}
+	}
+	for _, p := range m.peers {
+		if p.reached != live {
+			continue
+		}
+		s.Reach |= bit(p.id)
+		if p.st.Role == Active && m.now-p.heard <= m.witnessFor() {
+			s.Sees[p.id] = 1 + p.st.Merging
+		}
+	}
+	return s
+}
+
+// witnessFor is how long after a message from an active node this node tells others
+// that it is there. Two heartbeats may be late in a row. It is less than the failure
+// timeout, which is at least three heartbeats: when a silent node is given up, no
+// peer still claims that it is active.
+func (m *Member) witnessFor() time.Duration {
+	return min(m.cfg.Heartbeat*5/2, m.cfg.FailureTimeout-m.cfg.Heartbeat/4)
+}
+
+func (m *Member) receiveHello(p *peer, hello *Hello) {
+	p.advertise, p.list = string(hello.Advertise), string(hello.Peers)
+	m.receiveStatus(p, &hello.Heartbeat)
+}
+
+func (m *Member) receiveStatus(p *peer, s *Heartbeat) {
+	if m.cfg.MetClock != nil {
+		m.cfg.MetClock(s.Clock)
+	}
+	if s.Incarnation != p.incarnation || p.known && s.Beat <= p.theirBeat {
+		return // of an earlier process, or older than the last one
+	}
+	first := !p.known
+	if p.known && p.st.Role != s.Role {
+		m.skipped &^= bit(p.id)
+		m.due[p.id] = 0
+	}
+	p.known, p.st, p.theirBeat = true, *s, s.Beat
+	if s.Echo <= m.beat && Time(s.Echo) > m.startedAt {
+		p.echo = max(p.echo, min(Time(s.Echo), m.now))
+	}
+	if r := p.duplicate; r != nil && p.echo > r.at {
+		p.duplicate = nil
+		m.do().Ban(r.hello.Incarnation)
+		m.log(slog.LevelError, "duplicate node id: rejected the newer process", slog.Int("peer", int(p.id)))
+	}
+	if s.Ask > p.theirAsk {
+		p.theirAsk, p.answerNow = s.Ask, true
+	}
+	if s.Role == Active {
+		m.lastActive = m.now
+	}
+	if first {
+		m.checkList(p)
+	}
+	m.checkSettings(p)
+	if p.mismatch {
+		// Otherwise two active nodes that can't merge would take ever higher
+		// epochs in turn. The next epoch of this node is higher all the same.
+		m.tried = max(m.tried, s.Known.N, s.Epoch.N)
+	} else {
+		m.learn(s.Known)
+		m.learn(s.Epoch)
+	}
+	if p.feeding != 0 && m.role != Active && (s.Role == Active || m.seesOther(s)) {
+		// It has what it lacked, or receives it from the active node.
+		p.feeding = 0
+		m.do().Unfeed(p.id)
+	}
+}
+
+// seesOther reports whether a peer has a link to an active node other than this one.
+// It follows that one, and receives no stream from this node.
+func (m *Member) seesOther(s *Heartbeat) bool {
+	others := s.Sees
+	others[m.cfg.Self] = 0
+	return others != [MaxPeers]uint8{}
+}

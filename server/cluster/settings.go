@@ -1,0 +1,76 @@
+package cluster
+
+import (
+	"fmt"
+	"log/slog"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// checkList compares the lists of peers (CLUSTER.md 1.11).
+func (m *Member) checkList(p *peer) {
+	if p.list == m.list {
+		p.mismatch = false
+		return
+	}
+	err := m.listConflict(p.list)
+	p.mismatch = err != nil
+	switch {
+	case err != nil && m.role == Joining:
+		m.failList(p.id, p.list, err)
+	case err != nil:
+		m.log(slog.LevelError, "incompatible lists of peers: no data is exchanged", slog.Int("peer", int(p.id)),
+			slog.String("ours", m.list), slog.String("theirs", p.list), slog.String("difference", err.Error()))
+	default:
+		m.log(slog.LevelWarn, "lists of peers differ, but are compatible", slog.Int("peer", int(p.id)),
+			slog.String("ours", m.list), slog.String("theirs", p.list))
+	}
+}
+
+// listConflict returns why a peer's list conflicts with this node's, nil if it does
+// not.
+func (m *Member) listConflict(list string) error {
+	theirs, err := Parse(list)
+	if err != nil {
+		return err
+	}
+	return Compatible(m.cfg.Peers, theirs)
+}
+
+func (m *Member) failList(id uint8, list string, err error) {
+	m.do().Fail("the peers list of this node, " + m.list + ", is incompatible with that of the running node " + strconv.Itoa(int(id)) + ", " + list + ": " + err.Error())
+}
+
+// checkSettings logs which settings differ that should be the same on all nodes. It
+// is called for each heartbeat, as secrets can change while both nodes run.
+func (m *Member) checkSettings(p *peer) {
+	before := p.differs
+	p.differs = m.differences(&p.st)
+	for _, text := range p.differs {
+		if !slices.Contains(before, text) {
+			m.log(slog.LevelWarn, "peer has different settings", slog.Int("peer", int(p.id)), slog.String("difference", text))
+		}
+	}
+	if len(before) > 0 && len(p.differs) == 0 {
+		m.log(slog.LevelInfo, "peer has the same settings again", slog.Int("peer", int(p.id)))
+	}
+}
+
+// differences returns the settings that should be the same on the peer and are not.
+func (m *Member) differences(s *Heartbeat) (all []string) {
+	if s.Sync != m.cfg.Sync {
+		modes := map[bool]string{false: "async", true: "sync"}
+		all = append(all, fmt.Sprintf("--replication is %s there and %s here: use the same on all nodes, as the active node's setting counts", modes[s.Sync], modes[m.cfg.Sync]))
+	}
+	if theirs := time.Duration(s.FailureTimeout); theirs != m.cfg.FailureTimeout {
+		all = append(all, fmt.Sprintf("--failure-timeout is %v there and %v here: use the same on all nodes, or two may be active for a moment", theirs, m.cfg.FailureTimeout))
+	}
+	if m.cfg.Clients != nil {
+		ours := m.cfg.Clients(s.Incarnation)
+		if !slices.ContainsFunc(s.Clients[:], func(d uint64) bool { return d != 0 && slices.Contains(ours[:], d) }) {
+			all = append(all, "clients need another secret or certificate there than here: use the same --secret-file and --tls-client-ca on all nodes, or clients are refused after a failover")
+		}
+	}
+	return all
+}
