@@ -28,15 +28,15 @@ type candidacy struct {
 	start  uint32
 }
 
-// passive applies the rules of a node that is not active.
-func (m *Member) passive() {
+// standbyRules applies the rules of a node that is not active.
+func (m *Member) standbyRules() {
 	if m.prepared != nil && m.now-m.prepared.since > 2*m.cfg.FailureTimeout {
 		m.prepared = nil
 	}
 	if p := m.liveActive(); p != nil {
 		m.withdraw("another node is active")
-		m.deciding, m.skipped, m.due = false, 0, [16]Time{}
-		m.settle()
+		m.deciding, m.skipped, m.due = false, 0, [MaxPeers]Time{}
+		m.finishJoining()
 		m.followActive(p)
 		return
 	}
@@ -54,8 +54,8 @@ func (m *Member) passive() {
 	m.decide()
 }
 
-// settle makes a joining node a standby.
-func (m *Member) settle() {
+// finishJoining makes a joining node a standby.
+func (m *Member) finishJoining() {
 	if m.role == Joining {
 		m.role, m.why = Standby, "another node is active, or comes first"
 	}
@@ -67,7 +67,7 @@ func (m *Member) settle() {
 func (m *Member) liveActive() *peer {
 	var found *peer
 	for _, p := range m.peers {
-		if p.reached != live || p.st.Role != Active || p.mismatch {
+		if p.reached != live || p.state.Role != Active || p.mismatch {
 			continue
 		}
 		if m.follow != nil && m.follow.peer == p.id {
@@ -87,24 +87,24 @@ func (m *Member) Other() (id uint8, term replication.Epoch, ok bool) {
 	if p == nil {
 		return 0, replication.Epoch{}, false
 	}
-	return p.id, p.st.Position.Term, true
+	return p.id, p.state.Position.Term, true
 }
 
 // followActive asks the active node for its stream, unless that comes already.
 func (m *Member) followActive(p *peer) {
-	if f := m.follow; f != nil && f.peer == p.id && !f.pull && f.term == p.st.Position.Term {
+	if f := m.follow; f != nil && f.peer == p.id && !f.pull && f.term == p.state.Position.Term {
 		return
 	}
 	m.pull(p, false)
 	m.log(slog.LevelInfo, "following the active node", slog.Int("active", int(p.id)),
-		slog.Uint64("term", uint64(p.st.Position.Term.N)))
+		slog.Uint64("term", uint64(p.state.Position.Term.N)))
 }
 
 func (m *Member) pull(p *peer, fromDonor bool) {
 	m.streams++
 	m.follow = &following{
-		peer: p.id, stream: m.streams, term: p.st.Position.Term,
-		pull: fromDonor, since: m.now, target: p.st.Position,
+		peer: p.id, stream: m.streams, term: p.state.Position.Term,
+		pull: fromDonor, since: m.now, target: p.state.Position,
 	}
 	m.do().Follow(p.id, m.streams)
 	at := m.Position()
@@ -119,10 +119,10 @@ func (m *Member) pull(p *peer, fromDonor bool) {
 func (m *Member) decide() {
 	for _, p := range m.peers {
 		switch {
-		case p.mismatch && (p.reached == live && p.st.Role == Active || p.reached == gone && !p.refused):
+		case p.mismatch && (p.reached == live && p.state.Role == Active || p.reached == gone && !p.refused):
 			return // it may serve clients, and its tokens could equal this node's
 		case p.reached == undecided:
-			m.open = true
+			m.staleAnswers = true
 			if m.incompatiblePeer(p) && !p.out.up && !p.loggedIncompatible {
 				p.loggedIncompatible = true
 				m.log(slog.LevelWarn, "not becoming active: an incompatible peer answers and may be active",
@@ -131,45 +131,45 @@ func (m *Member) decide() {
 			return
 		}
 	}
-	if m.open {
+	if m.staleAnswers {
 		// The answers, and the epoch, may date from before a peer was given up.
 		// Another node may have become active since, and its tokens must not be
 		// greater than this node's.
-		m.open = false
-		if c := m.cand; c != nil && c.stored && m.take(toPromote) {
+		m.staleAnswers = false
+		if c := m.candidacy; c != nil && c.stored && m.takeEpoch(toPromote) {
 			c.stored = false
 		}
 		m.ask()
 	}
 	for _, p := range m.peers {
-		if p.reached == live && p.st.Answer < m.question {
+		if p.reached == live && p.state.Answer < m.question {
 			return
 		}
 	}
 	if m.witnessed() >= 0 {
 		m.withdraw("another node has a link to an active")
-		m.settle()
+		m.finishJoining()
 		return
 	}
 	best, term := m.choose()
 	if best != m.cfg.Self {
 		m.withdraw("another node comes first")
-		m.settle()
+		m.finishJoining()
 		m.await(best)
 		return
 	}
 	if m.pullMissing(term) {
 		return
 	}
-	switch c := m.cand; {
+	switch c := m.candidacy; {
 	case c == nil:
-		if !m.cannotPersist && m.take(toPromote) {
-			m.role, m.cand = Candidate, new(candidacy)
+		if !m.cannotPersist && m.takeEpoch(toPromote) {
+			m.role, m.candidacy = Candidate, new(candidacy)
 		}
 	case !c.stored:
 	case c.epoch.Less(m.known):
 		// A higher epoch became known meanwhile.
-		if m.take(toPromote) {
+		if m.takeEpoch(toPromote) {
 			c.stored = false
 		}
 	default:
@@ -186,13 +186,13 @@ func (m *Member) decide() {
 func (m *Member) choose() (best uint8, term replication.Epoch) {
 	term = m.Position().Term
 	for _, p := range m.peers {
-		if p.reached == live && !p.mismatch && term.Less(p.st.Position.Term) {
-			term = p.st.Position.Term
+		if p.reached == live && !p.mismatch && term.Less(p.state.Position.Term) {
+			term = p.state.Position.Term
 		}
 	}
 	bestRank, bestHas, found := 0, false, false
-	consider := func(id uint8, rank int, has, fit bool) {
-		if !fit || m.skipped&bit(id) != 0 {
+	consider := func(id uint8, rank int, has, eligible bool) {
+		if !eligible || m.skipped&bit(id) != 0 {
 			return
 		}
 		if !found || has && !bestHas || has == bestHas && rank < bestRank {
@@ -203,7 +203,7 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.cannotPersist)
 	for _, p := range m.peers {
 		if p.reached == live && !p.mismatch {
-			consider(p.id, p.rank, p.st.Position.Term == term, !p.st.CannotPersist && !p.st.Stopping)
+			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping)
 		}
 	}
 	if !found {
@@ -242,12 +242,12 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 	}
 	var donor *peer
 	for _, p := range m.peers {
-		at := p.st.Position
+		at := p.state.Position
 		if p.reached != live || p.mismatch || at.Term != term || m.failedDonor&bit(p.id) != 0 ||
 			mine.Term == term && at.Pos <= mine.Pos || at == (replication.Position{}) {
 			continue
 		}
-		if donor == nil || at.Pos > donor.st.Position.Pos {
+		if donor == nil || at.Pos > donor.state.Position.Pos {
 			donor = p
 		}
 	}
@@ -260,23 +260,23 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 }
 
 func (m *Member) candidateStored(e replication.Epoch, start uint32, err error) {
-	if m.cand == nil {
+	if m.candidacy == nil {
 		return
 	}
 	if err != nil {
 		m.withdraw("its epoch can't be stored")
 		return
 	}
-	*m.cand = candidacy{true, e, start}
+	*m.candidacy = candidacy{true, e, start}
 	m.ask() // once more, as another node may have become active
 }
 
 // withdraw ends a candidacy. Its epoch is not used again.
 func (m *Member) withdraw(why string) {
-	if m.cand == nil {
+	if m.candidacy == nil {
 		return
 	}
-	m.cand, m.role, m.deciding = nil, Standby, false
+	m.candidacy, m.role, m.deciding = nil, Standby, false
 	m.log(slog.LevelInfo, "this node does not become active", slog.String("reason", why))
 }
 
@@ -300,11 +300,11 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.role, m.term, m.epoch, m.ahead, m.sawHigherEpoch = Active, e, e, replication.Epoch{}, false
 	m.do().Promote(e, start, m.forkPoint, gap)
 	m.learn(e)
-	m.cand, m.follow, m.prepared, m.merging, m.handoff = nil, nil, nil, nil, nil
-	m.deciding, m.guard, m.wantNext = false, false, false
-	m.handedTo, m.skipped, m.due = -1, 0, [16]Time{}
+	m.candidacy, m.follow, m.prepared, m.merging, m.handoff = nil, nil, nil, nil, nil
+	m.deciding, m.unconfirmed, m.wantNext = false, false, false
+	m.handedTo, m.skipped, m.due = -1, 0, [MaxPeers]Time{}
 	m.handoffAfter, m.handoffPause = 0, 0
-	m.met, m.higher = 0, false
+	m.splitSince, m.higher = 0, false
 	m.noSavedEpoch = false
 	for _, p := range m.peers {
 		p.eligible, p.behind, p.acked = 0, 0, replication.Position{}
@@ -327,20 +327,20 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.log(level, "this node is active", slog.String("reason", why), slog.Uint64("epoch", uint64(e.N)),
 		slog.Uint64("fork_term", uint64(m.forkPoint.Term.N)), slog.Uint64("fork_position", m.forkPoint.Pos))
 	for _, p := range m.peers {
-		if !p.mismatch && m.forkPoint.Term.Less(p.st.Position.Term) {
+		if !p.mismatch && m.forkPoint.Term.Less(p.state.Position.Term) {
 			m.log(slog.LevelWarn, "an unreachable node had a newer lock table: its latest locks are lost", slog.Int("peer", int(p.id)),
-				slog.Uint64("its_term", uint64(p.st.Position.Term.N)))
+				slog.Uint64("its_term", uint64(p.state.Position.Term.N)))
 		}
 	}
 }
 
 // stepDown makes an active node a standby at the position.
 func (m *Member) stepDown(level slog.Level, at replication.Position, why string, attrs ...slog.Attr) {
-	m.role, m.guard, m.merging, m.handoff, m.deciding = Standby, false, nil, nil, false
+	m.role, m.unconfirmed, m.merging, m.handoff, m.deciding = Standby, false, nil, nil, false
 	if m.handedTo < 0 {
 		m.stepDowns++
 	} else {
-		m.given++
+		m.handedOff++
 	}
 	m.why = why
 	m.lastActive = m.now

@@ -16,9 +16,9 @@ func (m *Member) ineligible(p *peer) string {
 		return "is unreachable"
 	case p.mismatch:
 		return "has an incompatible list of peers"
-	case p.st.Stopping && !broken.Rule("stopping-successor"):
+	case p.state.Stopping && !broken.Rule("stopping-successor"):
 		return "is stopping"
-	case p.st.CannotPersist:
+	case p.state.CannotPersist:
 		return "can't store epochs: see its log, and its state directory"
 	}
 	return ""

@@ -22,9 +22,9 @@ const (
 	toPromote
 	toPrepare
 	toOvertake // a higher one is known
-	toGoOn     // the tokens of the present one run out
+	toReserve  // the tokens of the present one run out
 	toRenew    // a peer may have used one that nobody remembers
-	toProve    // that the disk works again
+	toTestDisk // after a failed write
 )
 
 // learn notes an epoch that another node knows.
@@ -37,10 +37,6 @@ func (m *Member) learn(e replication.Epoch) {
 		m.tried = max(m.tried, e.N)
 	}
 }
-
-// behindKnown reports whether another node may have used a higher epoch than that
-// of this node's tokens.
-func (m *Member) behindKnown() bool { return m.sawHigherEpoch }
 
 // topEpoch is the highest epoch that this active node uses, or has taken to use
 // next.
@@ -66,13 +62,13 @@ func (m *Member) storeKnown() {
 		m.storing = true
 		m.do().StoreEpoch(m.known)
 	case m.cannotPersist && m.role != Active:
-		m.take(toProve)
+		m.takeEpoch(toTestDisk)
 	}
 }
 
 // StoredEpoch reports the result of StoreEpoch.
 func (m *Member) StoredEpoch(now Time, e replication.Epoch, err error) {
-	m.pass(now)
+	m.advanceClock(now)
 	m.storing = false
 	m.tryAt = m.now + tryStoreEvery
 	if err != nil {
@@ -80,11 +76,11 @@ func (m *Member) StoredEpoch(now Time, e replication.Epoch, err error) {
 	} else if m.stored.Less(e) {
 		m.stored = e
 	}
-	m.setFit(err)
+	m.notePersisted(err)
 	m.step()
 }
 
-func (m *Member) setFit(err error) {
+func (m *Member) notePersisted(err error) {
 	switch {
 	case err != nil && !m.cannotPersist:
 		m.cannotPersist = true
@@ -103,8 +99,8 @@ func (m *Member) setFit(err error) {
 // them must be on disk first.
 func (m *Member) mayAck() bool { return !m.stored.Less(m.known) }
 
-// take starts to take an epoch, and reports whether it could.
-func (m *Member) take(why purpose) bool {
+// takeEpoch starts to take an epoch, and reports whether it could.
+func (m *Member) takeEpoch(why purpose) bool {
 	if m.taking != noPurpose || m.now < m.takeAt {
 		return false
 	}
@@ -117,7 +113,7 @@ func (m *Member) take(why purpose) bool {
 // TookEpoch reports the result of TakeEpoch. The number is not used again, even
 // after an error.
 func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint32, err error) {
-	m.pass(now)
+	m.advanceClock(now)
 	if op != m.takeOp {
 		return
 	}
@@ -129,7 +125,7 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 	} else if m.stored.Less(e) {
 		m.stored, m.tryAt = e, m.now+tryStoreEvery
 	}
-	m.setFit(err)
+	m.notePersisted(err)
 	switch why {
 	case toPromote:
 		m.candidateStored(e, start, err)
@@ -139,20 +135,20 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 		if m.role != Active || e.N == 0 && err == nil {
 			break
 		}
-		if err == nil && why != toGoOn && e.Less(m.known) {
+		if err == nil && why != toReserve && e.Less(m.known) {
 			m.sawHigherEpoch = true // a higher one has turned up since
 			break
 		}
 		if err != nil {
-			if why == toGoOn {
+			if why == toReserve {
 				m.handoffAfter = 0 // another node must take over soon
 			}
 			break
 		}
-		if why == toGoOn {
+		if why == toReserve {
 			m.wantNext = false
 		}
-		if why == toGoOn {
+		if why == toReserve {
 			if m.ahead.N != 0 {
 				m.epoch = m.ahead // its tokens run out now
 			}
@@ -161,9 +157,9 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 			m.epoch, m.ahead, m.sawHigherEpoch = e, replication.Epoch{}, e.Less(m.known)
 		}
 		m.learn(e)
-		m.do().UseEpoch(e, start, why == toGoOn)
+		m.do().UseEpoch(e, start, why == toReserve)
 		m.log(slog.LevelInfo, "took an epoch", slog.Uint64("epoch", uint64(e.N)), slog.String("reason", map[purpose]string{
-			toOvertake: "a higher one was known", toGoOn: "to have one ahead of need", toRenew: "a node came without an epoch file",
+			toOvertake: "a higher one was known", toReserve: "to have one ahead of need", toRenew: "a node came without an epoch file",
 		}[why]))
 	}
 	m.step()
@@ -171,26 +167,26 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 
 // WantEpoch reports that 7/8 of the tokens of the epoch are used.
 func (m *Member) WantEpoch(now Time) {
-	m.pass(now)
+	m.advanceClock(now)
 	m.wantNext = true
 	m.step()
 }
 
-// overtakeKnown takes a new epoch when this node does not use the highest known
+// updateEpoch takes a new epoch when this node does not use the highest known
 // one, and when its tokens run out.
-func (m *Member) overtakeKnown() {
-	if m.guard {
+func (m *Member) updateEpoch() {
+	if m.unconfirmed {
 		return
 	}
 	switch {
-	case m.behindKnown():
+	case m.sawHigherEpoch:
 		// Of two active nodes the one of lower priority is about to step down.
 		// Until then they would take ever higher epochs in turn.
 		if !m.higher && !m.activeComing() {
-			m.take(toOvertake)
+			m.takeEpoch(toOvertake)
 		}
 	case m.wantNext:
-		m.take(toGoOn)
+		m.takeEpoch(toReserve)
 	default:
 		m.renew()
 	}
@@ -205,7 +201,7 @@ const renewAfter = time.Second + 10*time.Millisecond
 // of the clock, they are above that one too. Going further ahead would do harm:
 // nodes that all lose their disks could choose lower epochs than before.
 func (m *Member) renew() {
-	if !m.epochForgotten(renewAfter) || !m.take(toRenew) {
+	if !m.epochForgotten(renewAfter) || !m.takeEpoch(toRenew) {
 		return
 	}
 	for _, p := range m.peers {
@@ -219,7 +215,7 @@ func (m *Member) renew() {
 // an epoch file, and for which no epoch was taken yet.
 func (m *Member) epochForgotten(d time.Duration) bool {
 	for _, p := range m.peers {
-		if p.reached == live && p.st.NoSavedEpoch && p.renewedFor != p.incarnation && m.now-p.began > d {
+		if p.reached == live && p.state.NoSavedEpoch && p.renewedFor != p.incarnation && m.now-p.began > d {
 			return true
 		}
 	}

@@ -18,12 +18,12 @@ type peer struct {
 	dialed   Time // when the last dial began
 	nextDial Time
 
-	incarnation, before uint64   // of the present process, and of the one before it
-	known               bool     // st is of this incarnation
-	advertise, list     string   // its address and its list of peers, from its latest hello
-	differs             []string // settings that differ, as logged
-	st                  Heartbeat
-	mismatch            bool // its list of peers is incompatible
+	incarnation, before uint64    // of the present process, and of the one before it
+	known               bool      // state is of this incarnation
+	advertise, list     string    // its address and its list of peers, from its latest hello
+	differs             []string  // settings that differ, as logged
+	state               Heartbeat // its latest one
+	mismatch            bool      // its list of peers is incompatible
 
 	heard     Time // when the last message or data came
 	echo      Time // when this node sent the latest heartbeat that the peer has echoed
@@ -91,7 +91,7 @@ func (m *Member) reach(p *peer) reach {
 	if p.died() && !p.in.up && !p.out.up {
 		return gone
 	}
-	if m.incompatiblePeer(p) && m.hasNothing() {
+	if m.incompatiblePeer(p) && m.hasNoTable() {
 		// It may serve clients. There is no link because settings differ, most
 		// likely those of this node, which has just started. A node with a table
 		// ignores such a peer: otherwise any process at the address of a peer
@@ -128,14 +128,14 @@ func (m *Member) incompatiblePeer(p *peer) bool {
 	return p.reached != live && p.incompatible > 0 && m.now-p.incompatible <= 2*m.cfg.FailureTimeout && !broken.Rule("incompatible-peers-are-gone")
 }
 
-// hasNothing reports whether this node has no table of any term, as after its start.
-func (m *Member) hasNothing() bool {
+// hasNoTable reports whether this node has no table of any term, as after its start.
+func (m *Member) hasNoTable() bool {
 	return m.role != Active && m.Position() == (replication.Position{}) && !m.actions.Diverged()
 }
 
-// links dials peers without a link, and resets silent links. A message that such a
+// checkLinks dials peers without a link, and resets silent links. A message that such a
 // link delivered late, such as a Go, would do harm.
-func (m *Member) links() {
+func (m *Member) checkLinks() {
 	for _, p := range m.peers {
 		was := p.reached
 		p.reached = m.reach(p)
@@ -143,14 +143,14 @@ func (m *Member) links() {
 		case p.reached == live:
 			p.oneWay, p.incompatible, p.loggedIncompatible = false, 0, false
 			if !p.linked {
-				m.log(slog.LevelInfo, "peer connected", slog.Int("peer", int(p.id)), slog.String("role", p.st.Role.String()))
+				m.log(slog.LevelInfo, "peer connected", slog.Int("peer", int(p.id)), slog.String("role", p.state.Role.String()))
 			}
 			p.linked = true
 			m.noteStarved(p)
 		case p.reached == gone && was != gone:
 			p.loggedIncompatible = false
 			if m.deciding && was == live && m.now-m.asked > m.witnessFor() {
-				m.open = true // the other peers answered while it was silent
+				m.staleAnswers = true // the other peers answered while it was silent
 			}
 			if p.out.up || p.in.up {
 				// Otherwise a one-way link would make the peer undecided again and
@@ -241,7 +241,7 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 			return
 		case out:
 			r := p.duplicate
-			m.newInstance(p, hello.Incarnation)
+			m.newIncarnation(p, hello.Incarnation)
 			if r != nil && r.hello.Incarnation == hello.Incarnation {
 				p.in = r.link
 			}
@@ -253,7 +253,7 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 			p.duplicate, p.answerNow = &duplicate{link{true, gen}, hello, Time(m.beat)}, true
 			return
 		default:
-			m.newInstance(p, hello.Incarnation)
+			m.newIncarnation(p, hello.Incarnation)
 			if stale {
 				m.cut(p) // the connection is to the process before
 				return
@@ -279,8 +279,8 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 	m.receiveHello(p, hello)
 }
 
-// newInstance forgets what the previous process of the peer has said.
-func (m *Member) newInstance(p *peer, incarnation uint64) {
+// newIncarnation forgets what the previous process of the peer has said.
+func (m *Member) newIncarnation(p *peer, incarnation uint64) {
 	if p.incarnation != 0 {
 		if incarnation == p.before {
 			// The older process still runs, so there are two.
@@ -332,7 +332,7 @@ func (m *Member) adoptDuplicate(p *peer) {
 	if r == nil {
 		return
 	}
-	m.newInstance(p, r.hello.Incarnation)
+	m.newIncarnation(p, r.hello.Incarnation)
 	p.in = r.link
 	p.refused = false
 	m.receiveHello(p, r.hello)

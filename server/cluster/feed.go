@@ -15,7 +15,7 @@ import (
 type feeds struct {
 	fed      atomic.Uint32 // ids of the peers with data, as bits
 	offering atomic.Uint32 // ids of the peers with an offer
-	each     [16]struct {
+	each     [MaxPeers]struct {
 		mu     sync.Mutex
 		sender *replication.Sender
 		stream uint64

@@ -53,25 +53,25 @@ type prepared struct {
 func (m *Member) handOff() {
 	h := m.handoff
 	if h == nil {
-		if m.guard || m.merging != nil || m.now < m.handoffAfter && !m.stopTimedOut() || m.behindKnown() && !m.cannotPersist {
+		if m.unconfirmed || m.merging != nil || m.now < m.handoffAfter && !m.stopTimedOut() || m.sawHigherEpoch && !m.cannotPersist {
 			return
 		}
 		p, why, failback := m.successor()
 		if p == nil || failback && (m.taking != noPurpose || m.epochForgotten(0)) {
 			return // an epoch that is taken meanwhile would abort it
 		}
-		m.handoffs++
-		m.handoff = &handoff{id: m.handoffs, to: p.id, why: why, failback: failback, since: m.now}
-		m.send(p.id, &Prepare{m.handoffs, m.known})
+		m.handoffID++
+		m.handoff = &handoff{id: m.handoffID, to: p.id, why: why, failback: failback, since: m.now}
+		m.send(p.id, &Prepare{m.handoffID, m.known})
 		return
 	}
 	p := m.byID[h.to]
 	switch {
 	case p.reached != live || p.feeding == 0:
 		m.abortHandoff("the successor is unreachable")
-	case p.st.Stopping && !broken.Rule("stopping-successor"):
+	case p.state.Stopping && !broken.Rule("stopping-successor"):
 		m.abortHandoff("the successor is stopping")
-	case m.behindKnown() && !m.cannotPersist:
+	case m.sawHigherEpoch && !m.cannotPersist:
 		m.abortHandoff("another node knows a higher epoch")
 	case m.merging != nil:
 		m.abortHandoff("another node is active too")
@@ -87,7 +87,7 @@ func (m *Member) handOff() {
 	case h.prepared && m.mode == Freeze && p.acked == m.Position() && (!h.failback || m.commitPosition() >= m.Position().Pos):
 		// A failback is not urgent, so it waits for all standbys in sync. One that
 		// lacks a record would need the whole table again.
-		m.give(h, p)
+		m.sendGo(h, p)
 	}
 }
 
@@ -96,8 +96,8 @@ func (m *Member) pauseHandoffs() {
 	m.handoffAfter = m.now + m.handoffPause
 }
 
-// give sends Go, and with it the role.
-func (m *Member) give(h *handoff, p *peer) {
+// sendGo sends Go, and with it the role.
+func (m *Member) sendGo(h *handoff, p *peer) {
 	at := m.Position()
 	m.send(p.id, &Go{h.id, at})
 	m.handedTo = int(p.id)
@@ -126,7 +126,7 @@ func (m *Member) successor() (p *peer, why string, failback bool) {
 	switch {
 	case m.stopping:
 		return m.stopSuccessor(), "it is stopping", false
-	case m.cannotPersist && (m.wantNext || m.behindKnown()):
+	case m.cannotPersist && (m.wantNext || m.sawHigherEpoch):
 		return m.best(m.closeBehind), "it can't store an epoch", false
 	case m.cfg.FailbackDelay >= 0:
 		return m.failbackSuccessor(), "a node of higher priority is back", true
@@ -178,7 +178,7 @@ func (m *Member) stopSuccessor() *peer {
 	}
 	m.finished = true
 	lost := "all locks are lost"
-	if m.best(func(p *peer) bool { return p.st.Position.Term == m.Position().Term }) != nil {
+	if m.best(func(p *peer) bool { return p.state.Position.Term == m.Position().Term }) != nil {
 		lost = "locks that no standby has are lost"
 	}
 	m.log(slog.LevelWarn, "no node can take over: "+lost, slog.String("reason", m.noSuccessor()))
@@ -214,13 +214,13 @@ func (m *Member) notReady(p *peer, reach uint16) string {
 	if b := m.ineligible(p); b != "" {
 		return b
 	}
-	if p.st.Paused {
+	if p.state.Paused {
 		return "was paused, and waits for answers from all nodes"
 	}
 	if b := m.lacks(p); b != "" {
 		return b
 	}
-	if there := p.st.Reach | bit(p.id); there|reach != there {
+	if there := p.state.Reach | bit(p.id); there|reach != there {
 		return "can't reach all nodes that this one can reach"
 	}
 	if m.cfg.Sync && m.cannotPersist {
@@ -265,7 +265,7 @@ func (m *Member) receivePrepare(p *peer, msg *Prepare) {
 	}
 	m.learn(msg.Above)
 	f := m.follow
-	if m.role != Standby || m.stopping && !broken.Rule("stopping-successor") || m.cannotPersist || f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.take(toPrepare) {
+	if m.role != Standby || m.stopping && !broken.Rule("stopping-successor") || m.cannotPersist || f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.takeEpoch(toPrepare) {
 		m.send(p.id, &Prepared{ID: msg.ID})
 		return
 	}
@@ -318,12 +318,12 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 		return
 	}
 	m.lastActive = m.now
-	p.st.Role = Standby // as its next heartbeat will say
+	p.state.Role = Standby // as its next heartbeat will say
 	m.becomeActive(s.epoch, s.start, true, "it was handed the role")
 }
 
-// stop decides when a node that was told to stop may end.
-func (m *Member) stop() {
+// finishStop decides when a node that was told to stop may end.
+func (m *Member) finishStop() {
 	if !m.stopping || m.done {
 		return
 	}

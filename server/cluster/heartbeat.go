@@ -5,10 +5,10 @@ import (
 	"time"
 )
 
-// tell sends heartbeats: at their interval, at once to a peer that asked something,
+// sendHeartbeats sends heartbeats: at their interval, at once to a peer that asked something,
 // and at once to all when something in them has changed.
-func (m *Member) tell() {
-	s := m.status()
+func (m *Member) sendHeartbeats() {
+	s := m.heartbeat()
 	news := s
 	news.Position.Pos = 0 // it changes all the time
 	changed := news != m.lastSent
@@ -30,7 +30,7 @@ func (m *Member) tell() {
 
 // Hello is the first payload of a new link.
 func (m *Member) Hello() []byte {
-	hello := Hello{m.stamp(m.status()), []byte(m.Addr(m.cfg.Self)), []byte(m.list)}
+	hello := Hello{m.stamp(m.heartbeat()), []byte(m.Addr(m.cfg.Self)), []byte(m.list)}
 	return Append(nil, &hello)
 }
 
@@ -48,10 +48,10 @@ func (m *Member) stamp(s Heartbeat) Heartbeat {
 	return s
 }
 
-func (m *Member) status() Heartbeat {
+func (m *Member) heartbeat() Heartbeat {
 	s := Heartbeat{
 		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.known,
-		Stopping: m.stopping, CannotPersist: m.cannotPersist, NoSavedEpoch: m.noSavedEpoch, Diverged: m.actions.Diverged(), Paused: m.guard, Sync: m.cfg.Sync,
+		Stopping: m.stopping, CannotPersist: m.cannotPersist, NoSavedEpoch: m.noSavedEpoch, Diverged: m.actions.Diverged(), Paused: m.unconfirmed, Sync: m.cfg.Sync,
 		Ask: m.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
 	}
 	if m.role == Active {
@@ -65,8 +65,8 @@ func (m *Member) status() Heartbeat {
 			continue
 		}
 		s.Reach |= bit(p.id)
-		if p.st.Role == Active && m.now-p.heard <= m.witnessFor() {
-			s.Sees[p.id] = 1 + p.st.Merging
+		if p.state.Role == Active && m.now-p.heard <= m.witnessFor() {
+			s.Sees[p.id] = 1 + p.state.Merging
 		}
 	}
 	return s
@@ -82,10 +82,10 @@ func (m *Member) witnessFor() time.Duration {
 
 func (m *Member) receiveHello(p *peer, hello *Hello) {
 	p.advertise, p.list = string(hello.Advertise), string(hello.Peers)
-	m.receiveStatus(p, &hello.Heartbeat)
+	m.receiveHeartbeat(p, &hello.Heartbeat)
 }
 
-func (m *Member) receiveStatus(p *peer, s *Heartbeat) {
+func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	if m.cfg.MetClock != nil {
 		m.cfg.MetClock(s.Clock)
 	}
@@ -93,11 +93,11 @@ func (m *Member) receiveStatus(p *peer, s *Heartbeat) {
 		return // of an earlier process, or older than the last one
 	}
 	first := !p.known
-	if p.known && p.st.Role != s.Role {
+	if p.known && p.state.Role != s.Role {
 		m.skipped &^= bit(p.id)
 		m.due[p.id] = 0
 	}
-	p.known, p.st, p.theirBeat = true, *s, s.Beat
+	p.known, p.state, p.theirBeat = true, *s, s.Beat
 	if s.Echo <= m.beat && Time(s.Echo) > m.startedAt {
 		p.echo = max(p.echo, min(Time(s.Echo), m.now))
 	}

@@ -43,7 +43,7 @@ func TestIncompatible(t *testing.T) {
 			if n.m != nil && n.mode == Serve {
 				serves = n
 			}
-			if n.m != nil && !n.m.hasNothing() {
+			if n.m != nil && !n.m.hasNoTable() {
 				has = n
 			}
 		}

@@ -16,7 +16,7 @@ func (m *Member) awaitStandbys() {
 	}
 	for _, p := range m.peers {
 		p.behind = 0
-		if p.reached == live && !p.mismatch && !p.st.Stopping {
+		if p.reached == live && !p.mismatch && !p.state.Stopping {
 			m.inSync |= bit(p.id)
 		}
 	}
@@ -63,7 +63,7 @@ func (m *Member) commitPosition() uint64 {
 // noteBehind notes since when each peer has lacked a record. It returns the peers
 // that lack none, or that have just applied such a record within the sync timeout.
 func (m *Member) noteBehind() (keepUp uint16) {
-	if m.guard {
+	if m.unconfirmed {
 		return 0
 	}
 	at := m.Position().Pos
@@ -90,15 +90,15 @@ func (m *Member) noteBehind() (keepUp uint16) {
 // answers are delayed by one more sync timeout. Waiting longer would be worse: after
 // a fault of all standbys none would be in sync.
 func (m *Member) keepInSync(keepUp uint16) {
-	if !m.cfg.Sync || m.guard {
+	if !m.cfg.Sync || m.unconfirmed {
 		return
 	}
 	members := m.inSync
 	for _, p := range m.peers {
-		ok := p.reached == live && !p.mismatch && !p.st.Stopping
+		ok := p.reached == live && !p.mismatch && !p.state.Stopping
 		lags := p.behind != 0 && m.now-p.behind > m.cfg.SyncTimeout
 		switch in := members&bit(p.id) != 0; {
-		case in && (lags || p.reached == gone || p.st.Stopping):
+		case in && (lags || p.reached == gone || p.state.Stopping):
 			members &^= bit(p.id)
 			m.log(slog.LevelWarn, "standby no longer in sync", slog.Int("peer", int(p.id)))
 		case !in && ok && keepUp&bit(p.id) != 0 && !broken.Rule("dropped-for-good"):

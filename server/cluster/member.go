@@ -61,7 +61,7 @@ type Member struct {
 	rank  int    // of this node
 	list  string // Config.Peers
 	peers []*peer
-	byID  [16]*peer
+	byID  [MaxPeers]*peer
 
 	now       Time
 	beat      uint64 // number of the last heartbeat
@@ -76,8 +76,8 @@ type Member struct {
 	sawHigherEpoch bool                 // Active: another node knows a higher epoch
 
 	// pause.go
-	resumedAt Time // end of the last pause; the start counts as one
-	guard     bool // Active: another node may have taken over during the pause
+	resumedAt   Time // end of the last pause; the start counts as one
+	unconfirmed bool // Active: another node may have taken over during the pause
 
 	// epoch.go
 	known         replication.Epoch // the highest known one
@@ -94,21 +94,21 @@ type Member struct {
 	noSavedEpoch  bool // this node started without an epoch file
 
 	// election.go
-	deciding    bool
-	question    uint64
-	asked       Time // when the question was asked
-	open        bool // the others answered while one peer was undecided, so their answers may be old
-	failedDonor uint16
-	due         [16]Time // since when each node should have become active
-	skipped     uint16   // ids of nodes that did not, though due
-	cand        *candidacy
-	follow      *following
-	streams     uint64
-	lastActive  Time // when an active node was last heard
+	deciding     bool
+	question     uint64
+	asked        Time // when the question was asked
+	staleAnswers bool // the others answered while one peer was undecided, so their answers may be old
+	failedDonor  uint16
+	due          [MaxPeers]Time // since when each node should have become active
+	skipped      uint16         // ids of nodes that did not, though due
+	candidacy    *candidacy
+	follow       *following
+	streams      uint64
+	lastActive   Time // when an active node was last heard
 
 	// handoff.go
 	handoff      *handoff
-	handoffs     uint64
+	handoffID    uint64
 	handoffAfter Time
 	handoffPause time.Duration
 	prepared     *prepared
@@ -121,23 +121,23 @@ type Member struct {
 	done         bool
 
 	// splitbrain.go
-	merging *merging
-	halt    bool // the table must be frozen, to be merged by another node
-	met     Time // since when another active node has been seen, 0 if none is
-	higher  bool // another active node has higher priority
+	merging    *merging
+	halt       bool // the table must be frozen, to be merged by another node
+	splitSince Time // since when another active node has been seen, 0 if none is
+	higher     bool // another active node has higher priority
 
 	// insync.go
 	inSync    uint16 // the standbys that must have applied a change before it is answered
 	committed uint64 // as last passed to the table
 
-	promotions, given, stepDowns, conflicts uint64 // for the status
+	promotions, handedOff, stepDowns, conflicts uint64 // for the status
 
-	lastSent Heartbeat // as last sent to all
-	mode     Mode
-	modeAt   int
-	modeSet  bool
-	idle     bool // clients are neither served nor redirected to an active node whose table this node has
-	useful   Time // when idle was last false
+	lastSent   Heartbeat // as last sent to all
+	mode       Mode
+	modeAt     int
+	modeSet    bool
+	idle       bool // clients are neither served nor redirected to an active node whose table this node has
+	lastUseful Time // when idle was last false
 
 	// Standby: when it last applied a change or lacked none, and its position then.
 	applied   Time
@@ -154,7 +154,7 @@ func New(cfg Config, env Environment, table Table, now Time) *Member {
 
 func newMember(cfg Config, a actions, now Time) *Member {
 	m := &Member{
-		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, lastActive: now, useful: now,
+		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, lastActive: now, lastUseful: now,
 		known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N,
 		noSavedEpoch: cfg.Known.N == 0, handedTo: -1,
 		failbackWait: cfg.FailbackDelay, committed: 1<<64 - 1,
@@ -215,14 +215,14 @@ func (m *Member) LastLook() Time { return m.now }
 
 // Tick lets time pass.
 func (m *Member) Tick(now Time) {
-	m.pass(now)
+	m.advanceClock(now)
 	m.step()
 	m.actions.NoteShared(m.everywhere)
 }
 
 // Stop makes the node hand off its role; Environment.Done follows.
 func (m *Member) Stop(now Time) {
-	m.pass(now)
+	m.advanceClock(now)
 	if !m.stopping {
 		m.stopping, m.stopSince = true, m.now
 	}
@@ -237,7 +237,7 @@ var errHello = errors.New("it answers, but its first message can't be read: run 
 // identifies it. A hello that can't be read is an error: the connection is
 // reset, and if this node dialed it, the dial has failed.
 func (m *Member) LinkUp(now Time, peer uint8, out bool, gen uint64, hello []byte) error {
-	m.pass(now)
+	m.advanceClock(now)
 	defer m.step()
 	msg, err := Decode(hello)
 	if hello, ok := msg.(*Hello); err == nil && ok {
@@ -255,7 +255,7 @@ func (m *Member) LinkUp(now Time, peer uint8, out bool, gen uint64, hello []byte
 // LinkDown reports the end of a connection. ended: the peer's kernel closed it
 // in good order, as it does when a process ends.
 func (m *Member) LinkDown(now Time, peer uint8, out bool, gen uint64, ended bool) {
-	m.pass(now)
+	m.advanceClock(now)
 	m.linkDown(peer, out, gen, ended)
 	m.step()
 }
@@ -264,7 +264,7 @@ func (m *Member) LinkDown(now Time, peer uint8, out bool, gen uint64, ended bool
 // listens there. incompatible: a node answered, but no link is possible. If
 // neither is set there was no answer.
 func (m *Member) DialFailed(now Time, peer uint8, refused, incompatible bool) {
-	m.pass(now)
+	m.advanceClock(now)
 	m.dialFailed(peer, refused, incompatible)
 	m.step()
 }
@@ -279,7 +279,7 @@ func (m *Member) Receive(now Time, peer uint8, payload []byte) {
 	}
 	msg, err := Decode(payload)
 	if err != nil {
-		m.pass(now)
+		m.advanceClock(now)
 		m.log(slog.LevelError, "can't read a peer's message", slog.Int("peer", int(peer)))
 		m.reset(peer)
 		m.step()
@@ -295,7 +295,7 @@ func (m *Member) Receive(now Time, peer uint8, payload []byte) {
 }
 
 func (m *Member) receive(now Time, id uint8, msg Message) {
-	m.pass(now)
+	m.advanceClock(now)
 	p := m.byID[id]
 	if p == nil {
 		return
@@ -303,7 +303,7 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 	p.heard = m.now
 	switch msg := msg.(type) {
 	case *Heartbeat:
-		m.receiveStatus(p, msg)
+		m.receiveHeartbeat(p, msg)
 	case *Join:
 		switch {
 		case msg.Stream != 0:
@@ -328,10 +328,10 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 // streamed notes that a frame of the stream came from a peer, with an epoch if
 // it had one. An error means that the stream can't be continued.
 func (m *Member) streamed(now Time, id uint8, epoch replication.Epoch, err error) {
-	m.pass(now)
+	m.advanceClock(now)
 	if p := m.byID[id]; p != nil {
 		p.heard = m.now
-		if p.known && p.st.Role == Active {
+		if p.known && p.state.Role == Active {
 			m.lastActive = m.now
 		}
 	}
@@ -345,7 +345,7 @@ func (m *Member) streamed(now Time, id uint8, epoch replication.Epoch, err error
 
 // Overrun reports that Next found a peer too slow for its stream.
 func (m *Member) Overrun(now Time, peer uint8, stream uint64) {
-	m.pass(now)
+	m.advanceClock(now)
 	if p := m.byID[peer]; p != nil && p.feeding == stream {
 		m.overrun(p)
 	}
@@ -365,30 +365,30 @@ func (m *Member) step() {
 }
 
 func (m *Member) applyRules() {
-	m.links()
+	m.checkLinks()
 	m.storeKnown()
-	m.checkGuard()
+	m.confirmRole()
 	if m.role == Active {
-		m.active()
+		m.activeRules()
 	} else {
-		m.passive()
+		m.standbyRules()
 	}
 	if m.role == Active {
 		m.keepInSync(m.noteBehind())
 	}
-	m.feed()
-	m.stop()
+	m.startStreams()
+	m.finishStop()
 	m.setMode()
-	m.tell()
+	m.sendHeartbeats()
 }
 
-// active applies the rules of an active node.
-func (m *Member) active() {
+// activeRules applies the rules of an active node.
+func (m *Member) activeRules() {
 	m.resolveSplitBrain()
 	if m.role != Active {
 		return
 	}
-	m.overtakeKnown()
+	m.updateEpoch()
 	m.handOff()
 }
 

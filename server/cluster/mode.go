@@ -22,16 +22,16 @@ var modeNames = [...]string{"hold", "freeze", "serve", "redirect", "refuse", "en
 
 func (m Mode) String() string { return modeNames[m] }
 
-// answer returns the mode, and the id for Redirect. Nothing else decides whether
+// chooseMode returns the mode, and the id for Redirect. Nothing else decides whether
 // clients are answered.
-func (m *Member) answer() (Mode, int) {
+func (m *Member) chooseMode() (Mode, int) {
 	if m.role == Active {
 		switch {
 		case m.finished:
 			return Ending, 0
-		case m.guard, // another node may be active since the pause
+		case m.unconfirmed, // another node may be active since the pause
 			m.halt, m.merging != nil, // another node is active
-			m.behindKnown(),                        // another node may have granted greater tokens
+			m.sawHigherEpoch,                       // another node may have granted greater tokens
 			m.handoff != nil && m.handoff.prepared: // the table must stand still
 			return Freeze, 0
 		}
@@ -53,7 +53,7 @@ func (m *Member) answer() (Mode, int) {
 // link to; -1 if there is none, or if it is stopping.
 func (m *Member) knownActive() int {
 	if p := m.liveActive(); p != nil {
-		if p.st.Stopping {
+		if p.state.Stopping {
 			return -1
 		}
 		return int(p.id)
@@ -67,11 +67,11 @@ func (m *Member) witnessed() int {
 		if p.reached != live || p.mismatch {
 			continue
 		}
-		for id, s := range p.st.Sees {
+		for id, s := range p.state.Sees {
 			if s == 0 || id == int(m.cfg.Self) {
 				continue // this node is not active
 			}
-			if q := m.byID[id]; q != nil && !(q.reached == live && q.st.Role != Active) {
+			if q := m.byID[id]; q != nil && !(q.reached == live && q.state.Role != Active) {
 				return id
 			}
 		}
@@ -79,8 +79,8 @@ func (m *Member) witnessed() int {
 	return -1
 }
 
-// complete reports whether this node has the table of the active node.
-func (m *Member) complete() bool {
+// hasActiveTable reports whether this node has the table of the active node.
+func (m *Member) hasActiveTable() bool {
 	if m.role == Active {
 		return true
 	}
@@ -89,16 +89,16 @@ func (m *Member) complete() bool {
 		return false
 	}
 	a := m.byID[id]
-	return a != nil && a.st.Role == Active && a.st.Position.Term == m.Position().Term
+	return a != nil && a.state.Role == Active && a.state.Position.Term == m.Position().Term
 }
 
 // lag is how many changes of the active node this standby lacks, as of the last
 // heartbeat. It is 0 if this node does not have the table of the active node.
 func (m *Member) lag() uint64 {
-	if m.role == Active || !m.complete() {
+	if m.role == Active || !m.hasActiveTable() {
 		return 0
 	}
-	told := m.byID[uint8(m.knownActive())].st.Position.Pos
+	told := m.byID[uint8(m.knownActive())].state.Position.Pos
 	return told - min(told, m.Position().Pos)
 }
 
@@ -109,9 +109,9 @@ func (m *Member) receivesNothing() bool {
 }
 
 func (m *Member) setMode() {
-	mode, at := m.answer()
-	if m.idle = !(mode == Serve || mode == Redirect && m.complete()); !m.idle {
-		m.useful = m.now
+	mode, at := m.chooseMode()
+	if m.idle = !(mode == Serve || mode == Redirect && m.hasActiveTable()); !m.idle {
+		m.lastUseful = m.now
 	}
 	if position := m.Position(); position != m.appliedTo || m.lag() == 0 {
 		m.applied, m.appliedTo = m.now, position

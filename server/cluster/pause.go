@@ -7,10 +7,10 @@ import (
 	"github.com/stile-lock/stile/server/internal/broken"
 )
 
-// pass sets the time at the beginning of every call, and notices if the node was
+// advanceClock sets the time at the beginning of every call, and notices if the node was
 // paused: its process was stopped, or its machine slept. What it knew may be wrong by
 // now, and another node may be active.
-func (m *Member) pass(now Time) {
+func (m *Member) advanceClock(now Time) {
 	gap := now - m.now
 	m.now = max(m.now, now)
 	if gap <= m.pauseLimit() {
@@ -28,7 +28,7 @@ func (m *Member) pass(now Time) {
 		p.nextDial, p.oneWay, p.refused = m.now, false, false
 	}
 	if m.role == Active {
-		m.guard = true
+		m.unconfirmed = true
 		m.ask()
 	}
 	m.deciding = false
@@ -41,24 +41,24 @@ func (m *Member) pass(now Time) {
 func (m *Member) pauseLimit() time.Duration {
 	limit := m.cfg.Heartbeat
 	for _, p := range m.peers {
-		if p.known && p.st.FailureTimeout > 0 {
-			limit = min(limit, time.Duration(p.st.FailureTimeout))
+		if p.known && p.state.FailureTimeout > 0 {
+			limit = min(limit, time.Duration(p.state.FailureTimeout))
 		}
 	}
 	return limit
 }
 
-// checkGuard lets an active node go on after a pause when every peer has answered a
+// confirmRole lets an active node go on after a pause when every peer has answered a
 // question asked after it, has refused a connection since, or was silent for a
 // failure timeout.
-func (m *Member) checkGuard() {
-	if !m.guard {
+func (m *Member) confirmRole() {
+	if !m.unconfirmed {
 		return
 	}
 	for _, p := range m.peers {
 		switch p.reached {
 		case live:
-			if p.st.Answer < m.question {
+			if p.state.Answer < m.question {
 				return
 			}
 		case undecided:
@@ -69,7 +69,7 @@ func (m *Member) checkGuard() {
 			}
 		}
 	}
-	m.guard = false
+	m.unconfirmed = false
 }
 
 // ask numbers a new question to all peers. What a heartbeat with that number says

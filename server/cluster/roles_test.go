@@ -237,12 +237,12 @@ func TestOldHeartbeat(t *testing.T) {
 		{Incarnation: 7, Beat: 5, Stopping: true, Known: replication.Epoch{N: 9}},
 	} {
 		m.receive(origin, 1, s)
-		if m.byID[1].st.Stopping || m.known.N != 0 {
+		if m.byID[1].state.Stopping || m.known.N != 0 {
 			t.Errorf("%+v was taken", s)
 		}
 	}
 	m.receive(origin, 1, &Heartbeat{Incarnation: 7, Beat: 12, Stopping: true})
-	if !m.byID[1].st.Stopping {
+	if !m.byID[1].state.Stopping {
 		t.Error("the next one was not taken")
 	}
 }

@@ -390,7 +390,7 @@ func (n *node) showStatus() {
 		on   bool
 		name string
 	}{
-		{m.guard, "guarded"}, {m.stopping, "stopping"}, {m.cannotPersist, "cannot persist"}, {m.merging != nil, "merging"},
+		{m.unconfirmed, "guarded"}, {m.stopping, "stopping"}, {m.cannotPersist, "cannot persist"}, {m.merging != nil, "merging"},
 		{m.handoff != nil, "handing off"}, {m.prepared != nil, "prepared"}, {n.w.now < n.asleep, "paused"},
 	} {
 		if f.on {

@@ -46,7 +46,7 @@ func (m *Member) failList(id uint8, list string, err error) {
 // is called for each heartbeat, as secrets can change while both nodes run.
 func (m *Member) checkSettings(p *peer) {
 	before := p.differs
-	p.differs = m.differences(&p.st)
+	p.differs = m.differences(&p.state)
 	for _, text := range p.differs {
 		if !slices.Contains(before, text) {
 			m.log(slog.LevelWarn, "peer has different settings", slog.Int("peer", int(p.id)), slog.String("difference", text))

@@ -23,16 +23,16 @@ func (m *Member) resolveSplitBrain() {
 	higher, lower := m.otherActives()
 	m.higher = higher != nil
 	if higher == nil && lower == nil {
-		m.met = 0
-	} else if m.met == 0 {
-		m.met = m.now
+		m.splitSince = 0
+	} else if m.splitSince == 0 {
+		m.splitSince = m.now
 	}
 	switch {
 	case m.merging != nil:
 		m.merge()
 	case higher != nil && higher.merging == m.cfg.Self+1:
 		m.stepDownFor(higher)
-	case higher == nil && lower != nil && (lower.via == lower.id || m.now-m.met > m.cfg.FailureTimeout):
+	case higher == nil && lower != nil && (lower.via == lower.id || m.now-m.splitSince > m.cfg.FailureTimeout):
 		m.log(slog.LevelWarn, "another node is active too: merging its lock table", slog.Int("peer", int(lower.id)))
 		m.merging = &merging{with: lower.id, since: m.now}
 	}
@@ -62,14 +62,14 @@ func (m *Member) otherActives() (higher, lower *otherActive) {
 
 func (m *Member) otherActive(p *peer) *otherActive {
 	switch {
-	case p.mismatch || p.reached == live && p.st.Role != Active:
+	case p.mismatch || p.reached == live && p.state.Role != Active:
 		return nil
 	case p.reached == live:
-		return &otherActive{p.id, p.id, p.st.Merging}
+		return &otherActive{p.id, p.id, p.state.Merging}
 	}
 	for _, w := range m.peers {
-		if w.reached == live && !w.mismatch && w.st.Role != Active {
-			if s := w.st.Sees[p.id]; s != 0 {
+		if w.reached == live && !w.mismatch && w.state.Role != Active {
+			if s := w.state.Sees[p.id]; s != 0 {
 				return &otherActive{p.id, w.id, s - 1}
 			}
 		}
@@ -81,7 +81,7 @@ func (m *Member) otherActive(p *peer) *otherActive {
 func (m *Member) activeComing() bool {
 	return slices.ContainsFunc(m.peers, func(p *peer) bool {
 		return p.reached != live && (p.in.up || p.out.up) && m.now-p.upAt <= m.cfg.FailureTimeout &&
-			p.known && p.st.Role == Active && !p.mismatch
+			p.known && p.state.Role == Active && !p.mismatch
 	})
 }
 
@@ -121,7 +121,7 @@ func (m *Member) receiveOffer(o *Offer) {
 // anything. One that is about to step down itself needs none.
 func (m *Member) merge() {
 	g := m.merging
-	if m.guard || m.mode != Freeze {
+	if m.unconfirmed || m.mode != Freeze {
 		return // the table must not change between two parts
 	}
 	if !g.begun {
@@ -135,10 +135,10 @@ func (m *Member) merge() {
 		g.heard = m.now
 		return
 	}
-	if !g.done && m.now-g.heard <= m.cfg.FailureTimeout || m.behindKnown() && !m.cannotPersist && !m.higher {
+	if !g.done && m.now-g.heard <= m.cfg.FailureTimeout || m.sawHigherEpoch && !m.cannotPersist && !m.higher {
 		return
 	}
-	m.merging, m.met = nil, m.now
+	m.merging, m.splitSince = nil, m.now
 	m.conflicts += uint64(m.do().EndMerge(g.with, m.now-g.since))
 	m.awaitStandbys()
 	m.log(slog.LevelWarn, "this node stays active", slog.Int("other", int(g.with)), slog.Bool("table_complete", g.done))

@@ -7,8 +7,8 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// feed starts the streams that peers have asked for.
-func (m *Member) feed() {
+// startStreams starts the streams that peers have asked for.
+func (m *Member) startStreams() {
 	for _, p := range m.peers {
 		if p.join == nil || p.reached != live || p.mismatch || m.now < p.joinFrom || m.Position() == (replication.Position{}) || m.actions.Diverged() ||
 			m.merging != nil && m.merging.with == p.id { // a snapshot would replace the table that it still sends
@@ -55,7 +55,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 // everywhere reports whether every peer has the changes up to the position.
 func (m *Member) everywhere(at replication.Position) bool {
 	for _, p := range m.peers {
-		if p.reached != live || p.mismatch || p.st.Diverged || p.st.Position.Term != at.Term || p.st.Position.Pos < at.Pos {
+		if p.reached != live || p.mismatch || p.state.Diverged || p.state.Position.Term != at.Term || p.state.Position.Pos < at.Pos {
 			return false
 		}
 	}
@@ -68,7 +68,7 @@ func (m *Member) noteStarved(p *peer) {
 	switch {
 	case m.role != Active || m.appliedBy(p) >= m.Position().Pos:
 		p.starved = false
-	case !p.starved && p.feeding != 0 && p.behind != 0 && !p.st.CannotPersist &&
+	case !p.starved && p.feeding != 0 && p.behind != 0 && !p.state.CannotPersist &&
 		m.now-max(p.behind, p.ackedAt, p.fedSince, m.resumedAt) > 3*m.cfg.FailureTimeout:
 		p.starved = true
 		m.log(slog.LevelError, "standby receives no data: "+starved, slog.Int("peer", int(p.id)))

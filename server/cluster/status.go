@@ -65,13 +65,13 @@ func (m *Member) Status() Status {
 	v := Status{
 		Conflicts: m.conflicts, Syncing: m.actions.Syncing(),
 		ID: m.cfg.Self, Rank: m.rank, Role: m.role.String(), Reason: m.why, Mode: m.mode.String(), Position: at.String(), Epoch: m.known.String(), KnownEpoch: m.known.N,
-		Promotions: m.promotions, Handoffs: m.given, StepDowns: m.stepDowns, Peers: []PeerStatus{},
+		Promotions: m.promotions, Handoffs: m.handedOff, StepDowns: m.stepDowns, Peers: []PeerStatus{},
 		Active: m.knownActive(), CannotPersist: m.cannotPersist, Stopping: m.stopping, Sync: m.cfg.Sync,
 	}
 	if m.idle {
-		v.Idle = m.now - m.useful
+		v.Idle = m.now - m.lastUseful
 	}
-	v.Complete, v.NoData = m.complete(), m.receivesNothing()
+	v.Complete, v.NoData = m.hasActiveTable(), m.receivesNothing()
 	if m.role == Active {
 		v.Active = int(m.cfg.Self)
 	} else if v.Complete {
@@ -80,7 +80,7 @@ func (m *Member) Status() Status {
 	}
 	beside := -1
 	for _, p := range m.peers {
-		if p.loggedIncompatible && m.incompatiblePeer(p) && m.hasNothing() {
+		if p.loggedIncompatible && m.incompatiblePeer(p) && m.hasNoTable() {
 			beside = int(p.id)
 		}
 	}
@@ -111,7 +111,7 @@ func (m *Member) Status() Status {
 		pv := PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: p.reached == live, Mismatch: p.mismatch, Replicating: p.feeding != 0,
 			Incompatible: m.incompatiblePeer(p) && (p.loggedIncompatible || !p.out.up)}
 		if p.reached == live {
-			pv.Role, pv.Epoch = p.st.Role.String(), p.st.Known.String()
+			pv.Role, pv.Epoch = p.state.Role.String(), p.state.Known.String()
 			pv.Differs = p.differs
 		}
 		if p.echo > 0 {
