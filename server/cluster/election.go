@@ -186,7 +186,7 @@ func (m *Member) decide() {
 func (m *Member) choose() (best uint8, term replication.Epoch) {
 	term = m.Position().Term
 	for _, p := range m.peers {
-		if p.reached == live && !p.mismatch && term.Less(p.state.Position.Term) {
+		if p.usable() && term.Less(p.state.Position.Term) {
 			term = p.state.Position.Term
 		}
 	}
@@ -202,7 +202,7 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 	// If no other node is left either, this one goes on trying to store an epoch.
 	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.cannotPersist)
 	for _, p := range m.peers {
-		if p.reached == live && !p.mismatch {
+		if p.usable() {
 			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping)
 		}
 	}
@@ -243,7 +243,7 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 	var donor *peer
 	for _, p := range m.peers {
 		at := p.state.Position
-		if p.reached != live || p.mismatch || at.Term != term || m.failedDonor&bit(p.id) != 0 ||
+		if !p.usable() || at.Term != term || m.failedDonor&bit(p.id) != 0 ||
 			mine.Term == term && at.Pos <= mine.Pos || at == (replication.Position{}) {
 			continue
 		}
@@ -308,10 +308,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.noSavedEpoch = false
 	for _, p := range m.peers {
 		p.eligible, p.behind, p.acked = 0, 0, replication.Position{}
-		if p.feeding != 0 {
-			p.feeding = 0
-			m.do().Unfeed(p.id)
-		}
+		m.stopStream(p)
 		if p.reached == live {
 			p.renewedFor = p.incarnation
 		}
@@ -348,10 +345,7 @@ func (m *Member) stepDown(level slog.Level, at replication.Position, why string,
 	if at != m.Position() {
 		// The table has diverged, so no standby may follow it.
 		for _, p := range m.peers {
-			if p.feeding != 0 {
-				p.feeding = 0
-				m.do().Unfeed(p.id)
-			}
+			m.stopStream(p)
 		}
 	}
 	m.do().Demote(at)

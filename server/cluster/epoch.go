@@ -132,37 +132,37 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 	case toPrepare:
 		m.preparedStored(e, start, err)
 	default:
-		if m.role != Active || e.N == 0 && err == nil {
-			break
-		}
-		if err == nil && why != toReserve && e.Less(m.known) {
-			m.sawHigherEpoch = true // a higher one has turned up since
-			break
-		}
-		if err != nil {
-			if why == toReserve {
-				m.handoffAfter = 0 // another node must take over soon
-			}
-			break
-		}
-		if why == toReserve {
-			m.wantNext = false
-		}
-		if why == toReserve {
-			if m.ahead.N != 0 {
-				m.epoch = m.ahead // its tokens run out now
-			}
-			m.ahead = e
-		} else {
-			m.epoch, m.ahead, m.sawHigherEpoch = e, replication.Epoch{}, e.Less(m.known)
-		}
-		m.learn(e)
-		m.do().UseEpoch(e, start, why == toReserve)
-		m.log(slog.LevelInfo, "took an epoch", slog.Uint64("epoch", uint64(e.N)), slog.String("reason", map[purpose]string{
-			toOvertake: "a higher one was known", toReserve: "to have one ahead of need", toRenew: "a node came without an epoch file",
-		}[why]))
+		m.activeStored(why, e, start, err)
 	}
 	m.step()
+}
+
+// activeStored lets an active node use a further epoch that it has taken.
+func (m *Member) activeStored(why purpose, e replication.Epoch, start uint32, err error) {
+	switch {
+	case m.role != Active:
+		return
+	case err != nil && why == toReserve:
+		m.handoffAfter = 0 // another node must take over soon
+		return
+	case err != nil || e.N == 0:
+		return
+	case why == toReserve:
+		if m.ahead.N != 0 {
+			m.epoch = m.ahead // its tokens run out now
+		}
+		m.ahead, m.wantNext = e, false
+	case e.Less(m.known):
+		m.sawHigherEpoch = true // a higher one has turned up since
+		return
+	default:
+		m.epoch, m.ahead, m.sawHigherEpoch = e, replication.Epoch{}, false
+	}
+	m.learn(e)
+	m.do().UseEpoch(e, start, why == toReserve)
+	m.log(slog.LevelInfo, "took an epoch", slog.Uint64("epoch", uint64(e.N)), slog.String("reason", map[purpose]string{
+		toOvertake: "a higher one was known", toReserve: "to have one ahead of need", toRenew: "a node came without an epoch file",
+	}[why]))
 }
 
 // WantEpoch reports that 7/8 of the tokens of the epoch are used.

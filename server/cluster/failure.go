@@ -116,6 +116,9 @@ func (m *Member) reach(p *peer) reach {
 	return undecided
 }
 
+// usable reports whether the peer is live and has a compatible list of peers.
+func (p *peer) usable() bool { return p.reached == live && !p.mismatch }
+
 // died reports whether the peer's process has ended: it refuses connections, and
 // its kernel has closed a link in good order, if there was one. A firewall may
 // refuse connections and reset links, but it does not close them in good order.
@@ -177,10 +180,7 @@ func (m *Member) checkLinks() {
 
 // unlink ends what depends on the link.
 func (m *Member) unlink(p *peer) {
-	if p.feeding != 0 {
-		p.feeding = 0
-		m.do().Unfeed(p.id)
-	}
+	m.stopStream(p)
 	p.join = nil
 	p.eligible = 0
 	if m.follow != nil && m.follow.peer == p.id {

@@ -233,7 +233,7 @@ func (m *Member) notReady(p *peer, reach uint16) string {
 func (m *Member) reachable() uint16 {
 	reach := bit(m.cfg.Self)
 	for _, p := range m.peers {
-		if p.reached == live && !p.mismatch {
+		if p.usable() {
 			reach |= bit(p.id)
 		}
 	}

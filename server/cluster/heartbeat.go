@@ -124,10 +124,9 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 		m.learn(s.Known)
 		m.learn(s.Epoch)
 	}
-	if p.feeding != 0 && m.role != Active && (s.Role == Active || m.seesOther(s)) {
+	if m.role != Active && (s.Role == Active || m.seesOther(s)) {
 		// It has what it lacked, or receives it from the active node.
-		p.feeding = 0
-		m.do().Unfeed(p.id)
+		m.stopStream(p)
 	}
 }
 

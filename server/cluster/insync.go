@@ -16,7 +16,7 @@ func (m *Member) awaitStandbys() {
 	}
 	for _, p := range m.peers {
 		p.behind = 0
-		if p.reached == live && !p.mismatch && !p.state.Stopping {
+		if p.usable() && !p.state.Stopping {
 			m.inSync |= bit(p.id)
 		}
 	}
@@ -69,7 +69,7 @@ func (m *Member) noteBehind() (keepUp uint16) {
 	at := m.Position().Pos
 	for _, p := range m.peers {
 		applied := m.appliedBy(p)
-		all := applied >= at && p.reached == live && !p.mismatch
+		all := applied >= at && p.usable()
 		if all || p.behind != 0 && applied >= p.target && m.now-p.behind <= m.cfg.SyncTimeout {
 			keepUp |= bit(p.id)
 		}
@@ -95,7 +95,7 @@ func (m *Member) keepInSync(keepUp uint16) {
 	}
 	members := m.inSync
 	for _, p := range m.peers {
-		ok := p.reached == live && !p.mismatch && !p.state.Stopping
+		ok := p.usable() && !p.state.Stopping
 		lags := p.behind != 0 && m.now-p.behind > m.cfg.SyncTimeout
 		switch in := members&bit(p.id) != 0; {
 		case in && (lags || p.reached == gone || p.state.Stopping):

@@ -64,7 +64,7 @@ func (m *Member) knownActive() int {
 // witnessed is the active node that a live peer has a link to, -1 if there is none.
 func (m *Member) witnessed() int {
 	for _, p := range m.peers {
-		if p.reached != live || p.mismatch {
+		if !p.usable() {
 			continue
 		}
 		for id, s := range p.state.Sees {

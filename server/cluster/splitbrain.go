@@ -68,7 +68,7 @@ func (m *Member) otherActive(p *peer) *otherActive {
 		return &otherActive{p.id, p.id, p.state.Merging}
 	}
 	for _, w := range m.peers {
-		if w.reached == live && !w.mismatch && w.state.Role != Active {
+		if w.usable() && w.state.Role != Active {
 			if s := w.state.Sees[p.id]; s != 0 {
 				return &otherActive{p.id, w.id, s - 1}
 			}

@@ -10,13 +10,21 @@ import (
 // startStreams starts the streams that peers have asked for.
 func (m *Member) startStreams() {
 	for _, p := range m.peers {
-		if p.join == nil || p.reached != live || p.mismatch || m.now < p.joinFrom || m.Position() == (replication.Position{}) || m.actions.Diverged() ||
+		if p.join == nil || !p.usable() || m.now < p.joinFrom || m.Position() == (replication.Position{}) || m.actions.Diverged() ||
 			m.merging != nil && m.merging.with == p.id { // a snapshot would replace the table that it still sends
 			continue
 		}
 		j := p.join
 		p.join, p.feeding, p.acked, p.behind, p.fedSince = nil, j.Stream, replication.Position{}, 0, m.now
 		m.do().Feed(p.id, j.Stream, j.Position)
+	}
+}
+
+// stopStream ends the stream to the peer, if there is one.
+func (m *Member) stopStream(p *peer) {
+	if p.feeding != 0 {
+		p.feeding = 0
+		m.do().Unfeed(p.id)
 	}
 }
 
@@ -29,13 +37,12 @@ const (
 // starts after a pause, which doubles if that soon happens again. Otherwise a slow
 // standby would be sent snapshots in a loop.
 func (m *Member) overrun(p *peer) {
-	p.feeding = 0
 	if m.now-p.fedSince > maxJoinWait {
 		p.joinWait = 0
 	}
 	p.joinWait = min(max(2*p.joinWait, firstJoinWait), maxJoinWait)
 	p.joinFrom = m.now + p.joinWait
-	m.do().Unfeed(p.id)
+	m.stopStream(p)
 	m.send(p.id, new(Join))
 	m.log(slog.LevelWarn, "standby too slow: replication paused", slog.Int("peer", int(p.id)),
 		slog.Duration("again_in", p.joinWait))
@@ -55,7 +62,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 // everywhere reports whether every peer has the changes up to the position.
 func (m *Member) everywhere(at replication.Position) bool {
 	for _, p := range m.peers {
-		if p.reached != live || p.mismatch || p.state.Diverged || p.state.Position.Term != at.Term || p.state.Position.Pos < at.Pos {
+		if !p.usable() || p.state.Diverged || p.state.Position.Term != at.Term || p.state.Position.Pos < at.Pos {
 			return false
 		}
 	}
