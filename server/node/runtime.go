@@ -306,13 +306,11 @@ func (h *Runtime) call(f func()) bool {
 	}
 }
 
-// post has the loop call f. It returns false if the loop has ended.
-func (h *Runtime) post(f func(now time.Duration)) bool {
+// post has the loop call f, unless the loop ends first.
+func (h *Runtime) post(f func(now time.Duration)) {
 	select {
 	case h.posts <- f:
-		return true
 	case <-h.quit:
-		return false
 	}
 }
 
