@@ -8,7 +8,9 @@ import (
 	"io/fs"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
+	"time"
 
 	gherkin "github.com/cucumber/gherkin/go/v42"
 	messages "github.com/cucumber/messages/go/v34"
@@ -272,4 +274,10 @@ func Digest(files fs.FS) (string, error) {
 		fmt.Fprintf(h, "%s %d\n%s", name, len(text), text)
 	}
 	return "sha256:" + hex.EncodeToString(h.Sum(nil)), nil
+}
+
+// Seconds parses a number of seconds from a step. It returns 0 for other text.
+func Seconds(text string) time.Duration {
+	f, _ := strconv.ParseFloat(text, 64)
+	return time.Duration(f * float64(time.Second)).Round(time.Millisecond)
 }

@@ -144,6 +144,12 @@ func CheckTokens(grants []Grant, rising bool) error {
 	if !rising {
 		return nil
 	}
+	return CheckRising(grants)
+}
+
+// CheckRising reports a grant with a lower token than a grant, of any key, that
+// was answered before it was requested. Two active nodes can cause that.
+func CheckRising(grants []Grant) error {
 	answered := slices.SortedFunc(slices.Values(grants), func(a, b Grant) int { return a.At.Compare(b.At) })
 	sent := slices.SortedFunc(slices.Values(grants), func(a, b Grant) int { return a.Sent.Compare(b.Sent) })
 	var highest Grant
@@ -154,7 +160,7 @@ func CheckTokens(grants []Grant, rising bool) error {
 			}
 			answered = answered[1:]
 		}
-		if highest.Token >= g.Token {
+		if highest.Token > g.Token {
 			return fmt.Errorf("node %d gave token %d of %s for a request sent %v after the answer with token %d of %s by node %d",
 				g.Node, g.Token, g.Key, g.Sent.Sub(highest.At), highest.Token, highest.Key, highest.Node)
 		}

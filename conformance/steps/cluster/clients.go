@@ -13,7 +13,6 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/lines"
 	"github.com/stile-lock/stile/conformance/suite"
-	"github.com/stile-lock/stile/protocol"
 )
 
 // place is somebody's connection to a node.
@@ -37,33 +36,18 @@ type held struct {
 // conn is a connection that matches answers to requests by op and key (SPEC.md
 // 3.2).
 type conn struct {
-	*lines.Conn
-	s      *scenario
-	node   int
-	sent   map[string]time.Time // when a key was asked for last
-	unread []answer
+	lines.Client
+	s    *scenario
+	node int
+	sent map[string]time.Time // when a key was asked for last
 }
 
-// answer is a parsed answer line.
-type answer struct {
-	op, forOp  protocol.Op
-	key        string
-	token      uint64
-	lease      time.Duration
-	addr, code string
-	text       string // the whole line
-	at         time.Duration
-}
-
-func parse(text string) (answer, error) {
-	var a protocol.Answer
-	if err := protocol.ParseAnswer([]byte(strings.TrimSuffix(text, "\r")), &a); err != nil {
-		return answer{}, err
+// record records each grant, for the checks of the tokens.
+func (c *conn) record(a lines.Answer) bool {
+	if a.Op == 'A' {
+		c.s.grants = append(c.s.grants, rig.Grant{Node: c.node, Key: a.Key, Token: a.Token, Sent: c.sent[a.Key], At: time.Now()})
 	}
-	return answer{
-		op: a.Op, forOp: a.For, key: string(a.Key), token: a.Token, lease: a.Lease,
-		addr: string(a.Addr), code: string(a.CodeName), text: text,
-	}, nil
+	return true
 }
 
 // connect opens a connection to a node, as somebody.
@@ -78,18 +62,19 @@ func (s *scenario) connect(who string, n *rig.Node) (*conn, error) {
 		return nil, s.w.Fail(s.label(n.ID)+" to accept a connection", err.Error())
 	}
 	name := fmt.Sprintf("%s@%s", who, strings.TrimPrefix(s.label(n.ID), "node "))
-	c := &conn{Conn: lines.New(s.w, name, nc), s: s, node: n.ID, sent: map[string]time.Time{}}
+	c := &conn{s: s, node: n.ID, sent: map[string]time.Time{}}
+	c.Client = lines.Client{Conn: lines.New(s.w, name, nc), Filter: c.record}
 	if s.t.Secret != "" {
 		hello := "H 1 " + clientName
 		if _, err := c.SendAs(hello+secretField(s.t.Secret), hello+" (the secret)"); err != nil {
 			return nil, err
 		}
-		a, err := c.answer('H', "1", suite.Answer)
+		a, err := c.Answer('H', "1", suite.Answer)
 		if err != nil {
-			return nil, c.wrong("the secret to be accepted", err)
+			return nil, c.Missing("the secret to be accepted", err)
 		}
-		if a.op != 'H' {
-			return nil, s.w.Fail("the secret to be accepted by "+s.label(n.ID), a.text)
+		if a.Op != 'H' {
+			return nil, s.w.Fail("the secret to be accepted by "+s.label(n.ID), a.Text)
 		}
 	}
 	return c, nil
@@ -112,50 +97,6 @@ func (s *scenario) at(who, where string) (*conn, error) {
 	return c, err
 }
 
-// answer takes the oldest answer to the op and key, and leaves the others for
-// later. Every grant is noted, for the tokens.
-func (c *conn) answer(op protocol.Op, key string, within time.Duration) (answer, error) {
-	for i, a := range c.unread {
-		if a.forOp == op && a.key == key || a.forOp == 0 {
-			c.unread = append(c.unread[:i:i], c.unread[i+1:]...)
-			return a, nil
-		}
-	}
-	deadline := c.s.w.Now() + within
-	for {
-		l, err := c.Next(max(deadline-c.s.w.Now(), 0))
-		if err != nil {
-			return answer{}, err
-		}
-		a, err := parse(l.Text)
-		if err != nil {
-			return a, c.s.w.Fail("an answer in the form of SPEC.md 2.4", fmt.Sprintf("%q on %s", l.Text, c.Name))
-		}
-		a.at = l.At
-		if a.op == 'A' {
-			c.s.grants = append(c.s.grants, rig.Grant{Node: c.node, Key: a.key, Token: a.token, Sent: c.sent[a.key], At: time.Now()})
-		}
-		if a.forOp == op && a.key == key || a.forOp == 0 {
-			return a, nil
-		}
-		c.unread = append(c.unread, a)
-	}
-}
-
-// wrong makes the failure of an expected answer that did not come.
-func (c *conn) wrong(expected string, err error) error {
-	var silent lines.Silent
-	var closed lines.Closed
-	if !errors.As(err, &silent) && !errors.As(err, &closed) {
-		return err
-	}
-	seen := err.Error()
-	for _, a := range c.unread {
-		seen += ", besides " + a.text
-	}
-	return c.s.w.Fail(expected+" on "+c.Name, seen)
-}
-
 // send sends a request line as it is.
 func (c *conn) send(line string) error {
 	f := strings.Split(line, " ")
@@ -171,11 +112,11 @@ func (c *conn) send(line string) error {
 
 func (c *conn) who() string { who, _, _ := strings.Cut(c.Name, "@"); return who }
 
-// once asks one line over a connection of its own, beside the transcript.
-func (s *scenario) once(n *rig.Node, line string, within time.Duration) (answer, error) {
-	d, err := s.dial(n, within)
+// ask sends one request over a new connection, outside the transcript.
+func (t *target) ask(addr, line string, within time.Duration) (lines.Answer, error) {
+	d, err := t.dial(addr, within)
 	if err != nil {
-		return answer{}, err
+		return lines.Answer{}, err
 	}
 	defer d.Close()
 	return d.ask(line, within)
@@ -232,43 +173,31 @@ func (s *scenario) receives(who, text, where string) error {
 	return err
 }
 
-func (s *scenario) expect(who, text, where string, within time.Duration) (answer, error) {
+func (s *scenario) expect(who, text, where string, within time.Duration) (lines.Answer, error) {
 	c, err := s.at(who, where)
 	if err != nil {
-		return answer{}, err
+		return lines.Answer{}, err
 	}
-	field := 1
-	if text[0] == 'E' || text[0] == 'M' {
-		field = 2
-	}
-	want, err := s.expand(text, field)
+	p, err := lines.NewPattern(text, s.expand)
 	if err != nil {
-		return answer{}, err
+		return lines.Answer{}, err
 	}
-	f := strings.Split(want, " ")
-	op, key := protocol.Op(f[field-1][0]), strings.TrimSuffix(f[field], "?")
-	if op == 'T' {
-		op = 'A'
-	}
-	a, err := c.answer(op, key, within)
+	a, err := c.Answer(p.Op, p.Key, within)
 	if err != nil {
-		return a, c.wrong(want, err)
+		return a, c.Missing(p.Text, err)
 	}
-	got := strings.Split(a.text, " ")
-	for i, w := range f {
-		if i >= len(got) || w != "TOKEN" && w != "LEASE" && w != "ADDR" && w != got[i] {
-			return a, s.w.Fail(want+" on "+c.Name, a.text)
-		}
+	if !p.Matches(a) {
+		return a, s.w.Fail(p.Text+" on "+c.Name, a.Text)
 	}
 	s.told(who, a)
 	return a, nil
 }
 
 // told remembers a grant or a keep that somebody was told of.
-func (s *scenario) told(who string, a answer) {
-	k := ask{who, a.key}
-	if a.op == 'A' || a.op == 'K' {
-		s.held[k] = held{a.key, a.token, a.lease, s.asks[k].before, a.at}
+func (s *scenario) told(who string, a lines.Answer) {
+	k := ask{who, a.Key}
+	if a.Op == 'A' || a.Op == 'K' {
+		s.held[k] = held{a.Key, a.Token, a.Lease, s.asks[k].before, a.At}
 	}
 }
 
@@ -290,11 +219,8 @@ func (s *scenario) acquire(who, how, key, where, wait, lease, nonce string) erro
 		_, err := s.expect(who, "A "+key+" TOKEN LEASE", where, suite.Answer)
 		return err
 	}
-	return s.settle(who, where)
+	return s.w.Sleep(suite.Settle) // lets the node read the request
 }
-
-// settle gives the node time to read what somebody has just sent.
-func (s *scenario) settle(who, where string) error { return s.w.Sleep(suite.Settle) }
 
 func (s *scenario) granted(who, key, where string) error {
 	_, err := s.expect(who, "A "+key+" TOKEN LEASE", where, suite.Answer)
@@ -313,7 +239,7 @@ func (s *scenario) toldAgain(who, key, where string) error {
 	}
 	s.held[ask{who, s.w.Key(key)}] = before
 	s.grants = s.grants[:len(s.grants)-1] // it is no new one
-	return s.w.Expect(a.token == before.token, fmt.Sprintf("the grant with token %d again", before.token), a.text)
+	return s.w.Expect(a.Token == before.token, fmt.Sprintf("the grant with token %d again", before.token), a.Text)
 }
 
 func (s *scenario) release(who, key, where string) error {
@@ -338,18 +264,7 @@ func (s *scenario) quiet(who, where string) error {
 	if err != nil {
 		return err
 	}
-	if len(c.unread) > 0 {
-		return s.w.Fail("nothing on "+c.Name, c.unread[0].text)
-	}
-	l, err := c.Next(suite.Way)
-	var silent lines.Silent
-	switch {
-	case err == nil:
-		return s.w.Fail("nothing on "+c.Name, l.Text)
-	case errors.As(err, &silent):
-		return nil
-	}
-	return c.wrong("an open connection and no line", err)
+	return c.Quiet(suite.Way)
 }
 
 // state asks for a key without standing in line.
@@ -362,15 +277,15 @@ func (s *scenario) state(key, want, where string) error {
 	if err := c.send("A " + s.w.Key(key) + " -1 1"); err != nil {
 		return err
 	}
-	a, err := c.answer('A', s.w.Key(key), suite.Answer)
+	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	if err != nil {
-		return c.wrong("an answer to an acquire of "+key, err)
+		return c.Missing("an answer to an acquire of "+key, err)
 	}
 	if want == "held" {
-		return s.w.Expect(a.op == 'T', key+" to be held: T for whoever asks for it without a wait", a.text)
+		return s.w.Expect(a.Op == 'T', key+" to be held: T for whoever asks for it without a wait", a.Text)
 	}
-	if a.op != 'A' {
-		return s.w.Fail(key+" to be free: granted to whoever asks for it", a.text)
+	if a.Op != 'A' {
+		return s.w.Fail(key+" to be free: granted to whoever asks for it", a.Text)
 	}
 	s.told(c.who(), a)
 	return s.release(c.who(), key, where)
@@ -395,7 +310,7 @@ func (s *scenario) takeMany(who string, n int, where string) error {
 		if err != nil {
 			return err
 		}
-		s.many[who] = append(s.many[who], held{key: key, token: a.token})
+		s.many[who] = append(s.many[who], held{key: key, token: a.Token})
 	}
 	return nil
 }
@@ -441,13 +356,13 @@ func (s *scenario) allAre(list []held, answer, word, where string) error {
 		}
 	}
 	for _, h := range list {
-		a, err := c.answer('A', s.w.Key(h.key), suite.Answer)
+		a, err := c.Answer('A', s.w.Key(h.key), suite.Answer)
 		if err != nil {
-			return c.wrong("an answer for "+h.key, err)
+			return c.Missing("an answer for "+h.key, err)
 		}
-		if string(rune(a.op)) != answer {
+		if string(rune(a.Op)) != answer {
 			if bad++; first == "" {
-				first = a.text
+				first = a.Text
 			}
 		}
 	}
@@ -476,8 +391,8 @@ func (s *scenario) firstMoved(where string) error {
 			return err
 		}
 	}
-	if a, err := y.answer('A', s.w.Key("line"), suite.Answer); err != nil || a.op != 'A' {
-		return y.wrong("the key, and a place in line for it", err)
+	if a, err := y.Answer('A', s.w.Key("line"), suite.Answer); err != nil || a.Op != 'A' {
+		return y.Missing("the key, and a place in line for it", err)
 	}
 	end := s.w.Now() + suite.Stopped
 	for i := 0; s.w.Now() < end; i++ {
@@ -488,29 +403,29 @@ func (s *scenario) firstMoved(where string) error {
 			}
 		}
 		key := fmt.Sprintf("moving/%d", i)
-		var a answer
+		var a lines.Answer
 		err := c.send("A " + s.w.Key(key) + " -1 1")
 		if err == nil {
-			a, err = c.answer('A', s.w.Key(key), suite.Answer)
+			a, err = c.Answer('A', s.w.Key(key), suite.Answer)
 		}
 		if err != nil && i >= 20 {
-			if a, err = y.answer('A', s.w.Key("line"), suite.Answer); err != nil {
-				return y.wrong("M to the successor, as a waiter at a node that stopped", err)
+			if a, err = y.Answer('A', s.w.Key("line"), suite.Answer); err != nil {
+				return y.Missing("M to the successor, as a waiter at a node that stopped", err)
 			}
 		}
 		if err != nil {
-			return c.wrong("service, or M to the successor", err)
+			return c.Missing("service, or M to the successor", err)
 		}
 		switch {
-		case a.op == 'A':
+		case a.Op == 'A':
 			if err := s.w.Sleep(time.Millisecond); err != nil {
 				return err
 			}
 			continue
-		case a.op != 'M' || i < 20:
-			return s.w.Fail("service, and then M to the successor", a.text)
-		case a.addr == n.Advertise:
-			return s.w.Fail("M to the successor", "M to the very node that says so: "+a.text)
+		case a.Op != 'M' || i < 20:
+			return s.w.Fail("service, and then M to the successor", a.Text)
+		case a.Addr == n.Advertise:
+			return s.w.Fail("M to the successor", "M to the very node that says so: "+a.Text)
 		}
 		return s.target(a)
 	}
@@ -519,10 +434,10 @@ func (s *scenario) firstMoved(where string) error {
 
 // target asks the node that a redirect named: it has to serve, after the time
 // of a handoff at most.
-func (s *scenario) target(m answer) error {
-	label := s.labelOf(m.addr)
+func (s *scenario) target(m lines.Answer) error {
+	label := s.labelOf(m.Addr)
 	expected := fmt.Sprintf("%s, named by the first M, to serve, or to hold the request for %v at most", label, suite.HeldInHandoff)
-	d, err := s.dialAddr(m.addr, suite.Answer)
+	d, err := s.t.dial(m.Addr, suite.Answer)
 	if err != nil {
 		return s.w.Fail(expected, "it can't be reached: "+err.Error())
 	}
@@ -530,19 +445,19 @@ func (s *scenario) target(m answer) error {
 	start := s.w.Now()
 	a, err := d.ask("A "+s.w.Key("moved")+" -1 1", suite.Answer)
 	took := s.w.Now() - start
-	s.w.Note("", "%s, asked at once, answers %s after %d ms", label, a.text, took.Milliseconds())
+	s.w.Note("", "%s, asked at once, answers %s after %d ms", label, a.Text, took.Milliseconds())
 	switch {
 	case err != nil:
 		return s.w.Fail(expected, err.Error())
-	case a.op != 'A':
-		return s.w.Fail(expected, a.text)
+	case a.Op != 'A':
+		return s.w.Fail(expected, a.Text)
 	case took > suite.HeldInHandoff+suite.Late:
 		return s.w.Fail(expected, fmt.Sprintf("it did after %d ms", took.Milliseconds()))
 	}
 	for _, n := range s.c.Nodes() {
-		if n.Advertise == m.addr {
+		if n.Advertise == m.Addr {
 			s.active = n.ID
-			s.grants = append(s.grants, rig.Grant{Node: n.ID, Key: a.key, Token: a.token, Sent: time.Now().Add(-took), At: time.Now()})
+			s.grants = append(s.grants, rig.Grant{Node: n.ID, Key: a.Key, Token: a.Token, Sent: time.Now().Add(-took), At: time.Now()})
 		}
 	}
 	return nil
@@ -553,38 +468,30 @@ type raw struct {
 	*rig.Conn
 }
 
-func (s *scenario) dial(n *rig.Node, within time.Duration) (*raw, error) {
-	return s.dialAddr(n.Advertise, within)
-}
-
-func (s *scenario) dialAddr(addr string, within time.Duration) (*raw, error) {
+func (t *target) dial(addr string, within time.Duration) (*raw, error) {
 	c, err := rig.Dial(addr)
 	if err != nil {
 		return nil, err
 	}
 	r := &raw{c}
-	if s.t.Secret != "" {
-		if a, err := r.ask("H 1 "+clientName+secretField(s.t.Secret), within); err != nil || a.op != 'H' {
+	if t.Secret != "" {
+		if a, err := r.ask("H 1 "+clientName+secretField(t.Secret), within); err != nil || a.Op != 'H' {
 			r.Close()
-			return nil, fmt.Errorf("the secret was not accepted: %s %v", a.text, err)
+			return nil, fmt.Errorf("the secret was not accepted: %s %v", a.Text, err)
 		}
 	}
 	return r, nil
 }
 
-func (r *raw) ask(line string, within time.Duration) (answer, error) {
+func (r *raw) ask(line string, within time.Duration) (lines.Answer, error) {
 	if err := r.Send("%s", line); err != nil {
-		return answer{}, err
+		return lines.Answer{}, err
 	}
 	text, err := r.Read(within)
 	if err != nil {
-		return answer{}, errors.New(lines.Why(err))
+		return lines.Answer{}, errors.New(lines.Why(err))
 	}
-	a, err := parse(text)
-	if err != nil {
-		return a, fmt.Errorf("%q is no answer (SPEC.md 2.4)", text)
-	}
-	return a, nil
+	return lines.Parse(lines.Line{Text: text})
 }
 
 // probe asks one node for a key, again and again.
@@ -622,7 +529,7 @@ func (p *probe) untilGranted(limit time.Duration) (time.Duration, error) {
 		}
 		if d == nil {
 			var err error
-			if d, err = s.dial(p.n, left); err != nil {
+			if d, err = s.t.dial(p.n.Advertise, left); err != nil {
 				d, p.last = nil, "its connection is refused, or not opened: "+err.Error()
 				continue
 			}
@@ -643,14 +550,14 @@ func (p *probe) untilGranted(limit time.Duration) (time.Duration, error) {
 			p.last = err.Error()
 			continue
 		}
-		if p.last = a.text; a.op != 'A' {
+		if p.last = a.Text; a.Op != 'A' {
 			continue
 		}
 		at := w.Now()
 		s.mu.Lock()
-		s.grants = append(s.grants, rig.Grant{Node: p.n.ID, Key: key, Token: a.token, Sent: sent, At: time.Now()})
+		s.grants = append(s.grants, rig.Grant{Node: p.n.ID, Key: key, Token: a.Token, Sent: sent, At: time.Now()})
 		s.mu.Unlock()
-		d.ask(fmt.Sprintf("R %s %d", key, a.token), suite.AtOnce)
+		d.ask(fmt.Sprintf("R %s %d", key, a.Token), suite.AtOnce)
 		return at, nil
 	}
 }

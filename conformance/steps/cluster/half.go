@@ -8,11 +8,9 @@
 package cluster
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -22,7 +20,6 @@ import (
 	"github.com/cucumber/godog"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
-	"github.com/stile-lock/stile/conformance/lines"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/features"
@@ -164,16 +161,16 @@ func (t *target) waitServes(ctx context.Context, c *rig.Cluster) error {
 			if ctx.Err() != nil {
 				return errors.New("interrupted")
 			}
-			a, err := t.ask(n.Listen, "A conformance/prepare -1 1")
+			a, err := t.ask(n.Listen, "A conformance/prepare -1 1", suite.Answer)
 			switch {
 			case err != nil:
 				last = err.Error()
 			case a.Op == 'A':
 				return nil
-			case a.Code == protocol.CodeUnauthorized:
+			case a.Code == protocol.CodeUnauthorized.String():
 				return errors.New("the nodes ask for a secret: give --secret-file")
 			default:
-				last = fmt.Sprintf("%c %s", a.Op, a.CodeName)
+				last = a.Text
 			}
 		}
 		time.Sleep(suite.ProbeEvery)
@@ -183,15 +180,18 @@ func (t *target) waitServes(ctx context.Context, c *rig.Cluster) error {
 
 // hello asks what a node can do.
 func (t *target) hello(found *suite.Target, addr string) error {
-	a, err := t.ask(addr, "H 1 "+clientName+secretField(t.Secret))
+	a, err := t.ask(addr, "H 1 "+clientName+secretField(t.Secret), suite.Answer)
 	if err != nil {
 		return err
 	}
-	if a.Op != 'H' {
-		return nil // it has core, and what a cluster is
+	if a.Code == protocol.CodeUnknownOp.String() {
+		return nil // the node has only the profiles core and cluster
 	}
-	found.Hello = "H 1 ADDR " + string(a.Profiles)
-	for _, p := range strings.Split(string(a.Profiles), ",") {
+	if a.Op != 'H' {
+		return fmt.Errorf("a node refuses the hello: %q", a.Text)
+	}
+	found.Hello = "H 1 ADDR " + a.Profiles
+	for _, p := range strings.Split(a.Profiles, ",") {
 		if p == "-" || !slices.Contains(suite.Profiles, p) {
 			continue
 		}
@@ -209,37 +209,6 @@ func secretField(secret string) string {
 		return ""
 	}
 	return " " + secret
-}
-
-// ask asks one line over a connection of its own.
-func (t *target) ask(addr, line string) (a protocol.Answer, err error) {
-	nc, err := net.DialTimeout("tcp", addr, suite.Answer)
-	if err != nil {
-		return a, err
-	}
-	defer nc.Close()
-	nc.SetDeadline(time.Now().Add(suite.Answer))
-	in := bufio.NewReader(lines.Bounded(nc, 1<<16))
-	requests := []string{line}
-	if t.Secret != "" {
-		requests = []string{"H 1 " + clientName + secretField(t.Secret), line}
-	}
-	for _, l := range requests {
-		if _, err := fmt.Fprintf(nc, "%s\n", l); err != nil {
-			return a, err
-		}
-		text, err := in.ReadString('\n')
-		if err != nil {
-			return a, err
-		}
-		if err := protocol.ParseAnswer([]byte(strings.TrimSuffix(text, "\n")), &a); err != nil {
-			return a, fmt.Errorf("%q is no answer (SPEC.md 2.4)", text)
-		}
-		if a.Op == 'E' && a.For == 'H' && a.Code != protocol.CodeUnknownOp {
-			return a, fmt.Errorf("a node refuses a hello: %q", text)
-		}
-	}
-	return a, nil
 }
 
 func (t *target) keepLogs(c *rig.Cluster, name string) {

@@ -244,12 +244,12 @@ func (s *scenario) follow(limit time.Duration) error {
 			continue
 		}
 		for {
-			a, err := s.once(n, "A "+s.w.Key("follow")+" -1 1", max(end-s.w.Now(), suite.AtOnce))
-			if err == nil && a.op == 'M' && a.addr == want {
+			a, err := s.t.ask(n.Advertise, "A "+s.w.Key("follow")+" -1 1", max(end-s.w.Now(), suite.AtOnce))
+			if err == nil && a.Op == 'M' && a.Addr == want {
 				break
 			}
 			if s.w.Now() > end {
-				seen := a.text
+				seen := a.Text
 				if err != nil {
 					seen = err.Error()
 				}
@@ -299,16 +299,16 @@ func (s *scenario) refuses(what string) error {
 	expected := fmt.Sprintf("%s to grant nothing, and to answer no-active within %v", what, suite.Settled)
 	for end := s.w.Now() + suite.Settled; ; {
 		s.probes++
-		a, err := s.once(n, fmt.Sprintf("A %s -1 1", s.w.Key(fmt.Sprintf("refuses/%d", s.probes))), suite.Answer)
-		seen := a.text
+		a, err := s.t.ask(n.Advertise, fmt.Sprintf("A %s -1 1", s.w.Key(fmt.Sprintf("refuses/%d", s.probes))), suite.Answer)
+		seen := a.Text
 		if err != nil {
 			seen = err.Error() // it may end connections whose requests it can't confirm
 		}
 		switch {
-		case err == nil && a.op == 'A':
+		case err == nil && a.Op == 'A':
 			return s.w.Fail(expected, seen)
-		case err == nil && a.code == protocol.CodeNoActive.String():
-			s.w.Note("", "%s answers %s", s.label(n.ID), a.text)
+		case err == nil && a.Code == protocol.CodeNoActive.String():
+			s.w.Note("", "%s answers %s", s.label(n.ID), a.Text)
 			return nil
 		case s.w.Now() > end:
 			return s.w.Fail(expected, seen)

@@ -12,6 +12,7 @@ import (
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/history"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/lines"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/protocol"
 )
@@ -61,7 +62,7 @@ func (p *polls) ask(n *rig.Node) {
 		}
 		if d == nil {
 			var err error
-			if d, err = p.s.dial(n, suite.Held); err != nil {
+			if d, err = p.s.t.dial(n.Advertise, suite.Held); err != nil {
 				d = nil
 				p.says(n, "can't be reached")
 				continue
@@ -80,22 +81,22 @@ func (p *polls) ask(n *rig.Node) {
 			p.says(n, "does not answer: "+err.Error())
 			continue
 		}
-		switch a.op {
+		switch a.Op {
 		case 'A':
 			p.mu.Lock()
-			p.grants = append(p.grants, rig.Grant{Node: n.ID, Key: key, Token: a.token, Sent: sent, At: time.Now()})
+			p.grants = append(p.grants, rig.Grant{Node: n.ID, Key: key, Token: a.Token, Sent: sent, At: time.Now()})
 			p.mu.Unlock()
 			p.says(n, "grants")
-			d.ask(fmt.Sprintf("R %s %d", key, a.token), suite.Answer)
+			d.ask(fmt.Sprintf("R %s %d", key, a.Token), suite.Answer)
 		case 'M':
-			if a.addr == n.Advertise {
+			if a.Addr == n.Advertise {
 				p.mu.Lock()
-				p.selves = append(p.selves, fmt.Sprintf("%s at %.3f s: %s", p.s.label(n.ID), p.s.w.Now().Seconds(), a.text))
+				p.selves = append(p.selves, fmt.Sprintf("%s at %.3f s: %s", p.s.label(n.ID), p.s.w.Now().Seconds(), a.Text))
 				p.mu.Unlock()
 			}
-			p.says(n, "redirects to "+p.s.labelOf(a.addr))
+			p.says(n, "redirects to "+p.s.labelOf(a.Addr))
 		default:
-			p.says(n, "answers "+strings.Join(slices.DeleteFunc([]string{string(rune(a.op)), a.code}, func(s string) bool { return s == "" }), " "))
+			p.says(n, "answers "+strings.Join(slices.DeleteFunc([]string{string(rune(a.Op)), a.Code}, func(s string) bool { return s == "" }), " "))
 		}
 	}
 }
@@ -194,50 +195,25 @@ func (s *scenario) all() []rig.Grant {
 func (s *scenario) distinct() error {
 	list := s.all()
 	s.w.Note("", "%d tokens were seen", len(list))
-	seen := map[uint64]rig.Grant{}
-	for _, g := range list {
-		if other, twice := seen[g.Token]; twice {
-			return s.w.Fail("no token to be given twice", fmt.Sprintf("token %d given to %s and to %s", g.Token, other.Key, g.Key))
-		}
-		seen[g.Token] = g
-	}
-	return nil
+	err := rig.CheckTokens(list, false)
+	return s.w.Expect(err == nil, "no token to be granted twice", fmt.Sprint(err))
 }
 
 // rising compares the tokens of grants that were asked for one after the other.
 func (s *scenario) rising() error {
-	err := risingIn(s.all())
-	return s.w.Expect(err == "", "a later grant to have a greater token than an earlier one", err)
+	err := rig.CheckRising(s.all())
+	return s.w.Expect(err == nil, "a later grant to have a greater token than an earlier one", fmt.Sprint(err))
 }
 
 func (s *scenario) risingAtEach() error {
 	list := s.all()
 	for id := 1; id <= nodes; id++ {
-		err := risingIn(slices.DeleteFunc(slices.Clone(list), func(g rig.Grant) bool { return g.Node != id }))
-		if err != "" {
-			return s.w.Fail("tokens to rise at each node", s.label(id)+": "+err)
+		err := rig.CheckRising(slices.DeleteFunc(slices.Clone(list), func(g rig.Grant) bool { return g.Node != id }))
+		if err != nil {
+			return s.w.Fail("tokens to rise at each node", s.label(id)+": "+err.Error())
 		}
 	}
 	return nil
-}
-
-// risingIn says what is wrong with the order of tokens.
-func risingIn(list []rig.Grant) string {
-	byAnswer := slices.SortedFunc(slices.Values(list), func(a, b rig.Grant) int { return a.At.Compare(b.At) })
-	bySent := slices.SortedFunc(slices.Values(list), func(a, b rig.Grant) int { return a.Sent.Compare(b.Sent) })
-	var highest rig.Grant
-	for _, g := range bySent {
-		for len(byAnswer) > 0 && byAnswer[0].At.Before(g.Sent) {
-			if byAnswer[0].Token > highest.Token {
-				highest = byAnswer[0]
-			}
-			byAnswer = byAnswer[1:]
-		}
-		if highest.Token > g.Token {
-			return fmt.Sprintf("token %d was given for a request sent %d ms after the answer with token %d was read", g.Token, g.Sent.Sub(highest.At).Milliseconds(), highest.Token)
-		}
-	}
-	return ""
 }
 
 // laterAbove compares the two sides of a partition: all tokens that node one
@@ -273,11 +249,11 @@ func (s *scenario) above() error {
 	if err := c.send("A " + s.w.Key(key) + " -1 1"); err != nil {
 		return err
 	}
-	a, err := c.answer('A', s.w.Key(key), suite.Answer)
+	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	if err != nil {
-		return c.wrong("a grant", err)
+		return c.Missing("a grant", err)
 	}
-	return s.w.Expect(a.op == 'A' && a.token > highest, fmt.Sprintf("a token above %d, the greatest that was seen before", highest), a.text)
+	return s.w.Expect(a.Op == 'A' && a.Token > highest, fmt.Sprintf("a token above %d, the greatest that was seen before", highest), a.Text)
 }
 
 // load is clients that follow all the rules, at work.
@@ -368,7 +344,7 @@ func (s *scenario) count() error {
 func (s *scenario) answeredAtStart() error {
 	type result struct {
 		n    *rig.Node
-		a    answer
+		a    lines.Answer
 		err  error
 		took time.Duration
 	}
@@ -376,25 +352,25 @@ func (s *scenario) answeredAtStart() error {
 	for _, n := range s.c.Nodes() {
 		go func() {
 			start := s.w.Now()
-			a, err := s.once(n, "A "+s.w.Key("early/"+strconv.Itoa(n.ID))+" -1 1", suite.Answer)
+			a, err := s.t.ask(n.Advertise, "A "+s.w.Key("early/"+strconv.Itoa(n.ID))+" -1 1", suite.Answer)
 			results <- result{n, a, err, s.w.Now() - start}
 		}()
 	}
 	var failure error
 	for range nodes {
 		r := <-results
-		s.w.Note("", "%s answers %s after %d ms", s.label(r.n.ID), r.a.text, r.took.Milliseconds())
+		s.w.Note("", "%s answers %s after %d ms", s.label(r.n.ID), r.a.Text, r.took.Milliseconds())
 		expected := fmt.Sprintf("%s, just started, to answer A or M, or no-active after it has held the request, within %v", s.label(r.n.ID), suite.Held)
 		switch {
 		case failure != nil:
 		case r.err != nil:
 			failure = s.w.Fail(expected, r.err.Error())
 		case r.took > suite.Held:
-			failure = s.w.Fail(expected, fmt.Sprintf("%s after %d ms", r.a.text, r.took.Milliseconds()))
-		case r.a.op == 'A', r.a.op == 'M':
-		case r.a.code == protocol.CodeNoActive.String() && r.took >= suite.HeldLeast:
+			failure = s.w.Fail(expected, fmt.Sprintf("%s after %d ms", r.a.Text, r.took.Milliseconds()))
+		case r.a.Op == 'A', r.a.Op == 'M':
+		case r.a.Code == protocol.CodeNoActive.String() && r.took >= suite.HeldLeast:
 		default:
-			failure = s.w.Fail(expected, fmt.Sprintf("%s after %d ms", r.a.text, r.took.Milliseconds()))
+			failure = s.w.Fail(expected, fmt.Sprintf("%s after %d ms", r.a.Text, r.took.Milliseconds()))
 		}
 	}
 	return failure

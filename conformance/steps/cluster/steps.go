@@ -3,9 +3,7 @@ package cluster
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
-	"time"
 
 	"github.com/cucumber/godog"
 
@@ -32,7 +30,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^node (\w+) (can't reach|is reset by) node (\w+)$`, s.cut)
 	sc.Step(`^the network is whole again$`, s.heal)
 	sc.Step(`^nothing happens for 1 s$`, func() error { return s.w.Sleep(suite.Replicated) })
-	sc.Step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(seconds(d)) })
+	sc.Step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(suite.Seconds(d)) })
 
 	// Who serves.
 	sc.Step(`^a node serves within the failover time$`, s.within)
@@ -96,11 +94,6 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^what their clients have lost is counted$`, s.count)
 }
 
-func seconds(text string) time.Duration {
-	f, _ := strconv.ParseFloat(text, 64) // the steps' expressions let only numbers in
-	return time.Duration(f * float64(time.Second)).Round(time.Millisecond)
-}
-
 func (s *scenario) sideServes() error {
 	one := s.names["one"]
 	was := s.paused[one]
@@ -125,9 +118,9 @@ func (s *scenario) asksFor(who, key, where string) error {
 	if err := c.send("A " + s.w.Key(key) + " -1 20"); err != nil {
 		return err
 	}
-	a, err := c.answer('A', s.w.Key(key), suite.Answer)
+	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	if err != nil {
-		return c.wrong("an answer", err)
+		return c.Missing("an answer", err)
 	}
 	s.told(who, a)
 	return nil
@@ -168,11 +161,11 @@ func (s *scenario) notGranted(who, key, where string) error {
 	if err != nil {
 		return err
 	}
-	a, err := c.answer('A', s.w.Key(key), suite.Answer)
+	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	if err != nil {
-		return c.wrong("an answer that is no grant", err)
+		return c.Missing("an answer that is no grant", err)
 	}
-	return s.w.Expect(a.op != 'A', fmt.Sprintf("%s not to be granted %s, which another node has granted to somebody else", who, key), a.text)
+	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s, which another node has granted to somebody else", who, key), a.Text)
 }
 
 // getsNoGrant is notGranted where the node may also close the connection, as it does not know whether
@@ -182,15 +175,15 @@ func (s *scenario) getsNoGrant(who, key, where string) error {
 	if err != nil {
 		return err
 	}
-	a, err := c.answer('A', s.w.Key(key), suite.Answer)
+	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	var closed lines.Closed
 	switch {
 	case errors.As(err, &closed):
 		return nil
 	case err != nil:
-		return c.wrong("an answer that is no grant, or the end of the connection", err)
+		return c.Missing("an answer that is no grant, or the end of the connection", err)
 	}
-	return s.w.Expect(a.op != 'A', fmt.Sprintf("%s not to be granted %s by a node that reaches no majority", who, key), a.text)
+	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s by a node that reaches no majority", who, key), a.Text)
 }
 
 // sentOn expects that a waiter is told where to go.
@@ -199,12 +192,12 @@ func (s *scenario) sentOn(who, key, where string) error {
 	if err != nil {
 		return err
 	}
-	a, err := c.answer('A', s.w.Key(key), suite.Stopped)
+	a, err := c.Answer('A', s.w.Key(key), suite.Stopped)
 	if err != nil {
-		return c.wrong("M to the successor", err)
+		return c.Missing("M to the successor", err)
 	}
-	if a.op != 'M' {
-		return s.w.Fail("M to the successor on "+c.Name, a.text)
+	if a.Op != 'M' {
+		return s.w.Fail("M to the successor on "+c.Name, a.Text)
 	}
 	return s.target(a)
 }
@@ -217,18 +210,18 @@ func (s *scenario) limit(who, key, wait, where string) error {
 		return err
 	}
 	asked := s.asks[ask{who, s.w.Key(key)}]
-	d := seconds(wait)
-	a, err := c.answer('A', s.w.Key(key), suite.Answer)
+	d := suite.Seconds(wait)
+	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	if err != nil {
-		return c.wrong("T "+key+" at its limit", err)
+		return c.Missing("T "+key+" at its limit", err)
 	}
 	expected := fmt.Sprintf("A or M before the limit of %v, or T at it and at most %d ms later", d, suite.Late.Milliseconds())
-	seen := fmt.Sprintf("%s after %d ms", a.text, (a.at - asked.before).Milliseconds())
-	switch a.op {
+	seen := fmt.Sprintf("%s after %d ms", a.Text, (a.At - asked.before).Milliseconds())
+	switch a.Op {
 	case 'T':
-		return s.w.Expect(a.at >= asked.before+d-suite.Early && a.at <= asked.after+d+suite.Late, expected, seen)
+		return s.w.Expect(a.At >= asked.before+d-suite.Early && a.At <= asked.after+d+suite.Late, expected, seen)
 	case 'A', 'M':
-		return s.w.Expect(a.at <= asked.after+d+suite.Late, expected, seen)
+		return s.w.Expect(a.At <= asked.after+d+suite.Late, expected, seen)
 	}
 	return s.w.Fail(expected, seen)
 }
@@ -246,9 +239,9 @@ func (s *scenario) grantedAtEnd(who, key, holder string) error {
 		return err
 	}
 	first, last := before.earliest+before.lease, before.read+before.lease+late
-	return s.w.Expect(a.at >= first && a.at <= last,
+	return s.w.Expect(a.At >= first && a.At <= last,
 		fmt.Sprintf("%s to be granted %s between %.3f s, when the lease ends, and %.3f s, later by the %d ms in which nobody served and %d ms", who, key, first.Seconds(), last.Seconds(), s.outage.Milliseconds(), suite.Late.Milliseconds()),
-		fmt.Sprintf("it was at %.3f s", a.at.Seconds()))
+		fmt.Sprintf("it was at %.3f s", a.At.Seconds()))
 }
 
 // greaterHolds releases a key by all tokens that somebody was told of, the
@@ -272,14 +265,14 @@ func (s *scenario) greaterHolds(key string) error {
 		if err := c.send(fmt.Sprintf("R %s %d", key, token)); err != nil {
 			return err
 		}
-		a, err := c.answer('R', key, suite.Answer)
+		a, err := c.Answer('R', key, suite.Answer)
 		if err != nil {
-			return c.wrong("an answer to the release", err)
+			return c.Missing("an answer to the release", err)
 		}
 		if held {
-			return s.w.Expect(a.op == 'R', fmt.Sprintf("the grant with the greater token, %d, to be held still", token), a.text)
+			return s.w.Expect(a.Op == 'R', fmt.Sprintf("the grant with the greater token, %d, to be held still", token), a.Text)
 		}
-		return s.w.Expect(a.op == 'E' && a.code == "not-held", fmt.Sprintf("not-held for the lower token, %d", token), a.text)
+		return s.w.Expect(a.Op == 'E' && a.Code == "not-held", fmt.Sprintf("not-held for the lower token, %d", token), a.Text)
 	}
 	for k, h := range s.held {
 		if k.key == key && h.token != greatest {

@@ -236,18 +236,19 @@ func (s *scenario) open(name string, withSecret bool) (*client, error) {
 }
 
 func (s *scenario) begin(name string, nc net.Conn, withSecret bool) (*client, error) {
-	c := &client{Conn: lines.New(s.w, name, nc), s: s}
+	c := &client{s: s}
+	c.Client = lines.Client{Conn: lines.New(s.w, name, nc), Filter: c.wanted}
 	s.conns[name] = c
 	if hello := s.t.hello(); hello != "" && withSecret {
 		if _, err := c.SendAs(hello, "H 1 "+clientName+" (the secret)"); err != nil {
 			return nil, err
 		}
-		a, err := c.answer('H', "1", suite.ServerAnswer)
+		a, err := c.Answer('H', "1", suite.ServerAnswer)
 		if err != nil {
 			return nil, err
 		}
-		if a.op != 'H' {
-			return nil, s.w.Fail("the secret to be accepted on connection "+name, a.text)
+		if a.Op != 'H' {
+			return nil, s.w.Fail("the secret to be accepted on connection "+name, a.Text)
 		}
 	}
 	return c, nil

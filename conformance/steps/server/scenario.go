@@ -1,7 +1,6 @@
 package server
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -70,7 +69,7 @@ func (s *scenario) send(conn string, requests ...string) error {
 		}
 		switch f[0] {
 		case "A":
-			s.asks[place{conn, f[1]}] = ask{m, seconds(f[2])}
+			s.asks[place{conn, f[1]}] = ask{m, suite.Seconds(f[2])}
 		case "K":
 			s.asks[place{conn, f[1]}] = ask{m, 0}
 		case "R", "C":
@@ -81,21 +80,21 @@ func (s *scenario) send(conn string, requests ...string) error {
 }
 
 // saw remembers what an answer tells.
-func (s *scenario) saw(c *client, a answer) {
-	p := place{c.Name, a.key}
-	switch a.op {
+func (s *scenario) saw(c *client, a lines.Answer) {
+	p := place{c.Name, a.Key}
+	switch a.Op {
 	case 'A':
-		s.grants[p] = grant{a.token, a.lease, max(s.asks[p].before, s.freed[a.key]), a.at}
+		s.grants[p] = grant{a.Token, a.Lease, max(s.asks[p].before, s.freed[a.Key]), a.At}
 	case 'K':
-		s.grants[p] = grant{a.token, a.lease, s.asks[p].before, a.at}
+		s.grants[p] = grant{a.Token, a.Lease, s.asks[p].before, a.At}
 	}
 }
 
 // granted takes the answer to an acquire, which has to be a grant.
-func (s *scenario) granted(conn, key string) (answer, error) {
+func (s *scenario) granted(conn, key string) (lines.Answer, error) {
 	c, err := s.on(conn)
 	if err != nil {
-		return answer{}, err
+		return lines.Answer{}, err
 	}
 	return c.expect("A "+key+" TOKEN LEASE", suite.ServerAnswer)
 }
@@ -131,28 +130,20 @@ func (s *scenario) quiet(conn string, within time.Duration) error {
 	if err != nil {
 		return err
 	}
-	a, err := c.next(within)
-	var silent lines.Silent
-	switch {
-	case err == nil:
-		return s.w.Fail(fmt.Sprintf("nothing on %s for %v", conn, within), fmt.Sprintf("%s at %s", a.text, clock(a.at)))
-	case errors.As(err, &silent):
-		return nil
-	}
-	return c.wrong("an open connection and no line", err)
+	return c.Quiet(within)
 }
 
 // probe asks for a key over a fresh connection and without standing in line.
-func (s *scenario) probe(key string) (answer, *client, error) {
+func (s *scenario) probe(key string) (lines.Answer, *client, error) {
 	name := "probe"
 	for n := 2; s.conns[name] != nil; n++ {
 		name = fmt.Sprintf("probe%d", n)
 	}
 	if err := s.send(name, "A "+key+" -1 5"); err != nil {
-		return answer{}, nil, err
+		return lines.Answer{}, nil, err
 	}
 	c := s.conns[name]
-	a, err := c.answer('A', s.w.Key(key), suite.ServerAnswer)
+	a, err := c.Answer('A', s.w.Key(key), suite.ServerAnswer)
 	if err != nil {
 		return a, c, c.wrong("an answer to the acquire of "+key+" without a wait", err)
 	}

@@ -48,7 +48,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^(\d+) connections are open and say nothing$`, s.openMany)
 	step(`^as many connections are open as the server allows$`, s.openAll)
 	step(`^as many wait for (\S+) as the server allows$`, s.waitAll)
-	step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(seconds(d)) })
+	step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(suite.Seconds(d)) })
 
 	// What they see.
 	step(`^WHO receives "(.*)"$`, s.receives)
@@ -56,7 +56,6 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^WHO receives "T (\S+)" when its wait of ([\d.]+) s is over$`, s.timesOut(suite.Late))
 	step(`^WHO receives "T (\S+)" at most 50 ms after its wait of ([\d.]+) s$`, s.timesOut(suite.LateAdvice))
 	step(`^WHO receives these lines, one after the other:$`, s.receivesAll)
-	step(`^WHO receives either "(.*)" or "(.*)"$`, s.receivesEither)
 	step(`^WHO receives (\d+) answers and nothing more for 1 s$`, s.receivesCount)
 	step(`^WHO is granted (\S+)$`, func(c, key string) error { _, err := s.granted(c, key); return err })
 	step(`^WHO is granted (\S+) with a lease of ([\d.]+) s$`, s.grantedLease)
@@ -71,7 +70,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^WHO is kept (\S+) with the lease of WHO for (\S+)$`, s.keptAs)
 	step(`^WHO asks for (\S+) without a wait for ([\d.]+) s, and is never granted it$`, s.neverGranted)
 	step(`^(\d+) leases of ([\d.]+) s of WHO are over (\d+) ms after their ends$`, s.overAtTheirEnds)
-	step(`^WHO receives nothing for ([\d.]+) s$`, func(c, d string) error { return s.quiet(c, seconds(d)) })
+	step(`^WHO receives nothing for ([\d.]+) s$`, func(c, d string) error { return s.quiet(c, suite.Seconds(d)) })
 	step(`^WHO has received nothing$`, func(c string) error { return s.quiet(c, suite.Way) })
 	step(`^WHO is closed$`, func(c string) error { _, err := s.closed(c); return err })
 	step(`^WHO is closed, and not by a reset$`, s.closedPolitely)
@@ -82,7 +81,6 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^the text that WHO receives for "(.*)" has no control bytes$`, s.cleanText)
 	step(`^the answer to WHO for (\S+) ends with "(.*)"$`, s.grantLine)
 	step(`^the token of WHO for (\S+) is greater than that of WHO for (\S+)$`, s.greater)
-	step(`^the token of WHO for (\S+) is that of WHO$`, s.sameToken)
 	step(`^(\d+) grants, on (\d+) connections and (\d+) keys, have rising tokens$`, s.manyTokens)
 	step(`^the token of WHO for (\S+) is below 2\^63$`, s.smallToken)
 	step(`^WHO receives the hello of this server, with the profiles it had before$`, s.sameHello)
@@ -325,7 +323,7 @@ func (s *scenario) openAll() error {
 		if err := s.settle(); err != nil {
 			return err
 		}
-		if a, err := c.next(0); err == nil && a.code == "limit" {
+		if a, err := c.Any(0); err == nil && a.Code == "limit" {
 			return nil
 		}
 	}
@@ -370,7 +368,7 @@ func (s *scenario) receivesAtOnce(conn, text string) error {
 	if err != nil {
 		return err
 	}
-	return s.notLater(text, a.at, s.last.after, suite.AtOnce)
+	return s.notLater(text, a.At, s.last.after, suite.AtOnce)
 }
 
 func (s *scenario) timesOut(late time.Duration) func(conn, key, wait string) error {
@@ -383,15 +381,15 @@ func (s *scenario) timesOut(late time.Duration) func(conn, key, wait string) err
 		if !ok {
 			return fmt.Errorf("%s did not ask for %s", conn, key)
 		}
-		d := seconds(wait)
+		d := suite.Seconds(wait)
 		a, err := c.expect("T "+key, asked.after+d+suite.ServerAnswer-s.w.Now())
 		if err != nil {
 			return err
 		}
-		if err := s.notEarlier("T "+key, a.at, asked.before+d); err != nil {
+		if err := s.notEarlier("T "+key, a.At, asked.before+d); err != nil {
 			return err
 		}
-		return s.notLater("T "+key, a.at, asked.after+d, late)
+		return s.notLater("T "+key, a.At, asked.after+d, late)
 	}
 }
 
@@ -403,41 +401,20 @@ func (s *scenario) receivesAll(conn string, text *godog.DocString) error {
 		return err
 	}
 	for _, want := range strings.Split(text.Content, "\n") {
-		p, err := s.pattern(want)
+		p, err := lines.NewPattern(want, s.expand)
 		if err != nil {
 			return err
 		}
-		a, err := c.next(suite.ServerAnswer)
+		a, err := c.Any(suite.ServerAnswer)
 		if err != nil {
-			return c.wrong(p.text, err)
+			return c.wrong(p.Text, err)
 		}
-		if !p.matches(a) {
-			return s.w.Fail(p.text+" as the next line on "+conn, a.text)
+		if !p.Matches(a) {
+			return s.w.Fail(p.Text+" as the next line on "+conn, a.Text)
 		}
 		s.saw(c, a)
 	}
 	return nil
-}
-
-func (s *scenario) receivesEither(conn, one, other string) error {
-	c, err := s.on(conn)
-	if err != nil {
-		return err
-	}
-	p, err := s.pattern(one)
-	if err != nil {
-		return err
-	}
-	q, err := s.pattern(other)
-	if err != nil {
-		return err
-	}
-	a, err := c.answer(p.op, p.key, suite.ServerAnswer)
-	if err != nil {
-		return c.wrong(one+" or "+other, err)
-	}
-	s.saw(c, a)
-	return s.w.Expect(p.matches(a) || q.matches(a), p.text+" or "+q.text+" on "+conn, a.text)
 }
 
 func (s *scenario) receivesCount(conn string, n int) error {
@@ -446,7 +423,7 @@ func (s *scenario) receivesCount(conn string, n int) error {
 		return err
 	}
 	for i := range n {
-		a, err := c.next(suite.ServerAnswer)
+		a, err := c.Any(suite.ServerAnswer)
 		if err != nil {
 			return c.wrong(fmt.Sprintf("answer %d of %d", i+1, n), err)
 		}
@@ -460,7 +437,7 @@ func (s *scenario) grantedLease(conn, key, lease string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.lease == seconds(lease), fmt.Sprintf("%s to be granted %s with a lease of %s", conn, key, lease), a.text)
+	return s.w.Expect(a.Lease == suite.Seconds(lease), fmt.Sprintf("%s to be granted %s with a lease of %s", conn, key, lease), a.Text)
 }
 
 func (s *scenario) grantedAtLeast(conn, key, lease string) error {
@@ -468,7 +445,7 @@ func (s *scenario) grantedAtLeast(conn, key, lease string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.lease >= seconds(lease), fmt.Sprintf("%s to be granted %s with a lease of at least %s", conn, key, lease), a.text)
+	return s.w.Expect(a.Lease >= suite.Seconds(lease), fmt.Sprintf("%s to be granted %s with a lease of at least %s", conn, key, lease), a.Text)
 }
 
 func (s *scenario) grantedAtMost(conn, key, lease string) error {
@@ -476,7 +453,7 @@ func (s *scenario) grantedAtMost(conn, key, lease string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.lease <= seconds(lease), fmt.Sprintf("%s to be granted %s with at most %s s left of the lease", conn, key, lease), a.text)
+	return s.w.Expect(a.Lease <= suite.Seconds(lease), fmt.Sprintf("%s to be granted %s with at most %s s left of the lease", conn, key, lease), a.Text)
 }
 
 func (s *scenario) keptAs(conn, key, other, otherKey string) error {
@@ -525,7 +502,7 @@ func (s *scenario) neverGranted(conn, key, d string) error {
 	asked := 0
 	// It waits for no answer in between, or it would miss the moment in which a
 	// wrong server grants the key.
-	for end := s.w.Now() + seconds(d); s.w.Now() < end; asked++ {
+	for end := s.w.Now() + suite.Seconds(d); s.w.Now() < end; asked++ {
 		if err := s.send(conn, "A "+key+" -1 5"); err != nil {
 			return err
 		}
@@ -553,10 +530,10 @@ func (s *scenario) overAtTheirEnds(n int, d, conn string, after int) error {
 		if err != nil {
 			return err
 		}
-		if err := s.w.Sleep(a.at + seconds(d) + time.Duration(after)*time.Millisecond - s.w.Now()); err != nil {
+		if err := s.w.Sleep(a.At + suite.Seconds(d) + time.Duration(after)*time.Millisecond - s.w.Now()); err != nil {
 			return err
 		}
-		if err := s.send(conn, fmt.Sprintf("R %s %d", key, a.token)); err != nil {
+		if err := s.send(conn, fmt.Sprintf("R %s %d", key, a.Token)); err != nil {
 			return err
 		}
 		if _, err := s.conns[conn].expect("E R "+key+" not-held", suite.ServerAnswer); err != nil {
@@ -578,10 +555,10 @@ func (s *scenario) grantedWithin(tolerance time.Duration) func(conn, key string)
 			return err
 		}
 		what := conn + " to be granted " + key
-		if err := s.notEarlier(what, a.at, s.last.before); err != nil {
+		if err := s.notEarlier(what, a.At, s.last.before); err != nil {
 			return err
 		}
-		return s.notLater(what, a.at, s.last.after, tolerance)
+		return s.notLater(what, a.At, s.last.after, tolerance)
 	}
 }
 
@@ -601,10 +578,10 @@ func (s *scenario) grantedAtEnd(late time.Duration) func(conn, key, holder strin
 			return err
 		}
 		what := conn + " to be granted " + key
-		if err := s.notEarlier(what, a.at, before.earliest+before.lease); err != nil {
+		if err := s.notEarlier(what, a.At, before.earliest+before.lease); err != nil {
 			return err
 		}
-		return s.notLater(what, a.at, before.read+before.lease, late)
+		return s.notLater(what, a.At, before.read+before.lease, late)
 	}
 }
 
@@ -619,16 +596,16 @@ func (s *scenario) toldAgain(conn, key, holder string) error {
 	if err != nil {
 		return err
 	}
-	if err := s.w.Expect(a.token == before.token, fmt.Sprintf("the token %d again on %s", before.token, conn), a.text); err != nil {
+	if err := s.w.Expect(a.Token == before.token, fmt.Sprintf("the token %d again on %s", before.token, conn), a.Text); err != nil {
 		return err
 	}
 	// The lease began between earliest and read, and the answer was made
 	// between the request and its reading.
 	most := before.read + before.lease - s.asks[place{conn, s.w.Key(key)}].before
-	least := before.earliest + before.lease - a.at - time.Millisecond
+	least := before.earliest + before.lease - a.At - time.Millisecond
 	s.grants[place{conn, s.w.Key(key)}] = before
-	return s.w.Expect(a.lease <= most && a.lease >= least,
-		fmt.Sprintf("between %.3f and %.3f s left of the lease", max(least, 0).Seconds(), most.Seconds()), a.text)
+	return s.w.Expect(a.Lease <= most && a.Lease >= least,
+		fmt.Sprintf("between %.3f and %.3f s left of the lease", max(least, 0).Seconds(), most.Seconds()), a.Text)
 }
 
 func (s *scenario) kept(conn, key, lease string) error {
@@ -640,7 +617,7 @@ func (s *scenario) kept(conn, key, lease string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.lease == seconds(lease), fmt.Sprintf("%s to be kept with a lease of %s", key, lease), a.text)
+	return s.w.Expect(a.Lease == suite.Seconds(lease), fmt.Sprintf("%s to be kept with a lease of %s", key, lease), a.Text)
 }
 
 // closed returns how the connection was closed.
@@ -649,10 +626,10 @@ func (s *scenario) closed(conn string) (how lines.Closed, err error) {
 	if err != nil {
 		return how, err
 	}
-	a, err := c.next(suite.ServerAnswer)
+	a, err := c.Any(suite.ServerAnswer)
 	switch {
 	case err == nil:
-		return how, s.w.Fail(conn+" to be closed", a.text)
+		return how, s.w.Fail(conn+" to be closed", a.Text)
 	case errors.As(err, &how):
 		return how, nil
 	}
@@ -684,10 +661,10 @@ func (s *scenario) served() error {
 	if err != nil {
 		return err
 	}
-	if a.op != 'A' {
-		return s.w.Fail("a free key to be granted", a.text)
+	if a.Op != 'A' {
+		return s.w.Fail("a free key to be granted", a.Text)
 	}
-	if err := s.notLater("an answer on a new connection", a.at, s.last.after, suite.AtOnce); err != nil {
+	if err := s.notLater("an answer on a new connection", a.At, s.last.after, suite.AtOnce); err != nil {
 		return err
 	}
 	return s.release(c.Name, "served")
@@ -698,8 +675,8 @@ func (s *scenario) free(key string) error {
 	if err != nil {
 		return err
 	}
-	if a.op != 'A' {
-		return s.w.Fail(key+" to be free: granted to whoever asks for it", a.text)
+	if a.Op != 'A' {
+		return s.w.Fail(key+" to be free: granted to whoever asks for it", a.Text)
 	}
 	return s.release(c.Name, key)
 }
@@ -709,19 +686,19 @@ func (s *scenario) held(key string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(a.op == 'T', key+" to be held: T for whoever asks for it without a wait", a.text)
+	return s.w.Expect(a.Op == 'T', key+" to be held: T for whoever asks for it without a wait", a.Text)
 }
 
 func (s *scenario) cleanText(conn, text string) error {
 	if err := s.send(conn, text); err != nil {
 		return err
 	}
-	a, err := s.conns[conn].next(suite.ServerAnswer)
+	a, err := s.conns[conn].Any(suite.ServerAnswer)
 	if err != nil {
 		return s.conns[conn].wrong("an answer", err)
 	}
-	return s.w.Expect(strings.IndexFunc(strings.TrimSuffix(a.text, "\r"), func(r rune) bool { return r < 0x20 || r == 0x7F }) < 0,
-		"a text without control bytes", strconv.Quote(a.text))
+	return s.w.Expect(strings.IndexFunc(strings.TrimSuffix(a.Text, "\r"), func(r rune) bool { return r < 0x20 || r == 0x7F }) < 0,
+		"a text without control bytes", strconv.Quote(a.Text))
 }
 
 func (s *scenario) grantLine(conn, key, end string) error {
@@ -729,8 +706,8 @@ func (s *scenario) grantLine(conn, key, end string) error {
 	if err != nil {
 		return err
 	}
-	f := strings.Split(a.text, " ")
-	return s.w.Expect(f[3] == end, fmt.Sprintf("the lease in its shortest form, %q", end), a.text)
+	f := strings.Split(a.Text, " ")
+	return s.w.Expect(f[3] == end, fmt.Sprintf("the lease in its shortest form, %q", end), a.Text)
 }
 
 func (s *scenario) greater(conn, key, conn2, key2 string) error {
@@ -743,18 +720,6 @@ func (s *scenario) greater(conn, key, conn2, key2 string) error {
 		return err
 	}
 	return s.w.Expect(a.token > b.token, fmt.Sprintf("a token greater than %d, which was granted before", b.token), strconv.FormatUint(a.token, 10))
-}
-
-func (s *scenario) sameToken(conn, key, conn2 string) error {
-	a, err := s.grantOf(conn, key)
-	if err != nil {
-		return err
-	}
-	b, err := s.grantOf(conn2, key)
-	if err != nil {
-		return err
-	}
-	return s.w.Expect(a.token == b.token, fmt.Sprintf("the token %d as before", b.token), strconv.FormatUint(a.token, 10))
 }
 
 // manyTokens takes keys in turn over several connections, one grant after the
@@ -770,10 +735,10 @@ func (s *scenario) manyTokens(n, conns, keys int) error {
 		if err != nil {
 			return err
 		}
-		if a.token <= last {
-			return s.w.Fail(fmt.Sprintf("a token greater than %d, that of the grant before", last), a.text)
+		if a.Token <= last {
+			return s.w.Fail(fmt.Sprintf("a token greater than %d, that of the grant before", last), a.Text)
 		}
-		last = a.token
+		last = a.Token
 		if err := s.release(conn, key); err != nil {
 			return err
 		}
@@ -794,15 +759,15 @@ func (s *scenario) sameHello(conn string) error {
 	if err != nil {
 		return err
 	}
-	a, err := c.answer('H', "1", suite.ServerAnswer)
+	a, err := c.Answer('H', "1", suite.ServerAnswer)
 	if err != nil {
 		return c.wrong("H 1 and the profiles", err)
 	}
-	if a.op != 'H' {
-		return s.w.Fail("H 1 and the profiles", a.text)
+	if a.Op != 'H' {
+		return s.w.Fail("H 1 and the profiles", a.Text)
 	}
 	var now, before protocol.Answer
-	protocol.ParseAnswer([]byte(a.text), &now)
+	protocol.ParseAnswer([]byte(a.Text), &now)
 	protocol.ParseAnswer([]byte(s.w.Target.Hello), &before)
 	set := func(profiles []byte) []string {
 		return slices.Sorted(slices.Values(strings.Split(string(profiles), ",")))
@@ -817,12 +782,12 @@ func (s *scenario) helloAddr(conn string) error {
 	if err != nil {
 		return err
 	}
-	a, err := c.answer('H', "1", suite.ServerAnswer)
+	a, err := c.Answer('H', "1", suite.ServerAnswer)
 	if err != nil {
 		return c.wrong("H 1 and an address", err)
 	}
-	f := strings.Split(a.text, " ")
-	return s.w.Expect(a.op == 'H' && !strings.HasSuffix(f[2], ":0"), "H 1 and an address with a port above 0", a.text)
+	f := strings.Split(a.Text, " ")
+	return s.w.Expect(a.Op == 'H' && !strings.HasSuffix(f[2], ":0"), "H 1 and an address with a port above 0", a.Text)
 }
 
 func (s *scenario) sameLease(conn, key, conn2, key2 string) error {

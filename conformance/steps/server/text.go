@@ -5,9 +5,6 @@ import (
 	"regexp"
 	"strconv"
 	"strings"
-	"time"
-
-	"github.com/stile-lock/stile/protocol"
 )
 
 // Lines in feature files are as in SPEC.md, with a few signs in them:
@@ -69,66 +66,4 @@ func (s *scenario) expand(text string, field int) (string, error) {
 // version of H are no keys.
 func isOp(field string) bool {
 	return len(field) == 1 && field[0] >= 'A' && field[0] <= 'Z' && field != "P" && field != "H"
-}
-
-// expected is what an answer has to be like. Extra fields at the end of an
-// answer, and the text of an error, are ignored (SPEC.md 14.2).
-type expected struct {
-	op     protocol.Op
-	key    string
-	fields []string
-	text   string
-}
-
-// pattern reads an expected answer.
-func (s *scenario) pattern(text string) (expected, error) {
-	field := 1
-	if text[0] == 'E' || text[0] == 'M' {
-		field = 2
-	}
-	line, err := s.expand(text, field)
-	if err != nil {
-		return expected{}, err
-	}
-	p := expected{fields: strings.Split(line, " "), text: line}
-	switch {
-	case len(p.fields) <= field:
-		return p, fmt.Errorf("%q is no answer", text)
-	case field == 2:
-		p.op, p.key = op(p.fields[1]), p.fields[2]
-	case p.fields[0] == "T":
-		p.op, p.key = 'A', p.fields[1]
-	default:
-		p.op, p.key = op(p.fields[0]), p.fields[1]
-	}
-	if p.key == "?" {
-		p.key = ""
-	}
-	return p, nil
-}
-
-func op(field string) protocol.Op {
-	if field == "?" {
-		return 0
-	}
-	return protocol.Op(field[0])
-}
-
-func (p expected) matches(a answer) bool {
-	f := strings.Split(strings.TrimSuffix(a.text, "\r"), " ")
-	if len(f) < len(p.fields) {
-		return false
-	}
-	for i, want := range p.fields {
-		if want != "TOKEN" && want != "LEASE" && want != f[i] {
-			return false
-		}
-	}
-	return true
-}
-
-// seconds reads a duration as it stands in a feature file.
-func seconds(text string) time.Duration {
-	f, _ := strconv.ParseFloat(text, 64) // the steps' expressions let only numbers in
-	return time.Duration(f * float64(time.Second)).Round(time.Millisecond)
 }
