@@ -127,9 +127,6 @@ func (s *Server) Core() { s.locked(func() { s.core = true }) }
 // Silence makes the server read, and say nothing, whatever its rules are.
 func (s *Server) Silence() { s.locked(func() { s.silent = true }) }
 
-// Speak ends a Silence.
-func (s *Server) Speak() { s.locked(func() { s.silent = false }) }
-
 // HangUp makes the server reset each new connection at once, or no more.
 func (s *Server) HangUp(on bool) { s.locked(func() { s.hangUp = on }) }
 

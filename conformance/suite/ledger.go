@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"path"
-	"regexp"
 	"strings"
 
 	"github.com/stile-lock/stile/conformance/report"
@@ -51,16 +50,6 @@ func ParseLedger(in io.Reader, name string) (*Ledger, error) {
 		l.entries = append(l.entries, e)
 	}
 	return l, lines.Err()
-}
-
-// IDs are the ids that the entries name, as tags: without the row of an
-// outline, and a pattern as it stands.
-func (l *Ledger) IDs() (ids []string) {
-	for _, e := range l.entries {
-		id, _, _ := strings.Cut(e.pattern, "/")
-		ids = append(ids, id)
-	}
-	return ids
 }
 
 func (e entry) matches(id string) bool {
@@ -122,17 +111,4 @@ func fits(text, pattern string) bool {
 		text = text[i+len(strings.TrimSpace(part)):]
 	}
 	return true
-}
-
-// varies is what differs between two runs in the text of a failure: tokens,
-// moments, how late something was.
-var varies = regexp.MustCompile(`\d{4,}|\d+\.\d+|\d+ ms`)
-
-// Entry is the line of a ledger that lists a failed scenario.
-func Entry(s *report.Scenario) string {
-	text := varies.ReplaceAllString(oneLine(s.Failure), "…")
-	if r := []rune(text); len(r) > 120 {
-		text = string(r[:120])
-	}
-	return s.ID + " # " + text
 }

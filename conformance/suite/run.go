@@ -4,8 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math/rand/v2"
-	"os"
 	"slices"
 	"strings"
 	"sync"
@@ -328,7 +328,7 @@ func (r *runner) godog(ctx context.Context, places []*place, concurrency int) {
 		ScenarioInitializer: func(sc *godog.ScenarioContext) { r.scenario(ctx, sc, chosen) },
 		Options: &godog.Options{
 			FS: r.half.FS, Paths: []string{"."}, Tags: strings.Join(tags, ","), Strict: true,
-			Randomize: seed, Concurrency: concurrency, Format: quiet, Output: os.Stderr, NoColors: true,
+			Randomize: seed, Concurrency: concurrency, Format: "progress", Output: io.Discard, NoColors: true,
 		},
 	}.Run()
 }
@@ -352,7 +352,6 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 		p.attempt++
 		w.Scenario = p.scenario
 		w.Prefix = fmt.Sprintf("conformance/%s/%d%s/", r.id, p.number, []string{"", "b", "c", "d"}[p.attempt-1])
-		w.Rand = rand.New(rand.NewPCG(uint64(r.run.Seed), uint64(p.number)))
 		w.ctx, cancel = context.WithTimeoutCause(ctx, r.half.TimeLimit, errTimeLimit)
 		p.result.Started, p.result.Prefix, p.result.Steps = time.Now(), w.Prefix, slices.Clone(p.scenario.Steps)
 		late = r.watch.begin()

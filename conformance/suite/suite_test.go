@@ -442,13 +442,6 @@ func TestLedger(t *testing.T) {
 	if diff := cmp.Diff(want, r.Ledger); diff != "" || r.Verdict() != report.NotConformant {
 		t.Error(diff, r.Verdict())
 	}
-	for _, s := range r.Scenarios {
-		if s.ID == "S-1.1-rows/bad" {
-			if e := Entry(s); e != "S-1.1-rows/bad # expected good seen bad" {
-				t.Error(e)
-			}
-		}
-	}
 	if _, err := ParseLedger(strings.NewReader("S-1.1-fails"), "list"); err == nil {
 		t.Error("an entry without a text was taken")
 	}

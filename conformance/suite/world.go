@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -23,8 +22,6 @@ type World struct {
 	// Prefix begins each key of this scenario, so that scenarios that run at
 	// the same time, and others who use the target, never meet. See Key.
 	Prefix string
-	// Rand is this scenario's own, from the seed of the run.
-	Rand *rand.Rand
 
 	ctx   context.Context
 	start time.Time

@@ -93,10 +93,7 @@ func (b *Bulk) Stop() {
 	for _, c := range b.conns {
 		c.Close()
 	}
-	b.wg.Wait()
-	for _, c := range b.conns {
-		close(c.window)
-	}
+	b.Wait()
 }
 
 // Wait waits for the node's end.
