@@ -9,6 +9,7 @@ require (
 	github.com/cucumber/godog v0.16.0
 	github.com/cucumber/messages/go/v34 v34.2.1
 	github.com/google/go-cmp v0.7.0
+	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
 	github.com/stile-lock/stile/client v0.1.0
 	github.com/stile-lock/stile/features v0.1.0
 	github.com/stile-lock/stile/protocol v0.1.0

@@ -32,7 +32,7 @@ func TestTemplate(t *testing.T) {
 		"":                            "is empty",
 		"node {listen}":               "lacks {peers}",
 		"node {listen} {peers} {prt}": "{prt}, which is no placeholder",
-		"node '{listen} {peers}":      "not closed",
+		"node '{listen} {peers}":      "Unterminated single-quoted",
 		`node {listen} {peers} \`:     "backslash",
 	} {
 		if _, err := ParseTemplate(text); err == nil || !strings.Contains(err.Error(), want) {

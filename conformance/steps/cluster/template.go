@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kballard/go-shellquote"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
@@ -31,7 +32,7 @@ var placeholder = regexp.MustCompile(`\{(\w+)\}`)
 // ParseTemplate reads a command line. Words are parted by spaces; quotes of
 // either kind and backslashes work as in a shell, and nothing else does.
 func ParseTemplate(text string) (*Template, error) {
-	words, err := split(text)
+	words, err := shellquote.Split(text)
 	if err != nil {
 		return nil, fmt.Errorf("the launch template %q: %w", text, err)
 	}
@@ -58,49 +59,6 @@ func names() string {
 		list = append(list, "{"+p.Name+"}")
 	}
 	return strings.Join(list, ", ")
-}
-
-// split cuts a command line into words.
-func split(text string) (words []string, err error) {
-	var word strings.Builder
-	var quote rune
-	begun, escaped := false, false
-	for _, r := range text {
-		switch {
-		case escaped:
-			word.WriteRune(r)
-			escaped = false
-		case r == '\\' && quote != '\'':
-			begun, escaped = true, true
-		case quote != 0:
-			if r == quote {
-				quote = 0
-			} else {
-				word.WriteRune(r)
-			}
-		case r == '\'' || r == '"':
-			begun, quote = true, r
-		case r == ' ' || r == '\t' || r == '\n':
-			if begun {
-				words = append(words, word.String())
-			}
-			word.Reset()
-			begun = false
-		default:
-			begun = true
-			word.WriteRune(r)
-		}
-	}
-	if quote != 0 {
-		return nil, fmt.Errorf("a quote (%c) is not closed", quote)
-	}
-	if escaped {
-		return nil, errors.New("it ends with a backslash")
-	}
-	if begun {
-		words = append(words, word.String())
-	}
-	return words, nil
 }
 
 // command is the command line of a node.
