@@ -95,11 +95,10 @@ type Globals struct {
 type app struct {
 	Globals
 	Streams
-	line   []string // the command line
-	ctx    context.Context
-	styles styles
-	model  *kong.Application
-	exit   func(int) // at once
+	line  []string // the command line
+	ctx   context.Context
+	model *kong.Application
+	exit  func(int) // at once
 
 	warnedOf sync.Map // names of files
 }
@@ -237,7 +236,7 @@ func run(args []string, s Streams) (status int, err error) {
 		fmt.Fprintf(s.Err, "See %s.\n", help)
 		return ExitFailure, err
 	}
-	a := &app{Globals: c.Globals, Streams: s, line: args, ctx: context.Background(), styles: stylesFor(s.Out), model: parser.Model, exit: os.Exit}
+	a := &app{Globals: c.Globals, Streams: s, line: args, ctx: context.Background(), model: parser.Model, exit: os.Exit}
 	err = command.Run(a)
 	if err == nil {
 		return ExitOK, nil

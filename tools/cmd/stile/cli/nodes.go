@@ -75,7 +75,7 @@ func (a *app) judge(nodes []adminapi.Answer[adminapi.Status], verbose bool) erro
 	if verbose {
 		fmt.Fprintln(a.Out)
 		for _, p := range wrong {
-			fmt.Fprintln(a.Out, a.styles.bad("! "+p))
+			a.println(bad, "! "+p)
 		}
 	}
 	return &exitError{status: ExitUnwell}
@@ -123,33 +123,22 @@ func adminHint(errs []error) (status int, hint string) {
 
 func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	t := newTable("ADMIN", "NODE", "ROLE", "CLIENTS ARE", "READY", "EPOCH", "HELD", "WAITING", "CONNECTIONS", "UP", "VERSION")
-	var paint []func(string) string
-	plain := func(s string) string { return s }
 	for _, n := range nodes {
 		if n.Err != nil {
-			t.row([]string{n.Addr, "-", adminapi.Failure(n.Err)})
-			paint = append(paint, a.styles.bad)
+			t.Add(bad, n.Addr, "-", adminapi.Failure(n.Err))
 			continue
 		}
 		s := n.Got
-		t.row([]string{
+		style := normal
+		if s.Serves() {
+			style = good
+		}
+		t.Add(style,
 			n.Addr, s.Addr, s.RoleName(), s.Cluster.ClientsAre(), yesNo(s.Ready), s.Cluster.Epoch, strconv.Itoa(s.Held), strconv.Itoa(s.Waiting),
 			strconv.Itoa(s.Connections), short(time.Since(s.Started)), shown.Text(s.Version),
-		})
-		if s.Serves() {
-			paint = append(paint, a.styles.good)
-		} else {
-			paint = append(paint, plain)
-		}
+		)
 	}
-	for i, line := range t.lines() {
-		if i == 0 {
-			line = a.styles.head(line)
-		} else {
-			line = paint[i-1](line)
-		}
-		fmt.Fprintln(a.Out, line)
-	}
+	t.Draw(unlimited, 0, a.println)
 	columns := []string{"NODE", "PEER", "ROLE", "REACHABLE", "REPLICATING", "LAG", "LAST HEARTBEAT"}
 	sync := slices.ContainsFunc(nodes, func(n adminapi.Answer[adminapi.Status]) bool {
 		return n.Got != nil && n.Got.Cluster.Sync
@@ -178,17 +167,12 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 				}
 				cells = append(cells, inSync)
 			}
-			peers.row(cells)
+			peers.Add(normal, cells...)
 		}
 	}
-	if len(peers.rows) > 1 {
+	if len(peers.Rows) > 0 {
 		fmt.Fprintln(a.Out)
-		for i, line := range peers.lines() {
-			if i == 0 {
-				line = a.styles.head(line)
-			}
-			fmt.Fprintln(a.Out, line)
-		}
+		peers.Draw(unlimited, 0, a.println)
 	}
 	fmt.Fprintln(a.Out)
 	for _, n := range nodes {
@@ -336,34 +320,27 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 				key, strconv.FormatUint(g.Token, 10), orDash(g.Holder.Client), addrOf(g.Holder),
 				short(now.Sub(g.Since)), short(g.Until.Sub(now)), waiting, shareOf(g.Share),
 			}
-			t.row(cells[:len(columns)])
+			t.Add(normal, cells[:len(columns)]...)
 		}
 		row(shown.Text(string(h.Key)), strconv.Itoa(h.Waiting), h.Grant)
 		for _, g := range h.Others {
 			row("", "", g)
 		}
 		if more := h.Holders - 1 - len(h.Others); more > 0 {
-			t.row([]string{"", fmt.Sprintf("and %d more holders", more)})
+			t.Add(normal, "", fmt.Sprintf("and %d more holders", more))
 		}
 		for _, w := range h.Waiters {
 			limit := "no limit"
 			if w.Until != nil {
 				limit = short(w.Until.Sub(now))
 			}
-			t.row([]string{"", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit})
+			t.Add(normal, "", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit)
 		}
 		if more := h.Waiting - len(h.Waiters); more > 0 && len(h.Waiters) > 0 {
-			t.row([]string{"", fmt.Sprintf("and %d more", more)})
+			t.Add(normal, "", fmt.Sprintf("and %d more", more))
 		}
 	}
-	t.wholeFirst = true
-	t.fit(widthOf(a.Out))
-	for i, line := range t.lines() {
-		if i == 0 {
-			line = a.styles.head(line)
-		}
-		fmt.Fprintln(a.Out, line)
-	}
+	t.Draw(widthOf(a.Out), 0, a.println)
 }
 
 // shareOf shows how many may hold a key together.

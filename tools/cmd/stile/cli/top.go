@@ -33,5 +33,5 @@ func (k *topCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	return top.Run(a.ctx, api, top.Options{Every: k.Every, In: a.In, Out: out, Colour: a.styles.on})
+	return top.Run(a.ctx, api, top.Options{Every: k.Every, In: a.In, Out: out, Colour: a.colour()})
 }

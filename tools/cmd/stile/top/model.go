@@ -27,6 +27,9 @@ type snapshot struct {
 // shortestPause is the least time between two polls.
 const shortestPause = 50 * time.Millisecond
 
+// minColumn is the minimum width of a column that is cut.
+const minColumn = 10
+
 // next triggers the next poll.
 type next struct{}
 
@@ -209,16 +212,16 @@ func (m *model) draw() string {
 
 // drawNodes draws a line for each node. Address and role are the last columns to go.
 func (m *model) drawNodes(add func(style lipgloss.Style, format string, args ...any)) {
-	g := &grid{columns: []column{
-		{name: "ADMIN", flexible: true},
-		{name: "NODE", flexible: true, spare: true, rank: 5},
-		{name: "ROLE"},
-		{name: "EPOCH", spare: true, rank: 7},
-		{name: "LAG", right: true, rank: 3},
-		{name: "HELD", right: true, rank: 1},
-		{name: "WAITING", right: true, rank: 2},
-		{name: "GRANTS/s", right: true, rank: 4},
-		{name: "EXPIRED/s", right: true, spare: true, rank: 6},
+	g := &shown.Table{MinWidth: minColumn, Columns: []shown.Column{
+		{Name: "ADMIN", Flexible: true},
+		{Name: "NODE", Flexible: true, Spare: true, Rank: 5},
+		{Name: "ROLE"},
+		{Name: "EPOCH", Spare: true, Rank: 7},
+		{Name: "LAG", Right: true, Rank: 3},
+		{Name: "HELD", Right: true, Rank: 1},
+		{Name: "WAITING", Right: true, Rank: 2},
+		{Name: "GRANTS/s", Right: true, Rank: 4},
+		{Name: "EXPIRED/s", Right: true, Spare: true, Rank: 6},
 	}}
 	for _, n := range m.now.nodes {
 		if n.Got == nil {
@@ -227,7 +230,7 @@ func (m *model) drawNodes(add func(style lipgloss.Style, format string, args ...
 				addr = shown.Text(last.Addr)
 			}
 			tail := strings.TrimPrefix(n.Err.Error(), n.Addr+": ") + m.lastRole(n.Addr)
-			g.rows = append(g.rows, row{style: red, cells: cells(n.Addr, addr, adminapi.Failure(n.Err)), tail: shown.Text(tail)})
+			g.Rows = append(g.Rows, shown.Row{Style: red, Cells: shown.Cells(n.Addr, addr, adminapi.Failure(n.Err)), Tail: shown.Text(tail)})
 			continue
 		}
 		s := n.Got
@@ -239,12 +242,12 @@ func (m *model) drawNodes(add func(style lipgloss.Style, format string, args ...
 		if s.Serves() {
 			style = green
 		}
-		g.rows = append(g.rows, row{
-			style: style,
-			cells: cells(n.Addr, shown.Text(s.Addr), shown.Text(s.RoleName()), shown.Text(s.Cluster.Epoch), m.lag(s), strconv.Itoa(s.Held), strconv.Itoa(s.Waiting), grants, expired),
+		g.Rows = append(g.Rows, shown.Row{
+			Style: style,
+			Cells: shown.Cells(n.Addr, shown.Text(s.Addr), shown.Text(s.RoleName()), shown.Text(s.Cluster.Epoch), m.lag(s), strconv.Itoa(s.Held), strconv.Itoa(s.Waiting), grants, expired),
 		})
 	}
-	g.draw(m.width, 0, func(style lipgloss.Style, text string) { add(style, "%s", text) })
+	g.Draw(m.width, 0, func(style lipgloss.Style, text string) { add(style, "%s", text) })
 }
 
 // lastRole returns the role from the last status of a node, as the end of a sentence.
@@ -317,23 +320,23 @@ func (m *model) drawKeys(add func(style lipgloss.Style, format string, args ...a
 		title, style = title+of+shown.Text(p.Node), bold.Inherit(red)
 	}
 	add(style, "%s", title)
-	g := &grid{columns: []column{
-		{name: "KEY", flexible: true},
-		{name: "HOLDER", flexible: true},
-		{name: "HELD FOR", right: true, rank: 3},
-		{name: "ENDS IN", right: true, rank: 1},
-		{name: "WAITING", right: true, rank: 2},
-		{name: "TOKEN", spare: true, rank: 4},
+	g := &shown.Table{MinWidth: minColumn, Columns: []shown.Column{
+		{Name: "KEY", Flexible: true},
+		{Name: "HOLDER", Flexible: true},
+		{Name: "HELD FOR", Right: true, Rank: 3},
+		{Name: "ENDS IN", Right: true, Rank: 1},
+		{Name: "WAITING", Right: true, Rank: 2},
+		{Name: "TOKEN", Spare: true, Rank: 4},
 	}}
 	for _, h := range keys {
 		holder := holder(h.Holder)
 		if h.Holders > 1 {
-			holder.end += fmt.Sprintf(" +%d", h.Holders-1)
+			holder.End += fmt.Sprintf(" +%d", h.Holders-1)
 		}
-		g.rows = append(g.rows, row{cells: append([]cell{{text: shown.Text(string(h.Key))}, holder}, cells(
+		g.Rows = append(g.Rows, shown.Row{Cells: append([]shown.Cell{{Text: shown.Text(string(h.Key))}, holder}, shown.Cells(
 			age(m.now.at.Sub(h.Since)), age(h.Until.Sub(m.now.at)), strconv.Itoa(h.Waiting), strconv.FormatUint(h.Token, 10))...)})
 	}
-	g.draw(m.width, m.top, func(style lipgloss.Style, text string) { add(style, "%s", text) })
+	g.Draw(m.width, m.top, func(style lipgloss.Style, text string) { add(style, "%s", text) })
 	if len(keys) == 0 {
 		add(lipgloss.NewStyle(), "No key is held.")
 	}
@@ -346,10 +349,10 @@ func (m *model) isActive(addr string) bool {
 	})
 }
 
-func holder(w adminapi.ClientInfo) cell {
-	c := cell{text: shown.Text(cmp.Or(w.Client, w.Addr, "-"))}
+func holder(w adminapi.ClientInfo) shown.Cell {
+	c := shown.Cell{Text: shown.Text(cmp.Or(w.Client, w.Addr, "-"))}
 	if w.Gone {
-		c.end = ", gone"
+		c.End = ", gone"
 	}
 	return c
 }

@@ -1,21 +1,22 @@
-package cli
+package shown
 
 import (
 	"slices"
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"charm.land/lipgloss/v2"
 )
 
 func TestFit(t *testing.T) {
 	const token = "259864247628988417"
 	long, name := strings.Repeat("schlüssel/", 22)+"ende", strings.Repeat("n", 60)+"ende"
-	fill := func() *table {
+	fill := func() *Table {
 		t := newTable("KEY", "TOKEN", "HOLDER", "FOR")
-		t.wholeFirst = true
-		t.row([]string{long, token, name, "10s"})
-		t.row([]string{"short", token, "ann", "10s"})
-		t.row([]string{"", "waits", "bob"})
+		t.Add(lipgloss.Style{}, long, token, name, "10s")
+		t.Add(lipgloss.Style{}, "short", token, "ann", "10s")
+		t.Add(lipgloss.Style{}, "", "waits", "bob")
 		return t
 	}
 	for _, test := range []struct {
@@ -23,7 +24,7 @@ func TestFit(t *testing.T) {
 		own            bool
 		holder         string
 	}{
-		{0, 315, false, name},
+		{315, 315, false, name},
 		{400, 315, false, name},
 		{314, 314, true, name},
 		// The holder is cut only when the key has made all the room it can.
@@ -33,9 +34,7 @@ func TestFit(t *testing.T) {
 		// No column gets too narrow to be of use.
 		{40, 75, true, "nnnnnnnnnnnn…nnnnnnnende"},
 	} {
-		table := fill()
-		table.fit(test.width)
-		lines := table.lines()
+		lines := draw(fill(), test.width)
 		first := []string{long, token, test.holder, "10s"}
 		if test.own {
 			if lines[1] != long {
@@ -64,16 +63,29 @@ func TestFit(t *testing.T) {
 // Rows may be of different lengths, and characters of different widths.
 func TestColumnsStand(t *testing.T) {
 	table := newTable("ADMIN", "ROLE", "EPOCH")
-	table.row([]string{"a", "unreachable"})
-	table.row([]string{"鍵鍵鍵鍵", "active", "60500000.0"})
-	table.row([]string{"b", "standby", "60500000.1"})
+	table.Add(lipgloss.Style{}, "a", "unreachable")
+	table.Add(lipgloss.Style{}, "鍵鍵鍵鍵", "active", "60500000.0")
+	table.Add(lipgloss.Style{}, "b", "standby", "60500000.1")
 	want := []string{
 		"ADMIN     ROLE         EPOCH",
 		"a         unreachable",
 		"鍵鍵鍵鍵  active       60500000.0",
 		"b         standby      60500000.1",
 	}
-	if got := table.lines(); !slices.Equal(got, want) {
+	if got := draw(table, 80); !slices.Equal(got, want) {
 		t.Errorf("\n%s\nwant\n%s", strings.Join(got, "\n"), strings.Join(want, "\n"))
 	}
+}
+
+func newTable(columns ...string) *Table {
+	t := &Table{MinWidth: 24, WholeFirst: true}
+	for _, name := range columns {
+		t.Columns = append(t.Columns, Column{Name: name, Flexible: true})
+	}
+	return t
+}
+
+func draw(t *Table, width int) (lines []string) {
+	t.Draw(width, 0, func(_ lipgloss.Style, text string) { lines = append(lines, text) })
+	return lines
 }

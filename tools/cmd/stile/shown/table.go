@@ -1,0 +1,152 @@
+package shown
+
+import (
+	"strings"
+
+	"charm.land/lipgloss/v2"
+)
+
+// Table lays out rows in columns, and fits them into the width of a terminal.
+type Table struct {
+	Columns []Column
+	Rows    []Row
+	// MinWidth is the width below which no column shrinks.
+	MinWidth int
+	// WholeFirst keeps the cells of the first column whole. That column shrinks
+	// before any other, and a cell that is too wide gets a line of its own.
+	WholeFirst bool
+}
+
+// Column describes a column of a Table.
+type Column struct {
+	Name  string
+	Right bool // right-aligned
+	// Flexible allows the column to shrink, after the spare columns are gone.
+	Flexible bool
+	// Columns that don't fit are left out: first the spare ones, then the others
+	// with a rank, the highest rank first. Rank 0 always stays.
+	Spare bool
+	Rank  int
+}
+
+// Row is a row of a Table. Tail takes the place of missing cells at its end.
+type Row struct {
+	Style lipgloss.Style
+	Cells []Cell
+	Tail  string
+}
+
+// Cell is a text that may be cut in its middle, and an end that is never cut.
+type Cell struct{ Text, End string }
+
+// Cells returns a cell for each text.
+func Cells(texts ...string) (list []Cell) {
+	for _, t := range texts {
+		list = append(list, Cell{Text: t})
+	}
+	return list
+}
+
+// Add appends a row.
+func (t *Table) Add(style lipgloss.Style, texts ...string) {
+	t.Rows = append(t.Rows, Row{Style: style, Cells: Cells(texts...)})
+}
+
+const gap = "  "
+
+// layout returns the width of each column, -1 for one that is left out.
+func (t *Table) layout(width int) []int {
+	widths := make([]int, len(t.Columns))
+	for i, c := range t.Columns {
+		widths[i] = Width(c.Name)
+		for _, r := range t.Rows {
+			if i < len(r.Cells) {
+				widths[i] = max(widths[i], Width(r.Cells[i].Text+r.Cells[i].End))
+			}
+		}
+	}
+	// over returns the excess width, with all flexible columns cut or none.
+	over := func(cut bool) int {
+		sum := -len(gap)
+		for i, w := range widths {
+			switch {
+			case w < 0:
+				continue
+			case cut && t.Columns[i].Flexible:
+				w = min(w, t.MinWidth)
+			}
+			sum += w + len(gap)
+		}
+		return sum - width
+	}
+	leaveOut := func(spare bool) bool {
+		worst := -1
+		for i, c := range t.Columns {
+			if widths[i] >= 0 && c.Rank > 0 && (c.Spare || !spare) && (worst < 0 || c.Rank > t.Columns[worst].Rank) {
+				worst = i
+			}
+		}
+		if worst < 0 {
+			return false
+		}
+		widths[worst] = -1
+		return true
+	}
+	for over(false) > 0 && leaveOut(true) {
+	}
+	for over(true) > 0 && leaveOut(false) {
+	}
+	if t.WholeFirst {
+		widths[0] = min(widths[0], max(t.MinWidth, widths[0]-over(false)))
+	}
+	// Cut the widest column first.
+	for n := over(false); n > 0; n-- {
+		widest := -1
+		for i, c := range t.Columns {
+			if c.Flexible && widths[i] > t.MinWidth && (widest < 0 || widths[i] > widths[widest]) {
+				widest = i
+			}
+		}
+		if widest < 0 {
+			break // too narrow for any layout: whole lines are cut
+		}
+		widths[widest]--
+	}
+	return widths
+}
+
+// Draw calls line for the header and for each row with an index of at least from.
+func (t *Table) Draw(width, from int, line func(style lipgloss.Style, text string)) {
+	widths := t.layout(width)
+	names := make([]string, len(t.Columns))
+	for i, c := range t.Columns {
+		names[i] = c.Name
+	}
+	line(lipgloss.NewStyle().Bold(true), t.text(widths, Row{Cells: Cells(names...)}))
+	for _, r := range t.Rows[min(from, len(t.Rows)):] {
+		if t.WholeFirst && Width(r.Cells[0].Text) > widths[0] {
+			line(r.Style, r.Cells[0].Text)
+			r.Cells = append([]Cell{{}}, r.Cells[1:]...)
+		}
+		line(r.Style, t.text(widths, r))
+	}
+}
+
+func (t *Table) text(widths []int, r Row) string {
+	var parts []string
+	for i, c := range r.Cells {
+		w := widths[i]
+		if w < 0 {
+			continue
+		}
+		text := Cut(c.Text, w-Width(c.End)) + c.End
+		fill := strings.Repeat(" ", w-Width(text))
+		if t.Columns[i].Right {
+			text = fill + text
+		} else {
+			text += fill
+		}
+		parts = append(parts, text)
+	}
+	return strings.TrimRight(strings.Join(append(parts, r.Tail), gap), " ")
+}
