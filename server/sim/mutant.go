@@ -46,6 +46,8 @@ const (
 	heldForgotten mutant = "held-forgotten"
 	// Held answers are sent twice when the role changes.
 	doubleAnswers mutant = "double-answers"
+	// A semaphore has one permit more than its clients allow.
+	extraPermit mutant = "extra-permit"
 )
 
 // These rules are broken inside the node; see package broken.
@@ -71,7 +73,7 @@ func Mutants() []string {
 	var out []string
 	for _, m := range []mutant{
 		tokenReuse, earlyEpoch, noWitness, priorityAlone, neverEmpty, standbyGrants, orderLost, agesLost,
-		bufferedGuard, pauseUnnoticed, eagerKeep, eagerGrant, grantsLost, heldForgotten, doubleAnswers,
+		bufferedGuard, pauseUnnoticed, eagerKeep, eagerGrant, grantsLost, heldForgotten, doubleAnswers, extraPermit,
 	} {
 		out = append(out, string(m))
 	}

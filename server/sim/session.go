@@ -182,9 +182,13 @@ func (p *process) handle(x *session, r *request) {
 		sh.admission.Shard.TimeOut(now, x.id, r.id, []byte(r.key))
 		sh.Settle()
 	} else if r.op == protocol.OpAcquire {
+		share := r.share
+		if p.s.breaks(extraPermit) && share == 2 {
+			share++
+		}
 		ok := sh.admission.Acquire(now, &locktable.Acquire{
 			Session: x.id, Tag: r.id, Key: []byte(r.key), Wait: left, Lease: r.lease,
-			Nonce: locktable.MakeNonce([]byte(r.nonce)), Share: r.share, MayQueue: true,
+			Nonce: locktable.MakeNonce([]byte(r.nonce)), Share: share, MayQueue: true,
 		})
 		sh.Settle()
 		if !ok {
