@@ -173,7 +173,7 @@ func (m *Member) decide() {
 			c.stored = false
 		}
 	default:
-		m.becomeActive(c.epoch, c.start, false, "nobody else is active, and it is this node's turn")
+		m.becomeActive(c.epoch, c.start, false, "no other node was active, and this one was next")
 	}
 }
 

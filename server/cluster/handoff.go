@@ -319,7 +319,7 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 	}
 	m.lastActive = m.now
 	p.state.Role = Standby // as its next heartbeat will say
-	m.becomeActive(s.epoch, s.start, true, "it was handed the role")
+	m.becomeActive(s.epoch, s.start, true, "the active node handed off its role")
 }
 
 // finishStop decides when a node that was told to stop may end.

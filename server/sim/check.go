@@ -257,7 +257,7 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 // checkWitness fails if a node becomes active though a node that it can reach has a
 // link to an active one. After a handoff there is no second active node.
 func (s *Sim) checkWitness(p *process) {
-	if p.member.Status().RoleReason == "it was handed the role" {
+	if p.member.Status().RoleReason == "the active node handed off its role" {
 		for _, g := range s.nodes {
 			if g.proc != nil && g.proc != p && g.proc.member.Active() && g.proc.log != nil && g.proc.log.Term() == p.log.ForkPoint().Term {
 				s.fail("n%d takes a role that n%d still has", p.n.id, g.id)

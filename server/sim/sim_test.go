@@ -38,8 +38,8 @@ func TestSeeds(t *testing.T) {
 	}
 	// What the runs are for must happen in them.
 	for _, what := range []string{
-		"this node is active: nobody else is active, and it is this node's turn",
-		"this node is active: it was handed the role",
+		"this node is active: no other node was active, and this one was next",
+		"this node is active: the active node handed off its role",
 		"this node is no longer active: a node of higher priority is back",
 		"this node is no longer active: it is stopping",
 		"this node is no longer active: it can't store an epoch",

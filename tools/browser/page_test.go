@@ -84,7 +84,7 @@ func TestFailover(t *testing.T) {
 		p.shows("#nodes", addr(1), addr(2), addr(3), "Node 0 active", "Node 1 standby", "Node 2 standby")
 		p.shows("#empty", "No key is held.")
 	}
-	one.shows("#active-reason", "nobody else is active, and it is this node's turn")
+	one.shows("#active-reason", "no other node was active, and this one was next")
 	one.shows("#changes", "This node became active")
 	two.shows("#changes", "Node 0, "+addr(1)+", is active")
 	two.shows("#nodes li:nth-child(2)", "this node", "Lag none")
@@ -186,7 +186,7 @@ func TestFailover(t *testing.T) {
 	if lost := one.text("#lost"); lost != "" {
 		t.Errorf("it is connected again, and says: %s", lost)
 	}
-	one.shows("#changes li:first-child", "This node became active: it was handed the role")
+	one.shows("#changes li:first-child", "This node became active: the active node handed off its role")
 	two.shows("#changes li:nth-child(2)", "This node became standby")
 	two.shows("#changes li:first-child", "Node 0, "+addr(1)+", is active")
 	one.shows("#list .key", key)
