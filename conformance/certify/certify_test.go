@@ -87,7 +87,7 @@ func certify(t *testing.T, suite, name string, profiles []string, args ...string
 		dir = t.TempDir()
 	}
 	file := func(ext string) string { return filepath.Join(dir, name+ext) }
-	ctx, cancel := context.WithTimeout(t.Context(), 6*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 9*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, suite, append(args,
 		"--certificate", file(".json"), "--badge", file(".svg"), "--html", file(".html"), "--junit", file(".xml"))...)

@@ -229,9 +229,9 @@ func (x *Matrix) judge(t *testing.T, m *Mutant, tags string, alone bool) (j judg
 		j.problems = append(j.problems, err.Error())
 		return j
 	}
-	config := suite.Config{Tags: tags, Concurrency: x.Concurrency}
+	config := suite.Config{Tags: tags, Concurrency: x.Concurrency, SleepOff: time.Hour}
 	if alone {
-		config.Concurrency = 1
+		config.Concurrency, config.SleepOff = 1, suite.SleepOff
 	} else if half.FS, err = relaxed(half.FS); err != nil {
 		j.problems = append(j.problems, err.Error())
 		return j

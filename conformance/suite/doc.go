@@ -83,8 +83,9 @@
 //
 // Beside each scenario the suite sleeps in steps of 5 ms and notes how late it
 // wakes up. If that is ever more than SleepOff beside a @timed scenario, its
-// result counts for nothing, be it good or bad: it runs again after all others,
-// alone, up to 3 times, and is then "not judged".
+// result counts for nothing, be it good or bad. It runs again after all others:
+// side by side for Half.Rounds rounds, then alone up to 3 times. After that it
+// is "not judged".
 //
 // Nothing tells whether the target got its turn. So a @timed scenario that
 // fails runs again, too, and the best of three counts.

@@ -39,6 +39,15 @@ type Half struct {
 	// Concurrency is how many scenarios run at once unless the user says
 	// otherwise; 1 if 0.
 	Concurrency int
+
+	// SlowStart says that each scenario starts a program, and calls
+	// [World.Started] when it runs. Only half of the cores start programs: two
+	// dozen interpreters at once would delay the timers of every scenario.
+	SlowStart bool
+
+	// Rounds is how often scenarios that a stall of the machine spoiled are
+	// repeated side by side, before the rest is repeated one at a time.
+	Rounds int
 }
 
 // Target is what Prepare found.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"math/rand/v2"
+	"runtime"
 	"slices"
 	"strings"
 	"sync"
@@ -117,6 +118,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 	r := &runner{
 		half: half, config: config, target: target, run: run,
 		id: randomID(), watch: startWatch(watching), places: map[string]*place{},
+		starting: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 	}
 	for i, s := range all {
 		if !slices.Contains(target.Judged, s.Profile) {
@@ -228,6 +230,8 @@ type runner struct {
 	watch  *watch
 	places map[string]*place // by file and line
 
+	starting chan struct{} // one entry for each scenario that is starting its program
+
 	stop context.CancelCauseFunc
 	late int // further attempts, each alone, that this machine spoiled
 
@@ -248,6 +252,7 @@ type place struct {
 	result   *report.Scenario
 	number   int
 	attempt  int // how often it was begun
+	rounds   int // attempts that were repeats side by side
 	passed   int // attempts that count
 	failed   int
 	again    bool
@@ -271,6 +276,7 @@ func (r *runner) all(ctx context.Context) {
 		}
 	}
 	r.godog(ctx, together, r.config.Concurrency)
+	r.repeatSpoiled(ctx, together)
 	r.godog(ctx, alone, 1)
 	for _, p := range append(together, alone...) {
 		for p.again && ctx.Err() == nil && r.late < hopeless {
@@ -279,6 +285,19 @@ func (r *runner) all(ctx context.Context) {
 		if p.again {
 			r.done(p) // as its attempts until now have it
 		}
+	}
+}
+
+// repeatSpoiled repeats scenarios side by side. One stall spoils all that run at
+// that moment, and repeating each of them alone would take minutes.
+func (r *runner) repeatSpoiled(ctx context.Context, places []*place) {
+	spoiled := slices.Clone(places)
+	for round := 0; round < r.half.Rounds && ctx.Err() == nil; round++ {
+		spoiled = slices.DeleteFunc(spoiled, func(p *place) bool { return !p.again || p.failed > 0 })
+		for _, p := range spoiled {
+			p.rounds++
+		}
+		r.godog(ctx, spoiled, r.config.Concurrency)
 	}
 }
 
@@ -335,7 +354,7 @@ func (r *runner) godog(ctx context.Context, places []*place, concurrency int) {
 
 // scenario prepares one scenario: its world, and the hooks that observe it.
 func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen map[*place]bool) {
-	w := &World{Target: r.target, late: r.watch.saw}
+	w := &World{Target: r.target, Started: func() {}, late: r.watch.saw}
 	var (
 		p      *place
 		cancel context.CancelFunc
@@ -349,9 +368,13 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 			p = nil // another row of a chosen outline
 			return gctx, godog.ErrSkip
 		}
+		if r.half.SlowStart {
+			r.starting <- struct{}{}
+			w.Started = sync.OnceFunc(func() { <-r.starting })
+		}
 		p.attempt++
 		w.Scenario = p.scenario
-		w.Prefix = fmt.Sprintf("conformance/%s/%d%s/", r.id, p.number, []string{"", "b", "c", "d"}[p.attempt-1])
+		w.Prefix = fmt.Sprintf("conformance/%s/%d%s/", r.id, p.number, strings.TrimPrefix(string(rune('a'+p.attempt-1)), "a"))
 		w.ctx, cancel = context.WithTimeoutCause(ctx, r.half.TimeLimit, errTimeLimit)
 		p.result.Started, p.result.Prefix, p.result.Steps = time.Now(), w.Prefix, slices.Clone(p.scenario.Steps)
 		late = r.watch.begin()
@@ -390,6 +413,7 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 			return gctx, nil
 		}
 		off := r.watch.end(late) // before the cleanup, which is not judged
+		w.Started()
 		w.cleanup()
 		cancel()
 		if fault := w.faulted(); fault != nil {
@@ -422,7 +446,11 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 		r.tried(res.Outcome == report.Failed)
 	}
 	p.again = false
-	switch left := p.attempt <= attempts; {
+	switch left := p.attempt-p.rounds <= attempts; {
+	case !p.scenario.Has("timed") && res.Outcome == report.Failed && off > r.config.SleepOff && p.attempt <= r.half.Rounds:
+		// A client has timers of its own, which a stall sets off in any scenario.
+		res.Attempts = append(res.Attempts, fmt.Sprintf("failed while the machine stalled for %d ms: %v", off.Milliseconds(), failure))
+		p.again = true
 	case !p.scenario.Has("timed") || res.Outcome == report.NotJudged:
 	case off > r.config.SleepOff:
 		res.Attempts = append(res.Attempts, fmt.Sprintf(
@@ -430,7 +458,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 		res.Outcome, res.Failure = report.NotJudged, nil
 		res.Reason = fmt.Sprintf("this machine could not keep the time in %d attempts", p.attempt)
 		p.again = left
-		if p.attempt > 1 {
+		if p.attempt-p.rounds > 1 {
 			r.late++
 		}
 	case res.Outcome == report.Failed:

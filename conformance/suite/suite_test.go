@@ -412,6 +412,40 @@ func TestTimedFails(t *testing.T) {
 	}
 }
 
+// Scenarios that a stall spoiled are repeated, however many they are. A failure
+// that stays is still a failure.
+func TestRounds(t *testing.T) {
+	feature := "Feature: x\n  Rule: 1.1 One\n"
+	want := map[string]string{}
+	add := func(name, tag string, stalls int, outcome string) {
+		feature += fmt.Sprintf("    @S-1.1-%s @core @must%s\n    Scenario: %[1]s\n      Given %[3]d stalls\n", name, tag, stalls)
+		want["S-1.1-"+name] = outcome
+	}
+	for i := range hopeless + 1 {
+		add(fmt.Sprint("n", i), " @timed", 2, "passed")
+	}
+	add("untimed", "", 2, "passed")
+	add("wrong", "", 99, "failed: expected right seen wrong")
+	runs := map[string]int{}
+	half := small(feature, func(sc *godog.ScenarioContext, w *World) {
+		sc.Step(`^(\d+) stalls$`, func(n int) error {
+			if runs[w.Scenario.ID]++; runs[w.Scenario.ID] > n {
+				return nil
+			}
+			w.late(2 * time.Hour)
+			return w.Fail("right", "wrong")
+		})
+	})
+	half.Rounds, half.SlowStart = 2, true
+	run, err := Run(t.Context(), half, Config{SleepOff: time.Hour, Concurrency: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if diff := cmp.Diff(want, outcomesOf(run)); diff != "" {
+		t.Error(diff)
+	}
+}
+
 // Tags that choose nothing are a mistake, and no verdict.
 func TestNothingChosen(t *testing.T) {
 	_, err := Run(t.Context(), small(outcomes, register), Config{Tags: "@no-such"})

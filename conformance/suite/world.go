@@ -23,6 +23,9 @@ type World struct {
 	// the same time, and others who use the target, never meet. See Key.
 	Prefix string
 
+	// Started lets the next scenario start its program. See [Half.SlowStart].
+	Started func()
+
 	ctx   context.Context
 	start time.Time
 	late  func(time.Duration) // for tests of the suite: as if a sleep had been late

@@ -43,6 +43,7 @@ func (d *driver) open() error {
 		return nil
 	}
 	session, err := testee.Open(d.w.Context(), d.program, d.recorder())
+	d.w.Started()
 	if err != nil {
 		if d.w.Context().Err() != nil {
 			return d.w.Stopped()

@@ -27,7 +27,7 @@ func Half(p testee.Program) suite.Half {
 		Name: "client", Title: "a client", FS: features.Client(),
 		Prepare: t.prepare, Register: t.register,
 		// Nearly all of a scenario is waiting.
-		Concurrency: 24,
+		Concurrency: 24, SlowStart: true, Rounds: 4,
 	}
 }
 
