@@ -19,7 +19,7 @@ from typing import TypeVar
 import pytest
 
 import stile_lock as stile
-from stile_lock._client import LeadPauses
+from stile_lock._base import LeadPauses
 from stile_lock.testing import Node
 
 T = TypeVar("T")

@@ -9,8 +9,11 @@ from collections.abc import Callable
 
 from stile_lock import _wire as wire
 from stile_lock._acquire import Acquire
+from stile_lock._address import Address
+from stile_lock._conn import Conn
+from stile_lock._endpoint import Endpoint
 from stile_lock._held import Call, Delivery, Grant, Keep
-from stile_lock._machine import Address, Conn, Machine
+from stile_lock._machine import Machine
 
 WAY = 0.001  # of a line, in one direction
 
@@ -120,10 +123,7 @@ class World:
         for notify in told:
             notify()
 
-    def _dial(self, endpoint: object, attempt: int) -> None:
-        from stile_lock._machine import Endpoint
-
-        assert isinstance(endpoint, Endpoint)
+    def _dial(self, endpoint: Endpoint, attempt: int) -> None:
         server = self.servers.get(endpoint.address.text)
         if server is None or not server.up:
             endpoint.failed(attempt, "connection refused", self.now)

@@ -1,17 +1,10 @@
 /** One acquire, from the call to its end: SPEC.md 13.6, 13.7, 13.10, and the start of the lease in 13.11. */
+
+import type { Conn, Owner, Place, Request } from "./conn.js";
+import { type Endpoint, PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import { NoActiveError, NoConnectionError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
 import { Call, Delivery, Grant, type Notify, refused } from "./held.js";
-import {
-	type Conn,
-	type Endpoint,
-	type Machine,
-	MOST_ACQUIRES,
-	type Owner,
-	PAUSE_MAX,
-	type Place,
-	pauseAfter,
-	type Request,
-} from "./machine.js";
+import { type Machine, MOST_ACQUIRES } from "./machine.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 

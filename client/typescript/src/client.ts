@@ -1,78 +1,29 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { ConnectionOptions } from "node:tls";
 import { debuglog } from "node:util";
 import { Acquire } from "./acquire.js";
-import { checkSecret, Driver, type Log, type Secret } from "./driver.js";
-import { ClosedError, LeaseLostError, NotGrantedError, StileError, UnsupportedError } from "./errors.js";
-import { type Grant, Keep, LEAST_MAXIMUM } from "./held.js";
-import { Address } from "./machine.js";
+import { Address } from "./address.js";
+import { checkSecret, Driver, type Log } from "./driver.js";
+import { ClosedError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
+import { LEAST_MAXIMUM } from "./held.js";
+import { ended, hold, Lock } from "./lock.js";
+import {
+	type AcquireOptions,
+	type ConnectOptions,
+	type LeadOptions,
+	type OnceOptions,
+	type TryOptions,
+	toKey,
+	toLease,
+	toMs,
+	toShare,
+} from "./options.js";
 import * as wire from "./wire.js";
 
-const RELEASE_WAIT = 1000; // what leaving a block may take when no server answers
 const LEAD_PAUSE_MIN = 100;
 const LEAD_PAUSE_MAX = 30_000;
 const LEAD_PAUSE_UNSERVED = 3000; // as often as the client tries to connect
 const ONCE_WAIT = 5000; // covers what the clocks and the starts of machines differ by
-
-/** What `connect` may be told. */
-export interface ConnectOptions {
-	/**
-	 * What the servers ask for: the secret itself, the URL of a file, or a function. The file (its first line) is read, and the
-	 * function called, at each connection. Without `tls` the secret is sent in clear text.
-	 */
-	secret?: Secret | undefined;
-	/** True for the certificate authorities that Node knows, or options for `tls.connect` such as `ca`, `cert` and `key`. */
-	tls?: boolean | ConnectionOptions | undefined;
-	/** How the client appears in the servers' logs. */
-	name?: string | undefined;
-	/**
-	 * How long an acquire goes on, within its wait, when no server serves. Left out: 10 seconds while any server answers, as
-	 * during a failover, and not at all if none can be reached.
-	 */
-	retryForMs?: number | undefined;
-	/** Refuses redirects to servers that are not among the addresses. */
-	onlyListed?: boolean | undefined;
-	/**
-	 * Hears what happens in the background. Left out: warnings are process warnings, and the rest is shown with
-	 * NODE_DEBUG=stile-lock.
-	 */
-	log?: Log | undefined;
-}
-
-/** What every acquire may be told. */
-export interface LeaseOptions {
-	/**
-	 * After how long a server takes the lock back if this program dies. Left out: the server's default, usually 30 seconds. The
-	 * lease is renewed as long as the lock is held.
-	 */
-	leaseMs?: number | undefined;
-	/**
-	 * How many clients may hold the key at the same time, this one included, as with the permits of a semaphore: 1 to 9999. Where
-	 * the numbers differ, the smallest one counts. Everybody waits in one line, in the order of the calls.
-	 */
-	share?: number | undefined;
-}
-
-export interface TryOptions extends LeaseOptions {
-	/**
-	 * Lets any number of clients hold the key at the same time, as readers. An acquire without it is the writer: it waits for all
-	 * readers, and later readers wait behind it.
-	 */
-	shared?: boolean | undefined;
-}
-
-export interface AcquireOptions extends TryOptions {
-	/** How long to stand in the queue at most. Left out: no limit. 0: try once. */
-	waitMs?: number | undefined;
-	/** Ends the wait: the promise is rejected with the signal's reason, and no lock is left behind. */
-	signal?: AbortSignal | undefined;
-	/** False lets the lease run out unless you call `keep`. */
-	renew?: boolean | undefined;
-}
-
-export type LeadOptions = LeaseOptions & Pick<AcquireOptions, "signal">;
-export type OnceOptions = LeadOptions & Pick<AcquireOptions, "waitMs">;
 
 const debug = debuglog("stile-lock");
 
@@ -84,40 +35,6 @@ const defaultLog: Log = (level, message) => {
 	}
 };
 
-function toMs(value: number, what: string): number {
-	if (typeof value !== "number" || !(value >= 0 && value <= wire.MAX_MS)) {
-		throw new RangeError(`${what} is ${String(value)}: it must be a number of milliseconds from 0 to 999999999999`);
-	}
-	return Math.ceil(value);
-}
-
-function toLease(leaseMs: number | undefined): number {
-	if (leaseMs === 0) {
-		throw new RangeError("leaseMs is 0: leave it out for the server's default, usually 30 seconds");
-	}
-	return leaseMs === undefined ? 0 : toMs(leaseMs, "leaseMs");
-}
-
-/** How many may hold the key, as on the wire: 0 is any number. */
-function toShare({ share = 1, shared = false }: TryOptions): number {
-	if (!(Number.isInteger(share) && share >= 1 && share <= wire.MAX_SHARE)) {
-		throw new RangeError(`share is ${String(share)}: it must be a whole number from 1 to ${wire.MAX_SHARE}`);
-	}
-	if (shared && share !== 1) {
-		throw new TypeError("share and shared exclude each other: shared lets any number of clients hold the key");
-	}
-	return shared ? 0 : share;
-}
-
-function toKey(key: string): string {
-	const bytes = typeof key === "string" ? wire.encode(key) : undefined;
-	if (bytes === undefined || !wire.isKey(bytes)) {
-		const rule = 'a key is 1 to 255 bytes without spaces and control characters, and not "?"';
-		throw new TypeError(`${JSON.stringify(key)} is no key: ${rule}`);
-	}
-	return bytes;
-}
-
 /**
  * Begins to connect to all servers of one cluster, and returns at once. Servers that are down are no error. Make one client for
  * the program and share it.
@@ -127,180 +44,6 @@ function toKey(key: string): string {
  */
 export function connect(addresses: string | readonly string[], options: ConnectOptions = {}): Client {
 	return new Client(addresses, options);
-}
-
-/** Tells of the loss of a lock. The signal is made when somebody asks for it, as that takes longer than all the rest. */
-class Loss {
-	reason: LeaseLostError | undefined;
-	private controller: AbortController | undefined;
-
-	get signal(): AbortSignal {
-		if (!this.controller) {
-			this.controller = new AbortController();
-			if (this.reason) {
-				this.controller.abort(this.reason);
-			}
-		}
-		return this.controller.signal;
-	}
-
-	tell(grant: Grant): void {
-		this.reason = new LeaseLostError(`${grant.name} was lost: ${grant.why || "its lease is about to end"}`);
-		this.controller?.abort(this.reason);
-	}
-}
-
-// A handle that is gone without a release stops the renewal of its lease.
-const handles = new FinalizationRegistry<Grant>((grant) => {
-	grant.dropped = true;
-});
-
-/** A lock that this program holds. Its lease is renewed until it is released, as long as you keep this object. */
-export class Lock implements AsyncDisposable {
-	readonly key: string;
-	/** The fencing token: greater than that of every grant before. Let what the lock protects refuse lower ones. */
-	readonly token: bigint;
-	/** Whether others may hold the key at the same time. Their tokens don't replace each other: see `stile-lock/fence`. */
-	readonly shared: boolean;
-
-	readonly #driver: Driver;
-	readonly #grant: Grant;
-	readonly #loss: Loss;
-	#released: Promise<void> | undefined;
-
-	/** @internal */
-	constructor(driver: Driver, grant: Grant, key: string, shared: boolean, renew: boolean, leads: boolean) {
-		this.#driver = driver;
-		this.#grant = grant;
-		this.key = key;
-		this.token = BigInt(grant.token);
-		this.shared = shared;
-		// The grant must not refer to this object, or it would never be collected.
-		const loss = new Loss();
-		this.#loss = loss;
-		grant.hold(renew, () => loss.tell(grant), leads);
-		handles.register(this, grant, this);
-	}
-
-	/** Is aborted when the lock is lost, with a LeaseLostError as the reason. */
-	get signal(): AbortSignal {
-		return this.#loss.signal;
-	}
-
-	/** Whether the lock is held: neither released nor lost. */
-	get held(): boolean {
-		return this.expiresInMs > 0;
-	}
-
-	/** How much is left of the lease. It never ends sooner at the server. 0 if the lock is not held any more. */
-	get expiresInMs(): number {
-		return this.#grant.held ? Math.max(0, this.#grant.expires - performance.now()) : 0;
-	}
-
-	/**
-	 * Renews the lease now, perhaps with another duration, which further renewals then have, too.
-	 *
-	 * @throws LeaseLostError, UnsupportedError, RefusedError or ClosedError
-	 */
-	async keep(leaseMs?: number): Promise<void> {
-		const ms = toLease(leaseMs);
-		await ended<void>((resolve, reject) => {
-			const keep = new Keep(this.#grant, ms, (error) => (error ? reject(error) : resolve()));
-			this.#driver.act((_, now) => this.#grant.keep(keep, now));
-		});
-	}
-
-	/**
-	 * Keeps the key held for so long, also when this program ends before. Nothing releases it any more.
-	 *
-	 * @internal
-	 */
-	async leave(leaseMs: number): Promise<void> {
-		this.#released = Promise.resolve();
-		handles.unregister(this);
-		await ended<void>((resolve, reject) => {
-			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()));
-			this.#driver.act((_, now) => this.#grant.leave(keep, now));
-		});
-	}
-
-	/**
-	 * Releases the lock, and returns when a server has confirmed it. Releasing again changes nothing. The release goes on in
-	 * the background, for 5 seconds, if you do not wait for it.
-	 *
-	 * @throws LeaseLostError if the lock was not held any more, so that your work may have met another's; UndeliveredError,
-	 * RefusedError or ClosedError
-	 */
-	release(): Promise<void> {
-		if (!this.#released) {
-			this.#released = this.#release();
-			this.#released.catch(() => {}); // whoever does not wait for it must not be ended by its error
-		}
-		return this.#released;
-	}
-
-	async #release(): Promise<void> {
-		handles.unregister(this);
-		const { held } = this;
-		const released = ended<void>((resolve, reject) => {
-			const delivery = this.#grant.delivery((error) => (error ? reject(error) : resolve()));
-			this.#driver.act((_, now) => this.#grant.release(delivery, now));
-		});
-		if (!held) {
-			released.catch(() => {}); // a server may hold it for another moment, but nobody waits for that
-			throw this.#loss.reason;
-		}
-		await released;
-	}
-
-	/**
-	 * Releases the lock at the end of `await using`. It takes a second at most, and throws nothing, so that your own error is never
-	 * hidden. To hear of a lock that was lost, look at `signal`, or call `release` yourself.
-	 */
-	async [Symbol.asyncDispose](): Promise<void> {
-		await within(RELEASE_WAIT, this.release()).catch((error: unknown) => {
-			this.#driver.log("warn", error instanceof Error ? error.message : String(error));
-		});
-	}
-}
-
-/** Waits for a call. Its error tells where the call was made, and not where this client noticed. */
-async function ended<T>(begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
-	try {
-		return await new Promise(begin);
-	} catch (error) {
-		if (error instanceof StileError) {
-			Error.captureStackTrace(error, ended);
-		}
-		throw error;
-	}
-}
-
-/** Waits for a promise, but no longer than that. */
-async function within(ms: number, promise: Promise<void>): Promise<void> {
-	const timer = new AbortController();
-	try {
-		await Promise.race([promise, sleep(ms, undefined, { signal: timer.signal })]);
-	} finally {
-		timer.abort();
-	}
-}
-
-/** Whether work ended because its lock was lost. */
-const isLoss = (error: unknown, { signal }: Lock): boolean =>
-	signal.aborted && (error === signal.reason || (error instanceof Error && error.name === "AbortError"));
-
-/** Runs work under a lock, and releases it. */
-async function hold<T>(lock: Lock, work: (lock: Lock) => T | Promise<T>): Promise<T> {
-	let result: T;
-	try {
-		result = await work(lock);
-	} catch (error) {
-		void lock.release(); // the error of the work is what counts
-		throw isLoss(error, lock) ? lock.signal.reason : error;
-	}
-	await within(RELEASE_WAIT, lock.release());
-	return result;
 }
 
 /** How long a candidate pauses before it joins the queue again: longer and longer while its terms are short. */

@@ -2,7 +2,10 @@
 import { readFile } from "node:fs/promises";
 import net from "node:net";
 import tls from "node:tls";
-import { Address, type Conn, type Endpoint, type Level, Machine, type Settings } from "./machine.js";
+import { Address } from "./address.js";
+import type { Conn } from "./conn.js";
+import type { Endpoint } from "./endpoint.js";
+import { type Level, Machine, type Settings } from "./machine.js";
 import * as wire from "./wire.js";
 
 const CLOSE_WITHIN = 1000; // for releases under way

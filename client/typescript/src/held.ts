@@ -1,6 +1,9 @@
 /** What becomes of a lock after its grant: the lease, its renewal, and the release. SPEC.md 13.11 and 13.12. */
+
+import type { Conn, Owner, Request } from "./conn.js";
+import { type Endpoint, pauseAfter } from "./endpoint.js";
 import { LeaseLostError, RefusedError, type StileError, UndeliveredError, UnsupportedError } from "./errors.js";
-import { type Conn, type Endpoint, type Machine, type Owner, pauseAfter, type Request } from "./machine.js";
+import type { Machine } from "./machine.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 

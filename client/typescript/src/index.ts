@@ -1,12 +1,4 @@
-export {
-	type AcquireOptions,
-	type Client,
-	type ConnectOptions,
-	connect,
-	type LeadOptions,
-	type LeaseOptions,
-	type Lock,
-	type OnceOptions,
-	type TryOptions,
-} from "./client.js";
+export { type Client, connect } from "./client.js";
 export * from "./errors.js";
+export type { Lock } from "./lock.js";
+export type { AcquireOptions, ConnectOptions, LeadOptions, LeaseOptions, OnceOptions, TryOptions } from "./options.js";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { Address } from "../src/machine.js";
+import { Address } from "../src/address.js";
 import * as wire from "../src/wire.js";
 
 /** The vectors of the protocol: protocol/testdata/vectors/README.md says what is in them. */

@@ -1,8 +1,10 @@
 /** Servers and a network without sockets, in virtual time. */
 import { Acquire } from "../src/acquire.js";
+import { Address } from "../src/address.js";
+import type { Conn } from "../src/conn.js";
 import type { StileError } from "../src/errors.js";
 import { type Grant, Keep } from "../src/held.js";
-import { Address, type Conn, Machine, type Settings } from "../src/machine.js";
+import { Machine, type Settings } from "../src/machine.js";
 import { Lines } from "../src/wire.js";
 
 export interface Received {

@@ -4,15 +4,14 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from . import _wire as wire
+from ._conn import Conn, Owner, Request
+from ._endpoint import RETRY_MAX, Endpoint, retry_pause
 from ._errors import NoActive, NoConnection, NotGranted, StileError, Unsupported
 from ._held import Call, Delivery, Grant
-from ._machine import MOST_ACQUIRES, NEVER, RETRY_MAX, Owner, refused, retry_pause
-
-if TYPE_CHECKING:
-    from ._machine import Conn, Endpoint, Machine, Request, Timer
+from ._machine import MOST_ACQUIRES, Machine, refused
+from ._timers import NEVER, Timer
 
 ANSWER_WAY = 0.2  # what an answer may take on top of the limit
 GO_ON = 10.0  # while servers answer and none serves

@@ -12,7 +12,7 @@ from types import TracebackType
 from typing import Any, Self, TypeVar, cast
 
 from ._acquire import Acquire
-from ._client import (
+from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
     BaseClient,

@@ -19,7 +19,10 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from . import _wire as wire
-from ._machine import Address, Conn, Endpoint, Machine
+from ._address import Address
+from ._conn import Conn
+from ._endpoint import Endpoint
+from ._machine import Machine
 
 log = logging.getLogger("stile_lock")
 

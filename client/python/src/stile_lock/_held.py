@@ -5,14 +5,13 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable
-from typing import TYPE_CHECKING
 
 from . import _wire as wire
+from ._conn import Conn, Owner, Request
+from ._endpoint import Endpoint, retry_pause
 from ._errors import Closed, LeaseLost, StileError, Undelivered, Unsupported
-from ._machine import NEVER, Owner, refused, retry_pause
-
-if TYPE_CHECKING:
-    from ._machine import Conn, Endpoint, Machine, Request, Timer
+from ._machine import Machine, refused
+from ._timers import NEVER, Timer
 
 RESEND = 0.2
 DELIVER_FOR = 5.0

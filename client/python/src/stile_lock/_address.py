@@ -1,0 +1,40 @@
+"""The address of a server."""
+
+from __future__ import annotations
+
+import ipaddress
+
+from . import _wire as wire
+
+
+class Address:
+    """host:port or [v6]:port. Two are equal if they name the same server as far as their spelling tells."""
+
+    def __init__(self, text: str) -> None:
+        if not wire.valid_address(text.encode("utf-8", "surrogateescape")) or text.endswith(":0"):
+            raise ValueError(f"{text!r} is no address: it must be host:port or [v6]:port, like 10.0.0.1:5625")
+        self.text = text
+        host, _, port = text.rpartition(":")
+        self.host = host.strip("[]")
+        self.port = int(port)
+        try:
+            ip = ipaddress.ip_address(self.host)
+            self.ip = getattr(ip, "ipv4_mapped", None) or ip
+        except ValueError:
+            self.ip = None
+
+    def __eq__(self, other: object) -> bool:
+        return isinstance(other, Address) and self._identity() == other._identity()
+
+    def __hash__(self) -> int:
+        return hash(self._identity())
+
+    def _identity(self) -> tuple[object, int]:
+        return self.ip or self.host.lower().removesuffix("."), self.port
+
+    @property
+    def loopback(self) -> bool:
+        if self.ip:
+            return self.ip.is_loopback
+        host = self.host.lower().removesuffix(".")
+        return host == "localhost" or host.endswith(".localhost")

@@ -1,0 +1,288 @@
+"""The parts that Client and AsyncClient have in common."""
+
+from __future__ import annotations
+
+import atexit
+import logging
+import os
+import secrets
+import ssl
+import threading
+import time
+import weakref
+from collections.abc import Callable, Iterable
+from datetime import timedelta
+from typing import NoReturn
+
+from . import _wire as wire
+from ._address import Address
+from ._driver import Driver, Secret, Settings
+from ._endpoint import BEAT
+from ._errors import Closed, LeaseLost, NotHeld, StileError
+from ._held import LEAST_MAXIMUM, Delivery, Grant, Keep, Pause
+
+log = logging.getLogger("stile_lock")
+
+
+RELEASE_WAIT = 1.0  # what leaving a block may take when no server answers
+LEAD_PAUSE_MIN, LEAD_PAUSE_MAX = 0.1, 30.0
+ONCE_WAIT = 5.0  # covers what the clocks and the starts of machines differ by
+
+Seconds = float | timedelta
+
+
+def to_ms(value: Seconds, what: str) -> int:
+    seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    if not 0 <= seconds <= wire.MAX_MS / 1000:
+        raise ValueError(f"{what} is {value!r}: it must be between 0 and 999999999.999 seconds")
+    return wire.milliseconds(seconds)
+
+
+def wait_to_ms(wait: Seconds | None) -> int:
+    return 0 if wait is None else to_ms(wait, "wait") or wire.NO_QUEUE
+
+
+def lease_to_ms(lease: Seconds | None) -> int:
+    if lease is None:
+        return 0
+    ms = to_ms(lease, "lease")
+    if ms == 0:
+        raise ValueError("lease is 0: leave it out for the server's default, usually 30 seconds")
+    return ms
+
+
+def to_share(share: int, shared: bool) -> int:
+    """How many may hold the key, as on the wire: 0 is any number."""
+    if not 1 <= share <= wire.MAX_SHARE:
+        raise ValueError(f"share is {share!r}: it must be between 1 and {wire.MAX_SHARE}")
+    if shared and share != 1:
+        raise ValueError("share and shared exclude each other: shared lets any number of clients hold the key")
+    return 0 if shared else int(share)
+
+
+def to_key(key: str | bytes) -> bytes:
+    data = key.encode() if isinstance(key, str) else key
+    if not wire.valid_key(data):
+        raise ValueError(
+            f"{key!r} is no key: a key is 1 to 255 bytes without spaces and control characters, and not '?'"
+        )
+    return data
+
+
+class LeadPauses:
+    """How long a candidate pauses before it joins the queue again: longer and longer while its terms are short."""
+
+    def __init__(self) -> None:
+        self._next = LEAD_PAUSE_MIN
+
+    def after(self, began: float | None) -> float:
+        """began is when its term did, None if there was none because no server served."""
+        if began is not None and time.monotonic() - began > LEAD_PAUSE_MAX:
+            self._next = LEAD_PAUSE_MIN
+        pause = min(self._next, BEAT if began is None else LEAD_PAUSE_MAX)
+        self._next = pause * 2
+        return pause
+
+
+class Period:
+    """What Client.once and AsyncClient.once count with."""
+
+    def __init__(self, period: Seconds, wait: Seconds | None) -> None:
+        self._ms = to_ms(period, "period")
+        if self._ms == 0:
+            raise ValueError("period is 0: it must be a millisecond or more")
+        self._began = time.monotonic()
+        half = max(1, self._ms // 2)
+        self.wait = min(half, half if wait is None else to_ms(wait, "wait")) / 1000
+        self.lease = self._ms / 1000
+        # A lock of this key asks for the servers' longest lease. A program that dies right then must not leave its
+        # caller's key held.
+        self.probe = None if self.lease <= LEAST_MAXIMUM else f"once/{secrets.token_urlsafe(12)}"
+
+    def left(self) -> float:
+        """How much of it is left, 0 if that is less than a lease can be."""
+        left = self._began + self.lease - time.monotonic()
+        return left if left >= 0.001 else 0.0
+
+    def check(self, probe: BaseLock, asked: float) -> None:
+        """asked is when the lock was asked for: its answer has what was left of the lease when it was sent."""
+        probe._release_later()
+        longest = probe._grant.lease
+        if longest + time.monotonic() - asked < self.lease - 0.001:
+            raise ValueError(
+                f"period is {self.lease:g} s, but the servers let a key be held for {longest:g} s at most: "
+                "raise their --max-lease"
+            )
+
+
+def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
+    """Tells why a term ended, or why it could not begin."""
+    if isinstance(error, Closed):
+        return
+    ours = isinstance(error, StileError)
+    what = "cannot lead" if began is None else "the term has ended"
+    log.warning("lead %r: %s: %s", key, what, error or type(error).__name__, exc_info=None if ours else error)
+
+
+class BaseClient:
+    def __init__(
+        self,
+        addresses: str | Iterable[str],
+        *,
+        secret: Secret | None = None,
+        tls: ssl.SSLContext | bool = False,
+        name: str = "stile-python",
+        retry_for: Seconds | None = None,
+        only_listed: bool = False,
+    ) -> None:
+        """Begins to connect to all servers of one cluster, and returns at once. Servers that are down are no error.
+
+        addresses: host:port of each server, as a list or separated by commas.
+        secret: what the servers ask for: the string itself, a path, or a function. A file (its first line) is read,
+            and a function called, at each connection. Without tls the secret is sent in clear text.
+        tls: True for the system's certificate authorities, or a context of your own.
+        name: how the client appears in the servers' logs.
+        retry_for: how long an acquire goes on, within its wait, when no server serves. Left out: 10 seconds while any
+            server answers, as during a failover, and not at all if none can be reached.
+        only_listed: refuse redirects to servers that are not in addresses.
+
+        Raises ValueError for what can't be used.
+        """
+        listed = addresses.split(",") if isinstance(addresses, str) else addresses
+        parsed = tuple(Address(a.strip()) for a in listed if a.strip())
+        if not parsed:
+            raise ValueError("no address was given: it must be one or more host:port, separated by commas")
+        if not wire.valid_name(name.encode()):
+            raise ValueError(f"{name!r} is no name: it is 1 to 64 bytes without spaces and control characters")
+        context = ssl.create_default_context() if tls is True else tls or None
+        retry = None if retry_for is None else to_ms(retry_for, "retry_for") / 1000
+        self._settings = Settings(parsed, name.encode(), secret, context, retry, only_listed)
+        if isinstance(secret, str):
+            self._settings.read_secret()
+        self._closed = False
+        self._mutex = threading.Lock()
+        self._driver: Driver | None = None
+        _clients.add(self)
+        self._drive()
+
+    def _drive(self) -> Driver:
+        """Returns the driver. A child process makes a new one when it first uses the client."""
+        driver = self._driver
+        if driver is None:
+            with self._mutex:
+                if self._closed:
+                    raise Closed("the client is closed")
+                driver = self._driver
+                if driver is None:
+                    driver = self._driver = Driver(self._settings)
+                    weakref.finalize(self, driver.retire).atexit = False
+        return driver
+
+    def _pause(self, seconds: float, notify: Callable[[], None]) -> None:
+        """Calls notify after that time, or when the client is closed."""
+        driver = self._drive()
+        pause = Pause(driver.machine, notify)
+        driver.post(lambda machine, now: pause.start(seconds, now))
+
+    def _forked(self) -> None:
+        self._mutex = threading.Lock()  # another thread of the parent may have held the old one
+        driver, self._driver = self._driver, None
+        if driver:
+            driver.abandon()
+
+    def _close(self) -> None:
+        with self._mutex:
+            self._closed = True
+            driver = self._driver
+        if driver:
+            driver.close()
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError(f"a {type(self).__name__} has connections and can't be pickled: make one in each process")
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} of {','.join(a.text for a in self._settings.addresses)}>"
+
+
+_clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
+
+
+def _after_fork() -> None:
+    for client in list(_clients):
+        client._forked()
+
+
+def _at_exit() -> None:
+    """A program may end right after it gave a call up or left a block: the last lines have to leave first."""
+    for client in list(_clients):
+        client._close()
+
+
+atexit.register(_at_exit)
+if hasattr(os, "register_at_fork"):
+    os.register_at_fork(after_in_child=_after_fork)
+
+
+class BaseLock:
+    def __init__(self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes) -> None:
+        self._client = client  # it must not be collected before the lock
+        self._driver, self._grant = driver, grant
+        self.key = key
+        self.token = grant.token
+        """The fencing token: greater than that of every grant before. Let what the lock protects refuse lower ones."""
+        self.shared = grant.shared
+        """Whether others may hold the key at the same time. Their tokens don't replace each other: see fence.update."""
+        self._released = False
+
+    @property
+    def expires(self) -> float:
+        """When the lease ends, by time.monotonic(). It is never later than the server's own end."""
+        return self._grant.expires
+
+    @property
+    def held(self) -> bool:
+        """Whether the lock is held: neither released nor lost."""
+        return self._grant.held and time.monotonic() < self._grant.expires and not self._driver.inherited
+
+    def _lost_error(self) -> LeaseLost:
+        why = (
+            "it belongs to the parent process"
+            if self._driver.inherited
+            else self._grant.why or "its lease is about to end"
+        )
+        return LeaseLost(f"lock {self.key!r} was lost: {why}")
+
+    def _begin_keep(self, ms: int, begin: Callable[[Keep, float], None], notify: Callable[[], None]) -> Keep:
+        """Sends a renewal, or raises. notify is called when it has ended."""
+        if self._released:
+            raise NotHeld(f"lock {self.key!r} was released")
+        if not self.held:
+            raise self._lost_error()
+        keep = Keep(self._grant, ms, notify)
+        self._driver.post(lambda machine, now: begin(keep, now))
+        return keep
+
+    def _begin_release(self, notify: Callable[[], None]) -> Delivery:
+        """Sends the release, or raises. notify is called when it has ended."""
+        self._released = True
+        if not self.held:
+            self._release_later()
+            raise self._lost_error()
+        delivery = self._grant.delivery(notify)
+        self._driver.post(lambda machine, now: self._grant.release(delivery, now))
+        return delivery
+
+    def _release_later(self) -> None:
+        if not self._driver.inherited:
+            self._driver.post(lambda machine, now: self._grant.release(self._grant.delivery(), now))
+
+    def __del__(self) -> None:
+        grant = getattr(self, "_grant", None)
+        if grant:
+            grant.dropped = True
+
+    def __reduce__(self) -> NoReturn:
+        raise TypeError("a lock can't be pickled: hand on its key and token, and keep the lock where it is")
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.key!r} token={self.token} {'held' if self.held else 'not held'}>"

@@ -1,0 +1,231 @@
+"""One connection: matches answers to requests, and detects a dead server (SPEC.md 3.2, 13.3, 13.13)."""
+
+from __future__ import annotations
+
+import itertools
+import logging
+from collections import deque
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from . import _wire as wire
+from ._timers import NEVER
+
+if TYPE_CHECKING:
+    from ._address import Address
+    from ._endpoint import Endpoint
+    from ._machine import Machine
+
+PING_AFTER = 1.0  # without a byte, while anything is unanswered
+SILENT_AFTER = 0.2  # after that ping
+RESET_AFTER = 2.0  # after that ping
+PING_IDLE = 15.0
+
+
+class Owner:
+    """Has sent requests. Each ends with `answered` or `dropped`."""
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None: ...
+
+    def dropped(self, request: Request, reason: str, now: float) -> None: ...
+
+    def silent(self, request: Request, now: float) -> None:
+        """The connection of the request fell silent."""
+
+    def asked_elsewhere(self, request: Request) -> bool:
+        """Whether the same nonce was sent elsewhere, too, so that its grant may be known."""
+        return False
+
+
+class Request:
+    """A line that was sent and is not answered yet."""
+
+    __slots__ = ("conn", "deadline", "key", "latest", "moved_from", "nonce", "op", "order", "owner", "sent", "token")
+
+    def __init__(self, conn: Conn, op: bytes, key: bytes, owner: Owner | None, now: float) -> None:
+        self.conn, self.op, self.key, self.owner, self.sent = conn, op, key, owner, now
+        self.order = 0  # its place among all requests of the connection
+        self.token = 0
+        self.nonce = b""
+        self.deadline = NEVER  # of an acquire: when its wait ends
+        self.latest = NEVER  # the latest deadline among this one and those before it
+        # Of an acquire that was moved with its nonce: the connection and the place there that it comes from. None if
+        # any acquire before it comes from elsewhere.
+        self.moved_from: tuple[Conn, int] | None = None
+
+
+class Conn:
+    """One connection, from the end of its dial."""
+
+    def __init__(self, machine: Machine, endpoint: Endpoint, peer: Address | None, secure: bool, now: float) -> None:
+        self.machine, self.endpoint, self.peer, self.secure = machine, endpoint, peer, secure
+        self.live = False  # the hello was answered
+        self.dead = False
+        self.keeps = self.resumes = self.shares = False  # the profiles of the server
+        self.out = bytearray()
+        self.blocked = False  # for the driver: it waits for room to write
+        self._lines = wire.Lines()
+        # Answers carry no number: each belongs to the oldest request with its op and key.
+        self.queues: dict[tuple[bytes, bytes], deque[Request]] = {}
+        self.unanswered: dict[int, Request] = {}  # by their order
+        self._orders = itertools.count(1)
+        self.answered_sent = 0.0  # when the latest request was sent that has been answered
+        self.read_at = self._busy_since = now
+        self.heard = False
+        self.silent = False
+        self._ping: Request | None = None
+        self._check_at = now + PING_IDLE
+        self._check = machine.timers.at(self._check_at, self._on_check)
+
+    @property
+    def usable(self) -> bool:
+        return self.live and not self.silent
+
+    def send(
+        self, op: bytes, key: bytes, line: bytes, owner: Owner | None, now: float, token: int = 0, nonce: bytes = b""
+    ) -> Request:
+        request = Request(self, op, key, owner, now)
+        request.order, request.token, request.nonce = next(self._orders), token, nonce
+        if not self.unanswered:
+            self._busy_since = now
+        self.unanswered[request.order] = request
+        queue = self.queues.get((op, key))
+        if queue is None:
+            queue = self.queues[op, key] = deque()
+        queue.append(request)
+        self.out += line
+        self.machine.writes[self] = None
+        if self._check_at > now + PING_AFTER:
+            self._check_again(now + PING_AFTER)
+        return request
+
+    def last_acquire(self, key: bytes) -> Request | None:
+        queue = self.queues.get((b"A", key))
+        return queue[-1] if queue else None
+
+    def received(self, data: bytes, now: float) -> None:
+        if self.dead:
+            return
+        self.read_at, self.heard = now, True
+        if self.silent:
+            self.silent = False
+            self._check_again(self._due()[0])
+            self.machine.wake(now)
+        for line in self._lines.feed(data):
+            answer = wire.parse_answer(line)
+            if answer is None:
+                self.reset("the server sent a line that is no answer", now)
+            else:
+                self._answer(answer, now)
+            if self.dead:
+                return
+        if self._lines.too_long:
+            self.reset("the server sent a line of more than 1,024 bytes", now)
+            return
+        self.machine.fill(now)
+
+    def _answer(self, answer: wire.Answer, now: float) -> None:
+        if answer.key == b"?":
+            # The server said it before it was asked, or could not read a line.
+            self.reset(f"the server answered {answer.code} {answer.text}".rstrip(), now)
+            return
+        queue = self.queues.get((answer.request, answer.key))
+        if not queue:
+            self.reset("the server sent an answer to nothing", now)
+            return
+        request = queue[0]
+        elsewhere = request.owner is not None and request.owner.asked_elsewhere(request)
+        if (
+            (answer.op in (b"R", b"K") and answer.token != request.token)
+            or (answer.op == b"C" and answer.nonce != request.nonce)
+            or (answer.op == b"A" and self.machine.knows(answer.token) and not elsewhere)
+        ):
+            self.reset("the server sent an answer that belongs to another request", now)
+            return
+        queue.popleft()
+        if not queue:
+            del self.queues[request.op, request.key]
+        del self.unanswered[request.order]
+        self.answered_sent = max(self.answered_sent, request.sent)
+        if request is self._ping:
+            self._ping = None  # any answer will do: a server that knows no pings is alive, too
+        elif request.owner:
+            request.owner.answered(request, answer, now)
+
+    def reset(self, reason: str, now: float) -> None:
+        """Gives up a connection on which something is out of step."""
+        self.machine.log(logging.WARNING, "%s: connection reset: %s", self.endpoint.address.text, reason)
+        self.fail(reason, now)
+
+    def fail(self, reason: str, now: float) -> None:
+        """Ends the connection. Its requests move on, the oldest first."""
+        if self.dead:
+            return
+        was_live, self.live, self.dead = self.live, False, True
+        self.machine.timers.cancel(self._check)
+        self.machine.resets.append(self)
+        self.machine.writes.pop(self, None)
+        self.out.clear()
+        self.endpoint.lost(self, reason, was_live, now)
+        left = list(self.unanswered.values())
+        self.unanswered.clear()
+        self.queues.clear()
+        for request in left:
+            if request.owner:
+                request.owner.dropped(request, reason, now)
+        self.machine.wake(now)
+        self.machine.fill(now)
+
+    def _check_again(self, when: float) -> None:
+        self.machine.timers.cancel(self._check)
+        self._check_at = when
+        self._check = self.machine.timers.at(when, self._on_check)
+
+    def _on_check(self, now: float) -> None:
+        """Looks for a server that is gone without a word, and does what is due."""
+        due, act = self._due()
+        if now >= due:
+            act(now)
+            if self.dead:
+                return
+            due, _ = self._due()
+        self._check_again(due)
+
+    def _due(self) -> tuple[float, Callable[[float], None]]:
+        if self._ping:
+            # A byte after the ping is as good as its answer. The next silence counts as if it began with a ping, too:
+            # there is only one at a time.
+            asked = self._ping.sent if self.read_at <= self._ping.sent else self.read_at + PING_AFTER
+            return (asked + RESET_AFTER, self._gives_up) if self.silent else (asked + SILENT_AFTER, self._falls_silent)
+        if self.unanswered:
+            return max(self.read_at, self._busy_since) + PING_AFTER, self._send_ping
+        return self.read_at + PING_IDLE, self._send_ping
+
+    def _send_ping(self, now: float) -> None:
+        word = b"%d" % next(self.machine.words)
+        self._ping = self.send(b"P", word, wire.ping(word), None, now)
+
+    def _falls_silent(self, now: float) -> None:
+        self.silent = True
+        self.machine.fell_silent(self, now)
+
+    def _gives_up(self, now: float) -> None:
+        self.fail("no answer, not even to a ping, for 2 seconds", now)
+
+
+class Hello(Owner):
+    """The first request of a connection."""
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        conn = request.conn
+        if answer.op == b"H":
+            conn.keeps, conn.resumes = b"keep" in answer.profiles, b"resume" in answer.profiles
+            conn.shares = b"share" in answer.profiles
+        elif answer.op != b"E":
+            conn.reset("the server sent a redirect in answer to a hello", now)
+            return
+        elif answer.code != "unknown-op":  # such a server speaks the core alone
+            conn.reset(f"hello refused: {answer.code} {answer.text}".rstrip(), now)
+            return
+        conn.live = True
+        conn.endpoint.serves(now)

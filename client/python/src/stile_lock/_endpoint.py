@@ -1,0 +1,167 @@
+"""One address in the rotation, and when the client dials it (SPEC.md 13.2, 13.7, 13.8)."""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING
+
+from ._timers import Timer
+
+if TYPE_CHECKING:
+    from ._address import Address
+    from ._conn import Conn
+    from ._machine import Machine
+
+BEAT = 3.0  # between tries to connect in the background
+DIAL_ON_DEMAND = 1.0
+RETRY_MIN, RETRY_MAX = 0.005, 0.25
+KEEP_UNLISTED = 30.0
+
+
+def retry_pause(failures: int) -> float:
+    """The pause after so many failures in a row."""
+    return float(min(RETRY_MIN * 2 ** min(failures, 10), RETRY_MAX))
+
+
+class Endpoint:
+    """A place in the rotation: an address, and at most one connection to it."""
+
+    def __init__(self, machine: Machine, address: Address, listed: bool, now: float) -> None:
+        self.machine, self.address, self.listed = machine, address, listed
+        self.conn: Conn | None = None  # also while its hello is unanswered
+        self.why = "no connection yet"
+        self.spare = False  # it redirected, and serves only if no other does
+        self.trying = False  # a dial or a hello is under way, or will be in a moment
+        self.attempt = 0
+        self.ended = 0  # Machine.dials_ended at the end of the last try
+        self.tried = False
+        self._served = False
+        self._removed = False
+        self._failures = 0
+        self._rest_until = 0.0
+        self._try_ends = 0.0
+        self._try_timer: Timer | None = None
+        self._beat: Timer | None = None
+        self._beat_at = now
+        self._ceased: float | None = None  # not listed: since when it does not serve
+        self._retire: Timer | None = None
+
+    def start(self, now: float, limit: float = BEAT) -> None:
+        """Begins a try to connect."""
+        timers = self.machine.timers
+        self.trying = True
+        self.attempt += 1
+        if self._beat_at <= now:
+            self._next_beat(now)
+        self._try_ends = now + limit
+        timers.cancel(self._try_timer)
+        self._try_timer = timers.at(self._try_ends, self._try_over)
+        self.machine.dials.append((self, self.attempt, limit))
+
+    def demand(self, now: float) -> None:
+        """Asks for a connection now, within a second."""
+        timers = self.machine.timers
+        if not self.trying:
+            self.trying = True
+            if self._rest_until <= now:
+                self.start(now, DIAL_ON_DEMAND)
+            else:
+                self._try_timer = timers.at(self._rest_until, lambda now: self.start(now, DIAL_ON_DEMAND))
+                self._try_ends = now
+        elif self._try_ends > now + DIAL_ON_DEMAND:
+            timers.cancel(self._try_timer)
+            self._try_ends = now + DIAL_ON_DEMAND
+            self._try_timer = timers.at(self._try_ends, self._try_over)
+
+    def _next_beat(self, now: float) -> None:
+        timers = self.machine.timers
+        self._beat_at = now + BEAT * self.machine.random.uniform(0.9, 1.1)
+        timers.cancel(self._beat)
+        if self.listed or (self._served and not self._removed):
+            self._beat = timers.at(self._beat_at, self._on_beat)
+
+    def _on_beat(self, now: float) -> None:
+        if self.trying:
+            self._next_beat(now)
+        elif self.conn is None:
+            self.start(now)
+
+    def _try_over(self, now: float) -> None:
+        if self.conn:
+            self.conn.fail("connected, but no answer to the hello in time", now)
+        else:
+            self.failed(self.attempt, "no connection in time", now)
+
+    def failed(self, attempt: int, reason: str, now: float) -> None:
+        """Takes note that a dial came to nothing."""
+        if attempt != self.attempt or not self.trying or self.conn:
+            return
+        self.attempt += 1  # whatever comes of the dial yet is too late
+        self.why = reason
+        self._end_try(now)
+        self._fails(now)
+        self.machine.log(logging.DEBUG, "%s: cannot connect: %s", self.address.text, reason)
+        self.machine.wake(now)
+
+    def _end_try(self, now: float) -> None:
+        machine = self.machine
+        machine.timers.cancel(self._try_timer)
+        self.trying = False
+        machine.dials_ended += 1
+        self.ended = machine.dials_ended
+        self.tried = True
+        if all(e.tried for e in machine.endpoints):
+            machine.get_ready(now)
+
+    def _fails(self, now: float) -> None:
+        self._rest_until = now + retry_pause(self._failures)
+        self._failures += 1
+
+    def serves(self, now: float) -> None:
+        """Puts a connection whose hello was answered into the rotation."""
+        self._end_try(now)
+        self.why = "connected"
+        self.spare, self._served, self._failures, self._ceased = False, True, 0, None
+        self.machine.connected_again(now)
+
+    def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None:
+        if self.conn is not conn:
+            return
+        self.conn, self.why = None, reason
+        if conn.heard or self._beat_at <= now:
+            self._next_beat(now)  # else the beat goes on as after a refusal
+        if not was_live:
+            self._end_try(now)
+            self._fails(now)
+        elif not self.machine.closed:
+            self.machine.log(logging.INFO, "%s: connection lost: %s", self.address.text, reason)
+        self.ceases(now)
+
+    def ceases(self, now: float) -> None:
+        """Drops an address that only a redirect named, unless it serves again within 30 seconds."""
+        if self.listed or self._removed or self._ceased is not None:
+            return
+        self._ceased = now
+        self.machine.timers.cancel(self._retire)
+        self._retire = self.machine.timers.at(now + KEEP_UNLISTED, self._on_retire)
+
+    def named(self) -> None:
+        """A redirect leads here."""
+        self.spare = False
+        if self.conn and self.conn.live:
+            self._ceased = None
+
+    def _on_retire(self, now: float) -> None:
+        if self._ceased is None:
+            return
+        if self.trying or now < self._ceased + KEEP_UNLISTED:
+            self._retire = self.machine.timers.at(max(now + 1, self._ceased + KEEP_UNLISTED), self._on_retire)
+        else:
+            self._removed = True
+            self.machine.timers.cancel(self._beat)
+            self.machine.remove(self, now)
+
+    def reason(self) -> str:
+        if self.conn and self.conn.live:
+            return "silent" if self.conn.silent else "connected; redirects" if self.spare else "connected"
+        return self.why

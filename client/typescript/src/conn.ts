@@ -1,0 +1,245 @@
+/** One connection: matches answers to requests, and detects a dead server (SPEC.md 3.2, 13.3, 13.13). */
+import type { Address } from "./address.js";
+import type { Endpoint } from "./endpoint.js";
+import type { Machine } from "./machine.js";
+import { Timer } from "./timers.js";
+import * as wire from "./wire.js";
+
+const PING_AFTER = 1000; // without a byte, while anything is unanswered
+const SILENT_AFTER = 200; // after that ping
+const RESET_AFTER = 2000; // after that ping
+const PING_IDLE = 15_000;
+
+/** Whoever sends a request hears of its end by one of these. */
+export interface Owner {
+	answered(request: Request, answer: wire.Answer, now: number): void;
+	dropped(request: Request, reason: string, now: number): void;
+	/** The connection fell silent, and the request is pending there still. */
+	silent?(request: Request, now: number): void;
+	/** Whether the same nonce was sent elsewhere as well, so that its grant may come twice. */
+	asksTwice?(request: Request): boolean;
+}
+
+/** A place among the requests of a connection. */
+export interface Place {
+	readonly conn: Conn;
+	readonly order: number;
+}
+
+/** A line that was sent and is not answered yet. */
+export class Request {
+	token = "";
+	nonce = "";
+	/** Of an acquire: the latest limit among this one and those before it in its queue. */
+	latest = Number.POSITIVE_INFINITY;
+	/** Of an acquire that was moved with its nonce: where it stood before, if those before it stood there, too. */
+	movedFrom: Place | undefined;
+
+	constructor(
+		readonly conn: Conn,
+		readonly op: string,
+		readonly key: string,
+		readonly owner: Owner | undefined,
+		readonly sent: number,
+		readonly order: number,
+	) {}
+}
+
+/** One connection, from the end of its dial. */
+export class Conn {
+	live = false; // the hello was answered
+	dead = false;
+	silent = false;
+	keeps = false; // the profiles of the server
+	resumes = false;
+	shares = false;
+	/** What is to be written. */
+	out = "";
+	readonly unanswered = new Set<Request>();
+	/** When the latest request was sent that has been answered. */
+	answeredSent = Number.NEGATIVE_INFINITY;
+	heard = false;
+
+	// Answers carry no number: each belongs to the oldest request with its op and key.
+	private readonly queues = new Map<string, Request[]>();
+	private readonly lines = new wire.Lines();
+	private orders = 0;
+	private readAt: number;
+	private busySince: number;
+	private ping: Request | undefined;
+	private readonly check: Timer;
+
+	constructor(
+		readonly machine: Machine,
+		readonly endpoint: Endpoint,
+		readonly peer: Address | undefined,
+		now: number,
+	) {
+		this.readAt = this.busySince = now;
+		this.check = new Timer(machine.timers, (now) => this.onCheck(now));
+		this.check.set(now + PING_IDLE);
+	}
+
+	get isUsable(): boolean {
+		return this.live && !this.silent;
+	}
+
+	send(op: string, key: string, line: string, owner: Owner | undefined, now: number): Request {
+		const request = new Request(this, op, key, owner, now, ++this.orders);
+		if (this.unanswered.size === 0) {
+			this.busySince = now;
+		}
+		this.unanswered.add(request);
+		const queue = this.queues.get(op + key);
+		if (queue) {
+			queue.push(request);
+		} else {
+			this.queues.set(op + key, [request]);
+		}
+		this.out += line;
+		this.machine.writes.add(this);
+		if (this.check.at > now + PING_AFTER) {
+			this.check.set(now + PING_AFTER);
+		}
+		return request;
+	}
+
+	/** The unanswered acquires of a key, the oldest first. */
+	acquires(key: string): readonly Request[] {
+		return this.queues.get(`A${key}`) ?? [];
+	}
+
+	received(data: string, now: number): void {
+		if (this.dead) {
+			return;
+		}
+		this.readAt = now;
+		this.heard = true;
+		if (this.silent) {
+			this.silent = false;
+			this.check.set(this.due());
+			this.machine.wake(now);
+		}
+		for (const line of this.lines.feed(data)) {
+			const answer = wire.parseAnswer(line);
+			const wrong = answer ? this.take(answer, now) : `the server sent "${wire.show(line)}", which is no answer`;
+			if (wrong) {
+				this.reset(wrong, now);
+			}
+			if (this.dead) {
+				return;
+			}
+		}
+		if (this.lines.tooLong) {
+			this.reset("the server sent a line of more than 1,024 bytes", now);
+		}
+		this.machine.fill(now);
+	}
+
+	/** Gives an answer to its request, or says why that can't be. */
+	private take(answer: wire.Answer, now: number): string {
+		const name = answer.request + answer.key;
+		const queue = this.queues.get(name);
+		const request = queue?.[0];
+		if (!request) {
+			return answer.key === "?" ? `the server answered ${answer.code}` : "the server sent an answer to nothing";
+		}
+		if (
+			((answer.op === "R" || answer.op === "K") && answer.token !== request.token) ||
+			(answer.op === "C" && answer.nonce !== request.nonce) ||
+			(answer.op === "A" && this.machine.knows(answer.token) && !request.owner?.asksTwice?.(request))
+		) {
+			return "the server sent an answer that belongs to another request";
+		}
+		if (queue.length === 1) {
+			this.queues.delete(name);
+		} else {
+			queue.shift();
+		}
+		this.unanswered.delete(request);
+		this.answeredSent = Math.max(this.answeredSent, request.sent);
+		if (request === this.ping) {
+			this.ping = undefined; // any answer will do: a server that knows no pings is alive, too
+		}
+		request.owner?.answered(request, answer, now);
+		return "";
+	}
+
+	/** Gives up a connection on which something is out of step. */
+	reset(reason: string, now: number): void {
+		this.machine.log("warn", `${this.endpoint.address.text}: connection reset: ${reason}`);
+		this.fail(reason, now);
+	}
+
+	/** Ends the connection. Its requests move on, the oldest first. */
+	fail(reason: string, now: number): void {
+		if (this.dead) {
+			return;
+		}
+		const wasLive = this.live;
+		this.live = false;
+		this.dead = true;
+		this.check.stop();
+		this.machine.writes.delete(this);
+		this.machine.resets.push(this);
+		this.endpoint.lost(this, reason, wasLive, now);
+		const left = [...this.unanswered];
+		this.unanswered.clear();
+		this.queues.clear();
+		for (const request of left) {
+			request.owner?.dropped(request, reason, now);
+		}
+		this.machine.wake(now);
+		this.machine.fill(now);
+	}
+
+	/** Looks for a server that is gone without a word, and does what is due. */
+	private onCheck(now: number): void {
+		if (now >= this.due()) {
+			if (!this.ping) {
+				const word = String(++this.machine.words);
+				this.ping = this.send("P", word, wire.ping(word), undefined, now);
+			} else if (this.silent) {
+				this.fail("no answer, not even to a ping, for 2 seconds", now);
+				return;
+			} else {
+				this.silent = true;
+				for (const request of [...this.unanswered]) {
+					request.owner?.silent?.(request, now);
+				}
+			}
+		}
+		this.check.set(this.due());
+	}
+
+	private due(): number {
+		if (this.ping) {
+			// A byte after the ping is as good as its answer. The next silence counts as if it began with a ping, too: there is
+			// only one at a time.
+			const pinged = this.readAt <= this.ping.sent ? this.ping.sent : this.readAt + PING_AFTER;
+			return pinged + (this.silent ? RESET_AFTER : SILENT_AFTER);
+		}
+		return this.unanswered.size ? Math.max(this.readAt, this.busySince) + PING_AFTER : this.readAt + PING_IDLE;
+	}
+}
+
+/** Owns the first request of a connection. */
+export const hello: Owner = {
+	answered({ conn }, answer, now) {
+		if (answer.op === "H") {
+			conn.keeps = answer.profiles.includes("keep");
+			conn.resumes = answer.profiles.includes("resume");
+			conn.shares = answer.profiles.includes("share");
+		} else if (answer.op !== "E") {
+			conn.reset("the server answered a hello with a redirect", now);
+			return;
+		} else if (answer.code !== "unknown-op") {
+			// With unknown-op it speaks the core alone.
+			conn.reset(`hello refused: ${wire.show(`${answer.code} ${answer.text}`.trimEnd())}`, now);
+			return;
+		}
+		conn.live = true;
+		conn.endpoint.serves(now);
+	},
+	dropped() {},
+};

@@ -1,0 +1,156 @@
+/** One address in the rotation, and when the client dials it (SPEC.md 13.2, 13.7, 13.8). */
+import type { Address } from "./address.js";
+import type { Conn } from "./conn.js";
+import type { Machine } from "./machine.js";
+import { Timer } from "./timers.js";
+
+export const BEAT = 3000; // between tries to connect in the background
+export const DIAL_ON_DEMAND = 1000;
+export const PAUSE_MAX = 250;
+const KEEP_UNLISTED = 30_000;
+
+/** The pause after so many failures in a row: SPEC.md 13.7. */
+export const pauseAfter = (failures: number): number => Math.min(5 * 2 ** failures, PAUSE_MAX);
+
+/** A place in the rotation: an address, and at most one connection to it. */
+export class Endpoint {
+	conn: Conn | undefined; // also while its hello is unanswered
+	spare = false; // it redirected, and serves only if no other does
+	dialling = false; // or saying hello, or about to
+	attempt = 0;
+	/** The latest one about its redirects. */
+	warning = "";
+	/** Machine.dialsEnded at the end of the last dial. */
+	ended = 0;
+	private why = "no connection yet";
+	private failures = 0;
+	private startedAt = 0;
+	private restUntil = 0;
+	/** Ends a dial, or begins one that had to rest. */
+	private readonly limit: Timer;
+	private readonly beat: Timer;
+	/** Of an address that only a redirect named: drops it when it has not served for 30 seconds. */
+	private readonly retire: Timer;
+
+	constructor(
+		private readonly machine: Machine,
+		readonly address: Address,
+		readonly listed: boolean,
+	) {
+		this.limit = new Timer(machine.timers, (now) => this.onLimit(now));
+		this.beat = new Timer(machine.timers, (now) => this.dial(BEAT, now));
+		this.retire = new Timer(machine.timers, (now) => machine.remove(this, now));
+	}
+
+	/** Begins to connect. */
+	dial(within: number, now: number): void {
+		this.beat.stop();
+		this.dialling = true;
+		this.startedAt = now;
+		this.limit.set(now + within);
+		this.machine.dials.push({ endpoint: this, attempt: ++this.attempt });
+	}
+
+	/** Wants a connection now, within a second, unless there is one. */
+	demand(now: number): void {
+		if (this.conn?.live) {
+			return;
+		}
+		if (this.dialling) {
+			this.limit.set(Math.min(this.limit.at, now + DIAL_ON_DEMAND));
+		} else if (this.restUntil <= now) {
+			this.dial(DIAL_ON_DEMAND, now);
+		} else {
+			this.dialling = true;
+			this.attempt++;
+			this.startedAt = Number.POSITIVE_INFINITY;
+			this.limit.set(this.restUntil);
+		}
+	}
+
+	private onLimit(now: number): void {
+		if (this.startedAt > now) {
+			this.dial(DIAL_ON_DEMAND, now);
+		} else if (this.conn) {
+			this.conn.fail("connected, but no answer to the hello in time", now);
+		} else {
+			this.failed(this.attempt, "no connection in time", now);
+		}
+	}
+
+	/** Takes note that a dial came to nothing. */
+	failed(attempt: number, reason: string, now: number): void {
+		if (attempt !== this.attempt || !this.dialling || this.conn) {
+			return;
+		}
+		this.machine.log("debug", `${this.address.text}: cannot connect: ${reason}`);
+		this.down(reason, this.startedAt, now);
+		this.machine.wake(now);
+	}
+
+	/** Puts a connection whose hello was answered into the rotation. */
+	serves(now: number): void {
+		this.endDial();
+		this.spare = false;
+		this.failures = 0;
+		this.retire.stop();
+		this.machine.connected(now);
+	}
+
+	lost(conn: Conn, reason: string, wasLive: boolean, now: number): void {
+		if (this.conn !== conn) {
+			return;
+		}
+		this.conn = undefined;
+		if (wasLive) {
+			this.machine.log("info", `${this.address.text}: connection lost: ${reason}`);
+		}
+		this.down(reason, conn.heard ? now : this.startedAt, now);
+	}
+
+	/** There is no connection. The next try in the background comes 3 s after `since`. */
+	private down(reason: string, since: number, now: number): void {
+		this.why = reason;
+		if (this.dialling) {
+			this.endDial();
+			this.restUntil = now + pauseAfter(this.failures++);
+		}
+		if (this.machine.endpoints.includes(this)) {
+			this.ceases(now);
+			this.beat.set(Math.max(now, since + BEAT * (0.9 + 0.2 * this.machine.random())));
+		}
+	}
+
+	private endDial(): void {
+		this.dialling = false;
+		this.limit.stop();
+		this.ended = ++this.machine.dialsEnded;
+	}
+
+	/** It does not serve, or nobody knows yet. */
+	ceases(now: number): void {
+		if (!this.listed && this.retire.at === Number.POSITIVE_INFINITY) {
+			this.retire.set(now + KEEP_UNLISTED);
+		}
+	}
+
+	/** A redirect leads here. */
+	named(): void {
+		this.spare = false;
+		if (this.conn?.live) {
+			this.retire.stop();
+		}
+	}
+
+	removed(now: number): void {
+		this.beat.stop();
+		this.limit.stop();
+		this.attempt++; // whatever comes of a dial is too late
+		this.conn?.fail("dropped: it has not served for 30 seconds", now);
+	}
+
+	/** Says how it stands. */
+	get state(): string {
+		return !this.conn?.live ? this.why : this.conn.silent ? "silent" : this.spare ? "redirects" : "connected";
+	}
+}

@@ -1,0 +1,182 @@
+/** The handle of a lock that this program holds. */
+import { setTimeout as sleep } from "node:timers/promises";
+import type { Driver } from "./driver.js";
+import { LeaseLostError, StileError } from "./errors.js";
+import { type Grant, Keep } from "./held.js";
+import { toLease } from "./options.js";
+
+const RELEASE_WAIT = 1000; // what leaving a block may take when no server answers
+
+/** Tells of the loss of a lock. The signal is made when somebody asks for it, as that takes longer than all the rest. */
+class Loss {
+	reason: LeaseLostError | undefined;
+	private controller: AbortController | undefined;
+
+	get signal(): AbortSignal {
+		if (!this.controller) {
+			this.controller = new AbortController();
+			if (this.reason) {
+				this.controller.abort(this.reason);
+			}
+		}
+		return this.controller.signal;
+	}
+
+	tell(grant: Grant): void {
+		this.reason = new LeaseLostError(`${grant.name} was lost: ${grant.why || "its lease is about to end"}`);
+		this.controller?.abort(this.reason);
+	}
+}
+
+// A handle that is gone without a release stops the renewal of its lease.
+const handles = new FinalizationRegistry<Grant>((grant) => {
+	grant.dropped = true;
+});
+
+/** A lock that this program holds. Its lease is renewed until it is released, as long as you keep this object. */
+export class Lock implements AsyncDisposable {
+	readonly key: string;
+	/** The fencing token: greater than that of every grant before. Let what the lock protects refuse lower ones. */
+	readonly token: bigint;
+	/** Whether others may hold the key at the same time. Their tokens don't replace each other: see `stile-lock/fence`. */
+	readonly shared: boolean;
+
+	readonly #driver: Driver;
+	readonly #grant: Grant;
+	readonly #loss: Loss;
+	#released: Promise<void> | undefined;
+
+	/** @internal */
+	constructor(driver: Driver, grant: Grant, key: string, shared: boolean, renew: boolean, leads: boolean) {
+		this.#driver = driver;
+		this.#grant = grant;
+		this.key = key;
+		this.token = BigInt(grant.token);
+		this.shared = shared;
+		// The grant must not refer to this object, or it would never be collected.
+		const loss = new Loss();
+		this.#loss = loss;
+		grant.hold(renew, () => loss.tell(grant), leads);
+		handles.register(this, grant, this);
+	}
+
+	/** Is aborted when the lock is lost, with a LeaseLostError as the reason. */
+	get signal(): AbortSignal {
+		return this.#loss.signal;
+	}
+
+	/** Whether the lock is held: neither released nor lost. */
+	get held(): boolean {
+		return this.expiresInMs > 0;
+	}
+
+	/** How much is left of the lease. It never ends sooner at the server. 0 if the lock is not held any more. */
+	get expiresInMs(): number {
+		return this.#grant.held ? Math.max(0, this.#grant.expires - performance.now()) : 0;
+	}
+
+	/**
+	 * Renews the lease now, perhaps with another duration, which further renewals then have, too.
+	 *
+	 * @throws LeaseLostError, UnsupportedError, RefusedError or ClosedError
+	 */
+	async keep(leaseMs?: number): Promise<void> {
+		const ms = toLease(leaseMs);
+		await ended<void>((resolve, reject) => {
+			const keep = new Keep(this.#grant, ms, (error) => (error ? reject(error) : resolve()));
+			this.#driver.act((_, now) => this.#grant.keep(keep, now));
+		});
+	}
+
+	/**
+	 * Keeps the key held for so long, also when this program ends before. Nothing releases it any more.
+	 *
+	 * @internal
+	 */
+	async leave(leaseMs: number): Promise<void> {
+		this.#released = Promise.resolve();
+		handles.unregister(this);
+		await ended<void>((resolve, reject) => {
+			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()));
+			this.#driver.act((_, now) => this.#grant.leave(keep, now));
+		});
+	}
+
+	/**
+	 * Releases the lock, and returns when a server has confirmed it. Releasing again changes nothing. The release goes on in
+	 * the background, for 5 seconds, if you do not wait for it.
+	 *
+	 * @throws LeaseLostError if the lock was not held any more, so that your work may have met another's; UndeliveredError,
+	 * RefusedError or ClosedError
+	 */
+	release(): Promise<void> {
+		if (!this.#released) {
+			this.#released = this.#release();
+			this.#released.catch(() => {}); // whoever does not wait for it must not be ended by its error
+		}
+		return this.#released;
+	}
+
+	async #release(): Promise<void> {
+		handles.unregister(this);
+		const { held } = this;
+		const released = ended<void>((resolve, reject) => {
+			const delivery = this.#grant.delivery((error) => (error ? reject(error) : resolve()));
+			this.#driver.act((_, now) => this.#grant.release(delivery, now));
+		});
+		if (!held) {
+			released.catch(() => {}); // a server may hold it for another moment, but nobody waits for that
+			throw this.#loss.reason;
+		}
+		await released;
+	}
+
+	/**
+	 * Releases the lock at the end of `await using`. It takes a second at most, and throws nothing, so that your own error is never
+	 * hidden. To hear of a lock that was lost, look at `signal`, or call `release` yourself.
+	 */
+	async [Symbol.asyncDispose](): Promise<void> {
+		await within(RELEASE_WAIT, this.release()).catch((error: unknown) => {
+			this.#driver.log("warn", error instanceof Error ? error.message : String(error));
+		});
+	}
+}
+
+/** Waits for a call. Its error tells where the call was made, and not where this client noticed. */
+export async function ended<T>(begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
+	try {
+		return await new Promise(begin);
+	} catch (error) {
+		if (error instanceof StileError) {
+			Error.captureStackTrace(error, ended);
+		}
+		throw error;
+	}
+}
+
+/** Waits for a promise, but no longer than that. */
+async function within(ms: number, promise: Promise<void>): Promise<void> {
+	const timer = new AbortController();
+	try {
+		await Promise.race([promise, sleep(ms, undefined, { signal: timer.signal })]);
+	} finally {
+		timer.abort();
+	}
+}
+
+/** Whether work ended because its lock was lost. */
+const isLoss = (error: unknown, { signal }: Lock): boolean =>
+	signal.aborted && (error === signal.reason || (error instanceof Error && error.name === "AbortError"));
+
+/** Runs work under a lock, and releases it. */
+export async function hold<T>(lock: Lock, work: (lock: Lock) => T | Promise<T>): Promise<T> {
+	let result: T;
+	try {
+		result = await work(lock);
+	} catch (error) {
+		void lock.release(); // the error of the work is what counts
+		throw isLoss(error, lock) ? lock.signal.reason : error;
+	}
+	await within(RELEASE_WAIT, lock.release());
+	return result;
+}
