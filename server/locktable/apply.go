@@ -96,8 +96,11 @@ func (s *Shard) apply(c *Change) {
 }
 
 // withClockDrift extends a replicated lease by 0.1 %, as the clock of this node may run
-// faster than that of the active node.
-func withClockDrift(lease time.Duration) Time { return Time(lease + lease/1000) }
+// faster than that of the active node. The extension has a limit because each failover adds
+// it again: the key of a daily job must be free when the job is due.
+func withClockDrift(lease time.Duration) Time {
+	return Time(lease + min(lease/1000, 100*time.Millisecond))
+}
 
 // waitUntil returns when a wait of this length ends.
 func (s *Shard) waitUntil(wait time.Duration) Time {

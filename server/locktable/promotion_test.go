@@ -30,6 +30,24 @@ func TestRepeatAfterAPromotionIsRecorded(t *testing.T) {
 	}
 }
 
+// Clients wait 5 s for the key of a periodic job, so failovers must not add that much to its lease.
+func TestFailoversHardlyExtendLongLeases(t *testing.T) {
+	for _, lease := range []time.Duration{time.Minute, time.Hour, 24 * time.Hour, 744 * time.Hour} {
+		left := lease
+		for range 20 {
+			s := New(roomy())
+			s.Follow(0)
+			s.Apply(0, &Change{Kind: GrantMade, Key: []byte("k"), Token: 7, Lease: left})
+			s.Promote(0, 0)
+			held, _, _ := s.Look([]byte("k"), 0)
+			left = time.Duration(held.Until)
+		}
+		if left <= lease || left > lease+2*time.Second {
+			t.Errorf("after 20 failovers a lease of %v lasts %v", lease, left)
+		}
+	}
+}
+
 // A promotion costs the same for any number of leases: it changes none of them.
 func TestPromotionChangesNoLease(t *testing.T) {
 	s := New(roomy())
