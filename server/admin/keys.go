@@ -61,18 +61,22 @@ type grant struct {
 }
 
 func grantOf(g *node.Grant) grant {
-	j := grant{Token: g.Token, Text: g.Token, Since: instant(g.Since), Until: instant(g.Until), Holder: clientOf(g.Holder)}
-	if g.Share > 0 {
-		share := int(g.Share) % protocol.AnyShare
-		j.Share = &share
+	return grant{Token: g.Token, Text: g.Token, Since: instant(g.Since), Until: instant(g.Until), Holder: clientOf(g.Holder), Share: shareOf(g.Share)}
+}
+
+// shareOf returns a share as a request has it on the wire, nil for a plain lock.
+func shareOf(share uint16) *int {
+	if share == 0 {
+		return nil
 	}
-	return j
+	return new(int(share) % protocol.AnyShare)
 }
 
 type waiter struct {
 	client
 	Since time.Time  `json:"since"`
 	Until *time.Time `json:"until,omitempty"`
+	Share *int       `json:"share,omitempty"` // as in grant
 }
 
 func entryOf(k *node.Key) entry {
@@ -81,7 +85,7 @@ func entryOf(k *node.Key) entry {
 		e.Others = append(e.Others, grantOf(&k.Others[i]))
 	}
 	for _, w := range k.Waiters {
-		listed := waiter{client: clientOf(w.Client), Since: instant(w.Since)}
+		listed := waiter{client: clientOf(w.Client), Since: instant(w.Since), Share: shareOf(w.Share)}
 		if !w.Until.IsZero() {
 			until := instant(w.Until)
 			listed.Until = &until

@@ -320,6 +320,10 @@ func TestSharedKey(t *testing.T) {
 		"held": 1.0, "keys.0.holders": 3.0, "keys.0.waiting": 2.0, "keys.1": nil,
 		"keys.0.token": 1.0, "keys.0.share": 0.0, "keys.0.holder.client": "reader/1",
 		"keys.0.others.0.token_text": "2", "keys.0.others.0.share": 3.0, "keys.0.others.0.holder.client": "reader/1", "keys.0.others.1.token": 3.0,
+		"keys.0.waiters.0.share": nil, "keys.0.waiters.1.share": 0.0,
+	}
+	if _, body, _ := get(h, "GET", "/metrics"); !strings.Contains(body, "\nstile_holders 3\n") {
+		t.Errorf("the metrics don't count 3 holders:\n%s", body)
 	}
 	look("", all)
 	look("?key=cache", all)

@@ -102,6 +102,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_connections_rejected_total", counter, "", "Connections rejected by --max-connections or --max-connections-per-address.", s.Counts.Rejected},
 		{"stile_connections_reset_total", counter, "", "Connections reset by the node: the client did not read its replies, or a reply could no longer be delivered.", s.Counts.Reset},
 		{"stile_held_keys", gauge, "", "Held keys. On a standby: in its copy of the table.", s.Status.Held},
+		{"stile_holders", gauge, "", "Holders of all keys: more than the held keys if some are shared.", s.Status.Holders},
 		{"stile_waiters", gauge, "", "Waiting acquires. On a standby: in its copy of the table, which has only those with a nonce.", s.Status.Waiting},
 		{"stile_oldest_grant_seconds", gauge, "", "Age of the oldest grant; 0 if no key is held. With millions of keys the value can be some minutes old.", s.OldestGrant.Seconds()},
 		{"stile_oldest_waiter_seconds", gauge, "", "Longest time that the first waiter of a key has waited; 0 if no client waits.", s.OldestWaiter.Seconds()},

@@ -27,7 +27,8 @@ type Queued struct {
 	// Since is when the client first asked, on any node. If that was another node, Since
 	// is late by the delay of messages, never early.
 	Since Time
-	Until Time // Never without a limit
+	Until Time   // Never without a limit
+	Share uint16 // as in Holder
 }
 
 func (s *Shard) holding(lock *lockState) Holding {
@@ -124,7 +125,7 @@ func (s *Shard) Look(key []byte, most int) (h Holding, first []Queued, ok bool) 
 		p := next.items[0].v
 		next.remove(0)
 		r := p.of.items[p.i].v.request
-		first = append(first, Queued{Session: r.session, Since: r.place.since, Until: r.place.until})
+		first = append(first, Queued{Session: r.session, Since: r.place.since, Until: r.place.until, Share: r.share})
 		for child := 4*p.i + 1; child <= 4*p.i+4; child++ {
 			reach(p.of, child)
 		}

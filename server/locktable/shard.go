@@ -159,6 +159,9 @@ func (s *Shard) Now() Time { return s.now }
 // Advance or request for the key.
 func (s *Shard) Held() int { return s.leases.len() - s.sharing }
 
+// Grants returns the number of holders of all keys.
+func (s *Shard) Grants() int { return s.leases.len() }
+
 // Waiting returns the number of waiters, detached ones included.
 func (s *Shard) Waiting() int { return s.waiters.len() }
 

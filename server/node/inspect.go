@@ -39,6 +39,7 @@ type Waiter struct {
 	Client
 	Since time.Time
 	Until time.Time // zero: no limit
+	Share uint16    // as in Grant
 }
 
 // Client is a client of this node. It is zero if the client never connected to this node, or
@@ -199,7 +200,7 @@ func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {
 		}
 	}
 	for _, q := range first {
-		w := Waiter{Client: n.client(q.Session), Since: wall.at(q.Since)}
+		w := Waiter{Client: n.client(q.Session), Since: wall.at(q.Since), Share: q.Share}
 		if q.Until != locktable.Never {
 			w.Until = wall.at(q.Until)
 		}

@@ -253,6 +253,7 @@ func (n *Node) Stopping() bool { return n.stopping.Load() }
 type Status struct {
 	Connections int  `json:"connections"`
 	Held        int  `json:"held"`
+	Holders     int  `json:"-"` // more than Held if keys are shared
 	Waiting     int  `json:"waiting"`
 	OnHold      int  `json:"on_hold"` // connections with requests that can't be answered at the moment
 	Goroutines  int  `json:"goroutines"`
@@ -270,6 +271,7 @@ func (n *Node) Status() Status {
 	for _, sh := range n.shards {
 		sh.mu.Lock()
 		s.Held += sh.table.Held()
+		s.Holders += sh.table.Grants()
 		s.Waiting += sh.table.Waiting()
 		sh.mu.Unlock()
 	}

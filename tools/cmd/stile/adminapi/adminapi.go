@@ -284,6 +284,7 @@ type Waiter struct {
 	ClientInfo
 	Since time.Time  `json:"since"`
 	Until *time.Time `json:"until,omitempty"` // nil: no limit
+	Share *int       `json:"share,omitempty"` // as in Grant
 }
 
 // Page is a part of a node's list of keys.

@@ -310,7 +310,7 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 		return
 	}
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
-	if slices.ContainsFunc(keys, func(h adminapi.Holding) bool { return h.Share != nil }) {
+	if slices.ContainsFunc(keys, isShared) {
 		columns = append(columns, "SHARE")
 	}
 	t := newTable(columns...)
@@ -334,13 +334,19 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 			if w.Until != nil {
 				limit = short(w.Until.Sub(now))
 			}
-			t.Add(normal, "", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit)
+			cells := []string{"", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit, "", shareOf(w.Share)}
+			t.Add(normal, cells[:len(columns)]...)
 		}
 		if more := h.Waiting - len(h.Waiters); more > 0 && len(h.Waiters) > 0 {
 			t.Add(normal, "", fmt.Sprintf("and %d more", more))
 		}
 	}
 	t.Draw(widthOf(a.Out), 0, a.println)
+}
+
+// isShared reports whether a holder or a waiter of the key allows others beside it.
+func isShared(h adminapi.Holding) bool {
+	return h.Share != nil || slices.ContainsFunc(h.Waiters, func(w adminapi.Waiter) bool { return w.Share != nil })
 }
 
 // shareOf shows how many may hold a key together.
