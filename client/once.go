@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"slices"
@@ -28,6 +29,9 @@ const onceWait = 5 * time.Second
 // because it starts a little earlier than the day before. With [Wait] it waits
 // longer, and runs fn if the first machine fails meanwhile. The wait is never
 // longer than half the period.
+//
+// A time in which no server was active extends the period, as it does every
+// lease. So for a job that starts every 24 hours, 23 hours is the safer period.
 //
 // The servers limit how long a key can be held: by default to 24 hours, see
 // --max-lease. A longer period is refused with [ErrInvalid], and fn isn't
@@ -58,9 +62,13 @@ func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn 
 	if wait == 0 || wait > period/2 {
 		wait = max(period/2, time.Millisecond)
 	}
-	l, err := c.Acquire(ctx, key, append(opts, Wait(wait))...)
-	var e *Error
-	if errors.Is(err, ErrTimeout) && errors.As(err, &e) && !e.Unserved {
+	opts = append(opts, Wait(wait))
+	l, err := c.Acquire(ctx, key, opts...)
+	// The wait is for other machines. It must not cut short the search for a server.
+	for timedOutUnserved(err) && time.Since(called) < min(c.cfg.retryFor, period/2-wait) {
+		l, err = c.Acquire(ctx, key, opts...)
+	}
+	if errors.Is(err, ErrTimeout) && !timedOutUnserved(err) {
 		return false, nil
 	}
 	if err != nil {
@@ -87,6 +95,12 @@ func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn 
 	return ran, err
 }
 
+// timedOutUnserved reports whether an acquire's wait ended without any server having queued it.
+func timedOutUnserved(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Unserved
+}
+
 // checkLongest refuses a period that is longer than the servers' longest lease.
 // Their answer to an acquire tells it. That is one of a key of its own: a
 // program that died right after it must not leave the caller's key held.
@@ -94,11 +108,8 @@ func (c *Client) checkLongest(ctx context.Context, key string, period time.Durat
 	if period <= leastMaximum {
 		return nil
 	}
-	c.mu.Lock()
-	x := c.nonces.next()
-	c.mu.Unlock()
 	began := time.Now()
-	l, err := c.Acquire(ctx, "once/"+string(x.bytes()), Lease(period))
+	l, err := c.Acquire(ctx, "once/"+rand.Text(), Lease(period))
 	if err != nil {
 		return err
 	}

@@ -106,6 +106,25 @@ func TestOnceFails(t *testing.T) {
 	})
 }
 
+// Once looks for a server as long as any acquire, however short its wait is.
+func TestOnceOutlastsARestart(t *testing.T) {
+	for _, opts := range [][]AcquireOption{nil, {Wait(time.Second)}, {Wait(-1)}} {
+		virtual(t, func(w *world) {
+			s := w.nodeServer("n0:5625", newNode())
+			c := w.client("n0:5625", RetryFor(30*time.Second))
+			work := func(context.Context, *Lock) error { return nil }
+			s.stop()
+			if ran, err := c.Once(bg, "k", time.Hour, work, opts...); ran || err == nil || w.ms() > 36_000 {
+				t.Errorf("without a server: %v, %v, after %d ms", ran, err, w.ms())
+			}
+			time.AfterFunc(20*time.Second, s.listen)
+			if ran, err := c.Once(bg, "k", time.Hour, work, opts...); !ran || err != nil {
+				t.Errorf("with a server after 20 s: %v, %v", ran, err)
+			}
+		})
+	}
+}
+
 // What goes to the server: the lease is short while fn runs, and ends with the
 // period afterwards.
 func TestOnceLeases(t *testing.T) {
