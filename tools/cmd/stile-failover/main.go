@@ -1,7 +1,6 @@
-// Stile-failover measures, on clusters of three real nodes on this machine,
-// how long nobody is granted a lock when the active one is killed, cut off or
-// stopped, and what is lost by that. It prints tables, with the aim beside
-// each figure.
+// Stile-failover measures failovers of three real nodes on this machine: how long no lock
+// is granted after the active node is killed, cut off, paused or stopped, whether acquires
+// of the Go client fail, and which answers are lost. It prints the aim beside each figure.
 package main
 
 import (
@@ -20,12 +19,14 @@ import (
 )
 
 type flags struct {
-	Stiled  string   `default:"bin/stiled" type:"existingfile" help:"The node to start."`
-	Rounds  int      `default:"20" help:"How often each is done."`
-	Seed    uint64   `help:"Of the moments at which things are done; the default is another one each time."`
-	Only    []string `enum:"kill,partition,stop,lost,sync,split" default:"kill,partition,stop,lost,sync,split" help:"What to do (${enum})."`
-	Logs    string   `type:"path" help:"Directory for the log of every round."`
-	NoJudge bool     `help:"Exit with status 0 although an aim was missed."`
+	Stiled      string        `default:"bin/stiled" type:"existingfile" help:"The node to start."`
+	Replication string        `enum:"async,sync,quorum" default:"async" help:"Mode of the nodes in kill, partition, pause and stop: ${enum} (${default})."`
+	Rounds      int           `default:"20" help:"Rounds of each experiment (${default})."`
+	Interval    time.Duration `default:"1ms" help:"Pause between two acquires, and so the precision of the times (${default})."`
+	Seed        uint64        `help:"Seed for the moments of the failures (random)."`
+	Only        []string      `enum:"kill,partition,pause,stop,lost,sync,split" default:"kill,partition,pause,stop,lost,sync,split" help:"Experiments to run (${enum})."`
+	Logs        string        `type:"path" help:"Directory for the log of every round."`
+	NoJudge     bool          `help:"Exit with status 0 although an aim was missed."`
 }
 
 func main() {
@@ -72,6 +73,9 @@ func fatal(err error) {
 // aim is what a figure should be below; 0 is none.
 type aim struct{ median, worst time.Duration }
 
+// aims are those of one kind of failure.
+type aims struct{ probe, client aim }
+
 func (a aim) String() string {
 	var s []string
 	if a.median > 0 {
@@ -81,6 +85,15 @@ func (a aim) String() string {
 		s = append(s, "worst < "+show(a.worst))
 	}
 	return strings.Join(s, ", ")
+}
+
+// judge returns the cells of a table for some times: median, worst, aim and verdict.
+func (r *report) judge(times []time.Duration, a aim) string {
+	m, worst, verdict := median(times), slices.Max(times), "-"
+	if a != (aim{}) {
+		verdict = r.verdict((a.median == 0 || m < a.median) && (a.worst == 0 || worst < a.worst))
+	}
+	return fmt.Sprintf("%s\t%s\t%v\t%s", show(m), show(worst), a, verdict)
 }
 
 func show(d time.Duration) string {
@@ -96,7 +109,7 @@ type span struct {
 	probe    []time.Duration // as the prober sees it
 	client   []time.Duration // as the Go client sees it
 	failed   int             // acquires of the Go client
-	aim      aim
+	aims     aims
 	acquires int           // of the Go client
 	stall    time.Duration // by which this process itself was late, at worst
 }
@@ -109,18 +122,12 @@ func median(ds []time.Duration) time.Duration {
 // print prints all tables, and counts the aims that were missed.
 func (r *report) print(out *os.File) {
 	w := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
-	fmt.Fprintf(w, "Three nodes, %d rounds each, heartbeat %v, failure timeout %v, seed %d\n", r.Rounds, heartbeat, failureTimeout, r.Seed)
+	fmt.Fprintf(w, "Three nodes, replication %s, %d rounds each, heartbeat %v, failure timeout %v, seed %d\n", r.Replication, r.Rounds, heartbeat, failureTimeout, r.Seed)
 	if len(r.spans) > 0 {
-		fmt.Fprintf(w, "\nTime without a grant\tmedian\tworst\taim\t\tGo client: median\tworst\tfailed acquires\taim\t\tthis machine stood still\n")
+		fmt.Fprintf(w, "\nTime without a grant\tmedian\tworst\taim\t\tGo client: median\tworst\taim\t\tfailed acquires (aim: 0)\t\tthis machine stood still\n")
 		for _, s := range r.spans {
-			m, worst := median(s.probe), slices.Max(s.probe)
-			met := (s.aim.median == 0 || m < s.aim.median) && (s.aim.worst == 0 || worst < s.aim.worst)
-			verdict := "-"
-			if s.aim != (aim{}) {
-				verdict = r.verdict(met)
-			}
-			fmt.Fprintf(w, "%s\t%s\t%s\t%v\t%s\t%s\t%s\t%d of %d\t%s\t%s\t%s\n", s.name, show(m), show(worst), s.aim, verdict,
-				show(median(s.client)), show(slices.Max(s.client)), s.failed, s.acquires, "0", r.verdict(s.failed == 0), show(s.stall))
+			fmt.Fprintf(w, "%s\t%s\t%s\t%d of %d\t%s\t%s\n", s.name, r.judge(s.probe, s.aims.probe), r.judge(s.client, s.aims.client),
+				s.failed, s.acquires, r.verdict(s.failed == 0), show(s.stall))
 		}
 	}
 	if len(r.lost) > 0 {

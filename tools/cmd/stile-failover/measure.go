@@ -51,7 +51,7 @@ type split struct {
 
 func (r *report) run() error {
 	do := map[string]func() error{
-		"kill": r.kill, "partition": r.partition, "stop": r.stop,
+		"kill": r.kill, "partition": r.partition, "pause": r.pause, "stop": r.stop,
 		"lost":  func() error { return r.lose("replication async", false) },
 		"sync":  func() error { return r.lose("replication sync", true) },
 		"split": r.splitBrain,
@@ -122,13 +122,13 @@ type watch struct {
 	stalls *rig.Stalls
 }
 
-func watchCluster(c *rig.Cluster) (*watch, error) {
+func watchCluster(c *rig.Cluster, interval time.Duration) (*watch, error) {
 	w := &watch{
 		stalls: rig.WatchStalls(),
-		prober: c.Probe(),
+		prober: c.ProbeEvery(interval),
 		// Each acquire takes a new key, so that nothing but the service is seen.
 		client: &rig.Load{
-			Addrs: c.Addrs(), Workers: 1, Keys: 1 << 30, Prefix: "client/", Hold: time.Millisecond, Lease: time.Second,
+			Addrs: c.Addrs(), Workers: 1, Keys: 1 << 30, Prefix: "client/", Hold: interval, Lease: time.Second,
 			Options: []client.Option{client.Name("stile-failover")},
 		},
 	}
@@ -171,10 +171,11 @@ func (w *watch) end() {
 // rounds does the same again and again, each time to a new cluster: something
 // happens to node 1, node 2 serves, node 1 comes back and gets the role again.
 // In an old cluster it would get it later each time, as one that flaps.
-func (r *report) rounds(s, back *span, relays bool, happen, mend func(*rig.Cluster) error) error {
+func (r *report) rounds(name string, a aims, relays bool, happen, mend func(*rig.Cluster) error) error {
+	s, back := &span{name: name, aims: a}, &span{name: "  its return"}
 	r.spans = append(r.spans, s, back)
 	for range r.Rounds {
-		c, err := r.begin(relays)
+		c, err := r.begin(relays, "--replication", r.Replication)
 		if err != nil {
 			return err
 		}
@@ -207,7 +208,7 @@ func (r *report) keep(c *rig.Cluster, s, back *span) error {
 }
 
 func (r *report) round(c *rig.Cluster, s, back *span, happen, mend func(*rig.Cluster) error) error {
-	w, err := watchCluster(c)
+	w, err := watchCluster(c, r.Interval)
 	if err != nil {
 		return err
 	}
@@ -241,16 +242,20 @@ func (r *report) round(c *rig.Cluster, s, back *span, happen, mend func(*rig.Clu
 func restart(c *rig.Cluster) error { return c.Node(1).Start() }
 
 func (r *report) kill() error {
-	return r.rounds(
-		&span{name: "kill -9 of the active", aim: aim{150 * time.Millisecond, 500 * time.Millisecond}},
-		&span{name: "  its return"}, false,
+	a := aims{probe: aim{150 * time.Millisecond, 500 * time.Millisecond}, client: aim{median: 30 * time.Millisecond}}
+	if r.Replication == "quorum" {
+		a = aims{probe: aim{median: 50 * time.Millisecond}}
+	}
+	return r.rounds("kill -9 of the active", a, false,
 		func(c *rig.Cluster) error { c.Node(1).Kill(); return nil }, restart)
 }
 
 func (r *report) stop() error {
-	return r.rounds(
-		&span{name: "SIGTERM of the active", aim: aim{worst: 50 * time.Millisecond}},
-		&span{name: "  its return"}, false,
+	a := aims{probe: aim{worst: 50 * time.Millisecond}, client: aim{median: 10 * time.Millisecond}}
+	if r.Replication == "quorum" {
+		a = aims{probe: aim{median: 25 * time.Millisecond}}
+	}
+	return r.rounds("SIGTERM of the active", a, false,
 		func(c *rig.Cluster) error {
 			status, err := c.Node(1).Stop(rig.Patience)
 			if err == nil && status != 0 {
@@ -260,11 +265,25 @@ func (r *report) stop() error {
 		}, restart)
 }
 
-// partition cuts node 1 off from everybody, without a word.
+// silenceAims are for failures that only the failure timeout detects.
+func (r *report) silenceAims() aims {
+	if r.Replication == "quorum" {
+		return aims{probe: aim{median: failureTimeout + 150*time.Millisecond}}
+	}
+	const limit = failureTimeout + 300*time.Millisecond
+	return aims{probe: aim{worst: limit}, client: aim{median: limit}}
+}
+
+// pause stops the process of node 1. Its kernel still accepts connections and requests.
+func (r *report) pause() error {
+	return r.rounds("SIGSTOP of the active", r.silenceAims(), false,
+		func(c *rig.Cluster) error { c.Node(1).Pause(); return nil },
+		func(c *rig.Cluster) error { c.Node(1).Resume(); return nil })
+}
+
+// partition silently drops all traffic to and from node 1.
 func (r *report) partition() error {
-	return r.rounds(
-		&span{name: "silent cut of the active from all", aim: aim{worst: failureTimeout + 300*time.Millisecond}},
-		&span{name: "  its return"}, true,
+	return r.rounds("silent cut of the active from all", r.silenceAims(), true,
 		func(c *rig.Cluster) error { c.Net.Partition([]int{1}, []int{rig.Clients, 2, 3}); return nil },
 		func(c *rig.Cluster) error { c.Net.Heal(); return nil })
 }
