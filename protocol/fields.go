@@ -2,6 +2,9 @@ package protocol
 
 import (
 	"bytes"
+	"encoding/binary"
+	"math/bits"
+	"strconv"
 	"time"
 )
 
@@ -15,8 +18,23 @@ func cut(b []byte) (field, rest []byte, more bool) {
 	return b[:i], b[i+1:], true
 }
 
+// eachByte repeats a byte eight times when it is multiplied by it. Keys and tokens are most
+// of a line, so they are read eight bytes at a time.
+const eachByte = 0x0101010101010101
+
+// anyBelow reports whether one of the eight bytes is less than limit, which is at most 0x80.
+func anyBelow(word, limit uint64) bool {
+	return (word-limit*eachByte)&^word&(0x80*eachByte) != 0
+}
+
 // plain reports whether every byte may stand in a field: above 0x20, not DEL.
 func plain(b []byte) bool {
+	for ; len(b) >= 8; b = b[8:] {
+		word := binary.LittleEndian.Uint64(b)
+		if anyBelow(word, 0x21) || anyBelow(word^(0x7F*eachByte), 1) {
+			return false
+		}
+	}
 	for _, c := range b {
 		if c <= 0x20 || c == 0x7F {
 			return false
@@ -38,14 +56,21 @@ func ValidNonce(nonce []byte) bool {
 		return false
 	}
 	for _, c := range nonce {
-		switch {
-		case '0' <= c && c <= '9', 'A' <= c && c <= 'Z', 'a' <= c && c <= 'z', c == '_', c == '-':
-		default:
+		if !inNonce[c] {
 			return false
 		}
 	}
 	return true
 }
+
+// inNonce is a table because nonces are random: a processor can't predict comparisons of
+// their bytes.
+var inNonce = func() (in [256]bool) {
+	for _, c := range "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_-" {
+		in[c] = true
+	}
+	return in
+}()
 
 // ValidName reports whether name can stand in a hello: 1 to 64 bytes of a
 // field.
@@ -146,14 +171,31 @@ func decimal(b []byte, most uint64) (uint64, bool) {
 		return 0, false
 	}
 	var n uint64
-	for _, c := range b {
-		d := uint64(c - '0')
-		if d > 9 || n > (most-d)/10 {
+	for ; len(b) >= 8; b = b[8:] { // 16 digits at most, which can't overflow
+		eight, ok := eightDigits(binary.LittleEndian.Uint64(b))
+		if !ok {
 			return 0, false
 		}
-		n = n*10 + d
+		n = n*1e8 + eight
 	}
-	return n, true
+	for _, c := range b {
+		d := uint64(c - '0')
+		overflow, tens := bits.Mul64(n, 10)
+		if n = tens + d; d > 9 || overflow != 0 || n < tens {
+			return 0, false
+		}
+	}
+	return n, n <= most
+}
+
+// eightDigits returns the number that eight digits stand for, the first in the lowest byte.
+func eightDigits(word uint64) (n uint64, ok bool) {
+	n = word ^ ('0' * eachByte)
+	ok = (n|(n+6*eachByte))&(0xF0*eachByte) == 0 // every byte is 0 to 9
+	// Each step joins neighbours: to numbers of two, four and eight digits.
+	n = (n*10 + n>>8) & 0x00FF00FF00FF00FF
+	n = (n*100 + n>>16) & 0x0000FFFF0000FFFF
+	return (n*10000 + n>>32) & 0xFFFFFFFF, ok
 }
 
 func parseToken(b []byte) (uint64, bool) {
@@ -161,14 +203,16 @@ func parseToken(b []byte) (uint64, bool) {
 	return n, ok && n != 0
 }
 
+const maxWholeSeconds = uint64(MaxSeconds / time.Second)
+
 // parseSeconds reads ( "0" / 1-9 and up to 8 digits ) [ "." 1 to 3 digits ].
 func parseSeconds(b []byte) (time.Duration, bool) {
-	whole, frac, point := b, []byte(nil), false
-	if i := bytes.IndexByte(b, '.'); i >= 0 {
-		whole, frac, point = b[:i], b[i+1:], true
+	if n, ok := decimal(b, maxWholeSeconds); ok {
+		return time.Duration(n) * time.Second, true
 	}
-	n, ok := decimal(whole, 999_999_999)
-	if !ok || point && (len(frac) < 1 || len(frac) > 3) {
+	whole, frac, _ := bytes.Cut(b, []byte("."))
+	n, ok := decimal(whole, maxWholeSeconds)
+	if !ok || len(frac) < 1 || len(frac) > 3 {
 		return 0, false
 	}
 	ms := uint64(0)
@@ -206,17 +250,7 @@ func parseShare(b []byte) (uint16, bool) {
 	return uint16(n), ok
 }
 
-func appendUint(dst []byte, n uint64) []byte {
-	var tmp [20]byte
-	i := len(tmp)
-	for {
-		i--
-		tmp[i] = byte('0' + n%10)
-		if n /= 10; n == 0 {
-			return append(dst, tmp[i:]...)
-		}
-	}
-}
+func appendUint(dst []byte, n uint64) []byte { return strconv.AppendUint(dst, n, 10) }
 
 // AppendSeconds appends d in its shortest form (SPEC.md 2.5). d is cut to whole
 // milliseconds and held between 0 and [MaxSeconds].
