@@ -183,3 +183,22 @@ func heapInUse() uint64 {
 	runtime.ReadMemStats(&m)
 	return m.HeapAlloc
 }
+
+// BenchmarkManyFinished is an acquire with a nonce and its release on a busy node, whose 64
+// shards remember more finished requests than any cache holds.
+func BenchmarkManyFinished(b *testing.B) {
+	cfg := roomy()
+	var shards [64]*Shard
+	for i := range shards {
+		shards[i] = New(cfg)
+		for n := range uint64(2 * cfg.MaxFinished) {
+			shards[i].addFinished(fingerprint{Lo: n}, 0, false)
+		}
+	}
+	key := []byte("key")
+	for i := 0; b.Loop(); i++ {
+		s := shards[i%len(shards)]
+		s.Acquire(0, Acquire{Session: 1, Key: key, Nonce: nonceOf(i)})
+		s.Release(0, key, s.Effects()[0].Token)
+	}
+}

@@ -177,7 +177,7 @@ func (q *finishedIDs) check(s *Shard) {
 			s.broken("the oldest finished request id is forgotten")
 		}
 	}
-	if n != q.n || q.span() > len(q.ring) || len(q.heads) != 2*len(q.ring) {
+	if n != q.n || q.span() > len(q.ring) || len(q.buckets) != len(q.ring) {
 		s.broken("%d request ids are finished, want %d, in a ring of %d", n, q.n, len(q.ring))
 	}
 }

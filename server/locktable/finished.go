@@ -82,10 +82,18 @@ func (s *Shard) nextFinishedExpiry() Time {
 // the garbage collector would have to follow.
 type finishedIDs struct {
 	hash        pairHash
-	ring        []finishedID // a power of two long; number n is at n modulo that
-	heads       []uint32     // by hash, twice as long: the lower 32 bits of the newest number
-	first, next uint64       // the numbers of the oldest and of the next one
-	n           int          // without the forgotten ones in between
+	ring        []finishedID     // a power of two long; number n is at n modulo that
+	buckets     []finishedBucket // by hash, as many as the ring is long
+	first, next uint64           // the numbers of the oldest and of the next one
+	n           int              // without the forgotten ones in between
+}
+
+type finishedBucket struct {
+	newest uint32 // the lower 32 bits of its number
+
+	// filter is a Bloom filter of the ids that were added since the bucket was last empty.
+	// Nearly every lookup is for a new id and ends here, without a cache miss in the ring.
+	filter uint32
 }
 
 type finishedID struct {
@@ -102,12 +110,22 @@ func (q *finishedIDs) span() int { return int(q.next - q.first) }
 // at returns the id with a number between first and next.
 func (q *finishedIDs) at(number uint64) *finishedID { return &q.ring[number&uint64(len(q.ring)-1)] }
 
+// bucket returns the bucket of an id, and the bits that the id sets in its filter.
+func (q *finishedIDs) bucket(fp fingerprint) (b *finishedBucket, bits uint32) {
+	hash := q.hash.of(fp)
+	return &q.buckets[hash&uint32(len(q.buckets)-1)], 1<<(hash>>27) | 1<<(hash>>22&31)
+}
+
 // find returns the id, or nil.
 func (q *finishedIDs) find(fp fingerprint) *finishedID {
 	if q.n == 0 {
 		return nil
 	}
-	number, span := q.heads[q.hash.of(fp)&uint32(len(q.heads)-1)], uint32(q.span())
+	b, bits := q.bucket(fp)
+	if b.filter&bits != bits {
+		return nil
+	}
+	number, span := b.newest, uint32(q.span())
 	// 32 bits wrap around: an old head or link may lead into another chain. The id
 	// is not there, and that chain ends as well.
 	for age := uint32(q.next) - number; age-1 < span; age = uint32(q.next) - number {
@@ -133,9 +151,13 @@ func (q *finishedIDs) push(fp fingerprint, at Time, expired bool) {
 }
 
 func (q *finishedIDs) put(number uint64, v finishedID) {
-	head := &q.heads[q.hash.of(v.fp)&uint32(len(q.heads)-1)]
-	v.older = *head
-	*head = uint32(number)
+	b, bits := q.bucket(v.fp)
+	filter := b.filter
+	if b.newest-uint32(q.first) >= uint32(q.span()) { // all its ids have left the ring
+		filter = 0
+	}
+	v.older = b.newest
+	*b = finishedBucket{newest: uint32(number), filter: filter | bits}
 	*q.at(number) = v
 }
 
@@ -169,9 +191,9 @@ func (q *finishedIDs) shrink() {
 
 func (q *finishedIDs) resize(n int) {
 	old := *q
-	q.ring, q.heads = make([]finishedID, n), make([]uint32, 2*n)
-	for i := range q.heads {
-		q.heads[i] = uint32(q.first) - 1 // not in the ring
+	q.ring, q.buckets = make([]finishedID, n), make([]finishedBucket, n)
+	for i := range q.buckets {
+		q.buckets[i].newest = uint32(q.first) - 1 // not in the ring
 	}
 	for number := q.first; number < q.next; number++ {
 		q.put(number, *old.at(number))

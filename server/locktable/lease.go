@@ -113,7 +113,7 @@ func (s *Shard) Next() Time {
 		next = min(next, Time(s.waiters.items[0].at))
 	}
 	if s.leases.len() > 0 {
-		next = min(next, max(s.ends(s.leases.items[0].v), s.reservedUntil))
+		next = min(next, max(Time(s.leases.items[0].at)+s.leaseExtension, s.reservedUntil))
 	}
 	return next
 }
