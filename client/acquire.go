@@ -261,7 +261,7 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 	r := c.free.request()
 	r.op, r.key, r.owner, r.deadline = opA, a.key, a, a.deadline
 	if n.resume {
-		if q := n.pend.queue(opA, a.key); q != nil && a.clashes(q) {
+		if a.clashesOn(n) {
 			c.cancelNonce(a, n, now)
 		}
 		if a.nonce.none() {
@@ -300,11 +300,13 @@ func (a *acquire) clashes(q *pendingQueue) bool {
 
 // mustNotAsk reports whether the nonce would have to be given up on n, although a
 // silent server may still grant it.
-func (a *acquire) mustNotAsk(n *conn) bool {
-	if len(a.asked) == 0 {
+func (a *acquire) mustNotAsk(n *conn) bool { return len(a.asked) > 0 && a.clashesOn(n) }
+
+func (a *acquire) clashesOn(n *conn) bool {
+	if !a.known {
 		return false
 	}
-	q := n.pend.queue(opA, a.key)
+	q := n.pend.acquires[a.key]
 	return q != nil && a.clashes(q)
 }
 
@@ -539,7 +541,7 @@ func (a *acquire) heldBack() bool {
 	if a.state != acquireSent || a.wait < 0 {
 		return false
 	}
-	for r := a.req.conn.pend.queue(opA, a.key).head; r != a.req; r = r.behind {
+	for r := a.req.queue.head; r != a.req; r = r.behind {
 		if r.deadline.IsZero() || r.deadline.After(a.deadline) {
 			return true
 		}
@@ -551,7 +553,7 @@ func (a *acquire) heldBack() bool {
 // stands before this one on its connection, so that a server that serves may
 // owe this one's answer too.
 func (a *acquire) behind() bool {
-	for r := a.req.conn.pend.queue(opA, a.key).head; r != a.req; r = r.behind {
+	for r := a.req.queue.head; r != a.req; r = r.behind {
 		if _, waits := r.owner.(*acquire); waits {
 			return true
 		}
@@ -574,7 +576,7 @@ func (a *acquire) giveUp(reason error) {
 // finish hands the result to the caller, and leaves nothing behind at the
 // servers.
 func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
-	c, now := a.c, time.Now()
+	c := a.c
 	unserved := err == ErrTimeout && (a.unservedAtEnd || a.state == acquireNoConn)
 	var origin *conn
 	switch a.state {
@@ -592,7 +594,7 @@ func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
 		if r := a.req; r != nil {
 			r.owner = nil
 			a.req = nil
-			a.lock.giveBack(now)
+			a.lock.giveBack(time.Now())
 			a.dangling = false
 		}
 	case acquireNoConn:
@@ -602,7 +604,7 @@ func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
 	}
 	a.abandonAsked()
 	if err != nil && a.dangling && !a.nonce.none() && !c.closed {
-		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin}, now)
+		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin}, time.Now())
 	}
 	if a.againTimer != nil {
 		a.againTimer.Stop()

@@ -73,6 +73,8 @@ type Client struct {
 	free      freeRequests
 	late      *lateCalls // while a read is dealt with: whom to tell once mu is free
 
+	manyCallers bool // the last read ended several calls
+
 	ready     chan struct{} // closed at the first live connection, or when all first tries have failed
 	readyDone bool
 	untried   int // listed endpoints whose first try has not ended
@@ -208,8 +210,10 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	limit := c.begin(a, now)
 	c.mu.Unlock()
 
+	var limitReached <-chan time.Time // nil without a limit: a select pays for each channel
 	if limit >= 0 {
 		a.timer.Reset(limit)
+		limitReached = a.timer.C
 	}
 	for {
 		select {
@@ -219,7 +223,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 			a.giveUp(contextError(ctx))
 			c.mu.Unlock()
 			<-a.done
-		case <-a.timer.C:
+		case <-limitReached:
 			c.mu.Lock()
 			more := a.limitReached(time.Now())
 			c.mu.Unlock()

@@ -87,9 +87,8 @@ func (n *conn) kick() {
 	}
 }
 
-// flush writes what is in out, all of it in one call, whenever it is woken.
-// Many callers at once share calls: it lets those that can run go first.
-// A write that blocks is ended by fail.
+// flush writes all of out in one call whenever it is woken. If the client has many callers,
+// it first lets them add their requests. A write that blocks is ended by fail.
 func (n *conn) flush() {
 	defer n.c.wg.Done()
 	var buf []byte
@@ -100,7 +99,7 @@ func (n *conn) flush() {
 			return
 		}
 		n.c.mu.Lock()
-		for had := 0; len(n.out) > had; {
+		for had := 0; n.c.manyCallers && len(n.out) > had; {
 			had = len(n.out)
 			n.c.mu.Unlock()
 			runtime.Gosched()
@@ -179,6 +178,7 @@ func (n *conn) read() {
 		n.c.late = &late
 		goOn := n.handle(&lines, &a, m, err)
 		n.c.late = nil
+		n.c.manyCallers = len(late.acquires)+len(late.deliveries) > 1
 		n.c.mu.Unlock()
 		late.tell()
 		if !goOn {

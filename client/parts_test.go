@@ -86,13 +86,36 @@ func TestPendingOrder(t *testing.T) {
 	}
 }
 
+// Answers for different keys may come in any order, also those to releases.
+func TestPendingAnsweredOutOfOrder(t *testing.T) {
+	for _, order := range []string{"abc", "acb", "bac", "bca", "cab", "cba"} {
+		var p pending
+		for _, key := range "abc" {
+			p.push(&request{op: opR, key: string(key)})
+		}
+		for _, op := range []protocol.Op{opR, opK} {
+			for _, key := range order {
+				r := p.oldest(op, []byte{byte(key)})
+				if r == nil || r.op != op || r.key != string(key) {
+					t.Fatalf("%s: the oldest %v %c is %+v", order, op, key, r)
+				}
+				p.pop(r)
+				p.push(&request{op: opK, key: string(key)})
+			}
+		}
+		if p.count != 3 || p.oldest(opR, []byte("a")) != nil {
+			t.Errorf("%s: %d are left", order, p.count)
+		}
+	}
+}
+
 func TestClashes(t *testing.T) {
 	pendingFrom := func(moves ...[2]uint64) *pendingQueue {
 		var p pending
 		for _, m := range moves {
 			p.push(&request{op: opA, key: "k", from: m[0], fromOrder: m[1]})
 		}
-		return p.queue(opA, "k")
+		return p.acquires["k"]
 	}
 	for _, test := range []struct {
 		q    *pendingQueue

@@ -59,21 +59,19 @@ type owner interface {
 	dropped(r *request, reason error, now time.Time)
 }
 
-// pending is what a connection owes: for each op and key a queue, because
-// answers for equal op and key come in the order of the requests, and the
-// order of them all, in which they are moved on when the connection drops.
+// pending holds the unanswered requests of a connection. Answers for the same op and key
+// come in the order of the requests.
 type pending struct {
-	queues map[pendingKey]*pendingQueue
-	first  *request
-	last   *request
-	count  int
-	orders uint64
-	free   *pendingQueue // empty ones, to be used again
-}
+	// acquires has a queue for each key, since an acquire may wait for long.
+	acquires map[string]*pendingQueue
+	// others has all other requests. Servers answer them at once, so an answer nearly
+	// always belongs to the head.
+	others pendingQueue
 
-type pendingKey struct {
-	op  protocol.Op
-	key string
+	first, last *request // of all requests; they move on in this order when the connection drops
+	count       int
+	orders      uint64
+	free        *pendingQueue // empty queues, for reuse
 }
 
 type pendingQueue struct {
@@ -91,21 +89,23 @@ type pendingQueue struct {
 	onlyFrom, fromOrder uint64
 }
 
-// queue returns what is owed for op and key, nil if nothing.
-func (p *pending) queue(op protocol.Op, key string) *pendingQueue {
-	return p.queues[pendingKey{op, key}]
-}
-
 // oldest returns the request that an answer for op and key belongs to.
 func (p *pending) oldest(op protocol.Op, key []byte) *request {
 	// Most answers come in the order of the requests.
 	if r := p.first; r != nil && r.op == op && r.key == string(key) {
 		return r
 	}
-	if q := p.queues[pendingKey{op, string(key)}]; q != nil {
-		return q.head
+	if op == opA {
+		if q := p.acquires[string(key)]; q != nil {
+			return q.head
+		}
+		return nil
 	}
-	return nil
+	r := p.others.head
+	for r != nil && (r.op != op || r.key != string(key)) {
+		r = r.behind
+	}
+	return r
 }
 
 func (p *pending) push(r *request) {
@@ -120,19 +120,9 @@ func (p *pending) push(r *request) {
 	}
 	p.last = r
 
-	k := pendingKey{r.op, r.key}
-	q := p.queues[k]
-	if q == nil {
-		if q = p.free; q != nil {
-			p.free = q.next
-		} else {
-			q = new(pendingQueue)
-		}
-		*q = pendingQueue{onlyFrom: r.from}
-		if p.queues == nil {
-			p.queues = make(map[pendingKey]*pendingQueue)
-		}
-		p.queues[k] = q
+	q := &p.others
+	if r.op == opA {
+		q = p.queueFor(r)
 	}
 	if q.head == nil {
 		q.head = r
@@ -140,6 +130,23 @@ func (p *pending) push(r *request) {
 		q.tail.behind = r
 	}
 	q.tail, r.queue = r, q
+}
+
+// queueFor returns the queue that an acquire joins, and notes its limit and origin there.
+func (p *pending) queueFor(r *request) *pendingQueue {
+	q := p.acquires[r.key]
+	if q == nil {
+		if q = p.free; q != nil {
+			p.free = q.next
+		} else {
+			q = new(pendingQueue)
+		}
+		*q = pendingQueue{onlyFrom: r.from}
+		if p.acquires == nil {
+			p.acquires = make(map[string]*pendingQueue)
+		}
+		p.acquires[r.key] = q
+	}
 	if q.onlyFrom != r.from {
 		q.onlyFrom = 0
 	}
@@ -149,16 +156,26 @@ func (p *pending) push(r *request) {
 	} else if r.deadline.After(q.latest) {
 		q.latest = r.deadline
 	}
+	return q
 }
 
-// pop removes r, which must be the oldest of its op and key.
+func (q *pendingQueue) remove(r *request) {
+	var before *request
+	link := &q.head
+	for *link != r {
+		before = *link
+		link = &before.behind
+	}
+	if *link = r.behind; q.tail == r {
+		q.tail = before
+	}
+}
+
+// pop removes a request that oldest returned.
 func (p *pending) pop(r *request) {
 	q := r.queue
-	if q == nil || q.head != r {
-		panic("client: answered request is not the oldest of its op and key")
-	}
-	if q.head = r.behind; q.head == nil {
-		delete(p.queues, pendingKey{r.op, r.key})
+	if q.remove(r); q.head == nil && r.op == opA {
+		delete(p.acquires, r.key)
 		q.next, p.free = p.free, q
 	}
 	r.behind = nil

@@ -33,7 +33,7 @@ func (c *Client) pickAcquire(a *acquire) (best *conn, full bool) {
 				continue
 			}
 			f := fitWell
-			if q := n.pend.queue(opA, a.key); q != nil {
+			if q := n.pend.acquires[a.key]; q != nil {
 				switch {
 				case a.clashes(q):
 					f = fitClash
