@@ -1,13 +1,16 @@
 package load
 
-// Virtual has a run wait by the runtime's clock alone, which a test can move.
-func Virtual(w Wires) Wires {
-	w.virtual = true
-	return w
-}
+import (
+	"context"
+	"net"
+	"testing"
+	"time"
+)
 
-// VirtualLockers does the same for a client library.
-func VirtualLockers(l Lockers) Lockers {
-	l.virtual = true
-	return l
+// Virtual has the test's runs use virtual time, and connections from connect.
+func Virtual(t *testing.T, connect func() net.Conn) {
+	realDial, realSleep := dial, sleep
+	t.Cleanup(func() { dial, sleep = realDial, realSleep })
+	dial = func(context.Context, string, string) (net.Conn, error) { return connect(), nil }
+	sleep = time.Sleep
 }

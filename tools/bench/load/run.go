@@ -1,256 +1,142 @@
 package load
 
 import (
-	"cmp"
 	"context"
+	"errors"
 	"fmt"
-	"net"
-	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
 )
 
-// Wires says how to load a server by its wire protocol.
-type Wires struct {
-	Driver string
-	Target string // for the result
-	Traits Traits
-	Dial   Dial
-	// New returns the protocol's side of one connection.
-	New func(connection int, space *Space, p *Plan) Wire
+// How long unfinished pairs may take after the end of a run, and after an interruption.
+const (
+	drainFor            = 10 * time.Second
+	drainInterruptedFor = 2 * time.Second
+)
 
-	// virtual is set by tests whose time is not that of the machine.
-	virtual bool
-}
+var errInterrupted = errors.New("interrupted")
 
+// instant is the time since the start of a run.
+type instant = time.Duration
+
+// run is what the workers of one run share.
 type run struct {
-	plan    Plan
-	traits  Traits
-	space   Space
-	ledger  *Ledger
-	rec     *recorder
-	start   time.Time
-	conns   []*conn
-	pacers  []*pacer
-	overdue atomic.Int64
-	clock   clock
+	Plan
+	start  time.Time
+	end    atomic.Int64 // the instant at which measuring ends
+	ledger ledger
+	losses *Losses
 
-	failure error
-	failed  sync.Once
-	broken  chan struct{}
-	stopped int64 // when the context ended; 0: it has not
+	stopped context.Context // ends when workers must finish their pairs, and start no more
+	stop    context.CancelFunc
+	aborted context.Context // ends when workers must return at once
+	abort   context.CancelCauseFunc
+
+	released atomic.Int64 // the instant at which the only hot key was released; 0 if unknown
+
+	mu        sync.Mutex // guards all below
+	latencies [kinds]*Histogram
+	counts    Counts
 }
 
-func (r *run) now() int64 { return int64(time.Since(r.start)) }
-
-func (r *run) pacer(c *conn) *pacer { return r.pacers[c.id%len(r.pacers)] }
-
-func (r *run) fail(err error) {
-	r.failed.Do(func() {
-		r.failure = err
-		close(r.broken)
-	})
+// worker is a connection of Raw, or a goroutine of Library.
+type worker interface {
+	work() error // returns when the run is stopped and its pairs have ended
+	wake()       // a pair is due, in an open loop
 }
 
-// Dial opens a connection.
-type Dial func(context.Context) (net.Conn, error)
-
-// TCP returns a Dial for an address.
-func TCP(addr string) Dial {
-	return func(ctx context.Context) (net.Conn, error) {
-		d := net.Dialer{Timeout: 5 * time.Second}
-		return d.DialContext(ctx, "tcp", addr)
-	}
-}
-
-// RunWires carries out a plan. The first wrong answer ends it, and so does a
-// server that is lost.
-func RunWires(ctx context.Context, p Plan, w Wires) (*Result, error) {
-	p, err := p.Complete()
-	if err != nil {
+func newRun(p Plan) (*run, error) {
+	if err := p.complete(); err != nil {
 		return nil, err
 	}
-	r := &run{
-		plan: p, traits: w.Traits,
-		space:  NewSpace(p.Keys+p.HotKeys, p.KeyLength, 'k'),
-		ledger: NewLedger(p.Keys + p.HotKeys),
-		rec:    newRecorder(&p),
-		clock:  clockOf(w.virtual),
-		broken: make(chan struct{}),
+	r := &run{Plan: p, ledger: make(ledger, p.Keys+p.HotKeys), losses: new(Losses)}
+	r.end.Store(int64(p.Warmup + p.Duration))
+	r.aborted, r.abort = context.WithCancelCause(context.Background())
+	r.stopped, r.stop = context.WithCancel(r.aborted)
+	for kind := range r.latencies {
+		r.latencies[kind] = NewHistogram()
 	}
-	if err := r.open(ctx, w); err != nil {
-		for _, c := range r.conns {
-			c.nc.Close()
-		}
-		return nil, err
-	}
-	started := time.Now()
-	err = r.carryOut(ctx)
-	now := cmp.Or(r.stopped, r.now())
-	res := &Result{Driver: w.Driver, Target: w.Target, Plan: p, Started: started, Overdue: r.overdue.Load()}
-	for _, c := range r.conns {
-		res.Cancelled += c.cancelled
-		res.Retries += c.retries
-		res.Lost += c.lost
-	}
-	if p.Rate > 0 {
-		late := NewDistribution()
-		for _, pc := range r.pacers {
-			late.h.Merge(pc.late.h)
-		}
-		l := late.Latency()
-		res.Late = &l
-	}
-	if err != nil {
-		err = fmt.Errorf("%s: %w", w.Driver, err)
-		return r.rec.cutShort(res, now, err), err
-	}
-	r.rec.fill(res, r.rec.end)
-	return res, nil
+	return r, nil
 }
 
-func (r *run) open(ctx context.Context, w Wires) error {
-	for range min(runtime.GOMAXPROCS(0), r.plan.Connections) {
-		r.pacers = append(r.pacers, &pacer{r: r, late: NewDistribution()})
-	}
-	for i := range r.plan.Connections {
-		nc, err := w.Dial(ctx)
-		if err != nil {
-			return fmt.Errorf("%s: connection %d of %d cannot be opened: %w", w.Driver, i+1, r.plan.Connections, err)
-		}
-		wire := w.New(i, &r.space, &r.plan)
-		nc.SetDeadline(time.Now().Add(10 * time.Second))
-		if err := wire.Open(nc); err != nil {
-			nc.Close()
-			return fmt.Errorf("%s: connection %d: %w", w.Driver, i, err)
-		}
-		nc.SetDeadline(time.Time{})
-		r.conns = append(r.conns, newConn(r, i, nc, wire))
-	}
-	return nil
-}
+func (r *run) now() instant { return time.Since(r.start) }
 
-// paced reports whether anything happens at a time of its own.
-func (r *run) paced() bool {
-	p := &r.plan
-	return p.Rate > 0 || p.Hold > 0 || p.Cancel > 0 || !r.traits.Queues && (p.Shared || p.Contended > 0)
-}
+func (r *run) over(at instant) bool { return at >= instant(r.end.Load()) }
 
-func (r *run) carryOut(ctx context.Context) error {
+// due returns when the nth pair of an open loop is due.
+func (r *run) due(n int) instant { return instant(float64(n) * float64(time.Second) / r.Rate) }
+
+// execute runs the workers until the time is over, ctx ends, or one of them fails.
+func (r *run) execute(ctx context.Context, workers []worker) (*Result, error) {
 	r.start = time.Now()
-	stopPacers := make(chan struct{})
-	var readers, pacers sync.WaitGroup
-	if r.paced() {
-		for _, p := range r.pacers {
-			pacers.Go(func() { p.run(stopPacers) })
-		}
-	}
-	for _, c := range r.conns {
-		readers.Go(func() {
-			c.mu.Lock()
-			err := c.begin(r.now())
-			c.mu.Unlock()
-			if err == nil {
-				err = c.read()
-			}
-			if err != nil {
-				r.fail(err)
+	var all sync.WaitGroup
+	for _, w := range workers {
+		all.Go(func() {
+			if err := w.work(); err != nil {
+				r.abort(err)
 			}
 		})
 	}
-	ended := make(chan struct{})
+	if r.Rate > 0 {
+		all.Go(func() { r.schedule(workers) })
+	}
+	done := make(chan struct{})
 	go func() {
-		readers.Wait()
-		close(ended)
+		all.Wait()
+		close(done)
 	}()
-	r.waitEnd(ctx, ended)
-	close(stopPacers)
-	pacers.Wait()
-	for _, c := range r.conns {
-		c.close()
+	select {
+	case <-time.After(r.Warmup + r.Duration):
+	case <-ctx.Done():
+	case <-r.aborted.Done():
 	}
-	return r.failure
+	r.end.Store(min(r.end.Load(), int64(r.now())))
+	r.stop()
+	r.drain(ctx, done)
+	<-done
+	err := context.Cause(r.aborted)
+	return r.result(err), err
 }
 
-// waitEnd returns when all readers have ended, because of the time, of a
-// failure, or of the context.
-func (r *run) waitEnd(ctx context.Context, ended <-chan struct{}) {
-	end := time.NewTimer(time.Duration(r.rec.end) - time.Since(r.start))
-	defer end.Stop()
-	select {
-	case <-end.C:
-		for _, c := range r.conns {
-			c.mu.Lock()
-			c.stop(r.plan.Drain + r.plan.Hold)
-			c.mu.Unlock()
-		}
-	case <-ended:
-		// Closed loop: each connection has seen the time for itself.
-	case <-ctx.Done():
-		r.giveBack(ctx, ended)
-	case <-r.broken:
+// drain gives the workers time to release their locks, which would block the next run.
+func (r *run) drain(ctx context.Context, done <-chan struct{}) {
+	limit := drainFor
+	if r.losses.count.Load() > 0 {
+		limit += r.Lease // a failover may lose a release: the next acquire then waits for the lease
 	}
 	select {
-	case <-ended:
+	case <-done:
+	case <-ctx.Done():
+	case <-time.After(limit):
+		r.abort(fmt.Errorf("%w: requests had no answer %v after the end", ErrWrong, limit))
+	}
+	if ctx.Err() == nil {
 		return
-	case <-ctx.Done():
-		r.giveBack(ctx, ended)
-	case <-r.broken:
 	}
-	for _, c := range r.conns {
-		c.nc.Close()
-	}
-	<-ended
-}
-
-// stopPatience is how long a run whose context has ended goes on to give back
-// what it holds.
-const stopPatience = 2 * time.Second
-
-// giveBack ends a run whose context has ended. What it holds, and what it is yet
-// granted, it gives back: keys that are left held stand in the way of the next
-// run until their leases end.
-func (r *run) giveBack(ctx context.Context, ended <-chan struct{}) {
 	select {
-	case <-r.broken:
-		return // for another reason, which counts
-	default:
+	case <-done:
+		r.abort(errInterrupted)
+	case <-time.After(drainInterruptedFor):
+		r.abort(fmt.Errorf("interrupted; requests had no answer in time, so their keys may be held for %v", r.Lease))
 	}
-	stopped := &StoppedError{Lease: r.plan.Lease, Cause: context.Cause(ctx)}
-	r.stopped = r.now()
-	for _, c := range r.conns {
-		c.mu.Lock()
-		c.hurry(r.stopped)
-		c.mu.Unlock()
-	}
-	// The readers end by their deadlines at the latest.
-	<-ended
-	for _, c := range r.conns {
-		c.mu.Lock()
-		stopped.Unanswered += c.busy
-		c.mu.Unlock()
-	}
-	r.fail(stopped)
 }
 
-// StoppedError is the error of a run that its context has ended.
-type StoppedError struct {
-	Unanswered int           // requests that had no answer in time
-	Lease      time.Duration // that they asked for
-	Cause      error
-}
+// sleep is replaced by tests that run on virtual time.
+var sleep = preciseSleep
 
-func (e *StoppedError) Error() string {
-	return fmt.Sprintf("stopped before its end: %v%s", e.Cause, e.Held())
-}
-
-func (e *StoppedError) Unwrap() error { return e.Cause }
-
-// Held says what may be held still, "" if nothing is.
-func (e *StoppedError) Held() string {
-	if e.Unanswered == 0 {
-		return ""
+// schedule wakes the workers of an open loop in turn, each when its pair is due.
+func (r *run) schedule(workers []worker) {
+	late := recorder{run: r}
+	defer late.flush()
+	for n := 0; !r.over(r.due(n)) && r.stopped.Err() == nil; {
+		due, now := r.due(n), r.now()
+		if now < due {
+			sleep(min(due-now, 10*time.Millisecond))
+			continue
+		}
+		late.record(sentLate, due, now-due)
+		workers[n%len(workers)].wake()
+		n++
 	}
-	return fmt.Sprintf("; %d requests had no answer in time: their keys may be held for %v, the lease", e.Unanswered, e.Lease)
 }

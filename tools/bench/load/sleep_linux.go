@@ -6,18 +6,14 @@ import (
 	"time"
 )
 
-const prSetTimerSlack = 29
-
-// preciseSleep makes sleeps of the calling goroutine end within some
-// microseconds: those of the runtime are a millisecond late where nothing else
-// goes on, and so would be every request of an open loop. The goroutine stays on
-// its thread, which ends with it: nobody else gets its setting.
-func preciseSleep() {
-	runtime.LockOSThread()
-	syscall.RawSyscall(syscall.SYS_PRCTL, prSetTimerSlack, 1, 0)
-}
-
-func sleep(d time.Duration) {
+// preciseSleep is some microseconds late. In an idle process time.Sleep is a millisecond
+// late, which would count as the server's latency.
+func preciseSleep(d time.Duration) {
+	runtime.LockOSThread() // timer slack is a setting of the thread
+	defer runtime.UnlockOSThread()
+	const leastSlack, defaultSlack = 1, 0
+	syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, leastSlack, 0)
+	defer syscall.RawSyscall(syscall.SYS_PRCTL, syscall.PR_SET_TIMERSLACK, defaultSlack, 0)
 	t := syscall.NsecToTimespec(int64(d))
 	syscall.Nanosleep(&t, nil)
 }

@@ -4,6 +4,4 @@ package load
 
 import "time"
 
-func preciseSleep() {}
-
-func sleep(d time.Duration) { time.Sleep(d) }
+func preciseSleep(d time.Duration) { time.Sleep(d) }

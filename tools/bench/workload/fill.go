@@ -1,113 +1,121 @@
 package workload
 
 import (
-	"context"
+	"crypto/rand"
 	"fmt"
-	"sync"
+	"strconv"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/tools/bench/load"
 )
 
-const (
-	fillers   = 4   // connections
-	fillBatch = 500 // acquires under way on each
-)
+// batch is how many acquires are sent at once, and how many wait on one connection.
+const batch = 1000
 
-// filler takes keys of 24 bytes and holds them. Loads have other keys.
-type filler struct {
-	keys int
-	way  way
-	// lease is asked when each key is asked for; nil: longLease.
-	lease func() time.Duration
+// forever is a lease that outlasts every measurement.
+func forever() time.Duration { return 12 * time.Hour }
+
+// heldKey returns a key of 24 bytes that no load uses.
+func heldKey(i int) []byte {
+	return strconv.AppendInt([]byte("stile-bench/held"), int64(10_000_000+i), 10)
 }
 
-func (f filler) space() load.Space { return load.NewSpace(f.keys, 24, 'h') }
-
-func (f filler) fill(ctx context.Context, addr string) error {
-	if f.lease == nil {
-		f.lease = func() time.Duration { return longLease }
-	}
-	ctx, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	var all sync.WaitGroup
-	for i := range fillers {
-		all.Go(func() {
-			if err := f.part(ctx, addr, i*f.keys/fillers, (i+1)*f.keys/fillers); err != nil {
-				stop(fmt.Errorf("holding %d keys: %w", f.keys, err))
-			}
-		})
-	}
-	all.Wait()
-	return context.Cause(ctx)
+// session is a connection that sets up holders and waiters.
+type session struct {
+	*load.Conn
+	way      way
+	prefix   string // of its nonces
+	acquires int    // so far; it starts at the session's number, so that not all cancel their first
+	token    uint64 // of the last grant
 }
 
-// answered is which answers there were for a key.
-type answered uint8
+// open opens connections, and waits until the node serves each.
+func (t *trial) open(w way, count int) (all []*session, err error) {
+	for i := range count {
+		s := &session{way: w, prefix: rand.Text()[:16], acquires: i}
+		if s.Conn, err = load.Dial(t.ctx, t.node.Listen); err != nil {
+			return nil, fmt.Errorf("connection %d of %d (see ulimit -n): %w", i+1, count, err)
+		}
+		if err := (load.Stile{Nonces: w.nonces}).Greet(s.Conn); err != nil {
+			return nil, err
+		}
+		if err := s.expectGrants(0); err != nil {
+			return nil, err
+		}
+		all = append(all, s)
+	}
+	return all, nil
+}
 
-const (
-	wasGranted answered = 1 << iota
-	// In the way in which waits are cancelled, a second acquire of some keys is.
-	wasTimedOut
-	wasCancelled
-)
+// acquire appends an acquire. In the way that cancels, some are followed by a second one
+// for the same key, which waits and is cancelled.
+func (s *session) acquire(key []byte, lease time.Duration) {
+	var nonce []byte
+	if s.acquires++; s.way.nonces {
+		nonce = strconv.AppendInt([]byte(s.prefix), int64(s.acquires), 10)
+	}
+	s.Out = protocol.AppendAcquire(s.Out, key, 0, lease, nonce, 0)
+	if s.way.cancels && s.acquires%cancelEvery == 0 {
+		nonce = append(nonce, '-')
+		s.Out = protocol.AppendAcquire(s.Out, key, 0, lease, nonce, 0)
+		s.Out = protocol.AppendCancel(s.Out, key, nonce)
+	}
+}
 
-func (f filler) part(ctx context.Context, addr string, from, to int) error {
-	t, err := dial(ctx, load.TCP(addr))
-	if err != nil {
-		return err
+// expect reads the next answer, which must have the op. It skips those to cancelled waits.
+func (s *session) expect(op protocol.Op) error {
+	a, err := s.Answer()
+	for err == nil && s.way.cancels && (a.Op == protocol.OpTimeout || a.Op == protocol.OpCancel) {
+		a, err = s.Answer()
 	}
-	defer t.Close()
-	if err := t.greet(f.way); err != nil {
-		return err
+	switch {
+	case err != nil:
+		return fmt.Errorf("waiting for the answer %s: %w", op, err)
+	case a.Op != op:
+		return fmt.Errorf("%w: %q, where %s was due", load.ErrWrong, protocol.AppendAnswer(nil, &a), op)
+	case op != protocol.OpAcquire:
+		return nil
+	case a.Token <= s.token:
+		return fmt.Errorf("%w: token %d is granted after token %d", load.ErrWrong, a.Token, s.token)
 	}
-	space := f.space()
-	batch := make([]answered, fillBatch)
-	var key []byte
-	for ; from < to; from += len(batch) {
-		batch = batch[:min(fillBatch, to-from)]
-		clear(batch)
-		due := len(batch)
-		for i := range batch {
-			key = space.Append(key[:0], from+i)
-			t.out = protocol.AppendAcquire(t.out, key, protocol.NoQueue, f.lease(), []byte(f.way.nonce("held", from+i)), 0)
-			if f.way.cancels(from + i) {
-				nonce := []byte(f.way.nonce("wait", from+i))
-				t.out = protocol.AppendAcquire(t.out, key, 0, longLease, nonce, 0)
-				t.out = protocol.AppendCancel(t.out, key, nonce)
-				due += 2
-			}
-		}
-		if err := t.send(); err != nil {
-			return err
-		}
-		for range due {
-			a, err := t.answer(patience)
-			if err != nil {
-				return err
-			}
-			i := space.Index(a.Key) - from
-			if i < 0 || i >= len(batch) || !batch[i].take(a.Op, f.way.cancels(from+i)) {
-				return unexpected(a, "the grant of a free key")
-			}
-		}
-	}
+	s.token = a.Token
 	return nil
 }
 
-// take enters an answer, and is false if it was not due.
-func (is *answered) take(op protocol.Op, cancelled bool) bool {
-	var what answered
-	switch {
-	case op == protocol.OpAcquire:
-		what = wasGranted
-	case op == protocol.OpTimeout && cancelled:
-		what = wasTimedOut
-	case op == protocol.OpCancel && cancelled:
-		what = wasCancelled
+// expectGrants waits until the node has handled all requests, and checks how many it granted.
+func (s *session) expectGrants(count int) error {
+	s.Out = protocol.AppendPing(s.Out, []byte("done"))
+	for range count {
+		if err := s.expect(protocol.OpAcquire); err != nil {
+			return err
+		}
 	}
-	fresh := what != 0 && *is&what == 0
-	*is |= what
-	return fresh
+	return s.expect(protocol.OpPing)
+}
+
+// fill acquires the first keys of heldKey, and leaves them held.
+func (t *trial) fill(w way, keys int, lease func() time.Duration) error {
+	sessions, err := t.open(w, 1)
+	for first := 0; first < keys && err == nil; first += batch {
+		count := min(batch, keys-first)
+		for i := range count {
+			sessions[0].acquire(heldKey(first+i), lease())
+		}
+		err = sessions[0].expectGrants(count)
+	}
+	return err
+}
+
+// enqueue has one session after the other send a batch of acquires for keys that are held.
+func enqueue(sessions []*session, keys int) error {
+	for _, s := range sessions {
+		for i := range batch {
+			s.acquire(heldKey(i%keys), forever())
+		}
+		if err := s.expectGrants(0); err != nil {
+			return err
+		}
+	}
+	return nil
 }

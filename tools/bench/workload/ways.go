@@ -1,149 +1,65 @@
 package workload
 
-import (
-	"context"
-	"errors"
-	"time"
+import "github.com/stile-lock/stile/tools/bench/load"
 
-	"github.com/stile-lock/stile/tools/bench/echo"
-	"github.com/stile-lock/stile/tools/bench/load"
-	"github.com/stile-lock/stile/tools/bench/proc"
-	"github.com/stile-lock/stile/tools/bench/stile"
-)
-
-// way is how a node is spoken to.
+// way is how a client uses the protocol.
 type way struct {
-	name   string
-	nonces bool
-	cancel float64 // share of the waits that are cancelled
+	name    string
+	nonces  bool
+	cancels bool // one of every cancelEvery waits
 }
+
+const cancelEvery = 10
 
 var (
-	core      = way{name: "core"}
-	named     = way{name: "nonces", nonces: true}
-	cancelled = way{name: "nonces, 10 % of the waits cancelled", nonces: true, cancel: 0.1}
-	ways      = []way{core, named, cancelled}
+	plain     = way{name: "plain"}
+	nonces    = way{name: "nonces", nonces: true}
+	cancelled = way{name: "cancelled waits", nonces: true, cancels: true}
+	ways      = []way{plain, nonces, cancelled}
 )
 
-// goWay is the way of the rows that are about the Go client itself.
-const goWay = "the Go client"
+func (w way) of(name string) string { return name + ", " + w.name }
 
-// of names what is measured of something in this way.
-func (w way) of(what string) string { return what + ", " + w.name }
-
-// inEachWay returns a figure's rows.
-func inEachWay(r Row, of func(way) func(Values) (float64, bool)) []Row {
-	var rows []Row
-	for _, w := range ways {
-		r.Way, r.Of = w.name, of(w)
-		rows = append(rows, r)
+// withoutWaits returns an aim that applies only to loads without waits.
+func (w way) withoutWaits(aim Aim) Aim {
+	if w.cancels {
+		return Aim{}
 	}
-	return rows
+	return aim
 }
 
-// withoutAim takes the aim from the rows of the way in which waits are cancelled,
-// where the aim is for a load without waits.
-func withoutAim(rows []Row) []Row {
-	for i := range rows {
-		if rows[i].Way == cancelled.name {
-			rows[i].Aim = 0
-		}
-	}
-	return rows
+// driver returns the driver for the servers of a trial.
+type driver func(t *trial) load.Driver
+
+func raw(wire load.Wire) driver {
+	return func(t *trial) load.Driver { return load.Raw{Addr: t.node.Listen, Wire: wire} }
 }
 
-func (env *Env) plan(connections, depth int) load.Plan {
-	return load.Plan{
-		Connections: connections, Depth: depth, Warmup: env.Size.Warmup, Duration: env.Size.Duration,
-	}
-}
+func (w way) raw() driver { return raw(load.Stile{Nonces: w.nonces}) }
 
-// plan is what becomes of a load in this way. Waits can only be cancelled where
-// there are some: a fifth of the pairs then take keys that others want. There are
-// enough such keys that the lines stay short. What is measured is what waits and
-// cancels cost, not how fast one key goes round.
-func (w way) plan(p load.Plan) load.Plan {
-	if w.cancel > 0 {
-		p.Contended, p.HotKeys = 0.2, max(16, p.Slots()/2)
-		p.Cancel, p.CancelAfter = w.cancel, time.Millisecond
+func throughClient(t *trial) load.Driver { return load.Client{Addrs: t.node.Listen} }
+
+// plan returns a closed loop. Where waits are cancelled, a fifth of the pairs compete for
+// hot keys. There are enough of these to keep the queues short.
+func (r *round) plan(w way, connections, depth int) load.Plan {
+	p := load.Plan{Connections: connections, Depth: depth, Warmup: r.Warmup, Duration: r.Duration}
+	if w.cancels {
+		p.Contended, p.HotKeys, p.Cancel = 0.2, max(16, p.Slots()/2), 1.0/cancelEvery
 	}
 	return p
 }
 
-func (w way) driver(addr string) load.Driver { return stile.Raw{Addr: addr, Nonces: w.nonces} }
-
-// Suffixes of the names of what belongs to a load.
-const (
-	P50   = ", p50"
-	P99   = ", p99"
-	P9999 = ", p99.99"
-)
-
-func pairs(name string, r *load.Result) Values {
-	return Values{
-		name:         {r.PairsPerSec, "pairs/s"},
-		name + P50:   {r.Acquire.P50, "µs"},
-		name + P99:   {r.Acquire.P99, "µs"},
-		name + P9999: {r.Acquire.P9999, "µs"},
-	}
+// load queues a load.
+func (r *round) load(name string, s server, d driver, p load.Plan) *sample {
+	return r.queue(name, s, func(t *trial) error { return t.load(d, p) })
 }
 
-func run(ctx context.Context, name string, d load.Driver, p load.Plan) (Values, error) {
-	r, err := d.Run(ctx, p)
-	if err != nil {
-		return nil, err
-	}
-	return pairs(name, r), nil
-}
-
-// onNode runs something on the active one of some nodes that are started for it.
-func (env *Env) onNode(ctx context.Context, nodes int, flags []string, do func(*proc.Node) (Values, error)) (Values, error) {
-	n, err := proc.StartNodes(ctx, env.Stiled, nodes, flags...)
-	if err != nil {
-		return nil, err
-	}
-	// A stop would answer everybody who waits; nobody is there to read it.
-	defer n.Kill()
-	return do(n.Active())
-}
-
-func (env *Env) onServer(s *proc.Server, err error, do func(addr string) (Values, error)) (_ Values, failed error) {
-	if err != nil {
-		return nil, err
-	}
-	defer func() { failed = errors.Join(failed, s.Stop()) }()
-	return do(s.Addr)
-}
-
-// onNodes is the task to load the active one of some nodes.
-func (env *Env) onNodes(name string, nodes int, flags []string, w way, p load.Plan) Task {
-	return Task{name, func(ctx context.Context) (Values, error) {
-		return env.onNode(ctx, nodes, flags, func(n *proc.Node) (Values, error) {
-			return run(ctx, name, w.driver(n.Addr), w.plan(p))
-		})
-	}}
-}
-
-// loadNode is the task to load a node that is alone.
-func (env *Env) loadNode(name string, w way, p load.Plan) Task {
-	return env.onNodes(name, 1, nil, w, p)
-}
-
-// loadEcho is the task to load an echo server.
-func (env *Env) loadEcho(name string, p load.Plan) Task {
-	return Task{name, func(ctx context.Context) (Values, error) {
-		s, err := proc.StartEcho(ctx, env.Echo)
-		return env.onServer(s, err, func(addr string) (Values, error) {
-			return run(ctx, name, echo.Driver{Addr: addr}, p)
-		})
-	}}
-}
-
-// loadClient is the task to load a node through the Go client.
-func (env *Env) loadClient(name string, p load.Plan) Task {
-	return Task{name, func(ctx context.Context) (Values, error) {
-		return env.onNode(ctx, 1, nil, func(n *proc.Node) (Values, error) {
-			return run(ctx, name, stile.Client{Addr: n.Addr}, p)
-		})
-	}}
+// loadFilled queues a load on nodes that hold other keys already.
+func (r *round) loadFilled(name string, s server, held int, w way, p load.Plan) *sample {
+	return r.queue(w.of(name), s, func(t *trial) error {
+		if err := t.fill(w, held, forever); err != nil {
+			return err
+		}
+		return t.load(w.raw(), p)
+	})
 }

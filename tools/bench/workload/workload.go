@@ -1,324 +1,165 @@
+// Package workload has the situations in which Stile is measured and compared with other
+// servers, and the aims for their figures.
+//
+// A workload is a function. It queues the measurements that it wants to compare, runs them,
+// and reports figures. A value that could not be measured is NaN, and so is every figure
+// that is computed from it.
 package workload
 
 import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
+	"io"
 	"math"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/stile-lock/stile/tools/bench/load"
 )
 
-// Env is what workloads work with.
-type Env struct {
-	Stiled string // the node
-	Echo   string // the program that has the echo server
-	Redis  string // redis-server; empty if there is none
-	Etcd   string // etcd; empty if there is none
-	Size   Size
-	Log    func(format string, args ...any)
-}
-
-// Size is how long and how large everything is.
-type Size struct {
-	Warmup, Duration time.Duration // of each load
-	Rate             float64       // pairs a second, where the load is an open loop
-	HandOver         int           // waiters whose key goes round
-	Herd             int           // waiters for one key
-	Releases         int           // of that key
-	Held             int           // leases in a full table, and leases that end together
-	Within           time.Duration // those end
-	Idle             int           // connections
-	Waiters          int           // for the memory of one
-	Few, Many        int           // keys between which the growth of cost is measured
-}
-
-// Full is the size that the aims are for.
-var Full = Size{
-	Warmup: time.Second, Duration: 4 * time.Second, Rate: 5000,
-	HandOver: 64, Herd: 100_000, Releases: 2000,
-	Held: 1_000_000, Within: time.Second, Idle: 10_000, Waiters: 500_000,
-	Few: 1000, Many: 1_000_000,
-}
-
-// Smoke is enough to see wrong answers, and to see that everything runs.
-var Smoke = Size{
-	Warmup: 50 * time.Millisecond, Duration: 150 * time.Millisecond, Rate: 1000,
-	HandOver: 16, Herd: 2000, Releases: 100,
-	Held: 20_000, Within: 200 * time.Millisecond, Idle: 200, Waiters: 10_000,
-	Few: 1000, Many: 20_000,
-}
-
 // Workload is one situation.
 type Workload struct {
-	Name  string
-	Help  string
-	Tasks []Task
-	Rows  []Row
+	Name, Help string
+	measure    func(*round)
 }
 
-// Task is one measurement.
-type Task struct {
-	Name string
-	Run  func(ctx context.Context) (Values, error)
+// All lists the workloads.
+var All = []Workload{
+	{"uncontended", "throughput and processor time, against an echo server, Redis and etcd", uncontended},
+	{"client", "the Go client against the raw driver", goClient},
+	{"hand-over", "the time from a release to the next waiter's grant", handOver},
+	{"herd", "100,000 waiters for one key", herd},
+	{"leases", "latency while a million leases are held, and while they expire", leases},
+	{"connections", "10,000 idle connections; memory per connection, held key and waiter", connections},
+	{"growth", "the cost of a pair with a million keys, against a thousand", growth},
+	{"standbys", "the cost of async and sync replication", standbys},
+	{"quorum", "three nodes in quorum mode, against three members of etcd", quorum},
 }
 
-// Values are what a task has measured, by name.
-type Values map[string]Value
+// Size is how long and how large the workloads are.
+type Size struct {
+	Warmup, Duration time.Duration // of each load
 
-// Value is one of them.
-type Value struct {
-	Number float64
-	Unit   string
-}
-
-// Row is a figure, taken in one way.
-type Row struct {
-	Figure string
-	Way    string // in which it is taken
-	Unit   string
-	Aim    float64 // 0: there is none
-	AtMost bool    // the aim is an upper bound
-	// Of computes the figure from the values of a round, and is false where one
-	// that it needs is missing.
-	Of func(Values) (float64, bool)
-}
-
-func ratio(a, b string) func(Values) (float64, bool) {
-	return func(v Values) (float64, bool) {
-		x, okX := v[a]
-		y, okY := v[b]
-		return x.Number / y.Number, okX && okY && y.Number != 0
-	}
-}
-
-func value(name string) func(Values) (float64, bool) {
-	return func(v Values) (float64, bool) {
-		x, ok := v[name]
-		return x.Number, ok
-	}
-}
-
-// All are all workloads.
-func All(env *Env) []Workload {
-	return []Workload{
-		uncontended(env),
-		handOver(env),
-		herd(env),
-		leases(env),
-		connections(env),
-		growth(env),
-		standbys(env),
-		quorum(env),
-		goClient(env),
-	}
-}
-
-// Choose returns the workloads of the given names, all if there are none.
-func Choose(env *Env, names []string) ([]Workload, error) {
-	all := All(env)
-	if len(names) == 0 {
-		return all, nil
-	}
-	var chosen []Workload
-	for _, name := range names {
-		i := slices.IndexFunc(all, func(w Workload) bool { return w.Name == name })
-		if i < 0 {
-			return nil, fmt.Errorf("there is no workload %q, but %s", name, Names())
-		}
-		chosen = append(chosen, all[i])
-	}
-	return chosen, nil
-}
-
-// Names are those of all workloads, for people.
-func Names() string {
-	var all []string
-	for _, w := range All(&Env{}) {
-		all = append(all, w.Name)
-	}
-	return strings.Join(all, ", ")
+	rate     float64       // pairs per second of an open loop
+	herd     int           // waiters for one key
+	releases int           // of that key
+	held     int           // leases in a full table
+	within   time.Duration // in which all of them expire
+	idle     int           // connections
+	waiters  int           // whose memory is measured
 }
 
 var (
-	// errTooSlow is wrapped by the errors that say that the machine was too slow,
-	// or too busy, to set up what was to be measured.
-	errTooSlow = errors.New("this machine is too slow for it at the moment")
-	// errOther is wrapped by the errors of servers of other kinds, other than wrong
-	// answers: it is not ours to say whether they are broken.
-	errOther = errors.New("it could not be measured")
+	// Full is the size that the aims are for.
+	Full = Size{
+		Warmup: time.Second, Duration: 4 * time.Second, rate: 5000, herd: 100_000, releases: 2000,
+		held: 1_000_000, within: time.Second, idle: 10_000, waiters: 500_000,
+	}
+	// Smoke is enough to see that everything runs, and that the answers are right.
+	Smoke = Size{
+		Warmup: 50 * time.Millisecond, Duration: 150 * time.Millisecond, rate: 1000, herd: 2000, releases: 100,
+		held: 20_000, within: 200 * time.Millisecond, idle: 200, waiters: 10_000,
+	}
 )
 
-// notOurs makes an error of a server of another kind an excuse.
-func notOurs(err error) error {
-	if err == nil || errors.Is(err, load.ErrWrong) {
-		return err
-	}
-	return fmt.Errorf("%w: %w", errOther, err)
+// Env is what the workloads run with.
+type Env struct {
+	Size
+	Stiled, Echo string // programs; see ServeEcho
+	Redis, Etcd  string // programs; empty to leave them out
+	Progress     io.Writer
 }
 
-// excused reports whether an error says that something could not be measured
-// here and now, rather than that it is broken.
-func excused(err error) bool {
+// Measure runs all workloads in each of several rounds. It fails at a wrong answer, or if a
+// node fails. The table lists what could not be measured on this machine.
+func (env Env) Measure(ctx context.Context, workloads []Workload, rounds int) (*Table, error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	table := &Table{Rounds: rounds}
+	for i := range rounds {
+		for _, w := range workloads {
+			fmt.Fprintf(env.Progress, "round %d of %d: %s\n", i+1, rounds, w.Name)
+			w.measure(&round{Env: env, ctx: ctx, fail: fail, table: table, workload: w.Name, reversed: i%2 == 1})
+			if err := context.Cause(ctx); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return table, nil
+}
+
+// round is one round of one workload.
+type round struct {
+	Env
+	ctx      context.Context
+	fail     context.CancelCauseFunc
+	table    *Table
+	workload string
+	reversed bool
+	queued   []func()
+}
+
+// sample has the values of one measurement. Times are in microseconds.
+type sample struct {
+	rate            float64 // pairs per second
+	cpu             float64 // of the server, per pair
+	p50, p99, p9999 float64 // latency
+	late            float64 // p99 of the load generator's own delay
+	each            float64 // what the workload counts per connection, key, waiter or release
+}
+
+func (s *sample) setLatency(l load.Latency) {
+	if l.Count > 0 {
+		s.p50, s.p99, s.p9999 = l.P50, l.P99, l.P9999
+	}
+}
+
+// queue adds a measurement on a newly started server. The sample is valid after run.
+func (r *round) queue(name string, s server, measure func(*trial) error) *sample {
+	nan := math.NaN()
+	result := &sample{nan, nan, nan, nan, nan, nan, nan}
+	r.queued = append(r.queued, func() {
+		if s.program == "" || r.ctx.Err() != nil {
+			return
+		}
+		t := &trial{sample: *result}
+		switch err := t.run(r.ctx, s, measure); {
+		case err == nil:
+			*result = t.sample
+			r.table.addSample(r.workload, name, result)
+		case excused(err, s):
+			r.table.addMissing(fmt.Sprintf("%s: %s: %v", r.workload, name, err))
+		default:
+			r.fail(fmt.Errorf("%s: %s: %w", r.workload, name, err))
+		}
+	})
+	return result
+}
+
+// run takes the queued measurements. Their order alternates, so that none is always first.
+func (r *round) run() {
+	if r.reversed {
+		slices.Reverse(r.queued)
+	}
+	for _, measure := range r.queued {
+		measure()
+	}
+	r.queued = nil
+}
+
+var errTooSlow = errors.New("this machine is too slow or too busy")
+
+// excused reports whether an error is due to the machine or to another project's server.
+func excused(err error, s server) bool {
 	if errors.Is(err, load.ErrWrong) {
 		return false
 	}
-	for _, excuse := range []error{errTooSlow, errOther, load.ErrRefused, errors.ErrUnsupported, syscall.EMFILE, syscall.ENFILE} {
-		if errors.Is(err, excuse) {
-			return true
-		}
-	}
-	return false
+	return s.foreign || errors.Is(err, errTooSlow) || errors.Is(err, load.ErrRefused) || errors.Is(err, syscall.EMFILE)
 }
 
-// Measure takes the workloads in turn, in each of several rounds. It fails at a
-// wrong answer, and where something is broken. What could not be measured on this
-// machine is left out, and the table says why.
-func Measure(ctx context.Context, env *Env, workloads []Workload, rounds int) (*Table, error) {
-	t := &Table{Rounds: rounds}
-	all := make([][]Values, len(workloads))
-	for round := range rounds {
-		for i, w := range workloads {
-			begin := time.Now()
-			v, absent, err := w.round(ctx, round)
-			if err != nil {
-				return nil, fmt.Errorf("%s: %w", w.Name, err)
-			}
-			all[i] = append(all[i], v)
-			for _, a := range absent {
-				if a = w.Name + ": " + a; !slices.Contains(t.Absent, a) {
-					t.Absent = append(t.Absent, a)
-				}
-			}
-			env.Log("round %d of %d: %s, %v", round+1, rounds, w.Name, time.Since(begin).Round(100*time.Millisecond))
-		}
-	}
-	for i, w := range workloads {
-		t.add(w, all[i])
-	}
-	return t, nil
-}
-
-// round carries out the tasks from the first to the last, and in the next round
-// from the last to the first, so that none is always the one that comes after
-// another.
-func (w *Workload) round(ctx context.Context, round int) (all Values, absent []string, err error) {
-	tasks := slices.Clone(w.Tasks)
-	if round%2 == 1 {
-		slices.Reverse(tasks)
-	}
-	all = Values{}
-	for _, t := range tasks {
-		v, err := t.Run(ctx)
-		if ctx.Err() != nil {
-			return nil, nil, context.Cause(ctx)
-		}
-		if err = because(t.Name, err); err != nil && !excused(err) {
-			return nil, nil, err
-		}
-		if err != nil {
-			absent = append(absent, err.Error())
-		}
-		maps.Copy(all, v)
-	}
-	return all, absent, nil
-}
-
-func because(what string, err error) error {
-	if err == nil {
-		return nil
-	}
-	return fmt.Errorf("%s: %w", what, err)
-}
-
-// Table is the outcome of several rounds of several workloads. Its JSON form is
-// stable: fields are only ever added.
-type Table struct {
-	Rounds  int        `json:"rounds"`
-	About   []string   `json:"about"` // the machine, and what was measured
-	Figures []Figure   `json:"figures"`
-	Values  []Measured `json:"values"`
-	Absent  []string   `json:"not_measured,omitempty"` // what, and why
-}
-
-// Figure is what came out for a row.
-type Figure struct {
-	Workload string   `json:"workload"`
-	Figure   string   `json:"figure"`
-	Way      string   `json:"way"`
-	Unit     string   `json:"unit,omitempty"`
-	Aim      *float64 `json:"aim,omitempty"`
-	AtMost   bool     `json:"at_most,omitempty"`
-	Spread   *Spread  `json:"spread,omitempty"` // nil: it could not be measured
-	Reached  *bool    `json:"reached,omitempty"`
-}
-
-// Measured is a value over all rounds.
-type Measured struct {
-	Workload string `json:"workload"`
-	Name     string `json:"name"`
-	Unit     string `json:"unit"`
-	Spread
-}
-
-// Spread is the median of several rounds, and the least and the greatest.
-type Spread struct {
-	Median float64 `json:"median"`
-	Min    float64 `json:"min"`
-	Max    float64 `json:"max"`
-	Rounds int     `json:"rounds"`
-}
-
-func spreadOf(xs []float64) Spread {
-	xs = slices.Sorted(slices.Values(xs))
-	n := len(xs)
-	return Spread{Median: (xs[(n-1)/2] + xs[n/2]) / 2, Min: xs[0], Max: xs[n-1], Rounds: n}
-}
-
-func (t *Table) add(w Workload, rounds []Values) {
-	for _, row := range w.Rows {
-		t.Figures = append(t.Figures, row.over(w.Name, rounds))
-	}
-	byName := map[string][]float64{}
-	units := map[string]string{}
-	for _, v := range rounds {
-		for name, x := range v {
-			byName[name] = append(byName[name], x.Number)
-			units[name] = x.Unit
-		}
-	}
-	for _, name := range slices.Sorted(maps.Keys(byName)) {
-		t.Values = append(t.Values, Measured{Workload: w.Name, Name: name, Unit: units[name], Spread: spreadOf(byName[name])})
-	}
-}
-
-func (row Row) over(workload string, rounds []Values) Figure {
-	f := Figure{Workload: workload, Figure: row.Figure, Way: row.Way, Unit: row.Unit, AtMost: row.AtMost}
-	if row.Aim != 0 {
-		f.Aim = &row.Aim
-	}
-	var xs []float64
-	for _, v := range rounds {
-		if x, ok := row.Of(v); ok && !math.IsNaN(x) {
-			xs = append(xs, x)
-		}
-	}
-	if len(xs) == 0 {
-		return f
-	}
-	s := spreadOf(xs)
-	f.Spread = &s
-	if row.Aim != 0 {
-		reached := s.Median >= row.Aim
-		if row.AtMost {
-			reached = s.Median <= row.Aim
-		}
-		f.Reached = &reached
-	}
-	return f
+// report adds this round's value of a figure.
+func (r *round) report(figure string, w way, value float64, aim Aim) {
+	rowOf(&r.table.Figures, r.workload, figure, w.name, aim).add(value)
 }

@@ -21,11 +21,10 @@ type measured struct {
 
 func (r result) measured(t *testing.T) (m measured) {
 	t.Helper()
-	var all []measured
-	if err := json.Unmarshal([]byte(r.stdout), &all); err != nil || len(all) != 1 {
+	if err := json.Unmarshal([]byte(r.stdout), &m); err != nil {
 		t.Fatalf("%v\nstdout: %s\nstderr: %s", err, r.stdout, r.stderr)
 	}
-	return all[0]
+	return m
 }
 
 // loaded waits until a node has granted some more keys.

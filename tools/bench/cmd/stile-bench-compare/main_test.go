@@ -13,9 +13,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/stile-lock/stile/tools/bench/echo"
 	"github.com/stile-lock/stile/tools/bench/internal/fake"
-	"github.com/stile-lock/stile/tools/bench/proc"
 	"github.com/stile-lock/stile/tools/bench/workload"
 )
 
@@ -28,12 +26,6 @@ func TestMain(m *testing.M) {
 	switch args := os.Args[1:]; {
 	case slices.Contains(args, "--state-dir"):
 		beNode(args)
-	case args[0] == proc.EchoServer:
-		l, err := net.Listen("tcp", args[1])
-		if err != nil {
-			os.Exit(1)
-		}
-		echo.Serve(l)
 	default:
 		main()
 	}
@@ -79,9 +71,7 @@ func TestCompare(t *testing.T) {
 		t.Fatalf("status %d\n%s%s", status, out, log)
 	}
 	for _, want := range []string{
-		"median time from release to next grant", "≤ 1.25 ×", "processors",
-		"Not measured: no-redis-here: not on this machine", "the package is redis-server",
-		"Not measured: no-etcd-here",
+		"median time from release to next grant", "processors",
 	} {
 		if !strings.Contains(out, want) {
 			t.Errorf("no %q in\n%s", want, out)
@@ -92,16 +82,19 @@ func TestCompare(t *testing.T) {
 		t.Fatal(err)
 	}
 	var table workload.Table
-	if err := json.Unmarshal(content, &table); err != nil || table.Rounds != 2 || len(table.Figures) != 3 {
+	if err := json.Unmarshal(content, &table); err != nil || table.Rounds != 2 || len(table.Figures) != 6 {
 		t.Errorf("%v, %+v", err, table)
 	}
 }
 
-// TestWrongAnswerIsStatus1 is about both kinds of workloads: those that load as
-// `stile bench` does, and those that talk for themselves.
+// Workloads check answers in two places: in a load, and while they set up holders and waiters.
 func TestWrongAnswerIsStatus1(t *testing.T) {
-	for _, workload := range []string{"connections", "growth"} {
-		status, out, log := compare(t, "the grant of another key", workload, "--smoke", "--duration", "60s")
+	for workload, wrong := range map[string]string{
+		"connections": "the grant of another key",
+		"growth":      "the end of a wait that has none",
+		"herd":        "two holders",
+	} {
+		status, out, log := compare(t, wrong, workload, "--smoke", "--duration", "60s")
 		if status != 1 || out != "" || !strings.Contains(log, "wrong answer") {
 			t.Errorf("%s: status %d\n%s%s", workload, status, out, log)
 		}
@@ -113,7 +106,7 @@ func TestFlags(t *testing.T) {
 		args []string
 		says string
 	}{
-		{[]string{"no-such"}, `there is no workload "no-such", but uncontended, hand-over, herd, leases`},
+		{[]string{"no-such"}, `there is no workload "no-such"`},
 		{[]string{"--rounds", "0"}, "give 1 or more"},
 	} {
 		if status, out, log := compare(t, "", c.args...); status != 1 || out != "" || !strings.Contains(log, c.says) {
@@ -124,17 +117,5 @@ func TestFlags(t *testing.T) {
 	cmd.Env = append(os.Environ(), "BE_COMPARE=1")
 	if out, err := cmd.CombinedOutput(); err == nil || !strings.Contains(string(out), "build the node first") {
 		t.Errorf("%v: %s", err, out)
-	}
-}
-
-func TestSize(t *testing.T) {
-	p := program{Smoke: true, Held: 7}
-	want := workload.Smoke
-	want.Held = 7
-	if got := p.size(); got != want {
-		t.Errorf("%+v", got)
-	}
-	if got := (&program{}).size(); got != workload.Full {
-		t.Errorf("%+v", got)
 	}
 }

@@ -34,7 +34,7 @@ var Wrongs = []Wrong{
 		op: "A", spoil: func(f []string, _ string) string { return "A " + other(f[1]) + " " + f[2] + " 30" }},
 	{Name: "the release of another key", Says: "no request that it could answer",
 		op: "R", spoil: func(f []string, _ string) string { return "R " + other(f[1]) + " " + f[2] }},
-	{Name: "a key that nobody has", Says: "it names no key of ours",
+	{Name: "a key that nobody has", Says: "no request that it could answer",
 		op: "R", spoil: func(f []string, _ string) string { return "R door " + f[2] }},
 	{Name: "the release of another token", Says: "the release was of token",
 		op: "R", spoil: func(f []string, _ string) string { return "R " + f[1] + " 5" }},

@@ -1,63 +1,83 @@
 package cli
 
 import (
-	"context"
-	"errors"
+	"cmp"
+	"encoding/json"
+	"io"
+	"os"
 	"os/signal"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/tools/bench/load"
-	"github.com/stile-lock/stile/tools/bench/loadflags"
-	"github.com/stile-lock/stile/tools/bench/stile"
 )
 
 type benchCommand struct {
-	Driver string `enum:"client,raw,nonce" default:"client" help:"client: through the Go client, which finds the active node. raw: one connection as a core client speaks, to one address. nonce: that, with nonces."`
-	loadflags.Flags
+	Driver string `enum:"client,raw,nonce" default:"client" help:"client: through the Go client, which finds the active node. raw: the bare protocol, to one address. nonce: the same with nonces."`
+	load.Plan
+	JSON string `type:"path" placeholder:"FILE" help:"Also write the result as JSON. With -, write only JSON, to the standard output."`
 }
 
 // Help is shown by --help, and in the man page.
 func (*benchCommand) Help() string {
-	return `It takes and releases keys of its own names as fast as it can, or at --rate, and prints throughput and latency. A wrong answer, or a missing one, ends it. So does a server that is lost; --driver client looks for another one for --retry-for, and goes on. What was measured until then is printed, also after Ctrl+C, which gives back what is held, within 2s. Keys that others use are safe, but the servers are busy: do not run it beside work that matters.
+	return `It acquires and releases keys that start with stile-bench/, as fast as it can or at --rate, and prints throughput and latency. A wrong or missing answer ends the run. So does a lost server, unless --driver client finds another within --retry-for. After Ctrl+C it releases its locks and prints what it has measured. The load slows down other clients: do not run it in production.
 
 To compare with other servers, see tools/bench in the repository.`
 }
 
 func (k *benchCommand) Run(a *app) error {
-	secret, err := a.secret("--secret-file", a.SecretFile)
+	driver, err := k.driver(a)
 	if err != nil {
 		return err
-	}
-	cfg, err := a.tls()
-	if err != nil {
-		return err
-	}
-	var d load.Driver = stile.Client{Addr: a.Addrs, Secret: secret, TLS: cfg, RetryFor: a.retryFor(5 * time.Second)}
-	if k.Driver != "client" {
-		switch {
-		case strings.Contains(a.Addrs, ","):
-			return failed(ExitFailure, "--driver %s loads one server: give the address of the active node with --addrs; `stile status` tells which it is", k.Driver)
-		case cfg != nil:
-			return failed(ExitFailure, "--driver %s speaks no TLS: use --driver client", k.Driver)
-		}
-		d = stile.Raw{Addr: a.Addrs, Secret: secret, Nonces: k.Driver == "nonce"}
 	}
 	ctx, stop := signal.NotifyContext(a.ctx, syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
-	res, err := d.Run(ctx, k.Plan())
-	if res != nil { // also of a run that ended early
-		if writing := k.Write(a.Out, res); err == nil {
-			err = writing
+	res, err := driver.Run(ctx, k.Plan)
+	if res == nil {
+		return err
+	}
+	return cmp.Or(err, k.write(a.Out, res))
+}
+
+func (k *benchCommand) driver(a *app) (load.Driver, error) {
+	secret, err := a.secret("--secret-file", a.SecretFile)
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := a.tls()
+	switch {
+	case err != nil:
+		return nil, err
+	case k.Driver == "client":
+		options := []client.Option{client.RetryFor(a.retryFor(5 * time.Second))}
+		if secret != "" {
+			options = append(options, client.Secret(secret))
 		}
+		if cfg != nil {
+			options = append(options, client.TLS(cfg))
+		}
+		return load.Client{Addrs: a.Addrs, Options: options}, nil
+	case strings.Contains(a.Addrs, ","):
+		return nil, failed(ExitFailure, "--driver %s loads one server: give the address of the active node with --addrs; `stile status` tells which it is", k.Driver)
+	case cfg != nil:
+		return nil, failed(ExitFailure, "--driver %s speaks no TLS: use --driver client", k.Driver)
 	}
-	var stopped *load.StoppedError
-	if errors.As(err, &stopped) {
-		return failed(ExitFailure, "interrupted%s", stopped.Held())
+	return load.Raw{Addr: a.Addrs, Wire: load.Stile{Secret: secret, Nonces: k.Driver == "nonce"}}, nil
+}
+
+func (k *benchCommand) write(out io.Writer, res *load.Result) error {
+	if k.JSON == "-" {
+		return json.NewEncoder(out).Encode(res)
 	}
-	if errors.Is(err, context.Canceled) {
-		return failed(ExitFailure, "interrupted")
+	res.Print(out)
+	if k.JSON == "" {
+		return nil
 	}
-	return err
+	content, err := json.Marshal(res)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(k.JSON, content, 0o666)
 }

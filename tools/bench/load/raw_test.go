@@ -1,10 +1,9 @@
 package load_test
 
 import (
-	"context"
+	"cmp"
 	"errors"
 	"math"
-	"net"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -12,16 +11,15 @@ import (
 
 	"github.com/stile-lock/stile/tools/bench/internal/fake"
 	"github.com/stile-lock/stile/tools/bench/load"
-	"github.com/stile-lock/stile/tools/bench/stile"
 )
 
 // against runs a plan against a fake server, in the bubble's time.
 func against(t *testing.T, s *fake.Server, p load.Plan, nonces bool) (*load.Result, error) {
 	t.Helper()
-	w := load.Virtual(stile.Raw{Nonces: nonces}.Wires())
-	w.Dial = func(context.Context) (net.Conn, error) { return s.Dial(), nil }
+	load.Virtual(t, s.Dial)
 	defer s.Wait()
-	return load.RunWires(t.Context(), p, w)
+	p.Connections, p.Depth = cmp.Or(p.Connections, 1), cmp.Or(p.Depth, 1)
+	return load.Raw{Wire: load.Stile{Nonces: nonces}}.Run(t.Context(), p)
 }
 
 // TestWrongAnswers has servers that are wrong in the middle of the run, each in
@@ -32,7 +30,7 @@ func TestWrongAnswers(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := load.Plan{Keys: 1000, Duration: 5 * time.Second}
 				if c.OneKey {
-					p = load.Plan{Connections: 4, Depth: 2, Keys: 1, Shared: true, Hold: 10 * time.Millisecond, Duration: 5 * time.Second}
+					p = load.Plan{Connections: 4, Depth: 2, HotKeys: 1, Contended: 1, Hold: 10 * time.Millisecond, Duration: 5 * time.Second}
 				}
 				if c.Nonces {
 					p.Cancel = 0.5
@@ -82,7 +80,7 @@ func TestShorterLease(t *testing.T) {
 			}
 			return answer
 		}}
-		p := load.Plan{Connections: 4, Keys: 1, Shared: true, Duration: time.Second, Hold: 5 * time.Millisecond}
+		p := load.Plan{Connections: 4, HotKeys: 1, Contended: 1, Duration: time.Second, Hold: 5 * time.Millisecond}
 		if r, err := against(t, s, p, false); err != nil || r.Lost == 0 {
 			t.Errorf("%+v, %v", r, err)
 		}
@@ -97,12 +95,12 @@ func TestRightAnswers(t *testing.T) {
 	}{
 		{name: "pipelined", plan: load.Plan{Connections: 3, Depth: 16, Keys: 1000}},
 		{name: "with nonces", plan: load.Plan{Connections: 3, Depth: 16, Keys: 1000}, nonces: true},
-		{name: "one key", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1, Shared: true}},
-		{name: "Zipf, held", plan: load.Plan{Connections: 3, Depth: 8, Keys: 100, Skew: 1.1, Hold: 3 * time.Millisecond}},
+		{name: "one key", plan: load.Plan{Connections: 3, Depth: 8, HotKeys: 1, Contended: 1}},
+		{name: "held", plan: load.Plan{Connections: 3, Depth: 8, Keys: 100, Hold: 3 * time.Millisecond}},
 		{name: "waits given up", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1000, Contended: 0.5, HotKeys: 2, Cancel: 0.5, Hold: 5 * time.Millisecond}},
 		{name: "waits cancelled", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1000, Contended: 0.5, HotKeys: 2, Cancel: 0.5, Hold: 5 * time.Millisecond}, nonces: true},
 		{name: "open loop", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1000, Rate: 200}},
-		{name: "open loop, at random, shared, cancelled", plan: load.Plan{Connections: 3, Depth: 8, Keys: 3, Shared: true, Rate: 200, Poisson: true, Cancel: 0.5, Hold: 5 * time.Millisecond}, nonces: true},
+		{name: "open loop, contended, cancelled", plan: load.Plan{Connections: 3, Depth: 8, HotKeys: 1, Contended: 1, Rate: 200, Cancel: 0.5, Hold: 5 * time.Millisecond}, nonces: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -111,17 +109,14 @@ func TestRightAnswers(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
-				if r.Pairs < 100 || r.Acquire.Count < 100 || len(r.Series) != 10 {
-					t.Errorf("%d pairs, %d acquires, %d points", r.Pairs, r.Acquire.Count, len(r.Series))
+				if r.Pairs < 100 || r.Acquire.Count < 100 {
+					t.Errorf("%d pairs, %d acquires", r.Pairs, r.Acquire.Count)
 				}
 				if (r.Cancelled > 0) != (c.plan.Cancel > 0) {
 					t.Errorf("%d waits were given up", r.Cancelled)
 				}
 				if c.plan.Rate > 0 && c.plan.Cancel == 0 && math.Abs(float64(r.Acquire.Count)-c.plan.Rate) > 5 {
 					t.Errorf("%d acquires, %g were due", r.Acquire.Count, c.plan.Rate)
-				}
-				if (r.Corrected == nil) != (c.plan.Rate > 0) {
-					t.Errorf("corrected: %+v", r.Corrected)
 				}
 			})
 		})
@@ -131,7 +126,7 @@ func TestRightAnswers(t *testing.T) {
 // TestStall is about a server that does nothing for one of four seconds. In the
 // open loop a quarter of the requests were due then, and have waited for half
 // a second on average, whether there was room to send them or not. The closed
-// loop sees one slow request, until that is corrected.
+// loop sees one slow request.
 func TestStall(t *testing.T) {
 	run := func(p load.Plan) (r *load.Result, err error) {
 		synctest.Test(t, func(t *testing.T) {
@@ -164,19 +159,10 @@ func TestStall(t *testing.T) {
 		if r.Acquire.P50 > 1000 {
 			t.Errorf("p50 is %v µs", r.Acquire.P50)
 		}
-		// The plot shows the stall where it was: those due at its begin waited
-		// longest.
-		if early, late := r.Series[10].AcquireMax, r.Series[19].AcquireMax; early < 850_000 || late > 150_000 {
-			t.Errorf("of those due in the first tenth the longest wait was %v µs, of those in the last %v", early, late)
-		}
 	}
 	r, _ := run(load.Plan{Depth: 1})
 	if r.Acquire.P99 > 1000 || r.Release.P99 > 1000 || max(r.Acquire.Max, r.Release.Max) < 900_000 {
 		t.Errorf("closed loop: %+v, %+v", r.Acquire, r.Release)
-	}
-	// About a fifth of the corrected ones were not sent in the stall.
-	if c := r.Corrected; c.Count < r.Acquire.Count*6/5 || c.P50 > 1000 || c.P90 < 300_000 || c.P99 < 900_000 {
-		t.Errorf("closed loop, corrected: %+v", c)
 	}
 }
 
@@ -200,7 +186,7 @@ func TestOverdue(t *testing.T) {
 }
 
 func TestPercentiles(t *testing.T) {
-	d := load.NewDistribution()
+	d := load.NewHistogram()
 	for i := range 100_000 {
 		d.Add(time.Duration(i+1) * time.Microsecond)
 	}
@@ -209,7 +195,7 @@ func TestPercentiles(t *testing.T) {
 		name      string
 		got, want float64
 	}{
-		{"min", l.Min, 1}, {"mean", l.Mean, 50_000}, {"p50", l.P50, 50_000}, {"p75", l.P75, 75_000}, {"p90", l.P90, 90_000},
+		{"mean", l.Mean, 50_000}, {"p50", l.P50, 50_000}, {"p90", l.P90, 90_000},
 		{"p99", l.P99, 99_000}, {"p99.9", l.P999, 99_900}, {"p99.99", l.P9999, 99_990}, {"max", l.Max, 100_000},
 	} {
 		if math.Abs(p.got-p.want) > 0.001*p.want+0.001 {
@@ -221,37 +207,30 @@ func TestPercentiles(t *testing.T) {
 	}
 }
 
-func TestSpace(t *testing.T) {
-	s := load.NewSpace(40, 8, 'k')
-	seen := map[string]bool{}
-	for i := range 40 {
-		key := s.Key(i)
-		if len(key) != 8 || seen[key] || s.Index([]byte(key)) != i {
-			t.Errorf("key %d is %q, read as %d", i, key, s.Index([]byte(key)))
+func TestHandOver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := load.Plan{Connections: 5, Contended: 1, HotKeys: 1, Hold: 3 * time.Millisecond, Duration: time.Second}
+		r, err := against(t, &fake.Server{Service: time.Millisecond}, p, true)
+		if err != nil || r.HandOver.Count < 200 || math.Abs(r.HandOver.P50-1000) > 1 {
+			t.Errorf("%+v, %v: want the millisecond that a release takes", r, err)
 		}
-		seen[key] = true
-	}
-	for _, key := range []string{"", "kkkkkka", "kkkkkkaaa", "kkkkkkbj", "kkkkkkaA", "jkkkkkaa", "kkkkkka1"} {
-		if i := s.Index([]byte(key)); i != -1 {
-			t.Errorf("%q is read as key %d", key, i)
-		}
-	}
+	})
 }
 
 func TestPlanErrors(t *testing.T) {
 	for says, p := range map[string]load.Plan{
-		"-1 connections":            {Connections: -1},
-		"a depth of 5000":           {Depth: 5000},
-		"are too few for 100":       {Connections: 100, Keys: 99},
-		"a key length of 2":         {Keys: 5000, KeyLength: 2},
-		"a hold time of 30s":        {Hold: 30 * time.Second},
-		"a contended share of 2":    {Contended: 2},
-		"a cancelled share of -0.1": {Cancel: -0.1},
-		"a rate of -1":              {Rate: -1},
-		"need a rate":               {Poisson: true},
-		"a lease of 1.5ms":          {Lease: 1500 * time.Microsecond},
+		"--connections is -1": {Connections: -1},
+		"--depth is 5000":     {Depth: 5000},
+		"--keys is 99":        {Connections: 100, Keys: 99},
+		"--hold is 30s":       {Hold: 30 * time.Second},
+		"--contended is 2":    {Contended: 2},
+		"--hot-keys is -1":    {HotKeys: -1},
+		"--cancel is -0.1":    {Cancel: -0.1},
+		"--rate is NaN":       {Rate: math.NaN()},
+		"--lease is 30ns":     {Lease: 30},
 	} {
-		if _, err := p.Complete(); err == nil || !strings.Contains(err.Error(), says) {
+		p.Duration = time.Second
+		if _, err := against(t, &fake.Server{}, p, false); err == nil || !strings.Contains(err.Error(), says) {
 			t.Errorf("the error is %v, want one that says %q", err, says)
 		}
 	}

@@ -1,5 +1,0 @@
-//go:build !race
-
-package echo_test
-
-const raceEnabled = false
