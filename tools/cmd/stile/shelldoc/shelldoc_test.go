@@ -78,7 +78,7 @@ func TestCompletionsAreWhole(t *testing.T) {
 			if sh == "zsh" && !strings.HasPrefix(text, "#compdef stile\n") {
 				t.Error("zsh would not find it")
 			}
-			if strings.Count(text, "'")%2 != 0 {
+			if (strings.Count(text, "'")-strings.Count(text, `\'`))%2 != 0 {
 				t.Error("a quote is left open")
 			}
 			if _, err := exec.LookPath(sh); err != nil {
