@@ -32,7 +32,7 @@ ROUNDS   ?= 200
 MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 
 # The modules that a release has (RELEASING.md).
-RELEASED   := protocol features client server conformance tools
+RELEASED   := protocol features client client/stilecron server conformance tools
 GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
 	$(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
 IMAGE      ?= stile

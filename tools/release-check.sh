@@ -84,3 +84,6 @@ for at in "$version" "$later"; do
   go run . | tee "$dir/said"
   grep -qx 'wrote order-42 with token [1-9][0-9]*' "$dir/said"
 done
+
+go get "github.com/stile-lock/stile/client/stilecron@$version"
+go build github.com/stile-lock/stile/client/stilecron

@@ -1,0 +1,17 @@
+// Package stilecron lets several [gocron] schedulers share their jobs, so that
+// each run happens on one machine.
+//
+// With a [Locker], the schedulers compete for each run:
+//
+//	gocron.NewScheduler(gocron.WithDistributedLocker(stilecron.NewLocker(locks, "cron/", 30*time.Second)))
+//
+// With an [Elector], one scheduler runs all jobs until it stops or fails:
+//
+//	elector := stilecron.NewElector(locks, "cron/leader")
+//	defer elector.Close()
+//	gocron.NewScheduler(gocron.WithDistributedElector(elector))
+//
+// gocron gives a job no fencing token, and does not stop a job whose lock is
+// lost. A job that needs either calls [client.Client.Once] or
+// [client.Client.Do] itself.
+package stilecron

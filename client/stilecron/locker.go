@@ -1,0 +1,110 @@
+package stilecron
+
+import (
+	"context"
+	"crypto/sha256"
+	"errors"
+	"fmt"
+	"net/url"
+	"time"
+
+	"github.com/go-co-op/gocron/v2"
+
+	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/protocol"
+)
+
+// ErrLocked means that another scheduler runs the job, or has just run it. A
+// [gocron.AfterLockError] listener should report all other errors.
+var ErrLocked = errors.New("stilecron: the job is locked")
+
+// retryPause separates the attempts of a Lock while no server decides.
+const retryPause = 50 * time.Millisecond
+
+// Locker is a [gocron.Locker]. It renews the lease while a job runs, however
+// long that takes.
+type Locker struct {
+	locks   *client.Client
+	prefix  string
+	atLeast time.Duration
+	opts    []client.AcquireOption
+}
+
+// NewLocker returns a Locker whose keys are prefix and the name of the job.
+// Give each job its own name with [gocron.WithName].
+//
+// A job stays locked for atLeast from its start, even if it ends sooner, so
+// that a scheduler whose clock is late does not repeat the run. Half the
+// shortest interval of the jobs is a good value. With 0, the Locker only keeps
+// runs from overlapping.
+//
+// [client.Lease] among opts sets how long the lock outlives a crashed machine.
+func NewLocker(locks *client.Client, prefix string, atLeast time.Duration, opts ...client.AcquireOption) *Locker {
+	return &Locker{locks: locks, prefix: prefix, atLeast: atLeast, opts: opts}
+}
+
+// Lock locks a job without queueing. It returns [ErrLocked], or an error of
+// [client.Client.TryAcquire]. While no server decides, it retries for half of
+// atLeast, so that a failover does not make every scheduler skip the run.
+func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
+	giveUp := time.Now().Add(l.atLeast / 2)
+	for {
+		lock, err := l.locks.TryAcquire(ctx, l.key(job), l.opts...)
+		switch {
+		case err == nil:
+			return startRun(lock, l.atLeast), nil
+		case unserved(err) && time.Now().Before(giveUp):
+			time.Sleep(retryPause)
+		case errors.Is(err, client.ErrTimeout) && !unserved(err):
+			return nil, ErrLocked
+		default:
+			return nil, err
+		}
+	}
+}
+
+// key maps any name to a key: names may have spaces, and be of any length.
+func (l *Locker) key(job string) string {
+	if key := l.prefix + url.PathEscape(job); len(key) <= protocol.MaxKey {
+		return key
+	}
+	return fmt.Sprintf("%s%x", l.prefix, sha256.Sum256([]byte(job)))
+}
+
+func unserved(err error) bool {
+	e, ok := errors.AsType[*client.Error](err)
+	return ok && e.Unserved || errors.Is(err, client.ErrNoConnection) || errors.Is(err, client.ErrNoActive)
+}
+
+// run is the lock of one run of a job.
+type run struct {
+	lock        *client.Lock
+	lockedUntil time.Time
+	stopRenewal func()
+}
+
+func startRun(lock *client.Lock, atLeast time.Duration) *run {
+	// The job's context ends at a shutdown, while the job may still be running.
+	ctx, cancel := context.WithCancel(context.Background())
+	stopped := make(chan struct{})
+	go func() {
+		defer close(stopped)
+		lock.Renew(ctx)
+	}()
+	return &run{lock: lock, lockedUntil: time.Now().Add(atLeast), stopRenewal: func() {
+		cancel()
+		<-stopped
+	}}
+}
+
+// Unlock releases the lock, or leaves that to the server if the run was short.
+func (r *run) Unlock(ctx context.Context) error {
+	r.stopRenewal()
+	if rest := time.Until(r.lockedUntil); rest >= time.Millisecond {
+		// Without a server, a keep would hold up the scheduler for the whole lease.
+		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+		defer cancel()
+		return r.lock.Keep(ctx, rest)
+	}
+	return r.lock.Release(ctx)
+}
