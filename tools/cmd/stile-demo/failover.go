@@ -15,8 +15,8 @@ import (
 
 // failover kills the active under load and brings it back.
 func failover(ctx context.Context, ns *rig.Cluster) error {
-	say("5. The active dies", "Five clients take and release locks all the time. The active node is killed (kill -9)",
-		"and started again. Not one call may fail, and tokens must rise on every key.")
+	say("5. The active node dies", "Five clients take and release locks all the time. The active node is killed (kill -9)",
+		"and started again. No call may fail, and tokens must rise on every key.")
 	var (
 		stopped atomic.Bool
 		done    atomic.Int64
@@ -40,7 +40,7 @@ func failover(ctx context.Context, ns *rig.Cluster) error {
 	}
 	count := func() {
 		time.Sleep(500 * time.Millisecond)
-		step("%d grants by now, no call has failed", done.Load())
+		step("%d grants so far, no call has failed", done.Load())
 	}
 	count()
 	step("kill -9 of node 1")

@@ -102,7 +102,7 @@ func demo(ctx context.Context, stiled string) error {
 
 // turns lets three clients take turns on one key.
 func turns(ctx context.Context, addrs string) error {
-	say("2. Turns", "Three clients want the key \"printer\", twice each. One holds it at a time,",
+	say("2. A fair queue", "Three clients want the key \"printer\", twice each. One holds it at a time,",
 		"in the order of arrival, and each grant has a greater token than the last.")
 	var (
 		mu      sync.Mutex
@@ -111,7 +111,7 @@ func turns(ctx context.Context, addrs string) error {
 		wg      sync.WaitGroup
 		failed  = make(chan error, 3)
 	)
-	for _, name := range []string{"ann", "bob", "cho"} {
+	for _, name := range []string{"Ann", "Bob", "Cid"} {
 		c, err := client.Dial(ctx, addrs, client.Name(name))
 		if err != nil {
 			return err
@@ -180,7 +180,7 @@ func death(ctx context.Context, c *client.Client, addrs string) error {
 	if err != nil {
 		return err
 	}
-	step("%.1f s later the next in line has it, with token %d", time.Since(killed).Seconds(), lock.Token())
+	step("%.1f s later the next waiter holds it, with token %d", time.Since(killed).Seconds(), lock.Token())
 	return lock.Release(ctx)
 }
 
@@ -213,11 +213,11 @@ func staleWrite(ctx context.Context, c *client.Client) error {
 	if err != nil {
 		return err
 	}
-	step("its lease has ended: another one has the key, with token %d", other.Token())
-	if err := store.write(ctx, other, "written by the other one"); err != nil {
+	step("its lease has ended: another client holds the key, with token %d", other.Token())
+	if err := store.write(ctx, other, "written by the new holder"); err != nil {
 		return err
 	}
-	step("the other one writes: accepted")
+	step("the new holder writes: accepted")
 	err = store.write(ctx, sleeper, "written by the sleeper")
 	if !errors.Is(err, fence.ErrStale) {
 		return fmt.Errorf("the sleeper's write should have been refused as stale, but: %v", err)

@@ -133,7 +133,7 @@ func TestLockNotObtained(t *testing.T) {
 		{[]string{"--wait", "300ms"}, 121, 300 * time.Millisecond, 5 * time.Second},
 	} {
 		r := run(t, n.env(), append(append([]string{"lock", "k"}, test.args...), "--", "touch", started)...)
-		r.want(t, test.status, "was not obtained")
+		r.want(t, test.status, "was not acquired")
 		if r.took < test.from || r.took > test.to {
 			t.Errorf("%v took %v", test.args, r.took)
 		}
@@ -284,7 +284,7 @@ func TestReleaseEndsWithTheLease(t *testing.T) {
 	if late := time.Since(last); late > lease+time.Second {
 		t.Errorf("it took %v", late)
 	}
-	p.result().want(t, 3, "no server could be told")
+	p.result().want(t, 3, "the release reached no server")
 	signalTo(t, n.cmd.Process.Pid, syscall.SIGCONT)
 	within(t, 10*time.Second, "nothing is held", func() bool { h, _, _ := n.count(t); return h == 0 })
 
@@ -303,7 +303,7 @@ func TestReleaseEndsWithTheLease(t *testing.T) {
 }
 
 // Whoever stops a job sends the signal to all of its processes, in some order
-// and at some moment: the lock is given back all the same, and the status is
+// and at some moment: the lock is released all the same, and the status is
 // that of the command.
 func TestSignalsWhileItEnds(t *testing.T) {
 	n := startNode(t)
@@ -359,7 +359,7 @@ func TestGuardWhenStileIsStopped(t *testing.T) {
 		t.Error("killed without a SIGTERM")
 	}
 	signalTo(t, p.cmd.Process.Pid, syscall.SIGCONT)
-	p.end(t, 10*time.Second).result().want(t, 123, "the stile process stands still", "was lost while the command ran")
+	p.end(t, 10*time.Second).result().want(t, 123, "the stile process is not responding", "was lost while the command ran")
 	// It had ended long before stile went on.
 	if said := p.stderr(); strings.Contains(said, "is killed") {
 		t.Errorf("%s", said)

@@ -67,7 +67,7 @@ func TestScripts(t *testing.T) {
 	run(t, n.env(), "release", "k").want(t, 125, "--token")
 	run(t, n.env(), "release", "k", "--token", "007").want(t, 123, "not held")
 	for _, none := range []string{"0", "0x10", "1_0", "1.5", "-1", "", "18446744073709551616"} {
-		run(t, n.env(), "release", "k", "--token="+none).want(t, 125, "no token", none)
+		run(t, n.env(), "release", "k", "--token="+none).want(t, 125, "not a token", none)
 		run(t, append(n.env(), "STILE_TOKEN="+none), "keep", "k").want(t, 125, "oken")
 	}
 	r := run(t, append(n.env(), "STILE_TOKEN="+token), "release", "k", "--json")
@@ -177,7 +177,7 @@ func TestNoMajority(t *testing.T) {
 		{"keep", "k", "--token", token, "--lease", "3s"}, {"release", "k", "--token", token},
 	} {
 		r := run(t, c.env(), args...)
-		if r.want(t, 122, "`stile status` tells what the nodes wait for"); strings.Contains(r.stderr, "Is a node running") {
+		if r.want(t, 122, "`stile status` shows what the nodes are waiting for"); strings.Contains(r.stderr, "Is a node running") {
 			t.Errorf("%q: %s", args, r.stderr)
 		}
 	}
@@ -496,7 +496,7 @@ func TestTLS(t *testing.T) {
 		})
 	}
 	run(t, base, "status", "--tls-cert", mine).want(t, 125, "--tls-key")
-	run(t, base, "acquire", "k", "--tls-ca", mineKey).want(t, 125, "no certificate is in it")
+	run(t, base, "acquire", "k", "--tls-ca", mineKey).want(t, 125, "the file contains no certificate")
 	run(t, base, "acquire", "k", "--tls-ca", "/does/not/exist").want(t, 125, "/does/not/exist")
 	// TLS to a port without it, and none to one with it.
 	plain := startNode(t, "--secret-file", secret)
@@ -550,18 +550,18 @@ func TestUsage(t *testing.T) {
 		{[]string{"completion", "bash"}, 0, "complete -F _stile stile"},
 		{[]string{"top"}, 125, "needs a terminal"},
 		{[]string{"acquire", "k", "--lease", "0s"}, 125, "--lease"},
-		{[]string{"acquire", "k", "--wait", "0s"}, 125, "--no-wait to obtain KEY at once or fail, or leave --wait out"},
+		{[]string{"acquire", "k", "--wait", "0s"}, 125, "--no-wait to acquire KEY at once or fail, or leave --wait out"},
 		{[]string{"lock", "k", "-w", "0", "--", "true"}, 125, "--wait"},
 		{[]string{"acquire", "k", "--wait=-1s"}, 125, "--no-wait"},
-		{[]string{"acquire", "k", "--wait", "-1s"}, 125, "--wait: -1s is below 0: give a duration like 10s"},
-		{[]string{"acquire", "k", "-w", "-1s"}, 125, "-1s is below 0: give a duration like 10s"},
+		{[]string{"acquire", "k", "--wait", "-1s"}, 125, "--wait: -1s is negative: give a duration like 10s"},
+		{[]string{"acquire", "k", "-w", "-1s"}, 125, "-1s is negative: give a duration like 10s"},
 		{[]string{"acquire", "k", "--wait", "--no-wait"}, 125, "--wait: expected duration value"},
 		{[]string{"acquire", "k", "--wait", "1s", "--no-wait"}, 125, "exclude"},
 		{[]string{"lock", "--lease", "10", "k", "true"}, 125, `--lease: "10" has no unit: write 10s for seconds`},
 		{[]string{"lock", "-w", "5", "k", "true"}, 125, `--wait: "5" has no unit: write 5s for seconds`},
-		{[]string{"acquire", "k", "--retry-for", "soon"}, 125, `--retry-for: "soon" is no duration: that is a number with a unit, like 500ms, 10s`},
-		{[]string{"bench", "--hold="}, 125, `"" is no duration`},
-		{[]string{"top", "--every", "1.5"}, 125, `"1.5" is no duration`},
+		{[]string{"acquire", "k", "--retry-for", "soon"}, 125, `--retry-for: "soon" is not a duration: give a number with a unit, like 500ms, 10s`},
+		{[]string{"bench", "--hold="}, 125, `"" is not a duration`},
+		{[]string{"top", "--every", "1.5"}, 125, `"1.5" is not a duration`},
 		{[]string{"keys", "--limit", "0"}, 125, "--limit"},
 		{[]string{"__start", "3", "4", "", "/bin/true", "true"}, 1, ""},
 		{[]string{"__start"}, 125, "stile lock"},

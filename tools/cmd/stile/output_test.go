@@ -91,7 +91,7 @@ func TestTokenForNobody(t *testing.T) {
 			t.Fatal(err)
 		}
 		r.Close()
-		if status, said := to(t, w, n.env(), strings.Fields(args)...); status != 125 || !strings.Contains(said, "the lock was given back") {
+		if status, said := to(t, w, n.env(), strings.Fields(args)...); status != 125 || !strings.Contains(said, "the lock was released") {
 			t.Errorf("%s into a pipe that nobody reads: %d, %q", args, status, said)
 		}
 		w.Close()

@@ -110,7 +110,7 @@ func TestLeftoverOfAnotherUser(t *testing.T) {
 	p = beginAs(t, nobody, n.env(), "lock", "k", "--lease", "1s", "-c", fmt.Sprintf(`%s %s 'echo $$ >>%s; exec sleep 1000 >/dev/null 2>&1'; true`, sudo, asRoot, file))
 	pid = pids(t, file, 2)[1]
 	n.stop(t)
-	p.end(t, 20*time.Second).result().want(t, 123, "they go on WITHOUT the lock")
+	p.end(t, 20*time.Second).result().want(t, 123, "they keep running WITHOUT the lock")
 	if !alive(pid) {
 		t.Error("the process of root has ended")
 	}

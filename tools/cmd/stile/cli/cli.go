@@ -55,11 +55,11 @@ type Streams struct {
 // from it.
 type CLI struct {
 	Lock    lockCommand    `cmd:"" help:"Run a command while holding KEY, like flock(1) across machines."`
-	Once    onceCommand    `cmd:"" help:"Run a command on one of many machines in each period, as from the cron of all."`
-	Lead    leadCommand    `cmd:"" help:"Run a command whenever this machine is the leader, and no other is."`
-	Acquire acquireCommand `cmd:"" help:"Take KEY and print the token. It is held until release, or the end of the lease."`
+	Once    onceCommand    `cmd:"" help:"Run a command once per period, on one of many machines."`
+	Lead    leadCommand    `cmd:"" help:"Run a command while this machine is the leader."`
+	Acquire acquireCommand `cmd:"" help:"Acquire KEY and print the token. The lock lasts until its release or the end of its lease."`
 	Keep    keepCommand    `cmd:"" help:"Renew the lease of KEY."`
-	Release releaseCommand `cmd:"" help:"Give KEY back."`
+	Release releaseCommand `cmd:"" help:"Release KEY."`
 
 	Status statusCommand `cmd:"" help:"Show each node's role with the reason, and all problems."`
 	Keys   keysCommand   `cmd:"" help:"Show held keys, their holders and their waiters."`
@@ -76,18 +76,18 @@ type CLI struct {
 // Globals are the flags of every command.
 type Globals struct {
 	Addrs    string         `default:"127.0.0.1:5625" env:"STILE_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The servers (${default})."`
-	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long an acquire looks for a server that serves before it gives up (30s, longer than a node needs to restart; of bench 5s)."`
+	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long an acquire looks for the active node (30s, which outlasts a restart; 5s for bench)."`
 	Name     string         `env:"STILE_NAME" placeholder:"NAME" group:"Servers" help:"How this client appears to operators: 1 to 64 bytes without spaces (stile@HOST:PID)."`
 	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, break and top (${default})."`
 
 	SecretFile      string `env:"STILE_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret that the servers ask for."`
-	AdminSecretFile string `env:"STILE_ADMIN_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret of the admin servers (that of --secret-file)."`
-	TLS             bool   `env:"STILE_TLS" group:"Security" help:"Speak TLS, with the authorities that this machine trusts. The next ones imply it."`
+	AdminSecretFile string `env:"STILE_ADMIN_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret of the admin servers (default: --secret-file)."`
+	TLS             bool   `env:"STILE_TLS" group:"Security" help:"Use TLS, with this machine's trusted authorities. The other --tls flags imply it."`
 	TLSCA           string `name:"tls-ca" env:"STILE_TLS_CA" placeholder:"FILE" group:"Security" help:"PEM file with the authorities that server certificates must come from."`
-	TLSCert         string `env:"STILE_TLS_CERT" placeholder:"FILE" group:"Security" help:"PEM file with the certificate that this client shows. Needs --tls-key."`
-	TLSKey          string `env:"STILE_TLS_KEY" placeholder:"FILE" group:"Security" help:"PEM file with its private key."`
+	TLSCert         string `env:"STILE_TLS_CERT" placeholder:"FILE" group:"Security" help:"PEM file with this client's certificate. Needs --tls-key."`
+	TLSKey          string `env:"STILE_TLS_KEY" placeholder:"FILE" group:"Security" help:"PEM file with the private key of --tls-cert."`
 
-	Verbose bool             `short:"v" help:"Tell what goes on with the connections."`
+	Verbose bool             `short:"v" help:"Log connection events."`
 	Version kong.VersionFlag `help:"Print the version and exit."`
 }
 
@@ -122,9 +122,9 @@ func failed(status int, format string, args ...any) error {
 
 const description = `The command line of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens.
 
-STILE_ADDRS names the servers, STILE_ADMIN_ADDRS their admin addresses; every setting of this kind is a flag, too, and the flag wins.
+STILE_ADDRS names the servers, STILE_ADMIN_ADDRS their admin addresses. Each variable has a flag, which overrides it.
 
-Exit statuses of all commands: 121 not obtained in time, 122 no server, 123 the lock is not held or was lost, 125 anything else that stile could not do, such as wrong usage, a secret or a certificate that is refused.`
+Exit statuses of all commands: 121 the lock was busy, 122 no server, 123 the lock is not held or was lost, 125 any other failure of stile, such as wrong usage or a refused secret or certificate.`
 
 // New makes the parser of the command line.
 func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
@@ -156,7 +156,7 @@ func duration(ctx *kong.DecodeContext, target reflect.Value) error {
 	if next := ctx.Scan.Peek(); next.InferredType().IsAny(kong.FlagToken, kong.ShortFlagToken) {
 		text := fmt.Sprint(next.Value)
 		if _, err := time.ParseDuration(text); err == nil {
-			return fmt.Errorf("%s is below 0: give a duration like 10s", text)
+			return fmt.Errorf("%s is negative: give a duration like 10s", text)
 		}
 	}
 	t, err := ctx.Scan.PopValue("duration")
@@ -169,7 +169,7 @@ func duration(ctx *kong.DecodeContext, target reflect.Value) error {
 		if text != "" && strings.Trim(text, "0123456789") == "" {
 			return fmt.Errorf("%q has no unit: write %ss for seconds, or ms, m and h", text, text)
 		}
-		return fmt.Errorf("%q is no duration: that is a number with a unit, like 500ms, 10s, 1m30s or 1h", text)
+		return fmt.Errorf("%q is not a duration: give a number with a unit, like 500ms, 10s, 1m30s or 1h", text)
 	}
 	target.SetInt(int64(d))
 	return nil
@@ -184,7 +184,7 @@ func token(ctx *kong.DecodeContext, target reflect.Value) error {
 	text := fmt.Sprint(t.Value)
 	n, err := strconv.ParseUint(text, 10, 64)
 	if err != nil || n == 0 {
-		return fmt.Errorf("%q is no token: that is a whole number from 1 on, as acquire and keys print it", text)
+		return fmt.Errorf("%q is not a token: give the positive whole number that acquire or keys printed", text)
 	}
 	target.SetUint(n)
 	return nil
@@ -268,7 +268,7 @@ func explain(err error) (status int, text string) {
 	var ofServer *client.ServerError
 	switch {
 	case errors.Is(err, client.ErrTimeout) && errors.As(err, &ofClient) && ofClient.Unserved:
-		return noServer(worded(ofClient, "no server served in time"), ofClient)
+		return noServer(worded(ofClient, "no active node answered in time"), ofClient)
 	case errors.Is(err, client.ErrTimeout):
 		return ExitNotObtained, text
 	case (errors.Is(err, client.ErrNoConnection) || errors.Is(err, client.ErrUndelivered)) && errors.As(err, &ofClient):
@@ -280,7 +280,7 @@ func explain(err error) (status int, text string) {
 	case errors.Is(err, client.ErrNotHeld) && errors.As(err, &ofClient):
 		text := worded(ofClient, "not held under this token (any more): the lease has ended, the lock was released or broken, or key and token do not belong together")
 		if ofClient.Op == "release" && ofClient.Outcome == client.MayHaveHappened {
-			text += "\nWhich of these, nobody can say: an earlier try of this command may have released it, with its answer lost."
+			text += "\nThis command may have released it: the answer to an earlier attempt was lost."
 		}
 		return ExitLost, text
 	case errors.As(err, &ofServer) && ofServer.Code == protocol.CodeUnauthorized:
@@ -289,7 +289,7 @@ func explain(err error) (status int, text string) {
 	return ExitFailure, text
 }
 
-const waitsHint = "`stile status` tells what the nodes wait for"
+const waitsHint = "`stile status` shows what the nodes are waiting for"
 
 const secretHint = "The servers ask for a secret: give the right one with --secret-file or STILE_SECRET_FILE."
 
@@ -314,19 +314,19 @@ func noServer(text string, e *client.Error) (int, string) {
 		case errors.As(a.Err, &refused) && refused.Code == protocol.CodeUnauthorized:
 			return ExitFailure, text + "\n" + secretHint
 		case errors.As(a.Err, &refused) && refused.Code == protocol.CodeBadRequest: // and a hello is none
-			return ExitFailure, text + "\nTo servers that speak TLS, --tls or --tls-ca is needed."
+			return ExitFailure, text + "\nIf the servers use TLS, give --tls or --tls-ca."
 		case errors.As(a.Err, &certificate):
 			return ExitFailure, text + "\n" + certificateHint(certificate, "the servers' certificates", "--addrs")
 		case errors.As(a.Err, &notTLS):
 			return ExitFailure, text + "\nThe servers do not speak TLS: leave out --tls and --tls-ca, or use the address where they do."
 		case errors.As(a.Err, &op) && op.Op == "remote error": // an alert of TLS
-			return ExitFailure, text + "\nThe servers refuse this client: give a certificate that they take with --tls-cert and --tls-key."
+			return ExitFailure, text + "\nThe servers refuse this client: give a certificate that they accept with --tls-cert and --tls-key."
 		}
 	}
 	if slices.ContainsFunc(e.Addrs, isThere) {
 		return ExitNoServer, text + "\n" + waitsHint + "."
 	}
-	return ExitNoServer, text + "\nIs a node running (stiled), and are --addrs or STILE_ADDRS right? One that asks for TLS needs --tls or --tls-ca."
+	return ExitNoServer, text + "\nIs a node running (stiled), and are --addrs or STILE_ADDRS right? If it uses TLS, give --tls or --tls-ca."
 }
 
 // isThere reports whether a server takes this client, and so has only not served
@@ -344,7 +344,7 @@ func certificateHint(e *tls.CertificateVerificationError, whose, flag string) st
 		case time.Now().Before(invalid.Cert.NotBefore):
 			return "The certificate is not valid yet." + clock
 		case invalid.Cert.IsCA:
-			return "An authority's certificate has expired: the nodes need certificates of its successor, which --tls-ca must have." + clock
+			return "An authority's certificate has expired: the nodes need certificates from a new authority, and --tls-ca must contain it." + clock
 		}
 		return "The certificate has expired: renew it on the node, which reloads it by itself." + clock
 	}

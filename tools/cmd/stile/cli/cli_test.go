@@ -38,7 +38,7 @@ func TestExplain(t *testing.T) {
 		say    string
 	}{
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrTimeout}, 121, "not granted"},
-		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrTimeout, Unserved: true, Addrs: addrs}, 122, `acquire "k": no server served in time (a:1: refused)`},
+		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrTimeout, Unserved: true, Addrs: addrs}, 122, `acquire "k": no active node answered in time (a:1: refused)`},
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrTimeout, Unserved: true, Addrs: unknown}, 125, "--tls-ca"},
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrNoConnection, Addrs: overTLS}, 125, "--tls-ca"},
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrNoConnection, Addrs: addrs}, 122, "--addrs"},
@@ -53,7 +53,7 @@ func TestExplain(t *testing.T) {
 		{&client.Error{Op: "acquire", Key: "k", Err: client.ErrNoConnection, Addrs: early}, 125, "not valid yet"},
 		{&client.Error{Op: "release", Key: "k", Err: client.ErrUndelivered, Addrs: addrs}, 122, "it may have happened"},
 		{&client.Error{Op: "release", Key: "k", Err: client.ErrNotHeld, Outcome: client.DidNotHappen}, 123, `release "k": not held under this token (any more): the lease has ended`},
-		{&client.Error{Op: "release", Key: "k", Err: client.ErrNotHeld, Outcome: client.MayHaveHappened}, 123, "an earlier try"},
+		{&client.Error{Op: "release", Key: "k", Err: client.ErrNotHeld, Outcome: client.MayHaveHappened}, 123, "an earlier attempt"},
 		{&client.Error{Op: "keep", Key: "k", Err: client.ErrLeaseLost}, 123, "lost"},
 		{&client.Error{Op: "acquire", Key: "?", Err: client.ErrBadKey}, 125, "1 to 255 bytes"},
 		{unauthorized, 125, "--secret-file"},

@@ -12,13 +12,13 @@ type completionCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*completionCommand) Help() string {
-	return `For the shells that are started from now on:
+	return `To install the completions for new shells:
 
     bash: stile completion bash > ~/.local/share/bash-completion/completions/stile
     zsh:  stile completion zsh > a directory of $fpath, as _stile
     fish: stile completion fish > ~/.config/fish/completions/stile.fish
 
-For this one, in bash: source <(stile completion bash)`
+To load them into a running bash: source <(stile completion bash)`
 }
 
 func (k *completionCommand) Run(a *app) error {
@@ -37,18 +37,18 @@ func (manCommand) Run(a *app) error {
 		Summary: "run commands under a lock, and operate Stile",
 		More: []shelldoc.Part{
 			{Title: "EXIT STATUS", Items: []shelldoc.Item{
-				{Name: "0", Text: "Done. For lock and once: the command ended with 0. once: or another machine has run it."},
+				{Name: "0", Text: "Success. lock, once: the command exited with 0. once also exits with 0 if another machine has run it."},
 				{Name: "1", Text: "status: something is wrong with the cluster. break: done, but not yet known to the standbys."},
-				{Name: "121", Text: "Not obtained in time: others have the key. Another number with lock --conflict-exit-code."},
-				{Name: "122", Text: "No server answered, or none serves."},
+				{Name: "121", Text: "The lock was busy. lock --conflict-exit-code sets another status."},
+				{Name: "122", Text: "No server answered, or none is active."},
 				{Name: "123", Text: "The lock is not held (any more), or was lost while the command ran."},
 				{Name: "124", Text: "lock, once: the command was ended by --max-hold."},
-				{Name: "125", Text: "Anything else that stile could not do: wrong usage, a file that can't be read, output that can't be written, a secret or a certificate that is refused, by either side."},
+				{Name: "125", Text: "Any other failure of stile: wrong usage, an unreadable file, unwritable output, or a secret or certificate that either side refuses."},
 				{Name: "126, 127", Text: "lock, once, lead: the command can't be started, or was not found."},
 				{Name: "128+N", Text: "lock, once, lead: signal N ended the command, or the wait for the key."},
 			}},
 			{Title: "FILES", Items: []shelldoc.Item{
-				{Name: "Secret files", Text: "One line without spaces. Let nobody else read them: chmod 600."},
+				{Name: "Secret files", Text: "One line without spaces. Keep them private: chmod 600."},
 			}},
 			{Title: "SEE ALSO", Text: "stiled(1), flock(1)"},
 		},

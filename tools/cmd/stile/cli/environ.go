@@ -81,7 +81,7 @@ func didYouMean(name string, known []string) string {
 		}
 	}
 	if best == "" {
-		return ": unset it; stile --help and stiled --help name those there are"
+		return ": unset it; stile --help and stiled --help list all variables"
 	}
 	return fmt.Sprintf(": did you mean %s?", best)
 }

@@ -21,14 +21,14 @@ import (
 
 // waiting is how lock and acquire wait.
 type waiting struct {
-	Wait   *time.Duration `short:"w" placeholder:"DURATION" help:"Wait this long at most, like 10s. Without it: without limit."`
-	NoWait bool           `short:"n" help:"Do not wait at all: obtain KEY at once, or fail."`
+	Wait   *time.Duration `short:"w" placeholder:"DURATION" help:"Wait at most this long, like 10s. Default: no limit."`
+	NoWait bool           `short:"n" help:"Don't wait: acquire KEY at once, or fail."`
 }
 
 // sharing is whom they let hold the key at the same time.
 type sharing struct {
-	Share  *int `placeholder:"N" help:"Let up to N hold KEY at the same time, like the permits of a semaphore. All give the same N."`
-	Shared bool `help:"Let all others with --shared hold KEY at the same time, as readers. Without it: as the writer."`
+	Share  *int `placeholder:"N" help:"Let up to N clients hold KEY at the same time, as a semaphore. All clients should give the same N."`
+	Shared bool `help:"Hold KEY as a reader, together with other readers. A client without --shared is a writer."`
 }
 
 func (s *sharing) check() error {
@@ -36,7 +36,7 @@ func (s *sharing) check() error {
 	case s.Share != nil && s.Shared:
 		return failed(ExitFailure, "--share and --shared exclude each other: give one of them")
 	case s.Share != nil && (*s.Share < 1 || *s.Share > protocol.MaxShare):
-		return failed(ExitFailure, "--share %d: it is 1 to %d, or --shared for any number", *s.Share, protocol.MaxShare)
+		return failed(ExitFailure, "--share %d: give 1 to %d, or --shared for any number", *s.Share, protocol.MaxShare)
 	}
 	return nil
 }
@@ -63,9 +63,9 @@ func (w *waiting) check() error {
 	case w.NoWait:
 		return failed(ExitFailure, "--wait and --no-wait exclude each other: give one of them")
 	case *w.Wait == 0:
-		return failed(ExitFailure, "--wait 0s can be read in two ways: give --no-wait to obtain KEY at once or fail, or leave --wait out to wait without limit")
+		return failed(ExitFailure, "--wait 0s is ambiguous: give --no-wait to acquire KEY at once or fail, or leave --wait out to wait without limit")
 	case *w.Wait < 0:
-		return failed(ExitFailure, "--wait %v is below 0: give a duration like 10s, or --no-wait", *w.Wait)
+		return failed(ExitFailure, "--wait %v is negative: give a duration like 10s, or --no-wait", *w.Wait)
 	}
 	return nil
 }
@@ -85,10 +85,10 @@ func checkLease(d time.Duration) error {
 	return nil
 }
 
-// giveBack releases a lock. After the end of its lease there is nothing left
+// releaseWithinLease releases a lock. After the end of its lease there is nothing left
 // to give back, so it is tried no longer than that; the error is then
 // context.DeadlineExceeded.
-func giveBack(ctx context.Context, lock *client.Lock) error {
+func releaseWithinLease(ctx context.Context, lock *client.Lock) error {
 	ctx, cancel := context.WithDeadline(ctx, lock.Expires())
 	defer cancel()
 	return lock.Release(ctx)
@@ -119,7 +119,7 @@ func (a *app) acquire(c *client.Client, key string, w waiting, share client.Acqu
 	} else {
 		hint := time.AfterFunc(hintAfter, func() {
 			if onTerminal(a.Err) {
-				a.warn("still waiting for %q: `stile keys` tells who has it, `stile status` whether a server serves", key)
+				a.warn("still waiting for %q: `stile keys` shows the holder, and `stile status` shows whether a node is active", key)
 			}
 		})
 		lock, err = c.Acquire(ctx, key, client.Wait(w.limit()), client.Lease(lease), share)
@@ -129,7 +129,7 @@ func (a *app) acquire(c *client.Client, key string, w waiting, share client.Acqu
 	<-watched
 	if got != nil {
 		if err == nil {
-			giveBack(a.ctx, lock)
+			releaseWithinLease(a.ctx, lock)
 		}
 		return nil, &exitError{status: job.Status(got), interrupted: got == os.Interrupt}
 	}
@@ -139,7 +139,7 @@ func (a *app) acquire(c *client.Client, key string, w waiting, share client.Acqu
 		if !w.NoWait {
 			how = "within " + w.limit().String()
 		}
-		return nil, failed(ExitNotObtained, "%q was not obtained %s: others have it, or wait for it; `stile keys` tells who", key, how)
+		return nil, failed(ExitNotObtained, "%q was not acquired %s: other clients hold it or wait for it; `stile keys` lists them", key, how)
 	}
 	if err == nil {
 		a.warnIfCut(lock, lease)
@@ -176,13 +176,13 @@ type acquireCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*acquireCommand) Help() string {
-	return `The lock outlives the command: keep renews it and release gives it back, both by KEY and token, on any machine. If neither comes, it ends with its lease.
+	return `The lock outlives the command: stile keep renews it and stile release releases it. Both need KEY and the token, and work on any machine. Otherwise the lock ends with its lease.
 
     token=$(stile acquire backup --wait 1m --lease 10m) || exit
     tar cf /backup/new.tar /data
     stile release backup --token "$token"
 
-If the token can't be printed, the lock is given back, and the exit status is 125.`
+If the token can't be printed, the lock is released, and the exit status is 125.`
 }
 
 func (k *acquireCommand) Run(a *app) error {
@@ -191,7 +191,7 @@ func (k *acquireCommand) Run(a *app) error {
 	}
 	// Before the wait: the token would be lost, and the key held by nobody.
 	if f := fileOf(a.Out); f != nil && isClosed(f) {
-		return failed(ExitFailure, "standard output is closed, so that nobody would have the token: nothing was acquired. Who needs no token can give >/dev/null")
+		return failed(ExitFailure, "standard output is closed, so the token would be lost: nothing was acquired. If you don't need the token, use >/dev/null")
 	}
 	signals := make(chan os.Signal, 8)
 	job.Catch(signals)
@@ -214,8 +214,8 @@ func (k *acquireCommand) Run(a *app) error {
 		_, err = fmt.Fprintln(a.Out, g.Token)
 	}
 	if err != nil {
-		giveBack(a.ctx, lock)
-		return failed(ExitFailure, "the token could not be printed, so the lock was given back: %w", err)
+		releaseWithinLease(a.ctx, lock)
+		return failed(ExitFailure, "the token could not be printed, so the lock was released: %w", err)
 	}
 	return nil
 }
@@ -234,7 +234,7 @@ type keepCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*keepCommand) Help() string {
-	return `The lease of KEY ends --lease from now, whatever was left of it. A lease that has ended never revives: then the exit status is 123.`
+	return `The lease of KEY ends --lease from now, whatever was left of it. An expired lease can't be renewed: the exit status is 123.`
 }
 
 func (k *keepCommand) Run(a *app) error {
@@ -265,7 +265,7 @@ type releaseCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*releaseCommand) Help() string {
-	return `The first in line has KEY at once. Exit status 123 says that it was not held any more: the lease had ended, and what was done last was possibly not protected.`
+	return `The server grants KEY to the next waiter at once. Exit status 123 means that the lock was no longer held, so the last work may have been unprotected.`
 }
 
 func (k *releaseCommand) Run(a *app) error {

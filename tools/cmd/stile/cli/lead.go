@@ -18,15 +18,15 @@ type leadCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*leadCommand) Help() string {
-	return `All machines that start this with the same KEY wait in line. The first one leads: it runs the command for as long as it can. When the command ends, or its machine dies, the next one leads and runs it there.
+	return `All machines that run stile lead with the same KEY form a queue. The first one is the leader and runs the command. When the command exits, or the machine dies, the next machine takes over.
 
     stile lead scheduler --lease 10s -- /usr/local/bin/scheduler
 
-A machine whose command has ended joins the queue again, after a pause that grows from 100ms to 30s while its terms are short. It does so until it gets a signal: SIGTERM, SIGINT and SIGQUIT end the command and then stile, other signals are the command's affair unless they end it.
+A machine whose command has ended joins the queue again, after a pause that grows from 100ms to 30s while its terms are short. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command.
 
-When a leader dies, the next one begins after the rest of its --lease. A leader that is cut off from the servers ends its command before that. STILE_TOKEN is greater in each term: what the leader writes to should refuse a lower one than the highest it has seen, as a machine that was paused does not know that it is replaced.
+When a leader dies, the next one takes over when the --lease expires. A leader that is cut off from the servers ends its command before that. STILE_TOKEN is greater in each term. The protected resource should refuse a token lower than the highest it has seen, because a paused leader doesn't know that it was replaced.
 
-Exit status: 0 after SIGTERM, else 128+N for signal N; that of the command if it ends with another one of its own; 125 stile failed otherwise, 126 the command can't be started, 127 it was not found.`
+Exit status: 0 after SIGTERM, 128+N after another signal N, or the command's status if it exits with a different one; 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
 }
 
 func (k *leadCommand) Run(a *app) error {

@@ -25,46 +25,46 @@ type running struct {
 	Key     string   `arg:"" help:"The key: 1 to 255 bytes without spaces."`
 	Command []string `arg:"" optional:"" passthrough:"partial" help:"The command and its arguments, after --."`
 	leasing
-	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"When the lock is about to be lost: from SIGTERM to SIGKILL (a third of the lease, 10s at most)."`
-	Shell    string        `short:"c" placeholder:"COMMAND" help:"Have this line run by $$SHELL instead of a command; by /bin/sh if that is not set, or lets nobody log in."`
-	Leftover string        `enum:"end,wait,leave" default:"end" help:"What becomes of processes that the command leaves in its group: end, wait (for them, holding KEY) or leave (unguarded) (${default})."`
+	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"Time from SIGTERM to SIGKILL when the lock is about to be lost (a third of the lease, at most 10s)."`
+	Shell    string        `short:"c" placeholder:"COMMAND" help:"Run this command line with $$SHELL, or with /bin/sh if SHELL is unset, nologin or false."`
+	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves in its group: end them, wait for them while holding KEY, or leave them running without the lock (${default})."`
 }
 
 type lockCommand struct {
 	waiting
 	sharing
 	running
-	Quiet bool `short:"q" help:"Say nothing if KEY was not obtained, so that cron mails nothing."`
+	Quiet bool `short:"q" help:"Print nothing if KEY was not acquired, so that cron sends no mail."`
 
-	MaxHold time.Duration `placeholder:"DURATION" help:"End the command when it has had KEY for this long, like 6h: SIGTERM, and SIGKILL after the grace."`
+	MaxHold time.Duration `placeholder:"DURATION" help:"End the command when it has held KEY for this long, like 6h: SIGTERM, and SIGKILL after --grace."`
 
-	ConflictExitCode int `short:"E" default:"121" placeholder:"N" help:"Exit status if KEY was not obtained in time (${default})."`
-	NoServerExitCode int `default:"122" placeholder:"N" help:"Exit status if no server was there to ask (${default})."`
+	ConflictExitCode int `short:"E" default:"121" placeholder:"N" help:"Exit status if KEY was not acquired in time (${default})."`
+	NoServerExitCode int `default:"122" placeholder:"N" help:"Exit status if no active node answered (${default})."`
 	LostExitCode     int `default:"123" placeholder:"N" help:"Exit status if the lock was lost while the command ran (${default})."`
 }
 
 // Help is shown by --help, and in the man page.
 func (*lockCommand) Help() string {
-	return `The command starts when KEY is obtained, never without it, and has STILE_KEY and STILE_TOKEN in its environment. The lease is renewed while it runs, and KEY is released when it has ended. The files of secrets and certificates are read again for each connection, so they can change meanwhile.
+	return `stile acquires KEY, runs the command with STILE_KEY and STILE_TOKEN in its environment, and releases KEY when the command exits. It renews the lease meanwhile. It reloads secrets and certificates for each connection, so you can change them while the command runs.
 
     stile lock backup -- tar cf /backup/new.tar /data
     stile lock backup --no-wait -c 'tar cf - /data | ssh other dd of=new.tar'
 
-The command has a process group of its own. Signals that stile gets go to all of it, and it has the terminal, so that Ctrl+C and Ctrl+Z work. Signals that were ignored when stile was started, as by nohup or trap, are ignored by the command, too. While Ctrl+Z has stopped both, the lease is not renewed; fg goes on only if the lock is still held. A command that alone is stopped (kill -STOP) keeps the lock.
+The command runs in its own process group. stile passes signals to the whole group and gives it the terminal, so Ctrl+C and Ctrl+Z work. Signals that stile inherited as ignored (nohup, trap) stay ignored. After Ctrl+Z the lease is not renewed, and fg resumes the command only if the lock is still held. If only the command is stopped (kill -STOP), stile keeps the lock.
 
-If the lease can't be renewed, the group gets SIGTERM before it ends, and SIGKILL after the grace, still before its end. A second process sees to that should stile be stopped or killed. Processes that leave the group (daemons) are out of reach, and so is a machine that stands still as a whole: what KEY protects should refuse a lower STILE_TOKEN than the highest it has seen.
+If stile can't renew the lease, it sends the group SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is stopped or killed, a watchdog process does this. Neither can help if a process leaves the group (a daemon) or the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
-stile can't send signals to a command that runs as another user, as with sudo. It says so when one fails, and holds KEY, and renews the lease, until the command has ended. Have sudo run stile instead: sudo stile lock KEY -- COMMAND.
+stile can't send signals to a command that runs as another user, as with sudo. If a signal fails, stile warns and holds KEY until the command exits. Run stile under sudo instead: sudo stile lock KEY -- COMMAND.
 
-Several can hold KEY at the same time. With --share 3 up to three commands run at once, on all machines together. With --shared any number of readers do, and a lock without it is the writer's. Nobody overtakes in line. This limits load, and can't order writes.
+Several clients can hold KEY at the same time. With --share 3, up to three commands run at once across all machines. With --shared, any number of readers run, and a client without it is a writer. The queue stays FIFO. Sharing limits load; it doesn't order writes.
 
     stile lock api --share 3 -- ./crawl
     stile lock cache --shared -- ./read
     stile lock cache -- ./rebuild
 
-One at a time is not once: of five machines that run this, each runs its command in its turn. See stile once and stile lead.
+If five machines run stile lock, the command runs five times, one after the other. To run it on one machine only, see stile once and stile lead.
 
-Exit status: that of the command, 128+N if signal N has ended it (Ctrl+C ends stile as well, and a script that it is part of); 121 not obtained in time, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile failed otherwise, 126 the command can't be started, 127 it was not found.`
+Exit status: the command's, or 128+N if signal N ended it (Ctrl+C also ends stile and the calling script); 121 the lock was busy, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
 }
 
 func (k *lockCommand) check(line []string) (command job.Command, err error) {
@@ -72,7 +72,7 @@ func (k *lockCommand) check(line []string) (command job.Command, err error) {
 		return command, err
 	}
 	if k.MaxHold < 0 {
-		return command, failed(ExitFailure, "--max-hold can't be below 0: give a duration like 6h")
+		return command, failed(ExitFailure, "--max-hold can't be negative: give a duration like 6h")
 	}
 	for _, code := range []struct {
 		flag string
@@ -87,7 +87,7 @@ func (k *lockCommand) check(line []string) (command job.Command, err error) {
 
 func checkStatus(flag string, is int) error {
 	if is < 0 || is > 255 {
-		return failed(ExitFailure, "%s %d is no exit status: want 0 to 255", flag, is)
+		return failed(ExitFailure, "%s %d is not an exit status: want 0 to 255", flag, is)
 	}
 	return nil
 }
@@ -98,7 +98,7 @@ func (k *running) check(name string, line []string) (command job.Command, err er
 		return command, failed(ExitFailure, "%s needs a Unix system: use acquire, keep and release here", name)
 	}
 	if k.keyIsMissing(line) {
-		return command, failed(ExitFailure, "no KEY before --: stile %[1]s KEY -- COMMAND…; one that begins with a dash stands between two: stile %[1]s -- -KEY -- COMMAND…", name)
+		return command, failed(ExitFailure, "no KEY before --: stile %[1]s KEY -- COMMAND…; if KEY begins with a dash, write: stile %[1]s -- -KEY -- COMMAND…", name)
 	}
 	if err := checkLease(k.Lease); err != nil {
 		return command, err
@@ -107,7 +107,7 @@ func (k *running) check(name string, line []string) (command job.Command, err er
 		k.Grace = job.DefaultGrace(k.Lease)
 	}
 	if k.Grace < 0 || k.Grace > job.MaxGrace(k.Lease) {
-		return command, failed(ExitFailure, "--grace %v does not go with --lease %v: it can be half of that at most, for the rest is for renewing", k.Grace, k.Lease)
+		return command, failed(ExitFailure, "--grace %v does not fit --lease %v: give at most half of the lease, which leaves time to renew it", k.Grace, k.Lease)
 	}
 	args := k.Command
 	if len(args) > 0 && args[0] == "--" {
@@ -219,17 +219,17 @@ func (k *lockCommand) Run(a *app) error {
 	case err != nil:
 		return err
 	case out.Lost:
-		return failed(k.LostExitCode, "the lock of %q was lost while the command ran: what it did last was possibly not protected", k.Key)
+		return failed(k.LostExitCode, "the lock of %q was lost while the command ran: its last work may have been unprotected", k.Key)
 	case errors.Is(releaseErr, client.ErrNotHeld), ended && releaseErr != nil:
-		text := fmt.Sprintf("the lock of %q was lost before the command ended: what it did last was possibly not protected", k.Key)
+		text := fmt.Sprintf("the lock of %q was lost before the command ended: its last work may have been unprotected", k.Key)
 		if out.Status == 0 {
 			return failed(k.LostExitCode, "%s", text)
 		}
 		a.warn("%s", text)
 	case errors.Is(releaseErr, context.DeadlineExceeded):
-		a.warn("no server could be told that the lock is given back: it was free at the end of its lease, just now")
+		a.warn("the release reached no server: the lease has just expired, so the lock is free")
 	case releaseErr != nil:
-		a.warn("the lock could not be given back: it is free at the end of its lease, in %v at most: %v", time.Until(lock.Expires()).Round(time.Second/10), releaseErr)
+		a.warn("the lock could not be released: it becomes free at the end of its lease, in %v at most: %v", time.Until(lock.Expires()).Round(time.Second/10), releaseErr)
 	}
 	if out.TimeUp {
 		return &exitError{status: ExitTimeUp}
@@ -287,7 +287,7 @@ func (a *app) release(lock *client.Lock, signals <-chan os.Signal) error {
 			}
 		}
 	}()
-	return giveBack(ctx, lock)
+	return releaseWithinLease(ctx, lock)
 }
 
 // withStatus puts in the statuses that the user chose.

@@ -15,28 +15,28 @@ import (
 
 type onceCommand struct {
 	Every string        `required:"" placeholder:"PERIOD" help:"A duration like 24h, counted from the start; or day, week or month, which end at midnight."`
-	Zone  string        `placeholder:"NAME" help:"The time zone whose midnight counts, like Europe/Madrid (that of this machine)."`
-	Wait  time.Duration `short:"w" default:"5s" placeholder:"DURATION" help:"Wait this long at most for a machine that runs the command, and run it here if that one fails (${default})."`
+	Zone  string        `placeholder:"NAME" help:"The time zone whose midnight counts, like Europe/Madrid (default: this machine's)."`
+	Wait  time.Duration `short:"w" default:"5s" placeholder:"DURATION" help:"Wait at most this long while another machine runs the command, and run it here if it fails there (${default})."`
 	running
-	MaxHold          time.Duration `placeholder:"DURATION" help:"End the command when it has run for this long, like 6h: SIGTERM, and SIGKILL after the grace."`
+	MaxHold          time.Duration `placeholder:"DURATION" help:"End the command when it has run for this long, like 6h: SIGTERM, and SIGKILL after --grace."`
 	ConflictExitCode int           `short:"E" default:"0" placeholder:"N" help:"Exit status if another machine has run the command, or runs it now (${default})."`
 }
 
 // Help is shown by --help, and in the man page.
 func (*onceCommand) Help() string {
-	return `Of all machines that start this, one runs the command in each period. The others do nothing and exit with 0, so that each can have the same line in its crontab:
+	return `In each period, one of the machines that run stile once runs the command. The others do nothing and exit with 0, so that each can have the same line in its crontab:
 
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
 
-When the command succeeds, KEY stays held until the period is over, also after stile has ended. When it fails, or its machine dies, the next machine that asks runs it. --wait 1h has the others stay for an hour to see whether they are needed. --max-hold ends a command that hangs: as long as it runs, no other machine does.
+When the command succeeds, KEY stays held until the period is over, even after stile has exited. When it fails, or its machine dies, the next machine that asks runs it. With --wait 1h the others wait for an hour, in case it fails. --max-hold ends a command that hangs: as long as it runs, no other machine does.
 
---every 24h counts from the start of the command. For what starts at a fixed time of day, --every day is right also where the clocks change. The period can't be longer than the servers' --max-lease, 24h by default; for --every week they need 168h, for month 744h.
+--every 24h counts from the start of the command. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default; for --every week they need 168h, for month 744h.
 
-Once is not guaranteed: if all servers restart at the same time, they forget what was done, and a machine that was paused in the middle goes on beside the next one. What must not happen twice should refuse a lower STILE_TOKEN than the highest it has seen.
+The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and a paused machine may resume while the next one runs. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
-Signals, the lease and processes that are left behind are treated as by stile lock.
+Signals, the lease and leftover processes work as in stile lock.
 
-Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, 124 ended by --max-hold, 125 stile failed otherwise, 126 the command can't be started, 127 it was not found.`
+Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
 }
 
 // period is how long KEY is to be held from now on, if the command succeeds.
@@ -46,14 +46,14 @@ func (k *onceCommand) period(now time.Time) (time.Duration, error) {
 	case err == nil && d < time.Second:
 		return 0, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)
 	case err == nil && k.Zone != "":
-		return 0, failed(ExitFailure, "--zone goes with --every day, week or month: %s is as long in every zone", k.Every)
+		return 0, failed(ExitFailure, "--zone needs --every day, week or month: %s is the same in every zone", k.Every)
 	case err == nil:
 		return d, nil
 	}
 	zone := time.Local
 	if k.Zone != "" {
 		if zone, err = time.LoadLocation(k.Zone); err != nil {
-			return 0, failed(ExitFailure, "--zone %s is no time zone: give a name like Europe/Madrid or UTC", k.Zone)
+			return 0, failed(ExitFailure, "--zone %s is not a time zone: give a name like Europe/Madrid or UTC", k.Zone)
 		}
 	}
 	// A run shortly before midnight is the next day's, which came early.
@@ -74,7 +74,7 @@ func (k *onceCommand) period(now time.Time) (time.Duration, error) {
 		if strings.HasSuffix(k.Every, "d") {
 			hint = ": days are written as hours, like 168h"
 		}
-		return 0, failed(ExitFailure, "--every %s is no period: give a duration like 24h, or day, week or month%s", k.Every, hint)
+		return 0, failed(ExitFailure, "--every %s is not a period: give a duration like 24h, or day, week or month%s", k.Every, hint)
 	}
 	end := time.Date(year, month, day, 0, 0, 0, 0, zone)
 	if end.Day() != time.Date(year, month, day, 12, 0, 0, 0, zone).Day() {
@@ -92,7 +92,7 @@ func (k *onceCommand) Run(a *app) error {
 		return err
 	}
 	if k.Wait < 0 || k.MaxHold < 0 {
-		return failed(ExitFailure, "--wait and --max-hold can't be below 0: give a duration like 1h")
+		return failed(ExitFailure, "--wait and --max-hold can't be negative: give a duration like 1h")
 	}
 	wait := k.Wait
 	if wait == 0 {
@@ -130,7 +130,7 @@ func (k *onceCommand) Run(a *app) error {
 		return k.refused(err)
 	case !ran:
 		if a.Verbose || onTerminal(a.Err) {
-			a.warn("nothing to do: another machine has run %q in this period, or runs it now; `stile keys` tells which", k.Key)
+			a.warn("nothing to do: another machine has run %q in this period, or runs it now; `stile keys` shows which", k.Key)
 		}
 		return withStatus(k.ConflictExitCode)
 	case runErr != nil:
@@ -142,7 +142,7 @@ func (k *onceCommand) Run(a *app) error {
 	case out.Status != 0:
 		return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: true}
 	case err != nil:
-		a.warn("the command is done, but the servers could not be told: another machine may run it again in this period: %v", err)
+		a.warn("the command is done, but no server has recorded that: another machine may run it again in this period: %v", err)
 	}
 	return nil
 }

@@ -46,7 +46,7 @@ func TestPeriod(t *testing.T) {
 	for _, test := range []struct{ every, zone, say string }{
 		{"7d", "", "168h"},
 		{"daily", "", "day, week or month"},
-		{"", "", "no period"},
+		{"", "", "not a period"},
 		{"10ms", "", "too short"},
 		{"-1h", "", "too short"},
 		{"24h", "UTC", "--zone"},

@@ -43,7 +43,7 @@ func (a *app) credentials() (client.Option, error) {
 			secret, cfg, said = newSecret, newConfig, ""
 		} else if err.Error() != said {
 			said = err.Error()
-			a.warn("warning: %s: what was read before stays in force", said)
+			a.warn("warning: %s: the previous credentials stay in force", said)
 		}
 		return secret, cfg, nil
 	}), nil
@@ -96,7 +96,7 @@ func (a *app) tls() (*tls.Config, error) {
 		}
 		cfg.RootCAs = x509.NewCertPool()
 		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, failed(ExitFailure, "--tls-ca %s: no certificate is in it: want PEM, with BEGIN CERTIFICATE", a.TLSCA)
+			return nil, failed(ExitFailure, "--tls-ca %s: the file contains no certificate: want PEM, with BEGIN CERTIFICATE", a.TLSCA)
 		}
 	}
 	if (a.TLSCert == "") != (a.TLSKey == "") {

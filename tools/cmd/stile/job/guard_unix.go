@@ -207,7 +207,7 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 			case !more:
 				lines, dead = nil, true
 				if !ending {
-					fmt.Fprintln(stderr, "stile: the stile process was killed while its command runs: the command is told to end (SIGTERM)")
+					fmt.Fprintln(stderr, "stile: the stile process was killed while its command runs: sending SIGTERM to the command")
 					termAt = 0
 					killAt = min(killAt, int64(machineClock())+gce)
 				}
@@ -220,12 +220,12 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 		now := int64(machineClock())
 		if !ending && now >= termAt {
 			if !dead {
-				fmt.Fprintln(stderr, "stile: the stile process stands still (was it stopped?) and its lease is about to end: the command is told to end (SIGTERM)")
+				fmt.Fprintln(stderr, "stile: the stile process is not responding (was it stopped?) and its lease is about to end: sending SIGTERM to the command")
 			}
 			ending, acted = true, true
 			if syscall.Kill(-group, syscall.SIGTERM) == syscall.EPERM {
 				acted = false
-				fmt.Fprintf(stderr, "stile: the command can't be ended, as it runs as another user (by sudo?): it goes on WITHOUT the lock when the lease has ended. To end it: sudo kill -- -%d\n", group)
+				fmt.Fprintf(stderr, "stile: the command can't be ended, as it runs as another user (by sudo?): it keeps running WITHOUT the lock when the lease has ended. To end it: sudo kill -- -%d\n", group)
 			}
 			syscall.Kill(-group, syscall.SIGCONT)
 		}

@@ -37,7 +37,7 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	defer signal.Stop(children)
 	var err error
 	if r.guard, err = startGuard(); err != nil {
-		return r.out, fmt.Errorf("can't start the guard of the command: %w", err)
+		return r.out, fmt.Errorf("can't start the command's watchdog: %w", err)
 	}
 	defer r.guard.kill()
 
@@ -55,7 +55,7 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	s := scheduleOf(lease.Expires(), o.Grace)
 	if !r.guard.leaseEnds(child, s, o.Grace) {
 		starter.giveUp(child)
-		return r.out, errors.New("the guard of the command has ended")
+		return r.out, errors.New("the command's watchdog has ended")
 	}
 	if !time.Now().Before(s.term) || r.held.Err() != nil {
 		starter.giveUp(child)
@@ -197,7 +197,7 @@ func (r *run) loop(children <-chan os.Signal) {
 		case continued:
 			r.resume()
 		case lost && time.Now().Before(r.lease.Expires()):
-			r.end("the servers do not know the lock any more: it was broken by hand, or lost in a failover")
+			r.end("the servers do not know the lock any more: it was force-released, or lost in a failover")
 		case lost:
 			r.end("the lease has ended")
 		case due:
@@ -262,11 +262,11 @@ func (r *run) look() time.Duration {
 func (r *run) timeUp(now time.Time) {
 	r.out.TimeUp = true
 	if r.foreign() {
-		r.o.Warn("--max-hold is over, and the command can't be ended, as it runs as another user (by sudo?): it goes on and holds the lock. To end it: sudo kill -- -%d", r.child)
+		r.o.Warn("--max-hold is over, and the command can't be ended, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -- -%d", r.child)
 		return
 	}
 	r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-	r.o.Warn("--max-hold is over: the command is told to end (SIGTERM), and is killed in %v", r.killAt.Sub(now).Round(time.Millisecond))
+	r.o.Warn("--max-hold is over: sending SIGTERM to the command, and SIGKILL in %v", r.killAt.Sub(now).Round(time.Millisecond))
 	r.terminate()
 }
 
@@ -286,7 +286,7 @@ func (r *run) end(why string) {
 		r.killAt = now.Add(r.o.Grace) // its end by the clock counts no more
 	}
 	if !r.exited {
-		r.o.Warn("%s: the command is told to end (SIGTERM), and is killed in %v", why, r.killAt.Sub(now).Round(time.Millisecond))
+		r.o.Warn("%s: sending SIGTERM to the command, and SIGKILL in %v", why, r.killAt.Sub(now).Round(time.Millisecond))
 	}
 	r.terminate()
 }
@@ -302,7 +302,7 @@ func (r *run) letRun(why string) {
 	text := "the lock is lost if no server renews the lease until " + r.lease.Expires().Format(time.TimeOnly)
 	if r.lost {
 		r.out.Lost = true
-		text = "it goes on WITHOUT the lock"
+		text = "it keeps running WITHOUT the lock"
 	}
 	if text != r.said {
 		r.said = text
@@ -318,7 +318,7 @@ func (r *run) letRun(why string) {
 func (r *run) pass(s syscall.Signal) {
 	if r.signal(s) == syscall.EPERM && Ends(s) {
 		name := unix.SignalName(s)
-		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it goes on and holds the lock. To end it: sudo kill -s %s -- -%d", name, strings.TrimPrefix(name, "SIG"), r.child)
+		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- -%d", name, strings.TrimPrefix(name, "SIG"), r.child)
 	}
 }
 
@@ -340,7 +340,7 @@ func (r *run) over() bool {
 	case (r.ending || r.o.Leftover != LeaveThem) && r.foreign():
 		text := "the lock is held until they have ended"
 		if r.lost {
-			text = "they go on WITHOUT the lock"
+			text = "they keep running WITHOUT the lock"
 		}
 		if text != r.said {
 			r.said = text
@@ -348,13 +348,13 @@ func (r *run) over() bool {
 		}
 		return r.lost
 	case r.ending && r.killed && time.Since(r.killAt) > time.Second:
-		r.o.Warn("processes of the command can't be killed; the lock is given up all the same")
+		r.o.Warn("processes of the command can't be killed; releasing the lock anyway")
 		return true
 	case r.ending:
 	case r.o.Leftover == LeaveThem:
 		return true
 	case r.o.Leftover == EndThem:
-		r.o.Warn("the command has ended and left processes behind: they are told to end (SIGTERM), see --leftover")
+		r.o.Warn("the command has ended and left processes behind: sending them SIGTERM, see --leftover")
 		r.killAt = killAfter(time.Now(), r.lease.Expires(), r.o.Grace)
 		r.terminate()
 	}

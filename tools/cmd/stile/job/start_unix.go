@@ -107,7 +107,7 @@ func Start(args []string) error {
 	for i := range files {
 		fd, err := strconv.Atoi(args[i])
 		if err != nil || fd < 3 {
-			return fmt.Errorf("%q is not the number of a file", args[i])
+			return fmt.Errorf("%q is not a file descriptor", args[i])
 		}
 		syscall.CloseOnExec(fd)
 		files[i] = os.NewFile(uintptr(fd), "")
@@ -147,7 +147,7 @@ func ownProgram() (string, error) {
 	}
 	program, err := os.Executable()
 	if err != nil {
-		return "", fmt.Errorf("stile runs its own program for that, and can't find it: is /proc mounted here? In a chroot: mount -t proc proc /proc (%w)", err)
+		return "", fmt.Errorf("stile can't find its own executable: is /proc mounted here? In a chroot: mount -t proc proc /proc (%w)", err)
 	}
 	return program, nil
 }

@@ -61,7 +61,7 @@ func Man(app *kong.Application, p Page) string {
 	m.macro("SH", options)
 	m.flags(flags(app.Node))
 	m.macro("SH", "ENVIRONMENT")
-	m.text("Each of these stands for a flag, which wins:")
+	m.text("Each variable has a flag, which overrides it:")
 	for _, e := range environment(app) {
 		m.item(`\fB`+escape(e.Name)+`\fR`, e.Text)
 	}
@@ -161,7 +161,7 @@ func (m *man) flags(list []*kong.Flag) {
 		}
 		text := f.Help
 		if f.Required && len(f.Envs) == 0 {
-			text += " Must be given."
+			text += " Required."
 		}
 		m.item(name, text)
 	}
