@@ -107,7 +107,7 @@ func certify(t *testing.T, suite, name string, profiles []string, args ...string
 	}
 	// The suite has started one testee before, so a later one that is not ready in time has not had its turn.
 	tooBusy := func(text string) bool {
-		return strings.Contains(text, "this machine could not keep the time") || strings.Contains(text, "no handshake from the testee")
+		return strings.Contains(text, "this machine was too busy") || strings.Contains(text, "no handshake from the testee")
 	}
 	var busy []string
 	for _, r := range got.Results {

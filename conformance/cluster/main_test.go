@@ -104,7 +104,7 @@ func (c *cluster) start(id int, flags ...string) {
 	ok(c.t, c.Node(id).Start(flags...))
 }
 
-// stop asks a node to stop, and expects it to end well.
+// stop asks a node to stop, and expects it to succeed.
 func (c *cluster) stop(id int) {
 	c.t.Helper()
 	status, err := c.Node(id).Stop(rig.Patience)

@@ -186,7 +186,7 @@ func Why(err error) string {
 	case errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE):
 		return "the connection was reset"
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return "the time for it was over"
+		return "the connection timed out"
 	case errors.Is(err, net.ErrClosed):
 		return "the suite had closed the connection"
 	}

@@ -143,10 +143,10 @@ func WriteCertificate(w io.Writer, run *Run) error {
 func ParseCertificate(text []byte) (*Certificate, error) {
 	c := &Certificate{}
 	if err := json.Unmarshal(text, c); err != nil {
-		return nil, fmt.Errorf("this is no certificate: %w", err)
+		return nil, fmt.Errorf("this is not a certificate: %w", err)
 	}
 	if c.Format != 1 {
-		return nil, fmt.Errorf("this is no certificate of a form that is known here: \"certificate\" is %d", c.Format)
+		return nil, fmt.Errorf("unknown certificate format: \"certificate\" is %d", c.Format)
 	}
 	return c, nil
 }
@@ -166,7 +166,7 @@ type Known struct {
 func (c *Certificate) Verify(digest string, known map[string]Known) (problems []string) {
 	complain := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	if c.Features != digest {
-		complain("the feature files are others: the certificate names %s, this suite has %s", c.Features, digest)
+		complain("the feature files differ: the certificate names %s, this suite has %s", c.Features, digest)
 	}
 	seen := map[string]bool{}
 	for _, r := range c.Results {
@@ -175,7 +175,7 @@ func (c *Certificate) Verify(digest string, known map[string]Known) (problems []
 		case !ok:
 			complain("%s: there is no such scenario", r.ID)
 		case k.Profile != r.Profile || k.Must != r.Must:
-			complain("%s: it is not of the profile or the weight that the certificate says", r.ID)
+			complain("%s: the certificate has the wrong profile or level (must, should)", r.ID)
 		case seen[r.ID]:
 			complain("%s: it has two results", r.ID)
 		}
@@ -183,23 +183,23 @@ func (c *Certificate) Verify(digest string, known map[string]Known) (problems []
 	}
 	for _, id := range slices.Sorted(maps.Keys(c.LeftOut)) {
 		if !known[id].Optional {
-			complain("%s: it is said not to apply, but there is no such scenario, or it applies to every target", id)
+			complain("%s: the certificate leaves it out, but it doesn't exist or applies to every target", id)
 		}
 	}
 	for _, p := range c.Profiles {
 		s := sum(p.Name, c.Results)
 		if p.Must != s.Must || p.Should != s.Should {
-			complain("profile %s: its counts are not those of the results", p.Name)
+			complain("profile %s: its counts don't match the results", p.Name)
 		}
 		if !p.Passed {
 			continue
 		}
 		if !s.Passed {
-			complain("profile %s is said to have passed; by the results it has not", p.Name)
+			complain("profile %s is marked as passed, but its results say otherwise", p.Name)
 		}
 		for _, id := range slices.Sorted(maps.Keys(known)) {
 			if known[id].Profile == p.Name && !seen[id] && c.LeftOut[id] == "" {
-				complain("profile %s is said to have passed, and has no result of %s", p.Name, id)
+				complain("profile %s is marked as passed, but has no result for %s", p.Name, id)
 			}
 		}
 	}

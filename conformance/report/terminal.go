@@ -142,7 +142,7 @@ func (t *Terminal) End(run *Run) {
 		fmt.Fprintf(t.w, "Only %s was run: this certifies no profile.\n", run.Selected)
 	}
 	if run.GaveUp {
-		fmt.Fprintln(t.w, "Nearly all scenarios failed, so the run ended early. Begin with the failure of the lowest clause; --tags @core runs all the same.")
+		fmt.Fprintln(t.w, "Nearly all scenarios failed, so the run ended early. Begin with the failure of the lowest clause; with --tags @core the run continues.")
 	}
 	for _, l := range run.Ledger {
 		fmt.Fprintln(t.w, "known failures:", Printable(l))
@@ -191,7 +191,7 @@ func notRun(run *Run) (list []string) {
 		total += len(why[reason])
 	}
 	if total > 0 {
-		list = slices.Insert(list, 0, fmt.Sprintf("%d scenarios of this half were left out:", total))
+		list = slices.Insert(list, 0, fmt.Sprintf("%d scenarios were left out:", total))
 	}
 	return list
 }

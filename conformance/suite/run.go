@@ -58,7 +58,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 		return nil, err
 	}
 	if problems := Lint(half.FS); len(problems) > 0 {
-		return nil, fmt.Errorf("the feature files are not in form:\n%s", strings.Join(problems, "\n"))
+		return nil, fmt.Errorf("the feature files are malformed:\n%s", strings.Join(problems, "\n"))
 	}
 	if config.Ledger != nil {
 		if err := config.Ledger.Check(all); err != nil {
@@ -186,7 +186,7 @@ func CheckTags(expression string) error {
 		for _, tag := range strings.Split(term, "&&") {
 			name := strings.TrimPrefix(strings.TrimPrefix(strings.TrimSpace(tag), "~"), "@")
 			if name == "" || strings.ContainsAny(name, "&~@ ") {
-				return fmt.Errorf("%q in %q is no tag: give some like @S-6.2-fifo,@keep&&~@timed", tag, expression)
+				return fmt.Errorf("%q in %q is not a tag: write, for example, @S-6.2-fifo,@keep&&~@timed", tag, expression)
 			}
 		}
 	}
@@ -440,7 +440,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 	case errors.As(err, &not):
 		res.Outcome, res.Reason = report.NotJudged, not.reason
 	default:
-		res.Outcome, res.Reason = report.NotJudged, "trouble in the suite itself: "+err.Error()
+		res.Outcome, res.Reason = report.NotJudged, "internal error of the suite: "+err.Error()
 	}
 	if p.attempt == 1 && res.Outcome != report.NotJudged {
 		r.tried(res.Outcome == report.Failed)
@@ -454,9 +454,9 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 	case !p.scenario.Has("timed") || res.Outcome == report.NotJudged:
 	case off > r.config.SleepOff:
 		res.Attempts = append(res.Attempts, fmt.Sprintf(
-			"%s, but the suite's own sleeps were up to %d ms late beside it, more than %d", res.Outcome, off.Milliseconds(), r.config.SleepOff.Milliseconds()))
+			"%s, but the suite's own sleeps were up to %d ms late meanwhile, more than %d", res.Outcome, off.Milliseconds(), r.config.SleepOff.Milliseconds()))
 		res.Outcome, res.Failure = report.NotJudged, nil
-		res.Reason = fmt.Sprintf("this machine could not keep the time in %d attempts", p.attempt)
+		res.Reason = fmt.Sprintf("this machine was too busy to measure time in %d attempts", p.attempt)
 		p.again = left
 		if p.attempt-p.rounds > 1 {
 			r.late++
@@ -471,7 +471,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 	default:
 		p.passed++
 		if p.again = left && p.passed <= p.failed; !left && p.passed <= p.failed {
-			res.Outcome, res.Reason = report.NotJudged, "it failed and passed, and this machine could not keep the time for a third attempt"
+			res.Outcome, res.Reason = report.NotJudged, "it failed and passed, and this machine was too busy for a third attempt"
 		}
 	}
 	if !p.again {

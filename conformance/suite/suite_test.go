@@ -218,9 +218,9 @@ func TestOutcomes(t *testing.T) {
 		"S-1.1-passes":    "passed",
 		"S-1.1-fails":     "failed: expected this seen that",
 		"S-1.1-unknown":   "not judged: nobody can",
-		"S-1.1-undefined": "not judged: trouble in the suite itself: step is undefined: there is no such step",
-		"S-1.1-panics":    "not judged: trouble in the suite itself: oh",
-		"S-1.1-trouble":   "not judged: trouble in the suite itself: no disk",
+		"S-1.1-undefined": "not judged: internal error of the suite: step is undefined: there is no such step",
+		"S-1.1-panics":    "not judged: internal error of the suite: oh",
+		"S-1.1-trouble":   "not judged: internal error of the suite: no disk",
 		"S-1.1-hangs":     "failed: expected the scenario to end seen it was stopped when its time was over",
 		"S-1.1-beside":    "failed: expected peace seen war",
 		"S-1.1-needs":     "not judged: no limits were given",
@@ -402,7 +402,7 @@ func TestTimedFails(t *testing.T) {
 	want := map[string]string{
 		"S-1.1-once": "passed", "S-1.1-twice": "failed: expected right seen wrong",
 		"S-1.1-now-and-then": "failed: expected right seen wrong", "S-1.1-untimed": "failed: expected right seen wrong",
-		"S-1.1-undecided": "not judged: it failed and passed, and this machine could not keep the time for a third attempt",
+		"S-1.1-undecided": "not judged: it failed and passed, and this machine was too busy for a third attempt",
 	}
 	if diff := cmp.Diff(want, outcomesOf(run)); diff != "" {
 		t.Error(diff)

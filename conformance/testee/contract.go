@@ -121,11 +121,11 @@ func parseHello(line string) (h Hello, err error) {
 // parseReply reads any other line.
 func parseReply(line string) (r Reply, err error) {
 	if err := json.Unmarshal([]byte(line), &r); err != nil {
-		return r, fmt.Errorf("the testee wrote %s, which is no reply (%v)%s", quote(line), err, guess(line))
+		return r, fmt.Errorf("the testee wrote %s, which is not a reply (%v)%s", quote(line), err, guess(line))
 	}
 	if r.Event != "" {
 		if r.Event != "lost" || r.Lock == 0 {
-			return r, fmt.Errorf("the testee wrote %s; the one event there is is {\"event\":\"lost\",\"lock\":N}", quote(line))
+			return r, fmt.Errorf("the testee wrote %s; the only event is {\"event\":\"lost\",\"lock\":N}", quote(line))
 		}
 		return r, nil
 	}
@@ -135,7 +135,7 @@ func parseReply(line string) (r Reply, err error) {
 	case len(kinds) != 1:
 		return r, fmt.Errorf("the testee wrote %s; a reply has exactly one of ok, error, failed and unsupported, and this one has %d", quote(line), len(kinds))
 	case r.Error != "" && Errors[r.Error] == "":
-		return r, fmt.Errorf("the testee wrote %s; there is no error kind %q (use \"other\" for what has no kind)", quote(line), r.Error)
+		return r, fmt.Errorf("the testee wrote %s; there is no error kind %q (use \"other\" if none fits)", quote(line), r.Error)
 	case r.Error != "" && Outcomes[r.Outcome] == "":
 		return r, fmt.Errorf("the testee wrote %s; an error needs an \"outcome\": no, maybe or yes", quote(line))
 	case r.Error == "refused" && r.Code == "":
@@ -148,7 +148,7 @@ func parseReply(line string) (r Reply, err error) {
 func guess(line string) string {
 	switch {
 	case strings.TrimSpace(line) == "":
-		return ". An empty line: is something printed with one line end too many?"
+		return ". An empty line: does the testee print an extra newline?"
 	case strings.HasPrefix(line, "\ufeff"):
 		return ". It begins with a byte order mark: write UTF-8 without one"
 	case strings.HasPrefix(line, "Content-Length"):

@@ -150,7 +150,7 @@ func (s *Session) endOfOutput(rest string, err error) error {
 		how = "the testee ended: " + status
 	}
 	if !errors.Is(err, io.EOF) {
-		how = "the testee's stdout can't be read on: " + err.Error()
+		how = "the testee's stdout can't be read: " + err.Error()
 	}
 	if rest != "" {
 		how += fmt.Sprintf(", after %d bytes of a line without its end: %s", len(rest), quote(rest))
@@ -245,7 +245,7 @@ func (s *Session) Send(r Request) (*Call, error) {
 			return nil, s.Err()
 		case <-time.After(time.Second):
 		}
-		return nil, Died{s.withStderr(fmt.Errorf("the testee could not be told %s: %w", line, err)).Error()}
+		return nil, Died{s.withStderr(fmt.Errorf("could not send %s to the testee: %w", line, err)).Error()}
 	}
 	return c, nil
 }

@@ -92,7 +92,7 @@ func TestBadHandshakes(t *testing.T) {
 func TestLies(t *testing.T) {
 	for script, want := range map[string]string{
 		`echo hello`: "log to stderr",
-		`echo`:       "one line end too many",
+		`echo`:       "an extra newline",
 		`echo '{"id":1,"ok":true}{"id":2,"ok":true}'`: "two objects",
 		`echo '{"id":1,'`:                                  "ends too early",
 		`echo '{"id":7,"ok":true}'`:                        "which it was not asked",
@@ -102,7 +102,7 @@ func TestLies(t *testing.T) {
 		`echo '{"id":1,"error":"went wrong"}'`:             "no error kind",
 		`echo '{"id":1,"error":"timeout"}'`:                `needs an "outcome"`,
 		`echo '{"id":1,"error":"refused","outcome":"no"}'`: `needs the "code"`,
-		`echo '{"event":"found","lock":1}'`:                "the one event there is",
+		`echo '{"event":"found","lock":1}'`:                "the only event",
 	} {
 		s := open(t, "read a; "+script+"; sleep 5")
 		c := call(t, s, "acquire")

@@ -66,7 +66,7 @@ func Check(ops []rig.Op, limit time.Duration) (Verdict, string) {
 	for key, ops := range byKey {
 		switch porcupine.CheckOperationsTimeout(model, ops, max(time.Millisecond, time.Until(deadline))) {
 		case Bad:
-			return Bad, fmt.Sprintf("key %s: no order of its %d calls explains the answers; %s", key, len(ops), suspect(ops))
+			return Bad, fmt.Sprintf("key %s: its %d calls are not linearizable; %s", key, len(ops), suspect(ops))
 		case Unknown:
 			verdict, where = Unknown, fmt.Sprintf("key %s: its %d calls took too long to judge", key, len(ops))
 		}

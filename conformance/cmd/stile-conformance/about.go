@@ -19,7 +19,7 @@ func halves() map[string]fs.FS {
 
 type listCommand struct {
 	Half string `arg:"" optional:"" enum:"basic,server,client,cluster," default:"" help:"basic, server, client or cluster. Default: all."`
-	Tags string `help:"Only scenarios with these tags: a comma stands for or, && for and, ~ for not."`
+	Tags string `help:"Only scenarios with these tags: a comma means or, && means and, ~ means not."`
 }
 
 func (c *listCommand) Run() error {
@@ -58,7 +58,7 @@ func (c *listCommand) Run() error {
 const shownProblems = 10
 
 type verifyCommand struct {
-	Certificate string `arg:"" type:"existingfile" help:"The certificate. Exit code 0: it is in order and certifies a profile."`
+	Certificate string `arg:"" type:"existingfile" help:"The certificate. Exit code 0: it is valid and certifies a profile."`
 }
 
 func (c *verifyCommand) Run() error {
@@ -71,11 +71,11 @@ func (c *verifyCommand) Run() error {
 		return err
 	}
 	if cert.Suite != suite.Version {
-		return fmt.Errorf("the certificate is of suite %s; this is %s, and can't say anything about it", cert.Suite, suite.Version)
+		return fmt.Errorf("the certificate is from suite %s, and this is suite %s: verify it with that version", cert.Suite, suite.Version)
 	}
 	files, ok := halves()[cert.Half]
 	if !ok {
-		return fmt.Errorf("the certificate is of half %q, which this suite does not have", cert.Half)
+		return fmt.Errorf("the certificate is for a target of the unknown kind %q", cert.Half)
 	}
 	digest, err := suite.Digest(files)
 	if err != nil {
@@ -90,7 +90,7 @@ func (c *verifyCommand) Run() error {
 		known[s.ID] = report.Known{Profile: s.Profile, Must: s.Must, Optional: s.Conditional()}
 	}
 	if problems := cert.Verify(digest, known); len(problems) > 0 {
-		fmt.Printf("not in order: %s, of %s\n", cert.Target, cert.Date.Format("2006-01-02"))
+		fmt.Printf("invalid: %s, of %s\n", cert.Target, cert.Date.Format("2006-01-02"))
 		for _, p := range problems[:min(len(problems), shownProblems)] {
 			fmt.Println("  " + report.Printable(p))
 		}
@@ -99,12 +99,12 @@ func (c *verifyCommand) Run() error {
 		}
 		return verdict(report.NotConformant)
 	}
-	fmt.Printf("in order: %s, of %s\n", cert.Target, cert.Date.Format("2006-01-02"))
+	fmt.Printf("valid: %s, of %s\n", cert.Target, cert.Date.Format("2006-01-02"))
 	if len(cert.Passed()) == 0 {
 		fmt.Println("It certifies no profile: some scenarios failed or were not judged, or not all were run.")
 		return verdict(report.NotConformant)
 	}
 	fmt.Printf("profiles: %s\n", strings.Join(cert.Passed(), ", "))
-	fmt.Println("A certificate is not signed: who doubts it runs the suite.")
+	fmt.Println("Certificates are not signed: to be sure, run the suite again.")
 	return nil
 }

@@ -22,7 +22,7 @@ type clientCommand struct {
 
 // Help is printed below the flags.
 func (*clientCommand) Help() string {
-	return "The suite starts the testee anew for each scenario, tells it what to do over stdin and stdout, and is itself the servers, on ports of 127.0.0.1.\n\n" +
+	return "The suite starts a new testee for each scenario and controls it over stdin and stdout. It plays the servers itself, on 127.0.0.1.\n\n" +
 		"Begin with --profile basic: 13 scenarios in plain words, with a cluster of three real servers, in half a minute."
 }
 

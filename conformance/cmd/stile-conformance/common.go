@@ -14,14 +14,14 @@ import (
 
 // common are the flags of every command that runs scenarios.
 type common struct {
-	Profile     []string `help:"Judge these profiles. Default: those that the target says it has." placeholder:"core,keep"`
-	Tags        string   `help:"Of these profiles, run only scenarios with these tags, ids among them: a comma stands for or, && for and, ~ for not. A certificate needs all." placeholder:"@S-6.2-fifo,@keep&&~@timed"`
-	Seed        int64    `help:"Order of the scenarios. Default: a random one, which is printed."`
-	Concurrency int      `help:"How many scenarios run at once. Default: what suits the target."`
+	Profile     []string `help:"Judge these profiles. Default: the profiles that the target lists." placeholder:"core,keep"`
+	Tags        string   `help:"Run only scenarios with these tags or ids: a comma means or, && means and, ~ means not. A partial run certifies nothing." placeholder:"@S-6.2-fifo,@keep&&~@timed"`
+	Seed        int64    `help:"Seed for the order of the scenarios. Default: random, and printed."`
+	Concurrency int      `help:"How many scenarios run at once. The default depends on the kind of target."`
 
 	KnownFailures string `type:"existingfile" placeholder:"FILE" help:"Scenarios that are known to fail: an id or a pattern, # and a part of the failure's text on each line. They still run; one that passes or fails in another way is an error."`
 
-	Software     string `placeholder:"NAME" help:"Name and version of what is judged, for the reports and the certificate: a server does not tell them, and the suite does not check them."`
+	Software     string `placeholder:"NAME" help:"Name and version of the target, for the reports and the certificate. The suite does not check them."`
 	JUnit        string `name:"junit" placeholder:"FILE" help:"Write a JUnit report."`
 	CucumberJSON string `name:"cucumber-json" placeholder:"FILE" help:"Write a Cucumber JSON report."`
 	HTML         string `name:"html" placeholder:"FILE" help:"Write a page with every scenario, its steps and its transcript."`
@@ -65,7 +65,7 @@ func (c *common) check() error {
 		// Now rather than after a run of minutes.
 		tmp, err := os.CreateTemp(filepath.Dir(r.file), filepath.Base(r.file)+".*")
 		if err != nil {
-			return fmt.Errorf("%s: a file can't be written there: %w", r.flag, err)
+			return fmt.Errorf("%s: can't write the file: %w", r.flag, err)
 		}
 		tmp.Close()
 		os.Remove(tmp.Name())

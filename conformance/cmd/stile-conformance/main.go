@@ -26,10 +26,10 @@ type cli struct {
 	Server serverCommand `cmd:"" help:"Certify a server, or a cluster of them."`
 	Client clientCommand `cmd:"" help:"Certify a client."`
 
-	Verify verifyCommand `cmd:"" help:"Check that a certificate fits this suite and itself."`
+	Verify verifyCommand `cmd:"" help:"Check that a certificate is consistent and matches this suite."`
 	List   listCommand   `cmd:"" help:"List the scenarios, with their ids and tags."`
 
-	Version kong.VersionFlag `help:"Print the version of the program, and of the suite in it, and exit."`
+	Version kong.VersionFlag `help:"Print the versions of the program and the suite, and exit."`
 }
 
 // verdict carries a command's exit code through kong.

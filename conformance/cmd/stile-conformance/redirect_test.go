@@ -35,7 +35,7 @@ func TestStandby(t *testing.T) {
 				t.Fatal(err)
 			}
 			out, code := program(t, append([]string{"server", "--addr", c.Node(2).Advertise}, flags...)...)
-			if want := "this node is not active: it sends to " + c.Node(1).Advertise; code != 2 || !strings.Contains(out, want) {
+			if want := "this node is not active: it redirects to " + c.Node(1).Advertise; code != 2 || !strings.Contains(out, want) {
 				t.Errorf("exit %d, want 2 and %q:\n%s", code, want, out)
 			}
 			// The suite has held nothing at the active, nor left it.

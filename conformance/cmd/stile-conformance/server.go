@@ -18,12 +18,12 @@ import (
 )
 
 type serverCommand struct {
-	Addr   string `xor:"target" required:"" placeholder:"HOST:PORT" help:"The server's address. It may be in use: the suite takes only keys below conformance/, with leases of 5 s at most, and gives everything back. Judges the half server."`
-	Launch string `xor:"target" required:"" placeholder:"TEMPLATE" help:"The command that starts a node, in place of --addr: the suite runs clusters of three such nodes, and stops, pauses, kills and cuts them. Judges the half cluster, which has a certificate of its own; --addr judges what one node answers. The placeholders are below."`
+	Addr   string `xor:"target" required:"" placeholder:"HOST:PORT" help:"The server's address. The server may be in use: the suite acquires only keys below conformance/, with leases of at most 5 s, and releases them all."`
+	Launch string `xor:"target" required:"" placeholder:"TEMPLATE" help:"Certify a cluster: the command that starts one node. The suite starts three, and stops, pauses, kills and partitions them. Clusters have their own certificate; use --addr to certify the answers of one node."`
 
-	FailoverWithin time.Duration `default:"${failover}" help:"With --launch: how long nobody may serve after the active has failed (${default})."`
+	FailoverWithin time.Duration `default:"${failover}" help:"With --launch: how long a failover may take (${default})."`
 	StartWithin    time.Duration `default:"${start}" help:"With --launch: how long a cluster may take from its start until it serves (${default})."`
-	NodeLogs       string        `placeholder:"DIR" help:"With --launch: keep what the nodes write to stderr, in a file for each scenario."`
+	NodeLogs       string        `placeholder:"DIR" help:"With --launch: save the nodes' stderr, one file per scenario."`
 
 	SecretFile string         `type:"existingfile" placeholder:"FILE" help:"File with the secret that the server asks for."`
 	TLS        bool           `name:"tls" help:"Speak TLS."`
@@ -31,7 +31,7 @@ type serverCommand struct {
 	TLSName    string         `name:"tls-name" placeholder:"HOST" help:"Name that the server's certificate must have; implies --tls. Default: that of --addr."`
 	TLSCert    string         `name:"tls-cert" type:"existingfile" placeholder:"FILE" help:"Certificate (PEM) to show to the server; implies --tls."`
 	TLSKey     string         `name:"tls-key" type:"existingfile" placeholder:"FILE" help:"The private key (PEM) of --tls-cert."`
-	Limits     map[string]int `mapsep:"," placeholder:"NAME=N,…" help:"Limits of the server to try out, which disturbs others who use it: ${limits}."`
+	Limits     map[string]int `mapsep:"," placeholder:"NAME=N,…" help:"Limits of the server to test, which disturbs its other clients: ${limits}."`
 	common     `embed:""`
 }
 
@@ -46,15 +46,15 @@ func limitsHelp() string {
 // Help is printed below the flags.
 func (*serverCommand) Help() string {
 	var b strings.Builder
-	b.WriteString("With --launch, the template is the command line of a node. It is run without a shell; quotes and backslashes part its words as in one. " +
-		"A wrapper has to exec the node or to pass SIGTERM on; SIGKILL, SIGSTOP and SIGCONT go to all that the command has started. " +
-		"Variables of the environment that begin with STILE_ are not handed on. These words in braces are replaced:\n\n")
+	b.WriteString("With --launch, the template is the command line of a node. The suite runs it without a shell, but quotes and backslashes work as in a shell. " +
+		"A wrapper has to exec the node or to pass SIGTERM on; SIGKILL, SIGSTOP and SIGCONT go to the whole process group. " +
+		"Nodes don't inherit STILE_ variables. The placeholders are:\n\n")
 	for _, p := range cluster.Placeholders {
 		fmt.Fprintf(&b, "{%s}: %s.\n\n", p.Name, p.Meaning)
 	}
 	b.WriteString("An example: " + example + "\n\n" +
-		"A node should dial the others from the loopback address it listens on: the relays between the nodes know by it who calls, and can cut one pair or one direction. " +
-		"Where it does not, scenarios about partitions are not judged. The lock table may be given to the standbys after a node serves, but within half a second.")
+		"A node should dial the others from the loopback address it listens on: the proxies between the nodes identify it by that address, to cut one pair or one direction. " +
+		"Otherwise the scenarios about partitions are not judged. Standbys must have the lock table within half a second after a node becomes active.")
 	return b.String()
 }
 
@@ -124,7 +124,7 @@ func (c *serverCommand) tls() (*tls.Config, error) {
 
 func (c *serverCommand) launch(ctx context.Context, secret string) error {
 	if c.wantsTLS() || len(c.Limits) > 0 {
-		return errors.New("--tls… and --limits are about one live server: they go with --addr, not with --launch")
+		return errors.New("--tls… and --limits apply to one server: use them with --addr, not with --launch")
 	}
 	if err := rig.Supported(); err != nil {
 		return fmt.Errorf("--launch: %w", err)

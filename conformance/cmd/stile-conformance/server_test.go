@@ -93,7 +93,7 @@ func program(t *testing.T, args ...string) (string, int) {
 // unjudged skips a test whose only trouble is that this machine was too busy.
 func unjudged(t *testing.T, out string, code int) {
 	t.Helper()
-	if code == int(report.CouldNotJudge) && strings.Contains(out, "this machine could not keep the time") {
+	if code == int(report.CouldNotJudge) && strings.Contains(out, "this machine was too busy") {
 		t.Skip("this machine is too busy to judge:\n" + out)
 	}
 }
@@ -130,7 +130,7 @@ func TestServerIsCertified(t *testing.T) {
 	if !strings.Contains(out, "software: "+software) {
 		t.Errorf("the software is not named:\n%s", out)
 	}
-	if out, code := program(t, "verify", file("cert.json")); code != 0 || !strings.Contains(out, "in order: "+software+" at "+addr+", H 1 ") {
+	if out, code := program(t, "verify", file("cert.json")); code != 0 || !strings.Contains(out, "valid: "+software+" at "+addr+", H 1 ") {
 		t.Errorf("verify: exit %d: %s", code, out)
 	}
 	// A forged one: a failure called a pass in the sum only.
@@ -153,7 +153,7 @@ func TestServerIsCertified(t *testing.T) {
 	}
 	os.WriteFile(file("forged.json"), empty, 0o644)
 	lines := func(text string) int { return strings.Count(text, "\n") }
-	if out, code := program(t, "verify", file("forged.json")); code != 1 || lines(out) != shownProblems+2 || !strings.Contains(out, "not in order: "+software) || !strings.Contains(out, "  profile core") || !regexp.MustCompile(`\nand \d{3} more\n$`).MatchString(out) {
+	if out, code := program(t, "verify", file("forged.json")); code != 1 || lines(out) != shownProblems+2 || !strings.Contains(out, "invalid: "+software) || !strings.Contains(out, "  profile core") || !regexp.MustCompile(`\nand \d{3} more\n$`).MatchString(out) {
 		t.Errorf("verify of an empty certificate: exit %d: %s", code, out)
 	}
 	if !strings.Contains(string(text), `"limits":`) || !strings.Contains(out, "of the profile limits, which is not judged") {
@@ -247,7 +247,7 @@ func TestLaunch(t *testing.T) {
 		t.Error("the secret is shown")
 	}
 	// Only some were run: the certificate is in order, and certifies nothing.
-	if out, code := program(t, "verify", cert); code != 1 || !strings.Contains(out, "in order") || !strings.Contains(out, "certifies no profile") {
+	if out, code := program(t, "verify", cert); code != 1 || !strings.HasPrefix(out, "valid") || !strings.Contains(out, "certifies no profile") {
 		t.Errorf("verify: exit %d: %s", code, out)
 	}
 	if text, err := os.ReadFile(filepath.Join(logs, "N-12.1-killed.log")); err != nil || !bytes.Contains(text, []byte("this node is active")) {
@@ -299,24 +299,24 @@ func TestExitCodes(t *testing.T) {
 		{"server --addr " + addr + " --limits nonsense=1", 2, "there is no"},
 		{"server --addr " + addr + " --limits connections=-3", 2, "connections=-3"},
 		{"server --addr " + addr + " --concurrency -1", 2, "--concurrency"},
-		{"server --addr " + addr + " --tags ~", 2, "is no tag"},
-		{"server --addr " + addr + " --tags @keep&timed", 2, "is no tag"},
-		{"list server --tags @keep,,@ping", 2, "is no tag"},
+		{"server --addr " + addr + " --tags ~", 2, "is not a tag"},
+		{"server --addr " + addr + " --tags @keep&timed", 2, "is not a tag"},
+		{"list server --tags @keep,,@ping", 2, "is not a tag"},
 		{"server --addr " + addr + " --tags ping", 0, "conformant"},
 		{"server --addr " + addr + " --tags @S-4.1-free --html /nowhere/at/all.html", 2, "--html"},
 		{"server --nonsense", 2, "nonsense"},
 		{"server", 2, "--launch"},
 		{"server --addr " + addr + " --launch stiled", 2, "can't be used together"},
 		{"server --launch stiled", 2, "lacks {listen}"},
-		{"server --launch {listen}{peers}{port}", 2, "{port}, which is no placeholder"},
+		{"server --launch {listen}{peers}{port}", 2, "{port}, which is not a placeholder"},
 		{"server --launch /nowhere/stiled{listen}{peers}", 2, "can't be started"},
-		{"server --launch {listen}{peers} --limits connections=5", 2, "go with --addr"},
+		{"server --launch {listen}{peers} --limits connections=5", 2, "use them with --addr"},
 		{"server --launch " + stiled + "_--no-such={listen}{peers}", 2, "no-such"},
 		{"server --addr " + addr + " --tags @S-4.1-free", 0, "conformant"},
 		{"server --addr " + addr + " --tags @S-10.4-accepted --profile secret", 2, "no --secret-file"},
 		{"server --addr " + addr + " --tags @S-4.1-free --known-failures " + list, 1, "passed; take it off"},
 		{"list server --tags @S-6.2-fifo", 0, "S-6.2-fifo  @core @must"},
-		{"verify " + list, 2, "no certificate"},
+		{"verify " + list, 2, "not a certificate"},
 	} {
 		args := strings.Fields(c.args)
 		for i := range args {

@@ -141,7 +141,7 @@ func (s *story) trouble(err error) error {
 	if err == nil {
 		return nil
 	}
-	return s.w.NotJudged("the servers do not do what they should: %v", err)
+	return s.w.NotJudged("the reference cluster failed: %v", err)
 }
 
 func (s *story) allRun() error {
@@ -295,7 +295,7 @@ func (p *person) dial() error {
 	return err
 }
 
-// call sends a request that has to end well.
+// call sends a request that has to succeed.
 func (p *person) call(r testee.Request, expected string) (testee.Reply, error) {
 	c, err := p.send(r)
 	if err != nil {
@@ -423,7 +423,7 @@ func (s *story) releases(who string) error {
 
 func (s *story) canRelease(who string) error {
 	p := s.person(who)
-	_, err := p.call(testee.Request{Do: "release", Lock: p.acquire.Request.ID}, who+"'s release to end well")
+	_, err := p.call(testee.Request{Do: "release", Lock: p.acquire.Request.ID}, who+"'s release to succeed")
 	return err
 }
 
@@ -499,7 +499,7 @@ func (s *story) turn(p *person) error {
 	if _, _, err := p.endsWell(acquire, p.name+" to be granted the lock", suite.Answer); err != nil {
 		return err
 	}
-	_, err = p.call(testee.Request{Do: "release", Lock: acquire.Request.ID}, p.name+"'s release to end well")
+	_, err = p.call(testee.Request{Do: "release", Lock: acquire.Request.ID}, p.name+"'s release to succeed")
 	return err
 }
 
@@ -517,7 +517,7 @@ func (s *story) noneFailed(_, _ string) error {
 func (s *story) released(limit time.Duration) error {
 	for who, p := range s.people {
 		if p.release != nil {
-			if _, _, err := p.endsWell(p.release, who+"'s release to end well", limit); err != nil {
+			if _, _, err := p.endsWell(p.release, who+"'s release to succeed", limit); err != nil {
 				return err
 			}
 		}

@@ -331,7 +331,7 @@ func (s *scenario) several(and string, n int) error {
 		if err != nil {
 			return err
 		}
-		if err := s.mustOK(call, fmt.Sprintf("the %s of key %d to end well", r.Do, i+1)); err != nil {
+		if err := s.mustOK(call, fmt.Sprintf("the %s of key %d to succeed", r.Do, i+1)); err != nil {
 			return err
 		}
 	}
@@ -366,7 +366,7 @@ func describe(r testee.Reply) string {
 	case r.OK && r.Token != "":
 		return "it was granted, with the token " + r.Token
 	case r.OK:
-		return "it ended well"
+		return "it succeeded"
 	}
 	text := "it ended with " + r.Error
 	if r.Code != "" {
@@ -410,7 +410,7 @@ func (s *scenario) hasLock(name, token, not string) error {
 		return s.w.Fail(expected+" with another token than "+not, describe(r))
 	}
 	if r.Token == "" {
-		return s.w.NotJudged("the testee does not keep to TESTEE.md: no \"token\" in the reply to an acquire")
+		return s.w.NotJudged("the testee violates TESTEE.md: no \"token\" in the reply to an acquire")
 	}
 	c.lock, c.token = c.calls["acquire"].Request.ID, r.Token
 	s.note(c, r, at)
@@ -427,7 +427,7 @@ func (s *scenario) note(c *caller, r testee.Reply, at time.Duration) {
 
 func (s *scenario) endsWell(name, what, text string) error {
 	m := moment(text)
-	expected := fmt.Sprintf("%s's %s to end well%s", name, what, m.text)
+	expected := fmt.Sprintf("%s's %s to succeed%s", name, what, m.text)
 	r, at, err := s.end(name, what, expected, m.most)
 	if err != nil {
 		return err
@@ -510,7 +510,7 @@ func (s *scenario) lostAt(name, expected string, until time.Duration) (time.Dura
 		case <-s.session.Ended():
 			return 0, s.sessionError(s.session.Err())
 		case <-timer.C:
-			return 0, s.w.Fail(expected, fmt.Sprintf("nothing of that kind, until %s", span(s.w.Now())))
+			return 0, s.w.Fail(expected, fmt.Sprintf("nothing like it, until %s", span(s.w.Now())))
 		case <-s.w.Context().Done():
 			return 0, s.w.Stopped()
 		}
@@ -572,7 +572,7 @@ func (s *scenario) doesNotHold(name string) error {
 		return err
 	}
 	if r.Held == nil {
-		return s.w.NotJudged("the testee does not keep to TESTEE.md: no \"held\" in the reply to lock")
+		return s.w.NotJudged("the testee violates TESTEE.md: no \"held\" in the reply to lock")
 	}
 	return s.w.Expect(!*r.Held, name+" not to hold the lock", "the client says that it is held")
 }
@@ -580,7 +580,7 @@ func (s *scenario) doesNotHold(name string) error {
 func (s *scenario) lockEnd(name string) (time.Duration, error) {
 	c := s.caller(name)
 	if !c.told {
-		return 0, s.w.NotJudged("the testee does not keep to TESTEE.md: no \"expires_in_ms\" in the reply")
+		return 0, s.w.NotJudged("the testee violates TESTEE.md: no \"expires_in_ms\" in the reply")
 	}
 	return c.expires, nil
 }

@@ -61,7 +61,7 @@ func (d *driver) sessionError(err error) error {
 	if errors.As(err, &died) {
 		return d.w.Fail("the client to go on", died.How)
 	}
-	return d.w.NotJudged("the testee does not keep to TESTEE.md: %v", err)
+	return d.w.NotJudged("the testee violates TESTEE.md: %v", err)
 }
 
 // send sends a request to the testee.

@@ -113,7 +113,7 @@ func (s *scenario) expect(expected string, m when, pass func(*entry) bool) error
 		return err
 	}
 	if found == nil {
-		return s.w.Fail(expected, "nothing of that kind"+s.received())
+		return s.w.Fail(expected, "nothing like it"+s.received())
 	}
 	if err := s.inTime(m, found.At, expected, "it came"); err != nil {
 		return err
@@ -474,7 +474,7 @@ func (s *scenario) givenUp(text string) error {
 		return err
 	}
 	if !ok {
-		return s.w.Fail(expected, fmt.Sprintf("it is open still after %s", span(s.w.Now()-s.mark)))
+		return s.w.Fail(expected, fmt.Sprintf("it is still open after %s", span(s.w.Now()-s.mark)))
 	}
 	at := s.ends(c)[0].At
 	if err := s.inTime(m, at, expected, "given up"); err != nil {
@@ -568,7 +568,7 @@ func (s *scenario) dropped(server int) error {
 		return err
 	}
 	if !ok {
-		return s.w.Fail(expected, "it is open still after "+span(s.w.Now()-last.At))
+		return s.w.Fail(expected, "it is still open after "+span(s.w.Now()-last.At))
 	}
 	gap := ended()[0].At - last.At
 	return s.w.Expect(gap >= 30*time.Second-suite.Dropped, expected, "given up after "+span(gap))
@@ -708,7 +708,7 @@ func (s *scenario) copies(pattern string) error {
 		return err
 	}
 	if !ok {
-		return s.w.Fail(pattern+" at once", "nothing of that kind"+s.received())
+		return s.w.Fail(pattern+" at once", "nothing like it"+s.received())
 	}
 	first := find()[0].At
 	if err := s.w.SleepUntil(first + suite.CopiesOver + time.Second); err != nil {

@@ -392,7 +392,7 @@ func (s *scenario) firstMoved(where string) error {
 		}
 	}
 	if a, err := y.Answer('A', s.w.Key("line"), suite.Answer); err != nil || a.Op != 'A' {
-		return y.Missing("the key, and a place in line for it", err)
+		return y.Missing("the key, and a place in its queue", err)
 	}
 	end := s.w.Now() + suite.Stopped
 	for i := 0; s.w.Now() < end; i++ {

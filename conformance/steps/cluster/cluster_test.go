@@ -31,7 +31,7 @@ func TestTemplate(t *testing.T) {
 	for text, want := range map[string]string{
 		"":                            "is empty",
 		"node {listen}":               "lacks {peers}",
-		"node {listen} {peers} {prt}": "{prt}, which is no placeholder",
+		"node {listen} {peers} {prt}": "{prt}, which is not a placeholder",
 		"node '{listen} {peers}":      "Unterminated single-quoted",
 		`node {listen} {peers} \`:     "backslash",
 	} {

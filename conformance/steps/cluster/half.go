@@ -30,7 +30,7 @@ import (
 type Options struct {
 	Launch *Template
 	Secret string // that clients give; "" if none is asked for
-	// FailoverWithin is how long nobody may serve after the active has failed.
+	// FailoverWithin is how long a failover may take.
 	FailoverWithin time.Duration
 	// StartWithin is how long a cluster may take until it serves.
 	StartWithin time.Duration

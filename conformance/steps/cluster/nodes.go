@@ -228,7 +228,7 @@ func (s *scenario) find(limit time.Duration) error {
 		for _, n := range list {
 			seen = append(seen, fmt.Sprintf("%s: %s", s.label(n.ID), last[n.ID]))
 		}
-		return s.w.Fail(fmt.Sprintf("one of the nodes that live to grant a free key within %v", limit), "none did; the last that was seen: "+strings.Join(seen, "; "))
+		return s.w.Fail(fmt.Sprintf("a live node to grant a free key within %v", limit), "none did; last seen: "+strings.Join(seen, "; "))
 	}
 	s.active, s.outage = first.id, first.at-s.event.before
 	s.w.Note("", "%s serves, %.3f s after the last event", s.label(first.id), s.outage.Seconds())
@@ -328,7 +328,7 @@ func (s *scenario) takesBack(what string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(last == "", fmt.Sprintf("%s to serve within %v", what, suite.TakenBack), "it does not; the last that was seen: "+last)
+	return s.w.Expect(last == "", fmt.Sprintf("%s to serve within %v", what, suite.TakenBack), "it does not; last seen: "+last)
 }
 
 // do does something to a node.

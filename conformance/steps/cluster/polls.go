@@ -317,7 +317,7 @@ func (s *scenario) locks() error {
 	ops := s.stopWork()
 	switch verdict, why := history.Check(ops, 10*time.Second); verdict {
 	case history.Bad:
-		return s.w.Fail("the calls of all clients to be those of locks, each held by one at a time, with rising tokens", why)
+		return s.w.Fail("a linearizable history: one holder at a time, with rising tokens", why)
 	case history.Unknown:
 		return s.w.NotJudged("the calls of the clients could not be judged: %s", why)
 	}

@@ -106,7 +106,7 @@ func (s *scenario) sideServes() error {
 func (s *scenario) highest() error {
 	alive := s.alive()
 	return s.w.Expect(s.active == alive[0].ID,
-		fmt.Sprintf("the first node of the list that lives to serve, which is %s", s.label(alive[0].ID)), s.label(s.active)+" serves")
+		fmt.Sprintf("the first live node of the list to serve, which is %s", s.label(alive[0].ID)), s.label(s.active)+" serves")
 }
 
 // asksFor takes the key if it gets it.
@@ -163,7 +163,7 @@ func (s *scenario) notGranted(who, key, where string) error {
 	}
 	a, err := c.Answer('A', s.w.Key(key), suite.Answer)
 	if err != nil {
-		return c.Missing("an answer that is no grant", err)
+		return c.Missing("an answer other than a grant", err)
 	}
 	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s, which another node has granted to somebody else", who, key), a.Text)
 }
@@ -181,7 +181,7 @@ func (s *scenario) getsNoGrant(who, key, where string) error {
 	case errors.As(err, &closed):
 		return nil
 	case err != nil:
-		return c.Missing("an answer that is no grant, or the end of the connection", err)
+		return c.Missing("an answer other than a grant, or the end of the connection", err)
 	}
 	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s by a node that reaches no majority", who, key), a.Text)
 }

@@ -15,10 +15,10 @@ import (
 // Placeholders are what a launch template may hold, with their meaning.
 var Placeholders = []struct{ Name, Meaning string }{
 	{"listen", "where the node has to listen: 127.0.1.I:PORT for node I"},
-	{"advertise", "the address by which clients and the other nodes know it, which is a relay to the one above"},
-	{"peers", "these addresses of all nodes, this one too, with commas between them, highest priority first"},
+	{"advertise", "the address by which clients and the other nodes know it, a proxy in front of {listen}"},
+	{"peers", "the advertised addresses of all nodes, separated by commas, highest priority first"},
 	{"index", "the node's place in that list, counted from 1"},
-	{"state_dir", "a directory of the node's own, which it finds again after a restart; it may not exist yet"},
+	{"state_dir", "the node's own directory, which survives a restart; it may not exist yet"},
 }
 
 // Template is a command line for a node, cut into its words.
@@ -42,12 +42,12 @@ func ParseTemplate(text string) (*Template, error) {
 	t := &Template{text, words}
 	for _, m := range placeholder.FindAllStringSubmatch(text, -1) {
 		if !slices.ContainsFunc(Placeholders, func(p struct{ Name, Meaning string }) bool { return p.Name == m[1] }) {
-			return nil, fmt.Errorf("the launch template has %s, which is no placeholder; there are %s", m[0], names())
+			return nil, fmt.Errorf("the launch template has %s, which is not a placeholder; use %s", m[0], names())
 		}
 	}
 	for _, must := range []string{"{listen}", "{peers}"} {
 		if !strings.Contains(text, must) {
-			return nil, fmt.Errorf("the launch template %q lacks %s: a node has to be told where it listens, and who the others are", text, must)
+			return nil, fmt.Errorf("the launch template %q lacks %s: a node needs its address and its peers", text, must)
 		}
 	}
 	return t, nil

@@ -64,7 +64,7 @@ func (t *target) elsewhere(ctx context.Context, addr string, peer net.Addr) (not
 			again, ok := moved(nc, in)
 			nc.Close()
 			if ok && again == addr {
-				return "", fmt.Errorf("this node is not active: it sends to %s; certify that one: --addr %[1]s", addr)
+				return "", fmt.Errorf("this node is not active: it redirects to %s; certify that node: --addr %[1]s", addr)
 			}
 		}
 		why = "and not always"
@@ -77,7 +77,7 @@ func (t *target) elsewhere(ctx context.Context, addr string, peer net.Addr) (not
 func (t *target) other(ctx context.Context, addr string, peer net.Addr) (why string) {
 	there, err := addresses(ctx, addr)
 	if err != nil {
-		return "which is no address here: " + err.Error()
+		return "which can't be resolved: " + err.Error()
 	}
 	here, _ := netip.ParseAddrPort(peer.String())
 	here = netip.AddrPortFrom(here.Addr().Unmap(), here.Port())

@@ -39,7 +39,7 @@ var LimitNames = map[string]string{
 	"unanswered":      "unanswered requests on one connection",
 	"waiters-per-key": "waiting requests for one key",
 	"default-lease":   "seconds of lease for an acquire that asks for 0",
-	"max-lease":       "seconds of the longest lease; allows the suite to take one, and to give it back at once",
+	"max-lease":       "seconds of the longest lease; the suite takes one and releases it at once",
 }
 
 // Half judges the server.
@@ -102,12 +102,12 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 	in := bufio.NewReader(lines.Bounded(nc, 4*protocol.MaxLine))
 	line, err := in.ReadString('\n')
 	if err != nil {
-		return found, fmt.Errorf("the server does not answer %q, not even that it knows no such op: %w", "H 1 "+clientName, err)
+		return found, fmt.Errorf("the server does not answer %q, not even with unknown-op: %w", "H 1 "+clientName, err)
 	}
 	line = strings.TrimSuffix(line, "\n")
 	var a protocol.Answer
 	if err := protocol.ParseAnswer([]byte(line), &a); err != nil || a.For != 'H' {
-		return found, fmt.Errorf("the answer to %q is %q, which is none", "H 1 "+clientName, line)
+		return found, fmt.Errorf("the answer to %q is %q, which is not an answer to a hello", "H 1 "+clientName, line)
 	}
 	found.Hello = line
 	switch {
@@ -199,13 +199,13 @@ func (s *scenario) giveBack(ctx context.Context) {
 	}
 	nc, err := s.t.dial(ctx)
 	if err != nil {
-		s.w.Note("", "nothing could be given back: %v", err)
+		s.w.Note("", "could not release the keys: %v", err)
 		return
 	}
 	defer nc.Close()
 	deadline, _ := ctx.Deadline()
 	nc.SetDeadline(deadline)
-	s.w.Note("", "give back: %s", strings.Join(todo, "; "))
+	s.w.Note("", "releasing: %s", strings.Join(todo, "; "))
 	answers := len(todo)
 	if hello := s.t.hello(); hello != "" {
 		todo = slices.Insert(todo, 0, hello)
