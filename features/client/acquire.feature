@@ -1,9 +1,9 @@
 Feature: A client acquires a lock from the active server
 
-  Rule: 13.6 The caller's limit goes to the server as it is, and runs at the client too
+  Rule: 13.6 The client sends the caller's limit unchanged, and enforces it too
 
     @C-13.6-fields @core @must
-    Scenario Outline: What the caller asks for is what the server reads
+    Scenario Outline: The server receives the caller's wait and lease
       Given 2 servers
       And the client is connected to servers 1 and 2
       When Ann <asks>
@@ -42,7 +42,7 @@ Feature: A client acquires a lock from the active server
       Then Ann's acquire ends with timeout, at once
 
     @C-13.6-gives-up-at-once @core @must @timed
-    Scenario: A caller that gives up does not wait for anybody
+    Scenario: A cancelled call returns at once
       Given 2 servers
       And each server leaves each A unanswered
       And the client is connected to servers 1 and 2
@@ -53,7 +53,7 @@ Feature: A client acquires a lock from the active server
 
     @C-13.6-late-grant @core @must @timed
     Scenario: A grant that comes after the caller gave up is released at once
-      The peer speaks core only, so it can't be cancelled.
+      The server speaks core only, so the client can't cancel the acquire.
       Given 2 servers
       And each server speaks core only
       And each server leaves each A unanswered
@@ -77,7 +77,7 @@ Feature: A client acquires a lock from the active server
       Then one of the servers receives "R door 77" at once
 
     @C-13.6-cancel @resume @must @timed
-    Scenario: A call given up is cancelled by its nonce
+    Scenario: The client cancels an abandoned acquire by its nonce
       Given 2 servers
       And each server leaves each A unanswered
       And the client is connected to servers 1 and 2
@@ -136,9 +136,9 @@ Feature: A client acquires a lock from the active server
 
     @C-13.6-shorter-limit @core @must @timed
     Scenario: A call with a shorter limit is not held back behind a longer one
-      It uses another connection, or ends by its own clock: an answer on the
-      first connection would be held back (3.3). The third acquire turns the
-      rotation so that the next one in turn is the busy one.
+      The call uses another connection, or ends by its own clock, because an answer on the
+      first connection would be held back (3.3). The third acquire moves the rotation to
+      the busy connection.
       Given 2 servers
       And the first server to receive an A leaves it unanswered
       And the client is connected to servers 1 and 2
@@ -148,7 +148,7 @@ Feature: A client acquires a lock from the active server
       And Bob acquires door with a wait of 0.5 s
       Then another connection receives "A door 0.5 30", or Bob's acquire ends with timeout within 0.7 s
 
-  Rule: 13.7 An acquire moves on, and fails only after all have failed
+  Rule: 13.7 An acquire moves to the next server, and fails only after all have failed
 
     @C-13.7-moves-on @core @must @timed
     Scenario: An acquire moves on when its connection is lost
@@ -171,8 +171,8 @@ Feature: A client acquires a lock from the active server
       And servers 1, 2 and 3 have received exactly 1 A each
 
     @C-13.7-wait-over @core @must @timed
-    Scenario: A connection that is lost when the wait is over sends nobody on
-      What is left is nothing, and a wait of 0 would have no limit.
+    Scenario: An acquire is not resent if its connection is lost after its wait is over
+      No time is left, and a wait of 0 would mean no limit.
       Given 2 servers
       And each server leaves each A unanswered
       And the client is connected to servers 1 and 2
@@ -184,9 +184,9 @@ Feature: A client acquires a lock from the active server
       And Ann's acquire ends with timeout
 
     @C-13.7-anew @core @must @timed
-    Scenario: A call that loses its place in the queue asks again where it was refused
-      The first server does not serve, the second lets the call wait. When that
-      one is gone, the first may well be the one that took over.
+    Scenario: A call that loses its place in the queue retries a server that refused it
+      The first server is not active, and the second one queues the call. If the second
+      one dies, the first may have taken over.
       Given 2 servers
       And each server leaves each A unanswered
       And the first server to receive an A answers "E A KEY no-active"
@@ -210,7 +210,7 @@ Feature: A client acquires a lock from the active server
       Then Ann's acquire has not ended
       And servers 1 and 2 have received at most 30 A each
       When server 2 serves each A
-      Then Ann's acquire ends well within 0.5 s
+      Then Ann's acquire succeeds within 0.5 s
 
       Examples:
         | name      | answer            |
@@ -219,7 +219,7 @@ Feature: A client acquires a lock from the active server
         | moved     | M A KEY ADDR3     |
 
     @C-13.7-gives-up @core @must @timed
-    Scenario: After 10 s without a server that serves, the error is "no active"
+    Scenario: After 10 s without an active server, the error is "no active"
       Given 2 servers
       And server 1 is down
       And server 2 answers each A with "E A KEY stopping"
@@ -232,7 +232,7 @@ Feature: A client acquires a lock from the active server
 
     @C-13.7-dialled-again @core @must @timed
     Scenario: An address that refuses is dialled again while a call needs it
-      Server 2 is being started anew: it refuses, and then it serves.
+      Server 2 restarts: first it refuses connections, then it serves.
       Given 2 servers
       And server 2 is down
       And server 1 answers each A with "M A KEY ADDR2"
@@ -245,18 +245,18 @@ Feature: A client acquires a lock from the active server
       And Ann has the lock
 
     @C-13.7-mute-address @hello @must @timed
-    Scenario: An address that accepts and says nothing holds no call up
-      Server 1 sends the call there, and serves itself a moment later.
+    Scenario: An address that accepts connections and stays silent delays no call
+      Server 1 redirects the call there, and becomes active a moment later.
       Given 2 servers
       And server 2 accepts connections and says nothing
       And server 1 answers the next 2 A with "M A KEY ADDR2"
       And the client is connected to server 1
       When Ann acquires door
-      Then Ann's acquire ends well within 0.5 s
+      Then Ann's acquire succeeds within 0.5 s
       And server 2 has had at most 1 connection at all times
 
     @C-13.7-one-serves @core @must
-    Scenario: The one server that serves is found
+    Scenario: The client finds the only active server
       Given 3 servers
       And servers 1 and 2 answer each A with "E A KEY no-active"
       And the client is connected to servers 1, 2 and 3
@@ -282,8 +282,8 @@ Feature: A client acquires a lock from the active server
       And the text of the error has the address of each server
 
     @C-13.7-dial-on-demand @core @must @timed
-    Scenario: When nothing is live, an address that is down is dialled at once
-      Server 1 comes up; before the beat is due, the client needs it.
+    Scenario: Without a live connection, the client dials at once
+      Server 1 comes up, and the client needs it before the next reconnect is due.
       Given 2 servers
       And server 1 is down
       And the client is given servers 1 and 2
@@ -297,8 +297,8 @@ Feature: A client acquires a lock from the active server
 
     @C-13.7-dial-limit @hello @must @timed
     Scenario: A dial on demand takes a second at most, hello included
-      Server 1 accepts and says nothing. A dial that is under way is waited
-      for, not doubled.
+      Server 1 accepts the connection and stays silent. The client waits for the dial in
+      progress, and starts no second one.
       Given 2 servers
       And server 1 accepts connections and says nothing
       And the client is given servers 1 and 2
@@ -311,7 +311,7 @@ Feature: A client acquires a lock from the active server
 
     @C-13.7-never-beyond-the-limit @core @must @timed
     Scenario: A call never hangs beyond its caller's limit
-      Nobody says a word, not even to a hello.
+      No server answers, not even a hello.
       Given 2 servers
       And each server accepts connections and says nothing
       And the client is given servers 1 and 2
@@ -319,7 +319,7 @@ Feature: A client acquires a lock from the active server
       Then Ann's acquire ends with timeout or no_connection, within 0.6 s
 
     @C-13.7-wait-left @core @must @timed
-    Scenario: What is left of the wait goes to the next server
+    Scenario: The next server receives the remaining wait
       Given 2 servers
       And the first server to receive an A leaves it unanswered
       And the client is connected to servers 1 and 2
@@ -353,7 +353,7 @@ Feature: A client acquires a lock from the active server
       And Ann has the lock
 
     @C-13.7-to-the-caller @core @must
-    Scenario Outline: A refusal that says something about the call goes to the caller
+    Scenario Outline: The client returns a refusal of the call itself to the caller
       Given 2 servers
       And the first server to receive an A answers "E A KEY <code>"
       And the client is connected to servers 1 and 2
@@ -379,7 +379,7 @@ Feature: A client acquires a lock from the active server
       Then Ann has the lock
 
     @C-13.7-retry-from-the-loss @core @should @timed
-    Scenario: The given time counts anew from the loss of a place in line
+    Scenario: The retry time restarts when a call loses its place in the queue
       Given 2 servers
       And each server leaves each A unanswered
       And the client may retry for 2 s
@@ -394,9 +394,9 @@ Feature: A client acquires a lock from the active server
       Then Ann has the lock
 
     @C-13.7-retry-from-a-refusal @core @should @timed
-    Scenario: It counts anew also from a refusal of a caller that stood in the queue
-      An active that steps down tells its waiters so. The next one serves a
-      moment later.
+    Scenario: The retry time also restarts when a queued call is refused
+      An active server that steps down refuses its waiters. The next one serves a moment
+      later.
       Given 2 servers
       And each server leaves each A unanswered
       And the client may retry for 2 s
@@ -412,8 +412,8 @@ Feature: A client acquires a lock from the active server
 
     @C-13.7-held-is-not-queued @core @should @timed
     Scenario: Servers that only hold requests do not keep a call going
-      The server knows no active. It holds each request in case there will be
-      one, and refuses it then.
+      The server knows of no active node. It holds each request for a while, and then
+      refuses it.
       Given 1 server
       And server 1 answers each A with "E A KEY no-active" after 1.5 s
       And the client may retry for 2 s
@@ -421,10 +421,10 @@ Feature: A client acquires a lock from the active server
       When Ann acquires door
       Then Ann's acquire ends with no_active, within 9 s
 
-  Rule: 13.10 What waits at a silent server is asked elsewhere as well
+  Rule: 13.10 An acquire that waits at a silent server is also sent to another one
 
     @C-13.10-elsewhere @resume @must @timed
-    Scenario: The active vanishes without a word, and another server has taken over
+    Scenario: The active server falls silent, and another server has taken over
       Given 2 servers
       And the client is connected to servers 1 and 2
       And the first server to receive an A goes silent
@@ -435,7 +435,7 @@ Feature: A client acquires a lock from the active server
       And Ann has the lock
 
     @C-13.10-late-answer @resume @must @timed
-    Scenario Outline: What the first server says after that leaves no lock behind
+    Scenario Outline: A late answer of the silent server leaves no lock behind
       Ann has the lock with the token 101.
       Given 2 servers
       And each server leaves each P unanswered
@@ -456,7 +456,7 @@ Feature: A client acquires a lock from the active server
         | superseded  | E A door superseded | no server receives "R door *" for 0.5 s           |
 
     @C-13.10-speaks-again @resume @must @timed
-    Scenario: Only the network stood still, and the call has kept its place
+    Scenario: After a pause of the network, the call still has its place
       The other server redirects to the one that is silent.
       Given 2 servers
       And each server leaves each P unanswered
@@ -469,7 +469,7 @@ Feature: A client acquires a lock from the active server
       Then Ann has the lock with the token 77
       And server 1 has received exactly 1 A
 
-  Rule: 9.8 Two processes never count on from the same nonce
+  Rule: 9.8 Two processes never use the same nonces
 
     @C-9.8-fork @fork @must
     Scenario: A child process has connections and nonces of its own, and its parent keeps the locks
@@ -486,9 +486,9 @@ Feature: A client acquires a lock from the active server
 
     @C-9.9-not-behind-a-younger @resume @must
     Scenario: The older of two callers loses its connection
-      Ann asked first, Bob later over the other connection. If Ann's nonce went
-      there too and she is the holder, the answer would be stuck behind Bob's,
-      who waits for her. So her nonce is given up, and she begins anew.
+      Ann asked first, and Bob later over the other connection. If Ann holds the key and
+      her nonce went to that connection, her answer would be stuck behind Bob's, who waits
+      for her. So the client cancels her nonce and uses a new one.
       Given 2 servers
       And each server leaves each A unanswered
       And the client is connected to servers 1 and 2

@@ -1,6 +1,6 @@
 Feature: A client matches answers to its requests
-  Which answer belongs to which request, and what a client does about those
-  that fit nothing.
+  The client finds the request that an answer belongs to, and rejects answers that match
+  none.
 
   Rule: 3.2 An answer belongs to the oldest unanswered request with the same op and key on its connection
 
@@ -57,11 +57,11 @@ Feature: A client matches answers to its requests
       When the R of "door" is answered "E R door not-held"
       Then Ann's release ends with not_held
 
-  Rule: 13.13 An answer that fits nothing ends the connection, and is never handed out
+  Rule: 13.13 An answer that matches no request ends the connection, and reaches no caller
 
     @C-13.13-misfit @core @must @timed
-    Scenario Outline: A line that fits nothing makes the client reset the connection
-      What was pending there moves on.
+    Scenario Outline: A line that matches no request makes the client reset the connection
+      The pending requests move to another connection.
       Given 2 servers
       And the first server to receive an A leaves it unanswered
       And the client is connected to servers 1 and 2
@@ -85,7 +85,7 @@ Feature: A client matches answers to its requests
         | malformed      | A door 999 5.       |
 
     @C-13.13-too-long @core @must @timed
-    Scenario: A line of more than 1,024 bytes fits nothing
+    Scenario: A line of more than 1,024 bytes matches no request
       Given 2 servers
       And the first server to receive an A leaves it unanswered
       And the client is connected to servers 1 and 2
@@ -114,7 +114,7 @@ Feature: A client matches answers to its requests
       And Bob does not get the token 201
 
     @C-13.13-duplicate-elsewhere @core @must @timed
-    Scenario: Nor is a grant that another call has had over another connection
+    Scenario: A grant that another call received on another connection is not handed out
       Given 2 servers
       And the client is connected to servers 1 and 2
       And Ann holds door
@@ -125,7 +125,7 @@ Feature: A client matches answers to its requests
       And Bob does not get the token 101
 
     @C-13.13-duplicate-after @core @must @timed
-    Scenario: A grant that comes twice when nobody waits fits nothing
+    Scenario: A duplicate grant matches no request when no call waits
       Given 2 servers
       And the client is connected to servers 1 and 2
       And Ann holds door
@@ -143,7 +143,7 @@ Feature: A client matches answers to its requests
       And the client is connected to servers 1 and 2
       And Ann holds door
       When Ann releases the lock
-      Then Ann's release ends well
+      Then Ann's release succeeds
       And that connection is open
 
     @C-14.2-unknown-profiles @core @must
@@ -156,7 +156,7 @@ Feature: A client matches answers to its requests
       And Ann has the lock
       And that connection is open
 
-  Rule: 5.4 A code that the client does not know is an error that is not sent again
+  Rule: 5.4 An unknown code is an error, and the request is not retried
 
     @C-5.4-unknown-code @core @must
     Scenario: An unknown code goes to the caller
@@ -212,7 +212,7 @@ Feature: A client matches answers to its requests
   Rule: 8.4 A token is an unsigned number of 64 bits
 
     @C-8.4-token @core @must
-    Scenario Outline: A token is told and given back as it came
+    Scenario Outline: The client reports and releases a token unchanged
       Given 2 servers
       And each server answers each A with "A KEY <token> LEASE"
       And the client is connected to servers 1 and 2
@@ -220,7 +220,7 @@ Feature: A client matches answers to its requests
       Then Ann has the lock with the token <token>
       When Ann releases the lock
       Then one of the servers receives "R door <token>"
-      And Ann's release ends well
+      And Ann's release succeeds
 
       Examples:
         | name          | token                |

@@ -51,10 +51,10 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
       Then Ann's keep ends with unsupported
       And no server has received "K * * *"
 
-  Rule: 10.4 A secret is given before anything else
+  Rule: 10.4 The client sends the secret first
 
     @C-10.4-first @secret @must
-    Scenario: Nothing that asks for a secret is sent before the hello was answered
+    Scenario: The client sends no request that needs the secret before the hello is answered
       The server takes 0.4 s to answer the hello.
       Given 2 servers
       And server 2 is down
@@ -66,7 +66,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
       And server 1 receives "A door 0 30", 0.4 s after the H or later
       And Ann has the lock
 
-  Rule: 13.15 What the wire can't carry is refused by the client
+  Rule: 13.15 The client refuses arguments that the wire can't carry
 
     @C-13.15-key @core @must @timed
     Scenario Outline: A key that the wire can't carry is refused before anything is sent
@@ -131,8 +131,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
 
     @C-3.6-stays-below @limits @must @timed
     Scenario: 1,100 callers wait at once
-      One connection only. The rest of the calls waits for room, and is sent
-      when there is some.
+      The client has one connection. The remaining calls wait until it has capacity.
       Given 2 servers
       And server 2 is down
       And each server leaves each A unanswered

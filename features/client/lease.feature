@@ -1,11 +1,10 @@
 Feature: A client knows until when it holds a lock
-  The instant until which the client says a lock is held never lies after the
-  server's own end of the lease.
+  The client never says that a lock is held after its lease has ended on the server.
 
   Rule: 13.11 The client's end of a lease is never later than the server's
 
     @C-13.11-slow-grant @core @must @timed
-    Scenario: A grant that was long on its way is counted from the sending of its acquire
+    Scenario: The lease of a delayed grant counts from when the acquire was sent
       The grant is made when the A is read, for 2 s. Its line takes 1.2 s to
       arrive. A client that counts from its arrival is 1.2 s late.
       Given 2 servers
@@ -56,7 +55,7 @@ Feature: A client knows until when it holds a lock
       And Ann's lock ends no later than 4 s after the A was read
 
     @C-13.11-keep-first @keep @must @timed
-    Scenario: With less than half of the lease left, the client keeps the lock before it hands it out
+    Scenario: With less than half of the lease left, the client renews it before it returns the lock
       Given 2 servers
       And all that each server sends takes 1.2 s on its way
       And the client is given servers 1 and 2
@@ -68,7 +67,7 @@ Feature: A client knows until when it holds a lock
       And Ann's lock ends no later than 2 s after the K was read
 
     @C-13.11-asks-again @core @must @timed
-    Scenario: With nothing left and no keep, the grant is given back, and the client asks again
+    Scenario: Without keep, the client releases an expired grant and acquires again
       Given 2 servers
       And each server speaks core only
       And all that each server sends takes 1.2 s on its way
@@ -83,7 +82,7 @@ Feature: A client knows until when it holds a lock
       And Ann has the lock with another token than 101
 
     @C-13.11-nothing-left @core @must
-    Scenario: A grant of which nothing is left is no lock
+    Scenario: The client doesn't return a grant with no lease left
       Such an answer was held back until its lease was over.
       Given 2 servers
       And each server speaks core only
@@ -95,7 +94,7 @@ Feature: A client knows until when it holds a lock
       And Ann has the lock with another token than 101
 
     @C-13.11-keep-first-not-held @keep @needs-resume @must @timed
-    Scenario: A grant that turns out to be over is asked for again, with a fresh nonce
+    Scenario: The client replaces an expired grant with a new acquire and a new nonce
       Given 2 servers
       And each server answers each K with "E K KEY not-held"
       And all that each server sends takes 1.1 s on its way
@@ -110,13 +109,13 @@ Feature: A client knows until when it holds a lock
       And Ann has the lock with another token than 101
 
     @C-13.11-keep-counts-from-its-sending @keep @must @timed
-    Scenario: A keep counts from its sending
+    Scenario: A renewed lease counts from when the keep was sent
       Given 2 servers
       And each server answers each K with "K KEY TOKEN LEASE" after 0.7 s
       And the client is connected to servers 1 and 2
       And Ann holds door with a lease of 10 s
       When Ann keeps the lock with a lease of 5 s
-      Then Ann's keep ends well
+      Then Ann's keep succeeds
       And Ann's lock ends no later than 5 s after the K was read
 
     @C-13.11-keep-again @keep @must
@@ -128,7 +127,7 @@ Feature: A client knows until when it holds a lock
       When Ann keeps the lock with a lease of 20 s
       Then one of the servers receives "K door 101 20"
       And another server receives "K door 101 20"
-      And Ann's keep ends well
+      And Ann's keep succeeds
 
     @C-13.11-keep-not-held @keep @must @timed
     Scenario: not-held to a keep means that the lock is lost
@@ -141,8 +140,8 @@ Feature: A client knows until when it holds a lock
       And Ann is told that the lock is lost, at once
 
     @C-13.11-keep-too-late @keep @must @timed
-    Scenario: A good answer to a keep that comes after the end is followed by a release
-      The lock was declared lost; it stays lost, and nobody must go on holding it.
+    Scenario: The client releases a lock whose renewal is confirmed too late
+      The client has declared the lock lost. It stays lost, so the server must free it.
       Given 2 servers
       And each server leaves each K unanswered
       And the client is connected to servers 1 and 2
@@ -165,13 +164,13 @@ Feature: A client knows until when it holds a lock
       And Ann is told that the lock is lost, no later than 1 s after the A was read
 
     @C-13.11-kept-lease @keep @must @timed
-    Scenario: And so does the one that a keep was answered with
+    Scenario: The lease in the answer to a keep counts, not the one that was asked for
       Given 2 servers
       And each server answers each K with "K KEY TOKEN 1"
       And the client is connected to servers 1 and 2
       And Ann holds door with a lease of 10 s
       When Ann keeps the lock with a lease of 20 s
-      Then Ann's keep ends well
+      Then Ann's keep succeeds
       And Ann's lock ends no later than 1 s after the K was read
 
     @C-13.11-other-connections @core @must @timed

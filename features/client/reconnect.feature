@@ -1,12 +1,12 @@
 Feature: A client keeps its connections, and reconnects after 3 s
-  The client runs as a child process; the suite is its servers. A server that
-  is not told otherwise serves: it grants each A at once.
+  The client runs as a child process, and the suite plays its servers. By default a server
+  grants each A at once.
 
   Rule: 13.1 One connection per address, two for a single one, opened at once
 
     @C-13.1-one-each @core @must @timed
     Scenario: Three addresses get one connection each
-      Also while calls go on, and never a second one.
+      The client opens no second connection, even during calls.
       Given 3 servers
       When the client is given servers 1, 2 and 3
       Then each server is connected to within 1 s
@@ -45,12 +45,12 @@ Feature: A client keeps its connections, and reconnects after 3 s
       Then server 1 has at most 0 open connections
       And server 2 has at most 0 open connections
 
-  Rule: 13.2 A connection that is down is tried again every 3 s, by up to 10 % of jitter
+  Rule: 13.2 The client redials a lost connection every 3 s, with up to 10 % of jitter
 
     @C-13.2-beat @core @must @timed
     Scenario: An address that accepts and hangs up is dialled every 3 s
-      A connection that ends before a byte was read on it counts as a failed
-      attempt. Two addresses, as a single one has two connections.
+      A connection that ends before its first byte counts as a failed attempt. The client
+      gets two addresses, because a single one would have two connections.
       Given 2 servers
       And the client is connected to servers 1 and 2
       When server 1 resets every new connection, and those it has
@@ -88,8 +88,8 @@ Feature: A client keeps its connections, and reconnects after 3 s
       And the same connection receives "P *", 1 s later
 
     @C-13.3-reset @core @must @timed
-    Scenario: A black hole is given up 3 s after the request
-      The server has stopped answering, also pings.
+    Scenario: The client closes a silent connection 3 s after the request
+      The server answers nothing, not even pings.
       Given 2 servers
       And the client is connected to servers 1 and 2
       And the first server to receive an A goes silent
@@ -112,7 +112,7 @@ Feature: A client keeps its connections, and reconnects after 3 s
       And that connection has received at most 1 P
 
     @C-13.3-unknown-op-is-a-pong @core @must
-    Scenario: A server that does not know P is alive all the same
+    Scenario: A server that does not know P still counts as alive
       Given 2 servers
       And each server speaks core only
       And each server leaves each A unanswered
@@ -129,10 +129,10 @@ Feature: A client keeps its connections, and reconnects after 3 s
       Then server 1 receives "P *", 15 s after the last line to it
       And that connection is open
 
-  Rule: 11.3 A client gives a connection up with a reset
+  Rule: 11.3 A client abandons a connection with a reset
 
     @C-11.3-reset @core @must
-    Scenario: What was not delivered is not delivered later
+    Scenario: Unsent requests are not delivered later
       Given 2 servers
       And the client is connected to servers 1 and 2
       And the first server to receive an A goes silent

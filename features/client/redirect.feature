@@ -37,7 +37,7 @@ Feature: A client follows redirects
       And the connection to server 2 is given up 30 s after its last M
 
     @C-13.8-try-and-no-limit @core @must @timed
-    Scenario Outline: "Do not queue" and "no limit" stay what they are on a redirect
+    Scenario Outline: A redirect doesn't change "do not queue" and "no limit"
       Given 2 servers
       And server 1 answers each A with "M A KEY ADDR2"
       And the client is connected to server 1
@@ -73,7 +73,7 @@ Feature: A client follows redirects
 
     @C-13.8-wait-over @core @must @timed
     Scenario: A redirect that comes when the wait is over is not followed
-      What is left is nothing, and a wait of 0 would have no limit.
+      No time is left, and a wait of 0 would mean no limit.
       Given 2 servers
       And server 1 answers each A with "M A KEY ADDR2" after 0.6 s
       And the client is connected to server 1
@@ -81,7 +81,7 @@ Feature: A client follows redirects
       Then Ann's acquire ends with timeout, within 0.7 s
       And no server has received "A door 0 30"
 
-  Rule: 13.9 Redirects that are not followed count as no active known
+  Rule: 13.9 A redirect that the client doesn't follow counts as no-active
 
     @C-13.9-refused @core @must @timed
     Scenario Outline: A redirect that leads nowhere is not followed

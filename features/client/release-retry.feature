@@ -24,11 +24,11 @@ Feature: A client sends a release every 200 ms until it is answered
       When Ann releases the lock
       Then one of the servers receives "R door 101" at once
       And another server receives "R door 101" within 0.2 s
-      And Ann's release ends well
+      And Ann's release succeeds
       And no server receives "R door *" for 1 s
 
     @C-13.12-owed @core @must @timed
-    Scenario: A release that a live connection owes an answer to is not sent again there
+    Scenario: The client doesn't resend a release on a live connection that owes its answer
       Given 2 servers
       And server 2 is down
       And the client is given servers 1 and 2
@@ -38,10 +38,10 @@ Feature: A client sends a release every 200 ms until it is answered
       Then server 1 receives "R door 101" at once
       And no server receives "R door *" for 1.5 s
       When the R of "door" is answered "R door 101"
-      Then Ann's release ends well
+      Then Ann's release succeeds
 
     @C-13.12-the-caller-goes @core @must @timed
-    Scenario: A caller that gives up ends the call, not the sending
+    Scenario: The client keeps sending a release after its caller has given up
       Given 1 server
       And each server resets the connection on each R
       And the client is connected to server 1
@@ -63,8 +63,8 @@ Feature: A client sends a release every 200 ms until it is answered
       Then Ann's release ends with not_held
 
     @C-13.12-not-held-to-a-copy @core @must @timed
-    Scenario: not-held to a second copy is good news while the lease has time left
-      The first copy did it, but its answer was lost.
+    Scenario: not-held to a second copy means success while the lease has time left
+      The first copy released the lock, but its answer was lost.
       Given 2 servers
       And each server answers each R with "E R KEY not-held"
       And the first server to receive an R resets the connection
@@ -73,7 +73,7 @@ Feature: A client sends a release every 200 ms until it is answered
       When Ann releases the lock
       Then one of the servers receives "R door 101" at once
       And another server receives "R door 101"
-      And Ann's release ends well
+      And Ann's release succeeds
 
     @C-13.12-not-held-after-the-lease @core @must @timed
     Scenario: not-held to a second copy is the error "not held" when the lease is over
@@ -89,7 +89,7 @@ Feature: A client sends a release every 200 ms until it is answered
 
     @C-13.12-moved @core @must @timed
     Scenario: A release is redirected
-      Server 1 granted, then handed over to server 2.
+      Server 1 granted the lock, then handed off its role to server 2.
       Given 2 servers
       And server 1 answers each R with "M R KEY ADDR2"
       And the client is connected to server 1
@@ -97,10 +97,10 @@ Feature: A client sends a release every 200 ms until it is answered
       When Ann releases the lock
       Then server 1 receives "R door 101" at once
       And server 2 receives "R door 101" within 0.2 s
-      And Ann's release ends well
+      And Ann's release succeeds
 
     @C-13.12-undelivered-still @core @must @timed
-    Scenario Outline: A release that nobody serves is undelivered still
+    Scenario Outline: A release that no active server has answered is still undelivered
       Given 2 servers
       And the first server to receive an R answers "E R KEY <code>"
       And the client is connected to servers 1 and 2
@@ -108,7 +108,7 @@ Feature: A client sends a release every 200 ms until it is answered
       When Ann releases the lock
       Then one of the servers receives "R door 101" at once
       And one of the servers receives "R door 101" within 0.2 s
-      And Ann's release ends well
+      And Ann's release succeeds
 
       Examples:
         | name      | code      |
@@ -144,7 +144,7 @@ Feature: A client sends a release every 200 ms until it is answered
       When Bob releases the lock
       Then server 1 receives "R door 102" at once
       When the R of "door" is answered "R door 101"
-      Then Ann's release ends well
+      Then Ann's release succeeds
       And Bob's release has not ended
       When the R of "door" is answered "E R door not-held"
       Then Bob's release ends with not_held
@@ -152,7 +152,7 @@ Feature: A client sends a release every 200 ms until it is answered
   Rule: 13.14 Errors tell what happened, what did not, and what may have
 
     @C-13.14-acquire @core @must
-    Scenario Outline: What became of an acquire
+    Scenario Outline: A failed acquire reports whether it had an effect
       Given 2 servers
       And each server answers each A with "<answer>"
       And the client is connected to servers 1 and 2

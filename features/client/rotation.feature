@@ -4,7 +4,7 @@ Feature: A client takes its connections in turn
 
     @C-13.4-cycle @core @must
     Scenario: Nine acquires over three servers are an exact cycle
-      Where it starts is the client's choice.
+      The client chooses where the cycle starts.
       Given 3 servers
       And the client is connected to servers 1, 2 and 3
       When the client acquires 9 different keys, one after the other

@@ -47,7 +47,7 @@ Feature: A client acquires permits and read locks
       Then Bob has the lock with the token 72
       When Ann releases the lock
       Then one of the servers receives "R door 71"
-      And Ann's release ends well
+      And Ann's release succeeds
       And no server has received "R door 72"
 
   Rule: 10.2 A client sends a share only to a server that lists the profile

@@ -1,6 +1,6 @@
 Feature: A failover keeps locks and queues
-  Node one is the node that serves at first, two and three are the others in
-  the order of the list of peers. The active is whoever serves.
+  Node one is the first active node. Nodes two and three are the others, in the order of
+  the list of peers. "The active" is the node that is active now.
 
   Rule: 12.4 When a node becomes active
 
@@ -47,7 +47,7 @@ Feature: A failover keeps locks and queues
       Then Cid is granted door at the active
 
     @N-12.4-lease @cluster @must @timed
-    Scenario: A lease goes on over a failover
+    Scenario: A lease continues across a failover
       Given a cluster that serves
       And Ann holds door with a lease of 4 s at node one
       And nothing happens for 1 s
@@ -58,7 +58,7 @@ Feature: A failover keeps locks and queues
       Then Bob is granted door when the lease of Ann ends, later by the outage at most
 
     @N-12.4-lease-in-a-handoff @cluster @must @timed
-    Scenario: A lease goes on over a handoff
+    Scenario: A lease continues across a handoff
       Given a cluster that serves
       And Ann holds door with a lease of 4 s at node one
       And nothing happens for 1 s
@@ -69,7 +69,7 @@ Feature: A failover keeps locks and queues
       Then Bob is granted door when the lease of Ann ends, later by the outage at most
 
     @N-12.4-kept-lease @keep @must @timed
-    Scenario: So does one that was kept
+    Scenario: A renewed lease continues at the next active node
       Given a cluster that serves
       And Ann holds door with a lease of 1.5 s at node one
       And Ann keeps door for 20 s at node one
@@ -83,7 +83,7 @@ Feature: A failover keeps locks and queues
   Rule: 12.5 A node that was paused does not serve until it knows that no other took over
 
     @N-12.5-woken @cluster @must @timed
-    Scenario: An active that wakes up does not grant what another one has granted
+    Scenario: An active node that resumes doesn't grant a key that another node has granted
       Given a cluster that serves
       And Ann holds door at node one
       And Bob speaks to node one
@@ -94,15 +94,15 @@ Feature: A failover keeps locks and queues
       When Bob sends "A window -1 5" to node one
       And node one is resumed
       Then Bob is not granted window at node one
-      When all nodes are asked the whole time who grants
+      When the suite polls all nodes for grants
       Then soon exactly one node grants, and goes on alone
       And door is held at the active
       And window is held at the active
 
-  Rule: 12.6 What is not lost, and what may be
+  Rule: 12.6 A failover loses only changes that were not replicated
 
     @N-12.6-replicated @cluster @must @timed
-    Scenario: What was answered a second before the active is killed is not lost
+    Scenario: Changes answered a second before the active node is killed survive
       Given a cluster that serves
       And Ann takes 60 keys at node one
       And Ann releases 20 of them at node one
@@ -114,7 +114,7 @@ Feature: A failover keeps locks and queues
       And Ann can release the rest at the active
 
     @N-12.6-nonces @resume @must @timed
-    Scenario: Nor are nonces: one that is granted or spent stays so
+    Scenario: Granted and spent nonces survive a failover
       Given a cluster that serves
       And Ann holds door under the nonce n1 at node one
       And Bob holds window under the nonce n2 at node one
@@ -132,8 +132,8 @@ Feature: A failover keeps locks and queues
       Then Cid receives "E A gate spent" from the active
 
     @N-12.6-restarted @cluster @must @timed
-    Scenario: Nothing is lost when the active is killed and is there again at once
-      It has nothing in its memory then, and the standbys have all of it.
+    Scenario: Nothing is lost when the active node is killed and restarts at once
+      The node restarts with an empty lock table, and the standbys have the complete one.
       Given a cluster that serves
       And Ann takes 40 keys at node one
       And nothing happens for 1 s
@@ -141,45 +141,45 @@ Feature: A failover keeps locks and queues
       Then a node serves within the failover time
       And what Ann holds is still held at the active
       When 2 s pass
-      Then a node serves within the time of a start
+      Then a node serves within the startup time
       And what Ann holds is still held at the active
       And Ann can release the rest at the active
 
     @N-12.6-under-load @cluster @must @timed
-    Scenario: What is lost when the active is killed at work is counted, and safe by its token
+    Scenario: Tokens protect the resource when the active node is killed under load
       Given a cluster that serves
       And clients that take keys in turns
       And 1 s pass
       When node one is killed
       Then a node serves within the failover time
       When 1 s pass
-      Then what their clients have lost is counted
+      Then the resource has accepted no stale write
       And all tokens are distinct
       And the tokens rise
 
-  Rule: 12.6 When two actives meet, one steps down
+  Rule: 12.6 When two active nodes meet, one steps down
 
     @N-12.6-step-down @cluster @must @needs-partitions @timed
     Scenario: After a partition exactly one node serves
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       When node one is cut off from nodes two and three
       Then a node serves on the side of nodes two and three within the failover time
       When 0.5 s pass
-      And the network is whole again
+      And the partition is healed
       Then soon exactly one node grants, and goes on alone
       And the others redirect to the active
 
     @N-12.6-greater-token @cluster @must @without-quorum @needs-partitions @timed
     Scenario: Of two grants of one key the one with the greater token stays
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       When node one is cut off from nodes two and three
       Then a node serves on the side of nodes two and three within the failover time
       When Ann asks for door at node one
       And Bob asks for door at the active
       And 0.5 s pass
-      And the network is whole again
+      And the partition is healed
       Then soon exactly one node grants, and goes on alone
       And of the grants of door the one with the greater token holds, and no other
 
@@ -187,10 +187,10 @@ Feature: A failover keeps locks and queues
     Scenario Outline: After a cut in one direction exactly one node serves
       Given a cluster that serves
       And node three is killed
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       When node <from> can't reach node <to>
       And 2 s pass
-      And the network is whole again
+      And the partition is healed
       Then soon exactly one node grants, and goes on alone
       And all tokens are distinct
       And the tokens of each node rise

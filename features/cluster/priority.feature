@@ -1,23 +1,23 @@
 Feature: One node is active, and the next one by priority takes over
-  Node one is the node that serves at first, two and three are the others in
-  the order of the list of peers. The active is whoever serves.
+  Node one is the first active node. Nodes two and three are the others, in the order of
+  the list of peers. "The active" is the node that is active now.
 
   Rule: 12.1 One node serves, and when it fails, a standby does
 
     @N-12.1-start @cluster @must @timed
     Scenario: Of three nodes that start at once one serves
       Given three nodes that were started at once
-      Then a node serves within the time of a start
+      Then a node serves within the startup time
       And the others redirect to the active
-      When all nodes are asked the whole time who grants
+      When the suite polls all nodes for grants
       Then soon exactly one node grants, and goes on alone
 
     @N-12.1-start-order @cluster @must @timed
-    Scenario: It is the first of the list
+    Scenario: The first node of the list becomes active
       Given three nodes that were started at once
-      Then a node serves within the time of a start
+      Then a node serves within the startup time
       And node one serves again soon
-      When all nodes are asked the whole time who grants
+      When the suite polls all nodes for grants
       Then for 3 s no node grants but node one
 
     @N-12.1-killed @cluster @must @timed
@@ -28,8 +28,8 @@ Feature: One node is active, and the next one by priority takes over
       And the others redirect to the active
 
     @N-12.1-silent @cluster @must @timed
-    Scenario: A standby serves when nothing is heard of the active any more
-      Its connections stay open, and nobody is told of its end.
+    Scenario: A standby takes over when the active node falls silent
+      The connections of the active node stay open, so the others only see silence.
       Given a cluster that serves
       When node one is paused
       Then a node serves within the failover time
@@ -41,10 +41,10 @@ Feature: One node is active, and the next one by priority takes over
       When node one is killed
       Then a node serves within the failover time
       And the others redirect to the active
-      And the active is the node of highest priority that lives
+      And the active is the live node of highest priority
 
     @N-12.1-next-in-order @cluster @must @without-quorum @timed
-    Scenario: The next one takes over where the second of the list is not there
+    Scenario: The third node takes over if the second one is down
       Given a cluster that serves
       And node two is killed
       And nothing happens for 1 s
@@ -67,13 +67,13 @@ Feature: One node is active, and the next one by priority takes over
 
     @N-12.1-alone @cluster @must @without-quorum
     Scenario: A node that starts alone serves
-      Given three nodes of which none runs
+      Given three nodes that are not running
       When node two is started
-      Then a node serves within the time of a start
+      Then a node serves within the startup time
       And node two is the active
 
     @N-12.1-take-back @cluster @must @timed
-    Scenario: A node of higher priority gets the role back, and nobody notices
+    Scenario: A node of higher priority becomes active again, and no client notices
       Given a cluster that serves
       And node one is killed
       And a node serves within the failover time
@@ -84,18 +84,18 @@ Feature: One node is active, and the next one by priority takes over
       And the others redirect to the active
       And door is held at node one
       And no acquire of the clients has failed
-      And their calls are those of locks
+      And their calls are linearizable
       And the tokens rise
       And Ann can release door at node one
 
-  Rule: 12.1 A node that stops hands off its role first, and redirects then
+  Rule: 12.1 A node that stops hands off its role before it redirects
 
     @N-12.1-first-redirect @cluster @must
-    Scenario: Whoever the first redirect names serves
-      Served, or held for 1 s at most; never a redirect back, no-active, or a
-      refused connection.
+    Scenario: The first redirect names a node that serves
+      That node serves the request, or holds it for at most 1 s. It never redirects back,
+      answers no-active, or refuses the connection.
       Given a cluster that serves
-      Then node one is asked to stop at work, and whoever its first M names serves
+      Then node one is asked to stop under load, and its first M names a node that serves
 
     @N-12.1-work-goes-on @cluster @must
     Scenario: No acquire fails while a node hands off its role
@@ -106,10 +106,10 @@ Feature: One node is active, and the next one by priority takes over
       And node one ends
       And 0.5 s pass
       Then no acquire of the clients has failed
-      And their calls are those of locks
+      And their calls are linearizable
 
     @N-12.1-nothing-lost @cluster @must @timed
-    Scenario: All grants and releases are there after a handoff
+    Scenario: All grants and releases survive a handoff
       Given a cluster that serves
       And Ann takes 60 keys at node one
       And Ann releases 20 of them at node one
@@ -120,15 +120,15 @@ Feature: One node is active, and the next one by priority takes over
       And what Ann has released is free at the active
       And Ann can release the rest at the active
 
-  Rule: 12.1 A part of the network that is cut makes no second active
+  Rule: 12.1 A partial partition creates no second active node
 
     @N-12.1-partial-partition @cluster @should @needs-partitions @timed
-    Scenario Outline: Where a third node sees both, the active stays the only one
+    Scenario Outline: The active node stays the only one while a third node reaches both
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       When node <one> <can't> node <other>
       Then for 3 s no node grants but node one
-      When the network is whole again
+      When the partition is healed
       Then soon exactly one node grants, and goes on alone
       And the tokens rise
 

@@ -1,7 +1,7 @@
 Feature: A majority of the nodes decides
-  Such a cluster has the profile quorum. Node one is the node that serves at
-  first, two and three are the others in the order of the list of peers. The
-  active is whoever serves.
+  Such a cluster has the profile quorum. Node one is the first active node. Nodes two and
+  three are the others, in the order of the list of peers. "The active" is the node that
+  is active now.
 
   Rule: 12.7 A node without a majority grants nothing
 
@@ -17,7 +17,7 @@ Feature: A majority of the nodes decides
     @N-12.7-partition @quorum @must @needs-partitions @timed
     Scenario: In a partition only the side with a majority grants a key
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       And Ann speaks to node one
       When node one is cut off from nodes two and three
       And Ann sends "A door -1 20" to node one
@@ -25,13 +25,13 @@ Feature: A majority of the nodes decides
       And Bob holds door at the active
       And Ann gets no grant of door from node one
       And node one grants nothing, and soon answers no-active
-      When the network is whole again
+      When the partition is healed
       Then soon exactly one node grants, and goes on alone
       And Bob can release door at the active
       And all tokens are distinct
       And the tokens rise
 
-  Rule: 12.7 What was answered is not lost
+  Rule: 12.7 Answered changes are not lost
 
     @N-12.7-all-killed @quorum @must @timed
     Scenario: Locks survive the death of all nodes

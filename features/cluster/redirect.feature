@@ -1,6 +1,6 @@
 Feature: Every node answers, and standbys redirect to the active one
-  Node one is the node that serves at first, two and three are the others in
-  the order of the list of peers. The active is whoever serves.
+  Node one is the first active node. Nodes two and three are the others, in the order of
+  the list of peers. "The active" is the node that is active now.
 
   Rule: 12.2 A redirect names the node that serves, and changes nothing
 
@@ -47,14 +47,14 @@ Feature: Every node answers, and standbys redirect to the active one
       Then a node serves within the failover time
       And the others redirect to the active
       When node one is started
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       Then soon exactly one node grants, and goes on alone
       And the others redirect to the active
 
     @N-12.2-never-itself @cluster @must @timed
     Scenario: No node names itself, whatever happens
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       When node one is killed
       Then a node serves within the failover time
       When node one is started
@@ -64,7 +64,7 @@ Feature: Every node answers, and standbys redirect to the active one
       Then no node has named itself
 
     @N-12.2-no-effect @cluster @must
-    Scenario: What was redirected has changed nothing
+    Scenario: A redirected request has no effect
       Given a cluster that serves
       And Ann holds door at node one
       When Ann sends "R door {Ann:door}" to node two
@@ -101,14 +101,14 @@ Feature: Every node answers, and standbys redirect to the active one
         | B door 1    | E B door unknown-op  |
 
     @N-12.3-starting @cluster @must @timed
-    Scenario: A node that starts holds requests until it knows who serves
+    Scenario: A starting node holds requests until it knows the active node
       Given a cluster that serves
       When node two is killed and started at once
       And Ann sends "A door -1 5" to node two
       Then Ann receives "M A door {one}" from node two
 
     @N-12.3-all-starting @cluster @must @timed
-    Scenario: Nodes that all start answer within the time for which they may hold
+    Scenario: Nodes that start together answer within the limit for holding requests
       Given three nodes that were started at once
       Then each node answers its first request as one that is starting
 
@@ -131,7 +131,7 @@ Feature: Every node answers, and standbys redirect to the active one
       And door is held at the active
 
     @N-12.3-stopping-alone @cluster @must @without-quorum
-    Scenario: The last node tells who waits that it stops
+    Scenario: The last node tells waiting clients that it stops
       Given a cluster that serves
       And Ann holds door at node one
       And node two is killed

@@ -1,11 +1,11 @@
 Feature: Tokens rise from one node to the next
-  Node one is the node that serves at first, two and three are the others in
-  the order of the list of peers. The active is whoever serves.
+  Node one is the first active node. Nodes two and three are the others, in the order of
+  the list of peers. "The active" is the node that is active now.
 
   Rule: 8.1 No token is given twice, and tokens rise from a node to its successor
 
     @N-8.1-failover @cluster @must @timed
-    Scenario: A successor's tokens are above all of a node that was killed
+    Scenario: A successor's tokens are greater than all tokens of the killed node
       Given a cluster that serves
       And Ann takes 20 keys at node one
       When node one is killed
@@ -15,7 +15,7 @@ Feature: Tokens rise from one node to the next
       And the tokens rise
 
     @N-8.1-second-failover @cluster @must @without-quorum @timed
-    Scenario: So are those of the successor's successor
+    Scenario: Tokens also rise in a second failover
       Given a cluster that serves
       And Ann takes 5 keys at node one
       And nothing happens for 1 s
@@ -47,13 +47,13 @@ Feature: Tokens rise from one node to the next
       And Ann takes 20 keys at node one
       When all nodes are killed
       And all nodes are started
-      Then a node serves within the time of a start
+      Then a node serves within the startup time
       When Bob takes 20 keys at the active
       Then all tokens are distinct
       And the tokens rise
 
     @N-8.1-restarted @cluster @must @timed
-    Scenario: Tokens rise when the active is killed and is there again at once
+    Scenario: Tokens rise when the active node is killed and restarts at once
       Given a cluster that serves
       And Ann takes 20 keys at node one
       When node one is killed and started at once
@@ -65,9 +65,9 @@ Feature: Tokens rise from one node to the next
   Rule: 8.1 In a partition the tokens of the side promoted later are the greater ones
 
     @N-8.1-partition @cluster @must @without-quorum @needs-partitions @timed
-    Scenario: Two sides that both serve give no token twice, and the later side the greater ones
+    Scenario: Two active sides grant no token twice, and the later side grants the greater ones
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       And Ann takes 5 keys at node one
       When node one is cut off from nodes two and three
       Then a node serves on the side of nodes two and three within the failover time
@@ -80,13 +80,13 @@ Feature: Tokens rise from one node to the next
     @N-8.1-healed @cluster @must @without-quorum @needs-partitions @timed
     Scenario: The first token after a partition is above those of both sides
       Given a cluster that serves
-      And all nodes are asked the whole time who grants
+      And the suite polls all nodes for grants
       When node one is cut off from nodes two and three
       Then a node serves on the side of nodes two and three within the failover time
       When Ann asks for door at node one
       And Bob takes 5 keys at the active
       And 0.5 s pass
-      And the network is whole again
+      And the partition is healed
       Then soon exactly one node grants, and goes on alone
       And the next token is above all before
       And all tokens are distinct

@@ -1,12 +1,12 @@
 Feature: Each request has one answer, in order
 
-  A client finds out which answer belongs to which request by the op and the key
-  that the answer names, and by order: so both have to be right.
+  A client matches an answer to its request by op, key and order, so the server must get
+  all three right.
 
   Rule: 3.1 Every request gets exactly one answer
 
     @S-3.1-one-each @core @must
-    Scenario: As many answers as requests, and nothing besides
+    Scenario: The server sends one answer per request, and nothing else
       When Ann sends in one piece:
         """
         A door -1 5
@@ -21,7 +21,7 @@ Feature: Each request has one answer, in order
       Then Ann receives 8 answers and nothing more for 1 s
 
     @S-3.1-nothing-unsolicited @core @must
-    Scenario: Nobody is told of the end of a lease
+    Scenario: The server sends nothing when a lease ends
       When Ann holds door with a lease of 0.3 s
       Then Ann receives nothing for 1 s
 
@@ -53,9 +53,9 @@ Feature: Each request has one answer, in order
   Rule: 3.3 For one op and key on one connection, answers come in the order of the requests
 
     @S-3.3-held-back @core @must @timed
-    Scenario: An answer that is ready waits for an older one, its request does not
-      Bob's second acquire ends after 0.3 s. It leaves the line then, and its
-      answer is held back until the first one has its own.
+    Scenario: An answer waits for an older one, but its request ends on time
+      Bob's second acquire times out after 0.3 s and leaves the queue. Its answer is held
+      back until the first acquire is answered.
       Given Ann holds door
       And Bob waits for door
       And Bob waits for door for at most 0.3 s
@@ -106,10 +106,10 @@ Feature: Each request has one answer, in order
       Then Bob receives "E R door not-held" at once
 
     @S-3.3-told-late @resume @must @timed
-    Scenario: A grant that is told late has the lease that is left then
-      Bob asks again for what Ann holds, behind a request of his own for the same
-      key. That one is granted when Ann's lease ends, and only then the answer to
-      the other may come: the grant it tells of is over.
+    Scenario: A delayed answer carries the lease that is left when it is sent
+      Bob repeats Ann's granted acquire, behind his own request for the same key. His own
+      request is granted when Ann's lease ends. Only then may the other answer follow, and
+      its grant has expired.
       Given Ann holds door with a lease of 2 s under the nonce n1
       And Bob waits for door
       And Bob waits for door under the nonce n1
@@ -122,9 +122,9 @@ Feature: Each request has one answer, in order
       Then Cid receives "E R door not-held"
 
     @S-3.3-released-meanwhile @resume @must @timed
-    Scenario: A grant that ends before it is told of is told of with nothing left
-      Cid releases what Ann holds while the answer to Bob's second acquire, which
-      asks for just that, waits for its turn.
+    Scenario: A grant that ends before its answer is sent has a lease of 0
+      Bob's second acquire repeats Ann's. Cid releases that grant while the answer to Bob
+      waits for its turn.
       Given Ann holds door under the nonce n1
       And Bob waits for door
       And Bob waits for door under the nonce n1
@@ -139,7 +139,7 @@ Feature: Each request has one answer, in order
       Then Cid receives "E R door not-held"
 
     @S-3.3-superseded-in-turn @resume @must @timed
-    Scenario: Superseded takes its turn, too
+    Scenario: The error superseded waits for older answers
       Given Ann holds door
       And Bob waits for door
       And Bob waits for door under the nonce n1
@@ -153,7 +153,7 @@ Feature: Each request has one answer, in order
         """
 
     @S-3.3-spent-in-turn @resume @must @timed
-    Scenario: And so does spent
+    Scenario: The error spent waits for older answers
       Given Ann holds door
       And Bob waits for door
       When Cid sends "C door n1"
@@ -168,7 +168,7 @@ Feature: Each request has one answer, in order
         """
 
     @S-3.3-granted-meanwhile @resume @must @timed
-    Scenario: A new grant that is told of late is told with what is left of it
+    Scenario: The delayed answer to a new grant carries the remaining lease
       Bob's second acquire takes the first place over. It is granted when Ann
       releases, and its answer waits for the first one, which times out.
       Given Ann holds door
@@ -247,7 +247,7 @@ Feature: Each request has one answer, in order
       And Ann receives "C door n1"
       And door is free
 
-  Rule: 3.5 A connection is read on while an acquire on it waits
+  Rule: 3.5 The server keeps reading a connection while an acquire on it waits
 
     @S-3.5-behind-own-lock @core @must
     Scenario: The release that an acquire waits for may come over its own connection
@@ -258,14 +258,14 @@ Feature: Each request has one answer, in order
       Then Ann is granted door with a lease of 4 s
 
     @S-3.5-not-reentrant @core @must
-    Scenario: Who holds a key and asks again stands in line
+    Scenario: A holder that acquires its key again joins the queue
       Given Ann holds door
       When Ann sends "A door -1 5"
       Then Ann receives "T door"
 
     @S-3.5-pipelined @core @must
     Scenario: 3,000 requests that are answered at once may come without a pause
-      Only what must wait counts as unanswered.
+      Only requests that must wait count as unanswered.
       When Ann sends 3000 releases of a token it does not hold
       Then Ann receives 3000 answers and nothing more for 1 s
 
@@ -286,7 +286,7 @@ Feature: Each request has one answer, in order
       Then door1 is free
 
     @S-3.6-answered @core @must
-    Scenario: What was answered does not count
+    Scenario: Answered requests don't count towards the limit
       Given Ann holds door
       When Bob is told 4500 times that door is held
       Then Bob still works

@@ -17,7 +17,7 @@ Feature: Connections are kept, limited and closed
       When Ann sends "R door {Ann:door}"
       Then Ann receives "R door {Ann:door}"
 
-  Rule: 11.3 The end of input is a drop, and what is due is still answered
+  Rule: 11.3 The end of input drops the connection, after the answers that are due
 
     @S-11.3-answers-due @core @must
     Scenario: Answers that are due are written, then the connection is closed
@@ -41,16 +41,16 @@ Feature: Connections are kept, limited and closed
       When Bob ends its input
       Then Bob is closed
 
-  Rule: 11.4 A server that closes says its last line first
+  Rule: 11.4 A server sends its last line before it closes a connection
 
     @S-11.4-line-arrives @core @must
-    Scenario: The last line arrives, although there is much unread behind the bad one
+    Scenario: The last line arrives, even with much unread data behind the bad line
       When Ann sends a stranger's line and 64 KiB behind it
       Then Ann receives "E ? ? bad-request"
       And Ann is closed, and not by a reset
 
     @S-11.4-not-executed @core @must
-    Scenario: Requests behind it are neither executed nor answered
+    Scenario: Requests after the bad line are neither executed nor answered
       Given Bob holds door
       When Ann sends in one piece:
         """
@@ -64,7 +64,7 @@ Feature: Connections are kept, limited and closed
       And window is free
 
     @S-11.4-before-it @core @must
-    Scenario: Requests before it are executed and answered
+    Scenario: Requests before the bad line are executed and answered
       When Ann sends in one piece:
         """
         A door -1 5
@@ -75,7 +75,7 @@ Feature: Connections are kept, limited and closed
       And Ann is closed
       And door is held
 
-  Rule: 11.5 A connection too many is told so
+  Rule: 11.5 A connection over the limit gets an error
 
     @S-11.5-limit @limits @must @needs-connections @alone
     Scenario: A server over its limit says limit, and closes
@@ -92,7 +92,7 @@ Feature: Connections are kept, limited and closed
       And 1 s pass
       Then a new connection is served at once
 
-  Rule: 11.7 A new connection holds nobody up
+  Rule: 11.7 A new connection delays no other client
 
     @S-11.7-silent @core @must @timed
     Scenario: Connections that say nothing do not keep others from being served

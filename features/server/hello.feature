@@ -24,7 +24,7 @@ Feature: A server says what it offers, and may ask for a secret
   Rule: 10.3 Another version is answered, and the connection stays
 
     @S-10.3-try-another @hello @must @without-secret
-    Scenario: After a version that is not spoken, one that is may be tried
+    Scenario: After an unsupported version, the client may try a supported one
       When Ann sends "H 9 worker-7"
       Then Ann receives "E H 9 version 1"
       When Ann sends "H 1 worker-7"
@@ -76,7 +76,7 @@ Feature: A server says what it offers, and may ask for a secret
       And Ann still works
 
     @S-10.4-none-is-not-wrong @secret @must @needs-secret
-    Scenario: No secret is refused, and does not count as a wrong one
+    Scenario: A missing secret is refused, and does not count as a wrong one
       Given Ann is a connection without a secret
       When Ann gives no secret
       Then Ann receives "E H 1 unauthorized"

@@ -1,14 +1,13 @@
 Feature: A lease ends on time
 
-  Times are judged on the suite's own clock. That something came too early is
-  counted from before the suite sent what began it, that it came too late from
-  after it read the answer: so neither the network nor the suite can make a
-  right server wrong.
+  The suite measures time on its own clock. "Too early" counts from before it sent the
+  request, and "too late" from after it read the answer. So a slow network can't fail a
+  correct server.
 
-  Rule: 7.1 Never more than was asked
+  Rule: 7.1 A lease is never longer than requested
 
     @S-7.1-as-asked @core @must
-    Scenario Outline: Of a lease that is not above its maximum a server grants all
+    Scenario Outline: A server grants the whole lease, up to its maximum
       When Ann sends "A door -1 <lease>"
       Then Ann is granted door with a lease of <lease> s
 
@@ -19,12 +18,12 @@ Feature: A lease ends on time
         | five-seconds | 5     |
 
     @S-7.1-default @limits @must @needs-default-lease
-    Scenario: The default is the operator's
+    Scenario: The default lease is the configured one
       When Ann sends "A door -1 0"
       Then Ann is granted door with the default lease of the server
 
     @S-7.1-maximum @limits @must @needs-max-lease
-    Scenario: More than the maximum is cut to it
+    Scenario: A longer lease is cut to the maximum
       When Ann sends "A door -1 999999999.999"
       Then Ann is granted door with the longest lease of the server
       When Ann releases door
@@ -40,13 +39,13 @@ Feature: A lease ends on time
   Rule: 7.2 A lease runs from the grant, and is over at its end
 
     @S-7.2-reclaimed @core @must @timed
-    Scenario: A key whose lease ended goes to the next in line
+    Scenario: A key whose lease ended goes to the next waiter
       Given Ann holds door with a lease of 1 s
       And Bob waits for door
       Then Bob is granted door when the lease of Ann ends
 
     @S-7.2-free-again @core @must
-    Scenario: A key whose lease ended with nobody in line is free
+    Scenario: A key whose lease ended is free if no client waits
       Given Ann holds door with a lease of 0.5 s
       When 0.8 s pass
       Then door is free
@@ -97,10 +96,10 @@ Feature: A lease ends on time
       And Dan is granted door when the lease of Cid ends
 
     @S-7.2-to-the-millisecond @core @must @timed
-    Scenario: It is over at its end, whenever the server's timers fire
+    Scenario: A lease expires on time, even if the server's timer fires later
       Then 8 leases of 0.2 s of Ann are over 3 ms after their ends
 
-  Rule: 7.3 A lease or a wait ends at most 50 ms late where the machine has time
+  Rule: 7.3 A lease or a wait ends at most 50 ms late, unless the machine is overloaded
 
     @S-7.3-lease @core @should @timed
     Scenario: A lease ends within 50 ms of its time

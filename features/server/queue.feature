@@ -1,9 +1,9 @@
 Feature: A key is granted in the order of the requests
 
-  Rule: 6.2 A key goes to the first in line
+  Rule: 6.2 A key goes to the first waiter
 
     @S-6.2-fifo @core @must @timed
-    Scenario: Three who wait are granted in the order in which they asked
+    Scenario: Three waiters are granted the key in the order of their requests
       Given Ann holds door
       And Bob waits for door
       And Cid waits for door
@@ -19,14 +19,14 @@ Feature: A key is granted in the order of the requests
       Then Dan is granted door
 
     @S-6.2-at-once @core @must @timed
-    Scenario: A released key is handed over in the same instant
+    Scenario: A released key is granted to the next waiter at once
       Given Ann holds door
       And Bob waits for door
       When Ann releases door
       Then Bob is granted door at once
 
     @S-6.2-end-of-the-line @core @must @timed
-    Scenario: Who asks again stands behind those who wait already
+    Scenario: A client that acquires again joins the end of the queue
       Given Ann holds door
       And Bob waits for door
       When Ann sends in one piece:
@@ -44,9 +44,9 @@ Feature: A key is granted in the order of the requests
       Then Cid is granted door
 
     @S-6.2-no-barging @core @must
-    Scenario: Nobody gets in between a release and the next in line
-      The release and an acquire that does not queue come in one piece, with
-      another connection in line: the key is not free for a moment.
+    Scenario: No client gets the key between a release and the next waiter
+      The release and an acquire that does not queue arrive in one write, while another
+      connection waits. The key is never free in between.
       Given Ann holds door
       And Bob waits for door
       When Ann sends in one piece:
@@ -58,7 +58,7 @@ Feature: A key is granted in the order of the requests
       And Ann receives "T door"
 
     @S-6.2-fifo-after-a-lease @core @must @timed
-    Scenario: The end of a lease hands over in the same order
+    Scenario: Expired leases pass the key on in the same order
       Given Ann holds door with a lease of 1 s
       And Bob waits for door
       And Cid waits for door
@@ -66,7 +66,7 @@ Feature: A key is granted in the order of the requests
       And Cid has received nothing
 
     @S-6.2-one-holder @core @must @timed
-    Scenario: A release grants to one only
+    Scenario: A release grants the key to one waiter only
       Given Ann holds door
       And Bob waits for door
       And Cid waits for door
@@ -75,7 +75,7 @@ Feature: A key is granted in the order of the requests
       And Cid receives nothing for 1 s
 
     @S-6.2-own-key @core @must
-    Scenario: Each key has a line of its own
+    Scenario: Each key has its own queue
       Given Ann holds door
       And Ann holds window
       And Bob waits for door
@@ -85,7 +85,7 @@ Feature: A key is granted in the order of the requests
       And Bob has received nothing
 
     @S-6.2-mixed-limits @core @must @timed
-    Scenario: A limit gives nobody a better place
+    Scenario: A wait limit doesn't change the order
       Given Ann holds door
       And Bob waits for door
       And Cid waits for door for at most 5 s
@@ -97,7 +97,7 @@ Feature: A key is granted in the order of the requests
       Then Cid is granted door within 100 ms
 
     @S-6.2-fifo-after-a-cancel @resume @must @timed
-    Scenario: The end of a grant by a cancel hands the key to the first in line, too
+    Scenario: A cancelled grant also passes the key to the first waiter
       Given Ann holds door under the nonce n1
       And Bob waits for door
       And Cid waits for door
@@ -106,14 +106,14 @@ Feature: A key is granted in the order of the requests
       And Cid receives nothing for 0.3 s
 
     @S-6.2-no-barging-at-the-end @core @must @timed
-    Scenario: Nobody pushes in when a lease ends
+    Scenario: No client jumps the queue when a lease ends
       Given Ann holds door with a lease of 0.5 s
       And Bob waits for door
       Then Cid asks for door without a wait for 0.9 s, and is never granted it
       And Bob is granted door
 
     @S-6.2-two-of-one @core @must @timed
-    Scenario: Two places of one connection are places like any other
+    Scenario: Two requests of one connection queue like any others
       Given Ann holds door
       And Bob waits for door with a lease of 4 s
       And Bob waits for door with a lease of 3 s
@@ -139,7 +139,7 @@ Feature: A key is granted in the order of the requests
       And Cid has received nothing
 
     @S-6.3-others-stay @core @must @timed
-    Scenario: Those behind a request whose limit passed keep their order
+    Scenario: Waiters keep their order when a request ahead of them times out
       Given Ann holds door
       And Bob waits for door for at most 0.3 s
       And Cid waits for door
@@ -150,13 +150,12 @@ Feature: A key is granted in the order of the requests
       When Cid releases door
       Then Dan is granted door within 100 ms
 
-  Rule: 6.4 A line may be limited, and should hold 1,000
+  Rule: 6.4 A queue may be limited, and should hold 1,000 requests
 
     @S-6.4-thousand @core @should @timed
-    Scenario: A thousand may wait for one key
-      The last one is on a connection of its own: a refusal on the others would
-      be held back behind their older requests. The releases tell that those
-      have been read.
+    Scenario: A thousand requests may wait for one key
+      The last request has its own connection, because on the others a refusal would be
+      held back behind older requests. The releases show that the server has read those.
       When Bob sends 500 acquires, for 1 keys that Ann holds
       And Cid sends 499 acquires for door1
       And Bob sends "R door1 1"
@@ -177,7 +176,7 @@ Feature: A key is granted in the order of the requests
       Then Bob receives "T door"
 
     @S-6.4-take-over @limits @must @needs-waiters-per-key @needs-resume
-    Scenario: To take a place over needs no new one
+    Scenario: A repeated acquire takes over its place in a full queue
       Given Ann holds door
       And Bob waits for door under the nonce n1
       And as many wait for door as the server allows
@@ -185,10 +184,10 @@ Feature: A key is granted in the order of the requests
       Then Bob receives "E A door superseded"
       And Cid has received nothing
 
-  Rule: 6.5 A dropped connection leaves the line and keeps what it holds
+  Rule: 6.5 A dropped connection leaves the queues and keeps its locks
 
     @S-6.5-waiter-leaves @core @must @timed
-    Scenario Outline: A waiter whose connection ends leaves the line at once
+    Scenario Outline: A waiter whose connection ends leaves the queue at once
       Given Ann holds door
       And Bob waits for door
       And Cid waits for door
@@ -203,7 +202,7 @@ Feature: A key is granted in the order of the requests
         | half-close | ends its input |
 
     @S-6.5-holder-keeps @core @must
-    Scenario Outline: What a connection holds stays held when it ends
+    Scenario Outline: A lock stays held when its connection ends
       Given Ann holds door
       When Ann <ends>
       Then door is held
@@ -218,7 +217,7 @@ Feature: A key is granted in the order of the requests
         | half-close | ends its input |
 
     @S-6.5-lease-goes-on @core @must @timed
-    Scenario: The lease of a holder that dropped goes on, and ends
+    Scenario: The lease of a disconnected holder runs to its end
       Given Ann holds door with a lease of 1.5 s
       And Bob waits for door
       When Ann drops
@@ -236,7 +235,7 @@ Feature: A key is granted in the order of the requests
       And Bob is closed
 
     @S-6.5-several @core @must @timed
-    Scenario: All that wait on a dropped connection leave their lines
+    Scenario: All waiters of a dropped connection leave their queues
       Given Ann holds door
       And Ann holds window
       And Bob waits for door
@@ -250,12 +249,12 @@ Feature: A key is granted in the order of the requests
       When Ann releases window
       Then Cid is granted window within 100 ms
 
-  Rule: 6.6 A grant that nobody was told of is undone when its connection drops
+  Rule: 6.6 An unsent grant is undone when its connection drops
 
     @S-6.6-held-back @resume @must @timed
     Scenario: A grant whose answer is held back is undone
-      Bob's second acquire takes the first place over. It is granted when Ann
-      releases, and its answer waits for the first one: so nobody knows of it.
+      Bob's second acquire takes over the first place. It is granted when Ann releases,
+      but its answer waits for the first acquire, so no client knows of the grant.
       Given Ann holds door
       And Cid waits for door under the nonce n1
       And Bob waits for door

@@ -1,9 +1,9 @@
 Feature: Bad requests are refused
 
-  The first thing wrong on a line, from left to right, decides how it is
-  refused; and a refused line has done nothing.
+  The first error in a line, from left to right, decides how the line is refused. A
+  refused line has no effect.
 
-  Rule: 5.1 The first thing wrong decides
+  Rule: 5.1 The first error in a line decides
 
     @S-5.1-too-long @core @must @timed
     Scenario: 1,024 bytes without an LF are refused as soon as they have arrived
@@ -62,7 +62,7 @@ Feature: Bad requests are refused
         | question     | R ? 7        | E R ? bad-key |
 
     @S-5.2-unknown-op @core @must
-    Scenario Outline: An op that is not spoken here is refused
+    Scenario Outline: An unknown op is refused
       When Ann sends "<line>"
       Then Ann receives "<answer>"
       And Ann still works
@@ -137,7 +137,7 @@ Feature: Bad requests are refused
       And door is held
 
     @S-5.4-refused-acquire @core @must
-    Scenario: A refused acquire does not stand in line
+    Scenario: A refused acquire does not join the queue
       Given Ann holds door
       When Bob sends "A door 0 5s"
       Then Bob receives "E A door bad-request"

@@ -9,7 +9,7 @@ Feature: The six requests
 
     @S-4.1-default-lease @core @must
     Scenario: A lease of 0 asks for the server's default
-      It is given back at once.
+      The suite releases the key at once.
       When Ann sends "A door -1 0"
       Then Ann is granted door with a lease of at least 0.001 s
       When Ann releases door
@@ -24,7 +24,7 @@ Feature: The six requests
       Then Bob is granted door
 
     @S-4.1-timeout @core @must @timed
-    Scenario: A wait that is over is answered T, never early and little late
+    Scenario: A wait times out with T, never early and only slightly late
       Given Ann holds door
       When Bob sends "A door 0.5 5"
       Then Bob receives "T door" when its wait of 0.5 s is over
@@ -38,7 +38,7 @@ Feature: The six requests
       And Bob receives "T door" when its wait of 1.5 s is over
 
     @S-4.1-timeout-leaves-nothing @core @must @timed
-    Scenario: After T nothing is left, neither a place in line nor a grant
+    Scenario: A timeout leaves neither a place in the queue nor a grant
       Given Ann holds door
       And Bob waits for door for at most 0.3 s
       And Cid waits for door
@@ -59,7 +59,7 @@ Feature: The six requests
       Then Ann is granted door at once
 
     @S-4.1-do-not-queue-leaves-nothing @core @must @timed
-    Scenario: A wait of -1 leaves nothing in line
+    Scenario: A wait of -1 leaves nothing in the queue
       Given Ann holds door
       When Bob sends "A door -1 5"
       Then Bob receives "T door"
@@ -91,7 +91,7 @@ Feature: The six requests
       And door is free
 
     @S-4.2-twice @core @must
-    Scenario: What was released can't be released again
+    Scenario: A grant can't be released twice
       Given Ann holds door
       And Ann releases door
       When Ann sends "R door {Ann:door}"
@@ -131,7 +131,7 @@ Feature: The six requests
       Then Bob receives "E R door not-held"
       And door is held
 
-  Rule: 4.3 K gives a living grant a new lease
+  Rule: 4.3 K renews the lease of a grant that is still held
 
     @S-4.3-extends @keep @must @timed
     Scenario: A kept lease counts from the keep
@@ -139,7 +139,7 @@ Feature: The six requests
       And Bob waits for door
       When 0.7 s pass
       And Ann sends "K door {Ann:door} 1.5"
-      Then Ann is kept door with a lease of 1.5 s
+      Then Ann has renewed door with a lease of 1.5 s
       And Bob is granted door when the lease of Ann ends
 
     @S-4.3-shortens @keep @must @timed
@@ -147,7 +147,7 @@ Feature: The six requests
       Given Ann holds door
       And Bob waits for door
       When Ann sends "K door {Ann:door} 0.5"
-      Then Ann is kept door with a lease of 0.5 s
+      Then Ann has renewed door with a lease of 0.5 s
       And Bob is granted door when the lease of Ann ends
 
     @S-4.3-token-stays @keep @must
@@ -166,7 +166,7 @@ Feature: The six requests
 
     @S-4.3-default @keep @must
     Scenario: A keep with 0 asks for the server's default
-      It is given back at once.
+      The suite releases the key at once.
       Given Ann holds door
       When Ann sends "K door {Ann:door} 0"
       Then Ann receives "K door {Ann:door} LEASE"
@@ -180,7 +180,7 @@ Feature: The six requests
       Then Bob receives "E K door not-held"
 
     @S-4.3-no-revival @keep @must
-    Scenario: A lease that ended never revives, even if the key is still free
+    Scenario: An expired lease can't be renewed, even if the key is still free
       Given Ann holds door with a lease of 0.5 s
       When 0.8 s pass
       And Ann sends "K door {Ann:door} 5"
@@ -188,7 +188,7 @@ Feature: The six requests
       And door is free
 
     @S-4.3-released @keep @must
-    Scenario: What was released can't be kept
+    Scenario: A released grant can't be renewed
       Given Ann holds door
       And Ann releases door
       When Ann sends "K door {Ann:door} 5"
@@ -199,12 +199,12 @@ Feature: The six requests
     Scenario: The maximum holds for a keep, too
       Given Ann holds door
       When Ann sends "K door {Ann:door} 999999999.999"
-      Then Ann is kept door with the longest lease of the server
+      Then Ann has renewed door with the longest lease of the server
       When Ann releases door
       Then door is free
 
     @S-4.3-again @keep @must @timed
-    Scenario: It can be kept again and again
+    Scenario: A lease can be renewed repeatedly
       Given Ann holds door with a lease of 1 s
       When 0.6 s pass
       And Ann sends "K door {Ann:door} 1"
@@ -220,7 +220,7 @@ Feature: The six requests
       When Ann releases door
       Then Bob is granted door
       When Bob sends "K door {Bob:door} 4"
-      Then Bob is kept door with a lease of 4 s
+      Then Bob has renewed door with a lease of 4 s
       When 1.5 s pass
       Then door is held
 
@@ -228,9 +228,9 @@ Feature: The six requests
     Scenario: A lease that was shortened can be lengthened
       Given Ann holds door
       When Ann sends "K door {Ann:door} 0.4"
-      Then Ann is kept door with a lease of 0.4 s
+      Then Ann has renewed door with a lease of 0.4 s
       When Ann sends "K door {Ann:door} 4"
-      Then Ann is kept door with a lease of 4 s
+      Then Ann has renewed door with a lease of 4 s
       When 1 s pass
       Then door is held
 
@@ -240,7 +240,7 @@ Feature: The six requests
       When Bob sends "A window -1 0"
       Then Bob is granted window
       When Ann sends "K door {Ann:door} 0"
-      Then Ann is kept door with the lease of Bob for window
+      Then Ann has renewed door with the lease of Bob for window
       When Ann releases door
       And Bob releases window
       Then door is free
@@ -248,7 +248,7 @@ Feature: The six requests
   Rule: 4.4 C ends the logical acquire of its nonce
 
     @S-4.4-waiting @resume @must @timed
-    Scenario: A cancelled acquire leaves the line, and is answered T
+    Scenario: A cancelled acquire leaves the queue, and is answered T
       Given Ann holds door
       And Bob waits for door under the nonce n2
       And Cid waits for door
@@ -259,7 +259,7 @@ Feature: The six requests
       Then Cid is granted door within 100 ms
 
     @S-4.4-granted @resume @must @timed
-    Scenario: To cancel what was granted is to release it
+    Scenario: Cancelling a granted acquire releases the key
       Given Ann holds door under the nonce n1
       And Bob waits for door
       When Cid sends "C door n1"
@@ -320,7 +320,7 @@ Feature: The six requests
       Then Cid receives "E A door spent"
 
     @S-4.4-handed-on @resume @must
-    Scenario: It ends a grant that came after a wait
+    Scenario: A cancel ends a grant that came after a wait
       Given Ann holds door
       And Bob waits for door under the nonce n2
       When Ann releases door
@@ -350,7 +350,7 @@ Feature: The six requests
       And Ann still works
 
     @S-4.5-bad-word @ping @must
-    Scenario Outline: The word of a ping is formed as a key is
+    Scenario Outline: The word of a ping follows the rules for keys
       When Ann sends "P <word>"
       Then Ann receives "E P ? bad-key"
       And Ann still works
@@ -391,7 +391,7 @@ Feature: The six requests
       Then Bob receives the hello of this server, with the profiles it had before
 
     @S-4.6-version-first @hello @must
-    Scenario Outline: The version is looked at before all other fields
+    Scenario Outline: The server checks the version before all other fields
       When Ann sends "H <version>"
       Then Ann receives "<answer> version 1"
       And Ann still works
@@ -405,7 +405,7 @@ Feature: The six requests
         | a-word       | one worker-7         | E H one |
 
     @S-4.6-bad-version @hello @must
-    Scenario Outline: A version that is missing or no field is refused as a bad key
+    Scenario Outline: A missing or malformed version is refused as a bad key
       When Ann sends "<line>"
       Then Ann receives "E H ? bad-key"
       And Ann still works
@@ -429,7 +429,7 @@ Feature: The six requests
       Then Ann receives "E H 1 bad-request"
 
     @S-4.6-secret-not-asked-for @hello @must @without-secret
-    Scenario: A secret where none is asked for is ignored
+    Scenario: A server that needs no secret ignores one
       When Ann sends "H 1 worker-7 open-sesame"
       Then Ann receives the hello of this server, with the profiles it had before
 

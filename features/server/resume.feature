@@ -1,7 +1,7 @@
 Feature: A request can be sent again over another connection
 
-  A nonce names one logical acquire, so that a client whose connection died can
-  ask again and meets its own request.
+  A nonce names one logical acquire. A client that lost its connection repeats the nonce,
+  and continues the same request.
 
   Rule: 9.1 A nonce names one acquire of one key
 
@@ -23,10 +23,10 @@ Feature: A request can be sent again over another connection
         | last-byte | abcdefghijklmnopqrstuvwxyz012345 | abcdefghijklmnopqrstuvwxyz012346 |
         | case      | nonceA                           | noncea                           |
 
-  Rule: 9.2 Where a nonce has ended, it is spent
+  Rule: 9.2 A nonce is spent when its acquire has ended
 
     @S-9.2-released @resume @must
-    Scenario: Spent by a release
+    Scenario: A release spends the nonce
       Given Ann holds door under the nonce n1
       And Ann releases door
       When Ann sends "A door 0 5 n1"
@@ -34,14 +34,14 @@ Feature: A request can be sent again over another connection
       And door is free
 
     @S-9.2-lease-ended @resume @must
-    Scenario: Spent by the end of its lease
+    Scenario: The end of the lease spends the nonce
       Given Ann holds door with a lease of 0.5 s under the nonce n1
       When 0.8 s pass
       And Ann sends "A door 0 5 n1"
       Then Ann receives "E A door spent"
 
     @S-9.2-timed-out @resume @must
-    Scenario: Spent by its limit
+    Scenario: A timeout spends the nonce
       Given Ann holds door
       And Bob waits for door for at most 0.3 s under the nonce n1
       Then Bob receives "T door"
@@ -49,7 +49,7 @@ Feature: A request can be sent again over another connection
       Then Bob receives "E A door spent"
 
     @S-9.2-not-queued @resume @must
-    Scenario: Spent by a wait of -1 while the key is held
+    Scenario: A wait of -1 spends the nonce if the key is held
       Given Ann holds door
       When Bob sends "A door -1 5 n1"
       Then Bob receives "T door"
@@ -57,22 +57,22 @@ Feature: A request can be sent again over another connection
       Then Bob receives "E A door spent"
 
     @S-9.2-bad-request @resume @must
-    Scenario: Not spent by a request that is refused
+    Scenario: A refused request doesn't spend the nonce
       When Ann sends "A door soon 5 n1"
       Then Ann receives "E A door bad-request"
       When Ann sends "A door -1 5 n1"
       Then Ann is granted door
 
     @S-9.2-kept @resume @must @needs-keep
-    Scenario: A keep leaves it granted
+    Scenario: A keep leaves the nonce granted
       Given Ann holds door under the nonce n1
       When Ann sends "K door {Ann:door} 4"
-      Then Ann is kept door with a lease of 4 s
+      Then Ann has renewed door with a lease of 4 s
       When Bob sends "A door 0 5 n1"
       Then Bob is told of the grant of door to Ann again, with what is left of its lease
 
     @S-9.2-cancelled @resume @must
-    Scenario Outline: Spent by a cancel
+    Scenario Outline: A cancel spends the nonce
       Given Ann holds door
       And Bob <gets> under the nonce n2
       When Cid sends "C <key> n2"
@@ -86,7 +86,7 @@ Feature: A request can be sent again over another connection
         | granted | holds window   | window |
 
     @S-9.2-handed-on @resume @must
-    Scenario: Granted when the key is handed on
+    Scenario: A waiter's nonce is granted when the waiter gets the key
       Given Ann holds door
       And Bob waits for door under the nonce n2
       When Ann releases door
@@ -95,7 +95,7 @@ Feature: A request can be sent again over another connection
       Then Cid is told of the grant of door to Bob again, with what is left of its lease
 
     @S-9.2-unauthorized @secret @must @needs-secret @needs-resume
-    Scenario: Not spent by an acquire without the secret
+    Scenario: An acquire without the secret doesn't spend the nonce
       Given Ann is a connection without a secret
       When Ann sends "A door -1 5 n1"
       Then Ann receives "E A door unauthorized"
@@ -103,7 +103,7 @@ Feature: A request can be sent again over another connection
       Then Bob is granted door
 
     @S-9.2-queue-full @limits @must @needs-waiters-per-key @needs-resume
-    Scenario: Not spent by an acquire that finds the line full
+    Scenario: An acquire that finds the queue full doesn't spend the nonce
       Given Ann holds door
       And as many wait for door as the server allows
       When Bob sends "A door 0 5 n1"
@@ -111,7 +111,7 @@ Feature: A request can be sent again over another connection
       When Bob sends "A door 0 5 n1"
       Then Bob receives "E A door queue-full"
 
-  Rule: 9.4 An acquire whose nonce is in line takes its place over
+  Rule: 9.4 An acquire with a queued nonce takes over that place
 
     @S-9.4-superseded @resume @must @timed
     Scenario: The newer request has the place, the older one is superseded
@@ -157,7 +157,7 @@ Feature: A request can be sent again over another connection
       Then Cid is granted door within 100 ms
 
     @S-9.4-longer-limit @resume @must @timed
-    Scenario: The limit is that of the newer request, also where it is later
+    Scenario: The newer request's limit counts, even if it is later
       Given Ann holds door
       And Bob waits for door for at most 0.5 s under the nonce n1
       And Cid waits for door under the nonce n1
@@ -166,7 +166,7 @@ Feature: A request can be sent again over another connection
       Then Cid is granted door
 
     @S-9.4-old-connection @resume @must @timed
-    Scenario: The connection whose request was taken over may go
+    Scenario: The place survives the end of the superseded request's connection
       Given Ann holds door
       And Bob waits for door under the nonce n1
       And Cid waits for door under the nonce n1
@@ -174,10 +174,10 @@ Feature: A request can be sent again over another connection
       And Ann releases door
       Then Cid is granted door within 100 ms
 
-  Rule: 9.5 Asking again for what was granted gives the same grant
+  Rule: 9.5 Repeating a granted acquire returns the same grant
 
     @S-9.5-same-token @resume @must
-    Scenario: The same token, and what is left of the lease
+    Scenario: The answer has the same token and the remaining lease
       Given Ann holds door under the nonce n1
       When 0.5 s pass
       And Bob sends "A door 0 5 n1"
@@ -193,7 +193,7 @@ Feature: A request can be sent again over another connection
       And Bob is granted door when the lease of Ann ends
 
     @S-9.5-after-a-drop @resume @must
-    Scenario: A client that lost its connection meets its grant
+    Scenario: A client that lost its connection gets its grant again
       Given Ann holds door under the nonce n1
       When Ann drops
       And Bob sends "A door 4 5 n1"
@@ -202,15 +202,15 @@ Feature: A request can be sent again over another connection
       Then door is free
 
     @S-9.5-without-a-wait @resume @must
-    Scenario: A wait of -1 is told of it as well
+    Scenario: A repeat with a wait of -1 also returns the grant
       Given Ann holds door under the nonce n1
       When Bob sends "A door -1 5 n1"
       Then Bob is told of the grant of door to Ann again, with what is left of its lease
 
-  Rule: 9.6 A waiter whose connection dropped keeps its place for 1 s, and holds nobody up
+  Rule: 9.6 A disconnected waiter keeps its place for 1 s, and delays no other waiter
 
     @S-9.6-comes-back @resume @must @timed
-    Scenario: Who comes back in time has its place
+    Scenario: A waiter that returns in time keeps its place
       Given Ann holds door
       And Bob waits for door under the nonce n1
       And Cid waits for door
@@ -224,7 +224,7 @@ Feature: A request can be sent again over another connection
       Then Cid is granted door within 100 ms
 
     @S-9.6-is-skipped @resume @must @timed
-    Scenario: If the key falls free meanwhile, the next one gets it, and the place stays
+    Scenario: A detached waiter is skipped when the key becomes free, and keeps its place
       Given Ann holds door
       And Bob waits for door under the nonce n1
       And Cid waits for door
@@ -239,7 +239,7 @@ Feature: A request can be sent again over another connection
       Then Ann is granted door within 100 ms
 
     @S-9.6-newcomer @resume @must @timed
-    Scenario: A key that is free but for a detached waiter goes to a newcomer
+    Scenario: A newcomer gets a free key that has only a detached waiter
       Given Ann holds door
       And Bob waits for door under the nonce n1
       When Bob drops
@@ -248,7 +248,7 @@ Feature: A request can be sent again over another connection
       Then Cid is granted door
 
     @S-9.6-back-to-a-free-key @resume @must @timed
-    Scenario: Who comes back to a free key gets it at once
+    Scenario: A waiter that returns to a free key gets it at once
       Given Ann holds door
       And Bob waits for door under the nonce n1
       When Bob drops
@@ -257,7 +257,7 @@ Feature: A request can be sent again over another connection
       Then Cid is granted door at once
 
     @S-9.6-too-late @resume @must @timed
-    Scenario: After the grace it stands at the end of the line
+    Scenario: A waiter that returns after the grace period joins the end of the queue
       Given Ann holds door
       And Bob waits for door under the nonce n1
       And Cid waits for door
@@ -270,7 +270,7 @@ Feature: A request can be sent again over another connection
       Then Dan is granted door within 100 ms
 
     @S-9.6-two-come-back @resume @must @timed
-    Scenario: Of two who come back, the one who asked first is first
+    Scenario: Two waiters that return keep their original order
       Given Ann holds door
       And Bob waits for door under the nonce n2
       And Cid waits for door under the nonce n3
@@ -285,7 +285,7 @@ Feature: A request can be sent again over another connection
       Then Dan is granted door
 
     @S-9.6-own-limit @resume @must @timed
-    Scenario: A limit that passes while nobody is attached spends the nonce
+    Scenario: The timeout of a detached waiter spends its nonce
       Given Ann holds door
       And Bob waits for door for at most 0.5 s under the nonce n1
       When Bob drops
@@ -294,7 +294,7 @@ Feature: A request can be sent again over another connection
       Then Cid receives "E A door spent"
 
     @S-9.6-grace-ends @resume @must @timed
-    Scenario: Who came back in time stays
+    Scenario: A waiter that returned in time stays after the grace period
       Given Ann holds door
       And Bob waits for door under the nonce n1
       When Bob drops
@@ -305,7 +305,7 @@ Feature: A request can be sent again over another connection
       Then Cid is granted door within 100 ms
 
     @S-9.6-do-not-queue @resume @must
-    Scenario: Who comes back to a free key without a wait is granted it
+    Scenario: A waiter that returns to a free key with a wait of -1 gets it
       Given Ann holds door
       And Bob waits for door under the nonce n1
       When Bob drops
@@ -316,7 +316,7 @@ Feature: A request can be sent again over another connection
   Rule: 9.7 A spent nonce is remembered for at least 10 s
 
     @S-9.7-ten-seconds @resume @must
-    Scenario: After nearly 10 s it is still spent
+    Scenario: A nonce is still spent after nearly 10 s
       Given Ann holds door under the nonce n1
       And Ann releases door
       When 9.5 s pass
@@ -324,7 +324,7 @@ Feature: A request can be sent again over another connection
       Then Ann receives "E A door spent"
 
     @S-9.7-cancelled @resume @must
-    Scenario: Also one that a cancel has spent
+    Scenario: A cancelled nonce is remembered too
       When Ann sends "C door n1"
       Then Ann receives "C door n1"
       When 8 s pass
@@ -332,7 +332,7 @@ Feature: A request can be sent again over another connection
       Then Ann receives "E A door spent"
 
     @S-9.7-many @resume @must
-    Scenario: Many others do not push it out
+    Scenario: Many other nonces don't evict a spent one
       When Ann sends "C door n1"
       Then Ann receives "C door n1"
       When Ann cancels 5000 other nonces

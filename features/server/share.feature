@@ -1,12 +1,12 @@
 Feature: Several clients share a key
 
-  An acquire may say how many may hold the key at the same time: 3 permits, any
-  number of readers. One rule lets them in, in the order of the line.
+  An acquire may say how many clients can hold the key at the same time: 3 permits, or any
+  number of readers. The server grants them in the order of the queue.
 
-  Rule: 6.7 The first in line is granted when the holders and it are no more than any of them allows
+  Rule: 6.7 The first waiter is granted the key if it and all holders allow that many holders
 
     @S-6.7-permits @share @must
-    Scenario: Of two permits a third client gets none until one is given back
+    Scenario: With two permits, a third client waits until one is released
       Given Ann sends "A crawl 0 5 /2"
       And Ann is granted crawl
       And Bob sends "A crawl 0 5 /2"
@@ -20,7 +20,7 @@ Feature: Several clients share a key
       Then Cid is granted crawl
 
     @S-6.7-one-for-one @share @must @timed
-    Scenario: A permit that is given back goes to one client only
+    Scenario: A released permit goes to one client only
       Given Ann sends "A crawl 0 5 /2"
       And Ann is granted crawl
       And Bob sends "A crawl 0 5 /2"
@@ -98,7 +98,7 @@ Feature: Several clients share a key
       And Cid is granted cache
 
     @S-6.7-smallest-number @share @must
-    Scenario Outline: The smallest number counts, whoever it comes from
+    Scenario Outline: The smallest share counts, whether a holder or a waiter gave it
       Given Ann sends "A crawl 0 5 /<first>"
       And Ann is granted crawl
       And Bob sends "A crawl 0 5 /3"

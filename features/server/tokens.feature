@@ -1,7 +1,7 @@
 Feature: Tokens only rise
 
-  The protected resource refuses a token lower than the greatest it has seen. So
-  a token that is given twice, or falls, is a lock that protects nothing.
+  The protected resource refuses a token lower than the greatest it has seen. So a lock
+  protects nothing if its tokens repeat or fall.
 
   Rule: 8.1 Tokens rise, and none is given twice
 
@@ -13,7 +13,7 @@ Feature: Tokens only rise
       Then the token of Bob for door is greater than that of Ann for door
 
     @S-8.1-hand-over @core @must
-    Scenario: A key that is handed over has a greater token
+    Scenario: The next waiter gets a greater token after a release
       Given Ann holds door
       And Bob waits for door
       When Ann releases door
@@ -21,7 +21,7 @@ Feature: Tokens only rise
       And the token of Bob for door is greater than that of Ann for door
 
     @S-8.1-after-a-lease @core @must
-    Scenario: A key that goes on after the end of a lease has a greater token
+    Scenario: The next waiter gets a greater token after an expired lease
       Given Ann holds door with a lease of 0.5 s
       And Bob waits for door
       Then Bob is granted door
@@ -40,7 +40,7 @@ Feature: Tokens only rise
       Then 300 grants, on 5 connections and 7 keys, have rising tokens
 
     @S-8.1-new-grant-after-asking-again @resume @must
-    Scenario: A new acquire has a greater token, also where the nonce before was asked for again
+    Scenario: A new acquire has a greater token, even after a repeated one
       Given Ann holds door under the nonce n1
       When Bob sends "A door 0 5 n1"
       Then Bob is told of the grant of door to Ann again, with what is left of its lease

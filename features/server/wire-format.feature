@@ -1,12 +1,12 @@
 Feature: The wire format
 
-  What travels is lines, cut at LF. Whatever the lines say, a server has to find
-  their ends as SPEC.md says, or it takes half a request for a whole one.
+  The protocol consists of lines that end with LF. A server must find their ends as
+  SPEC.md says, or it takes half a request for a whole one.
 
   Ann, Bob, Cid and Dan are clients with one connection each, which opens when
   they are first mentioned. "door" is a key that nobody else uses.
 
-  Rule: 2.1 Nothing is said at the opening
+  Rule: 2.1 A connection opens without a greeting
 
     @S-2.1-no-greeting @core @must
     Scenario: A server does not speak first
@@ -45,8 +45,8 @@ Feature: The wire format
 
     @S-2.2-longest @core @must
     Scenario: A line of 1,024 bytes is read to its end
-      It can't be a good request, because no request is that long; but it is
-      refused as any other, and the connection stays in step.
+      No valid request is that long. The server refuses the line like any other, and the
+      connection stays usable.
       When Ann sends a line of 1024 bytes that begins with "R door "
       Then Ann receives "E R door bad-request"
       And Ann still works
@@ -86,7 +86,7 @@ Feature: The wire format
   Rule: 2.3 Fields are separated by exactly one SP
 
     @S-2.3-spaces @core @must
-    Scenario Outline: A space too many is refused
+    Scenario Outline: An extra space is refused
       When Ann sends "<line>"
       Then Ann receives "<answer>"
       And Ann still works
@@ -154,7 +154,7 @@ Feature: The wire format
         | longest      | 999999999.999 |
 
     @S-2.5-bad-wait @core @must
-    Scenario Outline: A wait that does not is refused
+    Scenario Outline: A wait that does not follow the grammar is refused
       When Ann sends "A door <wait> 5"
       Then Ann receives "E A door bad-request"
       And door is free
@@ -249,7 +249,7 @@ Feature: The wire format
 
     @S-2.5-zeros-lease @core @must
     Scenario: A lease of 0.000 asks for the default as well
-      It is given back at once.
+      The suite releases the key at once.
       When Ann sends "A door -1 0"
       And Bob sends "A window -1 0.000"
       Then Ann is granted door
@@ -276,7 +276,7 @@ Feature: The wire format
         | token-padded   | 0{Ann:door} 5         |
 
     @S-2.5-long-wait @core @must @timed
-    Scenario Outline: A long wait is not cut, whatever the server counts in
+    Scenario Outline: A long wait doesn't overflow
       Given Ann holds door
       When Bob sends "A door <wait> 5"
       Then Bob receives nothing for 1 s
@@ -295,7 +295,7 @@ Feature: The wire format
       Then Bob receives "T door" at once
 
     @S-2.5-long-lease @limits @must @needs-max-lease
-    Scenario: A long lease is not cut by what the server counts in
+    Scenario: A long lease doesn't overflow
       When Ann sends "A door -1 4294967.297"
       Then Ann is granted door with a lease of at least 60 s
       When Ann releases door
@@ -304,7 +304,7 @@ Feature: The wire format
   Rule: 2.6 A key is 1 to 255 bytes and not a single ?
 
     @S-2.6-question-mark @core @must
-    Scenario: The single byte ? is no key
+    Scenario: The single byte ? is not a key
       When Ann sends "A ? 0 5"
       Then Ann receives "E A ? bad-key"
       And Ann still works
@@ -329,7 +329,7 @@ Feature: The wire format
       And door is held
 
     @S-2.6-not-utf-8 @core @must
-    Scenario: Keys that are no UTF-8 are told apart, too
+    Scenario: Keys that are not UTF-8 are distinct too
       When Ann sends "A door\xff -1 5"
       And Bob sends "A door\xfe -1 5"
       Then Ann receives "A door\xff TOKEN 5"
@@ -338,7 +338,7 @@ Feature: The wire format
   Rule: 2.7 The address in a hello is host:port
 
     @S-2.7-hello @hello @must @without-secret
-    Scenario: The address in a hello is in form, and has a port that can be dialled
+    Scenario: The address in a hello is well-formed, and has a port that can be dialled
       When Ann sends "H 1 worker-7"
       Then Ann receives a hello whose address can be dialled
 

@@ -46,7 +46,7 @@ func (s *scenario) registerCalls(sc *godog.ScenarioContext) {
 	step(sc, `all of them have their locks`, s.manyLocks)
 
 	step(sc, who+` has the lock(?: with the token (\d+)| with another token than (\d+)|)`, s.hasLock)
-	step(sc, who+`'s (acquire|release|keep) ends wellWHEN`, s.endsWell)
+	step(sc, who+`'s (acquire|release|keep) succeedsWHEN`, s.endsWell)
 	step(sc, who+`'s (acquire|release|keep) ends with ([a-z_]+(?: or [a-z_]+)*)(?: "([a-z-]+)")?(?: "([a-z-]+)")?WHEN`, s.endsWith)
 	step(sc, who+`'s (acquire|release|keep) has not ended`, s.notEnded)
 	step(sc, who+` does not get the token (\d+)`, s.doesNotGet)

@@ -446,7 +446,7 @@ func (s *scenario) cutOff(from, to string) error { return s.cut(from, "is cut of
 
 func (s *scenario) heal() error {
 	s.event.before = s.w.Now()
-	s.w.Note("", "the network is whole again")
+	s.w.Note("", "the partition is healed")
 	s.c.Net.Heal()
 	s.event.after = s.w.Now()
 	return nil

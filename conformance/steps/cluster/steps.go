@@ -21,32 +21,32 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	// Nodes and the network between them.
 	sc.Step(`^a cluster that serves$`, s.serves)
 	sc.Step(`^three nodes that were started at once$`, s.startAtOnce)
-	sc.Step(`^three nodes of which none runs$`, s.open)
+	sc.Step(`^three nodes that are not running$`, s.open)
 	sc.Step(`^(node \w+|the active) is (killed|asked to stop|paused|resumed|started|killed and started at once)$`, s.do)
 	sc.Step(`^all nodes are killed$`, s.killAll)
 	sc.Step(`^all nodes are started$`, s.startAll)
 	sc.Step(`^(node \w+) ends$`, s.ends)
 	sc.Step(`^node (\w+) is cut off from nodes? (.*)$`, s.cutOff)
 	sc.Step(`^node (\w+) (can't reach|is reset by) node (\w+)$`, s.cut)
-	sc.Step(`^the network is whole again$`, s.heal)
+	sc.Step(`^the partition is healed$`, s.heal)
 	sc.Step(`^nothing happens for 1 s$`, func() error { return s.w.Sleep(suite.Replicated) })
 	sc.Step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(suite.Seconds(d)) })
 
 	// Who serves.
 	sc.Step(`^a node serves within the failover time$`, s.within)
 	sc.Step(`^a node serves on the side of nodes two and three within the failover time$`, s.sideServes)
-	sc.Step(`^a node serves within the time of a start$`, func() error { return s.find(s.t.StartWithin) })
+	sc.Step(`^a node serves within the startup time$`, func() error { return s.find(s.t.StartWithin) })
 	sc.Step(`^(node \w+) is the active$`, s.isActive)
 	sc.Step(`^(node \w+) grants nothing, and soon answers no-active$`, s.refuses)
-	sc.Step(`^the active is the node of highest priority that lives$`, s.highest)
+	sc.Step(`^the active is the live node of highest priority$`, s.highest)
 	sc.Step(`^the others redirect to the active$`, func() error { return s.follow(suite.Settled) })
 	sc.Step(`^(node \w+) serves again soon$`, s.takesBack)
-	sc.Step(`^all nodes are asked the whole time who grants$`, s.poll)
+	sc.Step(`^the suite polls all nodes for grants$`, s.poll)
 	sc.Step(`^for 3 s no node grants but (node \w+|the active)$`, func(n string) error { return s.onlyGrants(n, suite.Partitioned) })
 	sc.Step(`^soon exactly one node grants, and goes on alone$`, s.oneGrants)
 	sc.Step(`^no node has named itself$`, s.noSelf)
 	sc.Step(`^each node answers its first request as one that is starting$`, s.answeredAtStart)
-	sc.Step(`^(node \w+) is asked to stop at work, and whoever its first M names serves$`, s.firstMoved)
+	sc.Step(`^(node \w+) is asked to stop under load, and its first M names a node that serves$`, s.firstMoved)
 
 	// What clients do.
 	sc.Step(`^(\w+) (holds|waits for) (\S+?)(?: for at most ([\d.]+) s)?(?: with a lease of ([\d.]+) s)?(?: under the nonce (\S+))?`+at,
@@ -90,8 +90,8 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 
 	// The clients at work.
 	sc.Step(`^no acquire of the clients has failed$`, s.noneFailed)
-	sc.Step(`^their calls are those of locks$`, s.locks)
-	sc.Step(`^what their clients have lost is counted$`, s.count)
+	sc.Step(`^their calls are linearizable$`, s.locks)
+	sc.Step(`^the resource has accepted no stale write$`, s.count)
 }
 
 func (s *scenario) sideServes() error {

@@ -66,8 +66,8 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^WHO is granted (\S+) when the lease of WHO ends$`, s.grantedAtEnd(suite.Late))
 	step(`^WHO is granted (\S+) at most 50 ms after the lease of WHO$`, s.grantedAtEnd(suite.LateAdvice))
 	step(`^WHO is told of the grant of (\S+) to WHO again, with what is left of its lease$`, s.toldAgain)
-	step(`^WHO is kept (\S+) with a lease of ([\d.]+) s$`, s.kept)
-	step(`^WHO is kept (\S+) with the lease of WHO for (\S+)$`, s.keptAs)
+	step(`^WHO has renewed (\S+) with a lease of ([\d.]+) s$`, s.kept)
+	step(`^WHO has renewed (\S+) with the lease of WHO for (\S+)$`, s.keptAs)
 	step(`^WHO asks for (\S+) without a wait for ([\d.]+) s, and is never granted it$`, s.neverGranted)
 	step(`^(\d+) leases of ([\d.]+) s of WHO are over (\d+) ms after their ends$`, s.overAtTheirEnds)
 	step(`^WHO receives nothing for ([\d.]+) s$`, func(c, d string) error { return s.quiet(c, suite.Seconds(d)) })
@@ -87,7 +87,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^WHO receives a hello whose address can be dialled$`, s.helloAddr)
 	step(`^the lease of WHO for (\S+) is that of WHO for (\S+)$`, s.sameLease)
 	step(`^WHO is granted (\S+) with the (default|longest) lease of the server$`, s.knownLease)
-	step(`^WHO is kept (\S+) with the longest lease of the server$`, func(c, key string) error {
+	step(`^WHO has renewed (\S+) with the longest lease of the server$`, func(c, key string) error {
 		return s.kept(c, key, strconv.Itoa(s.t.Limits["max-lease"]))
 	})
 	step(`^WHO sends (\d+) more acquires than one connection may have unanswered, for (\d+) keys that WHO holds$`, s.sendTooMany)
