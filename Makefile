@@ -6,21 +6,21 @@
 #   make spec     what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
 #   make run      a node to try by hand
 #   make sim      the cluster simulator: SEED= (0) RUNS= (2000)
-#   make failover-report   how long nobody is served, at each kind of failure
+#   make failover-report   measure the outage for each kind of failure
 #   make conformance   certify the node, the Go client and the examples, into bin/conformance/
-#   make clients  build, check and certify the clients in other languages than Go: LANG=python for one
+#   make clients  build, check and certify the clients in languages other than Go: LANG=python for one
 #   make mutants  every scenario against every wrong server and client, as tables in bin/
 #   make test     every test of every module
 #   make race     the same under the race detector
 #   make test-deps   install what some of the tests need: databases, a browser, …
 #   make verify   format, vet, tidy, generated files
-#   make stilevet is the Go client used right? Over every module; a part of verify
+#   make stilevet check all modules for misuse of the Go client; part of verify
 #   make fuzz     each fuzz target for FUZZTIME (60s)
 #   make bench    benchmarks of the codec, the lock table and the client
-#   make bench-smoke     every workload of the benchmark for a moment: is each answer right?
+#   make bench-smoke     run every workload briefly, and check each answer
 #   make bench-compare   Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
-#   make snapshot everything that a release has, unpublished, into dist/
-#   make snapshot-test   that, and a look at all of it: contents, programs, installs, a second build
+#   make snapshot build a release without publishing it, into dist/
+#   make snapshot-test   build it and test it: contents, programs, installs, a second build
 #   make image    the container image, with docker: IMAGE= (stile)
 #   make release-check   install the last commit as a user installs a release: nothing is published
 
@@ -37,7 +37,7 @@ GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
 	$(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
 IMAGE      ?= stile
 
-# The languages of `make clients`. LANG is one of them on the command line, and elsewhere the locale of whoever works.
+# The languages of `make clients`. LANG selects one only on the command line: in the environment it is the locale.
 CLIENTS := python typescript
 ifeq ($(origin LANG),command line)
 CLIENTS := $(LANG)
@@ -83,9 +83,9 @@ run: build
 	@echo 'and type, for instance:'
 	@echo
 	@echo '    A door 0 60        wait for the key "door", and hold it for at most 60 seconds'
-	@echo '    R door TOKEN       give it back: TOKEN is the number in the answer'
+	@echo '    R door TOKEN       release it: TOKEN is the number in the answer'
 	@echo
-	@echo 'Ctrl+C ends it here (make then says "Interrupt", and that is all right).'
+	@echo 'Ctrl+C stops the node. make then prints "Interrupt", which is harmless.'
 	@echo
 	@bin/stiled
 
@@ -119,7 +119,7 @@ client-typescript: build
 clients-tables:
 	$(PYTHON) client/tables.py
 
-# A client of LANG, by the command of its testee.
+# Certifies a client. The arguments are its language and the command of its testee.
 CERTIFY = cd conformance && $(GO) test -count=1 -v -timeout 20m -run TestClient ./certify -args \
 	-certificates ../../bin/conformance -client $(1) -testee '$(2)'
 
@@ -130,10 +130,10 @@ mutants:
 
 test:
 	tools/test.sh -tags invariants
-	@# A checked build allocates, so these tests are left out above.
+	@# The tag invariants allocates, so these tests run without it.
 	$(GO) test -run Alloc $$(grep -rl 'func Test[A-Za-z]*Alloc' --include='*_test.go' $(MODULES) | xargs -n 1 dirname | sort -u | sed 's#^#./#')
 	@.ci/install -n
-	@echo '*** LEFT OUT: the clients in other languages than Go. To test them: make clients'
+	@echo '*** LEFT OUT: the clients in languages other than Go. To test them: make clients'
 
 race:
 	tools/test.sh -race -tags invariants
@@ -184,11 +184,11 @@ bench-smoke: bin/stile-bench-compare
 bench-compare: bin/stile-bench-compare
 	bin/stile-bench-compare --json bin/bench-compare.json $(BENCH)
 
-# The node alone, small, for GOOS and GOARCH: what the image has.
+# Builds a stripped stiled for GOOS and GOARCH, for the image.
 stiled:
 	cd server && $(GO) build -trimpath -buildvcs=false -ldflags '-s -w $(LDFLAGS)' -o ../bin/stiled ./cmd/stiled
 
-# What packages have beside the programs. REF is the tag or the commit that documents link to.
+# Builds the man pages, completions and documents of the packages. REF is the tag or the commit that documents link to.
 dist-extras: build
 	rm -rf bin/extras
 	cd server/deploy && $(GO) run ./cmd/stile-extras -out ../../bin/extras -version '$(or $(VERSION),$(COMMIT))' -ref '$(or $(REF),$(COMMIT))'
@@ -207,7 +207,7 @@ snapshot-test: snapshot
 image:
 	docker build -f server/deploy/docker/Dockerfile -t $(IMAGE) .
 
-# The next four are of a release, of TAG, see RELEASING.md.
+# The next four targets release TAG, see RELEASING.md.
 VERSIONED = go.work $(MODULES:%=%/go.mod) server/deploy/docker/compose.yaml server/deploy/kubernetes/stile.yaml
 release-version:
 	sed -i.bak -E 's#(stile-lock/stile(/[a-z/]+ |:))(v[0-9]|latest)[^ }]*#\1$(TAG)#' $(VERSIONED)

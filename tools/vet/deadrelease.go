@@ -24,8 +24,8 @@ the lock held until its lease ends:
 	defer lock.Release(ctx)
 	defer cancel() // runs first
 
-Write context.WithoutCancel(ctx): Release has a limit of its own, five seconds. One
-that is meant as it is has a comment with the reason:
+Write context.WithoutCancel(ctx): Release has a limit of its own, five seconds. To
+suppress a report, write a comment with the reason:
 
 	//stile:meant the lease is short`,
 	URL:      page + "deadrelease",
