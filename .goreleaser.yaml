@@ -1,8 +1,7 @@
-# Releases: `make release TAG=vX.Y.Z`; without publishing: `make snapshot`.
-# Everything in here is reproducible: two builds of a commit are equal, byte by
-# byte (`make snapshot-test` compares). STILE_COMMIT, STILE_BUILT and STILE_EPOCH
-# are of the commit, and come from the Makefile: without a remote goreleaser knows
-# of none. See RELEASING.md.
+# `make release TAG=vX.Y.Z` publishes a release, and `make snapshot` only builds
+# one. Builds are reproducible, which `make snapshot-test` checks. The Makefile
+# sets STILE_COMMIT, STILE_BUILT and STILE_EPOCH, because goreleaser finds no
+# commit without a remote. See RELEASING.md.
 version: 2
 project_name: stile
 
@@ -90,7 +89,7 @@ nfpms:
     homepage: https://github.com/stile-lock/stile
     license: MIT
     section: net
-    # Of a deb, the first line is the summary.
+    # In a deb, the first line is the summary.
     description: |-
       Lock server with fair queues, leases and fencing tokens
       Stile grants locks in order, ends them when their lease does, and gives
@@ -116,7 +115,7 @@ nfpms:
         file_info:
           mode: 0755
           mtime: "{{ .Env.STILE_BUILT }}"
-      # postinstall.sh gives it to the group stile, which is not there before.
+      # postinstall.sh creates the group stile, and gives it this directory.
       - dst: /etc/stile/secrets
         type: dir
         file_info:
@@ -143,7 +142,7 @@ nfpms:
         type: license
         packager: rpm
         file_info: *installed
-      # What is flagged as a document is taken by its whole name.
+      # Files marked as documents need their full names.
       - {src: bin/extras/doc/README.md, dst: /usr/share/doc/stile/README.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/CHANGELOG.md, dst: /usr/share/doc/stile/CHANGELOG.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/CLUSTER.md, dst: /usr/share/doc/stile/CLUSTER.md, type: doc, packager: rpm, file_info: *installed}
@@ -189,7 +188,7 @@ sboms:
   - artifacts: binary
     cmd: sh
     args: ["../server/deploy/sbom.sh", "$artifact", "$document", "v{{ .Version }}", "{{ .Env.STILE_BUILT }}"]
-    # One to each program of an archive, as each is made of other modules.
+    # Each program has its own SBOM, because their dependencies differ.
     documents: ["stile_{{ .Version }}_{{ .Os }}_{{ .Arch }}.{{ .Binary }}.cdx.json"]
     env: ["HOME={{ .Env.HOME }}", "PATH={{ .Env.PATH }}"]
 
@@ -200,7 +199,7 @@ snapshot:
   version_template: "{{ incpatch .Version }}-snapshot.{{ .Env.STILE_COMMIT }}"
 
 changelog:
-  disable: true # CHANGELOG.md is
+  disable: true # CHANGELOG.md is written by hand
 
 release:
   github:

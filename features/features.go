@@ -9,7 +9,7 @@ import (
 	"io/fs"
 )
 
-// A folder's files are part of the suite as soon as they are there.
+// New files in the folders join the suite automatically.
 //
 //go:embed */*.feature
 var files embed.FS
@@ -20,13 +20,13 @@ var basic embed.FS
 // Basic returns stile.feature: what Stile does, on one page.
 func Basic() fs.FS { return basic }
 
-// Server returns what one live node is asked.
+// Server returns the scenarios for one server.
 func Server() fs.FS { return sub("server") }
 
-// Client returns what a client is asked.
+// Client returns the scenarios for a client.
 func Client() fs.FS { return sub("client") }
 
-// Cluster returns what several nodes are asked.
+// Cluster returns the scenarios for a cluster.
 func Cluster() fs.FS { return sub("cluster") }
 
 func sub(folder string) fs.FS {

@@ -2,8 +2,8 @@ package protocol
 
 import "errors"
 
-// ErrBadAnswer is returned by [ParseAnswer] for a line that is no answer of
-// this version. A client resets the connection it came from (SPEC.md 13.13).
+// ErrBadAnswer is returned by [ParseAnswer] for a malformed line. A client resets
+// the connection it came from (SPEC.md 13.13).
 var ErrBadAnswer = errors.New("protocol: not an answer")
 
 // ParseAnswer reads one line, as [Lines.Next] returns it, into a. Extra
@@ -61,7 +61,7 @@ func (a *Answer) parse(line []byte) (ok bool) {
 	case OpPing:
 		ok = true
 	case OpHello:
-		// What follows another version is that version's affair.
+		// The fields of another version are unknown.
 		ok = more && string(key) == Version && a.helloFields(rest)
 	case OpMoved:
 		a.Addr, _, _ = cut(rest)

@@ -7,9 +7,10 @@ func appendKey(dst []byte, op Op, key []byte) []byte {
 	return append(dst, key...)
 }
 
-// AppendAcquire appends the request `A key wait lease [nonce] [/share]`. A wait
-// below 0 stands as -1; durations are cut to whole milliseconds. share is as in
-// [Request]; a lock, 0 or 1, has no such field, so that every server takes it.
+// AppendAcquire appends the request `A key wait lease [nonce] [/share]`. A
+// negative wait is written as -1, and durations are rounded down to milliseconds.
+// share is as in [Request]; 0 and 1 are omitted, so that every server accepts a
+// plain lock.
 func AppendAcquire(dst, key []byte, wait, lease time.Duration, nonce []byte, share uint16) []byte {
 	dst = append(appendKey(dst, OpAcquire, key), ' ')
 	dst = append(AppendWait(dst, wait), ' ')
@@ -74,8 +75,8 @@ func AppendHello(dst, name, secret []byte) []byte {
 	return append(dst, '\n')
 }
 
-// AppendWelcome appends the answer `H 1 node profiles`; no profiles stand as
-// "-".
+// AppendWelcome appends the answer `H 1 node profiles`. An empty list is written
+// as "-".
 func AppendWelcome(dst, node, profiles []byte) []byte {
 	dst = append(dst, "H "+Version+" "...)
 	dst = append(append(dst, node...), ' ')
@@ -92,9 +93,9 @@ func AppendMoved(dst []byte, op Op, key, addr []byte) []byte {
 	return append(append(dst, addr...), '\n')
 }
 
-// AppendError appends the answer `E op key code text`. An op of 0 and a nil
-// key stand as "?". The text may be empty; it is cut to what a line holds,
-// and control bytes in it become spaces (SPEC.md 2.8).
+// AppendError appends the answer `E op key code text`. An op of 0 and a nil key
+// are written as "?". The text may be empty. It is cut to fit the line, and its
+// control bytes become spaces (SPEC.md 2.8).
 func AppendError[T string | []byte](dst []byte, op Op, key []byte, code Code, text T) []byte {
 	return appendError(dst, op, key, code.String(), text)
 }

@@ -1,8 +1,7 @@
 package protocol
 
-// Code is an error code of an E answer. Its name is what stands on the wire;
-// the numbers are this package's own and may change. Codes come from
-// codes.json, which only ever grows (SPEC.md 14.2).
+// Code is the error code of an E answer. Only its name is sent; the numbers may
+// change. The codes come from codes.json, which only grows (SPEC.md 14.2).
 type Code uint8
 
 // CodeUnknown is a code that the registry of this version does not have.
@@ -24,7 +23,7 @@ func (c Code) info() codeInfo {
 	return registry[c]
 }
 
-// String returns the code's name as it stands on the wire.
+// String returns the code's name on the wire.
 func (c Code) String() string { return c.info().name }
 
 // NoEffect reports whether the request that was answered with this code

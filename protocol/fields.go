@@ -78,8 +78,8 @@ func ValidName(name []byte) bool {
 	return len(name) >= 1 && len(name) <= MaxName && plain(name)
 }
 
-// ValidSecret reports whether secret can stand in a hello: 1 to 255 bytes of
-// a field.
+// ValidSecret reports whether secret can be sent in a hello: 1 to 255 bytes of a
+// field.
 func ValidSecret(secret []byte) bool {
 	return len(secret) >= 1 && len(secret) <= MaxSecret && plain(secret)
 }

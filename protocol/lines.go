@@ -84,8 +84,7 @@ func (l *Lines) Next() (line []byte, ok bool, err error) {
 			}
 			return nil, false, nil
 		}
-		// A line that a caller kept beyond its time would change under it
-		// sooner or later; test builds make it sooner.
+		// Overwrite the previous line in test builds, to catch callers that keep it.
 		if invariants.Enabled {
 			invariants.Scribble(l.buf[max(0, l.r-MaxLine):l.r])
 		}

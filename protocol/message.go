@@ -18,23 +18,21 @@ const (
 	MaxSecret = 255
 )
 
-// MaxShare is the greatest number in the share of an acquire. AnyShare stands as /0 on the
-// wire: any number of clients may hold the key (SPEC.md 6.7).
+// MaxShare is the greatest share of an acquire. AnyShare is sent as /0, and lets any
+// number of clients hold the key (SPEC.md 6.7).
 const (
 	MaxShare = 9999
 	AnyShare = MaxShare + 1
 )
 
-// Version is the one protocol version this package speaks, as it stands in a
-// hello.
+// Version is the protocol version of this package, as sent in a hello.
 const Version = "1"
 
 // MaxSeconds is the longest duration the wire can carry.
 const MaxSeconds = 999_999_999*time.Second + 999*time.Millisecond
 
-// NoQueue is the value of [Request.Wait] that stands as -1 on the wire: the
-// server grants at once or answers T; the request never waits in the queue
-// (SPEC.md 4.1).
+// NoQueue is the [Request.Wait] that is sent as -1: the server grants at once or
+// answers T, and never queues the request (SPEC.md 4.1).
 const NoQueue time.Duration = -1
 
 // MaxUnanswered is how many requests one connection may have unanswered
@@ -60,7 +58,7 @@ const (
 	OpError   Op = 'E' // answers any request
 )
 
-// String returns the op as it stands on the wire, or "?" for none.
+// String returns the op as it is sent, or "?" for none.
 func (o Op) String() string {
 	if o == 0 {
 		return "?"
@@ -122,7 +120,7 @@ type Answer struct {
 	// Nonce (C) is the nonce that was cancelled.
 	Nonce []byte
 
-	// Addr (M) is where to ask instead. (H) is the node that answers.
+	// Addr is the target of an M, or the answering node of an H.
 	Addr []byte
 
 	// Profiles (H) is the comma-separated list, or "-" for none.

@@ -97,8 +97,8 @@ func (r *Request) helloFields(b []byte) bool {
 	return ValidName(name) && (!more || ValidSecret(rest))
 }
 
-// AppendRequest appends r as a line. The fields must be valid, as
-// [ParseRequest] would accept them; the Valid functions tell.
+// AppendRequest appends r as a line. The fields must be valid; check them with the
+// Valid functions.
 func AppendRequest(dst []byte, r *Request) []byte {
 	switch r.Op {
 	case OpAcquire:

@@ -18,10 +18,10 @@ for m in "$@"; do git -C "$dir/clone" tag "$m/$version"; done
 git -C "$dir/clone" commit -q --allow-empty -m 'After the release'
 later=$(git -C "$dir/clone" rev-parse HEAD)
 
-# Git must not tidy up behind Go's back.
+# Git must not run maintenance while Go reads the clone.
 export GIT_CONFIG_COUNT=2 GIT_CONFIG_KEY_1=maintenance.auto GIT_CONFIG_VALUE_1=false
 export GIT_CONFIG_KEY_0="url.file://$dir/clone.insteadOf" GIT_CONFIG_VALUE_0=https://github.com/stile-lock/stile
-# What others have released may come from the modules that are here already.
+# Third-party modules may come from the local module cache.
 GOPROXY="file://$(go env GOMODCACHE)/cache/download,$(go env GOPROXY)"
 export GOPROXY GOPRIVATE=github.com/stile-lock GOWORK=off GOMODCACHE="$dir/modules" GOBIN="$dir/bin" GOFLAGS=-modcacherw
 

@@ -1,13 +1,12 @@
 #!/usr/bin/env bash
-# The tests of all modules, by one `go test`: most of them wait, so packages run
-# beside each other, and one that fails keeps no other from running. Arguments go to
-# `go test`. Nothing comes from the cache, as tests run programs of which Go does not
-# see that they have changed. `go vet` is a part of make verify.
+# Tests all modules with one `go test`, which gets this script's arguments. Packages
+# run in parallel, and a failure doesn't stop the others. Caching is off, because Go
+# can't see changes in the programs that tests start. make verify runs `go vet`.
 set -uo pipefail
 cd "$(dirname "$0")/.."
 
-# A package that takes too long is killed, with whatever it has started: on Linux
-# these processes are known by this variable.
+# On Linux, this variable identifies processes that a test left behind after a
+# timeout.
 export TEST_RUN="stile-$$-$RANDOM"
 end() {
   for environ in $(grep -lszFx "TEST_RUN=$TEST_RUN" /proc/[0-9]*/environ); do

@@ -1,10 +1,9 @@
-// Package fence guards what a lock protects.
+// Package fence protects resources with fencing tokens.
 //
-// A lock alone cannot stop a holder that was paused for longer than its lease
-// and does not know that somebody else holds the key by now. Its token can:
-// every later grant has a greater one, so whatever the lock protects remembers
-// the greatest token it has seen and refuses lower ones (SPEC.md 8.3). An
-// equal one is the same grant again: a holder may write as often as it likes.
+// A lock alone can't stop a holder that was paused past its lease and lost the
+// lock without noticing. A token can, because every later grant has a greater one.
+// The resource remembers the greatest token it has seen, and refuses lower ones
+// (SPEC.md 8.3). It accepts an equal token, so a holder may write repeatedly.
 //
 // Choose the guard by where the data is:
 //
@@ -15,41 +14,36 @@
 //     to the server and refuses stale ones there;
 //   - in Redis: package fenceredis, one script that checks and writes.
 //
-// All of them take a [Grant], which is a key with the token it was granted
-// with. A lock of the client is one as it is, so nobody has to hold a key in
-// one hand and a token in the other.
+// Every guard takes a [Grant]: a key with its token. A *client.Lock is a Grant.
 //
-// # Read behind the guard, too
+// # Check the token before reading
 //
-// A holder that reads, computes and writes must show its token before it
-// reads, not only when it writes. Otherwise this can happen: the holder S
-// reads and is paused; its lease ends, F is granted and reads the same; S
-// wakes up and writes, and is let through, as F has shown its greater token
-// nowhere yet; F writes, and what S wrote is lost. If F shows its token first,
-// S is either refused or F reads what S wrote.
+// A read-modify-write must check its token before the read. Otherwise an update
+// can be lost: Ann reads and is paused. Her lease expires, and Bob gets the lock
+// and reads the same data. Ann resumes and writes; the guard accepts that, because
+// it hasn't seen Bob's token yet. Bob then overwrites her update. If Bob checks
+// his token first, either Ann is refused or Bob reads her update.
 //
-// So either read and write in one guarded step (one Do, one transaction that
-// begins with the check), or begin with a check of its own, then read, work,
-// and write behind a second check. A check counts once it is remembered: in a
-// database, once its transaction has committed, also where that only reads.
+// So read and write in one guarded step: one Do, or one transaction that begins
+// with the check. For long work, check before the read and again with the write.
+// In a database a check counts only after its transaction has committed, even if
+// that only reads.
 //
 // # Shares
 //
-// Of a key that several hold at the same time (client.Share, client.Shared), each
-// holder has another token, and all are right. So the guards compare the token
-// of a share and don't remember it: only a grant that excludes others counts as
-// seen. A reader that slept while somebody wrote is refused, and two readers are
-// not. A writer that slept is refused once a later writer has been here: readers
-// alone don't stop it.
+// The holders of a shared key (client.Share, client.Shared) have different tokens,
+// which are all valid. So guards compare the token of a share, but remember only
+// those of exclusive grants. They refuse a paused reader or writer after a later
+// writer has passed the guard. Later readers alone don't stop a paused writer.
 //
-// A semaphore limits load, and can't order writers. Its holders write at the same
-// time, one that was paused for long among them, and no token tells whose write is
-// the later one. What must be written in order needs a lock.
+// A semaphore limits load, but can't order writes: its holders write concurrently,
+// and a paused one may be among them. Use an exclusive lock for writes that must
+// be ordered.
 //
 // # What a guard cannot do
 //
-// It compares tokens. It does not know whether a lease has ended: a holder
-// whose lease is over may write for as long as no later one has been here,
-// which does no harm. And it believes what it is told: whoever can name any
-// token can shut out everybody else, so authenticate writers as usual.
+// A guard only compares tokens. It doesn't know about leases, so an expired holder
+// may write until a later one arrives, which does no harm. A guard also trusts its
+// callers: a forged high token locks out all other writers, so authenticate them
+// as usual.
 package fence

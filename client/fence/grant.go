@@ -11,9 +11,8 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// Grant is a key together with the token that it was granted with. The two
-// only make sense as a pair. A *client.Lock is a Grant; [NewGrant], [NewShare]
-// and [ParseGrant] make one of what came from elsewhere.
+// Grant is a key with its fencing token. A *client.Lock is a Grant. [NewGrant],
+// [NewShare] and [ParseGrant] make one from values that another process sent.
 type Grant interface {
 	Key() string
 	Token() uint64
@@ -30,22 +29,21 @@ func (g grant) Key() string   { return g.key }
 func (g grant) Token() uint64 { return g.token }
 func (g grant) Shared() bool  { return g.shared }
 
-// NewGrant is for whoever has the two apart, as from columns of a queue. Both
-// must come from the same lock.
+// NewGrant makes a Grant from the key and the token of one lock.
 func NewGrant(key string, token uint64) Grant { return grant{key, token, false} }
 
 // NewShare is [NewGrant] for a key that others may hold at the same time, as with
 // client.Share, client.Shared, or `stile lock --share`.
 func NewShare(key string, token uint64) Grant { return grant{key, token, true} }
 
-// ErrInvalid is for what cannot be a grant: none at all, the token 0, or a key
-// that the protocol cannot carry.
+// ErrInvalid reports a nil grant, the token 0, or a key that the protocol can't
+// carry.
 var ErrInvalid = errors.New("no grant")
 
-// Validate returns an error that wraps [ErrInvalid] for what cannot be a grant
-// of any lock. Every guard begins with it.
+// Validate returns an error that wraps [ErrInvalid] if g can't be a grant. Every
+// guard calls it first.
 func Validate(g Grant) error {
-	// As of an acquire that failed, and whose error nobody looked at.
+	// A nil lock comes from a failed acquire whose error was ignored.
 	if v := reflect.ValueOf(g); g == nil || v.Kind() == reflect.Pointer && v.IsNil() {
 		return fmt.Errorf("%w: it is nil: was the lock acquired?", ErrInvalid)
 	}
@@ -98,14 +96,14 @@ func ParseGrant(text string) (Grant, error) {
 // greatest one seen.
 var ErrStale = errors.New("stale token")
 
-// StaleError is a refusal: the grant of Token is over, as a later grant, with
-// the token Seen, has been here.
+// StaleError reports that a guard refused Token, because it has seen the greater
+// token Seen.
 type StaleError struct {
 	Key         string
 	Token, Seen uint64
 
-	// Forgotten: a [Guard] knows nothing of the key any more, and Seen is the
-	// greatest token of any key that it has forgotten.
+	// Forgotten means that a [Guard] has no record of the key. Seen is then the
+	// greatest token of all evicted keys.
 	Forgotten bool
 }
 

@@ -10,24 +10,18 @@ import (
 // otherwise: some 30 MB with keys of 50 bytes.
 const DefaultMaxKeys = 100_000
 
-// Guard remembers the greatest token of each key, in memory. It suits
-// something that lives in this process and is written by holders elsewhere,
-// as the state behind a server's handler does: what was written and what was
-// seen end together: at a restart both are forgotten, and another replica of
-// the process has both of its own. What outlives the process, or is shared with
-// others, needs a guard that does so too. The zero value is ready to use, by
-// many goroutines.
+// Guard remembers the greatest token of each key in memory. Use it for data that
+// lives only in this process, such as the state of a handler. Data that survives a
+// restart, or that replicas share, needs a guard in the same store. The zero value
+// is ready to use, and safe for concurrent use.
 //
-// It remembers MaxKeys keys. Beyond them it forgets the key that was not used
-// for the longest time, and remembers the greatest token of all that it has
-// forgotten. Tokens of one cluster rise over all keys, so a key that it does
-// not know may come with that token or a greater one; a lower one is refused,
-// as it may be stale. That meets a holder whose grant is older than the last use
-// of MaxKeys other keys and which has not been here since; and, while the
-// cluster is cut in two and both sides grant, holders of the side whose tokens
-// are the lower ones. They get a [*StaleError] that says Forgotten, and can
-// acquire their key again, from the side that goes on. So one Guard is for
-// keys of one cluster.
+// Beyond MaxKeys keys, the guard evicts the least recently used one, and remembers
+// the greatest evicted token. It refuses lower tokens for unknown keys, because
+// they may be stale. This relies on tokens rising across all keys, so use one
+// Guard per cluster. A valid holder can be refused if MaxKeys other keys were used
+// since its grant or its last check, or if it is on the side of a partition with
+// the lower tokens. It gets a [*StaleError] with Forgotten set, and can acquire
+// its key again.
 type Guard struct {
 	// MaxKeys is how many keys are remembered, 0 for [DefaultMaxKeys]. Keys
 	// that are in use are remembered in any case. It must not be changed once
@@ -37,24 +31,23 @@ type Guard struct {
 	mu    sync.Mutex
 	keys  map[string]*seen
 	floor uint64 // the greatest token of the keys forgotten
-	// Keys that nobody is at, in a ring around idle: idle.next was used last,
-	// idle.prev is forgotten next.
+	// idle is the head of the LRU ring of unused keys. idle.prev is evicted next.
 	idle seen
 }
 
 // seen is what is remembered of a key.
 type seen struct {
 	key        string
-	turn       chan struct{} // has room while nobody writes
-	joining    chan struct{} // has room while no share begins or ends; nil before the first
-	users      int           // that write or wait for their turn; guarded by Guard.mu
+	turn       chan struct{} // a mutex for writes
+	joining    chan struct{} // a mutex for shares; nil before the first share
+	users      int           // running and waiting calls; guarded by Guard.mu
 	next, prev *seen         // in the ring, if there are no users; guarded by Guard.mu
 
-	// For whoever has the turn.
+	// Guarded by turn.
 	token uint64 // the greatest, or the floor if none was accepted
-	known bool   // one was accepted
+	known bool   // a token was accepted
 
-	shares int // that have the turn together; for whoever is joining
+	shares int // shares that hold turn together; guarded by joining
 }
 
 // Check accepts the grant if its token is not lower than the greatest one seen
@@ -69,11 +62,10 @@ func (g *Guard) Check(ctx context.Context, grant Grant) error {
 	return g.Do(ctx, grant, func() error { return nil })
 }
 
-// Do runs write if [Guard.Check] would accept the grant, and returns its
-// error. Until write returns, no other write of the key is checked or run: so
-// write must not call the guard for the same key, for which it would wait in
-// vain, and must not leave anything behind that goes on writing. A write that
-// fails still counts as seen. Shares exclude such writes, but not each other.
+// Do runs write if [Guard.Check] would accept the grant, and returns its error.
+// Other calls for the key wait until write returns; only shares run concurrently
+// with each other. So write must not call the guard for the same key, and must not
+// keep writing after it returns. The token counts as seen even if write fails.
 func (g *Guard) Do(ctx context.Context, grant Grant, write func() error) error {
 	if err := Validate(grant); err != nil {
 		return err
@@ -104,7 +96,7 @@ func (g *Guard) Do(ctx context.Context, grant Grant, write func() error) error {
 func (s *seen) begin(ctx context.Context) error { return take(ctx, s.turn) }
 func (s *seen) end()                            { <-s.turn }
 
-// join takes the turn for a share, or has a part in it if other shares have it.
+// join takes the turn for a share, or joins the shares that have it.
 func (s *seen) join(ctx context.Context) error {
 	if err := take(ctx, s.joining); err != nil {
 		return err
@@ -163,7 +155,7 @@ func (g *Guard) enter(key string, shared bool) *seen {
 	s := g.keys[key]
 	switch {
 	case s == nil:
-		// If it was forgotten, what was seen of it is not above the floor.
+		// If the key was evicted, its token was at most the floor.
 		s = &seen{key: key, turn: make(chan struct{}, 1), token: g.floor}
 		g.keys[key] = s
 	case s.users == 0:
@@ -176,7 +168,7 @@ func (g *Guard) enter(key string, shared bool) *seen {
 	return s
 }
 
-// leave lets the key be forgotten once nobody is at it.
+// leave makes the key evictable when its last user is done.
 func (g *Guard) leave(s *seen) {
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -1,5 +1,4 @@
-// Package cluster holds tests of clusters of real stiled processes, on
-// loopback, with relays between them: how they start, who serves, and what
-// their clients see when processes and networks break. See package rig for
-// how that is done, and package history for how it is judged.
+// Package cluster tests clusters of real stiled processes on loopback: how they
+// start, which node is active, and what clients see when processes and networks
+// fail. Package rig runs the clusters, and package history checks the results.
 package cluster

@@ -36,7 +36,7 @@ class Req:
 
 
 class Waiter:
-    """A place in line. req is None while it is detached (9.6)."""
+    """A place in the queue. req is None while it is detached (9.6)."""
     __slots__ = ("seq", "req", "key", "limit", "lease_ms", "share", "nonce", "grace", "in_line")
 
     def __init__(self, key, nonce):
@@ -52,7 +52,7 @@ class Grant:
     def __init__(self, token, waiter, deadline):
         self.token, self.waiter, self.deadline = token, waiter, deadline
         self.key, self.share, self.nonce = waiter.key, waiter.share, waiter.nonce
-        self.reqs = {waiter.req}  # those that are still to be told of it
+        self.reqs = {waiter.req}  # requests whose answer is not sent yet
         self.told = self.over = False
 
 
@@ -118,7 +118,7 @@ class Server:
 
     def expire(self, now):
         """Ends what is over. The timer may be late, so each request calls this first (7.2). Waits end before leases,
-        so that nobody is granted a key at the instant of his limit (6.3)."""
+        so that no waiter is granted a key at its limit (6.3)."""
         for w in self.wait_ends.due(now):
             self.leave(w)
             if w.limit is not None and w.limit <= now:
@@ -197,7 +197,7 @@ class Server:
         return min(ms or self.default_ms, self.max_ms)
 
     def grant(self, w, now):
-        """w is not in line (any more)."""
+        """Grants the key to w, which is not in the queue."""
         self.token += 1
         g = Grant(self.token, w, now + self.lease(w.lease_ms) * MS)
         self.keys.setdefault(w.key, Key()).grants.append(g)
@@ -207,7 +207,7 @@ class Server:
         self.answer(w.req, g, now)
 
     def end(self, g, now, spend=True):
-        """Ends a grant; the key goes to the next in line."""
+        """Ends a grant; the key goes to the next waiter."""
         g.over = True
         if spend:
             self.spend(g.key, g.nonce, now)
@@ -217,7 +217,7 @@ class Server:
             self.tidy(g.key)
 
     def next(self, key, now):
-        """Grants the key to the first in line who are attached and whose limit has not passed, as many as fit (6.7)."""
+        """Grants the key to the first waiters that are attached and whose limit has not passed, as many as fit (6.7)."""
         k = self.keys.get(key)
         for w in list(k.line) if k else []:
             if w.req and (w.limit is None or w.limit > now):
@@ -256,15 +256,15 @@ class Server:
         if (key, nonce) in self.spent:
             return self.answer(req, b"E A %s spent\n" % key, now)
         known = self.live.get((key, nonce))
-        if isinstance(known, Grant):  # it asks again for what it has (9.5)
+        if isinstance(known, Grant):  # a repeat of a granted acquire (9.5)
             known.reqs.add(req)
             return self.answer(req, known, now)
         old = None
-        if known:  # it takes its own place over (9.4)
+        if known:  # a repeat takes over its place in the queue (9.4)
             w, old = known, known.req
         else:
             w = Waiter(key, nonce)
-        # Nobody overtakes, but detached waiters hold nobody up (9.6).
+        # The queue is FIFO, but detached waiters block no request (9.6).
         held = k is not None and not (k.fits(r["share"]) and not any(v.req and v < w for v in k.line))
         stays = held and wait_ms >= 0
         if stays and not known and len(k.line) >= MAX_WAITERS:
@@ -282,7 +282,7 @@ class Server:
             self.spend(key, nonce, now)
             self.answer(req, b"T %s\n" % key, now)
         if known:
-            self.next(key, now)  # it may have stood before others
+            self.next(key, now)  # removing a waiter may unblock the next one
 
     def held_by(self, r, now):
         """The living grant that R or K names."""
@@ -366,7 +366,7 @@ class Server:
                 continue
             w = g.waiter
             if w.nonce and (w.limit is None or w.limit > now):
-                self.join(w)  # at its place: the line is sorted by arrival
+                self.join(w)  # at its old place: the queue is sorted by arrival
                 self.detach(w, now)
                 self.end(g, now, spend=False)
             else:
@@ -407,7 +407,7 @@ class Conn(asyncio.Protocol):
 
     def write(self, line, req=None):
         if self.dropped or self.transport.is_closing():
-            # Nobody reads it. A grant stays untold, and the drop that is on its way undoes it.
+            # The client is gone. The coming drop undoes an unsent grant.
             if req:
                 self.out.append((line, req))
             return
@@ -498,7 +498,7 @@ class Conn(asyncio.Protocol):
         self.ended = True
         if not self.working and not self.deaf:  # what came before the end is served first
             self.end_of_input()
-        return True  # it is we who close
+        return True  # the server closes the connection itself
 
     def end_of_input(self):
         """A drop (11.3). What is due is written before the close."""

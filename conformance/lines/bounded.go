@@ -5,12 +5,11 @@ import (
 	"io"
 )
 
-// MaxRead is how many bytes are read from one connection, or from one testee.
-// No scenario has a reason for a hundredth of it, and a target that never ends
-// must not take the memory of the machine that judges it.
+// MaxRead limits the bytes read from one connection or testee, so that a flooding
+// target can't exhaust the suite's memory. No scenario needs 1 % of it.
 const MaxRead = 64 << 20
 
-// Bounded reads from r, and fails when more than so many bytes came.
+// Bounded returns a reader that fails if r has more than most bytes.
 func Bounded(r io.Reader, most int) io.Reader { return &bounded{r: r, most: most, left: most} }
 
 type bounded struct {
@@ -19,7 +18,7 @@ type bounded struct {
 }
 
 func (b *bounded) Read(p []byte) (int, error) {
-	// One byte more tells the end from the excess.
+	// One extra byte distinguishes EOF from too much data.
 	n, err := b.r.Read(p[:min(len(p), b.left+1)])
 	if n > b.left {
 		n, err = b.left, fmt.Errorf("more than %d bytes came, and nothing more is read", b.most)

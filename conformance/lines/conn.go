@@ -1,6 +1,5 @@
-// Package lines is a connection that speaks lines, for the steps of any half:
-// it reads at all times, notes in the transcript what goes out and comes in,
-// and ends with its scenario.
+// Package lines provides line-based connections for steps. A connection reads
+// continuously, records its traffic in the transcript, and ends with its scenario.
 package lines
 
 import (
@@ -31,7 +30,7 @@ type Conn struct {
 	unread  []Line
 	end     error         // why reading ended
 	endAt   time.Duration // and when
-	changed chan struct{} // has one element when there is something new
+	changed chan struct{} // signals a new line or the end
 	dropped bool
 	stopped atomic.Bool // it reads no more until the scenario ends
 	ending  chan struct{}
@@ -53,8 +52,7 @@ func New(w *suite.World, name string, nc net.Conn) *Conn {
 		defer close(done)
 		c.read()
 	}()
-	// What is still in flight is read to the end: an answer that nobody looks
-	// at may be a grant that has to be given back.
+	// Read to the end: an unread answer may be a grant that the cleanup must release.
 	w.Cleanup(func(ctx context.Context) {
 		close(c.ending)
 		c.CloseWrite()
@@ -120,12 +118,11 @@ func (c *Conn) Write(b []byte, shown string) (time.Duration, error) {
 	return at, nil
 }
 
-// StopReading makes the connection one whose client does not read any more.
-// A line that is under way may still be read.
+// StopReading simulates a client that stops reading. One more line may still be
+// read.
 func (c *Conn) StopReading() { c.stopped.Store(true) }
 
-// TryWrite sends what the other side takes within the time. It is no failure
-// if that is not all.
+// TryWrite sends as much as the peer accepts within the time.
 func (c *Conn) TryWrite(b []byte, within time.Duration, shown string) {
 	c.w.Sent(c.Name, shown)
 	c.nc.SetWriteDeadline(time.Now().Add(within))
@@ -207,7 +204,7 @@ func (c *Conn) Drop() {
 	c.nc.Close()
 }
 
-// Reset gives the connection up with a reset.
+// Reset closes the connection with a TCP reset.
 func (c *Conn) Reset() {
 	c.drop("reset")
 	if tcp, ok := c.nc.(*net.TCPConn); ok {

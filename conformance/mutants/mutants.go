@@ -35,9 +35,8 @@ type Mutant struct {
 	// id stands for some row or all rows of its outline unless it names one.
 	// The first ones are those that were made for the rule.
 	Fails []string
-	// Sometimes are ids of those that it fails or passes by chance: by who of
-	// several nodes is asked first, where a read ends, or which of two moments
-	// comes first.
+	// Sometimes lists scenarios whose result depends on chance, such as which node is
+	// asked first, or where a read ends.
 	Sometimes []string
 }
 
@@ -54,14 +53,13 @@ func outline(id string) string {
 	return o
 }
 
-// Matrix is mutants, and how they are run.
+// Matrix runs scenarios against mutants.
 type Matrix struct {
 	Mutants []Mutant
 	// Open makes the half that judges a mutant.
 	Open func(m *Mutant) (suite.Half, error)
-	// Smoke is run against each mutant besides its own scenarios: quick, with
-	// no tight times, and going through most of a target. A mutant that fails
-	// one of these that is not its own is wrong in more than its rule.
+	// Smoke lists quick, broad scenarios that run against every mutant. They show when
+	// a mutant breaks more than its rule.
 	Smoke []string
 	// Own is how many of a mutant's own scenarios are run, the first ones; 0
 	// for all.
@@ -69,8 +67,8 @@ type Matrix struct {
 	// At is how many mutants run at once, and Concurrency how many scenarios
 	// of each.
 	At, Concurrency int
-	// Unjudged: scenarios may be left out for want of something else than
-	// time, such as an option.
+	// Unjudged allows scenarios that can't be judged for a reason other than timing,
+	// such as a missing option.
 	Unjudged bool
 }
 
@@ -91,9 +89,8 @@ func (x *Matrix) Run(t *testing.T) {
 		}
 		firsts[i] = x.judge(t, chosen[i], tags, false)
 	})
-	// Many at once keep a machine busy, and what is late then may be no fault
-	// of the mutant: what is not as expected is judged once more, with the
-	// machine's time watched, and again if the machine did not keep it.
+	// Running many mutants at once causes delays. So repeat the scenarios with
+	// unexpected results, with the timing check, until the machine is punctual.
 	seconds := make([]judged, len(chosen))
 	x.each(4, len(chosen), func(i int) {
 		second := judged{failed: map[string]string{}, unclear: x.unexpected(chosen[i], firsts[i])}
@@ -136,8 +133,8 @@ func (x *Matrix) own(m *Mutant) []string {
 	return m.Fails[:min(x.Own, len(m.Fails))]
 }
 
-// each runs what mostly waits: far more at once than there are cores, and than
-// the test runner would allow.
+// each calls do n times, at most at of them at once. The calls mostly wait, so at
+// may exceed the number of cores.
 func (x *Matrix) each(at, n int, do func(i int)) {
 	var running sync.WaitGroup
 	slots := make(chan struct{}, at)
@@ -167,8 +164,8 @@ func (x *Matrix) unexpected(m *Mutant, got judged) (ids []string) {
 	return ids
 }
 
-// compare reports what a mutant failed and should not have, or passed and
-// should not have, at a second look, too; it returns what it failed.
+// compare reports the results that were unexpected in both runs. It returns the
+// scenarios that the mutant failed.
 func (x *Matrix) compare(t *testing.T, m *Mutant, first, second judged) (failed []string) {
 	t.Helper()
 	for id := range first.failed {
@@ -216,10 +213,10 @@ func Tags(ids []string) string {
 	return strings.Join(slices.Compact(tags), ",")
 }
 
-// judged is what became of the scenarios that were run against a mutant.
+// judged holds the results of one mutant.
 type judged struct {
 	failed   map[string]string // with the reasons
-	unclear  []string          // not judged for want of time
+	unclear  []string          // not judged, because the machine was busy
 	problems []string
 }
 
@@ -255,8 +252,8 @@ func (x *Matrix) judge(t *testing.T, m *Mutant, tags string, alone bool) (j judg
 	return j
 }
 
-// relaxed are the feature files without @timed: nothing is run again for want
-// of time. A mutant is expected to fail, and fails on a slow machine, too.
+// relaxed returns the feature files without @timed, so no scenario is repeated. A
+// mutant fails on a busy machine too.
 func relaxed(files fs.FS) (fs.FS, error) {
 	out := fstest.MapFS{}
 	names, err := fs.Glob(files, "*.feature")
@@ -273,9 +270,8 @@ func relaxed(files fs.FS) (fs.FS, error) {
 	return out, nil
 }
 
-// Check finds entries for scenarios that there are not, and scenarios that
-// must hold and that no mutant fails; uncaught lists those for which that is
-// all right, with the reason.
+// Check reports entries that name unknown scenarios, and @must scenarios that no
+// mutant fails. uncaught lists the allowed exceptions, with reasons.
 func (x *Matrix) Check(t *testing.T, files fs.FS, uncaught map[string]string) {
 	t.Helper()
 	all, err := suite.Scenarios(files)
@@ -311,12 +307,11 @@ func (x *Matrix) Check(t *testing.T, files fs.FS, uncaught map[string]string) {
 	}
 }
 
-// Right checks that a target that is right, though other than ours, passes
-// every @must, and fails no advice but what it does not take. So many scenarios
-// run at once; 0 for what the half suggests.
+// Right checks that a correct target passes all scenarios, except the @should
+// scenarios in not. A concurrency of 0 means the half's default.
 //
-// As with the mutants, a machine that others use must not change the verdict:
-// what fails is judged once more, alone, and with the machine's time watched.
+// A busy machine must not change the verdict, so a failed scenario runs again,
+// alone and with the timing check.
 func Right(t *testing.T, open func() (suite.Half, error), concurrency int, not ...string) {
 	t.Helper()
 	run := func(config suite.Config) []*report.Scenario {

@@ -1,12 +1,9 @@
-// Package ports gives out ports of the loopback that stay their owner's while
-// nobody listens on them: for servers that go down and come back on the port
-// that they had.
+// Package ports reserves loopback ports for servers that stop and restart on the
+// same port.
 //
-// A port that is not listened on can be lost to three. To a connection of
-// anybody's, which gets a port from the system: so these are below the ranges
-// that systems give from. To this process: so it keeps count. To another
-// process that uses this package: so each takes whole blocks of ports, and
-// listens on the first of a block for as long as it lives.
+// The ports lie below the ephemeral range, so no outgoing connection takes them.
+// Each process reserves whole blocks by listening on their first port until it
+// exits, so no other user of this package takes them either.
 package ports
 
 import (
@@ -28,15 +25,15 @@ const (
 var given struct {
 	sync.Mutex
 	guards []net.Listener // kept, so that they are not closed
-	free   []int          // the one that was given back first comes first
+	free   []int          // in the order in which they were freed
 }
 
-// Listen listens on a port of the ip, which has to be one of the loopback. The
-// port is the caller's until it is given to Free.
+// Listen listens on a port of a loopback address. The port stays reserved until
+// Free.
 func Listen(ip string) (net.Listener, error) {
 	given.Lock()
 	defer given.Unlock()
-	var taken []int // by somebody who doesn't use this package
+	var taken []int // ports that other programs use
 	defer func() { given.free = append(given.free, taken...) }()
 	for {
 		if len(given.free) == 0 {
@@ -60,7 +57,7 @@ func Listen(ip string) (net.Listener, error) {
 	}
 }
 
-// Addr is Listen for somebody who listens later.
+// Addr reserves an address without listening on it.
 func Addr(ip string) (string, error) {
 	l, err := Listen(ip)
 	if err != nil {
@@ -70,7 +67,7 @@ func Addr(ip string) (string, error) {
 	return l.Addr().String(), nil
 }
 
-// Free gives the port of an address back.
+// Free releases the port of an address.
 func Free(addr string) {
 	_, text, err := net.SplitHostPort(addr)
 	if err != nil {

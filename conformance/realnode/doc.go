@@ -1,4 +1,3 @@
-// Package realnode holds tests that bring the real stiled and the real Go
-// client together, over TCP on loopback: the two know each other by SPEC.md
-// alone.
+// Package realnode tests the real stiled with the real Go client, over TCP on
+// loopback.
 package realnode

@@ -11,7 +11,7 @@ import (
 	"time"
 )
 
-// Certificate says which profiles a target passed, and by what.
+// Certificate records the profiles that a target passed, and each result.
 type Certificate struct {
 	Format   int       `json:"certificate"` // 1
 	Suite    string    `json:"suite"`
@@ -29,13 +29,13 @@ type Certificate struct {
 	NotTried map[string]int `json:"not_tried,omitempty"`
 }
 
-// Certified is the target, as it presented itself; but for its software, which
-// no server tells, and which is what the user called it.
+// Certified describes the target. Software comes from the user, because servers
+// don't report it.
 type Certified struct {
 	Name     string   `json:"name"`
 	Software string   `json:"software,omitempty"`
 	Hello    string   `json:"hello,omitempty"`
-	Profiles []string `json:"profiles,omitempty"` // those it says it has
+	Profiles []string `json:"profiles,omitempty"` // the profiles that the target lists
 }
 
 // String is the target in a line.
@@ -50,9 +50,9 @@ func (c Certified) String() string {
 	return Printable(text)
 }
 
-// Profile sums up the scenarios of one profile. It passed only if all its
-// @must passed: one that failed, known or not, and one that could not be
-// judged, are in its way. Advice (@should) is not.
+// Profile sums up the scenarios of one profile. It passes only if all its @must
+// scenarios pass. Known failures and scenarios that were not judged prevent that;
+// @should scenarios don't.
 type Profile struct {
 	Name   string `json:"name"`
 	Passed bool   `json:"passed"`
@@ -67,7 +67,7 @@ type Counts struct {
 	NotJudged int `json:"not_judged"`
 }
 
-// Result is that of one scenario.
+// Result is the result of one scenario.
 type Result struct {
 	ID      string  `json:"id"`
 	Profile string  `json:"profile"`
@@ -139,7 +139,7 @@ func WriteCertificate(w io.Writer, run *Run) error {
 	return out.Encode(NewCertificate(run))
 }
 
-// ParseCertificate reads one.
+// ParseCertificate parses a certificate.
 func ParseCertificate(text []byte) (*Certificate, error) {
 	c := &Certificate{}
 	if err := json.Unmarshal(text, c); err != nil {
@@ -159,10 +159,9 @@ type Known struct {
 	Optional bool
 }
 
-// Verify returns what does not fit: the digest of the feature files, a result
-// of a scenario that is not in them or is another's, a scenario left out that
-// applies to every target, a profile whose sum is not that of its results, or
-// one said to have passed without all its scenarios.
+// Verify returns the inconsistencies of the certificate: a wrong digest, unknown
+// or mislabelled scenarios, required scenarios that were left out, and profiles
+// that don't match their results.
 func (c *Certificate) Verify(digest string, known map[string]Known) (problems []string) {
 	complain := func(format string, args ...any) { problems = append(problems, fmt.Sprintf(format, args...)) }
 	if c.Features != digest {
@@ -217,7 +216,7 @@ func Badge(w io.Writer, run *Run) error {
 	if run.Target.Software != "" {
 		software = html.EscapeString(Printable(run.Target.Software)) + ", "
 	}
-	// 6.6 pixels are wider than the mean letter of these fonts at 11.
+	// At size 11, the average letter of these fonts is narrower than 6.6 pixels.
 	lw, rw := int(6.6*float64(len(left)))+14, int(6.6*float64(len([]rune(right))))+14
 	_, err := fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" width="%[1]d" height="20" role="img" aria-label="%[2]s: %[3]s">
 <title>%[2]s: %[3]s (%[11]ssuite %[8]s, %[9]s)</title>

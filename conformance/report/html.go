@@ -28,9 +28,8 @@ type part struct {
 	Events []Event
 }
 
-// parts deals a scenario's transcript out to its steps. What was received
-// between two steps is the earlier one's; what came before the first or after
-// the last is in a part without text.
+// parts splits a scenario's transcript by steps. An event between two steps
+// belongs to the earlier one. Events after the last step get their own part.
 func parts(s *Scenario) []part {
 	var list []part
 	rest := s.Events
@@ -54,7 +53,7 @@ func parts(s *Scenario) []part {
 	return list
 }
 
-// group is what a heading stands over.
+// group holds the rules of one feature.
 type group struct {
 	Feature string
 	Rules   []rule

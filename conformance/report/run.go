@@ -1,19 +1,17 @@
-// Package report holds what a run of the conformance suite found, and writes
-// it down: for the terminal, as JUnit and Cucumber JSON, as a page to read,
-// and as a certificate with its badge.
+// Package report holds the results of a run, and writes them as text, JUnit,
+// Cucumber JSON, HTML, a certificate and a badge.
 package report
 
 import "time"
 
-// Outcome is what became of one scenario.
+// Outcome is the result of one scenario.
 type Outcome string
 
 const (
 	Passed Outcome = "passed"
 	Failed Outcome = "failed"
-	// NotJudged is for a scenario about which nothing can be said: an option
-	// that it needs is absent, this machine could not keep the time, or the run
-	// was interrupted. It is never a pass.
+	// NotJudged means that an option was missing, the machine was too busy, or the run
+	// was interrupted. It never counts as a pass.
 	NotJudged Outcome = "not judged"
 	// KnownFailure is a failure that the ledger of known failures lists, with
 	// the text that it lists.
@@ -50,16 +48,16 @@ type Run struct {
 	GaveUp      bool // nearly all scenarios failed, and the rest was not tried
 }
 
-// Target is who was judged, in its own words.
+// Target describes the server, cluster or client under test.
 type Target struct {
 	Name     string   // how it was reached
 	Software string   // name and version, as the user gave it
 	Hello    string   // what it says of itself, "" if nothing
 	Note     string   // what a reader of the result should know first
-	Profiles []string // those it says it has
+	Profiles []string // the profiles that it lists
 }
 
-// Scenario is one scenario and what became of it.
+// Scenario is one scenario and its result.
 type Scenario struct {
 	ID      string // "S-3.2-fifo", and "S-5.2-refused/no-key" for a row of an outline
 	Name    string

@@ -163,7 +163,7 @@ func (t *Terminal) End(run *Run) {
 	fmt.Fprintf(t.w, "\n%s, in %v\n", verdict, run.Took.Round(100*time.Millisecond))
 }
 
-// failed are the ids of what must hold and did not.
+// failed returns the ids of the failed @must scenarios.
 func (r *Run) failed() (ids []string) {
 	for _, s := range r.Scenarios {
 		if s.Must && s.Outcome == Failed {
@@ -227,8 +227,7 @@ func indent(text, by string) string {
 	return by + strings.ReplaceAll(text, "\n", "\n"+by)
 }
 
-// Printable escapes what a terminal or a page must not get from a target:
-// control bytes, and bytes that are no UTF-8.
+// Printable escapes control characters and invalid UTF-8 in text from a target.
 func Printable(text string) string {
 	var b strings.Builder
 	for i, r := range text {

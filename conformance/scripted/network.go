@@ -15,11 +15,11 @@ type Network struct {
 
 	mu      sync.Mutex
 	log     []*Entry
-	changed chan struct{} // closed and made anew at each entry
+	changed chan struct{} // closed and replaced at each entry
 	token   uint64        // the last one granted, by any server
 }
 
-// Kind is what an entry of the log tells.
+// Kind is the kind of a log entry.
 type Kind string
 
 const (
@@ -37,7 +37,7 @@ type Entry struct {
 	Conn *Conn
 	Text string // the line, or how the connection ended
 
-	// A Line has its fields, and what became of it.
+	// These are set for a Line.
 	Fields   []string
 	answered bool
 	Reset    bool // an End that was a reset
@@ -77,20 +77,19 @@ func (n *Network) add(e *Entry) {
 	n.changed = make(chan struct{})
 }
 
-// Log is what happened until now, and a channel that is closed when there is
-// more.
+// Log returns the entries so far, and a channel that is closed at the next one.
 func (n *Network) Log() ([]*Entry, <-chan struct{}) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	return n.log[:len(n.log):len(n.log)], n.changed
 }
 
-// Lines are the lines read until now that pass.
+// Lines returns the received lines that pass accepts.
 func (n *Network) Lines(pass func(*Entry) bool) (list []*Entry) {
 	return n.Entries(func(e *Entry) bool { return e.Kind == Line && pass(e) })
 }
 
-// Entries are the entries of the log that pass.
+// Entries returns the entries that pass accepts.
 func (n *Network) Entries(pass func(*Entry) bool) (list []*Entry) {
 	log, _ := n.Log()
 	for _, e := range log {
@@ -101,8 +100,8 @@ func (n *Network) Entries(pass func(*Entry) bool) (list []*Entry) {
 	return list
 }
 
-// Wait waits until ok, which is asked after each entry, or for d. The error is
-// that of a scenario that has to stop.
+// Wait waits up to d until ok returns true, and calls it after each entry. It
+// fails only if the scenario is stopped.
 func (n *Network) Wait(d time.Duration, ok func() bool) (bool, error) {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

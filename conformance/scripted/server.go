@@ -42,7 +42,7 @@ type rule struct {
 	action Action
 }
 
-// Action does something about a line.
+// Action handles a line.
 type Action func(c *Conn, line *Entry)
 
 // Conn is one connection to a server.
@@ -130,7 +130,7 @@ func (s *Server) Silence() { s.locked(func() { s.silent = true }) }
 // HangUp makes the server reset each new connection at once, or no more.
 func (s *Server) HangUp(on bool) { s.locked(func() { s.hangUp = on }) }
 
-// Delay is how long each byte to the clients is on its way.
+// Delay sets the latency of all answers.
 func (s *Server) Delay(d time.Duration) { s.locked(func() { s.delay = d }) }
 
 func (s *Server) locked(f func()) {
@@ -139,13 +139,13 @@ func (s *Server) locked(f func()) {
 	f()
 }
 
-// On has the action done for lines of the op, the next few of them or, if
-// times is 0, all; the last rule that was set comes first.
+// On sets the action for the next times lines of the op, or for all if times is 0.
+// The newest rule wins.
 func (s *Server) On(op string, times int, a Action) {
 	s.locked(func() { s.rules[op] = append([]*rule{{times: times, action: a}}, s.rules[op]...) })
 }
 
-// OnIf is On for lines when only says so.
+// OnIf is like On, for the lines at which only returns true.
 func (s *Server) OnIf(op string, only func() bool, a Action) {
 	s.locked(func() { s.rules[op] = append([]*rule{{only: only, action: a}}, s.rules[op]...) })
 }
@@ -178,7 +178,7 @@ func (s *Server) Up() error {
 	return err
 }
 
-// ResetAll resets the connections there are.
+// ResetAll resets all open connections.
 func (s *Server) ResetAll() {
 	for _, c := range s.Conns() {
 		c.Reset()
@@ -265,7 +265,7 @@ func (c *Conn) read() {
 	}
 }
 
-// act does what the rules say, or what a server that serves does.
+// act applies the newest matching rule, or Serve.
 func (c *Conn) act(line *Entry) {
 	s := c.Server
 	s.mu.Lock()
@@ -298,7 +298,7 @@ func (c *Conn) act(line *Entry) {
 	}
 }
 
-// Serve is what a server does that serves.
+// Serve answers as an active server does.
 func Serve(c *Conn, line *Entry) {
 	switch line.Op() {
 	case "H":
@@ -427,8 +427,7 @@ func (c *Conn) write() {
 		}
 		c.Server.n.W.Sent(c.Name, o.shown)
 		c.nc.SetWriteDeadline(time.Now().Add(5 * time.Second))
-		// Logged first: what the client does about it must not be in the log
-		// before it.
+		// Log the answer first, so that it precedes the client's reaction.
 		c.Server.n.add(&Entry{Kind: Answer, Conn: c, Text: o.shown, Fields: strings.Split(o.shown, " ")})
 		if _, err := c.nc.Write(o.bytes); err != nil {
 			return
@@ -456,8 +455,6 @@ func reset(nc net.Conn) {
 	}
 	nc.Close()
 }
-
-// The actions there are, besides Serve.
 
 // Say answers by a template (see Conn.Answer), after d.
 func Say(template string, d time.Duration) Action {

@@ -1,11 +1,10 @@
-// Package suite is the core of the conformance suite: it runs feature files
-// with godog against a target, decides what became of each scenario, and hands
-// a report.Run to package report.
+// Package suite runs feature files against a target with godog, decides the
+// outcome of each scenario, and returns a report.Run.
 //
 // # A half
 //
-// A half (server, client, cluster) is a Half value that its step package makes
-// from its options:
+// A half is the part of the suite for one kind of target: server, client or
+// cluster. Its step package builds it from options:
 //
 //	func Half(o Options) suite.Half {
 //		t := &target{o}
@@ -63,21 +62,17 @@
 //
 // A goroutine that judges beside the steps calls w.Fault(w.Fail(...)).
 //
-// World has the rest: Now (monotonic, since the scenario began), Sleep and
-// Context (both end on Ctrl+C and when the half's TimeLimit is over; return
-// w.Stopped() then), Sent, Received and Note for the transcript, Key for keys
-// nobody else uses, Rand from the run's seed, and Cleanup. Cleanups run in
-// reverse order when the scenario ends, also on Ctrl+C, with a context of
-// their own: kill children, close listeners, release locks there, not in
-// After hooks.
+// World provides the clock (Now, Sleep), the transcript (Sent, Received, Note),
+// unique keys (Key), and Cleanup. Sleep and Context end on Ctrl+C and at the
+// half's TimeLimit; the step then returns w.Stopped(). Cleanups run in reverse
+// order, even after Ctrl+C. Use them, not After hooks, to kill children, close
+// listeners and release locks.
 //
-// World is not usable within Register itself, only in steps and hooks:
-// w.Scenario, w.Prefix and w.Rand are set when the scenario begins.
+// Use World only in steps and hooks, not in Register itself: w.Scenario and
+// w.Prefix are set when the scenario begins.
 //
-// Package lines has a connection that reads at all times, writes the
-// transcript, and is drained at the end; it serves either end of a
-// connection. Every allowance for time is named in tolerance.go, with its
-// reason: add yours there, and use no numbers in steps.
+// Package lines has connections that write the transcript. All timing tolerances
+// are in tolerance.go, with their reasons; steps contain none.
 //
 // # Time
 //

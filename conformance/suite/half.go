@@ -50,21 +50,20 @@ type Half struct {
 	Rounds int
 }
 
-// Target is what Prepare found.
+// Target is the result of Prepare.
 type Target struct {
 	report.Target
 
-	// Judged lists the profiles that are judged unless the user chooses: as a
-	// rule those that the target says it has.
+	// Judged lists the profiles to judge by default, usually those that the target
+	// lists.
 	Judged []string
 
-	// Missing maps the X of a tag @needs-X to the reason why it can't be
-	// judged in this run: "secret" to "no --secret-file was given". What is not
-	// in it is there.
+	// Missing maps the X of a tag @needs-X to the reason why it can't be judged in
+	// this run, such as "secret" to "no --secret-file was given".
 	Missing map[string]string
 
-	// Absent is like Missing for what a target may well not have: the scenario
-	// is left out, and in nobody's way.
+	// Absent is like Missing, for optional features. Their scenarios are left out, and
+	// don't prevent a certificate.
 	Absent map[string]string
 
 	// Has maps the X of a tag @without-X to true if the target does have X: a

@@ -10,14 +10,13 @@ import (
 	"github.com/stile-lock/stile/conformance/report"
 )
 
-// Ledger lists scenarios that are known to fail, and how: the same list
-// serves work in progress and the suite's own mutants. One entry per line, an
-// id or a pattern (as of path.Match), then # and a part of the failure's text:
+// Ledger lists known failures, one per line: an id or a pattern (see path.Match),
+// then # and a part of the failure's text:
 //
 //	S-6.2-fifo             # expected 2 to be granted door
 //	S-5.2-refused/no-*     # seen nothing for …
 //
-// In the text, … stands for anything: for what differs from run to run. Empty lines and lines that begin with # are ignored.
+// In the text, … matches anything. Empty lines and lines that begin with # are ignored.
 type Ledger struct {
 	entries []entry
 }
@@ -26,11 +25,11 @@ type entry struct {
 	where, pattern, text string
 }
 
-// mostMatches is how many scenarios one pattern may stand for. A pattern that
-// excuses more is not a list of known failures any more.
+// mostMatches limits the scenarios that one pattern may match, so that it can't
+// hide new failures.
 const mostMatches = 20
 
-// ParseLedger reads a ledger; name is for its complaints.
+// ParseLedger reads a ledger. name appears in errors.
 func ParseLedger(in io.Reader, name string) (*Ledger, error) {
 	l := &Ledger{}
 	lines := bufio.NewScanner(in)
@@ -53,7 +52,7 @@ func ParseLedger(in io.Reader, name string) (*Ledger, error) {
 }
 
 func (e entry) matches(id string) bool {
-	ok, _ := path.Match(e.pattern, id) // ParseLedger saw to the pattern
+	ok, _ := path.Match(e.pattern, id) // ParseLedger has validated the pattern
 	return ok
 }
 
@@ -98,7 +97,7 @@ func (l *Ledger) Apply(run *report.Run) {
 	}
 }
 
-// oneLine is a failure as it stands in a ledger.
+// oneLine formats a failure as in a ledger.
 func oneLine(f *report.Failure) string { return strings.Join(strings.Fields(f.Error()), " ") }
 
 // fits reports whether the text has all parts of the pattern, in order.

@@ -17,7 +17,7 @@ import (
 	"github.com/stile-lock/stile/conformance/report"
 )
 
-// Version is the suite's.
+// Version is the version of the suite.
 const Version = "1.0.0"
 
 // Config says what to run and how.
@@ -36,8 +36,8 @@ type Config struct {
 	// Ledger lists known failures; nil for none.
 	Ledger *Ledger
 
-	// GiveUp ends the run when nearly all of the first scenarios have failed:
-	// each waits for what does not come, and all together take minutes.
+	// GiveUp ends the run if nearly all of the first scenarios fail, because their
+	// timeouts add up to minutes.
 	GiveUp bool
 
 	// SleepOff replaces the constant of the same name, for tests of the suite
@@ -176,8 +176,7 @@ func leftOut(s *Scenario, t Target) string {
 	return ""
 }
 
-// CheckTags finds what is wrong with an expression of tags: a tag that is empty,
-// which all scenarios lack, or an & alone.
+// CheckTags reports empty and malformed tags in an expression.
 func CheckTags(expression string) error {
 	if strings.TrimSpace(expression) == "" {
 		return nil
@@ -193,8 +192,8 @@ func CheckTags(expression string) error {
 	return nil
 }
 
-// Selected reports whether tags (each without its @) fulfil the expression
-// (see Config.Tags). An empty one is fulfilled by all.
+// Selected reports whether tags (without @) match the expression, see Config.Tags.
+// An empty expression matches everything.
 func Selected(expression string, tags []string) bool {
 	if strings.TrimSpace(expression) == "" {
 		return true
@@ -240,8 +239,7 @@ type runner struct {
 	notFailed int        // of these
 }
 
-// A run is given up when so many scenarios were tried and not one in ten of
-// them has passed.
+// A run ends early if fewer than one in ten have passed after this many scenarios.
 const enoughTried = 20
 
 var errGaveUp = errors.New(report.GaveUp)
@@ -324,8 +322,8 @@ func (r *runner) missing(s *Scenario) string {
 	return ""
 }
 
-// godog runs the scenarios. What becomes of them is taken from its hooks and
-// not from its exit code, which knows only two outcomes.
+// godog runs the scenarios. Their outcomes come from hooks, because godog's exit
+// code has only two.
 func (r *runner) godog(ctx context.Context, places []*place, concurrency int) {
 	if len(places) == 0 {
 		return
@@ -487,7 +485,7 @@ func (r *runner) done(p *place) {
 	}
 }
 
-// randomID keeps the keys of two runs apart, also of two with one seed.
+// randomID makes the keys of a run unique, even among runs with the same seed.
 func randomID() string {
 	const digits = "abcdefghijkmnpqrstuvwxyz23456789"
 	id := make([]byte, 6)

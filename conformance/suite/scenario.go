@@ -24,8 +24,7 @@ import (
 // and because judging them takes options of the run.
 var Profiles = []string{"basic", "core", "cluster", "quorum", "keep", "ping", "hello", "resume", "share", "secret", "limits", "fork", "block", "forget"}
 
-// Scenario is one scenario as its feature file has it: a row of an outline is
-// one, too.
+// Scenario is a parsed scenario, or one row of an outline.
 type Scenario struct {
 	ID       string // without the @
 	Name     string
@@ -39,7 +38,7 @@ type Scenario struct {
 	Profile  string
 	Must     bool
 	Steps    []report.Step
-	problems []string // what Lint has to say
+	problems []string // for Lint
 }
 
 // Has reports whether the scenario has the tag, given without the @.

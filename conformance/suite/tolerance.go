@@ -2,43 +2,37 @@ package suite
 
 import "time"
 
-// Every allowance the suite makes for time is here, with its reason. A
-// scenario names one of these, and has no number of its own.
+// These are the suite's timing tolerances, with their reasons. Steps use no
+// others.
 const (
-	// Early is what may come before its time: nothing. It is counted from just
-	// before the suite's own send, so the target's clock started later.
+	// Early is 0: nothing may happen early. Time counts from just before the suite
+	// sent the request, so the target's clock started later.
 	Early = 0 * time.Millisecond
 
-	// Late is how late the end of a lease or a wait may be seen, counted from
-	// after the suite read what began it. SPEC.md 7.3 says 50 ms where the
-	// machine has time to do so; a loaded machine and a network between may
-	// take some more, and a target that is wrong is wrong by seconds.
+	// Late is how late a lease or a wait may end, counted from after the suite read
+	// the answer that began it. SPEC.md 7.3 says 50 ms; the rest allows for load and
+	// the network.
 	Late = 250 * time.Millisecond
 
-	// LateAdvice is the 50 ms themselves, for scenarios that are advice.
+	// LateAdvice is the limit of SPEC.md 7.3, for @should scenarios.
 	LateAdvice = 50 * time.Millisecond
 
-	// AtOnce is how soon something must be seen that needs no waiting at all.
-	// It is there to tell "at once" from "at the next tick of a timer of a
-	// second", not to measure a network.
+	// AtOnce is the limit for immediate reactions. It distinguishes them from the next
+	// tick of a one-second timer.
 	AtOnce = 250 * time.Millisecond
 
-	// HandOver is how soon the next in line must have a key that was given
-	// back, where the scenario tells from it whether a ghost stood in between:
-	// a ghost would hold it for a lease, which is seconds.
+	// HandOver is how soon the next waiter must get a released key. A dead waiter in
+	// between would hold the key for seconds.
 	HandOver = 100 * time.Millisecond
 
-	// Quiet is how long nothing must come where the specification says that
-	// nothing comes: far longer than anything in flight on a working network.
+	// Quiet is how long the suite listens to check that nothing arrives.
 	Quiet = time.Second
 
-	// Answer is how long to wait for an answer that must come but whose
-	// moment is not what the scenario is about.
+	// Answer is the timeout for an answer whose timing the scenario doesn't test.
 	Answer = 5 * time.Second
 
-	// ServerAnswer is Answer where one server is judged: less than the 5 s of a
-	// lease there, so that nobody is granted a key in time only because somebody
-	// who should not have had it has lost it.
+	// ServerAnswer replaces Answer in the server half. It is shorter than the leases
+	// of 5 s there, so an expiring lease can't hide a wrong grant.
 	ServerAnswer = 4 * time.Second
 
 	// Settle lets one connection's request reach the server before another
@@ -47,9 +41,8 @@ const (
 	// profile ping, a ping on the same connection settles it exactly, instead.
 	Settle = 100 * time.Millisecond
 
-	// SleepOff is how late the suite's own sleeps may be beside a @timed
-	// scenario before its result counts for nothing: well under Late, so that
-	// a result that counts is the target's.
+	// SleepOff is how late the suite may wake up during a @timed scenario before the
+	// machine counts as busy. It is far below Late.
 	SleepOff = 20 * time.Millisecond
 )
 

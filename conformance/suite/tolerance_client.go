@@ -2,26 +2,22 @@ package suite
 
 import "time"
 
-// Allowances of the client half, where the suite is the server. Late and
-// AtOnce hold there, too.
+// These are the tolerances of the client half. Late and AtOnce apply there too.
 const (
-	// Way is what a line, or a timer that the client started a moment before
-	// the suite read its line, may be ahead or behind, on loopback. It is far
-	// below any pause that is judged.
+	// Way allows for the latency of a line on loopback. It is far below any pause that
+	// the suite measures.
 	Way = 50 * time.Millisecond
 
-	// Slack is what anything may be late in the profile basic: it tells 3 s from
-	// 10 s on any machine. The other profiles look closer.
+	// Slack is the tolerance of the profile basic. It distinguishes 3 s from 10 s on
+	// any machine.
 	Slack = time.Second
 
-	// Told is how long the testee's own line may take: from the client's
-	// library through the driver and a pipe. It is added where an instant must
-	// not be later than the server's. A client that counts from the wrong
-	// moment is wrong by a second.
+	// Told allows for the latency of a testee's reply, where the client's deadline
+	// must not be later than the server's. A wrong client is off by a second.
 	Told = 100 * time.Millisecond
 
-	// BeatJitter is the 10 % that SPEC.md 13.2 allows about the 3 s, and
-	// BeatOff what connecting and a loaded machine may add.
+	// BeatJitter is the 10 % of the 3 s that SPEC.md 13.2 allows. BeatOff allows for
+	// connecting and for load.
 	BeatJitter = 300 * time.Millisecond
 	BeatOff    = 150 * time.Millisecond
 
@@ -45,11 +41,9 @@ const (
 	// scenario goes on, and open the second of two connections.
 	Connected = 150 * time.Millisecond
 
-	// Idle is how much earlier or later than 15 s an idle connection may be
-	// pinged: what the server may not do is close it at 60 s.
+	// Idle is the tolerance for the ping of an idle connection after 15 s.
 	Idle = time.Second
 
-	// Dropped is the same for the 30 s after which an unlisted address is
-	// given up.
+	// Dropped is the tolerance for dropping an unlisted address after 30 s.
 	Dropped = time.Second
 )

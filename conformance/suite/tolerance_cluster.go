@@ -2,56 +2,50 @@ package suite
 
 import "time"
 
-// Allowances of the cluster half. How long a failover may take is not here:
-// whoever runs the suite says so.
+// These are the tolerances of the cluster half. The user sets the failover time.
 const (
-	// Joined lets the standbys of a cluster that has just begun to serve get
-	// the lock table, before the scenario takes the active away. They redirect
-	// already, but nothing that a client sees tells that they have all of it.
+	// Joined gives the standbys of a new cluster time to receive the lock table.
+	// Clients can't see when they have it.
 	Joined = 500 * time.Millisecond
 
-	// Replicated is how long nothing happens before a node is taken away, where
-	// nothing may be lost then: far longer than a change takes to a standby.
+	// Replicated gives a change time to reach the standbys, where a failover must not
+	// lose it.
 	Replicated = time.Second
 
-	// PollEvery is the pause between two requests to one node, where all nodes
-	// are asked the whole time who grants.
+	// PollEvery is the pause between two polls of one node.
 	PollEvery = 50 * time.Millisecond
 
-	// ProbeEvery is the pause where one waits for a node to serve: it adds as
-	// much to the time that a failover seems to take.
+	// ProbeEvery is the pause between two checks for an active node. It adds to the
+	// measured failover time.
 	ProbeEvery = 10 * time.Millisecond
 
-	// HeldInHandoff is how long a successor may keep a request that a redirect
-	// of the node before it has brought: the time of a handoff, with a message
-	// on its way.
+	// HeldInHandoff is how long a successor may hold a request that its predecessor
+	// has redirected.
 	HeldInHandoff = time.Second
 
-	// Held is how long a node may keep a request while it does not know who is
-	// active: the 2 s of SPEC.md 12.3, and what a busy machine adds.
+	// Held is how long a node may hold a request while it knows no active node: the 2
+	// s of SPEC.md 12.3, plus a tolerance.
 	Held = 2*time.Second + Late
 
-	// HeldLeast is how long it keeps one at least before it says that it knows
-	// nobody: a node that has only just started says so too early.
+	// HeldLeast is how long a starting node must hold a request before it answers
+	// no-active.
 	HeldLeast = 300 * time.Millisecond
 
-	// Settled is how soon one node serves alone, when a partition is over or
-	// nodes have started. SPEC.md gives no time; CLUSTER.md says a failure
-	// timeout, and links come first.
+	// Settled is how soon exactly one node must be active after a partition or a
+	// start. SPEC.md sets no limit; the reference node needs a reconnect and a failure
+	// timeout.
 	Settled = 5 * time.Second
 
-	// Alone is for how long one node is watched that must go on serving alone.
+	// Alone is how long the suite checks that one node stays the only active one.
 	Alone = 1500 * time.Millisecond
 
-	// Partitioned is how long a part of the network is cut, where it must not
-	// make a second active: three times the second in which a standby usually
-	// takes a silent active for dead.
+	// Partitioned is the length of a partial partition: three times the usual failure
+	// timeout.
 	Partitioned = 3 * time.Second
 
-	// TakenBack is how soon the node of highest priority serves again after its
-	// return: a second to be in sync, and its start.
+	// TakenBack is the limit for a failback, including the start of the node.
 	TakenBack = 10 * time.Second
 
-	// Stopped is how long a node may take that was asked to stop.
+	// Stopped is the limit for a graceful stop.
 	Stopped = 15 * time.Second
 )

@@ -13,7 +13,7 @@ type watch struct {
 	open map[*lateness]struct{}
 }
 
-// lateness is the worst that was seen since it was opened.
+// lateness is the longest delay since begin.
 type lateness struct {
 	worst time.Duration
 }

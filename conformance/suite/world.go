@@ -19,8 +19,8 @@ type World struct {
 	Scenario *Scenario
 	// Target is what Prepare found.
 	Target Target
-	// Prefix begins each key of this scenario, so that scenarios that run at
-	// the same time, and others who use the target, never meet. See Key.
+	// Prefix begins each key of this scenario, which separates it from other scenarios
+	// and other clients. See Key.
 	Prefix string
 
 	// Started lets the next scenario start its program. See [Half.SlowStart].
@@ -99,9 +99,9 @@ func (w *World) Transcript() []report.Event {
 	return slices.Clone(w.events)
 }
 
-// Cleanup adds a function to be called when the scenario ends, however it
-// ends, also by an interrupt; the last one added is called first. The context
-// it gets is good for a few seconds. What it does is still recorded.
+// Cleanup registers a function to call when the scenario ends, even by an
+// interrupt. The functions run in reverse order, with a context that lasts a few
+// seconds.
 func (w *World) Cleanup(f func(context.Context)) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -124,9 +124,8 @@ func (w *World) cleanup() {
 	}
 }
 
-// Fail makes the error of a step that saw something else than it had to. Both
-// texts are in the words of the specification: "2 to be granted door next",
-// "T door after 0.31 s".
+// Fail returns the error of a step that found the target wrong. Both texts use the
+// terms of the specification: "Bob to be granted door", "T door after 0.31 s".
 func (w *World) Fail(expected, seen string) error {
 	return &report.Failure{Expected: w.shorten(expected), Seen: w.shorten(seen)}
 }

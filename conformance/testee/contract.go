@@ -75,14 +75,14 @@ var Errors = map[string]string{
 	"other":         "anything else",
 }
 
-// Outcomes tell what became of a call that ended with an error.
+// Outcomes tell whether a failed call took effect.
 var Outcomes = map[string]string{
 	"no":    "it definitely did not happen",
 	"maybe": "it may have happened",
 	"yes":   "it happened",
 }
 
-// result is how many of the four kinds of reply a line has.
+// kinds lists which of the four kinds of reply a line has.
 func (r *Reply) kinds() (list []string) {
 	if r.OK {
 		list = append(list, "ok")
@@ -144,7 +144,7 @@ func parseReply(line string) (r Reply, err error) {
 	return r, nil
 }
 
-// guess says what may be the reason of a line that is no JSON.
+// guess suggests why a line is not valid JSON.
 func guess(line string) string {
 	switch {
 	case strings.TrimSpace(line) == "":

@@ -2,8 +2,7 @@
 // program that puts a client of any language under the suite's control. The
 // contract is TESTEE.md.
 //
-// A Program starts testees; a Session is one of them that runs. The session
-// takes nothing on trust: the child may hang, die, print what is no answer, or
-// answer twice. Whatever happens ends in an error that says what was seen and
-// what was probably meant, with the last lines of the child's stderr.
+// A Program starts testees, and a Session is a running testee. A testee may hang,
+// die, print garbage or reply twice. Each case gives an error with what was seen,
+// the likely cause, and the last lines of its stderr.
 package testee

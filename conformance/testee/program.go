@@ -20,12 +20,12 @@ type Pipes struct {
 	In  io.WriteCloser
 	Out io.Reader
 
-	// Status waits for the end of the testee, for d at most, and says how it
-	// ended; "" if it runs.
+	// Status waits up to d for the testee to exit, and describes how it did. It
+	// returns "" if the testee still runs.
 	Status func(d time.Duration) string
 	// Quit asks a hanging testee for its stacks, Kill ends it.
 	Quit, Kill func()
-	// Stderr is the end of what it wrote there.
+	// Stderr returns the last lines of the testee's stderr.
 	Stderr func() string
 }
 
@@ -52,7 +52,7 @@ func (c Command) Start() (*Pipes, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	// Reading has to be over before Wait, so this one copies.
+	// Wait must not be called before stdout is read, so this goroutine does both.
 	read, write := io.Pipe()
 	ended, status := make(chan struct{}), ""
 	go func() {
@@ -70,7 +70,7 @@ func (c Command) Start() (*Pipes, error) {
 		Quit:   func() { signalGroup(cmd.Process, true) },
 		Kill: func() {
 			signalGroup(cmd.Process, false)
-			read.CloseWithError(io.EOF) // whoever else has stdout open
+			read.CloseWithError(io.EOF) // even if a grandchild keeps stdout open
 		},
 		Stderr: tail.String,
 	}, nil

@@ -45,7 +45,7 @@ type Session struct {
 	partial int               // bytes of a line that has not ended
 	err     error             // why nothing more will come
 	ended   chan struct{}     // closed with err
-	changed chan struct{}     // closed and made anew at each event
+	changed chan struct{}     // closed and replaced at each event
 	closing bool
 }
 
@@ -208,8 +208,7 @@ func (s *Session) Err() error {
 // Ended is closed when the session is over.
 func (s *Session) Ended() <-chan struct{} { return s.ended }
 
-// Send sends a request. Its id is given here, and is known before a reply can
-// come.
+// Send assigns an id to a request, registers it, and sends it.
 func (s *Session) Send(r Request) (*Call, error) {
 	s.writing.Lock()
 	defer s.writing.Unlock()
@@ -259,7 +258,7 @@ func (s *Session) Lost(lock int) (at time.Time, lost bool, changed <-chan struct
 	return at, lost, s.changed
 }
 
-// Progress says, for a reply that did not come, what came instead.
+// progress describes a partial line, for the error of a missing reply.
 func (s *Session) progress() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -274,9 +273,8 @@ func (s *Session) Hung(c *Call, after time.Duration) string {
 	return fmt.Sprintf("no reply to request %d (%s) within %v%s", c.Request.ID, c.Request.Do, after.Round(10*time.Millisecond), s.progress())
 }
 
-// Close ends the testee: end of input first; if it does not exit, a signal on
-// which many runtimes print their stacks, then the end of its process group.
-// The error says that it had to be forced.
+// Close closes the testee's input. If the testee doesn't exit, Close sends SIGQUIT
+// for a stack dump, kills its process group, and returns an error.
 func (s *Session) Close() error {
 	s.mu.Lock()
 	s.closing = true
@@ -293,7 +291,7 @@ func (s *Session) Close() error {
 	return err
 }
 
-// Crash ends the testee as kill -9 does: it can say nothing more to anybody.
+// Crash kills the testee as kill -9 does.
 func (s *Session) Crash() {
 	s.mu.Lock()
 	s.closing = true

@@ -1,5 +1,5 @@
-// Package testca makes certificates for the tests of all modules of Stile. It is no part of the
-// protocol, and can change with any release.
+// Package testca makes certificates for Stile's own tests. It is not part of the protocol, and
+// may change in any release.
 package testca
 
 import (

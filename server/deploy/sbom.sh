@@ -1,6 +1,6 @@
 #!/bin/sh
-# sbom.sh BINARY DOCUMENT VERSION TIME: what a binary is made of, as CycloneDX. TIME
-# is that of the commit, so that two builds are equal.
+# sbom.sh BINARY DOCUMENT VERSION TIME writes the CycloneDX SBOM of a binary. TIME
+# is the commit's, so that builds are reproducible.
 set -eu
 go run github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.9.0 bin \
 	-json -std -noserial -licenses -version "$3" -output "$2.raw" "$1"

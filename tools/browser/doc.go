@@ -1,4 +1,3 @@
-// Package browser has no code. Its tests open the page of the admin server in
-// Chromium, at a real cluster, and compare what it shows with what happens; and
-// that of a conformance run, on a phone.
+// Package browser tests two pages in Chromium: the admin page of a real cluster,
+// and a conformance report at the size of a phone.
 package browser

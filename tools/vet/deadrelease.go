@@ -84,8 +84,8 @@ func deadRelease(pass *analysis.Pass) (any, error) {
 	return nil, nil
 }
 
-// inList is the statement around cur that is one of a list, with its index. It is
-// nil where the call may run later, or not at all.
+// inList returns the statement around cur, its list, and its index. It returns nil
+// if the call may run later, or not at all.
 func inList(cur inspector.Cursor) (ast.Stmt, []ast.Stmt, int) {
 	for at := range cur.Enclosing((*ast.BlockStmt)(nil), (*ast.CaseClause)(nil), (*ast.CommClause)(nil), (*ast.FuncLit)(nil), (*ast.GoStmt)(nil)) {
 		var list []ast.Stmt

@@ -108,7 +108,7 @@ type search struct {
 	pass      *analysis.Pass
 	lock, err *types.Var
 	acquire   ast.Node
-	gone      map[ast.Node]bool // what releases the lock, hands it on, or may tell of its end
+	gone      map[ast.Node]bool // nodes that release the lock, pass it on, or may detect its loss
 	seen      map[step]bool
 }
 
@@ -117,9 +117,8 @@ type step struct {
 	fresh bool // err still has the error of the acquire
 }
 
-// find finds what ends a path: every mention of the lock after which somebody else
-// may release it, and everything that may tell that the lease has ended, because
-// then there is nothing to release.
+// find marks the nodes that end a path: uses of the lock that let other code
+// release it, and checks that may detect an expired lease.
 func (s *search) find(fn inspector.Cursor) {
 	info := s.pass.TypesInfo
 	for cur := range fn.Preorder((*ast.Ident)(nil)) {
@@ -167,12 +166,11 @@ func (s *search) remains(cur inspector.Cursor) bool {
 		}
 		switch to := called(info, by); name {
 		case context:
-			// A function that gets it may tell of its end by what it returns.
+			// A function that gets the lock may report its loss in its result.
 			t, isTuple := info.TypeOf(by).(*types.Tuple)
 			return !strings.HasPrefix(to, "context.") && (isTuple && t.Len() == 0 || types.Identical(info.TypeOf(by), types.Universe.Lookup("error").Type()))
 		case token:
-			// Whoever gets the token can release the lock by it. A log, or a
-			// write that compares it, doesn't.
+			// Any code with the token can release the lock, except logs and fenced writes.
 			return strings.HasPrefix(to, "log.") || strings.HasPrefix(to, "log/slog.") || compares.MatchString(statement(info, by))
 		}
 	}
@@ -198,8 +196,8 @@ func (s *search) mentionsErr(n ast.Node) (yes bool) {
 	return yes
 }
 
-// walk follows a path through b from its i-th node on, and returns where the lock
-// is lost, nil if that is certain nowhere.
+// walk follows a path from the i-th node of b. It returns the node at which the
+// lock certainly leaks, or nil.
 func (s *search) walk(b *cfg.Block, i int, fresh bool) ast.Node {
 	var cond ast.Expr
 	for ; i < len(b.Nodes); i++ {
@@ -221,7 +219,7 @@ func (s *search) walk(b *cfg.Block, i int, fresh bool) ast.Node {
 		if fresh && s.mentionsErr(n) {
 			assign, ok := n.(*ast.AssignStmt)
 			if !ok || slices.ContainsFunc(assign.Rhs, func(e ast.Expr) bool { return s.mentionsErr(e) }) {
-				return nil // it may be asked by another name from here on
+				return nil // the error may be checked under another name
 			}
 			fresh = false
 		}
@@ -246,9 +244,9 @@ func (s *search) walk(b *cfg.Block, i int, fresh bool) ast.Node {
 	return nil
 }
 
-// passesBy reports whether a path passes by a statement that ends others, and
-// meets them again behind it. The condition may well be one that decides once more
-// there, and nobody knows whether a loop has no turn at all.
+// passesBy reports whether a path skips a statement that ends other paths, and
+// rejoins them. Such a path may be impossible: the condition may repeat later, or
+// a loop may always run.
 func (s *search) passesBy(body *cfg.Block) bool {
 	switch stmt := body.Stmt.(type) {
 	case *ast.ForStmt:

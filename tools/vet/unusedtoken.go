@@ -13,7 +13,7 @@ import (
 	"golang.org/x/tools/go/ast/inspector"
 )
 
-// UnusedToken reports writes under a lock of which nobody sees the token.
+// UnusedToken reports writes under a lock whose token is never used.
 var UnusedToken = &analysis.Analyzer{
 	Name: "unusedtoken",
 	Doc: `report writes under a lock whose token is never used
@@ -61,8 +61,8 @@ func unusedToken(pass *analysis.Pass) (any, error) {
 	return nil, nil
 }
 
-// unseen reports the first write in the statements, which run while the lock is held
-// that the call at cur takes, unless something there may check a token.
+// unseen reports the first write in the statements that run under the lock of the
+// call at cur, unless they may check a token.
 func unseen(pass *analysis.Pass, cur inspector.Cursor, held []ast.Stmt) {
 	around := cur
 	for fn := range cur.Enclosing((*ast.FuncDecl)(nil), (*ast.FuncLit)(nil)) {
@@ -107,7 +107,7 @@ func fenced(info *types.Info, fn ast.Node, held []ast.Stmt) (yes bool) {
 
 var (
 	writing = regexp.MustCompile(`(?i)^\s*(UPDATE|INSERT|DELETE|MERGE|REPLACE)\s`)
-	// guarded is what a statement may stop a late write by, without a token.
+	// guarded matches SQL that can reject a late write without a token.
 	guarded = regexp.MustCompile(`(?i)\bON\s+(CONFLICT|DUPLICATE)\b|\bINSERT\s+(OR|IGNORE)\b|\bNOT\s+EXISTS\b|\bMATCHED\s+AND\b` +
 		`|fence|token|version|revision|generation|epoch|etag|updated|modified|changed|timestamp|\bxmin\b|\b(row_?)?ver\b|\b(rev|seq|lsn)\b|_(ver|rev|seq)\b`)
 	assigned = regexp.MustCompile(`([a-z_][a-z0-9_]*)["` + "`" + `\]]?\s*=`)

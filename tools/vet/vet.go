@@ -15,7 +15,7 @@ import (
 	"golang.org/x/tools/go/types/typeutil"
 )
 
-// Analyzers are all of them.
+// Analyzers lists all analyzers.
 var Analyzers = []*analysis.Analyzer{DeadRelease, LostLock, UnusedToken}
 
 const page = "https://github.com/stile-lock/stile/blob/main/tools/vet/README.md#"
@@ -26,7 +26,7 @@ var (
 	// These call a function while its lock is held.
 	holding  = []string{"(*client.Client).Do", "(*client.Client).Once", "(*client.Client).Lead"}
 	releases = []string{"(*client.Lock).Release", "(*client.Client).Release"}
-	// After one of these whoever has the lock still has to release it.
+	// After these calls the holder must still release the lock.
 	uses = []string{"(*client.Lock).Keep", "(*client.Lock).Renew", "(*client.Lock).Lease", "(*client.Lock).Key"}
 	// Guards check a lock's token, and keep nothing of the lock.
 	guards = []string{
@@ -52,8 +52,8 @@ func called(info *types.Info, call *ast.CallExpr) string {
 	return strings.Replace(fn.Origin().FullName(), "github.com/stile-lock/stile/", "", 1)
 }
 
-// calls are the calls of the named functions, in files that people write by hand
-// and that are no tests: in tests locks end with their servers.
+// calls returns the calls of the named functions. It skips generated files, and
+// tests, whose locks end with their servers.
 func calls(pass *analysis.Pass, names ...string) (found []inspector.Cursor) {
 	for file := range pass.ResultOf[inspect.Analyzer].(*inspector.Inspector).Root().Preorder((*ast.File)(nil)) {
 		if ast.IsGenerated(file.Node().(*ast.File)) || strings.HasSuffix(pass.Fset.File(file.Node().Pos()).Name(), "_test.go") {
@@ -85,8 +85,8 @@ func function(cur inspector.Cursor) inspector.Cursor {
 	return cur
 }
 
-// meant reports whether a comment //stile:NAME REASON says that the statement is
-// meant as it is: on its first or last line, or above it.
+// meant reports whether a comment //stile:NAME REASON suppresses reports for the
+// statement. It may be on the first or last line, or above.
 func meant(pass *analysis.Pass, name string, n ast.Node) bool {
 	line := func(pos ast.Node, end bool) int {
 		if end {

@@ -1,5 +1,6 @@
-// Cache reads exchange rates that many machines have in one directory. They read
-// at the same time. When the rates are old, one loads them and the others wait.
+// Cache reads exchange rates from a directory that many machines share. The
+// machines read concurrently. When the rates are old, one machine reloads them and
+// the others wait.
 //
 //	cache -dir /shared/rates -max-age 1m
 package main
@@ -40,7 +41,7 @@ func main() {
 			return read(*dir)
 		}, client.Shared())
 		if err == nil && old {
-			// A reader can't become the writer: others may wait for that, too.
+			// A read lock can't be upgraded, so acquire the key again as the writer.
 			err = c.Do(ctx, "rates", func(_ context.Context, lock *client.Lock) error {
 				if !isOld(*dir, *maxAge) {
 					return nil // another machine was first

@@ -1,3 +1,3 @@
-// Package fencetest tests the guards of client/fence against the real things:
-// PostgreSQL, SQLite and Redis.
+// Package fencetest tests the guards of client/fence against real PostgreSQL,
+// SQLite and Redis.
 package fencetest

@@ -1,6 +1,6 @@
-// Leader runs a worker on many machines of which one works at a time: the
-// leader. When it stops, the next takes over at once; when it dies or is cut
-// off, at the end of its lease.
+// Leader runs a worker on one of many machines. If the leader stops, the next
+// machine takes over at once. If it dies or is cut off, the next one takes over
+// when the lease expires.
 //
 //	leader -name a & leader -name b & leader -name c
 package main
@@ -22,8 +22,8 @@ import (
 
 func main() {
 	stile := flag.String("stile", "127.0.0.1:5625", "addresses of the lock servers")
-	name := flag.String("name", "worker", "what to call this one")
-	lease := flag.Duration("lease", 10*time.Second, "how long a dead leader leads")
+	name := flag.String("name", "worker", "the name of this worker")
+	lease := flag.Duration("lease", 10*time.Second, "how long the others wait after the leader dies")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
@@ -41,9 +41,9 @@ func main() {
 	}
 }
 
-// lead works until ctx ends: with the program, or when the lease is about to be
-// lost. What it writes goes with term to a guard of package fence, as a leader
-// that was paused does not know that it was replaced.
+// lead works until the program ends or the lease is about to be lost. Pass term to
+// a guard of package fence with each write, because a paused leader doesn't know
+// that it was replaced.
 func lead(ctx context.Context, name string, term *client.Lock) error {
 	fmt.Printf("%s leads with token %d\n", name, term.Token())
 	defer fmt.Printf("%s leads no longer\n", name)

@@ -1,5 +1,5 @@
-// Licences renders scenes with a program of which a few licences were bought: on
-// all machines together, no more scenes are rendered at the same time.
+// Licences renders scenes with a program that has a limited number of licences. A
+// semaphore enforces the limit across all machines.
 //
 //	licences -count 3 a.blend b.blend c.blend d.blend
 package main
@@ -33,7 +33,7 @@ func main() {
 	var all sync.WaitGroup
 	for _, scene := range flag.Args() {
 		all.Go(func() {
-			// The scenes of all machines wait in one line.
+			// The scenes of all machines wait in one queue.
 			err := c.Do(ctx, "licences/render", func(ctx context.Context, _ *client.Lock) error {
 				return render(ctx, scene)
 			}, client.Share(*count), client.Lease(*lease))
@@ -45,7 +45,8 @@ func main() {
 	all.Wait()
 }
 
-// render is yours. It ends with ctx: the licence is somebody else's then.
+// render stands for your work. It must stop when ctx ends: the licence is lost
+// then.
 func render(ctx context.Context, scene string) error {
 	fmt.Println(scene, "begins", time.Now().UnixMilli())
 	defer func() { fmt.Println(scene, "ends", time.Now().UnixMilli()) }()

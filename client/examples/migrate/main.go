@@ -1,5 +1,5 @@
-// Migrate begins a service of which many start at once: one of them brings the
-// database up to date while the others wait. If it dies, the next goes on.
+// Migrate is the startup of a service with many instances. One instance migrates
+// the database while the others wait. If it dies, the next one continues.
 //
 //	migrate -db postgres://localhost/shop
 package main
@@ -39,7 +39,8 @@ func main() {
 	if err = errors.Join(err, failed); err != nil {
 		log.Fatal(err)
 	}
-	// One that is paused in its transaction holds up the next, until the database ends it.
+	// An instance that is paused in its transaction blocks the next one until this
+	// timeout.
 	config.RuntimeParams["idle_in_transaction_session_timeout"] = fmt.Sprint(lease.Milliseconds())
 	db := stdlib.OpenDB(*config)
 	err = c.Do(context.Background(), "migrations/shop", func(ctx context.Context, lock *client.Lock) error { return migrate(ctx, db, lock) },
@@ -54,13 +55,13 @@ func main() {
 func migrate(ctx context.Context, db *sql.DB, lock *client.Lock) error {
 	err := guard.CreateTable(ctx, db)
 	for number := 0; err == nil && number < len(migrations); number++ {
-		// One that was paused past its lease is refused here.
+		// The guard refuses an instance that was paused past its lease.
 		err = guard.Do(ctx, db, nil, lock, func(tx *sql.Tx) error { return apply(ctx, tx, number) })
 	}
 	return err
 }
 
-// apply looks behind the guard whether there is something left to do.
+// apply runs a migration, unless another instance has already done so.
 func apply(ctx context.Context, tx *sql.Tx, number int) error {
 	var done int
 	_, err := tx.ExecContext(ctx, `CREATE TABLE IF NOT EXISTS migration (number BIGINT PRIMARY KEY)`)

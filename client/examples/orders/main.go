@@ -1,10 +1,10 @@
-// Orders ships each order of a table exactly once, however many of it run and
-// whatever becomes of them: killed, paused past the lease, cut off.
+// Orders ships each order of a table exactly once, even if workers are killed,
+// paused past their lease, or cut off.
 //
 //	orders -db postgres://localhost/shop
 //
-// The lock keeps workers out of each other's way. The guard makes it exact: it
-// is in the transaction that ships, so who lost the lock on the way is refused.
+// The lock keeps workers apart. The guard runs in the shipping transaction, and
+// refuses a worker that lost its lock without noticing.
 package main
 
 import (
@@ -55,7 +55,7 @@ func main() {
 			}, client.Lease(*lease), client.Wait(-1))
 		}
 		switch {
-		case errors.Is(err, client.ErrTimeout): // another worker is at it
+		case errors.Is(err, client.ErrTimeout): // another worker has the order
 			time.Sleep(10 * time.Millisecond)
 		case err != nil: // it went to another worker, or something is down: go on
 			log.Printf("order %d: %v", id, err)
@@ -64,7 +64,7 @@ func main() {
 	}
 }
 
-// ship looks behind the guard whether there is something left to do.
+// ship ships the order, unless another worker has already done so.
 func ship(ctx context.Context, tx *sql.Tx, id int64, lock *client.Lock) error {
 	var shipped bool
 	if err := tx.QueryRowContext(ctx, `SELECT shipped FROM orders WHERE id = $1`, id).Scan(&shipped); err != nil || shipped {

@@ -9,7 +9,7 @@ import (
 	"os"
 )
 
-// readBody reads the request to its end, and lets the handler read the same.
+// readBody reads the whole body, and buffers it for the handler.
 func readBody(w http.ResponseWriter, r *http.Request, limit int64) *problem {
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, limit))
 	var long *http.MaxBytesError

@@ -12,19 +12,18 @@
 //	}
 //	defer resp.Body.Close()
 //	if err := fencehttp.ResponseError(resp); err != nil {
-//		return err // fence.ErrStale: somebody else holds the key by now
+//		return err // fence.ErrStale: a later holder has used the guard
 //	}
 //	if resp.StatusCode/100 != 2 {
-//		return errors.New(resp.Status) // neither was it written
+//		return errors.New(resp.Status) // the write failed for another reason
 //	}
 //
 // The server wraps its handler in a [Middleware], which answers 409 with a
 // problem+json body (RFC 9457) in the place of the handler.
 //
-// A server that keeps its data in a database leaves Middleware.Guard out,
-// checks the grant of [FromContext] in its transaction, and lets
-// [WriteProblem] answer the error. So does one of which several replicas run,
-// or whose data outlives it: a [fence.Guard] is in memory, of one process.
+// A [fence.Guard] lives in the memory of one process. If the server has several
+// replicas or keeps its data in a database, leave Middleware.Guard nil, check the
+// grant of [FromContext] in the transaction, and pass the error to [WriteProblem].
 package fencehttp
 
 import (
@@ -44,19 +43,18 @@ const Header = "Fencing-Token"
 
 type contextKey struct{}
 
-// carried tells a grant that is nil from none.
+// carried distinguishes a nil grant from a missing one.
 type carried struct{ fence.Grant }
 
-// WithGrant returns a context with the grant: for [Transport], of a request to
-// send; in a server, of a request that came with it. A request with one that is
-// nil is not sent: a lock that was not acquired must not become a write without
-// a token.
+// WithGrant returns a context that carries the grant, for [Transport] to send or
+// for a handler to read. Transport refuses a nil grant, so that a failed acquire
+// can't become a write without a token.
 func WithGrant(ctx context.Context, grant fence.Grant) context.Context {
 	return context.WithValue(ctx, contextKey{}, carried{grant})
 }
 
-// FromContext returns the grant of [WithGrant]. There is none (false) in a
-// request that [Middleware] let through unguarded.
+// FromContext returns the grant of [WithGrant]. It returns false for a request
+// that [Middleware] did not guard.
 func FromContext(ctx context.Context) (fence.Grant, bool) {
 	c, _ := ctx.Value(contextKey{}).(carried)
 	return c.Grant, c.Grant != nil
@@ -77,7 +75,7 @@ func (t *Transport) base() http.RoundTripper {
 	return t.Base
 }
 
-// CloseIdleConnections is that of the base, if it has such a method.
+// CloseIdleConnections calls the same method of Base, if it has one.
 func (t *Transport) CloseIdleConnections() {
 	if base, ok := t.base().(interface{ CloseIdleConnections() }); ok {
 		base.CloseIdleConnections()
@@ -97,7 +95,7 @@ func (t *Transport) RoundTrip(req *http.Request) (*http.Response, error) {
 		}
 		return nil, err
 	}
-	req = req.Clone(req.Context()) // the caller's stays as it is
+	req = req.Clone(req.Context()) // don't modify the caller's request
 	if elsewhere(req) {
 		req.Header.Del(Header)
 	} else {
@@ -118,40 +116,39 @@ func elsewhere(req *http.Request) bool {
 	return false
 }
 
-// Guard is a [fence.Guard], or something like it: it runs write if the grant
-// is not stale, with nothing of the same key in between.
+// Guard runs write unless the grant is stale, atomically with respect to the same
+// key. [fence.Guard] implements it.
 type Guard interface {
 	Do(ctx context.Context, grant fence.Grant, write func() error) error
 }
 
-// Middleware lets only requests to a handler that come with a grant that is
+// Middleware passes a request to its handler only if it carries a grant that is
 // not stale.
 //
-// With a Guard, requests of one key are handled one at a time, each with its
-// check in one step; with a [fence.Guard], those of shares at the same time. So:
+// With a Guard, the requests for one key are checked and handled one at a time; a
+// [fence.Guard] runs shares concurrently. This has consequences:
 //
-//   - One that hangs holds up the next holder, lease or not: as that of a
-//     holder which was paused while it sends, or takes what is sent to it. Set
+//   - A request that hangs, for instance because its client is paused, blocks
+//     the next holder even after the lease has expired. Set
 //     MaxBody, or a ReadTimeout of the [http.Server] that is not longer than
 //     the lease; and a WriteTimeout.
 //   - A handler must not go on writing after it has returned, when the next one
 //     may run. [http.TimeoutHandler] returns before its handler does: it
 //     belongs around what Wrap returns, never within.
-//   - A handler must not call the same guard for the same key, for which it
-//     would wait until its request ends. The check is done.
+//   - A handler must not call the same guard for the same key: that would
+//     block until the request ends. The token is already checked.
 type Middleware struct {
-	// Key tells which lock guards what the request writes. A request for which
-	// it returns "" is let through without looking, as those that only read
-	// may be.
+	// Key returns the key of the lock that guards the request. If it returns "", as it
+	// may for a read, the request passes unchecked.
 	Key func(*http.Request) string
 
 	// Guard checks the grant and runs the handler. nil: the handler checks by
 	// itself.
 	Guard Guard
 
-	// MaxBody: above 0, a guarded request is read to its end before the guard
-	// is asked, so that it holds up nobody while it arrives. That is the most
-	// bytes its body may have. 0: the handler reads, within its turn.
+	// MaxBody, if positive, limits the body in bytes. The middleware then reads the
+	// whole body before the check, so a slow upload blocks no other request. With 0
+	// the handler reads the body while it blocks the key.
 	MaxBody int64
 }
 
@@ -159,8 +156,8 @@ type Middleware struct {
 //
 //   - 409 with [ProblemStale] if the token is stale;
 //   - 428 with [ProblemMissing] if a request that is guarded has no grant;
-//   - 400 with [ProblemInvalid] if what it has is no grant, is more than one,
-//     or is one of another key than that which guards the request;
+//   - 400 with [ProblemInvalid] if the grant is malformed, repeated, or for
+//     another key;
 //   - 413, 408 or 400 with [ProblemBody] if the body is longer than MaxBody,
 //     late, or ends early;
 //   - 503 with [ProblemUnchecked] if the guard failed in another way.
@@ -222,7 +219,7 @@ func logf(r *http.Request, format string, args ...any) {
 	log.Printf(format, args...)
 }
 
-// read gets the grant of the header, which has to be one of the key.
+// read parses the grant in the header, and checks that it is for the key.
 func read(r *http.Request, key string) (fence.Grant, *problem) {
 	values := r.Header.Values(Header)
 	switch len(values) {

@@ -15,17 +15,17 @@ import (
 
 const docs = "https://pkg.go.dev/github.com/stile-lock/stile/client/fence/fencehttp#"
 
-// The types of problem bodies, as RFC 9457 means them.
+// The problem types, see RFC 9457.
 const (
-	ProblemStale     = docs + "ProblemStale"     // a later grant has been here: acquire the key again
+	ProblemStale     = docs + "ProblemStale"     // the guard has seen a later grant: acquire the key again
 	ProblemMissing   = docs + "ProblemMissing"   // the request needs a grant
-	ProblemInvalid   = docs + "ProblemInvalid"   // what was sent is no grant of the key
-	ProblemBody      = docs + "ProblemBody"      // what is to be written did not arrive, or is too long; nothing was done
-	ProblemUnchecked = docs + "ProblemUnchecked" // the guard could not look; nothing was done
+	ProblemInvalid   = docs + "ProblemInvalid"   // the header is not a grant for the key
+	ProblemBody      = docs + "ProblemBody"      // the body is incomplete or too long; nothing was done
+	ProblemUnchecked = docs + "ProblemUnchecked" // the guard failed; nothing was done
 )
 
-// problem is the body. Tokens are digits in a string: many a reader of JSON
-// has no 64-bit numbers.
+// problem is the body. Tokens are strings, because many JSON parsers lack 64-bit
+// integers.
 type problem struct {
 	Type   string `json:"type"`
 	Title  string `json:"title"`
@@ -67,9 +67,9 @@ func (p *problem) write(w http.ResponseWriter) {
 	w.Write(append(body, '\n'))
 }
 
-// WriteProblem answers 409 with [ProblemStale] if err is a refusal of a stale
-// token, as a handler gets it that checks by itself. For any other error it
-// does nothing and returns false.
+// WriteProblem answers 409 with [ProblemStale] if err reports a stale token.
+// Otherwise it does nothing and returns false. It is for handlers that check the
+// token themselves.
 func WriteProblem(w http.ResponseWriter, err error) bool {
 	var stale *fence.StaleError
 	if !errors.As(err, &stale) {
@@ -85,8 +85,8 @@ func WriteProblem(w http.ResponseWriter, err error) bool {
 // maxProblem is how much of a body is read at most.
 const maxProblem = 64 << 10
 
-// ProblemError is an answer of a [Middleware] that let a request to no handler,
-// for another reason than a stale token.
+// ProblemError is a refusal by a [Middleware] for a reason other than a stale
+// token.
 type ProblemError struct {
 	Type   string // one of the Problem constants
 	Title  string // the same in words
@@ -99,11 +99,10 @@ func (e *ProblemError) Error() string {
 	return fmt.Sprintf("fencehttp: %d, %s: %s", e.Status, e.Title, e.Detail)
 }
 
-// ResponseError returns the error that an answer of [Middleware] or
-// [WriteProblem] stands for, by which nothing was written: a
-// [*fence.StaleError], or a [*ProblemError]. For any other answer it is nil, be
-// that a success or not: look at the status as well. The body can still be read
-// afterwards, and has to be closed as usual.
+// ResponseError returns a [*fence.StaleError] or a [*ProblemError] if [Middleware]
+// or [WriteProblem] refused the request; nothing was written then. It returns nil
+// for all other responses, including failures, so check the status too. The body
+// stays readable, and must be closed as usual.
 func ResponseError(resp *http.Response) error {
 	media, _, _ := mime.ParseMediaType(resp.Header.Get("Content-Type"))
 	if resp.StatusCode < 400 || media != "application/problem+json" {
@@ -124,7 +123,7 @@ func ResponseError(resp *http.Response) error {
 	case ProblemMissing, ProblemInvalid, ProblemBody, ProblemUnchecked:
 		return problem
 	default:
-		return nil // somebody else's
+		return nil // not a problem of this package
 	}
 	stale := &fence.StaleError{Key: p.Key, Forgotten: p.Forgotten}
 	if stale.Token, err = strconv.ParseUint(p.Token, 10, 64); err != nil {
@@ -142,7 +141,7 @@ func ResponseError(resp *http.Response) error {
 	return stale
 }
 
-// again is a body of which some was read already.
+// again is a body with its consumed bytes put back.
 type again struct {
 	io.Reader
 	io.Closer

@@ -1,5 +1,5 @@
-// Package fenceredis guards data in Redis: one script checks the token,
-// remembers it, and runs the commands that write, with nothing in between.
+// Package fenceredis guards data in Redis. One script atomically checks the token,
+// remembers it, and runs the commands.
 //
 //	rdb := redis.NewClient(&redis.Options{Addr: addr, MaxRetries: -1}) // go-redis; see below
 //	guard := fenceredis.New(func(ctx context.Context, script string, keys []string, args ...any) (any, error) {
@@ -8,34 +8,32 @@
 //	_, err := guard.Do(ctx, lock, []string{"doc:7"},
 //		fenceredis.Cmd{"HSET", "doc:7", "body", body})
 //	if errors.Is(err, fence.ErrStale) {
-//		// somebody else holds the key by now; nothing was written
+//		// a later holder has used the guard; nothing was written
 //	}
 //
-// The greatest token of a lock's key is kept under "stile-fence:{KEY}". The
-// braces are for Redis Cluster, which wants all keys of a script in one slot:
-// there, name what is guarded so, too, as "doc:{orders/42}" for the lock
-// "orders/42". A key that begins with "}" cannot be named so, and is refused.
+// The guard keeps the greatest token of a key in "stile-fence:{KEY}". Redis
+// Cluster needs all keys of a script in one slot, so use the same hash tag for the
+// data there: "doc:{orders/42}" for the lock "orders/42". A key that begins with
+// "}" can't be a hash tag, and is refused.
 //
-// One prefix is for the locks of one cluster of Stile: tokens of two cannot be
-// compared. [Guard.WithPrefix] is for the other.
+// Tokens of different Stile clusters can't be compared. Give each cluster its own
+// prefix with [Guard.WithPrefix].
 //
 // # What commands do
 //
-// A client that sends the script again when it got no answer may run its
-// commands twice, for the same token is accepted again: DECRBY would count
-// double, without an error. go-redis does so unless MaxRetries is -1. Or take
-// only commands that do no harm twice, as SET, HSET and SADD.
+// A Redis client that retries the script may run its commands twice, because the
+// same token is accepted again: DECRBY would count twice without an error.
+// go-redis retries unless MaxRetries is -1. Disable retries, or use only
+// idempotent commands, such as SET, HSET and SADD.
 //
-// Numbers that a command answers go through Lua, which has 53 bits for them:
-// INCRBY counts right beyond 2^53, but its answer is rounded. Read such a number
-// by GET, whose answer is text.
+// Integer replies pass through Lua, which has 53 bits. Beyond 2^53, INCRBY counts
+// correctly but its reply is rounded. Read such a number with GET.
 //
 // # What Redis forgets
 //
-// Redis itself must not lose what was seen: no eviction (maxmemory-policy
-// noeviction), and a replica that takes over without the last writes has lost
-// the tokens of these writes as well. Guard what must not be wrong in a
-// database that keeps what it has confirmed.
+// Redis must not lose the tokens, so set maxmemory-policy noeviction. A failover
+// that loses the last writes loses their tokens too. Keep critical data in a
+// durable database.
 package fenceredis
 
 import (
@@ -48,8 +46,8 @@ import (
 	"github.com/stile-lock/stile/client/fence"
 )
 
-// Script is the Lua script, for those who load it by themselves. Its head says
-// what it takes and answers.
+// Script is the Lua script, for callers that load it themselves. Its first lines
+// describe its arguments and its reply.
 //
 //go:embed fence.lua
 var Script string
@@ -63,8 +61,8 @@ type Eval func(ctx context.Context, script string, keys []string, args ...any) (
 // as the client takes them. It has [MaxWords] words at most.
 type Cmd []any
 
-// MaxWords is how many words a command may have, its name included: Lua does
-// not hand over many more.
+// MaxWords limits the words of a command, including its name. Lua can't pass many
+// more.
 const MaxWords = 7000
 
 // Guard keeps greatest tokens in Redis. It is safe for use by many goroutines
@@ -77,9 +75,8 @@ type Guard struct {
 // New returns a guard whose keys begin with "stile-fence:".
 func New(eval Eval) *Guard { return &Guard{eval: eval, prefix: "stile-fence:"} }
 
-// WithPrefix returns a guard whose keys begin with prefix. It knows nothing of
-// what a guard with another prefix has seen. It panics if there is a "{" in the
-// prefix, which Redis Cluster would take for that of the key.
+// WithPrefix returns an independent guard whose keys begin with prefix. It panics
+// if the prefix contains "{", which would start a hash tag.
 func (g *Guard) WithPrefix(prefix string) *Guard {
 	if strings.Contains(prefix, "{") {
 		panic(fmt.Sprintf("fenceredis: the prefix %q has a {, which is for the key that follows", prefix))
@@ -104,11 +101,10 @@ func (g *Guard) Check(ctx context.Context, grant fence.Grant) error {
 // returns their answers. keys are the names that the commands touch; only
 // Redis Cluster looks at them.
 //
-// Redis does not undo: if a command fails, those before it stay done, and the
-// error is that of the command, from [Eval] as it is. An error of the
-// connection leaves open whether anything was done. The other errors are a
-// [*fence.StaleError], one that wraps [fence.ErrInvalid], and one for a command
-// or a key that cannot be sent; then nothing was done.
+// Redis doesn't roll back: if a command fails, the earlier ones stay done, and Do
+// returns the error of [Eval]. After a connection error the outcome is unknown.
+// Nothing was done after a [*fence.StaleError], an error that wraps
+// [fence.ErrInvalid], or an error about an invalid command or key.
 func (g *Guard) Do(ctx context.Context, grant fence.Grant, keys []string, cmds ...Cmd) ([]any, error) {
 	if err := fence.Validate(grant); err != nil {
 		return nil, err
@@ -125,7 +121,7 @@ func (g *Guard) Do(ctx context.Context, grant fence.Grant, keys []string, cmds .
 			return nil, fmt.Errorf("fenceredis: command %d of %d is empty", i+1, len(cmds))
 		}
 		if len(cmd) > MaxWords {
-			return nil, fmt.Errorf("fenceredis: command %d of %d has %d words, more than %d: make several of it", i+1, len(cmds), len(cmd), MaxWords)
+			return nil, fmt.Errorf("fenceredis: command %d of %d has %d words, more than %d: split it", i+1, len(cmds), len(cmd), MaxWords)
 		}
 		args = append(append(args, len(cmd)), cmd...)
 	}

@@ -13,12 +13,12 @@ type Handle interface {
 	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
 }
 
-// CreateTable makes the table if the connection finds none. Many may call it at
-// one time, and whoever may only use the table may call it where it exists.
+// CreateTable creates the table unless it exists. Concurrent calls are safe. If
+// the table exists, the caller needs no privilege to create tables.
 func (g Guard) CreateTable(ctx context.Context, db Handle) error {
 	create := g.SchemaSQL()
 	var exists bool
-	// Another database knows no such function, which tells it apart.
+	// Only PostgreSQL has this function, so the query also identifies the database.
 	look := db.QueryRowContext(ctx, `SELECT to_regclass($1) IS NOT NULL`, g.table()).Scan(&exists)
 	switch {
 	case exists:
@@ -35,9 +35,8 @@ func (g Guard) CreateTable(ctx context.Context, db Handle) error {
 	return nil
 }
 
-// oneAtATime makes of a statement one for PostgreSQL that waits until nobody
-// else is at it. There, two CREATE TABLE IF NOT EXISTS at one time both find
-// nothing, and one of them fails. The number of the lock is STILE in ASCII.
+// oneAtATime wraps a statement in an advisory lock, because concurrent CREATE
+// TABLE IF NOT EXISTS can fail in PostgreSQL. The lock's number is STILE in ASCII.
 func oneAtATime(statement string) string {
 	quotes := "$stile$"
 	for strings.Contains(statement, quotes) {

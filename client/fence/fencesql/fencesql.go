@@ -9,54 +9,47 @@
 //		return err
 //	})
 //	if errors.Is(err, fence.ErrStale) {
-//		// somebody else holds the key by now; nothing was written
+//		// a later holder has used the guard; nothing was written
 //	}
 //
 // # Transactions
 //
-// The check locks the key's row until the transaction ends. Whoever comes
-// with another grant of the key waits for that end, so checks and what follows
-// them happen one transaction after the other. That goes for shares as well.
+// The check locks the key's row until the transaction ends. So the guarded
+// transactions of one key run one after the other, even for shares.
 //
-// At READ COMMITTED, PostgreSQL's default, what follows the check sees all
-// that earlier transactions of the key have committed, provided that the check
-// comes first. At REPEATABLE READ and SERIALIZABLE a transaction that had to
-// wait for another one gets the database's serialization failure (SQLSTATE
-// 40001), as does any that the database can't put in order. It is returned as
-// it is and says nothing about the token: run the whole transaction again, as
-// with any such failure. SQLite has one writer at a time; who has to wait for
-// longer than its busy_timeout gets SQLITE_BUSY, as it is.
+// At READ COMMITTED, PostgreSQL's default, statements after the check see
+// everything that earlier transactions of the key have committed. At REPEATABLE
+// READ and SERIALIZABLE, a transaction that had to wait gets a serialization
+// failure (SQLSTATE 40001). That error says nothing about the token: retry the
+// transaction as usual. SQLite has one writer at a time, and returns SQLITE_BUSY
+// after its busy_timeout.
 //
-// Keep guarded transactions short, with the long work before them: a holder
-// that is paused within one keeps the next one waiting for the row, lease or
-// not. PostgreSQL ends such a transaction after its
-// idle_in_transaction_session_timeout; the lease is a good value.
+// Keep guarded transactions short. A holder that is paused inside one blocks the
+// next holder, even after its lease has expired. Set PostgreSQL's
+// idle_in_transaction_session_timeout to about the lease.
 //
-// A transaction that checks several keys can meet a deadlock with one that
-// checks them in another order. The database ends one of them, with an error
-// of its own.
+// Transactions that check several keys in different orders can deadlock. The
+// database then aborts one of them.
 //
-// What is rolled back was not seen. So a transaction that only reads behind the
-// guard must commit as well: in [Guard.Do], return nil also if there is nothing
-// to read ([sql.ErrNoRows]), and tell so by a variable. Else its token is
-// forgotten, and a stale writer may come between the reading and what is made
-// of it. The same goes for ROLLBACK TO SAVEPOINT: check before the savepoint.
+// A rollback also undoes the check. So a guarded transaction must commit even if
+// it only reads; otherwise a stale writer can still change the data after the
+// read. In [Guard.Do], return nil for [sql.ErrNoRows], and report it in a
+// variable. With savepoints, check before the first one.
 //
 // The check writes. With [sql.TxOptions.ReadOnly] it fails in PostgreSQL
 // (SQLSTATE 25006), and on a standby.
 //
 // # The table
 //
-// One table is for the locks of one cluster: tokens of two cannot be compared.
-// All who write must use the same one. The zero Guard leaves the schema to the
-// connection's search_path: two roles of which one has a schema of its own may
-// each find a table of their own, and neither would see the other's tokens. Set
-// Schema where that may be.
+// Use one table per Stile cluster, because tokens of different clusters can't be
+// compared. All writers must use the same table. The zero Guard follows the
+// connection's search_path, so two roles may find different tables. Set Schema if
+// that can happen.
 //
-// [Guard.SchemaSQL] is its SQL. Keys are bytes, as they may be anything but
-// spaces and control characters; convert_from(key, 'UTF8') shows them in
-// PostgreSQL. There is a row for each key ever seen. A row may be deleted
-// once nobody can come with a token of its age any more.
+// [Guard.SchemaSQL] returns the table's definition. Keys are stored as bytes;
+// convert_from(key, 'UTF8') shows them in PostgreSQL. The table has a row for
+// every key ever seen. You may delete a row when no client can still have a token
+// of its age.
 package fencesql
 
 import (
@@ -73,8 +66,8 @@ import (
 // DefaultTable is the name of the table unless [Guard] says otherwise.
 const DefaultTable = "stile_fence"
 
-// ErrTokenRange is for a token of 2^63 or more: a BIGINT doesn't hold it.
-// Servers should not give such (SPEC.md 8.4), and Stile does not.
+// ErrTokenRange reports a token of 2^63 or more, which doesn't fit a BIGINT. Stile
+// never grants one (SPEC.md 8.4).
 var ErrTokenRange = errors.New("the token is greater than 2^63-1 and does not fit a BIGINT")
 
 // Guard is a table of greatest tokens. The zero value is the table
@@ -84,9 +77,8 @@ type Guard struct {
 	// Table is its name, "" for DefaultTable. It is quoted, so its case counts.
 	Table string
 
-	// Schema is the schema it is in: in SQLite, the name of an attached
-	// database. "" is the connection's own choice, which may be another one for
-	// another role: see the package's documentation.
+	// Schema is the table's schema, or an attached database in SQLite. With "" the
+	// connection chooses, which may differ between roles.
 	Schema string
 }
 
@@ -103,10 +95,9 @@ func (g Guard) table() string {
 
 func quote(name string) string { return `"` + strings.ReplaceAll(name, `"`, `""`) + `"` }
 
-// SchemaSQL is the statement that makes the table, for tools that keep schemas.
-// It is right in PostgreSQL and in SQLite, and does nothing where the table
-// exists. PostgreSQL fails if several run it at one time, which
-// [Guard.CreateTable] sees to.
+// SchemaSQL returns the statement that creates the table unless it exists, for
+// migration tools. It works in PostgreSQL and SQLite. Concurrent runs can fail in
+// PostgreSQL; [Guard.CreateTable] prevents that.
 func (g Guard) SchemaSQL() string {
 	return `CREATE TABLE IF NOT EXISTS ` + g.table() + ` (
 	key   BYTEA  NOT NULL PRIMARY KEY,
@@ -114,14 +105,12 @@ func (g Guard) SchemaSQL() string {
 )`
 }
 
-// CheckSQL is the statement of the check, for those who use a database by
-// something else than database/sql or [Guard.CheckRow]. Its parameters are the
-// key, as bytes, and the token, or 1 for a share, which is not remembered. It
-// returns one row of one BIGINT, the greatest token seen, this one included: the
-// grant is stale if that is greater than its own.
+// CheckSQL returns the statement of the check, for drivers that can't use
+// [Guard.CheckRow]. Its parameters are the key, as bytes, and the token, or 1 for
+// a share. It returns one BIGINT, the greatest token seen. The grant is stale if
+// its token is lower.
 func (g Guard) CheckSQL() string {
-	// An update in each case, also where nothing changes: it waits for other
-	// transactions and locks the row.
+	// Always update, even if nothing changes, to lock the row.
 	return `INSERT INTO ` + g.table() + ` AS seen (key, token) VALUES ($1, $2)
 ON CONFLICT (key) DO UPDATE
 SET token = CASE WHEN excluded.token > seen.token THEN excluded.token ELSE seen.token END
@@ -132,8 +121,8 @@ RETURNING token`
 // for the key, and remembers it when tx commits, unless it is that of a share.
 // Call it first in the transaction, and roll back on any error.
 //
-// The errors: a [*fence.StaleError]; one that wraps [fence.ErrInvalid] or
-// [ErrTokenRange]; or the database's, as it is.
+// Check returns a [*fence.StaleError], an error that wraps [fence.ErrInvalid] or
+// [ErrTokenRange], or the database's error.
 func (g Guard) Check(ctx context.Context, tx *sql.Tx, grant fence.Grant) error {
 	return g.CheckRow(grant, func(query string, args ...any) Row { return tx.QueryRowContext(ctx, query, args...) })
 }
@@ -158,7 +147,7 @@ func (g Guard) CheckRow(grant fence.Grant, query func(query string, args ...any)
 	}
 	remember := int64(token)
 	if grant.Shared() {
-		remember = 1 // the least there is: it replaces none
+		remember = 1 // the lowest token, which replaces no other
 	}
 	var seen int64
 	if err := query(g.CheckSQL(), []byte(grant.Key()), remember).Scan(&seen); err != nil {
@@ -174,8 +163,8 @@ func (g Guard) CheckRow(grant fence.Grant, query func(query string, args ...any)
 // and commits it if write returns nil. Else it is rolled back, also if write
 // panics. opts may be nil.
 //
-// The errors are those of Check and of write, and the database's own for the
-// begin and the commit, all as they are. Nothing is tried again.
+// Do returns the errors of Check, write and the database unchanged. It never
+// retries.
 func (g Guard) Do(ctx context.Context, db *sql.DB, opts *sql.TxOptions, grant fence.Grant, write func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, opts)
 	if err != nil {

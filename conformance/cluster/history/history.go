@@ -1,6 +1,5 @@
-// Package history judges what clients saw of locks. It has a lock of its own,
-// a few lines long, and asks whether there is an order of the calls, each
-// within the time it took, in which that lock would have answered the same.
+// Package history checks that the calls of clients are linearizable with respect
+// to a simple model of a lock.
 package history
 
 import (
@@ -17,7 +16,7 @@ import (
 // Verdict is the result of Check.
 type Verdict = porcupine.CheckResult
 
-// A history is Good, Bad, or could not be judged in the time.
+// The verdicts. Unknown means that the check timed out.
 const (
 	Good    = porcupine.Ok
 	Bad     = porcupine.Illegal
@@ -27,16 +26,12 @@ const (
 // Check judges the calls on each key. The times of the calls are from one
 // monotonic clock.
 //
-// The lock is the strict kind: held by one, and each grant with a greater
-// token than all before. It fits where no grant can have been lost: without a
-// failover, or with synchronous replication and one failure at a time. What it
-// leaves open is when a lease ends: from its own time on a held lock may be
-// given to somebody else, or may not.
+// The model allows one holder at a time, with rising tokens. It applies where no
+// grant can be lost: without a failover, or in sync mode with one failure at a
+// time. A lease may expire at any moment after its nominal end.
 //
-// An acquire that returned no lock says nothing: the client does not hold the
-// key, and had it been taken for a moment, then that was as if a stranger had
-// taken it between two others. A release of unknown outcome may take effect at
-// any later time, or never.
+// Failed acquires are ignored, because their clients never hold the key. A release
+// with an unknown outcome may take effect at any later time, or never.
 func Check(ops []rig.Op, limit time.Duration) (Verdict, string) {
 	if len(ops) == 0 {
 		return Good, ""
@@ -83,9 +78,9 @@ type input struct {
 
 // lock is one state that the key may be in.
 type lock struct {
-	last uint64        // token
-	held bool          // under that token
-	ends time.Duration // the lease, at the earliest
+	last uint64        // the latest token
+	held bool          // that token is still held
+	ends time.Duration // the earliest end of its lease
 }
 
 var model = (&porcupine.NondeterministicModel{
@@ -100,8 +95,8 @@ var model = (&porcupine.NondeterministicModel{
 	DescribeState:     func(s any) string { return fmt.Sprintf("%+v", s) },
 }).ToModel()
 
-// step returns the states that the call may leave; none if it can't have been
-// answered as it was.
+// step returns the possible states after the call, or none if its answer is
+// impossible.
 func step(l lock, in input) []lock {
 	free := l
 	free.held = false
@@ -124,7 +119,7 @@ func step(l lock, in input) []lock {
 		}
 		return []lock{l}
 	}
-	// not held: its lease had ended, whether or not somebody else has the key
+	// The answer was not-held, so the lease must have ended.
 	switch {
 	case l.last != in.token:
 		return []lock{l}
@@ -134,7 +129,7 @@ func step(l lock, in input) []lock {
 	return nil
 }
 
-// suspect looks for the plainest thing that is wrong.
+// suspect looks for a simple explanation of a bad history.
 func suspect(ops []porcupine.Operation) string {
 	grants := map[uint64]input{}
 	for _, o := range ops {
@@ -142,7 +137,7 @@ func suspect(ops []porcupine.Operation) string {
 			grants[in.token] = in
 		}
 	}
-	released := map[uint64]time.Duration{} // called
+	released := map[uint64]time.Duration{} // when each token's release was called
 	for _, o := range ops {
 		if in := o.Input.(input); in.kind == rig.Release {
 			released[in.token] = in.call

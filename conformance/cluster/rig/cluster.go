@@ -15,28 +15,27 @@ import (
 	"github.com/stile-lock/stile/conformance/ports"
 )
 
-// Options say what a cluster is made of.
+// Options configure a cluster.
 type Options struct {
 	Binary string // stiled
 	Nodes  int
 	Relays bool
 	Dir    string   // for state directories
 	Flags  []string // for every node; later ones win
-	// Name is what stands in the list of peers for 127.0.0.1:port, on which
-	// all nodes listen then. Not with Relays.
+	// Name maps a listen address to its entry in the list of peers. If it is set, all
+	// nodes listen on 127.0.0.1. It can't be combined with Relays.
 	Name func(addr string) string
-	// Command makes the command line of a node, in place of Binary and its
-	// flags: a node of somebody else's, of which nothing is known but that it
-	// listens.
+	// Command returns the command line of a third-party node. It replaces Binary and
+	// Flags.
 	Command func(*Node) []string
 }
 
-// Cluster is some nodes on loopback, running or not.
+// Cluster is a set of nodes on loopback, running or not.
 type Cluster struct {
 	Net   *Network
 	opts  Options
 	nodes []*Node
-	given []string // addresses whose ports are its own
+	given []string // addresses whose ports Close frees
 
 	mu  sync.Mutex
 	old []string // logs of processes that have ended
@@ -45,10 +44,10 @@ type Cluster struct {
 // Node is one node of a cluster.
 type Node struct {
 	ID        int    // counted from 1
-	Listen    string // of the process itself
+	Listen    string // the process's own address
 	Advertise string // in the list of peers
 	Admin     string
-	Peers     string // if it has another list than the others
+	Peers     string // overrides the list of peers
 
 	c *Cluster
 	p *process // nil: not running
@@ -96,7 +95,7 @@ func (o Options) ip(id int) string {
 	return fmt.Sprintf("127.0.1.%d", id)
 }
 
-// Close ends everything.
+// Close kills all nodes and closes the relays.
 func (c *Cluster) Close() {
 	for _, n := range c.nodes {
 		if n.p != nil {
@@ -113,10 +112,10 @@ func (c *Cluster) Close() {
 // Node returns node id, counted from 1.
 func (c *Cluster) Node(id int) *Node { return c.nodes[id-1] }
 
-// Nodes returns all, in order.
+// Nodes returns the nodes in the order of priority.
 func (c *Cluster) Nodes() []*Node { return c.nodes }
 
-// Addrs is the list of peers, as clients take it, too.
+// Addrs returns the advertised addresses, separated by commas.
 func (c *Cluster) Addrs() string {
 	addrs := make([]string, len(c.nodes))
 	for i, n := range c.nodes {
@@ -125,7 +124,7 @@ func (c *Cluster) Addrs() string {
 	return strings.Join(addrs, ",")
 }
 
-// Logs is what all processes have written.
+// Logs returns the logs of all processes.
 func (c *Cluster) Logs() string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -142,7 +141,7 @@ func (n *Node) logs() string {
 	return fmt.Sprintf("== node %d, %s\n%s", n.ID, n.Advertise, strings.Join(n.p.log(), "\n"))
 }
 
-// Tail is the end of what the present process has written.
+// Tail returns the last lines of the running process's log.
 func (n *Node) Tail(lines int) string {
 	log := n.p.log()
 	return strings.Join(log[max(0, len(log)-lines):], "\n")
@@ -163,7 +162,7 @@ func (c *Cluster) StartAll() error {
 // StateDir is where the node keeps its epoch.
 func (n *Node) StateDir() string { return filepath.Join(n.c.opts.Dir, fmt.Sprintf("node%d", n.ID)) }
 
-// Wipe loses the node's disk.
+// Wipe deletes the node's state directory.
 func (n *Node) Wipe() error { return os.RemoveAll(n.StateDir()) }
 
 // Args are the arguments that the node is started with.
@@ -187,8 +186,8 @@ func (n *Node) Start(flags ...string) error {
 	return n.WaitListens(Patience)
 }
 
-// WaitListens waits until a node that was launched listens. Its error has what
-// the node wrote, if it ended instead.
+// WaitListens waits until a launched node listens. If the node exits, the error
+// contains its log.
 func (n *Node) WaitListens(limit time.Duration) error {
 	_, err := Until(limit, fmt.Sprintf("node %d listens", n.ID), func() (bool, error) {
 		if n.p.ended() {
@@ -206,7 +205,7 @@ func (n *Node) WaitListens(limit time.Duration) error {
 	return err
 }
 
-// Launch starts the node and waits for nothing.
+// Launch starts the node and returns at once.
 func (n *Node) Launch(flags ...string) error {
 	command := append([]string{n.c.opts.Binary}, n.Args(flags...)...)
 	if n.c.opts.Command != nil {
@@ -222,7 +221,7 @@ func (n *Node) Launch(flags ...string) error {
 	return nil
 }
 
-// Running reports whether the node's process is there.
+// Running reports whether the node's process is alive.
 func (n *Node) Running() bool { return n.p != nil && !n.p.ended() }
 
 func (n *Node) bury() {
@@ -238,8 +237,7 @@ func (n *Node) Kill() {
 	n.bury()
 }
 
-// Pause stops the process, and whatever it started, without its noticing, as
-// SIGSTOP does. When it returns, nothing of the process goes on.
+// Pause sends SIGSTOP to the node's process group, and waits until it has stopped.
 func (n *Node) Pause() {
 	signalGroup(n.p.cmd.Process, pause)
 	Until(Patience, "the process has stopped", func() (bool, error) { return n.p.ended() || stopped(n.p.cmd.Process), nil })
@@ -257,7 +255,7 @@ func (n *Node) Pid() int { return n.p.cmd.Process.Pid }
 // Terminate asks the node to stop, and returns at once.
 func (n *Node) Terminate() { n.p.signal(terminate) }
 
-// Wait waits for the node's own end, and returns its exit status.
+// Wait waits until the node exits, and returns its exit status.
 func (n *Node) Wait(limit time.Duration) (int, error) {
 	status, err := n.p.wait(limit)
 	if err == nil {
@@ -289,7 +287,7 @@ func (n *Node) Count(text string) (count int) {
 // have ended, too.
 func (c *Cluster) BecameActive() int { return strings.Count(c.Logs(), `"this node is active"`) }
 
-// Status is what a node says of itself.
+// Status is a node's /status.
 type Status struct {
 	Held, Waiting, Connections int
 	Epoch                      uint32
@@ -314,10 +312,10 @@ type PeerStatus struct {
 	Replicating  bool
 	Incompatible bool   // it answers, but no connection is possible
 	Problem      string // why it is unreachable
-	Lag          *int   // nil: it has nothing of the active's term
+	Lag          *int   // nil: the peer has no records of the current term
 }
 
-// Lag is a peer's lag, -1 if it has nothing of the active's term.
+// Lag returns a peer's lag, or -1 if it has no records of the current term.
 func Lag(p PeerStatus) int {
 	if p.Lag == nil {
 		return -1

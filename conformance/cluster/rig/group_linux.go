@@ -8,13 +8,13 @@ import (
 	"syscall"
 )
 
-// ownGroup also has the kernel end the child when we end, however we do.
+// ownGroup gives the child its own process group, and kills it when this process
+// dies.
 func ownGroup() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 }
 
-// stopped reports whether a process that was sent SIGSTOP has stopped with all
-// its threads. Until then those on other cores go on.
+// stopped reports whether all threads of a process have stopped after SIGSTOP.
 func stopped(p *os.Process) bool {
 	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/stat", p.Pid))
 	for _, file := range threads {

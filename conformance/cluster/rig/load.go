@@ -34,16 +34,15 @@ type Op struct {
 	Err          error
 }
 
-// Outcome is what became of it. For an acquire, MayHaveHappened means that
-// the key may have been taken for a moment and given back.
+// Outcome reports whether the call took effect. For an acquire, MayHaveHappened
+// means that the key may have been granted and released again.
 func (o Op) Outcome() client.Outcome { return client.OutcomeOf(o.Err) }
 
 func (o Op) String() string {
 	return fmt.Sprintf("worker %d: %v %s, token %d: %v (%v)", o.Worker, o.Kind, o.Key, o.Token, o.Err, o.Outcome())
 }
 
-// Load is workers that take keys in turns, each for a moment, and write to a
-// resource while they hold one.
+// Load runs workers that acquire keys, write to a resource, and release them.
 type Load struct {
 	Addrs    string
 	Workers  int
@@ -118,8 +117,8 @@ func (l *Load) record(o Op) {
 	l.ops = append(l.ops, o)
 }
 
-// Stop lets every worker finish what it is at, and returns all calls. Calls
-// that go on for too long are ended, and show as such.
+// Stop lets the workers finish their calls, and returns all calls. It cancels
+// calls that take too long.
 func (l *Load) Stop() []Op {
 	l.stop.Store(true)
 	late := time.AfterFunc(3*Patience, l.cancel)
@@ -138,14 +137,14 @@ func (l *Load) Abort() {
 	l.Stop()
 }
 
-// Ops returns the calls until now.
+// Ops returns the calls so far.
 func (l *Load) Ops() []Op {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return append([]Op(nil), l.ops...)
 }
 
-// Done is how many calls there are by now.
+// Done returns the number of calls so far.
 func (l *Load) Done() int {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -172,27 +171,27 @@ func Failed(ops []Op) (failed []Op) {
 	return failed
 }
 
-// Resource is what locks protect. It refuses tokens that are too low, as it
-// should, and counts what would happen to one that does not look.
+// Resource is protected by the locks. It refuses stale tokens, and counts the
+// overlaps that an unfenced resource would suffer.
 type Resource struct {
 	guard fence.Guard
 
 	mu   sync.Mutex
-	in   map[string]int    // users now
+	in   map[string]int    // current users, by key
 	last map[string]uint64 // token of the last write
 	Counts
 }
 
 // Counts is what happened at a Resource.
 type Counts struct {
-	Writes     int           // that the guard let through
-	Stale      int           // that it refused
-	Backwards  int           // let through with a token lower than an earlier one's
-	Overlaps   int           // users that came while there was another one
-	Overlapped time.Duration // the time spent so, of those that came later
+	Writes     int           // accepted writes
+	Stale      int           // refused writes
+	Backwards  int           // accepted writes with a lower token than an earlier one
+	Overlaps   int           // users that arrived while another one was inside
+	Overlapped time.Duration // the time that those users spent inside
 }
 
-// Use writes at the begin and at the end of the time.
+// Use writes, sleeps for hold, and writes again.
 func (r *Resource) Use(key string, token uint64, hold time.Duration) {
 	r.mu.Lock()
 	if r.in == nil {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Bulk takes keys as fast as a node gives them, each its own, and releases
-// every second one, to find out afterwards what became of them elsewhere.
+// Bulk acquires distinct keys as fast as a node grants them, and releases every
+// second one. Lost then counts the changes that another node lacks.
 type Bulk struct {
 	prefix string
 	conns  []*bulkConn
@@ -23,15 +23,15 @@ type bulkConn struct {
 
 type bulkKey struct {
 	token    uint64
-	released bool // and that was answered
-	asked    bool // to be released
+	released bool // the release was answered
+	asked    bool // the release was sent
 }
 
-// bulkLease is longer than anybody looks.
+// bulkLease outlasts every test.
 const bulkLease = 5 * time.Minute
 
-// StartBulk starts on some connections to the node, each with as many
-// requests unanswered as the window says.
+// StartBulk opens conns connections to the node, each with up to window unanswered
+// requests.
 func StartBulk(n *Node, prefix string, conns, window int) (*Bulk, error) {
 	b := &Bulk{prefix: prefix}
 	for i := range conns {
@@ -57,7 +57,7 @@ func (c *bulkConn) ask(prefix string) {
 	}
 }
 
-// read is the only one that looks at the keys, until it has ended.
+// read owns c.keys until it returns.
 func (c *bulkConn) read() {
 	defer c.Close()
 	granted := 0
@@ -81,14 +81,14 @@ func (c *bulkConn) read() {
 		}
 		<-c.window
 	}
-	// Whoever asks must not wait for ever.
+	// Unblock ask.
 	go func() {
 		for range c.window {
 		}
 	}()
 }
 
-// Stop ends the asking, and waits until all answers were read.
+// Stop closes the connections and waits for their goroutines.
 func (b *Bulk) Stop() {
 	for _, c := range b.conns {
 		c.Close()
@@ -96,7 +96,7 @@ func (b *Bulk) Stop() {
 	b.Wait()
 }
 
-// Wait waits for the node's end.
+// Wait waits until the connections have ended.
 func (b *Bulk) Wait() {
 	b.wg.Wait()
 	for _, c := range b.conns {
@@ -104,13 +104,13 @@ func (b *Bulk) Wait() {
 	}
 }
 
-// Lost is what a node does not know of what another one had answered.
+// Lost counts the changes that one node answered and another one lacks.
 type Lost struct {
 	Grants, Releases         int // that were answered
 	LostGrants, LostReleases int
 }
 
-// Lost asks the node for all of it, and gives back what is held.
+// Lost checks every key at the node, and releases the held ones.
 func (b *Bulk) Lost(n *Node) (l Lost, err error) {
 	conn, err := Dial(n.Advertise)
 	if err != nil {
@@ -163,7 +163,7 @@ func (b *Bulk) Lost(n *Node) (l Lost, err error) {
 	return l, flush()
 }
 
-// Add adds up.
+// Add adds the counts of o.
 func (l *Lost) Add(o Lost) {
 	l.Grants += o.Grants
 	l.Releases += o.Releases

@@ -13,9 +13,8 @@ import (
 // Clients is the number that stands for all clients.
 const Clients = 0
 
-// Network is the relays of a cluster. Its methods say what happens to what is
-// under way from one node to another. A cut is silent: connections stay, and
-// what was sent goes on when the cut is healed, as TCP would send it again.
+// Network controls the relays of a cluster. A cut is silent: connections stay
+// open, and their data arrives after Heal, as TCP would retransmit it.
 type Network struct {
 	mu      sync.Mutex
 	changed chan struct{} // closed and replaced by each change
@@ -30,15 +29,15 @@ type Network struct {
 type link struct {
 	cut    bool
 	noData bool
-	refuse bool // connections that are dialed in this direction
+	refuse bool // refuse connections dialed in this direction
 	delay  time.Duration
-	rate   int // bytes in a second; 0: any
+	rate   int // bytes per second; 0: unlimited
 }
 
 // relayed is a connection through a relay.
 type relayed struct {
-	from, to int  // who dialed whom
-	silent   bool // for good; guarded by the network
+	from, to int  // the dialing and the dialed node
+	silent   bool // permanently; guarded by Network.mu
 	quit     chan struct{}
 
 	mu       sync.Mutex
@@ -64,7 +63,7 @@ func (n *Network) set(from, to int, f func(*link)) {
 	n.links[[2]int{from, to}] = l
 }
 
-// CutOneWay swallows what goes from one to the other.
+// CutOneWay blocks the traffic in one direction.
 func (n *Network) CutOneWay(from, to int) {
 	n.change(func() { n.set(from, to, func(l *link) { l.cut = true }) })
 }
@@ -76,7 +75,7 @@ func (n *Network) CutData(from, to int) {
 	n.change(func() { n.set(from, to, func(l *link) { l.noData = true }) })
 }
 
-// Cut swallows what goes between the two.
+// Cut blocks the traffic in both directions.
 func (n *Network) Cut(a, b int) {
 	n.change(func() {
 		n.set(a, b, func(l *link) { l.cut = true })
@@ -84,7 +83,7 @@ func (n *Network) Cut(a, b int) {
 	})
 }
 
-// Partition cuts every pair of which one is on each side, at once.
+// Partition cuts all links between two sets of nodes at once.
 func (n *Network) Partition(one, other []int) {
 	n.change(func() {
 		for _, a := range one {
@@ -96,15 +95,15 @@ func (n *Network) Partition(one, other []int) {
 	})
 }
 
-// Heal ends all that was done, but for connections that Silence took.
+// Heal removes all faults, except those of Silence.
 func (n *Network) Heal() { n.change(func() { clear(n.links) }) }
 
-// Delay delays what goes from one to the other.
+// Delay delays the traffic in one direction.
 func (n *Network) Delay(from, to int, d time.Duration) {
 	n.change(func() { n.set(from, to, func(l *link) { l.delay = d }) })
 }
 
-// Throttle lets so many bytes a second go from one to the other.
+// Throttle limits one direction to rate bytes per second.
 func (n *Network) Throttle(from, to, rate int) {
 	n.change(func() { n.set(from, to, func(l *link) { l.rate = rate }) })
 }
@@ -125,8 +124,8 @@ func (n *Network) Reset(a, b int) {
 	}
 }
 
-// Silence makes the present connections of a node with its peers silent for
-// good, as if the news of its death were lost; new ones work.
+// Silence permanently blocks a node's current connections with its peers, as if
+// its machine had vanished. New connections work.
 func (n *Network) Silence(node int) {
 	n.change(func() {
 		for c := range n.conns {
@@ -137,7 +136,7 @@ func (n *Network) Silence(node int) {
 	})
 }
 
-// Callers tells who has dialed whom until now.
+// Callers returns the pairs of dialing and dialed nodes so far.
 func (n *Network) Callers() (pairs [][2]int) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -181,7 +180,7 @@ func (n *Network) relay(l net.Listener, node int, to string) {
 	}()
 }
 
-// caller tells who dialed by the address it dialed from.
+// caller identifies the dialing node by its source address.
 func caller(c net.Conn) int {
 	if ip := c.RemoteAddr().(*net.TCPAddr).IP.To4(); ip != nil && ip[1] == 0 && ip[2] == 1 {
 		return int(ip[3])
@@ -208,11 +207,11 @@ func (n *Network) carry(c *relayed, to string) {
 		return
 	}
 	if time.Since(arrived) > 10*time.Millisecond && ahead.ended() {
-		return // it gave up while the cut lasted, and was never heard of
+		return // the caller gave up during a cut, so the node never sees the connection
 	}
 	up, err := net.Dial("tcp", to)
 	if err != nil {
-		n.pass(c, c.to, c.from, time.Time{}) // the refusal has its way to go, too
+		n.pass(c, c.to, c.from, time.Time{}) // a cut also blocks the refusal
 		c.reset()
 		return
 	}
@@ -232,18 +231,17 @@ func (n *Network) carry(c *relayed, to string) {
 	both.Wait()
 }
 
-// chunk is some bytes, or the end.
+// chunk is data, or the end of the stream.
 type chunk struct {
 	data []byte
 	at   time.Time
 	err  error
 }
 
-// queueMax is how many bytes are on their way at most, beside those in the
-// buffers of the connections.
+// queueMax limits the bytes in flight, not counting socket buffers.
 const queueMax = 256 << 10
 
-// queue is what is on its way.
+// queue holds the data in flight.
 type queue struct {
 	mu     sync.Mutex
 	change sync.Cond
@@ -301,7 +299,7 @@ func (q *queue) close() {
 }
 
 func (c *relayed) read(from net.Conn, to *queue) {
-	// Whoever takes from the queue must not wait for a connection that is gone.
+	// Unblock the consumer when the connection ends.
 	go func() {
 		<-c.quit
 		to.close()
@@ -328,7 +326,8 @@ func (n *Network) forward(c *relayed, from, to int, q *queue, conn net.Conn) {
 	}
 }
 
-// write lets a chunk go on when it may. It reports false if it was the last.
+// write forwards a chunk when the link allows it. It returns false after the last
+// one.
 func (n *Network) write(c *relayed, from, to int, next chunk, conn net.Conn) bool {
 	if !n.pass(c, from, to, next.at) {
 		return false
@@ -354,8 +353,8 @@ func (n *Network) write(c *relayed, from, to int, next chunk, conn net.Conn) boo
 	return true
 }
 
-// pass waits until what was sent at a time may go on. It reports false if the
-// connection has ended.
+// pass waits until the link lets data through that was sent at the given time. It
+// returns false if the connection has ended.
 func (n *Network) pass(c *relayed, from, to int, sent time.Time) bool {
 	for {
 		n.mu.Lock()
@@ -392,8 +391,7 @@ func (c *relayed) connected(up net.Conn) bool {
 
 func (c *relayed) reset() { c.end(true) }
 
-// end closes both ends, with a reset if need be: then nothing that is still
-// under way arrives.
+// end closes both ends. A reset discards the data in flight.
 func (c *relayed) end(reset bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

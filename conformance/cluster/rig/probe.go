@@ -9,15 +9,15 @@ import (
 
 // Grant is a grant that a client has read.
 type Grant struct {
-	Node  int // that gave it; Clients if it is not known
+	Node  int // the granting node; Clients if unknown
 	Key   string
 	Token uint64
 	Sent  time.Time // the request
 	At    time.Time // the answer
 }
 
-// Prober asks every node without a pause whether it grants, over raw
-// connections: it knows of a new active as soon as there is one.
+// Prober keeps sending acquires to every node over raw connections, so it notices
+// a new active node at once.
 type Prober struct {
 	stop chan struct{}
 	wg   sync.WaitGroup
@@ -32,7 +32,7 @@ const every = time.Millisecond
 // Probe starts a prober.
 func (c *Cluster) Probe() *Prober { return c.ProbeEvery(every) }
 
-// ProbeEvery starts one that pauses between two requests.
+// ProbeEvery starts a prober with the given pause between requests.
 func (c *Cluster) ProbeEvery(pause time.Duration) *Prober {
 	p := &Prober{stop: make(chan struct{})}
 	for _, n := range c.nodes {
@@ -119,7 +119,7 @@ func Gap(grants []Grant, from, to time.Time) (gap time.Duration) {
 	return max(gap, to.Sub(last))
 }
 
-// Givers returns which nodes gave grants that were asked for after a moment.
+// Givers returns the nodes that granted requests sent after the given time.
 func Givers(grants []Grant, after time.Time) (nodes []int) {
 	for _, g := range grants {
 		if g.Sent.After(after) && !slices.Contains(nodes, g.Node) {
@@ -130,9 +130,8 @@ func Givers(grants []Grant, after time.Time) (nodes []int) {
 	return nodes
 }
 
-// CheckTokens reports a token that was given twice, and, if rising, a grant
-// without a greater token than another one whose answer was there before this
-// one was asked for, of whatever key. Two actives can't keep the latter.
+// CheckTokens reports a token that was granted twice. If rising is set, it also
+// calls CheckRising.
 func CheckTokens(grants []Grant, rising bool) error {
 	seen := map[uint64]Grant{}
 	for _, g := range grants {

@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// Patience is how long anything may take that must happen. Nothing depends on
-// it but how long a failure takes.
+// Patience is the timeout for events that must happen. It only affects how long a
+// failing test takes.
 const Patience = 15 * time.Second
 
 // maxLines is how many lines of its log are kept of one process.
@@ -21,7 +21,7 @@ const maxLines = 5000
 // process is a running program, in a process group of its own.
 type process struct {
 	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended and all is read
+	done chan struct{} // closed when the process has exited and its log is read
 
 	mu    sync.Mutex
 	lines []string

@@ -13,7 +13,7 @@ func Supported() error {
 	return errors.New("nodes are paused and stopped by signals, which this system does not have: run this on Linux, macOS or another Unix")
 }
 
-// New makes no cluster where these would be sent.
+// These signals are never sent, because New fails on this system.
 const (
 	pause     = syscall.SIGTERM
 	resume    = syscall.SIGTERM

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Stalls watches how late this process is woken: a machine that has too much
-// to do shows so in every figure.
+// Stalls records how late this process wakes up, because an overloaded machine
+// distorts every measurement.
 type Stalls struct {
 	stop chan struct{}
 	wg   sync.WaitGroup
@@ -20,7 +20,7 @@ type stall struct {
 	late time.Duration
 }
 
-// noticeable is how late a waking is that is remembered.
+// noticeable is the shortest delay that is recorded.
 const noticeable = 5 * time.Millisecond
 
 // WatchStalls starts to watch.
@@ -45,7 +45,7 @@ func WatchStalls() *Stalls {
 	return s
 }
 
-// Worst is the longest one that ended between two moments.
+// Worst returns the longest stall that ended between two moments.
 func (s *Stalls) Worst(from, to time.Time) (worst time.Duration) {
 	s.mu.Lock()
 	defer s.mu.Unlock()

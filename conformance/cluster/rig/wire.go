@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// Conn is a connection that keeps to no rule for clients.
+// Conn is a raw connection, without the logic of a client.
 type Conn struct {
 	net.Conn
 	r *bufio.Reader
@@ -24,14 +24,14 @@ func Dial(addr string) (*Conn, error) {
 	return &Conn{c, bufio.NewReaderSize(c, 64<<10)}, nil
 }
 
-// Send sends one line or several. It adds the end of the last.
+// Send sends one or more lines, and adds the last LF.
 func (c *Conn) Send(format string, args ...any) error {
 	c.SetWriteDeadline(time.Now().Add(Patience))
 	_, err := fmt.Fprintf(c, format+"\n", args...)
 	return err
 }
 
-// Read reads one answer, without its end.
+// Read reads one answer, without its LF.
 func (c *Conn) Read(limit time.Duration) (string, error) {
 	c.SetReadDeadline(time.Now().Add(limit))
 	line, err := c.r.ReadString('\n')

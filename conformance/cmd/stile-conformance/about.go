@@ -53,8 +53,8 @@ func (c *listCommand) Run() error {
 	return nil
 }
 
-// shownProblems are the first ones of a certificate that does not fit: one that
-// is of other feature files may have a problem for each scenario.
+// shownProblems limits the output: a certificate for other feature files may have
+// a problem for each scenario.
 const shownProblems = 10
 
 type verifyCommand struct {

@@ -62,7 +62,7 @@ func (c *common) check() error {
 		}
 	}
 	for _, r := range c.reports() {
-		// Now rather than after a run of minutes.
+		// Fail now, not after a run of minutes.
 		tmp, err := os.CreateTemp(filepath.Dir(r.file), filepath.Base(r.file)+".*")
 		if err != nil {
 			return fmt.Errorf("%s: can't write the file: %w", r.flag, err)
@@ -108,7 +108,7 @@ func (c *common) run(ctx context.Context, half suite.Half) error {
 	return nil
 }
 
-// write replaces a file as a whole or not at all.
+// write replaces a file atomically.
 func write(name string, run *report.Run, f func(io.Writer, *report.Run) error) error {
 	tmp, err := os.CreateTemp(filepath.Dir(name), filepath.Base(name)+".*")
 	if err != nil {

@@ -20,8 +20,8 @@ import (
 	"github.com/stile-lock/stile/conformance/steps/cluster"
 )
 
-// cli has a command for each half, and those about the suite itself. A half's
-// command is in a file of its own and ends with common.run.
+// cli lists the commands. Each command that runs scenarios has its own file and
+// ends with common.run.
 type cli struct {
 	Server serverCommand `cmd:"" help:"Certify a server, or a cluster of them."`
 	Client clientCommand `cmd:"" help:"Certify a client."`
@@ -62,8 +62,8 @@ func run() int {
 	command, err := parser.Parse(os.Args[1:])
 	parser.FatalIfErrorf(err)
 
-	// The first interrupt ends the scenarios, which give back what they hold;
-	// the second one ends the program.
+	// The first interrupt ends the scenarios, which release their keys. The second one
+	// ends the program.
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	context.AfterFunc(ctx, stop)

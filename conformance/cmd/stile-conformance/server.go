@@ -93,7 +93,7 @@ func (c *serverCommand) wantsTLS() bool {
 	return c.TLS || c.TLSCA != "" || c.TLSName != "" || c.TLSCert != "" || c.TLSKey != ""
 }
 
-// tls is what to speak to the server with; nil: no TLS.
+// tls returns the TLS configuration, or nil for plain TCP.
 func (c *serverCommand) tls() (*tls.Config, error) {
 	if !c.wantsTLS() {
 		return nil, nil

@@ -8,10 +8,11 @@ import (
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
-// The linker sets these in what is not built as a module by go install.
+// The linker sets these, except in builds by go install.
 var release, commit string
 
-// version is of the build, and of the suite in it: certificates name the latter.
+// version returns the versions of the build and the suite. Certificates name the
+// suite's.
 func version() string {
 	v, rev := cmp.Or(release, "devel"), commit
 	if info, ok := debug.ReadBuildInfo(); ok {

@@ -1,7 +1,6 @@
-// Command stile-testee-go is the testee of the Go client, and the example of
-// one: conformance/TESTEE.md has the contract. It takes commands, one JSON
-// object per line, from stdin, calls the client library, and writes what the
-// library said to stdout. It adds nothing and hides nothing.
+// Command stile-testee-go is the testee of the Go client, and an example of the
+// contract in conformance/TESTEE.md. It reads commands from stdin, one JSON object
+// per line, calls the client library, and writes the results to stdout.
 package main
 
 import (
@@ -63,8 +62,8 @@ func run(stdin io.Reader, stdout io.Writer) {
 			fmt.Fprintln(os.Stderr, "bad line:", err)
 			os.Exit(1)
 		}
-		// Each command runs by itself: an acquire that waits holds up none of
-		// those after it. What a later command refers to is entered first.
+		// Each command runs in its own goroutine, so a waiting acquire blocks no other
+		// command. Register it first: the next line may cancel it.
 		ctx, cancel := context.WithCancel(context.Background())
 		t.mu.Lock()
 		t.calls[r.ID] = cancel
@@ -168,7 +167,7 @@ func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }
 
 func left(l *client.Lock) float64 { return float64(time.Until(l.Expires()).Microseconds()) / 1000 }
 
-// failed says what the client reported, in the contract's words.
+// failed converts an error of the client into a reply.
 func failed(err error) reply {
 	r := reply{"error": "other", "text": err.Error()}
 	r["outcome"] = map[client.Outcome]string{

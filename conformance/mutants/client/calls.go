@@ -38,21 +38,21 @@ type acquire struct {
 	wait, lease time.Duration
 	share       *int // nil for a lock
 	start       time.Time
-	unserved    time.Time // since the call, or the loss of a place in the queue
+	unserved    time.Time // when the call began, or last lost its place in the queue
 	deadline    time.Time // zero: no limit
 	nonce       string
 	tried       map[*conn]bool // since the last pause
-	tries       map[*slot]int  // of dials, when the last pause ended
+	tries       map[*slot]int  // each slot's number of dials at the end of the last pause
 	target      *slot
 	began       time.Time // when the last pause ended
-	again       time.Time // when all are asked again; zero: not due
+	again       time.Time // when the next round begins; zero: not scheduled
 	rounds      int
 	unsure      bool       // a request was written and its answer lost
 	asked       []*request // unanswered; all but the last on silent connections
 	anews       int
 	caller      context.Context
-	sent        bool // it was
-	behind      bool // another of its key
+	sent        bool // a request has been sent
+	behind      bool // the request is behind another one for its key
 	dialling    bool // it waits for a dial
 }
 
@@ -107,7 +107,7 @@ func (a *acquire) outcome() string {
 	return "no"
 }
 
-// over is the end by the call's own clock, or by its caller.
+// over returns the error of a call that timed out or was cancelled.
 func (a *acquire) over(ctx context.Context) *failure {
 	outcome := a.outcome()
 	if len(a.asked) > 0 {
@@ -119,8 +119,8 @@ func (a *acquire) over(ctx context.Context) *failure {
 	return fail("cancelled", outcome, "")
 }
 
-// leaveNothing sees to it that requests that are still unanswered leave no lock
-// behind. The nonce of a call that has its lock must not be cancelled.
+// leaveNothing makes sure that unanswered requests leave no lock behind. A call
+// that got its lock must not cancel its nonce.
 func (a *acquire) leaveNothing(cancel bool) {
 	c := a.c
 	c.mu.Lock()
@@ -145,7 +145,8 @@ func (a *acquire) leaveNothing(cancel bool) {
 	}
 }
 
-// round lets all connections be asked again, and all addresses be dialled.
+// round starts a new round, in which every connection and address may be tried
+// again.
 func (a *acquire) round() {
 	a.tried, a.tries, a.began, a.again = map[*conn]bool{}, map[*slot]int{}, time.Now(), time.Time{}
 	for _, s := range a.c.slots {
@@ -153,7 +154,7 @@ func (a *acquire) round() {
 	}
 }
 
-// step does the next thing. It returns nothing as long as the call goes on.
+// step advances the call. It returns nil, nil until the call has ended.
 func (a *acquire) step(ctx context.Context) (*lock, *failure) {
 	c := a.c
 	done := ctx.Done()
@@ -184,7 +185,7 @@ func (a *acquire) step(ctx context.Context) (*lock, *failure) {
 	}
 	for i, r := range a.asked {
 		if !r.c.silent || c.f.NeverElsewhere || a.nonce == "" {
-			// It waits there; after a silence, again.
+			// Wait for the answer on this connection.
 			a.asked = append(append(a.asked[:i:i], a.asked[i+1:]...), r)
 			c.mu.Unlock()
 			c.wait(time.Now().Add(time.Minute), done, func() bool {
@@ -194,7 +195,7 @@ func (a *acquire) step(ctx context.Context) (*lock, *failure) {
 		}
 	}
 	c.mu.Unlock()
-	// Several that lost one connection go on in the order of their calls.
+	// Calls that lost the same connection are resent in their original order.
 	c.wait(time.Now().Add(time.Second), done, a.turn)
 	c.mu.Lock()
 	if n := a.choose(); n != nil {
@@ -224,8 +225,8 @@ func (a *acquire) answerReady() bool {
 	return false
 }
 
-// news reports whether there is a connection to ask, one that was asked and
-// speaks again, or no dial to wait for any more.
+// news reports whether an untried connection is live, a silent one has recovered,
+// or the last dial has ended.
 func (a *acquire) news() bool {
 	for _, r := range a.asked {
 		if !r.c.silent {
@@ -356,8 +357,8 @@ func (a *acquire) behindAYounger(n *conn) bool {
 	return false
 }
 
-// turn reports whether no older call that lost its connection is still to be
-// sent anew.
+// turn reports whether all older calls that lost their connection have been
+// resent.
 func (a *acquire) turn() bool {
 	for _, b := range a.c.moving {
 		older := b.start.Before(a.start)
@@ -371,7 +372,7 @@ func (a *acquire) turn() bool {
 	return true
 }
 
-// placed ends what others of its key wait for.
+// placed lets younger calls for the same key proceed.
 func (a *acquire) placed() {
 	a.c.mu.Lock()
 	defer a.c.mu.Unlock()
@@ -396,7 +397,7 @@ func (a *acquire) reasons() string {
 	return strings.Join(list, "; ")
 }
 
-// choose finds the connection to ask next, nil when all have been.
+// choose returns the next connection to try, or nil if all were tried.
 func (a *acquire) choose() *conn {
 	c := a.c
 	fresh := func(n *conn) bool {
@@ -429,8 +430,8 @@ func (a *acquire) choose() *conn {
 	return n
 }
 
-// answered deals with what came for r. If it is not the last request, only a
-// grant and a T count.
+// answered handles the answer to r. For all but the last request, only A and T
+// count.
 func (a *acquire) answered(ctx context.Context, r *request, x answer, last bool) (*lock, *failure) {
 	c := a.c
 	op, code := x.field(0), x.field(3)
@@ -475,7 +476,7 @@ func (a *acquire) answered(ctx context.Context, r *request, x answer, last bool)
 	return nil, &failure{"refused", code, outcome, ""}
 }
 
-// unanswered lets the time for going on count anew, if r stood in the queue.
+// unanswered restarts the retry time if r had been queued.
 func (a *acquire) unanswered(r *request, lost bool) {
 	f := a.c.f
 	if time.Since(r.sent) <= 3*time.Second && (lost || !f.EachRefusalLoses) || f.RetryFromTheCall || !lost && f.RefusalIsNoLoss {

@@ -1,10 +1,9 @@
-// Package client has a second, plain client of Stile's protocol, which can be
-// made wrong in one rule at a time: the mutants that the client half of the
-// suite has to catch. It is also the proof that the suite does not certify the
-// Go client only: as it is, and with the liberties of Different, it passes.
+// Package client is a second, simple client, with switches that each break one
+// rule. The suite must catch every such mutant. The correct variants in Different
+// must pass, which shows that the suite isn't tailored to the Go client.
 //
-// It is written for being read, not for being used: one lock, a goroutine per
-// call, and no care for speed.
+// The client is not meant for production: it has one mutex and a goroutine per
+// call.
 package client
 
 import (
@@ -38,8 +37,8 @@ type Client struct {
 	count   int             // of nonces and ping words
 	rounds  int             // of dials for releases
 	held    map[string]bool // key and token of each grant that was read
-	moving  []*acquire      // that lost their connections and were not sent anew
-	changed chan struct{}   // closed and made anew when connections come and go
+	moving  []*acquire      // calls that lost their connection and were not resent yet
+	changed chan struct{}   // closed and replaced when a connection changes
 	closed  bool
 
 	answeredSent time.Time // for a fault
@@ -51,7 +50,7 @@ type slot struct {
 	listed  bool
 	conn    *conn
 	dialing bool
-	tries   int // that are over
+	tries   int // finished dials
 	spare   bool
 	served  bool
 	ceased  time.Time
@@ -77,7 +76,7 @@ type conn struct {
 	lastRead     time.Time
 	busySince    time.Time
 	pinged       time.Time // zero: none in flight
-	silent       bool      // nothing came upon the ping
+	silent       bool      // the ping got no answer
 	stir         chan struct{}
 }
 
@@ -87,7 +86,7 @@ type request struct {
 	call                  *acquire
 	c                     *conn
 	answer                chan answer
-	// late is called under the lock instead, when the call has gone.
+	// late replaces the channel after the call has ended. It runs under the lock.
 	late func(answer)
 }
 
@@ -99,7 +98,7 @@ type answer struct {
 	at     time.Time
 	from   *request
 	known  bool      // a grant that was read before
-	base   time.Time // the last request answered until then was sent at
+	base   time.Time // when the latest answered request was sent
 }
 
 func (a answer) field(n int) string {
@@ -126,7 +125,7 @@ func dial(f Faults, addrs []string, secret string, only bool, retry time.Duratio
 		c.cursor = len(c.slots) - 1
 	}
 	c.mu.Unlock()
-	// As soon as one is live, or all have failed.
+	// Return when one connection is live, or all have failed.
 	c.wait(time.Now().Add(time.Second), nil, func() bool {
 		failed := 0
 		for _, s := range c.slots {
@@ -142,7 +141,8 @@ func dial(f Faults, addrs []string, secret string, only bool, retry time.Duratio
 	return c
 }
 
-// wait waits until ok, asked under the lock, or until a moment or done.
+// wait waits until ok returns true, the deadline passes, or done is closed. It
+// calls ok under the lock.
 func (c *Client) wait(until time.Time, done <-chan struct{}, ok func() bool) bool {
 	for {
 		c.mu.Lock()
@@ -184,7 +184,7 @@ func (c *Client) beat() time.Duration {
 	return time.Duration(float64(d) * (0.9 + 0.2*rand.Float64()))
 }
 
-// run dials by the beat, and whenever a call needs the address.
+// run dials at the reconnect interval, and whenever a call needs the address.
 func (s *slot) run() {
 	c := s.c
 	next := time.Now()
@@ -332,8 +332,8 @@ func (n *conn) write() {
 	}
 }
 
-// watch pings and gives dead connections up. It sleeps until something may be
-// due: many clients run at once in the tests, and all of them mostly wait.
+// watch sends pings and closes dead connections. It sleeps until the next
+// deadline, because tests run many clients at once.
 func (n *conn) watch(helloBy time.Time) {
 	c := n.s.c
 	t := time.NewTimer(0)
@@ -358,7 +358,7 @@ func (n *conn) watch(helloBy time.Time) {
 	}
 }
 
-// due is when there is something to do about the connection.
+// due returns the connection's next deadline.
 func (n *conn) due(helloBy time.Time) time.Time {
 	f := n.s.c.f
 	switch {
@@ -407,7 +407,7 @@ func (n *conn) overdue() {
 	}
 }
 
-// changes wakes watch: what is due may be due sooner.
+// changes wakes watch, because its deadline may have moved.
 func (n *conn) changes() {
 	select {
 	case n.stir <- struct{}{}:
@@ -559,7 +559,7 @@ func (r *request) give(a answer) {
 	}
 }
 
-// fail gives the connection up.
+// fail closes the connection and fails its requests.
 func (n *conn) fail(err error) {
 	if n.dead {
 		return
@@ -635,8 +635,7 @@ func (s *slot) ceases() {
 	})
 }
 
-// next is the next live connection in the rotation that passes; spares only if
-// there is nothing else.
+// next returns the next live connection that pass accepts. Spares come last.
 func (c *Client) next(cursor *int, pass func(*conn) bool) *conn {
 	for _, spares := range []bool{false, true} {
 		if spares && c.f.SparesNeverServe {

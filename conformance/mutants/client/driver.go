@@ -156,7 +156,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 	return testee.Reply{Unsupported: r.Do}
 }
 
-// renew keeps a lock until it is lost, or nobody has it any more.
+// renew renews a lock until it is lost or forgotten.
 func (d *driver) renew(id int, l *lock, lease time.Duration) {
 	for {
 		time.Sleep(lease / 3)
@@ -169,7 +169,7 @@ func (d *driver) renew(id int, l *lock, lease time.Duration) {
 	}
 }
 
-// block stops the client for a time: whatever it does needs the lock.
+// block pauses the client by holding its mutex.
 func (d *driver) block(c *Client, t time.Duration) {
 	d.mu.Lock()
 	locks := slices.Collect(maps.Values(d.locks))
@@ -185,7 +185,7 @@ func (d *driver) block(c *Client, t time.Duration) {
 	time.Sleep(t)
 }
 
-// fork does what a child process would, in this one.
+// fork simulates a child process.
 func (d *driver) fork(ctx context.Context, c *Client, l *lock, key string) testee.Reply {
 	if d.f.ForkedLocks {
 		l.release(ctx)

@@ -2,8 +2,8 @@ package client
 
 import "time"
 
-// Faults are the ways in which the plain client can be wrong, one rule at a
-// time, and at the end the liberties that a right client may take.
+// Faults are switches that each break one rule. The last ones are variations that
+// a correct client may have.
 type Faults struct {
 	// Connections: SPEC.md 13.1 to 13.3.
 	OneConnection     bool          // to a single address
@@ -18,8 +18,8 @@ type Faults struct {
 	ClosesPolitely    bool // without a reset
 
 	// Rotation: 13.4, 13.5.
-	NoRotation         bool // always from the first one on
-	RotationSkips      bool // the first one, after a full turn
+	NoRotation         bool // always starts at the first connection
+	RotationSkips      bool // skips the first connection after a full cycle
 	ReleaseMovesCursor bool
 	KeepMovesCursor    bool
 	SparesServe        bool // a connection that answered M stays in the rotation
@@ -33,7 +33,7 @@ type Faults struct {
 	NoOwnClock       bool
 	LateGrantDropped bool
 	NoCancel         bool
-	CancelOnce       bool // however it went
+	CancelOnce       bool // never resends a cancel
 	FailsAndForgets  bool // no cancel after an error
 	OneNonce         bool // the same for all calls
 	NoNonce          bool
@@ -45,30 +45,30 @@ type Faults struct {
 	SpentIsFinal     bool
 	BehindAYounger   bool // a nonce repeated behind a younger acquire of its key (9.9)
 	YoungestFirst    bool // of several that lost one connection (9.9)
-	BehindALonger    bool // and its own clock waits, too
+	BehindALonger    bool // queues behind a longer wait, and ignores its own limit
 	CancelWaits      bool // for a second
-	TimeoutMovesOn   bool // T: at the next server
+	TimeoutMovesOn   bool // tries the next server after T
 	SlowDemand       bool // a dial on demand comes 0.9 s later
-	LastReasonWins   bool // no connection, if that was the last thing it met
-	NeverAgain       bool // asks a server that did not serve
+	LastReasonWins   bool // reports no_connection although servers answered
+	NeverAgain       bool // never retries a server that was not active
 	GoesOnForEver    bool
-	RetryFromTheCall bool // the time for going on, though it stood in the queue
-	RefusalIsNoLoss  bool // of a place in the queue, after any time
-	EachRefusalLoses bool // a place in the queue, after any time
+	RetryFromTheCall bool // counts the retry time from the call, even after queueing
+	RefusalIsNoLoss  bool // a refusal never restarts the retry time
+	EachRefusalLoses bool // every refusal restarts the retry time
 	WaitsForDials    bool // before it asks others again
 	NoPauses         bool // before all are asked again
 	RestsLong        bool // before an address that refused is dialled again
-	Crowds           bool // a connection, with any number of requests (3.6)
-	RetriesAnything  bool // any code: at the next server
+	Crowds           bool // sends any number of requests on one connection (3.6)
+	RetriesAnything  bool // tries the next server after any error
 
 	// A silent server: 13.10.
 	NeverElsewhere    bool // until the connection is reset
-	AsksTheSilent     bool // again, as a redirect names it
+	AsksTheSilent     bool // follows a redirect back to the silent server
 	SameTokenReleased bool
 
 	// Redirects: 13.8, 13.9.
 	RedirectIgnored bool
-	RedirectFails   bool // the call
+	RedirectFails   bool // a redirect fails the call
 	ZeroIsNoLimit   bool // a wait that is over is sent as 0
 	ListedOnly      bool
 	UnlistedForEver bool
@@ -77,13 +77,13 @@ type Faults struct {
 
 	// Lease: 13.11.
 	CountsAsAsked      bool // the lease asked for, whatever was granted
-	KeepsAsAsked       bool // the same of a keep
+	KeepsAsAsked       bool // likewise for a keep
 	AnyAnswerCounts    bool // also one on another connection
 	CountsFromRead     bool
 	CountsFromAcquire  bool // also after a wait
 	NoKeepFirst        bool
-	HandsOutTheEnded   bool // a lock of which nothing is left
-	AsksWithTheOld     bool // nonce, after a grant that was over
+	HandsOutTheEnded   bool // returns a lock whose lease has expired
+	AsksWithTheOld     bool // reuses the nonce of an expired grant
 	KeepFromRead       bool
 	KeepOnce           bool
 	KeepNotHeldIgnored bool
@@ -100,18 +100,18 @@ type Faults struct {
 	CopyNotHeld            bool // an error also for a second copy
 	ReleaseNotMoved        bool
 	ReleaseRetriesAnything bool
-	AlwaysNo               bool // the outcome, whatever the code, and of a request that was lost
+	AlwaysNo               bool // always reports the outcome "no"
 
 	// Answers: 2, 3, 13.13, 14.2.
 	ByOrder           bool // to the oldest request of its op
 	MisfitsIgnored    bool
 	DuplicatesTaken   bool
-	TwoFromTwo        bool // of a grant that came over two connections, both are taken
+	TwoFromTwo        bool // accepts the same grant from two connections
 	NoExtraFields     bool
 	KnownProfilesOnly bool
 	NoCR              bool
 	TokensAsFloats    bool
-	ReadIsALine       bool // whatever one read brings
+	ReadIsALine       bool // treats each read as one line
 
 	// Hello and what is sent: 10.2, 13.15.
 	NonceAlways        bool
@@ -137,9 +137,9 @@ type Faults struct {
 	LeaseStandsStill   bool // while the program is blocked
 	RenewsTheForgotten bool
 
-	// Liberties.
+	// Allowed variations.
 	StartLast bool // the rotation starts elsewhere
-	RotatesR  bool // R and K go round, by a cursor of their own
-	ExtraDial bool // at once when a connection is lost that an acquire waits on
+	RotatesR  bool // R and K rotate, with their own cursor
+	ExtraDial bool // redials at once when a connection with a waiting acquire is lost
 	NoHello   bool
 }

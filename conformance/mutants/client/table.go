@@ -10,14 +10,14 @@ type Mutant struct {
 	Fails  []string
 }
 
-// Different are clients that are other than the Go client, and right.
+// Different lists correct clients that differ from the Go client.
 var Different = []Mutant{
 	{Name: "plain"},
 	{Name: "other rotation start, R and K rotated too, an extra dial", Faults: Faults{StartLast: true, RotatesR: true, ExtraDial: true},
 		Fails: []string{"C-13.4-release-goes-home", "C-13.4-keep-goes-home", "C-13.4-cancel-goes-home"}},
 }
 
-// Mutants is the table.
+// Mutants lists the wrong clients.
 var Mutants = []Mutant{
 	{Name: "one-connection", Clause: "13.1", Faults: Faults{OneConnection: true},
 		Fails: []string{"C-13.1-two-for-one", "C-13.4-two-connections"}},

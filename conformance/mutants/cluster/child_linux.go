@@ -2,5 +2,5 @@ package cluster
 
 import "syscall"
 
-// withParent ends the child when we end, however we do.
+// withParent kills the child when this process dies.
 func withParent() *syscall.SysProcAttr { return &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

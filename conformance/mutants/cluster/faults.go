@@ -49,10 +49,9 @@ const (
 )
 
 const (
-	// silence is longer than a failure timeout: whoever serves by then serves.
+	// silence is longer than the failure timeout, so a failover is over by then.
 	silence = 1500 * time.Millisecond
-	// pause is what a process that only runs slowly never takes. It is shorter
-	// than a failure timeout.
+	// pause is longer than a scheduling delay, and shorter than the failure timeout.
 	pause = 700 * time.Millisecond
 )
 
@@ -115,7 +114,7 @@ func (f *front) begin() {
 	}
 }
 
-// stopLater is how long the node learns later that it has to stop.
+// stopLater returns how long to delay SIGTERM.
 func (f *front) stopLater() time.Duration {
 	if !f.standby() && (f.fault == redirectsFirst || f.fault == noActiveInHandoff) {
 		return silence
@@ -144,7 +143,7 @@ func (f *front) watch(peer string) {
 			}
 			c.Close()
 		}
-		// A connection that ends, or is refused, is no silence.
+		// A closed or refused connection doesn't count as silence.
 		f.mu.Lock()
 		f.heard, f.gone = time.Now(), true
 		f.mu.Unlock()
@@ -154,7 +153,7 @@ func (f *front) watch(peer string) {
 func (f *front) silent() bool {
 	patience := pause
 	if f.fault == noWitness {
-		patience = silence // a right one serves by then, if it should
+		patience = silence // a correct node would have taken over by then
 	}
 	return f.watches && !f.gone && time.Since(f.heard) > patience
 }
@@ -203,13 +202,13 @@ func (f *front) instead(r []string) string {
 	return ""
 }
 
-// fake is a grant that no node has made.
+// fake invents a grant.
 func (f *front) fake(key, lease string) string {
 	f.last = max(f.last, 1<<61) + 1
 	return fmt.Sprintf("A %s %d %s", key, f.last, lease)
 }
 
-// toNode is what the node is told of a request.
+// toNode rewrites a request.
 func (f *front) toNode(r []string) []string {
 	if len(r) < 2 {
 		return r
@@ -239,7 +238,7 @@ func (f *front) toNode(r []string) []string {
 	return r
 }
 
-// toClient is what a client is told of an answer; nil for nothing.
+// toClient rewrites an answer. It returns nil to drop it.
 func (f *front) toClient(c *client, a []string) []string {
 	if f.fault == noReplication {
 		for i := range a {
@@ -299,7 +298,7 @@ func (f *front) toClient(c *client, a []string) []string {
 	return a
 }
 
-// redirect is what becomes of an M.
+// redirect rewrites an M.
 func (f *front) redirect(a []string, asked request) []string {
 	op, key := a[1], a[2]
 	if f.moved.IsZero() {

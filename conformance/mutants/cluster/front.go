@@ -1,9 +1,8 @@
-// Package cluster has nodes that break one rule of a cluster each. A mutant is
-// a reference node with a front before it: the front passes on what nodes say
-// to each other as it is, and distorts what clients ask and are told. So the
-// cluster behind it is a right one, and only the one rule is broken.
+// Package cluster has nodes that each break one rule of a cluster. A mutant is a
+// reference node behind a proxy, the front. The front forwards traffic between
+// nodes unchanged, and distorts the requests and answers of clients.
 //
-// The package's test is also the program of such a node: Main.
+// The package's test binary also runs as such a node, see Main.
 package cluster
 
 import (
@@ -38,12 +37,12 @@ type front struct {
 
 	mu       sync.Mutex
 	stopping bool
-	granted  bool                         // anything, in this life
+	granted  bool                         // this process has granted a key
 	moved    time.Time                    // since when the node has redirected
-	last     uint64                       // the greatest token that was told
-	tokens   map[string]map[uint64]uint64 // by key: what the node knows a token as that was told to a client
-	own      map[string]uint64            // by key: the last token told here
-	tick     time.Time                    // the clock of woken
+	last     uint64                       // the greatest token sent to a client
+	tokens   map[string]map[uint64]uint64 // by key: maps distorted tokens to real ones
+	own      map[string]uint64            // by key: the last token sent to a client
+	tick     time.Time                    // detects pauses, for wokenServes
 	woke     time.Time
 	watches  bool
 	heard    time.Time // when the watched peer last answered
@@ -135,8 +134,7 @@ func (f *front) run(stiled string) (int, error) {
 	return 0, nil
 }
 
-// free finds an address for the reference node. Its port is below those that
-// connections get.
+// free finds an address for the reference node, below the ephemeral ports.
 func free(ip string) (string, error) {
 	var last error
 	for range 1000 {

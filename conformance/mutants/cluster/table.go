@@ -2,9 +2,8 @@ package cluster
 
 import "github.com/stile-lock/stile/conformance/mutants"
 
-// Mutants are the wrong nodes, with the clause that each breaks and the ids of
-// all scenarios that it fails. Whoever breaks a rule that a cluster lives by,
-// such as that somebody takes over, fails whatever needs it.
+// Mutants lists the wrong nodes, with the clause that each breaks and all
+// scenarios that it fails. Breaking a basic rule, such as failover, fails many.
 var Mutants = []mutants.Mutant{
 	{Name: lowerAfterFailover, Clause: "8.1", Fails: []string{"N-8.1-failover", "N-8.1-handoff", "N-8.1-partition", "N-8.1-restarted", "N-8.1-second-failover", "N-12.1-take-back", "N-12.1-work-goes-on", "N-12.6-greater-token", "N-12.6-under-load", "N-8.1-all-restarted"}},
 	{Name: tokenTwice, Clause: "8.1", Fails: []string{"N-8.1-failover", "N-8.1-all-restarted", "N-8.1-handoff", "N-8.1-healed", "N-8.1-partition", "N-8.1-restarted", "N-8.1-second-failover", "N-12.6-one-way", "N-12.6-under-load"}},
@@ -14,9 +13,10 @@ var Mutants = []mutants.Mutant{
 	{Name: slowFailover, Clause: "12.1", Fails: []string{"N-12.1-silent", "N-12.5-woken", "N-12.6-greater-token", "N-12.6-step-down", "N-8.1-healed", "N-8.1-partition"}},
 	{Name: anotherOrder, Clause: "12.1", Fails: []string{"N-12.1-promotion-order"}},
 	{Name: lowestFirst, Clause: "12.1", Fails: []string{"N-12.1-start-order", "N-12.1-promotion-order"},
-		Sometimes: []string{"N-12.1-partial-partition"}}, // where node one has just started, and another one gets its role back
+		Sometimes: []string{"N-12.1-partial-partition"}}, // if a failback happens just after node one has started
 	{Name: noTakeBack, Clause: "12.1", Fails: []string{"N-12.1-take-back"}},
-	// Whoever asks node three first after a failover takes it for the active.
+	// A probe that asks node three first after a failover takes it for the active
+	// node.
 	{Name: standbyGrants, Clause: "12.1", Fails: []string{"N-12.1-start", "N-12.1-partial-partition", "N-12.1-take-back", "N-12.2-follows", "N-12.5-woken", "N-12.6-greater-token", "N-12.6-step-down", "N-12.6-under-load", "N-8.1-healed", "N-8.1-second-failover"},
 		Sometimes: []string{"N-12.1-alone", "N-12.1-first-redirect", "N-12.1-killed", "N-12.1-next-in-order", "N-12.1-nothing-lost", "N-12.1-one-survivor", "N-12.1-promotion-order", "N-12.1-silent", "N-12.1-start-order", "N-12.1-work-goes-on", "N-12.3-all-starting", "N-12.3-hello", "N-12.3-limit", "N-12.3-malformed", "N-12.3-ping", "N-12.3-starting", "N-12.3-stopping-alone", "N-12.3-waiters-too", "N-12.4-kept-lease", "N-12.4-lease", "N-12.4-lease-in-a-handoff", "N-12.4-places", "N-12.4-places-in-a-handoff", "N-12.6-nonces", "N-12.6-one-way", "N-12.6-replicated", "N-12.6-restarted", "N-8.1-all-restarted", "N-8.1-failover", "N-8.1-handoff", "N-8.1-partition", "N-8.1-restarted"}},
 	{Name: redirectsFirst, Clause: "12.1", Fails: []string{"N-12.1-first-redirect"}},

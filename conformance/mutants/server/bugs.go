@@ -6,29 +6,28 @@ import "time"
 type Mutant struct {
 	Name   string
 	Clause string
-	On     Config // what else it is, the bug apart
+	On     Config // the rest of its configuration
 	Fails  []string
 	// As in mutants.Mutant.
 	Sometimes []string
 }
 
-// What a mutant is run as if not as the plain server: some rules bind only
-// those who have something.
+// Some rules apply only to servers with one of these configurations.
 var (
 	asksSecret = Config{Secret: "open-sesame"}
 	hasLimits  = Config{Connections: 150, Unanswered: 1100, Waiters: 1000, Default: 5 * time.Second, Longest: 60 * time.Second}
 	coreOnly   = Config{Core: true}
 )
 
-// Different are servers that are right in other ways than the reference node;
-// they fail the advice that they do not take.
+// Different lists correct servers that differ from the reference node. They fail
+// only @should scenarios.
 var Different = []Mutant{
 	{Name: "plain"},
-	// Its lines of waiters are short, and its tokens above 2^63.
+	// Its queues are short, and its tokens are above 2^63.
 	{Name: "core",
 		On:    Config{Core: true, Default: 2 * time.Second, Unanswered: 1024, Waiters: 100, Gaps: true, Pieces: true, GrantFirst: true},
 		Fails: []string{"S-6.4-thousand", "S-8.4-below-2-63"}},
-	// All profiles, a secret and limits, and it does what it must and no more.
+	// It has all profiles, a secret and limits, and does only what is required.
 	{Name: "all",
 		On: Config{
 			Secret: "s", Default: time.Hour, Longest: 24 * time.Hour, Connections: 250, Unanswered: 4096, Waiters: 2500,
@@ -47,11 +46,11 @@ func add(m Mutant) string {
 
 // The bugs. Each breaks one rule.
 var (
-	bugLIFO = add(Mutant{Name: "lifo", Clause: "6.2", // the newest in line is granted first
+	bugLIFO = add(Mutant{Name: "lifo", Clause: "6.2", // the newest waiter is granted first
 		Fails: []string{"S-6.2-end-of-the-line", "S-6.2-fifo", "S-6.2-fifo-after-a-lease", "S-6.2-mixed-limits", "S-6.2-one-holder", "S-3.3-held-back", "S-6.3-others-stay", "S-7.2-chain", "S-7.2-from-the-grant", "S-9.4-superseded", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-9.6-two-come-back", "S-3.3-granted-meanwhile", "S-6.2-fifo-after-a-cancel", "S-6.2-two-of-one", "S-6.6-held-back", "S-3.3-superseded-in-turn"}})
 	bugBarging = add(Mutant{Name: "barging", Clause: "6.2", // a released key is free for a moment
 		Fails: []string{"S-6.2-end-of-the-line", "S-6.2-no-barging"}, Sometimes: []string{"S-6.2-no-barging-at-the-end"}})
-	bugSlowHandOver = add(Mutant{Name: "slow-hand-over", Clause: "6.2", // a released key is handed over 0.4 s later
+	bugSlowHandOver = add(Mutant{Name: "slow-hand-over", Clause: "6.2", // a released key is granted 0.4 s late
 		Fails: []string{"S-6.2-at-once", "S-6.2-end-of-the-line", "S-6.2-fifo-after-a-lease", "S-6.2-mixed-limits", "S-6.2-no-barging", "S-3.3-held-back", "S-4.1-do-not-queue-leaves-nothing", "S-4.1-timeout-leaves-nothing", "S-4.3-extends", "S-4.3-shortens", "S-4.4-granted", "S-4.4-waiting", "S-5.4-refused-keep", "S-6.3-not-after-the-limit", "S-6.3-others-stay", "S-6.5-closed-by-the-server", "S-6.5-lease-goes-on", "S-6.5-several", "S-6.5-waiter-leaves", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-reclaimed", "S-7.3-lease", "S-9.4-gives-up", "S-9.4-superseded", "S-9.5-not-renewed", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-6.2-fifo-after-a-cancel", "S-6.2-no-barging-at-the-end", "S-6.6-held-back", "S-9.4-old-connection", "S-9.6-grace-ends"}})
 	bugGrantsTwo = add(Mutant{Name: "grants-two", Clause: "6.2", // a release grants to two
 		Fails: []string{"S-6.2-end-of-the-line", "S-6.2-fifo", "S-6.2-mixed-limits", "S-6.2-one-holder", "S-3.3-held-back", "S-6.3-others-stay", "S-7.2-chain", "S-7.2-from-the-grant", "S-9.4-superseded", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-9.6-two-come-back", "S-3.3-granted-meanwhile", "S-6.2-fifo-after-a-cancel", "S-6.2-two-of-one", "S-6.6-held-back"}})
@@ -61,7 +60,7 @@ var (
 		Fails: []string{"S-8.1-after-a-lease", "S-8.1-hand-over", "S-8.1-many", "S-8.1-new-grant-after-asking-again", "S-8.1-next-grant", "S-8.1-other-key", "S-9.1-another-key"}})
 	bugTokenPerKey = add(Mutant{Name: "token-per-key", Clause: "8.1", // each key counts its own tokens
 		Fails: []string{"S-8.1-many", "S-8.1-other-key", "S-3.2-echo", "S-3.3-other-keys-pass", "S-4.2-token-of-another-key", "S-4.2-wrong-token", "S-4.3-wrong-token", "S-9.1-another-key", "S-6.4-thousand"}})
-	bugGrantAfterT = add(Mutant{Name: "grant-after-t", Clause: "6.3", // who was answered T stays in line
+	bugGrantAfterT = add(Mutant{Name: "grant-after-t", Clause: "6.3", // a request that timed out stays queued
 		Fails: []string{"S-6.3-not-after-the-limit", "S-6.3-others-stay", "S-3.3-held-back", "S-4.1-timeout-leaves-nothing"}})
 	bugWaitZero = add(Mutant{Name: "wait-zero", Clause: "4.1", // a wait of 0 does not queue
 		Fails: []string{"S-4.1-do-not-queue-leaves-nothing", "S-4.1-timeout-leaves-nothing", "S-4.1-wait-0-is-no-limit", "S-11.3-closed", "S-3.3-do-not-queue-in-turn", "S-3.3-held-back", "S-3.3-refusals-in-turn", "S-3.3-told-late", "S-3.5-behind-own-lock", "S-3.6-allowed", "S-4.3-extends", "S-4.3-shortens", "S-4.4-at-its-turn", "S-4.4-granted", "S-4.4-waiting", "S-5.4-refused-keep", "S-6.2-at-once", "S-6.2-end-of-the-line", "S-6.2-fifo", "S-6.2-fifo-after-a-lease", "S-6.2-mixed-limits", "S-6.2-no-barging", "S-6.2-one-holder", "S-6.2-own-key", "S-6.3-not-after-the-limit", "S-6.3-others-stay", "S-6.4-thousand", "S-6.5-closed-by-the-server", "S-6.5-lease-goes-on", "S-6.5-several", "S-6.5-waiter-leaves", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-late-release-spares-the-next", "S-7.2-reclaimed", "S-7.3-lease", "S-8.1-after-a-lease", "S-8.1-hand-over", "S-9.4-gives-up", "S-9.4-new-limit", "S-9.4-same-connection", "S-9.4-superseded", "S-9.5-not-renewed", "S-9.6-back-to-a-free-key", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-2.5-zeros-wait", "S-3.3-released-meanwhile", "S-9.2-handed-on", "S-9.6-two-come-back", "S-3.3-granted-meanwhile", "S-3.3-spent-in-turn", "S-3.3-superseded-in-turn", "S-4.3-handed-on", "S-4.4-handed-on", "S-6.2-fifo-after-a-cancel", "S-6.2-no-barging-at-the-end", "S-6.2-two-of-one", "S-6.6-held-back", "S-9.4-longer-limit", "S-9.4-old-connection", "S-9.6-do-not-queue", "S-9.6-grace-ends"}})
@@ -95,7 +94,7 @@ var (
 		Fails: []string{"S-3.3-held-back"}})
 	bugRefusalOvertakes = add(Mutant{Name: "refusal-overtakes", Clause: "3.3", // refusals do not take their turn
 		Fails: []string{"S-3.3-refusals-in-turn"}})
-	bugStaleLease = add(Mutant{Name: "stale-lease", Clause: "3.3", // a grant told late has its whole lease
+	bugStaleLease = add(Mutant{Name: "stale-lease", Clause: "3.3", // a delayed answer carries the whole lease
 		Fails: []string{"S-3.3-told-late", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.2-handed-on", "S-3.3-released-meanwhile", "S-3.3-granted-meanwhile"}})
 	bugStopsReading = add(Mutant{Name: "stops-reading", Clause: "3.5", // a connection is not read while an acquire waits
 		Fails: []string{"S-11.3-closed", "S-3.3-other-keys-pass", "S-3.3-told-late", "S-3.6-allowed", "S-4.4-at-its-turn", "S-4.5-while-waiting", "S-6.5-closed-by-the-server", "S-6.5-several", "S-6.5-waiter-leaves", "S-7.2-each-its-own", "S-9.4-same-connection", "S-9.6-is-skipped", "S-9.6-newcomer", "S-9.6-too-late", "S-3.3-released-meanwhile", "S-4.3-extends", "S-9.5-not-renewed", "S-3.3-granted-meanwhile", "S-3.3-superseded-in-turn", "S-4.1-wait-0-is-no-limit", "S-6.6-held-back", "S-9.4-longer-limit", "S-6.2-two-of-one", "S-6.4-thousand"}})
@@ -113,7 +112,7 @@ var (
 		Fails: []string{"S-2.3-control-bytes/tab-for-sp", "S-2.3-control-bytes/tab-in-key", "S-2.3-spaces", "S-2.2-cr-inside", "S-2.2-two-crs", "S-5.2-strangers/space", "S-5.2-strangers/tab-for-sp", "S-2.3-release-spaces"}})
 	bugWraps = add(Mutant{Name: "wraps", Clause: "2.5", // big numbers wrap
 		Fails: []string{"S-2.5-bad-lease/tenth-digit", "S-2.5-bad-lease/wraps-64-bits", "S-2.5-bad-wait/tenth-digit", "S-2.5-bad-wait/tenth-digit-zero", "S-2.5-bad-wait/wraps-32-bits", "S-2.5-bad-wait/wraps-64-bits"}})
-	bugFoldsCase = add(Mutant{Name: "folds-case", Clause: "2.6", // keys differ by more than their case
+	bugFoldsCase = add(Mutant{Name: "folds-case", Clause: "2.6", // keys are case-insensitive
 		Fails: []string{"S-2.6-equal-bytes"}})
 	bugClosesOnBadKey = add(Mutant{Name: "closes-on-bad-key", Clause: "5.2", // a bad key closes the connection
 		Fails: []string{"S-5.2-bad-key", "S-2.2-cr-inside", "S-2.3-control-bytes/del-in-key", "S-2.3-control-bytes/nul-in-key", "S-2.3-control-bytes/tab-for-sp", "S-2.3-control-bytes/tab-in-key", "S-2.3-spaces/before-key", "S-2.6-question-mark", "S-2.6-too-long", "S-3.1-one-each", "S-4.5-no-word", "S-4.5-bad-word", "S-4.6-bad-version", "S-5.1-order/bad-key-and-wait", "S-5.1-order/unknown-op-bad-key", "S-5.1-order/unknown-op-no-key"}})
@@ -125,7 +124,7 @@ var (
 		Fails: []string{"S-5.2-bad-key", "S-11.3-answers-due", "S-2.2-cr-inside", "S-2.3-control-bytes/del-in-key", "S-2.3-control-bytes/nul-in-key", "S-2.3-control-bytes/tab-for-sp", "S-2.3-control-bytes/tab-in-key", "S-2.3-spaces/before-key", "S-2.6-question-mark", "S-2.6-too-long", "S-4.5-no-word", "S-5.1-order/bad-key-and-wait", "S-5.1-order/unknown-op-bad-key", "S-5.1-order/unknown-op-no-key", "S-4.5-bad-word", "S-4.6-bad-version"}})
 	bugExtraFields = add(Mutant{Name: "extra-fields", Clause: "5.2", // extra fields of a release are ignored
 		Fails: []string{"S-5.2-fields/after-the-token", "S-5.4-refused-release", "S-2.3-release-spaces"}})
-	bugGhostAfterDrop = add(Mutant{Name: "ghost-after-drop", Clause: "6.5", // a waiter that dropped stays in line
+	bugGhostAfterDrop = add(Mutant{Name: "ghost-after-drop", Clause: "6.5", // a disconnected waiter stays queued
 		Fails: []string{"S-6.5-closed-by-the-server", "S-6.5-several", "S-6.5-waiter-leaves", "S-9.6-is-skipped", "S-9.6-newcomer", "S-9.6-too-late", "S-6.6-held-back"}})
 	bugDropReleases = add(Mutant{Name: "drop-releases", Clause: "6.5", // a drop releases what was held
 		Fails: []string{"S-6.5-holder-keeps", "S-6.5-lease-goes-on", "S-11.4-before-it", "S-9.5-after-a-drop"}})
@@ -147,7 +146,7 @@ var (
 		Fails: []string{"S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-3.3-told-late", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.2-handed-on", "S-3.3-released-meanwhile"}})
 	bugRepeatWholeLease = add(Mutant{Name: "repeat-whole-lease", Clause: "9.5", // asking again tells of the whole lease
 		Fails: []string{"S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.2-handed-on"}})
-	bugTakeOverAtTheEnd = add(Mutant{Name: "take-over-at-the-end", Clause: "9.4", // asking again means the end of the line
+	bugTakeOverAtTheEnd = add(Mutant{Name: "take-over-at-the-end", Clause: "9.4", // a repeated acquire goes to the end of the queue
 		Fails: []string{"S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-two-come-back", "S-9.4-superseded", "S-3.3-granted-meanwhile", "S-6.6-held-back"}})
 	bugTakeOverOldTerms = add(Mutant{Name: "take-over-old-terms", Clause: "9.4", // the older request's wait and lease stay
 		Fails: []string{"S-9.4-new-limit", "S-9.4-same-connection", "S-9.4-superseded", "S-9.6-comes-back", "S-9.4-longer-limit"}})
@@ -155,13 +154,13 @@ var (
 		Fails: []string{"S-9.4-gives-up"}})
 	bugNoGrace = add(Mutant{Name: "no-grace", Clause: "9.6", // a waiter that dropped is forgotten at once
 		Fails: []string{"S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-own-limit", "S-9.6-two-come-back"}})
-	bugGraceForEver = add(Mutant{Name: "grace-for-ever", Clause: "9.6", // it is never forgotten
+	bugGraceForEver = add(Mutant{Name: "grace-for-ever", Clause: "9.6", // a disconnected waiter is never forgotten
 		Fails: []string{"S-9.6-too-late"}})
 	bugDetachedBlocks = add(Mutant{Name: "detached-blocks", Clause: "9.6", // a detached waiter holds the others up
 		Fails: []string{"S-9.6-is-skipped", "S-9.6-newcomer", "S-6.6-held-back"}})
 	bugCancelForgets = add(Mutant{Name: "cancel-forgets", Clause: "4.4", // a cancel that overtook its acquire is forgotten
 		Fails: []string{"S-4.4-unknown", "S-9.7-cancelled", "S-9.7-many", "S-3.3-spent-in-turn"}})
-	bugCancelKeepsPlace = add(Mutant{Name: "cancel-keeps-place", Clause: "4.4", // a cancelled acquire stays in line
+	bugCancelKeepsPlace = add(Mutant{Name: "cancel-keeps-place", Clause: "4.4", // a cancelled acquire stays queued
 		Fails: []string{"S-4.4-at-its-turn", "S-4.4-waiting"}})
 	bugCancelKeepsGrant = add(Mutant{Name: "cancel-keeps-grant", Clause: "4.4", // a cancel does not end a grant
 		Fails: []string{"S-4.4-again", "S-4.4-granted", "S-3.4-acquire-then-cancel", "S-4.4-handed-on", "S-6.2-fifo-after-a-cancel"}})
@@ -173,11 +172,11 @@ var (
 		Fails: []string{"S-5.1-not-yet", "S-2.2-longest", "S-2.8-cut"}})
 	bugReleaseLater = add(Mutant{Name: "release-later", Clause: "3.4", // a release is answered before it takes effect
 		Fails: []string{"S-3.4-release-then-acquire", "S-11.3-answers-due", "S-4.1-default-lease", "S-4.2-any-connection", "S-4.2-release", "S-4.3-default", "S-6.5-holder-keeps", "S-8.1-many", "S-9.2-released", "S-9.5-after-a-drop", "S-9.6-newcomer", "S-2.5-zeros-lease", "S-3.3-held-back", "S-4.1-do-not-queue-leaves-nothing", "S-4.1-timeout-leaves-nothing", "S-4.2-twice", "S-4.3-released", "S-4.3-zero", "S-4.4-waiting", "S-5.4-refused-acquire", "S-6.2-mixed-limits", "S-6.3-others-stay", "S-6.5-closed-by-the-server", "S-6.5-several", "S-6.5-waiter-leaves/closed", "S-6.5-waiter-leaves/half-close", "S-6.5-waiter-leaves/reset", "S-9.4-gives-up", "S-9.4-old-connection", "S-9.4-superseded", "S-9.6-comes-back", "S-9.6-do-not-queue", "S-9.6-grace-ends", "S-9.6-is-skipped", "S-9.6-too-late"}})
-	bugReentrant = add(Mutant{Name: "reentrant", Clause: "3.5", // who holds a key is granted it again
+	bugReentrant = add(Mutant{Name: "reentrant", Clause: "3.5", // a holder is granted its key again
 		Fails: []string{"S-3.5-not-reentrant", "S-3.5-behind-own-lock", "S-3.2-echo", "S-3.4-acquire-then-acquire"}})
-	bugLeaseUntold = add(Mutant{Name: "lease-untold", Clause: "4.1", // a grant tells of two seconds too many
+	bugLeaseUntold = add(Mutant{Name: "lease-untold", Clause: "4.1", // a grant reports two seconds too many
 		Fails: []string{"S-4.1-free", "S-2.5-shortest", "S-2.6-longest", "S-3.2-echo", "S-3.3-do-not-queue-in-turn", "S-3.3-held-back", "S-3.3-refusals-in-turn", "S-3.3-told-late", "S-3.4-acquire-then-acquire", "S-3.5-behind-own-lock", "S-4.4-at-its-turn", "S-5.4-refused-keep", "S-6.2-fifo-after-a-lease", "S-6.3-not-after-the-limit", "S-6.5-lease-goes-on", "S-7.1-as-asked", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-reclaimed", "S-7.3-lease", "S-8.1-new-grant-after-asking-again", "S-9.4-same-connection", "S-9.4-superseded", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.6-comes-back", "S-9.2-handed-on", "S-3.3-released-meanwhile", "S-2.6-not-utf-8", "S-3.3-spent-in-turn", "S-3.3-superseded-in-turn", "S-3.4-acquire-then-cancel", "S-4.3-zero", "S-6.2-two-of-one"}})
-	bugNoDefault = add(Mutant{Name: "no-default", Clause: "4.1", // a lease of 0 is none
+	bugNoDefault = add(Mutant{Name: "no-default", Clause: "4.1", // a lease of 0 is refused
 		Fails: []string{"S-4.1-default-lease", "S-2.5-zeros-lease", "S-4.3-zero"}})
 	bugCancelsElsewhere = add(Mutant{Name: "cancels-elsewhere", Clause: "4.4", // a cancel also ends the grants of other keys under the nonce
 		Fails: []string{"S-4.4-only-its-own"}})
@@ -195,7 +194,7 @@ var (
 		Fails: []string{"S-11.7-silent"}})
 	bugLastRelease = add(Mutant{Name: "last-release", Clause: "3.2", // a release is answered with the key of the one before
 		Fails: []string{"S-3.2-release-echo", "S-11.2-idle", "S-6.5-several", "S-8.1-many"}})
-	bugRefusedWaits = add(Mutant{Name: "refused-waits", Clause: "5.4", // a refused acquire stands in line
+	bugRefusedWaits = add(Mutant{Name: "refused-waits", Clause: "5.4", // a refused acquire is queued
 		Fails: []string{"S-5.4-refused-acquire", "S-3.1-one-each", "S-3.3-refusals-in-turn"}})
 	bugGreets = add(Mutant{Name: "greets", Clause: "2.1", // a connection that says nothing is greeted
 		Fails: []string{"S-2.1-no-greeting"}})
@@ -251,7 +250,7 @@ var (
 		Fails: []string{"S-10.4-form-comes-first"}})
 	bugUnboundedLine = add(Mutant{Name: "unbounded-line", Clause: "6.4", On: hasLimits, // more may wait for a key than its limit
 		Fails: []string{"S-6.4-queue-full", "S-9.2-queue-full"}})
-	bugTakeOverNeedsPlace = add(Mutant{Name: "take-over-needs-place", Clause: "6.4", On: hasLimits, // a place in a full line is not taken over
+	bugTakeOverNeedsPlace = add(Mutant{Name: "take-over-needs-place", Clause: "6.4", On: hasLimits, // a place in a full queue is not taken over
 		Fails: []string{"S-6.4-take-over"}})
 	bugOtherDefault = add(Mutant{Name: "other-default", Clause: "7.1", On: hasLimits, // the default is half of what it is said to be
 		Fails: []string{"S-7.1-default"}})
@@ -265,7 +264,7 @@ var (
 		Fails: []string{"S-9.2-handed-on", "S-4.4-handed-on"}})
 	bugUnauthorizedSpends = add(Mutant{Name: "unauthorized-spends", Clause: "9.2", On: asksSecret, // an acquire without the secret spends its nonce
 		Fails: []string{"S-9.2-unauthorized"}})
-	bugQueueFullSpends = add(Mutant{Name: "queue-full-spends", Clause: "9.2", On: hasLimits, // an acquire that finds the line full spends its nonce
+	bugQueueFullSpends = add(Mutant{Name: "queue-full-spends", Clause: "9.2", On: hasLimits, // an acquire that finds the queue full spends its nonce
 		Fails: []string{"S-9.2-queue-full"}})
 	bugUnknownAsRequest = add(Mutant{Name: "unknown-as-request", Clause: "10.1", On: coreOnly, // ops of other profiles are called bad requests
 		Fails: []string{"S-10.1-no-keep", "S-10.1-no-ping", "S-10.1-no-cancel"}})
@@ -291,7 +290,7 @@ var (
 		Fails: []string{"S-10.4-third-wrong", "S-10.4-two-wrong", "S-10.4-stays-in-force"}})
 	bugRudeClose = add(Mutant{Name: "rude-close", Clause: "11.4", // a connection is closed by a reset
 		Fails: []string{"S-11.4-line-arrives"}})
-	bugTurnsAwaySilently = add(Mutant{Name: "turns-away-silently", Clause: "11.5", On: hasLimits, // a connection too many is closed without a word
+	bugTurnsAwaySilently = add(Mutant{Name: "turns-away-silently", Clause: "11.5", On: hasLimits, // a connection over the limit is closed without an error
 		Fails: []string{"S-11.5-limit"}})
 	bugBlocksOnWrites = add(Mutant{Name: "blocks-on-writes", Clause: "11.6", // nobody is served while a client does not read
 		Fails: []string{"S-11.6-slow-reader"}})
@@ -307,7 +306,7 @@ var (
 		Fails: []string{"S-2.5-short-wait"}})
 	bugLeasesIn32Bits = add(Mutant{Name: "leases-in-32-bits", Clause: "2.5", On: hasLimits, // a lease is counted in milliseconds of 32 bits
 		Fails: []string{"S-2.5-long-lease"}})
-	bugReplacesBytes = add(Mutant{Name: "replaces-bytes", Clause: "2.6", // bytes that are no UTF-8 are all one
+	bugReplacesBytes = add(Mutant{Name: "replaces-bytes", Clause: "2.6", // all invalid UTF-8 bytes count as equal
 		Fails: []string{"S-2.6-not-utf-8", "S-2.3-any-bytes/half-utf-8", "S-2.3-any-bytes/not-utf-8", "S-4.5-pong/not-utf-8"}})
 	bugSupersededOvertakes = add(Mutant{Name: "superseded-overtakes", Clause: "3.3", // superseded does not take its turn
 		Fails: []string{"S-3.3-superseded-in-turn"}})
@@ -337,13 +336,13 @@ var (
 		Fails: []string{"S-4.3-zero"}})
 	bugCancelSparesHandedOn = add(Mutant{Name: "cancel-spares-handed-on", Clause: "4.4", // a cancel does not end a grant that came after a wait
 		Fails: []string{"S-4.4-handed-on"}})
-	bugCancelLIFO = add(Mutant{Name: "cancel-lifo", Clause: "6.2", // a key that a cancel frees goes to the newest in line
+	bugCancelLIFO = add(Mutant{Name: "cancel-lifo", Clause: "6.2", // a key that a cancel frees goes to the newest waiter
 		Fails: []string{"S-6.2-fifo-after-a-cancel"}})
 	bugBargingAtTheEnd = add(Mutant{Name: "barging-at-the-end", Clause: "6.2", // the key is free for a moment when a lease has ended
 		Fails: []string{"S-6.2-no-barging-at-the-end"}, Sometimes: []string{"S-7.3-lease"}})
 	bugTakesTurns = add(Mutant{Name: "takes-turns", Clause: "6.2", // a connection is granted a key again when nobody else waits
 		Fails: []string{"S-6.2-two-of-one"}})
-	bugNoUndo = add(Mutant{Name: "no-undo", Clause: "6.6", // a grant that nobody was told of is not undone
+	bugNoUndo = add(Mutant{Name: "no-undo", Clause: "6.6", // an unsent grant is not undone
 		Fails: []string{"S-6.6-held-back"}})
 	bugLeasesInTicks = add(Mutant{Name: "leases-in-ticks", Clause: "7.2", // leases end at the next of a timer's ticks, each 40 ms
 		Fails: []string{"S-7.2-to-the-millisecond"}})
@@ -355,9 +354,9 @@ var (
 		Fails: []string{"S-9.4-longer-limit"}})
 	bugOldConnectionMatters = add(Mutant{Name: "old-connection-matters", Clause: "9.4", // the connection whose request was taken over takes the place with it
 		Fails: []string{"S-9.4-old-connection"}})
-	bugGraceGoesOn = add(Mutant{Name: "grace-goes-on", Clause: "9.6", // the grace goes on for who came back
+	bugGraceGoesOn = add(Mutant{Name: "grace-goes-on", Clause: "9.6", // the grace period still ends for a waiter that returned
 		Fails: []string{"S-9.6-grace-ends"}})
-	bugNoWayBack = add(Mutant{Name: "no-way-back", Clause: "9.6", // who comes back without a wait is answered T, also where the key is free
+	bugNoWayBack = add(Mutant{Name: "no-way-back", Clause: "9.6", // a waiter that returns with a wait of -1 gets T, even if the key is free
 		Fails: []string{"S-9.6-do-not-queue"}})
 	bugForgetsCancelled = add(Mutant{Name: "forgets-cancelled", Clause: "9.7", // a nonce that a cancel has spent is forgotten after 1 s
 		Fails: []string{"S-9.7-cancelled"}})
@@ -369,7 +368,7 @@ var (
 		Fails: []string{"S-6.7-permits", "S-6.7-smallest-number"}})
 	bugPermitLost = add(Mutant{Name: "permit-lost", Clause: "6.7", // a share whose lease ended is not free again
 		Fails: []string{"S-6.7-dead-holder"}})
-	bugWakesAll = add(Mutant{Name: "wakes-all", Clause: "6.7", // when one share is free, all who wait are granted one
+	bugWakesAll = add(Mutant{Name: "wakes-all", Clause: "6.7", // one free share is granted to all waiters
 		Fails: []string{"S-6.7-one-for-one", "S-6.7-nobody-overtakes"}})
 	bugWakesOne = add(Mutant{Name: "wakes-one", Clause: "6.7", // when the key is free, one of several readers is granted it
 		Fails: []string{"S-6.7-readers-together"}})

@@ -1,7 +1,6 @@
-// Package server holds a small plain server, and switches that break one rule
-// each: the suite's own tests show that each is caught by exactly the scenarios
-// that are listed for it. Without such a switch the server is right, in any of
-// the ways that SPEC.md leaves to it.
+// Package server is a small server with switches that each break one rule. Its
+// tests show that exactly the listed scenarios catch each bug. Without a bug the
+// server is correct, in several of the ways that SPEC.md allows.
 package server
 
 import (
@@ -24,8 +23,9 @@ import (
 // grace is that of SPEC.md 9.6.
 const grace = time.Second
 
-// Config is what SPEC.md leaves to a server, and the bug of a wrong one. The
-// zero Config is right: all profiles but cluster, no secret, no limits.
+// Config holds the choices that SPEC.md leaves to a server, and a bug. The zero
+// Config is a correct server with all profiles except cluster, no secret and no
+// limits.
 type Config struct {
 	Bug string
 
@@ -36,18 +36,17 @@ type Config struct {
 	Unanswered       int
 	Waiters          int
 
-	Remembers  time.Duration // a spent nonce; for ever if 0
+	Remembers  time.Duration // how long a spent nonce is remembered; 0: for ever
 	Late       time.Duration // how late its timers are
 	Gaps       bool          // tokens leave gaps, and are too great for a signed column
 	Pieces     bool          // a line is written in pieces
-	GrantFirst bool          // the next in line is answered before the release
-	Chatty     bool          // answers end with more than has to be there, profiles are in any order
+	GrantFirst bool          // the next waiter is answered before the release
+	Chatty     bool          // answers have extra fields, and profiles are shuffled
 }
 
-// Server is a whole server for one node: one lock over everything, a timer for
-// each deadline. It is written to be read beside SPEC.md, not to be fast. Of
-// 6.6 it undoes only a grant whose line is held back: nobody outside can tell
-// one whose line can't be written from one whose line was lost.
+// Server is a single node with one mutex and a timer for each deadline. It follows
+// the structure of SPEC.md. For 6.6 it undoes only grants whose answer is held
+// back: from outside, a failed write looks like a lost line.
 type Server struct {
 	Config
 	bug string
@@ -63,10 +62,10 @@ type Server struct {
 	spent   []func()
 }
 
-// key is one lock: its holders, and a line.
+// key is one lock, with its holders and its queue.
 type key struct {
 	name   string
-	held   *grant   // one of them, nil if there is none; see front
+	held   *grant   // one of the holders, or nil; see front
 	others []*grant // those that share the key with it
 	line   []*waiter
 	nonces map[string]*nonce
@@ -93,7 +92,7 @@ type grant struct {
 	asked time.Duration
 }
 
-// waiter is an acquire in line. Detached from its connection it has no request.
+// waiter is a queued acquire. A detached waiter has no request.
 type waiter struct {
 	req    *request
 	limit  time.Time // zero: none
@@ -107,13 +106,14 @@ type waiter struct {
 	old    *conn // for a bug: whose request it was before
 }
 
-// nonce is the state of one: queued if waiter, granted if grant, else spent.
+// nonce is the state of a nonce: queued if waiter is set, granted if grant is,
+// else spent.
 type nonce struct {
 	waiter *waiter
 	grant  *grant
 }
 
-// request is one that is not answered yet.
+// request is an unanswered request.
 type request struct {
 	c      *conn
 	op     protocol.Op
@@ -351,7 +351,7 @@ func (c *conn) read() {
 	c.nc.Close()
 }
 
-// postpones is a bug's: a line takes effect after the next one.
+// postpones implements the bugs that execute a line after the next one.
 func (c *conn) postpones(line []byte) bool {
 	op := byte(0)
 	switch c.s.bug {
@@ -368,8 +368,7 @@ func (c *conn) postpones(line []byte) bool {
 	return true
 }
 
-// waitForAnswers is a bug's: it reads the next line only when all before it
-// are answered.
+// waitForAnswers implements bugStopsReading.
 func (c *conn) waitForAnswers() {
 	for {
 		c.s.mu.Lock()
@@ -383,7 +382,7 @@ func (c *conn) waitForAnswers() {
 	}
 }
 
-// serve does one line. It reports false when the connection is to be closed.
+// serve executes one line. It returns false to close the connection.
 func (s *Server) serve(c *conn, line []byte) bool {
 	if s.bug == bugExtraFields {
 		// It takes as many fields as it knows, and ignores the rest.
@@ -568,7 +567,8 @@ func (s *Server) key(name string) *key {
 	return k
 }
 
-// refuses is SPEC.md 10.4: whether the op is not served for want of a secret.
+// refuses reports whether the op needs a secret that the client hasn't sent
+// (SPEC.md 10.4).
 func (s *Server) refuses(c *conn, op protocol.Op) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -638,7 +638,7 @@ func (s *Server) hello(c *conn, req *request, secret []byte) bool {
 	return true
 }
 
-// standsInLine is a bug's: the key of a line that is refused is waited for.
+// standsInLine implements bugRefusedWaits.
 func (s *Server) standsInLine(c *conn, line []byte) {
 	f := bytes.Split(line, []byte(" "))
 	if len(f) < 2 {
@@ -652,7 +652,7 @@ func (s *Server) standsInLine(c *conn, line []byte) {
 	}
 }
 
-// wrap is a bug's: it takes a number modulo 2^64, as a careless parser does.
+// wrap implements bugWraps: it parses numbers modulo 2^64.
 func wrap(line []byte) []byte {
 	f := bytes.Split(line, []byte(" "))
 	for i := 2; i < len(f); i++ {
@@ -745,7 +745,7 @@ func (r *request) endWith(answer func() []byte) {
 	}
 }
 
-// overtake is a bug's: the answer does not take its turn.
+// overtake sends an answer out of order, for bugs.
 func (r *request) overtake(line []byte) {
 	c := r.c
 	c.say(line)

@@ -117,8 +117,8 @@ func (s *Server) timeout(k *key, w *waiter) {
 	}
 }
 
-// due ends what has to have ended by now, though a timer be late: waits first,
-// then the lease (SPEC.md 6.3, 7.2).
+// due expires overdue waits and then leases, in case a timer is late (SPEC.md 6.3,
+// 7.2).
 func (s *Server) due(k *key) {
 	now := time.Now()
 	for _, w := range slices.Clone(k.line) {
@@ -140,7 +140,7 @@ func (k *key) holders() []*grant {
 	return append([]*grant{k.held}, k.others...)
 }
 
-// front makes held the grant, and reports false if that has ended.
+// front makes g the value of held. It returns false if g has ended.
 func (k *key) front(g *grant) bool {
 	if i := slices.Index(k.others, g); i >= 0 {
 		k.held, k.others[i] = g, k.held
@@ -148,7 +148,7 @@ func (k *key) front(g *grant) bool {
 	return k.held == g
 }
 
-// free takes held away. Another holder comes in its place.
+// free removes held, and replaces it with another holder, if any.
 func (k *key) free() {
 	k.held = nil
 	if len(k.others) > 0 {
@@ -176,8 +176,7 @@ func (s *Server) fits(k *key, share uint16) bool {
 	return len(k.holders())+k.lost < int(least)
 }
 
-// first reports whether no client stands in line before the waiter, nil for a newcomer. A
-// key that is free has no line.
+// first reports whether no attached waiter is ahead of w, which is nil for a newcomer.
 func (k *key) first(w *waiter) bool {
 	if k.held == nil {
 		return true
@@ -190,14 +189,14 @@ func (k *key) first(w *waiter) bool {
 	return true
 }
 
-// rest grants a shared key to the first in line, who has changed.
+// rest grants a shared key after the head of its queue has changed.
 func (s *Server) rest(k *key) {
 	if k.held != nil {
 		s.next(k)
 	}
 }
 
-// leave takes a waiter out of the line.
+// leave removes a waiter from the queue.
 func (k *key) leave(w *waiter) {
 	k.line = slices.DeleteFunc(k.line, func(v *waiter) bool { return v == w })
 	if w.timer != nil {
@@ -234,7 +233,7 @@ func (s *Server) grant(k *key, w *waiter) {
 	if s.bug == bugLeaseFromRequest {
 		s.lease(k, g, lease-time.Since(w.asked))
 	}
-	// It is told with what is left when its turn comes (SPEC.md 3.3).
+	// A delayed answer carries the remaining lease (SPEC.md 3.3).
 	told := false
 	answer := func() []byte {
 		left := lease
@@ -321,14 +320,14 @@ func (s *Server) lease(k *key, g *grant, d time.Duration) {
 
 func (c *conn) holds(k *key) bool { return slices.Contains(c.granted, k.held) }
 
-// over ends the grant, and hands the key to the next in line.
+// over ends the grant, and grants the key to the next waiter.
 func (s *Server) over(k *key) {
 	k.held.timer.Stop()
 	s.spend(k, k.held.nonce)
 	if s.bug == bugForgetsNonce {
 		delete(k.nonces, k.held.nonce)
 	}
-	pause := time.Duration(0) // of a bug, in which whoever comes has the key
+	pause := time.Duration(0) // for bugs: the key is free during this time
 	switch ended := !time.Now().Before(k.held.end); {
 	case s.bug == bugBarging:
 		pause = 2 * time.Millisecond
@@ -390,7 +389,7 @@ func (s *Server) next(k *key) {
 	}
 }
 
-// turn is a bug's: who was granted the key last comes last.
+// turn implements bugTakesTurns: the last holder's connection sorts last.
 func (k *key) turn(w *waiter) int {
 	if w.req != nil && w.req.c == k.last {
 		return 1
@@ -415,7 +414,7 @@ func (s *Server) undo(k *key, g *grant) {
 	s.next(k)
 }
 
-// living is the grant that the token proves, if it has not ended.
+// living reports whether the token belongs to a current grant.
 func (s *Server) living(k *key, token uint64) bool {
 	if k.held == nil {
 		return false
@@ -515,7 +514,7 @@ func (s *Server) keep(k *key, req *request, token uint64, lease time.Duration) {
 	req.end(line)
 }
 
-// isPast is a bug's: any token that was given may be kept.
+// isPast implements bugRevives: it accepts any token that was granted.
 func (s *Server) isPast(_ *key, token uint64) bool { return token > 1 && token <= s.token }
 
 // cancel is SPEC.md 4.4.

@@ -70,12 +70,12 @@ type story struct {
 	program testee.Program
 	people  map[string]*person
 	mark    time.Duration  // when a server last crashed, stopped or started
-	taking  sync.WaitGroup // turns
+	taking  sync.WaitGroup // the goroutines of takeTurns
 	stop    func()         // ends them
 
-	file    string // which the lock protects
+	file    string // the resource that the lock protects
 	guard   fence.Guard
-	refused map[string]bool // whose last write was
+	refused map[string]bool // by person: the last write was refused
 }
 
 // person is a program of its own, with a client of its own.
@@ -161,8 +161,8 @@ func (s *story) allRun() error {
 	return s.startPrograms()
 }
 
-// startPrograms starts those that the scenario mentions. It comes first, since
-// the start may take longer than a lease.
+// startPrograms starts the testees that the scenario mentions. It runs first,
+// because a start may take longer than a lease.
 func (s *story) startPrograms() error {
 	var starting sync.WaitGroup
 	errs := make(chan error, 3)
@@ -190,8 +190,8 @@ func (s *story) hasCrashed(server, active string) error {
 }
 
 func (s *story) crashes(server string) error {
-	// Replication is asynchronous: what was granted this very moment may be
-	// lost, and that is not what the scenarios are about.
+	// Replication is asynchronous, so give the latest grant time to reach the
+	// standbys.
 	if err := s.w.Sleep(suite.Settle); err != nil {
 		return err
 	}
@@ -247,7 +247,7 @@ func (s *story) active() (node *rig.Node, status rig.Status, err error) {
 	return node, status, s.trouble(err)
 }
 
-// try asks for the lock beside the clients, and releases it.
+// try checks over a separate connection whether the lock is free.
 func (s *story) try() (free bool, err error) {
 	node, _, err := s.active()
 	if err != nil {
@@ -333,7 +333,7 @@ func (s *story) asks(who string, wait, lease time.Duration) error {
 	return err
 }
 
-// waits is asks, until the server has the request in its queue.
+// waits sends an acquire, and waits until the server has queued it.
 func (s *story) waits(who string) error {
 	node, before, err := s.active()
 	if err != nil {
@@ -353,7 +353,7 @@ func (s *story) waits(who string) error {
 	return s.w.Fail(who+" to wait in the queue of the active server", "no request there after "+span(suite.Answer))
 }
 
-// holds expects the lock for somebody who waits, or acquires it.
+// holds expects a grant. It sends an acquire first, unless one is waiting.
 func (s *story) holds(who, lease string) error {
 	p := s.person(who)
 	if p.acquire == nil || p.token != 0 {
@@ -413,7 +413,7 @@ func (s *story) stillWaits(who string) error {
 	return err
 }
 
-// releases does not wait for the end, which may take a server that is down.
+// releases doesn't wait for the result, because the server may be down.
 func (s *story) releases(who string) error {
 	p := s.person(who)
 	var err error
@@ -433,7 +433,7 @@ func (s *story) dies(who string) error {
 	return nil
 }
 
-// isConnected expects the beat of 3 s: not earlier, and not much later.
+// isConnected expects a reconnect after 3 s: not earlier, and not much later.
 func (s *story) isConnected(who, server, after string) error {
 	node := s.node(server)
 	var since time.Duration // when the connection was first seen; 0: there is none
@@ -444,7 +444,7 @@ func (s *story) isConnected(who, server, after string) error {
 		} else if since == 0 {
 			since = s.w.Now()
 		}
-		// Another server counts as a client until it has said who it is.
+		// A peer counts as a client until it has identified itself.
 		return since > 0 && s.w.Now()-since > suite.AtOnce, nil
 	})
 	expected := fmt.Sprintf("%s to be connected to server %s %s s after the loss of the connection", who, server, after)

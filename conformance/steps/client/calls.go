@@ -229,7 +229,7 @@ func (s *scenario) holdsRenewed(name, key, lease string) error {
 	return s.hasLock(name, "", "")
 }
 
-// does has the testee do something that ends soon.
+// does sends a request that must succeed soon.
 func (s *scenario) does(r testee.Request, expected string) error {
 	s.act()
 	call, err := s.send(r)
@@ -379,13 +379,13 @@ func describe(r testee.Reply) string {
 	return text
 }
 
-// end waits for the end of a caller's call. What was expected is for the error.
+// end waits for the result of a caller's call. expected is for the error.
 func (s *scenario) end(name, what, expected string, most time.Duration) (testee.Reply, time.Duration, error) {
 	call := s.caller(name).calls[what]
 	if call == nil {
 		return testee.Reply{}, 0, fmt.Errorf("%s has no %s", name, what)
 	}
-	// A reply that is a little too late is still worth telling of.
+	// Wait a little longer, so that the report can show a late reply.
 	r, at, err := s.await(call, max(s.mark+most-s.w.Now(), 0)+time.Second)
 	if errors.Is(err, errNoReply) {
 		return r, at, s.w.Fail(expected, fmt.Sprintf("it has not ended after %s", span(s.w.Now()-s.at(call.SentAt))))
@@ -417,7 +417,7 @@ func (s *scenario) hasLock(name, token, not string) error {
 	return nil
 }
 
-// note takes over what the client says about the end of the lease.
+// note records when the lease ends according to the client.
 func (s *scenario) note(c *caller, r testee.Reply, at time.Duration) {
 	if r.ExpiresInMS != nil {
 		c.told = true

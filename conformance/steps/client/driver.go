@@ -55,7 +55,7 @@ func (d *driver) open() error {
 	return nil
 }
 
-// sessionError is what it means that the session is over.
+// sessionError converts the end of the session into the step's error.
 func (d *driver) sessionError(err error) error {
 	var died testee.Died
 	if errors.As(err, &died) {

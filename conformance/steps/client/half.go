@@ -1,9 +1,9 @@
 // Package client has the steps of the client half: a testee that is told what
 // to do, and scripted servers that judge what its client sends.
 //
-// half.go makes the half; scenario.go has what one scenario keeps and how its
-// steps are matched; calls.go has the steps about the caller's side, servers.go
-// those about what servers do, seen.go those about what servers saw.
+// half.go makes the half, and scenario.go has the state of a scenario. The steps
+// for callers are in calls.go, those that script servers in servers.go, and those
+// that check the servers' log in seen.go.
 package client
 
 import (
@@ -35,8 +35,8 @@ type target struct {
 	program testee.Program
 }
 
-// prepare starts a testee once, to see who it is and whether it keeps to the
-// contract at both ends.
+// prepare starts and stops one testee, to read its handshake and check that it
+// exits.
 func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 	s, err := testee.Open(ctx, t.program, nobody{})
 	if err != nil {

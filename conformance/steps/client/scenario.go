@@ -25,29 +25,29 @@ type scenario struct {
 
 	dial    testee.Request
 	given   []*scripted.Server // what the client was given
-	started time.Duration      // when it was
+	started time.Duration      // when the client started
 	callers map[string]*caller
 	many    []*testee.Call // the calls of "1100 callers"
 
 	mark    time.Duration   // of what the next "at once" counts from
 	batch   time.Duration   // when the last "different keys" began
 	batched int             // how many there were
-	seen    map[*entry]bool // lines that a step has told of
+	seen    map[*entry]bool // lines that a step has matched
 	cur     *entry          // the last of them: "that server", "that connection"
 	prevA   *entry          // the A before it
 	answer  time.Duration   // when "that answer" was sent
 }
 
-// caller is one of the users of the client, who has one thing going on.
+// caller is a user of the client, with one lock at a time.
 type caller struct {
 	name    string
 	key     string
 	calls   map[string]*testee.Call // by "acquire", "release", "keep"
-	began   time.Duration           // the acquire
+	began   time.Duration           // when the acquire was sent
 	lock    int                     // id of the acquire that has the lock
 	token   string
 	expires time.Duration // as the client says; 0 if it did not
-	told    bool          // it did
+	told    bool          // expires is set
 }
 
 func (s *scenario) caller(name string) *caller {
@@ -100,8 +100,8 @@ func step(sc *godog.ScenarioContext, expression string, f any) {
 	sc.Step(compiled("^"+expression+"$"), f)
 }
 
-// expressions has each compiled once: a run registers its steps anew for each
-// scenario, and would spend a third of its computing on them.
+// expressions caches compiled expressions. Each scenario registers all steps,
+// which would otherwise take a third of the CPU time.
 var expressions sync.Map
 
 func compiled(expression string) *regexp.Regexp {
@@ -122,7 +122,7 @@ func seconds(text string) time.Duration {
 	return time.Duration(f * float64(time.Second))
 }
 
-// when is what a step says about the moment of something, from the mark on.
+// when is the time window of a step, relative to the mark.
 type when struct {
 	text        string
 	least, most time.Duration

@@ -87,7 +87,7 @@ func (s *scenario) received() string {
 	return "; received since " + span(s.mark) + ": " + strings.Join(text, ", ")
 }
 
-// tell makes e the line that the scenario tells of.
+// tell makes e the current line.
 func (s *scenario) tell(e *entry) {
 	s.seen[e] = true
 	if s.cur != nil && s.cur.Op() == "A" {
@@ -97,7 +97,7 @@ func (s *scenario) tell(e *entry) {
 	s.mark = e.At
 }
 
-// expect waits for a line that passes, which no step has told of yet.
+// expect waits for a line that pass accepts and that no step has matched yet.
 func (s *scenario) expect(expected string, m when, pass func(*entry) bool) error {
 	var found *entry
 	_, err := s.net.Wait(s.mark+m.most-s.w.Now(), func() bool {
@@ -194,8 +194,8 @@ func (s *scenario) receivesKey() error {
 }
 
 func (s *scenario) receivesNot(pattern, d string) error {
-	// From the last step that did something: what a client does upon it may come
-	// before this step begins.
+	// Count from the last action, because the client may react before this step
+	// begins.
 	from := s.mark
 	if s.cur != nil && matches(pattern, s.cur) {
 		from = max(from, s.cur.At+1)
@@ -319,7 +319,7 @@ func (s *scenario) nonces() error {
 	return nil
 }
 
-// ownConnection is right after the fork.
+// ownConnection must directly follow the fork.
 func (s *scenario) ownConnection(key string) error {
 	list := s.acquiresOf(key)
 	if len(list) == 0 {
@@ -364,8 +364,8 @@ func (s *scenario) connectedWithin(d string) error {
 	return s.w.Expect(ok, "a connection to each address within "+d+" s of the start", "none to some of them")
 }
 
-// open follows how many connections a server had, from a moment on: it calls f
-// with the number then, and at each change.
+// openCount calls f with a server's number of connections at from, and at each
+// later change.
 func (s *scenario) openCount(v *scripted.Server, from time.Duration, f func(at time.Duration, n int) error) error {
 	n, begun := 0, false
 	gone := map[*scripted.Conn]bool{}
@@ -506,8 +506,7 @@ func (s *scenario) beats(server, times int) error {
 	if _, err := s.net.Wait(time.Duration(times)*(3*time.Second+suite.BeatJitter+suite.BeatOff)+suite.Late, func() bool { return len(count()) >= times }); err != nil {
 		return err
 	}
-	// The first loss is that of the connection there was; each new one is lost
-	// as soon as it is there.
+	// The first loss is the existing connection's. Each new one is reset at once.
 	losses := s.net.Entries(func(e *entry) bool { return e.At >= from && e.Kind == scripted.Cut && e.Conn.Server == v })
 	list := count()
 	for i := range times {

@@ -15,17 +15,17 @@ import (
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
-// place is somebody's connection to a node.
+// place identifies a client's connection to a node.
 type place struct {
 	who  string
 	node int
 }
 
-// ask is somebody's request for a key.
+// ask identifies a client's request for a key.
 type ask struct{ who, key string }
 
-// held is a grant that somebody was told of. The server's clock for its lease
-// started after earliest and before read.
+// held is a grant that a client received. Its lease began between earliest and
+// read.
 type held struct {
 	key            string
 	token          uint64
@@ -50,7 +50,7 @@ func (c *conn) record(a lines.Answer) bool {
 	return true
 }
 
-// connect opens a connection to a node, as somebody.
+// connect opens a client's connection to a node.
 func (s *scenario) connect(who string, n *rig.Node) (*conn, error) {
 	ctx, cancel := context.WithTimeout(s.w.Context(), suite.Answer)
 	defer cancel()
@@ -80,7 +80,7 @@ func (s *scenario) connect(who string, n *rig.Node) (*conn, error) {
 	return c, nil
 }
 
-// at returns somebody's connection to a node, which opens at its first mention.
+// at returns a client's connection to a node, and opens it on first use.
 func (s *scenario) at(who, where string) (*conn, error) {
 	n, err := s.node(where)
 	if err != nil {
@@ -122,12 +122,11 @@ func (t *target) ask(addr, line string, within time.Duration) (lines.Answer, err
 	return d.ask(line, within)
 }
 
-// Lines in feature files have a few signs: {Ann:door} is the token of Ann's
-// newest grant of door, {one} the address of node one; TOKEN, LEASE and ADDR in an
-// answer are any.
+// sign matches the placeholders in feature files: {Ann:door} is the token of Ann's
+// newest grant of door, and {one} is the address of node one.
 var sign = regexp.MustCompile(`\{(\w+)(?::(\S+?))?\}`)
 
-// expand fills in the signs; field is which of the fields is the key.
+// expand replaces the placeholders. field is the index of the key.
 func (s *scenario) expand(text string, field int) (string, error) {
 	f := strings.Split(text, " ")
 	if len(f) > field && f[field] != "?" && f[field-1] != "P" && f[field-1] != "H" && f[0] != "P" && f[0] != "H" {
@@ -193,7 +192,7 @@ func (s *scenario) expect(who, text, where string, within time.Duration) (lines.
 	return a, nil
 }
 
-// told remembers a grant or a keep that somebody was told of.
+// told records a grant or a renewal that a client received.
 func (s *scenario) told(who string, a lines.Answer) {
 	k := ask{who, a.Key}
 	if a.Op == 'A' || a.Op == 'K' {
@@ -227,7 +226,7 @@ func (s *scenario) granted(who, key, where string) error {
 	return err
 }
 
-// toldAgain expects the grant that somebody has already.
+// toldAgain expects the grant that the client already has.
 func (s *scenario) toldAgain(who, key, where string) error {
 	before, ok := s.held[ask{who, s.w.Key(key)}]
 	if !ok {
@@ -238,7 +237,7 @@ func (s *scenario) toldAgain(who, key, where string) error {
 		return err
 	}
 	s.held[ask{who, s.w.Key(key)}] = before
-	s.grants = s.grants[:len(s.grants)-1] // it is no new one
+	s.grants = s.grants[:len(s.grants)-1] // the grant was recorded before
 	return s.w.Expect(a.Token == before.token, fmt.Sprintf("the grant with token %d again", before.token), a.Text)
 }
 
@@ -267,7 +266,7 @@ func (s *scenario) quiet(who, where string) error {
 	return c.Quiet(suite.Way)
 }
 
-// state asks for a key without standing in line.
+// state checks whether a key is held, with an acquire that doesn't queue.
 func (s *scenario) state(key, want, where string) error {
 	s.probes++
 	c, err := s.at(fmt.Sprintf("probe%d", s.probes), where)
@@ -315,7 +314,7 @@ func (s *scenario) takeMany(who string, n int, where string) error {
 	return nil
 }
 
-// releaseMany releases the first ones of them.
+// releaseMany releases the first n keys of takeMany.
 func (s *scenario) releaseMany(who string, n int, where string) error {
 	for _, h := range s.many[who][:n] {
 		if err := s.release(who, h.key, where); err != nil {
@@ -331,7 +330,7 @@ func (s *scenario) releaseRest(who, where string) error {
 	return s.releaseMany(who, len(s.many[who]), where)
 }
 
-// stillHeld asks for all that somebody holds.
+// stillHeld checks that all keys of a client are held.
 func (s *scenario) stillHeld(who, where string) error {
 	return s.allAre(s.many[who], "T", "held", where)
 }
@@ -369,8 +368,8 @@ func (s *scenario) allAre(list []held, answer, word, where string) error {
 	return s.w.Expect(bad == 0, fmt.Sprintf("all %d keys to be %s", len(list), word), fmt.Sprintf("%d are not, as the answer %s shows", bad, first))
 }
 
-// firstMoved asks a node on one connection until it redirects, and at once asks
-// whoever it names.
+// firstMoved sends acquires to a node until it redirects, and follows the redirect
+// at once.
 func (s *scenario) firstMoved(where string) error {
 	n, err := s.node(where)
 	if err != nil {
@@ -380,8 +379,8 @@ func (s *scenario) firstMoved(where string) error {
 	if err != nil {
 		return err
 	}
-	// A node may stop between two requests of Zoe's, and close her connection
-	// without a word: nothing was owed. It does owe M to who waits in line.
+	// A node that stops between two of Zoe's requests may just close her connection. A
+	// waiter, Yan, must get an M.
 	y, err := s.at("Yan", where)
 	if err != nil {
 		return err
@@ -396,7 +395,7 @@ func (s *scenario) firstMoved(where string) error {
 	}
 	end := s.w.Now() + suite.Stopped
 	for i := 0; s.w.Now() < end; i++ {
-		// Some requests go before the stop, so that it finds the node at work.
+		// Send some requests first, so that the node stops under load.
 		if i == 20 {
 			if err := s.do(where, "asked to stop"); err != nil {
 				return err
@@ -463,7 +462,7 @@ func (s *scenario) target(m lines.Answer) error {
 	return nil
 }
 
-// raw is a connection beside the transcript: for those who ask the whole time.
+// raw is a connection for polling, outside the transcript.
 type raw struct {
 	*rig.Conn
 }
@@ -533,7 +532,7 @@ func (p *probe) untilGranted(limit time.Duration) (time.Duration, error) {
 				d, p.last = nil, "its connection is refused, or not opened: "+err.Error()
 				continue
 			}
-			// One that holds a request must not hold the others up.
+			// A node that holds the request must not delay the scenario.
 			if p.done != nil {
 				go func(d *raw) {
 					<-p.done

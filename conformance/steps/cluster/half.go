@@ -1,10 +1,9 @@
-// Package cluster has the steps of the cluster half: it starts nodes of
-// anybody's server by a command line, breaks them and the network between
-// them, and judges what clients see.
+// Package cluster has the steps of the cluster half. It starts any
+// implementation's nodes from a command line, injects process and network faults,
+// and checks what clients see.
 //
-// half.go makes the half; template.go reads the command line; nodes.go has the
-// cluster of one scenario; clients.go what its clients do and see; polls.go
-// those who ask all nodes at all times; steps.go names the steps.
+// half.go makes the half, template.go parses the command line, and steps.go lists
+// the steps. nodes.go, clients.go and polls.go implement them.
 package cluster
 
 import (
@@ -26,7 +25,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// Options say how nodes are started, and what they can't say of themselves.
+// Options configure the cluster half.
 type Options struct {
 	Launch *Template
 	Secret string // that clients give; "" if none is asked for
@@ -39,14 +38,14 @@ type Options struct {
 	Logs string
 }
 
-// Usual values of the options.
+// The defaults of the options.
 const (
 	FailoverWithin = 2 * time.Second
 	StartWithin    = 10 * time.Second
 )
 
-// nodes is how many a cluster has: one that fails, one that takes over, and
-// one that sees both.
+// nodes is the size of a cluster: one node fails, one takes over, and one sees
+// both.
 const nodes = 3
 
 // Half judges clusters of such nodes.
@@ -61,8 +60,8 @@ func Half(o Options) suite.Half {
 	return suite.Half{
 		Name: "cluster", Title: "a cluster", FS: features.Cluster(),
 		Prepare: t.prepare, Register: t.register, Close: t.close,
-		// Each has three processes that mostly wait. Where many of them start
-		// at once, the machine makes nodes late, and the suite blames them.
+		// If too many clusters start at once, the machine delays their nodes, and
+		// scenarios fail.
 		Concurrency: 5,
 		TimeLimit:   time.Minute,
 	}
@@ -73,7 +72,7 @@ type target struct {
 	dir string // for the nodes' state
 }
 
-// clientName is the suite's in a hello, for the nodes' logs.
+// clientName is the name in the suite's hello.
 const clientName = "stile-conformance"
 
 func (t *target) close() error {
@@ -133,7 +132,7 @@ func (t *target) prepare(ctx context.Context) (found suite.Target, err error) {
 			return found, fmt.Errorf("%w\nIt was started with: %s", err, strings.Join(t.Launch.command(n, c.Addrs()), " "))
 		}
 	}
-	// Not through the relays, so that whoever calls them is a node.
+	// Bypass the relays, so that all their callers are nodes.
 	if err := t.waitServes(ctx, c); err != nil {
 		return found, err
 	}

@@ -28,11 +28,11 @@ type scenario struct {
 	conns  map[place]*conn
 	asks   map[ask]moment
 	held   map[ask]held
-	many   map[string][]held // what somebody took in one go
+	many   map[string][]held // the keys of takeMany, by client
 	probes int
 
 	mu     sync.Mutex
-	grants []rig.Grant // all that was seen, but for polls and load
+	grants []rig.Grant // all grants, except those of polls and load
 
 	polls *polls
 	load  *load
@@ -143,8 +143,8 @@ func (s *scenario) serves() error {
 	if err := s.open(); err != nil {
 		return err
 	}
-	// The first of the list first: another one that serves meanwhile would give
-	// it the role later, in the middle of the scenario.
+	// Start the nodes in order. Otherwise a failback could happen in the middle of the
+	// scenario.
 	for _, n := range s.c.Nodes() {
 		if err := s.launch(n); err != nil {
 			return err
@@ -160,7 +160,7 @@ func (s *scenario) serves() error {
 		if _, err := s.becomes(first, suite.Settled); err != nil {
 			return err
 		}
-		// Where priority means nothing, another one goes on.
+		// A cluster that ignores priority keeps another node active.
 		if err := s.find(s.t.StartWithin); err != nil {
 			return err
 		}
@@ -190,8 +190,8 @@ func (s *scenario) alive() (list []*rig.Node) {
 	return list
 }
 
-// find waits until a node grants, which is the active then. All nodes that live
-// are asked at the same time: one may hold what it is asked.
+// find waits until a node grants, and records it as active. It asks all live nodes
+// concurrently, because a node may hold requests.
 func (s *scenario) find(limit time.Duration) error {
 	type found struct {
 		id  int
@@ -263,8 +263,7 @@ func (s *scenario) follow(limit time.Duration) error {
 	return nil
 }
 
-// within waits for a node that serves, and says no if that took too long since
-// the last event.
+// within fails unless a node serves within the failover time after the last event.
 func (s *scenario) within() error {
 	return s.find(s.event.before + s.t.FailoverWithin - s.w.Now())
 }
@@ -277,8 +276,8 @@ func (s *scenario) isActive(what string) error {
 	return s.w.Expect(n.ID == s.active, what+" to be the one that serves", s.label(s.active)+" serves")
 }
 
-// becomes waits until a certain node serves, for a time. It returns "" then, and
-// else what was seen last.
+// becomes waits until n serves, and returns "". After the limit it returns the
+// last answer.
 func (s *scenario) becomes(n *rig.Node, limit time.Duration) (string, error) {
 	s.probes++
 	probe := &probe{s: s, n: n, key: fmt.Sprintf("becomes/%d", s.probes), pause: suite.ProbeEvery}
@@ -331,7 +330,7 @@ func (s *scenario) takesBack(what string) error {
 	return s.w.Expect(last == "", fmt.Sprintf("%s to serve within %v", what, suite.TakenBack), "it does not; last seen: "+last)
 }
 
-// do does something to a node.
+// do kills, stops, pauses, resumes or starts a node.
 func (s *scenario) do(what, how string) error {
 	n, err := s.node(what)
 	if err != nil {
@@ -373,7 +372,7 @@ func (s *scenario) do(what, how string) error {
 
 func (s *scenario) killAll() error {
 	s.event.before = s.w.Now()
-	// The active last, so that nobody takes over.
+	// Kill the active node last, so that no other takes over.
 	list := s.alive()
 	slices.SortStableFunc(list, func(a, b *rig.Node) int {
 		switch {
@@ -393,7 +392,7 @@ func (s *scenario) killAll() error {
 	return nil
 }
 
-// forget makes people open new connections to a node whose process is gone.
+// forget drops the connections to a dead node, so that clients reconnect.
 func (s *scenario) forget(n *rig.Node) {
 	for p := range s.conns {
 		if p.node == n.ID {

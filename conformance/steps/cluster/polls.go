@@ -17,7 +17,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// polls ask all nodes at all times for keys of their own.
+// polls continuously acquire distinct keys at all nodes.
 type polls struct {
 	s    *scenario
 	stop chan struct{}
@@ -29,7 +29,7 @@ type polls struct {
 	word   map[int]string // what a node says at present
 }
 
-// poll starts them.
+// poll starts the polls.
 func (s *scenario) poll() error {
 	if s.polls != nil {
 		return nil
@@ -117,7 +117,8 @@ func (p *polls) seen() []rig.Grant {
 	return slices.Clone(p.grants)
 }
 
-// givers are the nodes that granted what was asked after a moment, in words.
+// givers returns the nodes that granted requests sent after the given time, as ids
+// and as text.
 func (s *scenario) givers(after time.Time) (ids []int, words string) {
 	ids = rig.Givers(s.polls.seen(), after)
 	var list []string
@@ -256,7 +257,7 @@ func (s *scenario) above() error {
 	return s.w.Expect(a.Op == 'A' && a.Token > highest, fmt.Sprintf("a token above %d, the greatest that was seen before", highest), a.Text)
 }
 
-// load is clients that follow all the rules, at work.
+// load is a workload of Go clients.
 type load struct {
 	*rig.Load
 	ended bool
@@ -269,8 +270,7 @@ const (
 	loadLease   = 20 * time.Second
 )
 
-// work starts clients that take keys in turns, each for a moment. They go on
-// trying for as long as a failover may take, or a handoff.
+// work starts the load. Its clients retry for the time of patience.
 func (s *scenario) work(patience time.Duration) error {
 	var opts []client.Option
 	if s.t.Secret != "" {
@@ -312,7 +312,7 @@ func (s *scenario) noneFailed() error {
 	return nil
 }
 
-// locks judges the calls of the clients on all nodes as those of one lock.
+// locks checks that the calls of the load are linearizable.
 func (s *scenario) locks() error {
 	ops := s.stopWork()
 	switch verdict, why := history.Check(ops, 10*time.Second); verdict {
@@ -324,8 +324,8 @@ func (s *scenario) locks() error {
 	return nil
 }
 
-// count says what the death of a node has cost. That is no failure (SPEC.md
-// 12.6), so it fails nothing.
+// count records what a failover has lost, which SPEC.md 12.6 allows. It fails only
+// if the resource accepted a stale write.
 func (s *scenario) count() error {
 	ops := s.stopWork()
 	lost, failed := 0, len(rig.Failed(ops))
@@ -339,8 +339,8 @@ func (s *scenario) count() error {
 	return s.w.Expect(c.Backwards == 0, "no write to be let through with a token lower than an earlier one's", fmt.Sprintf("%d", c.Backwards))
 }
 
-// answeredAtStart asks each node that has just started, and judges that nobody
-// is left without an answer, or told too early that nobody is known.
+// answeredAtStart checks that each starting node answers in time, and doesn't
+// answer no-active too early.
 func (s *scenario) answeredAtStart() error {
 	type result struct {
 		n    *rig.Node

@@ -32,7 +32,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^nothing happens for 1 s$`, func() error { return s.w.Sleep(suite.Replicated) })
 	sc.Step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(suite.Seconds(d)) })
 
-	// Who serves.
+	// The active node.
 	sc.Step(`^a node serves within the failover time$`, s.within)
 	sc.Step(`^a node serves on the side of nodes two and three within the failover time$`, s.sideServes)
 	sc.Step(`^a node serves within the startup time$`, func() error { return s.find(s.t.StartWithin) })
@@ -88,7 +88,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^the tokens of the side promoted later are above those of node one$`, s.laterAbove)
 	sc.Step(`^the next token is above all before$`, s.above)
 
-	// The clients at work.
+	// The load.
 	sc.Step(`^no acquire of the clients has failed$`, s.noneFailed)
 	sc.Step(`^their calls are linearizable$`, s.locks)
 	sc.Step(`^the resource has accepted no stale write$`, s.count)
@@ -109,7 +109,7 @@ func (s *scenario) highest() error {
 		fmt.Sprintf("the first live node of the list to serve, which is %s", s.label(alive[0].ID)), s.label(s.active)+" serves")
 }
 
-// asksFor takes the key if it gets it.
+// asksFor tries to acquire the key, and accepts any answer.
 func (s *scenario) asksFor(who, key, where string) error {
 	c, err := s.at(who, where)
 	if err != nil {
@@ -186,7 +186,7 @@ func (s *scenario) getsNoGrant(who, key, where string) error {
 	return s.w.Expect(a.Op != 'A', fmt.Sprintf("%s not to be granted %s by a node that reaches no majority", who, key), a.Text)
 }
 
-// sentOn expects that a waiter is told where to go.
+// sentOn expects a waiter to be redirected.
 func (s *scenario) sentOn(who, key, where string) error {
 	c, err := s.at(who, where)
 	if err != nil {
@@ -202,8 +202,7 @@ func (s *scenario) sentOn(who, key, where string) error {
 	return s.target(a)
 }
 
-// limit expects that a request which a node may hold, for it does not know who
-// is active, ends at its own limit.
+// limit expects a request to time out on time, even while the node holds it.
 func (s *scenario) limit(who, key, wait, where string) error {
 	c, err := s.at(who, where)
 	if err != nil {
@@ -226,8 +225,8 @@ func (s *scenario) limit(who, key, wait, where string) error {
 	return s.w.Fail(expected, seen)
 }
 
-// grantedAtEnd judges a lease that goes on over a change of the active: it ends
-// never early, and late by no more than the time in which nobody served.
+// grantedAtEnd checks a lease across a failover: it never ends early, and is late
+// by at most the outage.
 func (s *scenario) grantedAtEnd(who, key, holder string) error {
 	before, ok := s.held[ask{holder, s.w.Key(key)}]
 	if !ok {
@@ -244,8 +243,8 @@ func (s *scenario) grantedAtEnd(who, key, holder string) error {
 		fmt.Sprintf("it was at %.3f s", a.At.Seconds()))
 }
 
-// greaterHolds releases a key by all tokens that somebody was told of, the
-// greatest last: only that one holds.
+// greaterHolds releases a key with each granted token, the greatest last. Only
+// that release may succeed.
 func (s *scenario) greaterHolds(key string) error {
 	key = s.w.Key(key)
 	greatest := uint64(0)

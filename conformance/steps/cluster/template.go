@@ -29,8 +29,8 @@ type Template struct {
 
 var placeholder = regexp.MustCompile(`\{(\w+)\}`)
 
-// ParseTemplate reads a command line. Words are parted by spaces; quotes of
-// either kind and backslashes work as in a shell, and nothing else does.
+// ParseTemplate parses a command line. Only spaces, quotes and backslashes work as
+// in a shell.
 func ParseTemplate(text string) (*Template, error) {
 	words, err := shellquote.Split(text)
 	if err != nil {

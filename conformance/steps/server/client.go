@@ -63,10 +63,9 @@ func (c *client) expect(pattern string, within time.Duration) (lines.Answer, err
 // settle gives the server time to see the end of a connection.
 func (s *scenario) settle() error { return s.w.Sleep(suite.Settle) }
 
-// read returns when the server has read what was sent on the connection: it
-// reads a connection's lines in their order, so it has answered a later one.
-// A place in line depends on nothing else (SPEC.md 6.2). A server that does
-// not answer is judged by what the scenario is about.
+// read waits until the server has read everything sent on the connection, which
+// fixes the order of the queue (SPEC.md 6.2). It sends one more line and waits for
+// its answer. A missing answer is left for later steps to judge.
 func (s *scenario) read(conn string) error {
 	c, op, line := s.conns[conn], protocol.Op('R'), "R settle 1"
 	key := s.w.Key("settle")

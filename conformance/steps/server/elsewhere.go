@@ -16,8 +16,8 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// moved asks over a connection for a key of the suite's own, and returns the
-// address if the answer is a redirect. A grant is given back.
+// moved acquires a test key, and returns the address if the answer is a redirect.
+// It releases a grant.
 func moved(nc net.Conn, in *bufio.Reader) (addr string, ok bool) {
 	a, err := acquire(nc, in)
 	return string(a.Addr), err == nil && a.Op == protocol.OpMoved
@@ -50,15 +50,14 @@ func exchange(nc net.Conn, in *bufio.Reader, line string) (a protocol.Answer, er
 	return a, nil
 }
 
-// elsewhere looks at the address that a server redirects to. If another server
-// serves there, this one does what a standby must, and its 150 redirects would
-// say nothing about it: the error sends the user to the active. Any other
-// redirect is judged, for nobody may get out of a verdict by redirecting; the
-// note says then why it was.
+// elsewhere examines the target of a redirect. If another server is active there,
+// this one is a standby, and the error names the server to certify. Otherwise the
+// run continues with a note, so that a server can't avoid a verdict by
+// redirecting.
 func (t *target) elsewhere(ctx context.Context, addr string, peer net.Addr) (note string, err error) {
 	why := t.other(ctx, addr, peer)
 	if why == "" {
-		// One that redirects now and then is wrong, and not a standby.
+		// A standby redirects every time.
 		nc, in, err := t.connect(ctx, t.Addr, true)
 		if err == nil {
 			again, ok := moved(nc, in)
@@ -72,8 +71,8 @@ func (t *target) elsewhere(ctx context.Context, addr string, peer net.Addr) (not
 	return fmt.Sprintf("the server redirects to %s, %s: so it is judged as it is", addr, why), nil
 }
 
-// other says why the address is not that of another server that serves; "" if
-// it is.
+// other returns "" if another server is active at the address, and else the
+// reason.
 func (t *target) other(ctx context.Context, addr string, peer net.Addr) (why string) {
 	there, err := addresses(ctx, addr)
 	if err != nil {
@@ -103,7 +102,7 @@ func (t *target) other(ctx context.Context, addr string, peer net.Addr) (why str
 	case a.Op == protocol.OpAcquire || a.Op == protocol.OpTimeout:
 		return ""
 	case t.Secret != "" && !withSecret && a.Op == protocol.OpError && a.Code == protocol.CodeUnauthorized:
-		return "" // it is there, and asks for the secret, too: more can't be known
+		return "" // without the secret, the suite can learn no more
 	}
 	return "which does not serve"
 }
@@ -124,7 +123,7 @@ func (t *target) connect(ctx context.Context, addr string, withSecret bool) (net
 	return nc, in, nil
 }
 
-// addresses are those that a host and port stand for.
+// addresses resolves a host and port.
 func addresses(ctx context.Context, addr string) (list []netip.AddrPort, err error) {
 	host, port, err := net.SplitHostPort(addr)
 	if err != nil {

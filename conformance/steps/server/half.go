@@ -1,6 +1,6 @@
-// Package server is the half of the conformance suite that judges one live
-// server, perhaps in use: it takes only keys of its own, with leases of 5 s at
-// most, and gives everything back.
+// Package server has the steps that judge one running server, which may be in use.
+// They acquire only their own keys, with leases of at most 5 s, and release them
+// all.
 package server
 
 import (
@@ -22,13 +22,12 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// Options say how to reach the server, and what it can't say of itself.
+// Options configure the server half.
 type Options struct {
 	Addr   string
 	Secret string      // "" if it asks for none
 	TLS    *tls.Config // nil: none
-	// Limits are those of the server that are to be tried, by their names in
-	// LimitNames.
+	// Limits are the server's limits to test, by their names in LimitNames.
 	Limits map[string]int
 }
 
@@ -57,7 +56,7 @@ func Half(o Options) suite.Half {
 
 type target struct{ Options }
 
-// clientName is the suite's in a hello, for the server's log.
+// clientName is the name in the suite's hello.
 const clientName = "stile-conformance"
 
 func (t *target) dial(ctx context.Context) (net.Conn, error) { return t.dialTo(ctx, t.Addr) }
@@ -79,8 +78,8 @@ func (t *target) hello() string {
 	return "H 1 " + clientName + " " + t.Secret
 }
 
-// prepare asks the server what it can do. One without hello has core, and is
-// judged by that unless the user knows better.
+// prepare asks the server for its profiles. A server without hello has only core,
+// unless the user names others.
 func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 	found := suite.Target{
 		Target: report.Target{Name: t.Addr},
@@ -162,17 +161,17 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	}
 	sc.Before(func(ctx context.Context, _ *godog.Scenario) (context.Context, error) {
 		if w.Scenario != nil {
-			w.Cleanup(s.giveBack) // the first one added, so the last one called
+			w.Cleanup(s.releaseAll) // the first one added, so the last one called
 		}
 		return ctx, nil
 	})
 	s.steps(sc)
 }
 
-// giveBack releases over a fresh connection whatever the transcript shows as
+// releaseAll releases over a fresh connection whatever the transcript shows as
 // granted and not released, and cancels every acquire that had a nonce. All
 // other connections are closed by now, and read to their end.
-func (s *scenario) giveBack(ctx context.Context) {
+func (s *scenario) releaseAll(ctx context.Context) {
 	var todo []string
 	held := map[string]bool{}
 	for _, e := range s.w.Transcript() {
@@ -254,8 +253,8 @@ func (s *scenario) begin(name string, nc net.Conn, withSecret bool) (*client, er
 	return c, nil
 }
 
-// openNarrow opens a connection for which this machine keeps little that was
-// not read yet: how much it keeps otherwise, it decides as it likes.
+// openNarrow opens a connection with a small receive buffer, so that a test can
+// fill it.
 func (s *scenario) openNarrow(name string) (*client, error) {
 	nc, err := s.t.dial(s.w.Context())
 	if err != nil {

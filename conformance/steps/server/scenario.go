@@ -32,8 +32,8 @@ type ask struct {
 	wait time.Duration
 }
 
-// grant is one that the suite was told of. The server's clock for its lease
-// started after earliest, and before read.
+// grant is a grant that the suite received. Its lease began between earliest and
+// read.
 type grant struct {
 	token          uint64
 	lease          time.Duration
@@ -79,7 +79,7 @@ func (s *scenario) send(conn string, requests ...string) error {
 	return nil
 }
 
-// saw remembers what an answer tells.
+// saw records a grant or a renewal.
 func (s *scenario) saw(c *client, a lines.Answer) {
 	p := place{c.Name, a.Key}
 	switch a.Op {
@@ -107,8 +107,7 @@ func (s *scenario) grantOf(conn, key string) (grant, error) {
 	return g, nil
 }
 
-// notLater fails if something that was seen at is more than the tolerance
-// after due.
+// notLater fails if at is more than the tolerance after due.
 func (s *scenario) notLater(what string, at, due, tolerance time.Duration) error {
 	return s.w.Expect(at <= due+tolerance,
 		fmt.Sprintf("%s at most %d ms after %s", what, tolerance.Milliseconds(), clock(due)),
@@ -133,7 +132,7 @@ func (s *scenario) quiet(conn string, within time.Duration) error {
 	return c.Quiet(within)
 }
 
-// probe asks for a key over a fresh connection and without standing in line.
+// probe tries to acquire a key over a new connection, without queueing.
 func (s *scenario) probe(key string) (lines.Answer, *client, error) {
 	name := "probe"
 	for n := 2; s.conns[name] != nil; n++ {

@@ -497,7 +497,7 @@ func (s *scenario) manyTimes(conn string, n int, one func(i int) (request, answe
 	return nil
 }
 
-// neverGranted asks all the time, as somebody who wants to push in would.
+// neverGranted keeps trying to jump the queue.
 func (s *scenario) neverGranted(conn, key, d string) error {
 	asked := 0
 	// It waits for no answer in between, or it would miss the moment in which a
@@ -518,8 +518,8 @@ func (s *scenario) neverGranted(conn, key, d string) error {
 	return nil
 }
 
-// overAtTheirEnds asks for a release a moment after the end of a lease, which
-// is soon enough to meet a server that looks at its leases now and then only.
+// overAtTheirEnds releases each key just after its lease has ended. This catches a
+// server that checks leases only periodically.
 func (s *scenario) overAtTheirEnds(n int, d, conn string, after int) error {
 	for i := range n {
 		key := fmt.Sprintf("door%d", i)
@@ -636,8 +636,8 @@ func (s *scenario) closed(conn string) (how lines.Closed, err error) {
 	return how, c.wrong(conn+" to be closed by the server", err)
 }
 
-// closedPolitely is about what the client's system was told: one that resets
-// may have lost the line before it, on another system than this.
+// closedPolitely fails on a reset, which can discard the last line on some
+// systems.
 func (s *scenario) closedPolitely(conn string) error {
 	how, err := s.closed(conn)
 	if err != nil {
@@ -722,8 +722,8 @@ func (s *scenario) greater(conn, key, conn2, key2 string) error {
 	return s.w.Expect(a.token > b.token, fmt.Sprintf("a token greater than %d, which was granted before", b.token), strconv.FormatUint(a.token, 10))
 }
 
-// manyTokens takes keys in turn over several connections, one grant after the
-// other, and gives each back: every token is greater than the one before.
+// manyTokens acquires and releases keys one after the other over several
+// connections, and checks that the tokens rise.
 func (s *scenario) manyTokens(n, conns, keys int) error {
 	last := uint64(0)
 	for i := range n {

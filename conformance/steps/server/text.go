@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// Lines in feature files are as in SPEC.md, with a few signs in them:
+// Lines in feature files are as in SPEC.md, with these placeholders:
 //
 //	door         keys stand without the prefix that keeps them apart
 //	{Ann:door}   the token of the newest grant of door to Ann
@@ -25,7 +25,7 @@ var (
 // line makes the bytes of a request line.
 func (s *scenario) line(text string) (string, error) { return s.expand(text, 1) }
 
-// expand fills in the signs; field is which of the fields is the key.
+// expand replaces the placeholders. field is the index of the key.
 func (s *scenario) expand(text string, field int) (string, error) {
 	f := strings.Split(text, " ")
 	if len(f) > field && isOp(f[0]) && isOp(f[field-1]) && f[field] != "" && f[field] != "?" && !strings.HasPrefix(f[field], "{key:") {
@@ -62,8 +62,7 @@ func (s *scenario) expand(text string, field int) (string, error) {
 	}), bad
 }
 
-// isOp reports whether a key stands behind the field: the words of P and the
-// version of H are no keys.
+// isOp reports whether a key follows the field. P and H have no key.
 func isOp(field string) bool {
 	return len(field) == 1 && field[0] >= 'A' && field[0] <= 'Z' && field != "P" && field != "H"
 }

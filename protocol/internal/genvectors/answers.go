@@ -4,7 +4,7 @@ type answer struct {
 	Name    string `json:"name"`
 	Section string `json:"section"`
 	raw
-	// Answer is missing for a line that is no answer.
+	// Answer is missing for a malformed line.
 	Answer *answerFields `json:"answer,omitempty"`
 }
 
@@ -30,7 +30,7 @@ type answerFields struct {
 	Shortest *raw `json:"shortest,omitempty"`
 }
 
-// addresses are well-formed; 261 bytes are the most.
+// goodAddrs are well-formed, with up to 261 bytes.
 var goodAddrs = []struct{ name, s string }{
 	{"v4", "127.0.0.1:5625"},
 	{"name", "node-1.example.com:5625"},

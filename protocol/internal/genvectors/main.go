@@ -100,8 +100,7 @@ func readable(s string) string {
 	return b.String()
 }
 
-// text is a pair of JSON fields, of which one is set: the plain one for
-// UTF-8, the other for what is not.
+// text returns two JSON fields, and sets the first for UTF-8, else the second.
 func text(s string) (plain, inHex *string) {
 	if utf8.ValidString(s) {
 		return &s, nil

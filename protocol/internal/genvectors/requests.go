@@ -72,7 +72,7 @@ var oddKeys = []struct{ name, key string }{
 	{"255-bytes-of-two-byte-runes-and-one", times("é", 127) + "k"},
 }
 
-// badKeys are what stands after "op SP".
+// badKeys are invalid after "op SP".
 var badKeys = []struct{ name, key string }{
 	{"empty", ""},
 	{"two-spaces", " door"},
@@ -403,7 +403,7 @@ func requests() []request {
 	l.stranger("1025-byte-line", "2.2", "P "+times("k", 1022)+"\n")
 	l.stranger("1025-byte-line-cr", "2.2", "P "+times("k", 1021)+"\r\n")
 
-	// A line of the greatest length is a line.
+	// A line may have the maximum length.
 	l.badKey("key-1021-bytes-longest-line", "P "+times("k", 1021))
 	l.bad("extra-field-longest-line", "2.2", "P word "+times("x", 1016), "word", "bad-request")
 

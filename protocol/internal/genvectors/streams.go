@@ -6,7 +6,7 @@ type stream struct {
 	raw
 	// Lines are what is cut from the stream, without LF.
 	Lines []raw `json:"lines"`
-	// Pending is the number of bytes at the end that are no line.
+	// Pending is the number of bytes after the last LF.
 	Pending int `json:"pending"`
 	// TooLong: after the lines, 1,024 bytes without LF were met.
 	TooLong bool `json:"too_long"`

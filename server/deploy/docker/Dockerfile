@@ -16,17 +16,18 @@ LABEL org.opencontainers.image.source=https://github.com/stile-lock/stile \
       org.opencontainers.image.licenses=MIT
 COPY --from=build /src/LICENSE /LICENSE
 COPY --from=build /src/bin/stiled /stiled
-# "The system's authorities", which --tls-ca trusts unless it is given.
+# The node trusts these authorities unless --tls-ca is given.
 COPY --from=build /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/ca-certificates.crt
 COPY --from=build --chown=65532:65532 --chmod=0700 /state /var/lib/stile
 USER 65532:65532
-# Without one, Docker takes a container for stopped that is sent SIGHUP.
+# Without this, Docker treats a container that gets SIGHUP as stopped.
 STOPSIGNAL SIGTERM
 VOLUME /var/lib/stile
 EXPOSE 5625 5626
 ENV STILE_STATE_DIR=/var/lib/stile
-# Whether the process answers, no more: a node that waits for others, or copies the
-# table, must not be restarted for it. The check knows an --admin other than the
-# default from STILE_ADMIN only; without one: docker run --no-healthcheck.
+# Check only that the process answers: a node that waits for peers or copies the
+# table must not be restarted. Set a different admin address with STILE_ADMIN,
+# which the check reads too. Without an admin port, use docker run
+# --no-healthcheck.
 HEALTHCHECK --interval=10s --timeout=5s CMD ["/stiled", "--check", "healthz"]
 ENTRYPOINT ["/stiled"]

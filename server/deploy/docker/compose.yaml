@@ -23,7 +23,7 @@ name: stile
 
 x-node: &node
   image: ${STILE_IMAGE:-ghcr.io/stile-lock/stile:latest} # releases insert their version here
-  restart: always # with unless-stopped, Docker takes a container for stopped by hand after a SIGHUP
+  restart: always # with unless-stopped, a SIGHUP would count as a manual stop
   stop_grace_period: 15s # more than --stop-timeout
   read_only: true
   cap_drop: [ALL]

@@ -57,8 +57,8 @@ spec:
   selector:
     matchLabels: *labels
 ---
-# The admin server asks for a secret, but for the probes. Yet only pods of this
-# namespace reach it, for monitoring; all pods reach the port of clients.
+# All pods reach the client port. Only pods of this namespace reach the admin
+# port, which also needs a secret, except for the probes.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
@@ -86,7 +86,8 @@ metadata:
 spec:
   serviceName: stile
   replicas: 3
-  # At a start of all, each waits to hear of the others: see --startup-timeout.
+  # Start all pods together, because each waits for its peers: see
+  # --startup-timeout.
   podManagementPolicy: Parallel
   # Longer than the failback, so that the role has moved before the next pod stops.
   minReadySeconds: 5

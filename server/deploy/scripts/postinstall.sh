@@ -1,18 +1,18 @@
 #!/bin/sh
-# After an install or an upgrade, of the deb and of the rpm.
+# Runs after the deb or the rpm is installed or upgraded.
 #
-# The service is neither enabled nor restarted here: a restart of a node that is
-# alone frees its locks, and the nodes of a cluster are upgraded one at a time.
-# An install must not fail for want of what is not essential: it says so instead.
+# It doesn't enable or restart the service: a restart frees the locks of a single
+# node, and a cluster is upgraded one node at a time. Minor problems only print a
+# warning.
 set -e
-root="$DPKG_ROOT" # of dpkg --root; the service manager that runs is not that root's
+root="$DPKG_ROOT" # set by dpkg --root; the running systemd doesn't manage that root
 
 if command -v systemd-sysusers >/dev/null; then
 	systemd-sysusers ${root:+--root="$root"} stile.conf || true
 elif [ -z "$root" ] && ! getent passwd stile >/dev/null; then
 	useradd --system --user-group --home-dir /var/lib/stile --no-create-home --shell /usr/sbin/nologin stile || true
 fi
-# By number: the names of another root mean nothing here.
+# Use the numeric id, because names may differ in another root.
 group=$(sed -n 's/^stile:[^:]*:\([0-9]*\):.*/\1/p' "$root/etc/group" 2>/dev/null || true)
 if [ -n "$group" ]; then
 	chgrp "$group" "$root/etc/stile/secrets"

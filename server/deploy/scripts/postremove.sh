@@ -1,7 +1,7 @@
 #!/bin/sh
-# After a removal. /var/lib/stile stays, also in a purge: the epoch in it keeps
-# the tokens of a later install above those that were given out. So does the user
-# whose it is. Secrets are settings: a purge, which only dpkg knows, removes them.
+# Runs after a removal. /var/lib/stile and its owner stay, even in a purge,
+# because the epoch keeps the tokens of a later install rising. dpkg's purge
+# removes the secrets.
 set -e
 if [ -z "$DPKG_ROOT" ] && [ -d /run/systemd/system ]; then
 	systemctl daemon-reload || true

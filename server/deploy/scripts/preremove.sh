@@ -1,7 +1,6 @@
 #!/bin/sh
-# Before a removal. dpkg says "remove", rpm how many versions stay: 0. An
-# upgrade says something else, and leaves the service alone. A service manager
-# that is in trouble does not keep the package installed.
+# Runs before a removal, for which dpkg passes "remove" and rpm 0. An upgrade
+# leaves the service alone. A failure of systemd doesn't prevent the removal.
 set -e
 case "$1" in
 remove | 0)

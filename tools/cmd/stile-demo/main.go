@@ -1,5 +1,5 @@
-// Stile-demo shows in half a minute what Stile does: turns, fencing tokens, a
-// lease taken back from a holder that was killed, and a stale write refused.
+// Stile-demo shows what Stile does: a fair queue, fencing tokens, the expiry of a
+// dead holder's lease, a refused stale write, and a failover.
 package main
 
 import (
@@ -151,7 +151,7 @@ func turns(ctx context.Context, addrs string) error {
 	}
 }
 
-// death kills a holder and waits for the lease to give the key back.
+// death kills a holder and waits for its lease to expire.
 func death(ctx context.Context, c *client.Client, addrs string) error {
 	say("3. A holder dies", "Another process takes the key \"report\" with a lease of 3 s, and is killed (kill -9).",
 		"The server waits until the lease ends, and grants the key to the next client.")

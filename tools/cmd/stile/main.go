@@ -1,6 +1,5 @@
-// Stile is the command line of Stile, the lock server: it runs commands under
-// a lock, takes and gives back locks for scripts, and shows and operates a
-// cluster.
+// Stile is the command line of the Stile lock server. It runs commands under a
+// lock, acquires and releases locks for scripts, and inspects a cluster.
 package main
 
 import (

@@ -2,8 +2,8 @@ package servers
 
 import "syscall"
 
-// Child puts a child into a group of its own, so that a Ctrl+C is for us
-// alone, and has the kernel send it the signal when we end, however we do.
+// Child gives a child its own process group, which Ctrl+C doesn't reach. The child
+// gets the signal when this process dies.
 func Child(sig syscall.Signal) *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: sig}
 }

@@ -4,6 +4,5 @@ package servers
 
 import "syscall"
 
-// Child puts a child into a group of its own, so that a Ctrl+C is for us
-// alone.
+// Child gives a child its own process group, which Ctrl+C doesn't reach.
 func Child(syscall.Signal) *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }

@@ -1,6 +1,5 @@
-// Package servers starts a PostgreSQL, a MariaDB or a Redis for tests and demonstrations:
-// the programs that the system has, each on a port of the loopback and with a
-// data directory of its own, which go when it is closed.
+// Package servers starts the system's PostgreSQL, MariaDB or Redis for tests, on a
+// loopback port and with a temporary data directory.
 package servers
 
 import (
@@ -33,7 +32,7 @@ func (e *MissingError) Error() string {
 	return fmt.Sprintf("%s is not installed: on Debian or Ubuntu, `apt-get install %s`", e.Program, e.Package)
 }
 
-// Server is one that runs.
+// Server is a running server.
 type Server struct {
 	Addr string // host:port
 
@@ -47,8 +46,8 @@ type Server struct {
 	log bytes.Buffer
 }
 
-// Postgres starts a PostgreSQL with the superuser postgres, who needs no
-// password. It does not care for what a crash of the machine would do.
+// Postgres starts PostgreSQL without durability. The superuser postgres needs no
+// password.
 func Postgres() (*Server, error) {
 	initdb, err := find("initdb", "/usr/lib/postgresql/*/bin", "/usr/pgsql-*/bin", "/opt/homebrew/opt/postgresql*/bin")
 	if err != nil {
@@ -81,8 +80,7 @@ func Postgres() (*Server, error) {
 // URL is where the database called postgres is, for pgx and lib/pq.
 func (s *Server) URL() string { return "postgres://postgres@" + s.Addr + "/postgres?sslmode=disable" }
 
-// MariaDB starts a MariaDB that lets everybody in. It does not care for what a
-// crash of the machine would do.
+// MariaDB starts MariaDB without durability or authentication.
 func MariaDB() (*Server, error) {
 	program, err := find("mariadbd", "/usr/sbin", "/usr/libexec", "/opt/homebrew/opt/mariadb/bin")
 	if err != nil {
@@ -117,7 +115,7 @@ func MariaDB() (*Server, error) {
 // Redis starts a Redis that writes nothing to its disk.
 func Redis() (*Server, error) { return startRedis() }
 
-// RedisCluster starts a Redis that is a cluster for itself, with all slots.
+// RedisCluster starts a Redis Cluster of one node.
 func RedisCluster() (*Server, error) {
 	bus, err := ports.Addr("127.0.0.1")
 	if err != nil {
@@ -137,8 +135,7 @@ func RedisCluster() (*Server, error) {
 	return s, nil
 }
 
-// ownAllSlots gives the node of a cluster all there is, and waits until it
-// serves them.
+// ownAllSlots assigns all slots to the node, and waits until it serves them.
 func (s *Server) ownAllSlots() error {
 	conn, err := net.DialTimeout("tcp", s.Addr, patience)
 	if err != nil {
@@ -190,8 +187,8 @@ func BuildStiled(dir string) (string, error) {
 	return path, nil
 }
 
-// find finds a program in the path, or in one of the directories, of which the
-// last in the order of the alphabet comes first.
+// find looks for a program in PATH, then in the directories, in reverse
+// alphabetical order.
 func find(program string, dirs ...string) (string, error) {
 	if path, err := exec.LookPath(program); err == nil {
 		return path, nil
@@ -218,8 +215,8 @@ func prepare(name string, end os.Signal) (*Server, error) {
 	return &Server{Addr: addr, dir: dir, end: end, done: make(chan struct{})}, nil
 }
 
-// owner makes the directory that of a user if we are root, as which databases
-// refuse to run. nil: we are not.
+// owner gives the directory to the named user, because databases refuse to run as
+// root. It returns nil if this process is not root.
 func (s *Server) owner(name string) (*syscall.Credential, error) {
 	if os.Getuid() != 0 {
 		return nil, nil
@@ -329,9 +326,8 @@ type TB interface {
 	Fatal(args ...any)
 }
 
-// Need looks at the error of a start. If the program is not installed the test
-// fails where CI is set to true, and is skipped elsewhere, which standard
-// error is told, too. Any other error fails the test.
+// Need checks the error of a start. A missing program skips the test with a note
+// on stderr, or fails it if CI=true. Any other error fails the test.
 func Need(t TB, err error) {
 	t.Helper()
 	var missing *MissingError

@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// shipped are the documents of a package: where each is in the repository, and
-// where it is beside the others in a package.
+// shipped maps the path of each document in the repository to its path in a
+// package.
 var shipped = map[string]string{
 	"server/deploy/README-package.md":      "README.md",
 	"CHANGELOG.md":                         "CHANGELOG.md",
@@ -23,7 +23,7 @@ var shipped = map[string]string{
 	"server/deploy/prometheus/alerts.yaml": "deploy/prometheus/alerts.yaml",
 }
 
-// repository is where its files are read, at a tag or a commit.
+// repository is the base URL for links to files that a package lacks.
 const repository = "https://github.com/stile-lock/stile/blob/"
 
 // documents are the texts of all that is shipped, by their names in a package.
@@ -46,11 +46,11 @@ func documents(root, version, ref string) (map[string]string, error) {
 	return texts, nil
 }
 
-// link is one of Markdown: `](target)`. Our documents have no other form.
+// link matches a Markdown link, `](target)`. The documents use no other form.
 var link = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 
-// relink has the links of a document lead to what is beside it in a package, or
-// else to the repository. One to a file that is nowhere is an error.
+// relink points a document's links to files of the package, or else to the
+// repository. A broken link is an error.
 func relink(root, from, text, ref string) (string, error) {
 	var failed error
 	text = link.ReplaceAllStringFunc(text, func(found string) string {

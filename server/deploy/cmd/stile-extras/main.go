@@ -1,11 +1,9 @@
-// Command stile-extras writes what a package has beside the programs and what the
-// programs can't write themselves: documents, into doc/ of a directory, and the man
-// page and the completions of stiled, into man/ and completions/.
+// Command stile-extras writes the documents of a package into doc/, and the man
+// page and completions of stiled into man/ and completions/.
 //
 //	stile-extras -out DIR -version V -ref REF [-root DIR]
 //
-// What the documents link to and no package has, they link to on GitHub at REF, a
-// tag or a commit.
+// Links to files outside the package point to GitHub at REF, a tag or a commit.
 package main
 
 import (

@@ -29,14 +29,13 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
-// Exit statuses of all commands. Those of `stile lock` are few of the many
-// that commands use themselves: 1 and 2 are left to them, 124 means what it
-// does of timeout(1), 126 and 127 mean what they mean in a shell.
+// The exit statuses. They avoid the low numbers that commands under `stile lock`
+// use themselves. 124 is as in timeout(1); 126 and 127 are as in a shell.
 const (
 	ExitOK          = 0
 	ExitUnwell      = 1   // status: something is wrong with the cluster
 	ExitUncertain   = 1   // break: done, but the standbys do not know yet
-	ExitNotObtained = 121 // somebody else has the key
+	ExitNotObtained = 121 // another client holds the key
 	ExitNoServer    = 122 // no server answered, or none serves
 	ExitLost        = 123 // the lock is not held (any more)
 	ExitTimeUp      = 124 // lock: the command was ended by --max-hold
@@ -45,7 +44,7 @@ const (
 	ExitNotFound    = 127 // the command was not found
 )
 
-// Streams are the standard ones of the process.
+// Streams are the standard streams of the process.
 type Streams struct {
 	In       *os.File
 	Out, Err io.Writer
@@ -91,14 +90,14 @@ type Globals struct {
 	Version kong.VersionFlag `help:"Print the version and exit."`
 }
 
-// app is what commands work with.
+// app holds the state that all commands share.
 type app struct {
 	Globals
 	Streams
 	line  []string // the command line
 	ctx   context.Context
 	model *kong.Application
-	exit  func(int) // at once
+	exit  func(int) // exits at once
 
 	warnedOf sync.Map // names of files
 }
@@ -108,9 +107,9 @@ type exitError struct {
 	status int
 	err    error
 
-	// The process ends by SIGINT, where it can: it, or its command, got one.
+	// interrupted makes the process end by SIGINT, because it or its command got one.
 	interrupted bool
-	ofTerminal  bool // so did all of the terminal's job
+	ofTerminal  bool // signal the terminal's whole job
 }
 
 func (e *exitError) Error() string { return fmt.Sprint(e.err) }
@@ -140,8 +139,8 @@ func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
 	}, opts...)...)
 }
 
-// asGiven takes a text byte by byte: keys, files and the arguments of commands
-// need not be UTF-8. The mapper of kong turns what is none into U+FFFD.
+// asGiven keeps the bytes of an argument, which need not be UTF-8. Kong's own
+// mapper replaces invalid ones with U+FFFD.
 func asGiven(ctx *kong.DecodeContext, target reflect.Value) error {
 	t, err := ctx.Scan.PopValue("string")
 	if err == nil {
@@ -150,9 +149,9 @@ func asGiven(ctx *kong.DecodeContext, target reflect.Value) error {
 	return err
 }
 
-// duration takes a duration, and says how one is written.
+// duration parses a duration, with errors that explain the format.
 func duration(ctx *kong.DecodeContext, target reflect.Value) error {
-	// The parser would take it for a flag.
+	// The parser would take a negative duration for a flag.
 	if next := ctx.Scan.Peek(); next.InferredType().IsAny(kong.FlagToken, kong.ShortFlagToken) {
 		text := fmt.Sprint(next.Value)
 		if _, err := time.ParseDuration(text); err == nil {
@@ -206,7 +205,7 @@ func Run(args []string, s Streams) int {
 	return status
 }
 
-// run does what the command line says. It has told the user of the error.
+// run executes the command line. It has already printed the error that it returns.
 func run(args []string, s Streams) (status int, err error) {
 	var c CLI
 	done := -1
@@ -218,13 +217,12 @@ func run(args []string, s Streams) (status int, err error) {
 	if done >= 0 {
 		return done, nil // help or version was printed
 	}
-	// These print what has nothing to do with any setting, for shells that
-	// start and for packages.
+	// man and completion use no settings, and must work in any shell's startup file.
 	if err == nil && command.Command() != "man" && !strings.HasPrefix(command.Command(), "completion") {
 		err = cmp.Or(checkEnviron(parser.Model, os.Environ()), checkBlank(command.Flags()))
 	}
 	if out, ok := s.Out.(*output); ok && out.err != nil {
-		return ExitFailure, nil // Run tells
+		return ExitFailure, nil // Run prints the error
 	}
 	if err != nil {
 		fmt.Fprintf(s.Err, "stile: %v\n", err)
@@ -248,7 +246,7 @@ func run(args []string, s Streams) (status int, err error) {
 	return status, err
 }
 
-// warn tells the user something that is no failure.
+// warn prints a warning.
 func (a *app) warn(format string, args ...any) {
 	fmt.Fprintf(a.Err, "stile: %s\n", fmt.Sprintf(format, args...))
 }
@@ -293,17 +291,15 @@ const waitsHint = "`stile status` shows what the nodes are waiting for"
 
 const secretHint = "The servers ask for a secret: give the right one with --secret-file or STILE_SECRET_FILE."
 
-// worded is the text of an error with another reason than its own, for what
-// the client's words leave open.
+// worded returns the text of a client error, with a more specific reason.
 func worded(e *client.Error, reason string) string {
 	other := *e
 	other.Err, other.Outcome = errors.New(reason), client.DidNotHappen
 	return strings.TrimPrefix(other.Error(), "stile: ")
 }
 
-// noServer tells apart why there was none. One that refuses this client, or
-// that this client refuses, is there: to wait for it changes nothing, so the
-// status is that of wrong settings.
+// noServer explains why no server was available. A refused secret or certificate
+// gives ExitFailure, because a retry would not help.
 func noServer(text string, e *client.Error) (int, string) {
 	for _, a := range e.Addrs {
 		var refused *client.ServerError
@@ -313,7 +309,7 @@ func noServer(text string, e *client.Error) (int, string) {
 		switch {
 		case errors.As(a.Err, &refused) && refused.Code == protocol.CodeUnauthorized:
 			return ExitFailure, text + "\n" + secretHint
-		case errors.As(a.Err, &refused) && refused.Code == protocol.CodeBadRequest: // and a hello is none
+		case errors.As(a.Err, &refused) && refused.Code == protocol.CodeBadRequest: // a TLS server's answer to clear text
 			return ExitFailure, text + "\nIf the servers use TLS, give --tls or --tls-ca."
 		case errors.As(a.Err, &certificate):
 			return ExitFailure, text + "\n" + certificateHint(certificate, "the servers' certificates", "--addrs")
@@ -329,13 +325,12 @@ func noServer(text string, e *client.Error) (int, string) {
 	return ExitNoServer, text + "\nIs a node running (stiled), and are --addrs or STILE_ADDRS right? If it uses TLS, give --tls or --tls-ca."
 }
 
-// isThere reports whether a server takes this client, and so has only not served
-// it. One that is "connected, but" silent has not said so.
+// isThere reports whether a server has accepted this client. A silent one hasn't.
 func isThere(a client.AddrError) bool {
 	return a.Reason == "connected" || a.Reason == "connected; redirects" || strings.HasPrefix(a.Reason, "answered ")
 }
 
-// certificateHint says what to do about a certificate that is not taken.
+// certificateHint says what to do about a rejected certificate.
 func certificateHint(e *tls.CertificateVerificationError, whose, flag string) string {
 	var invalid x509.CertificateInvalidError
 	if errors.As(e, &invalid) && invalid.Reason == x509.Expired && invalid.Cert != nil {
@@ -415,7 +410,7 @@ func defaultName() string {
 	return "stile@" + host + pid
 }
 
-// The linker sets these in what is not built as a module by go install.
+// The linker sets these, except in builds by go install.
 var release, commit string
 
 func version() string {

@@ -10,9 +10,8 @@ import (
 )
 
 // isClosed reports whether the program was started with this file closed. Go's
-// runtime has opened /dev/null in its place then, for reading and writing; a
-// shell's >/dev/null is for writing only. Programs that start others may open it
-// for both, too: nobody reads what is written there either way.
+// runtime then opens /dev/null for reading and writing, while a shell's >/dev/null
+// is write-only. If a parent opened it for both, the output is lost just the same.
 func isClosed(f *os.File) bool {
 	is, err1 := f.Stat()
 	null, err2 := os.Stat(os.DevNull)

@@ -12,8 +12,8 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
-// OfServers are the variables of stiled that one environment may have for
-// both programs.
+// OfServers lists the variables of stiled, which may share an environment with
+// stile.
 var OfServers = []string{
 	"STILE_CONFIG", "STILE_LISTEN", "STILE_ADVERTISE", "STILE_ADMIN", "STILE_STATE_DIR",
 	"STILE_DEFAULT_LEASE", "STILE_MAX_LEASE", "STILE_REATTACH_GRACE", "STILE_STOP_TIMEOUT", "STILE_HELLO_TIMEOUT", "STILE_IDLE_TIMEOUT",
@@ -24,14 +24,14 @@ var OfServers = []string{
 	"STILE_LOG_LEVEL", "STILE_LOG_FORMAT",
 }
 
-// ofKubernetes matches what a cluster sets in every pod beside a service with
-// the name stile.
+// ofKubernetes matches the variables that Kubernetes sets for a service named
+// stile.
 var ofKubernetes = regexp.MustCompile(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
-// checkEnviron refuses STILE_… variables that set nothing: with a typo in one
-// a command would ask other servers than those that are meant.
+// checkEnviron refuses unknown STILE_… variables, because a typo could send a
+// command to the wrong servers.
 func checkEnviron(app *kong.Application, environ []string) error {
-	mine := []string{"STILE_KEY", "STILE_TOKEN"} // of lock, for its command
+	mine := []string{"STILE_KEY", "STILE_TOKEN"} // stile lock sets these for its command
 	for _, n := range append([]*kong.Node{app.Node}, app.Children...) {
 		for _, f := range n.Flags {
 			mine = append(mine, f.Envs...)

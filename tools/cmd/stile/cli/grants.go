@@ -19,13 +19,13 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
-// waiting is how lock and acquire wait.
+// waiting has the flags for the wait.
 type waiting struct {
 	Wait   *time.Duration `short:"w" placeholder:"DURATION" help:"Wait at most this long, like 10s. Default: no limit."`
 	NoWait bool           `short:"n" help:"Don't wait: acquire KEY at once, or fail."`
 }
 
-// sharing is whom they let hold the key at the same time.
+// sharing has the flags for shared locks.
 type sharing struct {
 	Share  *int `placeholder:"N" help:"Let up to N clients hold KEY at the same time, as a semaphore. All clients should give the same N."`
 	Shared bool `help:"Hold KEY as a reader, together with other readers. A client without --shared is a writer."`
@@ -51,12 +51,12 @@ func (s *sharing) option() client.AcquireOption {
 	return client.Share(1)
 }
 
-// leasing is the lease that they ask for.
+// leasing has the flag for the lease.
 type leasing struct {
 	Lease time.Duration `short:"l" default:"30s" help:"The lease (${default}): when its holder dies, KEY is free this long after the last renewal."`
 }
 
-// check refuses what can be read in two ways.
+// check refuses ambiguous flags.
 func (w *waiting) check() error {
 	switch {
 	case w.Wait == nil:
@@ -70,7 +70,7 @@ func (w *waiting) check() error {
 	return nil
 }
 
-// limit is the wait as the client takes it: 0 is none.
+// limit returns the wait for the client; 0 means no limit.
 func (w *waiting) limit() time.Duration {
 	if w.Wait == nil {
 		return 0
@@ -85,20 +85,18 @@ func checkLease(d time.Duration) error {
 	return nil
 }
 
-// releaseWithinLease releases a lock. After the end of its lease there is nothing left
-// to give back, so it is tried no longer than that; the error is then
-// context.DeadlineExceeded.
+// releaseWithinLease tries to release a lock until its lease ends. After that it
+// returns context.DeadlineExceeded.
 func releaseWithinLease(ctx context.Context, lock *client.Lock) error {
 	ctx, cancel := context.WithDeadline(ctx, lock.Expires())
 	defer cancel()
 	return lock.Release(ctx)
 }
 
-// hintAfter is when somebody at a terminal is told what to look at: the key may
-// be taken, or no server be there.
+// hintAfter is how long an acquire waits before it prints a hint on a terminal.
 const hintAfter = 3 * time.Second
 
-// acquire takes the key, or tells in an error why not. A signal ends it.
+// acquire acquires the key. A signal cancels it.
 func (a *app) acquire(c *client.Client, key string, w waiting, share client.AcquireOption, lease time.Duration, signals <-chan os.Signal) (*client.Lock, error) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	defer cancel()
@@ -147,14 +145,13 @@ func (a *app) acquire(c *client.Client, key string, w waiting, share client.Acqu
 	return lock, err
 }
 
-// grant is what acquire and keep print. A token can be greater than what
-// programs keep exactly that read every number as a double, so it is there as
-// text, too.
+// grant is the JSON output of acquire and keep. The token also appears as text,
+// for parsers that round large numbers.
 type grant struct {
 	Key       string    `json:"key"`
 	Token     uint64    `json:"token"`
 	TokenText string    `json:"token_text"`
-	Lease     float64   `json:"lease_s"` // what is left of it
+	Lease     float64   `json:"lease_s"` // the remaining lease
 	Expires   time.Time `json:"expires"`
 }
 
@@ -189,7 +186,7 @@ func (k *acquireCommand) Run(a *app) error {
 	if err := cmp.Or(k.waiting.check(), k.sharing.check(), checkLease(k.Lease)); err != nil {
 		return err
 	}
-	// Before the wait: the token would be lost, and the key held by nobody.
+	// Check before the wait: without its token, the lock could not be released.
 	if f := fileOf(a.Out); f != nil && isClosed(f) {
 		return failed(ExitFailure, "standard output is closed, so the token would be lost: nothing was acquired. If you don't need the token, use >/dev/null")
 	}
@@ -220,7 +217,7 @@ func (k *acquireCommand) Run(a *app) error {
 	return nil
 }
 
-// named is a grant as keep and release are told of it.
+// named identifies a grant on the command line.
 type named struct {
 	Key   string `arg:"" help:"The key."`
 	Token uint64 `type:"token" short:"t" required:"" env:"STILE_TOKEN" placeholder:"N" help:"The token, as acquire printed it."`
@@ -246,7 +243,7 @@ func (k *keepCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	// It stays with whoever has the token: this only makes its lease longer.
+	// The lock is not released here: keep only renews it.
 	lock, err := c.Adopt(a.ctx, k.Key, k.Token, k.Lease)
 	if err != nil {
 		return err
@@ -299,8 +296,8 @@ func (a *app) json(v any) error {
 	return err
 }
 
-// plain escapes what is left of control characters in JSON, U+0080 to U+009F:
-// a terminal may do what they say.
+// plain escapes the control characters U+0080 to U+009F, which JSON allows and
+// terminals may execute.
 func plain(text []byte) (out []byte) {
 	for i, r := range string(text) {
 		if r >= 0x80 && r < 0xa0 {

@@ -20,7 +20,7 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
-// running is what lock, lead and once run a command with.
+// running has the arguments that lock, lead and once share.
 type running struct {
 	Key     string   `arg:"" help:"The key: 1 to 255 bytes without spaces."`
 	Command []string `arg:"" optional:"" passthrough:"partial" help:"The command and its arguments, after --."`
@@ -92,7 +92,7 @@ func checkStatus(flag string, is int) error {
 	return nil
 }
 
-// check finds the command. name is that of the command of stile.
+// check validates the flags and finds the command. name is lock, lead or once.
 func (k *running) check(name string, line []string) (command job.Command, err error) {
 	if !job.Supported {
 		return command, failed(ExitFailure, "%s needs a Unix system: use acquire, keep and release here", name)
@@ -119,7 +119,7 @@ func (k *running) check(name string, line []string) (command job.Command, err er
 		}
 		shell := os.Getenv("SHELL")
 		switch filepath.Base(shell) {
-		case ".", "nologin", "false": // none, or that of an account for a service
+		case ".", "nologin", "false": // unset, or a service account's
 			shell = "/bin/sh"
 		}
 		args = []string{shell, "-c", k.Shell}
@@ -128,7 +128,7 @@ func (k *running) check(name string, line []string) (command job.Command, err er
 		return command, failed(ExitFailure, "no command: stile %s %s -- COMMAND…; `stile acquire` takes a lock without one", name, k.Key)
 	}
 	command.Args = args
-	// Before the wait: nobody should stand in line for a mistyped command.
+	// Check before the wait, so that a mistyped command fails at once.
 	command.Path, err = exec.LookPath(args[0])
 	if err != nil {
 		return command, cannotRun(err)
@@ -147,10 +147,10 @@ func (k *running) keyIsMissing(line []string) bool {
 	return at >= 0 && at < len(before)-1
 }
 
-// run runs the command with a lock that somebody renews, for maxHold at most if
-// that is not 0.
+// run runs the command for at most maxHold; 0 means no limit. The caller renews
+// the lock.
 func (k *running) run(a *app, command job.Command, lock *client.Lock, maxHold time.Duration, signals chan os.Signal) (job.Outcome, error) {
-	// Of another lock around this one.
+	// An enclosing stile lock may have set these.
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
 		return strings.HasPrefix(kv, "STILE_KEY=") || strings.HasPrefix(kv, "STILE_TOKEN=")
 	})
@@ -166,13 +166,12 @@ func (k *running) run(a *app, command job.Command, lock *client.Lock, maxHold ti
 	})
 }
 
-// catchSignals has the signals that end a process delivered. To the very end: one
-// that comes when the command has ended must not take the place of its status.
+// catchSignals catches the terminating signals until the process exits, so that a
+// late one can't replace the command's status.
 func catchSignals() chan os.Signal {
 	signals := make(chan os.Signal, 32)
 	job.Catch(signals)
-	// Whoever reads our messages may be gone; the command must not be left
-	// alone for that.
+	// A closed stderr must not kill stile and leave the command unsupervised.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
 	return signals
 }
@@ -240,8 +239,8 @@ func (k *lockCommand) Run(a *app) error {
 	return nil
 }
 
-// sayWhyNotRenewed tells what became of each server while a lease was not
-// renewed. A keep that is given no time to succeed knows it.
+// sayWhyNotRenewed prints the state of each server. It gets them from the error of
+// a keep with a tiny timeout.
 func (a *app) sayWhyNotRenewed(lock *client.Lock) {
 	ctx, cancel := context.WithTimeout(a.ctx, time.Millisecond)
 	defer cancel()
@@ -255,13 +254,13 @@ func (a *app) sayWhyNotRenewed(lock *client.Lock) {
 const (
 	// hurriedRelease is how long a release is tried after a signal.
 	hurriedRelease = time.Second
-	// sameSignal is how far apart copies of one signal may come, as of timeout(1)
-	// and service managers, which send it to the process and to its group.
+	// sameSignal is the time within which two signals count as one. timeout(1) and
+	// service managers signal both the process and its group.
 	sameSignal = 100 * time.Millisecond
 )
 
-// release releases the lock when the command has ended. Signals from before that were the command's. One that comes now
-// leaves a second for it, and a further one ends the process.
+// release releases the lock after the command has ended. It ignores earlier signals. A new signal limits the release to
+// a second, and another one ends the process.
 func (a *app) release(lock *client.Lock, signals <-chan os.Signal) error {
 	for len(signals) > 0 {
 		<-signals

@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// output is the standard output. It remembers the first write that failed, so
-// that no command can be taken for one that has said what it had to say.
+// output wraps standard output and records the first failed write, so that the
+// command can't exit with 0.
 type output struct {
 	to  io.Writer
 	err error
@@ -23,7 +23,7 @@ func (o *output) Write(b []byte) (int, error) {
 	return n, err
 }
 
-// fileOf is the file that something writes to, nil if that is none.
+// fileOf returns the file behind a writer, or nil.
 func fileOf(w io.Writer) *os.File {
 	if o, ok := w.(*output); ok {
 		w = o.to
@@ -32,8 +32,7 @@ func fileOf(w io.Writer) *os.File {
 	return f
 }
 
-// nobodyReads reports whether a write failed because the reader of a pipe has
-// seen enough.
+// nobodyReads reports whether a write failed because the reader closed the pipe.
 func nobodyReads(err error) bool {
 	var errno syscall.Errno
 	if !errors.As(err, &errno) {

@@ -14,9 +14,8 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// credentials has the client read the files of secret and certificates again for
-// each connection: a job may run for longer than they are good. A file that
-// can't be used leaves in force what was read before, as in a node.
+// credentials reloads the secret and the certificates for each connection, because
+// a job may outlive them. If a file is invalid, the previous values stay in force.
 func (a *app) credentials() (client.Option, error) {
 	files := []string{a.SecretFile, a.TLSCA, a.TLSCert, a.TLSKey}
 	once := slices.ContainsFunc(files, isPipe)

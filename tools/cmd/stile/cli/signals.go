@@ -9,8 +9,8 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
 
-// relay passes signals on to the command while one runs. While none does, the
-// first one that would end a process ends the context.
+// relay passes signals to the running command. If none runs, a signal cancels the
+// context.
 type relay struct {
 	ctx context.Context
 	end context.CancelFunc
@@ -44,7 +44,7 @@ func (r *relay) pass(s os.Signal) {
 	}
 	select {
 	case r.command <- s:
-	default: // it has not taken the many before
+	default: // the channel is full
 	}
 }
 
@@ -63,7 +63,7 @@ func (r *relay) during(run func(signals chan os.Signal)) bool {
 	r.mu.Lock()
 	r.command = nil
 	r.mu.Unlock()
-	signal.Stop(signals) // to which job.Run adds those of the terminal
+	signal.Stop(signals) // job.Run has subscribed it to the terminal's signals
 	return true
 }
 
@@ -74,8 +74,7 @@ func (r *relay) got() os.Signal {
 	return r.last
 }
 
-// interrupted is the error of a command of stile that a signal has ended while
-// it waited.
+// interrupted returns the error for a signal that ended a wait.
 func interrupted(s os.Signal) error {
 	return &exitError{status: job.Status(s), interrupted: s == os.Interrupt}
 }

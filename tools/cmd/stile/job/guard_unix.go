@@ -14,8 +14,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// The guard is told by lines over its standard input, with times of a clock
-// that all processes of the machine share:
+// The guard is the watchdog process. Run sends lines to its standard input, with
+// times of a machine-wide clock:
 //
 //	lease GROUP TERM KILL GRACE   what is due unless another line comes
 //	ending KILL                   SIGTERM was sent
@@ -26,13 +26,13 @@ import (
 // guardActed is the exit status of a guard that has sent a signal.
 const guardActed = 3
 
-// guard is Run's side of it.
+// guard is Run's handle of the watchdog.
 type guard struct {
 	pid  int // -1 when it has ended
 	in   *os.File
-	last string // line
+	last string // the last line sent
 	ws   syscall.WaitStatus
-	// acted: one before this one has sent a signal.
+	// acted means that an earlier guard has sent a signal.
 	acted bool
 }
 
@@ -68,13 +68,13 @@ func (g *guard) start() error {
 		in.Close()
 		return err
 	}
-	// One that is stopped must not hold up Run.
+	// A stopped guard must not block Run.
 	syscall.SetNonblock(int(in.Fd()), true)
 	g.pid, g.in = pid, in
 	return nil
 }
 
-// leaseEnds tells it when the lease ends, and reports whether it was told.
+// leaseEnds sends the schedule to the guard, and reports whether that succeeded.
 func (g *guard) leaseEnds(group int, s schedule, grace time.Duration) bool {
 	now, clock := time.Now(), machineClock()
 	at := func(t time.Time) int64 { return int64((clock + t.Sub(now)).Round(time.Millisecond)) }
@@ -92,8 +92,8 @@ func (g *guard) tell(line string) bool {
 	if line == g.last {
 		return true
 	}
-	// Lines are far shorter than what a pipe takes as a whole. One that is lost
-	// because the guard does not read is followed by others.
+	// Writes this short are atomic. If the pipe is full, a later line replaces the
+	// lost one.
 	_, err := syscall.Write(int(g.in.Fd()), []byte(line))
 	if err == nil {
 		g.last = line
@@ -144,7 +144,7 @@ func (g *guard) kill() {
 
 // Guard is the main function of the guard, see GuardArg.
 func Guard() {
-	// It ends with what it guards, not with whoever signals the whole job.
+	// The guard must survive signals to the whole job.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
 	os.Exit(guardGroup(os.Stdin, os.Stderr))
 }
@@ -170,7 +170,7 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 	}
 	timer := time.NewTimer(time.Hour)
 	for {
-		// A second at most: timers stand still while the machine sleeps.
+		// Wake up at least every second, because timers stop while the machine sleeps.
 		timer.Reset(time.Second)
 		if group > 0 {
 			now := int64(machineClock())
@@ -198,7 +198,7 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 				return status()
 			case kind == "lease" && !acted:
 				fmt.Sscan(line, &kind, &group, &termAt, &killAt, &gce)
-				ending = false // of a command that could not be ended before
+				ending = false // the lease was renewed for a command that could not be signalled
 			case kind == "ending" && !acted:
 				fmt.Sscan(line, &kind, &killAt)
 				ending = true
@@ -236,7 +236,7 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 			if dead {
 				return status()
 			}
-			killAt = now + int64(time.Second) // once more, for whoever was born meanwhile
+			killAt = now + int64(time.Second) // repeat it for processes that were forked meanwhile
 		}
 	}
 }

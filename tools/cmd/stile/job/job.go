@@ -8,8 +8,8 @@ import (
 	"time"
 )
 
-// Lease is the part of a lock that Run needs; *client.Lock is one. Somebody
-// else renews it in the background.
+// Lease is the part of *client.Lock that Run needs. The caller renews it in the
+// background.
 type Lease interface {
 	Expires() time.Time
 	Context() context.Context // ends when the lock is lost
@@ -24,42 +24,42 @@ type Command struct {
 	Env  []string
 }
 
-// Leftover says what becomes of processes that the command leaves behind in
-// its group when it ends.
+// Leftover says what to do with the processes that the command leaves in its
+// group.
 type Leftover string
 
 // The choices. Whatever was chosen, a lost lease ends them all.
 const (
 	EndThem   Leftover = "end"   // SIGTERM, and SIGKILL after the grace
 	AwaitThem Leftover = "wait"  // the lock is held until they have ended, too
-	LeaveThem Leftover = "leave" // they go on, unguarded
+	LeaveThem Leftover = "leave" // they keep running without the lock
 )
 
-// Options says how to run it.
+// Options configure Run.
 type Options struct {
-	Lease    time.Duration // that is asked for at each renewal
+	Lease    time.Duration // requested at each renewal
 	Grace    time.Duration // from SIGTERM to SIGKILL
 	Leftover Leftover
-	// EndAt is when the command is told to end; zero: never.
+	// EndAt is when the command gets SIGTERM; zero means never.
 	EndAt time.Time
-	// Signals are passed on to the command's group. Run adds those of job
-	// control to the channel, which must have some room.
+	// Signals are passed to the command's group. Run also subscribes the channel to
+	// job control signals, so it must be buffered.
 	Signals chan os.Signal
 	// Warn tells the user what happens to the command.
 	Warn func(format string, args ...any)
-	// NotRenewed is called when the command has been told to end because the
-	// lease was not renewed, to tell the user why. It must return soon.
+	// NotRenewed is called after a failed renewal has ended the command, to print the
+	// reason. It must return quickly.
 	NotRenewed func()
 }
 
-// Outcome is what became of the command.
+// Outcome describes how the command ended.
 type Outcome struct {
 	Status int  // of the command; 128+n if signal n ended it
 	Lost   bool // the lease was lost, or about to be; the command was ended for it
 	TimeUp bool // it ran until Options.EndAt, and was told to end
 
-	// Interrupted: SIGINT ended the command while it had the terminal, as of
-	// Ctrl+C there.
+	// Interrupted means that SIGINT ended the command while it had the terminal
+	// (Ctrl+C).
 	Interrupted bool
 }
 
@@ -78,9 +78,8 @@ func (e *StartError) Error() string { return fmt.Sprintf("can't start %s: %v", e
 // Unwrap returns the reason.
 func (e *StartError) Unwrap() error { return e.Err }
 
-// GuardArg is the one argument by which the program runs itself as the guard:
-// its main must call Guard then. StartArg is the first by which it runs itself
-// as what becomes the command: its main must call Start with the others.
+// Run executes its own program with these first arguments. For GuardArg, main must
+// call Guard. For StartArg, it must call Start with the remaining arguments.
 const (
 	GuardArg = "__guard"
 	StartArg = "__start"

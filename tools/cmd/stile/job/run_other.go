@@ -14,10 +14,10 @@ const Supported = false
 // Run needs process groups and signals of a Unix system.
 func Run(Command, Lease, Options) (Outcome, error) { return Outcome{}, errors.ErrUnsupported }
 
-// Catch has an interrupt delivered to the channel.
+// Catch delivers interrupts to the channel.
 func Catch(to chan os.Signal) { signal.Notify(to, os.Interrupt) }
 
-// Ends reports whether a signal ends a process that does nothing about it.
+// Ends reports whether a signal terminates a process by default.
 func Ends(os.Signal) bool { return true }
 
 // Interrupt does nothing here.

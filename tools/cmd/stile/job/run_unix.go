@@ -19,11 +19,10 @@ import (
 // Supported reports whether commands can be run on this system.
 const Supported = true
 
-// Run runs the command while the lease lasts, and returns when it has ended.
-// The process must have no other children: Run waits for all there are.
+// Run runs the command while the lease lasts, and returns when it has ended. The
+// process must have no other children, because Run reaps them all.
 func Run(c Command, lease Lease, o Options) (Outcome, error) {
-	// The kernel's notice that Run has died is about the thread that has
-	// started the command.
+	// The parent-death signal is tied to the thread that started the command.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
 	r := &run{lease: lease, o: o, held: lease.Context(), tty: openTerminal(), child: -1, continued: make(chan os.Signal, 1)}
@@ -84,9 +83,8 @@ func notify(to chan os.Signal, signals ...os.Signal) {
 	}
 }
 
-// Catch has the signals that end a process delivered to the channel. Those that
-// were ignored when the program started, as by nohup or a shell's trap, stay
-// ignored, and the command ignores them, too.
+// Catch delivers the terminating signals to the channel. Signals that the program
+// inherited as ignored (nohup, trap) stay ignored, also for the command.
 func Catch(to chan os.Signal) {
 	for _, s := range hidden {
 		if wasIgnored(s) {
@@ -99,11 +97,10 @@ func Catch(to chan os.Signal) {
 	}
 }
 
-// hidden are signals of which Go's runtime does not tell whether they were
-// ignored at the start.
+// hidden lists the signals whose inherited state Go's runtime doesn't report.
 var hidden = []syscall.Signal{syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGUSR1, syscall.SIGUSR2, syscall.SIGALRM}
 
-// Ends reports whether a signal ends a process that does nothing about it.
+// Ends reports whether a signal terminates a process by default.
 func Ends(s os.Signal) bool {
 	switch s {
 	case syscall.SIGTSTP, syscall.SIGWINCH:
@@ -112,10 +109,9 @@ func Ends(s os.Signal) bool {
 	return true
 }
 
-// Interrupt ends this process as Ctrl+C does, and with it the rest of its
-// group if that has the terminal in common. A shell that runs a script then
-// ends, too, and does not go on with the next line, as it would after an exit
-// status. It returns where SIGINT is ignored.
+// Interrupt ends this process, or its whole group, with SIGINT. A calling script
+// then stops, which an exit status would not achieve. Interrupt returns if SIGINT
+// is ignored.
 func Interrupt(group bool) {
 	signal.Reset(syscall.SIGINT)
 	to := os.Getpid()
@@ -123,7 +119,7 @@ func Interrupt(group bool) {
 		to = 0
 	}
 	if syscall.Kill(to, syscall.SIGINT) == nil && !signal.Ignored(syscall.SIGINT) {
-		time.Sleep(time.Second) // it is on its way
+		time.Sleep(time.Second) // wait for the signal
 	}
 }
 
@@ -139,12 +135,11 @@ type run struct {
 	child int // the process, and its group
 	out   Outcome
 
-	// continued gets SIGCONT. There is one channel for it: whoever takes it
-	// from there has the command go on, and nobody does it again. A second time
-	// could undo a stop that the user has asked for meanwhile.
+	// continued is the only channel for SIGCONT, so the command is resumed exactly
+	// once. A second resume could undo the user's next Ctrl+Z.
 	continued chan os.Signal
 
-	lost     bool // the lock, as its context tells
+	lost     bool // the lock's context has ended
 	exited   bool // the command itself
 	ending   bool // SIGTERM was sent to the group
 	killAt   time.Time
@@ -153,9 +148,8 @@ type run struct {
 	lookedAt time.Time
 }
 
-// pollEvery is how often Run looks for processes of the group that are left,
-// when the command has ended: not all of them are children that it would hear
-// of.
+// pollEvery is how often Run checks for leftover processes. Not all of them are
+// its children, so SIGCHLD is not enough.
 const pollEvery = 20 * time.Millisecond
 
 // loop goes on until the command, and what it left behind, has ended.
@@ -185,8 +179,8 @@ func (r *run) loop(children <-chan os.Signal) {
 		case <-timer.C:
 			due = true
 		}
-		// This process may just go on after a stop. What has ended meanwhile
-		// needs no end, and no word about one.
+		// This process may have been stopped. If the command exited meanwhile, don't
+		// signal it or warn.
 		r.reap()
 		if r.exited && !r.groupLives() {
 			return
@@ -214,7 +208,7 @@ func (r *run) look() time.Duration {
 	late := now.Sub(r.lookedAt) > 2*every+time.Second
 	s := scheduleOf(r.lease.Expires(), r.o.Grace)
 	if late && !r.ending && !now.Before(s.term) {
-		// This process was stopped. What is left may do to renew the lease.
+		// This process was stopped. There may still be time to renew the lease.
 		r.renew()
 		now = time.Now()
 		s = scheduleOf(r.lease.Expires(), r.o.Grace)
@@ -283,7 +277,7 @@ func (r *run) end(why string) {
 	now := time.Now()
 	r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
 	if r.held.Err() != nil {
-		r.killAt = now.Add(r.o.Grace) // its end by the clock counts no more
+		r.killAt = now.Add(r.o.Grace) // the lease is already lost
 	}
 	if !r.exited {
 		r.o.Warn("%s: sending SIGTERM to the command, and SIGKILL in %v", why, r.killAt.Sub(now).Round(time.Millisecond))
@@ -295,9 +289,8 @@ func (r *run) end(why string) {
 // sudo: then this process may send it no signal.
 func (r *run) foreign() bool { return syscall.Kill(-r.child, 0) == syscall.EPERM }
 
-// letRun is for a command that has to end, and can't be made to. As long as a
-// server may still renew the lease, nothing better can be done than to try
-// that; and to tell the user, who can end the command.
+// letRun handles a command that must end but can't be signalled. It warns the
+// user, and renewal continues.
 func (r *run) letRun(why string) {
 	text := "the lock is lost if no server renews the lease until " + r.lease.Expires().Format(time.TimeOnly)
 	if r.lost {
@@ -311,7 +304,7 @@ func (r *run) letRun(why string) {
 			r.o.NotRenewed()
 		}
 	}
-	r.guard.ending(time.Now().Add(r.o.Grace)) // it can do no more than that either
+	r.guard.ending(time.Now().Add(r.o.Grace)) // the guard can't signal the command either
 }
 
 // pass hands a signal on to the command's group.
@@ -327,7 +320,7 @@ func (r *run) terminate() {
 	r.ending = true
 	r.guard.ending(r.killAt)
 	r.signal(syscall.SIGTERM)
-	r.signal(syscall.SIGCONT) // what is stopped can't end
+	r.signal(syscall.SIGCONT) // a stopped process can't handle SIGTERM
 }
 
 // over reports whether nothing is left to wait for once the command itself
@@ -373,13 +366,13 @@ func (r *run) reap() {
 		switch {
 		case err != nil || pid <= 0:
 			if newGuard && !r.exited {
-				r.look() // tells it what it has to know
+				r.look() // sends the schedule to the new guard
 			}
 			return
 		case pid == r.guard.pid && !ws.Stopped():
 			r.guard.again(ws)
 			newGuard = true
-		case pid != r.child: // of the command, and left to this process
+		case pid != r.child: // an orphaned child of the command
 		case ws.Stopped():
 			r.stopped(ws.StopSignal())
 		case ws.Signaled():
@@ -393,7 +386,7 @@ func (r *run) reap() {
 
 func (r *run) signal(s syscall.Signal) error { return syscall.Kill(-r.child, s) }
 
-// groupLives reports whether anybody is left in the command's group.
+// groupLives reports whether the command's group still has a process.
 func (r *run) groupLives() bool { return syscall.Kill(-r.child, 0) != syscall.ESRCH }
 
 // stopped follows the command when job control has stopped it: the shell has
@@ -409,7 +402,7 @@ func (r *run) stopped(s syscall.Signal) {
 		r.signal(syscall.SIGCONT)
 		return
 	case s == syscall.SIGSTOP && r.tty.group() != r.child:
-		return // somebody has stopped it by hand: the lock stays
+		return // only the command was stopped, so keep the lock
 	}
 	r.tty.take()
 	stopSelf(s, r.continued)
@@ -432,7 +425,7 @@ func (r *run) resume() {
 	r.signal(syscall.SIGCONT)
 }
 
-// renew asks for the whole lease again, now, while there is time for it.
+// renew renews the lease now, if there is still time.
 func (r *run) renew() {
 	left := time.Until(scheduleOf(r.lease.Expires(), r.o.Grace).kill)
 	if left <= 0 {
@@ -440,5 +433,5 @@ func (r *run) renew() {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), min(left, 5*time.Second))
 	defer cancel()
-	r.lease.Keep(ctx, r.o.Lease) // what came of it shows in the lease
+	r.lease.Keep(ctx, r.o.Lease) // the result shows in Expires
 }

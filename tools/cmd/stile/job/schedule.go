@@ -2,12 +2,11 @@ package job
 
 import "time"
 
-// schedule says when a command is ended whose lease ends at expires, unless
-// that moves.
+// schedule says when the command is ended unless the lease is renewed.
 type schedule struct {
-	term  time.Time // SIGTERM, and nothing is begun any more
+	term  time.Time // SIGTERM; no command starts after this
 	guard time.Time // SIGTERM by the guard, if Run has not sent it
-	kill  time.Time // SIGKILL: a little before the end, for it takes a while to die
+	kill  time.Time // SIGKILL, early enough for the process to die in time
 }
 
 func scheduleOf(expires time.Time, grace time.Duration) schedule {
@@ -21,8 +20,8 @@ func scheduleOf(expires time.Time, grace time.Duration) schedule {
 // killLead is how long before the end of the lease SIGKILL is sent.
 func killLead(grace time.Duration) time.Duration { return min(grace/4, 200*time.Millisecond) }
 
-// killAfter is when a command is killed that gets its SIGTERM now: it has the
-// grace, but not beyond the end of its lease.
+// killAfter returns the time for SIGKILL: after the grace period, but before the
+// lease ends.
 func killAfter(now, expires time.Time, grace time.Duration) time.Time {
 	at := now.Add(grace)
 	if last := expires.Add(-killLead(grace)); last.Before(at) {
@@ -31,13 +30,12 @@ func killAfter(now, expires time.Time, grace time.Duration) time.Time {
 	return at
 }
 
-// MaxGrace is the greatest grace that goes with a lease: the other half is
-// for renewing it.
+// MaxGrace returns the longest grace period for a lease. The other half is for
+// renewing it.
 func MaxGrace(lease time.Duration) time.Duration { return lease / 2 }
 
-// DefaultGrace is a third of the lease, 10 s at most: the lease is renewed
-// from its first third on, so that there is as much time again for a server
-// to come back.
+// DefaultGrace is a third of the lease, at most 10 s. Renewal begins after the
+// first third, which leaves a third for a failover.
 func DefaultGrace(lease time.Duration) time.Duration { return min(lease/3, 10*time.Second) }
 
 // lookEvery is how often Run looks whether the lease was renewed.

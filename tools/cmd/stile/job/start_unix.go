@@ -14,17 +14,17 @@ import (
 	"syscall"
 )
 
-// starter is a process that becomes the command when it is told to. So the
-// guard knows the group before the command can do anything: a stile that is
-// stopped right after the start would else leave a command that nobody ends.
+// starter is a process that waits, and then executes the command. So the guard
+// knows the group before the command runs, even if stile is stopped right after
+// the fork.
 type starter struct {
-	tell *os.File // for the byte that lets it go on; closed without, it ends
-	said *os.File // why the command can't be executed; nothing if it is
+	tell *os.File // a byte starts the command; EOF ends the starter
+	said *os.File // carries the errno if exec fails
 }
 
 const goAhead = '\n'
 
-// startWaiting starts one, as a process with the attributes of the command.
+// startWaiting starts a starter with the attributes of the command.
 func startWaiting(c Command, attr *syscall.ProcAttr) (pid int, s *starter, err error) {
 	program, err := ownProgram()
 	if err != nil {
@@ -43,8 +43,8 @@ func startWaiting(c Command, attr *syscall.ProcAttr) (pid int, s *starter, err e
 	defer say.Close()
 	args := []string{os.Args[0], StartArg}
 	for _, f := range []*os.File{wait, say} {
-		// By their numbers here: others may be those of files that the user
-		// has opened for the command. Nobody else starts a process meanwhile.
+		// Keep the descriptors' numbers, because the command may inherit others from the
+		// user. No other process is started meanwhile.
 		fd := int(f.Fd())
 		if _, _, e := syscall.Syscall(syscall.SYS_FCNTL, uintptr(fd), syscall.F_SETFD, 0); e != 0 {
 			tell.Close()
@@ -68,10 +68,9 @@ func startWaiting(c Command, attr *syscall.ProcAttr) (pid int, s *starter, err e
 	return pid, &starter{tell, said}, nil
 }
 
-// goOn has it become the command. The channel gets the reason if it can't,
-// nil when it has.
+// goOn lets the starter execute the command. The channel gets the result of exec.
 func (s *starter) goOn() <-chan error {
-	s.tell.Write([]byte{goAhead}) // one that has died can't read it
+	s.tell.Write([]byte{goAhead}) // fails only if the starter has died
 	s.tell.Close()
 	done := make(chan error, 1)
 	go func() {
@@ -86,7 +85,7 @@ func (s *starter) goOn() <-chan error {
 	return done
 }
 
-// giveUp has it end instead.
+// giveUp ends the starter without running the command.
 func (s *starter) giveUp(pid int) {
 	s.tell.Close()
 	s.said.Close()
@@ -112,19 +111,18 @@ func Start(args []string) error {
 		syscall.CloseOnExec(fd)
 		files[i] = os.NewFile(uintptr(fd), "")
 	}
-	// Go's runtime would print where it is.
+	// Go's runtime would print a stack dump.
 	quit := make(chan os.Signal, 1)
 	signal.Notify(quit, syscall.SIGQUIT)
 	go func() { os.Exit(Status(<-quit)) }()
 	var b [1]byte
 	if files[0].Read(b[:]); b[0] != goAhead {
-		os.Exit(1) // Run has died, or thought better of it
+		os.Exit(1) // Run has died or given up
 	}
-	// The thread that executes the command has to be the one that the kernel
-	// is told of.
+	// The parent-death signal must be set on the thread that calls exec.
 	runtime.LockOSThread()
 	endWithParent()
-	// The runtime of this process, too, has installed its handlers.
+	// This process's runtime has installed handlers too, so ignore the signals again.
 	for n := range strings.SplitSeq(args[2], ",") {
 		if s, err := strconv.Atoi(n); err == nil {
 			signal.Ignore(syscall.Signal(s))

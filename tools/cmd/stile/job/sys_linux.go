@@ -16,16 +16,15 @@ func groupOfItsOwn() *syscall.SysProcAttr {
 	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
 }
 
-// endWithParent is that for the thread that calls it, before it executes.
+// endWithParent sets the parent-death signal of the calling thread.
 func endWithParent() { unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGTERM), 0, 0, 0) }
 
-// becomeSubreaper makes processes that the command leaves behind children of
-// this one, so that it hears of their end.
+// becomeSubreaper adopts the command's orphans, so that their exit raises SIGCHLD
+// here.
 func becomeSubreaper() { unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
 
-// uncatch has a signal do what it does by default until restore is called,
-// which is nil if that can't be. Go itself has no way to do so for a signal
-// that was caught once.
+// uncatch restores a signal's default action until restore is called. It returns
+// nil on failure. Go has no API for this once a signal has been caught.
 func uncatch(s syscall.Signal) (restore func()) {
 	var byDefault, before action
 	if !sigaction(s, &byDefault, &before) {
@@ -39,7 +38,7 @@ func uncatch(s syscall.Signal) (restore func()) {
 type action [8]uintptr
 
 func sigaction(s syscall.Signal, to, old *action) bool {
-	const setSize = 8 // of a sigset_t there; a kernel with another refuses
+	const setSize = 8 // the size of the kernel's sigset_t; a wrong size fails the call
 	_, _, e := syscall.RawSyscall6(syscall.SYS_RT_SIGACTION, uintptr(s), uintptr(unsafe.Pointer(to)), uintptr(unsafe.Pointer(old)), setSize, 0, 0)
 	return e == 0
 }

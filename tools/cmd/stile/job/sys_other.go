@@ -15,12 +15,12 @@ func endWithParent() {}
 
 func becomeSubreaper() {}
 
-// uncatch is not done here: Ctrl+Z stops stile by SIGTTIN, which is all the
-// same to a shell but for the status that it shows.
+// uncatch is not implemented here. Ctrl+Z stops stile with SIGTTIN, which only
+// changes the status that the shell shows.
 func uncatch(syscall.Signal) (restore func()) { return nil }
 
-// wasIgnored is not known here: Go's runtime heeds an ignored SIGHUP or SIGINT,
-// and forgets about others.
+// wasIgnored is not implemented here. Go's runtime preserves only an ignored
+// SIGHUP or SIGINT.
 func wasIgnored(syscall.Signal) bool { return false }
 
 func machineClock() time.Duration { return clock(unix.CLOCK_MONOTONIC) }

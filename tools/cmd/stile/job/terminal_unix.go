@@ -12,8 +12,8 @@ import (
 	"golang.org/x/term"
 )
 
-// terminal is the one that controls this process. All methods do nothing, or
-// say no, where there is none (nil).
+// terminal is the controlling terminal. On nil, all methods do nothing or return
+// false.
 type terminal struct {
 	fd    int
 	given bool // to the command's group
@@ -48,12 +48,12 @@ func (t *terminal) group() int {
 // mine reports whether this process is in the foreground.
 func (t *terminal) mine() bool { return t != nil && t.group() == syscall.Getpgrp() }
 
-// has reports whether the terminal was given to a group, and still is its own.
+// has reports whether the group was given the terminal and still has it.
 func (t *terminal) has(group int) bool { return t != nil && t.given && t.group() == group }
 
-// interactive reports whether the command is to have the terminal from the
-// start. In a pipeline others of the foreground may need it; there a command
-// that asks for it gets it (stopped).
+// interactive reports whether the command gets the terminal at its start. In a
+// pipeline other processes may need it, so the command gets it on demand, see
+// stopped.
 func (t *terminal) interactive() bool {
 	yes := t.mine() && term.IsTerminal(0) && term.IsTerminal(1)
 	if yes {
@@ -82,9 +82,8 @@ func (t *terminal) take() {
 }
 
 func (t *terminal) set(group int) {
-	// A background process that sets it would be stopped. It stays ignored:
-	// Go has no way back to what was. Nothing is started later that would
-	// mind.
+	// SIGTTOU would stop a background process here. Go can't restore the signal, but
+	// no process is started later that could inherit it.
 	signal.Ignore(syscall.SIGTTOU)
 	unix.IoctlSetPointerInt(t.fd, unix.TIOCSPGRP, group)
 }
@@ -92,20 +91,19 @@ func (t *terminal) set(group int) {
 // notStopped is how long stopSelf waits for an effect.
 const notStopped = 200 * time.Millisecond
 
-// stopSelf stops this process and the rest of its group by the signal that
-// has stopped the command, and returns when it goes on, which takes the SIGCONT
-// from the channel. It returns soon where no shell could continue it: the
-// kernel stops no such group.
+// stopSelf stops this process group with the signal that stopped the command, and
+// returns after it has consumed SIGCONT. It returns early for an orphaned group,
+// which the kernel doesn't stop.
 func stopSelf(by syscall.Signal, continued <-chan os.Signal) {
 	select {
-	case <-continued: // of before
+	case <-continued: // discard an old signal
 	default:
 	}
-	// SIGTTIN was never caught. SIGTSTP, of Ctrl+Z, was, and Go has no way back.
+	// SIGTTIN has its default action. SIGTSTP was caught, so it needs uncatch.
 	s := syscall.SIGTTIN
 	if by != syscall.SIGTTIN && by != syscall.SIGTTOU {
 		if restore := uncatch(syscall.SIGTSTP); restore != nil {
-			defer restore() // not before it has had its effect, on whichever thread
+			defer restore() // only after the signal has taken effect
 			s = syscall.SIGTSTP
 		}
 	}

@@ -193,7 +193,7 @@ func zsh(app *kong.Application) string {
 	return b.String()
 }
 
-// zshText is text that means nothing to _arguments.
+// zshText escapes text for _arguments.
 func zshText(s string) string {
 	return strings.NewReplacer(`\`, `\\`, "[", `\[`, "]", `\]`, ":", `\:`).Replace(s)
 }
@@ -260,7 +260,7 @@ end
 	return b.String()
 }
 
-// quote is a word of sh.
+// quote quotes a word for sh.
 func quote(s string) string { return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'" }
 
 func fishQuote(s string) string {

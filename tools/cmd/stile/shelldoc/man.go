@@ -8,7 +8,7 @@ import (
 	"github.com/alecthomas/kong"
 )
 
-// Page is what a man page has beyond the model of the program.
+// Page holds the parts of a man page that don't come from the flags.
 type Page struct {
 	Section int
 	Summary string
@@ -22,7 +22,7 @@ type Part struct {
 	Items []Item
 }
 
-// Item is explained in a part.
+// Item is an entry of a list in a Part.
 type Item struct{ Name, Text string }
 
 // Man is the man page of a program, as roff.
@@ -167,7 +167,7 @@ func (m *man) flags(list []*kong.Flag) {
 	}
 }
 
-// placeholder is what stands for a flag's value.
+// placeholder returns the name of a flag's value.
 func placeholder(f *kong.Flag) string {
 	if f.PlaceHolder != "" {
 		return f.PlaceHolder
@@ -222,7 +222,7 @@ func synopsis(n *kong.Node) string {
 	return s
 }
 
-// escape is text as roff takes it.
+// escape escapes text for roff.
 func escape(s string) string {
 	s = strings.NewReplacer(`\`, `\e`, "-", `\-`, "…", "...", "'", `\(aq`).Replace(s)
 	if strings.HasPrefix(s, ".") {

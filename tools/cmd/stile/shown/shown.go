@@ -1,5 +1,5 @@
-// Package shown makes text of others, such as keys and names of clients, fit to
-// be shown on a terminal.
+// Package shown formats untrusted text, such as keys and client names, and tables
+// for a terminal.
 package shown
 
 import (
@@ -10,8 +10,7 @@ import (
 	"github.com/charmbracelet/x/ansi"
 )
 
-// Text is the text: in quotes, with escapes, if it has anything that could move a
-// cursor, or be mistaken.
+// Text quotes and escapes s if it contains unprintable characters.
 func Text(s string) string {
 	for _, r := range s {
 		if r == unicode.ReplacementChar || !unicode.IsPrint(r) {
@@ -26,9 +25,8 @@ func Width(s string) int { return ansi.StringWidth(s) }
 
 const dots = "…"
 
-// Cut is a text that is no wider than so many columns: what is too much is left
-// out in the middle, as names often differ at their end only. What stands for
-// one character, as an escape of Text does, is left out or kept as a whole.
+// Cut shortens s to width columns. It cuts in the middle, because names often
+// differ only at the end. It never splits a character or an escape.
 func Cut(s string, width int) string {
 	if Width(s) <= width {
 		return s
@@ -56,7 +54,7 @@ func Cut(s string, width int) string {
 	return b.String()
 }
 
-// CutEnd is Cut for sentences: what is too much is left out at the end.
+// CutEnd shortens s to width columns at its end.
 func CutEnd(s string, width int) string {
 	if width < Width(dots) {
 		return ansi.Truncate(s, max(width, 0), "")
@@ -64,7 +62,7 @@ func CutEnd(s string, width int) string {
 	return ansi.Truncate(s, width, dots)
 }
 
-// piece is what stands for one character.
+// piece is one character or escape.
 type piece struct {
 	text  string
 	width int
