@@ -79,7 +79,7 @@ Feature: Stile grants a lock to one program at a time
   Rule: When the active server fails, the next one by priority takes over
 
     @B-12.1-failover
-    Scenario: Server two takes over, and nobody loses the lock or a place in the queue
+    Scenario: Server two takes over, the holder keeps the lock, and the waiter gets it next
       Given Ann holds the lock
       And Bob waits for the lock
       When server one crashes

@@ -90,7 +90,7 @@ func (c *verifyCommand) Run() error {
 		known[s.ID] = report.Known{Profile: s.Profile, Must: s.Must, Optional: s.Conditional()}
 	}
 	if problems := cert.Verify(digest, known); len(problems) > 0 {
-		fmt.Printf("invalid: %s, of %s\n", cert.Target, cert.Date.Format("2006-01-02"))
+		fmt.Printf("invalid: %s, issued %s\n", cert.Target, cert.Date.Format("2006-01-02"))
 		for _, p := range problems[:min(len(problems), shownProblems)] {
 			fmt.Println("  " + report.Printable(p))
 		}
@@ -99,7 +99,7 @@ func (c *verifyCommand) Run() error {
 		}
 		return verdict(report.NotConformant)
 	}
-	fmt.Printf("valid: %s, of %s\n", cert.Target, cert.Date.Format("2006-01-02"))
+	fmt.Printf("valid: %s, issued %s\n", cert.Target, cert.Date.Format("2006-01-02"))
 	if len(cert.Passed()) == 0 {
 		fmt.Println("It certifies no profile: some scenarios failed or were not judged, or not all were run.")
 		return verdict(report.NotConformant)

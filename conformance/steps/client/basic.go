@@ -447,7 +447,7 @@ func (s *story) isConnected(who, server, after string) error {
 		// A peer counts as a client until it has identified itself.
 		return since > 0 && s.w.Now()-since > suite.AtOnce, nil
 	})
-	expected := fmt.Sprintf("%s to be connected to server %s %s s after the loss of the connection", who, server, after)
+	expected := fmt.Sprintf("%s to reconnect to server %s in the background, %s s after the loss of the connection", who, server, after)
 	if err != nil {
 		return s.w.Fail(expected, "no connection after "+span(s.w.Now()-s.mark))
 	}
