@@ -131,6 +131,23 @@ Feature: A failover keeps locks and queues
       When Cid sends "A gate 5 20 n3" to the active
       Then Cid receives "E A gate spent" from the active
 
+    @N-12.6-shares @share @must @timed
+    Scenario: The permits of a semaphore survive a failover
+      Given a cluster that serves
+      And Ann sends "A door -1 20 /2" to node one
+      And Ann is granted door at node one
+      And Bob sends "A door -1 20 /2" to node one
+      And Bob is granted door at node one
+      And nothing happens for 1 s
+      When node one is killed
+      Then a node serves within the failover time
+      When Cid sends "A door -1 20 /3" to the active
+      Then Cid receives "T door" from the active
+      When Ann releases door at the active
+      And Cid sends "A door -1 20 /2" to the active
+      Then Cid is granted door at the active
+      And Bob can release door at the active
+
     @N-12.6-restarted @cluster @must @timed
     Scenario: Nothing is lost when the active node is killed and restarts at once
       The node restarts with an empty lock table, and the standbys have the complete one.
