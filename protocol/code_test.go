@@ -71,7 +71,7 @@ func TestRegistryIsThatOfTheJSON(t *testing.T) {
 	}
 }
 
-// What nobody knows is not known to have had no effect.
+// An unknown code may have had an effect.
 func TestUnknownCodes(t *testing.T) {
 	for _, c := range []Code{0, codeEnd, CodeUnknown} {
 		if c.NoEffect() || c.Retry() || c.String() != "unknown" {

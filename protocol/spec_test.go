@@ -46,8 +46,7 @@ func clauses(t *testing.T, spec string) map[string]bool {
 	return have
 }
 
-// TestClausesExist: whoever cites a clause of SPEC.md, in the document, in a
-// vector or in a comment, cites one that is there.
+// Every clause that SPEC.md, a vector or a comment cites must exist.
 func TestClausesExist(t *testing.T) {
 	spec := readSpec(t)
 	have := clauses(t, spec)

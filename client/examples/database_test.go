@@ -33,8 +33,8 @@ func endPostgres() {
 	}
 }
 
-// newDatabase makes a database of the test's own, and returns it and its URL for
-// a program of a name, by which the database knows it.
+// newDatabase creates a database for the test. It also returns its URL for a given
+// application name.
 func newDatabase(t *testing.T) (db *sql.DB, url func(name string) string) {
 	t.Helper()
 	started.Store(true)
@@ -69,8 +69,8 @@ func number(t *testing.T, db *sql.DB, query string) (n int64) {
 	return n
 }
 
-// slow are the statements by which the program called first is slow once it adds
-// such a row to a table, so that it can be paused there.
+// slow returns statements that delay the program "first" when it inserts a
+// matching row, so that the test can pause it there.
 func slow(when, table, row string, seconds int) []string {
 	trigger := map[string]string{
 		inTransaction: `CREATE TRIGGER slow BEFORE INSERT ON ` + table,
@@ -94,8 +94,8 @@ func pauseThere(t *testing.T, db *sql.DB, first *program) {
 	first.signal(syscall.SIGSTOP)
 }
 
-// newOrders makes the tables, of so many orders. Nothing in them keeps an order
-// from being shipped twice.
+// newOrders creates the tables and the orders. No constraint prevents shipping an
+// order twice.
 func newOrders(t *testing.T, orders int) (db *sql.DB, url func(string) string) {
 	t.Helper()
 	db, url = newDatabase(t)
@@ -172,9 +172,8 @@ func TestOrdersPausedWithinTransaction(t *testing.T) {
 	}
 }
 
-// A worker that is paused past its lease while it packs ships nothing by that
-// grant, also where nobody was given the order meanwhile: it may be one who has
-// not been at the guard yet.
+// A worker that is paused past its lease while it packs ships nothing with that
+// grant: a later holder may not have reached the guard yet.
 func TestOrdersPausedWhilePacking(t *testing.T) {
 	t.Parallel()
 	stile := startNode(t)
@@ -204,8 +203,8 @@ func TestOrdersPausedWhilePacking(t *testing.T) {
 	}
 }
 
-// Workers outlive the database's cutting them off, and a node that is away for
-// longer than they try.
+// Workers survive a lost database connection, and a node that is down for longer
+// than they retry.
 func TestOrdersWhileThingsAreDown(t *testing.T) {
 	t.Parallel()
 	const orders = 40

@@ -148,8 +148,8 @@ func until(t *testing.T, what string, cond func() bool) time.Duration {
 	return took
 }
 
-// One leads. When it stops, the next does at once; when it dies, the next does
-// when its lease is over.
+// One worker leads. The next one takes over at once after a stop, and after the
+// lease if the leader dies.
 func TestLeader(t *testing.T) {
 	t.Parallel()
 	const lease = 3 * time.Second

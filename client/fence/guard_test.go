@@ -27,7 +27,7 @@ func ExampleGuard() {
 			fmt.Println("refused:", err)
 		}
 	}
-	// In earnest these are locks of the client.
+	// In a real program, these are locks from the client.
 	first, second := fence.NewGrant("doc", 7), fence.NewGrant("doc", 9)
 	write(first, "by the first holder")
 	write(second, "by the second holder")
@@ -189,7 +189,7 @@ func TestGuardAndErrors(t *testing.T) {
 	}
 }
 
-// Who waits for a write leaves with its context, and nothing of it stays.
+// A waiting call ends with its context, and leaves nothing behind.
 func TestGuardWaitEndsWithContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var g fence.Guard
@@ -216,8 +216,8 @@ func TestGuardWaitEndsWithContext(t *testing.T) {
 	})
 }
 
-// A guard of few keys never accepts what one that remembers all would refuse,
-// keeps to its bound, and refuses more only of what it says it has forgotten.
+// A small guard stays within its limit, and accepts nothing that an unlimited one
+// would refuse. Its extra refusals have Forgotten set.
 func TestGuardForgets(t *testing.T) {
 	const maxKeys = 10
 	small, all := fence.Guard{MaxKeys: maxKeys}, fence.Guard{}
@@ -250,14 +250,14 @@ func TestGuardForgets(t *testing.T) {
 		t.Error("nothing was forgotten")
 	}
 
-	// A new grant is never in the way of what was forgotten.
+	// Evictions never cause a new grant to be refused.
 	for i := range 100 {
 		latest++
 		if err := small.Check(t.Context(), fence.NewGrant("new"+strconv.Itoa(i), latest)); err != nil {
 			t.Error(err)
 		}
 	}
-	// The one used of late is kept, however old its grant is.
+	// The most recently used key stays, however old its grant is.
 	small = fence.Guard{MaxKeys: 2}
 	for i := range uint64(100) {
 		for _, g := range []fence.Grant{fence.NewGrant("old", 1), fence.NewGrant("k"+strconv.FormatUint(i, 10), i+2)} {
@@ -288,8 +288,8 @@ func TestGuardKeepsKeysInUse(t *testing.T) {
 	})
 }
 
-// A key that somebody is at is remembered when another of its users leaves,
-// however many keys are used meanwhile: who comes then waits for the one inside.
+// A key in use is not evicted when another of its users leaves, so a later call
+// still waits for the running write.
 func TestGuardOneAtATimeWhileOthersLeave(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		g := fence.Guard{MaxKeys: 1}

@@ -175,7 +175,7 @@ func TestCertify(t *testing.T) {
 	}
 	version := strings.TrimSpace(string(said))
 	testee := program(t, "conformance", "./cmd/stile-testee-go")
-	// Whatever python3 is may be a script that looks for it, anew at each start.
+	// python3 may be a slow wrapper script, so find the real interpreter once.
 	interpreter, noPython := exec.Command("python3", "-c", "import sys; print(sys.executable)").Output()
 	python := strings.TrimSpace(string(interpreter))
 	all := []string{"core", "keep", "ping", "hello", "resume"}

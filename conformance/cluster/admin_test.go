@@ -17,8 +17,8 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// What operators see of a cluster, and that a lock that was broken by hand is
-// broken on the node that comes next as well.
+// The admin port shows the cluster, and a force-released lock stays released after
+// a failover.
 func TestOperator(t *testing.T) {
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
@@ -112,8 +112,7 @@ func (c *cluster) page(id int, path string) string {
 	return string(b)
 }
 
-// Since when a key is held, and since when somebody waits for it, survive keeps,
-// copies, and changes of who serves.
+// The ages of holders and waiters survive renewals, snapshots and failovers.
 func TestSince(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, false)

@@ -37,8 +37,8 @@ func limitFiles(pid, more int) (open int, err error) {
 	return len(fds), prlimit(&limit, nil)
 }
 
-// An active that may open no more files is no active that has failed: it
-// serves on, nobody takes over, and it accepts again when it may.
+// An active node without free file descriptors keeps serving, stays active, and
+// accepts again later.
 func TestOutOfFiles(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, false)

@@ -11,8 +11,8 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// tooLong is how long a failover may take here. What is aimed at is far less,
-// and is for the report to judge, on a machine with time.
+// tooLong is a generous limit for a failover. stile-failover checks the real
+// targets.
 const tooLong = 2 * time.Second
 
 // holder is a grant that is held through what happens.
@@ -82,8 +82,8 @@ func (c *cluster) all(id int, hs []holder, f func(holder) (line, want string)) {
 	}
 }
 
-// waiters are calls in line for one key, each of a client of its own, in a
-// known order.
+// waiters are queued calls for one key, in a known order, each with its own
+// client.
 type waiters struct {
 	key  string
 	wg   sync.WaitGroup
@@ -92,7 +92,7 @@ type waiters struct {
 	errs []error
 }
 
-// wait puts n clients in line for a key that is held.
+// wait queues n clients for a held key.
 func (c *cluster) wait(active int, key string, n int) *waiters {
 	c.t.Helper()
 	w := &waiters{key: key}
@@ -202,8 +202,7 @@ func TestKill(t *testing.T) {
 	line.inOrder(t)
 }
 
-// SIGTERM of the active under load: it hands over. Nobody notices but by the
-// address.
+// On SIGTERM under load, the active node hands off its role, and no call fails.
 func TestStop(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true)

@@ -170,9 +170,8 @@ func TestResets(t *testing.T) {
 	judge(t, l, ops, true)
 }
 
-// What the side that gives way was told by clients counts: a lock from before
-// the partition that was released there is free after it, and one that nobody
-// released is not.
+// The merge keeps the releases of the side that steps down. Locks that no client
+// released stay held.
 func TestReleasedInAPartition(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true)

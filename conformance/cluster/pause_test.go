@@ -10,9 +10,9 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// An active that was stopped for longer than the failure timeout wakes up with
-// requests before it. It answers none of them before it has taken over what has
-// changed at the node that served meanwhile, and stays active.
+// An active node resumes after a pause longer than the failure timeout. It merges
+// the other active node's changes before it answers its pending requests, and
+// stays active.
 func TestPausedActive(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true, "--replication=sync", "--failback-delay=manual")
@@ -92,8 +92,8 @@ func (c *cluster) serving() (count int) {
 	return count
 }
 
-// latencies asks and releases over a raw connection, and returns how long the
-// slowest in a hundred grants took.
+// latencies returns the 99th percentile of the acquire latency on a raw
+// connection.
 func (c *cluster) latency(id int, d time.Duration) time.Duration {
 	c.t.Helper()
 	conn := c.dial(id)
@@ -112,8 +112,7 @@ func (c *cluster) latency(id int, d time.Duration) time.Duration {
 	return took[len(took)*99/100]
 }
 
-// A standby that stands still, or is slow, does not slow the active, and is in
-// sync again soon after.
+// A paused or slow standby doesn't slow the active node, and catches up soon.
 func TestSlowStandby(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true)
@@ -164,8 +163,8 @@ func TestSlowStandby(t *testing.T) {
 	}
 }
 
-// A standby behind a slow line, which lacks more and more, does not slow the
-// active, and is there again when the line is.
+// A standby behind a slow link doesn't slow the active node, and catches up when
+// the link recovers.
 func TestSlowLine(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true)
@@ -206,8 +205,8 @@ func TestSlowLine(t *testing.T) {
 	}
 }
 
-// A node that is stopped while its first successor stands still hands over to
-// the next.
+// If its first successor is paused, a stopping node hands off its role to the next
+// one.
 func TestStopWithAStandbyPaused(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true)

@@ -8,8 +8,7 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// reattach is how long clients get that were sent to and fro, until they are
-// in line again at the new active, which keeps their places for longer.
+// reattach gives redirected clients time to queue again at the new active node.
 const reattach = time.Second
 
 // nobodyGets asks every node for the keys again and again, until stop is
@@ -50,8 +49,8 @@ func (c *cluster) nobodyGets(hs []holder) (stop func()) {
 	}
 }
 
-// An active that dies and is there again before anybody can have noticed, with
-// nothing in its memory, does not take the role back with that.
+// An active node that restarts unnoticed does not become active with its empty
+// table.
 func TestReborn(t *testing.T) {
 	for _, test := range []struct {
 		name     string

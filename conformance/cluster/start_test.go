@@ -48,8 +48,8 @@ func TestColdStart(t *testing.T) {
 	}
 }
 
-// A node whose peers are not there serves alone: at once where connections are
-// refused, after the grace where nothing is heard.
+// A node without reachable peers serves alone: at once if they refuse connections,
+// and after the startup timeout if they are silent.
 func TestAloneAtStart(t *testing.T) {
 	t.Parallel()
 	t.Run("refused", func(t *testing.T) {
@@ -191,8 +191,8 @@ func TestNames(t *testing.T) {
 	})
 }
 
-// A node that starts with a list that does not go with that of a node which
-// runs says so, with both lists, and ends. The others take no notice.
+// A node that starts with an incompatible list of peers logs both lists and exits.
+// The running nodes are not affected.
 func TestOtherList(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, false)
@@ -211,7 +211,7 @@ func TestOtherList(t *testing.T) {
 		// Both, in the form with ids.
 		refuses(t, 1, c.Node(3).Args(), "peers list", one+"#0,"+two+"#1,"+three+"#2", strings.Split(list, ",")[0])
 	}
-	// One that lacks a node in the end goes with it.
+	// A list that only lacks the last node is compatible.
 	c.Node(3).Peers = ""
 	c.start(3)
 	c.settled(1)
@@ -222,8 +222,7 @@ func TestOtherList(t *testing.T) {
 	}
 }
 
-// Two processes with the address of one node: the newer one ends, the older
-// one does not feel it.
+// A duplicate node exits, and the older one is not affected.
 func TestOneIdentityTwice(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true)

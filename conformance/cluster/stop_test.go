@@ -61,8 +61,8 @@ func TestStandbyWithoutData(t *testing.T) {
 	}
 }
 
-// The giver stands still in the middle of a handoff: the others go on without
-// it, and it does not go on when it wakes.
+// A node is paused during its handoff. The others continue without it, and it
+// doesn't serve when it resumes.
 func TestStopInterrupted(t *testing.T) {
 	t.Parallel()
 	for range 4 {

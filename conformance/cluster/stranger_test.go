@@ -54,8 +54,8 @@ func TestStranger(t *testing.T) {
 	}
 }
 
-// Connections that never come to the point hold nobody up: no client, and no
-// node that wants to join.
+// Connections that never finish their handshake delay no client and no joining
+// node.
 func TestUnfinishedHandshakes(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, false)

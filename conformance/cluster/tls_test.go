@@ -36,8 +36,8 @@ func startTLS(t *testing.T, ca *testca.CA, flags ...string) *cluster {
 	return c
 }
 
-// A cluster over mutual TLS hands over, fails over, and takes nodes back, and
-// clients follow from node to node.
+// A cluster with mutual TLS does a handoff, a failover and a failback, and its
+// clients follow.
 func TestMutualTLS(t *testing.T) {
 	t.Parallel()
 	ca := testca.New(t, "ours")
@@ -116,10 +116,9 @@ func TestStrangeNodesOverTLS(t *testing.T) {
 	c.settled(1)
 }
 
-// A node that speaks TLS beside nodes that do not, or the other way round, is
-// there and can't be spoken with. So it does not become active beside them, nor
-// do two of its kind, and it says why in its log, in its status and to whoever
-// asks whether it is ready. Those who serve go on, and take over from each other.
+// A node whose TLS setting differs from its peers' is incompatible. It doesn't
+// become active, even together with a second such node, and gives the reason in
+// its log, /status and /readyz. The other nodes keep serving and fail over.
 func TestTLSOnOneSide(t *testing.T) {
 	t.Parallel()
 	ca := testca.New(t, "ours")
@@ -176,10 +175,10 @@ func TestTLSOnOneSide(t *testing.T) {
 			if got := c.BecameActive(); got != 1 {
 				t.Errorf("%d times one became active", got)
 			}
-			// The misfit keeps nobody from taking over.
+			// The incompatible peer doesn't prevent a failover.
 			c.Node(1).Kill()
 			c.active(2)
-			// And two misfits are no better than one.
+			// Two incompatible nodes don't become active either.
 			c.start(1, flags(1, tt.secure)...)
 			time.Sleep(6 * failureTimeout)
 			c.active(2)

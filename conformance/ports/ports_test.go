@@ -8,8 +8,7 @@ import (
 	"testing"
 )
 
-// No port is anybody else's until it is given back: not in this process, and
-// not in another one.
+// A port stays reserved until Free, in this process and in others.
 func TestOnesOwn(t *testing.T) {
 	if os.Getenv("PORTS_CHILD") != "" {
 		for range 3 * size {
@@ -57,8 +56,7 @@ func TestOnesOwn(t *testing.T) {
 	}
 }
 
-// A port that was given back comes again, and one that somebody listens on
-// does not.
+// A freed port is reused, unless another program listens on it.
 func TestFree(t *testing.T) {
 	l, err := Listen("127.0.0.1")
 	if err != nil {

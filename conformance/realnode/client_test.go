@@ -43,8 +43,8 @@ func release(t *testing.T, l *client.Lock) {
 	}
 }
 
-// A cancelled acquire leaves nothing behind, in line or granted: no place, no
-// lock, no goroutine, no descriptor, on either side.
+// A cancelled acquire, queued or granted, leaves no waiter, lock, goroutine or
+// descriptor behind.
 func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 	for _, peer := range []string{"resume", "core"} {
 		t.Run(peer, func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 			for w := range workers {
 				wg.Go(func() {
 					for i := range each {
-						// One stands in line behind the holder, one races its grant.
+						// One acquire waits behind the holder, and one races its grant.
 						for _, key := range []string{"busy", fmt.Sprintf("free/%d", w)} {
 							ctx, cancel := context.WithTimeout(t.Context(), rand.N(3*time.Millisecond))
 							l, err := c.Acquire(ctx, key, client.Lease(10*time.Minute))

@@ -184,8 +184,7 @@ func outcomesOf(run *report.Run) map[string]string {
 	return got
 }
 
-// Whoever fails everything is told so soon, and not after all scenarios have
-// waited for what does not come.
+// The run ends early for a target that fails everything.
 func TestGivesUp(t *testing.T) {
 	rows := func(bad int) string {
 		text := "Feature: x\n  Rule: 1.1 One\n    @S-1.1-rows @core @must\n    Scenario Outline: rows\n      Then row <what>\n      Examples:\n        | name | what |\n"

@@ -86,7 +86,7 @@ func checkExpr(t *testing.T, where, text string) (names []string) {
 		}
 		return nil
 	})
-	// A counter is of use only by how it rises.
+	// Only the increase of a counter is meaningful.
 	parser.Inspect(expr, func(n parser.Node, path []parser.Node) error {
 		if s, ok := n.(*parser.VectorSelector); ok && (known[s.Name].typ == "counter" || strings.HasSuffix(s.Name, "_bucket")) {
 			if _, ranged := path[len(path)-1].(*parser.MatrixSelector); !ranged {
@@ -121,7 +121,7 @@ func TestAlerts(t *testing.T) {
 			if !slices.Contains([]string{"page", "ticket", "info"}, r.Labels["severity"]) {
 				t.Errorf("%s has the severity %q", r.Alert, r.Labels["severity"])
 			}
-			// Whoever is woken up by it has a terminal, and no idea where to look.
+			// The runbook must tell an operator where to look.
 			if !lookAt.MatchString(r.Annotations["runbook"]) {
 				t.Errorf("%s: its runbook names no command of stile: %q", r.Alert, r.Annotations["runbook"])
 			}

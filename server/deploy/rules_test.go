@@ -28,8 +28,7 @@ func expr(t *testing.T, alert string) string {
 	return ""
 }
 
-// What rules are for can be seen in an engine only: a rule that can be read may
-// find nothing when it matters.
+// Run the rules in an engine: a rule that parses may still never fire.
 func TestRulesFire(t *testing.T) {
 	for _, tt := range []struct {
 		alert, name string
@@ -70,7 +69,7 @@ func TestRulesFire(t *testing.T) {
 			`up{job="stile", instance="a"} 1x10
 			up{job="stile", instance="b"} 0x10`, "10m", []string{`{__name__="up", instance="b", job="stile"} 0`}},
 
-		// A counter that begins anew at each crash shows nothing of it.
+		// Counters restart with the process, so they can't show a crash loop.
 		{"StileRestartsOften", "a crash loop",
 			`stile_start_time_seconds{job="stile", instance="a"} 100+90x60
 			stile_start_time_seconds{job="stile", instance="b"} 100x60

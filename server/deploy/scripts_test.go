@@ -86,7 +86,7 @@ func TestPurge(t *testing.T) {
 	script(t, "postremove.sh", t.TempDir(), "exit 0", "purge")
 }
 
-// The directory of secrets is the group's; what to do next is said.
+// The group owns the directory of secrets, and the script prints the next steps.
 func TestInstall(t *testing.T) {
 	group := fmt.Sprintf("root:x:0:\nstile:x:%d:\n", os.Getgid())
 	root := tree(t, map[string]string{"etc/group": group, "etc/stile/secrets/x": "", "usr/lib/sysusers.d/stile.conf": read(t, "systemd/sysusers.conf")})

@@ -40,8 +40,8 @@ func TestExampleSettings(t *testing.T) {
 		t.Errorf("as it is, the example is %+v", c)
 	}
 
-	// With all that is commented out: the lines that begin with # and no space,
-	// in place of those that they are for.
+	// Enable the settings that are commented out: the lines that begin with # and no
+	// space.
 	all := regexp.MustCompile(`(?m)^listen: .*\n`).ReplaceAllString(example, "")
 	all = regexp.MustCompile(`(?m)^#(\S|  - )`).ReplaceAllString(all, "$1")
 	dir := secrets(t)
@@ -52,7 +52,7 @@ func TestExampleSettings(t *testing.T) {
 	if c.TLS == nil {
 		t.Error("no TLS is spoken")
 	}
-	// What it says to type names files that the settings name.
+	// The commands in the comments use the same files as the settings.
 	for _, m := range regexp.MustCompile(`(?:install -m 640 -g stile \S+) /etc/stile/secrets/(\S+)`).FindAllStringSubmatch(example, -1) {
 		if !strings.Contains(example, ": /etc/stile/secrets/"+m[1]+"\n") {
 			t.Errorf("it says how to make the secret %s, and no setting is it", m[1])
@@ -115,14 +115,14 @@ func TestUnit(t *testing.T) {
 	for key, want := range map[string]string{
 		"Type": "notify", "ExecStart": "/usr/bin/stiled --config /etc/stile/stiled.yaml",
 		"ExecReload": "/bin/kill -HUP $MAINPID", "StateDirectory": "stile",
-		// It is never given up, but for wrong settings.
+		// systemd restarts the node without limit, unless its settings are wrong.
 		"StartLimitIntervalSec": "0", "Restart": "on-failure", "RestartPreventExitStatus": "2",
 	} {
 		if len(unit[key]) != 1 || unit[key][0] != want {
 			t.Errorf("%s is %q, want %q", key, unit[key], want)
 		}
 	}
-	// What stiled notifies of, server/e2e tests. That it is asked to: here.
+	// The unit must ask for notifications; server/e2e tests them.
 	if len(unit["WatchdogSec"]) != 1 {
 		t.Error("there is no watchdog")
 	}

@@ -22,7 +22,7 @@ func makeTargets(t *testing.T) map[string]bool {
 	return targets
 }
 
-// What CI does anybody can do: its steps run make targets, and nothing else.
+// The steps of CI only run make targets, so that anyone can repeat them.
 func TestWorkflows(t *testing.T) {
 	targets := makeTargets(t)
 	names, err := filepath.Glob("../../.github/workflows/*.yml")

@@ -47,7 +47,7 @@ func acquire(t *testing.T, cl *client.Client, key string) *client.Lock {
 	return lock
 }
 
-// enqueue has a client wait for a key, and returns when it is in line.
+// enqueue makes a client wait for a key, and returns when it is queued.
 func enqueue(t *testing.T, n *rig.Node, cl *client.Client, key string, place int) <-chan *client.Lock {
 	t.Helper()
 	got := make(chan *client.Lock, 1)
@@ -67,8 +67,7 @@ func enqueue(t *testing.T, n *rig.Node, cl *client.Client, key string, place int
 	return got
 }
 
-// What the pages of three nodes show while the active is killed and comes back
-// is what happens.
+// The pages of three nodes follow a failover and a failback.
 func TestFailover(t *testing.T) {
 	c := startCluster(t, 3)
 	browser := newBrowser(t)
@@ -163,7 +162,7 @@ func TestFailover(t *testing.T) {
 	two.picture("failover")
 	one.picture("lost")
 
-	// Life goes on, in the order of the line.
+	// Grants continue in the order of the queue.
 	ok(t, lock.Release(t.Context()))
 	var second *client.Lock
 	select {
@@ -222,7 +221,7 @@ func TestRates(t *testing.T) {
 			}
 		})
 	}
-	// Somebody who dies again and again, and is cleaned up after.
+	// A holder dies repeatedly, and its leases expire.
 	forgetful := connect(t, c, "report/1")
 	acquire(t, connect(t, c, "report/2"), "reports/daily")
 	for ctx.Err() == nil {
@@ -283,8 +282,8 @@ func startNode(t *testing.T) *rig.Cluster {
 	return c
 }
 
-// Many keys with long names and long lines, on a phone and in the dark, with
-// the keyboard alone.
+// The page works with many long keys and queues, on a phone, in dark mode, and by
+// keyboard.
 func TestManyKeys(t *testing.T) {
 	c := startNode(t)
 	n := c.Node(1)
@@ -308,7 +307,7 @@ func TestManyKeys(t *testing.T) {
 			ok(t, w.Send("A %s 0 600", long(k)))
 			waiters++
 		}
-		_, err = w.Ask(rig.Patience, "P in-step") // they are in line before the next one's
+		_, err = w.Ask(rig.Patience, "P in-step") // these requests are queued before the next client's
 		ok(t, err)
 	}
 	for range 300 {
@@ -373,7 +372,7 @@ func TestManyKeys(t *testing.T) {
 	}
 	p.shows("#changes li:first-child", "Lock broken by an operator: orders/0005/a-long", strconv.FormatUint(locks[5].Token(), 10), "importer-of-all")
 
-	// The address has what is looked for: it outlives a reload, and can be sent.
+	// The URL contains the search, so it survives a reload and can be shared.
 	for _, f := range []struct {
 		actions              []action
 		query, order, prefix string

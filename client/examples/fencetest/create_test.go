@@ -19,7 +19,7 @@ func TestSQLCreateAtOneTime(t *testing.T) {
 		const many = 20
 		db.SetMaxIdleConns(many)
 		for range 5 {
-			// One name has in it what its statement is quoted by.
+			// One name contains the quoting delimiter of the statement.
 			g := fencesql.Guard{Table: fmt.Sprintf("at $stile$ once %d", tables.Add(1))}
 			var ready, done sync.WaitGroup
 			begin := make(chan struct{})
@@ -65,7 +65,8 @@ func TestSQLCreateInTransaction(t *testing.T) {
 	})
 }
 
-// Who may use the table and make none gets by, and is told if there is none.
+// A role that can't create tables can use an existing one, and gets an error if
+// there is none.
 func TestSQLCreateWithoutTheRight(t *testing.T) {
 	for _, driver := range drivers {
 		t.Run(driver, func(t *testing.T) {

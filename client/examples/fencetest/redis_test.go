@@ -113,8 +113,7 @@ func TestRedisCommands(t *testing.T) {
 	if err == nil || errors.Is(err, fence.ErrStale) || !strings.Contains(err.Error(), "WRONGTYPE") {
 		t.Errorf("got %v", err)
 	}
-	// What cannot be sent is told before anything is done, also what stands
-	// before it.
+	// An invalid command is refused before any command runs.
 	ok(t, rdb.Del(t.Context(), g.KeyOf("fresh"), "n").Err())
 	for name, cmd := range map[string]fenceredis.Cmd{"empty": {}, "too long": words("RPUSH", "l", fenceredis.MaxWords+1)} {
 		_, err := g.Do(t.Context(), fence.NewGrant("fresh", 7), nil, fenceredis.Cmd{"INCR", "n"}, cmd)
@@ -127,8 +126,7 @@ func TestRedisCommands(t *testing.T) {
 	if answers, err := g.Do(t.Context(), lock, nil, fenceredis.Cmd{"INCR", "n"}, longest, longest); err != nil || len(answers) != 3 || answers[2] != int64(2*(fenceredis.MaxWords-2)) {
 		t.Errorf("got %v, %v", answers, err)
 	}
-	// A number beyond Lua's is right where it is kept, and where it is read as
-	// text.
+	// A number beyond 53 bits is stored exactly, and can be read as text.
 	answers, err = g.Do(t.Context(), lock, nil, fenceredis.Cmd{"SET", "big", 1 << 58}, fenceredis.Cmd{"INCRBY", "big", 1}, fenceredis.Cmd{"GET", "big"})
 	if err != nil || answers[2] != strconv.Itoa(1<<58+1) {
 		t.Errorf("got %v, %v", answers, err)
@@ -157,8 +155,8 @@ func words(name, key string, count int) fenceredis.Cmd {
 	return cmd
 }
 
-// What is kept has the name that the documents tell, does not end by itself,
-// and is that of the guard's prefix.
+// The token is stored under the documented name, with the guard's prefix and
+// without an expiry.
 func TestRedisNames(t *testing.T) {
 	rdb, g := openRedis(t)
 	other := g.WithPrefix("other:")

@@ -241,9 +241,8 @@ func TestSQLByPgx(t *testing.T) {
 	}
 }
 
-// Two transactions with two grants of one key: whoever comes second waits for
-// the end of the first. Then it goes by what the first has committed, or, where
-// its snapshot is older than that, by the database's serialization failure.
+// The second transaction of a key waits for the first. It then sees what the first
+// has committed, or gets a serialization failure if its snapshot is older.
 func TestSQLRaces(t *testing.T) {
 	const stale, fresh = 7, 9
 	for _, driver := range drivers {

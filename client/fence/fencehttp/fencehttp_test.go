@@ -140,7 +140,7 @@ type brokenGuard struct{ error }
 
 func (g brokenGuard) Do(context.Context, fence.Grant, func() error) error { return g.error }
 
-// A guard that can't look lets nothing through; without one the handler looks.
+// A failing guard refuses every request. Without a guard, the handler checks.
 func TestMiddlewareWithOtherGuards(t *testing.T) {
 	key := func(*http.Request) string { return "k" }
 	m := fencehttp.Middleware{Guard: brokenGuard{errors.New("no disk")}, Key: key}
@@ -168,7 +168,7 @@ func TestMiddlewareWithOtherGuards(t *testing.T) {
 	}
 }
 
-// What a server refuses is the same error for the holder, with any key.
+// The client gets the server's refusal as the same error, for any key.
 func TestThereAndBack(t *testing.T) {
 	m := fencehttp.Middleware{Guard: &fence.Guard{MaxKeys: 1}, Key: func(r *http.Request) string { return r.URL.Query().Get("key") }}
 	server := httptest.NewServer(m.Wrap(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusNoContent) })))
@@ -254,7 +254,7 @@ func TestEveryProblemIsAnError(t *testing.T) {
 	}
 }
 
-// Answers of others that look alike are no refusals.
+// Similar responses of other software don't count as refusals.
 func TestResponseError(t *testing.T) {
 	for name, resp := range map[string]*http.Response{
 		"a success":    {StatusCode: 200, Header: http.Header{"Content-Type": {"application/problem+json"}}, Body: io.NopCloser(strings.NewReader(`{"type":"` + fencehttp.ProblemStale + `","token":"1","seen":"2"}`))},

@@ -113,7 +113,7 @@ func TestPausedUpload(t *testing.T) {
 			t.Fatal(err)
 		}
 		conn.SetDeadline(time.Now().Add(30 * time.Second))
-		// By the 100 the server says that it reads.
+		// With 100 Continue the server shows that it reads the body.
 		io.WriteString(conn, "PUT / HTTP/1.1\r\nHost: x\r\nFencing-Token: 7 k\r\nContent-Length: 10\r\nExpect: 100-continue\r\n\r\n")
 		in := bufio.NewReader(conn)
 		if line, err := in.ReadString('\n'); err != nil || !strings.Contains(line, "100") {

@@ -38,7 +38,7 @@ func TestTransport(t *testing.T) {
 	var b base
 	transport := &fencehttp.Transport{Base: &b}
 	req := httptest.NewRequest("PUT", "http://example.com/", nil)
-	// The grant is what counts, whatever stood there before.
+	// The grant replaces an existing header.
 	granted := req.WithContext(fencehttp.WithGrant(t.Context(), fence.NewGrant("k", 7)))
 	granted.Header.Set(fencehttp.Header, "6 k")
 	for _, r := range []*http.Request{req.WithContext(t.Context()), granted} {
@@ -58,7 +58,7 @@ func TestTransport(t *testing.T) {
 		t.Errorf("the idle connections of the base were closed %d times", b.closed)
 	}
 
-	// What has no grant although it should is not sent.
+	// A request with a nil grant is not sent.
 	var lock *client.Lock // of an acquire that failed
 	for _, none := range []fence.Grant{nil, lock, fence.NewGrant("k", 0)} {
 		content := &body{Reader: strings.NewReader("text")}

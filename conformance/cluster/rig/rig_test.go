@@ -152,7 +152,7 @@ func TestNetwork(t *testing.T) {
 	}
 }
 
-// A dead end is told like any other news: not through a cut.
+// A cut also blocks the notice that a connection has ended.
 func TestNetworkHidesAnEnd(t *testing.T) {
 	n := newNetwork()
 	defer n.close()

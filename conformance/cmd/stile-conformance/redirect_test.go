@@ -81,7 +81,7 @@ func redirector(t *testing.T, answer func(self string, n int, op, key string) st
 	return self
 }
 
-// Nobody gets out of a verdict by redirecting.
+// A server can't avoid a verdict by redirecting.
 func TestWrongRedirects(t *testing.T) {
 	t.Parallel()
 	moved := func(op, key, addr string) string { return fmt.Sprintf("M %s %s %s", op, key, addr) }

@@ -246,7 +246,7 @@ func TestLaunch(t *testing.T) {
 	if strings.Contains(out, "open-sesame") {
 		t.Error("the secret is shown")
 	}
-	// Only some were run: the certificate is in order, and certifies nothing.
+	// A partial run gives a valid certificate without a profile.
 	if out, code := program(t, "verify", cert); code != 1 || !strings.HasPrefix(out, "valid") || !strings.Contains(out, "certifies no profile") {
 		t.Errorf("verify: exit %d: %s", code, out)
 	}
@@ -260,8 +260,8 @@ func launch(flags string) string {
 	return "'" + stiled + "' --listen {listen} --advertise {advertise} --peers {peers} --state-dir {state_dir} --admin=off " + flags
 }
 
-// An interrupt ends the run, gives back what is held, and says that nothing
-// was judged.
+// An interrupt ends the run, releases the keys, and reports that nothing was
+// judged.
 func TestInterrupt(t *testing.T) {
 	t.Parallel()
 	addr, admin := startNode(t)

@@ -11,9 +11,8 @@ import (
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
-// The page that everybody begins with must tell a wrong client from a right
-// one, too. What is about servers there has its mutants in mutants/server and
-// mutants/cluster, under other ids.
+// The profile basic must catch wrong clients too. Its rules for servers have their
+// mutants in mutants/server and mutants/cluster, under other ids.
 func TestBasic(t *testing.T) {
 	t.Parallel()
 	stiled := filepath.Join(t.TempDir(), "stiled")

@@ -42,8 +42,8 @@ var uncaught = map[string]string{}
 
 func TestTable(t *testing.T) { matrix().Check(t, features.Client(), uncaught) }
 
-// Clients that are other than the Go client, and right, pass every @must, and
-// fail no advice but what they do not take.
+// Correct clients that differ from the Go client pass all scenarios but their
+// listed @should ones.
 func TestDifferent(t *testing.T) {
 	for _, m := range Different {
 		t.Run(m.Name, func(t *testing.T) {

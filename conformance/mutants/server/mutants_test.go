@@ -61,8 +61,8 @@ var uncaught = map[string]string{}
 
 func TestTable(t *testing.T) { matrix().Check(t, features.Server(), uncaught) }
 
-// Servers that are other than the reference node, and right, pass every @must.
-// They mostly wait, so all run at once, whatever the test runner would allow.
+// Correct servers that differ from the reference node pass every @must. They
+// mostly wait, so all run at once.
 func TestDifferent(t *testing.T) {
 	var running sync.WaitGroup
 	for _, d := range Different {

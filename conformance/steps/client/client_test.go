@@ -7,8 +7,8 @@ import (
 	"github.com/stile-lock/stile/features"
 )
 
-// What the steps do is tested by package certify, with clients that are right,
-// and by mutants/client, with others.
+// Package certify tests the steps with correct clients, and mutants/client with
+// wrong ones.
 func TestFeatureFiles(t *testing.T) {
 	for _, p := range suite.Lint(features.Client()) {
 		t.Error(p)

@@ -9,8 +9,8 @@ import (
 	"github.com/stile-lock/stile/features"
 )
 
-// What the steps do is tested by package certify, with nodes that are right,
-// and by mutants/cluster, with others.
+// Package certify tests the steps with correct nodes, and mutants/cluster with
+// wrong ones.
 func TestFeatureFiles(t *testing.T) {
 	for _, p := range suite.Lint(features.Cluster()) {
 		t.Error(p)

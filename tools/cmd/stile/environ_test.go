@@ -12,7 +12,7 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/cli"
 )
 
-// A variable that means nothing is refused, and what others set is not.
+// Unknown variables are refused, but not those of other programs.
 func TestEnvironment(t *testing.T) {
 	addrs := []string{"STILE_ADMIN_ADDRS=127.0.0.1:1"} // where nobody is
 	for _, test := range []struct{ set, say string }{

@@ -195,7 +195,7 @@ func TestSignalsReachTheGroup(t *testing.T) {
 	}
 }
 
-// Signals that the command handles are its own affair.
+// A signal that the command handles doesn't end it.
 func TestSignalsAreTheCommands(t *testing.T) {
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
@@ -207,8 +207,8 @@ func TestSignalsAreTheCommands(t *testing.T) {
 	p.end(t, 10*time.Second).result().want(t, 5, "term")
 }
 
-// A signal during the wait ends it: the command is not started, and no place
-// in the line is left.
+// A signal ends the wait: the command doesn't start, and its request leaves the
+// queue.
 func TestInterruptedWait(t *testing.T) {
 	n := startNode(t)
 	token := strings.TrimSpace(run(t, n.env(), "acquire", "k", "--lease", "1m").stdout)
@@ -232,7 +232,7 @@ func TestInterruptedWait(t *testing.T) {
 	}
 }
 
-// stubborn is a command that counts on neither SIGTERM nor its lock.
+// stubborn is a command that ignores SIGTERM.
 const stubborn = `trap 'date +%%s.%%N >%[1]s.term' TERM; echo $$ >>%[1]s; while :; do sleep 0.02; done`
 
 // The server stops: SIGTERM comes before the end of the lease, and the
@@ -253,7 +253,7 @@ func TestLeaseLostByServer(t *testing.T) {
 	if alive(pid) {
 		t.Error("the command lives")
 	}
-	// Nor does it try to give back what is no lock any more.
+	// stile doesn't try to release an expired lock.
 	if late := dead.Sub(last); late > lease+time.Second {
 		t.Errorf("it took %v", late)
 	}
@@ -263,8 +263,8 @@ func TestLeaseLostByServer(t *testing.T) {
 	}
 }
 
-// A command that has ended while the lock was held did well, whether or not a
-// server can be told: that is tried until the lease ends, or a signal comes.
+// A command that ends under its lock succeeds even if the release fails. stile
+// retries the release until the lease ends or a signal arrives.
 func TestReleaseEndsWithTheLease(t *testing.T) {
 	n := startNode(t)
 	const lease = 3 * time.Second
@@ -302,9 +302,8 @@ func TestReleaseEndsWithTheLease(t *testing.T) {
 	p.result().want(t, 128+int(syscall.SIGTERM))
 }
 
-// Whoever stops a job sends the signal to all of its processes, in some order
-// and at some moment: the lock is released all the same, and the status is
-// that of the command.
+// A service manager signals all processes of a job, in any order. stile still
+// releases the lock, and exits with the command's status.
 func TestSignalsWhileItEnds(t *testing.T) {
 	n := startNode(t)
 	for i := range 40 {
@@ -341,15 +340,15 @@ func stamp(t *testing.T, file string) time.Time {
 	return time.Unix(s, ns)
 }
 
-// stile is stopped: the guard ends the command before the lease ends. The
-// next in line is granted only then.
+// If stile is stopped, the watchdog ends the command before the next waiter gets
+// the lock.
 func TestGuardWhenStileIsStopped(t *testing.T) {
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
 	p := begin(t, n.env(), "lock", "k", "--lease", "2s", "-c", fmt.Sprintf(stubborn, file))
 	pid := pids(t, file, 1)[0]
 	signalTo(t, p.cmd.Process.Pid, syscall.SIGSTOP)
-	// The one behind looks whether the first lives.
+	// The second command checks whether the first one is alive.
 	next := begin(t, n.env(), "lock", "k", "-c", fmt.Sprintf("if kill -0 %d && ! grep -q '^State:.Z' /proc/%[1]d/status; then echo both; fi", pid))
 	next.end(t, 15*time.Second).result().want(t, 0)
 	if strings.Contains(next.stdout(), "both") {
@@ -487,8 +486,8 @@ func TestLockOverFailover(t *testing.T) {
 	p.end(t, 30*time.Second).result().want(t, 0, "done")
 }
 
-// The secret changes while a command runs, by the book, and then its connection
-// is lost: the lease is renewed with what is in the file now.
+// The secret changes while a command runs. After a reconnect, stile renews the
+// lease with the new secret.
 func TestSecretChangesMeanwhile(t *testing.T) {
 	nodes, clients := secretFile(t, "old"), secretFile(t, "old")
 	n := startNode(t, "--secret-file", nodes)
@@ -606,7 +605,7 @@ func TestMaxHold(t *testing.T) {
 	run(t, n.env(), "lock", "k", "--max-hold", "1m", "-c", "exit 3").want(t, 3)
 }
 
-// A run that is skipped says nothing if asked to; what is wrong is still said.
+// --quiet hides a skipped run, but not errors.
 func TestQuiet(t *testing.T) {
 	n := startNode(t)
 	run(t, n.env(), "acquire", "k", "--lease", "1m").want(t, 0)
@@ -653,7 +652,7 @@ func TestLockWithoutProc(t *testing.T) {
 	}
 }
 
-// A lone node restarts, and takes some seconds for it: who waits goes on waiting.
+// A waiting client keeps waiting while a single node restarts.
 func TestWaitOutlivesRestart(t *testing.T) {
 	addr, err := ports.Addr("127.0.0.1")
 	if err != nil {

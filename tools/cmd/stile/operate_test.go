@@ -41,7 +41,7 @@ func (r result) json(t *testing.T, to any) {
 	}
 }
 
-// The way of a lock through a script: taken, kept, given back, by its token.
+// A script acquires, renews and releases a lock by its token.
 func TestScripts(t *testing.T) {
 	n := startNode(t)
 	type grant struct {
@@ -79,7 +79,7 @@ func TestScripts(t *testing.T) {
 	}
 	run(t, n.env(), "keep", "k", "--token", token).want(t, 123, "not held under this token")
 
-	// A token that nobody can read is given back.
+	// If the token can't be printed, the lock is released.
 	full, err := os.OpenFile("/dev/full", os.O_WRONLY, 0)
 	if err != nil {
 		t.Skip("there is no /dev/full here")
@@ -95,7 +95,7 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// A lease that the servers cut is told of, and what is printed is what counts.
+// If the servers shorten the lease, stile warns and prints the real one.
 func TestLeaseIsCut(t *testing.T) {
 	n := startNode(t, "--max-lease", "1m", "--default-lease", "30s")
 	const say = "a lease of 1m0s at most, not the 1h0m0s of --lease"
@@ -123,8 +123,8 @@ func TestLeaseIsCut(t *testing.T) {
 	}
 }
 
-// What an answer waits for the standbys is missing of its lease, and no reason
-// for a word. A limit is, also behind a wait in line.
+// Waiting for standbys shortens a lease without a warning. The servers' limit
+// causes one, even after a wait in the queue.
 func TestLeaseInSyncMode(t *testing.T) {
 	c := startCluster(t, "--replication", "sync", "--max-lease", "1m")
 	within(t, 20*time.Second, "answers wait for standbys", func() bool {
@@ -163,7 +163,7 @@ func TestLeaseInSyncMode(t *testing.T) {
 	holder.end(t, 10*time.Second)
 }
 
-// Clients that reach nodes which do not serve are not sent to look for nodes.
+// If nodes answer but don't serve, the error doesn't suggest that none is running.
 func TestNoMajority(t *testing.T) {
 	c := startCluster(t, "--replication", "quorum")
 	token := strings.TrimSpace(run(t, c.env(), "acquire", "k", "--lease", "10m").stdout)
@@ -226,7 +226,7 @@ func TestKeysAndBreak(t *testing.T) {
 	}
 	run(t, n.env(), "keys", "--limit", "1").want(t, 0, "there are more keys")
 
-	// Not without the secret of operators, nor without somebody who says yes.
+	// A break needs the admin secret and a confirmation.
 	run(t, n.env(), "break", "door/1", "--token", token, "--yes").want(t, 125, "--admin-secret-file")
 	run(t, env, "break", "door/1", "--token", token, "--yes").want(t, 125, "--admin-secret-file")
 	run(t, operator, "break", "door/1", "--token", token).want(t, 125, "--yes")
@@ -300,7 +300,7 @@ func TestStatus(t *testing.T) {
 	r.want(t, 0)
 	r = run(t, []string{"STILE_ADMIN_ADDRS=" + c.nodes[2].admin}, "status")
 	r.want(t, 1, "the active node is "+c.nodes[0].addr)
-	// What a standby knows of the keys is told as such.
+	// A list from a standby is marked as a copy.
 	run(t, c.env(), "acquire", "k", "--lease", "1m").want(t, 0)
 	within(t, 10*time.Second, "the standby knows", func() bool {
 		r = run(t, []string{"STILE_ADMIN_ADDRS=" + c.nodes[2].admin}, "keys")
@@ -339,8 +339,7 @@ func TestStatus(t *testing.T) {
 	run(t, []string{"STILE_ADMIN_ADDRS=127.0.0.1:1"}, "keys").want(t, 122, "127.0.0.1:1", "STILE_ADMIN_ADDRS")
 }
 
-// A node that is stopped is there, and does not answer: nobody says that it was
-// not asked, or that none is active.
+// A paused node is reported as not answering, not as missing from --admin.
 func TestSilentNodes(t *testing.T) {
 	secret := secretFile(t, "operators")
 	c := startCluster(t, "--admin-secret-file", secret)
@@ -392,7 +391,7 @@ func TestBreakFindsTheActive(t *testing.T) {
 	c := startCluster(t, "--admin-secret-file", secret)
 	env := append(c.env(), "STILE_ADMIN_SECRET_FILE="+secret)
 	token := strings.TrimSpace(run(t, env, "acquire", "k", "--lease", "1m").stdout)
-	// A standby alone can only say who is active.
+	// A standby can only name the active node.
 	run(t, append(env, "STILE_ADMIN_ADDRS="+c.nodes[2].admin), "break", "k", "--token", token, "--yes").want(t, 122, c.nodes[0].addr, "--admin")
 	run(t, append(env, "STILE_ADMIN_ADDRS="+c.nodes[2].admin+","+c.nodes[0].admin), "break", "k", "--token", token, "--yes").want(t, 0, "k is broken")
 }
@@ -514,7 +513,7 @@ func TestTLS(t *testing.T) {
 	}
 }
 
-// What everybody can read is told of, and no secret is ever shown.
+// stile warns of world-readable files, and never prints a secret.
 func TestSecretsAreNotShown(t *testing.T) {
 	n := startNode(t, "--secret-file", secretFile(t, "hunter2"))
 	file := secretFile(t, "hunter2")
@@ -570,8 +569,8 @@ func TestUsage(t *testing.T) {
 	}
 }
 
-// Whoever restarts nodes one after the other must not go on while one of them has
-// not got the table: nothing else tells it from a standby that has.
+// stile status fails while a standby lacks the lock table, so that a rolling
+// restart waits for it.
 func TestStatusWaitsForReady(t *testing.T) {
 	var ready atomic.Bool
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

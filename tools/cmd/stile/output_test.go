@@ -26,8 +26,8 @@ func to(t *testing.T, out *os.File, env []string, args ...string) (status int, s
 	return ws.ExitStatus(), said.String()
 }
 
-// Every command that can't say what it has to says so, and fails; a reader
-// that has seen enough ends it without a word.
+// A command fails with an error if it can't write its output. A closed pipe ends
+// it silently.
 func TestOutputThatFails(t *testing.T) {
 	secret := secretFile(t, "operators")
 	n := startNode(t, "--admin-secret-file", secret)
@@ -65,9 +65,8 @@ func TestOutputThatFails(t *testing.T) {
 	}
 }
 
-// No key is held under a token that nobody gets: where standard output is
-// closed, or ends in a pipe that nobody reads. Go opens /dev/null in the place of
-// a closed file; who writes >/dev/null needs no token.
+// acquire holds no key if its standard output is closed or a broken pipe. An
+// explicit >/dev/null is allowed.
 func TestTokenForNobody(t *testing.T) {
 	n := startNode(t)
 	held := func(t *testing.T, want int) {

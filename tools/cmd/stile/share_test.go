@@ -10,8 +10,7 @@ import (
 	"time"
 )
 
-// Three hold the key at the same time, and when one of them dies the next in
-// line takes its place.
+// Three clients share the key. When one dies, the next waiter takes its place.
 func TestShare(t *testing.T) {
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")

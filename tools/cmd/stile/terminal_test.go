@@ -165,8 +165,7 @@ func TestControlZ(t *testing.T) {
 	s.expect("status 148") // 128 and SIGTSTP
 	s.send("jo''bs\n")
 	s.expect("Stopped")
-	// Again: what the first stop has changed is as it was. And at once: nothing
-	// that is left of going on undoes the stop.
+	// Stop the job again at once: the previous resume must not undo the stop.
 	for range 10 {
 		s.send("fg\n")
 		within(t, 5*time.Second, "the command goes on", func() bool { return !stopped(pid) })
@@ -190,8 +189,8 @@ func TestControlZ(t *testing.T) {
 	s.expect("allright")
 }
 
-// A job that goes on renews its lease first, which takes a while where no server
-// answers. That it does so once is what keeps a stop meanwhile.
+// A resumed job first renews its lease, which is slow without a server. It must
+// resume only once, or it would undo a new stop.
 func TestControlZWhileNoServerAnswers(t *testing.T) {
 	n := startNode(t)
 	s := startShell(t, n.env())
@@ -253,8 +252,7 @@ func TestPipeline(t *testing.T) {
 	within(t, 5*time.Second, "nothing is held", func() bool { h, w, _ := n.count(t); return h+w == 0 })
 }
 
-// Whoever stays stopped for longer than the lease does not go on without the
-// lock.
+// A job that is stopped past its lease does not resume.
 func TestStoppedTooLong(t *testing.T) {
 	n := startNode(t)
 	s := startShell(t, n.env())
@@ -354,8 +352,8 @@ func TestTop(t *testing.T) {
 	}
 }
 
-// The live view of a cluster whose active stands still: the picture goes on, and
-// says what is known of it, and what the others say.
+// The live view keeps updating while the active node is paused, and shows what the
+// others report.
 func TestTopSilentActive(t *testing.T) {
 	c := startCluster(t)
 	run(t, c.env(), "acquire", "the/key", "--lease", "1m").want(t, 0)
@@ -382,7 +380,7 @@ func stopped(pid int) bool {
 	return strings.HasPrefix(after, " T")
 }
 
-// Somebody who looks at a terminal learns what is waited for.
+// On a terminal, a long wait prints a hint.
 func TestHintWhileWaiting(t *testing.T) {
 	n := startNode(t)
 	run(t, n.env(), "acquire", "k", "--lease", "1m").want(t, 0)

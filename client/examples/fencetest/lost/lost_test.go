@@ -30,7 +30,7 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// A guard that lets nobody through ends the run, and not by its being stuck.
+// A guard that refuses every holder fails the run instead of hanging it.
 func TestGuardRefusesAll(t *testing.T) {
 	url, stiled := setUpRun(t)
 	db, err := sql.Open("pgx", url)

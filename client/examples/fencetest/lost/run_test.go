@@ -1,10 +1,9 @@
 // Package lost shows what a lock alone does not prevent and a guard does:
 // updates that are lost to a holder that was paused past its lease.
 //
-// There are two counters in PostgreSQL, each protected by a lock of a cluster
-// of three nodes. Holders take the lock, read the counter, work for a moment,
-// and write one more than they have read. To one counter they do so as it
-// stands, to the other behind the guard of fencesql.
+// Two counters in PostgreSQL are each protected by a lock of a three-node cluster.
+// A holder reads the counter, works for a moment, and writes the next value. Only
+// one of the counters uses the guard of fencesql.
 //
 // In each round a holder of each counter, a process of its own, is stopped
 // (SIGSTOP) after it has read; the active node is killed, paused or cut off;
@@ -200,7 +199,8 @@ func round(ctx context.Context, cluster *rig.Cluster, fault string, sides []*sid
 	return nil
 }
 
-// strike does something to the active, and returns how it is undone.
+// strike injects a fault at the active node, and returns a function that removes
+// it.
 func strike(cluster *rig.Cluster, active *rig.Node, fault string) (heal func() error, err error) {
 	switch fault {
 	case "kill -9":
@@ -344,7 +344,7 @@ func (s *side) begin(ctx context.Context) (err error) {
 	return nil
 }
 
-// work adds once. What the cluster cannot do at the moment is no error.
+// work adds once. It ignores errors of an unavailable cluster.
 func (s *side) work(ctx context.Context, c *client.Client, tries *atomic.Int64) error {
 	lock, err := c.Acquire(ctx, s.count.name, client.Wait(2*lease), client.Lease(lease))
 	if err != nil {
@@ -364,12 +364,12 @@ func (s *side) work(ctx context.Context, c *client.Client, tries *atomic.Int64) 
 	return nil
 }
 
-// refusals is how often in a row the holder that is to sleep may be refused
-// before it has read. More is no bad luck: the guard lets nobody through.
+// refusals is how often in a row the guard may refuse the sleeper's read. More
+// than that means that the guard is broken.
 const refusals = 20
 
-// sleep stops a holder that has read and not yet written. On a machine with
-// much to do its lease may be over before it reads; then it tries again.
+// sleep pauses a holder between its read and its write. It retries if the lease
+// expires before the read.
 func (s *side) sleep(ctx context.Context) error {
 	for range refusals {
 		if err := s.sleeper.tell("add"); err != nil {

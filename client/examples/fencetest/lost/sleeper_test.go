@@ -24,10 +24,9 @@ const (
 	sleeperRefused = "refused" // as stale
 )
 
-// Sleeper is the main function of the process that is paused. For each line of
-// in it adds one to the counter, and tells what it is at: it is paused after
-// [sleeperRead], and waits for another line to write. So it is never paused
-// within a transaction, where it would hold the guard's row. It ends with in.
+// Sleeper is the main function of the paused process. For each line of in, it
+// reads the counter, prints [sleeperRead], waits for another line, and writes. So
+// it is never paused inside a transaction, where it would lock the guard's row.
 func Sleeper(ctx context.Context, name, addrs, url string, in io.Reader, out io.Writer) error {
 	db, err := sql.Open("pgx", url)
 	if err != nil {

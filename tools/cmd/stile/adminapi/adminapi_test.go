@@ -141,7 +141,7 @@ func TestWhatAnswersIsNoNode(t *testing.T) {
 	}
 }
 
-// Once the active has told of its keys, who is silent holds up nothing.
+// After the active node has answered, silent nodes cause no delay.
 func TestEnoughPages(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0") // nobody accepts
 	if err != nil {
@@ -160,7 +160,7 @@ func TestEnoughPages(t *testing.T) {
 	if b == nil || !b.Got.Active || pages[0].Err == nil || time.Since(b.At) < graceForOthers/2 || b.At.Before(began) {
 		t.Errorf("%+v, %+v", b, pages)
 	}
-	// Where a standby alone told, the others are waited for.
+	// If only a standby has answered, the client waits for the others.
 	active, c.Timeout = false, 500*time.Millisecond
 	if pages = c.EnoughPages(t.Context(), Query{Limit: 1}); !TimedOut(pages[0].Err) || pages[1].Got == nil {
 		t.Errorf("%+v", pages)

@@ -16,8 +16,8 @@ type servers struct {
 	keeps  int
 }
 
-// acquire returns the lock of a grant that came after a wait in line. With a
-// loss of the connection the answer is told again so much later.
+// acquire returns a lock that was granted after a wait. A lost connection delays
+// the answer further.
 func (s *servers) acquire(asked, wait, loss time.Duration) *lockOf {
 	sent := time.Now()
 	time.Sleep(wait)

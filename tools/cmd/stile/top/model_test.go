@@ -210,8 +210,7 @@ func TestUnreachable(t *testing.T) {
 	lineOf(t, m, "No node returned")
 }
 
-// What others chose as names can't write to the terminal, and nothing is
-// wider or higher than it.
+// Names can't send control sequences to the terminal, and the view fits its size.
 func TestFits(t *testing.T) {
 	m := newTest()
 	s := active(start, 0, make([]time.Duration, 100)...)
@@ -267,8 +266,8 @@ func standbys() snapshot {
 	return s
 }
 
-// What matters most is whole at every width; what does not fit is left out
-// from what matters least on, and nothing else is cut.
+// A narrow terminal drops the least important columns first, and keeps the most
+// important ones whole.
 func TestWidths(t *testing.T) {
 	const token = "259864247628988417"
 	for _, test := range []struct {
@@ -346,8 +345,8 @@ func TestCopyOfAStandby(t *testing.T) {
 	lineOf(t, m, "! no node that answered serves clients or knows the active node; 127.0.0.1:14801 and 127.0.0.1:14803 were not asked")
 }
 
-// What is wrong has as few lines as leave room for keys, the most important
-// first, and says how much more there is.
+// Problems leave room for keys: the view shows the most important ones, and counts
+// the rest.
 func TestProblems(t *testing.T) {
 	well := strings.Split(drawn(standbys(), 80, 24), "\n")
 	s := standbys()
