@@ -302,7 +302,7 @@ func TestExitCodes(t *testing.T) {
 		{"server --addr " + addr + " --tags ~", 2, "is not a tag"},
 		{"server --addr " + addr + " --tags @keep&timed", 2, "is not a tag"},
 		{"list server --tags @keep,,@ping", 2, "is not a tag"},
-		{"server --addr " + addr + " --tags ping", 0, "conformant"},
+		{"server --addr " + addr + " --tags ping&&~timed", 0, "conformant"},
 		{"server --addr " + addr + " --tags @S-4.1-free --html /nowhere/at/all.html", 2, "--html"},
 		{"server --nonsense", 2, "nonsense"},
 		{"server", 2, "--launch"},
