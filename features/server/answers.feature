@@ -285,7 +285,7 @@ Feature: Each request has one answer, in order
       When Ann releases door1
       Then door1 is free
 
-    @S-3.6-answered @core @must
+    @S-3.6-answered @core @must @timed
     Scenario: Answered requests don't count towards the limit
       Given Ann holds door
       When Bob is told 4500 times that door is held
