@@ -38,7 +38,7 @@ GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
 IMAGE      ?= stile
 
 # The languages of `make clients`. LANG selects one only on the command line: in the environment it is the locale.
-CLIENTS := python typescript
+CLIENTS := python typescript java
 ifeq ($(origin LANG),command line)
 CLIENTS := $(LANG)
 unexport LANG
@@ -114,6 +114,10 @@ client-python: build
 client-typescript: build
 	cd client/typescript && npm ci --no-audit --no-fund && STILED=../../bin/stiled npm run check
 	$(call CERTIFY,typescript,node client/typescript/build/testee.js)
+
+client-java: build
+	client/java/check
+	$(call CERTIFY,java,client/java/tools/testee)
 
 # Into client/README.md, from the certificates of `make conformance clients`; and 20 s of measuring.
 clients-tables:

@@ -1,0 +1,11 @@
+package io.github.stilelock;
+
+/** The client was closed before or during the call. */
+public final class ClientClosedException extends StileException {
+  private static final long serialVersionUID = 1L;
+
+  /** Creates an exception with a message and the value of {@link #mayHaveHappened()}. */
+  public ClientClosedException(String message, boolean mayHaveHappened) {
+    super(message, mayHaveHappened);
+  }
+}

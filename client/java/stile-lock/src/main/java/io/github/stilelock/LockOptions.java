@@ -1,0 +1,125 @@
+package io.github.stilelock;
+
+import io.github.stilelock.internal.Terms;
+import io.github.stilelock.internal.Wire;
+import java.time.Duration;
+import java.util.Objects;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * How to acquire and hold a lock. Instances are immutable.
+ *
+ * <pre>{@code
+ * var options = LockOptions.defaults().withWait(Duration.ofSeconds(5)).withShare(3);
+ * }</pre>
+ *
+ * <p>Durations are rounded up to milliseconds, and may be up to 999,999,999 seconds. Values out of
+ * range cause an {@link IllegalArgumentException}.
+ */
+public final class LockOptions {
+  private static final LockOptions DEFAULTS = new LockOptions(Wire.NO_LIMIT, 0, 1, true);
+
+  private final long waitMillis;
+  private final long leaseMillis;
+  private final int share;
+  private final boolean renews;
+
+  private LockOptions(long waitMillis, long leaseMillis, int share, boolean renews) {
+    this.waitMillis = waitMillis;
+    this.leaseMillis = leaseMillis;
+    this.share = share;
+    this.renews = renews;
+  }
+
+  /** Returns the options of an exclusive lock with the server's default lease, which is renewed. */
+  public static LockOptions defaults() {
+    return DEFAULTS;
+  }
+
+  /** Returns a copy that waits in the queue for at most this long. Zero tries once. */
+  public LockOptions withWait(Duration wait) {
+    long millis = Wire.millis("wait", wait);
+    return new LockOptions(millis == 0 ? Wire.NO_QUEUE : millis, leaseMillis, share, renews);
+  }
+
+  /**
+   * Returns a copy with this lease: the time after which the server frees the key if this program
+   * dies. Choose several times the longest pause of your JVM. Servers usually default to 30
+   * seconds, and grant at most 24 hours (SPEC.md 7).
+   */
+  public LockOptions withLease(Duration lease) {
+    return new LockOptions(waitMillis, Wire.positiveMillis("lease", lease), share, renews);
+  }
+
+  /**
+   * Returns a copy that takes one permit of a semaphore. If clients disagree on the number, the
+   * smallest counts (SPEC.md 6.7).
+   *
+   * @param holders how many may hold the key at the same time, 1 to 9,999
+   */
+  public LockOptions withShare(int holders) {
+    if (holders < 1 || holders > Wire.MAX_SHARE) {
+      throw new IllegalArgumentException(
+          "share is " + holders + ": it must be from 1 to " + Wire.MAX_SHARE);
+    }
+    return new LockOptions(waitMillis, leaseMillis, holders, renews);
+  }
+
+  /**
+   * Returns a copy that takes a read lock, which any number may hold. An exclusive acquire is the
+   * writer: it waits for all readers, and later readers wait behind it. This replaces {@link
+   * #withShare}.
+   */
+  public LockOptions shared() {
+    return new LockOptions(waitMillis, leaseMillis, 0, renews);
+  }
+
+  /** Returns a copy whose lease runs out unless you call {@link StileLock#keep}. */
+  public LockOptions withoutRenewal() {
+    return new LockOptions(waitMillis, leaseMillis, share, false);
+  }
+
+  LockOptions withoutWaitLimit() {
+    return new LockOptions(Wire.NO_LIMIT, leaseMillis, share, renews);
+  }
+
+  Duration waitOr(Duration fallback) {
+    return waitMillis == Wire.NO_LIMIT ? fallback : Duration.ofMillis(Math.max(0, waitMillis));
+  }
+
+  int share() {
+    return share;
+  }
+
+  Terms terms(String key) {
+    return new Terms(Wire.key(key), waitMillis, leaseMillis, share, renews, false);
+  }
+
+  Terms leaderTerms(String key) {
+    return new Terms(Wire.key(key), Wire.NO_LIMIT, leaseMillis, share, renews, true);
+  }
+
+  @Override
+  public boolean equals(@Nullable Object other) {
+    return other instanceof LockOptions that
+        && waitMillis == that.waitMillis
+        && leaseMillis == that.leaseMillis
+        && share == that.share
+        && renews == that.renews;
+  }
+
+  @Override
+  public int hashCode() {
+    return Objects.hash(waitMillis, leaseMillis, share, renews);
+  }
+
+  @Override
+  public String toString() {
+    return "LockOptions[wait=%s, lease=%s, share=%s, renewal=%s]"
+        .formatted(
+            waitMillis == Wire.NO_LIMIT ? "default" : waitOr(Duration.ZERO),
+            leaseMillis == 0 ? "default" : Duration.ofMillis(leaseMillis),
+            share == 0 ? "any" : share,
+            renews);
+  }
+}

@@ -1,0 +1,11 @@
+package io.github.stilelock;
+
+/** No server could be reached. The message has the reason for each address. */
+public final class NoConnectionException extends StileException {
+  private static final long serialVersionUID = 1L;
+
+  /** Creates an exception with a message and the value of {@link #mayHaveHappened()}. */
+  public NoConnectionException(String message, boolean mayHaveHappened) {
+    super(message, mayHaveHappened);
+  }
+}

@@ -1,0 +1,389 @@
+package io.github.stilelock;
+
+import static java.util.Objects.requireNonNull;
+
+import io.github.stilelock.internal.Acquire;
+import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Terms;
+import io.github.stilelock.internal.Wire;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.UUID;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import java.util.function.BiConsumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A client of one Stile cluster. Create one for the program, and share it among platform threads
+ * and virtual threads.
+ *
+ * <pre>{@code
+ * try (var locks = Stile.connect("lock1:5625,lock2:5625");
+ *     var lock = locks.acquire("orders/42", Duration.ofSeconds(5))) {
+ *   lock.onLost(job::cancel);
+ *   store.write(order, lock.token());
+ * }
+ * }</pre>
+ *
+ * <p>A key has 1 to 255 bytes of UTF-8 without spaces or control characters, and is not {@code
+ * "?"}. Other keys cause an {@link IllegalArgumentException}; see {@link #keyOf}.
+ *
+ * <p>Locks are fair and <b>not reentrant</b>: a holder that acquires its key again waits for
+ * itself. Only {@link #asLock} is reentrant.
+ *
+ * <p>Copies of a process must not share a client: create a new one after restoring a snapshot, as
+ * with CRaC or SnapStart (SPEC.md 9.8).
+ */
+public final class Stile implements AutoCloseable {
+  /** Covers the difference between the clocks and the start times of machines. */
+  private static final Duration ONCE_WAIT = Duration.ofSeconds(5);
+
+  private final Driver driver;
+  private final CountDownLatch closed = new CountDownLatch(1);
+  private final ThreadLocal<Map<String, LockView.Hold>> holds =
+      ThreadLocal.withInitial(HashMap::new);
+
+  Stile(Driver driver) {
+    this.driver = driver;
+  }
+
+  /**
+   * Creates a client with the default settings, and waits up to 3 seconds for its first connection.
+   * Servers that are down are no error: the client keeps dialling them in the background.
+   *
+   * @param addresses {@code host:port} of each server, separated by commas
+   * @throws IllegalArgumentException if an address is malformed
+   */
+  public static Stile connect(String addresses) {
+    return builder(addresses).connect();
+  }
+
+  /** Returns a builder for a client with a secret, TLS or other settings. See {@link #connect}. */
+  public static StileBuilder builder(String addresses) {
+    return new StileBuilder(addresses);
+  }
+
+  /**
+   * Returns a valid key for any text. Visible ASCII characters other than {@code %} and {@code ?}
+   * stay as they are, and the rest is percent-encoded. If the result is empty or too long, it is
+   * cut and ends with a SHA-256 hash.
+   */
+  public static String keyOf(String text) {
+    return Keys.of(text);
+  }
+
+  /** Waits for a lock without limit. See {@link #acquire(String, LockOptions)}. */
+  public StileLock acquire(String key) throws InterruptedException {
+    return acquire(key, LockOptions.defaults());
+  }
+
+  /**
+   * Waits for a lock for at most this long; zero tries once. See {@link #acquire(String,
+   * LockOptions)}.
+   */
+  public StileLock acquire(String key, Duration wait) throws InterruptedException {
+    return acquire(key, LockOptions.defaults().withWait(wait));
+  }
+
+  /**
+   * Waits for a lock, without limit unless the options have one. The call rides out a failover.
+   * After any exception you do not hold the lock, and nothing stays in the queue (SPEC.md 13.6).
+   *
+   * @throws NotGrantedException if the wait ends without the lock
+   * @throws NoConnectionException if no server can be reached
+   * @throws NoActiveException if no server becomes active
+   * @throws StileException if a server refuses the request, or the client is closed
+   * @throws InterruptedException if the thread is interrupted
+   */
+  public StileLock acquire(String key, LockOptions options) throws InterruptedException {
+    return acquire(key, options.terms(key));
+  }
+
+  private StileLock acquire(String key, Terms terms) throws InterruptedException {
+    checkInterrupt();
+    Acquire call = driver.acquire(terms);
+    try {
+      return new StileLock(driver, Futures.get(call.result()), key, terms.share());
+    } catch (InterruptedException e) {
+      driver.abandon(call);
+      throw e;
+    }
+  }
+
+  StileLock acquireUninterruptibly(String key, LockOptions options) {
+    Grant grant = Futures.getUninterruptibly(driver.acquire(options.terms(key)).result());
+    return new StileLock(driver, grant, key, options.share());
+  }
+
+  static void checkInterrupt() throws InterruptedException {
+    if (Thread.interrupted()) {
+      throw new InterruptedException();
+    }
+  }
+
+  /**
+   * Like {@link #acquire(String, LockOptions)}, without blocking. The future completes on a worker
+   * thread of the client, where dependent stages may block.
+   *
+   * <p>Cancelling or completing <em>this</em> future, as {@link CompletableFuture#orTimeout
+   * orTimeout} does, leaves the queue. Cancelling a dependent stage does not.
+   */
+  public CompletableFuture<StileLock> acquireAsync(String key, LockOptions options) {
+    Acquire call = driver.acquire(options.terms(key));
+    var future = new CompletableFuture<StileLock>();
+    future.whenComplete(
+        (lock, error) -> {
+          if (!call.result().isDone()) {
+            driver.abandon(call);
+          }
+        });
+    BiConsumer<Grant, @Nullable Throwable> deliver =
+        (grant, error) -> {
+          if (error != null) {
+            future.completeExceptionally(error);
+          } else if (!future.complete(new StileLock(driver, grant, key, options.share()))) {
+            driver.abandon(call);
+          }
+        };
+    call.result()
+        .whenComplete(
+            (grant, error) -> {
+              if (future.isDone()) {
+                driver.abandon(call);
+              } else {
+                driver.workers().execute(() -> deliver.accept(grant, error));
+              }
+            });
+    return future;
+  }
+
+  /**
+   * Returns the lock if it is free, or an empty result if it is taken.
+   *
+   * @throws NotGrantedException if no active server answers within 200 ms
+   * @throws StileException as {@link #acquire(String, LockOptions)} does
+   */
+  public Optional<StileLock> tryAcquire(String key) {
+    return tryOnce(key, LockOptions.defaults());
+  }
+
+  /** Like {@link #tryAcquire(String)}, but waits for at most this long. */
+  public Optional<StileLock> tryAcquire(String key, Duration wait) throws InterruptedException {
+    return tryAcquire(key, LockOptions.defaults().withWait(wait));
+  }
+
+  /** Like {@link #tryAcquire(String)}, with options. It waits only if they have a wait. */
+  public Optional<StileLock> tryAcquire(String key, LockOptions options)
+      throws InterruptedException {
+    try {
+      return Optional.of(acquire(key, options.withWait(options.waitOr(Duration.ZERO))));
+    } catch (NotGrantedException e) {
+      return emptyIfTaken(e);
+    }
+  }
+
+  Optional<StileLock> tryOnce(String key, LockOptions options) {
+    try {
+      return Optional.of(acquireUninterruptibly(key, options.withWait(Duration.ZERO)));
+    } catch (NotGrantedException e) {
+      return emptyIfTaken(e);
+    }
+  }
+
+  private static Optional<StileLock> emptyIfTaken(NotGrantedException e) {
+    if (e.isUnserved()) {
+      throw e;
+    }
+    return Optional.empty();
+  }
+
+  /** Calls {@link #callLocked(String, LockOptions, LockedCallable)} with the default options. */
+  public <T extends @Nullable Object, E extends Exception> T callLocked(
+      String key, LockedCallable<T, E> work) throws E, InterruptedException {
+    return callLocked(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Acquires a lock, runs work on this thread, releases the lock, and returns the work's result. If
+   * the lock is lost, the client interrupts the work, and clears that interrupt afterwards.
+   *
+   * @throws E if the work throws it; the work's own exception always wins
+   * @throws LeaseLostException if the lock was lost while the work ran
+   * @throws StileException as {@link #acquire(String, LockOptions)} does; the work has not run then
+   * @throws InterruptedException if someone else interrupts the thread
+   */
+  public <T extends @Nullable Object, E extends Exception> T callLocked(
+      String key, LockOptions options, LockedCallable<T, E> work) throws E, InterruptedException {
+    requireNonNull(work, "work");
+    return acquire(key, options).callAndClose(work);
+  }
+
+  /** Calls {@link #runLocked(String, LockOptions, LockedRunnable)} with the default options. */
+  public <E extends Exception> void runLocked(String key, LockedRunnable<E> work)
+      throws E, InterruptedException {
+    runLocked(key, LockOptions.defaults(), work);
+  }
+
+  /** Like {@link #callLocked(String, LockOptions, LockedCallable)}, for work without a result. */
+  public <E extends Exception> void runLocked(
+      String key, LockOptions options, LockedRunnable<E> work) throws E, InterruptedException {
+    requireNonNull(work, "work");
+    acquire(key, options).runAndClose(work);
+  }
+
+  /** Calls {@link #lead(String, LockOptions, LockedRunnable)} with the default options. */
+  public void lead(String key, LockedRunnable<Exception> work) throws InterruptedException {
+    lead(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Runs work on this thread whenever this client is the leader, until the client is closed. The
+   * leader is the holder of the key, and the token is its term.
+   *
+   * <p>If the lease cannot be renewed, the lock counts as lost when a third of the lease is left,
+   * 10 seconds at most. The work is interrupted, and has that time to stop before another leader
+   * can start.
+   *
+   * <p>When the work returns or throws, the next candidate leads. This client logs any exception
+   * and joins the queue again after a pause, which grows from 0.1 to 30 seconds while terms are
+   * short. A wait in the options is ignored.
+   *
+   * @throws InterruptedException if someone else interrupts the thread; the lock is released
+   * @throws UnsupportedException if the servers cannot grant the requested share
+   */
+  public void lead(String key, LockOptions options, LockedRunnable<Exception> work)
+      throws InterruptedException {
+    requireNonNull(work, "work");
+    Terms terms = options.leaderTerms(key);
+    var backoff = new LeaderBackoff();
+    long pause = 0;
+    while (!closed.await(pause, TimeUnit.MILLISECONDS)) {
+      try {
+        pause = backoff.millisAfterTerm(serveTerm(acquire(key, terms), work));
+      } catch (ClientClosedException e) {
+        return;
+      } catch (UnsupportedException e) {
+        throw e;
+      } catch (StileException e) {
+        driver.logger().log(Level.WARNING, "cannot lead: " + e.getMessage());
+        pause = backoff.millisAfterFailedAcquire();
+      }
+    }
+  }
+
+  private Duration serveTerm(StileLock lock, LockedRunnable<Exception> work)
+      throws InterruptedException {
+    long start = driver.now();
+    try {
+      lock.runAndClose(work);
+    } catch (InterruptedException e) {
+      throw e;
+    } catch (Exception e) {
+      if (closed.getCount() > 0) {
+        driver.logger().log(Level.WARNING, "leadership ended: " + lock, e);
+      }
+    }
+    return since(start);
+  }
+
+  /**
+   * Calls {@link #once(String, Duration, LockOptions, LockedRunnable)} with the default options.
+   */
+  public <E extends Exception> boolean once(String key, Duration period, LockedRunnable<E> work)
+      throws E, InterruptedException {
+    return once(key, period, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Runs work on one machine per period, however many call this with the same key.
+   *
+   * <p>The work runs as in {@link #callLocked}. If it succeeds, the key stays held until the period
+   * is over, counted from this call, even if this program ends. If it throws or its machine dies,
+   * the next caller tries. A caller that finds the key held waits 5 seconds, or the wait in the
+   * options, but at most half the period.
+   *
+   * <p>Servers that lose their locks, as when all restart, let the work run again. Work that must
+   * never happen twice needs the fencing token.
+   *
+   * @return whether the work ran here
+   * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
+   *     default 24 hours; the work has not run then
+   * @throws StileException as {@link #callLocked} does; another machine may then repeat the work
+   */
+  public <E extends Exception> boolean once(
+      String key, Duration period, LockOptions options, LockedRunnable<E> work)
+      throws E, InterruptedException {
+    requireNonNull(work, "work");
+    long start = driver.now();
+    Wire.positiveMillis("period", period);
+    Duration wait = Collections.min(List.of(options.waitOr(ONCE_WAIT), period.dividedBy(2)));
+    Optional<StileLock> acquired = tryAcquire(key, options.withWait(wait));
+    if (acquired.isEmpty()) {
+      return false;
+    }
+    acquired
+        .get()
+        .<E>runAndClose(
+            lock -> {
+              checkServersCanHoldFor(period);
+              work.run(lock);
+              Duration rest = period.minus(since(start));
+              if (!rest.isNegative()) {
+                lock.releaseAfter(rest);
+              }
+            });
+    return true;
+  }
+
+  /** Asks with a key of its own, so that a crash right now does not block the job for a period. */
+  private void checkServersCanHoldFor(Duration period) throws InterruptedException {
+    if (period.toMillis() <= Wire.GUARANTEED_LEASE_MILLIS) {
+      return;
+    }
+    long start = driver.now();
+    StileLock probe =
+        acquire("once/" + UUID.randomUUID(), LockOptions.defaults().withLease(period));
+    probe.releaseAsync();
+    if (probe.lease().plus(since(start)).plusMillis(1).compareTo(period) < 0) {
+      throw new IllegalArgumentException(
+          "period is %s, but the servers grant at most %s: raise their --max-lease"
+              .formatted(period, probe.lease()));
+    }
+  }
+
+  private Duration since(long start) {
+    return Duration.ofNanos(driver.now() - start);
+  }
+
+  /**
+   * Returns a key as a reentrant {@link java.util.concurrent.locks.Lock}. This acquires nothing
+   * yet.
+   */
+  public LockView asLock(String key) {
+    return asLock(key, LockOptions.defaults());
+  }
+
+  /** Like {@link #asLock(String)}, with options. Their wait is ignored. */
+  public LockView asLock(String key, LockOptions options) {
+    return new LockView(this, holds, key, options);
+  }
+
+  /**
+   * Ends all calls with a {@link ClientClosedException}, and closes the connections. Releases under
+   * way get one second. Locks that are still held are not released, since their work may be
+   * running: they count as lost, and their leases run out.
+   */
+  @Override
+  public void close() {
+    closed.countDown();
+    driver.close();
+  }
+}

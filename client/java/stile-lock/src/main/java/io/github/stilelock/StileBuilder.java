@@ -1,0 +1,171 @@
+package io.github.stilelock;
+
+import static java.util.Objects.requireNonNull;
+
+import io.github.stilelock.internal.Address;
+import io.github.stilelock.internal.Dialer;
+import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.Settings;
+import io.github.stilelock.internal.Wire;
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.security.GeneralSecurityException;
+import java.security.KeyStore;
+import java.security.NoSuchAlgorithmException;
+import java.security.cert.Certificate;
+import java.security.cert.CertificateFactory;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.function.Supplier;
+import javax.net.ssl.SSLContext;
+import javax.net.ssl.TrustManagerFactory;
+import org.jspecify.annotations.Nullable;
+
+/** The settings of a client. {@link Stile#builder} creates it. It is not thread-safe. */
+public final class StileBuilder {
+  private final List<Address> addresses = new ArrayList<>();
+  private String name = "stile-java";
+  private boolean onlyListed;
+  private @Nullable Duration retryFor;
+  private @Nullable Supplier<String> secret;
+  private @Nullable Supplier<SSLContext> tls;
+  private System.@Nullable Logger logger;
+
+  StileBuilder(String addresses) {
+    for (String address : requireNonNull(addresses, "addresses").split(",")) {
+      if (!address.isBlank()) {
+        this.addresses.add(Address.parse(address.strip()));
+      }
+    }
+    if (this.addresses.isEmpty()) {
+      throw new IllegalArgumentException(
+          "no address: give one or more host:port, separated by commas");
+    }
+  }
+
+  /** Sets the client's name in the servers' logs and listings: 1 to 64 bytes without spaces. */
+  public StileBuilder name(String name) {
+    this.name = Wire.name(name);
+    return this;
+  }
+
+  /**
+   * Sets the secret that the servers ask for. Without TLS it is sent in clear text (SPEC.md 10.4).
+   */
+  public StileBuilder secret(String secret) {
+    Wire.secret(secret);
+    return secret(() -> secret);
+  }
+
+  /** Gets the secret for each new connection from a thread-safe supplier, so that it can change. */
+  public StileBuilder secret(Supplier<String> secret) {
+    this.secret = requireNonNull(secret, "secret");
+    return this;
+  }
+
+  /**
+   * Reads the secret for each new connection from the first line of a file.
+   *
+   * @throws UncheckedIOException if the file cannot be read now
+   */
+  public StileBuilder secretFile(Path file) {
+    Wire.secret(readSecret(file));
+    return secret(() -> readSecret(file));
+  }
+
+  private static String readSecret(Path file) {
+    try {
+      return Files.readString(file).split("\n", 2)[0].strip();
+    } catch (IOException e) {
+      throw new UncheckedIOException("cannot read the secret: " + e, e);
+    }
+  }
+
+  /** Uses TLS with the JVM's default trust store and key store. */
+  public StileBuilder tls() {
+    try {
+      return tls(SSLContext.getDefault());
+    } catch (NoSuchAlgorithmException e) {
+      throw new IllegalStateException("cannot load the default SSLContext", e);
+    }
+  }
+
+  /**
+   * Uses TLS, and trusts only the certificate authorities in a PEM file.
+   *
+   * @throws IllegalArgumentException if the file cannot be read or has no certificate
+   */
+  public StileBuilder tls(Path authorities) {
+    try (var pem = Files.newInputStream(authorities)) {
+      KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
+      store.load(null, null);
+      for (Certificate authority :
+          CertificateFactory.getInstance("X.509").generateCertificates(pem)) {
+        store.setCertificateEntry("authority-" + store.size(), authority);
+      }
+      if (store.size() == 0) {
+        throw new IllegalArgumentException(authorities + " has no certificate");
+      }
+      var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
+      trust.init(store);
+      SSLContext context = SSLContext.getInstance("TLS");
+      context.init(null, trust.getTrustManagers(), null);
+      return tls(context);
+    } catch (IOException | GeneralSecurityException e) {
+      throw new IllegalArgumentException(
+          "cannot read certificates from " + authorities + ": " + e, e);
+    }
+  }
+
+  /** Uses TLS with this context, which may have a client certificate. Host names are verified. */
+  public StileBuilder tls(SSLContext context) {
+    requireNonNull(context, "context");
+    return tls(() -> context);
+  }
+
+  /**
+   * Gets the context for each new connection from a thread-safe supplier, so that certificates can
+   * change.
+   */
+  public StileBuilder tls(Supplier<SSLContext> context) {
+    this.tls = requireNonNull(context, "context");
+    return this;
+  }
+
+  /**
+   * Sets how long an acquire keeps trying, within its wait, while no server is active or reachable.
+   * By default it tries for 10 seconds while any server answers, as in a failover, and fails at
+   * once if none can be reached (SPEC.md 13.7).
+   */
+  public StileBuilder retryFor(Duration duration) {
+    this.retryFor = Duration.ofMillis(Wire.millis("retryFor", duration));
+    return this;
+  }
+
+  /**
+   * Sets whether to refuse redirects to addresses that the client was not given. The default is
+   * false.
+   */
+  public StileBuilder onlyListed(boolean onlyListed) {
+    this.onlyListed = onlyListed;
+    return this;
+  }
+
+  /**
+   * Sets the logger for background events. The default is the logger {@code io.github.stilelock}.
+   */
+  public StileBuilder logger(System.Logger logger) {
+    this.logger = requireNonNull(logger, "logger");
+    return this;
+  }
+
+  /** Creates the client, as {@link Stile#connect} does. */
+  public Stile connect() {
+    var settings = new Settings(List.copyOf(addresses), name, onlyListed, retryFor);
+    System.Logger log = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
+    return new Stile(Driver.start(settings, new Dialer(secret, tls), log));
+  }
+}

@@ -1,0 +1,213 @@
+package io.github.stilelock;
+
+import static java.util.Objects.requireNonNull;
+
+import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Wire;
+import java.lang.System.Logger.Level;
+import java.lang.ref.WeakReference;
+import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A lock that was granted. Close it to release it.
+ *
+ * <p>This object owns the lock, so any thread may use and close it. The client renews the lease
+ * until then. If the object is garbage collected first, the client logs a warning and lets the
+ * lease run out.
+ *
+ * <p>A lock is <em>lost</em> when its lease ends without a renewal, the server no longer knows it,
+ * or the client is closed. A lost lock stays lost (SPEC.md 13.11).
+ */
+public final class StileLock implements AutoCloseable {
+  private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(1);
+  private static final Duration RELEASE_TIMEOUT = Duration.ofSeconds(5);
+
+  private final Driver driver;
+  private final Grant grant;
+  private final String key;
+  private final boolean shared;
+  private final AtomicBoolean released = new AtomicBoolean();
+
+  StileLock(Driver driver, Grant grant, String key, int share) {
+    this.driver = driver;
+    this.grant = grant;
+    this.key = key;
+    this.shared = share != 1;
+    grant.renewWhileReachable(new WeakReference<>(this));
+  }
+
+  /** Returns the key. */
+  public String key() {
+    return key;
+  }
+
+  /**
+   * Returns the fencing token, which is greater than that of every earlier grant. The protected
+   * resource should refuse a token below the greatest it has seen (SPEC.md 8.3).
+   *
+   * <p>The tokens of {@code stiled} are positive. Other servers may use all 64 bits: compare those
+   * with {@link Long#compareUnsigned}.
+   */
+  public long token() {
+    return grant.token();
+  }
+
+  /** Returns whether others may hold the key at the same time. */
+  public boolean isShared() {
+    return shared;
+  }
+
+  /**
+   * Returns whether the lock is neither released nor lost. This reads the clock and asks no server.
+   */
+  public boolean isHeld() {
+    return !expiresIn().isZero();
+  }
+
+  /**
+   * Returns the time left of the lease, or zero if the lock is not held. The server counts no less.
+   */
+  public Duration expiresIn() {
+    return released.get() ? Duration.ZERO : Duration.ofNanos(grant.remaining(driver.now()));
+  }
+
+  /**
+   * Returns the lease that the server last granted, which may be shorter than the one requested.
+   */
+  public Duration lease() {
+    return Duration.ofMillis(grant.leaseMillis());
+  }
+
+  /**
+   * Adds an action that runs once when the lock is lost, or right away if it already is. A release
+   * does not run it. The action runs on a worker thread of the client and may block; its exceptions
+   * are logged.
+   */
+  public void onLost(Runnable action) {
+    requireNonNull(action, "action");
+    System.Logger logger = driver.logger(); // The callback must not keep this object reachable.
+    grant
+        .lost()
+        .thenAcceptAsync(
+            loss -> {
+              try {
+                action.run();
+              } catch (RuntimeException | Error e) {
+                logger.log(Level.WARNING, "an onLost action failed after " + loss, e);
+              }
+            },
+            driver.workers());
+  }
+
+  /**
+   * Replaces the lease with one that counts from now. Later renewals use this duration too. While
+   * no server answers, the call waits until the old lease ends.
+   *
+   * @throws LeaseLostException if the lock is not held
+   * @throws InterruptedException if the thread is interrupted; the renewal goes on
+   */
+  public void keep(Duration lease) throws InterruptedException {
+    Futures.get(driver.keep(grant, Wire.positiveMillis("lease", lease)));
+  }
+
+  /**
+   * Releases the lock, and waits for a server to confirm that (SPEC.md 13.12). Only the first of
+   * all calls that release or close the lock has an effect.
+   *
+   * @throws LeaseLostException if the lock was lost, so that your work may have overlapped
+   *     another's
+   * @throws UndeliveredException if no server confirms within 5 seconds
+   * @throws InterruptedException if the thread is interrupted; the release goes on
+   */
+  public void release() throws InterruptedException {
+    Futures.get(startRelease());
+  }
+
+  /**
+   * Like {@link #release}, without blocking. The future completes on a worker thread of the client.
+   */
+  public CompletableFuture<@Nullable Void> releaseAsync() {
+    return startRelease().whenCompleteAsync((result, error) -> {}, driver.workers());
+  }
+
+  /**
+   * Gives up the lock, but has the server keep the key held for this long, even if this program
+   * ends. The servers' longest lease limits the delay.
+   *
+   * @throws LeaseLostException if the lock was lost
+   * @throws UndeliveredException if no server confirms within 5 seconds
+   */
+  public void releaseAfter(Duration delay) {
+    long millis = Wire.millis("delay", delay);
+    if (released.getAndSet(true)) {
+      return;
+    }
+    var confirmation = millis == 0 ? driver.release(grant) : driver.releaseAfter(grant, millis);
+    if (!Futures.awaitUninterruptibly(confirmation, RELEASE_TIMEOUT)) {
+      throw new UndeliveredException(
+          "release of " + grant + ": no server confirmed it within 5 seconds");
+    }
+  }
+
+  /**
+   * Releases the lock, even if the thread is interrupted. Waits at most one second for the
+   * confirmation; after that the release goes on in the background.
+   *
+   * @throws LeaseLostException if the lock was lost, so that your work may have overlapped
+   *     another's
+   */
+  @Override
+  public void close() {
+    var confirmation = startRelease();
+    if (!Futures.awaitUninterruptibly(confirmation, CLOSE_TIMEOUT)) {
+      confirmation.whenCompleteAsync(
+          (result, error) -> {
+            if (error != null) {
+              driver.logger().log(Level.WARNING, error.getMessage());
+            }
+          },
+          driver.workers());
+    }
+  }
+
+  private CompletableFuture<@Nullable Void> startRelease() {
+    return released.getAndSet(true)
+        ? CompletableFuture.completedFuture(null)
+        : driver.release(grant);
+  }
+
+  /** Runs work that is interrupted if the lock is lost, and then closes the lock. */
+  <T extends @Nullable Object, E extends Exception> T callAndClose(LockedCallable<T, E> work)
+      throws E, InterruptedException {
+    var interrupter = new Interrupter();
+    try (this;
+        interrupter) {
+      onLost(interrupter::interrupt);
+      return work.call(this);
+    } catch (InterruptedException e) {
+      if (!interrupter.hasFired()) {
+        throw e;
+      }
+      var lost = new LeaseLostException(grant.lost().join(), false);
+      lost.initCause(e);
+      throw lost;
+    }
+  }
+
+  <E extends Exception> void runAndClose(LockedRunnable<E> work) throws E, InterruptedException {
+    this.<@Nullable Void, E>callAndClose(
+        lock -> {
+          work.run(lock);
+          return null;
+        });
+  }
+
+  @Override
+  public String toString() {
+    return grant + " with token " + Long.toUnsignedString(token());
+  }
+}

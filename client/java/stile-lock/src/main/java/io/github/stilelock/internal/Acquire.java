@@ -1,0 +1,375 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.MILLISECOND;
+import static io.github.stilelock.internal.Timers.NEVER;
+
+import io.github.stilelock.ClientClosedException;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.RefusedException;
+import io.github.stilelock.StileException;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * One acquire, from the call to the start of the lease: SPEC.md 13.6, 13.10 and 13.11.
+ *
+ * <p>Until it is done, it either has a pending request, or waits in the machine for a connection or
+ * for room on one.
+ */
+public final class Acquire extends Call<Grant> {
+  private static final long ANSWER_GRACE = 200 * MILLISECOND;
+  private static final int MAX_RESTARTS = 10;
+
+  private final Terms terms;
+  private final Search search;
+  private final Timers.Timer limit;
+  private Nonce nonce = new Nonce();
+  private long deadline = NEVER;
+  private @Nullable Request pending;
+
+  /** The grant that is being confirmed, or that the caller has received. */
+  private @Nullable Grant grant;
+
+  private boolean answerLost;
+  private boolean cancelled;
+  private int restarts;
+
+  Acquire(Machine machine, Terms terms) {
+    super(machine);
+    this.terms = terms;
+    this.search = new Search(machine, this, terms);
+    this.limit = machine.timers.create(this::onLimit);
+  }
+
+  public CompletableFuture<Grant> result() {
+    return result;
+  }
+
+  boolean mayHaveHappened() {
+    return answerLost || pending != null;
+  }
+
+  void start(long now) {
+    if (machine.isClosed()) {
+      clientClosed(now);
+      return;
+    }
+    machine.calls.add(this);
+    search.start(now);
+    if (terms.waitMillis() == Wire.NO_QUEUE) {
+      deadline = now;
+      limit.set(now + ANSWER_GRACE);
+    } else if (terms.waitMillis() != Wire.NO_LIMIT) {
+      deadline = now + terms.waitMillis() * MILLISECOND;
+      limit.set(deadline);
+    }
+    proceed(now);
+  }
+
+  @Override
+  void proceed(long now) {
+    pending = nonce.takeRevived();
+    if (pending == null) {
+      Connection connection = search.next(nonce, deadline, now);
+      if (connection != null) {
+        send(connection, now);
+      }
+    }
+  }
+
+  private void send(Connection connection, long now) {
+    long waitMillis = terms.waitMillis();
+    if (waitMillis > 0) {
+      if (now >= deadline) {
+        timeOut(true, now); // A wait of 0 would have no limit.
+        return;
+      }
+      waitMillis = Wire.ceilMillis(deadline - now);
+    }
+    Request last = connection.lastAcquire(terms.key());
+    String proof = connection.supports("resume") ? nonceFor(connection, last, now) : "";
+    String line = Wire.acquire(terms.key(), waitMillis, terms.leaseMillis(), proof, terms.share());
+    pending = connection.send(line, terms.key(), proof, this, now);
+    pending.latestDeadline = last == null ? deadline : Math.max(deadline, last.latestDeadline);
+    pending.movedFrom = nonce.movedFrom;
+  }
+
+  private String nonceFor(Connection connection, @Nullable Request last, long now) {
+    if (nonce.clashesWith(last)) {
+      Release.ofNonce(machine, terms.key(), nonce.value).start(connection, now);
+      nonce = new Nonce();
+    }
+    if (nonce.value.isEmpty()) {
+      nonce.value = machine.newNonce();
+    }
+    return nonce.value;
+  }
+
+  @Override
+  public boolean hasMovedOn(Request request) {
+    return request != pending;
+  }
+
+  @Override
+  public void answered(Request request, Answer answer, long now) {
+    if (request == pending) {
+      decide(request, answer, now);
+      return;
+    }
+    boolean relevant = nonce.stranded.remove(request) && !isDone() && grant == null;
+    if (relevant && (answer.op() == 'A' || answer.op() == 'T')) {
+      // The silent server decided first after all.
+      if (pending != null) {
+        nonce.stranded.add(pending);
+      }
+      stopWaiting();
+      decide(request, answer, now);
+    } else if (answer.op() == 'A'
+        && !machine.knowsToken(answer.value())
+        && !(cancelled && request.proof.equals(nonce.value))) {
+      new Grant(machine, terms, answer.value(), request.connection).releaseInBackground(now);
+    }
+  }
+
+  private void decide(Request request, Answer answer, long now) {
+    pending = null;
+    switch (answer.op()) {
+      case 'A' -> granted(request, answer, now);
+      case 'T' -> timedOut(request, now);
+      case 'M' -> {
+        markMoved(request);
+        search.redirected(request, answer, now);
+        proceed(now);
+      }
+      default -> refused(request, answer, now);
+    }
+  }
+
+  private void timedOut(Request request, long now) {
+    if (!request.proof.isEmpty()) {
+      // The nonce is spent, which settles earlier requests too.
+      answerLost = false;
+      nonce.unsettled = !nonce.stranded.isEmpty();
+    }
+    timeOut(search.mayHaveBeenHeld(request, now), now);
+  }
+
+  private void refused(Request request, Answer answer, long now) {
+    if (answer.isUnavailable()) {
+      search.declined(request, answer, now);
+      proceed(now);
+      return;
+    }
+    RefusedException error = answer.toException(toString(), answerLost);
+    if (answer.isError("spent")) {
+      restart(request.connection, error, now);
+    } else {
+      nonce.unsettled |= error.mayHaveHappened();
+      giveUp(error, now);
+    }
+  }
+
+  /** Asks again with a new nonce. */
+  private void restart(Connection connection, StileException ifHopeless, long now) {
+    nonce = new Nonce();
+    if (++restarts > MAX_RESTARTS) {
+      giveUp(ifHopeless, now);
+    } else {
+      send(connection, now);
+    }
+  }
+
+  @Override
+  public void dropped(Request request, String reason, long now) {
+    nonce.stranded.remove(request);
+    if (request == pending) {
+      moveOn(request, reason, now);
+    }
+  }
+
+  @Override
+  public void silent(Request request, long now) {
+    if (request == pending && !request.proof.isEmpty()) {
+      nonce.stranded.add(request);
+      moveOn(request, "silent", now);
+    }
+  }
+
+  private void moveOn(Request request, String reason, long now) {
+    answerLost = true;
+    nonce.unsettled |= !request.proof.isEmpty();
+    markMoved(request);
+    search.unanswered(request, reason, now);
+    proceed(now);
+  }
+
+  /** The next server may know the nonce, since queues and grants are replicated. */
+  private void markMoved(Request request) {
+    if (!request.proof.isEmpty()) {
+      nonce.known = true;
+      nonce.movedFrom = request.position();
+    }
+  }
+
+  private void granted(Request request, Answer answer, long now) {
+    Connection connection = request.connection;
+    grant = new Grant(machine, terms, answer.value(), connection);
+    grant.setLease(connection.lastAnsweredSentAt(), answer.leaseMillis());
+    long remaining = grant.remaining(now);
+    // A repeated grant tells only the rest of its lease.
+    long whole =
+        Math.max(answer.leaseMillis(), nonce.known ? terms.leaseMillis() : 0) * MILLISECOND;
+    if (connection.supports("keep") && (remaining == 0 || remaining < whole / 2)) {
+      pending = grant.sendKeep(connection, terms.leaseMillis(), new Confirmation(grant), now);
+    } else if (remaining > 0) {
+      handOut(grant);
+    } else {
+      grant.releaseInBackground(now);
+      restartAfterLateGrant(connection, now);
+    }
+  }
+
+  private void restartAfterLateGrant(Connection connection, long now) {
+    grant = null;
+    String message = this + ": each lease had ended when its grant arrived: use a longer lease";
+    restart(connection, new NotGrantedException(message, false, true), now);
+  }
+
+  private void handOut(Grant confirmed) {
+    confirmed.schedule();
+    succeed(confirmed);
+  }
+
+  /** Renews a grant that arrived late, before the caller gets it. */
+  private final class Confirmation implements Request.Owner {
+    private final Grant late;
+
+    Confirmation(Grant late) {
+      this.late = late;
+    }
+
+    @Override
+    public void answered(Request request, Answer answer, long now) {
+      if (request != pending) {
+        return;
+      }
+      pending = null;
+      if (answer.op() == 'K') {
+        late.setLease(request.sentAt, answer.leaseMillis());
+      }
+      if ((answer.op() == 'K' || answer.isError("unknown-op")) && late.remaining(now) > 0) {
+        handOut(late);
+      } else if (answer.op() == 'M') {
+        search.start(now);
+        search.redirected(request, answer, now);
+        askAgain(now);
+      } else if (answer.isError("not-held")) {
+        machine.grantEnded(late.token);
+        restartAfterLateGrant(request.connection, now);
+      } else {
+        late.releaseInBackground(now);
+        restartAfterLateGrant(request.connection, now);
+      }
+    }
+
+    @Override
+    public void dropped(Request request, String reason, long now) {
+      if (request == pending) {
+        answerLost = true;
+        search.start(now);
+        search.unanswered(request, reason, now);
+        askAgain(now);
+      }
+    }
+
+    private void askAgain(long now) {
+      grant = null;
+      if (nonce.value.isEmpty()) {
+        late.releaseInBackground(now);
+      } else {
+        // The same nonce will bring the same token.
+        machine.grants.remove(late.token);
+        nonce.known = true;
+        nonce.unsettled = true;
+        nonce.movedFrom = null;
+      }
+      proceed(now);
+    }
+  }
+
+  private void onLimit(long now) {
+    if (pending != null && now < deadline + ANSWER_GRACE) {
+      limit.set(deadline + ANSWER_GRACE);
+      return;
+    }
+    boolean unserved = !isBehindAnotherAcquire();
+    if (pending != null) {
+      search.unanswered(pending, "no answer in time", now);
+    }
+    timeOut(unserved, now);
+  }
+
+  /** Whether an older acquire of the key explains the missing answer: SPEC.md 3.3. */
+  private boolean isBehindAnotherAcquire() {
+    if (pending != null) {
+      return grant == null && hasOlderAcquire(pending.connection);
+    }
+    return machine.acquiresAwaitingRoom.contains(this)
+        && machine.rotation.usable().stream().anyMatch(this::hasOlderAcquire);
+  }
+
+  private boolean hasOlderAcquire(Connection connection) {
+    for (Request request : connection.acquires(terms.key())) {
+      if (!request.owner.hasMovedOn(request)) {
+        return request != pending;
+      }
+    }
+    return false;
+  }
+
+  private void timeOut(boolean unserved, long now) {
+    String text =
+        unserved ? "no server granted or refused it in time " + search : "not granted in time";
+    if (machine.acquiresAwaitingRoom.contains(this)) {
+      text += "; too many acquires of this client are waiting";
+    }
+    giveUp(new NotGrantedException(this + ": " + text, mayHaveHappened(), unserved), now);
+  }
+
+  @Override
+  void clientClosed(long now) {
+    giveUp(new ClientClosedException(this + ": the client is closed", mayHaveHappened()), now);
+  }
+
+  /** The caller no longer wants the lock, even if it has just been granted. */
+  void abandon(long now) {
+    if (!isDone() || grant != null) {
+      giveUp(new CancellationException(), now);
+    }
+  }
+
+  /** Ends the acquire without a lock, and leaves nothing behind at the servers. */
+  void giveUp(RuntimeException error, long now) {
+    Connection connection = pending == null ? null : pending.connection;
+    pending = null;
+    fail(error);
+    if (grant != null) {
+      grant.releaseInBackground(now);
+    } else if (!nonce.value.isEmpty() && (nonce.unsettled || connection != null)) {
+      cancelled = true;
+      Release.ofNonce(machine, terms.key(), nonce.value).start(connection, now);
+    }
+  }
+
+  @Override
+  void stopTimers() {
+    limit.stop();
+    search.stop();
+  }
+
+  @Override
+  public String toString() {
+    return "acquire of \"" + Wire.show(terms.key()) + "\"";
+  }
+}

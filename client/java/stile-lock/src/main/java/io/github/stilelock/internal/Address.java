@@ -1,0 +1,96 @@
+package io.github.stilelock.internal;
+
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
+import java.net.UnknownHostException;
+import java.util.Locale;
+import org.jspecify.annotations.Nullable;
+
+/** The address of a server: SPEC.md 2.7. Different spellings of one address are equal. */
+public final class Address {
+  private static final int MAX_LENGTH = 261;
+
+  final String host;
+  final int port;
+  private final String canonicalHost;
+  private final String text;
+
+  private Address(String text, String host, int port) {
+    this.text = text;
+    this.host = host;
+    this.port = port;
+    String name = host.toLowerCase(Locale.ROOT);
+    this.canonicalHost = name.endsWith(".") ? name.substring(0, name.length() - 1) : name;
+  }
+
+  /** Parses an address that a user gave. */
+  public static Address parse(String text) {
+    Address address = fromWire(Wire.encode(text));
+    if (address == null || address.port == 0) {
+      throw new IllegalArgumentException(
+          "invalid address \"" + text + "\": write host:port or [v6]:port, like 10.0.0.1:5625");
+    }
+    return address;
+  }
+
+  static Address of(InetSocketAddress peer) {
+    return new Address(peer.toString(), peer.getAddress().getHostAddress(), peer.getPort());
+  }
+
+  /** Returns null if the field is malformed. */
+  static @Nullable Address fromWire(String bytes) {
+    int colon = bytes.lastIndexOf(':');
+    String digits = bytes.substring(colon + 1);
+    if (colon < 1
+        || bytes.length() > MAX_LENGTH
+        || !Wire.isField(bytes)
+        || !Wire.isNumber(digits, 5)) {
+      return null;
+    }
+    String host = parseHost(Wire.decode(bytes.substring(0, colon)));
+    int port = Integer.parseInt(digits);
+    return host == null || port > 65535 ? null : new Address(Wire.show(bytes), host, port);
+  }
+
+  private static @Nullable String parseHost(String host) {
+    if (!host.contains(":")) {
+      return host.contains("[") || host.contains("]") ? null : host;
+    }
+    try {
+      // The JDK never looks up a literal in brackets.
+      return host.matches("\\[[\\p{XDigit}:][\\p{XDigit}:.]+]")
+          ? InetAddress.getByName(host).getHostAddress()
+          : null;
+    } catch (UnknownHostException malformed) {
+      return null;
+    }
+  }
+
+  boolean isLoopback() {
+    return canonicalHost.startsWith("127.")
+        || canonicalHost.equals("0:0:0:0:0:0:0:1")
+        || canonicalHost.equals("localhost")
+        || canonicalHost.endsWith(".localhost");
+  }
+
+  boolean isUnspecified() {
+    return port == 0 || canonicalHost.equals("0.0.0.0") || canonicalHost.equals("0:0:0:0:0:0:0:0");
+  }
+
+  @Override
+  public boolean equals(@Nullable Object other) {
+    return other instanceof Address that
+        && port == that.port
+        && canonicalHost.equals(that.canonicalHost);
+  }
+
+  @Override
+  public int hashCode() {
+    return 31 * canonicalHost.hashCode() + port;
+  }
+
+  @Override
+  public String toString() {
+    return text;
+  }
+}

@@ -1,0 +1,53 @@
+package io.github.stilelock.internal;
+
+import io.github.stilelock.ClientClosedException;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/** An acquire, keep, release or cancel. One call may take several requests. */
+abstract class Call<T extends @Nullable Object> implements Request.Owner {
+  final Machine machine;
+  final CompletableFuture<T> result = new CompletableFuture<>();
+  private boolean done;
+
+  Call(Machine machine) {
+    this.machine = machine;
+  }
+
+  /** Sends the next request, or waits until that is possible. */
+  abstract void proceed(long now);
+
+  abstract void stopTimers();
+
+  void clientClosed(long now) {
+    fail(new ClientClosedException(this + ": the client is closed", true));
+  }
+
+  final boolean isDone() {
+    return done;
+  }
+
+  final void succeed(T value) {
+    end(() -> result.complete(value));
+  }
+
+  final void fail(RuntimeException error) {
+    end(() -> result.completeExceptionally(error));
+  }
+
+  private void end(Runnable completion) {
+    if (!done) {
+      done = true;
+      stopTimers();
+      stopWaiting();
+      machine.calls.remove(this);
+      machine.completions.add(completion);
+    }
+  }
+
+  final void stopWaiting() {
+    machine.awaitingConnection.remove(this);
+    machine.acquiresAwaitingRoom.remove(this);
+    machine.othersAwaitingRoom.remove(this);
+  }
+}

@@ -1,0 +1,255 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.MILLISECOND;
+import static io.github.stilelock.internal.Timers.SECOND;
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+
+import java.nio.ByteBuffer;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.HashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+import org.jspecify.annotations.Nullable;
+
+/** One connection, from its dial to its end: SPEC.md 3.2, 10.2, 13.3 and 13.13. */
+final class Connection {
+  private static final long PING_WHEN_BUSY = SECOND;
+  private static final long PING_WHEN_IDLE = 15 * SECOND;
+  private static final long SILENT_AFTER_PING = 200 * MILLISECOND;
+  private static final long RESET_AFTER_PING = 2 * SECOND;
+
+  // A server may close a connection with more than 1,024 unanswered requests. Acquires stop
+  // earlier, to leave room for the releases that they wait for.
+  private static final int MAX_REQUESTS = 1000;
+  private static final int MAX_ACQUIRES = 800;
+
+  enum State {
+    DIALLING,
+    GREETING,
+    LIVE,
+    CLOSED
+  }
+
+  final Endpoint endpoint;
+  private final Machine machine;
+  private final LineReader input = new LineReader();
+  private final StringBuilder output = new StringBuilder();
+  private final Set<Request> unanswered = new LinkedHashSet<>();
+
+  /** The unanswered requests by op and key. An answer belongs to the oldest. */
+  private final Map<String, Deque<Request>> queues = new HashMap<>();
+
+  private final Timers.Timer watchdog;
+  private State state = State.DIALLING;
+  private Address peer;
+  private List<String> profiles = List.of();
+  private @Nullable Request ping;
+  private boolean silent;
+  private long requests;
+  private long readAt = -1;
+  private long busySince;
+  private long lastAnsweredSentAt;
+
+  Connection(Machine machine, Endpoint endpoint) {
+    this.machine = machine;
+    this.endpoint = endpoint;
+    this.peer = endpoint.address;
+    this.watchdog = machine.timers.create(this::watch);
+  }
+
+  State state() {
+    return state;
+  }
+
+  Address peer() {
+    return peer;
+  }
+
+  boolean isSilent() {
+    return silent;
+  }
+
+  boolean isUsable() {
+    return state == State.LIVE && !silent;
+  }
+
+  boolean supports(String profile) {
+    return profile.equals("core") || profiles.contains(profile);
+  }
+
+  boolean hasRoom() {
+    return unanswered.size() < MAX_REQUESTS;
+  }
+
+  boolean hasRoomForAcquire() {
+    return unanswered.size() < MAX_ACQUIRES;
+  }
+
+  /** Returns when the latest answered request was sent. No lease that is read now began earlier. */
+  long lastAnsweredSentAt() {
+    return lastAnsweredSentAt;
+  }
+
+  /** Returns the unanswered acquires of a key, oldest first. */
+  Iterable<Request> acquires(String key) {
+    Deque<Request> queue = queues.get('A' + key);
+    return queue == null ? List.of() : queue;
+  }
+
+  @Nullable Request lastAcquire(String key) {
+    Deque<Request> queue = queues.get('A' + key);
+    return queue == null ? null : queue.getLast();
+  }
+
+  /** The dial succeeded. */
+  void established(Address peer, String secret, long now) {
+    this.peer = peer;
+    state = State.GREETING;
+    send(Wire.hello(machine.settings.name(), secret), "1", "", this::greeted, now);
+  }
+
+  private void greeted(Request hello, Answer answer, long now) {
+    if (answer.op() == 'H') {
+      profiles = List.of(answer.text().split(","));
+    } else if (!answer.isError("unknown-op")) {
+      fail("hello refused: " + answer.explanation(), now);
+      return;
+    }
+    state = State.LIVE;
+    endpoint.connected();
+    machine.connectionsChanged(now);
+  }
+
+  Request send(String line, String key, String proof, Request.Owner owner, long now) {
+    var request = new Request(this, ++requests, proof, owner, now);
+    if (unanswered.isEmpty()) {
+      busySince = now;
+    }
+    unanswered.add(request);
+    queues.computeIfAbsent(line.charAt(0) + key, unused -> new ArrayDeque<>(1)).add(request);
+    if (output.isEmpty()) {
+      machine.writes.add(this);
+    }
+    output.append(line);
+    watchdog.setNoLaterThan(now + PING_WHEN_BUSY);
+    return request;
+  }
+
+  /** Removes and returns the bytes to write. */
+  byte[] takeOutput() {
+    byte[] bytes = output.toString().getBytes(ISO_8859_1);
+    output.setLength(0);
+    return bytes;
+  }
+
+  void received(ByteBuffer bytes, long now) {
+    if (state == State.CLOSED) {
+      return;
+    }
+    readAt = now;
+    if (silent) {
+      silent = false;
+      watchdog.set(nextWatch());
+      machine.connectionsChanged(now);
+    }
+    String line;
+    while (state != State.CLOSED && (line = input.next(bytes)) != null) {
+      dispatch(line, now);
+    }
+    if (input.isTooLong()) {
+      fail("the server sent a line of more than 1,024 bytes", now);
+    }
+    machine.useCapacity(now);
+  }
+
+  private void dispatch(String line, long now) {
+    Answer answer = Answer.parse(line);
+    if (answer == null) {
+      fail("the server sent the malformed answer \"" + Wire.show(line) + "\"", now);
+      return;
+    }
+    String name = answer.requestOp() + answer.key();
+    Deque<Request> queue = queues.get(name);
+    if (queue == null || !matches(queue.getFirst(), answer)) {
+      fail(
+          answer.op() == 'E'
+              ? "the server answered " + answer.explanation()
+              : "the server sent an answer that matches no request",
+          now);
+      return;
+    }
+    Request request = queue.removeFirst();
+    if (queue.isEmpty()) {
+      queues.remove(name);
+    }
+    unanswered.remove(request);
+    lastAnsweredSentAt = Math.max(lastAnsweredSentAt, request.sentAt);
+    request.owner.answered(request, answer, now);
+  }
+
+  private boolean matches(Request request, Answer answer) {
+    return switch (answer.op()) {
+      case 'R', 'K', 'C' -> answer.value().equals(request.proof);
+      case 'A' -> !machine.knowsToken(answer.value()) || request.owner.hasMovedOn(request);
+      default -> true;
+    };
+  }
+
+  /** Ends the connection or its dial. Its requests move on, oldest first. */
+  void fail(String reason, long now) {
+    if (state == State.CLOSED) {
+      return;
+    }
+    state = State.CLOSED;
+    watchdog.stop();
+    machine.writes.remove(this);
+    machine.dials.remove(this);
+    machine.resets.add(this);
+    endpoint.disconnected(reason, readAt >= 0, now);
+    List<Request> dropped = List.copyOf(unanswered);
+    unanswered.clear();
+    queues.clear();
+    for (Request request : dropped) {
+      request.owner.dropped(request, reason, now);
+    }
+    machine.connectionsChanged(now);
+  }
+
+  /** Detects a server that vanished without a reset. */
+  private void watch(long now) {
+    if (now >= nextWatch()) {
+      if (ping == null) {
+        String word = Long.toString(requests);
+        ping = send(Wire.ping(word), word, "", (request, anyAnswer, at) -> ping = null, now);
+      } else if (!silent) {
+        fallSilent(now);
+      } else {
+        fail("no answer to a ping for 2 seconds", now);
+        return;
+      }
+    }
+    watchdog.set(nextWatch());
+  }
+
+  private void fallSilent(long now) {
+    silent = true;
+    for (Request request : List.copyOf(unanswered)) {
+      request.owner.silent(request, now);
+    }
+    machine.useCapacity(now);
+  }
+
+  private long nextWatch() {
+    if (ping == null) {
+      return unanswered.isEmpty()
+          ? readAt + PING_WHEN_IDLE
+          : Math.max(readAt, busySince) + PING_WHEN_BUSY;
+    }
+    // Only one ping is in flight. If bytes came after it, count as if a new one had been sent.
+    long pingedAt = readAt <= ping.sentAt ? ping.sentAt : readAt + PING_WHEN_BUSY;
+    return pingedAt + (silent ? RESET_AFTER_PING : SILENT_AFTER_PING);
+  }
+}

@@ -1,0 +1,259 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.NEVER;
+import static io.github.stilelock.internal.Timers.SECOND;
+
+import java.io.IOException;
+import java.io.UncheckedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.channels.Selector;
+import java.security.SecureRandom;
+import java.util.Base64;
+import java.util.List;
+import java.util.Queue;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.SynchronousQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.LongConsumer;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * Runs the machine with sockets, a clock and one I/O thread. Any thread may call it.
+ *
+ * <p>Nothing that a user does may delay a renewal. So callbacks and loggers run on other threads,
+ * and callers never queue for the lock: a virtual thread without a carrier would hold up the I/O
+ * thread behind it. The futures returned here complete on the I/O thread, and must not reach users.
+ */
+public final class Driver {
+  private static final long CLOSE_WITHIN = SECOND;
+  private static final int IDLE_THREAD_SECONDS = 5;
+  private static final int MAX_BATCH = 1024;
+  private static final int MAX_LOG_BACKLOG = 1000;
+
+  private final long origin = System.nanoTime();
+  private final Queue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
+  private final CompletableFuture<@Nullable Void> terminated = new CompletableFuture<>();
+  private final ExecutorService workers =
+      new ThreadPoolExecutor(
+          0,
+          Integer.MAX_VALUE,
+          IDLE_THREAD_SECONDS,
+          TimeUnit.SECONDS,
+          new SynchronousQueue<>(),
+          task -> daemon("stile-worker", task),
+          (task, closedPool) -> task.run());
+  private final ExecutorService logWriter =
+      new ThreadPoolExecutor(
+          0,
+          1,
+          IDLE_THREAD_SECONDS,
+          TimeUnit.SECONDS,
+          new LinkedBlockingQueue<>(MAX_LOG_BACKLOG),
+          task -> daemon("stile-log", task),
+          new ThreadPoolExecutor.DiscardPolicy());
+  private final System.Logger logger;
+  private final Selector selector;
+  private volatile boolean idle;
+  private volatile boolean stopped;
+  private volatile long wakeAt;
+
+  // The lock guards the fields below it.
+  private final ReentrantLock lock = new ReentrantLock();
+  private final Machine machine;
+  private final Sockets sockets;
+  private long stopAt = NEVER;
+
+  private Driver(Settings settings, Dialer dialer, System.Logger logger) throws IOException {
+    this.logger = logger;
+    this.selector = Selector.open();
+    this.sockets = new Sockets(this, dialer, selector);
+    this.machine = new Machine(settings, randomNoncePrefix(), new Random(), now());
+  }
+
+  /** Returns when a server is connected, or every address was dialled once. */
+  public static Driver start(Settings settings, Dialer dialer, System.Logger logger) {
+    try {
+      var driver = new Driver(settings, dialer, logger);
+      daemon("stile-io", driver::run).start();
+      driver.machine.started.join();
+      return driver;
+    } catch (IOException e) {
+      throw new UncheckedIOException("cannot open a selector", e);
+    }
+  }
+
+  private static String randomNoncePrefix() {
+    var bytes = new byte[12];
+    new SecureRandom().nextBytes(bytes);
+    return Base64.getUrlEncoder().encodeToString(bytes);
+  }
+
+  private static Thread daemon(String name, Runnable task) {
+    var thread = new Thread(null, task, name, 0, /* inheritThreadLocals= */ false);
+    thread.setDaemon(true);
+    return thread;
+  }
+
+  public long now() {
+    return System.nanoTime() - origin;
+  }
+
+  /** Returns the threads for work that may block. After the close, tasks run on their caller. */
+  public ExecutorService workers() {
+    return workers;
+  }
+
+  public System.Logger logger() {
+    return logger;
+  }
+
+  public Acquire acquire(Terms terms) {
+    var acquire = new Acquire(machine, terms);
+    execute(acquire::start);
+    return acquire;
+  }
+
+  public void abandon(Acquire acquire) {
+    execute(acquire::abandon);
+  }
+
+  public CompletableFuture<@Nullable Void> keep(Grant grant, long leaseMillis) {
+    return keep(grant, leaseMillis, Keep.Purpose.MANUAL);
+  }
+
+  private CompletableFuture<@Nullable Void> keep(
+      Grant grant, long leaseMillis, Keep.Purpose purpose) {
+    var keep = new Keep(machine, grant, leaseMillis, purpose);
+    execute(now -> grant.keep(keep, now));
+    return keep.result;
+  }
+
+  public CompletableFuture<@Nullable Void> releaseAfter(Grant grant, long delayMillis) {
+    return keep(grant, delayMillis, Keep.Purpose.FINAL);
+  }
+
+  public CompletableFuture<@Nullable Void> release(Grant grant) {
+    Release release = grant.newRelease();
+    execute(now -> grant.release(release, now));
+    return release.result;
+  }
+
+  /** Ends all calls, gives releases a second, and closes the connections. */
+  public void close() {
+    execute(
+        now -> {
+          machine.close(now);
+          stopAt = Math.min(stopAt, now + CLOSE_WITHIN);
+          selector.wakeup();
+        });
+    terminated.join();
+  }
+
+  /**
+   * Runs a command on the machine. A lone caller does that itself, which saves a thread switch.
+   * Otherwise the I/O thread does, and sends the requests of many callers in one write.
+   */
+  void execute(LongConsumer command) {
+    commands.add(command);
+    if (stopped) {
+      lock.lock();
+    } else if (!idle || !lock.tryLock()) {
+      selector.wakeup();
+      return;
+    }
+    try {
+      if (step()) {
+        selector.wakeup();
+      }
+    } finally {
+      unlockAndComplete();
+    }
+  }
+
+  private void run() {
+    try {
+      while (turn()) {
+        selector.select(Math.max(1, Wire.ceilMillis(wakeAt - now())));
+      }
+    } catch (IOException | RuntimeException e) {
+      logger.log(Level.ERROR, "the I/O thread failed: the client is closed", e);
+    } finally {
+      terminate();
+    }
+  }
+
+  /** Does everything that is due, and returns whether to go on. */
+  private boolean turn() throws IOException {
+    lock.lock();
+    try {
+      sockets.serveSelected();
+      if (now() >= wakeAt) {
+        // Read first: after a pause of the JVM, a server that has answered must not look silent.
+        selector.selectNow();
+        sockets.serveSelected();
+        machine.timers.run(now());
+        wakeAt = NEVER;
+      }
+      step();
+      return !machine.isClosed() || (!idle && now() < stopAt);
+    } finally {
+      unlockAndComplete();
+    }
+  }
+
+  /** Runs the commands and carries out their effects. Returns whether a timer is due sooner now. */
+  private boolean step() {
+    // The bound keeps a flood of commands from starving reads and renewals.
+    for (int i = 0; (i < MAX_BATCH || stopped) && !commands.isEmpty(); i++) {
+      commands.remove().accept(now());
+    }
+    if (stopped) {
+      machine.stop(now());
+      return false;
+    }
+    if (!commands.isEmpty()) {
+      selector.wakeup();
+    }
+    sockets.apply(machine);
+    while (!machine.logs.isEmpty()) {
+      Machine.LogEntry entry = machine.logs.remove();
+      logWriter.execute(() -> logger.log(entry.level(), entry.message()));
+    }
+    idle = machine.calls.isEmpty();
+    // The alarm is never postponed: one early wakeup costs less than a wakeup for every call.
+    long before = wakeAt;
+    wakeAt = Math.min(before, Math.min(machine.timers.next(), stopAt));
+    return wakeAt < before;
+  }
+
+  /** Wakes callers only after the unlock, so that their next call finds the lock free. */
+  private void unlockAndComplete() {
+    List<Runnable> completions;
+    try {
+      completions = List.copyOf(machine.completions);
+      machine.completions.clear();
+    } finally {
+      lock.unlock();
+    }
+    completions.forEach(Runnable::run);
+  }
+
+  private void terminate() {
+    stopped = true;
+    try (selector) {
+      execute(now -> sockets.close());
+    } catch (IOException e) {
+      logger.log(Level.DEBUG, "cannot close the selector", e);
+    } finally {
+      workers.shutdown();
+      logWriter.shutdown();
+      terminated.complete(null);
+    }
+  }
+}

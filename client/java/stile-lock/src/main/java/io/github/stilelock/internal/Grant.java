@@ -1,0 +1,271 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.MILLISECOND;
+import static io.github.stilelock.internal.Timers.NEVER;
+import static io.github.stilelock.internal.Timers.SECOND;
+
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.StileException;
+import io.github.stilelock.UnsupportedException;
+import java.lang.System.Logger.Level;
+import java.lang.ref.Reference;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/** A granted lock and its lease: SPEC.md 13.11. Any thread may call the public methods. */
+public final class Grant {
+  private static final long MAX_LEADER_NOTICE = 10 * SECOND;
+
+  final String token;
+  private final Machine machine;
+  private final Terms terms;
+  private final Timers.Timer timer;
+  private final CompletableFuture<String> lost = new CompletableFuture<>();
+
+  /** The first keep is under way. The others wait, so that they take effect in order. */
+  private final Deque<Keep> keeps = new ArrayDeque<>(1);
+
+  private volatile @Nullable Reference<?> handle;
+  private volatile long leaseMillis;
+  private volatile long leaseEnd;
+
+  /** Why the holder can no longer rely on the lock; null while it can. */
+  private volatile @Nullable String endReason;
+
+  private Connection connection;
+  private long leaseStart;
+  private long renewNotBefore;
+  private boolean renews;
+  private boolean ended;
+  private boolean released;
+
+  /** The shortest lease among unanswered keeps. A server may read one after a newer keep. */
+  private long leaseCapMillis = Long.MAX_VALUE;
+
+  Grant(Machine machine, Terms terms, String token, Connection connection) {
+    this.machine = machine;
+    this.terms = terms;
+    this.token = token;
+    this.connection = connection;
+    this.renews = terms.renews();
+    this.timer = machine.timers.create(this::onTimer);
+    machine.grants.put(token, this);
+  }
+
+  public long token() {
+    return Long.parseUnsignedLong(token);
+  }
+
+  public long leaseMillis() {
+    return leaseMillis;
+  }
+
+  /** Returns what is left of the lease, or 0 if the lock is released or lost. */
+  public long remaining(long now) {
+    return endReason == null ? Math.max(0, leaseEnd - now) : 0;
+  }
+
+  /** Returns a future that completes with a message when the lock is lost. */
+  public CompletableFuture<String> lost() {
+    return lost;
+  }
+
+  /** Stops the renewal once this reference is cleared. */
+  public void renewWhileReachable(Reference<?> handle) {
+    this.handle = handle;
+  }
+
+  Connection connection() {
+    return connection;
+  }
+
+  void setLease(long start, long millis) {
+    leaseStart = start;
+    leaseMillis = millis;
+    leaseEnd = start + Math.min(millis, leaseCapMillis) * MILLISECOND;
+  }
+
+  /** Sets the timer to the next renewal or to the loss, whichever comes first. */
+  void schedule() {
+    if (!ended) {
+      timer.set(Math.min(renewalAt(), endReason == null ? noticeAt() : leaseEnd));
+    }
+  }
+
+  private long renewalAt() {
+    return renews && keeps.isEmpty()
+        ? Math.max(leaseStart + thirdOfLease(), renewNotBefore)
+        : NEVER;
+  }
+
+  private long noticeAt() {
+    return terms.leads() ? leaseEnd - Math.min(thirdOfLease(), MAX_LEADER_NOTICE) : leaseEnd;
+  }
+
+  private long thirdOfLease() {
+    return (leaseEnd - leaseStart) / 3;
+  }
+
+  private void onTimer(long now) {
+    if (!checkLease(now)) {
+      return;
+    }
+    if (now >= noticeAt()) {
+      // The renewal goes on, to keep the next leader out until this one has stopped.
+      announceLoss("its lease is about to end");
+    }
+    if (now >= renewalAt()) {
+      renew(now);
+    }
+    schedule();
+  }
+
+  private void renew(long now) {
+    Reference<?> reference = handle;
+    if (reference != null && reference.refersTo(null)) {
+      renews = false;
+      machine.log(
+          Level.WARNING,
+          this + " was garbage collected without being closed: its lease will run out");
+    } else {
+      keep(new Keep(machine, this, Math.max(1, leaseMillis), Keep.Purpose.AUTOMATIC), now);
+    }
+  }
+
+  /** Returns whether the lease still runs, and loses the lock if it has ended. */
+  boolean checkLease(long now) {
+    if (now >= leaseEnd) {
+      lose("its lease ended before it was renewed");
+    }
+    return !ended;
+  }
+
+  void lose(String reason) {
+    announceLoss(reason);
+    end();
+  }
+
+  private void announceLoss(String reason) {
+    if (endReason == null) {
+      String message = this + " was lost: " + reason;
+      endReason = "was lost: " + reason;
+      machine.completions.add(() -> lost.complete(message));
+    }
+  }
+
+  private void end() {
+    if (ended) {
+      return;
+    }
+    ended = true;
+    if (endReason == null) {
+      endReason = "was released";
+    }
+    machine.grantEnded(token);
+    timer.stop();
+    for (Keep keep : keeps) {
+      keep.fail(notHeld(keep.mayHaveHappened()));
+    }
+    keeps.clear();
+  }
+
+  private LeaseLostException notHeld(boolean mayHaveHappened) {
+    return new LeaseLostException(this + " " + endReason, mayHaveHappened);
+  }
+
+  void keep(Keep keep, long now) {
+    if (!checkLease(now)) {
+      keep.fail(notHeld(false));
+      return;
+    }
+    renews &= keep.purpose != Keep.Purpose.FINAL;
+    machine.calls.add(keep);
+    keeps.add(keep);
+    if (keeps.size() == 1) {
+      keep.proceed(now);
+    }
+  }
+
+  Request sendKeep(Connection over, long millis, Request.Owner owner, long now) {
+    return over.send(Wire.keep(terms.key(), token, millis), terms.key(), token, owner, now);
+  }
+
+  /** A server may read the keep at any time from now on, and it may shorten the lease. */
+  void keepSent(long millis, long now) {
+    long certain = Math.min(millis, Math.max(leaseMillis, Wire.GUARANTEED_LEASE_MILLIS));
+    leaseEnd = Math.min(leaseEnd, now + certain * MILLISECOND);
+    schedule();
+  }
+
+  void keepUnanswered(long millis) {
+    leaseCapMillis = Math.min(leaseCapMillis, millis);
+  }
+
+  void kept(Keep keep, Request request, long millis, long now) {
+    if (keep.purpose == Keep.Purpose.FINAL) {
+      keep.succeed(null);
+      released = true;
+      end();
+      return;
+    }
+    if (checkLease(now) && !keep.isDone()) {
+      connection = request.connection;
+      setLease(request.sentAt, millis);
+    }
+    if (!checkLease(now)) {
+      releaseInBackground(now); // The lock stays lost, so nobody would use the new lease.
+    } else if (keeps.remove(keep)) {
+      keep.succeed(null);
+      startNextKeep(now);
+    }
+  }
+
+  void keepFailed(Keep keep, StileException error, long now) {
+    keeps.remove(keep);
+    keep.fail(error);
+    if (keep.purpose == Keep.Purpose.AUTOMATIC) {
+      renews &= !(error instanceof UnsupportedException);
+      renewNotBefore = now + FollowUp.RESEND_EVERY;
+      machine.log(Level.WARNING, error.getMessage());
+    }
+    startNextKeep(now);
+  }
+
+  private void startNextKeep(long now) {
+    if (!keeps.isEmpty()) {
+      keeps.getFirst().proceed(now);
+    }
+    schedule();
+  }
+
+  Release newRelease() {
+    return Release.ofToken(machine, terms.key(), token);
+  }
+
+  /** Ends the renewal and releases the lock. The caller does not wait for a lock that is lost. */
+  void release(Release release, long now) {
+    if (checkLease(now) && endReason == null) {
+      released = true;
+      end();
+      release.start(connection, leaseEnd, now);
+    } else {
+      release.fail(notHeld(false));
+      releaseInBackground(now);
+    }
+  }
+
+  void releaseInBackground(long now) {
+    end();
+    if (!released) {
+      released = true;
+      newRelease().start(connection, now);
+    }
+  }
+
+  @Override
+  public String toString() {
+    return "lock \"" + Wire.show(terms.key()) + "\"";
+  }
+}

@@ -1,0 +1,135 @@
+package io.github.stilelock.internal;
+
+import io.github.stilelock.UnsupportedException;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/** One renewal, sent until it is answered or the lease ends: SPEC.md 13.11. */
+final class Keep extends FollowUp {
+  enum Purpose {
+    /** The client renews in the background. */
+    AUTOMATIC,
+    /** The holder asked for it. */
+    MANUAL,
+    /** The holder is done, and leaves the key to this lease. */
+    FINAL
+  }
+
+  final Purpose purpose;
+  private final Grant grant;
+  private final long leaseMillis;
+  private final Timers.Timer timer;
+  private @Nullable Request pending;
+  private boolean answerLost;
+  private long notBefore;
+
+  Keep(Machine machine, Grant grant, long leaseMillis, Purpose purpose) {
+    super(machine, "keep");
+    this.grant = grant;
+    this.leaseMillis = leaseMillis;
+    this.purpose = purpose;
+    this.timer = machine.timers.create(this::proceed);
+  }
+
+  boolean mayHaveHappened() {
+    return pending != null || answerLost;
+  }
+
+  @Override
+  void proceed(long now) {
+    if (isDone() || !grant.checkLease(now) || (pending != null && !pending.connection.isSilent())) {
+      return;
+    }
+    if (now < notBefore) {
+      timer.set(notBefore);
+      return;
+    }
+    timer.set(now + RESEND_EVERY);
+    Connection connection = route(grant.connection(), now);
+    if (connection != null) {
+      send(connection, now);
+    } else if (noServerRenews()) {
+      grant.keepFailed(this, unsupported(), now);
+    }
+  }
+
+  private boolean noServerRenews() {
+    List<Connection> usable = machine.rotation.usable();
+    for (Connection connection : usable) {
+      if (connection.supports("keep")) {
+        return false;
+      }
+    }
+    return !usable.isEmpty() && !grant.connection().supports("keep");
+  }
+
+  private void send(Connection connection, long now) {
+    if (pending != null) {
+      abandonRequest();
+    }
+    pending = grant.sendKeep(connection, leaseMillis, this, now);
+    notBefore = now + RESEND_EVERY;
+    if (purpose != Purpose.FINAL) {
+      grant.keepSent(leaseMillis, now);
+    }
+  }
+
+  private void abandonRequest() {
+    pending = null;
+    answerLost = true;
+    grant.keepUnanswered(leaseMillis);
+  }
+
+  @Override
+  public void answered(Request request, Answer answer, long now) {
+    boolean latest = request == pending;
+    if (latest) {
+      pending = null;
+    }
+    if (answer.op() == 'K') {
+      grant.kept(this, request, answer.leaseMillis(), now);
+    } else if (latest && !isDone()) {
+      notKept(request, answer, now);
+    }
+  }
+
+  private void notKept(Request request, Answer answer, long now) {
+    if (isDeclined(answer)) {
+      declined(request, answer, now);
+      proceed(now);
+    } else if (answer.isError("not-held")) {
+      grant.lose("the server had ended it");
+    } else if (answer.isError("unknown-op")) {
+      grant.keepFailed(this, unsupported(), now);
+    } else {
+      grant.keepFailed(this, answer.toException(toString(), answerLost), now);
+    }
+  }
+
+  private UnsupportedException unsupported() {
+    return new UnsupportedException(this + ": the server does not renew leases", mayHaveHappened());
+  }
+
+  @Override
+  public void silent(Request request, long now) {
+    proceed(now);
+  }
+
+  @Override
+  public void dropped(Request request, String reason, long now) {
+    if (request == pending) {
+      abandonRequest();
+      proceed(now);
+    }
+  }
+
+  @Override
+  void stopTimers() {
+    timer.stop();
+  }
+
+  @Override
+  public String toString() {
+    return "renewal of " + grant;
+  }
+}

@@ -1,0 +1,138 @@
+package io.github.stilelock.internal;
+
+import java.lang.System.Logger.Level;
+import java.util.ArrayDeque;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.Queue;
+import java.util.Random;
+import java.util.Set;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * The client side of the protocol (SPEC.md 13), without I/O, threads or a clock.
+ *
+ * <p>Calls, bytes and the time come in. Effects gather in five queues, which the driver empties
+ * after each step. The driver also runs the {@link #timers}. Only one thread may use the machine
+ * and its parts at a time.
+ */
+final class Machine {
+  private static final int REMEMBERED_TOKENS = 1024;
+
+  record LogEntry(Level level, String message) {}
+
+  final Queue<Connection> dials = new ArrayDeque<>();
+  final Queue<Connection> writes = new ArrayDeque<>();
+  final Queue<Connection> resets = new ArrayDeque<>();
+  final Queue<Runnable> completions = new ArrayDeque<>();
+  final Queue<LogEntry> logs = new ArrayDeque<>();
+
+  /** Completes when a server is connected, or every address was dialled once. */
+  final CompletableFuture<@Nullable Void> started = new CompletableFuture<>();
+
+  final Timers timers = new Timers();
+  final Settings settings;
+  final Random random;
+  final Rotation rotation;
+
+  final Set<Call<?>> calls = new LinkedHashSet<>();
+  final Set<Call<?>> awaitingConnection = new LinkedHashSet<>();
+  final Set<Call<?>> acquiresAwaitingRoom = new LinkedHashSet<>();
+  final Set<Call<?>> othersAwaitingRoom = new LinkedHashSet<>();
+
+  /** The grants that are held, by token. */
+  final Map<String, Grant> grants = new LinkedHashMap<>();
+
+  private final Set<String> endedTokens = new LinkedHashSet<>();
+  private final String noncePrefix;
+  private long nonces;
+  private boolean closed;
+
+  Machine(Settings settings, String noncePrefix, Random random, long now) {
+    this.settings = settings;
+    this.noncePrefix = noncePrefix;
+    this.random = random;
+    this.rotation = new Rotation(this, now);
+  }
+
+  void log(Level level, String message) {
+    logs.add(new LogEntry(level, message));
+  }
+
+  String newNonce() {
+    return noncePrefix + ++nonces;
+  }
+
+  /** Whether a call has already received this grant. */
+  boolean knowsToken(String token) {
+    return grants.containsKey(token) || endedTokens.contains(token);
+  }
+
+  /** Remembers the token of an ended grant for a while, in case a server sends it again. */
+  void grantEnded(String token) {
+    grants.remove(token);
+    endedTokens.add(token);
+    if (endedTokens.size() > REMEMBERED_TOKENS) {
+      endedTokens.remove(endedTokens.iterator().next());
+    }
+  }
+
+  /** Resumes the calls that wait for a connection. */
+  void connectionsChanged(long now) {
+    if (!started.isDone() && rotation.hasStarted()) {
+      completions.add(() -> started.complete(null));
+    }
+    for (Call<?> call : List.copyOf(awaitingConnection)) {
+      if (awaitingConnection.remove(call)) {
+        call.proceed(now);
+      }
+    }
+    useCapacity(now);
+  }
+
+  /** Resumes the calls that wait for room on a connection. */
+  void useCapacity(long now) {
+    resume(othersAwaitingRoom, Connection::hasRoom, now);
+    resume(acquiresAwaitingRoom, Connection::hasRoomForAcquire, now);
+  }
+
+  private void resume(Set<Call<?>> waiting, Predicate<Connection> hasRoom, long now) {
+    // A call may join the end again, so each gets one turn.
+    int turns = waiting.size();
+    while (turns-- > 0 && !waiting.isEmpty() && !rotation.isSaturated(hasRoom)) {
+      Call<?> first = waiting.iterator().next();
+      waiting.remove(first);
+      first.proceed(now);
+    }
+  }
+
+  boolean isClosed() {
+    return closed;
+  }
+
+  /** Ends all calls and locks. Releases and cancels go on until {@link #stop}. */
+  void close(long now) {
+    closed = true;
+    for (Call<?> call : List.copyOf(calls)) {
+      if (!(call instanceof Release)) {
+        call.clientClosed(now);
+      }
+    }
+    for (Grant grant : List.copyOf(grants.values())) {
+      grant.lose("the client was closed");
+    }
+  }
+
+  /** Ends everything, since the connections are gone. */
+  void stop(long now) {
+    close(now);
+    for (Call<?> call : List.copyOf(calls)) {
+      call.clientClosed(now);
+    }
+    completions.add(() -> started.complete(null));
+  }
+}

@@ -1,0 +1,43 @@
+package io.github.stilelock.internal;
+
+import java.util.ArrayList;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/** The nonce of an acquire, and what servers may know of it: SPEC.md 9. */
+final class Nonce {
+  /** Requests with this nonce that are pending on connections that fell silent: SPEC.md 13.10. */
+  final List<Request> stranded = new ArrayList<>();
+
+  /** Empty until a server with the profile "resume" is asked. */
+  String value = "";
+
+  /** A server may have a place in its queue, or a grant, for this nonce. */
+  boolean known;
+
+  /** The nonce must be cancelled if the acquire ends without a lock. */
+  boolean unsettled;
+
+  /** Where the nonce was last sent, if it was moved from there. */
+  Request.@Nullable Position movedFrom;
+
+  /**
+   * Whether the nonce must not be repeated behind this acquire of the same key: SPEC.md 9.9.
+   *
+   * <p>If the nonce has the lock, its answer would wait behind requests that wait for that lock.
+   * That cannot happen if all those stood before it on the connection that they came from.
+   */
+  boolean clashesWith(@Nullable Request last) {
+    return known && last != null && (last.movedFrom == null || !last.movedFrom.isBefore(movedFrom));
+  }
+
+  /** Removes and returns a stranded request whose connection answers again. */
+  @Nullable Request takeRevived() {
+    for (int i = 0; i < stranded.size(); i++) {
+      if (stranded.get(i).connection.isUsable()) {
+        return stranded.remove(i);
+      }
+    }
+    return null;
+  }
+}

@@ -1,0 +1,131 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.SECOND;
+
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.UndeliveredException;
+import java.util.Map;
+import org.jspecify.annotations.Nullable;
+
+/** The release of a grant, or the cancel of a nonce, until a server confirms it: SPEC.md 13.12. */
+final class Release extends FollowUp {
+  private static final long DELIVER_FOR = 5 * SECOND;
+
+  private final String line;
+  private final String key;
+  private final String proof;
+  private final Timers.Timer timer;
+  private @Nullable Connection origin;
+  private @Nullable Request pending;
+  private long deadline;
+  private long leaseEnd;
+  private int retries;
+
+  /** How many copies may have had an effect. */
+  private int copies;
+
+  private Release(Machine machine, String profile, String line, String key, String proof) {
+    super(machine, profile);
+    this.line = line;
+    this.key = key;
+    this.proof = proof;
+    this.timer = machine.timers.create(this::proceed);
+  }
+
+  static Release ofToken(Machine machine, String key, String token) {
+    return new Release(machine, "core", Wire.release(key, token), key, token);
+  }
+
+  static Release ofNonce(Machine machine, String key, String nonce) {
+    return new Release(machine, "resume", Wire.cancel(key, nonce), key, nonce);
+  }
+
+  /** Starts a release that no caller waits for. */
+  void start(@Nullable Connection origin, long now) {
+    start(origin, now, now);
+  }
+
+  void start(@Nullable Connection origin, long leaseEnd, long now) {
+    this.origin = origin;
+    this.leaseEnd = leaseEnd;
+    deadline = now + DELIVER_FOR;
+    machine.calls.add(this);
+    proceed(now);
+  }
+
+  @Override
+  void proceed(long now) {
+    if (now >= deadline) {
+      fail(
+          new UndeliveredException(
+              this
+                  + ": no server confirmed it within 5 seconds "
+                  + machine.rotation.describe(Map.of())));
+      return;
+    }
+    retryIn(RESEND_EVERY, now);
+    if (pending != null && !pending.connection.isSilent()) {
+      return;
+    }
+    Connection connection = route(origin, now);
+    if (connection != null) {
+      copies++;
+      pending = connection.send(line, key, proof, this, now);
+    }
+  }
+
+  @Override
+  public void answered(Request request, Answer answer, long now) {
+    if (request == pending) {
+      pending = null;
+    }
+    if (isDone()) {
+      return;
+    }
+    if (isDeclined(answer)) {
+      copies--;
+      declined(request, answer, now);
+      retrySoon(now);
+    } else if (answer.op() != 'E') {
+      succeed(null);
+    } else if (!answer.isError("not-held")) {
+      fail(answer.toException(toString(), copies > 1));
+    } else if (copies > 1 && now < leaseEnd) {
+      succeed(null); // An earlier copy released it.
+    } else {
+      fail(new LeaseLostException(this + ": the lock was no longer held", copies > 1));
+    }
+  }
+
+  @Override
+  public void dropped(Request request, String reason, long now) {
+    if (request != pending || isDone()) {
+      return;
+    }
+    pending = null;
+    for (Connection other : machine.rotation.usable()) {
+      if (!other.endpoint.address.equals(request.connection.endpoint.address)) {
+        retrySoon(now);
+        return;
+      }
+    }
+  }
+
+  private void retrySoon(long now) {
+    retryIn(Math.min(Backoff.after(retries++), RESEND_EVERY), now);
+  }
+
+  private void retryIn(long pause, long now) {
+    timer.set(Math.min(now + pause, deadline));
+  }
+
+  @Override
+  void stopTimers() {
+    timer.stop();
+  }
+
+  @Override
+  public String toString() {
+    return "release of \"" + Wire.show(key) + "\"";
+  }
+}

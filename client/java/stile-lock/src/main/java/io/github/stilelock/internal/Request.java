@@ -1,0 +1,59 @@
+package io.github.stilelock.internal;
+
+import org.jspecify.annotations.Nullable;
+
+/** A line that was sent and is not answered yet. */
+final class Request {
+  /** The sender of a request, which learns what becomes of it. */
+  interface Owner {
+    void answered(Request request, Answer answer, long now);
+
+    /** The connection ended before the answer came. */
+    default void dropped(Request request, String reason, long now) {}
+
+    /** The connection fell silent. The request stays pending. */
+    default void silent(Request request, long now) {}
+
+    /**
+     * Whether the owner no longer relies on this request, so that its grant may be a repetition.
+     */
+    default boolean hasMovedOn(Request request) {
+      return false;
+    }
+  }
+
+  /** A position among the requests of a connection. */
+  record Position(Connection connection, long index) {
+    boolean isBefore(@Nullable Position other) {
+      return other != null && connection == other.connection && index < other.index;
+    }
+  }
+
+  final Connection connection;
+  final Owner owner;
+  final long sentAt;
+  private final long index;
+
+  /** The token or nonce in the request, or "". */
+  final String proof;
+
+  /** For an acquire: the latest deadline among it and the acquires of its key before it. */
+  long latestDeadline;
+
+  /**
+   * For an acquire that repeats a nonce: its old position, if all before it came from there too.
+   */
+  @Nullable Position movedFrom;
+
+  Request(Connection connection, long index, String proof, Owner owner, long sentAt) {
+    this.connection = connection;
+    this.index = index;
+    this.proof = proof;
+    this.owner = owner;
+    this.sentAt = sentAt;
+  }
+
+  Position position() {
+    return new Position(connection, index);
+  }
+}

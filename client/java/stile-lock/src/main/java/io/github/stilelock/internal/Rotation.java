@@ -1,0 +1,160 @@
+package io.github.stilelock.internal;
+
+import static java.util.Objects.requireNonNull;
+
+import java.util.ArrayList;
+import java.util.LinkedHashMap;
+import java.util.LinkedHashSet;
+import java.util.List;
+import java.util.Map;
+import java.util.StringJoiner;
+import java.util.function.Predicate;
+import org.jspecify.annotations.Nullable;
+
+/** The endpoints, and the order in which calls use them: SPEC.md 13.1, 13.4, 13.8 and 13.9. */
+final class Rotation {
+  private static final int MAX_UNLISTED = 16;
+
+  final List<Endpoint> endpoints = new ArrayList<>();
+
+  /** How many dials have ended. A call compares it to tell fresh failures from old ones. */
+  long dialsEnded;
+
+  private final Machine machine;
+  private final int maxEndpoints;
+  private int cursor;
+
+  Rotation(Machine machine, long now) {
+    this.machine = machine;
+    var addresses = new ArrayList<>(new LinkedHashSet<>(machine.settings.addresses()));
+    if (addresses.size() == 1) {
+      addresses.add(addresses.get(0)); // A call needs somewhere to go when one connection ends.
+    }
+    for (Address address : addresses) {
+      var endpoint = new Endpoint(machine, address, true);
+      endpoints.add(endpoint);
+      endpoint.connect(now);
+    }
+    maxEndpoints = endpoints.size() + MAX_UNLISTED;
+  }
+
+  /** Returns the usable connections from the cursor on, spares last. */
+  List<Connection> usable() {
+    var usable = new ArrayList<Connection>(endpoints.size());
+    int firstSpare = 0;
+    for (int i = 0; i < endpoints.size(); i++) {
+      Endpoint endpoint = endpoints.get((cursor + i) % endpoints.size());
+      Connection connection = endpoint.usable();
+      if (connection != null) {
+        usable.add(endpoint.isSpare() ? usable.size() : firstSpare++, connection);
+      }
+    }
+    return usable;
+  }
+
+  /** Whether there are connections that serve, and none of them has room. */
+  boolean isSaturated(Predicate<Connection> hasRoom) {
+    boolean saturated = false;
+    for (Connection connection : usable()) {
+      if (saturated && connection.endpoint.isSpare()) {
+        break;
+      }
+      if (hasRoom.test(connection)) {
+        return false;
+      }
+      saturated = true;
+    }
+    return saturated;
+  }
+
+  /** Whether a server is connected, or every address was dialled once. */
+  boolean hasStarted() {
+    for (Endpoint endpoint : endpoints) {
+      if (!endpoint.wasDialledSince(0)) {
+        return !usable().isEmpty();
+      }
+    }
+    return true;
+  }
+
+  void advancePast(Endpoint endpoint) {
+    cursor = (endpoints.indexOf(endpoint) + 1) % endpoints.size();
+  }
+
+  void demandAll(long now) {
+    for (Endpoint endpoint : endpoints) {
+      endpoint.demand(now);
+    }
+  }
+
+  void remove(Endpoint endpoint) {
+    if (cursor > endpoints.indexOf(endpoint)) {
+      cursor--;
+    }
+    endpoints.remove(endpoint);
+  }
+
+  /** Returns the endpoint that a redirect names, or null if the client refuses to follow it. */
+  @Nullable Endpoint follow(Connection from, Answer redirect, long now) {
+    from.endpoint.demote(now);
+    Address address = requireNonNull(Address.fromWire(redirect.value()));
+    Endpoint target = find(address);
+    String objection = objection(from, address, target != null);
+    if (objection != null) {
+      from.endpoint.warn("redirect to " + address + " refused: " + objection);
+      return null;
+    }
+    if (target == null) {
+      target = new Endpoint(machine, address, false);
+      endpoints.add(target);
+    }
+    for (Endpoint endpoint : endpoints) {
+      if (endpoint.address.equals(address)) {
+        endpoint.promote();
+      }
+    }
+    target.demand(now);
+    return target;
+  }
+
+  private @Nullable Endpoint find(Address address) {
+    Endpoint found = null;
+    for (Endpoint endpoint : endpoints) {
+      if (endpoint.address.equals(address) && (found == null || found.usable() == null)) {
+        found = endpoint;
+      }
+    }
+    return found;
+  }
+
+  private @Nullable String objection(Connection from, Address to, boolean known) {
+    if (to.isUnspecified()) {
+      return "no server can have this address";
+    }
+    if (to.equals(from.endpoint.address) || to.equals(from.peer())) {
+      return "it leads back to the same server";
+    }
+    if (to.isLoopback() && !from.peer().isLoopback()) {
+      return "it is a loopback address of another machine";
+    }
+    if (!known && machine.settings.onlyListed()) {
+      return "it is not among the addresses of this client";
+    }
+    if (!known && endpoints.size() >= maxEndpoints) {
+      return "the client already uses " + MAX_UNLISTED + " unlisted addresses";
+    }
+    return null;
+  }
+
+  /** Lists each address with what a call saw there, or else with its status. */
+  String describe(Map<Address, String> seen) {
+    var reasons = new LinkedHashMap<Address, String>();
+    for (Endpoint endpoint : endpoints) {
+      reasons.put(endpoint.address, endpoint.status());
+    }
+    reasons.putAll(seen);
+    var text = new StringJoiner("; ", "(", ")");
+    reasons.forEach((address, reason) -> text.add(address + ": " + reason));
+    return text.toString();
+  }
+}

@@ -1,0 +1,134 @@
+package io.github.stilelock.internal;
+
+import java.io.IOException;
+import java.net.UnknownHostException;
+import java.nio.ByteBuffer;
+import java.nio.channels.SelectionKey;
+import java.nio.channels.Selector;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.concurrent.Future;
+
+/** The sockets behind the machine's connections. The driver's lock guards them. */
+final class Sockets {
+  private final Driver driver;
+  private final Dialer dialer;
+  private final Selector selector;
+  private final Map<Connection, Future<?>> dials = new HashMap<>();
+  private final Map<Connection, Transport> transports = new HashMap<>();
+  private final ByteBuffer buffer = ByteBuffer.allocateDirect(64 * 1024);
+
+  Sockets(Driver driver, Dialer dialer, Selector selector) {
+    this.driver = driver;
+    this.dialer = dialer;
+    this.selector = selector;
+  }
+
+  /** Carries out the machine's writes, resets and dials. */
+  void apply(Machine machine) {
+    while (!machine.writes.isEmpty()) {
+      write(machine.writes.remove());
+    }
+    while (!machine.resets.isEmpty()) {
+      reset(machine.resets.remove());
+    }
+    while (!machine.dials.isEmpty()) {
+      Connection connection = machine.dials.remove();
+      dials.put(connection, driver.workers().submit(() -> dial(connection)));
+    }
+  }
+
+  /** Runs on a worker, without the lock. */
+  private void dial(Connection connection) {
+    try {
+      String secret = dialer.secretFor(connection.endpoint);
+      Transport transport = dialer.open(connection.endpoint.address);
+      driver.execute(now -> register(connection, transport, secret, now));
+    } catch (IOException | RuntimeException e) {
+      driver.execute(now -> connection.fail(describe(e), now));
+    }
+  }
+
+  private void register(Connection connection, Transport transport, String secret, long now) {
+    if (dials.remove(connection) == null || connection.state() == Connection.State.CLOSED) {
+      transport.reset();
+      return;
+    }
+    transports.put(connection, transport);
+    try {
+      transport
+          .channel
+          .configureBlocking(false)
+          .register(selector, SelectionKey.OP_READ, connection);
+      selector.wakeup();
+      connection.established(transport.peer, secret, now);
+    } catch (IOException e) {
+      connection.fail(describe(e), now);
+    }
+  }
+
+  /** Serves the sockets that the selector has found ready. */
+  void serveSelected() {
+    for (SelectionKey key : selector.selectedKeys()) {
+      if (key.isValid()) {
+        read((Connection) key.attachment());
+      }
+    }
+    selector.selectedKeys().clear();
+  }
+
+  private void read(Connection connection) {
+    Transport transport = transports.get(connection);
+    try {
+      transport.read(buffer, bytes -> connection.received(bytes, driver.now()));
+      flush(transport);
+    } catch (IOException e) {
+      connection.fail(describe(e), driver.now());
+    }
+  }
+
+  private void write(Connection connection) {
+    Transport transport = transports.get(connection);
+    try {
+      transport.enqueue(ByteBuffer.wrap(connection.takeOutput()));
+      flush(transport);
+    } catch (IOException e) {
+      connection.fail(describe(e), driver.now());
+    }
+  }
+
+  private void flush(Transport transport) throws IOException {
+    int interest = SelectionKey.OP_READ | (transport.flush() ? 0 : SelectionKey.OP_WRITE);
+    SelectionKey key = transport.channel.keyFor(selector);
+    if (key.interestOps() != interest) {
+      key.interestOps(interest);
+      selector.wakeup();
+    }
+  }
+
+  private void reset(Connection connection) {
+    Future<?> dial = dials.remove(connection);
+    if (dial != null) {
+      dial.cancel(true);
+    }
+    Transport transport = transports.remove(connection);
+    if (transport != null) {
+      transport.reset();
+      selector.wakeup(); // A registered socket closes at the next selection.
+    }
+  }
+
+  void close() {
+    dials.values().forEach(dial -> dial.cancel(true));
+    dials.clear();
+    transports.values().forEach(Transport::close);
+    transports.clear();
+  }
+
+  private static String describe(Exception e) {
+    if (e instanceof UnknownHostException) {
+      return "unknown host";
+    }
+    return e.getMessage() == null ? e.toString() : e.getMessage();
+  }
+}

@@ -1,0 +1,15 @@
+package io.github.stilelock.internal;
+
+/**
+ * What an acquire asks for. The numbers are those of the wire: SPEC.md 4.1.
+ *
+ * @param key the bytes of the key
+ * @param waitMillis the limit, {@link Wire#NO_LIMIT} or {@link Wire#NO_QUEUE}
+ * @param leaseMillis the lease, or 0 for the server's default
+ * @param share how many may hold the key, or 0 for any number
+ * @param renews whether the client renews the lease
+ * @param leads whether the holder hears of a loss before the lease ends, so that it can stop in
+ *     time
+ */
+public record Terms(
+    String key, long waitMillis, long leaseMillis, int share, boolean renews, boolean leads) {}

@@ -1,0 +1,5 @@
+/** Checks fencing tokens in a database. */
+@NullMarked
+package io.github.stilelock.jdbc;
+
+import org.jspecify.annotations.NullMarked;

@@ -1,0 +1,78 @@
+package io.github.stilelock;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import java.time.Duration;
+import java.util.concurrent.BlockingQueue;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+
+class LeadAndOnceTest extends WithServer {
+  private final BlockingQueue<StileLock> runs = new LinkedBlockingQueue<>();
+
+  private Void lead() throws InterruptedException {
+    locks.lead(
+        "boss",
+        term -> {
+          runs.add(term);
+          Thread.sleep(HOUR.toMillis());
+        });
+    return null;
+  }
+
+  @Test
+  void leaderJoinsTheQueueAgainUntilTheClientCloses() throws Exception {
+    var leader = Threads.start(this::lead);
+    StileLock first = runs.take();
+    lose(first);
+    assertThat(runs.take().token()).isGreaterThan(first.token());
+    locks.close();
+    assertThat(leader.failure()).isNull();
+  }
+
+  @Test
+  void interruptedLeaderResigns() throws Exception {
+    var leader = Threads.start(this::lead);
+    runs.take();
+    leader.thread().interrupt();
+    assertThat(leader.failure()).isInstanceOf(InterruptedException.class);
+    awaitFree("boss");
+  }
+
+  @Test
+  void pauseGrowsWhileTermsAreShort() {
+    var backoff = new LeaderBackoff();
+    assertThat(Stream.generate(() -> backoff.millisAfterTerm(Duration.ZERO)).limit(11).toList())
+        .startsWith(100L, 200L)
+        .endsWith(30_000L, 30_000L);
+    assertThat(backoff.millisAfterFailedAcquire()).isEqualTo(3000);
+    assertThat(backoff.millisAfterTerm(HOUR)).isEqualTo(100);
+  }
+
+  @Test
+  void onceHoldsTheKeyForThePeriod() throws Exception {
+    assertThat(locks.once("job", Duration.ofDays(1), runs::add)).isTrue();
+    assertThat(served(() -> locks.once("job", HOUR, DEFAULTS.withWait(Duration.ZERO), runs::add)))
+        .isFalse();
+    locks.close();
+    assertThat(runs).hasSize(1);
+    assertThat(node.isHeld("job")).isTrue();
+  }
+
+  @Test
+  void onceLetsTheNextTryAfterAFailure() throws Exception {
+    assertThatThrownBy(() -> locks.once("job", HOUR, lock -> Integer.parseInt("x")))
+        .isInstanceOf(NumberFormatException.class);
+    assertThat(locks.once("job", HOUR, runs::add)).isTrue();
+  }
+
+  @Test
+  void onceRefusesAPeriodThatTheServerWouldShorten() {
+    assertThatThrownBy(() -> locks.once("job", Duration.ofDays(7), runs::add))
+        .hasMessageContaining("--max-lease");
+    assertThat(runs).isEmpty();
+    awaitFree("job");
+  }
+}

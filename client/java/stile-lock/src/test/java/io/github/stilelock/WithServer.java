@@ -1,0 +1,53 @@
+package io.github.stilelock;
+
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.github.stilelock.testing.Node;
+import java.time.Duration;
+import java.util.concurrent.Callable;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.extension.ExtendWith;
+
+/** A real server and a client for each test. */
+@Tag("threads")
+@ExtendWith(Threads.class)
+abstract class WithServer {
+  static final LockOptions DEFAULTS = LockOptions.defaults();
+  static final Duration HOUR = Duration.ofHours(1);
+
+  @AutoClose final Node node = Node.start();
+  @AutoClose final Stile locks = Stile.builder(node.address()).retryFor(HOUR).connect();
+
+  @BeforeAll
+  static void bePatient() {
+    Awaitility.setDefaultTimeout(Duration.ofSeconds(25));
+    Awaitility.setDefaultPollInterval(Duration.ofMillis(10));
+  }
+
+  /** Takes a lock from its holder, and has the client notice. */
+  void lose(StileLock lock) throws Exception {
+    node.breakLock(lock.key(), lock.token());
+    Threads.start(() -> assertThatThrownBy(() -> lock.keep(HOUR))).result().join();
+  }
+
+  void awaitFree(String key) {
+    await().until(() -> !node.isHeld(key));
+  }
+
+  /** Repeats a call that the server did not answer within its 200 ms, as on a busy machine. */
+  static <T> T served(Callable<T> call) throws Exception {
+    while (true) {
+      try {
+        return call.call();
+      } catch (NotGrantedException e) {
+        if (!e.isUnserved()) {
+          throw e;
+        }
+      }
+    }
+  }
+}

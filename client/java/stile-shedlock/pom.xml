@@ -1,0 +1,58 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+
+  <parent>
+    <groupId>io.github.stile-lock</groupId>
+    <artifactId>stile-parent</artifactId>
+    <version>1.0.0</version>
+  </parent>
+  <artifactId>stile-shedlock</artifactId>
+
+  <name>Stile for ShedLock</name>
+  <description>A ShedLock LockProvider that keeps its locks in Stile.</description>
+
+  <properties>
+    <shedlock.version>6.6.1</shedlock.version>
+  </properties>
+
+  <dependencies>
+    <dependency>
+      <groupId>io.github.stile-lock</groupId>
+      <artifactId>stile-lock</artifactId>
+      <version>${project.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>net.javacrumbs.shedlock</groupId>
+      <artifactId>shedlock-core</artifactId>
+      <version>${shedlock.version}</version>
+    </dependency>
+    <dependency>
+      <groupId>io.github.stile-lock</groupId>
+      <artifactId>stile-test-support</artifactId>
+      <version>${project.version}</version>
+      <scope>test</scope>
+    </dependency>
+    <dependency>
+      <groupId>net.javacrumbs.shedlock</groupId>
+      <artifactId>shedlock-test-support</artifactId>
+      <version>${shedlock.version}</version>
+      <scope>test</scope>
+    </dependency>
+  </dependencies>
+
+  <build>
+    <plugins>
+      <plugin>
+        <artifactId>maven-jar-plugin</artifactId>
+        <configuration>
+          <archive>
+            <manifestEntries>
+              <Automatic-Module-Name>io.github.stilelock.shedlock</Automatic-Module-Name>
+            </manifestEntries>
+          </archive>
+        </configuration>
+      </plugin>
+    </plugins>
+  </build>
+</project>

@@ -1,0 +1,143 @@
+package io.github.stilelock.shedlock;
+
+import static java.util.Objects.requireNonNull;
+
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.LockOptions;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.Stile;
+import io.github.stilelock.StileException;
+import io.github.stilelock.StileLock;
+import java.lang.System.Logger.Level;
+import java.time.Duration;
+import java.util.Optional;
+import net.javacrumbs.shedlock.core.AbstractSimpleLock;
+import net.javacrumbs.shedlock.core.ClockProvider;
+import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
+import net.javacrumbs.shedlock.core.LockConfiguration;
+import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.support.LockException;
+
+/**
+ * A ShedLock provider that keeps its locks in Stile.
+ *
+ * <p>{@code lockAtMostFor} is the lease, which is not renewed. It must not exceed the servers'
+ * {@code --max-lease}, by default 24 hours. The server enforces {@code lockAtLeastFor}, even if
+ * this program ends.
+ *
+ * <p>A task is skipped only if its lock is taken. During a failover the provider waits up to 10
+ * seconds; if no server is available, it throws a {@link LockException}.
+ */
+public final class StileLockProvider implements ExtensibleLockProvider {
+  private static final System.Logger LOGGER = System.getLogger(StileLockProvider.class.getName());
+  private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(10);
+  private static final Duration RETRY_WAIT = Duration.ofMillis(250);
+
+  private final Stile client;
+  private final String keyPrefix;
+
+  /** Creates a provider whose keys begin with {@code shedlock/}. It does not close the client. */
+  public StileLockProvider(Stile client) {
+    this(client, "shedlock/");
+  }
+
+  /** Creates a provider whose keys are {@code Stile.keyOf(keyPrefix + name)}. */
+  public StileLockProvider(Stile client, String keyPrefix) {
+    this.client = requireNonNull(client, "client");
+    this.keyPrefix = requireNonNull(keyPrefix, "keyPrefix");
+  }
+
+  @Override
+  public Optional<SimpleLock> lock(LockConfiguration task) {
+    long start = System.nanoTime();
+    try {
+      Optional<StileLock> lock = tryAcquire(task, start);
+      if (lock.isPresent() && isCutShort(lock.get(), task, start)) {
+        lock.get().close();
+        throw tooLong(lock.get(), task);
+      }
+      return lock.map(held -> new TaskLock(held, task));
+    } catch (StileException | InterruptedException e) {
+      throw failure("lock", task, e);
+    }
+  }
+
+  private Optional<StileLock> tryAcquire(LockConfiguration task, long start)
+      throws InterruptedException {
+    String key = Stile.keyOf(keyPrefix + task.getName());
+    var options = LockOptions.defaults().withLease(task.getLockAtMostFor()).withoutRenewal();
+    while (true) {
+      try {
+        return client.tryAcquire(key, options);
+      } catch (NotGrantedException unserved) {
+
+        if (since(start).compareTo(FAILOVER_TIMEOUT) > 0) {
+          throw unserved;
+        }
+        // The server may still grant the failed try. A short wait outlasts its cancellation.
+        options = options.withWait(RETRY_WAIT);
+      }
+    }
+  }
+
+  /** The server tells what is left of the lease, in whole milliseconds. */
+  private static boolean isCutShort(StileLock lock, LockConfiguration task, long start) {
+    return lock.lease().plus(since(start)).plusMillis(1).compareTo(task.getLockAtMostFor()) < 0;
+  }
+
+  private static Duration since(long start) {
+    return Duration.ofNanos(System.nanoTime() - start);
+  }
+
+  private static LockException tooLong(StileLock lock, LockConfiguration task) {
+    return new LockException(
+        "lockAtMostFor of \"%s\" is %s, but the servers grant at most %s: raise their --max-lease"
+            .formatted(task.getName(), task.getLockAtMostFor(), lock.lease()));
+  }
+
+  private static LockException failure(String verb, LockConfiguration task, Exception cause) {
+    if (cause instanceof InterruptedException) {
+      Thread.currentThread().interrupt();
+    }
+    return new LockException("cannot " + verb + " \"" + task.getName() + "\"", cause);
+  }
+
+  private static final class TaskLock extends AbstractSimpleLock {
+    private final StileLock lock;
+
+    TaskLock(StileLock lock, LockConfiguration task) {
+      super(task);
+      this.lock = lock;
+    }
+
+    @Override
+    protected void doUnlock() {
+      Duration rest =
+          Duration.between(ClockProvider.now(), lockConfiguration.getLockAtLeastUntil());
+      try {
+        lock.releaseAfter(rest.isNegative() ? Duration.ZERO : rest);
+      } catch (StileException e) {
+        // ShedLock unlocks in a finally block, where an exception would hide that of the task.
+        LOGGER.log(
+            Level.WARNING,
+            "cannot unlock \"" + lockConfiguration.getName() + "\": " + e.getMessage());
+      }
+    }
+
+    @Override
+    protected Optional<SimpleLock> doExtend(LockConfiguration task) {
+      long start = System.nanoTime();
+      try {
+        lock.keep(task.getLockAtMostFor());
+      } catch (LeaseLostException e) {
+        return Optional.empty();
+      } catch (StileException | InterruptedException e) {
+        throw failure("extend", task, e);
+      }
+      if (isCutShort(lock, task, start)) {
+        throw tooLong(lock, task);
+      }
+      return Optional.of(new TaskLock(lock, task));
+    }
+  }
+}

@@ -1,0 +1,93 @@
+package io.github.stilelock.shedlock;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
+
+import io.github.stilelock.Stile;
+import io.github.stilelock.testing.Node;
+import java.time.Duration;
+import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.support.LockException;
+import net.javacrumbs.shedlock.test.support.AbstractExtensibleLockProviderIntegrationTest;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+
+/** ShedLock's own tests for providers, and those that are specific to Stile. */
+class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTest {
+  @AutoClose private final Node node = Node.start();
+  @AutoClose private final Stile client = Stile.connect(node.address());
+
+  /** A node ends no lease in its first 250 ms (SPEC.md 12.4), and some tests use leases of 2 ms. */
+  @BeforeEach
+  void awaitFirstExpiry() {
+    getLockProvider().lock(lockConfig("first", Duration.ofMillis(100), Duration.ZERO));
+    await().until(() -> !node.isHeld("shedlock/first"));
+  }
+
+  @Override
+  protected StileLockProvider getLockProvider() {
+    return new StileLockProvider(client);
+  }
+
+  @Override
+  protected void assertUnlocked(String name) {
+    assertThat(node.isHeld("shedlock/" + name)).isFalse();
+  }
+
+  @Override
+  protected void assertLocked(String name) {
+    assertThat(node.isHeld("shedlock/" + name)).isTrue();
+  }
+
+  /** ShedLock's margin of 100 ms is too small for a busy machine. */
+  @Test
+  @Override
+  public void shouldLockAtLeastFor() throws InterruptedException {
+    doTestShouldLockAtLeastFor(2000);
+  }
+
+  @Test
+  void lockAtLeastForOutlivesTheClient() {
+    getLockProvider()
+        .lock(lockConfig("job", Duration.ofHours(2), Duration.ofHours(1)))
+        .orElseThrow()
+        .unlock();
+    client.close();
+    assertLocked("job");
+  }
+
+  @Test
+  void nameMayHaveSpaces() {
+    assertThat(getLockProvider().lock(lockConfig("daily report"))).isPresent();
+    assertLocked("daily%20report");
+  }
+
+  @Test
+  void refusesLockAtMostForThatTheServerWouldShorten() {
+    assertThatThrownBy(
+            () -> getLockProvider().lock(lockConfig("job", Duration.ofDays(2), Duration.ZERO)))
+        .isInstanceOf(LockException.class)
+        .hasMessageContaining("--max-lease");
+    await().untilAsserted(() -> assertUnlocked("job"));
+  }
+
+  @Test
+  void lateUnlockLeavesTheNextHolderAlone() {
+    SimpleLock overrun =
+        getLockProvider()
+            .lock(lockConfig("job", Duration.ofMillis(200), Duration.ZERO))
+            .orElseThrow();
+    await().until(() -> getLockProvider().lock(lockConfig("job")).isPresent());
+    overrun.unlock();
+    assertLocked("job");
+  }
+
+  @Test
+  void outageIsAnErrorAndNotASkippedTask() {
+    node.kill();
+    assertThatThrownBy(() -> getLockProvider().lock(lockConfig("job")))
+        .isInstanceOf(LockException.class);
+  }
+}

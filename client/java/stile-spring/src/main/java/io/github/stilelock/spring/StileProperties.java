@@ -1,0 +1,54 @@
+package io.github.stilelock.spring;
+
+import java.io.File;
+import java.time.Duration;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.DefaultValue;
+
+/**
+ * The properties under {@code stile}. An unknown one is an error.
+ *
+ * @param addresses Host and port of each server. Required.
+ * @param name Name of this client in the servers' logs.
+ * @param secret Secret that the servers ask for.
+ * @param secretFile File with the secret, which is read for each new connection.
+ * @param tls Whether to use TLS with the JVM's default trust store.
+ * @param sslBundle Name of an SSL bundle. Turns TLS on.
+ * @param retryFor How long an acquire keeps trying while no server is available.
+ * @param onlyListed Whether to refuse redirects to other addresses.
+ * @param registry Settings of the LockRegistry.
+ */
+@ConfigurationProperties(prefix = "stile", ignoreUnknownFields = false)
+public record StileProperties(
+    @DefaultValue List<String> addresses,
+    @Nullable String name,
+    @Nullable String secret,
+    @Nullable File secretFile,
+    boolean tls,
+    @Nullable String sslBundle,
+    @Nullable Duration retryFor,
+    boolean onlyListed,
+    @DefaultValue Registry registry) {
+  /** Checks the properties. */
+  public StileProperties {
+    if (secret != null && secretFile != null) {
+      throw new IllegalArgumentException("set only one of stile.secret and stile.secret-file");
+    }
+  }
+
+  /** Returns a description without the secret. */
+  @Override
+  public String toString() {
+    return "StileProperties" + addresses;
+  }
+
+  /**
+   * The properties under {@code stile.registry}.
+   *
+   * @param keyPrefix Beginning of all keys of the registry.
+   * @param lease Time after which the server frees a lock if this program dies.
+   */
+  public record Registry(@DefaultValue("") String keyPrefix, @Nullable Duration lease) {}
+}

@@ -1,0 +1,103 @@
+package io.github.stilelock.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.github.stilelock.ClientClosedException;
+import io.github.stilelock.Stile;
+import io.github.stilelock.StileLock;
+import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestCertificate;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+import org.springframework.boot.SpringApplication;
+import org.springframework.boot.autoconfigure.AutoConfigurations;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.test.context.FilteredClassLoader;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.integration.support.locks.DefaultLockRegistry;
+import org.springframework.integration.support.locks.LockRegistry;
+
+class StileAutoConfigurationTest {
+  private final ApplicationContextRunner unconfigured =
+      new ApplicationContextRunner()
+          .withConfiguration(AutoConfigurations.of(StileAutoConfiguration.class));
+  private final ApplicationContextRunner runner =
+      unconfigured.withPropertyValues("stile.addresses[0]=127.0.0.1:1");
+
+  @EnableAutoConfiguration
+  static class Application {}
+
+  @Test
+  void applicationLocksWithMutualTlsAndASecret(@TempDir Path directory) throws Exception {
+    var tls = TestCertificate.create(directory);
+    Path secret = Files.writeString(directory.resolve("secret"), "open-sesame\n");
+    Stile client;
+    try (Node node =
+            tls.startNode("--tls-client-ca=" + tls.certificate(), "--secret-file=" + secret);
+        var application =
+            SpringApplication.run(
+                Application.class,
+                "--stile.addresses=" + node.address(),
+                "--stile.secret-file=" + secret,
+                "--stile.retry-for=60s",
+                "--stile.registry.key-prefix=shop/",
+                "--stile.registry.lease=5m",
+                "--stile.ssl-bundle=locks",
+                "--spring.ssl.bundle.pem.locks.truststore.certificate=" + tls.certificate(),
+                "--spring.ssl.bundle.pem.locks.keystore.certificate=" + tls.certificate(),
+                "--spring.ssl.bundle.pem.locks.keystore.private-key=" + tls.key())) {
+      client = application.getBean(Stile.class);
+      var registry = application.getBean(StileLockRegistry.class);
+      StileLock lock = registry.executeLocked(42, () -> registry.obtain(42).current());
+      assertThat(lock.key()).isEqualTo("shop/42");
+      assertThat(lock.lease()).isGreaterThan(Duration.ofMinutes(4));
+    }
+    assertThatThrownBy(() -> client.acquire("door")).isInstanceOf(ClientClosedException.class);
+  }
+
+  @Test
+  void addressesAreRequired() {
+    unconfigured.run(
+        context -> assertThat(context).getFailure().hasMessageContaining("set stile.addresses"));
+  }
+
+  @Test
+  void misspelledPropertyIsAnError() {
+    runner
+        .withPropertyValues("stile.tsl=true")
+        .run(context -> assertThat(context).getFailure().hasStackTraceContaining("stile.tsl"));
+  }
+
+  @Test
+  void ownRegistryWins() {
+    runner
+        .withBean(DefaultLockRegistry.class)
+        .run(context -> assertThat(context).doesNotHaveBean(StileLockRegistry.class));
+  }
+
+  @Test
+  void ownClientNeedsNoProperties() {
+    unconfigured
+        .withBean("own", Stile.class, () -> Stile.connect("127.0.0.1:1"))
+        .run(
+            context ->
+                assertThat(context)
+                    .hasSingleBean(Stile.class)
+                    .hasSingleBean(StileLockRegistry.class));
+  }
+
+  @Test
+  void springIntegrationIsOptional() {
+    runner
+        .withClassLoader(new FilteredClassLoader(LockRegistry.class))
+        .run(
+            context ->
+                assertThat(context)
+                    .hasSingleBean(Stile.class)
+                    .doesNotHaveBean("stileLockRegistry"));
+  }
+}

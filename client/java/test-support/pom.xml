@@ -1,0 +1,19 @@
+<?xml version="1.0" encoding="UTF-8"?>
+<project xmlns="http://maven.apache.org/POM/4.0.0">
+  <modelVersion>4.0.0</modelVersion>
+
+  <parent>
+    <groupId>io.github.stile-lock</groupId>
+    <artifactId>stile-parent</artifactId>
+    <version>1.0.0</version>
+  </parent>
+  <artifactId>stile-test-support</artifactId>
+
+  <name>Stile test support</name>
+  <description>Starts servers for the tests of the other modules. Not published.</description>
+
+  <properties>
+    <maven.javadoc.skip>true</maven.javadoc.skip>
+    <maven.source.skip>true</maven.source.skip>
+  </properties>
+</project>

@@ -1,0 +1,198 @@
+package io.github.stilelock.tools;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import com.google.gson.JsonElement;
+import com.google.gson.JsonObject;
+import com.google.gson.JsonParser;
+import io.github.stilelock.ClientClosedException;
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.LockOptions;
+import io.github.stilelock.NoActiveException;
+import io.github.stilelock.NoConnectionException;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.RefusedException;
+import io.github.stilelock.Stile;
+import io.github.stilelock.StileBuilder;
+import io.github.stilelock.StileException;
+import io.github.stilelock.StileLock;
+import io.github.stilelock.UndeliveredException;
+import io.github.stilelock.UnsupportedException;
+import java.io.BufferedReader;
+import java.io.IOException;
+import java.io.InputStreamReader;
+import java.io.PrintStream;
+import java.time.Duration;
+import java.util.Map;
+import java.util.Optional;
+import java.util.StringJoiner;
+import java.util.concurrent.ConcurrentHashMap;
+
+/** Lets {@code stile-conformance client} drive the client: see conformance/TESTEE.md. */
+public final class Testee {
+  private static final String HANDSHAKE =
+      """
+      {"stile_testee":1,"client":"stile-java","version":"VERSION","profiles":\
+      ["core","keep","ping","hello","resume","share","secret","limits","block","forget"]}""";
+  private static final Map<Class<?>, String> ERRORS =
+      Map.of(
+          NotGrantedException.class, "timeout",
+          LeaseLostException.class, "not_held",
+          NoConnectionException.class, "no_connection",
+          NoActiveException.class, "no_active",
+          RefusedException.class, "refused",
+          UndeliveredException.class, "undelivered",
+          UnsupportedException.class, "unsupported",
+          ClientClosedException.class, "closed",
+          InterruptedException.class, "cancelled",
+          IllegalArgumentException.class, "bad_argument");
+
+  private final PrintStream out = new PrintStream(System.out, true, UTF_8);
+  private final Map<Long, StileLock> locks = new ConcurrentHashMap<>();
+  private final Map<Long, Thread> callers = new ConcurrentHashMap<>();
+  private volatile Stile client;
+
+  private Testee() {}
+
+  public static void main(String[] args) throws IOException {
+    new Testee().serve();
+  }
+
+  private void serve() throws IOException {
+    out.println(HANDSHAKE.replace("VERSION", Stile.class.getPackage().getImplementationVersion()));
+    var in = new BufferedReader(new InputStreamReader(System.in, UTF_8));
+    String line;
+    while ((line = in.readLine()) != null) {
+      JsonObject request = JsonParser.parseString(line).getAsJsonObject();
+      var caller = new Thread(() -> reply(request));
+      callers.put(number(request, "id"), caller);
+      caller.setDaemon(true);
+      caller.start();
+    }
+  }
+
+  private void reply(JsonObject request) {
+    var reply = new JsonObject();
+    reply.add("id", request.get("id"));
+    try {
+      carryOut(request, reply);
+      reply.addProperty("ok", true);
+    } catch (UnsupportedOperationException e) {
+      reply.addProperty("unsupported", e.getMessage());
+    } catch (Exception e) {
+      describe(e, reply);
+    }
+    callers.remove(number(request, "id"));
+    out.println(reply);
+  }
+
+  private void carryOut(JsonObject request, JsonObject reply)
+      throws IOException, InterruptedException {
+    String command = request.get("do").getAsString();
+    switch (command) {
+      case "dial" -> client = dial(request);
+      case "acquire" -> describe(acquire(request), reply);
+      case "release" -> lock(request).release();
+      case "keep" -> describe(keep(lock(request), number(request, "lease_ms")), reply);
+      case "lock" -> describe(lock(request), reply);
+      case "cancel" ->
+          Optional.ofNullable(callers.get(number(request, "call"))).ifPresent(Thread::interrupt);
+      case "close" -> client.close();
+      case "block" -> pauseJvm(number(request, "ms"));
+      case "forget" -> {
+        locks.remove(number(request, "lock"));
+        System.gc();
+      }
+      default -> throw new UnsupportedOperationException(command);
+    }
+  }
+
+  private static Stile dial(JsonObject request) {
+    var addresses = new StringJoiner(",");
+    for (JsonElement address : request.getAsJsonArray("addrs")) {
+      addresses.add(address.getAsString());
+    }
+    StileBuilder builder =
+        Stile.builder(addresses.toString())
+            .onlyListed(flag(request, "only_listed"))
+            .logger(new PlainLogger());
+    if (request.has("secret")) {
+      builder.secret(request.get("secret").getAsString());
+    }
+    if (request.has("retry_for_ms")) {
+      builder.retryFor(Duration.ofMillis(number(request, "retry_for_ms")));
+    }
+    return builder.connect();
+  }
+
+  private StileLock acquire(JsonObject request) throws InterruptedException {
+    long id = number(request, "id");
+    StileLock lock =
+        client.acquire(
+            request.has("key") ? request.get("key").getAsString() : "", options(request));
+    locks.put(id, lock);
+    lock.onLost(() -> out.println("{\"event\":\"lost\",\"lock\":" + id + "}"));
+    return lock;
+  }
+
+  private static LockOptions options(JsonObject request) {
+    var options = LockOptions.defaults();
+    long wait = number(request, "wait_ms");
+    if (wait != 0) {
+      options = options.withWait(Duration.ofMillis(wait == -1 ? 0 : wait));
+    }
+    long lease = number(request, "lease_ms");
+    if (lease != 0) {
+      options = options.withLease(Duration.ofMillis(lease));
+    }
+    if (request.has("share")) {
+      int share = request.get("share").getAsInt();
+      options = share == 0 ? options.shared() : options.withShare(share);
+    }
+    return flag(request, "renew") ? options : options.withoutRenewal();
+  }
+
+  private static StileLock keep(StileLock lock, long millis) throws InterruptedException {
+    lock.keep(millis == 0 ? lock.lease() : Duration.ofMillis(millis));
+    return lock;
+  }
+
+  /** Users cannot block the I/O thread. A long garbage collection can, and it stops all threads. */
+  private static void pauseJvm(long millis) throws IOException, InterruptedException {
+    String script = "kill -STOP $PPID; sleep " + millis / 1000.0 + "; kill -CONT $PPID";
+    if (new ProcessBuilder("sh", "-c", script).start().waitFor() != 0) {
+      throw new IOException("failed: " + script);
+    }
+  }
+
+  private static void describe(StileLock lock, JsonObject reply) {
+    reply.addProperty("token", Long.toUnsignedString(lock.token()));
+    reply.addProperty("held", lock.isHeld());
+    reply.addProperty("expires_in_ms", lock.expiresIn().toMillis());
+  }
+
+  private static void describe(Exception error, JsonObject reply) {
+    boolean maybe =
+        error instanceof StileException e
+            ? e.mayHaveHappened()
+            : !(error instanceof IllegalArgumentException);
+    reply.addProperty("error", ERRORS.getOrDefault(error.getClass(), "other"));
+    reply.addProperty("outcome", maybe ? "maybe" : "no");
+    reply.addProperty("text", error.toString());
+    if (error instanceof RefusedException refused) {
+      reply.addProperty("code", refused.code());
+    }
+  }
+
+  private StileLock lock(JsonObject request) {
+    return locks.get(number(request, "lock"));
+  }
+
+  private static long number(JsonObject request, String name) {
+    return request.has(name) ? request.get(name).getAsLong() : 0;
+  }
+
+  private static boolean flag(JsonObject request, String name) {
+    return request.has(name) && request.get(name).getAsBoolean();
+  }
+}

@@ -1,0 +1,123 @@
+package io.github.stilelock.tools;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.github.stilelock.testing.Node;
+import java.io.File;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.Timeout;
+import org.junit.jupiter.api.io.TempDir;
+
+/** Uses the built jar as a new user does. */
+@Timeout(value = 300, threadMode = Timeout.ThreadMode.SEPARATE_THREAD)
+class InstallIT {
+  private static final String VERSION = System.getProperty("stile.version");
+  private static final Path ROOT = Path.of("..").toAbsolutePath();
+  private static final Path JAR = ROOT.resolve("stile-lock/target/stile-lock-" + VERSION + ".jar");
+  private static final String JAVA = System.getProperty("java.home") + "/bin/java";
+  private static final String QUICK_START = "-XX:TieredStopAtLevel=1";
+
+  @TempDir Path project;
+  @AutoClose private final Node node = Node.start();
+  private final List<Process> processes = new CopyOnWriteArrayList<>();
+
+  @AfterEach
+  void stopProcesses() {
+    processes.forEach(Process::destroyForcibly);
+  }
+
+  @Test
+  void readmeWorksInAnEmptyProject() throws Exception {
+    install(ROOT.resolve("pom.xml"), "stile-parent", "pom");
+    install(ROOT.resolve("stile-lock/pom.xml"), "stile-lock", "pom");
+    install(JAR, "stile-lock", "jar");
+    write(
+        "settings.xml",
+        resource("settings.xml")
+            .formatted(Path.of(System.getProperty("maven.repository")).toUri()));
+    write("pom.xml", resource("empty-pom.xml").formatted(firstInReadme("xml")));
+    write("src/main/java/module-info.java", "module app { requires io.github.stilelock; }");
+    write(
+        "src/main/java/app/Hello.java",
+        "package app;" + firstInReadme("java").replace("127.0.0.1:5625", node.address()));
+
+    String compile =
+        "org.apache.maven.plugins:maven-compiler-plugin:%s:compile"
+            .formatted(System.getProperty("compiler.version"));
+    run(
+        System.getProperty("maven.home") + "/bin/mvn",
+        "-q",
+        "--settings=settings.xml",
+        "--global-settings=settings.xml",
+        compile);
+
+    assertThat(run(JAVA, "-p", "target/classes" + File.pathSeparator + JAR, "-m", "app/app.Hello"))
+        .containsPattern("token \\d+");
+  }
+
+  @Test
+  void leaderExampleHandsOverWhenItIsStopped() throws Exception {
+    String[] example = {
+      JAVA, QUICK_START, "-cp", JAR.toString(), ROOT + "/examples/Leader.java", node.address()
+    };
+    Process first = start(example);
+    long term = awaitTerm(first);
+    Process second = start(example);
+    first.toHandle().destroy();
+    assertThat(first.inputReader().lines()).contains("resigned");
+    assertThat(awaitTerm(second)).isGreaterThan(term);
+  }
+
+  private static long awaitTerm(Process leader) {
+    String line =
+        leader
+            .inputReader()
+            .lines()
+            .filter(said -> said.startsWith("leading"))
+            .findFirst()
+            .orElseThrow();
+    return Long.parseLong(line.replaceAll("\\D", ""));
+  }
+
+  private void install(Path file, String artifact, String type) throws IOException {
+    Path directory = project.resolve("repository/io/github/stile-lock/" + artifact + "/" + VERSION);
+    Files.copy(
+        file, Files.createDirectories(directory).resolve(artifact + "-" + VERSION + "." + type));
+  }
+
+  private void write(String name, String text) throws IOException {
+    Files.createDirectories(project.resolve(name).getParent());
+    Files.writeString(project.resolve(name), text);
+  }
+
+  private static String resource(String name) throws IOException {
+    return Files.readString(Path.of("src/test/resources", name));
+  }
+
+  private static String firstInReadme(String language) throws IOException {
+    return Files.readString(ROOT.resolve("README.md")).split("```" + language)[1].split("```")[0];
+  }
+
+  private Process start(String... command) throws IOException {
+    var builder = new ProcessBuilder(command).directory(project.toFile()).redirectErrorStream(true);
+    builder.environment().put("MAVEN_OPTS", QUICK_START);
+    Process process = builder.start();
+    processes.add(process);
+    return process;
+  }
+
+  private String run(String... command) throws Exception {
+    Process process = start(command);
+    String output = new String(process.getInputStream().readAllBytes(), UTF_8);
+    assertThat(process.waitFor()).as(output).isZero();
+    return output;
+  }
+}
