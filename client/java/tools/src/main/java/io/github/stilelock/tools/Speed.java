@@ -21,56 +21,67 @@ import org.redisson.config.Config;
  * the output.
  */
 public final class Speed {
-  private static final int MANY_CALLERS = 64;
+  private static final List<Integer> CALLERS = List.of(1, 64);
   private static final Duration LEASE = Duration.ofSeconds(30);
-  private static final Duration MEASUREMENT = Duration.ofSeconds(1);
 
-  /** Redisson needs about this long on two cores until the JIT has compiled it. */
-  private static final Duration WARM_UP = Duration.ofSeconds(Long.getLong("warmup", 10));
+  // The libraries take turns, so that the JIT and other programs disturb both alike.
+  private static final Duration TURN = Duration.ofMillis(250);
+  private static final int WARM_UP_TURNS = Integer.getInteger("warmup", 16);
+  private static final int MEASURED_TURNS = 4;
 
   private interface Pair {
     void run(String key) throws InterruptedException;
   }
 
+  private record Series(String library, int callers, Pair pair, LongStream.Builder nanos) {}
+
   private Speed() {}
 
   public static void main(String[] args) throws Exception {
-    try (Stile stile = Stile.connect(args[0])) {
-      var options = LockOptions.defaults().withLease(LEASE);
-      measure("stile-lock", WARM_UP.dividedBy(3), key -> stile.acquire(key, options).release());
-    }
     var config = new Config();
     config.useSingleServer().setAddress("redis://" + args[1]);
     RedissonClient redisson = Redisson.create(config);
-    try {
-      measure(
-          "Redisson, RLock",
-          WARM_UP,
+    try (Stile stile = Stile.connect(args[0])) {
+      var options = LockOptions.defaults().withLease(LEASE);
+      Pair ours = key -> stile.acquire(key, options).release();
+      Pair theirs =
           key -> {
             RLock lock = redisson.getLock(key);
             lock.lock(LEASE.toSeconds(), TimeUnit.SECONDS);
             lock.unlock();
-          });
+          };
+      compare(ours, theirs, WARM_UP_TURNS);
+      compare(ours, theirs, MEASURED_TURNS).forEach(Speed::print);
     } finally {
       redisson.shutdown();
     }
   }
 
-  private static void measure(String name, Duration warmUp, Pair pair) throws Exception {
-    latencies(MANY_CALLERS, warmUp.dividedBy(4), pair);
-    latencies(1, warmUp.multipliedBy(3).dividedBy(4), pair); // Leaves a core to the JIT.
-    for (int callers : List.of(1, MANY_CALLERS)) {
-      long[] nanos = latencies(callers, MEASUREMENT, pair).sorted().toArray();
-      var line = new JsonObject();
-      line.addProperty("with", name);
-      line.addProperty("callers", callers);
-      line.addProperty("pairs_per_s", nanos.length / MEASUREMENT.toSeconds());
-      line.addProperty("median_ms", nanos[nanos.length / 2] / 1e6);
-      System.out.println(line);
+  private static List<Series> compare(Pair ours, Pair theirs, int turns) throws Exception {
+    var all = new ArrayList<Series>();
+    for (int callers : CALLERS) {
+      all.add(new Series("stile-lock", callers, ours, LongStream.builder()));
+      all.add(new Series("Redisson, RLock", callers, theirs, LongStream.builder()));
     }
+    for (int turn = 0; turn < turns; turn++) {
+      for (Series series : all) {
+        latencies(series.callers(), series.pair()).forEach(series.nanos());
+      }
+    }
+    return all;
   }
 
-  private static LongStream latencies(int callers, Duration duration, Pair pair) throws Exception {
+  private static void print(Series series) {
+    long[] nanos = series.nanos().build().sorted().toArray();
+    var line = new JsonObject();
+    line.addProperty("with", series.library());
+    line.addProperty("callers", series.callers());
+    line.addProperty("pairs_per_s", nanos.length * 1000L / (MEASURED_TURNS * TURN.toMillis()));
+    line.addProperty("median_ms", nanos[nanos.length / 2] / 1e6);
+    System.out.println(line);
+  }
+
+  private static LongStream latencies(int callers, Pair pair) throws Exception {
     var end = new CompletableFuture<Long>();
     var tasks = new ArrayList<FutureTask<LongStream>>();
     for (int i = 0; i < callers; i++) {
@@ -79,7 +90,7 @@ public final class Speed {
       tasks.add(task);
       new Thread(task).start();
     }
-    end.complete(System.nanoTime() + duration.toNanos());
+    end.complete(System.nanoTime() + TURN.toNanos());
     LongStream all = LongStream.empty();
     for (var task : tasks) {
       all = LongStream.concat(all, task.get());
