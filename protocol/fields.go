@@ -27,7 +27,7 @@ func anyBelow(word, limit uint64) bool {
 	return (word-limit*eachByte)&^word&(0x80*eachByte) != 0
 }
 
-// plain reports whether every byte may stand in a field: above 0x20, not DEL.
+// plain reports whether every byte is allowed in a field: above 0x20, not DEL.
 func plain(b []byte) bool {
 	for ; len(b) >= 8; b = b[8:] {
 		word := binary.LittleEndian.Uint64(b)
@@ -72,7 +72,7 @@ var inNonce = func() (in [256]bool) {
 	return in
 }()
 
-// ValidName reports whether name can stand in a hello: 1 to 64 bytes of a
+// ValidName reports whether name is valid in a hello: 1 to 64 bytes of a
 // field.
 func ValidName(name []byte) bool {
 	return len(name) >= 1 && len(name) <= MaxName && plain(name)

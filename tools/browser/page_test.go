@@ -56,7 +56,7 @@ func enqueue(t *testing.T, n *rig.Node, cl *client.Client, key string, place int
 		if err == nil {
 			got <- lock
 		} else if !errors.Is(err, context.Canceled) && !errors.Is(err, client.ErrClosed) {
-			t.Errorf("number %d in line for %s: %v", place, key, err)
+			t.Errorf("number %d in the queue of %s: %v", place, key, err)
 		}
 	}()
 	_, err := rig.Until(rig.Patience, fmt.Sprintf("%d wait", place), func() (bool, error) {
@@ -168,7 +168,7 @@ func TestFailover(t *testing.T) {
 	select {
 	case second = <-next:
 	case <-time.After(patience):
-		t.Fatal("the first in line got nothing")
+		t.Fatal("the first waiter got nothing")
 	}
 	if second.Token() <= lock.Token() {
 		t.Errorf("token %d after %d", second.Token(), lock.Token())

@@ -242,9 +242,9 @@ func TestKeysAndBreak(t *testing.T) {
 		Next  uint64 `json:"next_token"`
 	}
 	run(t, operator, "break", "door/1", "--token", token, "--yes", "--json").json(t, &broken)
-	within(t, 5*time.Second, "the next in line has it", func() bool { return strings.Contains(next.stdout(), "\n") })
+	within(t, 5*time.Second, "the next waiter has it", func() bool { return strings.Contains(next.stdout(), "\n") })
 	if got := strings.TrimSpace(next.stdout()); broken.Key != "door/1" || strconv.FormatUint(broken.Token, 10) != token || got != strconv.FormatUint(broken.Next, 10) {
-		t.Errorf("%+v, and the next in line has %s", broken, got)
+		t.Errorf("%+v, and the next waiter has %s", broken, got)
 	}
 	run(t, operator, "break", "door/1", "--token", strconv.FormatUint(broken.Next, 10), "--yes").want(t, 0, "no client got it next")
 
