@@ -38,7 +38,7 @@ GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
 IMAGE      ?= stile
 
 # The languages of `make clients`. LANG selects one only on the command line: in the environment it is the locale.
-CLIENTS := python typescript java
+CLIENTS := python typescript java rust
 ifeq ($(origin LANG),command line)
 CLIENTS := $(LANG)
 unexport LANG
@@ -119,8 +119,14 @@ client-java: build
 	client/java/check
 	$(call CERTIFY,java,client/java/tools/testee)
 
+client-rust: build
+	cd client/rust && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
+	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
+	$(call CERTIFY,rust,client/rust/target/debug/examples/testee)
+
 # Into client/README.md, from the certificates of `make conformance clients`; and 20 s of measuring.
 clients-tables:
+	cd client/rust && cargo build -q --release -p speed
 	$(PYTHON) client/tables.py
 
 # Certifies a client. The arguments are its language and the command of its testee.

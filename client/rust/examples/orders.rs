@@ -1,0 +1,37 @@
+//! Ships each order once, however many workers run. Start several with the same directory:
+//!
+//!     cargo run --example orders -- 127.0.0.1:5625 ./receipts
+
+use std::error::Error;
+use std::path::Path;
+use std::time::Duration;
+use std::{env, fs};
+
+use stile_lock::{Client, Lock};
+
+#[tokio::main]
+async fn main() -> Result<(), Box<dyn Error>> {
+    let [_, addresses, receipts] = &env::args().collect::<Vec<_>>()[..] else {
+        return Err("usage: orders ADDRESSES DIRECTORY".into());
+    };
+    fs::create_dir_all(receipts)?;
+    let locks = Client::builder(addresses).retry_for(Duration::from_secs(30)).connect().await?;
+    for order in 1..=10 {
+        let receipt = Path::new(receipts).join(order.to_string());
+        locks
+            .acquire(format!("orders/{order}"))
+            .run(async |lock| ship(lock, &receipt).await)
+            .await?;
+    }
+    Ok(())
+}
+
+/// Without the lock, two workers could both find the receipt missing.
+async fn ship(lock: &Lock, receipt: &Path) -> Result<(), Box<dyn Error>> {
+    if !receipt.exists() {
+        tokio::time::sleep(Duration::from_millis(50)).await; // The call to the carrier.
+        fs::write(receipt, lock.token().to_string())?;
+        println!("shipped {}", lock.key());
+    }
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! Lets `stile-conformance client` certify this crate. The contract is in `conformance/TESTEE.md`.
+
+use std::cell::{OnceCell, RefCell};
+use std::collections::HashMap;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+use std::{io, process, thread};
+
+use serde_json::{Value, json};
+use stile_lock::{Client, Error, ErrorKind, Lock, Result};
+use tokio::sync::mpsc;
+use tokio::task::{AbortHandle, LocalSet, spawn_local};
+
+#[derive(Default)]
+struct Testee {
+    client: OnceCell<Client>,
+    calls: RefCell<HashMap<Value, AbortHandle>>,
+    /// Each lock with the task that reports its loss.
+    locks: RefCell<HashMap<Value, (Lock, AbortHandle)>>,
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() {
+    let handshake = json!({
+        "stile_testee": 1,
+        "client": "stile-rust",
+        "version": env!("CARGO_PKG_VERSION"),
+        "profiles": [
+            "core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "block", "forget"
+        ],
+    });
+    println!("{handshake}");
+
+    let (sender, mut requests) = mpsc::unbounded_channel();
+    thread::spawn(move || {
+        for line in io::stdin().lines().map_while(Result::ok) {
+            _ = sender.send(serde_json::from_str(&line).expect("the suite sends JSON"));
+        }
+        process::exit(0);
+    });
+    let testee = Rc::new(Testee::default());
+    let serve = async {
+        while let Some(request) = requests.recv().await {
+            spawn_local(Rc::clone(&testee).reply(request));
+        }
+    };
+    LocalSet::new().run_until(serve).await;
+}
+
+impl Testee {
+    async fn reply(self: Rc<Self>, request: Value) {
+        let id = request["id"].clone();
+        let call = spawn_local(Rc::clone(&self).execute(request));
+        self.calls.borrow_mut().insert(id.clone(), call.abort_handle());
+        let mut reply = match call.await {
+            Ok(result) => result.unwrap_or_else(|error| describe(&error)),
+            Err(error) if error.is_cancelled() => json!({"error": "cancelled", "outcome": "maybe"}),
+            Err(panic) => json!({"failed": panic.to_string()}),
+        };
+        reply["id"] = id;
+        println!("{reply}");
+    }
+
+    async fn execute(self: Rc<Self>, request: Value) -> Result<Value> {
+        let lock = &request["lock"];
+        match request["do"].as_str().unwrap_or_default() {
+            "dial" => _ = self.client.set(dial(&request).await?),
+            "acquire" => return self.acquire(&request).await,
+            "keep" => return self.keep(lock, millis(&request["lease_ms"])).await,
+            "lock" => return Ok(self.state(lock)),
+            "release" => self.take(lock).release().await?,
+            "forget" => drop(self.take(lock)),
+            "cancel" => self.calls.borrow()[&request["call"]].abort(),
+            "close" => self.client().close().await,
+            "block" => thread::sleep(millis(&request["ms"]).unwrap_or_default()),
+            other => return Ok(json!({"unsupported": other})),
+        }
+        Ok(json!({"ok": true}))
+    }
+
+    async fn acquire(&self, request: &Value) -> Result<Value> {
+        let key = request["key"].as_str().unwrap_or_default();
+        let mut acquire = self.client().acquire(key).auto_renew(request["renew"] == true);
+        if request["wait_ms"] == -1 {
+            acquire = acquire.wait(Duration::ZERO);
+        } else if let Some(wait) = millis(&request["wait_ms"]) {
+            acquire = acquire.wait(wait);
+        }
+        if let Some(lease) = millis(&request["lease_ms"]) {
+            acquire = acquire.lease(lease);
+        }
+        let lock = match request["share"].as_u64() {
+            None => acquire.await?,
+            Some(0) => acquire.shared().await?,
+            Some(permits) => acquire.share(permits.try_into().unwrap_or(u16::MAX)).await?,
+        };
+        let id = &request["id"];
+        let (lost, event) = (lock.lost(), json!({"event": "lost", "lock": id}));
+        let watcher = spawn_local(async move {
+            lost.await;
+            println!("{event}");
+        });
+        self.locks.borrow_mut().insert(id.clone(), (lock, watcher.abort_handle()));
+        Ok(self.state(id))
+    }
+
+    async fn keep(&self, id: &Value, lease: Option<Duration>) -> Result<Value> {
+        let kept = {
+            let (lock, _) = &self.locks.borrow()[id];
+            lock.keep(lease.unwrap_or(lock.lease()))
+        };
+        kept.await?;
+        Ok(self.state(id))
+    }
+
+    fn state(&self, id: &Value) -> Value {
+        let locks = self.locks.borrow();
+        let lock = locks.get(id).map(|(lock, _)| lock);
+        let left = lock.and_then(Lock::expires).map_or(Duration::ZERO, |at| at - Instant::now());
+        json!({
+            "ok": true,
+            "token": lock.map(|lock| lock.token().to_string()),
+            "held": lock.is_some_and(Lock::is_held),
+            "expires_in_ms": left.as_secs_f64() * 1000.0,
+        })
+    }
+
+    fn take(&self, id: &Value) -> Lock {
+        let (lock, watcher) = self.locks.borrow_mut().remove(id).expect("the lock exists");
+        watcher.abort();
+        lock
+    }
+
+    fn client(&self) -> &Client {
+        self.client.get().expect("the suite dials first")
+    }
+}
+
+async fn dial(request: &Value) -> Result<Client> {
+    let addresses = request["addrs"].as_array().into_iter().flatten().filter_map(Value::as_str);
+    let mut builder = Client::builder(addresses.collect::<Vec<_>>().join(","));
+    if let Some(secret) = request["secret"].as_str() {
+        builder = builder.secret(secret);
+    }
+    if let Some(duration) = millis(&request["retry_for_ms"]) {
+        builder = builder.retry_for(duration);
+    }
+    builder.only_listed(request["only_listed"] == true).connect().await
+}
+
+/// The contract uses 0 for a duration that is left out.
+fn millis(value: &Value) -> Option<Duration> {
+    // A `Duration` has no sign. A negative number wraps, as it would in a careless caller.
+    value.as_i64().filter(|&ms| ms != 0).map(|ms| Duration::from_millis(ms.cast_unsigned()))
+}
+
+fn describe(error: &Error) -> Value {
+    let kind = match error.kind() {
+        ErrorKind::NotGranted | ErrorKind::Unanswered => "timeout",
+        ErrorKind::LeaseLost => "not_held",
+        ErrorKind::NoConnection => "no_connection",
+        ErrorKind::NoActive => "no_active",
+        ErrorKind::Refused => "refused",
+        ErrorKind::Undelivered => "undelivered",
+        ErrorKind::Unsupported => "unsupported",
+        ErrorKind::Closed => "closed",
+        ErrorKind::InvalidInput => "bad_argument",
+        _ => "other",
+    };
+    let outcome = if error.may_have_happened() { "maybe" } else { "no" };
+    json!({"error": kind, "outcome": outcome, "code": error.code(), "text": error.to_string()})
+}

@@ -1,0 +1,184 @@
+use std::fmt;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use crate::machine::Options;
+use crate::shared::Call;
+use crate::{Client, Error, ErrorKind, Lock, Result, wire};
+
+/// A request for a lock, with its options. [`Client::acquire`] creates it.
+///
+/// ```no_run
+/// # use std::time::Duration;
+/// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
+/// let lock = locks.acquire("orders/42").wait(Duration::from_secs(5)).await?;
+/// let permit = locks.acquire("crawler").share(3).await?;
+/// # Ok(()) }
+/// ```
+///
+/// `C` is the type of the client. It decides whether the final method is async or blocks.
+///
+/// # Errors
+///
+/// [`ErrorKind::NotGranted`] or [`ErrorKind::Unanswered`] when the wait is over.
+/// [`ErrorKind::NoConnection`] or [`ErrorKind::NoActive`] if no server serves.
+/// [`ErrorKind::InvalidInput`] for a bad key or option. After any error you don't hold the lock.
+///
+/// # Cancel safety
+///
+/// Dropping the future leaves the queue, and releases the lock if it was granted meanwhile. A new
+/// request starts at the end of the queue.
+#[derive(Clone, Debug)]
+#[must_use = "a request does nothing until you await it or call a final method such as `run`"]
+pub struct Acquire<C = Client> {
+    pub(crate) client: Client,
+    pub(crate) key: Arc<str>,
+    pub(crate) options: Options,
+    pub(crate) kind: PhantomData<C>,
+}
+
+impl<C> Acquire<C> {
+    pub(crate) fn new(client: Client, key: &str) -> Self {
+        let options =
+            Options { wait: None, lease: None, holders: Some(1), renew: true, leader: false };
+        Self { client, key: key.into(), options, kind: PhantomData }
+    }
+
+    /// Limits the time in the queue. By default there is no limit. Zero tries once.
+    ///
+    /// If the server does not answer, the call ends 200 ms after the limit (SPEC.md 13.6).
+    #[doc(alias = "timeout")]
+    pub fn wait(mut self, wait: Duration) -> Self {
+        self.options.wait = Some(wait);
+        self
+    }
+
+    /// Sets how long the lock outlives this program if it dies or loses its connections.
+    ///
+    /// The server chooses the default, usually 30 seconds, and the maximum. Zero is invalid.
+    #[doc(alias = "ttl")]
+    pub fn lease(mut self, lease: Duration) -> Self {
+        self.options.lease = Some(lease);
+        self
+    }
+
+    /// Lets up to `permits` clients hold the key at the same time: 1 to 9,999.
+    ///
+    /// Where holders disagree about the number, the smallest counts (SPEC.md 6.7).
+    #[doc(alias = "semaphore")]
+    pub fn share(mut self, permits: u16) -> Self {
+        self.options.holders = Some(permits);
+        self
+    }
+
+    /// Lets any number of clients hold the key at the same time, as readers.
+    ///
+    /// A plain acquire is the writer. It waits for all readers, and later readers wait behind it.
+    #[doc(alias = "read")]
+    pub fn shared(mut self) -> Self {
+        self.options.holders = None;
+        self
+    }
+
+    /// Sets whether the client renews the lease after each third of it. The default is `true`.
+    ///
+    /// With `false` the lease runs out unless you call [`Lock::keep`].
+    pub fn auto_renew(mut self, renew: bool) -> Self {
+        self.options.renew = renew;
+        self
+    }
+}
+
+impl Acquire {
+    /// Returns the lock, or `None` if others hold it. Queues only if you set a [`wait`](Self::wait).
+    ///
+    /// ```no_run
+    /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
+    /// if let Some(lock) = locks.acquire("report").if_free().await? {
+    ///     println!("this process makes the report, with token {}", lock.token());
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Acquire`] except `NotGranted`. Servers that don't answer are an error, not `None`.
+    #[doc(alias("try_acquire", "try_lock"))]
+    pub async fn if_free(mut self) -> Result<Option<Lock>> {
+        self.options.wait.get_or_insert_default();
+        match self.await {
+            Err(error) if error.kind() == ErrorKind::NotGranted => Ok(None),
+            result => result.map(Some),
+        }
+    }
+
+    fn start(&self) -> Result<Call> {
+        self.validate().map_err(|error| error.context("acquire", &self.key))?;
+        let key = Arc::clone(&self.key);
+        Ok(self.client.shared().call(|machine, call| machine.acquire(call, key, self.options)))
+    }
+
+    fn validate(&self) -> Result<()> {
+        if !wire::is_key(self.key.as_bytes()) {
+            return Err(Error::invalid(
+                "a key must be 1 to 255 bytes without spaces or control characters, and not \"?\"",
+            ));
+        }
+        if self.options.holders.is_some_and(|permits| !(1..=wire::MAX_SHARE).contains(&permits)) {
+            return Err(Error::invalid("a share must have 1 to 9999 permits"));
+        }
+        if self.options.wait > Some(wire::MAX_DURATION) {
+            return Err(Error::invalid("the wait is over 31 years: leave it out for no limit"));
+        }
+        self.options.lease.map_or(Ok(()), |lease| validate_duration("lease", lease))
+    }
+}
+
+pub(crate) fn validate_duration(name: &str, duration: Duration) -> Result<()> {
+    if duration.is_zero() || duration > wire::MAX_DURATION {
+        return Err(Error::invalid(format!(
+            "the {name} is {duration:?}: expected 1 ms to 31 years"
+        )));
+    }
+    Ok(())
+}
+
+impl IntoFuture for Acquire {
+    type Output = Result<Lock>;
+    type IntoFuture = AcquireFuture;
+
+    fn into_future(self) -> AcquireFuture {
+        AcquireFuture { call: None, request: self }
+    }
+}
+
+/// The future of an [`Acquire`]. It joins the queue when it is first polled.
+#[must_use = "futures do nothing unless you `.await` or poll them"]
+pub struct AcquireFuture {
+    call: Option<Call>,
+    request: Acquire,
+}
+
+impl Future for AcquireFuture {
+    type Output = Result<Lock>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let Self { call, request } = self.get_mut();
+        let call = match call {
+            Some(call) => call,
+            None => call.insert(request.start()?),
+        };
+        ready!(Pin::new(&mut *call).poll(cx))?;
+        let Acquire { client, key, options, .. } = request.clone();
+        Poll::Ready(Ok(Lock::new(client, call.id, key, options.is_shared())))
+    }
+}
+
+impl fmt::Debug for AcquireFuture {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("AcquireFuture").field(&self.request).finish()
+    }
+}

@@ -1,0 +1,136 @@
+//! A client for programs without async code.
+//!
+//! One background thread does the I/O and renews the leases. The calls block the current thread,
+//! so don't use them in async code.
+//!
+//! ```no_run
+//! use std::time::Duration;
+//!
+//! let locks = stile_lock::blocking::Client::connect("127.0.0.1:5625")?;
+//! let lock = locks.acquire("orders/42").wait(Duration::from_secs(5)).lock()?;
+//! println!("token {}", lock.token());
+//! lock.blocking_release()?;
+//! # Ok::<(), stile_lock::Error>(())
+//! ```
+//!
+//! The client can't interrupt a thread. Long work must check [`Lock::is_held`] between its steps,
+//! or pause with [`Lock::blocking_sleep`].
+
+use std::cell::RefCell;
+use std::fmt::Display;
+use std::marker::PhantomData;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use crate::scoped::unless;
+use crate::{Acquire, Builder, Error, Lock, Result};
+
+/// The blocking form of [`crate::Client`]. For options, see [`Builder::connect_blocking`].
+///
+/// Dropping the last clone or lock waits up to a second for pending releases.
+#[derive(Clone, Debug)]
+pub struct Client(crate::Client);
+
+impl Client {
+    /// The blocking form of [`crate::Client::connect`].
+    pub fn connect(addresses: impl AsRef<str>) -> Result<Self> {
+        crate::Client::builder(addresses).connect_blocking()
+    }
+
+    /// Prepares to acquire `key`. Finish with [`lock`](Acquire::lock), `if_free`, `run`, `lead` or
+    /// `once`.
+    pub fn acquire(&self, key: impl AsRef<str>) -> Acquire<Self> {
+        Acquire::new(self.0.clone(), key.as_ref())
+    }
+
+    /// The blocking form of [`crate::Client::close`]. It also ends the waits of other threads.
+    pub fn close(&self) {
+        block_on(self.0.close());
+    }
+}
+
+impl Builder {
+    /// The blocking form of [`connect`](Self::connect).
+    pub fn connect_blocking(self) -> Result<Client> {
+        block_on(self.dedicated_thread(true).connect()).map(Client)
+    }
+}
+
+/// The final methods for a [`blocking::Client`](Client). They behave like the async ones, except
+/// that they can't interrupt `work` when the lock is lost.
+impl Acquire<Client> {
+    /// Waits for the lock and returns it.
+    pub fn lock(self) -> Result<Lock> {
+        block_on(self.into_async())
+    }
+
+    /// Returns the lock, or `None` if others hold it.
+    pub fn if_free(self) -> Result<Option<Lock>> {
+        block_on(self.into_async().if_free())
+    }
+
+    /// Acquires the lock, runs `work`, and releases the lock. Fails if it was lost meanwhile.
+    pub fn run<T, E: From<Error>>(self, work: impl FnOnce(&Lock) -> Result<T, E>) -> Result<T, E> {
+        block_on(self.into_async().run(async |lock| work(lock)))
+    }
+
+    /// Runs `work` whenever this client is the leader. `work` must return when its lock is lost.
+    pub fn lead<E: Display>(self, work: impl FnMut(&Lock) -> Result<(), E>) -> Result<()> {
+        let work = RefCell::new(work);
+        block_on(self.into_async().lead(async |term| work.borrow_mut()(term)))
+    }
+
+    /// Runs `work` on one machine per `period`. Returns `None` on the others.
+    pub fn once<T, E: From<Error>>(
+        self,
+        period: Duration,
+        work: impl FnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<Option<T>, E> {
+        block_on(self.into_async().once(period, async |lock| work(lock)))
+    }
+
+    fn into_async(self) -> Acquire {
+        Acquire { client: self.client, key: self.key, options: self.options, kind: PhantomData }
+    }
+}
+
+/// Methods for threads that run no async code.
+impl Lock {
+    /// Sleeps for `duration`, but fails as soon as the lock is [lost](Self::lost).
+    pub fn blocking_sleep(&self, duration: Duration) -> Result<()> {
+        block_on(unless(self.lost(), self.client.sleep(duration)))?
+    }
+
+    /// The blocking form of [`keep`](Self::keep).
+    pub fn blocking_keep(&self, lease: Duration) -> Result<()> {
+        block_on(self.keep(lease))
+    }
+
+    /// The blocking form of [`release`](Self::release).
+    pub fn blocking_release(self) -> Result<()> {
+        block_on(self.release())
+    }
+}
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+/// Unlike Tokio's `block_on`, this one can nest, so `work` may take further locks.
+fn block_on<F: IntoFuture>(future: F) -> F::Output {
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut future = pin!(future.into_future());
+    loop {
+        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
+            Poll::Ready(output) => return output,
+            Poll::Pending => thread::park(),
+        }
+    }
+}

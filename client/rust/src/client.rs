@@ -1,0 +1,102 @@
+use std::fmt;
+use std::sync::Arc;
+use std::thread::{self, JoinHandle};
+use std::time::Duration;
+
+use crate::machine::DELIVER_FOR;
+use crate::shared::{Call, Shared};
+use crate::{Acquire, Builder, Result};
+
+/// How long a caller waits for pending releases when the client closes.
+const CLOSE_GRACE: Duration = Duration::from_secs(1);
+
+/// The connections to one Stile server or cluster.
+///
+/// Create one client for the program and clone it: clones are cheap and share the connections.
+/// The connections close when all clones and all their [locks](crate::Lock) are dropped.
+///
+/// Create a new client after a `fork`, or after the machine was restored from a snapshot. Two
+/// copies of one client could be granted the same lock (SPEC.md 9.8).
+#[derive(Clone)]
+pub struct Client(Arc<Inner>);
+
+struct Inner {
+    shared: Arc<Shared>,
+    thread: Option<JoinHandle<()>>,
+}
+
+impl Client {
+    /// Connects to all servers of one cluster, given as `host:port` and separated by commas.
+    ///
+    /// Returns when the first server is connected, after a second at the latest. Servers that are
+    /// down or refuse the client are no error here: the client keeps trying in the background, and
+    /// an acquire reports the problem of each.
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) for a malformed address.
+    pub async fn connect(addresses: impl AsRef<str>) -> Result<Self> {
+        Self::builder(addresses).connect().await
+    }
+
+    /// Prepares a client with options, such as a secret or TLS.
+    pub fn builder(addresses: impl AsRef<str>) -> Builder {
+        Builder::new(addresses.as_ref())
+    }
+
+    /// Prepares to acquire `key`: 1 to 255 bytes without spaces or control characters.
+    ///
+    /// Await the result to get a [`Lock`](crate::Lock), or finish it with
+    /// [`if_free`](Acquire::if_free), [`run`](Acquire::run), [`lead`](Acquire::lead) or
+    /// [`once`](Acquire::once). Locks are not reentrant: a holder that acquires its key again
+    /// waits like any other client.
+    #[doc(alias = "lock")]
+    pub fn acquire(&self, key: impl AsRef<str>) -> Acquire {
+        Acquire::new(self.clone(), key.as_ref())
+    }
+
+    /// Closes the client and all its clones. Waits up to a second for pending releases.
+    ///
+    /// Waiting calls fail with [`Closed`](crate::ErrorKind::Closed). Held locks are not released,
+    /// because their work may still be running: they count as lost, and their leases run out.
+    ///
+    /// # Cancel safety
+    ///
+    /// After the first poll, the client closes even if the future is dropped.
+    pub async fn close(&self) {
+        self.shared().input(|machine| machine.close(CLOSE_GRACE));
+        self.shared().stopped.wait().await;
+    }
+
+    pub(crate) fn new(shared: Arc<Shared>, thread: Option<JoinHandle<()>>) -> Self {
+        Self(Arc::new(Inner { shared, thread }))
+    }
+
+    pub(crate) fn shared(&self) -> &Arc<Shared> {
+        &self.0.shared
+    }
+
+    /// Sleeps on the driver's timer, so the caller needs no runtime. Fails when the client closes.
+    pub(crate) fn sleep(&self, duration: Duration) -> Call {
+        self.shared().call(|machine, call| machine.sleep(call, duration))
+    }
+}
+
+impl fmt::Debug for Client {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Client").finish_non_exhaustive()
+    }
+}
+
+impl Drop for Inner {
+    fn drop(&mut self) {
+        let grace = if self.thread.is_some() { CLOSE_GRACE } else { DELIVER_FOR };
+        self.shared.input(|machine| machine.close(grace));
+        // The process may exit next, which would kill the thread before it sends the releases.
+        if let Some(driver) = self.thread.take()
+            && driver.thread().id() != thread::current().id()
+        {
+            _ = driver.join();
+        }
+    }
+}

@@ -1,0 +1,105 @@
+use std::fmt;
+
+use crate::wire::Refusal;
+
+/// A result whose error is this crate's [`Error`] by default.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// The reason why a call failed.
+///
+/// Match on [`kind`](Self::kind). The message is for people: it names the key and, where that
+/// helps, the state of each server.
+#[derive(Clone, Debug)]
+pub struct Error {
+    kind: ErrorKind,
+    message: String,
+    code: Option<Box<str>>,
+    may_have_happened: bool,
+}
+
+/// The category of an [`Error`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[non_exhaustive]
+pub enum ErrorKind {
+    /// The wait ended while others held the lock.
+    NotGranted,
+    /// The wait ended before a server decided. The lock may be free.
+    Unanswered,
+    /// The lock is not held any more. Another client may hold it now.
+    LeaseLost,
+    /// No server could be reached, or none accepted the secret or the certificate.
+    NoConnection,
+    /// Servers answered, but none of them is active.
+    NoActive,
+    /// A server refused the request. [`Error::code`] says why.
+    Refused,
+    /// No server confirmed a release within 5 seconds. The lock ends with its lease at the latest.
+    Undelivered,
+    /// The servers lack a feature that the call needs, such as shares.
+    Unsupported,
+    /// The client was closed, or its runtime has shut down.
+    Closed,
+    /// A key, an address or an option is invalid.
+    InvalidInput,
+    /// The operating system could not provide a thread or random bytes.
+    System,
+}
+
+impl Error {
+    /// Returns the category of the error.
+    pub fn kind(&self) -> ErrorKind {
+        self.kind
+    }
+
+    /// Returns the code of a [refusal](ErrorKind::Refused), such as `queue-full` (SPEC.md 5.3).
+    pub fn code(&self) -> Option<&str> {
+        self.code.as_deref()
+    }
+
+    /// Returns `false` if the request certainly changed nothing at the servers (SPEC.md 13.14).
+    ///
+    /// A failed acquire needs no cleanup either way: the client cancels it in the background.
+    pub fn may_have_happened(&self) -> bool {
+        self.may_have_happened
+    }
+
+    pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
+        Self { kind, message: message.into(), code: None, may_have_happened: false }
+    }
+
+    pub(crate) fn invalid(message: impl Into<String>) -> Self {
+        Self::new(ErrorKind::InvalidInput, message)
+    }
+
+    pub(crate) fn closed() -> Self {
+        Self::new(ErrorKind::Closed, "the client is closed")
+    }
+
+    pub(crate) fn refused(refusal: Refusal<'_>) -> Self {
+        Self {
+            kind: ErrorKind::Refused,
+            message: format!("refused: {refusal}"),
+            code: Some(refusal.code.escape_ascii().to_string().into()),
+            may_have_happened: !refusal.had_no_effect(),
+        }
+    }
+
+    /// Puts the operation and its key before the message.
+    pub(crate) fn context(mut self, operation: &str, key: &str) -> Self {
+        self.message = format!("{operation} {key:?}: {}", self.message);
+        self
+    }
+
+    pub(crate) fn uncertain_if(mut self, may_have_happened: bool) -> Self {
+        self.may_have_happened |= may_have_happened;
+        self
+    }
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.message)
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,31 @@
+#![doc = include_str!("../README.md")]
+#![forbid(unsafe_code)]
+#![warn(missing_debug_implementations, missing_docs)]
+#![cfg_attr(docsrs, feature(doc_cfg))]
+
+mod acquire;
+mod address;
+mod builder;
+mod client;
+mod driver;
+mod error;
+mod lock;
+mod machine;
+mod scoped;
+mod shared;
+mod transport;
+mod wire;
+
+#[cfg(feature = "blocking")]
+pub mod blocking;
+#[cfg(feature = "postgres")]
+pub mod fence;
+
+#[cfg(test)]
+mod tests;
+
+pub use crate::acquire::{Acquire, AcquireFuture};
+pub use crate::builder::Builder;
+pub use crate::client::Client;
+pub use crate::error::{Error, ErrorKind, Result};
+pub use crate::lock::Lock;

@@ -1,0 +1,168 @@
+use std::fmt;
+use std::future::poll_fn;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::{Duration, Instant};
+
+use crate::acquire::validate_duration;
+use crate::machine::Id;
+use crate::{Client, Error, Result};
+
+/// A lock that this program holds. The client renews its lease in the background.
+///
+/// Dropping the guard releases the lock in the background. That works on any thread, with or
+/// without a runtime, and never panics. Call [`release`](Self::release) to learn the outcome.
+///
+/// Unlike a mutex, a lock can be lost while you hold its guard. Watch [`lost`](Self::lost), and
+/// let the protected resource check the [`token`](Self::token).
+#[must_use = "dropping the guard releases the lock"]
+pub struct Lock {
+    pub(crate) client: Client,
+    id: Id,
+    key: Arc<str>,
+    token: u64,
+    shared: bool,
+    released: bool,
+}
+
+impl Lock {
+    pub(crate) fn new(client: Client, id: Id, key: Arc<str>, shared: bool) -> Self {
+        let token = client.shared().lock().machine.grant(id).lease.token;
+        Self { client, id, key, token, shared, released: false }
+    }
+
+    /// Returns the key.
+    pub fn key(&self) -> &str {
+        &self.key
+    }
+
+    /// Returns the fencing token, which is greater than the token of every earlier grant.
+    ///
+    /// The protected resource must refuse a token below the greatest it has seen (SPEC.md 8.3).
+    pub fn token(&self) -> u64 {
+        self.token
+    }
+
+    /// Returns whether other clients may hold the key at the same time.
+    pub fn is_shared(&self) -> bool {
+        self.shared
+    }
+
+    /// Returns whether the lock is still held. A lost lock stays lost.
+    ///
+    /// This reads the clock and asks no server, so it is right even after the runtime was blocked.
+    pub fn is_held(&self) -> bool {
+        self.client.shared().lock_now().machine.check(self.id).is_ok()
+    }
+
+    /// Returns the length of the lease that a server granted last. It may be less than you asked.
+    pub fn lease(&self) -> Duration {
+        self.client.shared().lock().machine.grant(self.id).lease.length
+    }
+
+    /// Returns when the lease ends unless it is renewed, or `None` if the lock is lost.
+    ///
+    /// The instant is never later than the end of the lease at the server (SPEC.md 13.11).
+    pub fn expires(&self) -> Option<Instant> {
+        let shared = self.client.shared();
+        let machine = &mut shared.lock_now().machine;
+        machine.check(self.id).ok()?;
+        Some(shared.epoch.into_std() + machine.grant(self.id).expires)
+    }
+
+    /// Waits until the lock is not held any more, and returns the reason.
+    ///
+    /// The future does not borrow the guard, so another task can await it. It also completes when
+    /// the lock is released.
+    ///
+    /// ```no_run
+    /// # async fn ship(token: u64) {}
+    /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
+    /// let lock = locks.acquire("orders/42").await?;
+    /// tokio::select! {
+    ///     biased;
+    ///     error = lock.lost() => return Err(error),
+    ///     () = ship(lock.token()) => {}
+    /// }
+    /// lock.release().await
+    /// # }
+    /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future has no effect on the lock.
+    pub fn lost(&self) -> impl Future<Output = Error> + Send + use<> {
+        let (shared, id) = (Arc::clone(self.client.shared()), self.id);
+        let mut watch = shared.call(|machine, call| machine.watch(call, id));
+        poll_fn(move |cx| {
+            // After a stall, this task may run before the driver has noticed the time.
+            let held = shared.lock_now().machine.check(id);
+            match (Pin::new(&mut watch).poll(cx), held) {
+                (Poll::Ready(Err(error)), _) | (_, Err(error)) => Poll::Ready(error),
+                _ => Poll::Pending,
+            }
+        })
+    }
+
+    /// Renews the lease, so that it ends `lease` from now. Later renewals use this length, too.
+    ///
+    /// # Errors
+    ///
+    /// [`LeaseLost`](crate::ErrorKind::LeaseLost) if the lock is lost before a server confirms.
+    /// [`InvalidInput`](crate::ErrorKind::InvalidInput) if `lease` is zero.
+    ///
+    /// # Cancel safety
+    ///
+    /// After the first poll, the renewal goes on even if the future is dropped.
+    #[doc(alias("extend", "renew"))]
+    pub fn keep(&self, lease: Duration) -> impl Future<Output = Result<()>> + Send + use<> {
+        let (shared, id) = (Arc::clone(self.client.shared()), self.id);
+        async move {
+            validate_duration("lease", lease)?;
+            shared.call(|machine, call| machine.keep(call, id, lease)).await
+        }
+    }
+
+    /// Releases the lock, and waits until a server confirms that (SPEC.md 13.12).
+    ///
+    /// # Errors
+    ///
+    /// [`LeaseLost`](crate::ErrorKind::LeaseLost) if the lock was not held any more, so your work
+    /// may have overlapped with the next holder's. [`Undelivered`](crate::ErrorKind::Undelivered)
+    /// if no server answers for 5 seconds.
+    ///
+    /// # Cancel safety
+    ///
+    /// The release goes on in the background if the future is dropped, even before its first poll.
+    #[doc(alias = "unlock")]
+    pub async fn release(mut self) -> Result<()> {
+        let confirmed = self.client.shared().call(|machine, call| {
+            self.released = true;
+            machine.release(self.id, Some(call));
+        });
+        confirmed.await
+    }
+
+    /// Leaves the key locked for `lease` from now, even if this program ends earlier.
+    pub(crate) async fn detach(self, lease: Duration) -> Result<()> {
+        self.client.shared().call(|machine, call| machine.detach(call, self.id, lease)).await
+    }
+}
+
+impl Drop for Lock {
+    fn drop(&mut self) {
+        if !self.released {
+            self.client.shared().input(|machine| machine.release(self.id, None));
+        }
+    }
+}
+
+impl fmt::Debug for Lock {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Lock")
+            .field("key", &self.key)
+            .field("token", &self.token)
+            .finish_non_exhaustive()
+    }
+}

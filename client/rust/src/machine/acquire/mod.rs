@@ -1,0 +1,371 @@
+//! One acquire, from the call to its grant or its error (SPEC.md 13.6, 13.10 and 13.11).
+
+mod route;
+
+use std::collections::{BTreeMap, HashMap};
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use self::route::Round;
+use super::conn::{ConnId, Position, Request};
+use super::grant::{Grant, Lease};
+use super::timers::MAX_BACKOFF;
+use super::{Event, Id, Machine, NEVER, Operation, Owner, Time};
+use crate::address::Address;
+use crate::error::{Error, ErrorKind};
+use crate::wire::{Command, Nonce, Refusal, Reply};
+
+/// How long an answer may take after the caller's limit.
+const ANSWER_GRACE: Duration = Duration::from_millis(200);
+/// A server that is not active holds a request for less than this (SPEC.md 12.3).
+const MAX_HELD: Duration = Duration::from_secs(3);
+const MAX_RESTARTS: u32 = 10;
+
+/// The caller's choices. The first three have the meaning that they have in [`Command::Acquire`].
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Options {
+    pub wait: Option<Duration>,
+    pub lease: Option<Duration>,
+    pub holders: Option<u16>,
+    pub renew: bool,
+    /// The lock counts as lost shortly before its lease ends, so that the holder can stop in time.
+    pub leader: bool,
+}
+
+impl Options {
+    pub fn is_shared(&self) -> bool {
+        self.holders != Some(1)
+    }
+}
+
+#[derive(Clone, Copy)]
+enum State {
+    /// The acquire waits for a connection or for capacity.
+    Waiting,
+    Asking(Position),
+    /// The grant came late, so a keep confirms it before the caller gets it.
+    Confirming(Position, Lease),
+    Done,
+}
+
+/// What the servers may know about the current nonce.
+#[derive(Default)]
+struct Attempt {
+    nonce: Option<Nonce>,
+    /// A server may have a waiter or a grant for the nonce from an earlier request.
+    known: bool,
+    /// A request got no answer, so a failed call must cancel the nonce.
+    dangling: bool,
+    moved_from: Option<Position>,
+    /// Requests that are still pending on silent connections. The first grant counts.
+    hedged: Vec<Position>,
+}
+
+pub(super) struct Acquire {
+    id: Id,
+    key: Arc<str>,
+    options: Options,
+    deadline: Time,
+    state: State,
+    attempt: Attempt,
+    restarts: u32,
+    round: Round,
+    rounds: u32,
+    /// The start of the call, or the end of its last stay in a queue.
+    unserved_since: Time,
+    /// Since then, a server has said that it does not serve.
+    declined: bool,
+    answer_lost: bool,
+    notes: BTreeMap<Address, String>,
+}
+
+impl Acquire {
+    pub fn new(id: Id, key: Arc<str>, options: Options, m: &Machine) -> Self {
+        Self {
+            id,
+            key,
+            options,
+            deadline: options.wait.map_or(NEVER, |wait| m.now + wait),
+            state: State::Waiting,
+            attempt: Attempt::default(),
+            restarts: 0,
+            round: Round::new(m),
+            rounds: 0,
+            unserved_since: m.now,
+            declined: false,
+            answer_lost: false,
+            notes: BTreeMap::new(),
+        }
+    }
+
+    fn pending(&self) -> Option<Position> {
+        match self.state {
+            State::Asking(position) | State::Confirming(position, _) => Some(position),
+            State::Waiting | State::Done => None,
+        }
+    }
+
+    /// Whether a grant in answer to this request would go to the caller.
+    pub fn relies_on(&self, request: &Request) -> bool {
+        let is_hedged = self.attempt.hedged.contains(&request.position);
+        self.pending() == Some(request.position)
+            || is_hedged && !matches!(self.state, State::Confirming(..))
+    }
+
+    fn answered(&mut self, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
+        if self.pending() != Some(request.position) {
+            let decides =
+                self.relies_on(request) && matches!(reply, Reply::Granted { .. } | Reply::TimedOut);
+            self.attempt.hedged.retain(|hedged| *hedged != request.position);
+            if !decides {
+                return m.discard_late(request, reply);
+            }
+            self.attempt.hedged.extend(self.pending());
+            m.stop_waiting(self.owner());
+        }
+        if let State::Confirming(_, lease) = mem::replace(&mut self.state, State::Waiting) {
+            return self.confirmed(lease, request, reply, m);
+        }
+        match *reply {
+            Reply::Granted { token, lease } => self.granted(request, token, lease, m),
+            Reply::Moved(ref address) => {
+                self.attempt.moved_from = Some(request.position);
+                self.moved(request, address, m);
+            }
+            Reply::Refused(refusal) => self.refused(request, refusal, m),
+            _ => {
+                if request.has_nonce() {
+                    self.answer_lost = false; // The timeout has spent the nonce.
+                    self.attempt.dangling = !self.attempt.hedged.is_empty();
+                }
+                // A server that merely holds requests answers with a timeout, too.
+                self.time_out(!self.declined || m.now > request.sent + MAX_HELD, m);
+            }
+        }
+    }
+
+    fn refused(&mut self, request: &Request, refusal: Refusal<'_>, m: &mut Machine) {
+        let conn = request.position.conn;
+        if refusal.code == b"spent" {
+            self.restart(conn, Error::refused(refusal), m);
+        } else if refusal.code == b"superseded" && self.attempt.dangling {
+            // A server has read an older copy of the request after this one.
+            self.move_on(request, m);
+        } else if refusal.is_unavailable() {
+            self.left_server(request, m.now);
+            self.declined = true;
+            self.note(conn, format!("answered {refusal}"), m);
+            self.route(m);
+        } else {
+            self.attempt.dangling |= !refusal.had_no_effect();
+            self.fail(Error::refused(refusal), m);
+        }
+    }
+
+    fn moved(&mut self, request: &Request, address: &Address, m: &mut Machine) {
+        self.left_server(request, m.now);
+        // A server that hands off its role hands off its queues, too.
+        self.attempt.known = self.attempt.nonce.is_some();
+        self.round.redirect = m.follow(request.position.conn, address);
+        self.note(request.position.conn, format!("redirects to {address}"), m);
+        self.route(m);
+    }
+
+    /// Goes on without the answer to a request.
+    fn move_on(&mut self, request: &Request, m: &mut Machine) {
+        self.attempt.moved_from = Some(request.position);
+        if let State::Confirming(_, lease) = mem::replace(&mut self.state, State::Waiting) {
+            self.give_up_confirming(lease, m);
+        }
+        self.answer_lost = true;
+        self.attempt.known = self.attempt.nonce.is_some();
+        self.attempt.dangling = self.attempt.known;
+        if m.now > request.sent + MAX_BACKOFF {
+            self.round = Round::new(m); // The answers of the other servers are out of date.
+        }
+        self.left_server(request, m.now);
+        self.route(m);
+    }
+
+    fn left_server(&mut self, request: &Request, now: Time) {
+        self.round.tried.push(request.position.conn);
+        // A call that stood in a queue gets the full time to find another server.
+        if now > request.sent + MAX_HELD {
+            self.unserved_since = now;
+            self.declined = false;
+            self.rounds = 0;
+        }
+    }
+
+    /// Asks again with a new nonce, or fails with `error` if that has happened too often.
+    fn restart(&mut self, conn: ConnId, error: Error, m: &mut Machine) {
+        self.attempt = Attempt::default();
+        self.restarts += 1;
+        if self.restarts > MAX_RESTARTS { self.fail(error, m) } else { self.send(conn, m) }
+    }
+
+    fn granted(&mut self, request: &Request, token: u64, length: Duration, m: &mut Machine) {
+        m.tokens.insert(token);
+        let conn = m.pool.open(request.position.conn);
+        let lease = Lease { token, conn: conn.id, length, start: conn.last_answered };
+        let left = lease.end().saturating_sub(m.now);
+        // A repeated grant reports only the rest of its lease.
+        let asked = self.options.lease.filter(|_| self.attempt.known).unwrap_or_default();
+        if conn.profiles.keep && (left.is_zero() || left < length.max(asked) / 2) {
+            let keep = Command::Keep { token, lease: self.options.lease };
+            let position = conn.send(self.owner(), &self.key, keep, m.now).position;
+            self.state = State::Confirming(position, lease);
+        } else {
+            self.hand_out(lease, m);
+        }
+    }
+
+    fn confirmed(&mut self, lease: Lease, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
+        match *reply {
+            Reply::Kept { lease: length, .. } => {
+                self.hand_out(Lease { length, start: request.sent, ..lease }, m);
+            }
+            Reply::Refused(Refusal { code: b"unknown-op", .. }) => self.hand_out(lease, m),
+            Reply::Refused(Refusal { code: b"not-held", .. }) => {
+                m.retire_token(lease.token);
+                self.restart(lease.conn, expired_on_arrival(), m);
+            }
+            Reply::Moved(ref address) => {
+                self.give_up_confirming(lease, m);
+                self.round = Round::new(m);
+                self.moved(request, address, m);
+            }
+            _ => self.discard_and_restart(lease, m),
+        }
+    }
+
+    fn give_up_confirming(&mut self, lease: Lease, m: &mut Machine) {
+        self.attempt.moved_from = None;
+        if self.attempt.nonce.is_some() {
+            // The next request with this nonce returns the same token.
+            m.tokens.remove(&lease.token);
+            self.attempt.dangling = true;
+        } else {
+            m.discard(&self.key, lease.token, lease.conn);
+        }
+    }
+
+    fn discard_and_restart(&mut self, lease: Lease, m: &mut Machine) {
+        m.discard(&self.key, lease.token, lease.conn);
+        self.restart(lease.conn, expired_on_arrival(), m);
+    }
+
+    fn hand_out(&mut self, lease: Lease, m: &mut Machine) {
+        if m.now >= lease.end() {
+            return self.discard_and_restart(lease, m);
+        }
+        self.state = State::Done;
+        m.start(Grant::new(self.id, Arc::clone(&self.key), self.options, lease));
+        m.finish(self.id, Ok(()));
+    }
+
+    /// Returns when the call ends by the client's own clock.
+    fn limit(&self) -> Time {
+        if self.pending().is_some() || self.options.wait == Some(Duration::ZERO) {
+            self.deadline.saturating_add(ANSWER_GRACE)
+        } else {
+            self.deadline
+        }
+    }
+
+    fn limit_passed(&mut self, m: &mut Machine) {
+        let State::Asking(position) = self.state else { return self.time_out(false, m) };
+        // An active server holds the answer back while an older call waits for the same key.
+        let is_held_back = m.pool.open(position.conn).acquires(&self.key).any(|older| {
+            older.position.index < position.index
+                && matches!(older.owner, Some(Owner::Acquire(id)) if m.acquires.contains_key(&id))
+        });
+        self.note(position.conn, "no answer in time".into(), m);
+        self.time_out(is_held_back, m);
+    }
+
+    fn time_out(&mut self, is_contended: bool, m: &mut Machine) {
+        let error = if is_contended {
+            let wait = self.options.wait.unwrap_or_default();
+            Error::new(ErrorKind::NotGranted, format!("not granted within {wait:?}"))
+        } else {
+            self.unserved(ErrorKind::Unanswered, "no server granted or refused it in time", m)
+        };
+        self.fail(error, m);
+    }
+
+    pub fn abort(&mut self, m: &mut Machine) {
+        self.fail(Error::closed(), m);
+    }
+
+    /// Ends the call without a lock, and leaves nothing behind at the servers.
+    fn fail(&mut self, error: Error, m: &mut Machine) {
+        let pending = self.pending();
+        if let State::Confirming(_, lease) = self.state {
+            m.discard(&self.key, lease.token, lease.conn);
+        } else if let Some(nonce) = self.attempt.nonce
+            && (self.attempt.dangling || pending.is_some())
+        {
+            m.deliver(&self.key, Command::Cancel(nonce), pending.map(|request| request.conn));
+        }
+        self.state = State::Done;
+        let error = error.uncertain_if(self.answer_lost || pending.is_some());
+        m.finish(self.id, Err(error.context("acquire", &self.key)));
+    }
+
+    fn unserved(&self, kind: ErrorKind, problem: &str, m: &Machine) -> Error {
+        Error::new(kind, format!("{problem} ({})", m.pool.describe(&self.notes)))
+    }
+
+    fn note(&mut self, conn: ConnId, note: String, m: &mut Machine) {
+        if let Some(endpoint) = m.pool.endpoint(conn) {
+            self.notes.insert(endpoint.address.clone(), note);
+        }
+    }
+}
+
+impl Operation for Acquire {
+    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self> {
+        &mut machine.acquires
+    }
+
+    fn owner(&self) -> Owner {
+        Owner::Acquire(self.id)
+    }
+
+    fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
+        match event {
+            Event::Resume => self.route(m),
+            Event::Timer if m.now >= self.limit() => self.limit_passed(m),
+            Event::Timer => self.next_round(m),
+            Event::Answered(request, reply) => self.answered(request, reply, m),
+            Event::Silent(request) => {
+                if self.pending() == Some(request.position) && request.has_nonce() {
+                    self.attempt.hedged.push(request.position);
+                    self.move_on(request, m);
+                }
+            }
+            Event::Dropped(request, address) => {
+                self.notes.insert(address.clone(), "connection lost".into());
+                self.attempt.hedged.retain(|hedged| *hedged != request.position);
+                if self.pending() == Some(request.position) {
+                    self.move_on(request, m);
+                }
+            }
+        }
+    }
+
+    fn due(&self) -> Time {
+        self.limit().min(self.round.ends)
+    }
+
+    fn is_done(&self) -> bool {
+        matches!(self.state, State::Done)
+    }
+}
+
+fn expired_on_arrival() -> Error {
+    let message = "each lease had ended when its grant arrived: ask for a longer lease";
+    Error::new(ErrorKind::Unanswered, message)
+}

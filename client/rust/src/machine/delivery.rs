@@ -1,0 +1,202 @@
+//! A release or a cancel on its way (SPEC.md 13.12).
+
+use std::collections::{BTreeMap, HashMap};
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::conn::{ConnId, Position, Request};
+use super::pool::{Route, Unavailable};
+use super::timers::backoff;
+use super::{Event, Id, Machine, Operation, Owner, Time};
+use crate::error::{Error, ErrorKind, Result};
+use crate::wire::{Command, Profiles, Refusal, Reply};
+
+pub(super) const RESEND_EVERY: Duration = Duration::from_millis(200);
+pub(crate) const DELIVER_FOR: Duration = Duration::from_secs(5);
+
+pub(super) struct Delivery {
+    id: Id,
+    key: Arc<str>,
+    command: Command,
+    origin: Option<ConnId>,
+    route: Route,
+    /// The end of the lease, if the caller held the lock.
+    expires: Time,
+    deadline: Time,
+    resend_at: Time,
+    /// The latest copy, while it is unanswered.
+    pending: Option<Position>,
+    /// The number of copies that may have had an effect.
+    copies: u32,
+    quick_retries: u32,
+    done: bool,
+}
+
+impl Machine {
+    /// Sends a release or a cancel that no caller waits for.
+    pub(super) fn deliver(&mut self, key: &Arc<str>, command: Command, origin: Option<ConnId>) {
+        if self.now < self.stop_at {
+            let id = Id(self.next_number());
+            self.start(Delivery::new(id, key, command, origin, Time::ZERO, self.now));
+        }
+    }
+
+    /// Releases a grant that was never handed out.
+    pub(super) fn discard(&mut self, key: &Arc<str>, token: u64, origin: ConnId) {
+        self.retire_token(token);
+        self.deliver(key, Command::Release { token }, Some(origin));
+    }
+
+    /// Releases a grant that nobody waits for, unless it repeats one that the client knows.
+    pub(super) fn discard_late(&mut self, request: &Request, reply: &Reply<'_>) {
+        if let Reply::Granted { token, .. } = *reply
+            && self.tokens.insert(token)
+        {
+            self.discard(&request.key, token, request.position.conn);
+        }
+    }
+}
+
+impl Delivery {
+    pub fn new(
+        id: Id,
+        key: &Arc<str>,
+        command: Command,
+        origin: Option<ConnId>,
+        expires: Time,
+        now: Time,
+    ) -> Self {
+        Self {
+            id,
+            key: Arc::clone(key),
+            command,
+            origin,
+            route: Route::default(),
+            expires,
+            deadline: now + DELIVER_FOR,
+            resend_at: now,
+            pending: None,
+            copies: 0,
+            quick_retries: 0,
+            done: false,
+        }
+    }
+
+    /// Sends a copy, unless a usable connection still owes the answer to the last one.
+    fn send(&mut self, m: &mut Machine) {
+        self.resend_at = m.now + RESEND_EVERY;
+        if self.pending.is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
+            return;
+        }
+        m.stop_waiting(self.owner());
+        let is_release = self.is_release();
+        let supports = |profiles: Profiles| is_release || profiles.resume;
+        match m.pool.pick(self.origin, mem::take(&mut self.route), supports) {
+            Ok(conn) => {
+                let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, m.now);
+                self.pending = Some(request.position);
+                self.copies += 1;
+            }
+            Err(Unavailable::Full) => _ = m.awaiting_capacity.insert(self.owner()),
+            Err(_) => {
+                m.pool.demand_all(m.now);
+                m.awaiting_connection.insert(self.owner());
+            }
+        }
+    }
+
+    fn is_release(&self) -> bool {
+        matches!(self.command, Command::Release { .. })
+    }
+
+    fn answered(&mut self, conn: ConnId, reply: &Reply<'_>, m: &mut Machine) {
+        let was_repeated = self.copies > 1;
+        match reply {
+            Reply::Moved(address) => {
+                self.route.redirect = m.follow(conn, address);
+                m.awaiting_connection.insert(self.owner());
+                self.declined(conn, m.now);
+            }
+            Reply::Refused(refusal) if refusal.is_unavailable() => self.declined(conn, m.now),
+            // While the lease lasts, this means that an earlier copy has released the lock.
+            Reply::Refused(Refusal { code: b"not-held", .. })
+                if was_repeated && m.now < self.expires =>
+            {
+                self.finish(Ok(()), m);
+            }
+            Reply::Refused(Refusal { code: b"not-held", .. }) => {
+                let error = Error::new(ErrorKind::LeaseLost, "the lock was not held any more");
+                self.finish(Err(error.uncertain_if(was_repeated)), m);
+            }
+            Reply::Refused(refusal) => {
+                self.finish(Err(Error::refused(*refusal).uncertain_if(was_repeated)), m);
+            }
+            _ => self.finish(Ok(()), m),
+        }
+    }
+
+    fn declined(&mut self, conn: ConnId, now: Time) {
+        self.copies -= 1;
+        self.route.avoid = Some(conn);
+        self.retry_soon(now);
+    }
+
+    fn retry_soon(&mut self, now: Time) {
+        self.resend_at = now + backoff(self.quick_retries).min(RESEND_EVERY);
+        self.quick_retries += 1;
+    }
+
+    fn time_out(&mut self, m: &mut Machine) {
+        let servers = m.pool.describe(&BTreeMap::new());
+        let message = format!("no server confirmed it within 5 seconds ({servers})");
+        self.finish(Err(Error::new(ErrorKind::Undelivered, message).uncertain_if(true)), m);
+    }
+
+    fn finish(&mut self, result: Result<()>, m: &mut Machine) {
+        self.done = true;
+        match result.map_err(|error| error.context("release", &self.key)) {
+            // The caller dropped a lock that it held, so only the log can report the failure.
+            Err(error) if self.expires > Time::ZERO && !m.calls.contains_key(&self.id) => {
+                m.log(log::Level::Warn, error.to_string());
+            }
+            result => m.finish(self.id, result),
+        }
+    }
+}
+
+impl Operation for Delivery {
+    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self> {
+        &mut machine.deliveries
+    }
+
+    fn owner(&self) -> Owner {
+        Owner::Delivery(self.id)
+    }
+
+    fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
+        match event {
+            Event::Timer if m.now >= self.deadline => self.time_out(m),
+            Event::Resume | Event::Timer => self.send(m),
+            Event::Answered(request, reply) => {
+                self.pending.take_if(|copy| *copy == request.position);
+                self.answered(request.position.conn, reply, m);
+            }
+            Event::Dropped(request, address) => {
+                let mut others = m.pool.endpoints.iter().filter(|e| e.address != *address);
+                if self.pending == Some(request.position) && others.any(|e| e.usable().is_some()) {
+                    self.retry_soon(m.now);
+                }
+            }
+            Event::Silent(_) => {}
+        }
+    }
+
+    fn due(&self) -> Time {
+        self.resend_at.min(self.deadline)
+    }
+
+    fn is_done(&self) -> bool {
+        self.done
+    }
+}

@@ -1,0 +1,299 @@
+//! A lock after its grant: the lease and its renewal (SPEC.md 13.11).
+
+use std::collections::{HashMap, VecDeque};
+use std::mem;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::conn::{ConnId, Position, Request};
+use super::delivery::{Delivery, RESEND_EVERY};
+use super::pool::{Route, Unavailable};
+use super::{Event, Id, Machine, NEVER, Operation, Options, Owner, Time, released};
+use crate::error::{Error, ErrorKind, Result};
+use crate::wire::{Command, Refusal, Reply};
+
+/// Every server allows a lease of this length (SPEC.md 7.1).
+pub(crate) const LEAST_MAX_LEASE: Duration = Duration::from_secs(60);
+
+/// The most time that a leader gets to stop before its lease ends.
+const MAX_NOTICE: Duration = Duration::from_secs(10);
+
+/// A grant as a server has last confirmed it.
+#[derive(Clone, Copy)]
+pub(crate) struct Lease {
+    pub token: u64,
+    pub conn: ConnId,
+    pub length: Duration,
+    /// Never later than the start at the server.
+    pub start: Time,
+}
+
+impl Lease {
+    pub fn end(&self) -> Time {
+        self.start + self.length
+    }
+}
+
+/// One renewal. It is repeated until a server answers or the lease ends.
+#[derive(Default)]
+struct Keep {
+    /// `None` for an automatic renewal.
+    call: Option<Id>,
+    lease: Option<Duration>,
+    route: Route,
+    /// The copies without an answer, oldest first.
+    unanswered: Vec<Position>,
+    not_before: Time,
+    retry_at: Time,
+}
+
+pub(crate) struct Grant {
+    pub lease: Lease,
+    /// Never later than the end of the lease at the server.
+    pub expires: Time,
+    id: Id,
+    key: Arc<str>,
+    options: Options,
+    /// Only the first is under way.
+    keeps: VecDeque<Keep>,
+    /// The shortest lease among keeps that got no answer. A server may still read such a keep.
+    shortest_unanswered: Duration,
+    renew_not_before: Time,
+    watchers: Vec<Id>,
+    lost: Option<Error>,
+    detached: bool,
+    done: bool,
+}
+
+impl Grant {
+    pub(super) fn new(id: Id, key: Arc<str>, options: Options, lease: Lease) -> Self {
+        Self {
+            lease,
+            expires: lease.end(),
+            id,
+            key,
+            options,
+            keeps: VecDeque::new(),
+            shortest_unanswered: Duration::MAX,
+            renew_not_before: Time::ZERO,
+            watchers: Vec::new(),
+            lost: None,
+            detached: false,
+            done: false,
+        }
+    }
+
+    fn third_of_lease(&self) -> Duration {
+        self.expires.saturating_sub(self.lease.start) / 3
+    }
+
+    fn lost_at(&self) -> Time {
+        if self.options.leader {
+            self.expires - self.third_of_lease().min(MAX_NOTICE)
+        } else {
+            self.expires
+        }
+    }
+
+    fn renew_at(&self) -> Time {
+        if self.options.renew {
+            self.renew_not_before.max(self.lease.start + self.third_of_lease())
+        } else {
+            NEVER
+        }
+    }
+
+    pub(super) fn check(&mut self, m: &mut Machine) -> Result<()> {
+        if m.now >= self.lost_at() {
+            self.lose(
+                Error::new(ErrorKind::LeaseLost, "lost: the lease was not renewed in time"),
+                m,
+            );
+        }
+        self.lost.clone().map_or(Ok(()), Err)
+    }
+
+    pub(super) fn lose(&mut self, reason: Error, m: &mut Machine) {
+        if self.lost.is_none() {
+            let error = reason.context("lock", &self.key);
+            if self.options.renew {
+                m.log(log::Level::Warn, error.to_string());
+            }
+            self.fail_calls(|| error.clone(), m);
+            self.lost = Some(error);
+        }
+    }
+
+    fn fail_calls(&mut self, error: impl Fn() -> Error, m: &mut Machine) {
+        for call in self.watchers.drain(..) {
+            m.finish(call, Err(error()));
+        }
+        for keep in self.keeps.drain(..) {
+            if let Some(call) = keep.call {
+                m.finish(call, Err(error().uncertain_if(!keep.unanswered.is_empty())));
+            }
+        }
+    }
+
+    pub(super) fn watch(&mut self, call: Id, m: &Machine) {
+        // A `select!` in a loop abandons one watcher in each round.
+        self.watchers.retain(|watcher| m.calls.contains_key(watcher));
+        self.watchers.push(call);
+    }
+
+    pub(super) fn release(&mut self, call: Option<Id>, m: &mut Machine) {
+        let held = self.check(m);
+        self.fail_calls(released, m);
+        self.done = true;
+        m.retire_token(self.lease.token);
+        if self.detached {
+            return;
+        }
+        let call = call.unwrap_or_else(|| Id(m.next_number()));
+        let (command, origin) =
+            (Command::Release { token: self.lease.token }, Some(self.lease.conn));
+        if held.is_ok() {
+            m.start(Delivery::new(call, &self.key, command, origin, self.expires, m.now));
+        } else {
+            // The server may hold the lock a little longer, but the caller does not wait for that.
+            m.deliver(&self.key, command, origin);
+            m.finish(call, held);
+        }
+    }
+
+    pub(super) fn keep(&mut self, call: Id, lease: Duration, m: &mut Machine) {
+        self.keeps.push_back(Keep { call: Some(call), lease: Some(lease), ..Keep::default() });
+        self.send_keep(m);
+    }
+
+    pub(super) fn detach(&mut self, call: Id, lease: Duration, m: &mut Machine) {
+        self.options.renew = false;
+        self.detached = true;
+        self.keep(call, lease, m);
+    }
+
+    /// Sends the first keep if it needs a copy now, and plans the next attempt.
+    fn send_keep(&mut self, m: &mut Machine) {
+        let owner = self.owner();
+        let Some(keep) = self.keeps.front_mut() else { return };
+        keep.retry_at = m.now + RESEND_EVERY;
+        if keep.unanswered.last().is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
+            return;
+        }
+        if m.now < keep.not_before {
+            keep.retry_at = keep.not_before;
+            return;
+        }
+        match m.pool.pick(Some(self.lease.conn), mem::take(&mut keep.route), |p| p.keep) {
+            Ok(conn) => {
+                let command = Command::Keep { token: self.lease.token, lease: keep.lease };
+                let request = m.pool.open(conn).send(owner, &self.key, command, m.now);
+                keep.unanswered.push(request.position);
+                keep.not_before = keep.retry_at;
+                // The server may read the keep at any time from now on, and shorten the lease.
+                let asked = keep.lease.unwrap_or(self.lease.length);
+                let at_least = asked.min(self.lease.length.max(LEAST_MAX_LEASE));
+                self.expires = self.expires.min(m.now + at_least);
+            }
+            Err(Unavailable::Unsupported) => self.finish_keep(Err(unsupported()), m),
+            Err(Unavailable::Full) => _ = m.awaiting_capacity.insert(owner),
+            Err(Unavailable::Disconnected) => {
+                m.pool.demand_all(m.now);
+                m.awaiting_connection.insert(owner);
+            }
+        }
+    }
+
+    fn answered(&mut self, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
+        let Some(keep) = self.keeps.front_mut() else { return };
+        let Some(index) = keep.unanswered.iter().position(|copy| *copy == request.position) else {
+            return; // The answer belongs to a keep that has ended.
+        };
+        keep.unanswered.remove(index);
+        let conn = request.position.conn;
+        match *reply {
+            Reply::Kept { token, lease } => {
+                self.options.lease = keep.lease;
+                self.lease = Lease { token, conn, length: lease, start: request.sent };
+                self.expires = request.sent + lease.min(self.shortest_unanswered);
+                if self.check(m).is_ok() {
+                    self.finish_keep(Ok(()), m);
+                }
+            }
+            _ if index < keep.unanswered.len() => {} // A later copy decides.
+            Reply::Moved(ref address) => {
+                keep.route = Route { redirect: m.follow(conn, address), avoid: Some(conn) };
+            }
+            Reply::Refused(Refusal { code: b"not-held", .. }) => {
+                keep.unanswered.clear();
+                self.lose(Error::new(ErrorKind::LeaseLost, "lost: the server has ended it"), m);
+            }
+            Reply::Refused(Refusal { code: b"unknown-op", .. }) => {
+                self.finish_keep(Err(unsupported()), m);
+            }
+            Reply::Refused(refusal) if !refusal.is_unavailable() => {
+                self.finish_keep(Err(Error::refused(refusal)), m);
+            }
+            _ => keep.route.avoid = Some(conn),
+        }
+    }
+
+    fn finish_keep(&mut self, result: Result<()>, m: &mut Machine) {
+        let Some(keep) = self.keeps.pop_front() else { return };
+        let is_uncertain = !keep.unanswered.is_empty();
+        if is_uncertain {
+            let asked = keep.lease.unwrap_or(self.lease.length);
+            self.shortest_unanswered = self.shortest_unanswered.min(asked);
+        }
+        let result = result.map_err(|e| e.context("renew", &self.key).uncertain_if(is_uncertain));
+        if let Some(call) = keep.call {
+            m.finish(call, result);
+        } else if let Err(error) = result {
+            self.options.renew &= error.kind() != ErrorKind::Unsupported;
+            self.renew_not_before = m.now + RESEND_EVERY;
+            m.log(log::Level::Warn, error.to_string());
+        }
+    }
+}
+
+impl Operation for Grant {
+    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self> {
+        &mut machine.grants
+    }
+
+    fn owner(&self) -> Owner {
+        Owner::Grant(self.id)
+    }
+
+    fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
+        if let (Event::Answered(request, reply), Ok(())) = (event, self.check(m)) {
+            self.answered(request, reply, m);
+        }
+        if self.lost.is_none() {
+            if self.keeps.is_empty() && m.now >= self.renew_at() {
+                self.keeps.push_back(Keep { lease: self.options.lease, ..Keep::default() });
+            }
+            self.send_keep(m);
+        } else if let Event::Answered(request, &Reply::Kept { token, .. }) = event {
+            // A lost lock stays lost. But until `expires` its holder may still be stopping.
+            if m.now >= self.expires && !self.detached {
+                m.deliver(&self.key, Command::Release { token }, Some(request.position.conn));
+            }
+        }
+    }
+
+    fn due(&self) -> Time {
+        if self.lost.is_some() {
+            return NEVER;
+        }
+        self.keeps.front().map_or(self.renew_at(), |keep| keep.retry_at).min(self.lost_at())
+    }
+
+    fn is_done(&self) -> bool {
+        self.done
+    }
+}
+
+fn unsupported() -> Error {
+    Error::new(ErrorKind::Unsupported, "the server does not renew leases")
+}

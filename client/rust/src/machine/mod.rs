@@ -1,0 +1,291 @@
+//! The protocol as a state machine without I/O, threads or a clock (SPEC.md 13).
+//!
+//! Calls, bytes and the time go in. Bytes, [`Effect`]s, results and the next deadline come out.
+//! This file has the side of the callers, and `network.rs` has the side of the sockets.
+//!
+//! Three kinds of [`Operation`] send requests: an [`Acquire`] becomes a [`Grant`], which ends with
+//! a [`Delivery`] of its release.
+
+mod acquire;
+mod conn;
+mod delivery;
+mod endpoint;
+mod grant;
+mod network;
+mod operation;
+mod pool;
+mod timers;
+
+use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+use self::acquire::Acquire;
+pub(crate) use self::acquire::Options;
+pub(crate) use self::conn::ConnId;
+pub(crate) use self::delivery::DELIVER_FOR;
+use self::delivery::Delivery;
+use self::grant::Grant;
+pub(crate) use self::grant::LEAST_MAX_LEASE;
+use self::operation::{Event, Operation, Owner};
+use self::pool::Pool;
+use self::timers::Timers;
+pub(crate) use self::timers::{NEVER, Time};
+use crate::address::Address;
+use crate::error::{Error, ErrorKind, Result};
+
+const DEFAULT_RETRY_FOR: Duration = Duration::from_secs(10);
+/// How many tokens of ended grants are remembered, in case a server sends one again.
+const PAST_TOKENS: usize = 1024;
+
+/// Names a call. A grant keeps the id of the call that acquired it.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub(crate) struct Id(u64);
+
+/// Work for the driver.
+pub(crate) enum Effect {
+    Dial {
+        conn: ConnId,
+        address: Address,
+        listed: bool,
+    },
+    /// Abort the dial, or close the connection and discard its unsent bytes (SPEC.md 11.3).
+    Reset(ConnId),
+    Log(log::Level, String),
+}
+
+pub(crate) struct Settings {
+    pub addresses: Vec<Address>,
+    pub name: String,
+    pub only_listed: bool,
+    pub retry_for: Option<Duration>,
+    /// The source of nonces and jitter.
+    pub random: [u8; 16],
+}
+
+pub(crate) struct Machine {
+    pub effects: Vec<Effect>,
+    /// Calls that have a result now. The driver wakes their callers.
+    pub finished: Vec<Id>,
+
+    settings: Settings,
+    now: Time,
+    counter: u64,
+    pool: Pool,
+    timers: Timers,
+    /// The calls that a caller waits for, each with its result once it has one.
+    calls: HashMap<Id, Option<Result<()>>>,
+    acquires: HashMap<Id, Acquire>,
+    grants: HashMap<Id, Grant>,
+    deliveries: HashMap<Id, Delivery>,
+    sleeps: HashMap<Id, Time>,
+    awaiting_connection: BTreeSet<Owner>,
+    awaiting_capacity: BTreeSet<Owner>,
+    /// The call that waits for the first connection.
+    connecting: Option<Id>,
+    /// The tokens of current and recent grants. None is handed out twice (SPEC.md 13.13).
+    tokens: HashSet<u64>,
+    past_tokens: VecDeque<u64>,
+    /// Once the client is closed: until when releases may go on.
+    stop_at: Time,
+}
+
+impl Machine {
+    pub fn new(settings: Settings) -> Self {
+        Self {
+            effects: Vec::new(),
+            finished: Vec::new(),
+            now: Time::ZERO,
+            counter: 0,
+            pool: Pool::new(&settings.addresses, settings.only_listed),
+            timers: Timers::default(),
+            calls: HashMap::new(),
+            acquires: HashMap::new(),
+            grants: HashMap::new(),
+            deliveries: HashMap::new(),
+            sleeps: HashMap::new(),
+            awaiting_connection: BTreeSet::new(),
+            awaiting_capacity: BTreeSet::new(),
+            connecting: None,
+            tokens: HashSet::new(),
+            past_tokens: VecDeque::new(),
+            stop_at: NEVER,
+            settings,
+        }
+    }
+
+    /// Sets the time of the inputs that follow. Timers run only in [`tick`](Self::tick).
+    pub fn set_time(&mut self, now: Time) {
+        self.now = self.now.max(now);
+    }
+
+    /// Registers a call and starts it, unless the client is closed.
+    pub fn call(&mut self, start: impl FnOnce(&mut Self, Id)) -> Id {
+        let call = Id(self.next_number());
+        if self.is_closed() {
+            self.calls.insert(call, Some(Err(Error::closed())));
+        } else {
+            self.calls.insert(call, None);
+            start(self, call);
+        }
+        call
+    }
+
+    pub fn take_result(&mut self, call: Id) -> Option<Result<()>> {
+        let result = self.calls.get_mut(&call)?.take()?;
+        self.calls.remove(&call);
+        Some(result)
+    }
+
+    /// Ends a call whose caller is gone. An acquire is undone; a release or a keep goes on.
+    pub fn abandon(&mut self, call: Id) {
+        self.calls.remove(&call);
+        self.end_sleep(call);
+        self.update(call, Acquire::abort);
+        self.release(call, None);
+    }
+
+    /// Finishes when a server is connected, when all dials have failed, or after a second.
+    pub fn connect(&mut self, call: Id) {
+        self.connecting = Some(call);
+        self.sleep(call, endpoint::DIAL_ON_DEMAND);
+    }
+
+    pub fn sleep(&mut self, call: Id, duration: Duration) {
+        let until = self.now.saturating_add(duration);
+        self.sleeps.insert(call, until);
+        self.timers.reschedule(Owner::Sleep(call), NEVER, until);
+    }
+
+    fn end_sleep(&mut self, call: Id) {
+        if let Some(until) = self.sleeps.remove(&call) {
+            self.timers.reschedule(Owner::Sleep(call), until, NEVER);
+            self.finish(call, Ok(()));
+        }
+    }
+
+    pub fn acquire(&mut self, call: Id, key: Arc<str>, options: Options) {
+        self.start(Acquire::new(call, key, options, self));
+    }
+
+    /// Returns the grant of a successful acquire. It exists until [`release`](Self::release).
+    pub fn grant(&self, grant: Id) -> &Grant {
+        &self.grants[&grant]
+    }
+
+    /// Checks by the clock that a lock is still held, however late the timers are.
+    pub fn check(&mut self, grant: Id) -> Result<()> {
+        self.update(grant, Grant::check).unwrap_or_else(|| Err(released()))
+    }
+
+    /// Finishes when the lock is not held any more.
+    pub fn watch(&mut self, call: Id, grant: Id) {
+        self.update_held(call, grant, |grant, machine| grant.watch(call, machine));
+    }
+
+    pub fn keep(&mut self, call: Id, grant: Id, lease: Duration) {
+        self.update_held(call, grant, |grant, machine| grant.keep(call, lease, machine));
+    }
+
+    /// Sets a last lease. From then on the lock is neither renewed nor released.
+    pub fn detach(&mut self, call: Id, grant: Id, lease: Duration) {
+        self.update_held(call, grant, |grant, machine| grant.detach(call, lease, machine));
+    }
+
+    fn update_held(&mut self, call: Id, grant: Id, step: impl FnOnce(&mut Grant, &mut Self)) {
+        match self.check(grant) {
+            Ok(()) => _ = self.update(grant, step),
+            Err(error) => self.finish(call, Err(error)),
+        }
+    }
+
+    pub fn release(&mut self, grant: Id, call: Option<Id>) {
+        self.update(grant, |grant: &mut Grant, machine| grant.release(call, machine));
+    }
+
+    /// Ends all calls and declares all locks lost. Releases may go on for `grace`.
+    pub fn close(&mut self, grace: Duration) {
+        for id in sorted_ids(&self.acquires) {
+            self.update(id, Acquire::abort);
+        }
+        for id in sorted_ids(&self.grants) {
+            if let Some(result) = self.calls.get_mut(&id) {
+                // The caller has not seen this grant yet, so no work runs under it.
+                *result = Some(Err(Error::closed()));
+                self.release(id, None);
+            }
+            self.update(id, |grant: &mut Grant, machine| grant.lose(Error::closed(), machine));
+        }
+        for id in sorted_ids(&self.sleeps) {
+            self.finish(id, Err(Error::closed()));
+        }
+        self.stop_at = self.stop_at.min(self.now + grace);
+    }
+
+    /// Returns how long an acquire retries while no server is active.
+    pub fn retry_for(&self) -> Duration {
+        self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)
+    }
+
+    fn is_closed(&self) -> bool {
+        self.stop_at != NEVER
+    }
+
+    /// Whether the driver has nothing more to do.
+    pub fn may_stop(&self) -> bool {
+        self.is_closed() && (self.deliveries.is_empty() || self.now >= self.stop_at)
+    }
+
+    /// Ends every remaining call, because the driver is gone.
+    pub fn stop(&mut self) {
+        self.close(Duration::ZERO);
+        for id in sorted_ids(&self.calls) {
+            self.finish(id, Err(Error::closed().uncertain_if(true)));
+        }
+    }
+
+    /// Gives a call its result, unless it has one or its caller is gone.
+    fn finish(&mut self, call: Id, result: Result<()>) {
+        if let Some(slot @ None) = self.calls.get_mut(&call) {
+            *slot = Some(result);
+            self.finished.push(call);
+        }
+    }
+
+    /// Forgets the token of an ended grant after a while.
+    fn retire_token(&mut self, token: u64) {
+        self.past_tokens.push_back(token);
+        if self.past_tokens.len() > PAST_TOKENS
+            && let Some(oldest) = self.past_tokens.pop_front()
+        {
+            self.tokens.remove(&oldest);
+        }
+    }
+
+    fn next_number(&mut self) -> u64 {
+        self.counter += 1;
+        self.counter
+    }
+
+    fn log(&mut self, level: log::Level, message: String) {
+        self.effects.push(Effect::Log(level, message));
+    }
+
+    /// Counts the entries that calls and locks occupy.
+    #[cfg(test)]
+    pub fn footprint(&self) -> usize {
+        let operations = self.acquires.len() + self.grants.len() + self.deliveries.len();
+        let waiting = self.awaiting_connection.len() + self.awaiting_capacity.len();
+        let timers = self.sleeps.len() + self.timers.due(NEVER).len();
+        let tokens = self.tokens.len().saturating_sub(self.past_tokens.len());
+        self.calls.len() + operations + waiting + timers + tokens
+    }
+}
+
+fn released() -> Error {
+    Error::new(ErrorKind::LeaseLost, "the lock was released")
+}
+
+fn sorted_ids<T>(table: &HashMap<Id, T>) -> BTreeSet<Id> {
+    table.keys().copied().collect()
+}

@@ -1,0 +1,103 @@
+//! The machine behind a mutex, where callers and the driver meet.
+
+use std::collections::HashMap;
+use std::pin::Pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Waker};
+
+use tokio::sync::SetOnce;
+use tokio::time::Instant;
+
+use crate::error::Result;
+use crate::machine::{Id, Machine};
+
+pub(crate) struct Shared {
+    /// The zero of the machine's time.
+    pub epoch: Instant,
+    /// Is set when the driver has closed its connections.
+    pub stopped: SetOnce<()>,
+    state: Mutex<State>,
+}
+
+/// Loggers and wakers are foreign code, so neither is called while this is locked.
+pub(crate) struct State {
+    pub machine: Machine,
+    pub callers: HashMap<Id, Waker>,
+    pub driver: Option<Waker>,
+}
+
+impl Shared {
+    pub fn new(machine: Machine) -> Arc<Self> {
+        let state = Mutex::new(State { machine, callers: HashMap::new(), driver: None });
+        Arc::new(Self { epoch: Instant::now(), stopped: SetOnce::new(), state })
+    }
+
+    pub fn lock(&self) -> MutexGuard<'_, State> {
+        // Destructors come here too, and they must not panic.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Locks the state and tells the machine the time.
+    pub fn lock_now(&self) -> MutexGuard<'_, State> {
+        let mut state = self.lock();
+        state.machine.set_time(self.epoch.elapsed());
+        state
+    }
+
+    /// Gives the machine an input, and wakes the driver to carry out the effects.
+    pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
+        let mut state = self.lock_now();
+        let output = input(&mut state.machine);
+        let driver = state.driver.take();
+        drop(state);
+        if let Some(driver) = driver {
+            driver.wake();
+        }
+        output
+    }
+
+    pub fn call(self: &Arc<Self>, start: impl FnOnce(&mut Machine, Id)) -> Call {
+        Call {
+            id: self.input(|machine| machine.call(start)),
+            shared: Arc::clone(self),
+            done: false,
+        }
+    }
+}
+
+/// Waits for the result of a call. Dropping it earlier abandons the call.
+///
+/// The result stays in the machine until `poll` returns it. So a grant always has an owner that
+/// releases it: first this future, then the [`Lock`](crate::Lock).
+pub(crate) struct Call {
+    pub id: Id,
+    shared: Arc<Shared>,
+    done: bool,
+}
+
+impl Future for Call {
+    type Output = Result<()>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        let mut state = this.shared.lock();
+        let result = state.machine.take_result(this.id);
+        this.done |= result.is_some();
+        let _old_waker = if this.done {
+            state.callers.remove(&this.id)
+        } else {
+            state.callers.insert(this.id, cx.waker().clone())
+        };
+        drop(state);
+        result.map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+impl Drop for Call {
+    fn drop(&mut self) {
+        if !self.done {
+            let _waker = self.shared.lock().callers.remove(&self.id);
+            self.shared.input(|machine| machine.abandon(self.id));
+        }
+    }
+}

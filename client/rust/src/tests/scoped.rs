@@ -1,0 +1,154 @@
+//! `run`, `lead` and `once`.
+
+use std::cell::RefCell;
+use std::error::Error;
+use std::future::pending;
+
+use tokio::sync::mpsc;
+use tokio::time::{Instant, advance, sleep, timeout};
+
+use super::cluster::Cluster;
+use super::{kind, ms, takes};
+use crate::{ErrorKind, Lock, Result};
+
+async fn token(lock: &Lock) -> Result<u64> {
+    Ok(lock.token())
+}
+
+async fn fail(_: &Lock) -> Result<(), Box<dyn Error>> {
+    Err("out of stock".into())
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_never_runs_without_the_lock() {
+    let (_cluster, client) = Cluster::start().await;
+    let _holder = client.acquire("door").await.unwrap();
+    let result = client.acquire("door").wait(ms(100)).run(async |_| unreachable!()).await;
+    assert_eq!(kind::<()>(result), ErrorKind::NotGranted);
+}
+
+#[tokio::test(start_paused = true)]
+async fn loss_stops_the_work() {
+    let (cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").lease(ms(3000)).run(async |_| {
+        cluster.state().table.break_lock("door");
+        pending().await
+    });
+    assert_eq!(kind::<()>(takes(1000, run).await), ErrorKind::LeaseLost);
+}
+
+#[tokio::test(start_paused = true)]
+async fn loss_that_only_the_release_reveals_is_reported() {
+    let (cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").run(async |_| {
+        cluster.state().table.break_lock("door");
+        Ok(())
+    });
+    assert_eq!(kind(run.await), ErrorKind::LeaseLost);
+}
+
+#[tokio::test(start_paused = true)]
+async fn work_does_not_resume_after_a_stall_beyond_the_lease() {
+    let (_cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").run(async |_| {
+        advance(ms(31_000)).await;
+        unreachable!()
+    });
+    assert_eq!(kind::<()>(run.await), ErrorKind::LeaseLost);
+}
+
+#[tokio::test(start_paused = true)]
+async fn dead_servers_neither_hide_the_result_nor_stall() {
+    let (cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").run(async |lock| {
+        cluster.kill_all();
+        fail(lock).await
+    });
+    assert_eq!(takes(0, run).await.unwrap_err().to_string(), "out of stock");
+
+    let (cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").run(async |lock| {
+        cluster.kill_all();
+        token(lock).await
+    });
+    assert_eq!(takes(1000, run).await.unwrap(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn panic_in_the_work_releases_the_lock() {
+    let (cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").run(async |_| -> Result<()> { panic!("on purpose") });
+    assert!(tokio::spawn(run).await.unwrap_err().is_panic());
+    cluster.assert_clean(&client).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_stops_before_its_lease_ends_and_leads_again() {
+    let (cluster, client) = Cluster::start().await;
+    let (sender, mut terms) = mpsc::unbounded_channel();
+    let leader = tokio::spawn(client.acquire("chair").lease(ms(3000)).lead(async move |term| {
+        let (_working, stopped) = tokio::sync::oneshot::channel::<()>();
+        sender.send((term.token(), stopped)).unwrap();
+        pending::<Result<()>>().await
+    }));
+    let (first, stopped) = terms.recv().await.unwrap();
+    cluster.kill_all();
+    takes(2000, stopped).await.unwrap_err();
+    assert_eq!(cluster.holder("chair"), Some(first));
+
+    sleep(ms(60_000)).await;
+    cluster.state().down.clear();
+    let (second, _) = timeout(ms(3500), terms.recv()).await.unwrap().unwrap();
+    assert!(second > first);
+    client.close().await;
+    takes(0, leader).await.unwrap().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn leader_that_keeps_failing_backs_off() {
+    let (_cluster, client) = Cluster::start().await;
+    let (start, tenths) = (Instant::now(), RefCell::new(Vec::new()));
+    let lead = client.acquire("chair").lead(async |term| {
+        tenths.borrow_mut().push(start.elapsed().as_millis() / 100);
+        fail(term).await
+    });
+    timeout(ms(120_000), lead).await.unwrap_err();
+    assert_eq!(tenths.take(), [0, 1, 3, 7, 15, 31, 63, 127, 255, 511, 811, 1111]);
+    assert_eq!(kind(client.acquire("bad key").lead(fail).await), ErrorKind::InvalidInput);
+}
+
+#[tokio::test(start_paused = true)]
+async fn once_succeeds_once_per_period() {
+    let (_cluster, client) = Cluster::start().await;
+    let (report, period) = (|| client.acquire("report"), ms(100_000));
+    assert!(report().once(period, fail).await.is_err());
+    assert!(takes(0, report().once(period, token)).await.unwrap().is_some());
+    sleep(ms(93_000)).await;
+    assert!(takes(5000, report().once(period, token)).await.unwrap().is_none());
+    assert!(takes(2000, report().once(period, token)).await.unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn once_looks_for_a_server_beyond_its_wait() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().active = None;
+    let once = tokio::spawn(client.acquire("report").once(ms(60_000), token));
+    sleep(ms(8000)).await;
+    cluster.hand_off(2);
+    assert_eq!(once.await.unwrap().unwrap(), Some(1));
+}
+
+/// The compiler can't prove `Send` for every signature that takes an async closure.
+#[tokio::test(start_paused = true)]
+async fn work_in_a_spawned_task_may_borrow() {
+    let (_cluster, client) = Cluster::start().await;
+    let task = tokio::spawn(async move {
+        let owned = String::from("door");
+        let key = owned.as_str();
+        let work = async |lock: &Lock| token(lock).await.map(|_| assert_eq!(lock.key(), key));
+        client.acquire(key).run(work).await.unwrap();
+        client.acquire(key).once(ms(10), work).await.unwrap();
+        timeout(ms(50), client.acquire(key).lead(work)).await.unwrap_err();
+    });
+    task.await.unwrap();
+}

@@ -1,0 +1,177 @@
+//! A model of a server's lock table: queues, leases, nonces and the order of answers. No shares.
+
+use std::collections::{BTreeMap, HashSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::HOUR;
+
+struct Holder {
+    nonce: String,
+    token: u64,
+    until: Instant,
+}
+
+enum Outcome {
+    Granted { token: u64, until: Instant },
+    TimedOut,
+    Moved(u16),
+    Refused(&'static str),
+}
+
+/// An acquire that is not answered yet.
+struct Waiter {
+    conn: usize,
+    nonce: String,
+    lease: Duration,
+    limit: Option<Instant>,
+    outcome: Option<Outcome>,
+}
+
+#[derive(Default)]
+struct Key {
+    holder: Option<Holder>,
+    waiters: Vec<Waiter>,
+    spent: HashSet<String>,
+}
+
+#[derive(Default)]
+pub struct Table {
+    keys: BTreeMap<String, Key>,
+    last_token: u64,
+    /// Lines to send, each with its connection.
+    pub answers: Vec<(usize, String)>,
+}
+
+impl Table {
+    pub fn holder(&self, key: &str) -> Option<u64> {
+        let holder = self.keys.get(key)?.holder.as_ref()?;
+        (Instant::now() < holder.until).then_some(holder.token)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.keys.values().all(|key| key.holder.is_none() && key.waiters.is_empty())
+    }
+
+    pub fn break_lock(&mut self, key: &str) {
+        self.keys.get_mut(key).unwrap().end_grant_if(|_| true);
+    }
+
+    pub fn redirect_waiters(&mut self, server: u16) {
+        for waiter in self.keys.values_mut().flat_map(|key| &mut key.waiters) {
+            waiter.outcome.get_or_insert(Outcome::Moved(server));
+        }
+        self.tick();
+    }
+
+    pub fn disconnect(&mut self, conn: usize) {
+        for key in self.keys.values_mut() {
+            key.waiters.retain(|waiter| waiter.conn != conn);
+        }
+    }
+
+    pub fn request(&mut self, conn: usize, fields: &[&str]) {
+        let (op, name) = (fields[0], fields[1]);
+        let is_holder = self.holder(name).is_some_and(|token| token.to_string() == fields[2]);
+        let key = self.keys.entry(name.into()).or_default();
+        match *fields {
+            ["A", _, wait, lease, nonce] => key.acquire(conn, wait, parse_lease(lease), nonce),
+            ["C", _, nonce] => {
+                key.end_grant_if(|holder| holder.nonce == nonce);
+                key.end_wait(nonce, Outcome::TimedOut);
+                key.spent.insert(nonce.into());
+                self.answers.push((conn, fields.join(" ")));
+            }
+            _ if !is_holder => self.answers.push((conn, format!("E {op} {name} not-held"))),
+            ["R", _, _] => {
+                key.end_grant_if(|_| true);
+                self.answers.push((conn, fields.join(" ")));
+            }
+            ["K", _, token, lease] => {
+                let lease = parse_lease(lease);
+                key.holder.as_mut().unwrap().until = Instant::now() + lease;
+                self.answers.push((conn, format!("K {name} {token} {:.3}", lease.as_secs_f64())));
+            }
+            _ => panic!("malformed request: {fields:?}"),
+        }
+        key.advance(&mut self.last_token);
+        key.answer(name, &mut self.answers);
+    }
+
+    pub fn tick(&mut self) {
+        for (name, key) in &mut self.keys {
+            key.advance(&mut self.last_token);
+            key.answer(name, &mut self.answers);
+        }
+    }
+}
+
+impl Key {
+    fn acquire(&mut self, conn: usize, wait: &str, lease: Duration, nonce: &str) {
+        self.end_wait(nonce, Outcome::Refused("superseded"));
+        let outcome = match self.holder.as_ref().filter(|holder| holder.nonce == nonce) {
+            Some(&Holder { token, until, .. }) => Some(Outcome::Granted { token, until }),
+            None => self.spent.contains(nonce).then_some(Outcome::Refused("spent")),
+        };
+        let limit = (wait != "0").then(|| Instant::now() + parse_seconds(wait));
+        self.waiters.push(Waiter { conn, nonce: nonce.into(), lease, limit, outcome });
+    }
+
+    fn end_wait(&mut self, nonce: &str, outcome: Outcome) {
+        if let Some(old) = self.waiters.iter_mut().find(|w| w.outcome.is_none() && w.nonce == nonce)
+        {
+            old.outcome = Some(outcome);
+        }
+    }
+
+    fn end_grant_if(&mut self, ends: impl FnOnce(&mut Holder) -> bool) {
+        self.spent.extend(self.holder.take_if(ends).map(|holder| holder.nonce));
+    }
+
+    fn advance(&mut self, last_token: &mut u64) {
+        let now = Instant::now();
+        self.end_grant_if(|holder| holder.until <= now);
+        for waiter in self.waiters.iter_mut().filter(|waiter| waiter.outcome.is_none()) {
+            if self.holder.is_none() {
+                *last_token += 1;
+                let (token, until) = (*last_token, now + waiter.lease);
+                self.holder = Some(Holder { nonce: waiter.nonce.clone(), token, until });
+                waiter.outcome = Some(Outcome::Granted { token, until });
+            } else if waiter.limit.is_some_and(|limit| limit <= now) {
+                self.spent.insert(waiter.nonce.clone());
+                waiter.outcome = Some(Outcome::TimedOut);
+            }
+        }
+    }
+
+    /// Answers in the order of each connection's requests (SPEC.md 3.3).
+    fn answer(&mut self, name: &str, answers: &mut Vec<(usize, String)>) {
+        let mut blocked = Vec::new();
+        self.waiters.retain(|waiter| {
+            let line = match waiter.outcome {
+                _ if blocked.contains(&waiter.conn) => return true,
+                None => {
+                    blocked.push(waiter.conn);
+                    return true;
+                }
+                Some(Outcome::Granted { token, until }) => {
+                    format!("A {name} {token} {:.3}", (until - Instant::now()).as_secs_f64())
+                }
+                Some(Outcome::Moved(server)) => format!("M A {name} server:{server}"),
+                Some(Outcome::TimedOut) => format!("T {name}"),
+                Some(Outcome::Refused(code)) => format!("E A {name} {code}"),
+            };
+            answers.push((waiter.conn, line));
+            false
+        });
+    }
+}
+
+fn parse_seconds(field: &str) -> Duration {
+    Duration::from_millis((field.parse::<f64>().unwrap().max(0.0) * 1000.0).round() as u64)
+}
+
+fn parse_lease(field: &str) -> Duration {
+    parse_seconds(if field == "0" { "30" } else { field }).min(HOUR)
+}

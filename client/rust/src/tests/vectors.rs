@@ -1,0 +1,143 @@
+//! The codec against `protocol/testdata/vectors`.
+
+use std::time::Duration;
+
+use serde_json::Value;
+
+use super::ms;
+use crate::address::Address;
+use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
+
+fn vectors(name: &str) -> Vec<Value> {
+    let json = std::fs::read(format!("../../protocol/testdata/vectors/{name}.json")).unwrap();
+    let vectors: Vec<Value> = serde_json::from_slice(&json).unwrap();
+    assert!(!vectors.is_empty());
+    vectors
+}
+
+fn unhex(hex: &Value) -> Vec<u8> {
+    let hex = hex.as_str().unwrap();
+    (0..hex.len()).step_by(2).map(|i| u8::from_str_radix(&hex[i..i + 2], 16).unwrap()).collect()
+}
+
+fn field(of: &Value, name: &str) -> Option<Vec<u8>> {
+    of.get(format!("{name}_hex")).map(unhex).or(of[name].as_str().map(Vec::from))
+}
+
+fn command(request: &Value) -> Command {
+    let duration = |name| match request.get(name)?.as_i64()? {
+        0 => None,
+        -1 => Some(Duration::ZERO),
+        millis => Some(ms(millis.unsigned_abs())),
+    };
+    let (wait, lease) = (duration("wait_ms"), duration("lease_ms"));
+    let token = request["token"].as_str().map_or(0, |token| token.parse().unwrap());
+    let nonce = field(request, "nonce").map(|nonce| Nonce::parse(&nonce).unwrap());
+    let holders = Some(request["share"].as_u64().unwrap_or(1) as u16).filter(|&n| n > 0);
+    match request["op"].as_str().unwrap() {
+        "A" => Command::Acquire { wait, lease, nonce, holders },
+        "R" => Command::Release { token },
+        "K" => Command::Keep { token, lease },
+        "C" => Command::Cancel(nonce.unwrap()),
+        "P" => Command::Ping,
+        _ => Command::Hello,
+    }
+}
+
+#[test]
+fn requests() {
+    for vector in vectors("requests") {
+        let Some(request) = vector.get("request") else { continue };
+        let fields = ["key", "name", "secret"].map(|name| field(request, name));
+        let fields: Vec<_> = fields.iter().filter_map(Option::as_deref).collect();
+        let mut line = Vec::new();
+        command(request).encode(&fields, &mut line);
+        assert_eq!(line, unhex(&request.get("shortest").unwrap_or(&vector)["hex"]), "{vector}");
+    }
+}
+
+fn is_reply(reply: Reply<'_>, expected: &Value) -> bool {
+    let bytes = |name| field(expected, name).unwrap_or_default();
+    let is_token = |token: u64| expected["token"] == *token.to_string();
+    let is_lease = |lease| expected["lease_ms"].as_u64().map(ms) == Some(lease);
+    let lists = |name: &str| expected["profiles"].as_array().unwrap().contains(&name.into());
+    match (expected["op"].as_str().unwrap(), reply) {
+        ("A", Reply::Granted { token, lease }) | ("K", Reply::Kept { token, lease }) => {
+            is_token(token) && is_lease(lease)
+        }
+        ("T", Reply::TimedOut) | ("P", Reply::Pong) => true,
+        ("R", Reply::Released { token }) => is_token(token),
+        ("C", Reply::Cancelled(nonce)) => nonce.as_bytes() == bytes("nonce"),
+        ("H", Reply::Welcome(p)) => {
+            [p.keep, p.resume, p.share] == ["keep", "resume", "share"].map(lists)
+        }
+        ("M", Reply::Moved(address)) => Some(address) == Address::parse(&bytes("addr")),
+        ("E", Reply::Refused(Refusal { code, text })) => {
+            code == bytes("code") && text == bytes("text")
+        }
+        _ => false,
+    }
+}
+
+#[test]
+fn answers() {
+    for vector in vectors("answers") {
+        let mut lines = Lines::default();
+        lines.feed(&unhex(&vector["hex"]));
+        let (answer, expected) = (lines.next().and_then(Answer::parse), &vector["answer"]);
+        assert_eq!(answer.is_none(), expected.is_null(), "{vector}");
+        if let Some(Answer { op, key, reply }) = answer {
+            assert_eq!(vec![op], field(expected, "for").unwrap_or("?".into()), "{vector}");
+            assert_eq!(key, field(expected, "key").unwrap_or("?".into()), "{vector}");
+            assert!(is_reply(reply, expected), "{vector}");
+        }
+    }
+}
+
+#[test]
+fn lines_cut_at_every_position() {
+    for vector in vectors("lines") {
+        let stream = unhex(&vector["hex"]);
+        let expected = vector["lines"].as_array().unwrap();
+        let expected: Vec<_> = expected.iter().map(|line| unhex(&line["hex"])).collect();
+        for cut in 0..=stream.len() {
+            let (mut lines, mut found) = (Lines::default(), Vec::new());
+            for part in [&stream[..cut], &stream[cut..]] {
+                lines.feed(part);
+                found.extend(std::iter::from_fn(|| lines.next().map(Vec::from)));
+            }
+            assert_eq!(found, expected, "{} at {cut}", vector["name"]);
+            assert_eq!(lines.overflowed(), vector["too_long"], "{} at {cut}", vector["name"]);
+        }
+    }
+}
+
+#[test]
+fn seconds() {
+    for vector in vectors("seconds") {
+        let mut line = Vec::new();
+        Command::Keep { token: 1, lease: vector["ms"].as_u64().map(ms) }.encode(&[b"k"], &mut line);
+        assert_eq!(line, format!("K k 1 {}\n", vector["shortest"].as_str().unwrap()).as_bytes());
+    }
+}
+
+#[test]
+fn codes() {
+    for vector in vectors("codes") {
+        let refusal = Refusal { code: &field(&vector, "code").unwrap(), text: b"" };
+        assert_eq!(refusal.had_no_effect(), vector["no_effect"], "{vector}");
+    }
+    assert!(!Refusal { code: b"unheard-of", text: b"" }.had_no_effect());
+}
+
+#[test]
+fn spellings_of_an_address() {
+    let parse = |text: &str| Address::parse(text.as_bytes()).unwrap();
+    assert_eq!(parse("[::ffff:127.0.0.1]:7").to_string(), "127.0.0.1:7");
+    assert_eq!(parse("[0:0::1]:7").to_string(), "[::1]:7");
+    assert_eq!(parse("Lock1:7"), parse("lock1:7"));
+    assert!(
+        ["127.0.0.9:7", "[::1]:7", "x.localhost.:7"].map(parse).iter().all(Address::is_loopback)
+    );
+    assert!(!parse("localhost.example:7").is_loopback());
+}

@@ -1,0 +1,329 @@
+//! The lines of the protocol (SPEC.md 2 to 5).
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::address::Address;
+
+const MAX_LINE: usize = 1024;
+const MAX_KEY: usize = 255;
+const MAX_NONCE: usize = 32;
+pub(crate) const MAX_NAME: usize = 64;
+pub(crate) const MAX_SECRET: usize = 255;
+pub(crate) const MAX_SHARE: u16 = 9999;
+pub(crate) const MAX_DURATION: Duration = Duration::from_millis(999_999_999_999);
+
+const NONCE_ALPHABET: &[u8; 64] =
+    b"0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz_-";
+
+pub(crate) fn is_field(bytes: &[u8], max_len: usize) -> bool {
+    (1..=max_len).contains(&bytes.len()) && bytes.iter().all(|&b| b > b' ' && b != 0x7f)
+}
+
+pub(crate) fn is_key(bytes: &[u8]) -> bool {
+    is_field(bytes, MAX_KEY) && bytes != b"?"
+}
+
+/// The name of one logical acquire. It has no `Debug` because it is a secret (SPEC.md 9.8).
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Nonce {
+    bytes: [u8; MAX_NONCE],
+    len: usize,
+}
+
+impl Nonce {
+    pub fn new(random: &[u8; 16], mut counter: u64) -> Self {
+        let mut nonce = Self { bytes: [0; MAX_NONCE], len: 0 };
+        for &byte in random {
+            nonce.push(byte.into());
+        }
+        while counter > 0 {
+            nonce.push(counter);
+            counter /= 64;
+        }
+        nonce
+    }
+
+    fn push(&mut self, digit: u64) {
+        self.bytes[self.len] = NONCE_ALPHABET[(digit % 64) as usize];
+        self.len += 1;
+    }
+
+    pub fn parse(field: &[u8]) -> Option<Self> {
+        let mut bytes = [0; MAX_NONCE];
+        bytes.get_mut(..field.len())?.copy_from_slice(field);
+        let is_valid = !field.is_empty() && field.iter().all(|b| NONCE_ALPHABET.contains(b));
+        is_valid.then_some(Self { bytes, len: field.len() })
+    }
+
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.bytes[..self.len]
+    }
+}
+
+/// A request without its key.
+#[derive(Clone, Copy)]
+pub(crate) enum Command {
+    Acquire {
+        /// `None` has no limit, and zero does not queue. The wire spells them `0` and `-1`.
+        wait: Option<Duration>,
+        /// `None` is the server's default.
+        lease: Option<Duration>,
+        nonce: Option<Nonce>,
+        /// How many may hold the key. `None` is any number.
+        holders: Option<u16>,
+    },
+    Release {
+        token: u64,
+    },
+    Keep {
+        token: u64,
+        lease: Option<Duration>,
+    },
+    Cancel(Nonce),
+    Ping,
+    Hello,
+}
+
+impl Command {
+    pub fn op(&self) -> u8 {
+        match self {
+            Self::Acquire { .. } => b'A',
+            Self::Release { .. } => b'R',
+            Self::Keep { .. } => b'K',
+            Self::Cancel(_) => b'C',
+            Self::Ping => b'P',
+            Self::Hello => b'H',
+        }
+    }
+
+    /// Appends the line. `fields` are the key and, in a hello, the name and the secret.
+    pub fn encode(&self, fields: &[&[u8]], out: &mut Vec<u8>) {
+        out.push(self.op());
+        for field in fields {
+            push_field(out, field);
+        }
+        match *self {
+            Self::Acquire { wait, lease, nonce, holders } => {
+                match wait {
+                    Some(Duration::ZERO) => push_field(out, b"-1"),
+                    _ => push_seconds(out, wait.unwrap_or_default()),
+                }
+                push_seconds(out, lease.unwrap_or_default());
+                if let Some(nonce) = nonce {
+                    push_field(out, nonce.as_bytes());
+                }
+                if holders != Some(1) {
+                    push_number(out, b" /", holders.unwrap_or(0).into());
+                }
+            }
+            Self::Release { token } => push_number(out, b" ", token),
+            Self::Keep { token, lease } => {
+                push_number(out, b" ", token);
+                push_seconds(out, lease.unwrap_or_default());
+            }
+            Self::Cancel(nonce) => push_field(out, nonce.as_bytes()),
+            Self::Ping | Self::Hello => {}
+        }
+        out.push(b'\n');
+    }
+}
+
+fn push_field(out: &mut Vec<u8>, field: &[u8]) {
+    out.push(b' ');
+    out.extend_from_slice(field);
+}
+
+fn push_number(out: &mut Vec<u8>, prefix: &[u8], number: u64) {
+    use std::io::Write;
+    out.extend_from_slice(prefix);
+    write!(out, "{number}").expect("a Vec accepts every write");
+}
+
+/// Rounds up to milliseconds, so that a short duration never becomes the special value `0`.
+fn push_seconds(out: &mut Vec<u8>, duration: Duration) {
+    let rounded = duration + Duration::from_nanos(999_999);
+    push_number(out, b" ", rounded.as_secs());
+    let mut fraction = rounded.subsec_millis();
+    if fraction > 0 {
+        out.push(b'.');
+    }
+    while fraction > 0 {
+        out.push(b'0' + (fraction / 100) as u8);
+        fraction = fraction % 100 * 10;
+    }
+}
+
+/// Cuts a stream into lines.
+#[derive(Default)]
+pub(crate) struct Lines {
+    buffer: Vec<u8>,
+    start: usize,
+}
+
+impl Lines {
+    pub fn feed(&mut self, data: &[u8]) {
+        self.buffer.drain(..self.start);
+        self.buffer.extend_from_slice(data);
+        self.start = 0;
+    }
+
+    /// Returns the next complete line that is not empty, without its line ending.
+    pub fn next(&mut self) -> Option<&[u8]> {
+        loop {
+            let rest = &self.buffer[self.start..];
+            let line = &rest[..rest.iter().take(MAX_LINE).position(|&b| b == b'\n')?];
+            self.start += line.len() + 1;
+            let line = line.strip_suffix(b"\r").unwrap_or(line);
+            if !line.is_empty() {
+                return Some(line);
+            }
+        }
+    }
+
+    /// Tells, after `next` has returned `None`, whether the rest is too long to become a line.
+    pub fn overflowed(&self) -> bool {
+        self.buffer.len() - self.start >= MAX_LINE
+    }
+}
+
+/// One line from a server.
+pub(crate) struct Answer<'a> {
+    /// The op of the request. It and the key are `?` if the server could not read them.
+    pub op: u8,
+    pub key: &'a [u8],
+    pub reply: Reply<'a>,
+}
+
+pub(crate) enum Reply<'a> {
+    Granted { token: u64, lease: Duration },
+    TimedOut,
+    Released { token: u64 },
+    Kept { token: u64, lease: Duration },
+    Cancelled(Nonce),
+    Pong,
+    Welcome(Profiles),
+    Moved(Address),
+    Refused(Refusal<'a>),
+}
+
+impl<'a> Answer<'a> {
+    /// Returns `None` for a line that is no answer. Ignores extra fields (SPEC.md 14.2).
+    pub fn parse(line: &'a [u8]) -> Option<Self> {
+        if let Some(rest) = line.strip_prefix(b"E ") {
+            return Self::parse_refusal(rest);
+        }
+        let mut fields = line.split(|&b| b == b' ');
+        let mut next = || fields.next();
+        let kind = parse_op(next()?)?;
+        let op = match kind {
+            b'M' => parse_op(next()?)?,
+            b'T' => b'A',
+            _ => kind,
+        };
+        let key = next().filter(|key| is_key(key))?;
+        let reply = match kind {
+            b'A' => Reply::Granted { token: parse_token(next()?)?, lease: parse_seconds(next()?)? },
+            b'T' => Reply::TimedOut,
+            b'R' => Reply::Released { token: parse_token(next()?)? },
+            b'K' => Reply::Kept { token: parse_token(next()?)?, lease: parse_seconds(next()?)? },
+            b'C' => Reply::Cancelled(Nonce::parse(next()?)?),
+            b'P' => Reply::Pong,
+            b'M' => Reply::Moved(Address::parse(next()?)?),
+            b'H' if key == b"1" => {
+                Address::parse(next()?)?;
+                Reply::Welcome(Profiles::parse(next()?)?)
+            }
+            _ => return None,
+        };
+        fields.all(|extra| is_field(extra, MAX_LINE)).then_some(Self { op, key, reply })
+    }
+
+    fn parse_refusal(rest: &'a [u8]) -> Option<Self> {
+        let mut fields = rest.splitn(4, |&b| b == b' ');
+        let (op, key, code) = (fields.next()?, fields.next()?, fields.next()?);
+        let op = if op == b"?" && key == b"?" { b'?' } else { parse_op(op)? };
+        let reply = Reply::Refused(Refusal { code, text: fields.next().unwrap_or_default() });
+        (is_field(key, MAX_KEY) && is_field(code, MAX_LINE)).then_some(Self { op, key, reply })
+    }
+}
+
+/// The optional parts of the protocol that a server speaks (SPEC.md 10.1).
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Profiles {
+    pub keep: bool,
+    pub resume: bool,
+    pub share: bool,
+}
+
+impl Profiles {
+    fn parse(field: &[u8]) -> Option<Self> {
+        let has = |name: &[u8]| field.split(|&b| b == b',').any(|listed| listed == name);
+        let profiles = Self { keep: has(b"keep"), resume: has(b"resume"), share: has(b"share") };
+        (is_field(field, MAX_LINE) && !has(b"")).then_some(profiles)
+    }
+}
+
+/// The code and the text of an `E` line.
+#[derive(Clone, Copy)]
+pub(crate) struct Refusal<'a> {
+    pub code: &'a [u8],
+    pub text: &'a [u8],
+}
+
+impl Refusal<'_> {
+    /// Whether the request certainly changed nothing. Unknown codes don't promise that.
+    pub fn had_no_effect(&self) -> bool {
+        self.is_unavailable()
+            || matches!(self.code, b"bad-request" | b"bad-key" | b"unknown-op" | b"version")
+            || matches!(self.code, b"not-held" | b"spent" | b"queue-full" | b"unauthorized")
+    }
+
+    /// Whether another server, or this one later, may serve the request.
+    pub fn is_unavailable(&self) -> bool {
+        matches!(self.code, b"no-active" | b"stopping" | b"limit")
+    }
+}
+
+impl fmt::Display for Refusal<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.code.escape_ascii())?;
+        if !self.text.is_empty() {
+            write!(f, ": {}", self.text.escape_ascii())?;
+        }
+        Ok(())
+    }
+}
+
+fn parse_op(field: &[u8]) -> Option<u8> {
+    match *field {
+        [op @ b'A'..=b'Z'] => Some(op),
+        _ => None,
+    }
+}
+
+fn parse_digits(digits: &[u8]) -> Option<u64> {
+    digits.iter().try_fold(0u64, |number, &digit| {
+        number.checked_mul(10)?.checked_add(char::from(digit).to_digit(10)?.into())
+    })
+}
+
+/// Parses a decimal number that has no sign and no leading zero.
+pub(crate) fn parse_number(field: &[u8]) -> Option<u64> {
+    match field {
+        [] | [b'0', _, ..] => None,
+        _ => parse_digits(field),
+    }
+}
+
+fn parse_token(field: &[u8]) -> Option<u64> {
+    parse_number(field).filter(|&token| token > 0)
+}
+
+fn parse_seconds(field: &[u8]) -> Option<Duration> {
+    let mut parts = field.splitn(2, |&b| b == b'.');
+    let whole = parse_number(parts.next()?).filter(|&whole| whole <= MAX_DURATION.as_secs())?;
+    let fraction = parts.next().unwrap_or(b"0");
+    let scale = [100, 10, 1].get(fraction.len().checked_sub(1)?)?;
+    Some(Duration::from_millis(whole * 1000 + parse_digits(fraction)? * scale))
+}

@@ -1,0 +1,60 @@
+use std::sync::Mutex;
+use std::thread;
+use std::time::Duration;
+
+use stile_lock::{ErrorKind, Lock, Result};
+
+use crate::support::{HOUR, Node, PATIENCE};
+
+#[test]
+fn threads_exclude_each_other() {
+    let node = Node::start();
+    let (locks, tokens) = (node.client(), Mutex::new(Vec::new()));
+    let work = |lock: &Lock| {
+        let mut tokens = tokens.try_lock().expect("two holders");
+        tokens.push(lock.token());
+        lock.blocking_keep(HOUR)
+    };
+    thread::scope(|scope| {
+        for _ in 0..8 {
+            scope.spawn(|| (0..25).for_each(|_| locks.acquire("door").run(work).unwrap()));
+        }
+    });
+    let tokens = tokens.into_inner().unwrap();
+    assert!(tokens.len() == 200 && tokens.is_sorted_by(|a, b| a < b));
+}
+
+#[test]
+fn third_caller_finds_two_permits_taken() -> Result<()> {
+    let node = Node::start();
+    let permit = node.client().acquire("crawler").share(2);
+    let (first, _second) = (permit.clone().lock()?, permit.clone().lock()?);
+    // On a busy machine, an attempt may get no answer in its 200 ms.
+    assert!((0..100).find_map(|_| permit.clone().if_free().ok()).unwrap().is_none());
+    first.blocking_release()?;
+    assert!(permit.wait(PATIENCE).lock()?.is_shared());
+    Ok(())
+}
+
+#[test]
+fn once_outlasts_its_client() {
+    let node = Node::start();
+    let once =
+        |wait| node.client().acquire("report").wait(wait).once(HOUR, |_| Result::<()>::Ok(()));
+    assert_eq!(once(PATIENCE).unwrap(), Some(()));
+    assert_eq!((0..100).find_map(|_| once(Duration::ZERO).ok()), Some(None));
+}
+
+#[test]
+fn close_wakes_a_sleeping_leader() {
+    let node = Node::start();
+    let (locks, mut reasons) = (node.client(), Vec::new());
+    let led = thread::scope(|scope| {
+        locks.acquire("chair").lead(|term| {
+            scope.spawn(|| locks.close());
+            term.blocking_sleep(PATIENCE).inspect_err(|error| reasons.push(error.kind()))
+        })
+    });
+    assert!(led.is_ok());
+    assert_eq!(reasons, [ErrorKind::Closed]);
+}

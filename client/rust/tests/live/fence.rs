@@ -1,0 +1,63 @@
+use std::error::Error;
+use std::fs;
+use std::os::unix::fs::{MetadataExt, chown};
+use std::os::unix::process::CommandExt;
+use std::process::Command;
+
+use stile_lock::{Lock, fence};
+use tokio::net::UnixStream;
+use tokio_postgres::{Config, NoTls};
+
+use crate::support::{Dir, Node, Server, run};
+
+const NOBODY: u32 = 65534;
+
+/// Starts PostgreSQL with a socket in `dir`.
+fn postgres(dir: &Dir) -> Server {
+    // Debian keeps the programs out of the PATH, and they refuse to run as root.
+    let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
+    let bin = versions.map(|version| version.path().join("bin")).max().unwrap_or_default();
+    let is_root = dir.0.metadata().unwrap().uid() == 0;
+    let command = |program, args| -> Command {
+        let mut command = dir.command(bin.join(program), args);
+        if is_root {
+            chown(&dir.0, Some(NOBODY), None).unwrap();
+            command.uid(NOBODY);
+        }
+        command
+    };
+    run(&mut command("initdb", "-D data -U postgres -A trust --no-sync --no-locale"));
+    let mut serve = command("postgres", "-D data -F -p 5432 --listen_addresses= -k");
+    Server::start(serve.arg(&dir.0), "ready to accept connections").0
+}
+
+#[tokio::test]
+async fn postgres_refuses_stale_holders() -> Result<(), Box<dyn Error>> {
+    let (node, dir) = (Node::start(), Dir::new());
+    let _server = postgres(&dir);
+    let socket = UnixStream::connect(dir.0.join(".s.PGSQL.5432")).await?;
+    let (db, connection) = Config::new().user("postgres").connect_raw(socket, NoTls).await?;
+    tokio::spawn(connection);
+    db.batch_execute("CREATE TABLE doc (id INT, body TEXT, fence BIGINT NOT NULL DEFAULT 0)")
+        .await?;
+    db.batch_execute("INSERT INTO doc VALUES (7, 'first'), (8, 'other')").await?;
+    let write = async |lock: &Lock, body: &str| {
+        fence::update(&db, lock, "doc", &[("id", &7)], &[("body", &body)]).await
+    };
+
+    // Tokens rise across keys, so these stand for successive holders.
+    let locks = node.builder().connect().await?;
+    let (old, new) = (locks.acquire("a").await?, locks.acquire("b").await?);
+    let shares = [locks.acquire("c").shared().await?, locks.acquire("c").shared().await?];
+    write(&old, "old").await?;
+    write(&old, "old again").await?;
+    fence::update(&db, &new, "doc", &[("id", &7)], &[]).await?;
+    write(&shares[1], "later share").await?;
+    write(&shares[0], "earlier share").await?;
+    assert!(matches!(write(&old, "stale").await, Err(fence::Error::Stale(_))));
+
+    let rows = db.query("SELECT body, fence FROM doc ORDER BY id", &[]).await?;
+    let rows: Vec<(&str, i64)> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
+    assert_eq!(rows, [("earlier share", new.token().try_into()?), ("other", 0)]);
+    Ok(())
+}

@@ -1,0 +1,8 @@
+//! Tests against real servers. They need `make build` in the repository, OpenSSL and PostgreSQL.
+
+mod blocking;
+mod fence;
+mod programs;
+mod runtimes;
+mod security;
+mod support;

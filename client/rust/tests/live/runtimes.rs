@@ -1,0 +1,57 @@
+//! Runtimes that are blocked, gone, or on another thread.
+
+use std::thread;
+
+use stile_lock::{Builder, ErrorKind, Lock};
+use tokio::runtime::{self, Runtime};
+
+use crate::support::{HOUR, Node};
+
+/// Returns a runtime that stands still outside `block_on`.
+fn single_threaded() -> Runtime {
+    runtime::Builder::new_current_thread().enable_all().build().unwrap()
+}
+
+fn lock_on(runtime: &Runtime, builder: Builder) -> Lock {
+    runtime.block_on(async { builder.connect().await?.acquire("door").lease(HOUR).await }).unwrap()
+}
+
+#[test]
+fn any_thread_may_drop_the_guard() {
+    let (node, runtime) = (Node::start(), Runtime::new().unwrap());
+    let lock = lock_on(&runtime, node.builder());
+    thread::spawn(|| drop(lock)).join().unwrap();
+    node.assert_released("door");
+}
+
+#[test]
+fn guard_dropped_at_the_end_of_main_is_released() {
+    let node = Node::start();
+    for runtime in [single_threaded(), Runtime::new().unwrap()] {
+        drop(lock_on(&runtime, node.builder()));
+        drop(runtime);
+        node.assert_released("door");
+    }
+}
+
+#[test]
+fn guard_that_outlives_its_runtime_is_lost() {
+    let node = Node::start();
+    let lock = lock_on(&single_threaded(), node.builder());
+    assert!(!lock.is_held());
+    assert_eq!(lock.blocking_keep(HOUR).unwrap_err().kind(), ErrorKind::Closed);
+    drop(lock);
+}
+
+#[test]
+fn dedicated_thread_renews_while_the_runtime_stands_still() {
+    let (node, runtime) = (Node::start(), single_threaded());
+    let lock = lock_on(&runtime, node.builder().dedicated_thread(true));
+    lock.blocking_keep(std::time::Duration::from_secs(12)).unwrap();
+    let first_end = lock.expires();
+    while lock.expires() == first_end {
+        thread::sleep(lock.lease() / 100);
+    }
+    drop(runtime);
+    lock.blocking_release().unwrap();
+}
