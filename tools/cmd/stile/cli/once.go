@@ -55,6 +55,11 @@ func (k *onceCommand) period(now time.Time) (time.Duration, error) {
 		if zone, err = time.LoadLocation(k.Zone); err != nil {
 			return 0, failed(ExitFailure, "--zone %s is not a time zone: give a name like Europe/Madrid or UTC", k.Zone)
 		}
+	} else if tz := strings.TrimPrefix(os.Getenv("TZ"), ":"); !strings.HasPrefix(tz, "/") {
+		// Go takes a TZ that it doesn't understand for UTC.
+		if _, err := time.LoadLocation(tz); err != nil {
+			return 0, failed(ExitFailure, "TZ=%s is not the name of a time zone: give --zone with a name like Europe/Madrid or UTC", tz)
+		}
 	}
 	// A run shortly before midnight is the next day's, which came early.
 	year, month, day := now.Add(aroundMidnight).In(zone).Date()
@@ -71,7 +76,7 @@ func (k *onceCommand) period(now time.Time) (time.Duration, error) {
 		days = 31
 	default:
 		hint := ""
-		if strings.HasSuffix(k.Every, "d") {
+		if strings.TrimLeft(k.Every, "0123456789") == "d" {
 			hint = ": days are written as hours, like 168h"
 		}
 		return 0, failed(ExitFailure, "--every %s is not a period: give a duration like 24h, or day, week or month%s", k.Every, hint)

@@ -84,3 +84,15 @@ func TestPeriodTooLong(t *testing.T) {
 		}
 	}
 }
+
+func TestZoneOfTheEnvironment(t *testing.T) {
+	for tz, ok := range map[string]bool{"": true, "Asia/Tokyo": true, ":Asia/Tokyo": true, ":/etc/localtime": true, "JST-9": false, "Asia/Tokio": false} {
+		t.Setenv("TZ", tz)
+		if _, err := (&onceCommand{Every: "day"}).period(time.Now()); ok != (err == nil) {
+			t.Errorf("TZ=%s: %v", tz, err)
+		}
+		if _, err := (&onceCommand{Every: "day", Zone: "UTC"}).period(time.Now()); err != nil {
+			t.Errorf("TZ=%s with --zone: %v", tz, err)
+		}
+	}
+}
