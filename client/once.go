@@ -39,7 +39,8 @@ const onceWait = 5 * time.Second
 //
 // Once can't promise that fn runs only once. If all servers restart at the same
 // time they forget who held what, and the next call runs fn again. So does one
-// that comes after a failover that lost the last changes, or after the lease of
+// that comes after a failover that lost the last changes, on the other side of
+// a network partition (unless the servers need a quorum), or after the lease of
 // a machine that was paused in the middle of fn. What must not happen twice
 // needs the token: have whatever fn writes to refuse a lower one, and keep there
 // what is done.

@@ -45,7 +45,7 @@ type Config struct {
 
 	Peers          []string      `sep:"none" placeholder:"HOST:PORT[#ID],…" help:"Addresses of all nodes of the cluster, including this one, highest priority first. All nodes need the same list. ID, 0 to 15, is the index in the list by default. Without --peers the node runs alone."`
 	Replication    string        `default:"async" enum:"async,sync,quorum" help:"async; sync: reply to clients when all standbys in sync have the change; or quorum: serve only with a majority of the nodes, keep locks on disk, and never grant a lock twice (${default})."`
-	FailbackDelay  time.Duration `default:"auto" type:"failback-delay" placeholder:"auto|manual|DURATION" help:"How long a returned node of higher priority must be in sync before it becomes active again, 0s to 24h; auto means 1s (${default})."`
+	FailbackDelay  time.Duration `default:"auto" type:"failback-delay" placeholder:"auto|manual|DURATION" help:"How long a returned node of higher priority must be in sync before it becomes active again, 0s to 24h; auto means 1s, manual never (${default})."`
 	Heartbeat      time.Duration `default:"200ms" help:"Time between heartbeats to peers, 10ms to 10s (${default})."`
 	FailureTimeout time.Duration `default:"1s" help:"Time without heartbeats after which a peer counts as failed: at least 3 heartbeats, at most 1m (${default})."`
 	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may become active, at most 1m (${default})."`

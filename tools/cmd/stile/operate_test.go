@@ -246,7 +246,7 @@ func TestKeysAndBreak(t *testing.T) {
 	if got := strings.TrimSpace(next.stdout()); broken.Key != "door/1" || strconv.FormatUint(broken.Token, 10) != token || got != strconv.FormatUint(broken.Next, 10) {
 		t.Errorf("%+v, and the next waiter has %s", broken, got)
 	}
-	run(t, operator, "break", "door/1", "--token", strconv.FormatUint(broken.Next, 10), "--yes").want(t, 0, "no client got it next")
+	run(t, operator, "break", "door/1", "--token", strconv.FormatUint(broken.Next, 10), "--yes").want(t, 0, "that grant has ended, and no waiter was granted the key")
 
 	run(t, append(n.env(), "STILE_SECRET_FILE="+secretFile(t, "wrong")), "acquire", "k").want(t, 125, "unauthorized", "--secret-file")
 	for _, args := range [][]string{{"acquire", "k"}, {"keys"}} {

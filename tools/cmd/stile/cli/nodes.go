@@ -415,7 +415,7 @@ func (k *breakCommand) Run(a *app) error {
 	if k.JSON {
 		return nil
 	}
-	next := "no client got it next"
+	next := "that grant has ended, and no waiter was granted the key"
 	if b.NextToken > 0 {
 		next = fmt.Sprintf("the next waiter holds it with token %d", b.NextToken)
 	}

@@ -28,11 +28,13 @@ func (*onceCommand) Help() string {
 
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
 
-When the command succeeds, KEY stays held until the period is over, even after stile has exited. When it fails, or its machine dies, the next machine that asks runs it. With --wait 1h the others wait for an hour, in case it fails. --max-hold ends a command that hangs: as long as it runs, no other machine does.
+When the command succeeds, KEY stays held until the period is over, even after stile has exited. When it fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
 
---every 24h counts from the start of the command. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default; for --every week they need 168h, for month 744h.
+--every 24h counts from the start of stile. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default; for --every week they need 168h, for month 744h.
 
-The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and a paused machine may resume while the next one runs. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
+A time in which no server was active extends the period, as it does every lease. So leave some room, or the next run finds KEY still held: start a job with --every day well after midnight, or give --every 23h.
+
+The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and grant KEY on both sides of a network partition. A paused machine may resume while the next one runs. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
 Signals, the lease and leftover processes work as in stile lock.
 

@@ -191,7 +191,7 @@ func (r *run) loop(children <-chan os.Signal) {
 		case continued:
 			r.resume()
 		case lost && time.Now().Before(r.lease.Expires()):
-			r.end("the servers do not know the lock any more: it was force-released, or lost in a failover")
+			r.end("the servers do not know the lock any more: it was force-released, or lost in a failover or a network partition")
 		case lost:
 			r.end("the lease has ended")
 		case due:
