@@ -1,49 +1,71 @@
 /**
- * Pairs of acquire and release, each caller with a key of its own: this client, and ioredis with the script that Redis documents.
+ * Measures pairs of acquire and release with this client, with Redlock, and with ioredis and the script that Redis documents.
+ * Each caller has its own key.
  *
  *     node build/speed.js 127.0.0.1:5625 127.0.0.1:6379
  *
- * Each line of its output is a JSON object. client/tables.py makes a table of them.
+ * It prints one JSON object per line, for client/tables.py.
  */
 import { randomBytes } from "node:crypto";
+import { createRequire } from "node:module";
 import { Redis } from "ioredis";
 import { connect } from "stile-lock";
 
-const MS = 2000;
+const Redlock = createRequire(import.meta.url)("redlock"); // the package has no types
+
+const ROUNDS = 5;
+const ROUND_MS = 200;
+const WARM_UP_MS = 600; // for the JIT compiler
 const RELEASE = 'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end';
 
-async function measure(name: string, callers: number, pair: (key: string) => Promise<unknown>): Promise<void> {
-	const keys = Array.from({ length: callers }, (_, i) => `speed/${i}`);
-	await Promise.all(keys.map(pair)); // the first ones connect
+type Pair = (key: string) => Promise<unknown>;
+
+const median = (values: number[]) => values.sort((a, b) => a - b)[values.length >> 1] ?? Number.NaN;
+
+async function measure(pair: Pair, callers: number, ms: number) {
 	const took: number[] = [];
-	const end = performance.now() + MS;
+	const began = performance.now();
 	const call = async (key: string) => {
-		for (let start = performance.now(); start < end; start = performance.now()) {
+		for (let start = performance.now(); start < began + ms; start = performance.now()) {
 			await pair(key);
 			took.push(performance.now() - start);
 		}
 	};
-	await Promise.all(keys.map(call));
-	const median = took.sort((a, b) => a - b)[took.length >> 1];
-	console.log(JSON.stringify({ with: name, callers, pairs_per_s: took.length / (MS / 1000), median_ms: median }));
+	await Promise.all(Array.from({ length: callers }, (_, i) => call(`speed/${i}`)));
+	return { pair, rate: (1000 * took.length) / (performance.now() - began), latency: median(took) };
 }
 
 const [, , ours = "", theirs = ""] = process.argv;
 const locks = connect(ours);
 const redis = new Redis(`redis://${theirs}`);
-redis.defineCommand("unlock", { numberOfKeys: 1, lua: RELEASE });
-const { unlock } = redis as unknown as { unlock: (key: string, value: string) => Promise<number> };
+const redlock = new Redlock([redis]);
+const script = String(await redis.script("LOAD", RELEASE));
 
-for (const callers of [1, 64]) {
-	await measure("stile-lock", callers, async (key) => {
-		const lock = await locks.acquire(key, { leaseMs: 30_000 });
-		await lock.release();
-	});
-	await measure("ioredis, SET NX and a script", callers, async (key) => {
+const pairs: Record<string, Pair> = {
+	"stile-lock": async (key) => await (await locks.acquire(key, { leaseMs: 30_000 })).release(),
+	Redlock: async (key) => await (await redlock.acquire(key, 30_000)).unlock(),
+	"ioredis with a script": async (key) => {
 		const value = randomBytes(16).toString("hex");
 		await redis.set(key, value, "PX", 30_000, "NX");
-		await unlock.call(redis, key, value);
-	});
+		await redis.evalsha(script, 1, key, value);
+	},
+};
+
+for (const callers of [64, 1]) {
+	for (const pair of Object.values(pairs)) {
+		await measure(pair, callers, WARM_UP_MS);
+	}
+	const results = [];
+	for (let round = 0; round < ROUNDS; round++) {
+		for (const pair of Object.values(pairs)) {
+			results.push(await measure(pair, callers, ROUND_MS));
+		}
+	}
+	for (const [name, pair] of Object.entries(pairs)) {
+		const own = results.filter((result) => result.pair === pair);
+		const figures = { pairs_per_s: median(own.map(({ rate }) => rate)), median_ms: median(own.map(({ latency }) => latency)) };
+		console.log(JSON.stringify({ with: name, callers, ...figures }));
+	}
 }
 await locks.close();
 redis.disconnect();

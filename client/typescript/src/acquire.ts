@@ -46,7 +46,7 @@ export class Acquire extends Call implements Owner {
 	private readonly again = new Timer(this.machine.timers, (now) => this.nextRound(now));
 	private unservedSince = 0; // the call, or the end of its last place in a queue
 	private declined = false; // since then a server said that it does not serve
-	private readonly reasons = new Map<string, string>();
+	private reasons: Map<string, string> | undefined;
 	private answerLost = false;
 
 	/**
@@ -398,7 +398,8 @@ export class Acquire extends Call implements Owner {
 		} else if (conn.keeps) {
 			this.unsure = grant;
 			const line = wire.keep(this.key, grant.token, this.leaseMs);
-			this.request = conn.send("K", this.key, line, this.confirming, now);
+			const owner = { answered: this.confirmed.bind(this), dropped: this.notConfirmed.bind(this) };
+			this.request = conn.send("K", this.key, line, owner, now);
 			this.request.token = grant.token;
 		} else {
 			this.releaseGrant(grant.token, conn, now);
@@ -410,51 +411,50 @@ export class Acquire extends Call implements Owner {
 		return new NotGrantedError(`${this.name}: each lease had ended when its grant arrived`, false, true);
 	}
 
-	/** Owns the keep by which the acquire makes sure of a grant that came late. */
-	private readonly confirming: Owner = {
-		answered: (request, answer, now) => {
-			const grant = this.takeUnsure();
-			if (!grant) {
-				return;
-			}
-			const { conn } = request;
-			if (answer.op === "K") {
-				grant.leaseMs = answer.leaseMs;
-				grant.lease(request.sent, answer.leaseMs);
-			}
-			if ((answer.op === "K" || answer.code === "unknown-op") && now < grant.expires) {
-				this.handOut(grant);
-			} else if (answer.op === "M" && this.nonce) {
-				// Asking again with the same nonce gives the same token.
-				this.machine.grants.delete(grant.token);
-				this.newRound();
-				this.moved(request, answer, now);
+	/** Handles the answer to the keep that confirms a late grant. */
+	private confirmed(request: Request, answer: wire.Answer, now: number): void {
+		const grant = this.takeUnsure();
+		if (!grant) {
+			return;
+		}
+		const { conn } = request;
+		if (answer.op === "K") {
+			grant.leaseMs = answer.leaseMs;
+			grant.lease(request.sent, answer.leaseMs);
+		}
+		if ((answer.op === "K" || answer.code === "unknown-op") && now < grant.expires) {
+			this.handOut(grant);
+		} else if (answer.op === "M" && this.nonce) {
+			// Asking again with the same nonce gives the same token.
+			this.machine.grants.delete(grant.token);
+			this.newRound();
+			this.moved(request, answer, now);
+		} else {
+			if (answer.code === "not-held") {
+				this.machine.forget(grant.token);
 			} else {
-				if (answer.code === "not-held") {
-					this.machine.forget(grant.token);
-				} else {
-					this.releaseGrant(grant.token, conn, now);
-				}
-				this.startAnew(conn, this.noLeaseLeft(), now);
+				this.releaseGrant(grant.token, conn, now);
 			}
-		},
-		dropped: (request, reason, now) => {
-			const grant = this.takeUnsure();
-			if (!grant) {
-				return;
-			}
-			this.answerLost = true;
-			this.note(request.conn, reason);
-			if (this.nonce) {
-				this.machine.grants.delete(grant.token);
-				this.known = this.dangling = true;
-				this.movedFrom = undefined;
-			} else {
-				this.releaseGrant(grant.token, request.conn, now);
-			}
-			this.route(now);
-		},
-	};
+			this.startAnew(conn, this.noLeaseLeft(), now);
+		}
+	}
+
+	private notConfirmed(request: Request, reason: string, now: number): void {
+		const grant = this.takeUnsure();
+		if (!grant) {
+			return;
+		}
+		this.answerLost = true;
+		this.note(request.conn, reason);
+		if (this.nonce) {
+			this.machine.grants.delete(grant.token);
+			this.known = this.dangling = true;
+			this.movedFrom = undefined;
+		} else {
+			this.releaseGrant(grant.token, request.conn, now);
+		}
+		this.route(now);
+	}
 
 	private takeUnsure(): Grant | undefined {
 		const grant = this.unsure;
@@ -530,6 +530,7 @@ export class Acquire extends Call implements Owner {
 	}
 
 	private note(conn: Conn, what: string): void {
+		this.reasons ??= new Map();
 		this.reasons.set(conn.endpoint.address.text, what);
 	}
 }

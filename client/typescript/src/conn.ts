@@ -96,8 +96,10 @@ export class Conn {
 		} else {
 			this.queues.set(op + key, [request]);
 		}
+		if (this.out === "") {
+			this.machine.writes.push(this);
+		}
 		this.out += line;
-		this.machine.writes.add(this);
 		if (this.check.at > now + PING_AFTER) {
 			this.check.set(now + PING_AFTER);
 		}
@@ -180,7 +182,7 @@ export class Conn {
 		this.live = false;
 		this.dead = true;
 		this.check.stop();
-		this.machine.writes.delete(this);
+		this.out = "";
 		this.machine.resets.push(this);
 		this.endpoint.lost(this, reason, wasLive, now);
 		const left = [...this.unanswered];

@@ -93,17 +93,10 @@ export class Driver {
 		for (let tell = machine.told.shift(); tell; tell = machine.told.shift()) {
 			tell();
 		}
-		for (const { level, message } of machine.logs.splice(0)) {
-			this.log(level, message);
+		if (machine.logs.length + machine.resets.length + machine.dials.length > 0) {
+			this.settleRare();
 		}
-		for (const conn of machine.resets.splice(0)) {
-			reset(this.links.get(conn));
-			this.links.delete(conn);
-		}
-		for (const { endpoint, attempt } of machine.dials.splice(0)) {
-			void this.dial(endpoint, attempt);
-		}
-		if (machine.writes.size > 0 && !this.flushes) {
+		if (machine.writes.length > 0 && !this.flushes) {
 			// Everything that this turn of the event loop sends goes out together.
 			this.flushes = true;
 			process.nextTick(() => this.flush());
@@ -118,16 +111,29 @@ export class Driver {
 		this.sleep();
 	}
 
+	private settleRare(): void {
+		const { machine } = this;
+		for (const { level, message } of machine.logs.splice(0)) {
+			this.log(level, message);
+		}
+		for (const conn of machine.resets.splice(0)) {
+			reset(this.links.get(conn));
+			this.links.delete(conn);
+		}
+		for (const { endpoint, attempt } of machine.dials.splice(0)) {
+			void this.dial(endpoint, attempt);
+		}
+	}
+
 	private flush(): void {
 		this.flushes = false;
-		for (const conn of this.machine.writes) {
+		for (let conn = this.machine.writes.shift(); conn; conn = this.machine.writes.shift()) {
 			const socket = this.links.get(conn)?.socket;
 			if (socket?.writable) {
 				socket.write(conn.out, "latin1");
 			}
 			conn.out = "";
 		}
-		this.machine.writes.clear();
 	}
 
 	/** Sets the timer, unless it comes early enough. */
@@ -170,7 +176,8 @@ export class Driver {
 		if (attempt !== endpoint.attempt || this.isClosed) {
 			return;
 		}
-		const plain = net.connect({ host, port, noDelay: true }).unref();
+		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
+		const plain = net.connect({ host, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
 		const socket = this.tls ? tls.connect({ ...this.tls, socket: plain, host, servername: net.isIP(host) ? "" : host }) : plain;
 		const link = { plain, socket };
 		reset(this.dialling.get(endpoint));
@@ -179,7 +186,7 @@ export class Driver {
 		socket.on("error", fail);
 		socket.on("close", () => fail(new Error("closed by the server")));
 		socket.on("end", () => fail(new Error("closed by the server")));
-		socket.on("data", (data) => this.act((_, now) => conn?.received(data.toString("latin1"), now)));
+		socket.on("data", (data) => received(data.toString("latin1")));
 		socket.on(this.tls ? "secureConnect" : "connect", () => {
 			this.dialling.delete(endpoint);
 			conn = this.act((machine, now) => machine.dialled(endpoint, attempt, peerOf(plain), secret, now));
@@ -190,6 +197,16 @@ export class Driver {
 			}
 		});
 	}
+}
+
+/** Returns socket options that bypass the stream, which allocates a buffer for each read. */
+function readDirectly(received: (bytes: string) => void): { onread: net.OnReadOpts } {
+	const buffer = Buffer.alloc(16_384);
+	const callback = (length: number) => {
+		received(buffer.toString("latin1", 0, length));
+		return true;
+	};
+	return { onread: { buffer, callback } };
 }
 
 function peerOf({ remoteAddress, remotePort }: net.Socket): Address | undefined {

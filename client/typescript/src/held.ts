@@ -54,8 +54,8 @@ export class Grant {
 	held = true;
 	/** Says why it is not held any more. */
 	why = "";
-	/** Nobody has the handle any more. */
-	dropped = false;
+	/** The caller's Lock. The renewal stops when it was garbage-collected. */
+	handle: { deref(): object | undefined } | undefined;
 
 	private renews = false;
 	private leads = false;
@@ -123,7 +123,7 @@ export class Grant {
 			this.tellLost();
 		}
 		if (this.held && this.renews && this.keeps.length === 0) {
-			if (this.dropped) {
+			if (this.handle && !this.handle.deref()) {
 				this.renews = false;
 				this.machine.log("warn", `${this.name} was never released, and nothing refers to it: its lease runs out`);
 			} else {
@@ -294,7 +294,7 @@ export class Delivery extends Call implements Owner {
 
 	private onTimer(now: number): void {
 		if (now >= this.ends) {
-			const why = `not confirmed by any server within 5 seconds (${this.machine.reasons(new Map())})`;
+			const why = `not confirmed by any server within 5 seconds (${this.machine.reasons()})`;
 			this.end(new UndeliveredError(`${this.name}: ${why}`, true));
 		} else if (this.isUndelivered) {
 			this.write(now);

@@ -1,5 +1,4 @@
 /** The handle of a lock that this program holds. */
-import { setTimeout as sleep } from "node:timers/promises";
 import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
 import { type Grant, Keep } from "./held.js";
@@ -28,11 +27,6 @@ class Loss {
 	}
 }
 
-// A handle that is gone without a release stops the renewal of its lease.
-const handles = new FinalizationRegistry<Grant>((grant) => {
-	grant.dropped = true;
-});
-
 /** A lock that this program holds. Its lease is renewed until it is released, as long as you keep this object. */
 export class Lock implements AsyncDisposable {
 	readonly key: string;
@@ -57,7 +51,7 @@ export class Lock implements AsyncDisposable {
 		const loss = new Loss();
 		this.#loss = loss;
 		grant.hold(renew, () => loss.tell(grant), leads);
-		handles.register(this, grant, this);
+		grant.handle = new WeakRef(this);
 	}
 
 	/** Is aborted when the lock is lost, with a LeaseLostError as the reason. */
@@ -95,7 +89,6 @@ export class Lock implements AsyncDisposable {
 	 */
 	async leave(leaseMs: number): Promise<void> {
 		this.#released = Promise.resolve();
-		handles.unregister(this);
 		await ended<void>((resolve, reject) => {
 			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()));
 			this.#driver.act((_, now) => this.#grant.leave(keep, now));
@@ -117,8 +110,7 @@ export class Lock implements AsyncDisposable {
 		return this.#released;
 	}
 
-	async #release(): Promise<void> {
-		handles.unregister(this);
+	#release(): Promise<void> {
 		const { held } = this;
 		const released = ended<void>((resolve, reject) => {
 			const delivery = this.#grant.delivery((error) => (error ? reject(error) : resolve()));
@@ -126,9 +118,9 @@ export class Lock implements AsyncDisposable {
 		});
 		if (!held) {
 			released.catch(() => {}); // a server may hold it for another moment, but nobody waits for that
-			throw this.#loss.reason;
+			return Promise.reject(this.#loss.reason);
 		}
-		await released;
+		return released;
 	}
 
 	/**
@@ -155,13 +147,11 @@ export async function ended<T>(begin: (resolve: (value: T) => void, reject: (err
 }
 
 /** Waits for a promise, but no longer than that. */
-async function within(ms: number, promise: Promise<void>): Promise<void> {
-	const timer = new AbortController();
-	try {
-		await Promise.race([promise, sleep(ms, undefined, { signal: timer.signal })]);
-	} finally {
-		timer.abort();
-	}
+function within(ms: number, promise: Promise<void>): Promise<void> {
+	return new Promise((resolve, reject) => {
+		const timer = setTimeout(resolve, ms);
+		void promise.then(resolve, reject).then(() => clearTimeout(timer));
+	});
 }
 
 /** Whether work ended because its lock was lost. */

@@ -39,7 +39,7 @@ export type Level = "debug" | "info" | "warn";
 export class Machine {
 	// What is to be done outside.
 	readonly dials: { endpoint: Endpoint; attempt: number }[] = [];
-	readonly writes = new Set<Conn>(); // there is something in their `out`
+	readonly writes: Conn[] = []; // there is something in their `out`
 	readonly resets: Conn[] = [];
 	readonly told: (() => void)[] = []; // to be called: a call has ended, or a lock is lost
 	readonly logs: { level: Level; message: string }[] = [];
@@ -61,7 +61,9 @@ export class Machine {
 	readonly keeps = new Set<Keep>(); // that somebody waits for
 	readonly grants = new Map<string, Grant>(); // that are held, by their tokens
 
-	private readonly past = new Set<string>(); // tokens of grants that ended lately
+	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Set is slow.
+	private past = new Set<string>();
+	private olderPast = new Set<string>();
 	private nonces = 0;
 	private cursor = 0;
 	// Calls that do not queue have 200 ms in all. At the start these begin when there is a connection.
@@ -162,10 +164,15 @@ export class Machine {
 
 	/** The usable connections from the cursor on, spares last. */
 	rotation(): Conn[] {
-		const order = [...this.endpoints.slice(this.cursor), ...this.endpoints.slice(0, this.cursor)];
-		return [...order.filter((endpoint) => !endpoint.spare), ...order.filter((endpoint) => endpoint.spare)].flatMap(
-			({ conn }) => (conn?.isUsable ? conn : []),
-		);
+		const serving: Conn[] = [];
+		const spares: Conn[] = [];
+		for (let i = 0; i < this.endpoints.length; i++) {
+			const conn = this.endpoints[(this.cursor + i) % this.endpoints.length]?.conn;
+			if (conn?.isUsable) {
+				(conn.endpoint.spare ? spares : serving).push(conn);
+			}
+		}
+		return spares.length > 0 ? [...serving, ...spares] : serving;
 	}
 
 	/** The next acquire begins behind this one. */
@@ -260,7 +267,7 @@ export class Machine {
 
 	/** Whether a call has got this grant already. */
 	knows(token: string): boolean {
-		return this.grants.has(token) || this.past.has(token);
+		return this.grants.has(token) || this.past.has(token) || this.olderPast.has(token);
 	}
 
 	/** Takes note that a grant is over. Its token is remembered for a while, in case a server sends it twice. */
@@ -268,8 +275,8 @@ export class Machine {
 		this.grants.delete(token);
 		this.past.add(token);
 		if (this.past.size > PAST_GRANTS) {
-			const [oldest = ""] = this.past;
-			this.past.delete(oldest);
+			this.olderPast = this.past;
+			this.past = new Set();
 		}
 	}
 
@@ -287,7 +294,7 @@ export class Machine {
 	}
 
 	/** Says what became of a call at each address. */
-	reasons(own: ReadonlyMap<string, string>): string {
+	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
 		return [...new Map([...all, ...own])].map(([address, reason]) => `${address}: ${reason}`).join("; ");
 	}

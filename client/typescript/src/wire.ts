@@ -16,9 +16,12 @@ const FIELDS = new RegExp(`^${BYTE}+(?: ${BYTE}+)*$`);
 const KEY = new RegExp(`^${BYTE}{1,255}$`);
 const NAME = new RegExp(`^${BYTE}{1,64}$`);
 const HOST = new RegExp(`^(?:(?![:[\\]])${BYTE})+$`);
+const ASCII = /^[ -~]*$/;
 const NONCE = /^[A-Za-z0-9_-]{1,32}$/;
-const SECONDS = /^(?:0|[1-9][0-9]{0,8})(?:\.[0-9]{1,3})?$/;
-const TOKEN = /^[1-9][0-9]{0,19}$/;
+const TOKEN = "[1-9][0-9]{0,19}";
+const SECONDS = "(?:0|[1-9][0-9]{0,8})(?:\\.[0-9]{1,3})?";
+/** A grant, a keep or a release: op, key, token and lease. Later fields are ignored. */
+const WITH_TOKEN = new RegExp(`^([AKR]) (${BYTE}{1,255}) (${TOKEN})(?: (${SECONDS}))?(?: ${BYTE}+)*$`);
 const PORT = /^(?:0|[1-9][0-9]{0,4})$/;
 const MAX_TOKEN = "18446744073709551615";
 
@@ -48,6 +51,9 @@ export function splitAddress(bytes: string): { host: string; port: number } | un
 
 /** Returns the bytes of a text, undefined if it has half a character. */
 export function encode(text: string): string | undefined {
+	if (ASCII.test(text)) {
+		return text;
+	}
 	return text.isWellFormed() ? Buffer.from(text).toString("latin1") : undefined;
 }
 
@@ -59,14 +65,6 @@ export function show(bytes: string): string {
 
 export function formatMs(ms: number): string {
 	return ms % 1000 === 0 ? String(ms / 1000) : (ms / 1000).toFixed(3).replace(/0+$/, "");
-}
-
-function parseMs(field: string | undefined): number | undefined {
-	return field !== undefined && SECONDS.test(field) ? Math.round(Number(field) * 1000) : undefined;
-}
-
-function isToken(field: string | undefined): field is string {
-	return field !== undefined && TOKEN.test(field) && (field.length < MAX_TOKEN.length || field <= MAX_TOKEN);
 }
 
 /** nonce is empty for a server without the profile "resume". share is how many may hold the key, 0 for any number. */
@@ -129,6 +127,21 @@ const isOp = (field: string | undefined): field is string => field !== undefined
 
 /** Returns undefined for a line that is no answer. */
 export function parseAnswer(line: string): Answer | undefined {
+	const match = WITH_TOKEN.exec(line);
+	if (!match) {
+		return parseRare(line);
+	}
+	const { 1: op = "", 2: key = "", 3: token = "", 4: lease } = match;
+	if (key === "?" || (token.length === MAX_TOKEN.length && token > MAX_TOKEN) || (op !== "R" && !lease)) {
+		return undefined;
+	}
+	const answer = new Answer(op, op, key);
+	answer.token = token;
+	answer.leaseMs = op === "R" ? 0 : Math.round(Number(lease) * 1000);
+	return answer;
+}
+
+function parseRare(line: string): Answer | undefined {
 	if (line.startsWith("E ")) {
 		return parseError(line);
 	}
@@ -152,19 +165,6 @@ export function parseAnswer(line: string): Answer | undefined {
 		case "T":
 		case "P":
 			return answer;
-		case "A":
-		case "K": {
-			const leaseMs = parseMs(third);
-			if (!isToken(second) || leaseMs === undefined) {
-				return undefined;
-			}
-			answer.token = second;
-			answer.leaseMs = leaseMs;
-			return answer;
-		}
-		case "R":
-			answer.token = second ?? "";
-			return isToken(second) ? answer : undefined;
 		case "C":
 			answer.nonce = second ?? "";
 			return NONCE.test(answer.nonce) ? answer : undefined;

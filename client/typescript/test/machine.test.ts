@@ -545,7 +545,7 @@ test("nothing renews a lock whose handle is gone", () => {
 	const caller = world.acquire("door", { lease: 3000, renews: true });
 	world.run(500);
 	assert.ok(caller.grant);
-	caller.grant.dropped = true;
+	caller.grant.handle = { deref: () => undefined };
 	world.run(5000);
 	assert.ok(!caller.grant.held);
 	assert.equal(world.seen("K").length, 0);

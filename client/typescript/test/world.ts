@@ -212,12 +212,11 @@ export class World {
 				});
 			}
 		}
-		for (const conn of machine.writes) {
+		for (const conn of machine.writes.splice(0)) {
 			const data = conn.out;
 			conn.out = "";
 			this.later(() => this.deliver(conn, data));
 		}
-		machine.writes.clear();
 	}
 
 	private deliver(conn: Conn, data: string): void {

@@ -41,18 +41,23 @@ class Waiter:
 
     def __init__(self) -> None:
         self._loop = asyncio.get_running_loop()
-        self._ended = self._loop.create_future()
+        self._ended: asyncio.Future[bool] = self._loop.create_future()
 
     def notify(self) -> None:
         self._loop.call_soon_threadsafe(self._end)
 
-    def _end(self) -> None:
+    def _end(self, in_time: bool = True) -> None:
         if not self._ended.done():
-            self._ended.set_result(None)
+            self._ended.set_result(in_time)
 
     async def wait(self, within: float | None = None) -> bool:
-        done, _ = await asyncio.wait([self._ended], timeout=within)
-        return bool(done)
+        if within is None:
+            return await self._ended
+        timer = self._loop.call_later(within, self._end, False)
+        try:
+            return await self._ended
+        finally:
+            timer.cancel()
 
 
 class Loss:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import atexit
+import functools
 import logging
 import os
 import secrets
@@ -38,10 +39,12 @@ def to_ms(value: Seconds, what: str) -> int:
     return wire.milliseconds(seconds)
 
 
+@functools.lru_cache
 def wait_to_ms(wait: Seconds | None) -> int:
     return 0 if wait is None else to_ms(wait, "wait") or wire.NO_QUEUE
 
 
+@functools.lru_cache
 def lease_to_ms(lease: Seconds | None) -> int:
     if lease is None:
         return 0

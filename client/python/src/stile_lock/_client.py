@@ -45,25 +45,43 @@ class Waiter:
         self.notify = self._lock.release
 
     def wait(self, within: float | None = None) -> bool:
-        return self._lock.acquire(timeout=-1 if within is None else within)
+        return self._lock.acquire(True, -1 if within is None else within)
+
+
+class Loss:
+    """Tells threads that a lock is lost. The event is created on demand: that is slow, and few callers use it."""
+
+    def __init__(self) -> None:
+        self._lost = False
+        self._events: list[threading.Event] = []  # if two threads each create one, the first counts
+
+    def notify(self) -> None:
+        self._lost = True
+        if self._events:
+            self._events[0].set()
+
+    def event(self) -> threading.Event:
+        if not self._events:
+            self._events.append(threading.Event())
+        if self._lost:
+            self._events[0].set()
+        return self._events[0]
 
 
 class Lock(BaseLock):
     """A lock that this program holds. Any thread may use it. Leaving `with lock:` releases it."""
 
-    def __init__(
-        self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes, lost: threading.Event
-    ) -> None:
+    def __init__(self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes, loss: Loss) -> None:
         super().__init__(client, driver, grant, key)
-        self._lost = lost
+        self._loss = loss
 
     @property
     def lost(self) -> threading.Event:
-        """Is set when the lock is lost: look at it in long work, or wait for it."""
-        if self._driver.inherited and not self._lost.is_set():
-            self._lost = threading.Event()  # a thread of the parent may have held the old one's mutex
-            self._lost.set()
-        return self._lost
+        """An event that is set when the lock is lost. Check it during long work, or wait for it."""
+        if self._driver.inherited:
+            self._loss = Loss()  # a thread of the parent may have held the old event's mutex
+            self._loss.notify()
+        return self._loss.event()
 
     def keep(self, lease: Seconds | None = None) -> None:
         """Renews the lease now, perhaps with another duration, which further renewals then have, too.
@@ -212,13 +230,13 @@ class Client(BaseClient):
         leads: bool = False,
     ) -> Lock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
-        driver, waiter, lost = self._drive(), Waiter(), threading.Event()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, waiter.notify, lost.set, share, leads)
+        driver, waiter, loss = self._drive(), Waiter(), Loss()
+        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, waiter.notify, loss.notify, share, leads)
         try:
             driver.post(lambda machine, now: machine.begin(call, now))
             waiter.wait()
             if call.grant:
-                return Lock(self, driver, call.grant, key, lost)
+                return Lock(self, driver, call.grant, key, loss)
         except BaseException:  # an interrupt
             driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
             raise

@@ -134,11 +134,14 @@ class Conn:
             self.reset("the server sent an answer to nothing", now)
             return
         request = queue[0]
-        elsewhere = request.owner is not None and request.owner.asked_elsewhere(request)
         if (
             (answer.op in (b"R", b"K") and answer.token != request.token)
             or (answer.op == b"C" and answer.nonce != request.nonce)
-            or (answer.op == b"A" and self.machine.knows(answer.token) and not elsewhere)
+            or (
+                answer.op == b"A"
+                and self.machine.knows(answer.token)
+                and not (request.owner and request.owner.asked_elsewhere(request))
+            )
         ):
             self.reset("the server sent an answer that belongs to another request", now)
             return

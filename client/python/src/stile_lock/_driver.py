@@ -23,6 +23,7 @@ from ._address import Address
 from ._conn import Conn
 from ._endpoint import Endpoint
 from ._machine import Machine
+from ._timers import NEVER
 
 log = logging.getLogger("stile_lock")
 
@@ -68,7 +69,7 @@ class Driver:
         self._posted: deque[Act] = deque()
         self._asleep = False
         self._ended = False
-        self._close_by = float("inf")
+        self._close_by = NEVER
         self._sockets: dict[Conn, socket.socket] = {}
         self._dialling: set[socket.socket] = set()
         self._selector = selectors.DefaultSelector()
@@ -87,8 +88,10 @@ class Driver:
         self._posted.append(act)
         if self._asleep:
             self._asleep = False
-            with contextlib.suppress(OSError):  # full, which wakes as well, or closed
+            try:  # noqa: SIM105 - suppress() costs as much as the system call
                 self._waker.send(b"\0")
+            except OSError:
+                pass  # the socket is full, which also wakes the thread, or closed
         if self._ended:
             self._take_posted()  # the machine is closed, and ends whatever comes
 
@@ -118,7 +121,7 @@ class Driver:
         try:
             while True:
                 self._carry_out()
-                if self._close_by < float("inf") and (not self._sockets or time.monotonic() >= self._close_by):
+                if self._close_by < NEVER and (not self._sockets or time.monotonic() >= self._close_by):
                     break
                 self._asleep = True
                 due = min(self.machine.timers.next(), self._close_by)
@@ -131,7 +134,8 @@ class Driver:
                     else:
                         self._woken.recv(4096)
                 self._take_posted()
-                self.machine.tick(time.monotonic())
+                if (now := time.monotonic()) >= due:
+                    self.machine.tick(now)
         except Exception:
             log.exception("the client has failed, and closes; please report this")
         finally:
@@ -168,9 +172,10 @@ class Driver:
         self._tell()
 
     def _tell(self) -> None:
-        logs, self.machine.logs = self.machine.logs, []
-        for level, message, values in logs:
-            log.log(level, message, *values)
+        if self.machine.logs:
+            logs, self.machine.logs = self.machine.logs, []
+            for level, message, values in logs:
+                log.log(level, message, *values)
         told, self.machine.told = self.machine.told, []
         for notify in told:
             try:
@@ -207,10 +212,9 @@ class Driver:
         except OSError as why:
             conn.fail(explain(why), time.monotonic())
             return
-        want = selectors.EVENT_READ | (selectors.EVENT_WRITE if conn.out else 0)
         if conn.blocked != bool(conn.out):
             conn.blocked = bool(conn.out)
-            self._selector.modify(sock, want, conn)
+            self._selector.modify(sock, selectors.EVENT_READ | (selectors.EVENT_WRITE if conn.out else 0), conn)
 
     def _reset(self, conn: Conn) -> None:
         sock = self._sockets.pop(conn)
@@ -218,7 +222,7 @@ class Driver:
         reset(sock)
 
     def _start_close(self, machine: Machine, now: float) -> None:
-        if self._close_by == float("inf"):
+        if self._close_by == NEVER:
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN
             self._carry_out()

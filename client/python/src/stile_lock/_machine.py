@@ -13,7 +13,7 @@ import itertools
 import logging
 import random
 import secrets
-from collections import deque
+from collections import OrderedDict, deque
 from collections.abc import Callable, Iterable, Iterator
 from typing import TYPE_CHECKING
 
@@ -62,7 +62,7 @@ class Machine:
         self._nonce_base = secrets.token_urlsafe(12).encode()  # 16 characters
         self._nonces = itertools.count(1)
         self.grants: dict[int, Grant] = {}  # that are held, by their tokens
-        self._past: dict[int, None] = {}  # the latest tokens that were released or lost
+        self._past: OrderedDict[int, None] = OrderedDict()  # the latest tokens that were released or lost
         self.acquires: dict[Acquire, None] = {}
         self.unconnected: deque[Acquire] = deque()  # wait for a connection
         self.crowded: deque[Acquire] = deque()  # wait until a connection has fewer unanswered requests
@@ -159,9 +159,15 @@ class Machine:
 
         avoid has just declined, and is taken if there is no other.
         """
-        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < MOST_UNANSWERED]
-        if origin in found and origin is not avoid:
+        if (
+            origin
+            and origin is not avoid
+            and origin.usable
+            and suits(origin)
+            and len(origin.unanswered) < MOST_UNANSWERED
+        ):
             return origin
+        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < MOST_UNANSWERED]
         return next((c for c in found if c is not avoid), found[0] if found else None)
 
     def demand_next(self, turn: int, now: float) -> None:
@@ -230,7 +236,7 @@ class Machine:
         self.grants.pop(token, None)
         self._past[token] = None
         if len(self._past) > PAST_GRANTS:
-            del self._past[next(iter(self._past))]
+            self._past.popitem(last=False)
 
     # Calls
 

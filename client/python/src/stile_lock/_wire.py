@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import ipaddress
 import math
 import re
@@ -16,14 +17,16 @@ NO_EFFECT = frozenset(
     "bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping".split()
 )
 
+_CR = ord("\r")
 _BYTE = rb"[\x21-\x7e\x80-\xff]"
 _FIELD = re.compile(_BYTE + rb"+\Z")
 _FIELDS = re.compile(_BYTE + rb"+(?: " + _BYTE + rb"+)*\Z")
 _KEY = re.compile(_BYTE + rb"{1,255}\Z")
 _NAME = re.compile(_BYTE + rb"{1,64}\Z")
 _NONCE = re.compile(rb"[A-Za-z0-9_-]{1,32}\Z")
+# A grant, a keep or a release: op, key, token, and the field that may be a lease. Later fields are ignored.
+_WITH_TOKEN = re.compile(rb"([AKR]) (%b{1,255}) ([1-9][0-9]{0,19})(?: (%b+))?(?: %b+)*\Z" % (_BYTE, _BYTE, _BYTE))
 _SECONDS = re.compile(rb"(0|[1-9][0-9]{0,8})(?:\.([0-9]{1,3}))?\Z")
-_TOKEN = re.compile(rb"[1-9][0-9]{0,19}\Z")
 _PORT = re.compile(rb"(?:0|[1-9][0-9]{0,4})\Z")
 
 
@@ -62,23 +65,18 @@ def milliseconds(seconds: float) -> int:
     return math.ceil(round(seconds * 1000, 6))
 
 
+@functools.lru_cache
 def format_ms(ms: int) -> bytes:
     whole, rest = divmod(ms, 1000)
     return b"%d" % whole if not rest else (b"%d.%03d" % (whole, rest)).rstrip(b"0")
 
 
+@functools.lru_cache
 def parse_ms(field: bytes) -> int | None:
     match = _SECONDS.match(field)
     if match is None:
         return None
     return int(match[1]) * 1000 + int((match[2] or b"0").ljust(3, b"0"))
-
-
-def parse_token(field: bytes) -> int | None:
-    if not _TOKEN.match(field):
-        return None
-    token = int(field)
-    return token if token < 1 << 64 else None
 
 
 def acquire(key: bytes, wait_ms: int, lease_ms: int, nonce: bytes, share: int = 1) -> bytes:
@@ -121,14 +119,18 @@ class Lines:
         """Returns the lines that are complete now, without the empty ones."""
         if self.too_long:
             return []
-        *lines, self.pending = (self.pending + data).split(b"\n")
-        for i, line in enumerate(lines):
-            if len(line) >= MAX_LINE:
-                self.too_long, self.pending = True, b""
-                lines = lines[:i]
-                break
-        self.too_long = self.too_long or len(self.pending) >= MAX_LINE
-        return [line for line in (line.removesuffix(b"\r") for line in lines) if line]
+        data = self.pending + data
+        lines = data.split(b"\n")
+        self.pending = lines.pop()
+        if len(data) >= MAX_LINE:
+            for i, line in enumerate([*lines, self.pending]):
+                if len(line) >= MAX_LINE:
+                    self.too_long, self.pending = True, b""
+                    del lines[i:]
+                    break
+        if _CR in data or b"" in lines:
+            return [line.removesuffix(b"\r") for line in lines if line not in (b"", b"\r")]
+        return lines
 
 
 class Answer:
@@ -155,6 +157,18 @@ def _is_op(field: bytes) -> bool:
 
 def parse_answer(line: bytes) -> Answer | None:
     """Returns None for a line that is no answer."""
+    if match := _WITH_TOKEN.match(line):
+        op, key, token, lease = match.groups(b"")
+        lease_ms = 0 if op == b"R" else parse_ms(lease)
+        if lease_ms is None or key == b"?":
+            return None
+        answer = Answer(op, op, key)
+        answer.token, answer.lease_ms = int(token), lease_ms
+        return answer if answer.token < 1 << 64 else None
+    return _parse_rare(line)
+
+
+def _parse_rare(line: bytes) -> Answer | None:
     if line.startswith(b"E "):
         return _parse_error(line)
     if not _FIELDS.match(line):
@@ -173,17 +187,6 @@ def parse_answer(line: bytes) -> Answer | None:
         return answer
     if len(fields) < 2:
         return None
-    if op in (b"A", b"K", b"R"):
-        token = parse_token(fields[1])
-        if token is None:
-            return None
-        answer.token = token
-        if op != b"R":
-            lease_ms = parse_ms(fields[2]) if len(fields) > 2 else None
-            if lease_ms is None:
-                return None
-            answer.lease_ms = lease_ms
-        return answer
     if op == b"C" and _NONCE.match(fields[1]):
         answer.nonce = fields[1]
         return answer
