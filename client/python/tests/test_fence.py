@@ -1,97 +1,102 @@
-"""The guarded update in SQLite, and in PostgreSQL where that is installed."""
+"""The guarded update in SQLite, PostgreSQL and MariaDB."""
 
 from __future__ import annotations
 
+import contextlib
 import os
 import shutil
-import socket
 import sqlite3
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
 import psycopg
+import pymysql
 import pytest
+import sqlalchemy.orm
 
 from stile_lock import fence
 
 TABLE = """
+DROP TABLE IF EXISTS doc;
 CREATE TABLE doc (id BIGINT PRIMARY KEY, body TEXT);
 INSERT INTO doc VALUES (7, 'old');
 ALTER TABLE doc ADD fence BIGINT NOT NULL DEFAULT 0;
-ALTER TABLE doc ADD writes BIGINT NOT NULL DEFAULT 0;
 """
 
 
-@pytest.fixture(scope="session")
-def postgres() -> Iterator[str]:
-    found = [*Path("/usr/lib/postgresql").glob("*/bin"), Path(shutil.which("initdb") or "/nowhere").resolve().parent]
-    programs = next((p for p in found if (p / "postgres").exists()), None)
-    if programs is None:
-        pytest.skip("PostgreSQL is not installed")
-    user: dict[str, Any] = {"user": "postgres", "group": "postgres"} if os.getuid() == 0 else {}
-    with tempfile.TemporaryDirectory() as folder, socket.create_server(("127.0.0.1", 0)) as probe:
-        port = probe.getsockname()[1]
+def find(program: str) -> str:
+    path = [os.environ["PATH"], "/usr/sbin", *map(str, Path("/usr/lib/postgresql").glob("*/bin"))]
+    if found := shutil.which(program, path=os.pathsep.join(path)):
+        return found
+    assert not os.environ.get("CI"), f"{program} is missing: run `make test-deps`"
+    pytest.skip(f"{program} is missing: run `make test-deps`")
+
+
+@contextlib.contextmanager
+def database(init: str, serve: str, connect: Callable[[str], Any]) -> Iterator[Any]:
+    """Runs a server on a Unix socket in a temporary folder, for which {0} stands, and yields a connection."""
+
+    def start(command: str) -> subprocess.Popen[bytes]:
+        program, *arguments = command.format(folder).split()
+        return subprocess.Popen([find(program), *arguments], cwd=folder, user=user, env=os.environ | {"TMPDIR": folder})
+
+    user = "nobody" if os.getuid() == 0 else None  # the servers refuse to run as root
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder, contextlib.ExitStack() as cleanup:
         if user:
-            shutil.chown(folder, "postgres", "postgres")
-        init: list[str | Path] = [
-            programs / "initdb",
-            "-D",
-            f"{folder}/data",
-            "-U",
-            "postgres",
-            "-A",
-            "trust",
-            "--no-sync",
-        ]
-        subprocess.run(init, check=True, capture_output=True, cwd=folder, **user)
-        probe.close()
-        serve: list[str | Path] = [
-            programs / "postgres",
-            "-D",
-            f"{folder}/data",
-            "-h",
-            "127.0.0.1",
-            "-p",
-            str(port),
-            "-k",
-            "",
-            "-F",
-        ]
-        server = subprocess.Popen(serve, cwd=folder, stderr=subprocess.DEVNULL, **user)
-        url = f"postgresql://postgres@127.0.0.1:{port}/postgres"
-        try:
-            end = time.monotonic() + 30
-            while True:
-                try:
-                    psycopg.connect(url).close()
-                    break
-                except psycopg.OperationalError:
-                    assert time.monotonic() < end
-                    time.sleep(0.05)
-            yield url
-        finally:
-            server.terminate()
-            server.wait()
-
-
-@pytest.fixture(params=["sqlite", "postgres"])
-def connection(request: pytest.FixtureRequest) -> Iterator[Any]:
-    if request.param == "sqlite":
-        lite = sqlite3.connect(":memory:")
-        lite.executescript(TABLE)
-        yield lite
-        lite.close()
-        return
-    with psycopg.connect(request.getfixturevalue("postgres")) as connection:
-        for statement in TABLE.strip().split("\n"):
-            connection.execute(statement)
+            shutil.chown(folder, user)
+        assert start(init).wait() == 0
+        server = cleanup.enter_context(start(serve))
+        cleanup.callback(server.terminate)
+        while True:
+            try:
+                connection = connect(folder)
+                break
+            except (psycopg.OperationalError, pymysql.OperationalError):
+                assert server.poll() is None
+                time.sleep(0.05)
+        cleanup.callback(connection.close)
         yield connection
-        connection.rollback()
+
+
+@pytest.fixture(scope="module", params=["sqlite", "postgresql+psycopg", "mysql+pymysql"])
+def dialect(request: pytest.FixtureRequest) -> Any:
+    return request.param
+
+
+@pytest.fixture(scope="module")
+def server(dialect: str) -> Iterator[Any]:
+    if dialect == "sqlite":
+        with contextlib.closing(sqlite3.connect(":memory:")) as lite:
+            yield lite
+    elif dialect.startswith("postgresql"):
+        init = "initdb -D {0}/data -U postgres -A trust -E UTF8 --no-locale --no-sync"
+        serve = "postgres -D {0}/data -k {0} -F --listen_addresses="
+        with database(init, serve, lambda folder: psycopg.connect(host=folder, user="postgres")) as connection:
+            yield connection
+    else:
+        serve = "mariadbd --no-defaults --datadir={0}/data --socket={0}/sock --skip-networking --skip-grant-tables"
+        with database(
+            "mkdir -p {0}/data/test",
+            serve,
+            lambda folder: pymysql.connect(unix_socket=f"{folder}/sock", database="test"),
+        ) as connection:
+            yield connection
+
+
+@pytest.fixture
+def connection(server: Any, dialect: str) -> Any:
+    server.rollback()
+    for statement in TABLE.strip().split("\n"):
+        server.cursor().execute(statement)
+    if dialect.startswith("mysql"):
+        server.cursor().execute("ALTER TABLE doc ADD writes BIGINT NOT NULL DEFAULT 0")
+    server.commit()
+    return server
 
 
 def body(connection: Any) -> Any:
@@ -121,7 +126,7 @@ def test_a_connection_of_a_subclass_is_known() -> None:
     connection = sqlite3.connect(":memory:", factory=Own)
     connection.executescript(TABLE)
     fence.update(connection, "doc", {"id": 7}, {"body": "first"}, 5)
-    with pytest.raises(TypeError, match="no connection"):
+    with pytest.raises(TypeError, match="not a connection"):
         fence.update(sys, "doc", {"id": 7}, {}, 5)
 
 
@@ -133,3 +138,27 @@ def test_a_share_is_checked_and_its_token_is_not_kept(connection: Any) -> None:
     with pytest.raises(fence.StaleToken):
         fence.update(connection, "doc", {"id": 7}, {"body": "late"}, 5, shared=True)
     assert body(connection) == "writer"
+
+
+def test_an_update_without_changes_shuts_out_earlier_holders(connection: Any) -> None:
+    for shared in (False, False, True):
+        fence.update(connection, "doc", {"id": 7}, {}, 7, shared=shared)
+    with pytest.raises(fence.StaleToken):
+        fence.update(connection, "doc", {"id": 7}, {"body": "stale"}, 6)
+
+
+def test_names_cannot_inject_sql(connection: Any) -> None:
+    with pytest.raises(ValueError, match="invalid table or column"):
+        fence.update(connection, "doc", {"id": 7}, {"fence = 0, body": "new"}, 5)
+
+
+def test_sqlalchemy(connection: Any, dialect: str) -> None:
+    engine = sqlalchemy.create_engine(f"{dialect}://", creator=lambda: connection, poolclass=sqlalchemy.StaticPool)
+    with engine.connect() as core:
+        fence.update(core, "doc", {"id": 7}, {"body": "committed"}, 6)
+        core.commit()
+    with sqlalchemy.orm.Session(engine) as session:
+        with pytest.raises(fence.StaleToken):
+            fence.update(session, "doc", {"id": 7}, {"body": "stale"}, 5)
+        fence.update(session, "doc", {"id": 7}, {"body": "rolled back"}, 7)
+    assert body(connection) == "committed"

@@ -7,6 +7,7 @@ with locks.lock("orders/42", wait=5) as lock:
     store.write(order, fence=lock.token)
 """
 
+from . import fence
 from ._aio import AsyncClient, AsyncLock
 from ._client import Client, Lock
 from ._errors import (
@@ -37,4 +38,5 @@ __all__ = [
     "StileError",
     "Undelivered",
     "Unsupported",
+    "fence",
 ]
