@@ -1,31 +1,49 @@
-"""One of many processes works at a time: the leader. When it ends or dies, the next one takes over.
+"""An ASGI application: every replica serves requests, and one of them, the leader, also runs a background job.
 
-python leader.py 127.0.0.1:5625 a & python leader.py 127.0.0.1:5625 b &
+    STILE_ADDR=127.0.0.1:5625 uvicorn leader:app --workers 3
+
+With FastAPI or Starlette, pass `lifespan=lifespan` to the application instead of using `app` below.
 """
 
 import asyncio
 import contextlib
-import signal
-import sys
+import os
+from collections.abc import AsyncIterator
+from typing import Any
 
 import stile_lock as stile
 
-
-async def work(lock: stile.AsyncLock) -> None:
-    """Is cancelled as soon as another process may lead."""
-    print(f"{sys.argv[2]} leads, term {lock.token}", flush=True)  # noqa: T201
-    while True:  # noqa: ASYNC110 - yours
-        await asyncio.sleep(1)
+term: int | None = None
 
 
-async def main() -> None:
-    main = asyncio.current_task()
-    assert main
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, main.cancel)  # it then hands over at once
-    async with stile.AsyncClient(sys.argv[1]) as locks:
-        await locks.lead("leader/reports", work, lease=10)
+async def make_reports(lock: stile.AsyncLock) -> None:
+    """Runs on the leader. It is cancelled before another replica can lead."""
+    global term
+    term = lock.token
+    try:
+        while True:
+            print(f"report of term {term}", flush=True)
+            await asyncio.sleep(60)
+    finally:
+        term = None
 
 
-if __name__ == "__main__":
-    with contextlib.suppress(asyncio.CancelledError, KeyboardInterrupt):
-        asyncio.run(main())
+@contextlib.asynccontextmanager
+async def lifespan(_app: object) -> AsyncIterator[None]:
+    # Closing the client ends lead() and releases the lock, so the next replica takes over at once.
+    async with stile.AsyncClient(os.environ["STILE_ADDR"]) as locks:
+        leading = asyncio.create_task(locks.lead("leader/reports", make_reports))
+        yield
+    await leading
+
+
+async def app(scope: dict[str, Any], receive: Any, send: Any) -> None:
+    if scope["type"] == "lifespan":
+        await receive()
+        async with lifespan(app):
+            await send({"type": "lifespan.startup.complete"})
+            await receive()
+        await send({"type": "lifespan.shutdown.complete"})
+    else:
+        await send({"type": "http.response.start", "status": 200})
+        await send({"type": "http.response.body", "body": b"leader\n" if term else b"follower\n"})

@@ -1,29 +1,34 @@
-"""Ships each order once, however many of these workers run and whenever they die.
+"""A worker that marks each order as shipped once, however many copies of it run.
 
-python orders.py 127.0.0.1:5625 orders.db
+    CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT DEFAULT 'new', fence BIGINT NOT NULL DEFAULT 0);
+
+Run it as: python orders.py 127.0.0.1:5625 orders.db
 """
 
+import contextlib
 import sqlite3
 import sys
+import time
 
 import stile_lock as stile
-from stile_lock import fence
 
 
-def ship(order: int) -> None:
-    print(f"shipped {order}", flush=True)  # noqa: T201 - yours
+def ship(database: sqlite3.Connection, order: int, token: int) -> None:
+    with database:  # one transaction
+        stile.fence.update(database, "orders", {"id": order}, {}, token)  # shuts out earlier holders
+        # Another worker may have shipped the order since this one listed it.
+        if database.execute("SELECT state FROM orders WHERE id = ?", [order]).fetchone() == ("new",):
+            stile.fence.update(database, "orders", {"id": order}, {"state": "shipped"}, token)
+            print(f"shipped {order}", flush=True)
 
 
-def work(locks: stile.Client, orders: sqlite3.Connection) -> None:
-    for (order,) in orders.execute("SELECT id FROM orders WHERE state = 'new'").fetchall():
-        lock = locks.try_lock(f"orders/{order}")
-        if lock is None:
-            continue  # another worker has it
-        with lock, orders:  # the second is the transaction
-            # Was it shipped between the list and the lock?
-            if orders.execute("SELECT state FROM orders WHERE id = ?", [order]).fetchone() == ("new",):
-                fence.update(orders, "orders", {"id": order}, {"state": "shipped"}, lock.token)
-                ship(order)
+def work(locks: stile.Client, database: sqlite3.Connection) -> None:
+    while orders := database.execute("SELECT id FROM orders WHERE state = 'new'").fetchall():
+        for (order,) in orders:
+            # Skip an order that another worker has. If that worker dies, a later pass ships it.
+            with contextlib.suppress(stile.NotGranted), locks.lock(f"orders/{order}", wait=0) as lock:
+                ship(database, order, lock.token)
+        time.sleep(0.1)
 
 
 if __name__ == "__main__":

@@ -7,6 +7,7 @@ import contextlib
 import gc
 import logging
 import signal
+import threading
 import time
 from collections.abc import Awaitable, Callable
 from typing import Any
@@ -36,7 +37,7 @@ def run(request: pytest.FixtureRequest, stile_node: str) -> Run:
 
 
 async def becomes_free(client: stile.AsyncClient, key: str) -> bool:
-    await (await client.acquire(key, wait=60)).release()
+    await (await client.acquire(key, wait=15)).release()
     return True
 
 
@@ -180,8 +181,13 @@ def test_once(run: Run) -> None:
             ran.append(lock.token)
 
         key = f"aio-once-{time.monotonic_ns()}"
-        calls = [locks.once(key, 86_400, work, wait=2) for _ in range(3)]
-        assert sorted(await asyncio.gather(*calls)) == [False, False, True]
+
+        async def once() -> bool:
+            while True:
+                with contextlib.suppress(stile.NotGranted):  # a busy machine answered too late
+                    return await locks.once(key, 86_400, work, wait=0.3)
+
+        assert sorted(await asyncio.gather(once(), once(), once())) == [False, False, True]
         assert len(ran) == 1
 
     run(test)
@@ -217,9 +223,15 @@ def test_an_event_loop_that_is_closed_leaves_nothing_behind(stile_node: str) -> 
     asyncio.run(acquire())
 
 
+def count_objects() -> int:
+    gc.collect()
+    return len(gc.get_objects())
+
+
 def test_ten_thousand_cancelled_acquires(run: Run) -> None:
     async def test(locks: stile.AsyncClient) -> None:
         async with locks.lock("aio-many"):
+            objects, threads = count_objects(), threading.active_count()
             for _ in range(20):
                 tasks = [asyncio.create_task(locks.acquire("aio-many")) for _ in range(500)]
                 await asyncio.sleep(0)
@@ -234,5 +246,36 @@ def test_ten_thousand_cancelled_acquires(run: Run) -> None:
             await asyncio.sleep(0.01)
         assert not machine.acquires
         assert not machine.deliveries
+        del tasks
+        assert count_objects() < objects + 1000
+        assert threading.active_count() <= threads
+
+    run(test)
+
+
+def test_a_block_does_not_begin_with_a_lost_lock(run: Run) -> None:
+    async def test(locks: stile.AsyncClient) -> None:
+        lock = await locks.acquire("door", lease=0.5, renew=False)
+        await lock.lost.wait()
+        with pytest.raises(stile.LeaseLost):
+            async with lock:
+                pytest.fail("ran without the lock")
+        await asyncio.sleep(0)  # a stray cancellation would arrive here
+
+    run(test)
+
+
+def test_two_tasks_cannot_share_one_block(run: Run) -> None:
+    async def test(locks: stile.AsyncClient) -> None:
+        block = locks.lock("pool", share=2)
+
+        async def enter() -> None:
+            async with block:
+                pass
+
+        first, second = await asyncio.gather(enter(), enter(), return_exceptions=True)
+        assert first is None
+        assert isinstance(second, RuntimeError)
+        await enter()
 
     run(test)

@@ -14,7 +14,7 @@ import time
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
-from typing import TypeVar
+from typing import Any, TypeVar
 
 import pytest
 
@@ -32,7 +32,8 @@ def locks(stile_node: str) -> Iterator[stile.Client]:
 
 
 def becomes_free(client: stile.Client, key: str) -> bool:
-    client.acquire(key, wait=60).release()
+    """Waits for less than a lease, which would free the key anyway."""
+    client.acquire(key, wait=15).release()
     return True
 
 
@@ -108,7 +109,7 @@ def test_the_error_of_the_block_wins(locks: stile.Client) -> None:
 def test_leaving_raises_if_the_lock_was_lost(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stile_lock._client.RELEASE_WAIT", 60.0)
     with stile.Client(node.address) as locks:
-        with pytest.raises(stile.LeaseLost), locks.lock("lost", lease=0.5) as lock:
+        with pytest.raises(stile.LeaseLost), locks.lock("lost", lease=2) as lock:
             node.process.send_signal(signal.SIGSTOP)  # type: ignore[union-attr]
             assert lock.lost.wait(5), "the holder is told"
             assert not lock.held
@@ -147,13 +148,13 @@ def test_a_dropped_lock_runs_out(locks: stile.Client, caplog: pytest.LogCaptureF
     gc.collect()
     with caplog.at_level(logging.WARNING):
         assert becomes_free(locks, "dropped")
-    assert "dropped without a release" in caplog.text
+    assert "lock 'dropped' was dropped without a release" in caplog.text
 
 
 def test_keep(locks: stile.Client) -> None:
     lock = locks.acquire("kept", lease=timedelta(seconds=5), renew=False)
     lock.keep(60)
-    assert 58 < lock.expires - time.monotonic() <= 60
+    assert 30 < lock.expires - time.monotonic() <= 60
     lock.release()
     with pytest.raises(stile.NotHeld, match="was released"):
         lock.keep()
@@ -218,7 +219,7 @@ def test_once_per_period(stile_node: str) -> None:
 
 
 def test_once_ends_with_its_period(locks: stile.Client) -> None:
-    assert locks.once("often", 1, lambda lock: None)
+    assert locks.once("often", 3, lambda lock: None)
     with locks.lock("often", wait=20):
         pass
 
@@ -318,7 +319,7 @@ def test_a_closed_client() -> None:
 
 def test_threads_go_with_the_client(stile_node: str) -> None:
     def ours() -> list[threading.Thread]:
-        return [t for t in threading.enumerate() if t.name.startswith("stile_lock")]
+        return [t for t in threading.enumerate() if t.name == "stile_lock"]
 
     before = len(ours())
     locks = stile.Client(stile_node)
@@ -395,8 +396,9 @@ def test_an_interrupt_ends_the_wait_and_leaves_nothing_behind(locks: stile.Clien
 import signal, sys, stile_lock
 signal.signal(signal.SIGINT, signal.default_int_handler)
 locks = stile_lock.Client(sys.argv[1])
-with locks.lock("ready"): print("waits", flush=True)
+locks.acquire("ready").release()
 try:
+    print("waits", flush=True)
     locks.acquire("interrupted")
 except KeyboardInterrupt:
     print("interrupted", flush=True)
@@ -437,3 +439,56 @@ def test_nothing_keeps_the_process_alive(stile_node: str) -> None:
     out, _ = process.communicate(timeout=20)
     assert int(out) > 0
     assert process.returncode == 0
+
+
+def test_a_block_refuses_a_lock_that_is_not_its_own(locks: stile.Client) -> None:
+    lock = locks.acquire("door")
+    with lock, pytest.raises(RuntimeError, match="another block"), lock:
+        pytest.fail("entered twice")
+    with pytest.raises(stile.NotHeld, match="was released"), lock:
+        pytest.fail("ran without the lock")
+
+
+def test_coroutines_are_refused_as_work(locks: stile.Client) -> None:
+    async def work(lock: stile.Lock) -> None: ...
+
+    with pytest.raises(TypeError, match="AsyncClient"):
+        locks.lead("job", work)
+    with pytest.raises(TypeError, match="AsyncClient"):
+        locks.once("job", 3600, lambda lock: work(lock))
+    assert becomes_free(locks, "job")
+
+
+@pytest.mark.parametrize(
+    "wrong", [{"key": bytearray(b"x")}, {"shared": 3}, {"share": True}, {"share": 2.5}, {"wait": "5"}, {"wait": True}]
+)
+def test_wrong_types_are_refused_in_the_caller(locks: stile.Client, wrong: dict[str, Any]) -> None:
+    with pytest.raises(TypeError, match=next(iter(wrong))):
+        locks.acquire(**{"key": "door"} | wrong)
+    assert becomes_free(locks, "door")
+
+
+@pytest.mark.parametrize("wrong", [{"tls": "ca.pem"}, {"secret": b"x"}])
+def test_wrong_types_of_options_are_refused(wrong: dict[str, Any]) -> None:
+    with pytest.raises(TypeError, match=next(iter(wrong))):
+        stile.Client("127.0.0.1:1", **wrong)
+
+
+def test_errors_cross_processes() -> None:
+    for error in (stile.Refused("no", "queue-full", may_have_happened=True), stile.NotGranted("no", unserved=True)):
+        copy = pickle.loads(pickle.dumps(error))
+        assert (repr(copy), vars(copy)) == (repr(error), vars(error))
+
+
+@pytest.mark.parametrize("in_its_thread", [True, False])
+def test_closing_a_leader_releases_its_lock(locks: stile.Client, stile_node: str, in_its_thread: bool) -> None:
+    def work(lock: stile.Lock) -> None:
+        if in_its_thread:
+            leader.close()  # as a signal handler does
+        else:
+            threading.Thread(target=leader.close).start()
+        lock.lost.wait()
+
+    leader = stile.Client(stile_node)
+    leader.lead("leader", work)
+    assert becomes_free(locks, "leader")

@@ -19,7 +19,7 @@ def nodes() -> Iterator[list[Node]]:
     addresses = [f"127.0.0.1:{probe.getsockname()[1]}" for probe in probes]
     for probe in probes:
         probe.close()
-    nodes = [Node("--peers", ",".join(addresses), listen=address) for address in addresses]
+    nodes = [Node("--replication=sync", "--peers", ",".join(addresses), listen=address) for address in addresses]
     try:
         for node in nodes:
             node.start()
@@ -31,8 +31,8 @@ def nodes() -> Iterator[list[Node]]:
 
 def test_work_goes_on_while_nodes_die(nodes: list[Node]) -> None:
     """The first node is killed, and later stopped. Tokens rise, no call fails, and a lock that is held stays held."""
-    with stile.Client([node.address for node in nodes]) as locks:
-        held = locks.acquire("cluster-held", lease=5)
+    with stile.Client([node.address for node in nodes], retry_for=60) as locks:
+        held = locks.acquire("cluster-held", lease=60)
         stop = threading.Event()
         tokens: dict[str, list[int]] = {f"cluster{i}": [] for i in range(4)}
         errors: list[stile.StileError] = []
@@ -43,12 +43,12 @@ def test_work_goes_on_while_nodes_die(nodes: list[Node]) -> None:
                     with locks.lock(key, lease=5) as lock:
                         tokens[key].append(lock.token)
                 except stile.LeaseLost:
-                    pass  # an asynchronous copy may lack the last grants
+                    pass  # a node that has just joined may lack the last grants
                 except stile.StileError as error:
                     errors.append(error)
                 time.sleep(0.002)
 
-        threads = [threading.Thread(target=work, args=(key,)) for key in tokens]
+        threads = [threading.Thread(target=work, args=(key,), daemon=True) for key in tokens]
         for thread in threads:
             thread.start()
         for kill in (True, False):

@@ -2,12 +2,16 @@
 
 from __future__ import annotations
 
+import contextlib
+import http.client
 import os
 import re
+import socket
 import sqlite3
 import subprocess
 import sys
 import time
+import venv
 from pathlib import Path
 
 import stile_lock
@@ -20,11 +24,17 @@ def start(*command: str | Path) -> subprocess.Popen[str]:
     return subprocess.Popen([sys.executable, *command], env=ENVIRONMENT, text=True, stdout=subprocess.PIPE)
 
 
-def test_readme(stile_node: str) -> None:
+def test_readme_with_only_the_wheel_installed(stile_node: str, tmp_path: Path) -> None:
+    venv.create(tmp_path, symlinks=True)
+    python = tmp_path / "bin" / "python"
+    subprocess.run([sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", tmp_path], cwd=HERE, check=True)
+    (wheel,) = tmp_path.glob("*.whl")
+    subprocess.run([sys.executable, "-Im", "pip", "--python", python, "install", "--no-index", wheel], check=True)
+    assert list(tmp_path.glob("lib/*/site-packages/stile_lock/py.typed"))
+
     blocks = re.findall(r"```python\n(.*?)```", (HERE / "README.md").read_text(), re.DOTALL)
-    program = start("-c", blocks[0].replace("127.0.0.1:5625", stile_node))
-    out, _ = program.communicate(timeout=30)
-    assert re.fullmatch(r"nobody else has it \d+\nthis process makes the report\n", out)
+    out = subprocess.check_output([python, "-Ic", blocks[0].replace("127.0.0.1:5625", stile_node)], text=True)
+    assert re.fullmatch(r"locked with token \d+\n", out)
     asynchronous = "".join(
         "    " + line + "\n" for line in blocks[1].replace("127.0.0.1:5625", stile_node).splitlines()
     )
@@ -37,8 +47,7 @@ def test_orders(stile_node: str, tmp_path: Path) -> None:
     path = tmp_path / "orders.db"
     with sqlite3.connect(path) as orders:
         orders.execute(
-            "CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT DEFAULT 'new',"
-            " fence BIGINT NOT NULL DEFAULT 0, writes BIGINT NOT NULL DEFAULT 0)"
+            "CREATE TABLE orders (id INTEGER PRIMARY KEY, state TEXT DEFAULT 'new', fence BIGINT NOT NULL DEFAULT 0)"
         )
         orders.executemany("INSERT INTO orders (id) VALUES (?)", [(i,) for i in range(30)])
     workers = [start(HERE / "examples" / "orders.py", stile_node, path) for _ in range(3)]
@@ -48,15 +57,35 @@ def test_orders(stile_node: str, tmp_path: Path) -> None:
 
 
 def test_leader(stile_node: str) -> None:
-    first = start(HERE / "examples" / "leader.py", stile_node, "a")
-    assert first.stdout
-    assert first.stdout.readline().startswith("a leads, term ")
-    second = start(HERE / "examples" / "leader.py", stile_node, "b")
-    assert second.stdout
-    started = time.monotonic()
-    first.terminate()
-    assert second.stdout.readline().startswith("b leads, term ")
-    assert time.monotonic() - started < 9, "it was released, and its lease of 10 s did not have to run out"
-    for process in (first, second):
-        process.kill()
-        process.communicate()
+    def replica() -> tuple[subprocess.Popen[str], int]:
+        with socket.create_server(("127.0.0.1", 0)) as listener:
+            process = subprocess.Popen(
+                [sys.executable, "-m", "uvicorn", "leader:app", "--no-access-log", f"--fd={listener.fileno()}"],
+                cwd=HERE / "examples",
+                env=ENVIRONMENT | {"STILE_ADDR": stile_node},
+                pass_fds=[listener.fileno()],
+                stdout=subprocess.PIPE,
+                text=True,
+            )
+            cleanup.enter_context(process)
+            cleanup.callback(process.kill)
+            return process, listener.getsockname()[1]
+
+    def role(port: int) -> bytes:
+        with contextlib.closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
+            connection.request("GET", "/")
+            return connection.getresponse().read()
+
+    def term(process: subprocess.Popen[str]) -> int:
+        assert process.stdout
+        return int(process.stdout.readline().removeprefix("report of term "))
+
+    with contextlib.ExitStack() as cleanup:
+        first, first_port = replica()
+        first_term = term(first)
+        second, second_port = replica()
+        assert (role(first_port), role(second_port)) == (b"leader\n", b"follower\n")
+        started = time.monotonic()
+        first.terminate()
+        assert term(second) > first_term
+        assert time.monotonic() - started < 19, "the lock was released: its lease had 20 s or more left"

@@ -57,7 +57,8 @@ def test_a_child_has_connections_and_nonces_of_its_own(stile_node: str) -> None:
                 held.keep()
             with pytest.raises(stile.LeaseLost, match="parent"):
                 held.release()
-            assert locks.try_lock("fork-held") is None, "the parent has it"
+            with pytest.raises(stile.NotGranted):
+                locks.acquire("fork-held", wait=0.1)
             with locks.lock("fork-own"):
                 time.sleep(3)
             locks.close()

@@ -761,3 +761,11 @@ def test_a_lock_that_is_left_to_its_lease_is_not_renewed() -> None:
     assert keep.error is None
     assert not grant.held
     assert [line for line in all_received(world) if line[0] in "KR"] == [f"K door {grant.token} 3600"]
+
+
+def test_renewals_wait_when_every_connection_is_full() -> None:
+    world = two()
+    grants = [world.hold(f"key{i}", lease=300) for i in range(2100)]
+    keeps = [world.keep(grant, 300) for grant in grants]
+    world.run(1)
+    assert all(keep.done and keep.error is None for keep in keeps)

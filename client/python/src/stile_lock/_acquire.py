@@ -485,7 +485,7 @@ class Acquire(Call):
 
     @property
     def _name(self) -> str:
-        return f"acquire {self.key.decode('utf-8', 'backslashreplace')!r}"
+        return f"acquire {wire.show(self.key)}"
 
     @property
     def _why(self) -> str:

@@ -6,6 +6,7 @@ import asyncio
 import contextlib
 import inspect
 import logging
+import threading
 import time
 from collections.abc import Awaitable, Callable
 from types import TracebackType
@@ -28,12 +29,18 @@ from ._base import (
     wait_to_ms,
 )
 from ._driver import Driver
-from ._errors import Closed, NotGranted, Unsupported
+from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
+
+
+async def run(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
+    """Also accepts a plain function: its work is done when it returns, and must not count as failed."""
+    if inspect.isawaitable(result := work(lock)):
+        await result
 
 
 class Waiter:
@@ -82,8 +89,6 @@ class Loss:
     def enter(self) -> None:
         self._task = asyncio.current_task()
         self._cancelling = self._task.cancelling() if self._task else 0
-        if self.event.is_set():
-            self._tell()
 
     def leave(self) -> bool:
         """Ends the watch over the block. Returns whether a cancellation that ends it now is only the one from here."""
@@ -143,6 +148,10 @@ class AsyncLock(BaseLock):
             raise delivery.error
 
     async def __aenter__(self) -> Self:
+        self._enter()
+        if self.lost.is_set():  # a leader is notified while it still holds the lock
+            self._release_later()
+            raise self._lost_error()
         self._loss.enter()
         return self
 
@@ -165,6 +174,7 @@ class AsyncBlock(contextlib.AsyncContextDecorator):
 
     def __init__(self, acquire: Callable[[], Awaitable[AsyncLock]]) -> None:
         self._acquire = acquire
+        self._in_use = threading.Lock()
         self._lock: AsyncLock | None = None
 
     def _recreate_cm(self) -> AsyncBlock:
@@ -176,16 +186,21 @@ class AsyncBlock(contextlib.AsyncContextDecorator):
         return cast(F, super().__call__(func))
 
     async def __aenter__(self) -> AsyncLock:
-        if self._lock:
-            raise RuntimeError("this block is entered already: call lock() for each")
-        self._lock = await self._acquire()
-        return await self._lock.__aenter__()
+        if not self._in_use.acquire(False):
+            raise RuntimeError("another block is using this result of lock(): call lock() for each block")
+        try:
+            self._lock = await self._acquire()
+            return await self._lock.__aenter__()
+        except BaseException:
+            self._in_use.release()
+            raise
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         lock, self._lock = self._lock, None
         if lock:
+            self._in_use.release()
             await lock.__aexit__(kind, error, traceback)
 
 
@@ -305,11 +320,13 @@ class AsyncClient(BaseClient):
             try:
                 async with await self._acquire(key, None, lease, True, permits, leads=True) as lock:
                     began = time.monotonic()
-                    await work(lock)
+                    if not self._closed:
+                        await run(work, lock)
             except Exception as error:
-                if began is None and isinstance(error, (ValueError, Unsupported)):
-                    raise
-                log_term(key, began, error)
+                if not (self._closed and isinstance(error, StileError)):
+                    log_term(key, began, error)
+            if self._closed:
+                return
             waiter = Waiter()
             self._pause(pauses.after(began), waiter.notify)
             await waiter.wait()
@@ -339,7 +356,7 @@ class AsyncClient(BaseClient):
             if asked.probe:
                 began = time.monotonic()
                 asked.check(await self.acquire(asked.probe, lease=asked.lease, renew=False), began)
-            await work(lock)
+            await run(work, lock)
             if left := asked.left():
                 await lock._leave(left)
         return True

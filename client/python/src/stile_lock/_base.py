@@ -19,7 +19,7 @@ from . import _wire as wire
 from ._address import Address
 from ._driver import Driver, Secret, Settings
 from ._endpoint import BEAT
-from ._errors import Closed, LeaseLost, NotHeld, StileError
+from ._errors import Closed, LeaseLost, NotHeld, StileError, Unsupported
 from ._held import LEAST_MAXIMUM, Delivery, Grant, Keep, Pause
 
 log = logging.getLogger("stile_lock")
@@ -34,17 +34,19 @@ Seconds = float | timedelta
 
 def to_ms(value: Seconds, what: str) -> int:
     seconds = value.total_seconds() if isinstance(value, timedelta) else value
+    if isinstance(seconds, bool) or not isinstance(seconds, (int, float)):
+        raise TypeError(f"{what} is {value!r}: it must be a number of seconds or a timedelta")
     if not 0 <= seconds <= wire.MAX_MS / 1000:
         raise ValueError(f"{what} is {value!r}: it must be between 0 and 999999999.999 seconds")
     return wire.milliseconds(seconds)
 
 
-@functools.lru_cache
+@functools.lru_cache(typed=True)
 def wait_to_ms(wait: Seconds | None) -> int:
     return 0 if wait is None else to_ms(wait, "wait") or wire.NO_QUEUE
 
 
-@functools.lru_cache
+@functools.lru_cache(typed=True)
 def lease_to_ms(lease: Seconds | None) -> int:
     if lease is None:
         return 0
@@ -56,15 +58,19 @@ def lease_to_ms(lease: Seconds | None) -> int:
 
 def to_share(share: int, shared: bool) -> int:
     """How many may hold the key, as on the wire: 0 is any number."""
+    if type(share) is not int or type(shared) is not bool:
+        raise TypeError(f"share={share!r}, shared={shared!r}: share must be a number of permits, shared True or False")
     if not 1 <= share <= wire.MAX_SHARE:
         raise ValueError(f"share is {share!r}: it must be between 1 and {wire.MAX_SHARE}")
     if shared and share != 1:
         raise ValueError("share and shared exclude each other: shared lets any number of clients hold the key")
-    return 0 if shared else int(share)
+    return 0 if shared else share
 
 
 def to_key(key: str | bytes) -> bytes:
     data = key.encode() if isinstance(key, str) else key
+    if not isinstance(data, bytes):
+        raise TypeError(f"the key is {key!r}: it must be str or bytes")
     if not wire.valid_key(data):
         raise ValueError(
             f"{key!r} is no key: a key is 1 to 255 bytes without spaces and control characters, and not '?'"
@@ -119,12 +125,12 @@ class Period:
 
 
 def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
-    """Tells why a term ended, or why it could not begin."""
-    if isinstance(error, Closed):
-        return
+    """Logs why a term ended or could not begin. Raises an error that no later attempt can avoid."""
+    if began is None and isinstance(error, (TypeError, ValueError, Unsupported)):
+        raise error
     ours = isinstance(error, StileError)
     what = "cannot lead" if began is None else "the term has ended"
-    log.warning("lead %r: %s: %s", key, what, error or type(error).__name__, exc_info=None if ours else error)
+    log.warning("lead %r: %s: %s", key, what, str(error) or type(error).__name__, exc_info=None if ours else error)
 
 
 class BaseClient:
@@ -152,17 +158,22 @@ class BaseClient:
         Raises ValueError for what can't be used.
         """
         listed = addresses.split(",") if isinstance(addresses, str) else addresses
-        parsed = tuple(Address(a.strip()) for a in listed if a.strip())
+        parsed = tuple(Address(a.strip()) for a in listed or () if a.strip())
         if not parsed:
             raise ValueError("no address was given: it must be one or more host:port, separated by commas")
         if not wire.valid_name(name.encode()):
             raise ValueError(f"{name!r} is no name: it is 1 to 64 bytes without spaces and control characters")
+        if not isinstance(tls, (ssl.SSLContext, bool)):
+            raise TypeError(f"tls is {tls!r}: pass True, or ssl.create_default_context(cafile=...)")
+        if not (secret is None or isinstance(secret, (str, os.PathLike)) or callable(secret)):
+            raise TypeError(f"the secret is {type(secret).__name__}: it must be a str, a pathlib.Path or a function")
         context = ssl.create_default_context() if tls is True else tls or None
         retry = None if retry_for is None else to_ms(retry_for, "retry_for") / 1000
         self._settings = Settings(parsed, name.encode(), secret, context, retry, only_listed)
         if isinstance(secret, str):
             self._settings.read_secret()
         self._closed = False
+        self._leaders: list[int] = []  # the threads that are inside Client.lead
         self._mutex = threading.Lock()
         self._driver: Driver | None = None
         _clients.add(self)
@@ -198,7 +209,7 @@ class BaseClient:
             self._closed = True
             driver = self._driver
         if driver:
-            driver.close()
+            driver.close(wait=threading.get_ident() not in self._leaders)  # a leader would wait for itself
 
     def __reduce__(self) -> NoReturn:
         raise TypeError(f"a {type(self).__name__} has connections and can't be pickled: make one in each process")
@@ -235,7 +246,7 @@ class BaseLock:
         """The fencing token: greater than that of every grant before. Let what the lock protects refuse lower ones."""
         self.shared = grant.shared
         """Whether others may hold the key at the same time. Their tokens don't replace each other: see fence.update."""
-        self._released = False
+        self._released = self._entered = False
 
     @property
     def expires(self) -> float:
@@ -255,12 +266,22 @@ class BaseLock:
         )
         return LeaseLost(f"lock {self.key!r} was lost: {why}")
 
-    def _begin_keep(self, ms: int, begin: Callable[[Keep, float], None], notify: Callable[[], None]) -> Keep:
-        """Sends a renewal, or raises. notify is called when it has ended."""
+    def _check_held(self) -> None:
         if self._released:
-            raise NotHeld(f"lock {self.key!r} was released")
+            raise NotHeld(f"lock {self.key!r} was released: acquire it again")
         if not self.held:
             raise self._lost_error()
+
+    def _enter(self) -> None:
+        """Refuses a block that would run, or continue, without the lock."""
+        self._check_held()
+        if self._entered:
+            raise RuntimeError(f"lock {self.key!r} is already used by another block, which will release it")
+        self._entered = True
+
+    def _begin_keep(self, ms: int, begin: Callable[[Keep, float], None], notify: Callable[[], None]) -> Keep:
+        """Sends a renewal, or raises. notify is called when it has ended."""
+        self._check_held()
         keep = Keep(self._grant, ms, notify)
         self._driver.post(lambda machine, now: begin(keep, now))
         return keep

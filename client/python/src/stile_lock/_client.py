@@ -28,12 +28,23 @@ from ._base import (
     wait_to_ms,
 )
 from ._driver import Driver
-from ._errors import Closed, NotGranted, StileError, Unsupported
+from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Any])
+
+
+def check_synchronous(func: Callable[..., object]) -> None:
+    if inspect.iscoroutinefunction(func) or inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
+        raise TypeError(f"{func!r} would run after the release: use AsyncClient, or `with` inside the function")
+
+
+def run(work: Callable[[Lock], object], lock: Lock) -> None:
+    if inspect.iscoroutine(result := work(lock)):
+        result.close()
+        raise TypeError(f"{work!r} returned a coroutine, which Client does not run: use AsyncClient")
 
 
 class Waiter:
@@ -123,6 +134,7 @@ class Lock(BaseLock):
             raise delivery.error
 
     def __enter__(self) -> Self:
+        self._enter()
         return self
 
     def __exit__(
@@ -133,7 +145,7 @@ class Lock(BaseLock):
         except StileError as lost:
             if error is None:
                 raise
-            log.warning("%s; the error of the block counts", lost)
+            log.warning("release failed after the block raised an error: %s", lost)
 
 
 class Block(contextlib.ContextDecorator):
@@ -141,27 +153,32 @@ class Block(contextlib.ContextDecorator):
 
     def __init__(self, acquire: Callable[[], Lock]) -> None:
         self._acquire = acquire
+        self._in_use = threading.Lock()
         self._lock: Lock | None = None
 
     def _recreate_cm(self) -> Block:
         return Block(self._acquire)
 
     def __call__(self, func: F) -> F:
-        if inspect.iscoroutinefunction(func) or inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
-            raise TypeError(f"{func.__name__} would run after the release: use AsyncClient, or `with` inside of it")
+        check_synchronous(func)
         return super().__call__(func)
 
     def __enter__(self) -> Lock:
-        if self._lock:
-            raise RuntimeError("this block is entered already: call lock() for each")
-        self._lock = self._acquire()
-        return self._lock
+        if not self._in_use.acquire(False):
+            raise RuntimeError("another block is using this result of lock(): call lock() for each block")
+        try:
+            self._lock = self._acquire()
+            return self._lock.__enter__()
+        except BaseException:
+            self._in_use.release()
+            raise
 
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         lock, self._lock = self._lock, None
         if lock:
+            self._in_use.release()
             lock.__exit__(kind, error, traceback)
 
 
@@ -273,17 +290,27 @@ class Client(BaseClient):
         It returns when the client is closed, which work may do, too. Raises ValueError, and Unsupported for a share
         where the servers know only locks.
         """
-        permits, pauses = to_share(share, False), LeadPauses()
+        check_synchronous(work)
+        self._leaders.append(threading.get_ident())
+        try:
+            self._lead(key, work, lease, to_share(share, False))
+        finally:
+            self._leaders.remove(threading.get_ident())
+
+    def _lead(self, key: str | bytes, work: Callable[[Lock], object], lease: Seconds | None, permits: int) -> None:
+        pauses = LeadPauses()
         while not self._closed:
             began = None
             try:
                 with self._acquire(key, None, lease, True, permits, leads=True) as lock:
                     began = time.monotonic()
-                    work(lock)
+                    if not self._closed:
+                        run(work, lock)
             except Exception as error:
-                if began is None and isinstance(error, (ValueError, Unsupported)):
-                    raise
-                log_term(key, began, error)
+                if not (self._closed and isinstance(error, StileError)):
+                    log_term(key, began, error)
+            if self._closed:
+                return
             waiter = Waiter()
             self._pause(pauses.after(began), waiter.notify)
             waiter.wait()
@@ -315,6 +342,7 @@ class Client(BaseClient):
         Raises what acquire raises, and what work raises. A LeaseLost after work means that it is done, and that another
         machine may repeat it.
         """
+        check_synchronous(work)
         asked = Period(period, wait)
         try:
             lock = self.acquire(key, wait=asked.wait, lease=lease, share=share)
@@ -326,7 +354,7 @@ class Client(BaseClient):
             if asked.probe:
                 began = time.monotonic()
                 asked.check(self.acquire(asked.probe, lease=asked.lease, renew=False), began)
-            work(lock)
+            run(work, lock)
             if left := asked.left():
                 lock._leave(left)
         return True

@@ -27,6 +27,8 @@ from ._timers import NEVER
 
 log = logging.getLogger("stile_lock")
 
+LONGEST_SLEEP = 3600.0
+RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
 CLOSE_WITHIN = 0.25  # for the last lines of a client that is closed
 
 Secret = str | os.PathLike[str] | Callable[[], str]
@@ -51,7 +53,7 @@ class Settings:
             with open(secret, encoding="utf-8") as file:  # noqa: PTH123 - any PathLike
                 secret = file.readline().strip()
         elif callable(secret):
-            secret = secret()
+            secret = secret().strip()
         if not wire.valid_secret(secret.encode()):
             raise ValueError("a secret is 1 to 255 bytes without spaces and control characters")
         return secret.encode()
@@ -95,11 +97,11 @@ class Driver:
         if self._ended:
             self._take_posted()  # the machine is closed, and ends whatever comes
 
-    def close(self) -> None:
-        """Returns when the connections are closed, within a second."""
+    def close(self, wait: bool) -> None:
+        """Closes the connections, and waits for that if asked to."""
         self.post(self._start_close)
-        if threading.current_thread() is not self._thread:
-            self._thread.join(1)
+        if wait and threading.current_thread() is not self._thread:
+            self._thread.join(RESIGN_WITHIN + 1)
 
     def retire(self) -> None:
         """Closes in the background, after the client was garbage-collected."""
@@ -119,34 +121,42 @@ class Driver:
 
     def _run(self) -> None:
         try:
-            while True:
+            while not self.inherited:  # under gevent this is a greenlet, which survives a fork
                 self._carry_out()
-                if self._close_by < NEVER and (not self._sockets or time.monotonic() >= self._close_by):
+                if self._close_by < NEVER and self._continue_close(time.monotonic()):
                     break
-                self._asleep = True
-                due = min(self.machine.timers.next(), self._close_by)
-                wait = 0.0 if self._posted else min(max(0.0, due - time.monotonic()), 3600.0)
-                events = self._selector.select(wait)
-                self._asleep = False
-                for key, _ in events:
-                    if key.data:
-                        self._read(key.data)
-                    else:
-                        self._woken.recv(4096)
-                self._take_posted()
-                if (now := time.monotonic()) >= due:
-                    self.machine.tick(now)
+                self._poll()
         except Exception:
-            log.exception("the client has failed, and closes; please report this")
+            if not self.inherited:
+                log.exception("internal error, closing the client; please report this")
         finally:
-            self.machine.close(time.monotonic())
-            self._ended = True
-            self._take_posted()
-            for conn in list(self._sockets):
-                self._reset(conn)
-            self._selector.close()
-            self._waker.close()
-            self._woken.close()
+            if not self.inherited:
+                self._shut_down()
+
+    def _poll(self) -> None:
+        """Reads before it runs the timers, so that a server that answered during a pause does not look silent."""
+        self._asleep = True
+        due = min(self.machine.timers.next(), self._close_by)
+        events = self._selector.select(0.0 if self._posted else min(due - time.monotonic(), LONGEST_SLEEP))
+        self._asleep = False
+        for key, _ in events:
+            if key.data:
+                self._read(key.data)
+            else:
+                self._woken.recv(256)
+        self._take_posted()
+        if (now := time.monotonic()) >= due:
+            self.machine.tick(now)
+
+    def _shut_down(self) -> None:
+        self.machine.close(time.monotonic())
+        self._ended = True
+        self._take_posted()
+        for conn in list(self._sockets):
+            self._reset(conn)
+        self._selector.close()
+        self._waker.close()
+        self._woken.close()
 
     def _take_posted(self) -> None:
         while self._posted:
@@ -223,12 +233,24 @@ class Driver:
 
     def _start_close(self, machine: Machine, now: float) -> None:
         if self._close_by == NEVER:
+            self._close_by = now + RESIGN_WITHIN
+            for grant in machine.grants.values():
+                if grant.leads:
+                    grant.notify_lost()
+
+    def _continue_close(self, now: float) -> bool:
+        """Waits for leaders to release their locks, then for the servers to hang up. Returns True when it is done."""
+        machine = self.machine
+        if not machine.closed:
+            if now < self._close_by and any(grant.leads for grant in machine.grants.values()):
+                return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN
             self._carry_out()
             for sock in self._sockets.values():
                 with contextlib.suppress(OSError):
                     sock.shutdown(socket.SHUT_WR)  # the server reads what was sent, and closes
+        return not self._sockets or now >= self._close_by
 
     # Dials
 
@@ -293,7 +315,7 @@ class Driver:
 
 def explain(error: Exception) -> str:
     """The reason without the error's number."""
-    text = (isinstance(error, OSError) and error.strerror) or str(error) or type(error).__name__
+    text = (isinstance(error, OSError) and not error.filename and error.strerror) or str(error) or type(error).__name__
     return f"TLS: {text}" if isinstance(error, ssl.SSLError) else text
 
 

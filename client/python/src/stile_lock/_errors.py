@@ -49,9 +49,9 @@ class Undelivered(StileError):
 class Refused(StileError):
     """A server refused the request. code says why, as in the protocol's registry, for instance "queue-full"."""
 
-    def __init__(self, message: str, code: str, *, may_have_happened: bool = False) -> None:
+    def __init__(self, message: str, code: str = "", *, may_have_happened: bool = False) -> None:
         super().__init__(message, may_have_happened=may_have_happened)
-        self.code = code
+        self.code = code  # has a default because unpickling passes only the message
 
 
 class Unsupported(StileError):

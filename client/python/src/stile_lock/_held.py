@@ -105,7 +105,7 @@ class Grant:
         if not self.check(now):
             return
         if now >= self._notice():
-            self._tell_lost()
+            self.notify_lost()
         if self.dropped:
             self.renews = False
         if self.renews and not self.keeps:
@@ -116,7 +116,9 @@ class Grant:
         """Whether the lock is held still."""
         if self.held and now >= self.expires:
             if self.dropped:
-                self.machine.log(logging.WARNING, "lock %r was dropped without a release: its lease ran out", self.key)
+                self.machine.log(
+                    logging.WARNING, "lock %s was dropped without a release: its lease ran out", wire.show(self.key)
+                )
             self.end("its lease ended before it was renewed")
         return self.held
 
@@ -124,9 +126,9 @@ class Grant:
         """The lock is lost."""
         if self.held:
             self._over(why)
-            self._tell_lost()
+            self.notify_lost()
 
-    def _tell_lost(self) -> None:
+    def notify_lost(self) -> None:
         on_lost, self.on_lost = self.on_lost, None
         if on_lost:
             self.machine.told.append(on_lost)
@@ -136,7 +138,7 @@ class Grant:
         self.machine.forget(self.token)
         self.machine.timers.cancel(self._timer)
         for keep in list(self.keeps):
-            keep.end(LeaseLost(f"keep {self.key!r}: {why}", may_have_happened=keep.unsure))
+            keep.end(LeaseLost(f"keep {wire.show(self.key)}: {why}", may_have_happened=keep.unsure))
 
     def renewed(self, begins: float, lease: float, now: float) -> None:
         self.counts(begins, lease)
@@ -145,7 +147,7 @@ class Grant:
 
     def begin(self, keep: Keep, now: float) -> None:
         if not self.check(now):
-            keep.end(LeaseLost(f"keep {self.key!r}: {self.why}"))
+            keep.end(LeaseLost(f"keep {wire.show(self.key)}: {self.why}"))
             return
         self.keeps.append(keep)
         if self.keeps[0] is keep:
@@ -164,7 +166,7 @@ class Grant:
         elif keep.notify is None:  # a renewal, for which no caller waits
             self.renews = not isinstance(keep.error, Unsupported)
             self._pause_until = keep.sent + RESEND
-            self.machine.log(logging.WARNING, "cannot renew %r: %s", self.key, keep.error)
+            self.machine.log(logging.WARNING, "cannot renew %s: %s", wire.show(self.key), keep.error)
         if self.keeps:
             self.machine.timers.at(keep.sent, self.keeps[0].step)
         self.watch()
@@ -216,7 +218,7 @@ class Delivery(Call):
     def start(self, now: float, expires: float = 0.0) -> None:
         """expires is the end of the lease, if the caller had the lock."""
         if self.machine.closed:
-            self.end(Closed(f"release {self._key!r}: the client is closed"))
+            self.end(Closed(f"release {wire.show(self._key)}: the client is closed"))
             return
         self._ends, self._expires = now + DELIVER_FOR, expires
         self.machine.deliveries[self] = None
@@ -239,7 +241,7 @@ class Delivery(Call):
 
     def _on_timer(self, now: float) -> None:
         if now >= self._ends:
-            text = f"release {self._key!r}: not confirmed by any server within 5 seconds ({self.machine.reasons({})})"
+            text = f"release {wire.show(self._key)}: not confirmed within 5 seconds ({self.machine.reasons({})})"
             self.end(Undelivered(text, may_have_happened=True))
             return
         self._again(now, RESEND)
@@ -294,7 +296,7 @@ class Delivery(Call):
             self._avoid = request.conn
             self._soon(now)
         else:
-            error = refused(answer, f"release {self._key!r}")
+            error = refused(answer, f"release {wire.show(self._key)}")
             error.may_have_happened = error.may_have_happened or self._copies > 1
             self.end(error)
 
@@ -303,7 +305,7 @@ class Delivery(Call):
         if self._copies > 1 and now < self._expires:
             self.end(None)
             return
-        text = f"release {self._key!r}: the lock was not held any more"
+        text = f"release {wire.show(self._key)}: the lock was not held any more"
         self.end(LeaseLost(text, may_have_happened=self._copies > 1))
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
@@ -388,7 +390,8 @@ class Keep(Call):
             return None
         conn = self.machine.pick(self.grant.conn, self._avoid, lambda conn: conn.keeps)
         if conn is None:
-            if next(self.machine.rotation(), None):
+            can_keep = [other.keeps for _, other in self.machine.rotation()]
+            if can_keep and not any(can_keep):
                 self._unsupported()
             else:
                 self.machine.demand_next(self._dials, now)
@@ -396,7 +399,7 @@ class Keep(Call):
         return conn
 
     def _unsupported(self) -> None:
-        text = f"keep {self.grant.key!r}: the server renews no leases"
+        text = f"keep {wire.show(self.grant.key)}: the server renews no leases"
         self.end(Unsupported(text, may_have_happened=self.unsure))
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
@@ -420,7 +423,7 @@ class Keep(Call):
         elif answer.code == "unknown-op":
             self._unsupported()
         else:
-            self.end(refused(answer, f"keep {self.grant.key!r}"))
+            self.end(refused(answer, f"keep {wire.show(self.grant.key)}"))
 
     def _kept(self, request: Request, lease: float, now: float) -> None:
         grant = self.grant

@@ -60,6 +60,11 @@ def valid_address(address: bytes) -> bool:
     return bool(colon) and _PORT.match(port) is not None and int(port) < 65536
 
 
+def show(field: bytes) -> str:
+    """Quotes a field for a message."""
+    return repr(field.decode("utf-8", "backslashreplace"))
+
+
 def milliseconds(seconds: float) -> int:
     """Rounds up. 0.07 * 1000 is a little more than 70, and must not become 71."""
     return math.ceil(round(seconds * 1000, 6))

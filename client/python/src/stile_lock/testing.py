@@ -2,8 +2,8 @@
 
     pytest_plugins = ["stile_lock.testing"]
 
-Then a test that asks for `stile_node` gets the address of a real server, which is started once for all tests. It needs
-the program `stiled` in the PATH, or its path in the environment variable STILED.
+Each test that uses the fixture `stile_node` then gets the address of a new server. The program `stiled` must be in the
+PATH, or the environment variable STILED must name it.
 """
 
 from __future__ import annotations
@@ -21,6 +21,7 @@ from typing import Self
 import pytest
 
 START_WITHIN = 20.0
+STOP_WITHIN = 10.0
 
 
 class Node:
@@ -51,9 +52,14 @@ class Node:
         raise RuntimeError(f"stiled did not start: {path.read_text()}")
 
     def stop(self) -> None:
+        """Stops the server. Its clients lose their locks."""
         if self.process:
             self.process.terminate()
-            self.process.wait()
+            try:
+                self.process.wait(STOP_WITHIN)
+            except subprocess.TimeoutExpired:  # a test has paused it
+                self.process.kill()
+                self.process.wait()
 
     def __enter__(self) -> Self:
         self.start()
@@ -64,7 +70,7 @@ class Node:
         self._folder.cleanup()
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture
 def stile_node() -> Iterator[str]:
     """The address of a lock server."""
     with Node() as node:
