@@ -8,23 +8,11 @@ import { connect } from "stile-lock";
 
 const [, , address = "127.0.0.1:5625", replica = "a"] = process.argv;
 const locks = connect(address);
-const stop = new AbortController();
-process.once("SIGTERM", () => stop.abort()); // it then hands over at once
+process.once("SIGTERM", () => locks.close()); // ends lead() and releases the lock, so the next replica takes over at once
 
-try {
-	await locks.lead(
-		"cron/report",
-		async (lock) => {
-			for (;;) {
-				console.log(`${replica} makes the report, term ${lock.token}`);
-				await sleep(5_000, undefined, { signal: AbortSignal.any([lock.signal, stop.signal]) });
-			}
-		},
-		{ leaseMs: 10_000, signal: stop.signal },
-	);
-} catch (error) {
-	if (!stop.signal.aborted) {
-		throw error;
+await locks.lead("cron/report", async (lock) => {
+	for (;;) {
+		console.log(`${replica} makes the report, term ${lock.token}`);
+		await sleep(5_000, undefined, { signal: lock.signal });
 	}
-}
-await locks.close();
+});

@@ -1,31 +1,40 @@
 /**
- * Does each job of a table once, however many of these workers run and whenever they die.
+ * A queue worker: it stores one result for each job in PostgreSQL, however many copies of it run.
  *
  *     CREATE TABLE jobs (id INTEGER PRIMARY KEY, input TEXT, result TEXT, fence BIGINT NOT NULL DEFAULT 0);
+ *     node worker.js 127.0.0.1:5625 postgres://localhost/shop
  */
-import type { Database } from "better-sqlite3";
-import type { Client } from "stile-lock";
+import { setTimeout as sleep } from "node:timers/promises";
+import pg from "pg";
+import { connect, type Lock, NotGrantedError } from "stile-lock";
 import { update } from "stile-lock/fence";
 
-interface Job {
-	id: number;
-	input: string;
+const [, , address = "127.0.0.1:5625", connectionString] = process.argv;
+await using locks = connect(address);
+const database = new pg.Pool({ connectionString, allowExitOnIdle: true });
+
+async function handle(id: number, lock: Lock): Promise<void> {
+	await update(database, "jobs", { id }, {}, lock.token); // shuts out earlier holders
+	// Another worker may have finished the job since this one listed it.
+	const [job] = (await database.query("SELECT input FROM jobs WHERE id = $1 AND result IS NULL", [id])).rows;
+	if (job) {
+		await update(database, "jobs", { id }, { result: job.input.toUpperCase() }, lock.token);
+		console.log(`finished ${id}`);
+	}
 }
 
-export async function work(
-	locks: Client,
-	database: Database,
-	handle: (input: string, signal: AbortSignal) => Promise<string>,
-): Promise<void> {
-	const open = database.prepare<[], Job>("SELECT id, input FROM jobs WHERE result IS NULL");
-	const isOpen = database.prepare<[number]>("SELECT 1 FROM jobs WHERE id = ? AND result IS NULL");
-	for (const { id, input } of open.all()) {
-		await using lock = await locks.tryAcquire(`jobs/${id}`);
-		if (!lock || !isOpen.get(id)) {
-			continue; // another worker has it, or had it since the list was made
+const openJobs = async () => (await database.query("SELECT id FROM jobs WHERE result IS NULL")).rows;
+
+for (let jobs = await openJobs(); jobs.length > 0; jobs = await openJobs()) {
+	for (const { id } of jobs) {
+		try {
+			await locks.lock(`jobs/${id}`, (lock) => handle(id, lock), { waitMs: 0 });
+		} catch (error) {
+			// Skip a job that another worker has. If that worker dies, a later pass handles it.
+			if (!(error instanceof NotGrantedError)) {
+				throw error;
+			}
 		}
-		const result = await handle(input, lock.signal);
-		// Throws if the lock was lost and another worker has written since.
-		await update(database, "jobs", { id }, { result }, lock.token);
 	}
+	await sleep(100);
 }

@@ -6,10 +6,13 @@ import { Address } from "./address.js";
 import { checkSecret, Driver, type Log } from "./driver.js";
 import { ClosedError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
 import { LEAST_MAXIMUM } from "./held.js";
-import { ended, hold, Lock } from "./lock.js";
+import { ended, Lock, within } from "./lock.js";
 import {
+	ACQUIRE_OPTIONS,
 	type AcquireOptions,
+	CONNECT_OPTIONS,
 	type ConnectOptions,
+	checkOptions,
 	type LeadOptions,
 	type OnceOptions,
 	type TryOptions,
@@ -17,12 +20,14 @@ import {
 	toLease,
 	toMs,
 	toShare,
+	toTls,
 } from "./options.js";
 import * as wire from "./wire.js";
 
 const LEAD_PAUSE_MIN = 100;
 const LEAD_PAUSE_MAX = 30_000;
 const LEAD_PAUSE_UNSERVED = 3000; // as often as the client tries to connect
+const RESIGN_WITHIN = 5000; // how long close() waits for the work of a leader to end
 const ONCE_WAIT = 5000; // covers what the clocks and the starts of machines differ by
 
 const debug = debuglog("stile-lock");
@@ -65,10 +70,12 @@ export class LeadPauses {
 export class Client implements AsyncDisposable {
 	readonly #driver: Driver;
 	readonly #closing = new AbortController();
+	readonly #terms = new Set<Promise<unknown>>();
 
 	/** @internal */
 	constructor(addresses: string | readonly string[], options: ConnectOptions) {
-		const listed = (typeof addresses === "string" ? addresses.split(",") : addresses).map((address) => address.trim());
+		checkOptions(options, CONNECT_OPTIONS);
+		const listed = (typeof addresses === "string" ? addresses.split(",") : (addresses ?? [])).map((address) => address.trim());
 		const parsed = listed.filter((address) => address !== "").map((address) => Address.parse(address));
 		if (parsed.length === 0) {
 			throw new TypeError("no address was given: it must be one or more host:port, separated by commas");
@@ -77,7 +84,7 @@ export class Client implements AsyncDisposable {
 		if (name === undefined || !wire.isName(name)) {
 			throw new TypeError(`"${options.name}" is no name: it is 1 to 64 bytes without spaces and control characters`);
 		}
-		if (typeof options.secret === "string") {
+		if (options.secret !== undefined && typeof options.secret !== "function" && !(options.secret instanceof URL)) {
 			checkSecret(options.secret);
 		}
 		const settings = {
@@ -88,8 +95,7 @@ export class Client implements AsyncDisposable {
 			nonces: randomBytes(12).toString("base64url"),
 			random: Math.random,
 		};
-		const tls = options.tls === true ? {} : options.tls || undefined;
-		this.#driver = new Driver(settings, options.secret, tls, options.log ?? defaultLog);
+		this.#driver = new Driver(settings, options.secret, toTls(options.tls), options.log ?? defaultLog);
 	}
 
 	/**
@@ -104,6 +110,7 @@ export class Client implements AsyncDisposable {
 	}
 
 	async #acquire(key: string, options: AcquireOptions, leads: boolean): Promise<Lock> {
+		checkOptions(options, ACQUIRE_OPTIONS);
 		const { waitMs, leaseMs, signal, renew = true } = options;
 		const share = toShare(options);
 		const bytes = toKey(key);
@@ -131,9 +138,9 @@ export class Client implements AsyncDisposable {
 	 *
 	 * @throws as `acquire` does, and NotGrantedError if no server answered in time
 	 */
-	async tryAcquire(key: string, { leaseMs, share, shared }: TryOptions = {}): Promise<Lock | null> {
+	async tryAcquire(key: string, options: TryOptions = {}): Promise<Lock | null> {
 		try {
-			return await this.acquire(key, { leaseMs, share, shared, waitMs: 0 });
+			return await this.acquire(key, { ...options, waitMs: 0 });
 		} catch (error) {
 			if (error instanceof NotGrantedError && !error.unserved) {
 				return null;
@@ -150,7 +157,7 @@ export class Client implements AsyncDisposable {
 	 * @throws what `acquire` throws, what `work` throws, and LeaseLostError if the lock was lost while `work` ran
 	 */
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
-		return await hold(await this.acquire(key, options), work);
+		return await (await this.acquire(key, options)).run(work);
 	}
 
 	/**
@@ -167,13 +174,16 @@ export class Client implements AsyncDisposable {
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
 		const { signal } = options;
 		const pauses = new LeadPauses();
-		const stop = signal ? AbortSignal.any([signal, this.#closing.signal]) : this.#closing.signal;
+		const stop = AbortSignal.any(signal ? [signal, this.#closing.signal] : [this.#closing.signal]);
 		while (!stop.aborted) {
 			let began: number | undefined;
 			try {
 				const lock = await this.#acquire(key, options, true);
 				began = performance.now();
-				await hold(lock, work);
+				// The term is registered before the work starts, which may call close().
+				const term = Promise.resolve().then(() => lock.run(work, stop));
+				this.#terms.add(term);
+				await term.finally(() => this.#terms.delete(term));
 			} catch (error) {
 				const isFinal = [UnsupportedError, TypeError, RangeError].some((kind) => error instanceof kind);
 				if (began === undefined && isFinal) {
@@ -221,7 +231,7 @@ export class Client implements AsyncDisposable {
 			}
 			throw error;
 		}
-		await hold(lock, async () => {
+		await lock.run(async () => {
 			await this.#checkLongest(period);
 			await work(lock);
 			const left = Math.floor(began + period - performance.now());
@@ -254,9 +264,12 @@ export class Client implements AsyncDisposable {
 	 * Ends all calls with a ClosedError and closes the connections, within a second or so. Locks that are held are not released,
 	 * because their work may be going on. They count as lost, and their leases run out.
 	 */
-	close(): Promise<void> {
-		this.#closing.abort();
-		return this.#driver.close();
+	async close(): Promise<void> {
+		this.#closing.abort(new ClosedError("the client was closed"));
+		if (this.#terms.size > 0) {
+			await within(RESIGN_WITHIN, Promise.allSettled(this.#terms));
+		}
+		await this.#driver.close();
 	}
 
 	[Symbol.asyncDispose](): Promise<void> {

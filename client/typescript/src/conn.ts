@@ -144,7 +144,7 @@ export class Conn {
 		const queue = this.queues.get(name);
 		const request = queue?.[0];
 		if (!request) {
-			return answer.key === "?" ? `the server answered ${answer.code}` : "the server sent an answer to nothing";
+			return answer.key === "?" ? `the server answered ${wire.reason(answer)}` : "the server sent an answer to nothing";
 		}
 		if (
 			((answer.op === "R" || answer.op === "K") && answer.token !== request.token) ||
@@ -237,7 +237,7 @@ export const hello: Owner = {
 			return;
 		} else if (answer.code !== "unknown-op") {
 			// With unknown-op it speaks the core alone.
-			conn.reset(`hello refused: ${wire.show(`${answer.code} ${answer.text}`.trimEnd())}`, now);
+			conn.reset(`hello refused: ${wire.reason(answer)}`, now);
 			return;
 		}
 		conn.live = true;

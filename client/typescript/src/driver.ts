@@ -10,6 +10,7 @@ import * as wire from "./wire.js";
 
 const CLOSE_WITHIN = 1000; // for releases under way
 const LINGER = 250; // for the last lines
+const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
 const LONGEST_SLEEP = 3_600_000;
 
 export type Secret = string | URL | (() => string | Promise<string>);
@@ -23,6 +24,8 @@ interface Link {
 
 export class Driver {
 	readonly machine: Machine;
+	/** The locks whose work is running. They are not garbage-collected, and they keep the process alive. */
+	readonly working = new Set<object>();
 	private readonly links = new Map<Conn, Link>();
 	private readonly dialling = new Map<Endpoint, Link>();
 	private timer: NodeJS.Timeout | undefined;
@@ -69,6 +72,7 @@ export class Driver {
 			});
 		}
 		this.flush();
+		this.act((machine) => machine.abandonDeliveries());
 		this.isClosed = true;
 		clearTimeout(this.timer);
 		for (const link of this.dialling.values()) {
@@ -88,7 +92,7 @@ export class Driver {
 	}
 
 	/** Does what the machine wants done. */
-	private settle(): void {
+	settle(): void {
 		const { machine } = this;
 		for (let tell = machine.told.shift(); tell; tell = machine.told.shift()) {
 			tell();
@@ -101,12 +105,12 @@ export class Driver {
 			this.flushes = true;
 			process.nextTick(() => this.flush());
 		}
-		if (machine.isBusy !== this.isAlive) {
-			this.isAlive = machine.isBusy;
+		if ((machine.isBusy || this.working.size > 0) !== this.isAlive) {
+			this.isAlive = !this.isAlive;
 			this.alive[this.isAlive ? "ref" : "unref"]();
-			if (!this.isAlive) {
-				this.onIdle?.();
-			}
+		}
+		if (this.onIdle && !machine.isBusy) {
+			this.onIdle();
 		}
 		this.sleep();
 	}
@@ -148,8 +152,13 @@ export class Driver {
 	}
 
 	private wake(): void {
+		const due = this.wakesAt;
 		this.wakesAt = Number.NEGATIVE_INFINITY; // it is awake
-		this.act(() => {});
+		this.act((machine, now) => {
+			if (now > due + BLOCKED) {
+				machine.wasBlocked(now);
+			}
+		});
 		// The event loop reads what has arrived before it comes to this. So a server that answered while the loop was blocked
 		// is not taken for a silent one.
 		setImmediate(() => {
@@ -178,11 +187,19 @@ export class Driver {
 		}
 		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
 		const plain = net.connect({ host, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
-		const socket = this.tls ? tls.connect({ ...this.tls, socket: plain, host, servername: net.isIP(host) ? "" : host }) : plain;
+		plain.on("error", fail);
+		let socket = plain;
+		try {
+			if (this.tls) {
+				socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls, socket: plain, host });
+			}
+		} catch (error) {
+			plain.destroy(error as Error);
+			return;
+		}
 		const link = { plain, socket };
 		reset(this.dialling.get(endpoint));
 		this.dialling.set(endpoint, link);
-		plain.on("error", fail);
 		socket.on("error", fail);
 		socket.on("close", () => fail(new Error("closed by the server")));
 		socket.on("end", () => fail(new Error("closed by the server")));
@@ -248,7 +265,7 @@ async function readSecret(secret: Secret | undefined): Promise<string> {
 export function checkSecret(secret: unknown): string {
 	const bytes = typeof secret === "string" ? wire.encode(secret) : undefined;
 	if (bytes === undefined || !wire.isSecret(bytes)) {
-		throw new TypeError("a secret is 1 to 255 bytes without spaces and control characters");
+		throw new TypeError("the secret must be a string of 1 to 255 bytes without spaces and control characters");
 	}
 	return bytes;
 }

@@ -23,6 +23,7 @@ export class Endpoint {
 	/** Machine.dialsEnded at the end of the last dial. */
 	ended = 0;
 	private why = "no connection yet";
+	private extended = 0; // the last attempt that got more time
 	private failures = 0;
 	private startedAt = 0;
 	private restUntil = 0;
@@ -65,6 +66,14 @@ export class Endpoint {
 			this.attempt++;
 			this.startedAt = Number.POSITIVE_INFINITY;
 			this.limit.set(this.restUntil);
+		}
+	}
+
+	/** Gives a dial another second after the event loop was blocked. Only once, so that every dial ends. */
+	extendDial(now: number): void {
+		if (this.dialling && this.startedAt <= now && this.extended !== this.attempt) {
+			this.extended = this.attempt;
+			this.limit.set(Math.max(this.limit.at, now + DIAL_ON_DEMAND));
 		}
 	}
 

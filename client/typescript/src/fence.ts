@@ -70,14 +70,20 @@ export function update(
 	token: bigint,
 	{ shared = false }: UpdateOptions = {},
 ): Promise<void> | void {
-	const changed = shared ? changes : { ...changes, fence: token };
-	const values = [...Object.values(changed), ...Object.values(row), token];
-	const set = Object.keys(changed).map((column) => `${column} = ?`);
-	const where = [...Object.keys(row).map((column) => `${column} = ?`), "fence <= ?"];
-	const sql = `UPDATE ${table} SET ${set.join(", ")} WHERE ${where.join(" AND ")}`;
+	if (typeof token !== "bigint") {
+		throw new TypeError(`token is ${inspect(token)}: pass lock.token`);
+	}
+	if (Object.keys(row).length === 0) {
+		throw new TypeError("row is empty: name the columns that identify the row, as in { id: 7 }");
+	}
+	const quote = "prepare" in database ? "`" : '"'; // SQLite reads an unknown "name" as a string
+	const equals = (columns: Columns) => Object.keys(columns).map((column) => `${quoted(column, quote)} = ?`);
+	const values = [...Object.values(changes), ...(shared ? [] : [token]), ...Object.values(row), token];
+	const set = [...equals(changes), shared ? "fence = fence" : "fence = ?"];
+	const sql = `UPDATE ${quoted(table, quote)} SET ${set.join(", ")} WHERE ${equals(row).join(" AND ")} AND fence <= ?`;
 	const check = (count: number | bigint | null) => {
 		if (!count) {
-			throw new StaleTokenError(`${table} ${inspect(row)}: written with a token above ${token}, or not there`);
+			throw new StaleTokenError(`${table} ${inspect(row)} was written with a token above ${token}, or does not exist`);
 		}
 	};
 	if ("prepare" in database) {
@@ -90,4 +96,11 @@ export function update(
 			values,
 		)
 		.then(({ rowCount }) => check(rowCount));
+}
+
+function quoted(name: string, quote: string): string {
+	if (!/^\w+(\.\w+)*$/.test(name)) {
+		throw new TypeError(`invalid table or column ${inspect(name)}: use letters, digits and underscores`);
+	}
+	return name.replace(/\w+/g, `${quote}$&${quote}`);
 }

@@ -16,7 +16,7 @@ const MOST_NOTICE = 10_000; // what a leader gets at most to stop before the nex
 const ELSEWHERE = new Set(["no-active", "stopping", "limit", "queue-full"]);
 
 export function refused(answer: wire.Answer, what: string, mayHaveHappened: boolean): RefusedError {
-	const text = wire.show(`${answer.code} ${answer.text}`.trimEnd());
+	const text = wire.reason(answer);
 	const code = wire.show(answer.code);
 	return new RefusedError(`${what}: refused: ${text}`, mayHaveHappened || !wire.hadNoEffect(answer.code), code);
 }
@@ -294,7 +294,7 @@ export class Delivery extends Call implements Owner {
 
 	private onTimer(now: number): void {
 		if (now >= this.ends) {
-			const why = `not confirmed by any server within 5 seconds (${this.machine.reasons()})`;
+			const why = `not confirmed within 5 seconds (${this.machine.reasons()})`;
 			this.end(new UndeliveredError(`${this.name}: ${why}`, true));
 		} else if (this.isUndelivered) {
 			this.write(now);
@@ -440,7 +440,8 @@ export class Keep extends Call implements Owner {
 		const target = this.target?.conn;
 		const conn = target?.isUsable && target.keeps ? target : this.machine.pick(this.grant.conn, this.avoid, suits);
 		if (!conn) {
-			if (this.machine.rotation().length > 0) {
+			const usable = this.machine.rotation();
+			if (usable.length > 0 && !usable.some(suits)) {
 				this.finish(now, new UnsupportedError(`${this.grant.name}: the server renews no leases`, this.isUnsure));
 			} else {
 				this.machine.demandAll(now);

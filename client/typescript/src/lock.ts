@@ -21,6 +21,13 @@ class Loss {
 		return this.controller.signal;
 	}
 
+	/** Aborts the signal although the lock is still held. */
+	interrupt(reason: unknown): void {
+		if (!this.signal.aborted) {
+			this.controller?.abort(reason);
+		}
+	}
+
 	tell(grant: Grant): void {
 		this.reason = new LeaseLostError(`${grant.name} was lost: ${grant.why || "its lease is about to end"}`);
 		this.controller?.abort(this.reason);
@@ -110,6 +117,41 @@ export class Lock implements AsyncDisposable {
 		return this.#released;
 	}
 
+	/**
+	 * Runs work and then releases the lock. `stop` aborts the lock's signal early.
+	 *
+	 * @internal
+	 */
+	async run<T>(work: (lock: Lock) => T | Promise<T>, stop?: AbortSignal): Promise<T> {
+		const interrupt = () => this.#loss.interrupt(stop?.reason);
+		stop?.addEventListener("abort", interrupt);
+		this.#driver.working.add(this);
+		this.#driver.settle();
+		let result: T;
+		try {
+			stop?.throwIfAborted();
+			if (!this.held) {
+				await this.release(); // throws: the event loop was blocked since the grant
+			}
+			result = await work(this);
+		} catch (error) {
+			// The error may end the process, so the release has to leave first.
+			await within(RELEASE_WAIT, this.release()).catch(() => {});
+			throw isLoss(error, this) ? this.signal.reason : error;
+		} finally {
+			stop?.removeEventListener("abort", interrupt);
+			this.#driver.working.delete(this);
+			this.#driver.settle();
+		}
+		await within(RELEASE_WAIT, this.release());
+		return result;
+	}
+
+	/** Lets JSON.stringify log a lock. The token becomes a string, because a JSON number would round it. */
+	toJSON(): { key: string; token: string; shared: boolean } {
+		return { key: this.key, token: String(this.token), shared: this.shared };
+	}
+
 	#release(): Promise<void> {
 		const { held } = this;
 		const released = ended<void>((resolve, reject) => {
@@ -147,7 +189,7 @@ export async function ended<T>(begin: (resolve: (value: T) => void, reject: (err
 }
 
 /** Waits for a promise, but no longer than that. */
-function within(ms: number, promise: Promise<void>): Promise<void> {
+export function within(ms: number, promise: Promise<unknown>): Promise<unknown> {
 	return new Promise((resolve, reject) => {
 		const timer = setTimeout(resolve, ms);
 		void promise.then(resolve, reject).then(() => clearTimeout(timer));
@@ -157,16 +199,3 @@ function within(ms: number, promise: Promise<void>): Promise<void> {
 /** Whether work ended because its lock was lost. */
 const isLoss = (error: unknown, { signal }: Lock): boolean =>
 	signal.aborted && (error === signal.reason || (error instanceof Error && error.name === "AbortError"));
-
-/** Runs work under a lock, and releases it. */
-export async function hold<T>(lock: Lock, work: (lock: Lock) => T | Promise<T>): Promise<T> {
-	let result: T;
-	try {
-		result = await work(lock);
-	} catch (error) {
-		void lock.release(); // the error of the work is what counts
-		throw isLoss(error, lock) ? lock.signal.reason : error;
-	}
-	await within(RELEASE_WAIT, lock.release());
-	return result;
-}

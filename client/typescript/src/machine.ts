@@ -104,6 +104,16 @@ export class Machine {
 		this.timers.run(now);
 	}
 
+	/** A handshake can't progress while the event loop is blocked, so that time is not held against the server. */
+	wasBlocked(now: number): void {
+		for (const endpoint of this.endpoints) {
+			endpoint.extendDial(now);
+		}
+		if (!this.ready) {
+			this.getReady.set(now + DIAL_ON_DEMAND);
+		}
+	}
+
 	/** Whether somebody waits for the end of a call, or a release is under way. */
 	get isBusy(): boolean {
 		return this.acquires.size > 0 || this.deliveries.size > 0 || this.keeps.size > 0;
@@ -297,6 +307,13 @@ export class Machine {
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
 		return [...new Map([...all, ...own])].map(([address, reason]) => `${address}: ${reason}`).join("; ");
+	}
+
+	/** Ends the releases and cancels that are still unanswered when the connections close. */
+	abandonDeliveries(): void {
+		for (const delivery of [...this.deliveries]) {
+			delivery.end(new ClosedError("the client was closed before a server confirmed the release", true));
+		}
 	}
 
 	/** Ends every call and every lock. Releases under way go on. */

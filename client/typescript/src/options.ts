@@ -1,5 +1,6 @@
 /** The options of the client and of its calls, and their validation. */
-import type { ConnectionOptions } from "node:tls";
+import { type ConnectionOptions, createSecureContext } from "node:tls";
+import { inspect } from "node:util";
 import type { Log, Secret } from "./driver.js";
 import * as wire from "./wire.js";
 
@@ -62,9 +63,38 @@ export interface AcquireOptions extends TryOptions {
 export type LeadOptions = LeaseOptions & Pick<AcquireOptions, "signal">;
 export type OnceOptions = LeadOptions & Pick<AcquireOptions, "waitMs">;
 
+export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "onlyListed", "log"];
+export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared"];
+
+/** Catches the typos of JavaScript callers: `{ wait: 100 }` would wait without limit. */
+export function checkOptions(options: object, known: readonly string[]): void {
+	if (typeof options !== "object") {
+		throw new TypeError(`the options are ${inspect(options)}: pass an object with any of ${known.join(", ")}`);
+	}
+	for (const name in options) {
+		if (!known.includes(name)) {
+			throw new TypeError(`unknown option "${name}": use ${known.join(", ")}`);
+		}
+	}
+}
+
+/** Parses the certificates now, so that `connect` reports a mistake in them. */
+export function toTls(tls: ConnectOptions["tls"]): ConnectionOptions | undefined {
+	if (!tls) {
+		return undefined;
+	}
+	const options = tls === true ? {} : tls;
+	try {
+		createSecureContext(options);
+	} catch (cause) {
+		throw new TypeError(`invalid tls options (ca, cert and key take contents, not paths): ${cause}`, { cause });
+	}
+	return options;
+}
+
 export function toMs(value: number, what: string): number {
 	if (typeof value !== "number" || !(value >= 0 && value <= wire.MAX_MS)) {
-		throw new RangeError(`${what} is ${String(value)}: it must be a number of milliseconds from 0 to 999999999999`);
+		throw new RangeError(`${what} is ${inspect(value)}: it must be a number of milliseconds from 0 to 999999999999`);
 	}
 	return Math.ceil(value);
 }
@@ -79,7 +109,10 @@ export function toLease(leaseMs: number | undefined): number {
 /** How many may hold the key, as on the wire: 0 is any number. */
 export function toShare({ share = 1, shared = false }: TryOptions): number {
 	if (!(Number.isInteger(share) && share >= 1 && share <= wire.MAX_SHARE)) {
-		throw new RangeError(`share is ${String(share)}: it must be a whole number from 1 to ${wire.MAX_SHARE}`);
+		throw new RangeError(`share is ${inspect(share)}: it must be a whole number from 1 to ${wire.MAX_SHARE}`);
+	}
+	if (typeof shared !== "boolean") {
+		throw new TypeError(`shared is ${inspect(shared)}: it must be true or false; use share for a number of permits`);
 	}
 	if (shared && share !== 1) {
 		throw new TypeError("share and shared exclude each other: shared lets any number of clients hold the key");

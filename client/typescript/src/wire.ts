@@ -63,6 +63,9 @@ export function show(bytes: string): string {
 	return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => `\\u{${c.codePointAt(0)?.toString(16)}}`);
 }
 
+/** Returns the code and text of an error answer, for a message. */
+export const reason = ({ code, text }: Answer): string => show(`${code} ${text}`.trimEnd());
+
 export function formatMs(ms: number): string {
 	return ms % 1000 === 0 ? String(ms / 1000) : (ms / 1000).toFixed(3).replace(/0+$/, "");
 }

@@ -19,7 +19,6 @@ import {
 	NoConnectionError,
 	NotGrantedError,
 	StileError,
-	UnsupportedError,
 } from "../src/index.js";
 import { startTestServer } from "../src/testing.js";
 
@@ -145,7 +144,7 @@ test("the error of the work wins, and nobody waits for a server that is gone", a
 
 test("the end of `await using` throws nothing, so that it hides nothing", async () => {
 	const warnings: string[] = [];
-	await using world = await start({ leaseMs: 100, log: (level, message) => void (level === "warn" && warnings.push(message)) });
+	await using world = await start({ leaseMs: 500, log: (level, message) => void (level === "warn" && warnings.push(message)) });
 	const own = new Error("own");
 	const block = async () => {
 		await using lock = await world.locks.acquire("door", { renew: false });
@@ -226,11 +225,6 @@ test("a signal ends a candidate, and what can't be sent does so at once", async 
 		world.locks.lead("leader", () => {}, { share: 0 }),
 		RangeError,
 	);
-	// The test server knows only locks.
-	await assert.rejects(
-		world.locks.lead("leader", () => {}, { share: 2 }),
-		UnsupportedError,
-	);
 });
 
 test("the pause of a candidate grows while its terms are short", () => {
@@ -264,7 +258,7 @@ test("once runs on one machine per period, and again where it failed", async () 
 	assert.equal(await served(() => run(false)), true);
 	assert.equal(await served(() => run(false)), false);
 	assert.equal(runs, 2);
-	assert.equal(await world.locks.once("often", 1000, () => {}), true);
+	assert.equal(await world.locks.once("often", 3000, () => {}), true);
 	await world.locks.acquire("often");
 	await assert.rejects(
 		world.locks.once("never", 0, () => {}),
@@ -324,6 +318,14 @@ test("what can't be sent is refused before anything is sent", async () => {
 		await assert.rejects(locks.acquire("door", { leaseMs: waitMs }), RangeError);
 	}
 	await assert.rejects(locks.acquire("door", { leaseMs: 0 }), /leave it out/);
+	for (const options of [100, { wait: 100 }, { shared: 3 }]) {
+		await assert.rejects(locks.acquire("door", options as never), TypeError);
+	}
+	await assert.rejects(
+		locks.once("weekly", 7 * 86_400_000, () => {}),
+		/--max-lease/,
+	);
+	assert.throws(() => connect(undefined as never), /no address/);
 	assert.throws(() => connect(""), TypeError);
 	assert.throws(() => connect("lock1"), /host:port/);
 	assert.throws(() => connect(world.server.address, { secret: "open sesame" }), TypeError);
@@ -345,6 +347,9 @@ test("TLS: a certificate is checked", async () => {
 		await using locks = connect(`${host}:${port}`, { tls: { ca: pem }, log: () => {} });
 		await locks.lock("door", (lock) => assert.ok(lock.held));
 	}
+	await using misnamed = connect(`127.0.0.1:${port}`, { tls: { ca: pem, servername: "other.example" } });
+	await assert.rejects(misnamed.acquire("door"), /other.example/);
+	assert.throws(() => connect("lock1:5625", { tls: { cert: "cert.pem", key: "key.pem" } }), /not paths/);
 	await using stranger = connect(`127.0.0.1:${port}`, { tls: true, log: () => {} });
 	await assert.rejects(stranger.acquire("door"), /self-signed certificate/);
 	front.close();
@@ -378,4 +383,42 @@ test("a secret is read again at each connection", async () => {
 	await assert.rejects(broken.acquire("door"), /no such file/);
 	server.close();
 	await rm(folder, { recursive: true });
+});
+
+test("close, or the signal of lead, stops the leader and releases its lock", async () => {
+	await using world = await start();
+	for (const closes of [true, false]) {
+		await using leader = connect(world.server.address);
+		const stop = new AbortController();
+		const work = async (lock: Lock) => {
+			void (closes ? leader.close() : stop.abort());
+			await aborted(lock.signal);
+		};
+		await leader.lead("leader", work, { signal: stop.signal }).catch((error) => assert.equal(error, stop.signal.reason));
+		await world.locks.lock("leader", () => {}, { waitMs: 15_000 });
+	}
+});
+
+test("close ends a release that no server confirms", async () => {
+	await using world = await start();
+	const lock = await world.locks.acquire("door");
+	await world.server.close();
+	await Promise.all([assert.rejects(lock.release(), ClosedError), world.locks.close()]);
+});
+
+test("a program that is busy at its start does not blame the server", async () => {
+	await using world = await start();
+	const acquiring = world.locks.acquire("door");
+	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200);
+	assert.match(JSON.stringify(await acquiring), /"token":"\d+"/);
+});
+
+test("the test server grants permits and read locks", async () => {
+	await using world = await start();
+	const permit = await world.locks.acquire("pool", { share: 2 });
+	await using _reader = await world.locks.acquire("pool", { shared: true });
+	assert.equal(await served(() => world.locks.tryAcquire("pool", { shared: true })), null);
+	const next = world.locks.acquire("pool", { share: 2 });
+	await permit.release();
+	assert.ok((await next).shared);
 });

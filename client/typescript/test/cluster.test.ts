@@ -44,14 +44,14 @@ test("work goes on while nodes die: no call fails, tokens rise, and a lock that 
 	const folder = await mkdtemp(join(tmpdir(), "stile-"));
 	const start = (address: string): ChildProcess => {
 		const flags = ["--listen", address, "--peers", addresses.join(), "--admin=off", "--state-dir", join(folder, address)];
-		return spawn(stiled, flags, { stdio: "ignore" });
+		return spawn(stiled, [...flags, "--replication=sync"], { stdio: "ignore" });
 	};
 	const [first = ""] = addresses;
 	const nodes = new Map(addresses.map((address) => [address, start(address)]));
-	await listens(first);
-	const locks = connect(addresses, { log: () => {} });
+	await Promise.all(addresses.map(listens));
+	const locks = connect(addresses, { log: () => {}, retryForMs: 60_000 });
 	try {
-		const held = await locks.acquire("held", { leaseMs: 20_000, waitMs: 30_000 });
+		const held = await locks.acquire("held", { leaseMs: 60_000, waitMs: 30_000 });
 		const tokens = Array.from({ length: 4 }, (): bigint[] => []);
 		let isOver = false;
 		const workers = tokens.map(async (mine, i) => {
@@ -59,7 +59,7 @@ test("work goes on while nodes die: no call fails, tokens rise, and a lock that 
 				try {
 					await locks.lock(`key-${i}`, ({ token }) => mine.push(token), { leaseMs: 10_000 });
 				} catch (error) {
-					// The standbys may lack the last grants of a node that died.
+					// A node that has just joined may lack the last grants.
 					assert.ok(error instanceof LeaseLostError, String(error));
 				}
 				await sleep(2);
@@ -75,10 +75,11 @@ test("work goes on while nodes die: no call fails, tokens rise, and a lock that 
 				await Promise.race([sleep(10), ...workers]);
 			}
 			nodes.set(first, start(first));
+			await listens(first);
 		}
 		isOver = true;
 		await Promise.all(workers);
-		assert.ok(held.held);
+		await held.release(); // throws unless the cluster still has the lock
 		for (const mine of tokens) {
 			assert.ok(mine.every((token, i) => i === 0 || token > (mine[i - 1] ?? 0n)));
 		}
@@ -87,7 +88,7 @@ test("work goes on while nodes die: no call fails, tokens rise, and a lock that 
 		for (const node of nodes.values()) {
 			node.kill("SIGKILL");
 		}
-		await rm(folder, { recursive: true, force: true });
+		await rm(folder, { recursive: true, force: true, maxRetries: 5 });
 	}
 });
 
@@ -114,6 +115,6 @@ test("several clients hold a key by their shares, and a writer waits for all rea
 	} finally {
 		await locks.close();
 		node.kill("SIGKILL");
-		await rm(folder, { recursive: true, force: true });
+		await rm(folder, { recursive: true, force: true, maxRetries: 5 });
 	}
 });

@@ -4,6 +4,7 @@ import type BetterSqlite from "better-sqlite3";
 import sqlite from "node-sqlite3-wasm";
 import type pg from "pg";
 import { type SqliteDatabase, StaleTokenError, update } from "../src/fence.js";
+import { skip, startPostgres } from "./postgres.js";
 
 const TOKEN = 2n ** 62n;
 
@@ -20,7 +21,7 @@ test("a row refuses a token that is lower than the greatest it has seen", () => 
 	update(database, "doc", { id: 7 }, { body: "first" }, TOKEN);
 	update(database, "doc", { id: 7 }, { body: "second" }, TOKEN + 1n);
 	assert.throws(() => update(database, "doc", { id: 7 }, { body: "stale" }, TOKEN), StaleTokenError);
-	assert.throws(() => update(database, "doc", { id: 9n }, { body: "nobody" }, TOKEN), /not there/);
+	assert.throws(() => update(database, "doc", { id: 9n }, { body: "nobody" }, TOKEN), /does not exist/);
 	update(database, "doc", { id: 7 }, { body: "share" }, TOKEN + 9n, { shared: true });
 	update(database, "doc", { id: 7 }, { body: "second" }, TOKEN + 2n); // the token of a share was not kept
 	assert.throws(() => update(database, "doc", { id: 7 }, { body: "stale" }, TOKEN, { shared: true }), StaleTokenError);
@@ -28,20 +29,16 @@ test("a row refuses a token that is lower than the greatest it has seen", () => 
 	db.close();
 });
 
-test("for PostgreSQL the parameters have numbers", async () => {
-	const asked: unknown[] = [];
-	let rowCount = 1;
-	const client = {
-		query: async (...query: unknown[]) => {
-			asked.push(query);
-			return { rowCount };
-		},
-	};
-	await update(client, "doc", { id: 7 }, { body: "new" }, TOKEN);
-	const sql = "UPDATE doc SET body = $1, fence = $2 WHERE id = $3 AND fence <= $4";
-	assert.deepEqual(asked, [[sql, ["new", TOKEN, 7, TOKEN]]]);
-	rowCount = 0;
-	await assert.rejects(update(client, "doc", { id: 7 }, { body: "stale" }, 1n), StaleTokenError);
+test("the same in PostgreSQL, with quoted names", { skip }, async () => {
+	await using postgres = await startPostgres();
+	const { pool } = postgres;
+	await pool.query(`CREATE TABLE doc (id INTEGER, "fullText" TEXT, fence BIGINT); INSERT INTO doc VALUES (7, 'old', 0)`);
+	await update(pool, "public.doc", { id: 7 }, { fullText: "new" }, TOKEN);
+	await update(pool, "doc", { id: 7 }, {}, TOKEN + 9n, { shared: true });
+	await update(pool, "doc", { id: 7 }, {}, TOKEN + 1n);
+	await assert.rejects(update(pool, "doc", { id: 7 }, { fullText: "stale" }, TOKEN), StaleTokenError);
+	assert.throws(() => update(pool, "doc", { id: 7 }, { 'id" = 1 --': 0 }, TOKEN), /invalid table or column/);
+	assert.deepEqual((await pool.query('SELECT "fullText" FROM doc')).rows, [{ fullText: "new" }]);
 });
 
 test("the types are those of pg and better-sqlite3", () => {

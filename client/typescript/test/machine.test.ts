@@ -693,3 +693,12 @@ test("where the server that serves knows no shares nothing is taken", () => {
 		assert.ok(lock.grant);
 	}
 });
+
+test("renewals wait when every connection is full", () => {
+	const world = new World(2);
+	const holders = Array.from({ length: 2100 }, (_, i) => world.acquire(`key${i}`));
+	world.run(100);
+	const keeps = holders.map((holder) => world.keep(holder, 30_000));
+	world.run(1000);
+	assert.ok(keeps.every(({ error, endedAt }) => !error && endedAt < world.now));
+});

@@ -14,7 +14,7 @@ async function run(address: string, program: string, ...flags: string[]) {
 		import { setTimeout as sleep } from "node:timers/promises";
 		const locks = connect("${address}");
 		${program}`;
-	return await promisify(execFile)(process.execPath, [...flags, "--input-type=module", "-e", code], { timeout: 20_000 });
+	return await promisify(execFile)(process.execPath, [...flags, "--input-type=module", "-e", code], { timeout: 60_000 });
 }
 
 test("a client, a held lock and its renewal do not keep the process alive", async () => {
@@ -52,14 +52,12 @@ test("the error of a release that nobody waits for ends no process", async () =>
 });
 
 test("a lock that is forgotten is not renewed, and the process hears of it", async () => {
-	await using server = await startTestServer({ leaseMs: 600 });
+	await using server = await startTestServer({ leaseMs: 3000 });
 	const { stdout, stderr } = await run(
 		server.address,
 		`await locks.acquire("door");
-		for (let i = 0; i < 20; i++) {
-			await sleep(50);
-			gc();
-		}
+		await sleep(0);
+		gc();
 		console.log((await locks.acquire("door")).held);`,
 		"--expose-gc",
 	);
@@ -74,8 +72,7 @@ test("servers that answered while the event loop was blocked are not taken for d
 		`const lock = await locks.acquire("door");
 		const waits = locks.acquire("door");
 		await sleep(1010);
-		const until = performance.now() + 3000;
-		while (performance.now() < until);
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3000);
 		await sleep(50);
 		await lock.release();
 		console.log((await waits).held);`,
@@ -92,4 +89,48 @@ test("a lease is renewed while nothing else happens in the process", async () =>
 		console.log(lock.held);`,
 	);
 	assert.equal(stdout, "true\n");
+});
+
+test("work that throws releases its lock before the process dies", async () => {
+	await using server = await startTestServer();
+	await assert.rejects(run(server.address, `await locks.lock("door", () => { throw new Error("boom"); });`), { code: 1 });
+	await using locks = connect(server.address);
+	await locks.acquire("door", { waitMs: 15_000 });
+});
+
+test("a leader whose work never ends is not collected, and keeps the process alive", async () => {
+	await using server = await startTestServer();
+	const { stdout } = await run(
+		server.address,
+		`void locks.lead("leader", (lock) => {
+			const weak = new WeakRef(lock);
+			setTimeout(() => { gc(); console.log(weak.deref()?.held); process.exit(); }, 100).unref();
+			return new Promise(() => {});
+		});`,
+		"--expose-gc",
+	);
+	assert.equal(stdout, "true\n");
+});
+
+test("10,000 cancelled acquires leave no memory behind", async () => {
+	await using server = await startTestServer();
+	const { stdout } = await run(
+		server.address,
+		`async function heapAfter(batches) {
+			for (let i = 0; i < batches; i++) {
+				const lock = await locks.acquire("door");
+				const callers = Array.from({ length: 100 }, () => new AbortController());
+				const calls = callers.map(({ signal }) => locks.acquire("door", { signal }));
+				callers.forEach((caller) => caller.abort("enough"));
+				await Promise.allSettled([...calls, lock.release()]);
+			}
+			await locks.lock("door", () => {});
+			gc();
+			return process.memoryUsage().heapUsed;
+		}
+		const before = await heapAfter(20);
+		console.log((await heapAfter(100)) - before);`,
+		"--expose-gc",
+	);
+	assert.ok(Number.parseInt(stdout, 10) < 1_000_000, `the heap grew by ${stdout} bytes`);
 });

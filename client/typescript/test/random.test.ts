@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Conn } from "../src/conn.js";
 import { ClosedError } from "../src/errors.js";
-import { LockTable } from "../src/testing.js";
+import { LockTable } from "../src/table.js";
 import { type Caller, type Server, World } from "./world.js";
 
 /** Numbers that are random, and the same for the same seed. */
@@ -63,7 +63,7 @@ class Cluster {
 		switch (this.roll(3)) {
 			case 0:
 				for (const conn of server.conns) {
-					this.table.dropped(conn);
+					this.table.dropped(conn, this.world.now);
 				}
 				server.reset();
 				break;
@@ -77,7 +77,7 @@ class Cluster {
 				this.active = this.roll(3);
 				for (const { conns } of this.world.servers) {
 					for (const conn of conns) {
-						this.table.dropped(conn);
+						this.table.dropped(conn, this.world.now);
 					}
 				}
 				for (const other of this.world.servers) {
@@ -115,7 +115,7 @@ test("whatever fails, nobody believes in a lock that another has, and none is le
 		const check = () => {
 			for (const { grant, key } of callers) {
 				if (grant?.held && world.now < grant.expires) {
-					assert.equal(table.held.get(key)?.token, grant.token, `seed ${seed} at ${world.now}: ${key}`);
+					assert.equal(table.held.get(grant.token)?.key, key, `seed ${seed} at ${world.now}: ${key}`);
 				}
 			}
 		};
