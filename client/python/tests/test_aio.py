@@ -73,7 +73,7 @@ def test_as_a_decorator(run: Run) -> None:
             return await free(locks, "aio-report")
 
         assert not any(await asyncio.gather(report(), report()))
-        with pytest.raises(TypeError, match="no coroutine function"):
+        with pytest.raises(TypeError, match="not a coroutine function"):
             locks.lock("aio-report")(len)  # type: ignore[type-var]
 
     run(test)
@@ -132,7 +132,7 @@ def test_cancelled_in_the_middle_of_a_release(run: Run) -> None:
     run(test)
 
 
-def test_a_grant_that_meets_a_cancellation_is_given_back(run: Run) -> None:
+def test_a_grant_that_meets_a_cancellation_is_released(run: Run) -> None:
     async def test(locks: stile.AsyncClient) -> None:
         for i in range(100):
             task = asyncio.create_task(locks.acquire("aio-race"))

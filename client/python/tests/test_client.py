@@ -181,7 +181,7 @@ def test_lead(stile_node: str) -> None:
     assert len(terms) >= 6
 
 
-def test_a_leader_that_fails_goes_back_into_line(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
+def test_a_leader_that_fails_queues_again(stile_node: str, caplog: pytest.LogCaptureFixture) -> None:
     terms: list[int] = []
     with stile.Client(stile_node) as locks:
 
@@ -272,7 +272,7 @@ def test_errors_say_what_and_where() -> None:
 
 @pytest.mark.parametrize("key", ["", "?", "a b", "a\nb", "k" * 256])
 def test_bad_keys_are_refused(locks: stile.Client, key: str) -> None:
-    with pytest.raises(ValueError, match="no key"):
+    with pytest.raises(ValueError, match="not a valid key"):
         locks.acquire(key)
 
 

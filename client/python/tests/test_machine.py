@@ -370,7 +370,7 @@ def test_what_waits_at_a_silent_server_is_asked_elsewhere_after_1_2_seconds() ->
 
 
 @pytest.mark.parametrize(("late", "released"), [("77", True), ("101", False)])
-def test_a_late_grant_of_the_silent_server_is_given_back(late: str, released: bool) -> None:
+def test_a_late_grant_of_the_silent_server_is_released(late: str, released: bool) -> None:
     world = two()
     one, other = world.servers.values()
     one.on["A"] = one.on["P"] = None
@@ -681,7 +681,7 @@ def test_nothing_is_left_after_many_cancelled_acquires() -> None:
     machine = world.machine
     assert not machine.acquires
     assert not machine.deliveries
-    assert not machine.crowded
+    assert not machine.waiting_for_capacity
     assert not any(c.unanswered for s in world.servers.values() for c in s.conns)
     assert len(machine.timers._heap) < 300
 

@@ -119,8 +119,8 @@ class World:
                 server.conns.remove(conn)
         self.logs += [message % values for _, message, values in machine.logs]
         machine.logs.clear()
-        told, machine.told = machine.told, []
-        for notify in told:
+        callbacks, machine.callbacks = machine.callbacks, []
+        for notify in callbacks:
             notify()
 
     def _dial(self, endpoint: Endpoint, attempt: int) -> None:

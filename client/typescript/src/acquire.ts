@@ -4,20 +4,20 @@ import type { Conn, Owner, Place, Request } from "./conn.js";
 import { type Endpoint, PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import { NoActiveError, NoConnectionError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
 import { Call, Delivery, Grant, type Notify, refused } from "./held.js";
-import { type Machine, MOST_ACQUIRES } from "./machine.js";
+import { MAX_ACQUIRES, type Machine } from "./machine.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
-const ANSWER_WAY = 200; // what an answer may take on top of the limit
-const GO_ON = 10_000; // while servers answer and none serves
-const HELD_BY_SERVER = 3000; // a server that does not serve holds a request for less
-const MOST_ANEW = 10;
+const ANSWER_GRACE = 200; // time for an answer to arrive after the wait has ended
+const RETRY_FOR = 10_000; // how long to retry while servers answer but none is active
+const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
+const MAX_RESTARTS = 10;
 
 const placeOf = ({ conn, order }: Request): Place => ({ conn, order });
 
 /**
- * It is always in one of these states: a request is pending (`request`), a keep confirms the grant (`unsure`), it waits in
- * Machine.unconnected or Machine.crowded, or it is done.
+ * One call of acquire, which may take several requests. Its states: a request is pending (`request`), a keep is confirming a
+ * late grant (`unconfirmed`), it waits for a connection or for capacity, or it is done.
  */
 export class Acquire extends Call implements Owner {
 	grant: Grant | undefined;
@@ -25,33 +25,33 @@ export class Acquire extends Call implements Owner {
 	private deadline = Number.POSITIVE_INFINITY;
 	private readonly limit = new Timer(this.machine.timers, (now) => this.onLimit(now));
 	private request: Request | undefined;
-	private unsure: Grant | undefined;
+	private unconfirmed: Grant | undefined;
 	/** Requests with the same nonce that are pending on connections that fell silent. The first grant counts. */
 	private readonly asked = new Set<Request>();
 
 	private nonce = "";
 	private movedFrom: Place | undefined;
-	/** A server may have a place in its queue for the nonce, or a grant. */
+	/** A server may have queued or granted the nonce. */
 	private known = false;
-	/** A request was lost unanswered, so that the nonce must be cancelled at the end. */
+	/** An answer was lost, so a failed call must cancel its nonce. */
 	private dangling = false;
 	private cancelled = false;
-	private anew = 0;
+	private restarts = 0;
 
 	// A round asks every live connection once.
 	private readonly tried = new Set<Conn>();
 	private target: Endpoint | undefined; // where a redirect leads
 	private rounds = 0;
-	private roundDials = 0; // Machine.dialsEnded when it began
+	private roundDials = 0; // Machine.dialsEnded at the start of the round
 	private readonly again = new Timer(this.machine.timers, (now) => this.nextRound(now));
-	private unservedSince = 0; // the call, or the end of its last place in a queue
-	private declined = false; // since then a server said that it does not serve
+	private unservedSince = 0; // the start of the call, or when it last left a server's queue
+	private declined = false; // since then a server has answered that it is not active
 	private reasons: Map<string, string> | undefined;
 	private answerLost = false;
 
 	/**
-	 * waitMs, leaseMs and share are as on the wire: 0 is no limit, -1 tries once; 0 is the server's default lease; share is how
-	 * many may hold the key, 0 for any number.
+	 * The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's default; a share
+	 * of 0 allows any number of holders.
 	 */
 	constructor(
 		machine: Machine,
@@ -80,18 +80,18 @@ export class Acquire extends Call implements Owner {
 		this.roundDials = this.machine.dialsEnded;
 		if (this.waitMs) {
 			this.deadline = now + Math.max(0, this.waitMs);
-			this.limit.set(this.triesOnce ? now + ANSWER_WAY : this.deadline);
+			this.limit.set(this.triesOnce ? now + ANSWER_GRACE : this.deadline);
 		}
 		this.route(now);
 	}
 
-	// Where next
+	// Routing
 
-	/** Goes on with an acquire that is not pending anywhere: asks a connection, waits for one, or ends. */
+	/** Sends the acquire to the next connection, waits for one, or fails. */
 	route(now: number): void {
 		for (const request of this.asked) {
 			if (request.conn.isUsable) {
-				// It speaks again, and the acquire has kept its place there.
+				// The silent connection has recovered, and the acquire is still queued there.
 				this.asked.delete(request);
 				this.request = request;
 				return;
@@ -99,11 +99,11 @@ export class Acquire extends Call implements Owner {
 		}
 		const target = this.target?.conn;
 		this.target = undefined;
-		if (target?.isUsable && !this.speaks(target)) {
+		if (target?.isUsable && !this.supports(target)) {
 			this.failWithoutShares(now);
 			return;
 		}
-		if (target?.isUsable && this.mayAsk(target) && target.unanswered.size < MOST_ACQUIRES) {
+		if (target?.isUsable && this.mayAsk(target) && target.unanswered.size < MAX_ACQUIRES) {
 			this.send(target, now);
 			return;
 		}
@@ -112,13 +112,13 @@ export class Acquire extends Call implements Owner {
 			this.machine.passCursor(best.endpoint);
 			this.send(best, now);
 		} else if (isFull) {
-			this.machine.crowded.add(this);
+			this.machine.waitingForCapacity.add(this);
 		} else {
-			this.noneServes(now);
+			this.retryOrFail(now);
 		}
 	}
 
-	/** The next connection of this round, and whether there is one that only has no room. */
+	/** Returns the next connection of this round, and whether one was skipped because it is full. */
 	private pick(): { best: Conn | undefined; isFull: boolean } {
 		let best: Conn | undefined;
 		let bestFit = 0;
@@ -130,7 +130,7 @@ export class Acquire extends Call implements Owner {
 			if (conn.endpoint.spare && best) {
 				break;
 			}
-			if (conn.unanswered.size >= MOST_ACQUIRES) {
+			if (conn.unanswered.size >= MAX_ACQUIRES) {
 				isFull = true;
 				continue;
 			}
@@ -138,7 +138,7 @@ export class Acquire extends Call implements Owner {
 			if (!last) {
 				return { best: conn, isFull };
 			}
-			// Behind a request that may wait for longer, its own answer could come too late.
+			// An earlier request with a longer wait would delay the answer (SPEC.md 3.3).
 			const fit = this.clashes(last) ? 1 : last.latest > this.deadline ? 2 : 3;
 			if (fit > bestFit) {
 				best = conn;
@@ -148,26 +148,30 @@ export class Acquire extends Call implements Owner {
 		return { best, isFull };
 	}
 
-	/** Whether a connection is new in this round. A nonce that a silent server may still grant is not given up for it. */
+	/**
+	 * Excludes connections that were tried in this round, and those that would need a new nonce while a silent server may still
+	 * grant the old one.
+	 */
 	private mayAsk(conn: Conn): boolean {
 		const last = this.asked.size > 0 ? conn.acquires(this.key).at(-1) : undefined;
-		return !this.tried.has(conn) && this.speaks(conn) && !(last && this.clashes(last));
+		return !this.tried.has(conn) && this.supports(conn) && !(last && this.clashes(last));
 	}
 
-	/** Whether the server knows what is asked for: a lock in place of a share would be something else. */
-	private speaks(conn: Conn): boolean {
+	/** Whether the server supports the request. A plain lock is no substitute for a share. */
+	private supports(conn: Conn): boolean {
 		return this.share === 1 || conn.shares;
 	}
 
 	private failWithoutShares(now: number): void {
-		const text = "the servers know only locks, not shares: upgrade them";
+		const text = "the servers don't support shares: upgrade them";
 		this.fail(new UnsupportedError(`${this.name}: ${text}`, this.answerLost), now);
 	}
 
 	/**
-	 * Whether the nonce can't be repeated behind this request: SPEC.md 9.9. A server answers equal keys in the order of the
-	 * requests. If the nonce has the lock, its answer would wait for requests that wait for this very lock. That can't be if all
-	 * those were moved from the same connection, and stood before this one there.
+	 * Whether repeating the nonce behind this request could deadlock (SPEC.md 9.9).
+	 *
+	 * A server answers requests for one key in order. If the nonce holds the lock, its answer would wait for requests that wait
+	 * for the same lock. It is safe only if those requests moved from the same connection and were older.
 	 */
 	private clashes({ movedFrom }: Request): boolean {
 		const isBehind = movedFrom && movedFrom.conn === this.movedFrom?.conn && movedFrom.order < this.movedFrom.order;
@@ -175,10 +179,10 @@ export class Acquire extends Call implements Owner {
 	}
 
 	/**
-	 * Every live connection was asked in vain. While there is one, all are asked again after a pause; else the acquire ends as
-	 * soon as every address was dialled in vain. A connection that comes up is asked at once.
+	 * Schedules another round after every live connection has failed, and dials the other addresses. Without a live connection,
+	 * the acquire fails when all dials have failed.
 	 */
-	private noneServes(now: number): void {
+	private retryOrFail(now: number): void {
 		const { machine } = this;
 		let isConnected = false;
 		let isDialling = false;
@@ -186,7 +190,7 @@ export class Acquire extends Call implements Owner {
 		for (const endpoint of machine.endpoints) {
 			if (endpoint.conn?.live) {
 				isConnected = true;
-				isAble ||= this.speaks(endpoint.conn);
+				isAble ||= this.supports(endpoint.conn);
 			} else if (endpoint.ended <= this.roundDials) {
 				endpoint.demand(now);
 				isDialling = true;
@@ -199,23 +203,23 @@ export class Acquire extends Call implements Owner {
 		const pause = isConnected && isDialling ? PAUSE_MAX : pauseAfter(this.rounds);
 		if (this.again.at > now + pause) {
 			const goesOn = isConnected || (machine.retryForMs !== undefined && !isDialling);
-			const limit = this.unservedSince + (machine.retryForMs ?? GO_ON);
+			const limit = this.unservedSince + (machine.retryForMs ?? RETRY_FOR);
 			if (goesOn && now + pause <= limit) {
 				this.again.set(now + pause);
-			} else if (!isDialling || now > Math.max(limit, this.unservedSince + GO_ON)) {
-				const text = isConnected ? "no server serves" : "no server could be reached";
+			} else if (!isDialling || now > Math.max(limit, this.unservedSince + RETRY_FOR)) {
+				const text = isConnected ? "no server is active" : "no server could be reached";
 				const Kind = isConnected ? NoActiveError : NoConnectionError;
 				this.fail(new Kind(`${this.name}: ${text} (${machine.reasons(this.reasons)})`, this.answerLost), now);
 				return;
 			}
 		}
-		machine.unconnected.add(this);
+		machine.waitingForConnection.add(this);
 	}
 
 	private nextRound(now: number): void {
 		this.newRound();
 		this.rounds++;
-		if (this.machine.unconnected.delete(this)) {
+		if (this.machine.waitingForConnection.delete(this)) {
 			this.route(now);
 		}
 	}
@@ -255,16 +259,16 @@ export class Acquire extends Call implements Owner {
 		this.request = request;
 	}
 
-	// What servers say
+	// Answers
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
 		if (request !== this.request) {
-			const counts = this.asked.delete(request) && !this.done && !this.unsure && "AT".includes(answer.op);
+			const counts = this.asked.delete(request) && !this.done && !this.unconfirmed && "AT".includes(answer.op);
 			if (!counts) {
 				this.tooLate(request, answer, now); // another request decides
 				return;
 			}
-			// Whatever the acquire does now is not needed any more.
+			// An earlier request was answered, so the current attempt is abandoned.
 			if (this.request) {
 				this.asked.add(this.request);
 			}
@@ -278,13 +282,13 @@ export class Acquire extends Call implements Owner {
 				this.answerLost = false; // the nonce is spent
 				this.dangling = this.asked.size > 0;
 			}
-			// A server that only holds requests says the same when the limit passes.
+			// A node that is not active also answers T when the wait ends.
 			this.timeOut(this.declined && now <= request.sent + HELD_BY_SERVER, now);
 		} else if (answer.op === "M") {
 			this.queueEnded(request, now);
 			this.moved(request, answer, now);
 		} else if (answer.code === "spent") {
-			this.startAnew(request.conn, refused(answer, this.name, this.answerLost), now);
+			this.restart(request.conn, refused(answer, this.name, this.answerLost), now);
 		} else if (["no-active", "stopping", "limit"].includes(answer.code)) {
 			this.queueEnded(request, now);
 			this.declined = true;
@@ -301,7 +305,7 @@ export class Acquire extends Call implements Owner {
 		return request !== this.request;
 	}
 
-	/** Releases a grant that nobody waits for, unless it is the lock that the call has. */
+	/** Releases a late grant, unless it is the lock that the call returned. */
 	private tooLate(request: Request, answer: wire.Answer, now: number): void {
 		if (answer.op === "A" && !this.cancelled && !this.machine.knows(answer.token)) {
 			this.releaseGrant(answer.token, request.conn, now);
@@ -314,11 +318,11 @@ export class Acquire extends Call implements Owner {
 	}
 
 	private leaveQueues(): void {
-		this.machine.unconnected.delete(this);
-		this.machine.crowded.delete(this);
+		this.machine.waitingForConnection.delete(this);
+		this.machine.waitingForCapacity.delete(this);
 	}
 
-	/** Whoever stood in a queue has again all the time to find another server. */
+	/** Restarts the retry period if the request had waited in a server's queue (SPEC.md 13.7). */
 	private queueEnded(request: Request, now: number): void {
 		if (now > request.sent + HELD_BY_SERVER) {
 			this.unservedSince = now;
@@ -328,7 +332,7 @@ export class Acquire extends Call implements Owner {
 	}
 
 	private moved(request: Request, answer: wire.Answer, now: number): void {
-		this.known ||= this.nonce !== ""; // a server that handed over has handed over its queue, too
+		this.known ||= this.nonce !== ""; // a node that hands off the role also passes on its queue
 		this.movedFrom = request.op === "A" ? placeOf(request) : undefined;
 		this.target = this.machine.follow(request.conn, answer.address, now);
 		this.note(request.conn, `redirects to ${wire.show(answer.address)}`);
@@ -342,9 +346,9 @@ export class Acquire extends Call implements Owner {
 		this.asked.clear();
 	}
 
-	private startAnew(conn: Conn, error: StileError, now: number): void {
+	private restart(conn: Conn, error: StileError, now: number): void {
 		this.dropNonce();
-		if (++this.anew > MOST_ANEW) {
+		if (++this.restarts > MAX_RESTARTS) {
 			this.fail(error, now);
 		} else if (conn.live) {
 			this.send(conn, now);
@@ -361,7 +365,7 @@ export class Acquire extends Call implements Owner {
 		}
 	}
 
-	/** The same nonce may be sent twice, so it is asked elsewhere as well. */
+	/** Sends the acquire to another server as well. The nonce prevents a second grant. */
 	silent(request: Request, now: number): void {
 		if (request === this.request && request.nonce) {
 			this.note(request.conn, "silent");
@@ -378,7 +382,7 @@ export class Acquire extends Call implements Owner {
 		this.dangling ||= request.nonce !== "";
 		this.queueEnded(request, now);
 		if (now > request.sent + PAUSE_MAX) {
-			this.newRound(); // what other servers said before is too old
+			this.newRound(); // the answers of the other servers are outdated
 		}
 		this.route(now);
 	}
@@ -388,22 +392,22 @@ export class Acquire extends Call implements Owner {
 	private granted(request: Request, answer: wire.Answer, now: number): void {
 		const { conn } = request;
 		const grant = new Grant(this.machine, conn, this.key, answer.token, answer.leaseMs);
-		// When the server read a request that was answered before, it had not granted this one yet.
+		// The lease began after the last answered request was sent (SPEC.md 13.11).
 		grant.lease(Math.max(request.sent, conn.answeredSent), answer.leaseMs);
 		const left = grant.expires - now;
-		// A grant that is told again may have had a longer lease.
+		// A repeated grant reports only the rest of its lease.
 		const isShort = 2 * left < Math.max(answer.leaseMs, this.known ? this.leaseMs : 0);
 		if (left > 0 && !(isShort && conn.keeps)) {
 			this.handOut(grant);
 		} else if (conn.keeps) {
-			this.unsure = grant;
+			this.unconfirmed = grant;
 			const line = wire.keep(this.key, grant.token, this.leaseMs);
 			const owner = { answered: this.confirmed.bind(this), dropped: this.notConfirmed.bind(this) };
 			this.request = conn.send("K", this.key, line, owner, now);
 			this.request.token = grant.token;
 		} else {
 			this.releaseGrant(grant.token, conn, now);
-			this.startAnew(conn, this.noLeaseLeft(), now);
+			this.restart(conn, this.noLeaseLeft(), now);
 		}
 	}
 
@@ -413,7 +417,7 @@ export class Acquire extends Call implements Owner {
 
 	/** Handles the answer to the keep that confirms a late grant. */
 	private confirmed(request: Request, answer: wire.Answer, now: number): void {
-		const grant = this.takeUnsure();
+		const grant = this.takeUnconfirmed();
 		if (!grant) {
 			return;
 		}
@@ -435,12 +439,12 @@ export class Acquire extends Call implements Owner {
 			} else {
 				this.releaseGrant(grant.token, conn, now);
 			}
-			this.startAnew(conn, this.noLeaseLeft(), now);
+			this.restart(conn, this.noLeaseLeft(), now);
 		}
 	}
 
 	private notConfirmed(request: Request, reason: string, now: number): void {
-		const grant = this.takeUnsure();
+		const grant = this.takeUnconfirmed();
 		if (!grant) {
 			return;
 		}
@@ -456,10 +460,10 @@ export class Acquire extends Call implements Owner {
 		this.route(now);
 	}
 
-	private takeUnsure(): Grant | undefined {
-		const grant = this.unsure;
+	private takeUnconfirmed(): Grant | undefined {
+		const grant = this.unconfirmed;
 		if (grant) {
-			this.request = this.unsure = undefined;
+			this.request = this.unconfirmed = undefined;
 		}
 		return grant;
 	}
@@ -471,14 +475,14 @@ export class Acquire extends Call implements Owner {
 		this.finish(undefined);
 	}
 
-	/** The caller's limit has passed. An answer that is on its way gets a moment more. */
+	/** Ends the wait. A pending answer gets a little more time to arrive. */
 	private onLimit(now: number): void {
-		if (this.request && now < this.deadline + ANSWER_WAY) {
-			this.limit.set(this.deadline + ANSWER_WAY);
+		if (this.request && now < this.deadline + ANSWER_GRACE) {
+			this.limit.set(this.deadline + ANSWER_GRACE);
 			return;
 		}
-		if (this.request && !this.unsure) {
-			// A server that serves may owe this answer because of an older request.
+		if (this.request && !this.unconfirmed) {
+			// An older request for the key may explain the missing answer.
 			const first = this.request.conn.acquires(this.key).find(({ owner }) => !(owner as Acquire).done);
 			if (first === this.request) {
 				this.note(this.request.conn, "no answer in time");
@@ -486,7 +490,7 @@ export class Acquire extends Call implements Owner {
 				return;
 			}
 		}
-		this.timeOut(this.machine.unconnected.has(this), now);
+		this.timeOut(this.machine.waitingForConnection.has(this), now);
 	}
 
 	private timeOut(isUnserved: boolean, now: number): void {
@@ -496,20 +500,20 @@ export class Acquire extends Call implements Owner {
 		this.fail(new NotGrantedError(`${this.name}: ${text}`, this.mayHaveHappened, isUnserved), now);
 	}
 
-	/** Ends the acquire for its caller. A grant that comes yet is released. */
+	/** Cancels the acquire. A grant that arrives later is released. */
 	giveUp(error: StileError, now: number): void {
 		if (!this.done) {
 			this.fail(error, now);
 		}
 	}
 
-	/** Ends the acquire without a lock, and leaves nothing behind at the servers. */
+	/** Fails the acquire, and cancels or releases what a server may still have of it. */
 	private fail(error: StileError, now: number): void {
-		const { request, unsure } = this;
+		const { request, unconfirmed } = this;
 		this.dangling ||= request !== undefined && request.nonce !== "";
 		this.finish(error);
-		if (unsure) {
-			this.releaseGrant(unsure.token, unsure.conn, now);
+		if (unconfirmed) {
+			this.releaseGrant(unconfirmed.token, unconfirmed.conn, now);
 		} else if (this.dangling && this.nonce) {
 			this.cancelled = true;
 			new Delivery(this.machine, "C", this.key, this.nonce, request?.conn, undefined).start(now);
@@ -518,7 +522,7 @@ export class Acquire extends Call implements Owner {
 
 	private finish(error: StileError | undefined): void {
 		this.leaveQueues();
-		this.request = this.unsure = undefined;
+		this.request = this.unconfirmed = undefined;
 		this.limit.stop();
 		this.again.stop();
 		this.machine.acquires.delete(this);

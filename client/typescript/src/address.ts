@@ -1,7 +1,7 @@
 /** The address of a server. */
 import * as wire from "./wire.js";
 
-/** host:port or [v6]:port. Two with the same id are the same server, as far as their spelling tells. */
+/** host:port or [v6]:port. Different spellings of one address have the same id; names are not resolved. */
 export class Address {
 	readonly id: string;
 	readonly isLoopback: boolean;
@@ -22,13 +22,13 @@ export class Address {
 	static parse(text: string): Address {
 		const parts = wire.splitAddress(wire.encode(text) ?? "");
 		if (!parts?.port) {
-			throw new TypeError(`"${text}" is no address: it must be host:port or [v6]:port, like 10.0.0.1:5625`);
+			throw new TypeError(`"${text}" is not a valid address: it must be host:port or [v6]:port, like 10.0.0.1:5625`);
 		}
 		return new Address(text, parts.host, parts.port);
 	}
 }
 
-/** One spelling for all spellings of an IP address, also of one that is IPv4 within IPv6. */
+/** Normalizes the spelling of a host, including IPv4-mapped IPv6 addresses. */
 function canonicalHost(host: string): string {
 	if (!/^[\w.:-]+$/.test(host)) {
 		return host.toLowerCase();

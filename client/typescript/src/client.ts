@@ -5,7 +5,7 @@ import { Acquire } from "./acquire.js";
 import { Address } from "./address.js";
 import { checkSecret, Driver, type Log } from "./driver.js";
 import { ClosedError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
-import { LEAST_MAXIMUM } from "./held.js";
+import { GUARANTEED_LEASE } from "./held.js";
 import { ended, Lock, within } from "./lock.js";
 import {
 	ACQUIRE_OPTIONS,
@@ -28,7 +28,7 @@ const LEAD_PAUSE_MIN = 100;
 const LEAD_PAUSE_MAX = 30_000;
 const LEAD_PAUSE_UNSERVED = 3000; // as often as the client tries to connect
 const RESIGN_WITHIN = 5000; // how long close() waits for the work of a leader to end
-const ONCE_WAIT = 5000; // covers what the clocks and the starts of machines differ by
+const ONCE_WAIT = 5000; // allows for machines that start a job at slightly different times
 
 const debug = debuglog("stile-lock");
 
@@ -41,21 +41,21 @@ const defaultLog: Log = (level, message) => {
 };
 
 /**
- * Begins to connect to all servers of one cluster, and returns at once. Servers that are down are no error. Make one client for
- * the program and share it.
+ * Connects to the servers of one cluster in the background. A server that is down is not an error. Create one client per
+ * program.
  *
  * @param addresses host:port of each server, as a list or separated by commas
- * @throws TypeError or RangeError for what can't be used
+ * @throws TypeError or RangeError if an argument is invalid
  */
 export function connect(addresses: string | readonly string[], options: ConnectOptions = {}): Client {
 	return new Client(addresses, options);
 }
 
-/** How long a candidate pauses before it joins the queue again: longer and longer while its terms are short. */
+/** The backoff before a candidate queues again. It grows while terms are short. */
 export class LeadPauses {
 	private next = LEAD_PAUSE_MIN;
 
-	/** termMs is how long it led, undefined if it did not because no server served. */
+	/** Returns the next pause. termMs is the length of the term, or undefined if the acquire failed. */
 	after(termMs: number | undefined): number {
 		if (termMs !== undefined && termMs > LEAD_PAUSE_MAX) {
 			this.next = LEAD_PAUSE_MIN;
@@ -82,7 +82,7 @@ export class Client implements AsyncDisposable {
 		}
 		const name = wire.encode(options.name ?? "stile-node");
 		if (name === undefined || !wire.isName(name)) {
-			throw new TypeError(`"${options.name}" is no name: it is 1 to 64 bytes without spaces and control characters`);
+			throw new TypeError(`"${options.name}" is not a valid name: it is 1 to 64 bytes without spaces and control characters`);
 		}
 		if (options.secret !== undefined && typeof options.secret !== "function" && !(options.secret instanceof URL)) {
 			checkSecret(options.secret);
@@ -99,11 +99,14 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Waits for the lock and returns it. Release it yourself, or write `await using lock = …`.
+	 * Waits for the lock and returns it. Release it, or write `await using lock = …` (SPEC.md 13.6).
 	 *
-	 * @throws NotGrantedError when the wait is over, NoConnectionError and NoActiveError when no server serves, UnsupportedError for
-	 * a share where the servers know only locks, RefusedError, ClosedError, the reason of the signal, or a TypeError or RangeError
-	 * for what can't be sent. After any of them you do not have the lock.
+	 * The queue is first in, first out. Locks are not reentrant: a holder that acquires its key again waits.
+	 *
+	 * @param key 1 to 255 bytes without spaces or control characters
+	 * @throws NotGrantedError if the wait timed out; NoConnectionError or NoActiveError if no server is reachable or active;
+	 * UnsupportedError if the servers don't support shares; RefusedError; ClosedError; the reason of the signal; TypeError or
+	 * RangeError for invalid arguments
 	 */
 	async acquire(key: string, options: AcquireOptions = {}): Promise<Lock> {
 		return await this.#acquire(key, options, false);
@@ -134,9 +137,9 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Returns the lock if it is free, null if another has it. It does not wait: 200 ms at most.
+	 * Returns the lock, or null if it is taken.
 	 *
-	 * @throws as `acquire` does, and NotGrantedError if no server answered in time
+	 * @throws the errors of `acquire`, and NotGrantedError if a connected server did not answer within 200 ms
 	 */
 	async tryAcquire(key: string, options: TryOptions = {}): Promise<Lock | null> {
 		try {
@@ -161,15 +164,16 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Runs `work` whenever this client is the leader, the one that holds the key; the lock's token is its term.
+	 * Runs `work` whenever this client is the leader, until the client is closed or `options.signal` is aborted. The lock's
+	 * token is the term.
 	 *
-	 * The lock's signal is aborted when a third of the lease is left (10 seconds at most) and it could not be renewed: `work` has
-	 * this time to end before another leader can begin. When it has ended, with an error or without, the next in the queue leads,
-	 * and this client joins the queue again after a pause, which grows from 0.1 to 30 seconds while terms are shorter than that.
-	 * Errors go to the log. That goes on until the client is closed.
+	 * `work` must end when `lock.signal` is aborted. That happens in both cases above, and when renewals fail and only a third
+	 * of the lease is left (10 seconds at most), so that `work` can stop before another leader starts.
 	 *
-	 * @throws the reason of the signal, which ends the wait; give it to `work` as well. UnsupportedError for a share where the
-	 * servers know only locks, or a TypeError or RangeError for what can't be sent
+	 * When `work` ends, the client releases the lock, logs any error, and queues again after a pause. The pause doubles from 0.1
+	 * to 30 seconds while terms are shorter than 30 seconds.
+	 *
+	 * @throws the reason of `options.signal`; UnsupportedError if the servers don't support shares; TypeError or RangeError
 	 */
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
 		const { signal } = options;
@@ -243,11 +247,11 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Refuses a period that is longer than the servers' longest lease, which they tell in answer to an acquire. That is one of a key of
-	 * its own: a program that dies right then must not leave its caller's key held.
+	 * Refuses a period that exceeds the servers' longest lease, which an acquire reveals. It uses a random key: with the
+	 * caller's key, a crash would leave that held.
 	 */
 	async #checkLongest(period: number): Promise<void> {
-		if (period <= LEAST_MAXIMUM) {
+		if (period <= GUARANTEED_LEASE) {
 			return;
 		}
 		const asked = performance.now();
@@ -261,8 +265,10 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Ends all calls with a ClosedError and closes the connections, within a second or so. Locks that are held are not released,
-	 * because their work may be going on. They count as lost, and their leases run out.
+	 * Closes the connections and fails pending calls with ClosedError.
+	 *
+	 * A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work may still be
+	 * running: they count as lost, and their leases expire.
 	 */
 	async close(): Promise<void> {
 		this.#closing.abort(new ClosedError("the client was closed"));

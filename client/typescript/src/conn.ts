@@ -10,13 +10,13 @@ const SILENT_AFTER = 200; // after that ping
 const RESET_AFTER = 2000; // after that ping
 const PING_IDLE = 15_000;
 
-/** Whoever sends a request hears of its end by one of these. */
+/** The sender of a request. Each request ends with a call of `answered` or `dropped`. */
 export interface Owner {
 	answered(request: Request, answer: wire.Answer, now: number): void;
 	dropped(request: Request, reason: string, now: number): void;
 	/** The connection fell silent, and the request is pending there still. */
 	silent?(request: Request, now: number): void;
-	/** Whether the same nonce was sent elsewhere as well, so that its grant may come twice. */
+	/** Whether the nonce was also sent to another server, so that its grant may arrive twice. */
 	asksTwice?(request: Request): boolean;
 }
 
@@ -30,9 +30,12 @@ export interface Place {
 export class Request {
 	token = "";
 	nonce = "";
-	/** Of an acquire: the latest limit among this one and those before it in its queue. */
+	/** The latest deadline of this and all earlier acquires of the key. */
 	latest = Number.POSITIVE_INFINITY;
-	/** Of an acquire that was moved with its nonce: where it stood before, if those before it stood there, too. */
+	/**
+	 * The previous connection and sequence number of an acquire that moved with its nonce. Unset if an earlier acquire of the
+	 * key came from another connection.
+	 */
 	movedFrom: Place | undefined;
 
 	constructor(
@@ -45,7 +48,7 @@ export class Request {
 	) {}
 }
 
-/** One connection, from the end of its dial. */
+/** One established connection. */
 export class Conn {
 	live = false; // the hello was answered
 	dead = false;
@@ -53,10 +56,10 @@ export class Conn {
 	keeps = false; // the profiles of the server
 	resumes = false;
 	shares = false;
-	/** What is to be written. */
+	/** The bytes that wait to be written. */
 	out = "";
 	readonly unanswered = new Set<Request>();
-	/** When the latest request was sent that has been answered. */
+	/** The send time of the newest answered request. */
 	answeredSent = Number.NEGATIVE_INFINITY;
 	heard = false;
 
@@ -124,7 +127,7 @@ export class Conn {
 		}
 		for (const line of this.lines.feed(data)) {
 			const answer = wire.parseAnswer(line);
-			const wrong = answer ? this.take(answer, now) : `the server sent "${wire.show(line)}", which is no answer`;
+			const wrong = answer ? this.take(answer, now) : `the server sent "${wire.show(line)}", which is malformed`;
 			if (wrong) {
 				this.reset(wrong, now);
 			}
@@ -138,13 +141,15 @@ export class Conn {
 		this.machine.fill(now);
 	}
 
-	/** Gives an answer to its request, or says why that can't be. */
+	/** Passes an answer to its request. Returns the protocol error if it matches none. */
 	private take(answer: wire.Answer, now: number): string {
 		const name = answer.request + answer.key;
 		const queue = this.queues.get(name);
 		const request = queue?.[0];
 		if (!request) {
-			return answer.key === "?" ? `the server answered ${wire.reason(answer)}` : "the server sent an answer to nothing";
+			return answer.key === "?"
+				? `the server answered ${wire.reason(answer)}`
+				: "the server sent an answer that matches no request";
 		}
 		if (
 			((answer.op === "R" || answer.op === "K") && answer.token !== request.token) ||
@@ -161,13 +166,13 @@ export class Conn {
 		this.unanswered.delete(request);
 		this.answeredSent = Math.max(this.answeredSent, request.sent);
 		if (request === this.ping) {
-			this.ping = undefined; // any answer will do: a server that knows no pings is alive, too
+			this.ping = undefined; // even unknown-op shows that the server is alive
 		}
 		request.owner?.answered(request, answer, now);
 		return "";
 	}
 
-	/** Gives up a connection on which something is out of step. */
+	/** Resets the connection after a protocol error. */
 	reset(reason: string, now: number): void {
 		this.machine.log("warn", `${this.endpoint.address.text}: connection reset: ${reason}`);
 		this.fail(reason, now);
@@ -195,7 +200,7 @@ export class Conn {
 		this.machine.fill(now);
 	}
 
-	/** Looks for a server that is gone without a word, and does what is due. */
+	/** Pings a quiet server, then marks it silent, then resets the connection. */
 	private onCheck(now: number): void {
 		if (now >= this.due()) {
 			if (!this.ping) {
@@ -216,8 +221,7 @@ export class Conn {
 
 	private due(): number {
 		if (this.ping) {
-			// A byte after the ping is as good as its answer. The next silence counts as if it began with a ping, too: there is
-			// only one at a time.
+			// Any byte counts as a pong. Only one ping may be in flight, so the next silence is timed as if another had been sent.
 			const pinged = this.readAt <= this.ping.sent ? this.ping.sent : this.readAt + PING_AFTER;
 			return pinged + (this.silent ? RESET_AFTER : SILENT_AFTER);
 		}
@@ -236,7 +240,7 @@ export const hello: Owner = {
 			conn.reset("the server answered a hello with a redirect", now);
 			return;
 		} else if (answer.code !== "unknown-op") {
-			// With unknown-op it speaks the core alone.
+			// unknown-op means that the server has only the profile core.
 			conn.reset(`hello refused: ${wire.reason(answer)}`, now);
 			return;
 		}

@@ -8,15 +8,15 @@ import type { Endpoint } from "./endpoint.js";
 import { type Level, Machine, type Settings } from "./machine.js";
 import * as wire from "./wire.js";
 
-const CLOSE_WITHIN = 1000; // for releases under way
-const LINGER = 250; // for the last lines
+const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
+const LINGER = 250; // how long close() waits for the last writes
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
 const LONGEST_SLEEP = 3_600_000;
 
 export type Secret = string | URL | (() => string | Promise<string>);
 export type Log = (level: Level, message: string) => void;
 
-/** A connection as Node has it. Without TLS both are the same. */
+/** The sockets of a connection. Without TLS they are the same. */
 interface Link {
 	plain: net.Socket;
 	socket: net.Socket;
@@ -31,7 +31,7 @@ export class Driver {
 	private timer: NodeJS.Timeout | undefined;
 	private wakesAt = Number.POSITIVE_INFINITY;
 	private flushes = false;
-	/** The only thing here that can keep the process alive. It does so while somebody waits. */
+	/** Keeps the process alive during calls. All other timers and sockets are unref'd. */
 	private readonly alive = setInterval(() => {}, LONGEST_SLEEP).unref();
 	private isAlive = false;
 	private onIdle: (() => void) | undefined;
@@ -48,7 +48,7 @@ export class Driver {
 		this.settle();
 	}
 
-	/** Has the machine do something. A lease that has ended is noticed first, however long the event loop was blocked. */
+	/** Feeds an input to the machine. Leases expire first, because the event loop may have been blocked. */
 	act<T>(what: (machine: Machine, now: number) => T): T {
 		const now = performance.now();
 		this.machine.leases.run(now);
@@ -91,10 +91,10 @@ export class Driver {
 		}
 	}
 
-	/** Does what the machine wants done. */
+	/** Applies the machine's effects. */
 	settle(): void {
 		const { machine } = this;
-		for (let tell = machine.told.shift(); tell; tell = machine.told.shift()) {
+		for (let tell = machine.callbacks.shift(); tell; tell = machine.callbacks.shift()) {
 			tell();
 		}
 		if (machine.logs.length + machine.resets.length + machine.dials.length > 0) {
@@ -153,7 +153,7 @@ export class Driver {
 
 	private wake(): void {
 		const due = this.wakesAt;
-		this.wakesAt = Number.NEGATIVE_INFINITY; // it is awake
+		this.wakesAt = Number.NEGATIVE_INFINITY; // no new timer until the tick below
 		this.act((machine, now) => {
 			if (now > due + BLOCKED) {
 				machine.wasBlocked(now);
@@ -176,7 +176,7 @@ export class Driver {
 			this.act((_, now) => (conn ? conn.fail(message, now) : endpoint.failed(attempt, message, now)));
 		let secret = "";
 		try {
-			// Without TLS the secret goes to nobody whom the user did not name.
+			// Never send the secret in clear text to an address from a redirect.
 			secret = endpoint.listed || this.tls ? await readSecret(this.secret) : "";
 		} catch (error) {
 			fail(error instanceof Error ? error : new Error(String(error)));
@@ -249,7 +249,7 @@ function end(link: Link): Promise<void> {
 	});
 }
 
-/** Files and functions are asked at each connection, so that a secret can change. */
+/** Reads the secret for each new connection, so that it can be rotated. */
 async function readSecret(secret: Secret | undefined): Promise<string> {
 	if (secret === undefined) {
 		return "";
@@ -261,7 +261,7 @@ async function readSecret(secret: Secret | undefined): Promise<string> {
 	return checkSecret(text.split("\n", 1)[0]?.trim());
 }
 
-/** Returns its bytes, or throws a TypeError. */
+/** Returns the secret's bytes, or throws a TypeError. */
 export function checkSecret(secret: unknown): string {
 	const bytes = typeof secret === "string" ? wire.encode(secret) : undefined;
 	if (bytes === undefined || !wire.isSecret(bytes)) {

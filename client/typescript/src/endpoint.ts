@@ -4,21 +4,21 @@ import type { Conn } from "./conn.js";
 import type { Machine } from "./machine.js";
 import { Timer } from "./timers.js";
 
-export const BEAT = 3000; // between tries to connect in the background
+export const RECONNECT_EVERY = 3000; // between tries to connect in the background
 export const DIAL_ON_DEMAND = 1000;
 export const PAUSE_MAX = 250;
 const KEEP_UNLISTED = 30_000;
 
-/** The pause after so many failures in a row: SPEC.md 13.7. */
+/** Returns the backoff after this many consecutive failures (SPEC.md 13.7). */
 export const pauseAfter = (failures: number): number => Math.min(5 * 2 ** failures, PAUSE_MAX);
 
-/** A place in the rotation: an address, and at most one connection to it. */
+/** An address in the rotation, with at most one connection. */
 export class Endpoint {
 	conn: Conn | undefined; // also while its hello is unanswered
-	spare = false; // it redirected, and serves only if no other does
-	dialling = false; // or saying hello, or about to
+	spare = false; // the server redirected, so it is tried last
+	dialling = false; // a dial or a hello is scheduled or in progress
 	attempt = 0;
-	/** The latest one about its redirects. */
+	/** The last logged warning about a redirect. */
 	warning = "";
 	/** Machine.dialsEnded at the end of the last dial. */
 	ended = 0;
@@ -27,10 +27,10 @@ export class Endpoint {
 	private failures = 0;
 	private startedAt = 0;
 	private restUntil = 0;
-	/** Ends a dial, or begins one that had to rest. */
+	/** Times a dial out, or starts one after its backoff. */
 	private readonly limit: Timer;
 	private readonly beat: Timer;
-	/** Of an address that only a redirect named: drops it when it has not served for 30 seconds. */
+	/** Removes an unlisted address that has not served for 30 seconds. */
 	private readonly retire: Timer;
 
 	constructor(
@@ -39,11 +39,11 @@ export class Endpoint {
 		readonly listed: boolean,
 	) {
 		this.limit = new Timer(machine.timers, (now) => this.onLimit(now));
-		this.beat = new Timer(machine.timers, (now) => this.dial(BEAT, now));
+		this.beat = new Timer(machine.timers, (now) => this.dial(RECONNECT_EVERY, now));
 		this.retire = new Timer(machine.timers, (now) => machine.remove(this, now));
 	}
 
-	/** Begins to connect. */
+	/** Starts a connection attempt. */
 	dial(within: number, now: number): void {
 		this.beat.stop();
 		this.dialling = true;
@@ -52,7 +52,7 @@ export class Endpoint {
 		this.machine.dials.push({ endpoint: this, attempt: ++this.attempt });
 	}
 
-	/** Wants a connection now, within a second, unless there is one. */
+	/** Dials now, with a timeout of one second, because a call needs the connection. */
 	demand(now: number): void {
 		if (this.conn?.live) {
 			return;
@@ -87,7 +87,7 @@ export class Endpoint {
 		}
 	}
 
-	/** Takes note that a dial came to nothing. */
+	/** Records a failed dial. */
 	failed(attempt: number, reason: string, now: number): void {
 		if (attempt !== this.attempt || !this.dialling || this.conn) {
 			return;
@@ -125,8 +125,8 @@ export class Endpoint {
 			this.restUntil = now + pauseAfter(this.failures++);
 		}
 		if (this.machine.endpoints.includes(this)) {
-			this.ceases(now);
-			this.beat.set(Math.max(now, since + BEAT * (0.9 + 0.2 * this.machine.random())));
+			this.scheduleRemoval(now);
+			this.beat.set(Math.max(now, since + RECONNECT_EVERY * (0.9 + 0.2 * this.machine.random())));
 		}
 	}
 
@@ -136,14 +136,14 @@ export class Endpoint {
 		this.ended = ++this.machine.dialsEnded;
 	}
 
-	/** It does not serve, or nobody knows yet. */
-	ceases(now: number): void {
+	/** Schedules the removal of an unlisted address, unless it serves again within 30 seconds. */
+	scheduleRemoval(now: number): void {
 		if (!this.listed && this.retire.at === Number.POSITIVE_INFINITY) {
 			this.retire.set(now + KEEP_UNLISTED);
 		}
 	}
 
-	/** A redirect leads here. */
+	/** Returns the endpoint to the rotation, because a redirect named it. */
 	named(): void {
 		this.spare = false;
 		if (this.conn?.live) {
@@ -154,11 +154,11 @@ export class Endpoint {
 	removed(now: number): void {
 		this.beat.stop();
 		this.limit.stop();
-		this.attempt++; // whatever comes of a dial is too late
+		this.attempt++; // ignores a late result of the dial
 		this.conn?.fail("dropped: it has not served for 30 seconds", now);
 	}
 
-	/** Says how it stands. */
+	/** Describes the endpoint, for an error message. */
 	get state(): string {
 		return !this.conn?.live ? this.why : this.conn.silent ? "silent" : this.spare ? "redirects" : "connected";
 	}

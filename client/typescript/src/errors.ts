@@ -1,8 +1,8 @@
 /** The base of all errors that concern a server. */
 export class StileError extends Error {
 	/**
-	 * False if the request certainly changed nothing. An acquire that fails never leaves the lock with you: what a server
-	 * may have granted is given back in the background.
+	 * False if the request certainly changed nothing. A failed acquire never leaves you with the lock: a late grant is released
+	 * in the background.
 	 */
 	readonly mayHaveHappened: boolean;
 
@@ -12,14 +12,14 @@ export class StileError extends Error {
 	}
 }
 
-/** The wait ended without the lock. */
+/** The wait timed out. */
 export class NotGrantedError extends StileError {
 	declare name: "NotGrantedError";
 	static {
 		NotGrantedError.prototype.name = "NotGrantedError";
 	}
 
-	/** True if no server said that the lock is taken: none could be reached in time, or none of them served. */
+	/** True if no active server answered in time, so the key may be free. */
 	readonly unserved: boolean;
 
 	constructor(message: string, mayHaveHappened: boolean, unserved: boolean) {
@@ -44,7 +44,7 @@ export class NoConnectionError extends StileError {
 	}
 }
 
-/** Servers answered, but none of them serves. The message has the reason for each address. */
+/** Servers answered, but none is active. The message has the reason for each address. */
 export class NoActiveError extends StileError {
 	declare name: "NoActiveError";
 	static {
@@ -67,7 +67,7 @@ export class RefusedError extends StileError {
 		RefusedError.prototype.name = "RefusedError";
 	}
 
-	/** Says why, as in the protocol's registry, for instance "queue-full". */
+	/** The protocol's error code, such as "queue-full" (SPEC.md 5). */
 	readonly code: string;
 
 	constructor(message: string, mayHaveHappened: boolean, code: string) {
@@ -76,7 +76,7 @@ export class RefusedError extends StileError {
 	}
 }
 
-/** The server does not speak what this needs. */
+/** The server does not support this feature. */
 export class UnsupportedError extends StileError {
 	declare name: "UnsupportedError";
 	static {

@@ -19,14 +19,11 @@ export class StaleTokenError extends Error {
 export type Columns = Readonly<Record<string, unknown>>;
 
 export interface UpdateOptions {
-	/**
-	 * Give it `lock.shared`. Where others may hold the key at the same time, the token is checked but not kept, as each of them has
-	 * another one and all may write.
-	 */
+	/** Pass `lock.shared`. The token of a permit or a read lock is checked but not stored (SPEC.md 8.5). */
 	shared?: boolean | undefined;
 }
 
-/** What `pg` connects, or takes from a pool. */
+/** A client or pool of `pg`. */
 export interface PgClient {
 	query(sql: string, values: unknown[]): Promise<{ rowCount: number | null }>;
 }
@@ -37,14 +34,14 @@ export interface SqliteDatabase {
 }
 
 /**
- * Updates the row whose columns have these values, unless a greater token has written it.
+ * Updates a row in one statement, unless a greater token has written it. With SQLite it is synchronous.
  *
  *     await update(client, "doc", { id: 7 }, { body }, lock.token);
  *
- * Do it in a transaction, and roll that back if it fails. The names of the table and the columns become part of the statement as
- * they are: never take them from users. With SQLite there is nothing to wait for.
+ * If the new values depend on the old ones, call it without changes before you read. Otherwise the previous holder can still
+ * write between your read and your update. Names are quoted, so their case matters.
  *
- * @throws StaleTokenError
+ * @throws StaleTokenError; roll the transaction back
  */
 export function update(
 	client: PgClient,

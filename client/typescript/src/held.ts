@@ -1,4 +1,4 @@
-/** What becomes of a lock after its grant: the lease, its renewal, and the release. SPEC.md 13.11 and 13.12. */
+/** A granted lock: its lease, its renewal and its release (SPEC.md 13.11, 13.12). */
 
 import type { Conn, Owner, Request } from "./conn.js";
 import { type Endpoint, pauseAfter } from "./endpoint.js";
@@ -9,11 +9,11 @@ import * as wire from "./wire.js";
 
 const RESEND = 200;
 const DELIVER_FOR = 5000;
-export const LEAST_MAXIMUM = 60_000; // every server grants at least such a lease
-const MOST_NOTICE = 10_000; // what a leader gets at most to stop before the next one begins
+export const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
+const MAX_NOTICE = 10_000; // the longest warning that a leader gets before its lease ends
 
-// A server that answers so did nothing, and another one or a later copy may succeed.
-const ELSEWHERE = new Set(["no-active", "stopping", "limit", "queue-full"]);
+// These errors had no effect, and a retry may succeed.
+const RETRYABLE = new Set(["no-active", "stopping", "limit", "queue-full"]);
 
 export function refused(answer: wire.Answer, what: string, mayHaveHappened: boolean): RefusedError {
 	const text = wire.reason(answer);
@@ -23,7 +23,7 @@ export function refused(answer: wire.Answer, what: string, mayHaveHappened: bool
 
 export type Notify = (error: StileError | undefined) => void;
 
-/** Something that a caller may wait for. */
+/** An operation that a caller can wait for. */
 export class Call {
 	done = false;
 	error: StileError | undefined;
@@ -41,7 +41,7 @@ export class Call {
 		}
 		this.done = true;
 		this.error = error;
-		this.machine.told.push(() => this.notify?.(error));
+		this.machine.callbacks.push(() => this.notify?.(error));
 		return true;
 	}
 }
@@ -52,14 +52,14 @@ export class Grant {
 	expires = Number.NEGATIVE_INFINITY;
 	private begins = 0;
 	held = true;
-	/** Says why it is not held any more. */
+	/** Why the lock is no longer held. */
 	why = "";
 	/** The caller's Lock. The renewal stops when it was garbage-collected. */
 	handle: { deref(): object | undefined } | undefined;
 
 	private renews = false;
 	private leads = false;
-	private onLost: (() => void) | undefined; // until it was called
+	private onLost: (() => void) | undefined; // cleared after its one call
 	private released = false;
 	private readonly keeps: Keep[] = []; // the first one is under way
 	// The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
@@ -83,13 +83,13 @@ export class Grant {
 		return `lock "${wire.show(this.key)}"`;
 	}
 
-	/** The lease counts from a time on. */
+	/** Sets the start and the length of the lease. */
 	lease(from: number, ms: number): void {
 		this.begins = from;
 		this.expires = from + ms;
 	}
 
-	/** The caller has it now. One that leads is told early that the lock is lost. */
+	/** Starts watching the lease for the caller. A leader is notified before the lease ends. */
 	hold(renews: boolean, onLost: () => void, leads = false): void {
 		this.renews = renews;
 		this.onLost = onLost;
@@ -99,12 +99,12 @@ export class Grant {
 
 	/** When the holder is told that the lock is lost, unless it is renewed before. */
 	private get notice(): number {
-		return this.leads ? this.expires - Math.min((this.expires - this.begins) / 3, MOST_NOTICE) : this.expires;
+		return this.leads ? this.expires - Math.min((this.expires - this.begins) / 3, MAX_NOTICE) : this.expires;
 	}
 
-	private tellLost(): void {
+	private notifyLost(): void {
 		if (this.onLost) {
-			this.machine.told.push(this.onLost);
+			this.machine.callbacks.push(this.onLost);
 			this.onLost = undefined;
 		}
 	}
@@ -120,7 +120,7 @@ export class Grant {
 
 	private onTimer(now: number): void {
 		if (this.check(now) && now >= this.notice) {
-			this.tellLost();
+			this.notifyLost();
 		}
 		if (this.held && this.renews && this.keeps.length === 0) {
 			if (this.handle && !this.handle.deref()) {
@@ -133,7 +133,7 @@ export class Grant {
 		this.watch();
 	}
 
-	/** Whether the lock is held still. */
+	/** Ends an expired lease, and returns whether the lock is still held. */
 	check(now: number): boolean {
 		if (now >= this.expires) {
 			this.lose("its lease ended before it was renewed");
@@ -144,7 +144,7 @@ export class Grant {
 	lose(why: string): void {
 		if (this.held) {
 			this.over(why);
-			this.tellLost();
+			this.notifyLost();
 		}
 	}
 
@@ -167,7 +167,7 @@ export class Grant {
 		}
 	}
 
-	/** Renews the lease once more, and then leaves the lock to it. */
+	/** Renews the lease a last time and then lets it expire. */
 	leave(keep: Keep, now: number): void {
 		this.renews = false;
 		keep.isLast = true;
@@ -176,14 +176,14 @@ export class Grant {
 
 	/** A keep was sent: a server may read it at any time from now on, and it may shorten the lease. */
 	keepSent(leaseMs: number, now: number): void {
-		const soonest = now + Math.min(leaseMs, Math.max(this.leaseMs, LEAST_MAXIMUM));
+		const soonest = now + Math.min(leaseMs, Math.max(this.leaseMs, GUARANTEED_LEASE));
 		if (soonest < this.expires) {
 			this.expires = soonest;
 			this.watch();
 		}
 	}
 
-	/** Nobody knows whether a keep has reached a server, or will. */
+	/** Records a keep that a server may still read. */
 	keepUnanswered(leaseMs: number): void {
 		this.least = Math.min(this.least, leaseMs);
 	}
@@ -200,13 +200,13 @@ export class Grant {
 			}
 		}
 		if (!this.released && !this.machine.closed) {
-			// It was lost, and stays so. Nobody else would release it.
+			// A lost lock stays lost, so the renewed lease must be released.
 			this.delivery(undefined).start(now);
 		}
 		return false;
 	}
 
-	/** A keep has ended, and the next may begin. */
+	/** Removes a finished keep and starts the next. */
 	keepEnded(keep: Keep, now: number): void {
 		this.keeps.splice(this.keeps.indexOf(keep), 1);
 		if (!this.held) {
@@ -217,7 +217,7 @@ export class Grant {
 			return;
 		}
 		if (keep.error && !keep.notify) {
-			// Nobody else hears of a renewal that fails.
+			// No caller waits for a background renewal, so its error is logged.
 			this.renews = !(keep.error instanceof UnsupportedError);
 			this.pauseUntil = now + RESEND;
 			this.machine.log("warn", `${this.name} cannot be renewed: ${keep.error.message}`);
@@ -241,21 +241,20 @@ export class Grant {
 }
 
 /**
- * A release, or the cancel of a nonce, on its way.
+ * A release, or the cancel of a nonce.
  *
- * It is undelivered while no live connection owes its answer. An undelivered one is written again every 200 ms, for 5 s. Where
- * another server may take it, the next copy comes sooner.
+ * While no live connection owes its answer, it is resent every 200 ms for 5 s; sooner if another server is available.
  */
 export class Delivery extends Call implements Owner {
 	private ends = 0;
 	private expires = 0;
 	private copies = 0;
-	private owed = 0;
-	private hurried = 0;
+	private pending = 0;
+	private retries = 0;
 	private last: Conn | undefined;
 	private avoid: Conn | undefined;
 	private target: Endpoint | undefined;
-	private wants = false; // the next connection
+	private needsConnection = false; // resend as soon as a connection is live
 	private readonly timer = new Timer(this.machine.timers, (now) => this.onTimer(now));
 
 	/** proof is the token of a release, and the nonce of a cancel. */
@@ -289,7 +288,7 @@ export class Delivery extends Call implements Owner {
 	}
 
 	private get isUndelivered(): boolean {
-		return this.owed === 0 || this.last?.silent === true;
+		return this.pending === 0 || this.last?.silent === true;
 	}
 
 	private onTimer(now: number): void {
@@ -308,7 +307,7 @@ export class Delivery extends Call implements Owner {
 	}
 
 	connected(now: number): void {
-		if (this.wants && this.isUndelivered) {
+		if (this.needsConnection && this.isUndelivered) {
 			this.write(now);
 		}
 	}
@@ -319,13 +318,13 @@ export class Delivery extends Call implements Owner {
 		const target = this.target?.conn;
 		const conn = target?.isUsable && suits(target) ? target : this.machine.pick(this.origin, this.avoid, suits);
 		this.target = undefined;
-		this.wants = !conn;
+		this.needsConnection = !conn;
 		if (!conn) {
 			this.machine.demandAll(now);
 			return;
 		}
 		this.copies++;
-		this.owed++;
+		this.pending++;
 		this.last = conn;
 		this.avoid = undefined;
 		const line = this.op === "R" ? wire.release(this.key, this.proof) : wire.cancel(this.key, this.proof);
@@ -334,21 +333,21 @@ export class Delivery extends Call implements Owner {
 	}
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
-		this.owed--;
+		this.pending--;
 		if (this.done) {
 			return;
 		}
 		if (answer.op === this.op) {
 			this.end();
 		} else if (answer.op === "M") {
-			this.copies--; // it certainly did nothing
+			this.copies--; // this copy had no effect
 			this.avoid = request.conn;
 			this.target = this.machine.follow(request.conn, answer.address, now);
-			this.wants = this.target !== undefined && !this.target.conn?.live;
+			this.needsConnection = this.target !== undefined && !this.target.conn?.live;
 			this.soon(now);
 		} else if (answer.code === "not-held" && this.op === "R") {
 			this.notHeld(now);
-		} else if (ELSEWHERE.has(answer.code)) {
+		} else if (RETRYABLE.has(answer.code)) {
 			this.copies--;
 			this.avoid = request.conn;
 			this.soon(now);
@@ -357,28 +356,28 @@ export class Delivery extends Call implements Owner {
 		}
 	}
 
-	/** To one of several copies this is the echo of an earlier one, unless the lease had ended. */
+	/** Treats not-held as success if an earlier copy must have released the lock. */
 	private notHeld(now: number): void {
 		const isEcho = this.copies > 1 && now < this.expires;
 		this.end(isEcho ? undefined : new LeaseLostError(`${this.name}: it was not held any more`, this.copies > 1));
 	}
 
 	dropped(request: Request, _reason: string, now: number): void {
-		this.owed--;
+		this.pending--;
 		const elsewhere = this.machine.rotation().some((conn) => conn.endpoint.address !== request.conn.endpoint.address);
-		if (!this.done && this.owed === 0 && elsewhere) {
+		if (!this.done && this.pending === 0 && elsewhere) {
 			this.soon(now);
 		}
 	}
 
 	private soon(now: number): void {
-		this.again(Math.min(pauseAfter(this.hurried++), RESEND), now);
+		this.again(Math.min(pauseAfter(this.retries++), RESEND), now);
 	}
 }
 
 /** One renewal: it is sent over any connection until it is answered, or the lease ends. */
 export class Keep extends Call implements Owner {
-	/** The holder needs the lock no more, only its lease. */
+	/** The handle is given up after this keep. */
 	isLast = false;
 	private readonly leaseMs: number;
 	private request: Request | undefined;
@@ -421,7 +420,7 @@ export class Keep extends Call implements Owner {
 		}
 	}
 
-	/** Sends the keep if that can be done now, else sees to it that it will be. */
+	/** Sends the keep now, or schedules it. */
 	step(now: number): void {
 		if (this.done || !this.grant.check(now)) {
 			return;
@@ -442,7 +441,7 @@ export class Keep extends Call implements Owner {
 		if (!conn) {
 			const usable = this.machine.rotation();
 			if (usable.length > 0 && !usable.some(suits)) {
-				this.finish(now, new UnsupportedError(`${this.grant.name}: the server renews no leases`, this.isUnsure));
+				this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`, this.isUnsure));
 			} else {
 				this.machine.demandAll(now);
 			}
@@ -475,12 +474,12 @@ export class Keep extends Call implements Owner {
 			this.target = this.machine.follow(request.conn, answer.address, now);
 			this.step(now);
 		} else if (answer.code === "not-held") {
-			this.grant.lose("the server had ended it");
-		} else if (ELSEWHERE.has(answer.code)) {
+			this.grant.lose("the server no longer has it");
+		} else if (RETRYABLE.has(answer.code)) {
 			this.avoid = request.conn;
 			this.step(now);
 		} else if (answer.code === "unknown-op") {
-			this.finish(now, new UnsupportedError(`${this.grant.name}: the server renews no leases`));
+			this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`));
 		} else {
 			this.finish(now, refused(answer, this.grant.name, this.answerLost));
 		}

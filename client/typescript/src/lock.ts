@@ -4,9 +4,9 @@ import { LeaseLostError, StileError } from "./errors.js";
 import { type Grant, Keep } from "./held.js";
 import { toLease } from "./options.js";
 
-const RELEASE_WAIT = 1000; // what leaving a block may take when no server answers
+const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
 
-/** Tells of the loss of a lock. The signal is made when somebody asks for it, as that takes longer than all the rest. */
+/** Signals the loss of a lock. The signal is created on demand: that is slow, and not every caller uses it. */
 class Loss {
 	reason: LeaseLostError | undefined;
 	private controller: AbortController | undefined;
@@ -37,9 +37,9 @@ class Loss {
 /** A lock that this program holds. Its lease is renewed until it is released, as long as you keep this object. */
 export class Lock implements AsyncDisposable {
 	readonly key: string;
-	/** The fencing token: greater than that of every grant before. Let what the lock protects refuse lower ones. */
+	/** The fencing token: greater than that of every earlier grant (SPEC.md 8). */
 	readonly token: bigint;
-	/** Whether others may hold the key at the same time. Their tokens don't replace each other: see `stile-lock/fence`. */
+	/** Whether this is a permit or a read lock. Pass it to `update` of `stile-lock/fence`. */
 	readonly shared: boolean;
 
 	readonly #driver: Driver;
@@ -61,7 +61,10 @@ export class Lock implements AsyncDisposable {
 		grant.handle = new WeakRef(this);
 	}
 
-	/** Is aborted when the lock is lost, with a LeaseLostError as the reason. */
+	/**
+	 * Aborted when the lock is lost, with a LeaseLostError as the reason. In `lead` it is also aborted when the leader must
+	 * stop.
+	 */
 	get signal(): AbortSignal {
 		return this.#loss.signal;
 	}
@@ -71,13 +74,13 @@ export class Lock implements AsyncDisposable {
 		return this.expiresInMs > 0;
 	}
 
-	/** How much is left of the lease. It never ends sooner at the server. 0 if the lock is not held any more. */
+	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
 	get expiresInMs(): number {
 		return this.#grant.held ? Math.max(0, this.#grant.expires - performance.now()) : 0;
 	}
 
 	/**
-	 * Renews the lease now, perhaps with another duration, which further renewals then have, too.
+	 * Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
 	 *
 	 * @throws LeaseLostError, UnsupportedError, RefusedError or ClosedError
 	 */
@@ -90,7 +93,7 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
-	 * Keeps the key held for so long, also when this program ends before. Nothing releases it any more.
+	 * Sets a final lease and gives up the handle. The key stays held even if the program exits.
 	 *
 	 * @internal
 	 */
@@ -103,16 +106,15 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
-	 * Releases the lock, and returns when a server has confirmed it. Releasing again changes nothing. The release goes on in
-	 * the background, for 5 seconds, if you do not wait for it.
+	 * Releases the lock and waits for the server to confirm. A second call returns the same promise. The release is retried for
+	 * 5 seconds, whether or not you wait for it (SPEC.md 13.12).
 	 *
-	 * @throws LeaseLostError if the lock was not held any more, so that your work may have met another's; UndeliveredError,
-	 * RefusedError or ClosedError
+	 * @throws LeaseLostError if the lock was already lost; also UndeliveredError, RefusedError or ClosedError
 	 */
 	release(): Promise<void> {
 		if (!this.#released) {
 			this.#released = this.#release();
-			this.#released.catch(() => {}); // whoever does not wait for it must not be ended by its error
+			this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
 		}
 		return this.#released;
 	}
@@ -159,15 +161,15 @@ export class Lock implements AsyncDisposable {
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
 		});
 		if (!held) {
-			released.catch(() => {}); // a server may hold it for another moment, but nobody waits for that
+			released.catch(() => {}); // the caller does not wait for the release of a lost lock
 			return Promise.reject(this.#loss.reason);
 		}
 		return released;
 	}
 
 	/**
-	 * Releases the lock at the end of `await using`. It takes a second at most, and throws nothing, so that your own error is never
-	 * hidden. To hear of a lock that was lost, look at `signal`, or call `release` yourself.
+	 * Releases the lock at the end of `await using`. It takes at most a second and never throws, so it can't hide your own
+	 * error. To detect a lost lock, check `signal` or call `release`.
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
 		await within(RELEASE_WAIT, this.release()).catch((error: unknown) => {
@@ -176,7 +178,7 @@ export class Lock implements AsyncDisposable {
 	}
 }
 
-/** Waits for a call. Its error tells where the call was made, and not where this client noticed. */
+/** Waits for a call, and gives its error the caller's stack trace. */
 export async function ended<T>(begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
 	try {
 		return await new Promise(begin);
@@ -188,7 +190,7 @@ export async function ended<T>(begin: (resolve: (value: T) => void, reject: (err
 	}
 }
 
-/** Waits for a promise, but no longer than that. */
+/** Waits for a promise, for at most `ms`. */
 export function within(ms: number, promise: Promise<unknown>): Promise<unknown> {
 	return new Promise((resolve, reject) => {
 		const timer = setTimeout(resolve, ms);

@@ -1,15 +1,13 @@
 /**
- * The protocol as a machine without I/O: connections, rotation and redirects, SPEC.md 13.1 to 13.5, 13.8, 13.9 and 13.13.
+ * The protocol as a state machine without I/O: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9).
  *
- * Calls, bytes and the time in milliseconds come in. What is to be done outside gathers in `dials`, `writes`, `resets`,
- * `told` and `logs`; `next()` says when `tick` is due. Whoever calls a method then empties these lists.
- *
- * The calls themselves are in acquire.ts and held.ts. Each sends requests, and hears of their ends by `answered` or `dropped`.
+ * Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks` and
+ * `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
  */
 import type { Acquire } from "./acquire.js";
 import { Address } from "./address.js";
 import { Conn, hello } from "./conn.js";
-import { BEAT, DIAL_ON_DEMAND, Endpoint } from "./endpoint.js";
+import { DIAL_ON_DEMAND, Endpoint, RECONNECT_EVERY } from "./endpoint.js";
 import { ClosedError, type StileError } from "./errors.js";
 import type { Delivery, Grant, Keep } from "./held.js";
 import { Timer, Timers } from "./timers.js";
@@ -17,16 +15,16 @@ import * as wire from "./wire.js";
 
 // A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is room for
 // the releases that they wait for.
-const MOST_UNANSWERED = 1000;
-export const MOST_ACQUIRES = 800;
-const MOST_UNLISTED = 16;
+const MAX_UNANSWERED = 1000;
+export const MAX_ACQUIRES = 800;
+const MAX_UNLISTED = 16;
 const PAST_GRANTS = 1024;
 
 export interface Settings {
 	addresses: readonly Address[];
 	name: string;
 	onlyListed: boolean;
-	/** How long a call goes on when no server serves; undefined for the protocol's rule. */
+	/** How long a call retries while no server is active; undefined for the rule of SPEC.md 13.7. */
 	retryForMs: number | undefined;
 	/** The beginning of all nonces: 16 random characters. */
 	nonces: string;
@@ -37,11 +35,11 @@ export interface Settings {
 export type Level = "debug" | "info" | "warn";
 
 export class Machine {
-	// What is to be done outside.
+	// Effects, for the driver.
 	readonly dials: { endpoint: Endpoint; attempt: number }[] = [];
-	readonly writes: Conn[] = []; // there is something in their `out`
+	readonly writes: Conn[] = []; // connections with bytes in `out`
 	readonly resets: Conn[] = [];
-	readonly told: (() => void)[] = []; // to be called: a call has ended, or a lock is lost
+	readonly callbacks: (() => void)[] = []; // a call has ended, or a lock is lost
 	readonly logs: { level: Level; message: string }[] = [];
 
 	/** The ends of leases, and their renewals. They come before everything else that is due. */
@@ -55,18 +53,18 @@ export class Machine {
 	dialsEnded = 0;
 
 	readonly acquires = new Set<Acquire>();
-	readonly unconnected = new Set<Acquire>(); // wait for a connection
-	readonly crowded = new Set<Acquire>(); // wait until a connection has fewer unanswered requests
+	readonly waitingForConnection = new Set<Acquire>();
+	readonly waitingForCapacity = new Set<Acquire>();
 	readonly deliveries = new Set<Delivery>();
-	readonly keeps = new Set<Keep>(); // that somebody waits for
-	readonly grants = new Map<string, Grant>(); // that are held, by their tokens
+	readonly keeps = new Set<Keep>(); // only those that a caller waits for
+	readonly grants = new Map<string, Grant>(); // held locks, by token
 
 	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Set is slow.
 	private past = new Set<string>();
 	private olderPast = new Set<string>();
 	private nonces = 0;
 	private cursor = 0;
-	// Calls that do not queue have 200 ms in all. At the start these begin when there is a connection.
+	// An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
 	private ready = false;
 	private readonly early: Acquire[] = [];
 	private readonly getReady = new Timer(this.timers, (now) => this.onReady(now));
@@ -85,7 +83,7 @@ export class Machine {
 			this.endpoints.push(new Endpoint(this, address, true));
 		}
 		for (const endpoint of this.endpoints) {
-			endpoint.dial(BEAT, now);
+			endpoint.dial(RECONNECT_EVERY, now);
 		}
 		this.getReady.set(now + DIAL_ON_DEMAND);
 	}
@@ -98,7 +96,7 @@ export class Machine {
 		return Math.min(this.leases.next(), this.timers.next());
 	}
 
-	/** Does what is due by now. */
+	/** Runs the timers that are due. */
 	tick(now: number): void {
 		this.leases.run(now);
 		this.timers.run(now);
@@ -114,12 +112,12 @@ export class Machine {
 		}
 	}
 
-	/** Whether somebody waits for the end of a call, or a release is under way. */
+	/** Whether a call or a release is pending. */
 	get isBusy(): boolean {
 		return this.acquires.size > 0 || this.deliveries.size > 0 || this.keeps.size > 0;
 	}
 
-	/** Takes a new connection over and says hello, or returns undefined if it comes too late. */
+	/** Registers a new connection and sends the hello, unless the dial has timed out. */
 	dialled(endpoint: Endpoint, attempt: number, peer: Address | undefined, secret: string, now: number): Conn | undefined {
 		if (attempt !== endpoint.attempt || !endpoint.dialling || endpoint.conn) {
 			return undefined;
@@ -148,26 +146,26 @@ export class Machine {
 		}
 	}
 
-	/** Lets acquires go on that wait for a connection. */
+	/** Resumes the acquires that wait for a connection. */
 	wake(now: number): void {
 		if (!this.ready && this.endpoints.every((endpoint) => endpoint.ended)) {
 			this.onReady(now);
 		}
-		for (const acquire of [...this.unconnected]) {
-			if (this.unconnected.delete(acquire)) {
+		for (const acquire of [...this.waitingForConnection]) {
+			if (this.waitingForConnection.delete(acquire)) {
 				acquire.route(now);
 			}
 		}
 	}
 
-	/** Lets acquires go on that wait for room on a connection. */
+	/** Resumes the acquires that wait for capacity. */
 	fill(now: number): void {
-		for (let n = this.crowded.size; n > 0; n--) {
-			const [first] = this.crowded;
-			if (!first || !this.endpoints.some(({ conn }) => conn?.isUsable && conn.unanswered.size < MOST_ACQUIRES)) {
+		for (let n = this.waitingForCapacity.size; n > 0; n--) {
+			const [first] = this.waitingForCapacity;
+			if (!first || !this.endpoints.some(({ conn }) => conn?.isUsable && conn.unanswered.size < MAX_ACQUIRES)) {
 				return;
 			}
-			this.crowded.delete(first);
+			this.waitingForCapacity.delete(first);
 			first.route(now);
 		}
 	}
@@ -191,11 +189,11 @@ export class Machine {
 	}
 
 	/**
-	 * The connection for a request that is no acquire: the one that the grant came from, else along the rotation. `avoid` has
-	 * just declined, and is taken if there is no other.
+	 * Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation. `avoid` has
+	 * just refused, and is the last resort.
 	 */
 	pick(origin: Conn | undefined, avoid: Conn | undefined, suits: (conn: Conn) => boolean): Conn | undefined {
-		const isFit = (conn: Conn) => suits(conn) && conn.unanswered.size < MOST_UNANSWERED;
+		const isFit = (conn: Conn) => suits(conn) && conn.unanswered.size < MAX_UNANSWERED;
 		if (origin?.isUsable && origin !== avoid && isFit(origin)) {
 			return origin;
 		}
@@ -212,12 +210,12 @@ export class Machine {
 	/** Finds the endpoint that a redirect names, undefined if it is refused. Its sender becomes a spare. */
 	follow(conn: Conn, bytes: string, now: number): Endpoint | undefined {
 		conn.endpoint.spare = true;
-		conn.endpoint.ceases(now);
+		conn.endpoint.scheduleRemoval(now);
 		const found = this.named(conn, Buffer.from(bytes, "latin1").toString());
 		if (typeof found === "string") {
 			const warning = `${conn.endpoint.address.text}: redirect to ${wire.show(bytes)} refused: ${found}`;
 			if (conn.endpoint.warning !== warning) {
-				conn.endpoint.warning = warning; // it would come with every request
+				conn.endpoint.warning = warning; // log it once, not for every request
 				this.log("warn", warning);
 			}
 			return undefined;
@@ -231,7 +229,7 @@ export class Machine {
 		try {
 			address = Address.parse(text);
 		} catch {
-			return "nobody can be there";
+			return "the address is invalid";
 		}
 		if (address.isUnspecified) {
 			return "it is the unspecified address";
@@ -253,8 +251,8 @@ export class Machine {
 		if (this.settings.onlyListed) {
 			return "it is not among the addresses that the client was given";
 		}
-		if (this.endpoints.filter((endpoint) => !endpoint.listed).length >= MOST_UNLISTED) {
-			return `${MOST_UNLISTED} addresses that the client was not given are in use already`;
+		if (this.endpoints.filter((endpoint) => !endpoint.listed).length >= MAX_UNLISTED) {
+			return `${MAX_UNLISTED} addresses that the client was not given are in use already`;
 		}
 		const endpoint = new Endpoint(this, address, false);
 		this.endpoints.push(endpoint);
@@ -275,12 +273,12 @@ export class Machine {
 		return this.settings.nonces + ++this.nonces;
 	}
 
-	/** Whether a call has got this grant already. */
+	/** Whether a call has already received this grant. */
 	knows(token: string): boolean {
 		return this.grants.has(token) || this.past.has(token) || this.olderPast.has(token);
 	}
 
-	/** Takes note that a grant is over. Its token is remembered for a while, in case a server sends it twice. */
+	/** Removes a grant. Its token is remembered for a while, in case a server sends it twice. */
 	forget(token: string): void {
 		this.grants.delete(token);
 		this.past.add(token);
@@ -303,7 +301,7 @@ export class Machine {
 		}
 	}
 
-	/** Says what became of a call at each address. */
+	/** Lists the state of each address, for an error message. */
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
 		return [...new Map([...all, ...own])].map(([address, reason]) => `${address}: ${reason}`).join("; ");

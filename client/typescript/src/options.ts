@@ -4,11 +4,11 @@ import { inspect } from "node:util";
 import type { Log, Secret } from "./driver.js";
 import * as wire from "./wire.js";
 
-/** What `connect` may be told. */
+/** The options of `connect`. */
 export interface ConnectOptions {
 	/**
-	 * What the servers ask for: the secret itself, the URL of a file, or a function. The file (its first line) is read, and the
-	 * function called, at each connection. Without `tls` the secret is sent in clear text.
+	 * The secret, the URL of a file whose first line it is, or a function that returns it. The last two are read for each new
+	 * connection. Without `tls` the secret is sent in clear text.
 	 */
 	secret?: Secret | undefined;
 	/** True for the certificate authorities that Node knows, or options for `tls.connect` such as `ca`, `cert` and `key`. */
@@ -16,43 +16,31 @@ export interface ConnectOptions {
 	/** How the client appears in the servers' logs. */
 	name?: string | undefined;
 	/**
-	 * How long an acquire goes on, within its wait, when no server serves. Left out: 10 seconds while any server answers, as
-	 * during a failover, and not at all if none can be reached.
+	 * How long an acquire retries, within its wait, while no server is active. By default it retries for 10 seconds during a
+	 * failover, and fails at once if no server is reachable (SPEC.md 13.7).
 	 */
 	retryForMs?: number | undefined;
 	/** Refuses redirects to servers that are not among the addresses. */
 	onlyListed?: boolean | undefined;
-	/**
-	 * Hears what happens in the background. Left out: warnings are process warnings, and the rest is shown with
-	 * NODE_DEBUG=stile-lock.
-	 */
+	/** Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. */
 	log?: Log | undefined;
 }
 
-/** What every acquire may be told. */
+/** The options of every acquire. */
 export interface LeaseOptions {
-	/**
-	 * After how long a server takes the lock back if this program dies. Left out: the server's default, usually 30 seconds. The
-	 * lease is renewed as long as the lock is held.
-	 */
+	/** The time until the server frees the key if this program dies. The default is the server's, usually 30 seconds. */
 	leaseMs?: number | undefined;
-	/**
-	 * How many clients may hold the key at the same time, this one included, as with the permits of a semaphore: 1 to 9999. Where
-	 * the numbers differ, the smallest one counts. Everybody waits in one line, in the order of the calls.
-	 */
+	/** The number of permits of a semaphore, 1 to 9999. If clients disagree, the smallest number counts (SPEC.md 6.7). */
 	share?: number | undefined;
 }
 
 export interface TryOptions extends LeaseOptions {
-	/**
-	 * Lets any number of clients hold the key at the same time, as readers. An acquire without it is the writer: it waits for all
-	 * readers, and later readers wait behind it.
-	 */
+	/** Takes a read lock. A plain acquire is the write lock; later readers queue behind it. */
 	shared?: boolean | undefined;
 }
 
 export interface AcquireOptions extends TryOptions {
-	/** How long to stand in the queue at most. Left out: no limit. 0: try once. */
+	/** The longest time in the queue. By default there is no limit; 0 tries once. */
 	waitMs?: number | undefined;
 	/** Ends the wait: the promise is rejected with the signal's reason, and no lock is left behind. */
 	signal?: AbortSignal | undefined;
@@ -106,7 +94,7 @@ export function toLease(leaseMs: number | undefined): number {
 	return leaseMs === undefined ? 0 : toMs(leaseMs, "leaseMs");
 }
 
-/** How many may hold the key, as on the wire: 0 is any number. */
+/** Returns the number of holders as on the wire, where 0 is any number. */
 export function toShare({ share = 1, shared = false }: TryOptions): number {
 	if (!(Number.isInteger(share) && share >= 1 && share <= wire.MAX_SHARE)) {
 		throw new RangeError(`share is ${inspect(share)}: it must be a whole number from 1 to ${wire.MAX_SHARE}`);
@@ -124,7 +112,7 @@ export function toKey(key: string): string {
 	const bytes = typeof key === "string" ? wire.encode(key) : undefined;
 	if (bytes === undefined || !wire.isKey(bytes)) {
 		const rule = 'a key is 1 to 255 bytes without spaces and control characters, and not "?"';
-		throw new TypeError(`${JSON.stringify(key)} is no key: ${rule}`);
+		throw new TypeError(`${JSON.stringify(key)} is not a valid key: ${rule}`);
 	}
 	return bytes;
 }

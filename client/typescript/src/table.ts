@@ -24,7 +24,7 @@ interface Held {
 	name: string;
 }
 
-/** The locks of a server, without I/O. Connections are any objects. What is to be sent gathers in `sent`. */
+/** A lock table without I/O. Any object can stand for a connection. Answers collect in `sent`. */
 export class LockTable {
 	readonly sent: { conn: object; line: string }[] = [];
 	readonly held = new Map<string, Held>(); // by token
@@ -41,7 +41,7 @@ export class LockTable {
 		return Math.min(...this.waiting.map(({ limit }) => limit), ...[...this.held.values()].map(({ ends }) => ends));
 	}
 
-	/** Ends what has ended by now: waits first, then leases. */
+	/** Expires waits first, then leases. */
 	tick(now: number): void {
 		for (const waiter of this.waiting.filter(({ limit }) => limit <= now)) {
 			this.refuse(waiter, now);
@@ -53,7 +53,7 @@ export class LockTable {
 		}
 	}
 
-	/** A connection has ended: its waiting requests leave the queue, and what it holds stays held. */
+	/** Cancels the waiting requests of a closed connection. Its locks stay held. */
 	dropped(conn: object, now: number): void {
 		this.waiting = this.waiting.filter((waiter) => waiter.conn !== conn);
 		this.unanswered = this.unanswered.filter((waiter) => waiter.conn !== conn);
@@ -62,7 +62,7 @@ export class LockTable {
 		}
 	}
 
-	/** Takes a lock away from its holder, who hears of it at the next renewal. Returns whether the key was held. */
+	/** Force-releases a key. Returns whether it was held. */
 	breakLock(key: string, now: number): boolean {
 		const holders = this.holders(key);
 		for (const holder of holders) {

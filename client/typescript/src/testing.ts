@@ -15,7 +15,7 @@ export class TestServer implements AsyncDisposable {
 		this.#table = new LockTable(leaseMs);
 	}
 
-	/** What to give to `connect`. */
+	/** The address for `connect`. */
 	get address(): string {
 		const address = this.#server.address() as net.AddressInfo;
 		return `127.0.0.1:${address.port}`;
@@ -28,8 +28,8 @@ export class TestServer implements AsyncDisposable {
 	}
 
 	/**
-	 * Takes a lock away from its holder, as the end of its lease would. The holder's signal is aborted at its next renewal, after
-	 * a third of the lease. Returns whether the key was held.
+	 * Force-releases a key, and returns whether it was held. The holder's signal is aborted at its next renewal, within a third
+	 * of the lease.
 	 */
 	breakLock(key: string): boolean {
 		const wasHeld = this.#table.breakLock(wire.encode(key) ?? "", performance.now());
@@ -84,7 +84,7 @@ export class TestServer implements AsyncDisposable {
 	}
 }
 
-/** Starts a server for tests. Dispose of it at the end, after the clients. leaseMs is its default lease. */
+/** Starts a server for tests, with `leaseMs` as its default lease. It keeps the process alive until you close it. */
 export async function startTestServer({ leaseMs = 30_000 }: { leaseMs?: number } = {}): Promise<TestServer> {
 	return await new TestServer(leaseMs).listen();
 }

@@ -1,4 +1,4 @@
-/** Something that is to be done at a time. It can be set again and again. */
+/** A timer that can be set repeatedly. */
 export class Timer {
 	at = Number.POSITIVE_INFINITY;
 	order = 0;
@@ -21,7 +21,7 @@ export class Timer {
 	}
 }
 
-/** The timers that are set: a heap, the earliest one first, and of equal ones the one that was set first. */
+/** A heap of timers. Timers with equal times run in the order in which they were set. */
 export class Timers {
 	private readonly heap: Timer[] = [];
 	private orders = 0;
@@ -34,7 +34,7 @@ export class Timers {
 		return this.heap[0]?.at ?? Number.POSITIVE_INFINITY;
 	}
 
-	/** Does what is due by now. */
+	/** Runs the timers that are due. */
 	run(now: number): void {
 		for (let timer = this.heap[0]; timer && timer.at <= now; timer = this.heap[0]) {
 			timer.stop();

@@ -49,7 +49,7 @@ export function splitAddress(bytes: string): { host: string; port: number } | un
 	return HOST.test(host) ? { host, port: Number(port) } : undefined;
 }
 
-/** Returns the bytes of a text, undefined if it has half a character. */
+/** Returns the UTF-8 bytes of a text, or undefined if it has a lone surrogate. */
 export function encode(text: string): string | undefined {
 	if (ASCII.test(text)) {
 		return text;
@@ -57,7 +57,7 @@ export function encode(text: string): string | undefined {
 	return text.isWellFormed() ? Buffer.from(text).toString("latin1") : undefined;
 }
 
-/** Returns bytes as a text that can be shown anywhere. */
+/** Decodes bytes for a message, and escapes control characters. */
 export function show(bytes: string): string {
 	const text = Buffer.from(bytes, "latin1").toString();
 	return text.replace(/[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu, (c) => `\\u{${c.codePointAt(0)?.toString(16)}}`);
@@ -82,7 +82,7 @@ export const cancel = (key: string, nonce: string): string => `C ${key} ${nonce}
 export const ping = (word: string): string => `P ${word}\n`;
 export const hello = (name: string, secret: string): string => `H 1 ${name}${secret && " "}${secret}\n`;
 
-/** Cuts a stream into lines. What follows the last LF is never one. */
+/** Splits a stream into lines, and buffers an incomplete last line. */
 export class Lines {
 	pending = "";
 	tooLong = false;
@@ -128,7 +128,7 @@ export class Answer {
 
 const isOp = (field: string | undefined): field is string => field !== undefined && /^[A-Z]$/.test(field);
 
-/** Returns undefined for a line that is no answer. */
+/** Returns undefined for a malformed line. */
 export function parseAnswer(line: string): Answer | undefined {
 	const match = WITH_TOKEN.exec(line);
 	if (!match) {

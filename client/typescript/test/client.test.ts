@@ -271,14 +271,14 @@ test("close ends what waits, and frees what was released", async () => {
 	const other = connect(world.server.address);
 	const lock = await other.acquire("held");
 	const waits = other.acquire("held");
-	const gaveBack = await other.acquire("given-back");
-	void gaveBack.release();
+	const released = await other.acquire("released");
+	void released.release();
 	const closed = other.close();
 	await assert.rejects(waits, ClosedError);
 	await closed;
 	assert.ok(!lock.held && lock.signal.aborted);
 	await assert.rejects(other.acquire("door"), ClosedError);
-	await world.locks.acquire("given-back", { waitMs: 10_000 });
+	await world.locks.acquire("released", { waitMs: 10_000 });
 });
 
 test("if no server can be reached, the error says so for each", async () => {

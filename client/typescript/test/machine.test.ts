@@ -371,8 +371,11 @@ test("10,000 cancelled acquires leave nothing in the machine", () => {
 		}
 	});
 	world.run(1500);
-	const { acquires, deliveries, unconnected, crowded, isBusy, timers } = world.machine;
-	assert.deepEqual([acquires.size, deliveries.size, unconnected.size, crowded.size, isBusy], [0, 0, 0, 0, false]);
+	const { acquires, deliveries, waitingForConnection, waitingForCapacity, isBusy, timers } = world.machine;
+	assert.deepEqual(
+		[acquires.size, deliveries.size, waitingForConnection.size, waitingForCapacity.size, isBusy],
+		[0, 0, 0, 0, false],
+	);
 	assert.equal(timers.size, idle.timers.size);
 });
 
@@ -607,7 +610,7 @@ test("not-held is an error to the only copy of a release, and good news to a sec
 	}
 });
 
-test("a closed client ends what waits, and gives back what it was asked to", () => {
+test("a closed client ends what waits, and releases what it was asked to", () => {
 	const world = new World(2);
 	const held = world.acquire("held", { renews: true });
 	world.run(10);

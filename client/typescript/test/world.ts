@@ -188,7 +188,7 @@ export class World {
 
 	private settle(): void {
 		const { machine } = this;
-		for (let tell = machine.told.shift(); tell; tell = machine.told.shift()) {
+		for (let tell = machine.callbacks.shift(); tell; tell = machine.callbacks.shift()) {
 			tell();
 		}
 		this.logs.push(...machine.logs.splice(0).map(({ level, message }) => `${level}: ${message}`));

@@ -10,18 +10,20 @@ from ._conn import Conn, Owner, Request
 from ._endpoint import RETRY_MAX, Endpoint, retry_pause
 from ._errors import NoActive, NoConnection, NotGranted, StileError, Unsupported
 from ._held import Call, Delivery, Grant
-from ._machine import MOST_ACQUIRES, Machine, refused
+from ._machine import MAX_ACQUIRES, Machine, refused
 from ._timers import NEVER, Timer
 
-ANSWER_WAY = 0.2  # what an answer may take on top of the limit
-GO_ON = 10.0  # while servers answer and none serves
-HELD_BY_SERVER = 3.0  # a server that does not serve holds a request for less
-MOST_RESTARTS = 10
+ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
+RETRY_FOR = 10.0  # how long to retry while servers answer but none is active
+HELD_BY_SERVER = 3.0  # a node that is not active holds a request for less than this
+MAX_RESTARTS = 10
 
 
 class Acquire(Call):
-    """It is always in one of these states: a request is pending (`_request`), a keep confirms the grant (`_unsure`),
-    it waits in Machine.unconnected or Machine.crowded, or it is done.
+    """One call of acquire, which may take several requests.
+
+    Its states: a request is pending (`_request`), a keep is confirming a late grant (`_unconfirmed`), it waits for a
+    connection or for capacity, or it is done.
     """
 
     def __init__(
@@ -36,8 +38,8 @@ class Acquire(Call):
         share: int = 1,
         leads: bool = False,
     ) -> None:
-        """wait_ms, lease_ms and share are as on the wire: 0 is no limit, -1 tries once; 0 is the server's default
-        lease; share is how many may hold the key, 0 for any number.
+        """The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's
+        default; a share of 0 allows any number of holders.
         """
         super().__init__(machine, notify)
         self.key, self.wait_ms, self.lease_ms, self.renews = key, wait_ms, lease_ms, renews
@@ -46,15 +48,15 @@ class Acquire(Call):
         self._on_lost = on_lost
         self._deadline = NEVER
         self._limit: Timer | None = None
-        self._queue: deque[Acquire] | None = None  # Machine.unconnected or Machine.crowded, while it waits there
+        self._queue: deque[Acquire] | None = None  # the machine's queue in which this acquire waits
 
         self._request: Request | None = None
-        self._unsure: Grant | None = None
+        self._unconfirmed: Grant | None = None
         # Requests with the same nonce that are pending on connections that fell silent. The first grant counts.
         self._asked: list[Request] = []
         self._nonce = b""
-        self._known = False  # a server may have a place in its queue for the nonce, or a grant
-        self._dangling = False  # a request was lost unanswered, so that the nonce must be cancelled at the end
+        self._known = False  # a server may have queued or granted the nonce
+        self._dangling = False  # an answer was lost, so a failed call must cancel its nonce
         self._moved_from: tuple[Conn, int] | None = None
         self._restarts = 0
 
@@ -62,13 +64,13 @@ class Acquire(Call):
         self._tried: set[Conn] = set()
         self._target: Endpoint | None = None  # where a redirect leads
         self._rounds = 0
-        self._round_dials = machine.dials_ended  # when it began
+        self._round_dials = machine.dials_ended  # its value at the start of the round
         self._again: Timer | None = None
         self._again_at = NEVER
-        self._unserved_since = 0.0  # the call, or the end of its last place in a queue
-        self._refused = False  # since then a server said that it does not serve
+        self._unserved_since = 0.0  # the start of the call, or when it last left a server's queue
+        self._refused = False  # since then a server has answered that it is not active
         self._reasons: dict[str, str] = {}
-        self._lost = False  # an answer was lost, so it may have happened
+        self._lost = False  # an answer was lost, so the key may have been granted
 
     @property
     def tries_once(self) -> bool:
@@ -80,26 +82,26 @@ class Acquire(Call):
         self._unserved_since = now
         if self.wait_ms:
             self._deadline = now + max(0, self.wait_ms) / 1000
-            first = self._deadline + ANSWER_WAY if self.tries_once else self._deadline
+            first = self._deadline + ANSWER_GRACE if self.tries_once else self._deadline
             self._limit = self.machine.timers.at(first, self._on_limit)
         self.route(now)
 
-    # Where next
+    # Routing
 
     def route(self, now: float) -> None:
-        """Goes on with an acquire that is not pending anywhere: asks a connection, waits for one, or ends."""
+        """Sends the acquire to the next connection, waits for one, or fails."""
         self._queue = None
         for request in self._asked:
-            if request.conn.usable:  # it speaks again
+            if request.conn.usable:  # the silent connection has recovered
                 self._asked.remove(request)
                 self._request = request
                 return
         target, self._target = self._target, None
         conn = target.conn if target else None
-        if conn and conn.usable and not self._speaks(conn):
+        if conn and conn.usable and not self._supports(conn):
             self._fail_without_shares(now)
             return
-        if conn and conn.usable and self._may_ask(conn) and len(conn.unanswered) < MOST_ACQUIRES:
+        if conn and conn.usable and self._may_ask(conn) and len(conn.unanswered) < MAX_ACQUIRES:
             self._send(conn, now)
             return
         conn, full = self._pick()
@@ -107,49 +109,51 @@ class Acquire(Call):
             self.machine.pass_cursor(conn.endpoint)
             self._send(conn, now)
         elif full:
-            self._wait_in(self.machine.crowded)
+            self._wait_in(self.machine.waiting_for_capacity)
         else:
-            self._none_serves(now)
+            self._retry_or_fail(now)
 
     def _pick(self) -> tuple[Conn | None, bool]:
-        """The next connection of this round, and whether there is one that only has no room."""
+        """Returns the next connection of this round, and whether one was skipped because it is full."""
         best, full, best_fit = None, False, 0
         for endpoint, conn in self.machine.rotation():
             if not self._may_ask(conn):
                 continue
             if endpoint.spare and best:
                 break
-            if len(conn.unanswered) >= MOST_ACQUIRES:
+            if len(conn.unanswered) >= MAX_ACQUIRES:
                 full = True
                 continue
             last = conn.last_acquire(self.key)
             if last is None:
                 return conn, False
-            # Behind a request that may wait for longer, its own answer could come too late.
+            # An earlier request with a longer wait would delay the answer (SPEC.md 3.3).
             fit = 1 if self._clashes(last) else 2 if last.latest > self._deadline else 3
             if fit > best_fit:
                 best, best_fit = conn, fit
         return best, full
 
     def _may_ask(self, conn: Conn) -> bool:
-        """Not twice in a round, and not where the nonce has to be given up while a silent server may still grant it."""
+        """Excludes connections that were tried in this round, and those that would need a new nonce while a silent
+        server may still grant the old one.
+        """
         last = conn.last_acquire(self.key) if self._asked else None
-        return conn not in self._tried and self._speaks(conn) and not (last and self._clashes(last))
+        return conn not in self._tried and self._supports(conn) and not (last and self._clashes(last))
 
-    def _speaks(self, conn: Conn) -> bool:
-        """Whether the server knows what is asked for: a lock in place of a share would be something else."""
+    def _supports(self, conn: Conn) -> bool:
+        """Whether the server supports the request. A plain lock is no substitute for a share."""
         return self.share == 1 or conn.shares
 
     def _fail_without_shares(self, now: float) -> None:
-        text = f"{self._name}: the servers know only locks, not shares: upgrade them"
+        text = f"{self._name}: the servers don't support shares: upgrade them"
         self._fail(Unsupported(text, may_have_happened=self._lost), now)
 
     def _clashes(self, last: Request) -> bool:
-        """Whether the nonce can't be repeated behind this request.
+        """Whether repeating the nonce behind this request could deadlock (SPEC.md 9.9).
 
-        A server answers equal keys in the order of the requests. If the nonce has the lock, the answer would wait for
-        requests that wait for this very lock. That can't be if all those were moved from the same connection, and were
-        older there.
+        A server answers requests for one key in order. If the nonce holds the lock, its answer would wait for
+        requests that wait for the same lock. It is safe only if those requests moved from the same connection and
+        were older.
         """
         if not self._known:
             return False
@@ -158,16 +162,16 @@ class Acquire(Call):
         (other_conn, other_order), (conn, order) = last.moved_from, self._moved_from
         return other_conn is not conn or other_order > order
 
-    def _none_serves(self, now: float) -> None:
-        """Every live connection was asked in vain. While there is one, all are asked again after a pause; else the
-        acquire ends as soon as every address was dialled in vain. A connection that comes up is asked at once.
+    def _retry_or_fail(self, now: float) -> None:
+        """Schedules another round after every live connection has failed, and dials the other addresses. Without a live
+        connection, the acquire fails when all dials have failed.
         """
         machine = self.machine
         connected = dialling = able = False
         for endpoint in machine.endpoints:
             if endpoint.conn and endpoint.conn.live:
                 connected = True
-                able = able or self._speaks(endpoint.conn)
+                able = able or self._supports(endpoint.conn)
             elif endpoint.ended <= self._round_dials:
                 endpoint.demand(now)
                 dialling = True
@@ -176,18 +180,18 @@ class Acquire(Call):
             return
         pause = RETRY_MAX if connected and dialling else retry_pause(self._rounds)
         if self._again_at > now + pause:
-            go_on = connected or (machine.retry_for is not None and not dialling)
-            limit = GO_ON if machine.retry_for is None else machine.retry_for
-            if go_on and now + pause <= self._unserved_since + limit:
+            retries = connected or (machine.retry_for is not None and not dialling)
+            limit = RETRY_FOR if machine.retry_for is None else machine.retry_for
+            if retries and now + pause <= self._unserved_since + limit:
                 machine.timers.cancel(self._again)
                 self._again_at = now + pause
                 self._again = machine.timers.at(self._again_at, self._next_round)
             elif not dialling:
-                what = "no server serves" if connected else "no server could be reached"
+                what = "no server is active" if connected else "no server could be reached"
                 kind = NoActive if connected else NoConnection
                 self._fail(kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost), now)
                 return
-        self._wait_in(machine.unconnected)
+        self._wait_in(machine.waiting_for_connection)
 
     def _wait_in(self, queue: deque[Acquire]) -> None:
         self._queue = queue
@@ -201,7 +205,7 @@ class Acquire(Call):
     def _next_round(self, now: float) -> None:
         self._new_round()
         self._rounds += 1
-        if self._queue is self.machine.unconnected:
+        if self._queue is self.machine.waiting_for_connection:
             self._leave_queue()
             self.route(now)
 
@@ -234,14 +238,14 @@ class Acquire(Call):
         if self._moved_from and (last is None or (last.moved_from and last.moved_from[0] is self._moved_from[0])):
             request.moved_from = self._moved_from
 
-    # What servers say
+    # Answers
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         if request is not self._request:
             asked = not self.done and request in self._asked
             if asked:
                 self._asked.remove(request)
-            if not asked or self._unsure or answer.op not in (b"A", b"T"):
+            if not asked or self._unconfirmed or answer.op not in (b"A", b"T"):
                 self._too_late(request, answer, now)  # another request decides
                 return
             self._stop_asking()
@@ -251,7 +255,7 @@ class Acquire(Call):
         elif answer.op == b"T":
             if request.nonce:
                 self._dangling = self._lost = False  # the nonce is spent, wherever it was seen
-            # A server that only holds requests says the same when the limit passes.
+            # A node that is not active also answers T when the wait ends.
             self._time_out(now, unserved=self._refused and now <= request.sent + HELD_BY_SERVER)
         elif answer.op == b"M":
             self._queue_ended(request, now)
@@ -273,7 +277,7 @@ class Acquire(Call):
         return request is not self._request
 
     def _too_late(self, request: Request, answer: wire.Answer, now: float) -> None:
-        """Releases a grant that comes too late, unless it is the lock that the call has."""
+        """Releases a late grant, unless it is the lock that the call returned."""
         if answer.op == b"A" and not self.machine.closed and not self.machine.knows(answer.token):
             self._release_late(answer.token, request.conn, now)
 
@@ -282,13 +286,13 @@ class Acquire(Call):
         Delivery(self.machine, b"R", self.key, token, b"", conn).start(now)
 
     def _stop_asking(self) -> None:
-        """An earlier request was answered: whatever the acquire does now is not needed."""
+        """Abandons the current attempt, because an earlier request was answered."""
         if self._request:
             self._asked.append(self._request)
         self._leave_queue()
 
     def _queue_ended(self, request: Request, now: float) -> None:
-        """After a place in a queue the time to find another server counts anew, and earlier answers are outdated."""
+        """Restarts the retry period if the request had waited in a server's queue (SPEC.md 13.7)."""
         if now > request.sent + HELD_BY_SERVER:
             self._unserved_since, self._refused, self._rounds = now, False, 0
             self._new_round()
@@ -298,8 +302,8 @@ class Acquire(Call):
         if request.op != b"A":
             self._moved_from = None
         elif self._nonce and (not self._known or request.conn.answered_sent > request.sent):
-            # A server that handed over has handed over its queue, too. One that redirects at once had no place for the
-            # nonce: what is known of it stays.
+            # A node that hands off the role also passes on its queue. A node that redirects at once never queued the
+            # nonce.
             self._known, self._moved_from = True, (request.conn, request.order)
         self._target = self.machine.follow(request.conn, address, now)
         self._note(request.conn, f"redirects to {address.decode('utf-8', 'backslashreplace')}")
@@ -315,7 +319,7 @@ class Acquire(Call):
     def _start_over(self, conn: Conn, error: StileError, now: float) -> None:
         self._fresh_nonce()
         self._restarts += 1
-        if self._restarts > MOST_RESTARTS:
+        if self._restarts > MAX_RESTARTS:
             self._fail(error, now)
         elif conn.live:
             self._send(conn, now)
@@ -332,7 +336,7 @@ class Acquire(Call):
             self._move_on(request, now)
 
     def silent(self, request: Request, now: float) -> None:
-        """The same nonce may be sent twice, so it is asked elsewhere as well."""
+        """Sends the acquire to another server as well. The nonce prevents a second grant."""
         if request is self._request and request.nonce:
             self._note(request.conn, "silent")
             self._asked.append(request)
@@ -341,7 +345,7 @@ class Acquire(Call):
     def _move_on(self, request: Request, now: float) -> None:
         self._request = None
         self._queue_ended(request, now)
-        if request.sent + RETRY_MAX < now < self._unserved_since + GO_ON:
+        if request.sent + RETRY_MAX < now < self._unserved_since + RETRY_FOR:
             self._round_dials = self.machine.dials_ended  # a dial that failed before may succeed now
         self._lost = True
         if request.nonce:
@@ -355,14 +359,14 @@ class Acquire(Call):
         conn = request.conn
         shared = self.share != 1
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, shared)
-        # When the server read a request that was answered before, it had not granted this one yet.
-        grant.counts(max(request.sent, conn.answered_sent if not self.tries_once else 0.0), grant.lease)
+        # The lease began after the last answered request was sent (SPEC.md 13.11).
+        grant.set_lease(max(request.sent, conn.answered_sent if not self.tries_once else 0.0), grant.lease)
         left = grant.expires - now
         short = 2 * left < grant.lease or (self._known and 2 * left < self.lease_ms / 1000)
         if left > 0 and not (short and conn.keeps):
             self._hand_out(grant, now)
         elif conn.keeps:
-            self._unsure = grant
+            self._unconfirmed = grant
             lease_ms = self.lease_ms or max(1, answer.lease_ms)
             line = wire.keep(self.key, grant.token, lease_ms)
             self._request = conn.send(b"K", self.key, line, Confirming(self), now, grant.token)
@@ -374,14 +378,14 @@ class Acquire(Call):
         return NotGranted(f"{self._name}: each lease had ended when its grant arrived")
 
     def confirmed(self, request: Request, answer: wire.Answer, now: float) -> None:
-        """The keep of a grant that came late was answered."""
-        grant, conn = self._unsure, request.conn
+        """Handles the answer to the keep that confirms a late grant."""
+        grant, conn = self._unconfirmed, request.conn
         if self.done or grant is None:
             return
-        self._request = self._unsure = None
+        self._request = self._unconfirmed = None
         if answer.op == b"K":
             grant.lease = answer.lease_ms / 1000
-            grant.counts(request.sent, grant.lease)
+            grant.set_lease(request.sent, grant.lease)
         if (answer.op == b"K" or answer.code == "unknown-op") and now < grant.expires:
             self._hand_out(grant, now)
         elif answer.op == b"M" and self._nonce:
@@ -397,10 +401,10 @@ class Acquire(Call):
             self._start_over(conn, self._no_lease_left(), now)
 
     def not_confirmed(self, request: Request, reason: str, now: float) -> None:
-        grant = self._unsure
+        grant = self._unconfirmed
         if self.done or grant is None:
             return
-        self._request = self._unsure = None
+        self._request = self._unconfirmed = None
         self._lost = True
         self._note(request.conn, reason)
         if self._nonce:
@@ -420,13 +424,13 @@ class Acquire(Call):
         self._finish(None, now)
 
     def _on_limit(self, now: float) -> None:
-        """The caller's limit has passed. An answer that is on its way gets a moment more."""
+        """Ends the wait. A pending answer gets a little more time to arrive."""
         waits_for_answer = self._request is not None and not self._held_back()
-        if waits_for_answer and now < self._deadline + ANSWER_WAY:
-            self._limit = self.machine.timers.at(self._deadline + ANSWER_WAY, self._on_limit)
+        if waits_for_answer and now < self._deadline + ANSWER_GRACE:
+            self._limit = self.machine.timers.at(self._deadline + ANSWER_GRACE, self._on_limit)
             return
-        unserved = self._queue is self.machine.unconnected
-        if self._request and not self._unsure and not self._behind():
+        unserved = self._queue is self.machine.waiting_for_connection
+        if self._request and not self._unconfirmed and not self._behind():
             self._note(self._request.conn, "no answer in time")
             unserved = True
         self._time_out(now, unserved)
@@ -439,11 +443,11 @@ class Acquire(Call):
         return [r for r in queue if r.order < self._request.order]
 
     def _held_back(self) -> bool:
-        """Whether the answer waits for that of an older request that may wait for longer."""
+        """Whether an older request with a longer wait delays the answer."""
         return not self.tries_once and any(r.deadline > self._deadline for r in self._before())
 
     def _behind(self) -> bool:
-        """Whether a server that serves may owe this answer because of an older request."""
+        """Whether an older request explains the missing answer."""
         return any(isinstance(r.owner, Acquire) and not r.owner.done for r in self._before())
 
     def _time_out(self, now: float, unserved: bool = False) -> None:
@@ -454,7 +458,7 @@ class Acquire(Call):
         self._fail(NotGranted(text, may_have_happened=may_have_happened, unserved=unserved), now)
 
     def give_up(self, kind: type[StileError], text: str, now: float) -> None:
-        """Ends the acquire for its caller. A grant that comes later is released."""
+        """Cancels the acquire. A grant that arrives later is released."""
         if self.done:
             if self.grant:
                 self.grant.release(self.grant.delivery(), now)
@@ -462,10 +466,10 @@ class Acquire(Call):
         self._fail(kind(f"{self._name}: {text}", may_have_happened=self._lost or self._request is not None), now)
 
     def _fail(self, error: StileError, now: float) -> None:
-        """Ends the acquire without a lock, and leaves nothing behind at the servers."""
+        """Fails the acquire, and cancels or releases what a server may still have of it."""
         origin = None
-        if self._unsure:
-            self._release_late(self._unsure.token, self._unsure.conn, now)
+        if self._unconfirmed:
+            self._release_late(self._unconfirmed.token, self._unconfirmed.conn, now)
             self._dangling = False
         elif self._request:
             origin = self._request.conn
@@ -477,7 +481,7 @@ class Acquire(Call):
 
     def _finish(self, error: StileError | None, now: float) -> None:
         self._leave_queue()
-        self._request = self._unsure = None
+        self._request = self._unconfirmed = None
         self.machine.timers.cancel(self._limit)
         self.machine.timers.cancel(self._again)
         self.machine.acquires.pop(self, None)
@@ -496,7 +500,7 @@ class Acquire(Call):
 
 
 class Confirming(Owner):
-    """Owns the keep by which an acquire makes sure of a grant that came late."""
+    """Receives the answer to the keep that confirms a late grant."""
 
     def __init__(self, acquire: Acquire) -> None:
         self._acquire = acquire

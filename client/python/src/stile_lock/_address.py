@@ -8,11 +8,11 @@ from . import _wire as wire
 
 
 class Address:
-    """host:port or [v6]:port. Two are equal if they name the same server as far as their spelling tells."""
+    """host:port or [v6]:port. Different spellings of one address are equal; names are not resolved."""
 
     def __init__(self, text: str) -> None:
         if not wire.valid_address(text.encode("utf-8", "surrogateescape")) or text.endswith(":0"):
-            raise ValueError(f"{text!r} is no address: it must be host:port or [v6]:port, like 10.0.0.1:5625")
+            raise ValueError(f"{text!r} is not a valid address: it must be host:port or [v6]:port, like 10.0.0.1:5625")
         self.text = text
         host, _, port = text.rpartition(":")
         self.host = host.strip("[]")

@@ -78,9 +78,9 @@ class Loss:
         self._cancelling = 0
 
     def notify(self) -> None:
-        self._loop.call_soon_threadsafe(self._tell)
+        self._loop.call_soon_threadsafe(self._deliver)
 
-    def _tell(self) -> None:
+    def _deliver(self) -> None:
         self.event.set()
         if self._task:
             self.cancelled = True
@@ -91,7 +91,7 @@ class Loss:
         self._cancelling = self._task.cancelling() if self._task else 0
 
     def leave(self) -> bool:
-        """Ends the watch over the block. Returns whether a cancellation that ends it now is only the one from here."""
+        """Stops watching the block. Returns whether the loss of the lock was the only reason to cancel the task."""
         task, self._task = self._task, None
         return self.cancelled and task is not None and task.uncancel() <= self._cancelling
 
@@ -105,13 +105,13 @@ class AsyncLock(BaseLock):
 
     @property
     def lost(self) -> asyncio.Event:
-        """Is set when the lock is lost."""
+        """An event that is set when the lock is lost."""
         return self._loss.event
 
     async def keep(self, lease: Seconds | None = None) -> None:
-        """Renews the lease now, perhaps with another duration, which further renewals then have, too.
+        """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
 
-        Raises LeaseLost, NotHeld after a release, Unsupported, Refused, or Closed.
+        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
         """
         await self._keep(lease_to_ms(lease), self._grant.begin)
 
@@ -123,17 +123,18 @@ class AsyncLock(BaseLock):
             raise keep.error
 
     async def _leave(self, lease: float) -> None:
-        """Keeps the key held for so long, also when this program ends before. Nothing releases it any more."""
+        """Sets a final lease and gives up the handle. The key stays held even if the program exits."""
         try:
             await self._keep(to_ms(lease, "lease"), self._grant.leave)
         finally:
             self._released = True
 
     async def release(self) -> None:
-        """Releases the lock, and returns when a server has confirmed that. Releasing again does nothing.
+        """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
 
-        Raises LeaseLost if the lock was not held any more, and Undelivered, Refused, or Closed. The release goes on in
-        the background if the task is cancelled.
+        If the caller stops waiting, the release continues in the background for up to 5 seconds.
+
+        Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
         """
         await self._release(None)
 
@@ -143,7 +144,7 @@ class AsyncLock(BaseLock):
         waiter = Waiter()
         delivery = self._begin_release(waiter.notify)
         if not await waiter.wait(within):
-            log.warning("no server has confirmed the release of %r yet; it goes on in the background", self.key)
+            log.warning("no server has confirmed the release of %r yet; retrying in the background", self.key)
         elif delivery.error:
             raise delivery.error
 
@@ -170,7 +171,7 @@ class AsyncLock(BaseLock):
 
 
 class AsyncBlock(contextlib.AsyncContextDecorator):
-    """What AsyncClient.lock returns: `async with` acquires the lock and releases it in the end."""
+    """The context manager and decorator that AsyncClient.lock returns."""
 
     def __init__(self, acquire: Callable[[], Awaitable[AsyncLock]]) -> None:
         self._acquire = acquire
@@ -182,7 +183,7 @@ class AsyncBlock(contextlib.AsyncContextDecorator):
 
     def __call__(self, func: F) -> F:
         if not inspect.iscoroutinefunction(func):
-            raise TypeError(f"{func.__name__} is no coroutine function: use Client, or `async with` inside of it")
+            raise TypeError(f"{func.__name__} is not a coroutine function: use Client, or `async with` inside of it")
         return cast(F, super().__call__(func))
 
     async def __aenter__(self) -> AsyncLock:
@@ -205,10 +206,10 @@ class AsyncBlock(contextlib.AsyncContextDecorator):
 
 
 class AsyncClient(BaseClient):
-    """A client for asyncio, also with uvloop. Make one for the program and share it, also between event loops.
+    """A client for asyncio and uvloop. Create one per program; event loops may share it.
 
-    It may be made before a fork: the child process gets connections of its own. Locks stay with the parent. After a
-    machine was restored from a snapshot, make a new client.
+    After a fork the child opens its own connections, and locks stay with the parent. Create a new client after a VM
+    was restored from a snapshot (SPEC.md 9.8).
     """
 
     def lock(
@@ -240,22 +241,9 @@ class AsyncClient(BaseClient):
         share: int = 1,
         shared: bool = False,
     ) -> AsyncLock:
-        """Returns the lock, which you release yourself.
+        """Waits for the lock and returns it. See Client.acquire for the arguments and errors.
 
-        wait: how long to wait in the queue at most. Left out: no limit. 0: try once.
-        lease: after how long a server takes the lock back if this program dies. Left out: the server's default.
-        renew: False lets the lease run out unless you call keep.
-        share: how many clients may hold the key at the same time, this one included, as with the permits of a
-            semaphore: 1 to 9999. Where the numbers differ, the smallest one counts.
-        shared: any number may, as readers. An acquire without it is the writer: it waits for all readers, and later
-            readers wait behind it.
-
-        Everybody waits in one line, in the order of the calls. A client that holds the key and acquires it again waits
-        like others.
-
-        Raises NotGranted when the wait is over, NoConnection and NoActive when no server serves, Unsupported for a
-        share where the servers know only locks, Refused, Closed, and ValueError. After any of them, and after a
-        cancellation, you do not have the lock.
+        Cancelling the task ends the wait and leaves no lock behind.
         """
         return await self._acquire(key, wait, lease, renew, to_share(share, shared))
 
@@ -285,9 +273,9 @@ class AsyncClient(BaseClient):
     async def try_lock(
         self, key: str | bytes, *, lease: Seconds | None = None, share: int = 1, shared: bool = False
     ) -> AsyncLock | None:
-        """Returns the lock if it is free, None if another has it. It does not wait: 200 ms at most.
+        """Returns the lock, or None if it is taken. Release it, or use it in a block.
 
-        Raises like acquire, and NotGranted if no server answered in time.
+        Raises the errors of acquire, and NotGranted if a connected server did not answer within 200 ms.
         """
         try:
             return await self.acquire(key, wait=0, lease=lease, share=share, shared=shared)
@@ -304,15 +292,9 @@ class AsyncClient(BaseClient):
         lease: Seconds | None = None,
         share: int = 1,
     ) -> None:
-        """Runs work(lock) whenever this client is the leader, the one that holds the key, and lock.token is its term.
+        """Runs work(lock) whenever this client is the leader, until the task is cancelled or the client is closed.
 
-        work is cancelled when a third of the lease is left (10 seconds at most) and it could not be renewed: it has
-        this time to end before another leader can begin. When work returns or raises, the next in the queue leads, and
-        this client joins the queue again after a pause, which grows from 0.1 to 30 seconds while terms are shorter than
-        that. Errors go to the logger.
-
-        That goes on until the task is cancelled or the client is closed. Raises ValueError, and Unsupported for a share
-        where the servers know only locks.
+        See Client.lead. Where that sets lock.lost, this also cancels work.
         """
         permits, pauses = to_share(share, False), LeadPauses()
         while not self._closed:
@@ -341,10 +323,7 @@ class AsyncClient(BaseClient):
         lease: Seconds | None = None,
         share: int = 1,
     ) -> bool:
-        """Runs work(lock) on one machine per period, however many call it with the same key. Client.once has the rest.
-
-        work is cancelled when the lock is lost.
-        """
+        """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.once."""
         asked = Period(period, wait)
         try:
             lock = await self.acquire(key, wait=asked.wait, lease=lease, share=share)
@@ -362,8 +341,11 @@ class AsyncClient(BaseClient):
         return True
 
     async def close(self) -> None:
-        """Ends all calls with Closed and closes the connections, within a second. Locks that are held are not released:
-        their work may be going on. They count as lost, and their leases run out."""
+        """Closes the connections and fails pending calls with Closed.
+
+        A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
+        may still be running: they count as lost, and their leases expire.
+        """
         await asyncio.get_running_loop().run_in_executor(None, self._close)
 
     async def __aenter__(self) -> Self:

@@ -18,16 +18,16 @@ from typing import NoReturn
 from . import _wire as wire
 from ._address import Address
 from ._driver import Driver, Secret, Settings
-from ._endpoint import BEAT
+from ._endpoint import RECONNECT_EVERY
 from ._errors import Closed, LeaseLost, NotHeld, StileError, Unsupported
-from ._held import LEAST_MAXIMUM, Delivery, Grant, Keep, Pause
+from ._held import GUARANTEED_LEASE, Delivery, Grant, Keep, Pause
 
 log = logging.getLogger("stile_lock")
 
 
-RELEASE_WAIT = 1.0  # what leaving a block may take when no server answers
+RELEASE_WAIT = 1.0  # how long the end of a block waits for the server to confirm the release
 LEAD_PAUSE_MIN, LEAD_PAUSE_MAX = 0.1, 30.0
-ONCE_WAIT = 5.0  # covers what the clocks and the starts of machines differ by
+ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
 
 Seconds = float | timedelta
 
@@ -57,7 +57,7 @@ def lease_to_ms(lease: Seconds | None) -> int:
 
 
 def to_share(share: int, shared: bool) -> int:
-    """How many may hold the key, as on the wire: 0 is any number."""
+    """Returns the number of holders as on the wire, where 0 is any number."""
     if type(share) is not int or type(shared) is not bool:
         raise TypeError(f"share={share!r}, shared={shared!r}: share must be a number of permits, shared True or False")
     if not 1 <= share <= wire.MAX_SHARE:
@@ -73,28 +73,28 @@ def to_key(key: str | bytes) -> bytes:
         raise TypeError(f"the key is {key!r}: it must be str or bytes")
     if not wire.valid_key(data):
         raise ValueError(
-            f"{key!r} is no key: a key is 1 to 255 bytes without spaces and control characters, and not '?'"
+            f"{key!r} is not a valid key: a key is 1 to 255 bytes without spaces and control characters, and not '?'"
         )
     return data
 
 
 class LeadPauses:
-    """How long a candidate pauses before it joins the queue again: longer and longer while its terms are short."""
+    """The backoff before a candidate queues again. It grows while terms are short."""
 
     def __init__(self) -> None:
         self._next = LEAD_PAUSE_MIN
 
     def after(self, began: float | None) -> float:
-        """began is when its term did, None if there was none because no server served."""
+        """Returns the next pause. began is the start of the term, or None if the acquire failed."""
         if began is not None and time.monotonic() - began > LEAD_PAUSE_MAX:
             self._next = LEAD_PAUSE_MIN
-        pause = min(self._next, BEAT if began is None else LEAD_PAUSE_MAX)
+        pause = min(self._next, RECONNECT_EVERY if began is None else LEAD_PAUSE_MAX)
         self._next = pause * 2
         return pause
 
 
 class Period:
-    """What Client.once and AsyncClient.once count with."""
+    """The period of one call of once."""
 
     def __init__(self, period: Seconds, wait: Seconds | None) -> None:
         self._ms = to_ms(period, "period")
@@ -104,17 +104,16 @@ class Period:
         half = max(1, self._ms // 2)
         self.wait = min(half, half if wait is None else to_ms(wait, "wait")) / 1000
         self.lease = self._ms / 1000
-        # A lock of this key asks for the servers' longest lease. A program that dies right then must not leave its
-        # caller's key held.
-        self.probe = None if self.lease <= LEAST_MAXIMUM else f"once/{secrets.token_urlsafe(12)}"
+        # Acquiring this key reveals the servers' longest lease. With the caller's key, a crash would leave that held.
+        self.probe = None if self.lease <= GUARANTEED_LEASE else f"once/{secrets.token_urlsafe(12)}"
 
     def left(self) -> float:
-        """How much of it is left, 0 if that is less than a lease can be."""
+        """Returns the remaining seconds, or 0 if they are too few for a lease."""
         left = self._began + self.lease - time.monotonic()
         return left if left >= 0.001 else 0.0
 
     def check(self, probe: BaseLock, asked: float) -> None:
-        """asked is when the lock was asked for: its answer has what was left of the lease when it was sent."""
+        """Raises ValueError if the server shortened the lease of the probe, which was requested at `asked`."""
         probe._release_later()
         longest = probe._grant.lease
         if longest + time.monotonic() - asked < self.lease - 0.001:
@@ -144,25 +143,28 @@ class BaseClient:
         retry_for: Seconds | None = None,
         only_listed: bool = False,
     ) -> None:
-        """Begins to connect to all servers of one cluster, and returns at once. Servers that are down are no error.
+        """Connects to the servers of one cluster in the background. A server that is down is not an error.
 
-        addresses: host:port of each server, as a list or separated by commas.
-        secret: what the servers ask for: the string itself, a path, or a function. A file (its first line) is read,
-            and a function called, at each connection. Without tls the secret is sent in clear text.
-        tls: True for the system's certificate authorities, or a context of your own.
-        name: how the client appears in the servers' logs.
-        retry_for: how long an acquire goes on, within its wait, when no server serves. Left out: 10 seconds while any
-            server answers, as during a failover, and not at all if none can be reached.
-        only_listed: refuse redirects to servers that are not in addresses.
+        Args:
+            addresses: host:port of each server, as a list or separated by commas.
+            secret: The secret as a str, a pathlib.Path whose first line it is, or a function that returns it. The
+                last two are read for each new connection. Without tls the secret is sent in clear text.
+            tls: An SSLContext, or True for the system's certificate authorities.
+            name: The client's name in the servers' logs.
+            retry_for: Seconds for which an acquire retries, within its wait, while no server is active. By default
+                it retries for 10 seconds during a failover, and fails at once if no server is reachable (SPEC.md
+                13.7).
+            only_listed: Follow redirects only to the given addresses.
 
-        Raises ValueError for what can't be used.
+        Raises:
+            ValueError, TypeError: An argument is invalid.
         """
         listed = addresses.split(",") if isinstance(addresses, str) else addresses
         parsed = tuple(Address(a.strip()) for a in listed or () if a.strip())
         if not parsed:
             raise ValueError("no address was given: it must be one or more host:port, separated by commas")
         if not wire.valid_name(name.encode()):
-            raise ValueError(f"{name!r} is no name: it is 1 to 64 bytes without spaces and control characters")
+            raise ValueError(f"{name!r} is not a valid name: it is 1 to 64 bytes without spaces and control characters")
         if not isinstance(tls, (ssl.SSLContext, bool)):
             raise TypeError(f"tls is {tls!r}: pass True, or ssl.create_default_context(cafile=...)")
         if not (secret is None or isinstance(secret, (str, os.PathLike)) or callable(secret)):
@@ -227,7 +229,7 @@ def _after_fork() -> None:
 
 
 def _at_exit() -> None:
-    """A program may end right after it gave a call up or left a block: the last lines have to leave first."""
+    """Sends pending releases and cancels before the program exits."""
     for client in list(_clients):
         client._close()
 
@@ -239,13 +241,13 @@ if hasattr(os, "register_at_fork"):
 
 class BaseLock:
     def __init__(self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes) -> None:
-        self._client = client  # it must not be collected before the lock
+        self._client = client  # keeps the client from being garbage-collected
         self._driver, self._grant = driver, grant
         self.key = key
         self.token = grant.token
-        """The fencing token: greater than that of every grant before. Let what the lock protects refuse lower ones."""
+        """The fencing token: greater than that of every earlier grant (SPEC.md 8)."""
         self.shared = grant.shared
-        """Whether others may hold the key at the same time. Their tokens don't replace each other: see fence.update."""
+        """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._released = self._entered = False
 
     @property
@@ -306,7 +308,7 @@ class BaseLock:
             grant.dropped = True
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError("a lock can't be pickled: hand on its key and token, and keep the lock where it is")
+        raise TypeError("a lock can't be pickled: pass its key and token instead")
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.key!r} token={self.token} {'held' if self.held else 'not held'}>"

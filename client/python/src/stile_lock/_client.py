@@ -95,9 +95,9 @@ class Lock(BaseLock):
         return self._loss.event()
 
     def keep(self, lease: Seconds | None = None) -> None:
-        """Renews the lease now, perhaps with another duration, which further renewals then have, too.
+        """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
 
-        Raises LeaseLost, NotHeld after a release, Unsupported, Refused, or Closed.
+        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
         """
         self._keep(lease_to_ms(lease), self._grant.begin)
 
@@ -109,17 +109,18 @@ class Lock(BaseLock):
             raise keep.error
 
     def _leave(self, lease: float) -> None:
-        """Keeps the key held for so long, also when this program ends before. Nothing releases it any more."""
+        """Sets a final lease and gives up the handle. The key stays held even if the program exits."""
         try:
             self._keep(to_ms(lease, "lease"), self._grant.leave)
         finally:
             self._released = True
 
     def release(self) -> None:
-        """Releases the lock, and returns when a server has confirmed that. Releasing again does nothing.
+        """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
 
-        Raises LeaseLost if the lock was not held any more, and Undelivered, Refused, or Closed. The release goes on in
-        the background if the wait is interrupted.
+        If the caller stops waiting, the release continues in the background for up to 5 seconds.
+
+        Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
         """
         self._release(None)
 
@@ -129,7 +130,7 @@ class Lock(BaseLock):
         waiter = Waiter()
         delivery = self._begin_release(waiter.notify)
         if not waiter.wait(within):
-            log.warning("no server has confirmed the release of %r yet; it goes on in the background", self.key)
+            log.warning("no server has confirmed the release of %r yet; retrying in the background", self.key)
         elif delivery.error:
             raise delivery.error
 
@@ -149,7 +150,7 @@ class Lock(BaseLock):
 
 
 class Block(contextlib.ContextDecorator):
-    """What Client.lock returns: `with` acquires the lock and releases it in the end."""
+    """The context manager and decorator that Client.lock returns."""
 
     def __init__(self, acquire: Callable[[], Lock]) -> None:
         self._acquire = acquire
@@ -183,10 +184,10 @@ class Block(contextlib.ContextDecorator):
 
 
 class Client(BaseClient):
-    """A client for threads. Make one for the program and share it.
+    """A thread-safe, blocking client. Create one per program.
 
-    It may be made before a fork: the child process gets connections of its own. Locks stay with the parent. After a
-    machine was restored from a snapshot, make a new client.
+    After a fork the child opens its own connections, and locks stay with the parent. Create a new client after a VM
+    was restored from a snapshot (SPEC.md 9.8).
     """
 
     def lock(
@@ -218,22 +219,23 @@ class Client(BaseClient):
         share: int = 1,
         shared: bool = False,
     ) -> Lock:
-        """Returns the lock, which you release yourself.
+        """Waits for the lock and returns it. You must release it (SPEC.md 13.6).
 
-        wait: how long to wait in the queue at most. Left out: no limit. 0: try once.
-        lease: after how long a server takes the lock back if this program dies. Left out: the server's default.
-        renew: False lets the lease run out unless you call keep.
-        share: how many clients may hold the key at the same time, this one included, as with the permits of a
-            semaphore: 1 to 9999. Where the numbers differ, the smallest one counts.
-        shared: any number may, as readers. An acquire without it is the writer: it waits for all readers, and later
-            readers wait behind it.
+        The queue is first in, first out. Locks are not reentrant: a holder that acquires its key again waits.
 
-        Everybody waits in one line, in the order of the calls. A client that holds the key and acquires it again waits
-        like others.
+        Args:
+            key: 1 to 255 bytes without spaces or control characters.
+            wait: The longest time in the queue, in seconds. None has no limit; 0 tries once.
+            lease: Seconds until the server frees the key if this program dies. None is the server's default.
+            renew: False lets the lease expire unless you call keep().
+            share: The number of permits of a semaphore, 1 to 9999. If clients disagree, the smallest number counts.
+            shared: True takes a read lock. A plain acquire is the write lock; later readers queue behind it.
 
-        Raises NotGranted when the wait is over, NoConnection and NoActive when no server serves, Unsupported for a
-        share where the servers know only locks, Refused, Closed, and ValueError. After any of them you do not have the
-        lock.
+        Raises:
+            NotGranted: The wait timed out.
+            NoConnection, NoActive: No server is reachable, or none is active. See retry_for of the client.
+            Unsupported: The servers don't support shares.
+            Refused, Closed: A server refused the request, or the client was closed.
         """
         return self._acquire(key, wait, lease, renew, to_share(share, shared))
 
@@ -263,12 +265,9 @@ class Client(BaseClient):
     def try_lock(
         self, key: str | bytes, *, lease: Seconds | None = None, share: int = 1, shared: bool = False
     ) -> Lock | None:
-        """Returns the lock if it is free, None if another has it. It does not wait: 200 ms at most.
+        """Returns the lock, or None if it is taken. Release it, or use it in a block.
 
-            if lock := locks.try_lock("report"):
-                with lock: ...
-
-        Raises like acquire, and NotGranted if no server answered in time.
+        Raises the errors of acquire, and NotGranted if a connected server did not answer within 200 ms.
         """
         try:
             return self.acquire(key, wait=0, lease=lease, share=share, shared=shared)
@@ -280,15 +279,15 @@ class Client(BaseClient):
     def lead(
         self, key: str | bytes, work: Callable[[Lock], object], *, lease: Seconds | None = None, share: int = 1
     ) -> None:
-        """Runs work(lock) whenever this client is the leader, the one that holds the key, and lock.token is its term.
+        """Runs work(lock) whenever this client is the leader, until the client is closed. lock.token is the term.
 
-        lock.lost is set when a third of the lease is left (10 seconds at most) and it could not be renewed: work has
-        this time to return before another leader can begin. When work returns or raises, the next in the queue leads,
-        and this client joins the queue again after a pause, which grows from 0.1 to 30 seconds while terms are shorter
-        than that. Errors go to the logger.
+        work must return when lock.lost is set. That happens at close(), and when renewals fail and only a third of
+        the lease is left (10 seconds at most), so that work can stop before another leader starts.
 
-        It returns when the client is closed, which work may do, too. Raises ValueError, and Unsupported for a share
-        where the servers know only locks.
+        When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
+        The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
+
+        Raises ValueError or TypeError for invalid arguments, and Unsupported if the servers don't support shares.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())
@@ -360,8 +359,11 @@ class Client(BaseClient):
         return True
 
     def close(self) -> None:
-        """Ends all calls with Closed and closes the connections, within a second. Locks that are held are not released:
-        their work may be going on. They count as lost, and their leases run out."""
+        """Closes the connections and fails pending calls with Closed.
+
+        A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
+        may still be running: they count as lost, and their leases expire.
+        """
         self._close()
 
     def __enter__(self) -> Self:

@@ -23,7 +23,7 @@ PING_IDLE = 15.0
 
 
 class Owner:
-    """Has sent requests. Each ends with `answered` or `dropped`."""
+    """The sender of a request. Each request ends with a call of `answered` or `dropped`."""
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None: ...
 
@@ -33,7 +33,7 @@ class Owner:
         """The connection of the request fell silent."""
 
     def asked_elsewhere(self, request: Request) -> bool:
-        """Whether the same nonce was sent elsewhere, too, so that its grant may be known."""
+        """Whether the nonce was also sent to another server, so that its grant may arrive twice."""
         return False
 
 
@@ -44,18 +44,18 @@ class Request:
 
     def __init__(self, conn: Conn, op: bytes, key: bytes, owner: Owner | None, now: float) -> None:
         self.conn, self.op, self.key, self.owner, self.sent = conn, op, key, owner, now
-        self.order = 0  # its place among all requests of the connection
+        self.order = 0  # the sequence number on the connection
         self.token = 0
         self.nonce = b""
-        self.deadline = NEVER  # of an acquire: when its wait ends
-        self.latest = NEVER  # the latest deadline among this one and those before it
-        # Of an acquire that was moved with its nonce: the connection and the place there that it comes from. None if
-        # any acquire before it comes from elsewhere.
+        self.deadline = NEVER  # when the wait of an acquire ends
+        self.latest = NEVER  # the latest deadline of this and all earlier acquires of the key
+        # The previous connection and sequence number of an acquire that moved with its nonce. Unset if an earlier
+        # acquire of the key came from another connection.
         self.moved_from: tuple[Conn, int] | None = None
 
 
 class Conn:
-    """One connection, from the end of its dial."""
+    """One established connection."""
 
     def __init__(self, machine: Machine, endpoint: Endpoint, peer: Address | None, secure: bool, now: float) -> None:
         self.machine, self.endpoint, self.peer, self.secure = machine, endpoint, peer, secure
@@ -63,13 +63,13 @@ class Conn:
         self.dead = False
         self.keeps = self.resumes = self.shares = False  # the profiles of the server
         self.out = bytearray()
-        self.blocked = False  # for the driver: it waits for room to write
+        self.blocked = False  # the driver waits for the socket to become writable
         self._lines = wire.Lines()
         # Answers carry no number: each belongs to the oldest request with its op and key.
         self.queues: dict[tuple[bytes, bytes], deque[Request]] = {}
         self.unanswered: dict[int, Request] = {}  # by their order
         self._orders = itertools.count(1)
-        self.answered_sent = 0.0  # when the latest request was sent that has been answered
+        self.answered_sent = 0.0  # the send time of the newest answered request
         self.read_at = self._busy_since = now
         self.heard = False
         self.silent = False
@@ -114,7 +114,7 @@ class Conn:
         for line in self._lines.feed(data):
             answer = wire.parse_answer(line)
             if answer is None:
-                self.reset("the server sent a line that is no answer", now)
+                self.reset("the server sent a malformed answer", now)
             else:
                 self._answer(answer, now)
             if self.dead:
@@ -126,12 +126,12 @@ class Conn:
 
     def _answer(self, answer: wire.Answer, now: float) -> None:
         if answer.key == b"?":
-            # The server said it before it was asked, or could not read a line.
+            # The error concerns the connection, or a line that the server could not parse.
             self.reset(f"the server answered {answer.code} {answer.text}".rstrip(), now)
             return
         queue = self.queues.get((answer.request, answer.key))
         if not queue:
-            self.reset("the server sent an answer to nothing", now)
+            self.reset("the server sent an answer that matches no request", now)
             return
         request = queue[0]
         if (
@@ -151,12 +151,12 @@ class Conn:
         del self.unanswered[request.order]
         self.answered_sent = max(self.answered_sent, request.sent)
         if request is self._ping:
-            self._ping = None  # any answer will do: a server that knows no pings is alive, too
+            self._ping = None  # even unknown-op shows that the server is alive
         elif request.owner:
             request.owner.answered(request, answer, now)
 
     def reset(self, reason: str, now: float) -> None:
-        """Gives up a connection on which something is out of step."""
+        """Resets the connection after a protocol error."""
         self.machine.log(logging.WARNING, "%s: connection reset: %s", self.endpoint.address.text, reason)
         self.fail(reason, now)
 
@@ -185,7 +185,7 @@ class Conn:
         self._check = self.machine.timers.at(when, self._on_check)
 
     def _on_check(self, now: float) -> None:
-        """Looks for a server that is gone without a word, and does what is due."""
+        """Pings a quiet server, then marks it silent, then resets the connection."""
         due, act = self._due()
         if now >= due:
             act(now)
@@ -196,8 +196,8 @@ class Conn:
 
     def _due(self) -> tuple[float, Callable[[float], None]]:
         if self._ping:
-            # A byte after the ping is as good as its answer. The next silence counts as if it began with a ping, too:
-            # there is only one at a time.
+            # Any byte counts as a pong. Only one ping may be in flight, so the next silence is timed as if another had
+            # been sent.
             asked = self._ping.sent if self.read_at <= self._ping.sent else self.read_at + PING_AFTER
             return (asked + RESET_AFTER, self._gives_up) if self.silent else (asked + SILENT_AFTER, self._falls_silent)
         if self.unanswered:
@@ -227,7 +227,7 @@ class Hello(Owner):
         elif answer.op != b"E":
             conn.reset("the server sent a redirect in answer to a hello", now)
             return
-        elif answer.code != "unknown-op":  # such a server speaks the core alone
+        elif answer.code != "unknown-op":  # unknown-op means that the server has only the profile core
             conn.reset(f"hello refused: {answer.code} {answer.text}".rstrip(), now)
             return
         conn.live = True

@@ -29,7 +29,7 @@ log = logging.getLogger("stile_lock")
 
 LONGEST_SLEEP = 3600.0
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
-CLOSE_WITHIN = 0.25  # for the last lines of a client that is closed
+CLOSE_WITHIN = 0.25  # how long close() waits for the last writes
 
 Secret = str | os.PathLike[str] | Callable[[], str]
 Act = Callable[[Machine, float], object]
@@ -45,7 +45,7 @@ class Settings:
     only_listed: bool
 
     def read_secret(self) -> bytes:
-        """Files and functions are asked at each connection, so that a secret can change."""
+        """Reads the secret for each new connection, so that it can be rotated."""
         secret = self.secret
         if secret is None:
             return b""
@@ -60,9 +60,10 @@ class Settings:
 
 
 class Driver:
-    """Runs a machine. Its thread alone touches the machine; others post what is to be done with it.
+    """Runs a machine in an I/O thread. Other threads only post actions.
 
-    So an exception from a signal handler, as on Ctrl+C, never meets a half-changed machine.
+    That costs two thread switches per call. In return, an exception from a signal handler, as on Ctrl+C, can never
+    leave the machine half updated.
     """
 
     def __init__(self, settings: Settings) -> None:
@@ -86,7 +87,7 @@ class Driver:
         self._thread.start()
 
     def post(self, act: Act) -> None:
-        """Has the thread call act soon, with the machine and the time. Any thread may post, at any moment."""
+        """Schedules act(machine, now) on the I/O thread. It is safe in any thread and in signal handlers."""
         self._posted.append(act)
         if self._asleep:
             self._asleep = False
@@ -95,7 +96,7 @@ class Driver:
             except OSError:
                 pass  # the socket is full, which also wakes the thread, or closed
         if self._ended:
-            self._take_posted()  # the machine is closed, and ends whatever comes
+            self._take_posted()  # the closed machine fails every call
 
     def close(self, wait: bool) -> None:
         """Closes the connections, and waits for that if asked to."""
@@ -109,7 +110,7 @@ class Driver:
             self.post(self._start_close)
 
     def abandon(self) -> None:
-        """Lets go of what a child process has inherited. Nothing is sent: all of it is the parent's."""
+        """Closes a child process's copies of the parent's sockets, without sending anything."""
         self.inherited = True
         for sock in [*self._sockets.values(), *self._dialling, self._waker, self._woken]:
             fd = sock.detach()
@@ -122,7 +123,7 @@ class Driver:
     def _run(self) -> None:
         try:
             while not self.inherited:  # under gevent this is a greenlet, which survives a fork
-                self._carry_out()
+                self._apply_effects()
                 if self._close_by < NEVER and self._continue_close(time.monotonic()):
                     break
                 self._poll()
@@ -166,10 +167,10 @@ class Driver:
                 break
             act(self.machine, time.monotonic())
         if self._ended:
-            self._tell()
+            self._deliver()
 
-    def _carry_out(self) -> None:
-        """Does what the machine wants done."""
+    def _apply_effects(self) -> None:
+        """Applies the machine's effects."""
         machine = self.machine
         while machine.writes or machine.resets:
             while machine.writes:
@@ -179,15 +180,15 @@ class Driver:
                 self._reset(machine.resets.pop())
         while machine.dials:
             self._start_dial(*machine.dials.pop())
-        self._tell()
+        self._deliver()
 
-    def _tell(self) -> None:
+    def _deliver(self) -> None:
         if self.machine.logs:
             logs, self.machine.logs = self.machine.logs, []
             for level, message, values in logs:
                 log.log(level, message, *values)
-        told, self.machine.told = self.machine.told, []
-        for notify in told:
+        callbacks, self.machine.callbacks = self.machine.callbacks, []
+        for notify in callbacks:
             try:
                 notify()
             except RuntimeError as why:  # the event loop of the caller is closed
@@ -208,7 +209,7 @@ class Driver:
                 break
             conn.received(data, now)
             if not conn.secure:
-                break  # TLS may keep more, of which the selector does not know
+                break  # only TLS buffers bytes that the selector can't see
         if conn.out:
             self.machine.writes[conn] = None  # there may be room now
 
@@ -246,7 +247,7 @@ class Driver:
                 return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN
-            self._carry_out()
+            self._apply_effects()
             for sock in self._sockets.values():
                 with contextlib.suppress(OSError):
                     sock.shutdown(socket.SHUT_WR)  # the server reads what was sent, and closes
@@ -268,7 +269,7 @@ class Driver:
         try:
             secret = self._settings.read_secret()
             sock = self._connect(endpoint.address, time.monotonic() + limit)
-        except Exception as error:  # also what a function for the secret raises
+        except Exception as error:  # includes errors of a secret function
             why = explain(error)
             self.post(lambda machine, now: endpoint.failed(attempt, why, now))
         else:
@@ -314,7 +315,7 @@ class Driver:
 
 
 def explain(error: Exception) -> str:
-    """The reason without the error's number."""
+    """Returns the error's text without its number."""
     text = (isinstance(error, OSError) and not error.filename and error.strerror) or str(error) or type(error).__name__
     return f"TLS: {text}" if isinstance(error, ssl.SSLError) else text
 

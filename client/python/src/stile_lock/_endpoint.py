@@ -12,26 +12,26 @@ if TYPE_CHECKING:
     from ._conn import Conn
     from ._machine import Machine
 
-BEAT = 3.0  # between tries to connect in the background
+RECONNECT_EVERY = 3.0  # between tries to connect in the background
 DIAL_ON_DEMAND = 1.0
 RETRY_MIN, RETRY_MAX = 0.005, 0.25
 KEEP_UNLISTED = 30.0
 
 
 def retry_pause(failures: int) -> float:
-    """The pause after so many failures in a row."""
+    """Returns the backoff after this many consecutive failures (SPEC.md 13.7)."""
     return float(min(RETRY_MIN * 2 ** min(failures, 10), RETRY_MAX))
 
 
 class Endpoint:
-    """A place in the rotation: an address, and at most one connection to it."""
+    """An address in the rotation, with at most one connection."""
 
     def __init__(self, machine: Machine, address: Address, listed: bool, now: float) -> None:
         self.machine, self.address, self.listed = machine, address, listed
         self.conn: Conn | None = None  # also while its hello is unanswered
         self.why = "no connection yet"
-        self.spare = False  # it redirected, and serves only if no other does
-        self.trying = False  # a dial or a hello is under way, or will be in a moment
+        self.spare = False  # the server redirected, so it is tried last
+        self.trying = False  # a dial or a hello is scheduled or in progress
         self.attempt = 0
         self.ended = 0  # Machine.dials_ended at the end of the last try
         self.tried = False
@@ -43,11 +43,11 @@ class Endpoint:
         self._try_timer: Timer | None = None
         self._beat: Timer | None = None
         self._beat_at = now
-        self._ceased: float | None = None  # not listed: since when it does not serve
+        self._ceased: float | None = None  # when an unlisted address stopped serving
         self._retire: Timer | None = None
 
-    def start(self, now: float, limit: float = BEAT) -> None:
-        """Begins a try to connect."""
+    def start(self, now: float, limit: float = RECONNECT_EVERY) -> None:
+        """Starts a connection attempt."""
         timers = self.machine.timers
         self.trying = True
         self.attempt += 1
@@ -59,7 +59,7 @@ class Endpoint:
         self.machine.dials.append((self, self.attempt, limit))
 
     def demand(self, now: float) -> None:
-        """Asks for a connection now, within a second."""
+        """Dials now, with a timeout of one second, because a call needs the connection."""
         timers = self.machine.timers
         if not self.trying:
             self.trying = True
@@ -75,7 +75,7 @@ class Endpoint:
 
     def _next_beat(self, now: float) -> None:
         timers = self.machine.timers
-        self._beat_at = now + BEAT * self.machine.random.uniform(0.9, 1.1)
+        self._beat_at = now + RECONNECT_EVERY * self.machine.random.uniform(0.9, 1.1)
         timers.cancel(self._beat)
         if self.listed or (self._served and not self._removed):
             self._beat = timers.at(self._beat_at, self._on_beat)
@@ -93,10 +93,10 @@ class Endpoint:
             self.failed(self.attempt, "no connection in time", now)
 
     def failed(self, attempt: int, reason: str, now: float) -> None:
-        """Takes note that a dial came to nothing."""
+        """Records a failed dial."""
         if attempt != self.attempt or not self.trying or self.conn:
             return
-        self.attempt += 1  # whatever comes of the dial yet is too late
+        self.attempt += 1  # ignores a late result of the dial
         self.why = reason
         self._end_try(now)
         self._fails(now)
@@ -129,16 +129,16 @@ class Endpoint:
             return
         self.conn, self.why = None, reason
         if conn.heard or self._beat_at <= now:
-            self._next_beat(now)  # else the beat goes on as after a refusal
+            self._next_beat(now)  # a connection that never answered counts as a failed dial
         if not was_live:
             self._end_try(now)
             self._fails(now)
         elif not self.machine.closed:
             self.machine.log(logging.INFO, "%s: connection lost: %s", self.address.text, reason)
-        self.ceases(now)
+        self.schedule_removal(now)
 
-    def ceases(self, now: float) -> None:
-        """Drops an address that only a redirect named, unless it serves again within 30 seconds."""
+    def schedule_removal(self, now: float) -> None:
+        """Schedules the removal of an unlisted address, unless it serves again within 30 seconds."""
         if self.listed or self._removed or self._ceased is not None:
             return
         self._ceased = now
@@ -146,7 +146,7 @@ class Endpoint:
         self._retire = self.machine.timers.at(now + KEEP_UNLISTED, self._on_retire)
 
     def named(self) -> None:
-        """A redirect leads here."""
+        """Returns the endpoint to the rotation, because a redirect named it."""
         self.spare = False
         if self.conn and self.conn.live:
             self._ceased = None

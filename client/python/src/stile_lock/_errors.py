@@ -16,9 +16,9 @@ class StileError(Exception):
 
 
 class NotGranted(StileError):
-    """The wait ended without the lock.
+    """The wait timed out.
 
-    unserved is True if no server said that the lock is taken: none could be reached in time, or none of them served.
+    unserved is True if no active server answered in time, so the key may be free.
     """
 
     def __init__(self, message: str, *, may_have_happened: bool = False, unserved: bool = False) -> None:
@@ -27,7 +27,7 @@ class NotGranted(StileError):
 
 
 class NotHeld(StileError):
-    """The lock is not held (any more)."""
+    """The lock was released or lost."""
 
 
 class LeaseLost(NotHeld):
@@ -39,7 +39,7 @@ class NoConnection(StileError):
 
 
 class NoActive(StileError):
-    """Servers answered, but none of them serves. The message has the reason for each address."""
+    """Servers answered, but none is active. The message has the reason for each address."""
 
 
 class Undelivered(StileError):
@@ -55,7 +55,7 @@ class Refused(StileError):
 
 
 class Unsupported(StileError):
-    """The server does not speak what this needs."""
+    """The server does not support this feature."""
 
 
 class Closed(StileError):

@@ -1,4 +1,4 @@
-"""What becomes of a lock after its grant: the lease, keeps, and releases. SPEC.md 13.11 and 13.12."""
+"""A granted lock: its lease, its renewal and its release (SPEC.md 13.11, 13.12)."""
 
 from __future__ import annotations
 
@@ -15,15 +15,15 @@ from ._timers import NEVER, Timer
 
 RESEND = 0.2
 DELIVER_FOR = 5.0
-LEAST_MAXIMUM = 60.0  # every server grants at least such a lease
-MOST_NOTICE = 10.0  # what a leader gets at most to stop before the next one begins
+GUARANTEED_LEASE = 60.0  # every server allows leases of this length
+MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease ends
 
-# A server that answers so did nothing, and another one or a later copy may succeed.
-ELSEWHERE = frozenset(["no-active", "stopping", "limit", "queue-full"])
+# These errors had no effect, and a retry may succeed.
+RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
 
 
 class Call(Owner):
-    """Something that a caller may wait for. notify is called when it is done."""
+    """An operation that a caller can wait for. notify is called when it ends."""
 
     def __init__(self, machine: Machine, notify: Callable[[], None] | None) -> None:
         self.machine, self.notify = machine, notify
@@ -36,7 +36,7 @@ class Call(Owner):
             return False
         self.done, self.error = True, error
         if self.notify:
-            self.machine.told.append(self.notify)
+            self.machine.callbacks.append(self.notify)
         return True
 
 
@@ -70,12 +70,12 @@ class Grant:
         self.lease = lease_ms / 1000
         self._begins = self.expires = 0.0
         self.held = True
-        self.why = ""  # it is not held any more
+        self.why = ""  # why the lock is no longer held
         self.released = False
-        self.on_lost: Callable[[], None] | None = None  # until it was called
+        self.on_lost: Callable[[], None] | None = None  # cleared after its one call
         self.renews = False
-        self.leads = False  # it is told early that the lock is lost
-        self.dropped = False  # the program has lost the handle; set from any thread
+        self.leads = False  # a leader is notified before the lease ends
+        self.dropped = False  # the handle was garbage-collected; set from any thread
         self.keeps: deque[Keep] = deque()  # the first one is under way
         # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
         self.least = NEVER
@@ -83,8 +83,8 @@ class Grant:
         self._pause_until = 0.0
         machine.grants[token] = self
 
-    def counts(self, begins: float, lease: float) -> None:
-        """The lease counts from a time on."""
+    def set_lease(self, begins: float, lease: float) -> None:
+        """Sets the start and the length of the lease."""
         self._begins, self.expires = begins, begins + lease
 
     def watch(self) -> None:
@@ -99,7 +99,7 @@ class Grant:
 
     def _notice(self) -> float:
         """When the holder is told that the lock is lost, unless it is renewed before."""
-        return self.expires - min((self.expires - self._begins) / 3, MOST_NOTICE) if self.leads else self.expires
+        return self.expires - min((self.expires - self._begins) / 3, MAX_NOTICE) if self.leads else self.expires
 
     def _on_timer(self, now: float) -> None:
         if not self.check(now):
@@ -113,7 +113,7 @@ class Grant:
         self.watch()
 
     def check(self, now: float) -> bool:
-        """Whether the lock is held still."""
+        """Ends an expired lease, and returns whether the lock is still held."""
         if self.held and now >= self.expires:
             if self.dropped:
                 self.machine.log(
@@ -123,7 +123,7 @@ class Grant:
         return self.held
 
     def end(self, why: str) -> None:
-        """The lock is lost."""
+        """Marks the lock as lost and notifies the holder."""
         if self.held:
             self._over(why)
             self.notify_lost()
@@ -131,7 +131,7 @@ class Grant:
     def notify_lost(self) -> None:
         on_lost, self.on_lost = self.on_lost, None
         if on_lost:
-            self.machine.told.append(on_lost)
+            self.machine.callbacks.append(on_lost)
 
     def _over(self, why: str) -> None:
         self.held, self.why = False, why
@@ -141,7 +141,7 @@ class Grant:
             keep.end(LeaseLost(f"keep {wire.show(self.key)}: {why}", may_have_happened=keep.unsure))
 
     def renewed(self, begins: float, lease: float, now: float) -> None:
-        self.counts(begins, lease)
+        self.set_lease(begins, lease)
         if self.check(now):
             self.watch()
 
@@ -154,7 +154,7 @@ class Grant:
             keep.step(now)
 
     def kept(self, keep: Keep) -> None:
-        """A keep has ended, and the next may begin."""
+        """Removes a finished keep and starts the next."""
         self.keeps.remove(keep)
         if not self.held:
             return
@@ -172,7 +172,7 @@ class Grant:
         self.watch()
 
     def leave(self, keep: Keep, now: float) -> None:
-        """Renews the lease once more, and then leaves the lock to it."""
+        """Renews the lease a last time and then lets it expire."""
         self.renews, keep.last = False, True
         self.begin(keep, now)
 
@@ -188,10 +188,10 @@ class Grant:
 
 
 class Delivery(Call):
-    """A release, or a cancel of a nonce, on its way.
+    """A release, or the cancel of a nonce.
 
-    It is undelivered while no live connection owes its answer. An undelivered one is written again every 200 ms, for
-    5 s. Where another server may take it, the next copy comes sooner.
+    While no live connection owes its answer, it is resent every 200 ms for 5 s; sooner if another server is
+    available.
     """
 
     def __init__(
@@ -208,11 +208,11 @@ class Delivery(Call):
         self._op, self._key, self._token, self._nonce, self._origin = op, key, token, nonce, origin
         self._line = wire.release(key, token) if op == b"R" else wire.cancel(key, nonce)
         self._ends = self._expires = 0.0
-        self._copies = self._owed = self._hurried = self._dials = 0
+        self._copies = self._pending = self._retries = self._dials = 0
         self._last: Conn | None = None
         self._avoid: Conn | None = None
         self._target: Endpoint | None = None
-        self._wants = False  # the next connection
+        self._needs_connection = False  # resend as soon as a connection is live
         self._timer: Timer | None = None
 
     def start(self, now: float, expires: float = 0.0) -> None:
@@ -233,7 +233,7 @@ class Delivery(Call):
         return True
 
     def _undelivered(self) -> bool:
-        return self._owed == 0 or (self._last is not None and self._last.silent)
+        return self._pending == 0 or (self._last is not None and self._last.silent)
 
     def _again(self, now: float, after: float) -> None:
         self.machine.timers.cancel(self._timer)
@@ -250,7 +250,7 @@ class Delivery(Call):
 
     def connected(self, now: float) -> None:
         """A connection became live."""
-        if self._wants and self._undelivered():
+        if self._needs_connection and self._undelivered():
             self._again(now, RESEND)
             self._write(now)
 
@@ -262,7 +262,7 @@ class Delivery(Call):
         conn = target.conn if target else None
         if conn is None or not conn.usable or not self._suits(conn):
             conn = self.machine.pick(self._origin, self._avoid, self._suits)
-        self._wants = conn is None
+        self._needs_connection = conn is None
         if conn is None:
             if self._dials == 0 and self._origin and self._origin.endpoint.conn is None:
                 self._origin.endpoint.demand(now)
@@ -271,12 +271,12 @@ class Delivery(Call):
             self._dials += 1
             return
         self._copies += 1
-        self._owed += 1
+        self._pending += 1
         self._last, self._avoid = conn, None
         conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
-        self._owed -= 1
+        self._pending -= 1
         if self.done:
             return
         if answer.op == self._op:
@@ -287,12 +287,12 @@ class Delivery(Call):
             self._soon(now)
             if self._target and self._target.conn is None:
                 self._target.demand(now)
-                self._wants = True
-            elif self._target and self._hurried == 1:
+                self._needs_connection = True
+            elif self._target and self._retries == 1:
                 self._write(now)
         elif answer.code == "not-held" and self._op == b"R":
             self._not_held(now)
-        elif answer.code in ELSEWHERE:
+        elif answer.code in RETRYABLE:
             self._avoid = request.conn
             self._soon(now)
         else:
@@ -301,7 +301,7 @@ class Delivery(Call):
             self.end(error)
 
     def _not_held(self, now: float) -> None:
-        """To one of several copies this is the echo of an earlier one, unless the lease had ended."""
+        """Treats not-held as success if an earlier copy must have released the lock."""
         if self._copies > 1 and now < self._expires:
             self.end(None)
             return
@@ -309,14 +309,14 @@ class Delivery(Call):
         self.end(LeaseLost(text, may_have_happened=self._copies > 1))
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
-        self._owed -= 1
+        self._pending -= 1
         elsewhere = any(e.address != request.conn.endpoint.address for e, _ in self.machine.rotation())
-        if not self.done and self._owed == 0 and elsewhere:
+        if not self.done and self._pending == 0 and elsewhere:
             self._soon(now)
 
     def _soon(self, now: float) -> None:
-        self._again(now, min(retry_pause(self._hurried), RESEND))
-        self._hurried += 1
+        self._again(now, min(retry_pause(self._retries), RESEND))
+        self._retries += 1
 
 
 class Keep(Call):
@@ -326,7 +326,7 @@ class Keep(Call):
         super().__init__(grant.machine, notify)
         self.grant = grant
         self.lease_ms = lease_ms or max(1, round(grant.lease * 1000))
-        self.last = False  # the holder needs the lock no more, only its lease
+        self.last = False  # the handle is given up after this keep
         self._request: Request | None = None
         self.sent = -NEVER
         self._answer_lost = False
@@ -354,7 +354,7 @@ class Keep(Call):
         self.grant.least = min(self.grant.least, self.lease_ms / 1000)
 
     def step(self, now: float) -> None:
-        """Sends the keep if that can be done now, else sees to it that it will be."""
+        """Sends the keep now, or schedules it."""
         grant, timers = self.grant, self.machine.timers
         if self.done or self.machine.closed or self is not grant.keeps[0] or not grant.check(now):
             return
@@ -377,7 +377,7 @@ class Keep(Call):
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
         self._avoid, self.sent = None, now
         # The server may read it at any time from now on, and it may shorten the lease.
-        least = min(self.lease_ms / 1000, max(grant.lease, LEAST_MAXIMUM))
+        least = min(self.lease_ms / 1000, max(grant.lease, GUARANTEED_LEASE))
         if now + least < grant.expires:
             grant.renewed(now, least, now)
 
@@ -399,7 +399,7 @@ class Keep(Call):
         return conn
 
     def _unsupported(self) -> None:
-        text = f"keep {wire.show(self.grant.key)}: the server renews no leases"
+        text = f"keep {wire.show(self.grant.key)}: the server doesn't support renewals"
         self.end(Unsupported(text, may_have_happened=self.unsure))
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
@@ -416,8 +416,8 @@ class Keep(Call):
                 self._target.demand(now)
             self.step(now)
         elif answer.code == "not-held":
-            self.grant.end("the server had ended it")
-        elif answer.code in ELSEWHERE:
+            self.grant.end("the server no longer has it")
+        elif answer.code in RETRYABLE:
             self._avoid = request.conn
             self.step(now)
         elif answer.code == "unknown-op":
@@ -438,7 +438,7 @@ class Keep(Call):
                 return
         elif grant.released or self.machine.closed:
             return
-        # The lock was declared lost before and stays so. No caller will release it.
+        # A lost lock stays lost, so the renewed lease must be released.
         Delivery(self.machine, b"R", grant.key, grant.token, b"", request.conn).start(now)
 
     def silent(self, request: Request, now: float) -> None:

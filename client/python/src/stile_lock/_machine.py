@@ -1,10 +1,7 @@
-"""The protocol as a machine without I/O: SPEC.md 13.1 to 13.5, 13.8, 13.9 and 13.13.
+"""The protocol as a state machine without I/O: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9).
 
-Calls, bytes and the time come in. What is to be done outside gathers in `dials`, `writes`, `resets`, `told` and `logs`,
-and `timers.next()` says when `tick` is due. The caller of each method empties the lists; it calls one method at a time.
-
-The calls themselves are in _acquire.py and _held.py. Each sends requests, and is told of their ends by `answered` or
-`dropped`.
+Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks`
+and `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
 """
 
 from __future__ import annotations
@@ -30,9 +27,9 @@ if TYPE_CHECKING:
 
 # A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is
 # room for the releases that they wait for.
-MOST_UNANSWERED = 1000
-MOST_ACQUIRES = 800
-MOST_UNLISTED = 16
+MAX_UNANSWERED = 1000
+MAX_ACQUIRES = 800
+MAX_UNLISTED = 16
 PAST_GRANTS = 1024
 
 
@@ -51,26 +48,26 @@ class Machine:
         self.timers = Timers()
         self.closed = False
 
-        # What is to be done outside.
+        # Effects, for the driver.
         self.dials: list[tuple[Endpoint, int, float]] = []  # with the number of the try, and its limit in seconds
-        self.writes: dict[Conn, None] = {}  # there is something in their `out`
+        self.writes: dict[Conn, None] = {}  # connections with bytes in `out`
         self.resets: list[Conn] = []
-        self.told: list[Callable[[], None]] = []  # to be called: a call has ended, or a lock is lost
+        self.callbacks: list[Callable[[], None]] = []  # a call has ended, or a lock is lost
         self.logs: list[tuple[int, str, tuple[object, ...]]] = []
 
         self.words = itertools.count(1)
         self._nonce_base = secrets.token_urlsafe(12).encode()  # 16 characters
         self._nonces = itertools.count(1)
-        self.grants: dict[int, Grant] = {}  # that are held, by their tokens
+        self.grants: dict[int, Grant] = {}  # held locks, by token
         self._past: OrderedDict[int, None] = OrderedDict()  # the latest tokens that were released or lost
         self.acquires: dict[Acquire, None] = {}
-        self.unconnected: deque[Acquire] = deque()  # wait for a connection
-        self.crowded: deque[Acquire] = deque()  # wait until a connection has fewer unanswered requests
+        self.waiting_for_connection: deque[Acquire] = deque()
+        self.waiting_for_capacity: deque[Acquire] = deque()
         self.deliveries: dict[Delivery, None] = {}
         self.keeps: dict[Keep, None] = {}
         self.pauses: dict[Pause, None] = {}
 
-        # Calls that do not queue have 200 ms in all. At the start these begin when there is a connection.
+        # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
         self._ready = False
         self._early: list[Acquire] = []
         self.timers.at(now + DIAL_ON_DEMAND, self.get_ready)
@@ -88,7 +85,7 @@ class Machine:
         self.logs.append((level, message, values))
 
     def tick(self, now: float) -> None:
-        """Does what is due by now."""
+        """Runs the timers that are due."""
         self.timers.run(now)
 
     # Connections
@@ -96,12 +93,12 @@ class Machine:
     def connected(
         self, endpoint: Endpoint, attempt: int, peer: Address | None, secure: bool, secret: bytes, now: float
     ) -> Conn | None:
-        """Takes a new connection over and says hello, or returns None if it comes too late."""
+        """Registers a new connection and sends the hello, unless the dial has timed out."""
         if self.closed or attempt != endpoint.attempt or not endpoint.trying:
             return None
         conn = endpoint.conn = Conn(self, endpoint, peer, secure, now)
         if not (endpoint.listed or secure):
-            secret = b""  # it is sent in clear text, and this address comes from a server
+            secret = b""  # never send it in clear text to an address from a redirect
         conn.send(b"H", b"1", wire.hello(self.name, secret), Hello(), now)
         return conn
 
@@ -121,24 +118,24 @@ class Machine:
             keep.step(now)
 
     def fell_silent(self, conn: Conn, now: float) -> None:
-        """Lets what waits on a silent connection be asked elsewhere, in the order in which it was sent."""
+        """Lets the requests of a silent connection try other servers, oldest first."""
         for request in list(conn.unanswered.values()):
             if request.owner:
                 request.owner.silent(request, now)
 
     def wake(self, now: float) -> None:
-        """Lets acquires go on that wait for a connection."""
-        for _ in range(len(self.unconnected)):
-            if self.unconnected:
-                self.unconnected.popleft().route(now)
+        """Resumes the acquires that wait for a connection."""
+        for _ in range(len(self.waiting_for_connection)):
+            if self.waiting_for_connection:
+                self.waiting_for_connection.popleft().route(now)
 
     def fill(self, now: float) -> None:
-        """Lets acquires go on that wait for room on a connection."""
-        while self.crowded:
-            acquire = self.crowded.popleft()
+        """Resumes the acquires that wait for capacity."""
+        while self.waiting_for_capacity:
+            acquire = self.waiting_for_capacity.popleft()
             acquire.route(now)
-            if self.crowded and self.crowded[-1] is acquire:
-                self.crowded.rotate(1)  # it keeps its turn
+            if self.waiting_for_capacity and self.waiting_for_capacity[-1] is acquire:
+                self.waiting_for_capacity.rotate(1)  # it keeps its turn
                 return
 
     # The rotation
@@ -155,19 +152,18 @@ class Machine:
         self.cursor = (self.endpoints.index(endpoint) + 1) % len(self.endpoints)
 
     def pick(self, origin: Conn | None, avoid: Conn | None, suits: Callable[[Conn], bool]) -> Conn | None:
-        """The connection for a request that is no acquire: the one that the grant came from, else along the rotation.
-
-        avoid has just declined, and is taken if there is no other.
+        """Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation.
+        `avoid` has just refused, and is the last resort.
         """
         if (
             origin
             and origin is not avoid
             and origin.usable
             and suits(origin)
-            and len(origin.unanswered) < MOST_UNANSWERED
+            and len(origin.unanswered) < MAX_UNANSWERED
         ):
             return origin
-        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < MOST_UNANSWERED]
+        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < MAX_UNANSWERED]
         return next((c for c in found if c is not avoid), found[0] if found else None)
 
     def demand_next(self, turn: int, now: float) -> None:
@@ -184,7 +180,7 @@ class Machine:
     def follow(self, conn: Conn, text: bytes, now: float) -> Endpoint | None:
         """Finds the endpoint that a redirect names, None if it is refused. Its sender becomes a spare."""
         conn.endpoint.spare = True
-        conn.endpoint.ceases(now)
+        conn.endpoint.schedule_removal(now)
         try:
             address = Address(text.decode("utf-8", "surrogateescape"))
             if address.ip and address.ip.is_unspecified:
@@ -206,11 +202,11 @@ class Machine:
             return next((e for e in same if e.conn), same[0])
         if self.only_listed:
             raise ValueError("it is not among the addresses that the client was given")
-        if sum(not e.listed for e in self.endpoints) >= MOST_UNLISTED:
-            raise ValueError(f"{MOST_UNLISTED} addresses that the client was not given are in use already")
+        if sum(not e.listed for e in self.endpoints) >= MAX_UNLISTED:
+            raise ValueError(f"{MAX_UNLISTED} addresses that the client was not given are in use already")
         endpoint = Endpoint(self, address, False, now)
         self.endpoints.append(endpoint)
-        endpoint.ceases(now)
+        endpoint.schedule_removal(now)
         return endpoint
 
     def remove(self, endpoint: Endpoint, now: float) -> None:
@@ -228,11 +224,11 @@ class Machine:
         return b"%b%d" % (self._nonce_base, next(self._nonces))
 
     def knows(self, token: int) -> bool:
-        """Whether a call has got this grant already."""
+        """Whether a call has already received this grant."""
         return token in self.grants or token in self._past
 
     def forget(self, token: int) -> None:
-        """Takes note that a grant is over. Its token is remembered for a while, in case a server sends it twice."""
+        """Removes a grant. Its token is remembered for a while, in case a server sends it twice."""
         self.grants.pop(token, None)
         self._past[token] = None
         if len(self._past) > PAST_GRANTS:
@@ -251,12 +247,12 @@ class Machine:
             acquire.start(now)
 
     def reasons(self, own: dict[str, str]) -> str:
-        """Says what became of a call at each address."""
+        """Lists the state of each address, for an error message."""
         all_of_them = {e.address.text: e.reason() for e in self.endpoints} | own
         return "; ".join(f"{address}: {reason}" for address, reason in all_of_them.items())
 
     def close(self, now: float) -> None:
-        """Ends every call. What is in `out` then should still be written, as far as that is quick."""
+        """Fails every call. The driver should still flush the connections."""
         if self.closed:
             return
         for acquire in list(self.acquires):

@@ -114,7 +114,7 @@ def hello(name: bytes, secret: bytes) -> bytes:
 
 
 class Lines:
-    """Cuts a stream into lines. What follows the last LF is never one."""
+    """Splits a stream into lines, and buffers an incomplete last line."""
 
     def __init__(self) -> None:
         self.pending = b""
@@ -161,7 +161,7 @@ def _is_op(field: bytes) -> bool:
 
 
 def parse_answer(line: bytes) -> Answer | None:
-    """Returns None for a line that is no answer."""
+    """Returns None for a malformed line."""
     if match := _WITH_TOKEN.match(line):
         op, key, token, lease = match.groups(b"")
         lease_ms = 0 if op == b"R" else parse_ms(lease)
