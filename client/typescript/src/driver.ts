@@ -1,4 +1,5 @@
 /** The machine's sockets and clock. */
+import { once } from "node:events";
 import { readFile } from "node:fs/promises";
 import net from "node:net";
 import tls from "node:tls";
@@ -170,60 +171,57 @@ export class Driver {
 	// Dials
 
 	private async dial(endpoint: Endpoint, attempt: number): Promise<void> {
-		const { host, port } = endpoint.address;
 		let conn: Conn | undefined;
 		const fail = ({ message }: Error) =>
 			this.act((_, now) => (conn ? conn.fail(message, now) : endpoint.failed(attempt, message, now)));
-		let secret = "";
+		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
 		try {
 			// Never send the secret in clear text to an address from a redirect.
-			secret = endpoint.listed || this.tls ? await readSecret(this.secret) : "";
-		} catch (error) {
-			fail(error instanceof Error ? error : new Error(String(error)));
-			return;
-		}
-		if (attempt !== endpoint.attempt || this.isClosed) {
-			return;
-		}
-		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
-		const plain = net.connect({ host, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
-		plain.on("error", fail);
-		let socket = plain;
-		try {
-			if (this.tls) {
-				socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls, socket: plain, host });
+			const secret = endpoint.listed || this.tls ? await readSecret(this.secret) : "";
+			if (attempt !== endpoint.attempt || this.isClosed) {
+				return;
 			}
-		} catch (error) {
-			plain.destroy(error as Error);
-			return;
-		}
-		const link = { plain, socket };
-		reset(this.dialling.get(endpoint));
-		this.dialling.set(endpoint, link);
-		socket.on("error", fail);
-		socket.on("close", () => fail(new Error("closed by the server")));
-		socket.on("end", () => fail(new Error("closed by the server")));
-		socket.on("data", (data) => received(data.toString("latin1")));
-		socket.on(this.tls ? "secureConnect" : "connect", () => {
-			this.dialling.delete(endpoint);
-			conn = this.act((machine, now) => machine.dialled(endpoint, attempt, peerOf(plain), secret, now));
+			const link = await this.open(endpoint, received, fail);
+			conn = this.machine.dialled(endpoint, attempt, peerOf(link.socket), secret, performance.now());
 			if (conn) {
 				this.links.set(conn, link);
+				this.settle();
 			} else {
 				reset(link);
 			}
-		});
+		} catch (error) {
+			fail(error instanceof Error ? error : new Error(String(error)));
+		}
+	}
+
+	/** Connects, and completes the TLS handshake. The endpoint's next dial aborts one that hangs. */
+	private async open(endpoint: Endpoint, received: (bytes: string) => void, fail: (error: Error) => void): Promise<Link> {
+		const { host, port } = endpoint.address;
+		const plain = net.connect({ host, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
+		const link = { plain, socket: plain };
+		reset(this.dialling.get(endpoint));
+		this.dialling.set(endpoint, link);
+		await once(plain.on("error", fail), "connect");
+		if (this.tls) {
+			link.socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls, socket: plain, host }).unref();
+			await once(link.socket.on("error", fail), "secureConnect");
+		}
+		this.dialling.delete(endpoint);
+		const closed = () => fail(new Error("closed by the server"));
+		link.socket.on("close", closed).on("end", closed);
+		link.socket.on("data", (data) => received(data.toString("latin1")));
+		return link;
 	}
 }
 
 /** Returns socket options that bypass the stream, which allocates a buffer for each read. */
 function readDirectly(received: (bytes: string) => void): { onread: net.OnReadOpts } {
-	const buffer = Buffer.alloc(16_384);
-	const callback = (length: number) => {
-		received(buffer.toString("latin1", 0, length));
+	// Bun passes a buffer of its own to the callback.
+	const callback = (length: number, bytes: Uint8Array) => {
+		received((bytes as Buffer).toString("latin1", 0, length));
 		return true;
 	};
-	return { onread: { buffer, callback } };
+	return { onread: { buffer: Buffer.alloc(16_384), callback } };
 }
 
 function peerOf({ remoteAddress, remotePort }: net.Socket): Address | undefined {

@@ -349,10 +349,13 @@ test("TLS: a certificate is checked", async () => {
 	}
 	await using misnamed = connect(`127.0.0.1:${port}`, { tls: { ca: pem, servername: "other.example" } });
 	await assert.rejects(misnamed.acquire("door"), /other.example/);
-	assert.throws(() => connect("lock1:5625", { tls: { cert: "cert.pem", key: "key.pem" } }), /not paths/);
 	await using stranger = connect(`127.0.0.1:${port}`, { tls: true, log: () => {} });
-	await assert.rejects(stranger.acquire("door"), /self-signed certificate/);
+	await assert.rejects(stranger.acquire("door"), /self.signed certificate/);
 	front.close();
+});
+
+test("TLS: connect refuses a path in place of a certificate", () => {
+	assert.throws(() => connect("lock1:5625", { tls: { cert: "cert.pem", key: "key.pem" } }), /not paths/);
 });
 
 test("a secret is read again at each connection", async () => {
