@@ -124,7 +124,7 @@ client-rust: build
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
 	$(call CERTIFY,rust,client/rust/target/debug/examples/testee)
 
-# Into client/README.md, from the certificates of `make conformance clients`; and 20 s of measuring.
+# Into client/README.md, from the certificates of `make conformance clients`; and 4 minutes of measuring.
 clients-tables:
 	cd client/rust && cargo build -q --release -p speed
 	$(PYTHON) client/tables.py

@@ -33,7 +33,7 @@ run("npx publint --strict");
 const project = mkdtempSync(join(tmpdir(), "stile-lock-"));
 let server;
 try {
-	run(`npm pack --pack-destination ${project}`);
+	run(`npm pack --silent --pack-destination ${project}`);
 	run(`npx attw --profile esm-only ${project}/*.tgz`);
 
 	const modules = resolve("node_modules");

@@ -13,9 +13,8 @@ import { connect } from "stile-lock";
 
 const Redlock = createRequire(import.meta.url)("redlock"); // the package has no types
 
-const ROUNDS = 5;
-const ROUND_MS = 200;
-const WARM_UP_MS = 600; // for the JIT compiler
+const WARM_UP_MS = 1000; // for the JIT compiler
+const MEASURE_MS = 700;
 const RELEASE = 'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end';
 
 type Pair = (key: string) => Promise<unknown>;
@@ -32,7 +31,7 @@ async function measure(pair: Pair, callers: number, ms: number) {
 		}
 	};
 	await Promise.all(Array.from({ length: callers }, (_, i) => call(`speed/${i}`)));
-	return { pair, rate: (1000 * took.length) / (performance.now() - began), latency: median(took) };
+	return { pairs_per_s: (1000 * took.length) / (performance.now() - began), median_ms: median(took) };
 }
 
 const [, , ours = "", theirs = ""] = process.argv;
@@ -52,19 +51,9 @@ const pairs: Record<string, Pair> = {
 };
 
 for (const callers of [64, 1]) {
-	for (const pair of Object.values(pairs)) {
-		await measure(pair, callers, WARM_UP_MS);
-	}
-	const results = [];
-	for (let round = 0; round < ROUNDS; round++) {
-		for (const pair of Object.values(pairs)) {
-			results.push(await measure(pair, callers, ROUND_MS));
-		}
-	}
 	for (const [name, pair] of Object.entries(pairs)) {
-		const own = results.filter((result) => result.pair === pair);
-		const figures = { pairs_per_s: median(own.map(({ rate }) => rate)), median_ms: median(own.map(({ latency }) => latency)) };
-		console.log(JSON.stringify({ with: name, callers, ...figures }));
+		await measure(pair, callers, WARM_UP_MS);
+		console.log(JSON.stringify({ with: name, callers, ...(await measure(pair, callers, MEASURE_MS)) }));
 	}
 }
 await locks.close();
