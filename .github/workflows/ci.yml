@@ -27,6 +27,22 @@ jobs:
       - run: make test-deps
       - run: make build
       - run: make test
+  clients:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-python@v5
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-node@v4
+        with:
+          node-version: "20"
+      - run: make test-deps
+      - run: make clients
   macos:
     runs-on: macos-latest
     steps:
