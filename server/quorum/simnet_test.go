@@ -1,0 +1,158 @@
+package quorum
+
+import (
+	"slices"
+	"time"
+)
+
+// conn is a connection between two nodes. What is sent arrives in order; while the direction is cut
+// it waits.
+type conn struct {
+	w      *world
+	a, b   *proc // a has dialed
+	genA   uint64
+	genB   uint64
+	open   bool
+	busy   bool
+	queues [2][]func() // from a, from b
+	moving [2]bool
+}
+
+func (c *conn) ends(dir int) (from, to *proc) {
+	if dir == 0 {
+		return c.a, c.b
+	}
+	return c.b, c.a
+}
+
+func (c *conn) send(dir int, f func()) {
+	c.queues[dir] = append(c.queues[dir], f)
+	if !c.moving[dir] {
+		c.moving[dir] = true
+		c.w.after(c.w.between(50*time.Microsecond, time.Millisecond), func() { c.move(dir) })
+	}
+}
+
+func (c *conn) move(dir int) {
+	from, to := c.ends(dir)
+	c.moving[dir] = false
+	if len(c.queues[dir]) == 0 {
+		return
+	}
+	c.moving[dir] = true
+	if c.w.blocked[[2]int{from.id, to.id}] {
+		c.w.after(20*time.Millisecond, func() { c.move(dir) })
+		return
+	}
+	f := c.queues[dir][0]
+	c.queues[dir] = c.queues[dir][1:]
+	to.deliver(f)
+	c.w.after(c.w.between(10*time.Microsecond, 300*time.Microsecond), func() { c.move(dir) })
+}
+
+// close closes the connection from one end. The other end notices when the network lets it.
+func (c *conn) close(by *proc, ended bool) {
+	if !c.open {
+		return
+	}
+	c.open = false
+	dir := 0
+	if by == c.b {
+		dir = 1
+	}
+	if c.a.outs[c.b.id] == c {
+		c.a.outs[c.b.id] = nil
+	}
+	if c.b.ins[c.a.id] == c {
+		c.b.ins[c.a.id] = nil
+	}
+	c.queues[dir] = nil
+	c.send(dir, func() {
+		if by == c.a {
+			c.b.member.LinkDown(c.w.now, uint8(c.a.id), false, c.genB, ended)
+		} else {
+			c.a.member.LinkDown(c.w.now, uint8(c.b.id), true, c.genA, ended)
+		}
+	})
+}
+
+func (p *proc) Dial(peer uint8, _ string) {
+	w, to := p.w, p.w.nodes[peer]
+	p.gens++
+	gen := p.gens
+	w.after(w.between(100*time.Microsecond, 2*time.Millisecond), func() {
+		cut := w.blocked[[2]int{p.id, to.id}] || w.blocked[[2]int{to.id, p.id}]
+		if cut || to.p != nil && to.p.paused {
+			w.after(timeout, func() { p.deliver(func() { p.member.DialFailed(w.now, peer, false, false) }) })
+			return
+		}
+		if to.p == nil {
+			p.deliver(func() { p.member.DialFailed(w.now, peer, true, false) })
+			return
+		}
+		if p.dead || p.paused {
+			p.deliver(func() { p.member.DialFailed(w.now, peer, false, false) })
+			return
+		}
+		b := to.p
+		b.gens++
+		c := &conn{w: w, a: p, b: b, genA: gen, genB: b.gens, open: true}
+		if old := b.ins[p.id]; old != nil {
+			old.close(b, false)
+		}
+		b.ins[p.id], p.outs[peer] = c, c
+		hello := p.member.Hello()
+		b.member.LinkUp(w.now, uint8(p.id), false, c.genB, hello)
+		if c.open {
+			p.member.LinkUp(w.now, peer, true, gen, b.member.Hello())
+		} else {
+			p.deliver(func() { p.member.DialFailed(w.now, peer, false, false) })
+		}
+	})
+}
+
+func (p *proc) Cut(peer uint8) {
+	for _, c := range []*conn{p.outs[peer], p.ins[peer]} {
+		if c != nil {
+			c.close(p, false)
+		}
+	}
+}
+
+// Ban is for a second process with the id of a node. There is none in the simulation.
+func (p *proc) Ban(uint64) { p.w.fail("n%d rejects a restarted process", p.id) }
+
+func (p *proc) Send(peer uint8, payload []byte) {
+	if c := p.outs[peer]; c != nil {
+		payload = slices.Clone(payload)
+		c.send(0, func() {
+			if c.open {
+				c.b.member.Receive(p.w.now, uint8(p.id), payload)
+			}
+		})
+	}
+}
+
+func (p *proc) Kick(peer uint8) {
+	c := p.ins[peer]
+	if c == nil || c.busy {
+		return
+	}
+	c.busy = true
+	p.w.after(10*time.Microsecond, func() {
+		c.busy = false
+		if !c.open || p.dead {
+			return
+		}
+		frame, ok, _ := p.member.Next(peer, 64<<10, nil)
+		if !ok {
+			return
+		}
+		c.send(1, func() {
+			if c.open {
+				c.a.member.Receive(p.w.now, uint8(p.id), frame)
+			}
+		})
+		p.Kick(peer)
+	})
+}
