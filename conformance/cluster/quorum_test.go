@@ -2,8 +2,10 @@ package cluster
 
 import (
 	"flag"
+	"fmt"
 	"math/rand/v2"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -11,55 +13,28 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-var quorumRounds = flag.Int("quorum-rounds", 8, "faults in TestQuorumFaults")
+var quorumRounds = flag.Int("quorum-rounds", 7, "faults in TestQuorumFaults")
 
 // With --replication quorum nothing that was answered is lost, and no key has two holders, whatever
 // happens to processes and links: every history must be that of one strict lock.
 func TestQuorumFaults(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, true, "--replication=quorum")
+	for _, all := range [][]int{{1, 2, 3}, {1, 2, 3, 4, 5}} {
+		t.Run(fmt.Sprint(len(all), " nodes"), func(t *testing.T) { quorumFaults(t, all) })
+	}
+}
+
+// quorumFaults lets the largest minority of the nodes fail in each round.
+func quorumFaults(t *testing.T, all []int) {
+	c := startCluster(t, len(all), true, "--replication=quorum")
 	held := c.hold(1, 50, time.Hour)
-	l := c.load()
+	l := c.load(func(l *rig.Load) { l.Hold = 50 * time.Millisecond })
 	for round := range *quorumRounds {
-		all := []int{1, 2, 3}
 		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		victim := c.Node(all[0])
-		away := rand.N(2 * failureTimeout)
-		switch fault := round % 8; fault {
-		case 0, 1: // the active node, then any
-			if fault == 0 {
-				victim = c.Node(1)
-			}
-			victim.Kill()
-			time.Sleep(away)
-			c.start(victim.ID)
-		case 2:
-			c.stop(1)
-			time.Sleep(away)
-			c.start(1)
-		case 3:
-			victim.Pause()
-			time.Sleep(away)
-			victim.Resume()
-		case 4:
-			c.Net.Partition([]int{1}, []int{2, 3})
-			time.Sleep(2*failureTimeout + away)
-			if n := c.serving(); n > 1 {
-				t.Errorf("%d nodes serve in a partition", n)
-			}
-			c.Net.Heal()
-		case 5:
-			c.Net.CutOneWay(all[0], all[1])
-			time.Sleep(2*failureTimeout + away)
-			c.Net.Heal()
-		case 6:
-			for _, n := range c.Nodes() {
-				n.Kill()
-			}
-			ok(t, c.StartAll())
-		case 7:
-			c.Net.Reset(1, all[0]%2+2)
+		if active := slices.Index(all, 1); rand.N(2) == 0 {
+			all[0], all[active] = all[active], all[0]
 		}
+		c.quorumFault(round%7, all[:len(all)/2], all[len(all)/2:])
 		c.settled(1)
 		time.Sleep(100 * time.Millisecond)
 	}
@@ -67,6 +42,50 @@ func TestQuorumFaults(t *testing.T) {
 	judge(t, l, ops, true)
 	c.stillHeld(1, held)
 	c.released(1, held)
+}
+
+// quorumFault causes one of seven kinds of fault, and ends it.
+func (c *cluster) quorumFault(kind int, minority, majority []int) {
+	each := func(f func(id int)) {
+		for _, id := range minority {
+			f(id)
+		}
+	}
+	away := rand.N(2 * failureTimeout)
+	switch kind {
+	case 0:
+		each(func(id int) { c.Node(id).Kill() })
+		time.Sleep(away)
+		each(func(id int) { c.start(id) })
+	case 1:
+		each(c.stop)
+		time.Sleep(away)
+		each(func(id int) { c.start(id) })
+	case 2:
+		each(func(id int) { c.Node(id).Pause() })
+		time.Sleep(away)
+		each(func(id int) { c.Node(id).Resume() })
+	case 3:
+		c.Net.Partition(minority, majority)
+		time.Sleep(2*failureTimeout + away)
+		if n := c.serving(); n > 1 {
+			c.t.Errorf("%d nodes serve in a partition", n)
+		}
+		c.Net.Heal()
+	case 4:
+		for _, to := range majority[rand.N(len(majority)):] {
+			each(func(id int) { c.Net.CutOneWay(id, to) })
+		}
+		time.Sleep(2*failureTimeout + away)
+		c.Net.Heal()
+	case 5:
+		for _, n := range c.Nodes() {
+			n.Kill()
+		}
+		ok(c.t, c.StartAll())
+	case 6:
+		each(func(id int) { c.Net.Reset(id, majority[0]) })
+	}
 }
 
 // Clients that wait keep their order when the active node is killed, and when it gets its role back.
@@ -148,14 +167,25 @@ func TestQuorumRestoredDisk(t *testing.T) {
 	ok(t, os.CopyFS(backup, os.DirFS(n.StateDir())))
 	c.start(3)
 	c.settled(1)
-	c.hold(1, 100, time.Hour)
+	held := c.hold(1, 100, time.Hour)
 	c.settled(1)
 	time.Sleep(2 * heartbeat)
 	n.Kill()
 	ok(t, n.Wipe())
 	ok(t, os.CopyFS(n.StateDir(), os.DirFS(backup)))
-	ok(t, n.Launch())
-	if status, err := n.Wait(rig.Patience); err != nil || status != 1 || !strings.Contains(c.Logs(), "restored from a backup") {
-		t.Errorf("the node ended with status %d, %v", status, err)
-	}
+	c.start(3)
+	until(t, "node 3 discards its log", func() bool { return strings.Contains(c.Logs(), "restored from a backup") })
+	until(t, "node 3 is a new member", func() bool { return strings.Contains(c.Logs(), "adding a member") })
+	c.settled(1)
+	c.stillHeld(1, held)
+}
+
+// A standby that has lost only its link with the active node still redirects clients there.
+func TestQuorumOneLostLink(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, true, "--replication=quorum")
+	c.Net.CutOneWay(1, 3)
+	c.Net.CutOneWay(3, 1)
+	time.Sleep(3 * failureTimeout)
+	until(t, "node 3 redirects", func() bool { return strings.HasPrefix(ask(t, c.dial(3), "A key -1 1"), "M A key ") })
 }

@@ -26,8 +26,8 @@ import (
 	"github.com/stile-lock/stile/server/internal/secrets"
 )
 
-// Config has a node's settings, validated by Parse. With Check, which starts no node,
-// they are not validated.
+// Config has a node's settings, validated by Parse. With Check, DiscardLog or
+// ForceNewCluster, which start no node, they are not validated.
 type Config struct {
 	File kong.ConfigFlag `name:"config" placeholder:"FILE" help:"Read settings from this YAML file: one flag name per line, without the dashes."`
 
@@ -77,6 +77,9 @@ type Config struct {
 
 	LogLevel  string `default:"info" enum:"debug,info,warn,error" help:"debug, info, warn or error (${default})."`
 	LogFormat string `default:"text" enum:"text,json" help:"text or json (${default})."`
+
+	DiscardLog      bool `env:"-" xor:"repair" help:"Quorum mode: move the log of this stopped node aside, and exit. The node then starts as a new member, and gets the locks from the others."`
+	ForceNewCluster bool `env:"-" xor:"repair" help:"Quorum mode, when a majority is lost for good: make this stopped node found a new cluster with its locks at its next start, and exit. Changes that it has not received are lost."`
 
 	Check   string `env:"-" default:"" enum:",healthz,readyz,active" placeholder:"healthz|readyz|active" help:"Check the node that runs on this machine with the same --admin and --tls-cert, print the result, and exit with 0 if it succeeds, otherwise 1. healthz: the process responds. readyz: clients are served or redirected. active: this node serves them itself."`
 	Version bool   `env:"-" help:"Print the version and exit."`
@@ -173,7 +176,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	if c.Admin == "off" {
 		c.Admin = ""
 	}
-	if c.Check != "" {
+	if c.Check != "" || c.DiscardLog || c.ForceNewCluster {
 		// The result must not depend on files and names that only a start needs.
 		return &c, nil
 	}

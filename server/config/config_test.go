@@ -163,7 +163,7 @@ func TestEverySettingFromEverywhere(t *testing.T) {
 		name := settingOf(field)
 		values, ok := settings[name]
 		switch field.Name {
-		case "File", "Check", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable":
+		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable":
 			continue
 		}
 		if !ok {
@@ -251,6 +251,7 @@ func TestFileThatIsWrong(t *testing.T) {
 		{"- listen\n", "not a YAML file"},
 		{"listen: \"127\n", "not a YAML file"},
 		{"config: x\n", `line 1: "config" can't be set in a file`},
+		{"force-new-cluster: true\n", `line 1: "force-new-cluster" can't be set in a file`},
 		{"version: true\n", `line 1: "version" can't be set in a file`},
 		{"listen: 127.0.0.1:0\n---\nmax-lease: 2h\n", "more than one YAML document"},
 		{"max-lease: soon\n", `--max-lease: expected duration but got "soon"`},

@@ -63,7 +63,7 @@ func readYAML(r io.Reader) (yamlFile, error) {
 }
 
 // notInFile are flags that are commands, not settings.
-var notInFile = []string{"config", "check", "version", "help"}
+var notInFile = []string{"config", "check", "discard-log", "force-new-cluster", "version", "help"}
 
 // notNested explains how to write settings that were nested below their common prefix.
 func notNested(key string, names []string) string {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"strings"
 	"syscall"
 	"testing"
@@ -226,4 +228,64 @@ func TestQuorumAnswersBeforeItCloses(t *testing.T) {
 		c.want("E ? ? bad-request")
 		c.closed()
 	}
+}
+
+// repair runs a command of stiled that starts no node.
+func repair(t *testing.T, status int, text string, args ...string) {
+	t.Helper()
+	cmd := exec.Command(mustStiled(t), args...)
+	cmd.Env = cleanEnv()
+	out, _ := cmd.CombinedOutput()
+	if got := cmd.ProcessState.ExitCode(); got != status || !strings.Contains(string(out), text) {
+		t.Fatalf("%q: status %d, %q; want %d and %q", args, got, out, status, text)
+	}
+}
+
+// The operator's way from one surviving disk to a cluster that has its locks.
+func TestQuorumLostMajority(t *testing.T) {
+	t.Parallel()
+	c := startQuorum(t)
+	token := c.isFree("kept")
+	survivor := c.isHeld("kept", "at the beginning")
+	repair(t, 1, "in use by another process", "--force-new-cluster", "--state-dir="+c.dirs[survivor])
+	repair(t, 1, "has no log", "--force-new-cluster", "--state-dir="+t.TempDir())
+	c.end(survivor, syscall.SIGTERM)
+	repair(t, 0, "are lost", "--force-new-cluster", "--state-dir="+c.dirs[survivor])
+	for i := range c.nodes {
+		if i != survivor {
+			c.end(i, syscall.SIGKILL)
+			repair(t, 0, "Moved the log", "--discard-log", "--state-dir="+c.dirs[i])
+		}
+	}
+	for i := range c.nodes {
+		c.start(i)
+	}
+	c.isHeld("kept", "in the new cluster")
+	if next := c.isFree("new"); next <= token {
+		t.Errorf("token %d after %d", next, token)
+	}
+}
+
+// A node warns of a torn write, and does not ignore its log when the setting is forgotten.
+func TestQuorumLogAtStart(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	n := startIn(t, dir, "--replication=quorum")
+	n.dial().acquire("kept", "3600")
+	n.kill()
+	refusesToStart(t, mustStiled(t), dir, 2, nil, "set --replication quorum")
+
+	file := filepath.Join(dir, "log", "0000000000000000.log")
+	data, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, append(data, "torn"...), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	n = startIn(t, dir, "--replication=quorum")
+	n.waitFor("log truncated")
+	c := n.dial()
+	c.send("A kept -1 60")
+	c.want("T kept")
 }

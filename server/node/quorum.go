@@ -81,6 +81,7 @@ func (h *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout: cfg.StopTimeout, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known,
 	}, quorumEnvironment{env}, env, h.cfg.Quorum.state, now)
+	h.cfg.Quorum.state = quorum.State{} // or its entries would stay in memory after a compaction
 	go h.writeLog(h.cfg.Quorum.log)
 	return m
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"log/slog"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,7 +22,7 @@ func TestDamagedLog(t *testing.T) {
 		{cluster.List{{ID: 0, Addr: "a:1"}, {ID: 1, Addr: "b:1"}, {ID: 2, Addr: "c:1"}}, 1, "the other nodes send it"},
 	} {
 		cfg := &config.Config{StateDir: t.TempDir(), PeerList: test.peers, Self: test.self}
-		q, err := OpenQuorumLog(cfg)
+		q, err := OpenQuorumLog(cfg, slog.New(slog.DiscardHandler))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -40,7 +41,7 @@ func TestDamagedLog(t *testing.T) {
 		if err := os.WriteFile(name, data, 0o600); err != nil {
 			t.Fatal(err)
 		}
-		if _, err = OpenQuorumLog(cfg); err == nil || !strings.Contains(err.Error(), test.want) {
+		if _, err = OpenQuorumLog(cfg, slog.New(slog.DiscardHandler)); err == nil || !strings.Contains(err.Error(), test.want) {
 			t.Errorf("with %d peers: %v; want %q", len(test.peers), err, test.want)
 		}
 	}

@@ -12,6 +12,7 @@
 //   - table.go: the lock table as a product of the log, and snapshots of it within the log
 //   - storage.go: the log on the disk
 //   - founding.go: the first configuration of a cluster, and members that have lost their disks
+//   - recovery.go: logs that have lost entries, and clusters that have lost their majority
 //   - message.go, status.go: messages between nodes; what operators see
 //
 // Like cluster it is pure: it does no I/O, reads no clock and starts no goroutine.

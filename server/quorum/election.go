@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"fmt"
 	"log/slog"
 	"slices"
 	"time"
@@ -37,9 +36,8 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		if msg.GetTerm() >= m.term {
 			m.leaderHeard = m.now
 		}
-		// The leader knows what this member has acknowledged.
-		if last, _ := m.storage.LastIndex(); msg.GetType() == pb.MsgHeartbeat && msg.GetCommit() > last {
-			m.env.Fail(fmt.Sprintf("the log on this disk ends at entry %d, but this node had acknowledged entry %d: the disk has lost data, or was restored from a backup; stop the node, empty the directory log in its state directory, and start it again", last, msg.GetCommit()))
+		if msg.GetType() == pb.MsgHeartbeat && m.forgot(msg) {
+			m.discard()
 			return
 		}
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:

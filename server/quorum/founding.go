@@ -3,6 +3,7 @@ package quorum
 import (
 	"fmt"
 	"log/slog"
+	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -15,36 +16,49 @@ import (
 // firstIndex is where the log of a cluster begins.
 const firstIndex = 1
 
-// found founds a cluster of this node and its peers, which are all empty.
-func (m *Member) found() {
-	voters := []uint64{m.id}
-	for _, p := range m.peers {
-		voters = append(voters, p.said.ID)
+// found starts a cluster with these members, and with the entries that this node has.
+func (m *Member) found(conf *pb.ConfState) {
+	base := &pb.SnapshotMetadata{Index: new(uint64(firstIndex)), Term: new(uint64(1))}
+	var entries []*pb.Entry
+	if m.detached() {
+		base = m.base()
+		last, _ := m.storage.LastIndex()
+		entries, _ = m.storage.Entries(base.GetIndex()+1, last+1, math.MaxUint64) // an error says that there are none
 	}
-	slices.Sort(voters)
-	base := &pb.SnapshotMetadata{Index: new(uint64(firstIndex)), Term: new(uint64(1)), ConfState: &pb.ConfState{Voters: voters, AutoLeave: new(false)}}
-	m.disk.buf = appendBase(m.disk.buf, itemReplaced, base)
-	m.disk.add(&pb.Message{Term: new(uint64(1)), Commit: new(uint64(firstIndex))})
-	must(m.storage.ApplySnapshot(&pb.Snapshot{Metadata: base}))
-	must(m.storage.SetHardState(m.disk.hard))
+	base.ConfState = conf
+	m.disk.buf = appendBase(m.disk.buf, itemBase, base)
+	m.disk.add(&pb.Message{Term: new(m.term + 1), Commit: base.Index})
+	m.setStorage(State{base: base, hard: m.disk.hard, entries: entries})
 	m.restart()
 	m.begin()
 	m.log(slog.LevelInfo, "founded a cluster", slog.String("peers", m.list))
 }
 
-// membership founds the cluster when every listed node says that it is empty. The first of the list
-// does so. A node that is late is waited for: it may know a cluster.
-func (m *Member) membership() {
-	m.reconfigure()
-	if !m.empty() || m.rank != 0 {
+// foundIfNew founds the cluster when every other listed node says that it is empty. The first node of
+// the list does so, or the one that an operator has chosen. It waits for a late node, because that node
+// may know a cluster.
+func (m *Member) foundIfNew() {
+	if founder := m.empty() && m.rank == 0 || m.detached(); !founder {
 		return
 	}
+	var others []uint64
 	for _, p := range m.peers {
 		if !m.live(p) || !p.said.Empty || p.said.Peers != m.list {
 			return
 		}
+		others = append(others, p.said.ID)
 	}
-	m.found()
+	if m.detached() {
+		// As voters, the others could elect a leader before they have the locks.
+		m.found(&pb.ConfState{Voters: []uint64{m.id}, Learners: others, AutoLeave: new(false)})
+		return
+	}
+	m.found(&pb.ConfState{Voters: append(others, m.id), AutoLeave: new(false)})
+}
+
+// identities returns the voters and the learners.
+func identities(conf *pb.ConfState) []uint64 {
+	return slices.Concat(conf.GetVoters(), conf.GetLearners())
 }
 
 // reconfigure makes the members those of this node's list of peers, one at a time.
@@ -56,6 +70,7 @@ func (m *Member) reconfigure() {
 	if !m.table.serves() || m.handoff != nil || m.now < m.replaceAt || len(m.conf.GetVotersOutgoing()) > 0 {
 		return
 	}
+	m.replaceAt = m.now + m.cfg.Heartbeat/4 // not with every message
 	var change pb.ConfChangeV2
 	add := func(t pb.ConfChangeType, id uint64) {
 		change.Changes = append(change.Changes, &pb.ConfChangeSingle{Type: t.Enum(), NodeId: new(id)})
@@ -87,7 +102,7 @@ func (m *Member) reconfigure() {
 			removeOld(m.conf.GetLearners(), id)
 		}
 	}
-	for _, id := range m.conf.GetVoters() {
+	for _, id := range identities(m.conf) {
 		if settled && len(change.Changes) == 0 && m.Addr(nodeOf(id)) == "" {
 			m.log(slog.LevelInfo, "removing a member", slog.Int("id", int(nodeOf(id))))
 			add(pb.ConfChangeRemoveNode, id)
@@ -107,6 +122,7 @@ func (m *Member) configure(e *pb.Entry) {
 		return
 	}
 	m.setConf(m.raft.ApplyConfChange(change))
+	m.replaceAt = min(m.replaceAt, m.now+m.cfg.Heartbeat/4)
 }
 
 // changeOf returns the change of the configuration in an entry.
@@ -192,7 +208,7 @@ func checkList(peers cluster.List, conf *pb.ConfState) error {
 	for _, p := range peers {
 		order = append(order, p.ID)
 	}
-	for _, id := range conf.GetVoters() {
+	for _, id := range identities(conf) {
 		members = append(members, nodeOf(id))
 	}
 	slices.Sort(members)
@@ -205,9 +221,9 @@ func checkList(peers cluster.List, conf *pb.ConfState) error {
 	}
 	switch {
 	case len(members) == 1 && len(order) > 1:
-		return fmt.Errorf("--peers has %d nodes, but this node's log is that of a single node, which can't be extended: empty the directory log in its state directory, which frees its locks", len(order))
+		return fmt.Errorf("--peers has %d nodes, but this node's log is that of a single node: run stiled --force-new-cluster to found the cluster with its locks, or stiled --discard-log to join without them", len(order))
 	case known <= len(order)/2, known <= len(members)/2:
-		return fmt.Errorf("--peers has the nodes %v, and the cluster %v: more than half of each must be in the other; change the list in several steps", order, members)
+		return fmt.Errorf("--peers has the nodes %v, and the cluster %v: more than half of each must be in the other; change the list in several steps, or run stiled --force-new-cluster if the other nodes are lost for good", order, members)
 	}
 	return nil
 }

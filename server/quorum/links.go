@@ -158,6 +158,9 @@ func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) 
 
 // compatible returns why a peer's list conflicts with this node's, nil if it does not.
 func (m *Member) compatible(list string) error {
+	if list == m.list {
+		return nil
+	}
 	theirs, err := cluster.Parse(list)
 	if err != nil {
 		return err
@@ -273,6 +276,11 @@ func (m *Member) send(msg *pb.Message) {
 	if p == nil || !p.out.up {
 		m.unreachable(msg.GetTo())
 		return
+	}
+	if msg.GetType() == pb.MsgHeartbeat {
+		if term, err := m.storage.Term(msg.GetCommit()); err == nil {
+			msg.LogTerm = &term // see forgot
+		}
 	}
 	if t := msg.GetType(); t != pb.MsgApp && t != pb.MsgSnap {
 		m.env.Send(p.id, appendRaft([]byte{payloadRaft}, msg))

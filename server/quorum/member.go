@@ -159,7 +159,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	}
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, idleAt: now, wakeAt: math.MaxInt64,
-		epoch: cfg.Known, storage: raft.NewMemoryStorage(), leaderlessAt: now, campaignAt: now,
+		epoch: cfg.Known, leaderlessAt: now, campaignAt: now,
 	}
 	for rank, listed := range cfg.Peers {
 		id := listed.ID
@@ -170,20 +170,22 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 		p := &peer{id: id, rank: rank, dialAt: now, heard: now}
 		m.peers, m.byNode[id] = append(m.peers, p), p
 	}
+	m.setStorage(state)
+	m.initTable(t, state.entries)
+	m.begin()
+	return m
+}
+
+// setStorage replaces the engine's copy of the log. The engine must begin again afterwards.
+func (m *Member) setStorage(state State) {
+	m.storage, m.disk.hard = raft.NewMemoryStorage(), state.hard
 	if state.base != nil {
 		must(m.storage.ApplySnapshot(&pb.Snapshot{Metadata: state.base}))
 	}
 	if state.hard != nil {
-		m.disk.hard = state.hard
 		must(m.storage.SetHardState(state.hard))
 	}
 	must(m.storage.Append(state.entries))
-	m.initTable(t, state.entries)
-	m.begin()
-	if len(m.peers) == 0 && m.empty() {
-		m.found()
-	}
-	return m
 }
 
 // begin starts the engine with what the storage has.
@@ -291,7 +293,8 @@ func (m *Member) wake(at Time) {
 // step applies the rules until nothing is left to do.
 func (m *Member) step() {
 	m.links()
-	m.membership()
+	m.foundIfNew()
+	m.reconfigure()
 	for {
 		m.elect()
 		m.catchUp()

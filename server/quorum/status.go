@@ -46,6 +46,9 @@ func (m *Member) Status() cluster.Status {
 		for _, p := range m.peers {
 			switch {
 			case !m.live(p):
+			case !p.said.Empty && m.detached():
+				s.Reason = fmt.Sprintf("it founds a new cluster when no other node has a log, and node %d has one: "+
+					"run stiled --discard-log there, or here if the old cluster still serves", p.id)
 			case !p.said.Empty:
 				s.Reason = fmt.Sprintf("it has no log, and no active node sends it one; node %d has a log, so no new cluster begins", p.id)
 			case p.said.Peers != m.list:
@@ -64,7 +67,7 @@ func (m *Member) Status() cluster.Status {
 		}
 		if empty > 0 {
 			s.Reason += fmt.Sprintf(": %d of the nodes that it reaches have no log. If a majority of the logs is lost for good, "+
-				"see quorum mode in server/README.md", empty)
+				"stop this node and run stiled --force-new-cluster", empty)
 		}
 	default:
 		s.Reason = "it waits for the election of an active node"
@@ -80,7 +83,7 @@ func (m *Member) Status() cluster.Status {
 			v.SilentSeconds = &silent
 		}
 		if v.Reachable && !p.said.Empty && s.Active >= 0 && m.leader != 0 && !slices.Contains(m.conf.GetVoters(), p.said.ID) && !slices.Contains(m.conf.GetLearners(), p.said.ID) {
-			v.Problem = "its log is that of a member that was replaced, or of another cluster: stop it, empty the directory log in its state directory, and start it again"
+			v.Problem = "its log is that of a member that was replaced, or of another cluster: stop it, run stiled --discard-log, and start it again"
 		}
 		if at, ok := match[p.said.ID]; ok {
 			lag, behind := m.commit-min(m.commit, at), 0.0

@@ -4,6 +4,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"math"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -34,6 +35,8 @@ const (
 	itemReplaced            // the log begins here, and has no entries: another member's log replaced it
 	itemHard
 	itemEntry
+	itemDetached  // the log belongs to no cluster any more: see ForceNewCluster
+	itemDiscarded // all items before it are void
 )
 
 var errState = errors.New("the state directory has a log that can't be read: it was written by another release, or it is damaged")
@@ -117,6 +120,10 @@ func (s *State) load(b []byte) ([]byte, error) {
 			return nil, errState
 		}
 		s.ID, b = binary.BigEndian.Uint64(b), b[8:]
+	case itemDiscarded:
+		*s = State{}
+	case itemDetached:
+		s.detach()
 	case itemBase, itemReplaced:
 		base := new(pb.SnapshotMetadata)
 		if err := proto.Unmarshal(bytes(), base); err != nil || bad {
@@ -168,7 +175,8 @@ type disk struct {
 	waiting []*pb.Message
 	buf     []byte
 	high    uint64 // the highest index of an entry in buf
-	compact bool   // begin a new file before the next write
+
+	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
 
 	hard *pb.HardState // as last written, or about to be
 }
@@ -197,15 +205,9 @@ func (m *Member) write() {
 	if d.busy {
 		return
 	}
-	if d.compact {
-		d.compact, d.busy = false, true
-		snap, err := m.storage.Snapshot()
-		must(err)
-		head := appendBase(AppendID(nil, m.id), itemBase, snap.GetMetadata())
-		if d.hard != nil {
-			head = appendHard(head, d.hard)
-		}
-		m.env.Compact(snap.GetMetadata().GetIndex(), head)
+	if index := d.compactTo; index != 0 {
+		d.compactTo, d.busy = 0, true
+		m.env.Compact(index, m.head(index))
 		return
 	}
 	if len(d.waiting) == 0 {
@@ -221,6 +223,23 @@ func (m *Member) write() {
 		return
 	}
 	m.env.Write(high, buf)
+}
+
+// head returns the first batch of a new file. It repeats what is lost with the files before it.
+func (m *Member) head(compactTo uint64) []byte {
+	if compactTo == math.MaxUint64 {
+		return AppendID([]byte{itemDiscarded}, m.id)
+	}
+	// The commit index in disk.hard may be that of an entry which is not written yet.
+	hard := &pb.HardState{Term: m.disk.hard.Term, Vote: m.disk.hard.Vote, Commit: new(m.applied)}
+	return appendHard(appendBase(AppendID(nil, m.id), itemBase, m.base()), hard)
+}
+
+// base returns where the log begins.
+func (m *Member) base() *pb.SnapshotMetadata {
+	snap, err := m.storage.Snapshot()
+	must(err)
+	return snap.GetMetadata()
 }
 
 // Written reports that the write or compaction under way is on the disk.

@@ -45,6 +45,8 @@ func TestLoad(t *testing.T) {
 		{"a later base", [][]byte{appendBase(nil, itemReplaced, base(1)), entries(2, 5, 1), appendBase(nil, itemBase, base(3))}, 4, 5, 1, false},
 		{"another log", [][]byte{appendBase(nil, itemReplaced, base(1)), entries(2, 5, 1), appendBase(nil, itemReplaced, base(3))}, 0, 0, 0, false},
 		{"a removed file", [][]byte{appendBase(nil, itemBase, base(3)), entries(7, 9, 1), appendBase(nil, itemBase, base(7))}, 8, 9, 1, false},
+		{"a file whose head was torn", [][]byte{entries(4, 5, 1), appendBase(AppendID(nil, 7), itemBase, base(3))}, 4, 5, 1, false},
+		{"a discarded log", [][]byte{entries(4, 5, 1), {itemDiscarded}}, 0, 0, 0, false},
 		{"a gap", [][]byte{appendBase(nil, itemBase, base(3)), entries(4, 5, 1), entries(7, 9, 1)}, 0, 0, 0, true},
 		{"a lost end", [][]byte{appendBase(nil, itemBase, base(3)), entries(4, 5, 1), appendHard(nil, hard(1, 6))}, 0, 0, 0, true},
 		{"an unknown item", [][]byte{{99}}, 0, 0, 0, true},

@@ -130,9 +130,7 @@ func (m *Member) initTable(to Table, entries []*pb.Entry) {
 // restart makes the table, which is empty, begin where the log begins.
 func (m *Member) restart() {
 	t := &m.table
-	snap, err := m.storage.Snapshot()
-	must(err)
-	base := snap.GetMetadata()
+	base := m.base()
 	t.at, t.term = base.GetIndex(), base.GetTerm()
 	t.complete = t.at == firstIndex
 	t.begun, t.begins, t.bytes, t.before, t.size = 0, nil, 0, 0, 0
@@ -261,7 +259,7 @@ func (m *Member) compact() {
 	}
 	t.bytes -= t.before
 	t.size, t.before = t.bytes, 0
-	m.disk.compact = true
+	m.disk.compactTo = t.begins.GetIndex()
 	for _, id := range t.begins.GetConfState().GetLearners() {
 		m.raft.ReportSnapshot(id, raft.SnapshotFailure) // it has refused the one before
 	}

@@ -62,14 +62,19 @@ func run(args []string, stdout, stderr io.Writer) int {
 		}
 		return exitUsage
 	}
-	if cfg.Check != "" {
-		said, err := admin.Check(cfg.Admin, cfg.TLSCert != "", cfg.Check)
+	report := func(result string, err error) int {
 		if err != nil {
 			fmt.Fprintf(stderr, "stiled: %v\n", err)
 			return exitFailure
 		}
-		fmt.Fprintln(stdout, said)
+		fmt.Fprintln(stdout, result)
 		return exitOK
+	}
+	switch {
+	case cfg.Check != "":
+		return report(admin.Check(cfg.Admin, cfg.TLSCert != "", cfg.Check))
+	case cfg.DiscardLog, cfg.ForceNewCluster:
+		return report(repair(cfg))
 	}
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"log/slog"
 	"net"
 	"sync/atomic"
@@ -33,9 +34,12 @@ func start(cfg *config.Config, store *fencing.Store, l net.Listener, log *slog.L
 	rc := node.RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: log, History: r.history}
 	if cfg.Replication == "quorum" {
 		var err error
-		if rc.Quorum, err = node.OpenQuorumLog(cfg); err != nil {
+		if rc.Quorum, err = node.OpenQuorumLog(cfg, log); err != nil {
 			return nil, err
 		}
+	} else if node.HasQuorumLog(cfg.StateDir) {
+		return nil, fmt.Errorf("%w: state directory %s has the locks of quorum mode, which this node would grant again: "+
+			"set --replication quorum, or run stiled --discard-log to leave that mode", node.ErrSettings, cfg.StateDir)
 	}
 	r.Runtime = node.NewRuntime(rc)
 	if cfg.Self < 0 {

@@ -25,6 +25,9 @@ import (
 // MaxBatch is the greatest length of a batch's data.
 const MaxBatch = 64 << 20
 
+// Pattern matches the names of a log's files, as in [path.Match].
+const Pattern = "????????????????.log"
+
 const headerLen = 4 + 4 + 8
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
@@ -69,6 +72,8 @@ type Log struct {
 	file     File
 	size     int64
 	buf      []byte
+
+	truncated int
 }
 
 type segment struct {
@@ -114,7 +119,7 @@ func Open(fs FS) (l *Log, batches [][]byte, err error) {
 		}
 		found, end := s.parse(data)
 		batches = append(batches, found...)
-		l.size = int64(end)
+		l.size, l.truncated = int64(end), len(data)-end
 		switch last := i == len(l.segments)-1; {
 		case end < len(data) && (!last || s.batchAfter(data, end)):
 			return nil, nil, &CorruptError{s.name(), end, "a checksum is wrong, and this is not the end of the log"}
@@ -127,6 +132,9 @@ func Open(fs FS) (l *Log, batches [][]byte, err error) {
 	}
 	return l, batches, errors.Join(l.file.Sync(), fs.Sync())
 }
+
+// Truncated returns how many bytes of an incomplete last batch Open has removed.
+func (l *Log) Truncated() int { return l.truncated }
 
 func (l *Log) last() *segment { return &l.segments[len(l.segments)-1] }
 

@@ -114,6 +114,9 @@ func TestEveryCut(t *testing.T) {
 			if diff := cmp.Diff(written(1, count+1), got); diff != "" {
 				t.Fatalf("cut at %d: %s", cut, diff)
 			}
+			if want := cut + tail - ends[count]; l.Truncated() != want {
+				t.Fatalf("cut at %d: %d bytes were truncated, want %d", cut, l.Truncated(), want)
+			}
 			appendAll(t, l, count+1, count+3)
 			if _, got = open(t, disk); !slices.Equal(got, written(1, count+3)) {
 				t.Fatalf("cut at %d, then two more batches: got %v", cut, got)

@@ -1,0 +1,38 @@
+package main
+
+import (
+	"fmt"
+
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/node"
+)
+
+const discarded = `Moved the log to %s.
+Start the node. If its cluster has an active node, it gets the locks from there.
+If no node has a log, all locks are free.`
+
+const forced = `This node will found a new cluster with the locks in its log, which ends at position %s.
+Later grants, renewals and releases are lost: a client may hold a lock that the new cluster takes for free.
+  1. Make sure that no node of the old cluster runs, or starts again with its log.
+  2. Run stiled --discard-log on every other node that still has a log.
+  3. If a resource does not check fencing tokens, wait until the longest lease has ended.
+  4. Start all nodes with the same --peers. The cluster serves when all of them run.`
+
+// repair runs --discard-log or --force-new-cluster, and returns what to tell the operator.
+func repair(cfg *config.Config) (string, error) {
+	if !node.HasQuorumLog(cfg.StateDir) {
+		return "", fmt.Errorf("state directory %s has no log: give the node's --config or --state-dir, and run this as the node's user", cfg.StateDir)
+	}
+	store, err := fencing.OpenStore(cfg.StateDir) // fails while the node runs
+	if err != nil {
+		return "", err
+	}
+	defer store.Close()
+	if cfg.DiscardLog {
+		kept, err := node.DiscardQuorumLog(cfg.StateDir)
+		return fmt.Sprintf(discarded, kept), err
+	}
+	position, err := node.ForceNewCluster(cfg.StateDir)
+	return fmt.Sprintf(forced, position), err
+}

@@ -1,0 +1,79 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"slices"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// forgot reports whether this node's log lacks an entry that the node has acknowledged. A heartbeat
+// of the engine names such an entry, and send adds its term if the leader still has it.
+func (m *Member) forgot(heartbeat *pb.Message) bool {
+	term, err := m.storage.Term(heartbeat.GetCommit())
+	if err != nil {
+		return errors.Is(err, raft.ErrUnavailable)
+	}
+	return heartbeat.LogTerm != nil && term != heartbeat.GetLogTerm()
+}
+
+// discard replaces the log with an empty one under a new identity, as if the disk were new. Ending the
+// process would not do: its supervisor would start it again, and it could vote with the outdated log.
+func (m *Member) discard() {
+	m.log(slog.LevelError, "discarded an outdated log",
+		slog.String("reason", "it lacks changes that this node had acknowledged: the disk has lost data, or was restored from a backup"))
+	m.changed(raft.SoftState{RaftState: raft.StateFollower})
+	m.id = NewID(m.cfg.Self, m.id*31+m.cfg.Incarnation)
+	m.setStorage(State{})
+	m.disk = disk{busy: m.disk.busy, compactTo: math.MaxUint64}
+	m.applied, m.table.loaded = 0, 0
+	m.table.clear()
+	m.restart()
+	m.begin()
+}
+
+// ForceNewCluster returns a batch that takes the log out of its cluster, and gives it a new identity.
+// Once the batch is appended, the node founds a new cluster with the locks in this log as soon as all
+// its peers are empty. It returns an error if the log has no complete lock table.
+func (s *State) ForceNewCluster(random uint64) ([]byte, error) {
+	endsSnapshot := func(e *pb.Entry) bool { return kindOf(e) == entryEnd }
+	if s.base.GetIndex() != firstIndex && !slices.ContainsFunc(s.entries, endsSnapshot) {
+		return nil, errors.New("this log has no complete lock table: use another node, or run stiled --discard-log on all nodes, which frees all locks")
+	}
+	return AppendID([]byte{itemDetached}, NewID(nodeOf(s.ID), random)), nil
+}
+
+// detach removes all members from the log. Its entries count as uncommitted until the new cluster
+// commits them.
+func (s *State) detach() {
+	s.base = &pb.SnapshotMetadata{Index: new(s.base.GetIndex()), Term: new(s.base.GetTerm())}
+	s.hard = &pb.HardState{Term: new(s.hard.GetTerm()), Commit: new(s.base.GetIndex())}
+	for _, e := range s.entries {
+		if e.GetType() != pb.EntryNormal {
+			e.Type, e.Data = pb.EntryNormal.Enum(), nil
+		}
+	}
+}
+
+// detached reports whether the member has a log from ForceNewCluster, and no cluster yet.
+func (m *Member) detached() bool {
+	if len(m.conf.GetVoters()) > 0 {
+		return false
+	}
+	last, err := m.storage.LastIndex()
+	must(err)
+	return last > 0
+}
+
+// Position returns the term and the index of the log's last entry, as "term/index".
+func (s *State) Position() string {
+	term, index := s.base.GetTerm(), s.base.GetIndex()
+	if n := len(s.entries); n > 0 {
+		term, index = s.entries[n-1].GetTerm(), s.entries[n-1].GetIndex()
+	}
+	return fmt.Sprintf("%d/%d", term, index)
+}
