@@ -47,11 +47,19 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 				p.upToDate = m.now
 			}
 		}
+	case pb.MsgTimeoutNow:
+		m.quietUntil = m.now + handoffTimeout
 	case pb.MsgPreVote, pb.MsgVote:
 		// The engine refuses to vote while it has a leader. So look again if that one is there:
 		// the candidate may have noticed its end first. And a leader that asks for votes is none.
 		if l := m.peerOf(m.leader); l == p || l != nil && l.ended {
 			m.forgetLeader()
+		}
+		if msg.GetType() == pb.MsgVote && msg.GetTerm() > m.term {
+			m.postponeCampaign() // a majority is about to elect the sender
+			if handoff := len(msg.GetContext()) > 0; handoff {
+				m.quietUntil = m.now + handoffTimeout
+			}
 		}
 	}
 	_ = m.raft.Step(msg) // an error says that the message is outdated
@@ -80,6 +88,24 @@ func (m *Member) turn() (wait Time) {
 		}
 	}
 	return wait
+}
+
+// postponeCampaign gives the election under way time to end. That time doubles with each attempt, up to
+// about the failure timeout: a vote takes longer with slow disks or distant nodes.
+func (m *Member) postponeCampaign() {
+	round := Time(len(m.cfg.Peers)) * electionStep
+	// Without the turn, two nodes that began at the same time would do so for ever.
+	m.campaignAt = m.now + (round+m.turn())<<m.backoff
+	if round<<m.backoff < m.cfg.FailureTimeout {
+		m.backoff++
+	}
+}
+
+// refusedVote ends the turn of a candidate whose log is older than this node's.
+func (m *Member) refusedVote(p *peer) {
+	if m.leader == 0 && p.rank < m.rank && m.backoff == 0 && m.campaignAt > m.now {
+		m.campaignAt -= electionStep
+	}
 }
 
 // majority reports whether f is true for a majority of the members, this one included.
@@ -125,14 +151,14 @@ func (m *Member) elect() {
 		m.forgetLeader()
 		if lost {
 			// It may have handed the role off: its successor needs a moment to be elected.
-			m.quietUntil = m.now + Time(len(m.cfg.Peers))*electionStep
+			m.quietUntil = max(m.quietUntil, m.now+Time(len(m.cfg.Peers))*electionStep)
 		}
 	}
 	if m.leaderlessAt == 0 {
 		m.noLeader()
 	}
 	if !m.majority(m.live) || m.stopping && len(m.peers) > 0 {
-		m.campaignAt = 0
+		m.campaignAt, m.backoff = 0, 0
 		return
 	}
 	if m.campaignAt == 0 {
@@ -145,8 +171,7 @@ func (m *Member) elect() {
 	if m.now-m.startedAt < m.cfg.StartupTimeout && !m.allHeard() {
 		return // a node of higher priority may be about to start
 	}
-	// Without the turn, two nodes that began at the same time would do so for ever.
-	m.campaignAt = m.now + Time(len(m.cfg.Peers))*electionStep + m.turn()
+	m.postponeCampaign()
 	m.wake(m.campaignAt)
 	_ = m.raft.Campaign()
 }
@@ -173,7 +198,7 @@ func (m *Member) changed(s raft.SoftState) {
 		if s.Lead != m.id {
 			m.leaderHeard = m.now
 		}
-		m.leaderlessAt = 0
+		m.leaderlessAt, m.quietUntil, m.backoff = 0, 0, 0
 	}
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:

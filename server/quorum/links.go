@@ -277,6 +277,9 @@ func (m *Member) send(msg *pb.Message) {
 		m.unreachable(msg.GetTo())
 		return
 	}
+	if msg.GetType() == pb.MsgPreVoteResp && msg.GetReject() {
+		m.refusedVote(p)
+	}
 	if msg.GetType() == pb.MsgHeartbeat {
 		if term, err := m.storage.Term(msg.GetCommit()); err == nil {
 			msg.LogTerm = &term // see forgot

@@ -112,6 +112,7 @@ type Member struct {
 	leaderReached Time // when this node last was the leader, or had a connection with it
 	leaderlessAt  Time // since when no leader is known; 0: one is
 	campaignAt    Time
+	backoff       int  // how often the time between two campaigns has doubled
 	quietUntil    Time // not to be a candidate before
 	handoff       *handoff
 	handoffAfter  Time
