@@ -122,6 +122,7 @@ func (m *Member) configure(e *pb.Entry) {
 		return
 	}
 	m.setConf(m.raft.ApplyConfChange(change))
+	m.disk.flush() // after a power cut, the members of the old configuration may be gone
 	m.replaceAt = min(m.replaceAt, m.now+m.cfg.Heartbeat/4)
 }
 

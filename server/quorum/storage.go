@@ -199,6 +199,9 @@ func (d *disk) add(msg *pb.Message) {
 	} // else only the commit index has changed, which can wait for the next write
 }
 
+// flush has the commit index written now, and not with the next entry.
+func (d *disk) flush() { d.waiting = append(d.waiting, new(pb.Message)) }
+
 // write begins the next write, if there is one to do.
 func (m *Member) write() {
 	d := &m.disk
