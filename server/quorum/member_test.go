@@ -88,7 +88,7 @@ func TestOneLostConnection(t *testing.T) {
 			p.member.env = cantDial{p}
 			p.member.cut(p.member.byNode[0])
 		} else {
-			w.blocked[[2]int{0, 2}], w.blocked[[2]int{2, 0}] = true, true
+			w.blocked[0][2], w.blocked[2][0] = true, true
 		}
 		w.run(3 * time.Second)
 		for range 100 {
@@ -104,7 +104,7 @@ func TestOneLostConnection(t *testing.T) {
 			}
 		}
 		p.member.env = p
-		clear(w.blocked)
+		w.heal()
 		w.run(2 * time.Second)
 		if s := p.member.Status(); !s.Complete || s.Idle != 0 {
 			t.Errorf("one way %t: after the connection is back: %+v", oneWay, s)
@@ -203,7 +203,7 @@ func TestDialsRejectedPeer(t *testing.T) {
 // TestStaleLeader cuts off an active node that does not notice for a minute, and asks it for a held
 // key. It must not answer, as another node may have released the key since.
 func TestStaleLeader(t *testing.T) {
-	for _, mutant := range []string{"", "only changes are confirmed"} {
+	for _, mutant := range []string{"", staleAnswers} {
 		w := newWorld(1, 3)
 		w.mutant = mutant
 		w.nodes[0].failureTimeout = time.Minute
@@ -221,7 +221,7 @@ func TestStaleLeader(t *testing.T) {
 			t.Fatalf("the key was not granted: %+v", a)
 		}
 		for id := 1; id < 3; id++ {
-			w.blocked[[2]int{0, id}], w.blocked[[2]int{id, 0}] = true, true
+			w.blocked[0][id], w.blocked[id][0] = true, true
 		}
 		w.run(3 * time.Second)
 		if w.nodes[0].p.mode != cluster.Serve || w.nodes[1].p.mode != cluster.Serve {
@@ -230,5 +230,33 @@ func TestStaleLeader(t *testing.T) {
 		if a := ask(); (a != nil) != (mutant != "") {
 			t.Errorf("with the broken rule %q the stale node's answer is %+v", mutant, a)
 		}
+	}
+}
+
+// A vote that takes longer than the first pause between two campaigns must still elect a node.
+func TestElectionWithSlowDisks(t *testing.T) {
+	w := startCluster(1, 3)
+	w.slowDisk = 300 * time.Millisecond
+	w.nodes[0].p.kill(false)
+	w.run(5 * time.Second)
+	if w.active() == nil {
+		t.Error("no node is active")
+	}
+}
+
+// The third node does not wait for the second one if that one lacks a change.
+func TestElectionSkipsOutdatedNode(t *testing.T) {
+	w := startCluster(1, 3)
+	w.run(2 * time.Second)
+	w.blocked[0][1] = true
+	w.try("key")
+	w.nodes[0].p.kill(false)
+	w.blocked[0][1] = false
+	for _, deliver := range w.stalled {
+		deliver()
+	}
+	w.run(electionStep)
+	if a := w.active(); a == nil || a.id != 2 {
+		t.Error("the third node is not active")
 	}
 }

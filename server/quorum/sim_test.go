@@ -1,18 +1,20 @@
 package quorum
 
 import (
-	"container/heap"
+	"flag"
 	"fmt"
 	"io"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"runtime/debug"
 	"slices"
 	"sort"
-	"strconv"
 	"strings"
 	"testing"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
@@ -27,42 +29,32 @@ const (
 )
 
 type event struct {
-	at  Time
-	seq int
-	f   func()
-}
-
-type events []event
-
-func (q events) Len() int { return len(q) }
-func (q events) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
-}
-func (q events) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *events) Push(e any)   { *q = append(*q, e.(event)) }
-func (q *events) Pop() any {
-	e := (*q)[len(*q)-1]
-	*q = (*q)[:len(*q)-1]
-	return e
+	at Time
+	f  func()
 }
 
 type world struct {
 	rng    *rand.Rand
 	now    Time
-	events events
-	seq    int
+	events []event   // the next one is the last
 	out    io.Writer // nil: nothing is logged
 
 	nodes         []*simNode
-	blocked       map[[2]int]bool // directions
+	blocked       [16][16]bool // from, to
+	stalled       []func()     // deliveries that wait until the network heals
+	slowDisk      Time         // is added to each write
 	snapshotAfter int
 	clients       []*simClient
-	quiet         bool   // no new faults, and clients begin nothing
+	faultAt       Time   // of the next fault
+	flaky         bool   // nodes also crash when they write and vote
+	quiet         bool   // clients begin nothing
 	mutant        string // the rule that is broken on purpose
 
 	grants  int
-	tokens  map[uint64]string
-	highest map[string]uint64 // by key: the greatest token that a client has read
+	tokens  map[uint64]*simClient
+	term    uint64                 // the highest in which a client was answered
+	votes   map[uint64]*pb.Message // by identity: the last vote that the member has sent
+	highest map[string]uint64      // by key: the greatest token that a client has read
 	holders map[string]*hold
 	counts  map[string]int
 }
@@ -88,25 +80,41 @@ func (w *world) logf(format string, args ...any) {
 }
 
 func (w *world) after(d Time, f func()) {
-	w.seq++
-	heap.Push(&w.events, event{w.now + d, w.seq, f})
+	// Most events are due soon, so their place is near the end.
+	i := len(w.events)
+	for i > 0 && w.events[i-1].at <= w.now+d {
+		i--
+	}
+	w.events = slices.Insert(w.events, i, event{w.now + d, f})
 }
+
+func (w *world) oneIn(n int) bool { return w.rng.IntN(n) == 0 }
 
 func (w *world) between(a, b Time) Time { return a + Time(w.rng.Int64N(int64(b-a))) }
 
 func (w *world) run(d Time) {
 	end := w.now + d
-	for len(w.events) > 0 && w.events[0].at <= end {
-		e := heap.Pop(&w.events).(event)
+	for len(w.events) > 0 && w.events[len(w.events)-1].at <= end {
+		e := w.events[len(w.events)-1]
+		w.events = w.events[:len(w.events)-1]
 		w.now = e.at
 		e.f()
 	}
 	w.now = end
 }
 
+// until runs the cluster until the condition holds, for 30 s at most.
+func (w *world) until(what string, holds func() bool) {
+	for end := w.now + 30*time.Second; !holds(); w.run(beat / 4) {
+		if w.now > end {
+			w.fail("timed out waiting until %s", what)
+		}
+	}
+}
+
 func newWorld(seed uint64, nodes int) *world {
 	w := &world{
-		rng: rand.New(rand.NewPCG(seed, 2)), now: time.Hour, blocked: map[[2]int]bool{}, tokens: map[uint64]string{},
+		rng: rand.New(rand.NewPCG(seed, 2)), now: time.Hour, tokens: map[uint64]*simClient{}, votes: map[uint64]*pb.Message{},
 		highest: map[string]uint64{}, holders: map[string]*hold{}, counts: map[string]int{}, snapshotAfter: 4 << 10,
 	}
 	for i := range nodes {
@@ -117,7 +125,11 @@ func newWorld(seed uint64, nodes int) *world {
 
 func (w *world) startAll(clients int) {
 	for _, n := range w.nodes {
-		w.after(w.between(0, 100*time.Millisecond), n.start)
+		late := 100 * time.Millisecond
+		if w.oneIn(10) {
+			late = 3 * time.Second
+		}
+		n.startAfter(w.between(0, late))
 	}
 	for i := range clients {
 		c := &simClient{w: w, id: i, node: w.rng.IntN(len(w.nodes))}
@@ -146,83 +158,74 @@ func (p *proc) digest() string {
 	return strings.Join(lines, "\n")
 }
 
-// whole reports whether all nodes run and are members: then one may lose its disk.
+// whole reports whether all nodes run, and have on their disks that all are members. Then one may lose its disk.
 func (w *world) whole() bool {
-	a := w.active()
-	if a == nil || len(w.nodes) < 3 || len(a.member.conf.GetVotersOutgoing()) > 0 {
-		return false
-	}
 	for _, n := range w.nodes {
-		if n.p == nil || !slices.Contains(a.member.conf.GetVoters(), n.p.member.id) {
+		if n.p == nil {
+			return false
+		}
+		conf := n.p.member.conf
+		if n.p.member.disk.busy {
+			conf = n.p.synced
+		}
+		missing := func(o *simNode) bool { return o.p == nil || !slices.Contains(conf.GetVoters(), o.p.member.id) }
+		if len(conf.GetVotersOutgoing()) > 0 || slices.ContainsFunc(w.nodes, missing) {
 			return false
 		}
 	}
-	return true
+	return w.active() != nil
 }
 
-// fault lets something go wrong.
-func (w *world) fault() {
-	if w.quiet {
-		return
-	}
-	n := w.nodes[w.rng.IntN(len(w.nodes))]
-	back := w.between(10*time.Millisecond, 3*time.Second)
-	revive := func(n *simNode) {
-		w.after(back, func() {
-			if n.p == nil {
-				n.start()
-			}
-		})
-	}
-	switch kind := w.rng.IntN(10); {
-	case kind == 8 && w.whole():
-		w.logf("n%d loses its disk", n.id)
-		w.counts["lost disks"]++
-		n.p.kill(true)
-		n.disk = waltest.New()
-		revive(n)
-	case kind <= 1 && n.p != nil:
-		n.p.kill(kind == 0)
-		revive(n)
-	case kind == 2 && n.p != nil:
-		w.logf("n%d is told to stop", n.id)
-		p := n.p
-		p.deliver(func() { p.member.Stop(w.now) })
-		w.after(6*time.Second, func() { revive(n) })
-	case kind == 3:
-		for _, n := range w.nodes {
-			if n.p != nil {
-				n.p.kill(true)
-			}
-			revive(n)
-		}
-	case kind == 4 && n.p != nil:
-		n.p.pause(w.between(10*time.Millisecond, 3*time.Second))
-	default:
-		side := w.rng.IntN(1 << len(w.nodes))
-		oneWay := w.rng.IntN(2) == 0
-		w.logf("cut: side %b, one way: %t", side, oneWay)
-		for a := range w.nodes {
-			for b := range w.nodes {
-				if side>>a&1 == 1 && side>>b&1 == 0 {
-					w.blocked[[2]int{a, b}] = true
-					if !oneWay {
-						w.blocked[[2]int{b, a}] = true
-					}
-				}
-			}
-		}
-		w.after(back, func() { clear(w.blocked) })
-	}
-	w.after(w.between(100*time.Millisecond, 4*time.Second), w.fault)
+// calm reports whether the cluster is whole, and all nodes follow the active one.
+func (w *world) calm() bool {
+	return w.whole() && !slices.ContainsFunc(w.nodes, func(n *simNode) bool {
+		m := n.p.member
+		return n.p.paused || m.stopping || !m.upToDate() || m.term != w.active().member.term
+	})
 }
+
+// settle ends all faults, and checks that the cluster recovers.
+func (w *world) settle() {
+	w.flaky, w.quiet = false, true
+	w.heal()
+	w.until("all clients have their answers", func() bool {
+		return !slices.ContainsFunc(w.clients, func(c *simClient) bool { return c.busy })
+	})
+	w.until("the first node is active, and all nodes are members with its lock table", func() bool {
+		if !w.calm() || w.active().id != 0 {
+			return false
+		}
+		want := w.active().digest()
+		return !slices.ContainsFunc(w.nodes[1:], func(n *simNode) bool { return n.p.digest() != want })
+	})
+}
+
+// The rules that TestSimulationNotices breaks.
+const (
+	answersDontWait = "answers don't wait"
+	nothingSynced   = "nothing is synced"
+	keepsIdentity   = "a wiped voter keeps its identity"
+	voteNotSynced   = "a vote is not synced"
+	staleAnswers    = "a stale leader answers T"
+	hastyFounding   = "founding without everybody"
+)
+
+var (
+	firstSeed = flag.Uint64("seed", 0, "first seed of TestSimulation")
+	runs      = flag.Uint64("runs", 100, "number of seeds in TestSimulation")
+	faults    = flag.Int("faults", 20, "number of faults for each seed")
+)
 
 // simulate runs a cluster with faults, and returns what was wrong.
 func simulate(seed uint64, mutant string, out io.Writer) (w *world, err error) {
 	w = newWorld(seed, []int{3, 3, 5, 1, 2}[seed%5])
-	w.out, w.mutant = out, mutant
-	for _, n := range w.nodes {
-		n.disk.Forget = mutant == "nothing is synced"
+	w.out, w.mutant, w.flaky = out, mutant, true
+	w.snapshotAfter = 512 << w.rng.IntN(4)
+	if w.oneIn(10) {
+		w.slowDisk = w.between(0, 100*time.Millisecond)
+	}
+	if w.oneIn(4) {
+		w.nodes[0].failureTimeout = 3 * timeout // it stays active beside its successor
 	}
 	defer func() {
 		if e := recover(); e != nil {
@@ -233,49 +236,29 @@ func simulate(seed uint64, mutant string, out io.Writer) (w *world, err error) {
 		}
 	}()
 	w.startAll(1 + w.rng.IntN(8))
-	w.run(2 * time.Second)
-	if w.active() == nil {
-		w.fail("no node is active after the start")
-	}
-	w.after(0, w.fault)
-	w.run(40 * time.Second)
-	w.quiet = true
-	clear(w.blocked)
-	w.run(30 * time.Second)
-	a := w.active()
-	if a == nil || a.id != 0 {
-		w.fail("the first node is not active in the end")
-	}
-	if len(w.nodes) > 2 && !w.whole() {
-		w.fail("not every node is a member in the end")
-	}
-	for _, n := range w.nodes {
-		if n.p == nil {
-			w.fail("n%d does not run in the end", n.id)
+	for range *faults {
+		if !w.oneIn(3) { // else the fault may hit the founding, or the recovery from the last fault
+			w.until("a node is active", func() bool { return w.active() != nil })
 		}
-		if got, want := n.p.digest(), a.digest(); got != want {
-			w.fail("n%d has another table than the active node:\n%s\nwant\n%s", n.id, got, want)
-		}
+		w.awaitFault()
+		w.fault()
 	}
-	for _, c := range w.clients {
-		if c.hold != nil && !c.hold.ending {
-			w.fail("c%d does not get an answer", c.id)
-		}
-	}
+	w.awaitFault()
+	w.settle()
 	return w, nil
 }
 
 func TestSimulation(t *testing.T) {
-	seeds := uint64(40)
-	if n, err := strconv.ParseUint(os.Getenv("QUORUM_SEEDS"), 10, 64); err == nil {
-		seeds = n
-	}
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a run keeps little, and allocates much
 	counts := map[string]int{}
-	for seed := range seeds {
-		w, err := simulate(seed, "", nil)
+	for seed := *firstSeed; seed < *firstSeed+*runs; seed++ {
+		var out io.Writer
+		if *runs == 1 {
+			out = os.Stdout
+		}
+		w, err := simulate(seed, "", out)
 		if err != nil {
-			simulate(seed, "", os.Stdout)
-			t.Fatal(err)
+			t.Errorf("%v\nfor its trace: -seed %d -runs 1 -faults %d", err, seed, *faults)
 		}
 		counts["grants"] += w.grants
 		for what, n := range w.counts {
@@ -285,17 +268,26 @@ func TestSimulation(t *testing.T) {
 	t.Log(counts)
 }
 
-// TestSimulationNotices breaks rules on purpose, to prove that the checks notice.
+// TestSimulationNotices breaks rules on purpose. Each must cause the harm that the rule prevents.
 func TestSimulationNotices(t *testing.T) {
-	for _, mutant := range []string{"answers don't wait", "nothing is synced", "a wiped member keeps its identity"} {
+	defer debug.SetGCPercent(debug.SetGCPercent(800))
+	const lostLock = "has two holders|before the end of its lease"
+	for mutant, harm := range map[string]string{
+		answersDontWait: lostLock,
+		nothingSynced:   lostLock,
+		keepsIdentity:   lostLock,
+		hastyFounding:   lostLock,
+		voteNotSynced:   "has forgotten its vote",
+		staleAnswers:    "answers T from an outdated table",
+	} {
 		t.Run(mutant, func(t *testing.T) {
-			for seed := range uint64(100) {
-				if _, err := simulate(seed, mutant, nil); err != nil {
+			for seed := range uint64(1000) {
+				if _, err := simulate(seed, mutant, nil); err != nil && regexp.MustCompile(harm).MatchString(err.Error()) {
 					t.Log(err)
 					return
 				}
 			}
-			t.Error("no run has failed")
+			t.Errorf("no run has failed with %q", harm)
 		})
 	}
 }

@@ -1,10 +1,13 @@
 package quorum
 
 import (
+	"cmp"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -15,6 +18,7 @@ type simClient struct {
 	node int
 	turn int
 	hold *hold
+	busy bool // it acquires or holds a lock
 }
 
 // request is a line of a client on a connection of its own.
@@ -26,8 +30,12 @@ type request struct {
 	nonce string
 	token uint64
 	lease time.Duration
-	over  bool
-	then  func(*reply) // nil: the connection was lost
+	wait  time.Duration
+
+	session locktable.Session
+	term    uint64 // world.term when it was sent
+	over    bool
+	then    func(*reply) // nil: the connection was lost
 }
 
 type reply struct {
@@ -38,6 +46,7 @@ type reply struct {
 	made  Time
 	pos   uint64
 	addr  string
+	term  uint64 // in which its node was active; 0: it was not
 }
 
 func (r *request) finish(a *reply) {
@@ -52,13 +61,34 @@ func (r *request) lost() {
 }
 
 func (r *request) answered(a *reply) {
+	if w := r.c.w; a.term != 0 && a.kind != protocol.OpMoved && a.kind != protocol.OpError {
+		if a.term < r.term {
+			w.fail("n%d answers %c from an outdated table: a later leader had answered before the request was sent", r.p.id, a.kind)
+		}
+		if a.term > w.term {
+			w.term = a.term
+			w.askStaleLeaders()
+		}
+	}
 	r.c.w.after(r.c.w.between(50*time.Microsecond, time.Millisecond), func() { r.finish(a) })
+}
+
+// askStaleLeaders tries a key on the nodes that don't know yet that another one was elected. Without a
+// nonce, a timeout changes nothing in their tables.
+func (w *world) askStaleLeaders() {
+	for _, n := range w.nodes {
+		if n.p != nil && n.p.mode == cluster.Serve && n.p.member.ledTerm < w.term {
+			w.counts["stale leaders"]++
+			c := &simClient{w: w, node: n.id}
+			c.send(request{op: protocol.OpAcquire, key: "k0", wait: protocol.NoQueue}, func(*reply) {})
+		}
+	}
 }
 
 // send sends a request to the node that the client knows. Clients reach all nodes that run.
 func (c *simClient) send(r request, then func(*reply)) {
 	w := c.w
-	r.c, r.then = c, then
+	r.c, r.then, r.term = c, then, w.term
 	n := w.nodes[c.node]
 	w.after(w.between(50*time.Microsecond, time.Millisecond), func() {
 		if n.p == nil {
@@ -77,35 +107,31 @@ func (c *simClient) send(r request, then func(*reply)) {
 }
 
 func (p *proc) drop(r *request) {
-	for _, id := range sortedSessions(p.sessions) {
-		if p.sessions[id] == r {
-			delete(p.sessions, id)
-			for _, sh := range p.shards {
-				sh.Shard.Drop(p.Now(), id)
-				p.settle(sh)
-			}
-		}
+	p.onHold = slices.DeleteFunc(p.onHold, func(held *request) bool { return held == r })
+	if p.sessions[r.session] != r {
+		return
+	}
+	delete(p.sessions, r.session)
+	for _, sh := range p.shards {
+		sh.Shard.Drop(p.Now(), r.session)
+		p.settle(sh)
 	}
 }
 
 func (p *proc) read(r *request) {
 	sh := p.shards[p.ShardOf(locktable.HashKey([]byte(r.key)))]
 	if sh.Holds() {
-		p.w.after(10*time.Millisecond, func() {
-			if !r.over {
-				p.deliver(func() { p.read(r) })
-			}
-		})
+		p.onHold = append(p.onHold, r)
 		return
 	}
 	p.ticket++
 	id := p.ticket
-	p.sessions[id] = r
+	p.sessions[id], r.session = r, id
 	if r.op == protocol.OpAcquire {
 		if !sh.Acquire(p.Now(), &locktable.Acquire{
-			Session: id, Key: []byte(r.key), Wait: 2 * time.Second, Lease: r.lease, Nonce: locktable.MakeNonce([]byte(r.nonce)), MayQueue: true,
+			Session: id, Key: []byte(r.key), Wait: cmp.Or(r.wait, 2*time.Second), Lease: r.lease, Nonce: locktable.MakeNonce([]byte(r.nonce)), MayQueue: true,
 		}) {
-			p.answer(&reply{r: r, kind: protocol.OpMoved, addr: p.active})
+			p.answer(sh, &reply{r: r, kind: protocol.OpMoved, addr: p.active})
 			return
 		}
 		p.settle(sh)
@@ -122,8 +148,23 @@ func (p *proc) read(r *request) {
 		a.kind = protocol.OpError
 	}
 	p.settle(sh)
-	p.answer(a)
+	p.answer(sh, a)
 }
+
+// follow turns to the node of a redirect, whose address is like n0:1.
+func (c *simClient) follow(a *reply) { c.node = int(a.addr[1] - '0') }
+
+// think returns when a client sends its next request. That is often just before the next fault, so that
+// the fault meets changes on their way.
+func (w *world) think() Time {
+	if left := w.faultAt - w.now; left > 10*time.Millisecond && !w.oneIn(3) {
+		return left - w.between(0, 5*time.Millisecond)
+	}
+	return w.between(0, 300*time.Millisecond)
+}
+
+// backoff returns when a client tries again after an error.
+func (w *world) backoff() Time { return w.between(time.Millisecond, 200*time.Millisecond) }
 
 // persist sends a request until it has an answer other than a redirect or no-active.
 func (c *simClient) persist(r request, then func(*reply)) {
@@ -131,10 +172,10 @@ func (c *simClient) persist(r request, then func(*reply)) {
 		switch {
 		case a == nil, a.kind == protocol.OpError:
 			c.node = c.w.rng.IntN(len(c.w.nodes))
-			c.w.after(c.w.between(time.Millisecond, 50*time.Millisecond), func() { c.persist(r, then) })
+			c.w.after(c.w.backoff(), func() { c.persist(r, then) })
 		case a.kind == protocol.OpMoved:
-			fmt.Sscanf(a.addr, "n%d:1", &c.node)
-			c.w.after(time.Millisecond, func() { c.persist(r, then) })
+			c.follow(a)
+			c.w.after(c.w.backoff()/10, func() { c.persist(r, then) })
 		default:
 			then(a)
 		}
@@ -147,25 +188,33 @@ func (c *simClient) begin() {
 		return
 	}
 	c.turn++
+	c.busy = true
+	if w.oneIn(4) {
+		c.node = w.rng.IntN(len(w.nodes))
+	}
+	wait := 2 * time.Second
+	if w.oneIn(3) {
+		wait = protocol.NoQueue
+	}
 	key := fmt.Sprintf("k%d", w.rng.IntN(1+len(w.clients)/2))
 	lease := w.between(2*time.Second, 10*time.Second).Truncate(time.Millisecond)
-	c.persist(request{op: protocol.OpAcquire, key: key, lease: lease, nonce: fmt.Sprintf("c%d-%d", c.id, c.turn)}, func(a *reply) {
+	c.persist(request{op: protocol.OpAcquire, key: key, wait: wait, lease: lease, nonce: fmt.Sprintf("c%d-%d", c.id, c.turn)}, func(a *reply) {
 		if a.kind == protocol.OpTimeout {
-			w.after(w.between(0, 20*time.Millisecond), c.begin)
+			c.again()
 			return
 		}
 		w.granted(c, key, a)
-		w.after(w.between(0, 300*time.Millisecond), func() { c.keep(lease) })
+		w.after(w.think(), func() { c.keep(lease) })
 	})
 }
 
 func (w *world) granted(c *simClient, key string, a *reply) {
 	w.grants++
 	w.logf("c%d has %s with %d", c.id, key, a.token)
-	if by := w.tokens[a.token]; by != "" {
-		w.fail("c%d gets token %d of %s, which was %s's", c.id, a.token, key, by)
+	if by := w.tokens[a.token]; by != nil {
+		w.fail("c%d gets token %d of %s, which was c%d's", c.id, a.token, key, by.id)
 	}
-	w.tokens[a.token] = fmt.Sprintf("c%d", c.id)
+	w.tokens[a.token] = c
 	if h := w.holders[key]; h != nil && !h.ending && h.until > w.now {
 		w.fail("%s has two holders: c%d with %d until %v, and c%d with %d", key, h.c.id, h.token, h.until, c.id, a.token)
 	}
@@ -192,12 +241,12 @@ func (c *simClient) keep(lease time.Duration) {
 			switch {
 			case a == nil, a.kind == protocol.OpError, a.kind == protocol.OpMoved:
 				if a != nil && a.kind == protocol.OpMoved {
-					fmt.Sscanf(a.addr, "n%d:1", &c.node)
+					c.follow(a)
 				} else {
 					first = first && a != nil // the request may have taken effect
 					c.node = w.rng.IntN(len(w.nodes))
 				}
-				w.after(w.between(time.Millisecond, 30*time.Millisecond), sent)
+				w.after(w.backoff(), sent)
 			case a.kind == protocol.OpCancel: // not-held
 				if a.made < h.until && (first || op == protocol.OpKeep) {
 					w.fail("c%d has lost %s with %d, %v before the end of its lease", c.id, h.key, h.token, h.until-a.made)
@@ -206,7 +255,7 @@ func (c *simClient) keep(lease time.Duration) {
 				c.again()
 			case op == protocol.OpKeep:
 				h.until = a.made + a.lease
-				w.after(w.between(0, 300*time.Millisecond), func() { c.keep(lease) })
+				w.after(w.think(), func() { c.keep(lease) })
 			default:
 				c.again()
 			}
@@ -215,4 +264,7 @@ func (c *simClient) keep(lease time.Duration) {
 	sent()
 }
 
-func (c *simClient) again() { c.w.after(c.w.between(0, 20*time.Millisecond), c.begin) }
+func (c *simClient) again() {
+	c.busy = false
+	c.w.after(c.w.think(), c.begin)
+}

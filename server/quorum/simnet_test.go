@@ -40,14 +40,16 @@ func (c *conn) move(dir int) {
 		return
 	}
 	c.moving[dir] = true
-	if c.w.blocked[[2]int{from.id, to.id}] {
-		c.w.after(20*time.Millisecond, func() { c.move(dir) })
+	if c.w.blocked[from.id][to.id] {
+		c.w.stalled = append(c.w.stalled, func() { c.move(dir) })
 		return
 	}
 	f := c.queues[dir][0]
 	c.queues[dir] = c.queues[dir][1:]
 	to.deliver(f)
-	c.w.after(c.w.between(10*time.Microsecond, 300*time.Microsecond), func() { c.move(dir) })
+	if c.moving[dir] = len(c.queues[dir]) > 0; c.moving[dir] {
+		c.w.after(c.w.between(10*time.Microsecond, 300*time.Microsecond), func() { c.move(dir) })
+	}
 }
 
 // close closes the connection from one end. The other end notices when the network lets it.
@@ -81,7 +83,7 @@ func (p *proc) Dial(peer uint8, _ string) {
 	p.gens++
 	gen := p.gens
 	w.after(w.between(100*time.Microsecond, 2*time.Millisecond), func() {
-		cut := w.blocked[[2]int{p.id, to.id}] || w.blocked[[2]int{to.id, p.id}]
+		cut := w.blocked[p.id][to.id] || w.blocked[to.id][p.id]
 		if cut || to.p != nil && to.p.paused {
 			w.after(timeout, func() { p.deliver(func() { p.member.DialFailed(w.now, peer, false, false) }) })
 			return
@@ -123,6 +125,9 @@ func (p *proc) Cut(peer uint8) {
 func (p *proc) Ban(uint64) { p.w.fail("n%d rejects a restarted process", p.id) }
 
 func (p *proc) Send(peer uint8, payload []byte) {
+	if payload[0] == payloadRaft && p.member.leader == 0 {
+		must(decodeRaft(payload, p.voted))
+	}
 	if c := p.outs[peer]; c != nil {
 		payload = slices.Clone(payload)
 		c.send(0, func() {

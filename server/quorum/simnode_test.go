@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	pb "go.etcd.io/raft/v3/raftpb"
+
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/admission"
 	"github.com/stile-lock/stile/server/cluster"
@@ -25,6 +27,10 @@ type simNode struct {
 	disk *waltest.Disk
 	p    *proc // nil: no process runs
 
+	backup   *waltest.Disk
+	backupID uint64 // the identity in it
+	restored bool   // the node has not caught up since it started from its backup
+
 	failureTimeout time.Duration // 0: that of all
 	list           cluster.List  // nil: that of all
 }
@@ -37,18 +43,20 @@ type proc struct {
 	dead   bool
 	paused bool
 	later  []func()
+	synced *pb.ConfState // the members that the node would know after a power cut
+	woken  bool          // a call of Tick is due now
 	gens   uint64
 	outs   []*conn // by node
 	ins    []*conn
 
 	shards    [2]*simShard
 	changes   *replication.Log
-	pos       uint64
 	committed uint64
 	mode      cluster.Mode
 	active    string
 	alloc     *fencing.Allocator
 	held      []*reply
+	onHold    []*request // wait for the next mode
 	sessions  map[locktable.Session]*request
 	ticket    locktable.Session
 	interrupt func() // what a crash does to the write under way
@@ -57,6 +65,7 @@ type proc struct {
 type simShard struct {
 	*admission.Controller
 	armed locktable.Time
+	pos   uint64 // of its last change
 }
 
 func (n *simNode) start() {
@@ -71,17 +80,19 @@ func (n *simNode) start() {
 	if err != nil {
 		w.fail("n%d: %v", n.id, err)
 	}
-	if state.ID == 0 && w.mutant == "a wiped member keeps its identity" {
-		state.ID = NewID(uint8(n.id), 7)
-	}
+	w.checkVote(state)
 	if state.ID == 0 {
 		state.ID = NewID(uint8(n.id), w.rng.Uint64())
+		if w.mutant == keepsIdentity {
+			state.ID = NewID(uint8(n.id), 7)
+			delete(w.votes, state.ID)
+		}
 		if err := log.Append(0, AppendID(nil, state.ID)); err != nil {
 			w.fail("%v", err)
 		}
 	}
 	for i := range p.shards {
-		p.shards[i] = &simShard{admission.New(p.NewSpace(i)), locktable.Never}
+		p.shards[i] = &simShard{Controller: admission.New(p.NewSpace(i)), armed: locktable.Never}
 		p.shards[i].SetMode(0, cluster.Hold)
 	}
 	var peers cluster.List
@@ -103,11 +114,21 @@ func (n *simNode) start() {
 	p.tick()
 }
 
+func (n *simNode) startAfter(d Time) {
+	n.w.after(d, func() {
+		if n.p == nil {
+			n.start()
+		}
+	})
+}
+
+// tick calls the member now and four times per heartbeat, as the node's loop does.
 func (p *proc) tick() {
-	if !p.dead {
-		p.deliver(func() { p.member.Tick(p.w.now) })
-		p.w.after(beat/4, p.tick)
+	if p.w.mutant == hastyFounding {
+		p.foundHastily()
 	}
+	p.member.Tick(p.w.now)
+	p.w.after(beat/4, func() { p.deliver(p.tick) })
 }
 
 // deliver makes something happen in the process: now, or when it goes on, or never.
@@ -137,6 +158,14 @@ func (p *proc) pause(d Time) {
 	})
 }
 
+// crash kills the process, and starts another one later.
+func (p *proc) crash(power bool) {
+	if !p.dead {
+		p.kill(power)
+		p.startAfter(p.w.someTime())
+	}
+}
+
 // kill ends the process. With power, the disk also loses what was not synced.
 func (p *proc) kill(power bool) {
 	if p.dead {
@@ -150,9 +179,6 @@ func (p *proc) kill(power bool) {
 	if power {
 		p.disk.Crash(p.w.rng)
 	}
-	if p.w.mutant == "a wiped member keeps its identity" && p.w.rng.IntN(2) == 0 {
-		p.simNode.disk = waltest.New()
-	}
 	for i := range p.outs {
 		for _, c := range []*conn{p.outs[i], p.ins[i]} {
 			if c != nil {
@@ -162,6 +188,9 @@ func (p *proc) kill(power bool) {
 	}
 	for _, id := range sortedSessions(p.sessions) {
 		p.sessions[id].lost()
+	}
+	for _, r := range p.onHold {
+		r.lost()
 	}
 }
 
@@ -184,15 +213,16 @@ func (p *proc) TakeEpoch(op uint64, above uint32, _ bool) {
 }
 
 func (p *proc) Write(index uint64, batch []byte) {
-	p.disked(func() error { return p.log.Append(index, batch) })
+	p.disk.Forget = p.w.mutant == nothingSynced || p.w.mutant == voteNotSynced && index == 0
+	p.disked(2000, func() error { return p.log.Append(index, batch) })
 }
 
 func (p *proc) Compact(index uint64, head []byte) {
 	p.w.counts["compactions"]++
-	p.disked(func() error { return p.log.Compact(index, head) })
+	p.disked(50, func() error { return p.log.Compact(index, head) })
 }
 
-func (p *proc) disked(write func() error) {
+func (p *proc) disked(failsOneIn int, write func() error) {
 	if p.interrupt != nil {
 		p.w.fail("n%d: two writes at once", p.id)
 	}
@@ -207,21 +237,17 @@ func (p *proc) disked(write func() error) {
 		_ = write()
 		p.disk.Fail = nil
 	}
-	p.w.after(p.w.between(100*time.Microsecond, 2*time.Millisecond), func() {
+	conf := p.member.conf
+	p.w.after(p.w.slowDisk+p.w.between(100*time.Microsecond, 2*time.Millisecond), func() {
 		if p.dead {
 			return
 		}
-		if p.w.rng.IntN(20000) == 0 {
+		if p.w.flaky && p.w.oneIn(failsOneIn) {
 			p.w.counts["failed writes"]++
-			p.kill(false) // as a failed write ends the process
-			p.w.after(time.Second, func() {
-				if p.simNode.p == nil {
-					p.simNode.start()
-				}
-			})
+			p.crash(p.w.oneIn(2)) // a failed write ends the process
 			return
 		}
-		p.interrupt = nil
+		p.interrupt, p.synced = nil, conf
 		if err := write(); err != nil {
 			p.w.fail("n%d: %v", p.id, err)
 		}
@@ -230,17 +256,33 @@ func (p *proc) disked(write func() error) {
 }
 
 func (p *proc) Wake(after time.Duration) {
-	p.w.after(after, func() { p.deliver(func() { p.member.Tick(p.w.now) }) })
+	if after > 0 {
+		p.w.after(after, func() { p.Wake(0) })
+		return
+	}
+	if p.woken {
+		return
+	}
+	p.woken = true
+	p.w.after(0, func() {
+		p.deliver(func() {
+			p.woken = false
+			p.member.Tick(p.w.now)
+		})
+	})
 }
 
 func (p *proc) Log(_ slog.Level, text string, attrs []slog.Attr) {
 	p.w.counts[text]++
+	if text == "discarded an outdated log" && !p.restored && p.w.mutant == "" {
+		p.w.fail("n%d discards a log that has lost nothing", p.id)
+	}
 	p.w.logf("n%d: %s %v", p.id, text, attrs)
 }
 
 func (p *proc) Fail(reason string) { p.w.fail("n%d fails: %s", p.id, reason) }
 
-func (p *proc) Done() { p.w.after(0, func() { p.kill(false) }) }
+func (p *proc) Done() { p.w.after(0, func() { p.crash(false) }) }
 
 // What follows is the Table, as in package node.
 
@@ -263,7 +305,7 @@ func (p *proc) With(i int, f func(*locktable.Shard)) {
 func (p *proc) settle(sh *simShard) {
 	changes := sh.Shard.Changes()
 	if p.changes != nil && len(changes) > 0 {
-		p.pos = p.changes.AppendChanges(changes)
+		sh.pos = p.changes.AppendChanges(changes)
 		p.member.KickAll()
 	}
 	for _, e := range sh.Shard.Effects() {
@@ -280,7 +322,7 @@ func (p *proc) settle(sh *simShard) {
 		case locktable.Moved:
 			a.kind, a.addr = protocol.OpMoved, p.active
 		}
-		p.answer(a)
+		p.answer(sh, a)
 	}
 	if next := sh.Next(); next < sh.armed {
 		sh.armed = next
@@ -298,12 +340,15 @@ func (p *proc) settle(sh *simShard) {
 
 // answer keeps an answer until the changes that it tells of are committed. One that tells of no
 // change waits for a barrier.
-func (p *proc) answer(a *reply) {
-	if p.changes != nil && a.kind != protocol.OpMoved && p.w.mutant != "answers don't wait" {
-		if p.w.mutant != "only changes are confirmed" {
-			p.pos = p.changes.Barrier()
+func (p *proc) answer(sh *simShard, a *reply) {
+	if p.changes != nil {
+		a.term = p.member.ledTerm
+	}
+	if p.changes != nil && a.kind != protocol.OpMoved && p.w.mutant != answersDontWait {
+		if p.w.mutant != staleAnswers {
+			sh.pos = p.changes.Barrier()
 		}
-		a.pos = p.pos
+		a.pos = sh.pos
 		p.member.KickAll()
 	}
 	p.held = append(p.held, a)
@@ -315,6 +360,7 @@ func (p *proc) Committed(pos uint64) {
 	left := p.held[:0]
 	for _, a := range p.held {
 		if a.pos <= pos {
+			delete(p.sessions, a.r.session)
 			a.r.answered(a)
 		} else {
 			left = append(left, a)
@@ -323,7 +369,12 @@ func (p *proc) Committed(pos uint64) {
 	p.held = left
 }
 
-func (p *proc) SetLog(l *replication.Log) { p.changes = l }
+func (p *proc) SetLog(l *replication.Log) {
+	p.changes = l
+	for _, sh := range p.shards {
+		sh.pos = 1
+	}
+}
 
 func (p *proc) SetMode(mode cluster.Mode, active string) {
 	p.w.logf("n%d: mode %v %s", p.id, mode, active)
@@ -332,6 +383,10 @@ func (p *proc) SetMode(mode cluster.Mode, active string) {
 		sh.SetMode(p.Now(), mode)
 		p.settle(sh)
 	}
+	for _, r := range p.onHold {
+		p.w.after(0, func() { p.deliver(func() { p.read(r) }) })
+	}
+	p.onHold = nil
 }
 
 func (p *proc) UseTokens(e replication.Epoch, start uint32, ahead bool) {
