@@ -10,6 +10,7 @@
 //   - election.go: when to become a candidate, step down, or hand the role off, so that the order
 //     of the list of peers decides
 //   - table.go: the lock table as a product of the log, and snapshots of it within the log
+//   - clock.go: how much of a lease is left when a node reads an old entry
 //   - storage.go: the log on the disk
 //   - founding.go: the first configuration of a cluster, and members that have lost their disks
 //   - recovery.go: logs that have lost entries, and clusters that have lost their majority

@@ -344,7 +344,7 @@ func (m *Member) Next(id uint8, most int, buf []byte) (frame []byte, ok bool, ov
 func (m *Member) tell() {
 	now := m.heartbeat()
 	same := m.told
-	same.Applied = now.Applied
+	same.Applied, same.Clock = now.Applied, now.Clock
 	if now == same && m.now < m.tellAt {
 		return
 	}
@@ -373,6 +373,6 @@ func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
 		ID: m.id, Empty: m.empty(), Complete: m.table.complete, Stopping: m.stopping, Role: m.Role(), Term: m.term,
 		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epoch.N)<<4 | uint64(m.epoch.Node), Timeout: uint64(m.cfg.FailureTimeout),
-		Incarnation: m.cfg.Incarnation, Peers: m.list,
+		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,
 	}
 }

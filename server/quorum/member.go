@@ -172,7 +172,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 		m.peers, m.byNode[id] = append(m.peers, p), p
 	}
 	m.setStorage(state)
-	m.initTable(t, state.entries)
+	m.initTable(t, state)
 	m.begin()
 	return m
 }
@@ -296,6 +296,7 @@ func (m *Member) step() {
 	m.links()
 	m.foundIfNew()
 	m.reconfigure()
+	m.recordClock()
 	for {
 		m.elect()
 		m.catchUp()
@@ -350,6 +351,7 @@ func (m *Member) route(msg *pb.Message) {
 func (m *Member) committed(entries []*pb.Entry) {
 	for _, e := range entries {
 		m.applied = e.GetIndex()
+		m.table.noteClock(e)
 		if e.GetType() != pb.EntryNormal {
 			m.configure(e)
 		} else if kindOf(e) == entryBegin {

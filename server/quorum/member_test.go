@@ -260,3 +260,28 @@ func TestElectionSkipsOutdatedNode(t *testing.T) {
 		t.Error("the third node is not active")
 	}
 }
+
+// A node that reads a grant from the log does not begin its lease again.
+func TestOldLeases(t *testing.T) {
+	for name, test := range map[string]struct {
+		nodes int
+		fault func(*world)
+	}{
+		"a single node restarts": {1, (*world).powerCut},
+		"all nodes restart":      {3, (*world).powerCut},
+		"a disk is new":          {3, func(w *world) { w.wipe(w.nodes[0]) }},
+	} {
+		w := startCluster(1, test.nodes)
+		end := w.now + time.Minute
+		w.try("key")
+		w.run(20 * time.Second)
+		test.fault(w)
+		w.settle()
+		if w.run(end - w.now - beat); w.try("key") != 0 {
+			t.Errorf("%s: the lease ends early", name)
+		}
+		if w.run(6 * time.Second); w.try("key") == 0 {
+			t.Errorf("%s: the lease ends more than 6 s late", name)
+		}
+	}
+}

@@ -29,6 +29,7 @@ type heartbeat struct {
 	Leader      uint64 // identity of the member that it follows, 0: none
 	Lost        uint64 // the last term in which it was the leader and stepped down
 	Applied     uint64 // index of the last entry in its table
+	Clock       uint64 // in the last committed entry, in whole seconds
 	Epoch       uint64 // the highest that it knows: its number, and the node in the lowest four bits
 	Clients     [2]uint64
 	Timeout     uint64 // its failure timeout in ns
@@ -37,7 +38,7 @@ type heartbeat struct {
 }
 
 func (h *heartbeat) numbers() []*uint64 {
-	return []*uint64{&h.ID, &h.Term, &h.Leader, &h.Lost, &h.Applied, &h.Epoch, &h.Clients[0], &h.Clients[1], &h.Timeout, &h.Incarnation}
+	return []*uint64{&h.ID, &h.Term, &h.Leader, &h.Lost, &h.Applied, &h.Clock, &h.Epoch, &h.Clients[0], &h.Clients[1], &h.Timeout, &h.Incarnation}
 }
 
 func (h *heartbeat) epoch() replication.Epoch {

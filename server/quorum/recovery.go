@@ -30,7 +30,7 @@ func (m *Member) discard() {
 	m.id = NewID(m.cfg.Self, m.id*31+m.cfg.Incarnation)
 	m.setStorage(State{})
 	m.disk = disk{busy: m.disk.busy, compactTo: math.MaxUint64}
-	m.applied, m.table.loaded = 0, 0
+	m.applied = 0
 	m.table.clear()
 	m.restart()
 	m.begin()

@@ -49,24 +49,13 @@ func kindOf(e *pb.Entry) byte {
 	return e.GetData()[0]
 }
 
-// clockOf returns the leader's clock in an entry of a kind above 0.
-func clockOf(e *pb.Entry) time.Duration {
-	return time.Duration(binary.BigEndian.Uint64(e.GetData()[1:]))
-}
-
 // table is the lock table as a product of the log.
 type table struct {
 	to       Table
-	at       uint64 // the last entry in it
-	term     uint64 // of that entry
-	complete bool   // all earlier entries, or a snapshot, are in it
-	clock    time.Duration
-
-	// A restart subtracts from the leases what the cluster's clock says, which stood still while
-	// no process ran. So they end late, never early.
-	loaded      uint64 // entries up to this one were on the disk at the start
-	loadedAt    locktable.Time
-	loadedClock time.Duration
+	at       uint64        // the last entry in it
+	term     uint64        // of that entry
+	complete bool          // all earlier entries, or a snapshot, are in it
+	clock    time.Duration // in the last committed entry: see clock.go
 
 	// Snapshots within the log.
 	begun  uint64               // the last entryBegin in the table
@@ -80,6 +69,7 @@ type table struct {
 	reader  *replication.Reader
 	began   Time
 	base    time.Duration // the clock of the log at that time
+	clockAt Time          // when the clock is recorded next, if no change comes before
 	pending []uint64      // positions in log of proposed entries that have no index yet
 	sent    []sent        // of those that are not committed
 	last    uint64        // index of the last entry of this node
@@ -107,23 +97,17 @@ func (t *table) each(f func(*locktable.Shard)) {
 	}
 }
 
-// initTable is called with the entries on the disk, which are applied as far as they are known to
-// be committed.
-func (m *Member) initTable(to Table, entries []*pb.Entry) {
+// initTable prepares the table for the entries on the disk.
+func (m *Member) initTable(to Table, state State) {
 	t := &m.table
-	t.to, t.loadedAt = to, to.Now()
-	first := time.Duration(0)
-	for _, e := range entries {
-		if kindOf(e) == 0 {
-			continue
+	t.to = to
+	for _, e := range state.entries {
+		if e.GetIndex() <= state.hard.GetCommit() {
+			t.noteClock(e)
 		}
-		if first == 0 {
-			first = clockOf(e)
-		}
-		t.loaded, t.loadedClock = e.GetIndex(), clockOf(e)
 	}
-	start := t.loadedAt - locktable.Time(max(0, t.loadedClock-first))
-	t.each(func(s *locktable.Shard) { s.Follow(start) })
+	now := to.Now()
+	t.each(func(s *locktable.Shard) { s.Follow(now) })
 	m.restart()
 }
 
@@ -185,7 +169,6 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == 0 {
 		return nil
 	}
-	t.clock = max(t.clock, clockOf(e))
 	switch own := t.serves() && e.GetTerm() == m.ledTerm; {
 	case kind == entryBegin:
 		t.begun, t.before = t.at, t.bytes
@@ -219,10 +202,7 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 	if kindOf(e) > entryEnd {
 		return errEntry
 	}
-	now := t.to.Now()
-	if e.GetIndex() <= t.loaded {
-		now = t.loadedAt - locktable.Time(max(0, t.loadedClock-clockOf(e)))
-	}
+	now, age := t.to.Now(), m.ageOf(e)
 	var rec replication.Record
 	for b := e.GetData()[entryHeader:]; len(b) > 0; {
 		var err error
@@ -234,6 +214,7 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 			m.noteEpoch(rec.Epoch)
 		case replication.TableChange:
 			c := &rec.Change
+			backdate(c, age)
 			hash := uint64(0)
 			if c.Kind != locktable.TokenSeen {
 				hash = c.KeyHash()
@@ -369,7 +350,7 @@ func (m *Member) propose() {
 			}
 			kind = m.takeRows(s)
 		}
-		t.buf[0] = kind
+		t.buf[0], t.clockAt = kind, m.now+clockEvery
 		err = m.raft.Propose(append([]byte(nil), t.buf...))
 		t.pending = append(t.pending, pos)
 		if err != nil {
