@@ -36,7 +36,8 @@ type Status struct {
 	Handoffs   uint64       `json:"handoffs"`
 	StepDowns  uint64       `json:"step_downs"`
 	Conflicts  uint64       `json:"conflicts"`
-	Syncing    bool         `json:"syncing"` // it receives a snapshot
+	Syncing    bool         `json:"syncing"`              // it receives a snapshot
+	Compacting bool         `json:"compacting,omitempty"` // quorum mode: it writes a snapshot into the log
 	Peers      []PeerStatus `json:"peers"`
 }
 

@@ -220,7 +220,7 @@ var (
 func simulate(seed uint64, mutant string, out io.Writer) (w *world, err error) {
 	w = newWorld(seed, []int{3, 3, 5, 1, 2}[seed%5])
 	w.out, w.mutant, w.flaky = out, mutant, true
-	w.snapshotAfter = 512 << w.rng.IntN(4)
+	w.snapshotAfter = 2048 << w.rng.IntN(4)
 	if w.oneIn(10) {
 		w.slowDisk = w.between(0, 100*time.Millisecond)
 	}

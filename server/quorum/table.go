@@ -27,6 +27,9 @@ const (
 const (
 	entryHeader = 1 + 8
 
+	// entryOverhead is about how many bytes of memory an entry takes beside its data.
+	entryOverhead = 128
+
 	// maxEntry is the greatest length of an entry's data.
 	maxEntry = 64 << 10
 
@@ -36,6 +39,10 @@ const (
 	// maxParts is how many parts of a snapshot are under way, so that changes don't wait behind
 	// them for long. A part has the rows that are read under one hold of a shard's lock.
 	maxParts = 16
+
+	// partEvery paces a snapshot, so that it leaves the processors and the disks to the clients. A
+	// million locks take about 8 s.
+	partEvery = 2 * time.Millisecond
 
 	// applyAtOnce is how many bytes of entries are applied before other events get their turn.
 	applyAtOnce = 1 << 20
@@ -84,6 +91,7 @@ type snapshot struct {
 	rows  replication.Source
 	buf   []byte // rows that are not proposed yet
 	at    uint64 // the position in the log of changes at which they were true
+	next  Time   // when the next part is due
 	more  bool
 	begun bool // its first entry is proposed
 	ended bool // and its last one
@@ -169,27 +177,25 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == 0 {
 		return nil
 	}
-	switch own := t.serves() && e.GetTerm() == m.ledTerm; {
-	case kind == entryBegin:
-		t.begun, t.before = t.at, t.bytes
+	size := len(e.GetData()) + entryOverhead
+	switch kind {
+	case entryBegin:
+		t.begun, t.before, t.size = t.at, t.bytes, 0
 		if !t.complete {
 			t.clear()
 		}
-	case kind == entryRows && t.complete, own:
-		// The table has it.
-		t.bytes += len(e.GetData())
-		if kind == entryEnd {
-			t.snap = nil
-			m.compact()
-		}
-		return nil
+	case entryRows:
+		t.size += size
 	}
-	t.bytes += len(e.GetData())
-	if err := m.applyRecords(e); err != nil {
-		return err
+	t.bytes += size
+	own := t.serves() && e.GetTerm() == m.ledTerm
+	if known := own || kind == entryRows && t.complete; !known {
+		if err := m.applyRecords(e); err != nil {
+			return err
+		}
 	}
 	if kind == entryEnd {
-		t.complete = true
+		t.complete, t.snap = true, nil
 		m.compact()
 	}
 	return nil
@@ -239,7 +245,7 @@ func (m *Member) compact() {
 		panic(err)
 	}
 	t.bytes -= t.before
-	t.size, t.before = t.bytes, 0
+	t.before = 0
 	m.disk.compactTo = t.begins.GetIndex()
 	for _, id := range t.begins.GetConfState().GetLearners() {
 		m.raft.ReportSnapshot(id, raft.SnapshotFailure) // it has refused the one before
@@ -370,7 +376,7 @@ func (m *Member) nextRows() *snapshot {
 		}
 		s = &snapshot{
 			rows: replication.NewSource(t.to.Shards(), t.to.With, t.log, t.to.Now, (*locktable.Shard).Snapshot),
-			at:   t.log.Pos(), more: true,
+			at:   t.log.Pos(), next: m.now, more: true,
 		}
 		t.snap = s
 		return s
@@ -381,6 +387,11 @@ func (m *Member) nextRows() *snapshot {
 	if s.ended || len(t.pending)+len(t.sent) >= maxParts {
 		return nil
 	}
+	if m.now < s.next {
+		m.wake(s.next)
+		return nil
+	}
+	s.next = max(s.next, m.now-maxParts*partEvery) + partEvery
 	s.at = t.reader.Pos()
 	for len(s.buf) == 0 && s.more {
 		s.buf, s.at, s.more = s.rows.Rows(maxEntry-entryHeader, s.buf)

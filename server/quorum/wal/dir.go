@@ -35,7 +35,16 @@ func (d Dir) Open(name string, size int64) (File, error) {
 }
 
 // Remove implements FS.
-func (d Dir) Remove(name string) error { return os.Remove(filepath.Join(string(d), name)) }
+func (d Dir) Remove(name string) error {
+	f, err := os.Open(filepath.Join(string(d), name))
+	if err != nil {
+		return err
+	}
+	err = os.Remove(f.Name())
+	// The last close frees the blocks. That takes long for a large file, and appends must not wait for it.
+	go f.Close()
+	return err
+}
 
 // Sync implements FS.
 func (d Dir) Sync() error {
