@@ -123,7 +123,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_conflicts_total", counter, "", "Keys that two active nodes had granted at the same time, found when a partition ended.", s.Cluster.Conflicts},
 		{"stile_table_complete", gauge, "", "1 if the node has the whole lock table of the active node, or is active.", s.Cluster.Complete},
 		{"stile_syncing", gauge, "", "1 while the node receives a snapshot of the lock table.", s.Cluster.Syncing},
-		{"stile_in_sync_standbys", gauge, "", "Standbys that replies wait for; 0 on a node that is not active. Only in sync mode.", inSync},
+		{"stile_in_sync_standbys", gauge, "", "Standbys that replies wait for; 0 on a node that is not active. Only in sync and quorum mode.", inSync},
 		{"stile_peer_settings_differ", gauge, "peer", "1 if settings that must be the same on all nodes differ from the peer's: --replication, --failure-timeout, or what clients must present. 0 while the peer is unreachable.", ofPeers(s, func(p *cluster.PeerStatus) any { return len(p.Differs) > 0 })},
 		{"stile_peer_reachable", gauge, "peer", "1 if the connection to the peer with that id is up.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Reachable })},
 		{"stile_replication_lag_records", gauge, "peer", "Records of this node's replication stream that the peer has not applied. Absent while the peer has no complete table.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Lag })},

@@ -19,7 +19,7 @@ func (m *Member) Status() cluster.Status {
 	s := cluster.Status{
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: fmt.Sprintf("%d/%d", m.term, t.at),
 		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed,
-		Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
+		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
 		Syncing: !t.complete && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []cluster.PeerStatus{},
 	}
 	if m.idleAt != 0 {

@@ -19,7 +19,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: "No node of {{ $labels.job }} grants locks"
-          runbook: "No lock is granted, renewed or released. `stile status` shows each node's role and the reason, how it treats clients, and all problems. No node answers: start them; all locks are then free, except with --replication quorum, and new tokens are greater than the old ones. Clients are 'refused': with --replication quorum, no majority of the nodes is reachable; start them. Nodes wait for each other ('joining', 'there can be no link'): compare network, cluster secret, certificates and --peers; to serve at once, stop the node with the wrong settings."
+          runbook: "No lock is granted, renewed or released. `stile status` shows each node's role and the reason, how it treats clients, and all problems. No node answers: start them; all locks are then free, except with --replication quorum, and new tokens are greater than the old ones. Clients are 'refused': with --replication quorum, no majority of the nodes is reachable; start them, or see stiled --force-new-cluster if they are lost for good. Nodes wait for each other ('joining', 'there can be no link'): compare network, cluster secret, certificates and --peers; to serve at once, stop the node with the wrong settings."
       - alert: StileTwoActives
         expr: sum by (job) (stile_role{role="active"}) > 1
         for: 30s
@@ -46,7 +46,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} was started {{ $value }} times in an hour"
-          runbook: "The last log lines before each start have the reason. If there is none, the process was killed: out of memory, a failed liveness probe, or the watchdog of the service manager. `stile status` (UP) shows how long it has been running. A node without peers loses all locks at each restart. In a cluster, stop the node until the reason is found, if another one serves."
+          runbook: "The last log lines before each start have the reason. If there is none, the process was killed: out of memory, a failed liveness probe, or the watchdog of the service manager. `stile status` (UP) shows how long it has been running. A node without peers loses all locks at each restart, except in quorum mode. In a cluster, stop the node until the reason is found, if another one serves."
       - alert: StileSteppedDown
         expr: increase(stile_step_downs_total[1h]) > 0
         labels: {severity: ticket}
