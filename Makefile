@@ -5,7 +5,7 @@
 #   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
 #   make spec     what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
 #   make run      a node to try by hand
-#   make sim      the cluster simulator: SEED= (0) RUNS= (2000)
+#   make sim      the cluster simulators, with and without a quorum: SEED= (0) RUNS= (2000)
 #   make failover-report   measure the outage for each kind of failure
 #   make conformance   certify the node, the Go client and the examples, into bin/conformance/
 #   make clients  build, check and certify the clients in languages other than Go: LANG=python for one
@@ -91,6 +91,7 @@ run: build
 
 sim:
 	cd server && $(GO) run ./sim/cmd/stile-sim -seed $(SEED) -runs $(RUNS)
+	cd server && $(GO) test -count=1 -v -timeout 0 -run 'TestSimulation$$' ./quorum -seed $(SEED) -runs $(RUNS)
 
 failover-report: build
 	$(GO) run ./tools/cmd/stile-failover -stiled bin/stiled

@@ -224,7 +224,7 @@ func simulate(seed uint64, mutant string, out io.Writer) (w *world, err error) {
 	if w.oneIn(10) {
 		w.slowDisk = w.between(0, 100*time.Millisecond)
 	}
-	if w.oneIn(4) {
+	if w.oneIn(3) {
 		w.nodes[0].failureTimeout = 3 * timeout // it stays active beside its successor
 	}
 	defer func() {

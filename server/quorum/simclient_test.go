@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -65,24 +64,9 @@ func (r *request) answered(a *reply) {
 		if a.term < r.term {
 			w.fail("n%d answers %c from an outdated table: a later leader had answered before the request was sent", r.p.id, a.kind)
 		}
-		if a.term > w.term {
-			w.term = a.term
-			w.askStaleLeaders()
-		}
+		w.term = max(w.term, a.term)
 	}
 	r.c.w.after(r.c.w.between(50*time.Microsecond, time.Millisecond), func() { r.finish(a) })
-}
-
-// askStaleLeaders tries a key on the nodes that don't know yet that another one was elected. Without a
-// nonce, a timeout changes nothing in their tables.
-func (w *world) askStaleLeaders() {
-	for _, n := range w.nodes {
-		if n.p != nil && n.p.mode == cluster.Serve && n.p.member.ledTerm < w.term {
-			w.counts["stale leaders"]++
-			c := &simClient{w: w, node: n.id}
-			c.send(request{op: protocol.OpAcquire, key: "k0", wait: protocol.NoQueue}, func(*reply) {})
-		}
-	}
 }
 
 // send sends a request to the node that the client knows. Clients reach all nodes that run.

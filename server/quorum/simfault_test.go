@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
 
@@ -46,10 +47,15 @@ func (w *world) fault() {
 			w.powerCut() // no leader is left that knows what the node had acknowledged
 		}
 		w.wipe(n)
+		if w.oneIn(3) {
+			w.cut(1<<n.id, ^(1 << n.id))
+		}
 	case kind == 7 && redundant && n.backup != nil:
 		w.restore(n)
 	case kind == 8:
 		w.cut(1<<n.id, 1<<w.rng.IntN(len(w.nodes)))
+	case kind == 9 && redundant:
+		w.depose(w.active())
 	default:
 		side := 1<<n.id | w.rng.IntN(1<<len(w.nodes))&w.rng.IntN(1<<len(w.nodes))
 		w.cut(side, ^side)
@@ -95,6 +101,29 @@ func (w *world) restore(n *simNode) {
 	committed := w.active().member.commit
 	w.until("the restored node has caught up", func() bool { return w.calm() && n.p.member.applied >= committed })
 	w.flaky, n.restored = true, false
+}
+
+// depose cuts off the active node until the others have had the time to replace it. Then a client
+// tries a held key on each node, and last on the old active one.
+func (w *world) depose(p *proc) {
+	try := func(n *simNode) {
+		c := &simClient{w: w, node: n.id}
+		// Without a nonce, a timeout changes nothing in the table.
+		c.send(request{op: protocol.OpAcquire, key: "held", wait: protocol.NoQueue, lease: 2 * timeout}, func(*reply) {})
+		w.run(10 * time.Millisecond)
+	}
+	try(p.simNode)
+	w.logf("n%d is cut off", p.id)
+	w.faultAt = w.now + timeout + w.between(0, beat)
+	for id := range w.nodes {
+		w.blocked[p.id][id], w.blocked[id][p.id] = true, true
+	}
+	w.run(timeout + beat)
+	for _, n := range w.nodes {
+		try(n)
+	}
+	try(p.simNode)
+	w.after(w.someTime(), w.heal)
 }
 
 // cut separates two sets of nodes for a while, in one direction or in both. A set has a bit for each node.
