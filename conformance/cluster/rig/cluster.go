@@ -300,6 +300,7 @@ type Status struct {
 		Active             int
 		Stopping           bool
 		Syncing            bool
+		Compacting         bool
 		Peers              []PeerStatus
 	}
 }

@@ -35,7 +35,8 @@ var All = []Workload{
 	{"connections", "10,000 idle connections; memory per connection, held key and waiter", connections},
 	{"growth", "the cost of a pair with a million keys, against a thousand", growth},
 	{"standbys", "the cost of async and sync replication", standbys},
-	{"quorum", "three nodes in quorum mode, against three members of etcd", quorum},
+	{"quorum", "three nodes in quorum mode, against three members of etcd and against sync mode", quorum},
+	{"snapshot", "latency in quorum mode during a snapshot of a full table", snapshot},
 }
 
 // Size is how long and how large the workloads are.
