@@ -206,10 +206,8 @@ func TestQuorumOtherList(t *testing.T) {
 	c.isHeld("kept", "with one new list")
 	c.end(1, syscall.SIGTERM)
 	c.start(1)
-	c.nodes[0].waitFor(`"removing a member"`)
-	// With the second answer another node knows that the change was committed.
-	c.isHeld("kept", "with the new list")
-	c.isHeld("kept", "with the new list")
+	c.nodes[1].waitFor(`"ids":"[0 1 3]"`)
+	c.nodes[3].waitFor(`"ids":"[0 1 3]"`)
 	c.end(2, syscall.SIGKILL)
 	c.end(0, syscall.SIGKILL)
 	if by := c.isHeld("kept", "with two nodes of the new list"); by != 1 && by != 3 {

@@ -61,6 +61,15 @@ func identities(conf *pb.ConfState) []uint64 {
 	return slices.Concat(conf.GetVoters(), conf.GetLearners())
 }
 
+// nodesOf returns the ids of their nodes, sorted.
+func nodesOf(conf *pb.ConfState) (nodes []uint8) {
+	for _, id := range identities(conf) {
+		nodes = append(nodes, nodeOf(id))
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
 // reconfigure makes the members those of this node's list of peers, one at a time.
 //
 // A new node, and one with a new disk, gets the log as a learner first, which counts for no majority.
@@ -144,6 +153,9 @@ func changeOf(e *pb.Entry) (change pb.ConfChangeI, err error) {
 // log, so checkList waits until the node has all that its leader has.
 func (m *Member) setConf(conf *pb.ConfState) {
 	m.conf, m.unchecked, m.checkAt = conf, true, 0
+	if m.leader != 0 && len(conf.GetLearners())+len(conf.GetVotersOutgoing()) == 0 {
+		m.log(slog.LevelInfo, "members changed", slog.String("ids", fmt.Sprint(nodesOf(conf))))
+	}
 }
 
 // checkList ends the process if the list of peers is not the one that the cluster has. The leader has
@@ -205,15 +217,11 @@ func checkList(peers cluster.List, conf *pb.ConfState) error {
 	if len(conf.GetVoters()) == 0 {
 		return nil
 	}
-	var order, members []uint8
+	var order []uint8
 	for _, p := range peers {
 		order = append(order, p.ID)
 	}
-	for _, id := range identities(conf) {
-		members = append(members, nodeOf(id))
-	}
-	slices.Sort(members)
-	members = slices.Compact(members)
+	members := nodesOf(conf)
 	known := 0
 	for _, id := range order {
 		if slices.Contains(members, id) {
