@@ -128,7 +128,7 @@ func (c *quorumCluster) ask(line string) (answer string, by int) {
 // isFree acquires a key for an hour.
 func (c *quorumCluster) isFree(key string) (token uint64) {
 	c.t.Helper()
-	answer, _ := c.ask("A " + key + " -1 3600")
+	answer, _ := c.ask("A " + key + " -1 3600 nonce") // ask may send it twice
 	if _, err := fmt.Sscanf(answer, "A "+key+" %d", &token); err != nil {
 		c.t.Fatalf("%v: %q", err, answer)
 	}

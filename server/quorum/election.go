@@ -383,6 +383,10 @@ func (m *Member) setMode() {
 	} else if m.idleAt == 0 {
 		m.idleAt = m.now
 	}
+	m.useMode(mode, at)
+}
+
+func (m *Member) useMode(mode cluster.Mode, at uint8) {
 	if m.modeSet && mode == m.mode && at == m.modeAt {
 		return
 	}

@@ -373,6 +373,10 @@ func (p *proc) SetLog(l *replication.Log) {
 	p.changes = l
 	for _, sh := range p.shards {
 		sh.pos = 1
+		// In a real node, a request may arrive between any two calls of the table.
+		if l == nil && (p.mode == cluster.Serve || !sh.Shard.Standby()) {
+			p.w.fail("n%d serves without a log", p.id)
+		}
 	}
 }
 

@@ -11,6 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -309,9 +310,11 @@ func (t *table) useAhead(e replication.Epoch, start uint32) {
 // committed: then the clients are reset, and the table is read from the log again.
 func (m *Member) demote() (lost bool) {
 	t := &m.table
-	t.to.SetLog(nil)
+	// Clients run beside this goroutine, and an answer without a log would wait for no majority.
+	m.useMode(cluster.Freeze, 0)
 	now := t.to.Now()
 	t.each(func(s *locktable.Shard) { s.Follow(now) })
+	t.to.SetLog(nil)
 	lost = !t.settled()
 	if lost {
 		t.to.Reset()
