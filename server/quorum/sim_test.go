@@ -64,6 +64,7 @@ type hold struct {
 	key    string
 	c      *simClient
 	token  uint64
+	made   Time
 	until  Time // the end of the lease, as counted from its grant
 	ending bool // the client has sent a release
 }

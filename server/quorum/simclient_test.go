@@ -199,6 +199,10 @@ func (w *world) granted(c *simClient, key string, a *reply) {
 		w.fail("c%d gets token %d of %s, which was c%d's", c.id, a.token, key, by.id)
 	}
 	w.tokens[a.token] = c
+	c.hold = &hold{key: key, c: c, token: a.token, made: a.made, until: a.made + a.lease}
+	if h := w.holders[key]; h != nil && a.token < h.token && c.hold.until <= h.made {
+		return // it waited for its commit until its lease had ended, and the next grant has overtaken it
+	}
 	if h := w.holders[key]; h != nil && !h.ending && h.until > w.now {
 		w.fail("%s has two holders: c%d with %d until %v, and c%d with %d", key, h.c.id, h.token, h.until, c.id, a.token)
 	}
@@ -206,7 +210,6 @@ func (w *world) granted(c *simClient, key string, a *reply) {
 		w.fail("the token of %s falls from %d to %d", key, w.highest[key], a.token)
 	}
 	w.highest[key] = a.token
-	c.hold = &hold{key: key, c: c, token: a.token, until: a.made + a.lease}
 	w.holders[key] = c.hold
 }
 
