@@ -129,6 +129,11 @@ func (m *Member) elect() {
 	case m.state == raft.StateLeader:
 		if m.now-m.tickedAt >= m.cfg.Heartbeat || m.tickedAt < m.resumedAt {
 			m.tickedAt = m.now
+			// After a snapshot the engine sends a member nothing until it learns the outcome. A
+			// snapshot is only a position here, so sending it again costs nothing.
+			for _, id := range identities(m.conf) {
+				m.raft.ReportSnapshot(id, raft.SnapshotFailure)
+			}
 			m.raft.Tick()
 		}
 		if m.majority(func(p *peer) bool { return m.now-p.acked <= m.cfg.Heartbeat*5/2 }) {

@@ -7,7 +7,6 @@ import (
 	"sync"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -104,14 +103,8 @@ func (m *Member) lost(p *peer, l *link) {
 	p.queue.buf = nil
 	p.queue.mu.Unlock()
 	if p.said.ID != 0 {
-		m.unreachable(p.said.ID)
+		m.raft.ReportUnreachable(p.said.ID)
 	}
-}
-
-// unreachable tells the engine that messages to a member were lost.
-func (m *Member) unreachable(id uint64) {
-	m.raft.ReportUnreachable(id)
-	m.raft.ReportSnapshot(id, raft.SnapshotFailure)
 }
 
 // LinkUp reports a connection whose handshake is complete; see cluster.Member.LinkUp.
@@ -274,7 +267,7 @@ func (m *Member) differences(said *heartbeat) (all []string) {
 func (m *Member) send(msg *pb.Message) {
 	p := m.peerOf(msg.GetTo())
 	if p == nil || !p.out.up {
-		m.unreachable(msg.GetTo())
+		m.raft.ReportUnreachable(msg.GetTo())
 		return
 	}
 	if msg.GetType() == pb.MsgPreVoteResp && msg.GetReject() {
@@ -303,7 +296,7 @@ func (m *Member) send(msg *pb.Message) {
 	}
 	q.mu.Unlock()
 	if !fits {
-		m.unreachable(msg.GetTo())
+		m.raft.ReportUnreachable(msg.GetTo())
 		return
 	}
 	m.env.Kick(p.id)

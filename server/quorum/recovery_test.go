@@ -135,3 +135,24 @@ func TestReplacedMember(t *testing.T) {
 		t.Errorf("the active node says of it: %+v", p)
 	}
 }
+
+// A node catches up although the log is compacted again while the node stores its new beginning.
+func TestCompactionOvertakesNode(t *testing.T) {
+	w := startCluster(1, 3)
+	leader, n := w.active().member, w.nodes[2]
+	compact := func() {
+		before := leader.base().GetIndex()
+		leader.table.bytes += 1 << 20
+		w.until("the log is compacted", func() bool { return leader.base().GetIndex() > before })
+	}
+	n.p.kill(false)
+	w.try("held")
+	compact()
+	n.start()
+	for leader.raft.Status().Progress[n.p.member.id].PendingSnapshot == 0 {
+		w.run(10 * time.Microsecond)
+	}
+	n.p.pause(timeout / 2)
+	compact()
+	w.settle()
+}

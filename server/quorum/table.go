@@ -248,9 +248,6 @@ func (m *Member) compact() {
 	t.bytes -= t.before
 	t.before = 0
 	m.disk.compactTo = t.begins.GetIndex()
-	for _, id := range t.begins.GetConfState().GetLearners() {
-		m.raft.ReportSnapshot(id, raft.SnapshotFailure) // it has refused the one before
-	}
 }
 
 // newLearner reports whether the log begins before a learner was added. It refuses such a log.
