@@ -140,3 +140,20 @@ func TestFinishedIDsFreeMemory(t *testing.T) {
 		t.Errorf("a ring of %d after a burst of 50,000, %d in it", got, s.finished.n)
 	}
 }
+
+// A single node runs as a cluster of one, so it calls Shared too. But no other node will
+// ever ask which of its grants were released.
+func TestReleasesAreRememberedOnlyForPeers(t *testing.T) {
+	for _, replicated := range []bool{false, true} {
+		cfg := roomy()
+		cfg.Record = replicated
+		s, key := New(cfg), []byte("k")
+		s.Shared(0, 0)
+		s.Acquire(0, Acquire{Session: 1, Key: key})
+		s.Changes()
+		s.Release(0, key, s.Effects()[0].Token)
+		if (s.finished.n > 0) != replicated {
+			t.Errorf("replicated %v: %d releases are remembered", replicated, s.finished.n)
+		}
+	}
+}

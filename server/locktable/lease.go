@@ -174,7 +174,7 @@ func (s *Shard) finishGrant(g *grant, expired bool) {
 		fp := id.fp
 		s.removeRequestID(id)
 		s.addFinished(fp, s.now, expired)
-	} else if !expired && s.syncedUntil != Never {
+	} else if !expired && s.cfg.Record && s.syncedUntil != Never {
 		s.addFinished(tokenFingerprint(lock.key, token), s.now, false)
 	}
 }
