@@ -202,14 +202,14 @@ func (n *conn) handle(lines *protocol.Lines, a *protocol.Answer, m int, err erro
 	for {
 		line, ok, lineErr := lines.Next()
 		if lineErr != nil {
-			n.misfit("a line longer than 1024 bytes")
+			n.violation("a line longer than 1024 bytes")
 			return false
 		}
 		if !ok {
 			break
 		}
 		if protocol.ParseAnswer(line, a) != nil {
-			n.misfit("a line that is no answer")
+			n.violation("a line that is no answer")
 			return false
 		}
 		if n.answer(a, now); n.dead {
@@ -240,23 +240,23 @@ func (n *conn) answer(a *protocol.Answer, now time.Time) {
 	}
 	r := n.pend.oldest(a.For, a.Key)
 	if r == nil {
-		n.misfit("an answer to a request that is not pending")
+		n.violation("an answer to a request that is not pending")
 		return
 	}
 	switch a.Op {
 	case opR, opK:
 		if a.Token != r.token {
-			n.misfit("an answer with another token")
+			n.violation("an answer with another token")
 			return
 		}
 	case opC:
 		if string(a.Nonce) != string(r.nonce.bytes()) {
-			n.misfit("an answer with another nonce")
+			n.violation("an answer with another nonce")
 			return
 		}
 	case opA:
 		if n.c.known(r.key, a.Token) && !r.askedTwice() {
-			n.misfit("a grant that was already given to another call")
+			n.violation("a grant that was already given to another call")
 			return
 		}
 	}
@@ -270,9 +270,9 @@ func (n *conn) answer(a *protocol.Answer, now time.Time) {
 	n.c.free.putRequest(r)
 }
 
-// misfit resets the connection after something that a sound server never
+// violation resets the connection after something that a sound server never
 // sends.
-func (n *conn) misfit(what string) {
+func (n *conn) violation(what string) {
 	n.reset(fmt.Errorf("reset: the server sent %s", what))
 }
 
@@ -335,7 +335,7 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 		n.fail(err)
 		return
 	default:
-		n.misfit("a redirect in answer to a hello")
+		n.violation("a redirect in answer to a hello")
 		return
 	}
 	n.live = true

@@ -156,14 +156,6 @@ func (s *endpoint) demand(now time.Time) {
 	}
 }
 
-// attempt numbers the try that is under way or about to begin.
-func (s *endpoint) attempt() uint64 {
-	if s.tryTimer == nil {
-		return s.tries + 1
-	}
-	return s.tries
-}
-
 // try dials, and reads until the connection ends.
 func (s *endpoint) try() {
 	secret, cfg, err := s.c.cfg.current(s.dialCtx)
