@@ -47,7 +47,7 @@ func (g *rig) list(portion, most int) {
 				continue
 			}
 			if waiting++; r.session != 0 && len(waiters) < most {
-				waiters = append(waiters, Queued{Session: r.session, Since: r.since, Until: r.until})
+				waiters = append(waiters, Queued{Session: r.session, Since: r.since, Until: r.until, Share: r.share})
 			}
 		}
 		if h.Token != holders[0].token || h.Since > g.observer.now || h.Waiting != waiting || h.Holders != len(holders) {
