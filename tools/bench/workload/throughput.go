@@ -62,13 +62,18 @@ func goClient(r *round) {
 	}
 }
 
-// growth has the node hold some keys, while the load uses as many others.
+// growth has the node hold some keys without nonces, while the load uses as many others.
 func growth(r *round) {
 	for _, w := range ways {
 		with := func(keys int) *sample {
 			p := r.plan(w, 8, 64)
 			p.Keys = keys
-			return r.loadFilled(fmt.Sprint(keys, " keys"), r.stile(1), keys, w, p)
+			return r.queue(w.of(fmt.Sprint(keys, " keys")), r.stile(1), func(t *trial) error {
+				if err := t.fill(plain, keys, forever); err != nil {
+					return err
+				}
+				return t.load(w.raw(), p)
+			})
 		}
 		few, many := with(1000), with(r.held)
 		r.run()
