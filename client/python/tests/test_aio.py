@@ -181,13 +181,8 @@ def test_once(run: Run) -> None:
             ran.append(lock.token)
 
         key = f"aio-once-{time.monotonic_ns()}"
-
-        async def once() -> bool:
-            while True:
-                with contextlib.suppress(stile.NotGranted):  # a busy machine answered too late
-                    return await locks.once(key, 86_400, work, wait=0.3)
-
-        assert sorted(await asyncio.gather(once(), once(), once())) == [False, False, True]
+        calls = [locks.once(key, 86_400, work, wait=0.5) for _ in range(3)]
+        assert sorted(await asyncio.gather(*calls)) == [False, False, True]
         assert len(ran) == 1
 
     run(test)

@@ -492,3 +492,14 @@ def test_closing_a_leader_releases_its_lock(locks: stile.Client, stile_node: str
     leader = stile.Client(stile_node)
     leader.lead("leader", work)
     assert becomes_free(locks, "leader")
+
+
+def test_once_looks_for_a_server_for_longer_than_it_waits(node: Node) -> None:
+    node.stop()
+    restart = threading.Timer(0.5, node.start)
+    restart.start()
+    try:
+        with stile.Client(node.address, retry_for=60) as locks:
+            assert locks.once("job", 3600, lambda lock: None, wait=0.1)
+    finally:
+        restart.join()

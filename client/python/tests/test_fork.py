@@ -160,3 +160,20 @@ def test_gunicorn_with_a_preloaded_application(stile_node: str, tmp_path: Path) 
     tokens = [int(token) for _, token, _ in answers]
     assert tokens == sorted(set(tokens))
     assert all(held == b"False" for *_, held in answers)
+
+
+def test_a_fork_under_gevent(stile_node: str) -> None:
+    """There the I/O thread is a greenlet, and goes on in the child."""
+    program = """
+from gevent import monkey; monkey.patch_all()
+import os, sys, time, stile_lock
+locks = stile_lock.Client(sys.argv[1])
+with locks.lock("parent"):
+    if (child := os.fork()) == 0:
+        with locks.lock("child"): time.sleep(1.5)
+        os._exit(0)
+    assert os.waitpid(child, 0)[1] == 0
+"""
+    result = subprocess.run([sys.executable, "-c", program, stile_node], capture_output=True, text=True, timeout=60)
+    assert result.returncode == 0, result.stderr
+    assert "Traceback" not in result.stderr

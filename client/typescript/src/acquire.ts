@@ -9,7 +9,7 @@ import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
 const ANSWER_GRACE = 200; // time for an answer to arrive after the wait has ended
-const RETRY_FOR = 10_000; // how long to retry while servers answer but none is active
+export const RETRY_FOR = 10_000; // how long to retry while servers answer but none is active
 const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
 const MAX_RESTARTS = 10;
 

@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { debuglog } from "node:util";
-import { Acquire } from "./acquire.js";
+import { Acquire, RETRY_FOR } from "./acquire.js";
 import { Address } from "./address.js";
 import { checkSecret, Driver, type Log } from "./driver.js";
 import { ClosedError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
@@ -142,13 +142,22 @@ export class Client implements AsyncDisposable {
 	 * @throws the errors of `acquire`, and NotGrantedError if a connected server did not answer within 200 ms
 	 */
 	async tryAcquire(key: string, options: TryOptions = {}): Promise<Lock | null> {
-		try {
-			return await this.acquire(key, { ...options, waitMs: 0 });
-		} catch (error) {
-			if (error instanceof NotGrantedError && !error.unserved) {
-				return null;
+		return await this.#acquireUnlessTaken(key, { ...options, waitMs: 0 }, 0);
+	}
+
+	/** Returns null if the key is taken. A wait that no server answered is repeated until `retryUntil`. */
+	async #acquireUnlessTaken(key: string, options: AcquireOptions, retryUntil: number): Promise<Lock | null> {
+		for (;;) {
+			try {
+				return await this.acquire(key, options);
+			} catch (error) {
+				if (error instanceof NotGrantedError && !error.unserved) {
+					return null;
+				}
+				if (!(error instanceof NotGrantedError) || performance.now() >= retryUntil) {
+					throw error;
+				}
 			}
-			throw error;
 		}
 	}
 
@@ -205,19 +214,18 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Runs `work` on one machine per period, however many call this with the same key, as a cron job on each does. Returns whether it
-	 * ran here; if not, another machine has done it in this period, or is doing it now.
+	 * Runs `work` on one machine per period, and returns whether it ran here. Use it for a cron job in replicas.
 	 *
-	 * The key is held while `work` runs, and afterwards until the period is over, also when this program ends before. The period
-	 * counts from the call. When `work` throws, or its machine dies, the next that calls `once` tries. A call that finds another
-	 * machine at work waits for `waitMs`, 5 seconds unless you say otherwise and half the period at most, to take over if it fails.
+	 * The key stays held until the period ends, even if this program exits. The period starts with the call. If the
+	 * work fails, the next caller runs it. If its machine dies, the key is free when the lease ends.
 	 *
-	 * The servers limit how long a key can be held, by default to 24 hours (--max-lease): a longer period is a RangeError, and
-	 * `work` does not run. If all servers restart at the same time, they forget, and the next call runs `work` again. What must not
-	 * happen twice needs the token: let what `work` writes to refuse a lower one.
+	 * A call that finds the key held waits for `waitMs` (5 seconds by default, half the period at most) and then gives up.
+	 * An outage of the servers extends the period, so 23 hours is the safer period for a daily job.
 	 *
-	 * @throws what `acquire` throws, and what `work` throws. A LeaseLostError after `work` means that it is done, and that another
-	 * machine may repeat it
+	 * The work can run twice after a restart of all servers, a failover or a partition. Use the token if it must not.
+	 *
+	 * @throws the errors of `acquire` and of `work`, and RangeError if the period exceeds the servers' --max-lease
+	 * (24 hours by default). LeaseLostError means that another machine may repeat the work
 	 */
 	async once(key: string, periodMs: number, work: (lock: Lock) => unknown, options: OnceOptions = {}): Promise<boolean> {
 		const began = performance.now();
@@ -226,14 +234,11 @@ export class Client implements AsyncDisposable {
 			throw new RangeError("periodMs is 0: it must be 1 or more");
 		}
 		const waitMs = Math.min(options.waitMs ?? ONCE_WAIT, Math.ceil(period / 2));
-		let lock: Lock;
-		try {
-			lock = await this.acquire(key, { ...options, waitMs });
-		} catch (error) {
-			if (error instanceof NotGrantedError && !error.unserved) {
-				return false;
-			}
-			throw error;
+		// The wait is for other machines. It must not cut short the search for a server.
+		const retryFor = Math.min(this.#driver.machine.retryForMs ?? RETRY_FOR, period / 2 - waitMs);
+		const lock = await this.#acquireUnlessTaken(key, { ...options, waitMs }, began + retryFor);
+		if (!lock) {
+			return false;
 		}
 		await lock.run(async () => {
 			await this.#checkLongest(period);

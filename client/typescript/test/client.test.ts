@@ -425,3 +425,8 @@ test("the test server grants permits and read locks", async () => {
 	await permit.release();
 	assert.ok((await next).shared);
 });
+
+test("once looks for a server for longer than it waits", async () => {
+	await using world = await start({ secret: () => sleep(500, "slow"), retryForMs: 60_000 });
+	assert.equal(await world.locks.once("job", 3_600_000, () => {}, { waitMs: 100 }), true);
+});

@@ -324,13 +324,16 @@ class AsyncClient(BaseClient):
         share: int = 1,
     ) -> bool:
         """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.once."""
-        asked = Period(period, wait)
-        try:
-            lock = await self.acquire(key, wait=asked.wait, lease=lease, share=share)
-        except NotGranted as error:
-            if error.unserved:
-                raise
-            return False
+        asked = Period(period, wait, self._settings.retry_for)
+        while True:
+            try:
+                lock = await self.acquire(key, wait=asked.wait, lease=lease, share=share)
+                break
+            except NotGranted as error:
+                if not error.unserved:
+                    return False
+                if not asked.may_retry():
+                    raise
         async with lock:
             if asked.probe:
                 began = time.monotonic()

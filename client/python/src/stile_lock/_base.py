@@ -16,6 +16,7 @@ from datetime import timedelta
 from typing import NoReturn
 
 from . import _wire as wire
+from ._acquire import RETRY_FOR
 from ._address import Address
 from ._driver import Driver, Secret, Settings
 from ._endpoint import RECONNECT_EVERY
@@ -96,7 +97,7 @@ class LeadPauses:
 class Period:
     """The period of one call of once."""
 
-    def __init__(self, period: Seconds, wait: Seconds | None) -> None:
+    def __init__(self, period: Seconds, wait: Seconds | None, retry_for: float | None) -> None:
         self._ms = to_ms(period, "period")
         if self._ms == 0:
             raise ValueError("period is 0: it must be a millisecond or more")
@@ -104,8 +105,13 @@ class Period:
         half = max(1, self._ms // 2)
         self.wait = min(half, half if wait is None else to_ms(wait, "wait")) / 1000
         self.lease = self._ms / 1000
+        self._retry_for = min(RETRY_FOR if retry_for is None else retry_for, self.lease / 2 - self.wait)
         # Acquiring this key reveals the servers' longest lease. With the caller's key, a crash would leave that held.
         self.probe = None if self.lease <= GUARANTEED_LEASE else f"once/{secrets.token_urlsafe(12)}"
+
+    def may_retry(self) -> bool:
+        """The wait is for other machines. It must not cut short the search for a server."""
+        return time.monotonic() < self._began + self._retry_for
 
     def left(self) -> float:
         """Returns the remaining seconds, or 0 if they are too few for a lease."""

@@ -324,31 +324,30 @@ class Client(BaseClient):
         lease: Seconds | None = None,
         share: int = 1,
     ) -> bool:
-        """Runs work(lock) on one machine per period, however many call this with the same key, as by cron on each.
+        """Runs work(lock) on one machine per period, and returns whether it ran here.
 
-        Returns whether work ran here; if not, another machine has done it in this period, or is doing it now.
+        The key stays held until the period ends, even if this program exits. The period starts with the call. If the
+        work fails, the next caller runs it. If its machine dies, the key is free when the lease ends.
 
-        The key is held while work runs, and afterwards until the period is over, also when this program ends before.
-        The period counts from the call. When work raises, or its machine dies, the next that calls once tries.
+        A call that finds the key held waits for `wait` (5 seconds by default, half the period at most).
+        An outage of the servers extends the period, so 23 hours is the safer period for a daily job.
 
-        wait: how long to wait for a machine that is at work, and to take over if it fails; half the period at most.
-            The 5 seconds allow for jobs that do not start at the same moment each time.
+        The work can run twice after a restart of all servers, a failover or a partition. Use the token if it must not.
 
-        The servers limit how long a key can be held, by default to 24 hours (--max-lease): a longer period is a
-        ValueError, and work does not run. If all servers restart at the same time, they forget, and the next call runs
-        work again. What must not happen twice needs the token: let what work writes to refuse a lower one.
-
-        Raises what acquire raises, and what work raises. A LeaseLost after work means that it is done, and that another
-        machine may repeat it.
+        Raises the errors of acquire and of work, and ValueError if the period exceeds the servers' --max-lease
+        (24 hours by default). LeaseLost means that another machine may repeat the work.
         """
         check_synchronous(work)
-        asked = Period(period, wait)
-        try:
-            lock = self.acquire(key, wait=asked.wait, lease=lease, share=share)
-        except NotGranted as error:
-            if error.unserved:
-                raise
-            return False
+        asked = Period(period, wait, self._settings.retry_for)
+        while True:
+            try:
+                lock = self.acquire(key, wait=asked.wait, lease=lease, share=share)
+                break
+            except NotGranted as error:
+                if not error.unserved:
+                    return False
+                if not asked.may_retry():
+                    raise
         with lock:
             if asked.probe:
                 began = time.monotonic()
