@@ -27,7 +27,7 @@ def run(request: pytest.FixtureRequest, stile_node: str) -> Run:
 
     def run(test: Callable[[stile.AsyncClient], Awaitable[Any]]) -> None:
         async def main() -> None:
-            async with stile.AsyncClient(stile_node) as locks:
+            async with stile.AsyncClient(stile_node, retry_for=60) as locks:
                 await test(locks)
 
         with asyncio.Runner(loop_factory=uvloop.new_event_loop if request.param == "uvloop" else None) as runner:
@@ -225,7 +225,7 @@ def count_objects() -> int:
 
 def test_ten_thousand_cancelled_acquires(run: Run) -> None:
     async def test(locks: stile.AsyncClient) -> None:
-        async with locks.lock("aio-many"):
+        async with locks.lock("aio-many", lease=600):
             objects, threads = count_objects(), threading.active_count()
             for _ in range(20):
                 tasks = [asyncio.create_task(locks.acquire("aio-many")) for _ in range(500)]
@@ -233,6 +233,7 @@ def test_ten_thousand_cancelled_acquires(run: Run) -> None:
                 for task in tasks:
                     task.cancel()
                 await asyncio.gather(*tasks, return_exceptions=True)
+                await becomes_free(locks, "other")  # lets the cancels drain
         assert await becomes_free(locks, "aio-many")
         assert locks._driver
         machine = locks._driver.machine

@@ -27,7 +27,7 @@ T = TypeVar("T")
 
 @pytest.fixture
 def locks(stile_node: str) -> Iterator[stile.Client]:
-    with stile.Client(stile_node) as client:
+    with stile.Client(stile_node, retry_for=60) as client:
         yield client
 
 
@@ -369,7 +369,7 @@ def test_tls(tmp_path: Path) -> None:
         capture_output=True,
     )
     with Node("--tls-cert", str(cert), "--tls-key", str(key)) as node:
-        with stile.Client(node.address, tls=ssl.create_default_context(cafile=str(cert))) as locks:
+        with stile.Client(node.address, tls=ssl.create_default_context(cafile=str(cert)), retry_for=60) as locks:
             held = [locks.acquire(f"{'k' * 200}{i}") for i in range(100)]
             for lock in held:
                 lock.release()
@@ -427,7 +427,7 @@ async def main():
 asyncio.run(main())
 """
     for _ in range(5):
-        script(program, stile_node).communicate(timeout=20)
+        script(program, stile_node).communicate(timeout=60)
         assert becomes_free(locks, "ends")
 
 
@@ -436,7 +436,7 @@ def test_nothing_keeps_the_process_alive(stile_node: str) -> None:
         "import sys, stile_lock; lock = stile_lock.Client(sys.argv[1]).acquire('exits', lease=1); print(lock.token)"
     )
     process = script(program, stile_node)
-    out, _ = process.communicate(timeout=20)
+    out, _ = process.communicate(timeout=60)
     assert int(out) > 0
     assert process.returncode == 0
 

@@ -769,3 +769,11 @@ def test_renewals_wait_when_every_connection_is_full() -> None:
     keeps = [world.keep(grant, 300) for grant in grants]
     world.run(1)
     assert all(keep.done and keep.error is None for keep in keeps)
+
+
+def test_a_flood_of_releases_leaves_room_for_a_renewal() -> None:
+    world = two()
+    kept, *others = [world.hold(f"key{i}", lease=300) for i in range(2100)]
+    for grant in others:
+        world.release(grant)
+    assert world.ends(world.keep(kept, 300), 1) < 0.01

@@ -3,7 +3,7 @@
 import type { Conn, Owner, Request } from "./conn.js";
 import { type Endpoint, pauseAfter } from "./endpoint.js";
 import { LeaseLostError, RefusedError, type StileError, UndeliveredError, UnsupportedError } from "./errors.js";
-import type { Machine } from "./machine.js";
+import { MAX_WITH_KEEPS, type Machine } from "./machine.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -437,7 +437,8 @@ export class Keep extends Call implements Owner {
 		}
 		const suits = (conn: Conn) => conn.keeps;
 		const target = this.target?.conn;
-		const conn = target?.isUsable && target.keeps ? target : this.machine.pick(this.grant.conn, this.avoid, suits);
+		const conn =
+			target?.isUsable && target.keeps ? target : this.machine.pick(this.grant.conn, this.avoid, suits, MAX_WITH_KEEPS);
 		if (!conn) {
 			const usable = this.machine.rotation();
 			if (usable.length > 0 && !usable.some(suits)) {

@@ -16,6 +16,7 @@ import * as wire from "./wire.js";
 // A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is room for
 // the releases that they wait for.
 const MAX_UNANSWERED = 1000;
+export const MAX_WITH_KEEPS = 1020; // a flood of releases or cancels must not delay a renewal
 export const MAX_ACQUIRES = 800;
 const MAX_UNLISTED = 16;
 const PAST_GRANTS = 1024;
@@ -192,8 +193,13 @@ export class Machine {
 	 * Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation. `avoid` has
 	 * just refused, and is the last resort.
 	 */
-	pick(origin: Conn | undefined, avoid: Conn | undefined, suits: (conn: Conn) => boolean): Conn | undefined {
-		const isFit = (conn: Conn) => suits(conn) && conn.unanswered.size < MAX_UNANSWERED;
+	pick(
+		origin: Conn | undefined,
+		avoid: Conn | undefined,
+		suits: (conn: Conn) => boolean,
+		limit = MAX_UNANSWERED,
+	): Conn | undefined {
+		const isFit = (conn: Conn) => suits(conn) && conn.unanswered.size < limit;
 		if (origin?.isUsable && origin !== avoid && isFit(origin)) {
 			return origin;
 		}

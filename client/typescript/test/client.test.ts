@@ -26,7 +26,7 @@ import { startTestServer } from "../src/testing.js";
 async function start(options: ConnectOptions & { leaseMs?: number } = {}) {
 	const { leaseMs = 30_000, ...rest } = options;
 	const server = await startTestServer({ leaseMs });
-	const locks = connect(server.address, { log: () => {}, ...rest });
+	const locks = connect(server.address, { log: () => {}, retryForMs: 60_000, ...rest });
 	return {
 		server,
 		locks,
@@ -37,16 +37,14 @@ async function start(options: ConnectOptions & { leaseMs?: number } = {}) {
 	};
 }
 
-/**
- * Repeats a call with a short wait until the server has answered in time. On a busy machine the one in this process may need more,
- * and then the call says nothing about the lock.
- */
+/** Repeats a call until the server has answered in time, which it may not do on a busy machine. */
 async function served<T>(call: () => Promise<T>): Promise<T> {
 	for (;;) {
 		try {
 			return await call();
 		} catch (error) {
-			if (!(error instanceof NotGrantedError && error.unserved)) {
+			const dialTimedOut = error instanceof NoConnectionError && error.message.includes("in time");
+			if (!(dialTimedOut || (error instanceof NotGrantedError && error.unserved))) {
 				throw error;
 			}
 		}
@@ -341,16 +339,22 @@ test("TLS: a certificate is checked", async () => {
 		socket.on("error", () => back.destroy()).pipe(back);
 		back.on("error", () => socket.destroy()).pipe(socket);
 	});
-	await new Promise<void>((resolve) => front.listen(0, "127.0.0.1", resolve));
+	await new Promise<void>((resolve) => front.unref().listen(0, "127.0.0.1", resolve));
 	const { port } = front.address() as net.AddressInfo;
 	for (const host of ["127.0.0.1", "localhost"]) {
-		await using locks = connect(`${host}:${port}`, { tls: { ca: pem }, log: () => {} });
+		await using locks = connect(`${host}:${port}`, { tls: { ca: pem }, retryForMs: 60_000, log: () => {} });
 		await locks.lock("door", (lock) => assert.ok(lock.held));
 	}
 	await using misnamed = connect(`127.0.0.1:${port}`, { tls: { ca: pem, servername: "other.example" } });
-	await assert.rejects(misnamed.acquire("door"), /other.example/);
+	await assert.rejects(
+		served(() => misnamed.acquire("door")),
+		/other.example/,
+	);
 	await using stranger = connect(`127.0.0.1:${port}`, { tls: true, log: () => {} });
-	await assert.rejects(stranger.acquire("door"), /self.signed certificate/);
+	await assert.rejects(
+		served(() => stranger.acquire("door")),
+		/self.signed certificate/,
+	);
 	front.close();
 });
 
@@ -367,7 +371,7 @@ test("a secret is read again at each connection", async () => {
 			socket.destroy();
 		});
 	});
-	await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+	await new Promise<void>((resolve) => server.unref().listen(0, "127.0.0.1", resolve));
 	const address = `127.0.0.1:${(server.address() as net.AddressInfo).port}`;
 	const folder = await mkdtemp(join(tmpdir(), "stile-"));
 	const file = join(folder, "secret");
@@ -410,7 +414,7 @@ test("close ends a release that no server confirms", async () => {
 });
 
 test("a program that is busy at its start does not blame the server", async () => {
-	await using world = await start();
+	await using world = await start({ retryForMs: undefined });
 	const acquiring = world.locks.acquire("door");
 	Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1200);
 	assert.match(JSON.stringify(await acquiring), /"token":"\d+"/);

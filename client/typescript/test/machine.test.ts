@@ -705,3 +705,16 @@ test("renewals wait when every connection is full", () => {
 	world.run(1000);
 	assert.ok(keeps.every(({ error, endedAt }) => !error && endedAt < world.now));
 });
+
+test("a flood of releases leaves room for a renewal", () => {
+	const world = new World(2);
+	const kept = world.acquire("kept");
+	const others = Array.from({ length: 2100 }, (_, i) => world.acquire(`key${i}`));
+	world.run(100);
+	for (const holder of others) {
+		world.release(holder);
+	}
+	const keep = world.keep(kept, 30_000);
+	world.run(10);
+	assert.ok(!keep.error && keep.endedAt < world.now);
+});

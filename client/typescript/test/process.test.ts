@@ -12,7 +12,7 @@ async function run(address: string, program: string, ...flags: string[]) {
 	const code = `
 		import { connect } from ${JSON.stringify(new URL("../src/index.js", import.meta.url).href)};
 		import { setTimeout as sleep } from "node:timers/promises";
-		const locks = connect("${address}");
+		const locks = connect("${address}", { retryForMs: 60_000 });
 		${program}`;
 	return await promisify(execFile)(process.execPath, [...flags, "--input-type=module", "-e", code], { timeout: 60_000 });
 }

@@ -131,8 +131,9 @@ class Driver:
             if not self.inherited:
                 log.exception("internal error, closing the client; please report this")
         finally:
-            if not self.inherited:
-                self._shut_down()
+            if self.inherited:
+                threading.Event().wait()  # the child's threading module fails if a thread that it forgot ends
+            self._shut_down()
 
     def _poll(self) -> None:
         """Reads before it runs the timers, so that a server that answered during a pause does not look silent."""
@@ -160,7 +161,7 @@ class Driver:
         self._woken.close()
 
     def _take_posted(self) -> None:
-        while self._posted:
+        for _ in range(len(self._posted)):  # busy callers must not keep the thread from reading and renewing
             try:
                 act = self._posted.popleft()
             except IndexError:  # another caller of a closed client took it

@@ -10,7 +10,7 @@ from . import _wire as wire
 from ._conn import Conn, Owner, Request
 from ._endpoint import Endpoint, retry_pause
 from ._errors import Closed, LeaseLost, StileError, Undelivered, Unsupported
-from ._machine import Machine, refused
+from ._machine import MAX_WITH_KEEPS, Machine, refused
 from ._timers import NEVER, Timer
 
 RESEND = 0.2
@@ -388,7 +388,7 @@ class Keep(Call):
         if target and target.trying:
             self._target = target
             return None
-        conn = self.machine.pick(self.grant.conn, self._avoid, lambda conn: conn.keeps)
+        conn = self.machine.pick(self.grant.conn, self._avoid, lambda conn: conn.keeps, MAX_WITH_KEEPS)
         if conn is None:
             can_keep = [other.keeps for _, other in self.machine.rotation()]
             if can_keep and not any(can_keep):

@@ -28,6 +28,7 @@ if TYPE_CHECKING:
 # A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is
 # room for the releases that they wait for.
 MAX_UNANSWERED = 1000
+MAX_WITH_KEEPS = 1020  # a flood of releases or cancels must not delay a renewal
 MAX_ACQUIRES = 800
 MAX_UNLISTED = 16
 PAST_GRANTS = 1024
@@ -151,19 +152,15 @@ class Machine:
     def pass_cursor(self, endpoint: Endpoint) -> None:
         self.cursor = (self.endpoints.index(endpoint) + 1) % len(self.endpoints)
 
-    def pick(self, origin: Conn | None, avoid: Conn | None, suits: Callable[[Conn], bool]) -> Conn | None:
+    def pick(
+        self, origin: Conn | None, avoid: Conn | None, suits: Callable[[Conn], bool], limit: int = MAX_UNANSWERED
+    ) -> Conn | None:
         """Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation.
         `avoid` has just refused, and is the last resort.
         """
-        if (
-            origin
-            and origin is not avoid
-            and origin.usable
-            and suits(origin)
-            and len(origin.unanswered) < MAX_UNANSWERED
-        ):
+        if origin and origin is not avoid and origin.usable and suits(origin) and len(origin.unanswered) < limit:
             return origin
-        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < MAX_UNANSWERED]
+        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < limit]
         return next((c for c in found if c is not avoid), found[0] if found else None)
 
     def demand_next(self, turn: int, now: float) -> None:
