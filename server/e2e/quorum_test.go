@@ -259,8 +259,8 @@ func TestQuorumLostMajority(t *testing.T) {
 		c.start(i)
 	}
 	c.isHeld("kept", "in the new cluster")
-	if next := c.isFree("new"); next <= token {
-		t.Errorf("token %d after %d", next, token)
+	if next := c.isFree("new"); next>>32 < token>>32+45 {
+		t.Errorf("token %d after %d: want it far above those that lost nodes may have granted", next, token)
 	}
 }
 

@@ -1,14 +1,16 @@
 package main
 
 import (
+	"context"
 	"fmt"
+	"time"
 
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/node"
 )
 
-const discarded = `Moved the log to %s.
+const discarded = `Moved the log to %s. You can delete that directory.
 Start the node. If its cluster has an active node, it gets the locks from there.
 If no node has a log, all locks are free.`
 
@@ -18,6 +20,10 @@ Later grants, renewals and releases are lost: a client may hold a lock that the 
   2. Run stiled --discard-log on every other node that still has a log.
   3. If a resource does not check fencing tokens, wait until the longest lease has ended.
   4. Start all nodes with the same --peers. The cluster serves when all of them run.`
+
+// skippedEpochs keeps the tokens of a forced cluster above those of lost nodes whose epochs were ahead
+// of the clock. Nodes warn if their epochs are more than a minute ahead, so this stays below that.
+const skippedEpochs = 50
 
 // repair runs --discard-log or --force-new-cluster, and returns what to tell the operator.
 func repair(cfg *config.Config) (string, error) {
@@ -34,5 +40,10 @@ func repair(cfg *config.Config) (string, error) {
 		return fmt.Sprintf(discarded, kept), err
 	}
 	position, err := node.ForceNewCluster(cfg.StateDir)
-	return fmt.Sprintf(forced, position), err
+	if err != nil {
+		return "", err
+	}
+	epoch := store.Known()
+	epoch.N = max(epoch.N, store.Second(time.Now())) + skippedEpochs
+	return fmt.Sprintf(forced, position), store.Remember(context.Background(), epoch)
 }
