@@ -287,3 +287,11 @@ func TestQuorumLogAtStart(t *testing.T) {
 	c.send("A kept -1 60")
 	c.want("T kept")
 }
+
+// A node that was started without its list of peers grants locks beside its cluster, and says so.
+func TestQuorumForgottenPeers(t *testing.T) {
+	t.Parallel()
+	c := startQuorum(t)
+	c.end(0, syscall.SIGKILL)
+	start(t, "--replication=quorum", "--listen="+c.addrs[0]).waitFor("nodes of a cluster dial this node")
+}

@@ -29,7 +29,7 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 		c.refuse(0, nil, code, proxyHint)
 		return false
 	case code != 0:
-		if c.n.cfg.Cluster == nil && transport.IsFirstLine(line) {
+		if alone := c.n.cfg.Cluster == nil || c.n.cfg.Self < 0; alone && transport.IsFirstLine(line) {
 			c.n.noteDialByPeer(now, c)
 		}
 		c.refuse(r.Op, r.Key, code, "")

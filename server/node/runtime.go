@@ -127,7 +127,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		nc.Cluster = &Cluster{
 			Sync: inSync || quorum, Quorum: quorum, HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
 			Kick: func() { h.member.KickAll() },
-			Peer: h.mesh.Accept, IsPeer: transport.IsFirstLine,
+			Peer: h.mesh.Accept, IsPeer: func(line []byte) bool { return cfg.Self >= 0 && transport.IsFirstLine(line) },
 			Clock: clock, PauseLimit: cfg.Heartbeat,
 		}
 	}
