@@ -36,8 +36,7 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		if msg.GetTerm() >= m.term {
 			m.leaderHeard = m.now
 		}
-		if msg.GetType() == pb.MsgHeartbeat && m.forgot(msg) {
-			m.discard()
+		if msg.GetType() == pb.MsgHeartbeat && !m.checkLog(msg) {
 			return
 		}
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:

@@ -275,7 +275,7 @@ func (m *Member) send(msg *pb.Message) {
 	}
 	if msg.GetType() == pb.MsgHeartbeat {
 		if term, err := m.storage.Term(msg.GetCommit()); err == nil {
-			msg.LogTerm = &term // see forgot
+			msg.LogTerm = &term // see checkLog
 		}
 	}
 	if t := msg.GetType(); t != pb.MsgApp && t != pb.MsgSnap {

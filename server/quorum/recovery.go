@@ -11,14 +11,22 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// forgot reports whether this node's log lacks an entry that the node has acknowledged. A heartbeat
-// of the engine names such an entry, and send adds its term if the leader still has it.
-func (m *Member) forgot(heartbeat *pb.Message) bool {
-	term, err := m.storage.Term(heartbeat.GetCommit())
-	if err != nil {
-		return errors.Is(err, raft.ErrUnavailable)
+// checkLog reports whether this node's log has an entry that the node has acknowledged. A heartbeat of
+// the engine names such an entry, and send adds its term if the leader still has it.
+func (m *Member) checkLog(heartbeat *pb.Message) bool {
+	index := heartbeat.GetCommit()
+	term, err := m.storage.Term(index)
+	differs := err == nil && heartbeat.LogTerm != nil && term != heartbeat.GetLogTerm()
+	switch {
+	case differs && index <= m.commit:
+		m.env.Fail(fmt.Sprintf("the cluster has lost changes that this node has as committed (entry %d), so locks may have two holders: "+
+			"another node's disk has lost data, or was restored from a backup; run stiled --discard-log here to join again", index))
+	case differs, errors.Is(err, raft.ErrUnavailable):
+		m.discard()
+	default:
+		return true
 	}
-	return heartbeat.LogTerm != nil && term != heartbeat.GetLogTerm()
+	return false
 }
 
 // discard replaces the log with an empty one under a new identity, as if the disk were new. Ending the

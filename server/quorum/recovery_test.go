@@ -156,3 +156,26 @@ func TestCompactionOvertakesNode(t *testing.T) {
 	compact()
 	w.settle()
 }
+
+// If a restored node has helped to elect a node that lacks changes, the node that has them keeps its log.
+func TestClusterLostChanges(t *testing.T) {
+	w := startCluster(1, 3)
+	w.run(beat)
+	w.nodes[2].p.kill(false)
+	backup := w.nodes[1].disk.Clone()
+	w.try("a")
+	w.try("b")
+	w.nodes[0].p.kill(false)
+	w.nodes[1].p.kill(false)
+	w.nodes[1].disk = backup
+	w.nodes[1].start()
+	w.nodes[2].start()
+	w.try("c")
+	defer func() {
+		if why, _ := recover().(failed); !strings.Contains(string(why), "n0 fails: the cluster has lost changes") {
+			t.Errorf("got %q", why)
+		}
+	}()
+	w.nodes[0].start()
+	w.run(timeout)
+}
