@@ -286,6 +286,12 @@ func TestQuorumLogAtStart(t *testing.T) {
 	c := n.dial()
 	c.send("A kept -1 60")
 	c.want("T kept")
+
+	n.kill()
+	if err := os.Truncate(file, 0); err != nil {
+		t.Fatal(err)
+	}
+	startIn(t, dir, "--replication=quorum").waitFor("nothing is left of it")
 }
 
 // A node that was started without its list of peers grants locks beside its cluster, and says so.

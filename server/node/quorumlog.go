@@ -54,11 +54,14 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 	if len(peers) == 1 {
 		remedy = "check the disk, run stiled --discard-log and start the node again: that frees all locks"
 	}
+	existed := HasQuorumLog(cfg.StateDir)
 	q, err := readLog(dir, remedy)
 	if err != nil {
 		return nil, err
 	}
-	if bytes := q.log.Truncated(); bytes > 0 {
+	if existed && q.state.ID == 0 {
+		logger.Error("log truncated: nothing is left of it, so this node has no locks", slog.String("dir", dir))
+	} else if bytes := q.log.Truncated(); bytes > 0 {
 		logger.Warn("log truncated: its last write was incomplete", slog.String("dir", dir), slog.Int("bytes", bytes),
 			slog.String("position", q.state.Position()), slog.String("hint", "expected after a crash or a full disk; otherwise the disk has lost data"))
 	}

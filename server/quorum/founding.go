@@ -179,7 +179,7 @@ func (m *Member) checkList(applied uint64) {
 // Check returns an error if the state belongs to another node, or to a cluster with another list.
 func (s *State) Check(peers cluster.List, self int) error {
 	if id := peers[self].ID; nodeOf(s.ID) != id {
-		return fmt.Errorf("this log is that of node %d, and this is node %d of --peers: give each node its own --state-dir, and never change an id", nodeOf(s.ID), id)
+		return fmt.Errorf("this log is that of node %d, and this is node %d of --peers: give each node its own --state-dir, and keep its id, as in --peers HOST:PORT#%[1]d", nodeOf(s.ID), id)
 	}
 	conf, err := s.conf()
 	if err != nil {
@@ -232,7 +232,7 @@ func checkList(peers cluster.List, conf *pb.ConfState) error {
 	case len(members) == 1 && len(order) > 1:
 		return fmt.Errorf("--peers has %d nodes, but this node's log is that of a single node: run stiled --force-new-cluster to found the cluster with its locks, or stiled --discard-log to join without them", len(order))
 	case known <= len(order)/2, known <= len(members)/2:
-		return fmt.Errorf("--peers has the nodes %v, and the cluster %v: more than half of each must be in the other; change the list in several steps, or run stiled --force-new-cluster if the other nodes are lost for good", order, members)
+		return fmt.Errorf("--peers has the nodes %v, and the cluster %v: more than half of each must be in the other; give the cluster's --peers, and change them in several steps", order, members)
 	}
 	return nil
 }

@@ -285,3 +285,29 @@ func TestOldLeases(t *testing.T) {
 		}
 	}
 }
+
+// Operators choose a survivor by its position, so that includes entries which it has not applied.
+func TestPositionOfSurvivor(t *testing.T) {
+	w := startCluster(1, 3)
+	w.try("key")
+	want := w.active().member.Status().Position
+	for _, n := range w.nodes {
+		n.p.kill(false)
+	}
+	w.nodes[1].start()
+	if got := w.nodes[1].p.member.Status().Position; got != want {
+		t.Errorf("position %s, want %s", got, want)
+	}
+}
+
+func TestReasonWithUnlistedLeader(t *testing.T) {
+	w := startCluster(1, 3)
+	n := w.nodes[2]
+	n.p.kill(false)
+	n.list = cluster.List{{ID: 1, Addr: "n1:1"}, {ID: 2, Addr: "n2:1"}}
+	n.start()
+	w.run(timeout)
+	if s := n.p.member.Status(); !strings.Contains(s.Reason, "node 0 is not in its --peers") {
+		t.Error(s.Reason)
+	}
+}

@@ -11,13 +11,13 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 )
 
-// Status returns the present state, in the words of cluster.Status. A position is an entry of the
-// log, and the epoch in it is the engine's term. In sync are the members that have all committed
+// Status returns the present state, in the words of cluster.Status. A position is the term and the
+// index of the last entry on the disk. In sync are the members that have all committed
 // entries on their disks.
 func (m *Member) Status() cluster.Status {
 	t := &m.table
 	s := cluster.Status{
-		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: fmt.Sprintf("%d/%d", m.term, t.at),
+		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
 		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed,
 		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
 		Syncing: !t.complete && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []cluster.PeerStatus{},
@@ -41,36 +41,8 @@ func (m *Member) Status() cluster.Status {
 		s.Active, s.Reason = int(l.id), "another node is active"
 		behind := l.said.Applied - min(l.said.Applied, t.at)
 		s.Lag = &behind
-	case len(m.conf.GetVoters()) == 0:
-		s.Reason = "it waits until it reaches every node of --peers: only then can a new cluster begin"
-		for _, p := range m.peers {
-			switch {
-			case !m.live(p):
-			case !p.said.Empty && m.detached():
-				s.Reason = fmt.Sprintf("it founds a new cluster when no other node has a log, and node %d has one: "+
-					"run stiled --discard-log there, or here if the old cluster still serves", p.id)
-			case !p.said.Empty:
-				s.Reason = fmt.Sprintf("it has no log, and no active node sends it one; node %d has a log, so no new cluster begins", p.id)
-			case p.said.Peers != m.list:
-				s.Reason = fmt.Sprintf("the --peers of node %d differ from its own: a new cluster begins when all are equal", p.id)
-			}
-		}
-	case m.mode == cluster.Redirect:
-		s.Reason = "another node is active, and sends this node no changes"
-	case !m.majority(m.live):
-		s.Reason = "it reaches no majority"
-		empty := 0
-		for _, p := range m.peers {
-			if m.live(p) && p.said.Empty {
-				empty++
-			}
-		}
-		if empty > 0 {
-			s.Reason += fmt.Sprintf(": %d of the nodes that it reaches have no log. If a majority of the logs is lost for good, "+
-				"stop this node and run stiled --force-new-cluster", empty)
-		}
 	default:
-		s.Reason = "it waits for the election of an active node"
+		s.Reason = m.whyNoLeader()
 	}
 	s.RoleReason = s.Reason
 	for _, p := range m.peers {
@@ -102,6 +74,59 @@ func (m *Member) Status() cluster.Status {
 		s.Peers = append(s.Peers, v)
 	}
 	return s
+}
+
+func (m *Member) position() string {
+	index, err := m.storage.LastIndex()
+	must(err)
+	term, err := m.storage.Term(index)
+	must(err)
+	return fmt.Sprintf("%d/%d", term, index)
+}
+
+// whyNoLeader says why this node follows no active node.
+func (m *Member) whyNoLeader() string {
+	empty, incompatible := 0, false
+	for _, p := range m.peers {
+		if leader := nodeOf(p.said.Leader); m.live(p) && p.said.Leader != 0 && m.Addr(leader) == "" {
+			return fmt.Sprintf("the active node %d is not in its --peers: stop that node if it is to be removed", leader)
+		}
+		if m.live(p) && p.said.Empty {
+			empty++
+		}
+		incompatible = incompatible || p.problem != ""
+	}
+	switch {
+	case len(m.conf.GetVoters()) == 0:
+		return m.whyNoCluster()
+	case m.mode == cluster.Redirect:
+		return "another node is active, and sends this node no changes"
+	case m.majority(m.live):
+		return "it waits for the election of an active node"
+	case incompatible:
+		return "it reaches no majority: a peer runs, but is incompatible"
+	case empty > 0:
+		return fmt.Sprintf("it reaches no majority: %d of the nodes that it reaches have no log. "+
+			"If a majority of the logs is lost for good, see stiled --force-new-cluster", empty)
+	}
+	return "it reaches no majority"
+}
+
+// whyNoCluster says why this node neither joins a cluster nor founds one.
+func (m *Member) whyNoCluster() string {
+	for _, p := range m.peers {
+		switch {
+		case !m.live(p):
+		case p.said.Peers != m.list:
+			return fmt.Sprintf("the --peers of node %d differ from its own: it joins when they are equal", p.id)
+		case !p.said.Empty && m.detached():
+			return fmt.Sprintf("it founds a new cluster when no other node has a log, and node %d has one: "+
+				"run stiled --discard-log there, or here if the old cluster still serves", p.id)
+		case !p.said.Empty:
+			return fmt.Sprintf("it has no log, and no active node sends it one; node %d has a log, so no new cluster begins", p.id)
+		}
+	}
+	return "it waits for an active node that lists it, or for every node of --peers to begin a new cluster"
 }
 
 // counts reports whether the member can take part in any majority. During a change of the
