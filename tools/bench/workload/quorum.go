@@ -32,7 +32,7 @@ func snapshot(r *round) {
 		if err := t.fill(plain, r.held, forever); err != nil {
 			return err
 		}
-		if err := r.growLog(t); err != nil {
+		if err := t.growLog(); err != nil {
 			return err
 		}
 		return t.loadWhileCompacting(p)
@@ -41,22 +41,22 @@ func snapshot(r *round) {
 	r.report(fmt.Sprintf("p99 during a snapshot of %d locks, ms", r.held), nonces, during.p99/1e3, atMost(10))
 }
 
-// growLog loads the nodes until they begin another snapshot.
-func (r *round) growLog(t *trial) error {
-	p := r.plan(plain, 8, 512)
-	p.Warmup, p.Duration = 0, 200*time.Millisecond
+// growLog lets locks with long keys expire until the nodes begin another snapshot.
+func (t *trial) growLog() error {
+	sessions, err := t.open(plain, 1)
 	wasCompacting := true // the fill may have begun a snapshot of fewer locks
-	for end := time.Now().Add(time.Duration(r.held) * 100 * time.Microsecond); time.Now().Before(end); {
-		s, err := t.node.Status()
-		if err != nil || s.Cluster.Compacting && !wasCompacting {
-			return err
+	for first := 0; err == nil; first += batch {
+		status, failed := t.node.Status()
+		if failed != nil || status.Cluster.Compacting && !wasCompacting {
+			return failed
 		}
-		wasCompacting = s.Cluster.Compacting
-		if _, err := plain.raw()(t).Run(t.ctx, p); err != nil {
-			return err
+		wasCompacting = status.Cluster.Compacting
+		for i := range batch {
+			sessions[0].acquire(fmt.Appendf(nil, "%0250d", first+i), time.Millisecond)
 		}
+		err = sessions[0].expectGrants(batch)
 	}
-	return fmt.Errorf("%w to fill the log in time", errTooSlow)
+	return err
 }
 
 // loadWhileCompacting repeats a load until the snapshot has ended, and keeps the sample
