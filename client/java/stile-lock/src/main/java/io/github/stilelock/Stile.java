@@ -310,6 +310,9 @@ public final class Stile implements AutoCloseable {
    * the next caller tries. A caller that finds the key held waits 5 seconds, or the wait in the
    * options, but at most half the period.
    *
+   * <p>Time without an active server extends the period. For a job that starts every 24 hours, 23
+   * hours is therefore the safer period.
+   *
    * <p>Servers that lose their locks, as when all restart, let the work run again. Work that must
    * never happen twice needs the fencing token.
    *
@@ -324,8 +327,7 @@ public final class Stile implements AutoCloseable {
     requireNonNull(work, "work");
     long start = driver.now();
     Wire.positiveMillis("period", period);
-    Duration wait = Collections.min(List.of(options.waitOr(ONCE_WAIT), period.dividedBy(2)));
-    Optional<StileLock> acquired = tryAcquire(key, options.withWait(wait));
+    Optional<StileLock> acquired = acquireForOnce(key, options, period.dividedBy(2));
     if (acquired.isEmpty()) {
       return false;
     }
@@ -341,6 +343,23 @@ public final class Stile implements AutoCloseable {
               }
             });
     return true;
+  }
+
+  /** The wait is for other machines. It must not cut short the search for a server. */
+  private Optional<StileLock> acquireForOnce(String key, LockOptions options, Duration limit)
+      throws InterruptedException {
+    long start = driver.now();
+    Duration wait = Collections.min(List.of(options.waitOr(ONCE_WAIT), limit));
+    Duration retryFor = Collections.min(List.of(driver.retryFor(), limit.minus(wait)));
+    while (true) {
+      try {
+        return tryAcquire(key, options.withWait(wait));
+      } catch (NotGrantedException unserved) {
+        if (since(start).compareTo(retryFor) >= 0) {
+          throw unserved;
+        }
+      }
+    }
   }
 
   /** Asks with a key of its own, so that a crash right now does not block the job for a period. */
@@ -378,8 +397,9 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Ends all calls with a {@link ClientClosedException}, and closes the connections. Releases under
-   * way get one second. Locks that are still held are not released, since their work may be
-   * running: they count as lost, and their leases run out.
+   * way get one second, and so do {@linkplain #lead leaders} to stop and resign. Other locks that
+   * are still held are not released, since their work may be running: they count as lost, and their
+   * leases run out.
    */
   @Override
   public void close() {

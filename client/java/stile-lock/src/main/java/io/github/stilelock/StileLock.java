@@ -186,6 +186,9 @@ public final class StileLock implements AutoCloseable {
     var interrupter = new Interrupter();
     try (this;
         interrupter) {
+      if (!isHeld()) {
+        throw new LeaseLostException(grant + " was lost before the work began", false);
+      }
       onLost(interrupter::interrupt);
       return work.call(this);
     } catch (InterruptedException e) {

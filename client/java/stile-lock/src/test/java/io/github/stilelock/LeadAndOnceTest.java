@@ -2,6 +2,7 @@ package io.github.stilelock;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
 
 import java.time.Duration;
 import java.util.concurrent.BlockingQueue;
@@ -59,6 +60,15 @@ class LeadAndOnceTest extends WithServer {
     locks.close();
     assertThat(runs).hasSize(1);
     assertThat(node.isHeld("job")).isTrue();
+  }
+
+  @Test
+  void onceLooksForAServerForLongerThanItsWait() throws Exception {
+    node.kill();
+    var job =
+        Threads.start(() -> locks.once("job", HOUR, DEFAULTS.withWait(Duration.ZERO), runs::add))
+            .waiting();
+    await().during(Duration.ofMillis(600)).until(() -> !job.result().isDone());
   }
 
   @Test

@@ -87,6 +87,16 @@ class StileLockTest extends WithServer {
   }
 
   @Test
+  void workDoesNotBeginUnderALostLock() throws Exception {
+    StileLock lock = locks.acquire("door");
+    var ran = new AtomicBoolean();
+    lose(lock);
+    assertThatThrownBy(() -> lock.runAndClose(lost -> ran.set(true)))
+        .isInstanceOf(LeaseLostException.class);
+    assertThat(ran).isFalse();
+  }
+
+  @Test
   void lossInterruptsTheWork() {
     LockedRunnable<Exception> work =
         lock -> {

@@ -8,8 +8,10 @@ import java.io.UncheckedIOException;
 import java.lang.System.Logger.Level;
 import java.nio.channels.Selector;
 import java.security.SecureRandom;
+import java.time.Duration;
 import java.util.Base64;
 import java.util.List;
+import java.util.Objects;
 import java.util.Queue;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
@@ -113,6 +115,12 @@ public final class Driver {
     return logger;
   }
 
+  /** Returns how long a call looks for an active server. */
+  public Duration retryFor() {
+    return Objects.requireNonNullElse(
+        machine.settings.retryFor(), Duration.ofNanos(Search.RETRY_FOR));
+  }
+
   public Acquire acquire(Terms terms) {
     var acquire = new Acquire(machine, terms);
     execute(acquire::start);
@@ -201,7 +209,7 @@ public final class Driver {
         wakeAt = NEVER;
       }
       step();
-      return !machine.isClosed() || (!idle && now() < stopAt);
+      return !machine.isDrained() && now() < stopAt;
     } finally {
       unlockAndComplete();
     }

@@ -147,6 +147,15 @@ public final class Grant {
     end();
   }
 
+  /** The grant of a leader stays, so that the closing client waits for its release. */
+  void clientClosed() {
+    renews = false;
+    announceLoss("the client was closed");
+    if (!terms.leads()) {
+      end();
+    }
+  }
+
   private void announceLoss(String reason) {
     if (endReason == null) {
       String message = this + " was lost: " + reason;

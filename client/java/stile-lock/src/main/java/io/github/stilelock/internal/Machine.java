@@ -123,8 +123,13 @@ final class Machine {
       }
     }
     for (Grant grant : List.copyOf(grants.values())) {
-      grant.lose("the client was closed");
+      grant.clientClosed();
     }
+  }
+
+  /** Whether a closed client has nothing left to release. */
+  boolean isDrained() {
+    return closed && calls.isEmpty() && grants.isEmpty();
   }
 
   /** Ends everything, since the connections are gone. */

@@ -17,7 +17,7 @@ import org.jspecify.annotations.Nullable;
  * connection once, and dials every address that is down.
  */
 final class Search {
-  private static final long RETRY_FOR = 10 * SECOND;
+  static final long RETRY_FOR = 10 * SECOND;
 
   /** A server that is not active holds a request for less than this: SPEC.md 12.3. */
   private static final long MAX_HOLD = 3 * SECOND;

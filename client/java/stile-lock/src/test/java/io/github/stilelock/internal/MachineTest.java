@@ -124,6 +124,20 @@ class MachineTest {
   }
 
   @Test
+  void closingClientWaitsForItsLeaderToResign() {
+    Grant grant = granted(world.start(new Terms("door", 0, 9000, 1, true, true)));
+    world.machine.close(world.now);
+    world.run(500);
+    assertThat(grant.lost()).isDone();
+    assertThat(world.machine.isDrained()).isFalse();
+
+    world.release(grant);
+    world.run(10);
+    assertThat(first.received("R")).hasSize(1);
+    assertThat(world.machine.isDrained()).isTrue();
+  }
+
+  @Test
   void forgottenLockRunsOutWithAWarning() {
     Grant grant = hold();
     grant.renewWhileReachable(new WeakReference<>(null));

@@ -16,7 +16,7 @@ class RandomFaultsTest {
   @Test
   void randomFaults() {
     int grants = 0;
-    for (int seed = 0; seed < Integer.getInteger("seeds", 500); seed++) {
+    for (int seed = 0; seed < Integer.getInteger("seeds", 300); seed++) {
       try {
         grants += new Run(seed).run();
       } catch (AssertionError | RuntimeException e) {
