@@ -1,15 +1,25 @@
 package io.github.stilelock;
 
 import java.util.concurrent.locks.ReentrantLock;
+import org.jspecify.annotations.Nullable;
 
 /** Interrupts the thread that created it, but never after that thread has closed it. */
 final class Interrupter implements AutoCloseable {
+  private static final ThreadLocal<@Nullable Interrupter> INNERMOST = new ThreadLocal<>();
+
+  private final @Nullable Interrupter enclosing = INNERMOST.get();
   private final Thread thread = Thread.currentThread();
   private final ReentrantLock lock = new ReentrantLock();
   private boolean closed;
+  private volatile boolean requested;
   private volatile boolean fired;
 
+  Interrupter() {
+    INNERMOST.set(this);
+  }
+
   void interrupt() {
+    requested = true;
     lock.lock();
     try {
       // Someone else's pending interrupt must survive the close.
@@ -19,6 +29,15 @@ final class Interrupter implements AutoCloseable {
       }
     } finally {
       lock.unlock();
+    }
+  }
+
+  /** A thread has only one interrupt flag, which nested blocks share. */
+  private void repeatEnclosingInterrupts() {
+    for (Interrupter outer = enclosing; outer != null; outer = outer.enclosing) {
+      if (outer.requested) {
+        outer.interrupt();
+      }
     }
   }
 
@@ -32,8 +51,10 @@ final class Interrupter implements AutoCloseable {
     lock.lock();
     try {
       closed = true;
+      INNERMOST.set(enclosing);
       if (fired) {
         Thread.interrupted();
+        repeatEnclosingInterrupts();
       }
     } finally {
       lock.unlock();

@@ -91,6 +91,13 @@ public final class LockOptions {
     return share;
   }
 
+  void checkLimitsHolders(String call) {
+    if (share == 0) {
+      throw new IllegalArgumentException(
+          call + " with shared() would run on every machine: remove that option");
+    }
+  }
+
   Terms terms(String key) {
     return new Terms(Wire.key(key), waitMillis, leaseMillis, share, renews, false);
   }

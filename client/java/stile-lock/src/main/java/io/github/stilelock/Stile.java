@@ -256,12 +256,16 @@ public final class Stile implements AutoCloseable {
    * and joins the queue again after a pause, which grows from 0.1 to 30 seconds while terms are
    * short. A wait in the options is ignored.
    *
+   * <p>To stop leading, {@linkplain #close close} the client. An interrupt works too, unless it
+   * coincides with the interrupt for a lost lock.
+   *
    * @throws InterruptedException if someone else interrupts the thread; the lock is released
    * @throws UnsupportedException if the servers cannot grant the requested share
    */
   public void lead(String key, LockOptions options, LockedRunnable<Exception> work)
       throws InterruptedException {
     requireNonNull(work, "work");
+    options.checkLimitsHolders("lead");
     Terms terms = options.leaderTerms(key);
     var backoff = new LeaderBackoff();
     long pause = 0;
@@ -287,6 +291,11 @@ public final class Stile implements AutoCloseable {
     } catch (InterruptedException e) {
       throw e;
     } catch (Exception e) {
+      if (e.getCause() instanceof InterruptedException wrapped
+          && !(e instanceof LeaseLostException)
+          && !lock.wasLost()) {
+        throw wrapped;
+      }
       if (closed.getCount() > 0) {
         driver.logger().log(Level.WARNING, "leadership ended: " + lock, e);
       }
@@ -327,6 +336,7 @@ public final class Stile implements AutoCloseable {
     requireNonNull(work, "work");
     long start = driver.now();
     Wire.positiveMillis("period", period);
+    options.checkLimitsHolders("once");
     Optional<StileLock> acquired = acquireForOnce(key, options, period.dividedBy(2));
     if (acquired.isEmpty()) {
       return false;
@@ -336,6 +346,7 @@ public final class Stile implements AutoCloseable {
         .<E>runAndClose(
             lock -> {
               checkServersCanHoldFor(period);
+              lock.checkHeldBeforeWork();
               work.run(lock);
               Duration rest = period.minus(since(start));
               if (!rest.isNegative()) {
@@ -369,7 +380,9 @@ public final class Stile implements AutoCloseable {
     }
     long start = driver.now();
     StileLock probe =
-        acquire("once/" + UUID.randomUUID(), LockOptions.defaults().withLease(period));
+        acquire(
+            "once/" + UUID.randomUUID(),
+            LockOptions.defaults().withLease(period).withWait(driver.retryFor().plus(ONCE_WAIT)));
     probe.releaseAsync();
     if (probe.lease().plus(since(start)).plusMillis(1).compareTo(period) < 0) {
       throw new IllegalArgumentException(

@@ -60,7 +60,10 @@ public final class StileBuilder {
     return secret(() -> secret);
   }
 
-  /** Gets the secret for each new connection from a thread-safe supplier, so that it can change. */
+  /**
+   * Gets the secret for each new connection from a thread-safe supplier, so that it can change. The
+   * supplier must be quick: a dial may take only one second.
+   */
   public StileBuilder secret(Supplier<String> secret) {
     this.secret = requireNonNull(secret, "secret");
     return this;

@@ -85,7 +85,8 @@ public final class StileLock implements AutoCloseable {
   /**
    * Adds an action that runs once when the lock is lost, or right away if it already is. A release
    * does not run it. The action runs on a worker thread of the client and may block; its exceptions
-   * are logged.
+   * are logged. An action that refers to this object keeps it from being garbage collected, so it
+   * is renewed until it is closed.
    */
   public void onLost(Runnable action) {
     requireNonNull(action, "action");
@@ -180,15 +181,23 @@ public final class StileLock implements AutoCloseable {
         : driver.release(grant);
   }
 
+  void checkHeldBeforeWork() {
+    if (!isHeld()) {
+      throw new LeaseLostException(grant + " was lost before the work began", false);
+    }
+  }
+
+  boolean wasLost() {
+    return grant.lost().isDone();
+  }
+
   /** Runs work that is interrupted if the lock is lost, and then closes the lock. */
   <T extends @Nullable Object, E extends Exception> T callAndClose(LockedCallable<T, E> work)
       throws E, InterruptedException {
     var interrupter = new Interrupter();
     try (this;
         interrupter) {
-      if (!isHeld()) {
-        throw new LeaseLostException(grant + " was lost before the work began", false);
-      }
+      checkHeldBeforeWork();
       onLost(interrupter::interrupt);
       return work.call(this);
     } catch (InterruptedException e) {

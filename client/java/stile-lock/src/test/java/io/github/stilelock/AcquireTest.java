@@ -80,7 +80,7 @@ class AcquireTest extends WithServer {
   }
 
   @Test
-  void cancelledAcquiresLeaveNeitherLocksNorMemory() {
+  void cancelledAcquiresLeaveNeitherLocksNorMemory() throws Exception {
     var keys = new ArrayList<Reference<?>>();
     for (int i = 0; i < 10_000; i++) {
       String key = "k" + i % 10;
@@ -91,9 +91,10 @@ class AcquireTest extends WithServer {
       keys.add(new WeakReference<>(key)); // Every part of a call refers to its key.
     }
     for (int i = 0; i < 10; i++) {
-      awaitFree("k" + i);
+      locks.acquire("k" + i).close(); // Queues behind all cancelled acquires.
     }
     await()
+        .pollInterval(Duration.ofMillis(300))
         .until(
             () -> {
               System.gc();

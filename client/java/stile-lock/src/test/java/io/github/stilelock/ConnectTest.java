@@ -66,7 +66,7 @@ class ConnectTest {
   void failingSecretSupplierIsReported() {
     Supplier<String> vault =
         () -> {
-          throw new IllegalStateException("the vault is sealed");
+          throw new ExceptionInInitializerError("the vault is sealed");
         };
     try (Stile locks = Stile.builder("127.0.0.1:1").secret(vault).connect()) {
       awaitFailure(locks, "the vault is sealed");

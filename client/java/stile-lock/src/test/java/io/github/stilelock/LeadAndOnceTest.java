@@ -43,6 +43,23 @@ class LeadAndOnceTest extends WithServer {
   }
 
   @Test
+  void wrappedInterruptEndsTheLeadership() {
+    LockedRunnable<Exception> work =
+        term -> {
+          throw new IllegalStateException(new InterruptedException());
+        };
+    assertThatThrownBy(() -> locks.lead("boss", work)).isInstanceOf(InterruptedException.class);
+  }
+
+  @Test
+  void readLocksAreRefused() {
+    assertThatThrownBy(() -> locks.once("job", HOUR, DEFAULTS.shared(), runs::add))
+        .hasMessageContaining("every machine");
+    assertThatThrownBy(() -> locks.lead("boss", DEFAULTS.shared(), runs::add))
+        .hasMessageContaining("every machine");
+  }
+
+  @Test
   void pauseGrowsWhileTermsAreShort() {
     var backoff = new LeaderBackoff();
     assertThat(Stream.generate(() -> backoff.millisAfterTerm(Duration.ZERO)).limit(11).toList())

@@ -120,6 +120,18 @@ class StileLockTest extends WithServer {
   }
 
   @Test
+  void innerBlockDoesNotSwallowTheInterruptOfAnOuterOne() {
+    try (var outer = new Interrupter()) {
+      try (var inner = new Interrupter()) {
+        inner.interrupt();
+        outer.interrupt();
+      }
+      assertThat(Thread.currentThread().isInterrupted()).isTrue();
+    }
+    assertThat(Thread.interrupted()).isFalse();
+  }
+
+  @Test
   void exceptionOfTheWorkWins() {
     var own = new IOException("disk full");
     LockedRunnable<Exception> work =

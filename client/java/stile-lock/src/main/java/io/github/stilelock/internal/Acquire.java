@@ -32,7 +32,7 @@ public final class Acquire extends Call<Grant> {
   private @Nullable Grant grant;
 
   private boolean answerLost;
-  private boolean cancelled;
+  private @Nullable Release cancel;
   private int restarts;
 
   Acquire(Machine machine, Terms terms) {
@@ -125,11 +125,16 @@ public final class Acquire extends Call<Grant> {
       }
       stopWaiting();
       decide(request, answer, now);
-    } else if (answer.op() == 'A'
-        && !machine.knowsToken(answer.value())
-        && !(cancelled && request.proof.equals(nonce.value))) {
+    } else if (answer.op() == 'A' && !machine.knowsToken(answer.value()) && !isCancelled(request)) {
       new Grant(machine, terms, answer.value(), request.connection).releaseInBackground(now);
     }
+  }
+
+  /** Whether a cancel ends whatever this request was granted. */
+  private boolean isCancelled(Request request) {
+    return cancel != null
+        && !cancel.result.isCompletedExceptionally()
+        && request.proof.equals(nonce.value);
   }
 
   private void decide(Request request, Answer answer, long now) {
@@ -357,8 +362,8 @@ public final class Acquire extends Call<Grant> {
     if (grant != null) {
       grant.releaseInBackground(now);
     } else if (!nonce.value.isEmpty() && (nonce.unsettled || connection != null)) {
-      cancelled = true;
-      Release.ofNonce(machine, terms.key(), nonce.value).start(connection, now);
+      cancel = Release.ofNonce(machine, terms.key(), nonce.value);
+      cancel.start(connection, now);
     }
   }
 

@@ -19,6 +19,11 @@ abstract class Call<T extends @Nullable Object> implements Request.Owner {
 
   abstract void stopTimers();
 
+  /** Whether the call gives up a key, so that a closing client lets it finish. */
+  boolean releases() {
+    return false;
+  }
+
   void clientClosed(long now) {
     fail(new ClientClosedException(this + ": the client is closed", true));
   }

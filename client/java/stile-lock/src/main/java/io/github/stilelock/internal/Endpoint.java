@@ -156,10 +156,14 @@ final class Endpoint {
     machine.connectionsChanged(now);
   }
 
-  /** Logs a warning unless it repeats the last one. */
+  /** Logs a warning unless it repeats the last one for this address. */
   void warn(String warning) {
     if (!warning.equals(lastWarning)) {
-      lastWarning = warning;
+      for (Endpoint twin : machine.rotation.endpoints) {
+        if (twin.address.equals(address)) {
+          twin.lastWarning = warning;
+        }
+      }
       machine.log(Level.WARNING, address + ": " + warning);
     }
   }

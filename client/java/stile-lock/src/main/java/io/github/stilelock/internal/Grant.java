@@ -148,8 +148,13 @@ public final class Grant {
   }
 
   /** The grant of a leader stays, so that the closing client waits for its release. */
-  void clientClosed() {
+  void clientClosed(long now) {
     renews = false;
+    keeps.removeIf(Keep::isDone);
+    if (!keeps.isEmpty()) {
+      startNextKeep(now); // Only a final keep outlives the close.
+      return;
+    }
     announceLoss("the client was closed");
     if (!terms.leads()) {
       end();

@@ -124,6 +124,11 @@ final class Keep extends FollowUp {
   }
 
   @Override
+  boolean releases() {
+    return purpose == Purpose.FINAL;
+  }
+
+  @Override
   void stopTimers() {
     timer.stop();
   }

@@ -118,12 +118,12 @@ final class Machine {
   void close(long now) {
     closed = true;
     for (Call<?> call : List.copyOf(calls)) {
-      if (!(call instanceof Release)) {
+      if (!call.releases()) {
         call.clientClosed(now);
       }
     }
     for (Grant grant : List.copyOf(grants.values())) {
-      grant.clientClosed();
+      grant.clientClosed(now);
     }
   }
 

@@ -120,6 +120,11 @@ final class Release extends FollowUp {
   }
 
   @Override
+  boolean releases() {
+    return true;
+  }
+
+  @Override
   void stopTimers() {
     timer.stop();
   }

@@ -44,7 +44,7 @@ final class Sockets {
       String secret = dialer.secretFor(connection.endpoint);
       Transport transport = dialer.open(connection.endpoint.address);
       driver.execute(now -> register(connection, transport, secret, now));
-    } catch (IOException | RuntimeException e) {
+    } catch (IOException | RuntimeException | Error e) {
       driver.execute(now -> connection.fail(describe(e), now));
     }
   }
@@ -125,10 +125,10 @@ final class Sockets {
     transports.clear();
   }
 
-  private static String describe(Exception e) {
+  private static String describe(Throwable e) {
     if (e instanceof UnknownHostException) {
       return "unknown host";
     }
-    return e.getMessage() == null ? e.toString() : e.getMessage();
+    return e instanceof Error || e.getMessage() == null ? e.toString() : e.getMessage();
   }
 }

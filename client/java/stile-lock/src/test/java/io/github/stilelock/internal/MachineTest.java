@@ -158,6 +158,17 @@ class MachineTest {
   }
 
   @Test
+  void finalLeaseOutlivesTheClose() {
+    Grant grant = hold();
+    keep(grant, 30_000, Keep.Purpose.AUTOMATIC);
+    Keep last = keep(grant, HOUR, Keep.Purpose.FINAL);
+    world.machine.close(world.now);
+    world.run(10);
+    assertThat(last.result).isCompleted();
+    assertThat(first.received("KR")).endsWith("K door 101 3600");
+  }
+
+  @Test
   void finalLeaseMayEndBeforeItIsConfirmed() {
     Grant grant = hold();
     Keep keep = keep(grant, 1, Keep.Purpose.FINAL);
@@ -222,6 +233,16 @@ class MachineTest {
     acquire.abandon(world.now);
     world.run(HOUR);
     assertThat(first.received("KR")).containsExactly("R door 101");
+  }
+
+  @Test
+  void grantAfterAnUndeliveredCancelIsReleased() {
+    world.servers.forEach(server -> server.ignore("AC"));
+    acquire("door", Wire.NO_LIMIT).abandon(world.now);
+    world.run(6000);
+    world.say(first.connections.get(0), "A door 7 30");
+    world.run(10);
+    assertThat(first.received("R")).containsExactly("R door 7");
   }
 
   @Test

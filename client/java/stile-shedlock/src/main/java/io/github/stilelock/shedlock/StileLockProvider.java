@@ -57,7 +57,7 @@ public final class StileLockProvider implements ExtensibleLockProvider {
         throw tooLong(lock.get(), task);
       }
       return lock.map(held -> new TaskLock(held, task));
-    } catch (StileException | InterruptedException e) {
+    } catch (StileException | IllegalArgumentException | InterruptedException e) {
       throw failure("lock", task, e);
     }
   }

@@ -37,6 +37,7 @@ public final class StileLockRegistry implements LockRegistry<LockView> {
    */
   @Override
   public LockView obtain(Object lockKey) {
+    requireNonNull(lockKey, "lockKey");
     if (!(lockKey instanceof CharSequence
         || lockKey instanceof Number
         || lockKey instanceof UUID

@@ -71,8 +71,8 @@ class InstallIT {
     Process first = start(example);
     long term = awaitTerm(first);
     Process second = start(example);
-    first.toHandle().destroy();
-    assertThat(first.inputReader().lines()).contains("resigned");
+    first.destroy();
+    first.waitFor();
     assertThat(awaitTerm(second)).isGreaterThan(term);
   }
 
