@@ -95,7 +95,7 @@ func (s *Server) limit(k *key, w *waiter, wait time.Duration) {
 
 // timeout ends a request whose limit has passed.
 func (s *Server) timeout(k *key, w *waiter) {
-	if s.bug == bugWholeRequestWaits && w.req != nil && w.req != w.req.c.queue[w.req.place()][0] {
+	if s.bug == bugWholeRequestWaits && w.req != nil && slices.Index(w.req.c.queue[w.req.place()], w.req) > 0 {
 		return // its limit is looked at when its turn comes, which is never
 	}
 	if !slices.Contains(k.line, w) {
