@@ -100,7 +100,7 @@ func TestRightAnswers(t *testing.T) {
 		{name: "waits given up", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1000, Contended: 0.5, HotKeys: 2, Cancel: 0.5, Hold: 5 * time.Millisecond}},
 		{name: "waits cancelled", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1000, Contended: 0.5, HotKeys: 2, Cancel: 0.5, Hold: 5 * time.Millisecond}, nonces: true},
 		{name: "open loop", plan: load.Plan{Connections: 3, Depth: 8, Keys: 1000, Rate: 200}},
-		{name: "open loop, contended, cancelled", plan: load.Plan{Connections: 3, Depth: 8, HotKeys: 1, Contended: 1, Rate: 200, Cancel: 0.5, Hold: 5 * time.Millisecond}, nonces: true},
+		{name: "open loop, contended, cancelled", plan: load.Plan{Connections: 3, Depth: 8, HotKeys: 3, Contended: 1, Rate: 200, Cancel: 0.5, Hold: 5 * time.Millisecond}, nonces: true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
