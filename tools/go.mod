@@ -12,7 +12,6 @@ require (
 	github.com/chromedp/cdproto v0.160.1
 	github.com/chromedp/chromedp v0.23.1
 	github.com/creack/pty v1.1.24
-	github.com/google/go-cmp v0.7.0
 	github.com/stile-lock/stile/client v0.1.0
 	github.com/stile-lock/stile/conformance v0.1.0
 	github.com/stile-lock/stile/protocol v0.1.0
