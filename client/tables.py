@@ -110,7 +110,7 @@ def speed() -> str:
                 ours, theirs = (f"{rate:,.0f}", f"{ms:.2f} ms"), (f"{their_rate:,.0f}", f"{their_ms:.2f} ms")
                 table += row(client, callers, *ours, library, *theirs, f"{rate / their_rate:.1f}")
     load = os.getloadavg()[0]
-    return f"{table}\nMedians of {ROUNDS} rounds on {os.cpu_count()} cores, at a load average of {load:.0f}.\n"
+    return f"{table}\nMedians. Rounds: {ROUNDS}; cores: {os.cpu_count()}; load average: {load:.0f}.\n"
 
 
 def write(name: str, table: str) -> None:

@@ -13,7 +13,7 @@ import { connect } from "stile-lock";
 
 const Redlock = createRequire(import.meta.url)("redlock"); // the package has no types
 
-const WARM_UP_MS = 1000; // for the JIT compiler
+const WARM_UP_MS = 1500; // the JIT compiler needs about 10,000 pairs
 const MEASURE_MS = 700;
 const RELEASE = 'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end';
 
