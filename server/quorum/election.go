@@ -255,12 +255,14 @@ func (m *Member) lead() {
 	m.noteReady()
 	h := m.handoff
 	if h == nil {
-		if to, why := m.successor(); to != nil && m.now >= m.handoffAfter {
-			m.handoff = &handoff{to: to, why: why, began: m.now}
-			m.wake(m.now + handoffTimeout)
-			m.setMode() // nothing changes the table from here on
+		to, why := m.successor()
+		if to == nil || m.now < m.handoffAfter {
+			return
 		}
-		return
+		h = &handoff{to: to, why: why, began: m.now}
+		m.handoff = h
+		m.wake(m.now + handoffTimeout)
+		m.setMode() // nothing changes the table from here on
 	}
 	switch {
 	case m.now-h.began >= handoffTimeout || !h.sent && !m.eligible(h.to):

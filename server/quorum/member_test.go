@@ -311,3 +311,14 @@ func TestReasonWithUnlistedLeader(t *testing.T) {
 		t.Error(s.Reason)
 	}
 }
+
+// A handoff takes a few messages and writes, and waits for no timer.
+func TestHandoffOfIdleNode(t *testing.T) {
+	w := startCluster(1, 3)
+	w.run(2*time.Second + 10*time.Millisecond)
+	w.active().member.Stop(w.now)
+	w.run(15 * time.Millisecond)
+	if a := w.active(); a == nil || a.id != 1 {
+		t.Error("the second node is not active")
+	}
+}
