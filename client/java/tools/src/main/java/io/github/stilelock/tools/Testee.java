@@ -55,7 +55,18 @@ public final class Testee {
   private Testee() {}
 
   public static void main(String[] args) throws IOException {
+    warmUp();
     new Testee().serve();
+  }
+
+  /** Loads classes before the handshake, so that this does not disturb the timing of scenarios. */
+  private static void warmUp() {
+    var nowhere = JsonParser.parseString("{\"addrs\":[\"127.0.0.1:1\"]}").getAsJsonObject();
+    try (Stile unconnected = dial(nowhere)) {
+      unconnected.tryAcquire("door");
+    } catch (StileException expected) {
+      System.err.println("warmed up with " + nowhere);
+    }
   }
 
   private void serve() throws IOException {
