@@ -58,13 +58,13 @@ export class Conn {
 	shares = false;
 	/** The bytes that wait to be written. */
 	out = "";
-	readonly unanswered = new Set<Request>();
+	unanswered = new Set<Request>();
 	/** The send time of the newest answered request. */
 	answeredSent = Number.NEGATIVE_INFINITY;
 	heard = false;
 
 	// Answers carry no number: each belongs to the oldest request with its op and key.
-	private readonly queues = new Map<string, Request[]>();
+	private queues = new Map<string, Request[]>();
 	private readonly lines = new wire.Lines();
 	private orders = 0;
 	private readAt: number;
@@ -107,6 +107,12 @@ export class Conn {
 			this.check.set(now + PING_AFTER);
 		}
 		return request;
+	}
+
+	/** See Machine.copyTables. */
+	copyTables(): void {
+		this.unanswered = new Set(this.unanswered);
+		this.queues = new Map(this.queues);
 	}
 
 	/** The unanswered acquires of a key, the oldest first. */

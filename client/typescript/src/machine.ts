@@ -53,12 +53,12 @@ export class Machine {
 	words = 0;
 	dialsEnded = 0;
 
-	readonly acquires = new Set<Acquire>();
+	acquires = new Set<Acquire>();
 	readonly waitingForConnection = new Set<Acquire>();
 	readonly waitingForCapacity = new Set<Acquire>();
-	readonly deliveries = new Set<Delivery>();
+	deliveries = new Set<Delivery>();
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
-	readonly grants = new Map<string, Grant>(); // held locks, by token
+	grants = new Map<string, Grant>(); // held locks, by token
 
 	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Set is slow.
 	private past = new Set<string>();
@@ -291,6 +291,23 @@ export class Machine {
 		if (this.past.size > PAST_GRANTS) {
 			this.olderPast = this.past;
 			this.past = new Set();
+			this.copyTables();
+		}
+	}
+
+	/**
+	 * Replaces the tables that change with every call by copies. V8 rehashes a long-lived Set or Map inside its old generation,
+	 * where each discarded table keeps finished calls alive. Under load, a third of the time went to collecting them.
+	 */
+	private copyTables(): void {
+		if (this.acquires.size + this.deliveries.size + this.grants.size > PAST_GRANTS) {
+			return; // large tables are rarely rehashed, and slow to copy
+		}
+		this.acquires = new Set(this.acquires);
+		this.deliveries = new Set(this.deliveries);
+		this.grants = new Map(this.grants);
+		for (const { conn } of this.endpoints) {
+			conn?.copyTables();
 		}
 	}
 
