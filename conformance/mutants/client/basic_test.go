@@ -26,10 +26,12 @@ func TestBasic(t *testing.T) {
 	}
 	x.Smoke, x.At = []string{"B-6.2-first-come"}, 3
 	x.Mutants = []mutants.Mutant{
-		{Name: "redirect-is-an-error", Clause: "13.8", Fails: []string{"B-12.2-redirect"}, Sometimes: []string{"B-6.2-first-come"}},
+		{Name: "redirect-is-an-error", Clause: "13.8", Fails: []string{"B-12.2-redirect"},
+			Sometimes: []string{"B-6.2-first-come", "B-12.1-failover", "B-12.1-handoff"}}, // if it asks a standby
 		{Name: "beat-1s", Clause: "13.2", Fails: []string{"B-13.2-reconnect"}},
 		{Name: "beat-10s", Clause: "13.2", Fails: []string{"B-13.2-reconnect"}},
-		{Name: "release-sent-once", Clause: "13.12", Fails: []string{"B-13.12-release-retry"}},
+		{Name: "release-sent-once", Clause: "13.12", Fails: []string{"B-13.12-release-retry"},
+			Sometimes: []string{"B-12.1-failback"}}, // if its release goes to the node that was active
 		{Name: "gives-up-on-loss", Clause: "13.7", Fails: []string{"B-12.1-failover"}},
 	}
 	x.Run(t)
