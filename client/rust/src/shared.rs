@@ -1,6 +1,5 @@
 //! The machine behind a mutex, where callers and the driver meet.
 
-use std::collections::HashMap;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
@@ -9,7 +8,7 @@ use tokio::sync::SetOnce;
 use tokio::time::Instant;
 
 use crate::error::Result;
-use crate::machine::{Id, Machine};
+use crate::machine::{Id, IdMap, Machine};
 
 pub(crate) struct Shared {
     /// The zero of the machine's time.
@@ -22,13 +21,13 @@ pub(crate) struct Shared {
 /// Loggers and wakers are foreign code, so neither is called while this is locked.
 pub(crate) struct State {
     pub machine: Machine,
-    pub callers: HashMap<Id, Waker>,
+    pub callers: IdMap<Waker>,
     pub driver: Option<Waker>,
 }
 
 impl Shared {
     pub fn new(machine: Machine) -> Arc<Self> {
-        let state = Mutex::new(State { machine, callers: HashMap::new(), driver: None });
+        let state = Mutex::new(State { machine, callers: IdMap::default(), driver: None });
         Arc::new(Self { epoch: Instant::now(), stopped: SetOnce::new(), state })
     }
 

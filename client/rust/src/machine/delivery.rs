@@ -1,6 +1,6 @@
 //! A release or a cancel on its way (SPEC.md 13.12).
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::conn::{ConnId, Position, Request};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
-use super::{Event, Id, Machine, Operation, Owner, Time};
+use super::{Event, Id, IdMap, Machine, Operation, Owner, Time};
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Profiles, Refusal, Reply};
 
@@ -166,7 +166,7 @@ impl Delivery {
 }
 
 impl Operation for Delivery {
-    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self> {
+    fn table(machine: &mut Machine) -> &mut IdMap<Self> {
         &mut machine.deliveries
     }
 

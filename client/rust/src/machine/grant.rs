@@ -1,6 +1,6 @@
 //! A lock after its grant: the lease and its renewal (SPEC.md 13.11).
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::VecDeque;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::conn::{ConnId, Position, Request};
 use super::delivery::{Delivery, RESEND_EVERY};
 use super::pool::{Route, Unavailable};
-use super::{Event, Id, Machine, NEVER, Operation, Options, Owner, Time, released};
+use super::{Event, Id, IdMap, Machine, NEVER, Operation, Options, Owner, Time, released};
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Refusal, Reply};
 
@@ -257,7 +257,7 @@ impl Grant {
 }
 
 impl Operation for Grant {
-    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self> {
+    fn table(machine: &mut Machine) -> &mut IdMap<Self> {
         &mut machine.grants
     }
 

@@ -11,12 +11,13 @@ mod conn;
 mod delivery;
 mod endpoint;
 mod grant;
+mod id;
 mod network;
 mod operation;
 mod pool;
 mod timers;
 
-use std::collections::{BTreeSet, HashMap, HashSet, VecDeque};
+use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,7 @@ pub(crate) use self::delivery::DELIVER_FOR;
 use self::delivery::Delivery;
 use self::grant::Grant;
 pub(crate) use self::grant::LEAST_MAX_LEASE;
+pub(crate) use self::id::{Id, IdMap};
 use self::operation::{Event, Operation, Owner};
 use self::pool::Pool;
 use self::timers::Timers;
@@ -37,10 +39,6 @@ use crate::error::{Error, ErrorKind, Result};
 const DEFAULT_RETRY_FOR: Duration = Duration::from_secs(10);
 /// How many tokens of ended grants are remembered, in case a server sends one again.
 const PAST_TOKENS: usize = 1024;
-
-/// Names a call. A grant keeps the id of the call that acquired it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub(crate) struct Id(u64);
 
 /// Work for the driver.
 pub(crate) enum Effect {
@@ -74,11 +72,11 @@ pub(crate) struct Machine {
     pool: Pool,
     timers: Timers,
     /// The calls that a caller waits for, each with its result once it has one.
-    calls: HashMap<Id, Option<Result<()>>>,
-    acquires: HashMap<Id, Acquire>,
-    grants: HashMap<Id, Grant>,
-    deliveries: HashMap<Id, Delivery>,
-    sleeps: HashMap<Id, Time>,
+    calls: IdMap<Option<Result<()>>>,
+    acquires: IdMap<Acquire>,
+    grants: IdMap<Grant>,
+    deliveries: IdMap<Delivery>,
+    sleeps: IdMap<Time>,
     awaiting_connection: BTreeSet<Owner>,
     awaiting_capacity: BTreeSet<Owner>,
     /// The call that waits for the first connection.
@@ -99,11 +97,11 @@ impl Machine {
             counter: 0,
             pool: Pool::new(&settings.addresses, settings.only_listed),
             timers: Timers::default(),
-            calls: HashMap::new(),
-            acquires: HashMap::new(),
-            grants: HashMap::new(),
-            deliveries: HashMap::new(),
-            sleeps: HashMap::new(),
+            calls: IdMap::default(),
+            acquires: IdMap::default(),
+            grants: IdMap::default(),
+            deliveries: IdMap::default(),
+            sleeps: IdMap::default(),
             awaiting_connection: BTreeSet::new(),
             awaiting_capacity: BTreeSet::new(),
             connecting: None,
@@ -286,6 +284,6 @@ fn released() -> Error {
     Error::new(ErrorKind::LeaseLost, "the lock was released")
 }
 
-fn sorted_ids<T>(table: &HashMap<Id, T>) -> BTreeSet<Id> {
+fn sorted_ids<T>(table: &IdMap<T>) -> BTreeSet<Id> {
     table.keys().copied().collect()
 }

@@ -1,9 +1,7 @@
 //! How the machine stores operations and passes events to them.
 
-use std::collections::HashMap;
-
 use super::conn::Request;
-use super::{Acquire, Delivery, Grant, Id, Machine, NEVER, Time};
+use super::{Acquire, Delivery, Grant, Id, IdMap, Machine, NEVER, Time};
 use crate::address::Address;
 use crate::wire::Reply;
 
@@ -38,7 +36,7 @@ pub(super) enum Event<'a> {
 
 /// A state machine that sends requests until it is done.
 pub(super) trait Operation: Sized {
-    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self>;
+    fn table(machine: &mut Machine) -> &mut IdMap<Self>;
     fn owner(&self) -> Owner;
     fn handle(&mut self, event: Event<'_>, machine: &mut Machine);
     fn due(&self) -> Time;

@@ -22,11 +22,11 @@ pub(super) struct Timers(BTreeSet<(Time, Owner)>);
 impl Timers {
     /// Moves a deadline. [`NEVER`] stands for no deadline.
     pub fn reschedule(&mut self, owner: Owner, from: Time, to: Time) {
-        if from != to {
+        if from != to && from != NEVER {
             self.0.remove(&(from, owner));
-            if to != NEVER {
-                self.0.insert((to, owner));
-            }
+        }
+        if from != to && to != NEVER {
+            self.0.insert((to, owner));
         }
     }
 

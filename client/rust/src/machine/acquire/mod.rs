@@ -2,7 +2,7 @@
 
 mod route;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use self::route::Round;
 use super::conn::{ConnId, Position, Request};
 use super::grant::{Grant, Lease};
 use super::timers::MAX_BACKOFF;
-use super::{Event, Id, Machine, NEVER, Operation, Owner, Time};
+use super::{Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
 use crate::address::Address;
 use crate::error::{Error, ErrorKind};
 use crate::wire::{Command, Nonce, Refusal, Reply};
@@ -326,7 +326,7 @@ impl Acquire {
 }
 
 impl Operation for Acquire {
-    fn table(machine: &mut Machine) -> &mut HashMap<Id, Self> {
+    fn table(machine: &mut Machine) -> &mut IdMap<Self> {
         &mut machine.acquires
     }
 

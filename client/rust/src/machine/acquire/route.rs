@@ -74,7 +74,11 @@ impl Acquire {
     }
 
     fn best<'a>(&self, conns: impl Iterator<Item = &'a Conn>) -> Option<(Fit, ConnId)> {
-        conns.filter_map(|conn| Some((self.fit(conn)?, conn.id))).min_by_key(|&(fit, _)| fit)
+        let mut fits = conns.filter_map(|conn| Some((self.fit(conn)?, conn.id)));
+        match fits.next()? {
+            first @ (Fit::Free, _) => Some(first),
+            first => std::iter::once(first).chain(fits).min_by_key(|&(fit, _)| fit),
+        }
     }
 
     /// Returns `None` if the acquire must not use the connection in this round.
