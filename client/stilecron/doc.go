@@ -1,9 +1,11 @@
 // Package stilecron lets several [gocron] schedulers share their jobs, so that
 // each run happens on one machine.
 //
-// With a [Locker], the schedulers compete for each run:
+// With a [Locker], the schedulers compete for each run. The lock's key comes
+// from the job's name, so give each job its own with [gocron.WithName]:
 //
-//	gocron.NewScheduler(gocron.WithDistributedLocker(stilecron.NewLocker(locks, "cron/", 30*time.Second)))
+//	locker := stilecron.NewLocker(locks, "cron/", shortestInterval/2)
+//	gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 //
 // With an [Elector], one scheduler runs all jobs until it stops or fails:
 //

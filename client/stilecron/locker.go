@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net/url"
 	"time"
 
@@ -22,7 +23,7 @@ var ErrLocked = errors.New("stilecron: the job is locked")
 const retryPause = 50 * time.Millisecond
 
 // Locker is a [gocron.Locker]. It renews the lease while a job runs, however
-// long that takes.
+// long that takes. It reports a lost lock to the default [slog.Logger].
 type Locker struct {
 	locks   *client.Client
 	prefix  string
@@ -36,18 +37,20 @@ type Locker struct {
 // A job stays locked for atLeast from its start, even if it ends sooner, so
 // that a scheduler whose clock is late does not repeat the run. Half the
 // shortest interval of the jobs is a good value. With 0, the Locker only keeps
-// runs from overlapping.
+// runs from overlapping. The servers cut atLeast to their --max-lease.
 //
-// [client.Lease] among opts sets how long the lock outlives a crashed machine.
+// If a machine crashes during a run, its lock ends with the lease instead, which
+// [client.Lease] among opts sets.
 func NewLocker(locks *client.Client, prefix string, atLeast time.Duration, opts ...client.AcquireOption) *Locker {
 	return &Locker{locks: locks, prefix: prefix, atLeast: atLeast, opts: opts}
 }
 
 // Lock locks a job without queueing. It returns [ErrLocked], or an error of
 // [client.Client.TryAcquire]. While no server decides, it retries for half of
-// atLeast, so that a failover does not make every scheduler skip the run.
+// atLeast and a minute at most, so that a failover does not make every scheduler
+// skip the run.
 func (l *Locker) Lock(ctx context.Context, job string) (gocron.Lock, error) {
-	giveUp := time.Now().Add(l.atLeast / 2)
+	giveUp := time.Now().Add(min(l.atLeast/2, time.Minute))
 	for {
 		lock, err := l.locks.TryAcquire(ctx, l.key(job), l.opts...)
 		switch {
@@ -98,8 +101,12 @@ func startRun(lock *client.Lock, atLeast time.Duration) *run {
 }
 
 // Unlock releases the lock, or leaves that to the server if the run was short.
+// gocron ignores the error, so a lost lock is also logged.
 func (r *run) Unlock(ctx context.Context) error {
 	r.stopRenewal()
+	if cause := context.Cause(r.lock.Context()); cause != nil {
+		slog.Warn("stilecron: lock lost while the job ran", "key", r.lock.Key(), "reason", cause)
+	}
 	if rest := time.Until(r.lockedUntil); rest >= time.Millisecond {
 		// Without a server, a keep would hold up the scheduler for the whole lease.
 		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)

@@ -3,6 +3,7 @@ package stilecron_test
 import (
 	"context"
 	"errors"
+	"log"
 	"os"
 	"strings"
 	"testing"
@@ -125,6 +126,19 @@ func TestLongJobKeepsItsLockDuringShutdown(t *testing.T) {
 	})
 	time.Sleep(lease + time.Second)
 	must(t, lock.Unlock(t.Context()))
+}
+
+func TestLostLockIsLogged(t *testing.T) {
+	_, locks := start(t)
+	var logged strings.Builder
+	log.SetOutput(&logged)
+	lock := lockJob(t, stilecron.NewLocker(locks, "lost/", 0))
+	locks.Close()
+	err := lock.Unlock(t.Context())
+	log.SetOutput(os.Stderr)
+	if err == nil || !strings.Contains(logged.String(), "lock lost while the job ran key=lost/job") {
+		t.Errorf("got the error %v and the log %q", err, logged.String())
+	}
 }
 
 func TestLockerRidesOutARestart(t *testing.T) {
