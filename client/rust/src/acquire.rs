@@ -25,7 +25,8 @@ use crate::{Client, Error, ErrorKind, Lock, Result, wire};
 ///
 /// [`ErrorKind::NotGranted`] or [`ErrorKind::Unanswered`] when the wait is over.
 /// [`ErrorKind::NoConnection`] or [`ErrorKind::NoActive`] if no server serves.
-/// [`ErrorKind::InvalidInput`] for a bad key or option. After any error you don't hold the lock.
+/// [`ErrorKind::InvalidInput`] for a bad key or option. [`ErrorKind::LeaseLost`] if the lock was
+/// granted and lost while nobody polled the future. After any error you don't hold the lock.
 ///
 /// # Cancel safety
 ///
@@ -42,8 +43,14 @@ pub struct Acquire<C = Client> {
 
 impl<C> Acquire<C> {
     pub(crate) fn new(client: Client, key: &str) -> Self {
-        let options =
-            Options { wait: None, lease: None, holders: Some(1), renew: true, leader: false };
+        let options = Options {
+            wait: None,
+            lease: None,
+            holders: Some(1),
+            renew: true,
+            leader: false,
+            scoped: false,
+        };
         Self { client, key: key.into(), options, kind: PhantomData }
     }
 
@@ -65,7 +72,7 @@ impl<C> Acquire<C> {
         self
     }
 
-    /// Lets up to `permits` clients hold the key at the same time: 1 to 9,999.
+    /// Lets up to `permits` callers hold the key at the same time: 1 to 9,999.
     ///
     /// Where holders disagree about the number, the smallest counts (SPEC.md 6.7).
     #[doc(alias = "semaphore")]
@@ -173,7 +180,7 @@ impl Future for AcquireFuture {
         };
         ready!(Pin::new(&mut *call).poll(cx))?;
         let Acquire { client, key, options, .. } = request.clone();
-        Poll::Ready(Ok(Lock::new(client, call.id, key, options.is_shared())))
+        Poll::Ready(Lock::new(client, call.id, key, options.is_shared()))
     }
 }
 

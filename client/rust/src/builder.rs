@@ -64,7 +64,7 @@ impl Builder {
         let path = path.into();
         self.secret_with(move || match fs::read_to_string(&path) {
             Ok(text) => Ok(text.lines().next().unwrap_or_default().trim().into()),
-            Err(error) => Err(io::Error::other(format!("secret file {}: {error}", path.display()))),
+            Err(error) => Err(io::Error::other(format!("{}: {error}", path.display()))),
         })
     }
 
@@ -162,7 +162,12 @@ impl Builder {
             let rule = "expected 1 to 64 bytes without spaces or control characters";
             return Err(Error::invalid(format!("invalid client name {name:?}: {rule}")));
         }
-        let addresses = self.addresses.split(',').map(parse_address).collect::<Result<_>>()?;
+        let addresses = self
+            .addresses
+            .trim_end_matches([',', ' '])
+            .split(',')
+            .map(parse_address)
+            .collect::<Result<_>>()?;
         Ok(Settings {
             addresses,
             name,

@@ -59,6 +59,7 @@ impl Client {
     ///
     /// Waiting calls fail with [`Closed`](crate::ErrorKind::Closed). Held locks are not released,
     /// because their work may still be running: they count as lost, and their leases run out.
+    /// `run`, `lead` and `once` do release their locks if their work stops within that second.
     ///
     /// # Cancel safety
     ///

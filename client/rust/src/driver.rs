@@ -11,13 +11,13 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-use crate::machine::{ConnId, Effect};
+use crate::machine::{ConnId, Effect, Machine};
 use crate::shared::{Shared, State};
 use crate::transport::{Connection, Dial, Dialling, Stream};
 
 const READ_BUFFER: usize = 16 * 1024;
 
-struct Link {
+pub(crate) struct Link {
     id: ConnId,
     stream: Box<dyn Stream>,
     unsent: Vec<u8>,
@@ -41,6 +41,12 @@ impl Link {
             }
             shared.lock_now().machine.received(self.id, buffer.filled());
         }
+    }
+
+    /// Writes as much as the socket takes without waiting.
+    pub fn write_now(&mut self, machine: &mut Machine) {
+        machine.take_output(self.id, &mut self.unsent);
+        _ = self.poll_write(&mut Context::from_waker(Waker::noop()));
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -112,7 +118,8 @@ impl Driver {
         }
         self.take_outputs(&mut state);
         state.driver.get_or_insert_with(|| cx.waker().clone());
-        let deadline = shared.epoch + state.machine.next_deadline();
+        state.driver_due = state.machine.next_deadline();
+        let deadline = shared.epoch + state.driver_due;
         drop(state);
 
         // A timer that fires too early costs less than moving it with every call.
@@ -194,8 +201,15 @@ impl Drop for Driver {
     fn drop(&mut self) {
         let shared = Arc::clone(&self.shared);
         let mut state = shared.lock_now();
+        let was_closed = state.machine.is_closed();
         state.machine.stop();
         self.take_outputs(&mut state);
+        for link in &mut self.links {
+            link.write_now(&mut state.machine);
+        }
+        if !was_closed {
+            state.orphans.append(&mut self.links);
+        }
         drop(state);
 
         let cx = &mut Context::from_waker(Waker::noop());
@@ -203,7 +217,6 @@ impl Drop for Driver {
             self.apply_effects(cx); // The panic may have come from the logger.
         }
         for mut link in self.links.drain(..) {
-            _ = link.poll_write(cx);
             _ = Pin::new(&mut link.stream).poll_shutdown(cx);
         }
         self.to_wake.drain(..).for_each(Waker::wake);

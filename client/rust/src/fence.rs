@@ -41,6 +41,9 @@ pub async fn update(
     row: &[Column<'_>],
     changes: &[Column<'_>],
 ) -> Result<(), Error> {
+    if row.is_empty() {
+        return Err(Error::NoCondition);
+    }
     let token = lock.token();
     let fence = i64::try_from(token).map_err(|_| Error::TokenTooLarge(token))?;
     let stored = if lock.is_shared() { "fence" } else { "$1" };
@@ -69,6 +72,8 @@ pub enum Error {
     Stale(u64),
     /// The token does not fit a `BIGINT`. The tokens of `stiled` always fit.
     TokenTooLarge(u64),
+    /// `row` is empty, so the statement would have changed the whole table.
+    NoCondition,
     /// The statement failed.
     Database(tokio_postgres::Error),
 }
@@ -78,6 +83,7 @@ impl fmt::Display for Error {
         match self {
             Self::Stale(token) => write!(f, "the row has a token above {token}, or does not exist"),
             Self::TokenTooLarge(token) => write!(f, "token {token} does not fit a BIGINT"),
+            Self::NoCondition => f.write_str("`row` must name at least one column"),
             Self::Database(_) => f.write_str("the fenced update failed in the database"),
         }
     }
@@ -87,7 +93,7 @@ impl std::error::Error for Error {
     fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
         match self {
             Self::Database(error) => Some(error),
-            Self::Stale(_) | Self::TokenTooLarge(_) => None,
+            _ => None,
         }
     }
 }

@@ -27,9 +27,13 @@ pub struct Lock {
 }
 
 impl Lock {
-    pub(crate) fn new(client: Client, id: Id, key: Arc<str>, shared: bool) -> Self {
-        let token = client.shared().lock().machine.grant(id).lease.token;
-        Self { client, id, key, token, shared, released: false }
+    /// Fails if the grant is lost already.
+    pub(crate) fn new(client: Client, id: Id, key: Arc<str>, shared: bool) -> Result<Self> {
+        let mut state = client.shared().lock_now();
+        let (held, token) = (state.machine.check(id), state.machine.grant(id).lease.token);
+        drop(state);
+        let lock = Self { client, id, key, token, shared, released: false };
+        held.map(|()| lock)
     }
 
     /// Returns the key.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::acquire::validate_duration;
-use crate::machine::LEAST_MAX_LEASE;
+use crate::machine::{DELIVER_FOR, LEAST_MAX_LEASE, Options};
 use crate::{Acquire, Error, ErrorKind, Lock, Result};
 
 /// How long finished work waits for the confirmation of its release.
@@ -44,13 +44,13 @@ impl Acquire {
     /// Dropping the future drops `work` first, and then releases the lock.
     #[doc(alias = "with_lock")]
     pub async fn run<T, E: From<Error>>(
-        self,
+        mut self,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<T, E> {
+        self.options.scoped = true;
         let lock = self.await?;
-        let output = unless(lock.lost(), async { work(&lock).await }).await??;
-        release_briefly(lock).await?;
-        Ok(output)
+        let result = unless(lock.lost(), async { work(&lock).await }).await?;
+        release_after(result, lock).await
     }
 
     /// Runs `work` whenever this client is the leader, until the client is closed.
@@ -63,7 +63,7 @@ impl Acquire {
     ///
     /// When `work` ends, the next candidate leads, and this one joins the queue again after a
     /// pause. The pause grows from 0.1 to 30 seconds while terms are shorter than 30 seconds.
-    /// Errors of `work` and of the servers go to the log. [`wait`](Self::wait) has no effect.
+    /// Errors of `work` and of the servers go to the log. `wait` and `auto_renew` have no effect.
     ///
     /// ```no_run
     /// # async fn schedule_jobs(term: u64) -> std::io::Result<()> { Ok(()) }
@@ -85,8 +85,8 @@ impl Acquire {
         // With `AsyncFnMut`, the compiler can't prove `Send` for a closure that borrows.
         work: impl AsyncFnOnce(&Lock) -> Result<(), E> + Clone,
     ) -> Result<()> {
-        self.options.wait = None;
-        self.options.leader = true;
+        self.options =
+            Options { wait: None, renew: true, leader: true, scoped: true, ..self.options };
         let mut pause = MIN_LEAD_PAUSE;
         loop {
             match self.clone().await {
@@ -118,8 +118,9 @@ impl Acquire {
     ///
     /// Returns `None` if another machine has done the work in this period, or is doing it now.
     /// After `work` succeeds, the key stays locked until the period is over, even if this program
-    /// ends. The period counts from the call. If `work` fails, the next caller tries. An outage of
-    /// the servers extends the period, so give a daily job 23 hours.
+    /// ends. The period counts from the call. If `work` fails, the next caller tries. Leases may
+    /// end late after a failover, so give a daily job 23 hours. If no server confirms the period
+    /// within 5 seconds, the call logs a warning and returns the result; the work may repeat then.
     ///
     /// The [`wait`](Self::wait) is 5 seconds by default, and at most half the period. Servers that
     /// all restart at once forget the lock, so work that must never repeat needs the token, too.
@@ -139,26 +140,37 @@ impl Acquire {
     ///
     /// Those of [`run`](Self::run). After an error, another machine may repeat the work.
     /// [`ErrorKind::InvalidInput`] if the period exceeds the servers' `--max-lease`, which is
-    /// 24 hours by default; `work` has not run then.
+    /// 24 hours by default, or if the lock is shared; `work` has not run then.
     ///
     /// # Cancel safety
     ///
     /// Dropping the future releases the lock, unless `work` has succeeded.
     pub async fn once<T, E: From<Error>>(
-        self,
+        mut self,
         period: Duration,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Option<T>, E> {
         validate_duration("period", period)?;
+        if self.options.is_shared() {
+            return Err(Error::invalid("the lock must not be shared")
+                .context("once", &self.key)
+                .into());
+        }
+        self.options.scoped = true;
         let called = Instant::now();
         let Some(lock) = self.if_free_within(period / 2).await? else { return Ok(None) };
-        check_max_lease(&lock, period).await?;
-        let output = unless(lock.lost(), async { work(&lock).await }).await??;
-        match period.saturating_sub(called.elapsed()) {
-            Duration::ZERO => release_briefly(lock).await?,
-            rest => lock.detach(rest).await?,
+        unless(lock.lost(), check_max_lease(&lock, period)).await??;
+        let result = unless(lock.lost(), async { work(&lock).await }).await?;
+        let rest = period.saturating_sub(called.elapsed());
+        if result.is_err() || rest.is_zero() {
+            return release_after(result, lock).await.map(Some);
         }
-        Ok(Some(output))
+        let (timeout, key) = (lock.client.sleep(DELIVER_FOR), lock.key().to_owned());
+        match unless(lock.detach(rest), timeout).await {
+            Err(confirmed) => confirmed?,
+            Ok(_) => log::warn!(target: "stile_lock", "once {key:?}: period not confirmed in time"),
+        }
+        result.map(Some)
     }
 
     /// The wait of `once` is for other machines. It must not cut short the search for a server.
@@ -189,10 +201,13 @@ pub(crate) async fn unless<T, S>(
     .await
 }
 
-/// Reports a lost lock, but does not stall on a dead server.
-async fn release_briefly(lock: Lock) -> Result<()> {
+/// Waits briefly for the release, as the program may exit next. An error of the work wins.
+async fn release_after<T, E: From<Error>>(result: Result<T, E>, lock: Lock) -> Result<T, E> {
     let timeout = lock.client.sleep(RELEASE_WAIT);
-    unless(lock.release(), timeout).await.err().unwrap_or(Ok(()))
+    let released = unless(lock.release(), timeout).await.err().unwrap_or(Ok(()));
+    let output = result?;
+    released?;
+    Ok(output)
 }
 
 /// Refuses a period above the servers' longest lease, which only a grant reveals. The probe has a

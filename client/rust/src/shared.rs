@@ -7,8 +7,9 @@ use std::task::{Context, Poll, Waker};
 use tokio::sync::SetOnce;
 use tokio::time::Instant;
 
+use crate::driver::Link;
 use crate::error::Result;
-use crate::machine::{Id, IdMap, Machine};
+use crate::machine::{Id, IdMap, Machine, Time};
 
 pub(crate) struct Shared {
     /// The zero of the machine's time.
@@ -23,11 +24,22 @@ pub(crate) struct State {
     pub machine: Machine,
     pub callers: IdMap<Waker>,
     pub driver: Option<Waker>,
+    /// The driver wakes up by itself at this time, or earlier.
+    pub driver_due: Time,
+    /// The connections of a driver whose runtime is shutting down. The runtime drops its tasks in
+    /// any order, so guards may still have releases to send.
+    pub orphans: Vec<Link>,
 }
 
 impl Shared {
     pub fn new(machine: Machine) -> Arc<Self> {
-        let state = Mutex::new(State { machine, callers: IdMap::default(), driver: None });
+        let state = Mutex::new(State {
+            machine,
+            callers: IdMap::default(),
+            driver: None,
+            driver_due: Time::ZERO,
+            orphans: Vec::new(),
+        });
         Arc::new(Self { epoch: Instant::now(), stopped: SetOnce::new(), state })
     }
 
@@ -43,11 +55,17 @@ impl Shared {
         state
     }
 
-    /// Gives the machine an input, and wakes the driver to carry out the effects.
+    /// Gives the machine an input, and wakes the driver if that gives it work.
     pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
         let mut state = self.lock_now();
-        let output = input(&mut state.machine);
-        let driver = state.driver.take();
+        let State { machine, driver, driver_due, orphans, .. } = &mut *state;
+        let output = input(machine);
+        for link in orphans {
+            link.write_now(machine);
+        }
+        // Tokio queues a woken task on the current worker, where blocking work would hold it up.
+        let driver =
+            driver.take_if(|_| machine.has_work() || machine.next_deadline() < *driver_due);
         drop(state);
         if let Some(driver) = driver {
             driver.wake();

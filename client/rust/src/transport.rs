@@ -77,8 +77,9 @@ pub(crate) struct Tcp {
 
 impl Tcp {
     async fn connect(self, address: Address, listed: bool) -> io::Result<Connection> {
+        let unreadable = |error| io::Error::other(format!("cannot load the secret: {error}"));
         let secret = match self.secret {
-            Some(secret) => Some(secret.load().await?),
+            Some(secret) => Some(secret.load().await.map_err(unreadable)?),
             None => None,
         };
         let stream = TcpStream::connect((address.host.as_str(), address.port)).await?;

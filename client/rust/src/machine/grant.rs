@@ -83,6 +83,10 @@ impl Grant {
         }
     }
 
+    pub(super) fn is_scoped(&self) -> bool {
+        self.options.scoped
+    }
+
     fn third_of_lease(&self) -> Duration {
         self.expires.saturating_sub(self.lease.start) / 3
     }
@@ -143,12 +147,13 @@ impl Grant {
 
     pub(super) fn release(&mut self, call: Option<Id>, m: &mut Machine) {
         let held = self.check(m);
-        self.fail_calls(released, m);
         self.done = true;
         m.retire_token(self.lease.token);
         if self.detached {
-            return;
+            // The last keep goes on without the guard.
+            return self.watchers.drain(..).for_each(|call| m.finish(call, Err(released())));
         }
+        self.fail_calls(released, m);
         let call = call.unwrap_or_else(|| Id(m.next_number()));
         let (command, origin) =
             (Command::Release { token: self.lease.token }, Some(self.lease.conn));
@@ -290,7 +295,7 @@ impl Operation for Grant {
     }
 
     fn is_done(&self) -> bool {
-        self.done
+        self.done && self.keeps.is_empty()
     }
 }
 

@@ -225,18 +225,19 @@ impl Machine {
         self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)
     }
 
-    fn is_closed(&self) -> bool {
+    pub fn is_closed(&self) -> bool {
         self.stop_at != NEVER
     }
 
     /// Whether the driver has nothing more to do.
     pub fn may_stop(&self) -> bool {
-        self.is_closed() && (self.deliveries.is_empty() || self.now >= self.stop_at)
+        let is_idle = || self.deliveries.is_empty() && !self.grants.values().any(Grant::is_scoped);
+        self.is_closed() && (self.now >= self.stop_at || is_idle())
     }
 
     /// Ends every remaining call, because the driver is gone.
     pub fn stop(&mut self) {
-        self.close(Duration::ZERO);
+        self.close(DELIVER_FOR);
         for id in sorted_ids(&self.calls) {
             self.finish(id, Err(Error::closed().uncertain_if(true)));
         }

@@ -18,6 +18,15 @@ impl Machine {
         endpoints.fold(self.timers.next().min(self.stop_at), Time::min)
     }
 
+    /// Whether the driver has something to do before the next deadline.
+    pub fn has_work(&self) -> bool {
+        let mut conns = self.pool.endpoints.iter().filter_map(|endpoint| endpoint.conn.as_ref());
+        conns.any(|conn| !conn.output.is_empty())
+            || !self.effects.is_empty()
+            || !self.finished.is_empty()
+            || self.is_closed()
+    }
+
     /// Runs the timers that are due.
     pub fn tick(&mut self) {
         for index in 0..self.pool.endpoints.len() {

@@ -192,3 +192,13 @@ async fn close_ends_calls_and_releases_only_unseen_grants() {
     assert_eq!((cluster.holder("door"), cluster.holder("gate")), (Some(held.token()), None));
     assert_eq!(kind(held.release().await), ErrorKind::Closed);
 }
+
+#[tokio::test(start_paused = true)]
+async fn grant_that_was_lost_unseen_is_an_error() {
+    let (cluster, client) = Cluster::start().await;
+    let mut unseen = client.acquire("door").lease(ms(100)).auto_renew(false).into_future();
+    timeout(ms(0), &mut unseen).await.unwrap_err();
+    sleep(ms(200)).await;
+    assert_eq!(kind(unseen.await), ErrorKind::LeaseLost);
+    cluster.assert_clean(&client).await;
+}

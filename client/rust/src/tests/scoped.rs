@@ -64,7 +64,7 @@ async fn dead_servers_neither_hide_the_result_nor_stall() {
         cluster.kill_all();
         fail(lock).await
     });
-    assert_eq!(takes(0, run).await.unwrap_err().to_string(), "out of stock");
+    assert_eq!(takes(1000, run).await.unwrap_err().to_string(), "out of stock");
 
     let (cluster, client) = Cluster::start().await;
     let run = client.acquire("door").run(async |lock| {
@@ -101,6 +101,7 @@ async fn leader_stops_before_its_lease_ends_and_leads_again() {
     let (second, _) = timeout(ms(3500), terms.recv()).await.unwrap().unwrap();
     assert!(second > first);
     client.close().await;
+    assert_eq!(cluster.holder("chair"), None);
     takes(0, leader).await.unwrap().unwrap();
 }
 
@@ -121,6 +122,7 @@ async fn leader_that_keeps_failing_backs_off() {
 async fn once_succeeds_once_per_period() {
     let (_cluster, client) = Cluster::start().await;
     let (report, period) = (|| client.acquire("report"), ms(100_000));
+    assert_eq!(kind(report().shared().once(period, token).await), ErrorKind::InvalidInput);
     assert!(report().once(period, fail).await.is_err());
     assert!(takes(0, report().once(period, token)).await.unwrap().is_some());
     sleep(ms(93_000)).await;
@@ -136,6 +138,37 @@ async fn once_looks_for_a_server_beyond_its_wait() {
     sleep(ms(8000)).await;
     cluster.hand_off(2);
     assert_eq!(once.await.unwrap().unwrap(), Some(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn failed_work_is_released_before_the_call_returns() {
+    let (cluster, client) = Cluster::start().await;
+    client.acquire("door").run(fail).await.unwrap_err();
+    assert_eq!(cluster.holder("door"), None);
+    client.acquire("door").once(ms(1000), fail).await.unwrap_err();
+    assert_eq!(cluster.holder("door"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn once_returns_without_servers_and_sets_its_period_later() {
+    let (cluster, client) = Cluster::start().await;
+    let once = client.acquire("report").once(ms(50_000), async |lock| {
+        cluster.kill_all();
+        token(lock).await
+    });
+    assert_eq!(takes(5000, once).await.unwrap(), Some(1));
+    cluster.state().down.clear();
+    sleep(ms(44_000)).await;
+    assert_eq!(cluster.holder("report"), Some(1));
+    sleep(ms(2000)).await;
+    cluster.assert_clean(&client).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn start_of_the_work_does_not_wake_the_driver() {
+    let (_cluster, client) = Cluster::start().await;
+    let sleeps = async |_: &Lock| Result::<_>::Ok(client.shared().lock().driver.is_some());
+    assert!(client.acquire("door").run(sleeps).await.unwrap());
 }
 
 /// The compiler can't prove `Send` for every signature that takes an async closure.

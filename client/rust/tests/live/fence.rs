@@ -56,6 +56,9 @@ async fn postgres_refuses_stale_holders() -> Result<(), Box<dyn Error>> {
     write(&shares[0], "earlier share").await?;
     assert!(matches!(write(&old, "stale").await, Err(fence::Error::Stale(_))));
 
+    let every_row = fence::update(&db, &new, "doc", &[], &[("id", &7)]).await;
+    assert!(matches!(every_row, Err(fence::Error::NoCondition)));
+
     let rows = db.query("SELECT body, fence FROM doc ORDER BY id", &[]).await?;
     let rows: Vec<(&str, i64)> = rows.iter().map(|row| (row.get(0), row.get(1))).collect();
     assert_eq!(rows, [("earlier share", new.token().try_into()?), ("other", 0)]);

@@ -35,6 +35,21 @@ fn guard_dropped_at_the_end_of_main_is_released() {
 }
 
 #[test]
+fn guards_of_spawned_tasks_are_released_at_shutdown() {
+    let node = Node::start();
+    for runtime in [single_threaded(), Runtime::new().unwrap()] {
+        let locks = runtime.block_on(node.builder().connect()).unwrap();
+        let keys: Vec<_> = (0..16).map(|i| format!("door/{i}")).collect();
+        for key in &keys {
+            let lock = runtime.block_on(locks.acquire(key).lease(HOUR).into_future()).unwrap();
+            runtime.spawn(async move { (lock, std::future::pending::<()>().await) });
+        }
+        drop(runtime);
+        keys.iter().for_each(|key| node.assert_released(key));
+    }
+}
+
+#[test]
 fn guard_that_outlives_its_runtime_is_lost() {
     let node = Node::start();
     let lock = lock_on(&single_threaded(), node.builder());

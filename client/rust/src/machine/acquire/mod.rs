@@ -31,6 +31,8 @@ pub(crate) struct Options {
     pub renew: bool,
     /// The lock counts as lost shortly before its lease ends, so that the holder can stop in time.
     pub leader: bool,
+    /// The work stops when the lock is lost, so a closing client waits for the release.
+    pub scoped: bool,
 }
 
 impl Options {
