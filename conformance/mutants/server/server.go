@@ -745,6 +745,10 @@ func (r *request) endWith(answer func() []byte) {
 	}
 }
 
+// heldBack reports whether the answer has to wait for an earlier one. A wrong server may ask
+// this of a request that it has answered already.
+func (r *request) heldBack() bool { return slices.Index(r.c.queue[r.place()], r) > 0 }
+
 // overtake sends an answer out of order, for bugs.
 func (r *request) overtake(line []byte) {
 	c := r.c

@@ -95,7 +95,7 @@ func (s *Server) limit(k *key, w *waiter, wait time.Duration) {
 
 // timeout ends a request whose limit has passed.
 func (s *Server) timeout(k *key, w *waiter) {
-	if s.bug == bugWholeRequestWaits && w.req != nil && slices.Index(w.req.c.queue[w.req.place()], w.req) > 0 {
+	if s.bug == bugWholeRequestWaits && w.req != nil && w.req.heldBack() {
 		return // its limit is looked at when its turn comes, which is never
 	}
 	if !slices.Contains(k.line, w) {
@@ -251,7 +251,7 @@ func (s *Server) grant(k *key, w *waiter) {
 		return // a grant that nobody knows of
 	}
 	req.c.granted = append(req.c.granted, g)
-	told = req.c.queue[req.place()][0] != req
+	told = req.heldBack()
 	req.endWith(answer)
 }
 
