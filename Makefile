@@ -162,7 +162,8 @@ verify: stilevet
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
 
 stilevet:
-	$(GO) build -trimpath -o bin/ ./tools/cmd/stilevet
+	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
+	$(GO) build -trimpath -buildvcs=false -o bin/ ./tools/cmd/stilevet
 	@set -e; for m in $(MODULES); do \
 	  echo "== $$m, stilevet"; (cd $$m && $(GO) vet -vettool='$(CURDIR)/bin/stilevet' ./...); \
 	done
