@@ -47,7 +47,7 @@ func full() snapshot {
 			Peers: []cluster.PeerStatus{{ID: 1, Reachable: true, Lag: &lag, LagSeconds: &lagS, SilentSeconds: &silent}, {ID: 2, Differs: []string{"--replication"}}},
 		},
 	}
-	s.Counts.Granted[locktable.HandedOver] = 8
+	s.Counts.Granted[locktable.FromQueue] = 8
 	s.Counts.Hold.Observe(time.Millisecond)
 	s.Counts.Hold.Observe(2 * time.Hour)
 	return s

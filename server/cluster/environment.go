@@ -49,8 +49,8 @@ type Table interface {
 	// the changes to the log, if there is one, under the same lock. The caller
 	// holds no other shard's lock.
 	With(shard int, f func(*locktable.Shard))
-	// NewSpace returns an empty shard with the configuration of the given one.
-	NewSpace(shard int) *locktable.Shard
+	// NewShard returns an empty shard with the configuration of the given one.
+	NewShard(shard int) *locktable.Shard
 
 	// SetLog sets the log that changes are appended to, nil for none.
 	SetLog(*replication.Log)

@@ -190,7 +190,7 @@ func (r *replica) shardOf(c *locktable.Change) int {
 func (s sink) Stage() {
 	s.staged = make([]*locktable.Shard, s.table.Shards())
 	for i := range s.staged {
-		s.staged[i] = s.table.NewSpace(i)
+		s.staged[i] = s.table.NewShard(i)
 		s.staged[i].Follow(s.table.Now())
 		s.staged[i].Shared(s.table.Now(), s.shared.until)
 	}

@@ -89,7 +89,7 @@ func newRig(t *testing.T, nodes, shards int, opts ...option) *rig {
 			frames: map[int][]byte{}, modes: map[int][]byte{}, slowPeer: map[int]bool{},
 		}
 		for i := range shards {
-			n.shards = append(n.shards, n.NewSpace(i))
+			n.shards = append(n.shards, n.NewShard(i))
 		}
 		cfg := Config{
 			Self: uint8(id), Peers: peers, Incarnation: uint64(id) + 1,
@@ -347,7 +347,7 @@ func (n *rigNode) With(shard int, f func(*locktable.Shard)) {
 	}
 }
 
-func (n *rigNode) NewSpace(int) *locktable.Shard {
+func (n *rigNode) NewShard(int) *locktable.Shard {
 	return locktable.New(locktable.Config{
 		DefaultLease: 30 * time.Second, MaxLease: time.Minute, ReattachGrace: time.Second,
 		RememberFinished: 10 * time.Second, MaxFinished: 65536, MaxWaitersPerKey: 1000, Record: true,

@@ -86,7 +86,7 @@ func TestOperator(t *testing.T) {
 	}
 	var next uint64
 	if _, err := fmt.Sscanf(waiter.line(), "A door %d 600", &next); err != nil || next <= token {
-		t.Errorf("the next in line has token %d after %d, %v", next, token, err)
+		t.Errorf("the next waiter has token %d after %d, %v", next, token, err)
 	}
 	holder.send("K door %d 60", token)
 	holder.want("E K door not-held")

@@ -294,7 +294,7 @@ func (s *siege) run() {
 	keeper.ask("K good/treasure "+token+" 600", "K good/treasure "+token)
 	keeper.ask("R good/treasure "+token, "R good/treasure "+token)
 	if line, err := heir.r.ReadString('\n'); err != nil || !strings.HasPrefix(line, "A good/treasure ") {
-		t.Errorf("the first in line got %q, %v", line, err)
+		t.Errorf("the first waiter got %q, %v", line, err)
 	}
 }
 

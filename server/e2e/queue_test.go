@@ -19,7 +19,7 @@ func lineUp(all []*client, key, lease string) {
 	for _, c := range all {
 		c.t.Helper()
 		c.send("A %s 600 %s", key, lease)
-		c.inStep() // it stands in line before the next one comes
+		c.inStep() // it is queued before the next one comes
 	}
 }
 
@@ -55,7 +55,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 		holder, all := n.dial(), n.dialAll(20)
 		late := lateness{t: t, what: "lease in a chain of 20"}
 		begin := time.Now()
-		token := holder.acquire("l", "3") // all must be in line by then
+		token := holder.acquire("l", "3") // all must be queued by then
 		lineUp(all, "l", "0.05")
 		for i, c := range all {
 			if next := c.grant("l"); next != token+1 {
@@ -75,7 +75,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 		for i, c := range all {
 			wait := "600"
 			if i%2 == 1 {
-				wait = "3" // all must be in line by then
+				wait = "3" // all must be queued by then
 			}
 			c.send("A m %s 600", wait)
 			c.inStep()
@@ -150,7 +150,7 @@ func (n *node) waiterProcess(line string) *process {
 	return p
 }
 
-// A waiter that is gone is not granted: the next in line gets the key at
+// A waiter that is gone is not granted: the next waiter gets the key at
 // once, with the very next token.
 func TestWaiterThatIsGone(t *testing.T) {
 	t.Parallel()
@@ -276,7 +276,7 @@ func TestWaiterLeavesAtTheHandOver(t *testing.T) {
 }
 
 // Of 50 clients that each hold a key and wait for a shared one, one drops:
-// only its place in line goes.
+// only its place in the queue goes.
 func TestDropTakesItsOwnPlaceOnly(t *testing.T) {
 	t.Parallel()
 	n := start(t)

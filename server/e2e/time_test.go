@@ -53,7 +53,7 @@ func paced(c *client, request func(i int) string) (sent func(i int) time.Time) {
 	}
 }
 
-// A lease ends at its time: the next in line is granted then, not before.
+// A lease ends at its time: the next waiter is granted then, not before.
 func TestLeasesEndOnTime(t *testing.T) {
 	ofEach(t, func(t *testing.T, n *node, d time.Duration) {
 		late := lateness{t: t, what: "lease of " + d.String()}

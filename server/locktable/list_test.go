@@ -208,7 +208,7 @@ func TestStats(t *testing.T) {
 		t.Errorf("at once: %+v", got)
 	}
 	want := Stats{}
-	want.Granted[Immediate], want.Granted[HandedOver] = 2, 3
+	want.Granted[Immediate], want.Granted[FromQueue] = 2, 3
 	want.Ended[Released], want.Ended[Expired], want.Ended[Broken], want.Ended[Undone] = 1, 1, 1, 1
 	want.TimedOut[AtOnce], want.TimedOut[AtLimit] = 1, 1
 	for _, d := range []time.Duration{0, 0, 200 * ms, 1100 * ms, 100 * ms} {
@@ -223,7 +223,7 @@ func TestStats(t *testing.T) {
 	var sum Stats
 	sum.Add(&want)
 	sum.Add(&want)
-	if sum.Granted[HandedOver] != 6 || sum.Ended[Undone] != 2 || sum.TimedOut[AtLimit] != 2 || sum.Hold.Count() != 6 || sum.Wait.Count() != 10 {
+	if sum.Granted[FromQueue] != 6 || sum.Ended[Undone] != 2 || sum.TimedOut[AtLimit] != 2 || sum.Hold.Count() != 6 || sum.Wait.Count() != 10 {
 		t.Errorf("twice: %+v", sum)
 	}
 	for k := range grantKinds {

@@ -56,7 +56,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 	case FinishedEarlier:
 		if id := s.findRequestID(decodeFingerprint(c.Pair)); id != nil && id.grant != nil {
 			c = Change{Kind: GrantEnded, Key: id.grant.lock.key, Token: id.grant.token}
-			s.stats.Ended[Parted]++
+			s.stats.Ended[EndedByMerge]++
 		} else if id != nil {
 			c = Change{Kind: RequestFinished, Key: id.request.lock.key, Nonce: id.nonce}
 		}
@@ -86,7 +86,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 		if ours.token != c.Token {
 			s.stats.Granted[Adopted]++
 			if ours.token != 0 {
-				s.stats.Ended[Parted]++
+				s.stats.Ended[EndedByMerge]++
 			}
 		}
 	case WaiterQueued:
@@ -135,7 +135,7 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 		}
 	}
 	for _, g := range ended {
-		s.part(g)
+		s.endByMerge(g)
 	}
 	slices.SortFunc(s.toMerge, func(a, b Change) int {
 		return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Arrival, b.Arrival))
@@ -156,9 +156,9 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 	return lost
 }
 
-// part ends a grant of this side.
-func (s *Shard) part(g *grant) {
-	s.stats.Ended[Parted]++
+// endByMerge ends a grant of this side.
+func (s *Shard) endByMerge(g *grant) {
+	s.stats.Ended[EndedByMerge]++
 	s.applyAndRecord(&Change{Kind: GrantEnded, Key: bytes.Clone(g.lock.key), Token: g.token, Expired: true})
 }
 
@@ -195,7 +195,7 @@ func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 		if tokens[g.token] {
 			adopted--
 		} else {
-			s.part(g)
+			s.endByMerge(g)
 		}
 	}
 	s.stats.Granted[Adopted] += uint64(adopted)

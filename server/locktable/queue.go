@@ -89,7 +89,7 @@ func (s *Shard) grantNext(lock *lockState) {
 			s.endWaiter(r, Refused, protocol.CodeNoActive)
 			continue
 		}
-		s.stats.grant(HandedOver, time.Duration(s.now-r.place.since))
+		s.stats.grant(FromQueue, time.Duration(s.now-r.place.since))
 		s.endWaiter(r, Granted, 0)
 	}
 }

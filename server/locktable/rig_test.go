@@ -155,7 +155,7 @@ func (g *rig) endingGrant(key string, token uint64, nonce Nonce) {
 func (g *rig) checkStats() {
 	g.t.Helper()
 	st := g.shard.Stats()
-	made, over := st.Granted[Immediate]+st.Granted[HandedOver]+st.Granted[Adopted], uint64(0)
+	made, over := st.Granted[Immediate]+st.Granted[FromQueue]+st.Granted[Adopted], uint64(0)
 	for _, n := range st.Ended {
 		over += n
 	}

@@ -12,8 +12,8 @@ type GrantKind uint8
 const (
 	// Immediate: the key was free.
 	Immediate GrantKind = iota
-	// HandedOver: the request had to wait.
-	HandedOver
+	// FromQueue: the request had to wait.
+	FromQueue
 	// Repeated: the client repeated a request that already had its grant.
 	Repeated
 	// Adopted: another active node had granted the key; see Merge.
@@ -36,8 +36,8 @@ const (
 	Broken
 	// Undone: the reply was lost with the connection.
 	Undone
-	// Parted: another active node had ended it, or had granted the key as well.
-	Parted
+	// EndedByMerge: another active node had ended it, or had granted the key as well.
+	EndedByMerge
 	endKinds
 )
 

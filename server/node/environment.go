@@ -17,80 +17,80 @@ import (
 type environment struct {
 	*transport.Mesh
 	Table
-	h *Runtime
+	rt *Runtime
 }
 
-func (w environment) Send(peer uint8, payload []byte) { w.Mesh.Send(peer, payload) }
+func (env environment) Send(peer uint8, payload []byte) { env.Mesh.Send(peer, payload) }
 
 // StoreEpoch and TakeEpoch write in a goroutine, so that a slow disk does not delay
 // heartbeats.
-func (w environment) StoreEpoch(e replication.Epoch) {
-	h := w.h
+func (env environment) StoreEpoch(e replication.Epoch) {
+	rt := env.rt
 	go func() {
-		err := h.cfg.Store.Remember(context.Background(), fencing.Pair(e))
-		h.post(func(now time.Duration) { h.member.StoredEpoch(now, e, err) })
+		err := rt.cfg.Store.Remember(context.Background(), fencing.Pair(e))
+		rt.post(func(now time.Duration) { rt.member.StoredEpoch(now, e, err) })
 	}()
 }
 
-func (w environment) TakeEpoch(op uint64, above uint32, clock bool) {
-	h := w.h
-	self := h.self.ID
+func (env environment) TakeEpoch(op uint64, above uint32, clock bool) {
+	rt := env.rt
+	self := rt.self.ID
 	go func() {
-		c, err := h.cfg.Store.Choose(above, h.cfg.Wall())
+		c, err := rt.cfg.Store.Choose(above, rt.cfg.Wall())
 		if clock && !c.FromClock {
-			h.post(func(now time.Duration) { h.member.TookEpoch(now, op, replication.Epoch{}, 0, nil) })
+			rt.post(func(now time.Duration) { rt.member.TookEpoch(now, op, replication.Epoch{}, 0, nil) })
 			return
 		}
 		e := replication.Epoch{N: c.Epoch, Node: self}
 		if err == nil {
 			if c.Warning != "" {
-				h.log.Warn("clock and epochs disagree", slog.String("detail", c.Warning))
+				rt.log.Warn("clock and epochs disagree", slog.String("detail", c.Warning))
 			}
-			err = h.cfg.Store.Put(context.Background(), fencing.Pair(e))
+			err = rt.cfg.Store.Put(context.Background(), fencing.Pair(e))
 		}
-		h.post(func(now time.Duration) { h.member.TookEpoch(now, op, e, c.Start, err) })
+		rt.post(func(now time.Duration) { rt.member.TookEpoch(now, op, e, c.Start, err) })
 	}()
 }
 
-func (w environment) Log(level slog.Level, text string, attrs []slog.Attr) {
+func (env environment) Log(level slog.Level, text string, attrs []slog.Attr) {
 	for _, a := range attrs {
 		if a.Key == "peer" {
-			w.h.peerLogs[a.Value.Int64()].Log(w.h.log, level, text, attrs...)
+			env.rt.peerLogs[a.Value.Int64()].Log(env.rt.log, level, text, attrs...)
 			return
 		}
 	}
-	w.h.log.LogAttrs(context.Background(), level, text, attrs...)
+	env.rt.log.LogAttrs(context.Background(), level, text, attrs...)
 }
 
-func (w environment) Fail(reason string) { w.h.fail(reason) }
+func (env environment) Fail(reason string) { env.rt.fail(reason) }
 
-func (w environment) Done() { close(w.h.done) }
+func (env environment) Done() { close(env.rt.done) }
 
-func (w environment) SetMode(mode cluster.Mode, active string) {
-	w.h.log.Debug("mode set", slog.String("mode", mode.String()), slog.String("active", active))
-	w.Table.SetMode(mode, active)
+func (env environment) SetMode(mode cluster.Mode, active string) {
+	env.rt.log.Debug("mode set", slog.String("mode", mode.String()), slog.String("active", active))
+	env.Table.SetMode(mode, active)
 }
 
-func (w environment) UseTokens(e replication.Epoch, start uint32, ahead bool) {
-	h := w.h
+func (env environment) UseTokens(e replication.Epoch, start uint32, ahead bool) {
+	rt := env.rt
 	if ahead {
-		h.tokens.Load().Reserve(e.N, e.Node, start)
+		rt.tokens.Load().Reserve(e.N, e.Node, start)
 		return
 	}
 	a := fencing.NewAllocator(e.N, e.Node, start)
-	h.tokens.Store(a)
-	h.watch()
+	rt.tokens.Store(a)
+	rt.watch()
 	ctx, cancel := context.WithCancel(context.Background())
-	h.watch = cancel
+	rt.watch = cancel
 	go func() {
 		for {
 			select {
 			case <-ctx.Done():
 				return
 			case <-a.Want():
-				h.post(func(now time.Duration) {
-					if h.tokens.Load() == a {
-						h.member.WantEpoch(now)
+				rt.post(func(now time.Duration) {
+					if rt.tokens.Load() == a {
+						rt.member.WantEpoch(now)
 					}
 				})
 			}
@@ -124,8 +124,8 @@ func (t Table) With(shard int, f func(*locktable.Shard)) {
 	flush.flush()
 }
 
-// NewSpace returns an empty shard with the settings of the node.
-func (t Table) NewSpace(int) *locktable.Shard { return locktable.New(t.n.tableConfig) }
+// NewShard returns an empty shard with the settings of the node.
+func (t Table) NewShard(int) *locktable.Shard { return locktable.New(t.n.tableConfig) }
 
 // SetLog sets the log that changes are appended to; nil: they are not replicated. In
 // sync mode, answers about changes of earlier terms wait until the standbys in sync have

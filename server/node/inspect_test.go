@@ -135,7 +135,7 @@ func TestCounts(t *testing.T) {
 				protocol.CodeNotHeld: 2, protocol.CodeBadRequest: 2, protocol.CodeUnknownOp: 1, protocol.CodeQueueFull: 1,
 			},
 		}
-		want.Granted[locktable.Immediate], want.Granted[locktable.Repeated], want.Granted[locktable.HandedOver] = 2, 1, 1
+		want.Granted[locktable.Immediate], want.Granted[locktable.Repeated], want.Granted[locktable.FromQueue] = 2, 1, 1
 		want.Ended[locktable.Cancelled] = 1
 		want.TimedOut[locktable.AtOnce], want.TimedOut[locktable.AtLimit] = 1, 1
 		want.Wait, want.Hold, want.GrantNext = c.Wait, c.Hold, c.GrantNext

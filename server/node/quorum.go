@@ -37,52 +37,52 @@ type member interface {
 // quorumEnvironment is the quorum.Environment of a node.
 type quorumEnvironment struct{ environment }
 
-func (w quorumEnvironment) Write(index uint64, batch []byte) {
-	w.h.disk <- func(l *wal.Log) error { return l.Append(index, batch) }
+func (env quorumEnvironment) Write(index uint64, batch []byte) {
+	env.rt.disk <- func(l *wal.Log) error { return l.Append(index, batch) }
 }
 
-func (w quorumEnvironment) Compact(index uint64, head []byte) {
-	w.h.disk <- func(l *wal.Log) error { return l.Compact(index, head) }
+func (env quorumEnvironment) Compact(index uint64, head []byte) {
+	env.rt.disk <- func(l *wal.Log) error { return l.Compact(index, head) }
 }
 
-func (w quorumEnvironment) Wake(after time.Duration) {
+func (env quorumEnvironment) Wake(after time.Duration) {
 	if after > 0 {
-		time.AfterFunc(after, func() { w.Wake(0) })
+		time.AfterFunc(after, func() { env.Wake(0) })
 		return
 	}
 	select {
-	case w.h.wake <- struct{}{}:
+	case env.rt.wake <- struct{}{}:
 	default:
 	}
 }
 
 // writeLog does the writes of the member, one after the other. After a failed one nobody knows what
 // is on the disk, and a second try may succeed without having written anything: the process ends.
-func (h *Runtime) writeLog(l *wal.Log) {
+func (rt *Runtime) writeLog(l *wal.Log) {
 	defer l.Close()
 	for {
 		select {
-		case write := <-h.disk:
+		case write := <-rt.disk:
 			if err := write(l); err != nil {
-				h.fail("the log can't be written: " + err.Error())
+				rt.fail("the log can't be written: " + err.Error())
 				return
 			}
-			h.post(func(now time.Duration) { h.member.(*quorum.Member).Written(now) })
-		case <-h.quit:
+			rt.post(func(now time.Duration) { rt.member.(*quorum.Member).Written(now) })
+		case <-rt.quit:
 			return
 		}
 	}
 }
 
 // newQuorumMember returns the member of a node that decides with a majority.
-func (h *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) member {
+func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) member {
 	m := quorum.New(quorum.Config{
 		Self: cfg.Self, Peers: cfg.Peers, Incarnation: cfg.Incarnation, Clients: cfg.Clients,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout: cfg.StopTimeout, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known,
-	}, quorumEnvironment{env}, env, h.cfg.Quorum.state, now)
-	h.cfg.Quorum.state = quorum.State{} // or its entries would stay in memory after a compaction
-	go h.writeLog(h.cfg.Quorum.log)
+	}, quorumEnvironment{env}, env, rt.cfg.Quorum.state, now)
+	rt.cfg.Quorum.state = quorum.State{} // or its entries would stay in memory after a compaction
+	go rt.writeLog(rt.cfg.Quorum.log)
 	return m
 }
 

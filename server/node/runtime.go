@@ -84,7 +84,7 @@ type Runtime struct {
 
 // NewRuntime starts a node. It serves no connection until Node().Serve is called.
 func NewRuntime(cfg RuntimeConfig) *Runtime {
-	h := &Runtime{
+	rt := &Runtime{
 		cfg: cfg, log: cfg.Log, incarnation: rand.Uint64() | 1,
 		posts: make(chan func(time.Duration), posted), data: make(chan func(time.Duration)),
 		wake: make(chan struct{}, 1), disk: make(chan func(*wal.Log) error, 1),
@@ -92,58 +92,58 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		failed: make(chan error, 1),
 		watch:  func() {},
 	}
-	for id := range h.peerLogs {
-		h.peerLogs[id].Every, h.peerLogs[id].Burst = 5*time.Second, 20
+	for id := range rt.peerLogs {
+		rt.peerLogs[id].Every, rt.peerLogs[id].Burst = 5*time.Second, 20
 	}
 	settings := *cfg.Config
 	if cfg.Self < 0 {
 		// A cluster of one, without heartbeats to wait for.
-		h.alone = cfg.Quorum == nil
-		h.peers = cluster.List{{Addr: cfg.Addr.String()}}
-		h.self = h.peers[0]
+		rt.alone = cfg.Quorum == nil
+		rt.peers = cluster.List{{Addr: cfg.Addr.String()}}
+		rt.self = rt.peers[0]
 		settings.Heartbeat, settings.FailureTimeout = 4*time.Second, time.Minute
 	} else {
-		h.peers, h.self = cfg.PeerList, cfg.PeerList[cfg.Self]
-		settings.Advertise = h.self.Addr
+		rt.peers, rt.self = cfg.PeerList, cfg.PeerList[cfg.Self]
+		settings.Advertise = rt.self.Addr
 	}
-	cfg.Config, h.cfg.Config = &settings, &settings
+	cfg.Config, rt.cfg.Config = &settings, &settings
 	inSync, quorum := cfg.Replication == "sync", cfg.Quorum != nil
 	tc := transport.Config{
-		Self: h.self.ID, Incarnation: h.incarnation,
-		List:   h.peers.String(),
-		Secret: cfg.ClusterSecret, LocalIP: loopbackOf(cfg.Addr), Host: h.certifiedHost(),
-		Next:             h.next,
-		Hello:            h.hello,
+		Self: rt.self.ID, Incarnation: rt.incarnation,
+		List:   rt.peers.String(),
+		Secret: cfg.ClusterSecret, LocalIP: loopbackOf(cfg.Addr), Host: rt.certifiedHost(),
+		Next:             rt.next,
+		Hello:            rt.hello,
 		HandshakeTimeout: cfg.FailureTimeout,
 		Log:              cfg.Log,
 	}
 	if cfg.TLS != nil {
 		tc.TLS = cfg.TLS.Dial
 	}
-	h.mesh = transport.New(tc, h.linkEvent)
+	rt.mesh = transport.New(tc, rt.linkEvent)
 
-	nc := Config{Config: cfg.Config, Tokens: h.nextToken, Log: cfg.Log}
-	if !h.alone {
+	nc := Config{Config: cfg.Config, Tokens: rt.nextToken, Log: cfg.Log}
+	if !rt.alone {
 		nc.Cluster = &Cluster{
 			Sync: inSync || quorum, Quorum: quorum, HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
-			Kick: func() { h.member.KickAll() },
-			Peer: h.mesh.Accept, IsPeer: func(line []byte) bool { return cfg.Self >= 0 && transport.IsFirstLine(line) },
+			Kick: func() { rt.member.KickAll() },
+			Peer: rt.mesh.Accept, IsPeer: func(line []byte) bool { return cfg.Self >= 0 && transport.IsFirstLine(line) },
 			Clock: clock, PauseLimit: cfg.Heartbeat,
 		}
 	}
-	h.node = New(nc)
+	rt.node = New(nc)
 
 	now := clock()
-	env := environment{h.mesh, h.node.Table(), h}
+	env := environment{rt.mesh, rt.node.Table(), rt}
 	mc := cluster.Config{
-		Self: h.self.ID, Peers: h.peers, Incarnation: h.incarnation,
+		Self: rt.self.ID, Peers: rt.peers, Incarnation: rt.incarnation,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout:   cfg.StopTimeout * 9 / 10, // the rest is left to answer the clients
 		FailbackDelay: cfg.FailbackDelay,
 		Sync:          inSync,
 		SyncTimeout:   min(cfg.FailureTimeout, 2*time.Second), // clients close a connection on which a reply is 3 s late
 		Known:         replication.Epoch(cfg.Store.Known()),
-		Clients:       func(incarnation uint64) [2]uint64 { return clientAuth(cfg.Secrets, h.mutual(), incarnation) },
+		Clients:       func(incarnation uint64) [2]uint64 { return clientAuth(cfg.Secrets, rt.mutual(), incarnation) },
 		Clock:         func() uint64 { return uint64(cfg.Store.Second(cfg.Wall())) },
 		MetClock: func(epoch uint64) {
 			if ahead := cfg.Store.MetClock(epoch, cfg.Wall()); ahead > 0 {
@@ -154,15 +154,15 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		},
 	}
 	if quorum {
-		h.member = h.newQuorumMember(mc, env, now)
+		rt.member = rt.newQuorumMember(mc, env, now)
 	} else {
-		h.member = cluster.New(mc, env, env, now)
+		rt.member = cluster.New(mc, env, env, now)
 	}
-	h.member.Tick(now)
-	h.node.Passed(h.member.LastLook())
-	h.noteRole()
-	go h.loop()
-	return h
+	rt.member.Tick(now)
+	rt.node.Passed(rt.member.LastLook())
+	rt.noteRole()
+	go rt.loop()
+	return rt
 }
 
 // clientAuth is cluster.Config.Clients. A digest is keyed by a secret and valid for one
@@ -181,7 +181,7 @@ func clientAuth(secrets *secrets.Set, mutual bool, incarnation uint64) (digests 
 }
 
 // mutual reports whether clients and peers must show a certificate.
-func (h *Runtime) mutual() bool { return h.cfg.TLS != nil && h.cfg.TLS.Mutual() }
+func (rt *Runtime) mutual() bool { return rt.cfg.TLS != nil && rt.cfg.TLS.Mutual() }
 
 // loopbackOf returns the loopback address that the node listens on, to connect to its
 // peers from; the zero value if it listens elsewhere.
@@ -193,68 +193,68 @@ func loopbackOf(addr net.Addr) netip.Addr {
 }
 
 // certifiedHost is transport.Config.Host.
-func (h *Runtime) certifiedHost() func(id uint8) (string, bool) {
-	if !h.mutual() {
+func (rt *Runtime) certifiedHost() func(id uint8) (string, bool) {
+	if !rt.mutual() {
 		return nil
 	}
 	return func(id uint8) (string, bool) {
-		i, ok := h.peers.Index(id)
+		i, ok := rt.peers.Index(id)
 		if !ok {
 			return "", false
 		}
-		host, _, err := net.SplitHostPort(h.peers[i].Addr)
+		host, _, err := net.SplitHostPort(rt.peers[i].Addr)
 		return host, err == nil
 	}
 }
 
 // Node is the node that serves clients.
-func (h *Runtime) Node() *Node { return h.node }
+func (rt *Runtime) Node() *Node { return rt.node }
 
 // Epoch is the epoch of the tokens that this node grants, 0 if it was never active.
-func (h *Runtime) Epoch() uint32 {
-	if a := h.tokens.Load(); a != nil {
+func (rt *Runtime) Epoch() uint32 {
+	if a := rt.tokens.Load(); a != nil {
 		return a.Epoch()
 	}
 	return 0
 }
 
 // PeerConnected reports whether a peer has ever connected to this node.
-func (h *Runtime) PeerConnected() bool { return h.dialed.Load() }
+func (rt *Runtime) PeerConnected() bool { return rt.dialed.Load() }
 
 // Failed delivers the reason why the process must end.
-func (h *Runtime) Failed() <-chan error { return h.failed }
+func (rt *Runtime) Failed() <-chan error { return rt.failed }
 
-func (h *Runtime) fail(reason string) {
+func (rt *Runtime) fail(reason string) {
 	select {
-	case h.failed <- errors.New(reason):
+	case rt.failed <- errors.New(reason):
 	default:
 	}
 }
 
 // loop is the only goroutine that calls the member.
-func (h *Runtime) loop() {
-	defer close(h.ended)
-	tick := time.NewTicker(h.cfg.Heartbeat / 4)
+func (rt *Runtime) loop() {
+	defer close(rt.ended)
+	tick := time.NewTicker(rt.cfg.Heartbeat / 4)
 	defer tick.Stop()
-	h.pass(func(now time.Duration) { h.member.Tick(now) })
+	rt.pass(func(now time.Duration) { rt.member.Tick(now) })
 	for {
 		select {
-		case <-h.quit:
-			h.watch()
-			h.lastHello = h.member.Hello()
+		case <-rt.quit:
+			rt.watch()
+			rt.lastHello = rt.member.Hello()
 			return
-		case f := <-h.posts:
-			h.pass(f)
-		case f := <-h.data:
+		case f := <-rt.posts:
+			rt.pass(f)
+		case f := <-rt.data:
 			// Heartbeats wait for one frame of the stream, never for several.
-			for len(h.posts) > 0 {
-				h.pass(<-h.posts)
+			for len(rt.posts) > 0 {
+				rt.pass(<-rt.posts)
 			}
-			h.pass(f)
-		case <-h.wake:
-			h.pass(func(now time.Duration) { h.member.Tick(now) })
+			rt.pass(f)
+		case <-rt.wake:
+			rt.pass(func(now time.Duration) { rt.member.Tick(now) })
 		case <-tick.C:
-			h.pass(func(now time.Duration) { h.member.Tick(now) })
+			rt.pass(func(now time.Duration) { rt.member.Tick(now) })
 		}
 	}
 }
@@ -262,105 +262,105 @@ func (h *Runtime) loop() {
 // pass calls f with the time. After a pause, no connection of a client is read before
 // the member has noticed the pause. Not every f makes it look at the clock, so the node
 // gets the time of its last look.
-func (h *Runtime) pass(f func(time.Duration)) {
+func (rt *Runtime) pass(f func(time.Duration)) {
 	f(clock())
-	h.node.Passed(h.member.LastLook())
-	if h.member.Role() != h.role {
-		h.noteRole()
+	rt.node.Passed(rt.member.LastLook())
+	if rt.member.Role() != rt.role {
+		rt.noteRole()
 	}
-	if id, term, ok := h.member.Other(); ok && term != h.term {
-		h.term = term
-		h.cfg.History.Add(Event{Time: h.cfg.Wall(), Kind: EventActive, Active: h.member.Addr(id), Epoch: term.N})
+	if id, term, ok := rt.member.Other(); ok && term != rt.term {
+		rt.term = term
+		rt.cfg.History.Add(Event{Time: rt.cfg.Wall(), Kind: EventActive, Active: rt.member.Addr(id), Epoch: term.N})
 	}
 }
 
 // noteRole puts the role into the history.
-func (h *Runtime) noteRole() {
-	h.role = h.member.Role()
-	v := h.member.Status()
-	h.cfg.History.Add(Event{
-		Time: h.cfg.Wall(), Kind: EventRole, Role: v.Role, Reason: v.Reason, Epoch: v.KnownEpoch,
+func (rt *Runtime) noteRole() {
+	rt.role = rt.member.Role()
+	v := rt.member.Status()
+	rt.cfg.History.Add(Event{
+		Time: rt.cfg.Wall(), Kind: EventRole, Role: v.Role, Reason: v.Reason, Epoch: v.KnownEpoch,
 	})
 }
 
 // hello returns the first message of a new link.
-func (h *Runtime) hello() (hello []byte) {
-	if !h.call(func() { hello = h.member.Hello() }) {
-		return h.lastHello // a link can come up while the node stops
+func (rt *Runtime) hello() (hello []byte) {
+	if !rt.call(func() { hello = rt.member.Hello() }) {
+		return rt.lastHello // a link can come up while the node stops
 	}
 	return hello
 }
 
 // call has the loop call f, and waits for that. It returns false if the loop has ended.
-func (h *Runtime) call(f func()) bool {
+func (rt *Runtime) call(f func()) bool {
 	done := make(chan struct{})
-	h.post(func(time.Duration) {
+	rt.post(func(time.Duration) {
 		f()
 		close(done)
 	})
 	select {
 	case <-done:
 		return true
-	case <-h.ended:
+	case <-rt.ended:
 		return false
 	}
 }
 
 // post has the loop call f, unless the loop ends first.
-func (h *Runtime) post(f func(now time.Duration)) {
+func (rt *Runtime) post(f func(now time.Duration)) {
 	select {
-	case h.posts <- f:
-	case <-h.quit:
+	case rt.posts <- f:
+	case <-rt.quit:
 	}
 }
 
 // linkEvent takes events from the goroutines of the links.
-func (h *Runtime) linkEvent(e transport.Event) {
+func (rt *Runtime) linkEvent(e transport.Event) {
 	id, gen := e.Peer, e.Gen
 	switch e.Kind {
 	case transport.OutUp:
-		h.post(func(now time.Duration) {
-			err := h.member.LinkUp(now, id, true, gen, e.Hello)
+		rt.post(func(now time.Duration) {
+			err := rt.member.LinkUp(now, id, true, gen, e.Hello)
 			if err != nil {
-				h.logUnreached(transport.Event{Peer: id, Incompatible: true, Err: fmt.Errorf("node %d at %s: %w", id, h.member.Addr(id), err)})
+				rt.logUnreached(transport.Event{Peer: id, Incompatible: true, Err: fmt.Errorf("node %d at %s: %w", id, rt.member.Addr(id), err)})
 				return
 			}
-			h.unreached[id] = unreached{}
+			rt.unreached[id] = unreached{}
 		})
 	case transport.InUp:
-		h.dialed.Store(true)
-		h.post(func(now time.Duration) {
+		rt.dialed.Store(true)
+		rt.post(func(now time.Duration) {
 			// An error is logged for the link that this node dials.
-			_ = h.member.LinkUp(now, id, false, gen, e.Hello)
+			_ = rt.member.LinkUp(now, id, false, gen, e.Hello)
 		})
 	case transport.OutLost, transport.InLost:
-		h.debug(e)
-		h.post(func(now time.Duration) {
-			h.member.LinkDown(now, id, e.Kind == transport.OutLost, gen, e.Ended)
+		rt.debug(e)
+		rt.post(func(now time.Duration) {
+			rt.member.LinkDown(now, id, e.Kind == transport.OutLost, gen, e.Ended)
 		})
 	case transport.DialFailed:
-		h.debug(e)
+		rt.debug(e)
 		var rejected *transport.RejectedError
 		turned := errors.As(e.Err, &rejected)
 		if turned && rejected.Verdict == transport.DuplicateNode {
-			h.fail("another process runs with the id of this node: give each node its own entry in --peers")
+			rt.fail("another process runs with the id of this node: give each node its own entry in --peers")
 		}
-		h.post(func(now time.Duration) {
-			h.logUnreached(e)
-			if turned && (rejected.Verdict == transport.WrongNode || rejected.Verdict == transport.SameNode) && h.member.Role() == cluster.Joining {
-				h.fail("the node at " + h.member.Addr(id) + " rejected this one: " + rejected.Reason + "; the peers list of this node is " + h.peers.String())
+		rt.post(func(now time.Duration) {
+			rt.logUnreached(e)
+			if turned && (rejected.Verdict == transport.WrongNode || rejected.Verdict == transport.SameNode) && rt.member.Role() == cluster.Joining {
+				rt.fail("the node at " + rt.member.Addr(id) + " rejected this one: " + rejected.Reason + "; the peers list of this node is " + rt.peers.String())
 			}
-			h.member.DialFailed(now, id, e.Refused, e.Incompatible)
+			rt.member.DialFailed(now, id, e.Refused, e.Incompatible)
 		})
 	case transport.Data:
 		payload := append([]byte(nil), e.Payload...)
 		select {
-		case h.data <- func(now time.Duration) { h.member.Receive(now, id, payload) }:
-		case <-h.quit:
+		case rt.data <- func(now time.Duration) { rt.member.Receive(now, id, payload) }:
+		case <-rt.quit:
 		}
 	case transport.Message:
 		payload := append([]byte(nil), e.Payload...)
-		h.post(func(now time.Duration) { h.member.Receive(now, id, payload) })
+		rt.post(func(now time.Duration) { rt.member.Receive(now, id, payload) })
 	}
 }
 
@@ -369,7 +369,7 @@ type unreached struct{ kind, why string }
 
 // logUnreached logs why a peer can't be dialed, once for each kind of reason. Otherwise
 // a wrong name or address would show only at a failover.
-func (h *Runtime) logUnreached(e transport.Event) {
+func (rt *Runtime) logUnreached(e transport.Event) {
 	if errors.Is(e.Err, transport.ErrCut) {
 		return // this node has closed the connection
 	}
@@ -382,16 +382,16 @@ func (h *Runtime) logUnreached(e transport.Event) {
 	case !errors.Is(e.Err, context.DeadlineExceeded):
 		kind = "failed"
 	}
-	was := h.unreached[e.Peer].kind
-	h.unreached[e.Peer] = unreached{kind, e.Err.Error()}
+	was := rt.unreached[e.Peer].kind
+	rt.unreached[e.Peer] = unreached{kind, e.Err.Error()}
 	if was != kind {
-		h.peerLogs[e.Peer].Log(h.log, level, "can't connect to peer",
-			slog.Int("peer", int(e.Peer)), slog.String("address", h.member.Addr(e.Peer)), slog.Any("error", e.Err))
+		rt.peerLogs[e.Peer].Log(rt.log, level, "can't connect to peer",
+			slog.Int("peer", int(e.Peer)), slog.String("address", rt.member.Addr(e.Peer)), slog.Any("error", e.Err))
 	}
 }
 
-func (h *Runtime) debug(e transport.Event) {
-	h.log.Debug("link: "+e.Kind.String(), slog.Int("peer", int(e.Peer)), slog.Bool("refused", e.Refused), slog.Any("error", e.Err))
+func (rt *Runtime) debug(e transport.Event) {
+	rt.log.Debug("link: "+e.Kind.String(), slog.Int("peer", int(e.Peer)), slog.Bool("refused", e.Refused), slog.Any("error", e.Err))
 }
 
 // maxData is the greatest number of bytes of data in a frame. Heartbeats wait while a
@@ -399,22 +399,22 @@ func (h *Runtime) debug(e transport.Event) {
 const maxData = 64 << 10
 
 // next is called by the writers of the links.
-func (h *Runtime) next(id uint8, buf []byte) ([]byte, bool) {
-	frame, ok, overrun := h.member.Next(id, maxData, buf)
+func (rt *Runtime) next(id uint8, buf []byte) ([]byte, bool) {
+	frame, ok, overrun := rt.member.Next(id, maxData, buf)
 	if overrun != 0 {
-		h.post(func(now time.Duration) { h.member.Overrun(now, id, overrun) })
+		rt.post(func(now time.Duration) { rt.member.Overrun(now, id, overrun) })
 	}
 	return frame, ok
 }
 
 // Status returns the state of the cluster as this node sees it.
-func (h *Runtime) Status() (s cluster.Status) {
-	h.call(func() {
-		s = h.member.Status()
+func (rt *Runtime) Status() (s cluster.Status) {
+	rt.call(func() {
+		s = rt.member.Status()
 		for i := range s.Peers {
 			p := &s.Peers[i]
 			if p.Problem == "" && !p.Reachable {
-				p.Problem = h.unreached[p.ID].why
+				p.Problem = rt.unreached[p.ID].why
 			}
 		}
 	})
@@ -423,28 +423,28 @@ func (h *Runtime) Status() (s cluster.Status) {
 
 // Shutdown hands off the role, answers all waiting clients, and stops. If ctx ends
 // first, it closes the remaining connections and returns the error of ctx.
-func (h *Runtime) Shutdown(ctx context.Context) error {
-	if !h.alone {
-		h.post(func(now time.Duration) { h.member.Stop(now) })
+func (rt *Runtime) Shutdown(ctx context.Context) error {
+	if !rt.alone {
+		rt.post(func(now time.Duration) { rt.member.Stop(now) })
 		select {
-		case <-h.done:
+		case <-rt.done:
 		case <-ctx.Done():
 		}
 	}
-	err := h.node.Shutdown(ctx)
-	h.Close()
+	err := rt.node.Shutdown(ctx)
+	rt.Close()
 	return err
 }
 
 // Close stops the loop and closes all links at once, without a handoff.
-func (h *Runtime) Close() {
-	h.once.Do(func() { close(h.quit) })
-	<-h.ended
-	h.mesh.Close()
+func (rt *Runtime) Close() {
+	rt.once.Do(func() { close(rt.quit) })
+	<-rt.ended
+	rt.mesh.Close()
 }
 
-func (h *Runtime) nextToken() (uint64, bool) {
-	a := h.tokens.Load()
+func (rt *Runtime) nextToken() (uint64, bool) {
+	a := rt.tokens.Load()
 	if a == nil {
 		return 0, false
 	}
@@ -453,7 +453,7 @@ func (h *Runtime) nextToken() (uint64, bool) {
 
 // TokensUsedUp reports whether no token is left for a grant, as the next epoch can't be
 // stored.
-func (h *Runtime) TokensUsedUp() bool {
-	a := h.tokens.Load()
+func (rt *Runtime) TokensUsedUp() bool {
+	a := rt.tokens.Load()
 	return a != nil && a.UsedUp()
 }

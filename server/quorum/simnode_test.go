@@ -92,7 +92,7 @@ func (n *simNode) start() {
 		}
 	}
 	for i := range p.shards {
-		p.shards[i] = &simShard{Controller: admission.New(p.NewSpace(i)), armed: locktable.Never}
+		p.shards[i] = &simShard{Controller: admission.New(p.NewShard(i)), armed: locktable.Never}
 		p.shards[i].SetMode(0, cluster.Hold)
 	}
 	var peers cluster.List
@@ -290,7 +290,7 @@ func (p *proc) Now() locktable.Time  { return locktable.Time(p.w.now) }
 func (p *proc) Shards() int          { return len(p.shards) }
 func (p *proc) ShardOf(h uint64) int { return int(h % uint64(len(p.shards))) }
 
-func (p *proc) NewSpace(i int) *locktable.Shard {
+func (p *proc) NewShard(i int) *locktable.Shard {
 	return locktable.New(locktable.Config{
 		DefaultLease: time.Second, MaxLease: time.Minute, ReattachGrace: time.Second, RememberFinished: 10 * time.Second, MaxFinished: 1000,
 		MaxWaitersPerKey: 1000, Seed: 1, NextToken: func() (uint64, bool) { return p.alloc.Next() }, Record: true,

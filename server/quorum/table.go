@@ -134,7 +134,7 @@ func (m *Member) restart() {
 func (t *table) clear() {
 	now := t.to.Now()
 	for i := range t.to.Shards() {
-		fresh := t.to.NewSpace(i)
+		fresh := t.to.NewShard(i)
 		fresh.Follow(now)
 		t.to.With(i, func(s *locktable.Shard) { s.Install(fresh, now) })
 	}

@@ -76,7 +76,7 @@ func (p *process) initTable() {
 	p.committed = 1<<64 - 1
 	for i := range p.shards {
 		sh := &shard{p: p, id: i, armed: locktable.Never}
-		sh.admission = admission.New(p.NewSpace(i))
+		sh.admission = admission.New(p.NewShard(i))
 		p.shards[i] = sh
 	}
 	p.view.init()
@@ -104,7 +104,7 @@ func (p *process) With(i int, f func(*locktable.Shard)) {
 	sh.arm()
 }
 
-func (p *process) NewSpace(i int) *locktable.Shard {
+func (p *process) NewShard(i int) *locktable.Shard {
 	return locktable.New(locktable.Config{
 		DefaultLease: defaultLease, MaxLease: time.Minute,
 		ReattachGrace: time.Second, RememberFinished: rememberFinished, MaxFinished: 1 << 16,
