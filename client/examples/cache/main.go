@@ -1,6 +1,5 @@
-// Cache reads exchange rates from a directory that many machines share. The
-// machines read concurrently. When the rates are old, one machine reloads them and
-// the others wait.
+// Cache reads exchange rates from a directory that many machines share. They read
+// concurrently. When the rates are old, one machine reloads them and the others wait.
 //
 //	cache -dir /shared/rates -max-age 1m
 package main

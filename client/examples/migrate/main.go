@@ -39,8 +39,7 @@ func main() {
 	if err = errors.Join(err, failed); err != nil {
 		log.Fatal(err)
 	}
-	// An instance that is paused in its transaction blocks the next one until this
-	// timeout.
+	// An instance that is paused in its transaction blocks the next one for this long.
 	config.RuntimeParams["idle_in_transaction_session_timeout"] = fmt.Sprint(lease.Milliseconds())
 	db := stdlib.OpenDB(*config)
 	err = c.Do(context.Background(), "migrations/shop", func(ctx context.Context, lock *client.Lock) error { return migrate(ctx, db, lock) },
