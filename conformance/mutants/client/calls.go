@@ -436,6 +436,13 @@ func (a *acquire) answered(ctx context.Context, r *request, x answer, last bool)
 	c := a.c
 	op, code := x.field(0), x.field(3)
 	if op == "" {
+		if !a.unsure {
+			c.mu.Lock()
+			for _, s := range c.slots {
+				a.tries[s] = s.tries // an address that refused before the loss may be up by now
+			}
+			c.mu.Unlock()
+		}
 		a.unsure = true
 		if c.f.GivesUpOnLoss {
 			return nil, fail("no_connection", "maybe", "connection lost")
