@@ -27,7 +27,7 @@ func matrix() *mutants.Matrix {
 		Own: 2, At: 12, Concurrency: 24,
 	}
 	for _, c := range Mutants {
-		x.Mutants = append(x.Mutants, mutants.Mutant{Name: c.Name, Clause: c.Clause, Fails: c.Fails})
+		x.Mutants = append(x.Mutants, mutants.Mutant{Name: c.Name, Clause: c.Clause, Fails: c.Fails, Sometimes: c.Sometimes})
 	}
 	return x
 }

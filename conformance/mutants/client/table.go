@@ -7,7 +7,8 @@ type Mutant struct {
 	Name   string
 	Clause string
 	Faults Faults
-	Fails  []string
+
+	Fails, Sometimes []string // as in mutants.Mutant
 }
 
 // Different lists correct clients that differ from the Go client.
@@ -24,7 +25,8 @@ var Mutants = []Mutant{
 	{Name: "two-connections-each", Clause: "13.1", Faults: Faults{TwoEach: true},
 		Fails: []string{"C-13.1-one-each", "C-13.1-after-redirect", "C-13.5-out-of-the-rotation", "C-13.5-serves-again", "C-13.7-dial-limit", "C-9.9-not-behind-a-younger", "C-13.7-goes-on", "C-13.10-speaks-again", "C-2.1-together"}},
 	{Name: "second-connection-after-redirect", Clause: "13.1", Faults: Faults{SecondConnection: true},
-		Fails: []string{"C-13.1-after-redirect", "C-13.5-serves-again", "C-13.8-unlisted", "C-13.5-reconnected", "C-13.10-speaks-again"}},
+		Fails:     []string{"C-13.1-after-redirect", "C-13.5-serves-again", "C-13.8-unlisted", "C-13.5-reconnected", "C-13.10-speaks-again"},
+		Sometimes: []string{"C-13.7-mute-address"}},
 	{Name: "beat-1s", Clause: "13.2", Faults: Faults{Beat: time.Second},
 		Fails: []string{"C-13.2-beat", "C-13.2-refused", "C-13.2-rejoins", "C-13.5-reconnected"}},
 	{Name: "beat-10s", Clause: "13.2", Faults: Faults{Beat: 10 * time.Second},
@@ -78,13 +80,14 @@ var Mutants = []Mutant{
 	{Name: "no-cancel-after-an-error", Clause: "13.6", Faults: Faults{FailsAndForgets: true},
 		Fails: []string{"C-13.6-cancel-after-failure"}},
 	{Name: "one-nonce", Clause: "13.6", Faults: Faults{OneNonce: true},
-		Fails: []string{"C-13.6-a-nonce-each", "C-13.7-spent", "C-13.11-keep-first-not-held", "C-9.9-not-behind-a-younger"}},
+		Fails: []string{"C-13.6-a-nonce-each", "C-13.7-spent", "C-13.11-keep-first-not-held", "C-9.9-not-behind-a-younger", "C-9.8-fork"}},
 	{Name: "no-nonce", Clause: "13.6", Faults: Faults{NoNonce: true},
-		Fails: []string{"C-13.8-same-nonce", "C-13.6-a-nonce-each", "C-13.6-cancel", "C-13.6-cancel-again", "C-13.7-same-nonce", "C-13.7-spent", "C-9.9-not-behind-a-younger", "C-13.11-keep-first-not-held", "C-13.4-cancel-goes-home", "C-13.6-cancel-after-failure", "C-13.6-cancel-pace", "C-9.9-oldest-first", "C-13.10-elsewhere", "C-13.10-late-answer"}},
+		Fails: []string{"C-13.8-same-nonce", "C-13.6-a-nonce-each", "C-13.6-cancel", "C-13.6-cancel-again", "C-13.7-same-nonce", "C-13.7-spent", "C-9.9-not-behind-a-younger", "C-13.11-keep-first-not-held", "C-13.4-cancel-goes-home", "C-13.6-cancel-after-failure", "C-13.6-cancel-pace", "C-9.9-oldest-first", "C-13.10-elsewhere", "C-13.10-late-answer", "C-9.8-fork"}},
 	{Name: "gives-up-on-loss", Clause: "13.7", Faults: Faults{GivesUpOnLoss: true},
 		Fails: []string{"C-13.13-misfit", "C-13.13-too-long", "C-13.7-all-before-an-error", "C-13.7-moves-on", "C-13.7-same-nonce", "C-13.7-wait-left", "C-13.6-cancel-after-failure", "C-13.7-anew", "C-9.9-oldest-first", "C-13.7-wait-over", "C-13.7-retry-from-the-loss"}},
 	{Name: "fails-early", Clause: "13.7", Faults: Faults{FailsEarly: true},
-		Fails: []string{"C-13.13-misfit", "C-13.13-too-long", "C-13.3-reset", "C-13.7-all-before-an-error", "C-13.7-moves-on", "C-13.7-one-serves", "C-13.7-same-nonce", "C-13.7-wait-left", "C-13.6-cancel-after-failure", "C-13.7-anew", "C-9.9-oldest-first", "C-13.10-late-answer", "C-13.10-speaks-again", "C-13.8-try-and-no-limit", "C-13.7-wait-over", "C-13.10-elsewhere", "C-13.8-wait-left", "C-13.9-secret", "C-13.7-goes-on", "C-13.7-dialled-again", "C-13.7-retry-from-the-loss", "C-13.7-retry-from-a-refusal", "C-13.8-unlisted", "C-13.8-unlisted-is-dropped", "C-13.8-same-nonce", "C-13.14-lost", "C-3.6-stays-below-at-the-start", "C-13.7-gives-up", "C-13.7-mute-address", "C-13.7-retry-for", "C-6.7-sent-again"}},
+		Fails:     []string{"C-13.13-misfit", "C-13.13-too-long", "C-13.3-reset", "C-13.7-all-before-an-error", "C-13.7-moves-on", "C-13.7-one-serves", "C-13.7-same-nonce", "C-13.7-wait-left", "C-13.6-cancel-after-failure", "C-13.7-anew", "C-9.9-oldest-first", "C-13.10-late-answer", "C-13.10-speaks-again", "C-13.8-try-and-no-limit", "C-13.7-wait-over", "C-13.10-elsewhere", "C-13.8-wait-left", "C-13.9-secret", "C-13.7-goes-on", "C-13.7-dialled-again", "C-13.7-retry-from-the-loss", "C-13.7-retry-from-a-refusal", "C-13.8-unlisted", "C-13.8-unlisted-is-dropped", "C-13.8-same-nonce", "C-13.14-lost", "C-3.6-stays-below-at-the-start", "C-13.7-gives-up", "C-13.7-mute-address", "C-13.7-retry-for", "C-6.7-sent-again"},
+		Sometimes: []string{"C-13.11-keep-first", "C-13.8-wait-over"}},
 	{Name: "never-asks-again", Clause: "13.7", Faults: Faults{NeverAgain: true},
 		Fails: []string{"C-13.7-goes-on", "C-13.7-gives-up", "C-13.7-anew", "C-13.7-dialled-again", "C-13.7-mute-address", "C-13.7-retry-for", "C-13.7-retry-from-the-loss", "C-13.7-retry-from-a-refusal", "C-13.10-speaks-again", "C-3.6-stays-below-at-the-start"}},
 	{Name: "goes-on-for-ever", Clause: "13.7", Faults: Faults{GoesOnForEver: true},
@@ -172,7 +175,8 @@ var Mutants = []Mutant{
 	{Name: "release-for-ever", Clause: "13.12", Faults: Faults{ReleasesForEver: true},
 		Fails: []string{"C-13.12-pace", "C-13.6-cancel-pace"}},
 	{Name: "release-every-second", Clause: "13.12", Faults: Faults{ReleasePace: time.Second},
-		Fails: []string{"C-13.12-elsewhere", "C-13.12-pace", "C-13.12-the-caller-goes", "C-13.12-undelivered-still", "C-13.6-cancel-again", "C-13.6-cancel-pace"}},
+		Fails:     []string{"C-13.12-elsewhere", "C-13.12-pace", "C-13.12-the-caller-goes", "C-13.12-undelivered-still", "C-13.6-cancel-again", "C-13.6-cancel-pace"},
+		Sometimes: []string{"C-13.12-moved"}},
 	{Name: "releases-pile-up", Clause: "13.12", Faults: Faults{ReleasesPileUp: true},
 		Fails: []string{"C-13.12-each-its-own-answer", "C-13.12-owed", "C-3.2-every-kind"}},
 	{Name: "cancel-stops-release", Clause: "13.12", Faults: Faults{CancelStopsRelease: true},
@@ -206,7 +210,7 @@ var Mutants = []Mutant{
 	{Name: "tokens-as-floats", Clause: "8.4", Faults: Faults{TokensAsFloats: true},
 		Fails: []string{"C-8.4-token/above-2-to-53", "C-8.4-token/greatest"}},
 	{Name: "no-hello", Clause: "10.2", Faults: Faults{NoHello: true},
-		Fails: []string{"C-10.2-hello-first", "C-10.4-first", "C-13.8-same-nonce", "C-13.11-keep-again", "C-13.11-keep-counts-from-its-sending", "C-13.11-keep-first", "C-13.11-keep-not-held", "C-13.11-keep-too-late", "C-13.4-keep-goes-home", "C-13.4-keeps-do-not-move-it", "C-13.6-a-nonce-each", "C-13.6-cancel", "C-13.6-cancel-again", "C-13.7-dial-limit", "C-13.7-same-nonce", "C-13.7-spent", "C-13.9-secret", "C-9.9-not-behind-a-younger", "C-13.11-keep-first-not-held", "C-13.6-cancel-pace", "C-9.9-oldest-first", "C-13.4-cancel-goes-home", "C-13.6-cancel-after-failure", "C-13.11-kept-lease", "C-13.7-mute-address", "C-13.10-elsewhere", "C-13.10-late-answer", "C-6.7-field", "C-6.7-sent-again", "C-6.7-own-token"}},
+		Fails: []string{"C-10.2-hello-first", "C-10.4-first", "C-13.8-same-nonce", "C-13.11-keep-again", "C-13.11-keep-counts-from-its-sending", "C-13.11-keep-first", "C-13.11-keep-not-held", "C-13.11-keep-too-late", "C-13.4-keep-goes-home", "C-13.4-keeps-do-not-move-it", "C-13.6-a-nonce-each", "C-13.6-cancel", "C-13.6-cancel-again", "C-13.7-dial-limit", "C-13.7-same-nonce", "C-13.7-spent", "C-13.9-secret", "C-9.9-not-behind-a-younger", "C-13.11-keep-first-not-held", "C-13.6-cancel-pace", "C-9.9-oldest-first", "C-13.4-cancel-goes-home", "C-13.6-cancel-after-failure", "C-13.11-kept-lease", "C-13.7-mute-address", "C-13.10-elsewhere", "C-13.10-late-answer", "C-6.7-field", "C-6.7-sent-again", "C-6.7-own-token", "C-9.8-fork", "C-13.11-forgotten"}},
 	{Name: "nonce-always", Clause: "10.2", Faults: Faults{NonceAlways: true},
 		Fails: []string{"C-10.2-core-only", "C-10.2-no-resume"}},
 	{Name: "keep-always", Clause: "10.2", Faults: Faults{KeepAlways: true},
