@@ -470,6 +470,11 @@ func (a *acquire) askElsewhere(r *request, now time.Time) {
 func (a *acquire) moveOn(r *request, now time.Time) {
 	a.req = nil
 	a.unanswered(r, now)
+	// An address that refused while the request waited may be up by now. Quick losses in a row
+	// don't count, or a server that drops every request would keep the call going for ever.
+	if !a.lost || now.Sub(r.sent) > heldTop {
+		a.dials = a.c.dials
+	}
 	a.lost = true
 	if !r.nonce.none() {
 		a.known, a.dangling = true, true

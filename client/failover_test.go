@@ -332,3 +332,23 @@ func TestSilentActiveAndAYoungerAcquire(t *testing.T) {
 		}
 	})
 }
+
+// A call that loses its server dials the others at once, also those that refused while it waited.
+func TestLostWaiterDialsAgain(t *testing.T) {
+	for _, wait := range []struct{ from, to time.Duration }{{2 * time.Second, 4 * time.Second}, {0, time.Hour}} {
+		virtual(t, func(w *world) {
+			first := w.server("n0:5625", func(*sconn, request4) {})
+			second := w.server("n1:5625", obliging)
+			second.stop()
+			c := w.client("n0:5625,n1:5625")
+			time.AfterFunc(wait.to, func() {
+				second.listen()
+				first.stop()
+			})
+			time.Sleep(wait.from)
+			if _, err := c.Acquire(bg, "k"); err != nil {
+				t.Errorf("after waiting from %v to %v: %v", wait.from, wait.to, err)
+			}
+		})
+	}
+}
