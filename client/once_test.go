@@ -113,6 +113,7 @@ func TestOnceOutlastsARestart(t *testing.T) {
 			s := w.nodeServer("n0:5625", newNode())
 			c := w.client("n0:5625", RetryFor(30*time.Second))
 			work := func(context.Context, *Lock) error { return nil }
+			synctest.Wait() // the server has accepted both connections
 			s.stop()
 			if ran, err := c.Once(bg, "k", time.Hour, work, opts...); ran || err == nil || w.ms() > 36_000 {
 				t.Errorf("without a server: %v, %v, after %d ms", ran, err, w.ms())
