@@ -253,6 +253,7 @@ func (c *Client) fill(now time.Time) {
 func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 	wait, ok := a.left(now)
 	if !ok {
+		a.unservedAtEnd = true // no server has said that the key is held
 		a.finish(nil, ErrTimeout, a.outcome())
 		return
 	}
