@@ -335,7 +335,7 @@ func TestSilentActiveAndAYoungerAcquire(t *testing.T) {
 
 // A call that loses its server dials the others at once, also those that refused while it waited.
 func TestLostWaiterDialsAgain(t *testing.T) {
-	for _, wait := range []struct{ from, to time.Duration }{{2 * time.Second, 4 * time.Second}, {0, time.Hour}} {
+	for _, wait := range []struct{ from, to time.Duration }{{2 * time.Second, 4 * time.Second}, {0, 61 * time.Second}} { // between two background dials
 		virtual(t, func(w *world) {
 			first := w.server("n0:5625", func(*sconn, request4) {})
 			second := w.server("n1:5625", obliging)
