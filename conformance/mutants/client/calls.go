@@ -690,6 +690,10 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 		if (owing == 0 || silent || c.f.ReleasesPileUp) && !now.Before(next) && (copies == 0 || !once) {
 			c.mu.Lock()
 			n := c.forDelivery(d, avoid, target)
+			if n == nil && c.f.ReleaseOnce && d.op == "R" {
+				c.mu.Unlock()
+				return fail("undelivered", "no", "no connection at the only attempt")
+			}
 			if n == nil {
 				c.askForDelivery(d, target)
 				c.mu.Unlock()
