@@ -3,6 +3,8 @@ package suite
 import (
 	"context"
 	"io/fs"
+	"regexp"
+	"sync"
 	"time"
 
 	"github.com/cucumber/godog"
@@ -69,4 +71,16 @@ type Target struct {
 	// Has maps the X of a tag @without-X to true if the target does have X: a
 	// scenario of targets without X does not apply then, and is left out.
 	Has map[string]bool
+}
+
+var expressions sync.Map
+
+// Expression compiles the regular expression of a step, once. Each scenario registers all
+// steps, which would otherwise take a third of the processor time. It panics at a bad one.
+func Expression(text string) *regexp.Regexp {
+	e, ok := expressions.Load(text)
+	if !ok {
+		e, _ = expressions.LoadOrStore(text, regexp.MustCompile(text))
+	}
+	return e.(*regexp.Regexp)
 }

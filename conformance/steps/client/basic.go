@@ -94,7 +94,7 @@ type person struct {
 func (t *basicTarget) register(sc *godog.ScenarioContext, w *suite.World) {
 	s := &story{w: w, cluster: t.cluster, program: t.program, people: map[string]*person{}, refused: map[string]bool{}}
 	words := strings.NewReplacer("WHO", "(Ann|Bob|Cid)", "SERVER", "server (one|two|three)", "SECONDS", `(\d+) seconds?`)
-	step := func(expression string, f any) { sc.Step(compiled("^"+words.Replace(expression)+"$"), f) }
+	step := func(expression string, f any) { sc.Step(suite.Expression("^"+words.Replace(expression)+"$"), f) }
 
 	step(`servers one, two and three run, and server one is active`, s.allRun)
 	step(`SERVER has crashed`, func(server string) error { return s.hasCrashed(server, "one") })

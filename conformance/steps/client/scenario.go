@@ -3,10 +3,8 @@ package client
 import (
 	"errors"
 	"fmt"
-	"regexp"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/cucumber/godog"
@@ -97,20 +95,7 @@ func (s *scenario) pick(who string) ([]*scripted.Server, error) {
 func step(sc *godog.ScenarioContext, expression string, f any) {
 	expression = strings.ReplaceAll(expression, "SRV", `(server \d|servers \d(?:, \d)*(?: and \d)?|each server|that server)`)
 	expression = strings.ReplaceAll(expression, "WHEN", `(,? at once|,? (?:within )?[\d.]+ s(?: later)?|)`)
-	sc.Step(compiled("^"+expression+"$"), f)
-}
-
-// expressions caches compiled expressions. Each scenario registers all steps,
-// which would otherwise take a third of the CPU time.
-var expressions sync.Map
-
-func compiled(expression string) *regexp.Regexp {
-	if e, ok := expressions.Load(expression); ok {
-		return e.(*regexp.Regexp)
-	}
-	e := regexp.MustCompile(expression)
-	expressions.Store(expression, e)
-	return e
+	sc.Step(suite.Expression("^"+expression+"$"), f)
 }
 
 // seconds parses a number of seconds of a feature file.

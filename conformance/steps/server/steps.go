@@ -20,7 +20,7 @@ import (
 // a connection, which opens at its first mention.
 func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step := func(expression string, f any) {
-		sc.Step(strings.ReplaceAll(expression, "WHO", `([A-Z][a-z]+)`), f)
+		sc.Step(suite.Expression(strings.ReplaceAll(expression, "WHO", `([A-Z][a-z]+)`)), f)
 	}
 
 	// What clients do.
