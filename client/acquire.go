@@ -133,7 +133,7 @@ func (c *Client) route(a *acquire, now time.Time) {
 		if n := s.conn; n.usable() && a.share != 0 && !n.share {
 			a.finish(nil, errNoShares, a.outcome())
 			return
-		} else if n.usable() && !a.tried.has(n.id) && n.pend.count < acquiresTop && !a.mustNotAsk(n) {
+		} else if n.usable() && !a.tried.has(n.id) && n.pend.hasRoomFor(a.key) && !a.mustNotAsk(n) {
 			c.sendAcquire(a, n, now)
 			return
 		}
@@ -529,6 +529,10 @@ func (a *acquire) limitReached(now time.Time) time.Duration {
 	switch a.state {
 	case acquireNoConn:
 		a.unservedAtEnd = true
+	case acquireNoRoom:
+		a.unservedAtEnd = !slices.ContainsFunc(a.c.endpoints, func(s *endpoint) bool {
+			return s.conn.usable() && s.conn.pend.acquires[a.key] != nil
+		})
 	case acquireSent:
 		// A server that has it in line answers T at the limit.
 		if !a.behind() {

@@ -675,10 +675,32 @@ func TestMoreCallsThanAConnectionCarries(t *testing.T) {
 		if most > 1000 {
 			t.Errorf("a connection owes %d answers", most)
 		}
+		if _, err := c.TryAcquire(bg, "second"); err != nil {
+			t.Errorf("the holder gets no second key: %v", err)
+		}
 		held.Release(bg)
 		wg.Wait()
-		if len(s.seen("A")) != 3001 {
+		if len(s.seen("A")) != 3002 {
 			t.Errorf("%d acquires", len(s.seen("A")))
+		}
+	})
+}
+
+// An acquire that found no room was never sent, so its key may be free.
+func TestTimeoutWithoutRoom(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:5625", func(*sconn, request4) {})
+		c := w.client("n0:5625")
+		time.Sleep(time.Second)
+		for i := range 2000 {
+			go c.Acquire(bg, fmt.Sprint("k", i))
+			synctest.Wait()
+		}
+		for key, want := range map[string]bool{"free": true, "k0": false} {
+			_, err := c.TryAcquire(bg, key)
+			if e, ok := errors.AsType[*Error](err); !ok || e.Err != ErrTimeout || e.Unserved != want {
+				t.Errorf("%s: got %v, want a timeout with Unserved %t", key, err, want)
+			}
 		}
 	})
 }

@@ -34,10 +34,12 @@ const (
 
 // unansweredTop bounds what one connection owes: a server may close one with
 // more than 1,024 unanswered requests. Acquires stop earlier, so that a
-// release always finds room behind those that wait for it.
+// release always finds room behind those that wait for it. Those behind
+// another of their key stop earlier still: its holder may need a second key.
 const (
 	unansweredTop = 1000
-	acquiresTop   = 800
+	acquiresTop   = 900
+	sameKeyTop    = 800
 )
 
 // Client is a client of one group of Stile servers. See the package's

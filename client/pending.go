@@ -89,6 +89,11 @@ type pendingQueue struct {
 	onlyFrom, fromOrder uint64
 }
 
+// hasRoomFor reports whether another acquire of the key may be sent.
+func (p *pending) hasRoomFor(key string) bool {
+	return p.count < sameKeyTop || p.count < acquiresTop && p.acquires[key] == nil
+}
+
 // oldest returns the request that an answer for op and key belongs to.
 func (p *pending) oldest(op protocol.Op, key []byte) *request {
 	// Most answers come in the order of the requests.

@@ -28,7 +28,7 @@ func (c *Client) pickAcquire(a *acquire) (best *conn, full bool) {
 			if !n.usable() || s.spare != spares || a.tried.has(n.id) || a.mustNotAsk(n) || a.share != 0 && !n.share {
 				continue
 			}
-			if n.pend.count >= acquiresTop {
+			if !n.pend.hasRoomFor(a.key) {
 				full = true
 				continue
 			}

@@ -777,3 +777,37 @@ def test_a_flood_of_releases_leaves_room_for_a_renewal() -> None:
     for grant in others:
         world.release(grant)
     assert world.ends(world.keep(kept, 300), 1) < 0.01
+
+
+def crowded(keys: list[str]) -> World:
+    """Returns a world in which an acquire waits for each of the keys, and later ones are granted."""
+    world = two()
+    for server in world.servers.values():
+        server.on["A"] = None
+    for key in keys:
+        world.acquire(key)
+    world.run(0.01)
+    for server in world.servers.values():
+        del server.on["A"]
+    return world
+
+
+def test_the_waiters_of_one_key_leave_room_for_other_keys() -> None:
+    crowded(["door"] * 2100).hold("second")
+
+
+@pytest.mark.parametrize(("key", "unserved"), [("free", True), ("key0", False)])
+def test_an_acquire_without_room_does_not_call_a_free_key_taken(key: str, unserved: bool) -> None:
+    world = crowded([f"key{i}" for i in range(2100)])
+    call = world.acquire(key, wait=0)
+    world.ends(call, 1)
+    assert isinstance(call.error, errors.NotGranted)
+    assert call.error.unserved == unserved
+
+
+def test_a_wait_that_ends_before_it_is_sent_does_not_call_the_key_taken() -> None:
+    world = two()
+    call = world.acquire(wait=1)
+    next(iter(world.machine.writes)).fail("reset during a pause", world.now + 2)
+    assert isinstance(call.error, errors.NotGranted)
+    assert call.error.unserved

@@ -4,7 +4,7 @@ import type { Conn, Owner, Place, Request } from "./conn.js";
 import { type Endpoint, PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import { NoActiveError, NoConnectionError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
 import { Call, Delivery, Grant, type Notify, refused } from "./held.js";
-import { MAX_ACQUIRES, type Machine } from "./machine.js";
+import { MAX_ACQUIRES, MAX_SAME_KEY, type Machine } from "./machine.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -103,7 +103,7 @@ export class Acquire extends Call implements Owner {
 			this.failWithoutShares(now);
 			return;
 		}
-		if (target?.isUsable && this.mayAsk(target) && target.unanswered.size < MAX_ACQUIRES) {
+		if (target?.isUsable && this.mayAsk(target) && this.hasRoom(target)) {
 			this.send(target, now);
 			return;
 		}
@@ -130,7 +130,7 @@ export class Acquire extends Call implements Owner {
 			if (conn.endpoint.spare && best) {
 				break;
 			}
-			if (conn.unanswered.size >= MAX_ACQUIRES) {
+			if (!this.hasRoom(conn)) {
 				isFull = true;
 				continue;
 			}
@@ -146,6 +146,11 @@ export class Acquire extends Call implements Owner {
 			}
 		}
 		return { best, isFull };
+	}
+
+	hasRoom(conn: Conn): boolean {
+		const count = conn.unanswered.size;
+		return count < MAX_SAME_KEY || (count < MAX_ACQUIRES && conn.acquires(this.key).length === 0);
 	}
 
 	/**
@@ -236,7 +241,7 @@ export class Acquire extends Call implements Owner {
 		if (waitMs > 0) {
 			waitMs = Math.ceil(Math.round((this.deadline - now) * 1000) / 1000);
 			if (waitMs <= 0) {
-				this.timeOut(false, now); // 0 would be no limit
+				this.timeOut(true, now); // 0 would be no limit
 				return;
 			}
 		}
@@ -490,7 +495,11 @@ export class Acquire extends Call implements Owner {
 				return;
 			}
 		}
-		this.timeOut(this.machine.waitingForConnection.has(this), now);
+		const { machine } = this;
+		const isUnserved = machine.waitingForCapacity.has(this)
+			? machine.rotation().every((conn) => conn.acquires(this.key).length === 0)
+			: machine.waitingForConnection.has(this);
+		this.timeOut(isUnserved, now);
 	}
 
 	private timeOut(isUnserved: boolean, now: number): void {

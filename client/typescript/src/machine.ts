@@ -17,7 +17,8 @@ import * as wire from "./wire.js";
 // the releases that they wait for.
 const MAX_UNANSWERED = 1000;
 export const MAX_WITH_KEEPS = 1020; // a flood of releases or cancels must not delay a renewal
-export const MAX_ACQUIRES = 800;
+export const MAX_ACQUIRES = 900;
+export const MAX_SAME_KEY = 800; // the waiters of one key must not keep its holder from a second key
 const MAX_UNLISTED = 16;
 const PAST_GRANTS = 1024;
 
@@ -163,7 +164,7 @@ export class Machine {
 	fill(now: number): void {
 		for (let n = this.waitingForCapacity.size; n > 0; n--) {
 			const [first] = this.waitingForCapacity;
-			if (!first || !this.endpoints.some(({ conn }) => conn?.isUsable && conn.unanswered.size < MAX_ACQUIRES)) {
+			if (!first || !this.endpoints.some(({ conn }) => conn?.isUsable && first.hasRoom(conn))) {
 				return;
 			}
 			this.waitingForCapacity.delete(first);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as errors from "../src/errors.js";
 import { Keep } from "../src/held.js";
-import { but, type Received, type Script, World } from "./world.js";
+import { but, type Received, type Script, serve, World } from "./world.js";
 
 const silent: Script = () => undefined;
 const near = (actual: number | undefined, expected: number, by = 5) =>
@@ -717,4 +717,41 @@ test("a flood of releases leaves room for a renewal", () => {
 	const keep = world.keep(kept, 30_000);
 	world.run(10);
 	assert.ok(!keep.error && keep.endedAt < world.now);
+});
+
+/** Returns a world in which 2,100 acquires wait, and later ones are granted. */
+function crowded(key: (i: number) => string): World {
+	const world = new World(2, {}, (a, b) => {
+		a.script = b.script = but("A", silent);
+	});
+	for (let i = 0; i < 2100; i++) {
+		world.acquire(key(i));
+	}
+	world.run(10);
+	world.server(1).script = world.server(2).script = serve;
+	return world;
+}
+
+test("the waiters of one key leave room for other keys", () => {
+	const world = crowded(() => "door");
+	const second = world.acquire("second");
+	world.run(10);
+	assert.ok(second.grant);
+});
+
+test("an acquire without room does not call a free key taken", () => {
+	const world = crowded((i) => `key${i}`);
+	const free = world.acquire("free", { wait: -1 });
+	const taken = world.acquire("key0", { wait: -1 });
+	world.run(300);
+	assert.ok(free.error instanceof errors.NotGrantedError && free.error.unserved);
+	assert.ok(taken.error instanceof errors.NotGrantedError && !taken.error.unserved);
+});
+
+test("a wait that ends before it is sent does not call the key taken", () => {
+	const world = new World(2);
+	const caller = world.acquire("door", { wait: 1000 });
+	world.now += 2000;
+	world.server(1).reset();
+	assert.ok(caller.error instanceof errors.NotGrantedError && caller.error.unserved);
 });

@@ -10,7 +10,7 @@ from ._conn import Conn, Owner, Request
 from ._endpoint import RETRY_MAX, Endpoint, retry_pause
 from ._errors import NoActive, NoConnection, NotGranted, StileError, Unsupported
 from ._held import Call, Delivery, Grant
-from ._machine import MAX_ACQUIRES, Machine, refused
+from ._machine import MAX_ACQUIRES, MAX_SAME_KEY, Machine, refused
 from ._timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
@@ -101,7 +101,7 @@ class Acquire(Call):
         if conn and conn.usable and not self._supports(conn):
             self._fail_without_shares(now)
             return
-        if conn and conn.usable and self._may_ask(conn) and len(conn.unanswered) < MAX_ACQUIRES:
+        if conn and conn.usable and self._may_ask(conn) and self._has_room(conn):
             self._send(conn, now)
             return
         conn, full = self._pick()
@@ -121,7 +121,7 @@ class Acquire(Call):
                 continue
             if endpoint.spare and best:
                 break
-            if len(conn.unanswered) >= MAX_ACQUIRES:
+            if not self._has_room(conn):
                 full = True
                 continue
             last = conn.last_acquire(self.key)
@@ -132,6 +132,10 @@ class Acquire(Call):
             if fit > best_fit:
                 best, best_fit = conn, fit
         return best, full
+
+    def _has_room(self, conn: Conn) -> bool:
+        count = len(conn.unanswered)
+        return count < MAX_SAME_KEY or (count < MAX_ACQUIRES and not conn.last_acquire(self.key))
 
     def _may_ask(self, conn: Conn) -> bool:
         """Excludes connections that were tried in this round, and those that would need a new nonce while a silent
@@ -219,7 +223,7 @@ class Acquire(Call):
         if wait_ms > 0:
             wait_ms = wire.milliseconds(self._deadline - now)
             if wait_ms <= 0:  # 0 would be no limit
-                self._time_out(now)
+                self._time_out(now, unserved=True)
                 return
         if not self._tried:
             self._round_dials = self.machine.dials_ended
@@ -430,6 +434,8 @@ class Acquire(Call):
             self._limit = self.machine.timers.at(self._deadline + ANSWER_GRACE, self._on_limit)
             return
         unserved = self._queue is self.machine.waiting_for_connection
+        if self._queue is self.machine.waiting_for_capacity:
+            unserved = not any(conn.last_acquire(self.key) for _, conn in self.machine.rotation())
         if self._request and not self._unconfirmed and not self._behind():
             self._note(self._request.conn, "no answer in time")
             unserved = True
@@ -450,7 +456,7 @@ class Acquire(Call):
         """Whether an older request explains the missing answer."""
         return any(isinstance(r.owner, Acquire) and not r.owner.done for r in self._before())
 
-    def _time_out(self, now: float, unserved: bool = False) -> None:
+    def _time_out(self, now: float, unserved: bool) -> None:
         may_have_happened = self._lost or self._request is not None
         text = f"{self._name}: not granted in time"
         if unserved:

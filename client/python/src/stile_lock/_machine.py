@@ -29,7 +29,8 @@ if TYPE_CHECKING:
 # room for the releases that they wait for.
 MAX_UNANSWERED = 1000
 MAX_WITH_KEEPS = 1020  # a flood of releases or cancels must not delay a renewal
-MAX_ACQUIRES = 800
+MAX_ACQUIRES = 900
+MAX_SAME_KEY = 800  # the waiters of one key must not keep its holder from a second key
 MAX_UNLISTED = 16
 PAST_GRANTS = 1024
 

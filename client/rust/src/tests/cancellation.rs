@@ -176,6 +176,15 @@ async fn ten_thousand_dropped_waiters_leave_the_queue() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_waiters_of_one_key_leave_room_for_other_keys() {
+    let (_cluster, client) = Cluster::start().await;
+    let _holder = client.acquire("door").await.unwrap();
+    let _waiters: JoinSet<_> = (0..3000).map(|_| client.acquire("door").into_future()).collect();
+    sleep(ms(100)).await;
+    drop(takes(0, client.acquire("second")).await.unwrap());
+}
+
+#[tokio::test(start_paused = true)]
 async fn close_ends_calls_and_releases_only_unseen_grants() {
     let (cluster, client) = Cluster::start().await;
     let held = client.acquire("door").await.unwrap();

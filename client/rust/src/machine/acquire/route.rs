@@ -12,7 +12,9 @@ use crate::machine::{DEFAULT_RETRY_FOR, Machine, NEVER, Operation, Time};
 use crate::wire::{Command, Nonce};
 
 /// Acquires leave room on a connection for the releases that they wait for.
-const MAX_PENDING: usize = 800;
+const MAX_PENDING: usize = 900;
+/// The waiters of one key must not keep its holder from a second key.
+const MAX_SAME_KEY: usize = 800;
 
 /// A round asks each live connection once.
 pub(super) struct Round {
@@ -91,6 +93,7 @@ impl Acquire {
         }
         match conn.acquires(&self.key).next_back() {
             None => Some(Fit::Free),
+            Some(_) if conn.pending.len() >= MAX_SAME_KEY => Some(Fit::Full),
             // The acquire keeps its nonce while a silent server may still grant it.
             Some(last) if self.could_deadlock_behind(last) => {
                 self.attempt.hedged.is_empty().then_some(Fit::NeedsNewNonce)

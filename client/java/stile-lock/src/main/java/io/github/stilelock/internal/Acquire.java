@@ -78,6 +78,10 @@ public final class Acquire extends Call<Grant> {
     }
   }
 
+  boolean hasRoomOn(Connection connection) {
+    return connection.hasRoomForAcquire(terms.key());
+  }
+
   private void send(Connection connection, long now) {
     long waitMillis = terms.waitMillis();
     if (waitMillis > 0) {

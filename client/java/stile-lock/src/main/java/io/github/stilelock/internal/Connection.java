@@ -24,7 +24,10 @@ final class Connection {
   // A server may close a connection with more than 1,024 unanswered requests. Acquires stop
   // earlier, to leave room for the releases that they wait for.
   private static final int MAX_REQUESTS = 1000;
-  private static final int MAX_ACQUIRES = 800;
+  private static final int MAX_ACQUIRES = 900;
+
+  // The waiters of one key must not keep its holder from a second key.
+  private static final int MAX_SAME_KEY = 800;
 
   enum State {
     DIALLING,
@@ -84,8 +87,9 @@ final class Connection {
     return unanswered.size() < MAX_REQUESTS;
   }
 
-  boolean hasRoomForAcquire() {
-    return unanswered.size() < MAX_ACQUIRES;
+  boolean hasRoomForAcquire(String key) {
+    int count = unanswered.size();
+    return count < MAX_SAME_KEY || (count < MAX_ACQUIRES && lastAcquire(key) == null);
   }
 
   /** Returns when the latest answered request was sent. No lease that is read now began earlier. */

@@ -10,7 +10,7 @@ import java.util.Queue;
 import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.Predicate;
+import java.util.function.BiPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -41,7 +41,7 @@ final class Machine {
 
   final Set<Call<?>> calls = new LinkedHashSet<>();
   final Set<Call<?>> awaitingConnection = new LinkedHashSet<>();
-  final Set<Call<?>> acquiresAwaitingRoom = new LinkedHashSet<>();
+  final Set<Acquire> acquiresAwaitingRoom = new LinkedHashSet<>();
   final Set<Call<?>> othersAwaitingRoom = new LinkedHashSet<>();
 
   /** The grants that are held, by token. */
@@ -96,15 +96,19 @@ final class Machine {
 
   /** Resumes the calls that wait for room on a connection. */
   void useCapacity(long now) {
-    resume(othersAwaitingRoom, Connection::hasRoom, now);
-    resume(acquiresAwaitingRoom, Connection::hasRoomForAcquire, now);
+    resume(othersAwaitingRoom, (call, connection) -> connection.hasRoom(), now);
+    resume(acquiresAwaitingRoom, Acquire::hasRoomOn, now);
   }
 
-  private void resume(Set<Call<?>> waiting, Predicate<Connection> hasRoom, long now) {
+  private <C extends Call<?>> void resume(
+      Set<C> waiting, BiPredicate<C, Connection> hasRoom, long now) {
     // A call may join the end again, so each gets one turn.
     int turns = waiting.size();
-    while (turns-- > 0 && !waiting.isEmpty() && !rotation.isSaturated(hasRoom)) {
-      Call<?> first = waiting.iterator().next();
+    while (turns-- > 0 && !waiting.isEmpty()) {
+      C first = waiting.iterator().next();
+      if (rotation.isSaturated(connection -> hasRoom.test(first, connection))) {
+        return;
+      }
       waiting.remove(first);
       first.proceed(now);
     }

@@ -58,13 +58,13 @@ final class Search {
       failUnsupported(now);
       return null;
     }
-    if (next == null || !mayAsk(next, nonce) || !next.hasRoomForAcquire()) {
+    if (next == null || !mayAsk(next, nonce) || !next.hasRoomForAcquire(terms.key())) {
       next = best(nonce, deadline);
       if (next == null) {
         roundFailed(now);
         return null;
       }
-      if (!next.hasRoomForAcquire()) {
+      if (!next.hasRoomForAcquire(terms.key())) {
         machine.acquiresAwaitingRoom.add(acquire);
         return null;
       }
@@ -100,7 +100,7 @@ final class Search {
   }
 
   private Fit fit(Connection connection, Nonce nonce, long deadline) {
-    if (!connection.hasRoomForAcquire()) {
+    if (!connection.hasRoomForAcquire(terms.key())) {
       return Fit.FULL;
     }
     Request last = connection.lastAcquire(terms.key());

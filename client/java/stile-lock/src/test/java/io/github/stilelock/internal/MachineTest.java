@@ -292,6 +292,16 @@ class MachineTest {
   }
 
   @Test
+  void waitersOfOneKeyLeaveRoomForOtherKeys() {
+    world.servers.forEach(server -> server.ignore("A"));
+    IntStream.range(0, 2100).forEach(i -> acquire("door", Wire.NO_LIMIT));
+    acquire("second", Wire.NO_LIMIT);
+    world.run(10);
+    assertThat(world.servers.stream().flatMap(server -> server.received("A").stream()))
+        .anyMatch(line -> line.startsWith("A second "));
+  }
+
+  @Test
   void acquireWithoutRoomDoesNotClaimThatItsKeyIsTaken() {
     world.servers.forEach(server -> server.ignore("A"));
     acquireMany();
