@@ -314,6 +314,10 @@ func (rt *Runtime) post(f func(now time.Duration)) {
 	}
 }
 
+// frames has the buffers in which frames of the stream wait for the loop. Garbage of the size
+// of the stream would make a standby scan its whole table again and again.
+var frames = sync.Pool{New: func() any { return new([]byte) }}
+
 // linkEvent takes events from the goroutines of the links.
 func (rt *Runtime) linkEvent(e transport.Event) {
 	id, gen := e.Peer, e.Gen
@@ -353,9 +357,14 @@ func (rt *Runtime) linkEvent(e transport.Event) {
 			rt.member.DialFailed(now, id, e.Refused, e.Incompatible)
 		})
 	case transport.Data:
-		payload := append([]byte(nil), e.Payload...)
+		frame := frames.Get().(*[]byte)
+		*frame = append((*frame)[:0], e.Payload...)
+		receive := func(now time.Duration) {
+			rt.member.Receive(now, id, *frame)
+			frames.Put(frame)
+		}
 		select {
-		case rt.data <- func(now time.Duration) { rt.member.Receive(now, id, payload) }:
+		case rt.data <- receive:
 		case <-rt.quit:
 		}
 	case transport.Message:

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"bytes"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -53,7 +54,7 @@ type link struct {
 // queue has the frames for a peer that the writer of its connection fetches.
 type queue struct {
 	mu  sync.Mutex // guards all below
-	buf []byte
+	buf bytes.Buffer
 }
 
 // maxQueue is how many bytes wait for a peer. What does not fit is dropped: the engine sends it
@@ -100,7 +101,7 @@ func (m *Member) lost(p *peer, l *link) {
 	l.up = false
 	p.commits = nil
 	p.queue.mu.Lock()
-	p.queue.buf = nil
+	p.queue.buf = bytes.Buffer{}
 	p.queue.mu.Unlock()
 	if p.said.ID != 0 {
 		m.raft.ReportUnreachable(p.said.ID)
@@ -290,9 +291,9 @@ func (m *Member) send(msg *pb.Message) {
 	p.commits, p.commitAt = nil, m.now+commitDelay
 	q := &p.queue
 	q.mu.Lock()
-	fits := p.in.up && len(q.buf) < maxQueue
+	fits := p.in.up && q.buf.Len() < maxQueue
 	if fits {
-		q.buf = appendRaft(q.buf, msg)
+		q.buf.Write(appendRaft(q.buf.AvailableBuffer(), msg))
 	}
 	q.mu.Unlock()
 	if !fits {
@@ -312,22 +313,21 @@ func (m *Member) Next(id uint8, most int, buf []byte) (frame []byte, ok bool, ov
 	q := &p.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	if len(q.buf) == 0 {
+	queued := q.buf.Bytes()
+	if len(queued) == 0 {
 		return buf, false, 0
 	}
 	end := 0
-	for end < len(q.buf) {
-		next := end + sizeOfNext(q.buf[end:])
+	for end < len(queued) {
+		next := end + sizeOfNext(queued[end:])
 		if end > 0 && next > most {
 			break
 		}
 		end = next
 	}
-	buf = append(append(buf, payloadRaft), q.buf[:end]...)
-	if end == len(q.buf) && cap(q.buf) <= 1<<20 {
-		q.buf = q.buf[:0]
-	} else {
-		q.buf = q.buf[end:]
+	buf = append(append(buf, payloadRaft), q.buf.Next(end)...)
+	if q.buf.Len() == 0 {
+		q.buf.Reset()
 	}
 	return buf, true, 0
 }

@@ -30,7 +30,7 @@ type Environment interface {
 	// Write appends a batch to the log on the disk; the index is that of its last entry. Compact
 	// begins a new file with the head, and removes what has only entries up to the index.
 	// Written follows when all is synced. If that fails the process must end: what is on the
-	// disk is unknown then.
+	// disk is unknown then. The batch is valid until Written.
 	Write(index uint64, batch []byte)
 	Compact(index uint64, head []byte)
 

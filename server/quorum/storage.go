@@ -174,12 +174,16 @@ type disk struct {
 	writing []*pb.Message // what the write under way does for the engine
 	waiting []*pb.Message
 	buf     []byte
+	spare   []byte // the batch of the last write, to be used again when that has ended
 	high    uint64 // the highest index of an entry in buf
 
 	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
 
 	hard *pb.HardState // as last written, or about to be
 }
+
+// maxSpare is the size of the largest buffer that is used again.
+const maxSpare = 1 << 20
 
 // add queues a MsgStorageAppend.
 func (d *disk) add(msg *pb.Message) {
@@ -219,7 +223,10 @@ func (m *Member) write() {
 	d.busy = true
 	d.writing, d.waiting = d.waiting, d.writing[:0]
 	buf, high := d.buf, d.high
-	d.buf, d.high = nil, 0
+	d.buf, d.spare, d.high = d.spare[:0], nil, 0
+	if cap(buf) <= maxSpare {
+		d.spare = buf
+	}
 	if len(buf) == 0 {
 		// Messages that only wait for earlier writes.
 		m.written()

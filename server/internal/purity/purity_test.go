@@ -71,6 +71,7 @@ var pure = map[string]map[string][]string{
 		"github.com/zeebo/xxh3":                                 nil,
 	},
 	"quorum": {
+		"bytes":           {"Buffer"},
 		"encoding/binary": nil,
 		"errors":          nil,
 		"fmt":             {"Sprint", "Sprintf", "Errorf"},
