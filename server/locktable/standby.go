@@ -10,6 +10,9 @@ import (
 // Follow makes the shard a standby. Waiters with a nonce stay in the queue as replicas. The
 // requests of connected clients are held: they only time out, until [Shard.EndSessions] or
 // [Shard.Serve] ends the hold.
+//
+// New requests are held at their connection. These can't be, as they were read long ago; and
+// refusing them would fail every waiter at a handoff, which is to redirect them.
 func (s *Shard) Follow(now Time) {
 	s.begin(now)
 	s.toMerge = nil // of a merge that was given up
