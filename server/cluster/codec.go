@@ -20,6 +20,7 @@ var newMessage = [...]func() Message{
 	6: func() Message { return new(Prepared) },
 	7: func() Message { return new(Go) },
 	8: func() Message { return new(Offer) },
+	9: func() Message { return new(Fetch) },
 }
 
 // Append appends the encoded message: its type, its fields in their order and of fixed
@@ -70,8 +71,7 @@ func valid(m Message) bool {
 	var epochs []replication.Epoch
 	switch m := m.(type) {
 	case *Heartbeat:
-		if m.Role > Active || m.Merging > MaxPeers || slices.Max(m.Sees[:]) > 1+MaxPeers ||
-			m.FailureTimeout < uint64(time.Millisecond) || m.FailureTimeout > uint64(time.Hour) {
+		if m.Role > Active || m.FailureTimeout < uint64(time.Millisecond) || m.FailureTimeout > uint64(time.Hour) {
 			return false
 		}
 		epochs = []replication.Epoch{m.Position.Term, m.Epoch, m.Known}
@@ -87,6 +87,8 @@ func valid(m Message) bool {
 		epochs = []replication.Epoch{m.Epoch}
 	case *Go:
 		epochs = []replication.Epoch{m.Position.Term}
+	case *Fetch:
+		return max(m.From, m.To) <= MaxID
 	case *Offer:
 		if max(m.From, m.To) > MaxID {
 			return false

@@ -26,17 +26,18 @@ var samples = []struct {
 	{&Heartbeat{
 		Incarnation: 0x1234, Role: Active, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300},
 		Epoch: replication.Epoch{N: 1001, Node: 2},
-		Known: replication.Epoch{N: 1002, Node: 3}, Stopping: true, NoSavedEpoch: true, Merging: 16, Reach: 0x8001,
-		Sees: [MaxPeers]uint8{15: 2, 0: 1},
+		Known: replication.Epoch{N: 1002, Node: 3}, Stopping: true, NoSavedEpoch: true, Reach: 0x8001,
+		Sees: 0x4002,
 		Beat: 128, Echo: 127, Ask: 1, Answer: 2, Clock: 5, Clients: [2]uint64{6, 7}, FailureTimeout: 1e9,
-	}, "01 341200000000000003e8030000022c01000000000000e903000002ea030000030100010000001001800100000000000000000000000000000280000000000000007f000000000000000100000000000000020000000000000005000000000000000600000000000000070000000000000000ca9a3b00000000"},
-	{&Hello{Heartbeat{Incarnation: 7, FailureTimeout: 1e9}, []byte("a:1"), []byte("a:1,b:2")}, "02 070000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000ca9a3b0000000003000000613a3107000000613a312c623a32"},
+	}, "01 341200000000000003e8030000022c01000000000000e903000002ea030000030100010000000180024080000000000000007f000000000000000100000000000000020000000000000005000000000000000600000000000000070000000000000000ca9a3b00000000"},
+	{&Hello{Heartbeat{Incarnation: 7, FailureTimeout: 1e9}, []byte("a:1"), []byte("a:1,b:2")}, "02 070000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000000ca9a3b0000000003000000613a3107000000613a312c623a32"},
 	{&Join{Stream: 3, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}}, "03 0300000000000000e8030000022c01000000000000"},
 	{&Ack{Stream: 3, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}, Frames: 5}, "04 0300000000000000e8030000022c010000000000000500000000000000"},
 	{&Prepare{ID: 4, Above: replication.Epoch{N: 1000, Node: 2}}, "05 0400000000000000e803000002"},
 	{&Prepared{ID: 4, Epoch: replication.Epoch{N: 1001, Node: 1}}, "06 0400000000000000e903000001"},
 	{&Go{ID: 4, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}}, "07 0400000000000000e8030000022c01000000000000"},
-	{&Offer{Part: Part{From: 1, To: 2, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true}, Rows: []byte("rows")}, "08 0102e903000001c80000000104000000726f7773"},
+	{&Offer{Part: Part{From: 1, To: 2, ID: 3, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true}, Rows: []byte("rows")}, "08 01020300000000000000e903000001c80000000104000000726f7773"},
+	{&Fetch{From: 2, To: 1, Offer: 3, Parts: 200, Done: true, Stalled: true}, "09 02010300000000000000c80000000101"},
 }
 
 func TestEncoding(t *testing.T) {
@@ -74,15 +75,15 @@ func TestDecodeRefuses(t *testing.T) {
 	}{
 		{"nothing", nil},
 		{"type 0", []byte{0}},
-		{"an unknown type", []byte{9, 1}},
+		{"an unknown type", []byte{10, 1}},
 		{"a frame of the stream", []byte{0x80, 1, 2, 3}},
 		{"a byte too many", append(Append(nil, &Join{Stream: 1}), 0)},
 		{"a role that is none", status(func(s *Heartbeat) { s.Role = Active + 1 })},
-		{"a meeting with node 16", status(func(s *Heartbeat) { s.Merging = 17 })},
+		{"a fetch by node 16", Append(nil, &Fetch{From: 16})},
 		{"no failure timeout", status(func(s *Heartbeat) { s.FailureTimeout = 0 })},
 		{"a failure timeout of nothing", status(func(s *Heartbeat) { s.FailureTimeout = uint64(time.Millisecond) - 1 })},
 		{"a failure timeout without end", status(func(s *Heartbeat) { s.FailureTimeout = 1 << 63 })},
-		{"a sighted one that merges with node 16", status(func(s *Heartbeat) { s.Sees[0] = 18 })},
+		{"a fetch from node 16", Append(nil, &Fetch{To: 16})},
 		{"an epoch of 32 bits", status(func(s *Heartbeat) { s.Epoch.N = 1 << 31 })},
 		{"an epoch of node 16", status(func(s *Heartbeat) { s.Epoch.Node = 16 })},
 		{"an offer from node 16", append([]byte{offer[0], 16}, offer[2:]...)},
@@ -124,22 +125,18 @@ func genMessage(t *rapid.T) Message {
 	id := func(label string) uint8 { return rapid.Uint8Range(0, 15).Draw(t, label) }
 	switch newMessage[rapid.IntRange(1, len(newMessage)-1).Draw(t, "type")]().(type) {
 	case *Heartbeat:
-		s := &Heartbeat{
+		return &Heartbeat{
 			Incarnation: rapid.Uint64().Draw(t, "incarnation"), Role: Role(rapid.IntRange(0, int(Active)).Draw(t, "role")),
 			Position: genPosition(t, "position"), Epoch: genEpoch(t, "epoch"), Known: genEpoch(t, "known"),
 			Stopping: rapid.Bool().Draw(t, "stopping"), CannotPersist: rapid.Bool().Draw(t, "cannot persist"),
 			NoSavedEpoch: rapid.Bool().Draw(t, "no saved epoch"), Diverged: rapid.Bool().Draw(t, "diverged"), Paused: rapid.Bool().Draw(t, "paused"), Sync: rapid.Bool().Draw(t, "sync"),
-			Merging: rapid.Uint8Range(0, 16).Draw(t, "merging"), Reach: rapid.Uint16().Draw(t, "reach"),
+			Sees: rapid.Uint16().Draw(t, "sees"), Reach: rapid.Uint16().Draw(t, "reach"),
 			Beat: rapid.Uint64().Draw(t, "beat"), Echo: rapid.Uint64().Draw(t, "echo"),
 			Ask: rapid.Uint64().Draw(t, "ask"), Answer: rapid.Uint64().Draw(t, "answer"),
 			Clock:          rapid.Uint64().Draw(t, "clock"),
 			Clients:        [2]uint64{rapid.Uint64().Draw(t, "clients"), rapid.Uint64().Draw(t, "and")},
 			FailureTimeout: rapid.Uint64Range(uint64(time.Millisecond), uint64(time.Hour)).Draw(t, "failure timeout"),
 		}
-		for id := range s.Sees {
-			s.Sees[id] = rapid.Uint8Range(0, 17).Draw(t, "sees")
-		}
-		return s
 	case *Hello:
 		text := rapid.SliceOfN(rapid.Byte(), 0, 60)
 		return &Hello{Heartbeat{FailureTimeout: uint64(time.Second)}, text.Draw(t, "advertise"), text.Draw(t, "peers")}
@@ -151,11 +148,13 @@ func genMessage(t *rapid.T) Message {
 		return &Prepare{rapid.Uint64().Draw(t, "id"), genEpoch(t, "above")}
 	case *Prepared:
 		return &Prepared{rapid.Uint64().Draw(t, "id"), genEpoch(t, "epoch")}
+	case *Fetch:
+		return &Fetch{id("from"), id("to"), rapid.Uint64().Draw(t, "offer"), rapid.Uint32().Draw(t, "parts"), rapid.Bool().Draw(t, "done"), rapid.Bool().Draw(t, "stalled")}
 	case *Go:
 		return &Go{rapid.Uint64().Draw(t, "id"), genPosition(t, "position")}
 	}
 	return &Offer{
-		Part: Part{From: id("from"), To: id("to"), Epoch: genEpoch(t, "epoch"), Seq: rapid.Uint32().Draw(t, "seq"), Last: rapid.Bool().Draw(t, "last")},
+		Part: Part{From: id("from"), To: id("to"), ID: rapid.Uint64().Draw(t, "id"), Epoch: genEpoch(t, "epoch"), Seq: rapid.Uint32().Draw(t, "seq"), Last: rapid.Bool().Draw(t, "last")},
 		Rows: rapid.SliceOfN(rapid.Byte(), 0, 60).Draw(t, "rows"),
 	}
 }

@@ -103,12 +103,16 @@ type actions interface {
 	// client is answered by the old mode after it returns.
 	SetMode(mode Mode, active uint8)
 
-	// SendOffer sends another active node what has changed here since all nodes
-	// had the same table, through the peer via.
-	SendOffer(to, via uint8, epoch replication.Epoch)
-	// BeginMerge prepares the table for the offers of another active node.
-	// Nothing else changes it until EndMerge, which lets it serve again and
-	// returns how many keys both nodes had granted. gap is as for Promote.
+	// BeginMerge makes the table stand still, to send or to merge an offer. Called again,
+	// it prepares for another offer. EndMerge lets the table serve, and returns how many rows
+	// were merged and how many keys both nodes had granted. gap is as for Promote.
 	BeginMerge()
-	EndMerge(with uint8, gap time.Duration) (conflicts int)
+	EndMerge(gap time.Duration) (rows, conflicts int)
+	// SendOffer sends another active node what has changed here since all nodes
+	// had the same table, through the peer via. It replaces an earlier offer.
+	SendOffer(via uint8, first Part)
+	// MergePart merges a part of an offer, and reports whether it could be read.
+	MergePart(*Offer) bool
+	// Relay passes a part on to its receiver. It travels as data, and so delays no heartbeat.
+	Relay(*Offer)
 }

@@ -266,7 +266,7 @@ func (m *Member) linkUp(id uint8, out bool, gen uint64, hello *Hello) {
 		p.dialing = false
 		// The peer has answered the handshake, so it ran after the dial began.
 		p.echo = max(p.echo, p.dialed)
-		if hello.Role == Active || hello.Sees != [MaxPeers]uint8{} {
+		if hello.Role == Active || hello.Sees != 0 {
 			p.incompatible = m.now // until the link is live; it may never be
 		}
 	}

@@ -3,6 +3,7 @@ package cluster
 import (
 	"errors"
 	"math/bits"
+	"slices"
 	"sync"
 	"sync/atomic"
 
@@ -10,18 +11,18 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// feeds is the data for each peer: first the offer to another active node, then the
+// feeds is the data for each peer: first the parts of an offer, then the
 // stream. The goroutines that write to the links fetch it.
 type feeds struct {
-	fed      atomic.Uint32 // ids of the peers with data, as bits
-	offering atomic.Uint32 // ids of the peers with an offer
-	each     [MaxPeers]struct {
-		mu     sync.Mutex
-		sender *replication.Sender
-		stream uint64
-		sent   uint64 // frames of the stream or the offer
-		taken  uint64 // frames that the peer has acknowledged
-		offer  *offer
+	fed  atomic.Uint32 // ids of the peers with a stream, as bits
+	each [MaxPeers]struct {
+		mu      sync.Mutex
+		sender  *replication.Sender
+		stream  uint64
+		sent    uint64 // frames of the stream
+		taken   uint64 // frames that the peer has acknowledged
+		offer   *offer
+		relayed [][]byte // parts of another node's offer
 	}
 }
 
@@ -43,18 +44,15 @@ func (r *replica) next(peer uint8, most int, buf []byte) (frame []byte, ok bool,
 	f := &r.feeds.each[peer]
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if f.sent-f.taken >= maxFrames {
-		return buf, false, 0
+	if len(f.relayed) > 0 {
+		buf = append(buf, f.relayed[0]...)
+		f.relayed = slices.Delete(f.relayed, 0, 1)
+		return buf, true, 0
 	}
-	if o := f.offer; o != nil {
-		f.sent++
-		if frame = o.next(most, buf); o.Last {
-			f.offer = nil
-			r.feeds.offering.And(^uint32(1 << peer))
-		}
-		return frame, true, 0
+	if o := f.offer; o != nil && !o.Last && o.Seq < o.taken+maxParts {
+		return o.next(most, buf), true, 0
 	}
-	if f.sender == nil {
+	if f.sender == nil || f.sent-f.taken >= maxFrames {
 		return buf, false, 0
 	}
 	frame, ok, err := f.sender.Next(most, buf)
@@ -105,9 +103,7 @@ func (f *feeds) stop(peer uint8) {
 	e := &f.each[peer]
 	e.mu.Lock()
 	e.sender, e.stream = nil, 0
-	if e.offer == nil {
-		f.fed.And(^uint32(1 << peer))
-	}
+	f.fed.And(^uint32(1 << peer))
 	e.mu.Unlock()
 }
 
@@ -129,8 +125,7 @@ func (f *feeds) stopSnapshots() {
 func (f *feeds) clear(peer uint8) {
 	e := &f.each[peer]
 	e.mu.Lock()
-	e.sender, e.stream, e.offer = nil, 0, nil
-	f.offering.And(^uint32(1 << peer))
+	e.sender, e.stream, e.offer, e.relayed = nil, 0, nil, nil
 	f.fed.And(^uint32(1 << peer))
 	e.mu.Unlock()
 }
@@ -139,7 +134,11 @@ func (f *feeds) clear(peer uint8) {
 type offer struct {
 	Offer // the next part, without its rows
 	rows  replication.Source
+	taken uint32 // how many parts have arrived
 }
+
+// maxParts is how many parts of an offer may be on their way, and so wait at a node between.
+const maxParts = 16
 
 // offerHeader is the greatest size of a part without its rows.
 const offerHeader = 64
@@ -157,18 +156,51 @@ func (o *offer) next(most int, buf []byte) []byte {
 	return buf
 }
 
-// SendOffer is called when the table is a standby's again. No other table
-// replaces it before the offer is sent; see Diverged.
-func (r *replica) SendOffer(to, via uint8, epoch replication.Epoch) {
+func (r *replica) SendOffer(via uint8, first Part) {
+	r.feeds.dropOffer()
 	since := r.shared.until
 	src := replication.NewSource(r.table.Shards(), r.table.With, nil, r.table.Now,
 		func(s *locktable.Shard) *locktable.Snapshot { return s.SnapshotSince(since) })
 	f := &r.feeds.each[via]
 	f.mu.Lock()
-	f.offer = &offer{Offer: Offer{Part: Part{From: r.self, To: to, Epoch: epoch}}, rows: src}
-	f.stream, f.sent, f.taken = 0, 0, 0
-	r.feeds.offering.Or(1 << via)
+	f.offer = &offer{Offer: Offer{Part: first}, rows: src}
 	f.mu.Unlock()
-	r.feeds.fed.Or(1 << via)
 	r.Kick(via)
+}
+
+// fetched notes how many parts of this node's offer have arrived.
+func (r *replica) fetched(msg *Fetch) {
+	for id := range r.feeds.each {
+		f := &r.feeds.each[id]
+		f.mu.Lock()
+		ours := f.offer != nil && f.offer.ID == msg.Offer
+		if ours {
+			f.offer.taken = max(f.offer.taken, msg.Parts)
+		}
+		f.mu.Unlock()
+		if ours {
+			r.Kick(uint8(id))
+		}
+	}
+}
+
+// dropOffer ends this node's offer. No part is read from the table after it returns.
+func (f *feeds) dropOffer() {
+	for id := range f.each {
+		e := &f.each[id]
+		e.mu.Lock()
+		e.offer = nil
+		e.mu.Unlock()
+	}
+}
+
+func (r *replica) Relay(o *Offer) {
+	f := &r.feeds.each[o.To]
+	f.mu.Lock()
+	if o.Seq == 0 {
+		f.relayed = nil // of an offer that was given up
+	}
+	f.relayed = append(f.relayed, Append(nil, o))
+	f.mu.Unlock()
+	r.Kick(o.To)
 }

@@ -56,9 +56,6 @@ func (m *Member) heartbeat() Heartbeat {
 	}
 	if m.role == Active {
 		s.Epoch = m.topEpoch()
-		if m.merging != nil && m.merging.begun {
-			s.Merging = m.merging.with + 1
-		}
 	}
 	for _, p := range m.peers {
 		if p.reached != live {
@@ -66,7 +63,7 @@ func (m *Member) heartbeat() Heartbeat {
 		}
 		s.Reach |= bit(p.id)
 		if p.state.Role == Active && m.now-p.heard <= m.witnessFor() {
-			s.Sees[p.id] = 1 + p.state.Merging
+			s.Sees |= bit(p.id)
 		}
 	}
 	return s
@@ -132,8 +129,4 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 
 // seesOther reports whether a peer has a link to an active node other than this one.
 // It follows that one, and receives no stream from this node.
-func (m *Member) seesOther(s *Heartbeat) bool {
-	others := s.Sees
-	others[m.cfg.Self] = 0
-	return others != [MaxPeers]uint8{}
-}
+func (m *Member) seesOther(s *Heartbeat) bool { return s.Sees&^bit(m.cfg.Self) != 0 }

@@ -122,7 +122,6 @@ type Member struct {
 
 	// splitbrain.go
 	merging    *merging
-	halt       bool // the table must be frozen, to be merged by another node
 	splitSince Time // since when another active node has been seen, 0 if none is
 	higher     bool // another active node has higher priority
 
@@ -286,8 +285,8 @@ func (m *Member) Receive(now Time, peer uint8, payload []byte) {
 		return
 	}
 	switch msg := msg.(type) {
-	case *Offer:
-		m.replica.takeOffer(peer, msg)
+	case *Fetch:
+		m.replica.fetched(msg)
 	case *Ack:
 		m.replica.acknowledged(peer, msg)
 	}
@@ -319,6 +318,8 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 		m.receivePrepared(p, msg)
 	case *Go:
 		m.receiveGo(p, msg)
+	case *Fetch:
+		m.receiveFetch(p, msg)
 	case *Offer:
 		m.receiveOffer(msg)
 	}

@@ -590,6 +590,7 @@ func TestStrangers(t *testing.T) {
 		&Join{Stream: 1}, &Go{ID: 1}, &Prepare{ID: 1},
 		&Offer{Part: Part{From: 15, To: 0, Last: true}}, &Offer{Part: Part{From: 1, To: 9, Last: true}},
 		&Offer{Part: Part{From: 0, To: 0, Last: true}},
+		&Fetch{From: 15}, &Fetch{From: 1, To: 9}, &Fetch{From: 1, Done: true}, &Fetch{},
 	} {
 		a.m.Receive(r.now, 9, Append(nil, msg))
 		a.m.Receive(r.now, 1, Append(nil, msg))

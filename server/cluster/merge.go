@@ -38,29 +38,21 @@ func (r *replica) NoteShared(everywhere func(replication.Position) bool) {
 
 // merge is what came of another active node's table so far.
 type merge struct {
-	on        bool // between BeginMerge and EndMerge
 	rows      int
 	conflicts int // keys that both nodes had granted
 }
 
 func (r *replica) BeginMerge() {
-	r.merge.on = true
 	r.each(func(s *locktable.Shard) { s.Follow(r.table.Now()) })
 }
 
-// takeOffer merges a part of another active node's table, and acknowledges it to
-// the peer that sent it. The rules forward a part that is for another node.
-func (r *replica) takeOffer(from uint8, o *Offer) {
-	r.Send(from, Append(nil, &Ack{Frames: uint64(o.Seq) + 1}))
-	if o.To != r.self || !r.merge.on {
-		return
-	}
+func (r *replica) MergePart(o *Offer) (ok bool) {
 	var rec replication.Record
 	for rows := o.Rows; len(rows) > 0; r.merge.rows++ {
 		var err error
 		if rows, err = replication.DecodeRecord(rows, &rec); err != nil {
 			r.Log(slog.LevelError, "can't read another active node's lock table", []slog.Attr{slog.Int("peer", int(o.From)), slog.Any("error", err)})
-			return
+			return false
 		}
 		if rec.Change.Kind == locktable.FinishedEarlier && broken.Rule("ended-returns") {
 			continue
@@ -72,21 +64,16 @@ func (r *replica) takeOffer(from uint8, o *Offer) {
 		})
 	}
 	r.kickAll()
+	return true
 }
 
 // EndMerge lets the table serve again, as after a promotion.
-func (r *replica) EndMerge(with uint8, gap time.Duration) (conflicts int) {
+func (r *replica) EndMerge(gap time.Duration) (rows, conflicts int) {
+	r.feeds.dropOffer()
 	now := r.table.Now()
-	r.each(func(s *locktable.Shard) { r.merge.conflicts += s.EndMerge(now) })
+	rows, conflicts, r.merge = r.merge.rows, r.merge.conflicts, merge{}
+	r.each(func(s *locktable.Shard) { conflicts += s.EndMerge(now) })
 	r.each(func(s *locktable.Shard) { s.Promote(now, gap) })
-	level := slog.LevelInfo
-	if r.merge.conflicts > 0 {
-		level = slog.LevelWarn
-	}
-	r.Log(level, "merged another active node's lock table", []slog.Attr{
-		slog.Int("from", int(with)), slog.Int("rows", r.merge.rows), slog.Int("keys_held_on_both_sides", r.merge.conflicts)})
-	conflicts = r.merge.conflicts
-	r.merge = merge{}
 	r.kickAll()
-	return conflicts
+	return rows, conflicts
 }

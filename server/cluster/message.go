@@ -51,14 +51,8 @@ type Heartbeat struct {
 	Paused        bool // it was paused, and waits for answers from all peers
 	Sync          bool // as active, it answers what the standbys in sync have applied
 
-	// Merging is 1 + the id of another active node whose table the sender is
-	// ready to merge, 0 if there is none.
-	Merging uint8
-
 	Reach uint16 // ids of the nodes that it has a live link to, as bits
-	// Sees is 1 + Merging of each active node that the sender has heard from lately, by id,
-	// and 0 for all other ids.
-	Sees [MaxPeers]uint8
+	Sees  uint16 // ids of the active nodes that it has heard from lately
 
 	// Beat is the sender's clock when it sent this. Echo is the latest Beat that
 	// it received from the receiver on a link that is still up.
@@ -117,9 +111,17 @@ type Go struct {
 	Position replication.Position // which the receiver must have
 }
 
-// Offer is a part of the changes of an active node that has stepped down, for the
-// other active node. It may travel through a node that both can reach. Each receiver
-// acknowledges it, with an Ack for stream 0.
+// Fetch asks an active node of lower priority for its changes, and says what has arrived. Like
+// an Offer it may travel through a node that both can reach.
+type Fetch struct {
+	From, To uint8
+	Offer    uint64 // the id of the offer that From is merging, 0 before the first part
+	Parts    uint32 // how many parts of it have arrived, without a gap
+	Done     bool   // the last one is among them, so To steps down
+	Stalled  bool   // no part has come for a failure timeout, so To begins again
+}
+
+// Offer is a part of an active node's changes. It answers Fetch.
 type Offer struct {
 	Part
 	Rows []byte // encoded records
@@ -128,6 +130,7 @@ type Offer struct {
 // Part says which part of which offer it is.
 type Part struct {
 	From, To uint8
+	ID       uint64            // of the offer
 	Epoch    replication.Epoch // the highest that From knows
 	Seq      uint32            // 0 is the first
 	Last     bool
@@ -143,3 +146,4 @@ func (m *Prepare) layout() (byte, any, []*[]byte)  { return 5, m, nil }
 func (m *Prepared) layout() (byte, any, []*[]byte) { return 6, m, nil }
 func (m *Go) layout() (byte, any, []*[]byte)       { return 7, m, nil }
 func (m *Offer) layout() (byte, any, []*[]byte)    { return 8, &m.Part, []*[]byte{&m.Rows} }
+func (m *Fetch) layout() (byte, any, []*[]byte)    { return 9, m, nil }

@@ -30,7 +30,7 @@ func (m *Member) chooseMode() (Mode, int) {
 		case m.finished:
 			return Ending, 0
 		case m.unconfirmed, // another node may be active since the pause
-			m.halt, m.merging != nil, // another node is active
+			m.merging != nil,                       // another node is active
 			m.sawHigherEpoch,                       // another node may have granted greater tokens
 			m.handoff != nil && m.handoff.prepared: // the table must stand still
 			return Freeze, 0
@@ -67,8 +67,8 @@ func (m *Member) witnessed() int {
 		if !p.usable() {
 			continue
 		}
-		for id, s := range p.state.Sees {
-			if s == 0 || id == int(m.cfg.Self) {
+		for id := range MaxPeers {
+			if p.state.Sees&bit(uint8(id)) == 0 || id == int(m.cfg.Self) {
 				continue // this node is not active
 			}
 			if q := m.byID[id]; q != nil && !(q.reached == live && q.state.Role != Active) {

@@ -62,9 +62,7 @@ func (r *replica) Position() replication.Position {
 	return r.receiver.Position()
 }
 
-// Diverged is also true while the table is still being offered to another
-// active node: that one waits for the rest.
-func (r *replica) Diverged() bool { return r.diverged || r.feeds.offering.Load() != 0 }
+func (r *replica) Diverged() bool { return r.diverged }
 
 func (r *replica) Syncing() bool { return r.receiver != nil && r.receiver.Syncing() }
 
@@ -84,6 +82,7 @@ func (r *replica) Promote(term replication.Epoch, start uint32, forkPoint replic
 
 // Demote keeps the log for other standbys, unless the table has diverged.
 func (r *replica) Demote(at replication.Position) {
+	r.feeds.dropOffer()
 	r.table.SetLog(nil)
 	now := r.table.Now()
 	r.each(func(s *locktable.Shard) { s.Follow(now) })

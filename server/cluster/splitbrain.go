@@ -5,73 +5,80 @@ import (
 	"slices"
 )
 
-// merging is the state of an active node that has stopped serving to merge the table
-// of another active node, of lower priority.
+// merging is the state of two active nodes that have met. Both stop serving, and the one of
+// higher priority fetches the changes of the other. That one stays active until they have all
+// arrived. So whatever interrupts a merge leaves two active nodes, which merge again.
 type merging struct {
-	with  uint8
+	with  *peer
 	since Time
-	heard Time // when the other node was last active, or sent a part of its table
-	begun bool // the table is ready for the parts
-	done  bool // the last part has come
+	heard Time   // when the last part, or the last Fetch, came
+	begun bool   // the table stands still
+	offer uint64 // the id of the offer under way, 0 if there is none
+	parts uint32 // how many of it have arrived
+	done  bool   // all have
+
+	// Of the node that fetches.
+	fetchAt Time // when the next Fetch is due
+	stalled Time // when it last reported a stall
+
+	// Of the node that offers.
+	via    uint8 // the peer that the last Fetch came from
+	stalls int
 }
 
+// maxStalls is how often an offer may stall on a live link before its node steps down all the
+// same. A network that drops large packets must not stop both nodes for ever.
+const maxStalls = 3
+
 // resolveSplitBrain looks for other active nodes. The one of highest priority merges the tables of
-// the others, and they step down. A node that merges steps down only after that, so
-// that no changes are lost among three nodes.
+// the others, one at a time. A node that fetches changes offers its own only after that, so that
+// none are lost among three nodes.
 func (m *Member) resolveSplitBrain() {
-	m.halt = false
-	higher, lower := m.otherActives()
-	m.higher = higher != nil
-	if higher == nil && lower == nil {
+	var lower *peer
+	m.higher = false
+	for _, p := range m.peers {
+		switch {
+		case m.pathToActive(p) == nil:
+		case p.rank < m.rank:
+			m.higher = true
+		case lower == nil:
+			lower = p
+		}
+	}
+	if !m.higher && lower == nil {
 		m.splitSince = 0
 	} else if m.splitSince == 0 {
 		m.splitSince = m.now
 	}
-	switch {
-	case m.merging != nil:
-		m.merge()
-	case higher != nil && higher.merging == m.cfg.Self+1:
-		m.stepDownFor(higher)
-	case higher == nil && lower != nil && (lower.via == lower.id || m.now-m.splitSince > m.cfg.FailureTimeout):
-		m.log(slog.LevelWarn, "another node is active too: merging its lock table", slog.Int("peer", int(lower.id)))
-		m.merging = &merging{with: lower.id, since: m.now}
-	}
-}
-
-// otherActive is another active node that this one has a live link to, or that a
-// standby has a link to.
-type otherActive struct {
-	id, via uint8
-	merging uint8 // as in its heartbeat
-}
-
-// otherActives returns an active node of higher priority, preferably one that is
-// ready for this node's table, and the next one of lower priority. Either may be nil.
-func (m *Member) otherActives() (higher, lower *otherActive) {
-	for _, p := range m.peers {
-		switch o := m.otherActive(p); {
-		case o == nil:
-		case p.rank > m.rank && lower == nil:
-			lower = o
-		case p.rank < m.rank && (higher == nil || o.merging == m.cfg.Self+1):
-			higher = o
+	switch g := m.merging; {
+	case g == nil:
+		if !m.higher && lower != nil && (lower.reached == live || m.now-m.splitSince > m.cfg.FailureTimeout) {
+			m.log(slog.LevelWarn, "another node is active too: merging its lock table", slog.Int("peer", int(lower.id)))
+			m.merging = &merging{with: lower, since: m.now}
 		}
+	case m.unconfirmed || m.mode != Freeze:
+	case !g.begun:
+		g.begun, g.heard = true, m.now
+		m.do().BeginMerge()
+	case g.with.rank > m.rank:
+		m.fetchChanges(g)
+	default:
+		m.offerChanges(g)
 	}
-	return higher, lower
 }
 
-func (m *Member) otherActive(p *peer) *otherActive {
+// pathToActive returns the peer itself if it is active and has a live link, or else a standby
+// that sees it active. It returns nil if the peer is not known to be active.
+func (m *Member) pathToActive(p *peer) *peer {
 	switch {
 	case p.mismatch || p.reached == live && p.state.Role != Active:
 		return nil
 	case p.reached == live:
-		return &otherActive{p.id, p.id, p.state.Merging}
+		return p
 	}
 	for _, w := range m.peers {
-		if w.usable() && w.state.Role != Active {
-			if s := w.state.Sees[p.id]; s != 0 {
-				return &otherActive{p.id, w.id, s - 1}
-			}
+		if w.usable() && w.state.Role != Active && w.state.Sees&bit(p.id) != 0 {
+			return w
 		}
 	}
 	return nil
@@ -85,61 +92,117 @@ func (m *Member) activeComing() bool {
 	})
 }
 
-// halted reports whether the table is frozen. If not, it has it frozen: the table
-// must not change before another node merges it.
-func (m *Member) halted() bool {
-	if m.mode == Freeze {
-		return true
+// fetchChanges asks for the other node's changes for as long as that one is active. It may be
+// merging the table of a third node first.
+func (m *Member) fetchChanges(g *merging) {
+	switch via := m.pathToActive(g.with); {
+	case via != nil:
+		m.sendFetch(g, via)
+	case !g.done && g.with.reached != live && m.now-g.heard <= m.cfg.FailureTimeout:
+		// The link may come back.
+	case m.sawHigherEpoch && !m.cannotPersist && !m.higher:
+		// Tokens must go on above those of the other node. A node that can't store an epoch
+		// hands off its role before it grants anything; one that steps down next needs none.
+	default:
+		m.endMerge(g)
 	}
-	m.halt = true
-	return false
 }
 
-// stepDownFor makes this node a standby, and sends its changes to the other active node.
-func (m *Member) stepDownFor(to *otherActive) {
-	if !m.halted() {
+// sendFetch sends a Fetch after each part, and repeats it with each heartbeat, as it may be lost.
+func (m *Member) sendFetch(g *merging, via *peer) {
+	if m.now < g.fetchAt {
 		return
 	}
-	m.stepDown(slog.LevelWarn, m.forkPoint, "another active has higher priority", slog.Int("active", int(to.id)))
-	m.do().SendOffer(to.id, to.via, m.known)
+	g.fetchAt = m.now + m.cfg.Heartbeat
+	f := &Fetch{From: m.cfg.Self, To: g.with.id, Offer: g.offer, Parts: g.parts, Done: g.done}
+	if m.now-max(g.heard, g.stalled, m.resumedAt) > m.cfg.FailureTimeout {
+		f.Stalled, g.stalled = true, m.now
+	}
+	m.send(via.id, f)
 }
 
-// receiveOffer notes that a part of another active node's table has come.
+// receiveOffer merges the next part of an offer, or passes on one for another node.
 func (m *Member) receiveOffer(o *Offer) {
 	if o.To != m.cfg.Self {
-		m.send(o.To, o)
+		m.do().Relay(o)
 		return
 	}
 	m.learn(o.Epoch)
-	if g := m.merging; g != nil && g.with == o.From {
-		g.heard, g.done = m.now, o.Last
+	g := m.merging
+	if g == nil || g.with.id != o.From || !g.begun {
+		return
+	}
+	g.heard = m.now
+	if o.Seq == 0 && o.ID > g.offer {
+		if g.offer != 0 {
+			m.do().BeginMerge()
+		}
+		g.offer, g.parts, g.done = o.ID, 0, false
+	}
+	// After a lost part nothing fits, so the offer stalls and begins again.
+	if o.ID == g.offer && o.Seq == g.parts && m.do().MergePart(o) {
+		g.parts, g.done, g.fetchAt = g.parts+1, o.Last, m.now
 	}
 }
 
-// merge waits for the parts of the other table, and then for an epoch above that of
-// the other node. A node that can't store one hands off its role before it grants
-// anything. One that is about to step down itself needs none.
-func (m *Member) merge() {
+// receiveFetch notes what an active node of higher priority has of this node's changes, or passes
+// on a Fetch for another node.
+func (m *Member) receiveFetch(via *peer, f *Fetch) {
+	if f.To != m.cfg.Self {
+		m.send(f.To, f)
+		return
+	}
+	from := m.byID[f.From]
+	if m.role != Active || from == nil || from.rank > m.rank || m.pathToActive(from) == nil {
+		return
+	}
+	if m.merging == nil {
+		m.log(slog.LevelWarn, "another node is active too: sending it the changes of this one", slog.Int("peer", int(from.id)))
+		m.merging = &merging{with: from, since: m.now}
+	}
 	g := m.merging
-	if m.unconfirmed || m.mode != Freeze {
-		return // the table must not change between two parts
-	}
-	if !g.begun {
-		g.begun, g.heard = true, m.now
-		m.do().BeginMerge()
+	if g.with != from {
 		return
 	}
-	if m.otherActive(m.byID[g.with]) != nil {
-		// Its offer begins when it has stepped down. It may be merging the table
-		// of a third node until then.
-		g.heard = m.now
-		return
+	g.heard, g.via = m.now, via.id
+	switch {
+	case g.offer == 0:
+	case f.Offer == g.offer && (f.Done || !f.Stalled):
+		g.parts, g.done = f.Parts, f.Done
+	case f.Stalled:
+		g.offer, g.stalls = 0, g.stalls+1
+	case g.parts > 0:
+		g.offer = 0 // the other node has begun another merge
 	}
-	if !g.done && m.now-g.heard <= m.cfg.FailureTimeout || m.sawHigherEpoch && !m.cannotPersist && !m.higher {
-		return
+}
+
+// offerChanges sends this node's changes, and steps down when they have arrived.
+func (m *Member) offerChanges(g *merging) {
+	switch to := slog.Int("active", int(g.with.id)); {
+	case g.done:
+		m.stepDown(slog.LevelWarn, m.forkPoint, "another active has higher priority", to)
+	case g.stalls >= maxStalls:
+		m.stepDown(slog.LevelError, m.forkPoint, "another active has higher priority; the changes of this one don't reach it, and are lost", to)
+	case m.now-g.heard > m.cfg.FailureTimeout:
+		m.endMerge(g)
+	case g.offer == 0:
+		m.beat++ // rises with the clock, so a later offer has a greater id
+		g.offer, g.parts = m.beat, 0
+		m.do().SendOffer(g.via, Part{From: m.cfg.Self, To: g.with.id, ID: g.offer, Epoch: m.known})
 	}
+}
+
+// endMerge lets the table serve again.
+func (m *Member) endMerge(g *merging) {
 	m.merging, m.splitSince = nil, m.now
-	m.conflicts += uint64(m.do().EndMerge(g.with, m.now-g.since))
+	rows, conflicts := m.do().EndMerge(m.now - g.since)
+	m.conflicts += uint64(conflicts)
 	m.awaitStandbys()
-	m.log(slog.LevelWarn, "this node stays active", slog.Int("other", int(g.with)), slog.Bool("table_complete", g.done))
+	level, text := slog.LevelWarn, "merged another active node's lock table"
+	if !g.done {
+		text = "merge interrupted"
+	} else if conflicts == 0 {
+		level = slog.LevelInfo
+	}
+	m.log(level, text, slog.Int("peer", int(g.with.id)), slog.Int("rows", rows), slog.Int("keys_held_on_both_sides", conflicts))
 }

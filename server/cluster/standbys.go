@@ -11,7 +11,7 @@ import (
 func (m *Member) startStreams() {
 	for _, p := range m.peers {
 		if p.join == nil || !p.usable() || m.now < p.joinFrom || m.Position() == (replication.Position{}) || m.actions.Diverged() ||
-			m.merging != nil && m.merging.with == p.id { // a snapshot would replace the table that it still sends
+			m.merging != nil && m.merging.with == p { // its table stays until this one has all of it
 			continue
 		}
 		j := p.join

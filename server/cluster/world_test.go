@@ -268,18 +268,20 @@ func (n *node) SetMode(mode Mode, active uint8) {
 	n.printf("mode %s", n.showMode())
 }
 
-func (n *node) SendOffer(to, via uint8, epoch replication.Epoch) {
-	n.printf("send the changes to %d by way of %d", to, via)
-	for seq := range uint32(2) {
-		n.Send(via, Append(nil, &Offer{Part: Part{From: uint8(n.id), To: to, Epoch: epoch, Seq: seq, Last: seq == 1}}))
-	}
+func (n *node) SendOffer(via uint8, part Part) {
+	n.printf("send the changes to %d by way of %d", part.To, via)
+	n.Send(via, Append(nil, &Offer{Part: part}))
+	part.Seq, part.Last = 1, true
+	n.Send(via, Append(nil, &Offer{Part: part}))
 }
 
-func (n *node) BeginMerge() { n.printf("begin to merge") }
+func (n *node) Relay(o *Offer)        { n.Send(o.To, Append(nil, o)) }
+func (n *node) MergePart(*Offer) bool { return true }
+func (n *node) BeginMerge()           { n.printf("begin to merge") }
 
-func (n *node) EndMerge(with uint8, gap time.Duration) int {
-	n.printf("end the merge with %d, gap %v", with, gap)
-	return 0
+func (n *node) EndMerge(gap time.Duration) (rows, conflicts int) {
+	n.printf("end the merge, gap %v", gap)
+	return 0, 0
 }
 
 // use checks that an epoch is on the disk of the node, and was never used before.
@@ -340,6 +342,8 @@ func describe(msg Message) (kind, text string) {
 		return "handoff", fmt.Sprintf("prepared #%d, epoch %v", m.ID, m.Epoch)
 	case *Go:
 		return "handoff", fmt.Sprintf("GO #%d at %v", m.ID, m.Position)
+	case *Fetch:
+		return "ack", fmt.Sprintf("fetch of %d from %d, has %d parts", m.From, m.To, m.Parts)
 	case *Offer:
 		last := ""
 		if m.Last {
@@ -363,14 +367,9 @@ func describeStatus(s *Heartbeat) string {
 			text += " " + f.name
 		}
 	}
-	if s.Merging != 0 {
-		text += fmt.Sprintf(" merging %d", s.Merging-1)
-	}
 	text += " reach " + ids(s.Reach)
-	for id, merging := range s.Sees {
-		if merging != 0 {
-			text += fmt.Sprintf(" sees %d", id)
-		}
+	if s.Sees != 0 {
+		text += " sees " + ids(s.Sees)
 	}
 	return text + fmt.Sprintf(" ask %d answer %d", s.Ask, s.Answer)
 }

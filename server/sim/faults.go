@@ -58,6 +58,24 @@ func (s *Sim) nextFault() {
 	if s.quiet {
 		return
 	}
+	s.oneFault()
+	if s.chance(s.plan.hurry) {
+		s.after(s.between(0, 400*time.Millisecond), s.nextFault)
+	} else {
+		s.after(s.between(s.plan.gap/2, s.plan.gap*3/2), s.nextFault)
+	}
+}
+
+// disturbMerge may let something go wrong during a merge that begins. The tables here are so
+// small that chance alone would hardly ever hit one.
+func (s *Sim) disturbMerge() {
+	if s.chance(0.5) {
+		s.later(s.between(0, 6*s.plan.latency), s.oneFault)
+	}
+}
+
+// oneFault draws one of the kinds of faults that the run has.
+func (s *Sim) oneFault() {
 	sum := 0
 	for _, w := range s.plan.weights {
 		sum += w
@@ -73,11 +91,6 @@ func (s *Sim) nextFault() {
 			faults[i].do(s)
 			break
 		}
-	}
-	if s.chance(s.plan.hurry) {
-		s.after(s.between(0, 400*time.Millisecond), s.nextFault)
-	} else {
-		s.after(s.between(s.plan.gap/2, s.plan.gap*3/2), s.nextFault)
 	}
 }
 

@@ -247,7 +247,6 @@ func (l *link) send(payload []byte) {
 				payload = s.twistBuffered(l.b, payload)
 			}
 			l.b.member.Receive(l.b.clock(), uint8(l.from.id), payload)
-			s.noteOffer(l.b, payload)
 		})
 	})
 }
@@ -305,7 +304,6 @@ func (l *link) sendData(frame []byte) {
 		l.inFlight -= size
 		before, fork := l.a.member.Position(), l.a.diverged
 		l.a.member.Receive(l.a.clock(), uint8(l.to.id), frame)
-		s.noteOffer(l.a, frame)
 		if replication.IsFrame(frame) {
 			s.checkCopy(l.a, before, fork)
 		}
@@ -327,9 +325,9 @@ func (s *Sim) logPayload(from, to *node, payload []byte) {
 	}
 	switch m := msg.(type) {
 	case *cluster.Heartbeat:
-		s.logf("n%d > n%d: heartbeat %v at %v epoch %v known %v reach %b sees %v ask %d answer %d%s%s%s%s merging %d",
+		s.logf("n%d > n%d: heartbeat %v at %v epoch %v known %v reach %b sees %b ask %d answer %d%s%s%s%s",
 			from.id, to.id, m.Role, m.Position, m.Epoch, m.Known, m.Reach, m.Sees, m.Ask, m.Answer,
-			when(m.Stopping, " stopping"), when(m.CannotPersist, " cannot persist"), when(m.NoSavedEpoch, " no saved epoch"), when(m.Paused, " paused"), m.Merging)
+			when(m.Stopping, " stopping"), when(m.CannotPersist, " cannot persist"), when(m.NoSavedEpoch, " no saved epoch"), when(m.Paused, " paused"))
 	case *cluster.Offer:
 		s.logf("n%d > n%d: offer %d to %d part %d last %v", from.id, to.id, m.From, m.To, m.Seq, m.Last)
 	default:

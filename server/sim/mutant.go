@@ -98,7 +98,7 @@ func (s *Sim) twist(payload []byte) []byte {
 		return s.twistStatus(payload, func(m *cluster.Heartbeat) {
 			switch mutant(s.opt.Mutant) {
 			case noWitness:
-				m.Sees = [cluster.MaxPeers]uint8{}
+				m.Sees = 0
 			case priorityAlone:
 				if m.Role != cluster.Active {
 					m.Position = replication.Position{}

@@ -288,6 +288,9 @@ func (p *process) TakeEpoch(op uint64, above uint32, fromClock bool) {
 
 func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.count(text)
+	if text == "another node is active too: merging its lock table" {
+		p.s.disturbMerge()
+	}
 	for _, a := range attrs {
 		if a.Key == "reason" {
 			p.s.count(text + ": " + a.Value.String())

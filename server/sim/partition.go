@@ -33,8 +33,8 @@ func (s *Sim) initPromises() {
 	s.promises.owed = slices.Max(s.plan.weights) > 0 && s.plan.failedWrites == 0
 }
 
-// sides is how many nodes have a table of their own: they are active, or have stepped
-// down and still send their changes.
+// sides is how many nodes have a table of their own: they are active, or have handed off
+// their role and no node has taken it yet.
 func (s *Sim) sides() (n int) {
 	for _, o := range s.nodes {
 		if o.proc != nil && (o.proc.member.Active() || o.proc.apart) {
@@ -42,18 +42,6 @@ func (s *Sim) sides() (n int) {
 		}
 	}
 	return n
-}
-
-// noteOffer is called with each message that a node receives. The last part of an
-// offer completes the table of its sender there.
-func (s *Sim) noteOffer(p *process, payload []byte) {
-	if !s.promises.owed || replication.IsFrame(payload) {
-		return
-	}
-	msg, _ := cluster.Decode(payload)
-	if o, ok := msg.(*cluster.Offer); ok && o.Last && int(o.To) == p.n.id {
-		s.nodes[o.From].proc.apart = false
-	}
 }
 
 // noteSuccessor is called when a node continues a term. If links failed during a

@@ -52,7 +52,7 @@ func TestSeeds(t *testing.T) {
 		"took an epoch: a higher one was known",
 		"took an epoch: to have one ahead of need",
 		"took an epoch: a node came without an epoch file",
-		"merged another active node's lock table",
+		"merged another active node's lock table", "merge interrupted",
 		"streams, from the fork point", "streams, tail", "streams, snapshot",
 		"fetching the changes that this node lacks before it becomes active",
 		"standby no longer in sync",

@@ -42,7 +42,7 @@ type table struct {
 	within    bool      // the member is using the table
 	promoted  Time      // the time of a promotion, until the node serves
 	diverged  bool      // the table has diverged from its position, until a stream replaces it
-	apart     bool      // it stepped down, and no active node has its whole table yet
+	apart     bool      // it handed off its role, and no node has taken it yet
 	view      queueView // for the checks
 }
 
@@ -142,7 +142,7 @@ func (p *process) SetLog(l *replication.Log) {
 // node.
 func (p *process) Abandon() {
 	if p.log == nil { // otherwise it stays active, and refuses clients
-		p.diverged = true
+		p.diverged, p.apart = true, false // another active node must have all its changes
 		if p.term != nil {
 			p.term.steppedDown = true
 		}

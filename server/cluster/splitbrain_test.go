@@ -1,0 +1,120 @@
+package cluster
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// manyKeys are more than fit into the parts that may be on their way.
+const manyKeys = 4500
+
+// beforeMerge returns three nodes of which 0 is cut off. Since then node 1 has released the
+// only lock of before, and granted manyKeys others.
+func beforeMerge(t *testing.T) *rig {
+	r := newRig(t, 3, 8)
+	r.run(time.Second)
+	token := r.nodes[0].acquire("released", "n")
+	r.run(heartbeat)
+	r.split(0, 1)
+	r.split(0, 2)
+	r.run(2 * time.Second)
+	r.nodes[1].release("released", token)
+	for i := range manyKeys {
+		r.nodes[1].acquire(fmt.Sprintf("%0250d", i), "")
+	}
+	r.run(heartbeat)
+	return r
+}
+
+// until delivers one thing after the other until the condition holds.
+func (r *rig) until(condition func() bool) {
+	r.t.Helper()
+	for end := r.now + 5*time.Second; !condition(); {
+		if r.deliver() {
+			continue
+		}
+		if r.now += heartbeat / 4; r.now > end {
+			r.t.Fatal("it does not happen")
+		}
+		for _, n := range r.nodes {
+			n.m.Tick(r.now)
+		}
+	}
+}
+
+func wantMerged(t *testing.T, r *rig) {
+	t.Helper()
+	r.run(6 * time.Second)
+	active := slices.IndexFunc(r.nodes, func(n *rigNode) bool { return !n.done && n.m.Active() })
+	if active < 0 {
+		t.Fatal("no node is active")
+	}
+	r.roles(active)
+	digest := r.nodes[active].digest()
+	if held, back := strings.Count(digest, "\n"), strings.Contains(digest, "released"); held != manyKeys || back {
+		t.Errorf("%d keys are held, want %d; the released one is among them: %t", held, manyKeys, back)
+	}
+}
+
+// Nothing is lost by a fault during a merge, as long as the node with the changes lives.
+func TestInterruptedMerge(t *testing.T) {
+	cut := func(r *rig, a int, others ...int) {
+		for _, b := range others {
+			r.split(a, b)
+		}
+		r.run(4 * time.Second)
+		clear(r.cut)
+	}
+	pause := func(r *rig, id int) {
+		r.nodes[id].done = true
+		cut(r, id, 0, 1, 2)
+		r.nodes[id].done = false
+	}
+	for name, fault := range map[string]func(*rig){
+		"receiver cut off": func(r *rig) { cut(r, 0, 1, 2) },
+		"sender cut off":   func(r *rig) { cut(r, 1, 0, 2) },
+		"one link cut":     func(r *rig) { r.split(0, 1) },
+		"links reset":      func(r *rig) { r.reset(0, 1); r.reset(0, 2) },
+		"receiver paused":  func(r *rig) { pause(r, 0) },
+		"sender paused":    func(r *rig) { pause(r, 1) },
+		"receiver stopped": func(r *rig) { r.nodes[0].m.Stop(r.now) },
+		"sender stopped":   func(r *rig) { r.nodes[1].m.Stop(r.now) },
+		"receiver killed":  func(r *rig) { r.crash(0) },
+	} {
+		for _, path := range []string{"direct", "relayed"} {
+			for _, when := range []string{"first part", "last part"} {
+				t.Run(name+", "+path+", "+when, func(t *testing.T) {
+					r := beforeMerge(t)
+					if r.heal(0, 2); path == "direct" {
+						r.heal(0, 1)
+					}
+					r.until(func() bool {
+						g := r.nodes[0].m.merging
+						return g != nil && (g.done || g.parts > 0 && when == "first part")
+					})
+					fault(r)
+					wantMerged(t, r)
+				})
+			}
+		}
+	}
+}
+
+// A node between the two does not collect the whole offer if its link to the receiver is slow.
+func TestRelayIsBounded(t *testing.T) {
+	r := beforeMerge(t)
+	between := r.nodes[2]
+	between.slowPeer[0] = true
+	r.heal(0, 2)
+	r.until(func() bool { return r.nodes[1].m.merging != nil })
+	r.run(failureTimeout / 2)
+	if got := len(between.m.replica.feeds.each[0].relayed); got != maxParts {
+		t.Errorf("%d parts wait, want %d", got, maxParts)
+	}
+	between.slowPeer[0] = false
+	between.Kick(0)
+	wantMerged(t, r)
+}
