@@ -11,6 +11,10 @@ const (
 	// ReserveFor. Clients need this time to find the new active node.
 	ReserveFor = 250 * time.Millisecond
 
+	// maxReserve limits how much longer that lasts after a silent failure. A standby may
+	// take over after 0.75 s, and a client asks elsewhere after up to 1.2 s (SPEC.md 13.10).
+	maxReserve = 750 * time.Millisecond
+
 	// PlaceFor is how long a waiter from another node at least stays queued without its
 	// client, which may need that long to notice that the other node is gone.
 	PlaceFor = 3 * time.Second
@@ -20,8 +24,9 @@ const (
 // client could renew one, at the same cost for any number of leases. Waits are not
 // extended.
 //
-// For [ReserveFor] no lease ends, and a free key is only granted to its first replicated
-// waiter. After that, replicated waiters are passed over like other detached ones.
+// For as long as the gap, between [ReserveFor] and 750 ms, no lease ends, and a free key is
+// only granted to its first replicated waiter. After that, replicated waiters are passed
+// over like other detached ones.
 func (s *Shard) Promote(now Time, gap time.Duration) {
 	s.begin(now)
 	if !s.standby {
@@ -34,7 +39,7 @@ func (s *Shard) Promote(now Time, gap time.Duration) {
 		defer s.check()
 	}
 	s.standby = false
-	s.reservedUntil = s.now + Time(ReserveFor)
+	s.reservedUntil = s.now + Time(min(max(gap, ReserveFor), maxReserve))
 	s.leaseExtension += Time(gap)
 	s.term++
 	until := s.now + Time(s.replicaGrace())

@@ -86,7 +86,7 @@ func (p *pair) after(node int, ends bool) {
 	for i := range changes {
 		c := &changes[i]
 		if c.Kind == GrantEnded && !ends && p.now < s.reservedUntil {
-			p.t.Fatalf("a lease ended %v after the promotion", time.Duration(p.now-s.reservedUntil)+ReserveFor)
+			p.t.Fatalf("a lease ended %v before the reservation did", time.Duration(s.reservedUntil-p.now))
 		}
 		if c.Kind == GrantMade && p.now < s.reservedUntil {
 			p.mayHave(s, c)
