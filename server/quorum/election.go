@@ -165,6 +165,11 @@ func (m *Member) elect() {
 		m.campaignAt, m.backoff = 0, 0
 		return
 	}
+	if m.founding {
+		// Nodes that were asked for a vote are no longer empty. If this one then lost power
+		// before its write, no node would know the members, and none could found the cluster.
+		return
+	}
 	if m.campaignAt == 0 {
 		m.campaignAt = m.now + m.turn()
 	}

@@ -28,6 +28,8 @@ func (m *Member) found(conf *pb.ConfState) {
 	base.ConfState = conf
 	m.disk.buf = appendBase(m.disk.buf, itemBase, base)
 	m.disk.add(&pb.Message{Term: new(m.term + 1), Commit: base.Index})
+	m.disk.flush()
+	m.founding = true
 	m.setStorage(State{base: base, hard: m.disk.hard, entries: entries})
 	m.restart()
 	m.begin()

@@ -90,6 +90,7 @@ type Member struct {
 	storage   *raft.MemoryStorage
 	disk      disk
 	conf      *pb.ConfState
+	founding  bool   // the first configuration is not on the disk yet
 	unchecked bool   // conf was not compared with the list of peers yet
 	checkAt   uint64 // it is when this entry is applied; 0: unknown
 	replaceAt Time   // when the members may be changed again

@@ -322,3 +322,21 @@ func TestHandoffOfIdleNode(t *testing.T) {
 		t.Error("the second node is not active")
 	}
 }
+
+// Whenever the founder loses power, a cluster comes of it. Its slow disk lets the others be ahead.
+func TestFounderLosesPower(t *testing.T) {
+	for seed := range uint64(100) {
+		w := newWorld(seed, 3)
+		w.slowDisk = 20 * time.Millisecond
+		for _, n := range w.nodes {
+			n.start()
+		}
+		founder := w.nodes[0].p
+		for end := w.now + timeout; founder.member.empty() && w.now < end; {
+			w.run(100 * time.Microsecond)
+		}
+		w.run(w.between(0, 3*w.slowDisk))
+		founder.crash(true)
+		w.until("the cluster is calm", w.calm)
+	}
+}

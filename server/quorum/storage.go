@@ -262,6 +262,7 @@ func (m *Member) Written(now Time) {
 func (m *Member) written() {
 	d := &m.disk
 	d.busy = false
+	m.founding = m.founding && len(d.waiting) > 0
 	done := d.writing
 	d.writing = nil
 	for _, msg := range done {
