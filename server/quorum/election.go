@@ -49,6 +49,10 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 	case pb.MsgTimeoutNow:
 		m.quietUntil = m.now + handoffTimeout
 	case pb.MsgPreVote, pb.MsgVote:
+		handoff := len(msg.GetContext()) > 0 // then the candidate has the whole log
+		if !handoff && m.awaitsLogCheck() {
+			return
+		}
 		// The engine refuses to vote while it has a leader. So look again if that one is there:
 		// the candidate may have noticed its end first. And a leader that asks for votes is none.
 		if l := m.peerOf(m.leader); l == p || l != nil && l.ended {
@@ -56,7 +60,7 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		}
 		if msg.GetType() == pb.MsgVote && msg.GetTerm() > m.term {
 			m.postponeCampaign() // a majority is about to elect the sender
-			if handoff := len(msg.GetContext()) > 0; handoff {
+			if handoff {
 				m.quietUntil = m.now + handoffTimeout
 			}
 		}
@@ -179,6 +183,9 @@ func (m *Member) elect() {
 	}
 	if m.now-m.startedAt < m.cfg.StartupTimeout && !m.allHeard() {
 		return // a node of higher priority may be about to start
+	}
+	if m.awaitsLogCheck() {
+		return
 	}
 	m.postponeCampaign()
 	m.wake(m.campaignAt)

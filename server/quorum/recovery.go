@@ -9,6 +9,8 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/stile-lock/stile/server/cluster"
 )
 
 // checkLog reports whether this node's log has an entry that the node has acknowledged. A heartbeat of
@@ -27,6 +29,14 @@ func (m *Member) checkLog(heartbeat *pb.Message) bool {
 		return true
 	}
 	return false
+}
+
+// awaitsLogCheck reports whether this node has just started, and another one may be active. Its log
+// may be from a backup, so it takes no part in elections while that node has the time for checkLog.
+func (m *Member) awaitsLogCheck() bool {
+	return m.now-m.startedAt < m.cfg.StartupTimeout && slices.ContainsFunc(m.peers, func(p *peer) bool {
+		return !p.gone && !p.ended && (p.said.ID == 0 || p.said.Role == cluster.Active)
+	})
 }
 
 // discard replaces the log with an empty one under a new identity, as if the disk were new. Ending the

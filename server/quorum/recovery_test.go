@@ -179,3 +179,24 @@ func TestClusterLostChanges(t *testing.T) {
 	w.nodes[0].start()
 	w.run(timeout)
 }
+
+// A restored node and one that has lost the active node are a majority without the latest locks.
+// They elect nobody before the active node has checked the restored log.
+func TestRestoredDiskBesideLaggingNode(t *testing.T) {
+	for seed := range uint64(20) {
+		w := startCluster(seed, 3)
+		restored, lagging := w.nodes[1+seed%2], 2-seed%2
+		backup := restored.disk.Clone()
+		w.blocked[0][lagging], w.blocked[lagging][0] = true, true
+		w.try("held")
+		w.run(w.between(timeout, 2*timeout))
+		restored.p.kill(true)
+		restored.disk, restored.restored = backup, true
+		restored.start()
+		w.run(timeout)
+		w.settle()
+		if w.try("held") != 0 {
+			t.Fatalf("seed %d: the lock is lost", seed)
+		}
+	}
+}
