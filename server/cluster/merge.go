@@ -74,6 +74,7 @@ func (r *replica) EndMerge(gap time.Duration) (rows, conflicts int) {
 	rows, conflicts, r.merge = r.merge.rows, r.merge.conflicts, merge{}
 	r.each(func(s *locktable.Shard) { conflicts += s.EndMerge(now) })
 	r.each(func(s *locktable.Shard) { s.Promote(now, gap) })
+	r.log.AppendChanges([]locktable.Change{{Kind: locktable.LeasesExtended, Lease: gap}})
 	r.kickAll()
 	return rows, conflicts
 }

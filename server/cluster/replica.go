@@ -166,11 +166,14 @@ func (s sink) learn(e replication.Epoch) {
 }
 
 func (s sink) Apply(rec *replication.Record) {
-	switch rec.Kind {
-	case replication.TableChange:
-		s.table.With(s.shardOf(&rec.Change), func(sh *locktable.Shard) { sh.Apply(s.table.Now(), &rec.Change) })
-	case replication.EpochTaken:
+	apply := func(sh *locktable.Shard) { sh.Apply(s.table.Now(), &rec.Change) }
+	switch {
+	case rec.Kind == replication.EpochTaken:
 		s.learn(rec.Epoch)
+	case rec.Change.Kind == locktable.LeasesExtended:
+		s.each(apply)
+	default:
+		s.table.With(s.shardOf(&rec.Change), apply)
 	}
 	if s.log != nil && s.log.Position() == s.receiver.Position() {
 		s.log.Append(rec)
@@ -196,11 +199,15 @@ func (s sink) Stage() {
 }
 
 func (s sink) StageApply(rec *replication.Record) {
-	switch rec.Kind {
-	case replication.TableChange:
-		s.staged[s.shardOf(&rec.Change)].Apply(s.table.Now(), &rec.Change)
-	case replication.EpochTaken:
+	switch {
+	case rec.Kind == replication.EpochTaken:
 		s.learn(rec.Epoch)
+	case rec.Change.Kind == locktable.LeasesExtended:
+		for _, staged := range s.staged {
+			staged.Apply(s.table.Now(), &rec.Change)
+		}
+	default:
+		s.staged[s.shardOf(&rec.Change)].Apply(s.table.Now(), &rec.Change)
 	}
 }
 

@@ -118,3 +118,29 @@ func TestRelayIsBounded(t *testing.T) {
 	between.Kick(0)
 	wantMerged(t, r)
 }
+
+// The standbys learn that a merge has extended the leases, so that a handoff does not end them.
+func TestMergeExtendsLeasesOfStandbys(t *testing.T) {
+	r := newRig(t, 3, 4)
+	r.run(time.Second)
+	r.split(2, 0)
+	r.split(2, 1)
+	r.run(2 * time.Second)
+	tokens := map[string]uint64{}
+	for _, key := range strings.Fields("a b c d e f g h") {
+		tokens[key] = r.nodes[0].acquire(key, "") // for 30 s
+	}
+	r.nodes[2].slowPeer[0] = true
+	clear(r.cut)
+	r.run(2 * time.Second)
+	r.nodes[2].slowPeer[0] = false
+	r.run(2 * time.Second)
+	r.nodes[0].m.Stop(r.now)
+	r.run(26*time.Second + 500*time.Millisecond)
+	r.roles(1)
+	for key, token := range tokens {
+		if !r.nodes[1].release(key, token) {
+			t.Errorf("the lease of %s has ended", key)
+		}
+	}
+}

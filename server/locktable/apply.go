@@ -27,6 +27,9 @@ func (s *Shard) apply(c *Change) {
 	case TokenSeen:
 		s.highestToken = max(s.highestToken, c.Token)
 		return
+	case LeasesExtended:
+		s.leaseExtension += Time(c.Lease)
+		return
 	case FinishedEarlier:
 		s.applyFinished(c.Pair, c.Age, c.Expired)
 		return

@@ -31,6 +31,9 @@ const (
 	// TokenSeen: Token, the highest that the table ever had; no Key. Snapshots and
 	// merges contain it.
 	TokenSeen
+	// LeasesExtended: Lease, which is added to all leases; no Key. It follows a merge, and is
+	// for every shard.
+	LeasesExtended
 )
 
 // Change is one change of the table, for the standbys. A row of a snapshot has the same

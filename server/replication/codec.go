@@ -60,6 +60,7 @@ var fieldsOf = [256]fields{
 	locktable.RequestFinished: hasKey | hasNonce | hasExpired,
 	locktable.FinishedEarlier: hasPair | hasAge | hasExpired,
 	locktable.TokenSeen:       hasToken,
+	locktable.LeasesExtended:  hasLease,
 }
 
 // MaxRecord is the length of the longest record, a waiter's.

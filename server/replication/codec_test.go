@@ -53,6 +53,8 @@ var wire = []struct {
 		"0015 08 01000000000000000000000000000002 c0843d 01"},
 	{"token seen", change(locktable.Change{Kind: locktable.TokenSeen, Token: 3}),
 		"0009 09 0000000000000003"},
+	{"leases extended", change(locktable.Change{Kind: locktable.LeasesExtended, Lease: time.Millisecond}),
+		"0004 0a c0843d"},
 	{"epoch", Record{Kind: EpochTaken, Epoch: Epoch{N: 0x01020304, Node: 15}},
 		"0006 40 01020304 0f"},
 	{"longest", change(locktable.Change{Kind: locktable.WaiterQueued, Key: bytes.Repeat([]byte("k"), 255), Nonce: nonce(strings.Repeat("n", 32)), Arrival: math.MaxUint64, Wait: math.MaxInt64, Asked: math.MaxInt64, Age: math.MaxInt64, Share: 10000}),
@@ -180,7 +182,7 @@ func TestAppendRecordPanics(t *testing.T) {
 		"no kind":                {},
 		"an unknown kind":        {Kind: EpochTaken + 1},
 		"no kind of change":      {Kind: TableChange},
-		"an unknown change":      change(locktable.Change{Kind: locktable.TokenSeen + 1}),
+		"an unknown change":      change(locktable.Change{Kind: locktable.LeasesExtended + 1}),
 		"a key that is too long": change(locktable.Change{Kind: locktable.GrantEnded, Key: make([]byte, 256), Token: 1}),
 	} {
 		func() {
