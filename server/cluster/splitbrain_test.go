@@ -144,3 +144,23 @@ func TestMergeExtendsLeasesOfStandbys(t *testing.T) {
 		}
 	}
 }
+
+// A grant that its client has released is in conflict with no other, with a nonce or without.
+func TestEndedWithoutConflict(t *testing.T) {
+	for _, nonce := range []string{"n", ""} {
+		r := newRig(t, 2, 2)
+		a, b := r.nodes[0], r.nodes[1]
+		r.run(time.Second)
+		token := a.acquire("k", nonce)
+		r.run(heartbeat)
+		r.split(0, 1)
+		r.run(2 * time.Second)
+		b.release("k", token)
+		token = b.acquire("k", "")
+		r.heal(0, 1)
+		r.run(2 * time.Second)
+		if conflicts, held := a.m.Status().Conflicts, a.release("k", token); conflicts != 0 || !held {
+			t.Errorf("nonce %q: %d conflicts; the new grant is held: %t", nonce, conflicts, held)
+		}
+	}
+}

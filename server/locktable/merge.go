@@ -69,7 +69,9 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 			}
 			return false
 		}
-		if lock != nil && lock.first.token != 0 && s.ends(&lock.first) > s.standbySince {
+		if lock != nil && lock.first.token != 0 && s.endedByToken(&lock.first) {
+			s.endByMerge(&lock.first)
+		} else if lock != nil && lock.first.token != 0 && s.ends(&lock.first) > s.standbySince {
 			g := &lock.first
 			ours = claim{token: g.token, until: s.ends(g)}
 			// If both sides granted the same request, its client keeps the lock.
@@ -123,6 +125,11 @@ func (s *Shard) endedByClient(key []byte, token uint64, nonce *Nonce) bool {
 	return v != nil && !v.expired
 }
 
+// endedByToken reports whether a grant without a nonce was ended on the other side.
+func (s *Shard) endedByToken(g *grant) bool {
+	return g.id == nil && s.endedByClient(g.lock.key, g.token, &Nonce{})
+}
+
 // EndMerge does what needs all rows of the other side: it ends grants without a nonce that
 // were ended there, and merges shares and queues. It returns the number of keys with shares
 // of which a holder loses one.
@@ -130,8 +137,8 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 	s.begin(now)
 	var ended []*grant
 	for _, it := range s.leases.items {
-		if g := it.v; g.id == nil && s.endedByClient(g.lock.key, g.token, &Nonce{}) {
-			ended = append(ended, g)
+		if s.endedByToken(it.v) {
+			ended = append(ended, it.v)
 		}
 	}
 	for _, g := range ended {
