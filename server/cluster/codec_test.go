@@ -36,7 +36,7 @@ var samples = []struct {
 	{&Prepare{ID: 4, Above: replication.Epoch{N: 1000, Node: 2}}, "05 0400000000000000e803000002"},
 	{&Prepared{ID: 4, Epoch: replication.Epoch{N: 1001, Node: 1}}, "06 0400000000000000e903000001"},
 	{&Go{ID: 4, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}}, "07 0400000000000000e8030000022c01000000000000"},
-	{&Offer{Part: Part{From: 1, To: 2, ID: 3, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true}, Rows: []byte("rows")}, "08 01020300000000000000e903000001c80000000104000000726f7773"},
+	{&Offer{Part: Part{From: 1, To: 2, ID: 3, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true, Frozen: 6}, Rows: []byte("rows")}, "08 01020300000000000000e903000001c800000001060000000000000004000000726f7773"},
 	{&Fetch{From: 2, To: 1, Offer: 3, Parts: 200, Done: true, Stalled: true}, "09 02010300000000000000c80000000101"},
 }
 

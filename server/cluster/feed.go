@@ -6,6 +6,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
@@ -50,7 +51,8 @@ func (r *replica) next(peer uint8, most int, buf []byte) (frame []byte, ok bool,
 		return buf, true, 0
 	}
 	if o := f.offer; o != nil && !o.Last && o.Seq < o.taken+maxParts {
-		return o.next(most, buf), true, 0
+		o.Frozen = time.Duration(r.table.Now() - o.frozenAt)
+		return o.next(min(most, maxPart), buf), true, 0
 	}
 	if f.sender == nil || f.sent-f.taken >= maxFrames {
 		return buf, false, 0
@@ -132,13 +134,18 @@ func (f *feeds) clear(peer uint8) {
 
 // offer is what is still to be sent of the changes for another active node.
 type offer struct {
-	Offer // the next part, without its rows
-	rows  replication.Source
-	taken uint32 // how many parts have arrived
+	Offer    // the next part, without its rows
+	rows     replication.Source
+	taken    uint32 // how many parts have arrived
+	frozenAt locktable.Time
 }
 
-// maxParts is how many parts of an offer may be on their way, and so wait at a node between.
-const maxParts = 16
+const (
+	// maxPart is the size of a part. On a slow link, one must still arrive in a failure timeout.
+	maxPart = 8 << 10
+	// maxParts is how many may be on their way, and so wait at a node between.
+	maxParts = 128
+)
 
 // offerHeader is the greatest size of a part without its rows.
 const offerHeader = 64
@@ -163,7 +170,7 @@ func (r *replica) SendOffer(via uint8, first Part) {
 		func(s *locktable.Shard) *locktable.Snapshot { return s.SnapshotSince(since) })
 	f := &r.feeds.each[via]
 	f.mu.Lock()
-	f.offer = &offer{Offer: Offer{Part: first}, rows: src}
+	f.offer = &offer{Offer: Offer{Part: first}, rows: src, frozenAt: r.merge.frozenAt}
 	f.mu.Unlock()
 	r.Kick(via)
 }

@@ -40,13 +40,21 @@ func (r *replica) NoteShared(everywhere func(replication.Position) bool) {
 type merge struct {
 	rows      int
 	conflicts int // keys that both nodes had granted
+
+	// frozenAt is when the sender's table stopped, on this node's clock. The receiver
+	// takes it from the part that came fastest.
+	frozenAt locktable.Time
 }
 
 func (r *replica) BeginMerge() {
-	r.each(func(s *locktable.Shard) { s.Follow(r.table.Now()) })
+	r.merge.frozenAt = r.table.Now()
+	r.each(func(s *locktable.Shard) { s.Follow(r.merge.frozenAt) })
 }
 
 func (r *replica) MergePart(o *Offer) (ok bool) {
+	if at := r.table.Now() - locktable.Time(o.Frozen); o.Seq == 0 || at < r.merge.frozenAt {
+		r.merge.frozenAt = at
+	}
 	var rec replication.Record
 	for rows := o.Rows; len(rows) > 0; r.merge.rows++ {
 		var err error
@@ -56,6 +64,9 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 		}
 		if rec.Change.Kind == locktable.FinishedEarlier && broken.Rule("ended-returns") {
 			continue
+		}
+		if rec.Change.Kind == locktable.WaiterQueued {
+			rec.Change.Age += time.Duration(r.table.Now() - r.merge.frozenAt)
 		}
 		r.table.With(r.shardOf(&rec.Change), func(s *locktable.Shard) {
 			if s.Merge(r.table.Now(), &rec.Change) {

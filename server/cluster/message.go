@@ -1,6 +1,10 @@
 package cluster
 
-import "github.com/stile-lock/stile/server/replication"
+import (
+	"time"
+
+	"github.com/stile-lock/stile/server/replication"
+)
 
 // Role is the role of a node in its cluster.
 type Role uint8
@@ -134,6 +138,7 @@ type Part struct {
 	Epoch    replication.Epoch // the highest that From knows
 	Seq      uint32            // 0 is the first
 	Last     bool
+	Frozen   time.Duration // for how long the table of From has stood still
 }
 
 func (m *Heartbeat) layout() (byte, any, []*[]byte) { return 1, m, nil }

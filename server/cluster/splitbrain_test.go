@@ -164,3 +164,40 @@ func TestEndedWithoutConflict(t *testing.T) {
 		}
 	}
 }
+
+// The time that parts are on their way does not move their waiters back in the queue.
+func TestSlowMergeKeepsOrder(t *testing.T) {
+	r := newRig(t, 2, 1)
+	a, b := r.nodes[0], r.nodes[1]
+	r.run(time.Second)
+	a.acquire("k", "")
+	r.run(heartbeat)
+	r.split(0, 1)
+	r.run(2 * time.Second)
+	for i := range 300 { // so that the waiters are not in the first part
+		b.acquire(fmt.Sprintf("%0250d", i), "")
+	}
+	for i := range 4 {
+		r.nodes[i%2].acquire("k", fmt.Sprint("w", i))
+		r.run(heartbeat)
+	}
+	b.slowPeer[0] = true
+	r.heal(0, 1)
+	r.until(func() bool { return b.m.merging != nil })
+	var parts [][]byte
+	for {
+		part, ok, _ := b.m.Next(0, 64<<10, nil)
+		if !ok {
+			break
+		}
+		parts = append(parts, part)
+	}
+	for _, part := range parts {
+		a.m.Receive(r.now, 1, part)
+		r.run(failureTimeout / 2)
+	}
+	r.roles(0)
+	if _, queue, _ := strings.Cut(a.digest(), " < "); queue != "w0 0ns < w1 0ns < w2 0ns < w3 0ns\n" {
+		t.Errorf("the queue is %s", queue)
+	}
+}

@@ -48,8 +48,8 @@ func (s *Shard) Snapshot() *Snapshot {
 // every change made before `since`; see [Shard.Merge]. It has the requests that clients
 // ended since then, the grants that were made or renewed, and all waiters.
 //
-// The shard is a standby and does not change meanwhile. The leases have what remained of
-// them when it became one.
+// The shard is a standby and does not change meanwhile. Leases and the ages of waiters are
+// as of the moment when it became one.
 func (s *Shard) SnapshotSince(since Time) *Snapshot {
 	n := s.Snapshot()
 	n.partial, n.since = true, since
@@ -91,7 +91,9 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 		case len(n.waiters) > 0:
 			// If another request took over the place, a change said so.
 			if r := n.waiters[0]; r.id != nil && r.id.request == r {
-				rows = append(rows, s.waiterChange(r))
+				row := s.waiterChange(r)
+				row.Age -= time.Duration(s.now - at)
+				rows = append(rows, row)
 			}
 			n.waiters = n.waiters[1:]
 		case !n.finishedStarted:
