@@ -141,6 +141,7 @@ func (r *replica) apply(peer uint8, frame []byte) (epoch replication.Epoch, err 
 }
 
 func (r *replica) Acknowledge(applied bool) {
+	applied = applied && !r.diverged // its position is not that of its table
 	if !r.frameDue && !(r.ackDue && applied) {
 		return
 	}

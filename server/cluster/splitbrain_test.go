@@ -201,3 +201,14 @@ func TestSlowMergeKeepsOrder(t *testing.T) {
 		t.Errorf("the queue is %s", queue)
 	}
 }
+
+// The fork point of a node that has stepped down does not count as a copy of the table.
+func TestDivergedNodeHasNoCopy(t *testing.T) {
+	r := beforeMerge(t)
+	clear(r.cut)
+	r.nodes[0].log = nil
+	r.until(func() bool { return r.nodes[0].logged("standby has the lock table peer=1") })
+	if r.nodes[1].m.replica.Diverged() {
+		t.Error("the snapshot is still on its way")
+	}
+}
