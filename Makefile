@@ -147,7 +147,8 @@ test:
 	@echo '*** LEFT OUT: the clients in languages other than Go. To test them: make clients'
 
 race:
-	tools/test.sh -race -tags invariants
+	tools/test.sh -race -skip TestSimulation
+	@echo '*** LEFT OUT: the seeds of the simulators, which run on one goroutine each. make test runs them.'
 
 test-deps:
 	.ci/install

@@ -278,7 +278,7 @@ func TestScale(t *testing.T) {
 			for range 6 {
 				few, many = min(few, measure(small)), min(many, measure(10*small))
 				ratio = float64(many) / float64(few)
-				if ratio < 50 || invariants.Enabled { // the checks take most of the time
+				if ratio < 50 || raceEnabled || invariants.Enabled { // the checks take most of the time
 					t.Logf("%d: %v, %d: %v", small, few, 10*small, many)
 					return
 				}

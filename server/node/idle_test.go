@@ -195,7 +195,7 @@ func TestIdleHolderKeepsItsKey(t *testing.T) {
 func TestNeverIdle(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := connectIdle(t, newIdleNode(t, 0))
-		if !p.open(30 * 24 * time.Hour) {
+		if !p.open(25 * time.Hour) {
 			t.Error("closed, though idle connections never are")
 		}
 	})

@@ -18,9 +18,9 @@ var (
 	runs      = flag.Int("runs", 2000, "how many seeds are run")
 )
 
-// TestSeeds runs many clusters. See cmd/stile-sim for more of them, and for
+// TestSimulation runs many clusters. See cmd/stile-sim for more of them, and for
 // one alone.
-func TestSeeds(t *testing.T) {
+func TestSimulation(t *testing.T) {
 	n := *runs
 	if testing.Short() {
 		n = 200
@@ -69,9 +69,9 @@ func TestSeeds(t *testing.T) {
 	}
 }
 
-// TestPartitions runs clusters in which nothing fails but links: nothing may be
+// TestSimulationOfPartitions runs clusters in which nothing fails but links: nothing may be
 // lost then.
-func TestPartitions(t *testing.T) {
+func TestSimulationOfPartitions(t *testing.T) {
 	_, failed := runMany(Options{Seed: *firstSeed, Partitions: true}, max(100, *runs/4))
 	for i, r := range failed {
 		if i == 3 {
@@ -148,9 +148,9 @@ var focus = map[string]Options{
 	"ended-returns":               {Partitions: true},
 }
 
-// TestMutants breaks one rule after the other. Each must be noticed. It is not
+// TestSimulationNotices breaks one rule after the other. Each must be noticed. It is not
 // run in parallel: a rule that is broken from within is broken for all.
-func TestMutants(t *testing.T) {
+func TestSimulationNotices(t *testing.T) {
 	for _, name := range Mutants() {
 		t.Run(name, func(t *testing.T) {
 			broken.Break(name)
