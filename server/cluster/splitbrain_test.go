@@ -212,3 +212,15 @@ func TestDivergedNodeHasNoCopy(t *testing.T) {
 		t.Error("the snapshot is still on its way")
 	}
 }
+
+// A part in the middle is lost, as when a connection is replaced. The last part must not
+// complete the merge then.
+func TestLostPart(t *testing.T) {
+	r := beforeMerge(t)
+	r.heal(0, 1)
+	r.until(func() bool { return r.nodes[0].m.merging != nil && r.nodes[0].m.merging.parts > 0 })
+	if _, ok, _ := r.nodes[1].m.Next(0, 64<<10, nil); !ok {
+		t.Fatal("no part is left to lose")
+	}
+	wantMerged(t, r)
+}
