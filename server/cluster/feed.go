@@ -52,7 +52,7 @@ func (r *replica) next(peer uint8, most int, buf []byte) (frame []byte, ok bool,
 	}
 	if o := f.offer; o != nil && !o.Last && o.Seq < o.taken+maxParts {
 		o.Frozen = time.Duration(r.table.Now() - o.frozenAt)
-		return o.next(min(most, maxPart), buf), true, 0
+		return o.next(min(most, partSize), buf), true, 0
 	}
 	if f.sender == nil || f.sent-f.taken >= maxFrames {
 		return buf, false, 0
@@ -141,8 +141,8 @@ type offer struct {
 }
 
 const (
-	// maxPart is the size of a part. On a slow link, one must still arrive in a failure timeout.
-	maxPart = 8 << 10
+	// partSize is the size of a part. On a slow link, one must still arrive in a failure timeout.
+	partSize = 8 << 10
 	// maxParts is how many may be on their way, and so wait at a node between.
 	maxParts = 128
 )

@@ -12,7 +12,6 @@ import (
 type replica struct {
 	Environment
 	table   Table
-	self    uint8
 	addr    func(id uint8) string
 	keepLog int
 
@@ -37,7 +36,7 @@ type replica struct {
 
 func newReplica(cfg *Config, env Environment, table Table) *replica {
 	r := &replica{
-		Environment: env, table: table, self: cfg.Self, keepLog: cfg.KeepLog,
+		Environment: env, table: table, keepLog: cfg.KeepLog,
 		receiver: replication.NewReceiver(replication.Position{}), from: -1,
 	}
 	r.shared.until = table.Now() - locktable.Time(longAgo)
