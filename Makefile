@@ -11,7 +11,7 @@
 #   make clients  build, check and certify the clients in languages other than Go: LANG=python for one
 #   make mutants  every scenario against every wrong server and client, as tables in bin/
 #   make test     every test of every module
-#   make race     the same under the race detector
+#   make race     the same under the race detector, without the invariants and the simulators' seeds
 #   make test-deps   install what some of the tests need: databases, a browser, …
 #   make verify   format, vet, tidy, generated files
 #   make stilevet check all modules for misuse of the Go client; part of verify

@@ -66,7 +66,7 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 			continue
 		}
 		if rec.Change.Kind == locktable.WaiterQueued {
-			rec.Change.Age += time.Duration(r.table.Now() - r.merge.frozenAt)
+			rec.Change.Age += time.Duration(r.table.Now() - r.merge.frozenAt) // the row has its age at that time
 		}
 		r.table.With(r.shardOf(&rec.Change), func(s *locktable.Shard) {
 			if s.Merge(r.table.Now(), &rec.Change) {

@@ -182,7 +182,7 @@ func (m *Member) offerChanges(g *merging) {
 	case g.done:
 		m.stepDown(slog.LevelWarn, m.forkPoint, "another active has higher priority", to)
 	case g.stalls >= maxStalls:
-		m.stepDown(slog.LevelError, m.forkPoint, "another active has higher priority; the changes of this one don't reach it, and are lost", to)
+		m.stepDown(slog.LevelError, m.forkPoint, "another active has higher priority; the changes of this one don't reach it, and are lost: check the MTU of the network", to)
 	case m.now-g.heard > m.cfg.FailureTimeout:
 		m.endMerge(g)
 	case g.offer == 0:

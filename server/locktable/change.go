@@ -32,7 +32,7 @@ const (
 	// merges contain it.
 	TokenSeen
 	// LeasesExtended: Lease, which is added to all leases; no Key. It follows a merge, and is
-	// for every shard.
+	// for every shard. Applied twice, it makes leases end late, never early.
 	LeasesExtended
 )
 
