@@ -8,6 +8,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -54,20 +55,28 @@ type quorumCluster struct {
 	nodes []*process // nil: it does not run
 }
 
+var portsUsed atomic.Int64
+
+// fixedAddr returns an address for a node that stops and starts. Its port is below those that the
+// kernel assigns, so no other test gets it meanwhile. This module can't import conformance/ports.
+func fixedAddr(t *testing.T) string {
+	t.Helper()
+	for range 100 {
+		addr := fmt.Sprintf("127.0.0.1:%d", 7000+(100*int64(os.Getpid())+portsUsed.Add(1))%3000)
+		if l, err := net.Listen("tcp", addr); err == nil {
+			l.Close()
+			return addr
+		}
+	}
+	t.Fatal("found no free port between 7000 and 9999")
+	return ""
+}
+
 func startQuorum(t *testing.T) *quorumCluster {
 	t.Helper()
 	c := &quorumCluster{t: t, nodes: make([]*process, 3)}
-	var held []net.Listener
 	for range c.nodes {
-		l, err := net.Listen("tcp", "127.0.0.1:0")
-		if err != nil {
-			t.Fatal(err)
-		}
-		held = append(held, l)
-		c.addrs, c.dirs = append(c.addrs, l.Addr().String()), append(c.dirs, t.TempDir())
-	}
-	for _, l := range held {
-		l.Close()
+		c.addrs, c.dirs = append(c.addrs, fixedAddr(t)), append(c.dirs, t.TempDir())
 	}
 	c.peers = strings.Join(c.addrs, ",")
 	for i := range c.nodes {
@@ -194,12 +203,7 @@ func TestQuorumOtherList(t *testing.T) {
 	}
 
 	// Node 3 takes the place of node 2.
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.addrs, c.dirs, c.nodes = append(c.addrs, l.Addr().String()), append(c.dirs, t.TempDir()), append(c.nodes, nil)
-	l.Close()
+	c.addrs, c.dirs, c.nodes = append(c.addrs, fixedAddr(t)), append(c.dirs, t.TempDir()), append(c.nodes, nil)
 	c.peers = fmt.Sprintf("%s#0,%s#1,%s#3", c.addrs[0], c.addrs[1], c.addrs[3])
 	c.start(3)
 	c.start(0)
