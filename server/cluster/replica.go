@@ -29,6 +29,10 @@ type replica struct {
 	frameDue bool   // frames have come that are not acknowledged
 	acked    replication.Position
 
+	// applyChange applies change to a shard. A function for each change would be allocated.
+	change      *locktable.Change
+	applyChange func(*locktable.Shard)
+
 	merge  merge
 	shared shared
 	feeds  feeds
@@ -39,6 +43,7 @@ func newReplica(cfg *Config, env Environment, table Table) *replica {
 		Environment: env, table: table, keepLog: cfg.KeepLog,
 		receiver: replication.NewReceiver(replication.Position{}), from: -1,
 	}
+	r.applyChange = func(s *locktable.Shard) { s.Apply(table.Now(), r.change) }
 	r.shared.until = table.Now() - locktable.Time(longAgo)
 	r.each(func(s *locktable.Shard) {
 		s.Follow(table.Now())
@@ -166,14 +171,14 @@ func (s sink) learn(e replication.Epoch) {
 }
 
 func (s sink) Apply(rec *replication.Record) {
-	apply := func(sh *locktable.Shard) { sh.Apply(s.table.Now(), &rec.Change) }
+	s.change = &rec.Change
 	switch {
 	case rec.Kind == replication.EpochTaken:
 		s.learn(rec.Epoch)
 	case rec.Change.Kind == locktable.LeasesExtended:
-		s.each(apply)
+		s.each(s.applyChange)
 	default:
-		s.table.With(s.shardOf(&rec.Change), apply)
+		s.table.With(s.shardOf(s.change), s.applyChange)
 	}
 	if s.log != nil && s.log.Position() == s.receiver.Position() {
 		s.log.Append(rec)

@@ -1,6 +1,7 @@
 package node_test
 
 import (
+	"bufio"
 	"bytes"
 	"context"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"net"
 	"runtime"
 	"testing"
+	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
 	"github.com/stile-lock/stile/server/node"
@@ -73,6 +75,39 @@ func TestAllocsOfAWholeNode(t *testing.T) {
 			// The runtime itself allocates now and then.
 			if per := float64(after.Mallocs-before.Mallocs) / rounds; per > 0.02 {
 				t.Errorf("%.3f allocations a round", per)
+			}
+		})
+	}
+}
+
+// TestAllocsOfACluster checks that replication allocates for a batch of changes, not for each change.
+// Every collection of that garbage would scan the whole lock table.
+func TestAllocsOfACluster(t *testing.T) {
+	if raceEnabled || invariants.Enabled {
+		t.Skip("a checked build allocates")
+	}
+	for _, mode := range []string{"sync", "quorum"} {
+		t.Run(mode, func(t *testing.T) {
+			// With one processor, the size of a batch does not depend on the machine.
+			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+			a := tcp(t, node.StartPair(t, mode))
+			a.nc.SetDeadline(time.Now().Add(time.Minute))
+			a.write("A some/key 0 60\n")
+			a.read()
+			const batch = 2000
+			keep := fmt.Appendf(nil, "K some/key %s 60\n", a.token)
+			a.line = bytes.Repeat(keep, batch)
+			answers := bufio.NewScanner(a.nc)
+			allocs := testing.AllocsPerRun(20, func() {
+				a.send()
+				for range batch {
+					if !answers.Scan() || answers.Bytes()[0] != 'K' {
+						t.Fatalf("received %q, %v", answers.Bytes(), answers.Err())
+					}
+				}
+			})
+			if allocs > batch/2 {
+				t.Errorf("%.0f allocations for %d changes", allocs, batch)
 			}
 		})
 	}

@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"log/slog"
+	"sync"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -116,13 +117,17 @@ func (t Table) ShardOf(keyHash uint64) int { return t.n.shardOf(keyHash) }
 
 // With calls f with the shard's lock held, and delivers what f has caused.
 func (t Table) With(shard int, f func(*locktable.Shard)) {
-	var flush toFlush
+	flush := flushes.Get().(*toFlush)
 	sh := t.n.shards[shard]
-	sh.lock(&flush)
+	sh.lock(flush)
 	f(sh.table)
 	sh.unlock()
 	flush.flush()
+	flushes.Put(flush)
 }
+
+// flushes keeps With from allocating: a standby calls it for each change.
+var flushes = sync.Pool{New: func() any { return new(toFlush) }}
 
 // NewShard returns an empty shard with the settings of the node.
 func (t Table) NewShard(int) *locktable.Shard { return locktable.New(t.n.tableConfig) }

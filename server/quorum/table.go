@@ -211,6 +211,7 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 	}
 	now, age := t.to.Now(), m.ageOf(e)
 	var rec replication.Record
+	apply := func(s *locktable.Shard) { s.Apply(now, &rec.Change) } // in the loop, it would be allocated for each record
 	for b := e.GetData()[entryHeader:]; len(b) > 0; {
 		var err error
 		if b, err = replication.DecodeRecord(b, &rec); err != nil {
@@ -226,7 +227,7 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 			if c.Kind != locktable.TokenSeen {
 				hash = c.KeyHash()
 			}
-			t.to.With(t.to.ShardOf(hash), func(s *locktable.Shard) { s.Apply(now, c) })
+			t.to.With(t.to.ShardOf(hash), apply)
 		}
 	}
 	return nil
