@@ -1,6 +1,7 @@
 package node
 
 import (
+	"runtime"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -67,6 +68,7 @@ func (rt *Runtime) writeLog(l *wal.Log) {
 				rt.fail("the log can't be written: " + err.Error())
 				return
 			}
+			runtime.Gosched() // so that the next write has the requests that have arrived already
 			rt.post(func(now time.Duration) { rt.member.(*quorum.Member).Written(now) })
 		case <-rt.quit:
 			return

@@ -11,6 +11,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/netip"
+	"runtime"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -252,6 +253,7 @@ func (rt *Runtime) loop() {
 			}
 			rt.pass(f)
 		case <-rt.wake:
+			runtime.Gosched() // connections that have requests ready share the next entry of the log
 			rt.pass(func(now time.Duration) { rt.member.Tick(now) })
 		case <-tick.C:
 			rt.pass(func(now time.Duration) { rt.member.Tick(now) })
