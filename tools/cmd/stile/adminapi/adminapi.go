@@ -71,8 +71,8 @@ func (e *Error) Error() string {
 	return fmt.Sprintf("%s: responded with %d %s: is this the admin port of a node?", e.Addr, e.Status, http.StatusText(e.Status))
 }
 
-// SettingsError means that the server is running, but this client's settings don't
-// match it.
+// SettingsError means that this client's settings don't suit the server, so a retry
+// would not help.
 type SettingsError struct {
 	Addr string
 	Text string // what is wrong, and what to do
@@ -452,7 +452,7 @@ func (c *Client) do(ctx context.Context, method, addr, path string, body []byte,
 	if c.Secret != "" {
 		// With an explicit http:// the user accepts clear text.
 		if base == "http://"+addr && !loopback(req.URL.Hostname()) {
-			return fmt.Errorf("%s: the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://%[1]s if the network is private", addr)
+			return &SettingsError{addr, "was not asked, as the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://" + addr + " if the network is private"}
 		}
 		req.Header.Set("Authorization", "Bearer "+c.Secret)
 	}

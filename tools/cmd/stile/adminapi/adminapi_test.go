@@ -111,7 +111,7 @@ func TestSecretStaysHere(t *testing.T) {
 	}
 	// In the clear to others only if the address says so.
 	_, err := c.Status(t.Context(), "192.0.2.1:5626")
-	if err == nil || !strings.Contains(err.Error(), "not sent in clear text") {
+	if !errors.As(err, new(*SettingsError)) || !strings.Contains(err.Error(), "not sent in clear text") {
 		t.Errorf("%v", err)
 	}
 	if base, err := c.base("http://192.0.2.1:5626"); err != nil || base != "http://192.0.2.1:5626" {
