@@ -123,7 +123,8 @@ func (m *Member) whyNoCluster() string {
 			return fmt.Sprintf("it founds a new cluster when no other node has a log, and node %d has one: "+
 				"run stiled --discard-log there, or here if the old cluster still serves", p.id)
 		case !p.said.Empty:
-			return fmt.Sprintf("it has no log, and no active node sends it one; node %d has a log, so no new cluster begins", p.id)
+			return fmt.Sprintf("it has no log, and node %d has a log: it waits for an active node, "+
+				"or after --force-new-cluster for every node of --peers", p.id)
 		}
 	}
 	return "it waits for an active node that lists it, or for every node of --peers to begin a new cluster"
