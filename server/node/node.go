@@ -143,6 +143,7 @@ type Node struct {
 
 	// For a member of a cluster.
 	loopRan    atomic.Int64  // when the cluster's loop last looked at the clock
+	polling    chan struct{} // has a value while a goroutine polls loopRan
 	committed  atomic.Uint64 // the position in the log up to which answers may be sent
 	awaitingMu sync.Mutex
 	awaiting   []*conn // with answers that wait for the standbys
@@ -164,6 +165,7 @@ func New(cfg Config) *Node {
 
 		refusalSlots: make(chan uint32, maxRefusals),
 		stopped:      make(chan struct{}),
+		polling:      make(chan struct{}, 1),
 		advancing:    make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		listeners:    make(map[net.Listener]struct{}),
 

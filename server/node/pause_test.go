@@ -4,7 +4,10 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"sync"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -56,4 +59,28 @@ func TestOnlyTheRolesEndAPause(t *testing.T) {
 		case <-time.After(heartbeat / 10):
 		}
 	}
+}
+
+// Under overload the loop is late as well. Waiting for it must not add to the load.
+func TestOneConnectionPollsForTheLoop(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var polls atomic.Int64
+		n := New(Config{Config: with(), Cluster: &Cluster{Clock: func() time.Duration {
+			polls.Add(1)
+			return time.Hour
+		}}})
+		defer n.Shutdown(context.Background())
+		var waiting sync.WaitGroup
+		for range 1000 {
+			waiting.Go(n.waitForLoop)
+		}
+		synctest.Wait()
+		polls.Store(0)
+		time.Sleep(100 * loopPoll)
+		if got := polls.Load(); got < 99 || got > 100 {
+			t.Errorf("%d polls in 100 intervals", got)
+		}
+		n.Passed(time.Hour)
+		waiting.Wait()
+	})
 }

@@ -102,13 +102,20 @@ const loopPoll = time.Millisecond
 // not, the process was paused, and another node may be active since: no request and no
 // timer may use the lock table before the loop has found out.
 func (n *Node) waitForLoop() {
-	c := n.cfg.Cluster
-	if c == nil {
+	if !n.loopIsLate() {
 		return
 	}
-	for c.Clock()-time.Duration(n.loopRan.Load()) > c.PauseLimit && !n.stopping.Load() {
+	// An overloaded loop is late too. Thousands of connections that poll would keep it from running.
+	n.polling <- struct{}{}
+	for n.loopIsLate() {
 		time.Sleep(loopPoll)
 	}
+	<-n.polling
+}
+
+func (n *Node) loopIsLate() bool {
+	c := n.cfg.Cluster
+	return c != nil && c.Clock()-time.Duration(n.loopRan.Load()) > c.PauseLimit && !n.stopping.Load()
 }
 
 // lock begins a call of the lock table, and unlock ends it. The caller flushes t
