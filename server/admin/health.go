@@ -128,7 +128,7 @@ func (h *health) ofCluster() (all []finding) {
 	if c.CannotPersist {
 		const cannot = "this node can't write its state directory"
 		f := finding{problem: cannot + ", so it can't become active: see its log"}
-		if c.Role == cluster.Active.String() {
+		if c.Role == cluster.Active.String() && c.Mode != cluster.Refuse.String() {
 			f.problem = cannot + ", so it stops serving when its fencing tokens run out: see its log"
 		}
 		if !serves { // an active node serves on

@@ -92,7 +92,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_stopping", gauge, "", "1 while the node shuts down.", s.Status.Stopping},
 		{"stile_epoch", gauge, "", "Epoch of the fencing tokens that this node grants; 0 if it was never active.", s.Epoch},
 		{"stile_start_time_seconds", gauge, "", "Start time of the process, in seconds since 1970.", float64(s.Started.UnixMilli()) / 1e3},
-		{"stile_cannot_persist", gauge, "", "1 while the node can't write its state directory. It can't become active; an active node serves until its tokens run out.", s.Cluster.CannotPersist},
+		{"stile_cannot_persist", gauge, "", "1 while the node can't write its state directory. It can't become active; an active node serves until its tokens run out, unless the log of quorum mode hangs.", s.Cluster.CannotPersist},
 		{"stile_log_lines_dropped_total", counter, "", "Log lines dropped because the reader of standard error was too slow or gone.", s.LogLines},
 		{"stile_admin_refusals_total", counter, "reason", "Requests to the admin port refused because their secret was missing or wrong.", s.AdminRefused},
 		{"stile_certificate_expiry_timestamp_seconds", gauge, "certificate", "Expiry time of the node's own certificate (node) and of the first authority in --tls-client-ca and --tls-ca to expire (authority), in seconds since 1970. Absent without TLS.", expiries},

@@ -30,7 +30,17 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 	if msg.GetTo() != m.id || nodeOf(msg.GetFrom()) != p.id {
 		return // for an earlier identity of this node
 	}
+	if m.stalled {
+		return
+	}
 	switch msg.GetType() {
+	case pb.MsgVoteResp:
+		// Votes wait for this node's own one. The engine would let the others elect it alone: with a
+		// hung disk it could never serve, and after a crash it could lead the same term again.
+		if !m.disk.idle() {
+			m.disk.add(&pb.Message{Responses: []*pb.Message{msg}})
+			return
+		}
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		// Only these are signs of a leader.
 		if msg.GetTerm() >= m.term {
@@ -143,11 +153,9 @@ func (m *Member) elect() {
 			m.leaderHeard = m.now
 		}
 		if !m.majority(func(p *peer) bool { return !p.gone && m.now-p.acked <= m.cfg.FailureTimeout+stepDownSlack }) {
-			m.why = "it reaches no majority"
-			// The first check only begins a period of the engine, in which nobody has answered yet.
-			for range 2 {
-				_ = m.raft.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
-			}
+			m.resign("it reaches no majority")
+		} else if m.cannotLead() && len(m.conf.GetVoters()) > 1 {
+			m.resign(whyCannotLead)
 		}
 		return
 	case m.leader != 0:
@@ -165,13 +173,13 @@ func (m *Member) elect() {
 	if m.leaderlessAt == 0 {
 		m.noLeader()
 	}
-	if !m.majority(m.live) || m.stopping && len(m.peers) > 0 {
+	if !m.hasMajority() || m.cannotLead() || m.stopping && len(m.peers) > 0 {
 		m.campaignAt, m.backoff = 0, 0
 		return
 	}
-	if m.founding {
-		// Nodes that were asked for a vote are no longer empty. If this one then lost power
-		// before its write, no node would know the members, and none could found the cluster.
+	if !m.disk.idle() {
+		// Its own vote would have to wait anyway. And a founder that lost power now would
+		// leave nodes that are no longer empty, while none knows the members.
 		return
 	}
 	if m.campaignAt == 0 {
@@ -190,6 +198,15 @@ func (m *Member) elect() {
 	m.postponeCampaign()
 	m.wake(m.campaignAt)
 	_ = m.raft.Campaign()
+}
+
+// resign makes the engine give up the role of the leader.
+func (m *Member) resign(why string) {
+	m.why = why
+	// The first check only begins a period of the engine, in which nobody has answered yet.
+	for range 2 {
+		_ = m.raft.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
+	}
 }
 
 // allHeard reports whether there is a connection to each node of higher priority, or its process
@@ -289,7 +306,7 @@ func (m *Member) lead() {
 
 // eligible reports whether the peer has the table, and can do at once what a member does.
 func (m *Member) eligible(p *peer) bool {
-	if !m.live(p) || m.now-p.heard > m.cfg.Heartbeat*5/2 || p.said.Stopping || !p.said.Complete {
+	if !m.live(p) || m.now-p.heard > m.cfg.Heartbeat*5/2 || p.said.Stopping || !p.said.Eligible {
 		return false
 	}
 	ready := false
@@ -336,6 +353,9 @@ func (m *Member) answer() (cluster.Mode, uint8) {
 		return cluster.Ending, 0
 	}
 	if m.table.serves() {
+		if m.stalled {
+			return cluster.Refuse, 0 // a single node, which keeps its role
+		}
 		if m.handoff != nil || m.paused() {
 			return cluster.Freeze, 0
 		}
@@ -347,7 +367,7 @@ func (m *Member) answer() (cluster.Mode, uint8) {
 	if l := m.witnessed(); l != nil {
 		return cluster.Redirect, l.id
 	}
-	if m.majority(m.live) || m.now-m.startedAt < m.cfg.StartupTimeout {
+	if m.hasMajority() || m.now-m.startedAt < m.cfg.StartupTimeout {
 		return cluster.Hold, 0
 	}
 	return cluster.Refuse, 0
@@ -422,7 +442,7 @@ func (m *Member) stop() {
 		return
 	}
 	another := !m.table.serves() && m.mode == cluster.Redirect
-	possible := m.majority(m.live) && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
+	possible := m.hasMajority() && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
 	if !another && possible && m.now < m.stopAt {
 		m.wake(min(m.stopAt, m.now+m.cfg.Heartbeat/4))
 		return

@@ -29,7 +29,6 @@ func (m *Member) found(conf *pb.ConfState) {
 	m.disk.buf = appendBase(m.disk.buf, itemBase, base)
 	m.disk.add(&pb.Message{Term: new(m.term + 1), Commit: base.Index})
 	m.disk.flush()
-	m.founding = true
 	m.setStorage(State{base: base, hard: m.disk.hard, entries: entries})
 	m.restart()
 	m.begin()

@@ -364,7 +364,8 @@ func (m *Member) Hello() []byte {
 
 func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
-		ID: m.id, Empty: m.empty(), Complete: m.table.complete, Stopping: m.stopping, Role: m.Role(), Term: m.term,
+		ID: m.id, Empty: m.empty(), Eligible: m.table.complete && !m.cannotLead(), Stalled: m.stalled,
+		Stopping: m.stopping, Role: m.Role(), Term: m.term,
 		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epoch.N)<<4 | uint64(m.epoch.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,
 	}

@@ -90,7 +90,7 @@ type Member struct {
 	storage   *raft.MemoryStorage
 	disk      disk
 	conf      *pb.ConfState
-	founding  bool   // the first configuration is not on the disk yet
+	stalled   bool   // see watchDisk
 	unchecked bool   // conf was not compared with the list of peers yet
 	checkAt   uint64 // it is when this entry is applied; 0: unknown
 	replaceAt Time   // when the members may be changed again
@@ -149,6 +149,7 @@ type taking struct {
 	ops    uint64
 	epoch  replication.Epoch // taken and not used yet
 	start  uint32
+	since  Time // of the first request after the last success; 0: none
 	again  Time // after a failure
 	failed bool
 }
@@ -270,6 +271,9 @@ func (m *Member) Stop(now Time) {
 func (m *Member) pass(now Time) {
 	if now-m.now > m.cfg.Heartbeat {
 		m.resumedAt = now
+		if !m.stalled {
+			m.disk.began += now - m.now
+		}
 	}
 	if now-m.now > m.cfg.FailureTimeout/2 {
 		for _, p := range m.peers {
@@ -294,6 +298,7 @@ func (m *Member) wake(at Time) {
 
 // step applies the rules until nothing is left to do.
 func (m *Member) step() {
+	m.watchDisk()
 	m.links()
 	m.foundIfNew()
 	m.reconfigure()
@@ -377,6 +382,9 @@ func (m *Member) takeEpoch() {
 	if t.op == 0 && m.now >= t.again {
 		t.ops++
 		t.op = t.ops
+		if t.since == 0 {
+			t.since = m.now
+		}
 		m.env.TakeEpoch(t.op, m.epoch.N, false)
 	}
 }
@@ -397,7 +405,7 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 		t.failed = true
 		return
 	}
-	t.failed = false
+	t.failed, t.since = false, 0
 	if !m.epoch.Less(e) {
 		return // another node has taken a higher one meanwhile
 	}

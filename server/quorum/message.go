@@ -22,7 +22,8 @@ const (
 type heartbeat struct {
 	ID          uint64 // identity of the member
 	Empty       bool   // it was never part of a cluster
-	Complete    bool   // it has the lock table
+	Eligible    bool   // it has the lock table, and its disk lets it become active
+	Stalled     bool   // a write of its log hangs
 	Stopping    bool
 	Role        cluster.Role
 	Term        uint64 // of the engine
@@ -47,7 +48,7 @@ func (h *heartbeat) epoch() replication.Epoch {
 
 func (h *heartbeat) append(buf []byte) []byte {
 	flags := byte(h.Role) << 4
-	for i, on := range []bool{h.Empty, h.Complete, h.Stopping} {
+	for i, on := range []bool{h.Empty, h.Eligible, h.Stopping, h.Stalled} {
 		if on {
 			flags |= 1 << i
 		}
@@ -71,7 +72,8 @@ func decodeHeartbeat(b []byte) (h heartbeat, err error) {
 	if len(b) < 2 || b[0] != payloadHeartbeat || cluster.Role(b[1]>>4) > cluster.Active {
 		return h, errMessage
 	}
-	h.Empty, h.Complete, h.Stopping, h.Role = b[1]&1 != 0, b[1]&2 != 0, b[1]&4 != 0, cluster.Role(b[1]>>4)
+	h.Empty, h.Eligible, h.Stopping, h.Stalled = b[1]&1 != 0, b[1]&2 != 0, b[1]&4 != 0, b[1]&8 != 0
+	h.Role = cluster.Role(b[1] >> 4)
 	b = b[2:]
 	for _, v := range h.numbers() {
 		n := 0

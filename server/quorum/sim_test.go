@@ -181,7 +181,7 @@ func (w *world) whole() bool {
 func (w *world) calm() bool {
 	return w.whole() && !slices.ContainsFunc(w.nodes, func(n *simNode) bool {
 		m := n.p.member
-		return n.p.paused || m.stopping || !m.upToDate() || m.term != w.active().member.term
+		return n.p.paused || n.logHangs > w.now || m.stopping || !m.upToDate() || m.term != w.active().member.term
 	})
 }
 

@@ -32,7 +32,7 @@ func (w *world) fault() {
 		n = a.simNode
 	}
 	p, redundant := n.p, len(w.nodes) >= 3 && w.whole()
-	switch kind := w.rng.IntN(12); {
+	switch kind := w.rng.IntN(13); {
 	case kind <= 1 && p != nil:
 		p.crash(kind == 0)
 	case kind == 2 && p != nil:
@@ -56,6 +56,11 @@ func (w *world) fault() {
 		w.cut(1<<n.id, 1<<w.rng.IntN(len(w.nodes)))
 	case kind == 9 && redundant:
 		w.depose(w.active())
+	case kind == 10:
+		n.logHangs = w.now + w.between(0, 3*stallAfter/2)
+		n.epochHangs = n.logHangs
+		w.logf("the disk of n%d hangs until %v", n.id, n.logHangs)
+		w.counts["hung disks"]++
 	default:
 		side := 1<<n.id | w.rng.IntN(1<<len(w.nodes))&w.rng.IntN(1<<len(w.nodes))
 		w.cut(side, ^side)

@@ -3,6 +3,8 @@ package quorum
 import (
 	"slices"
 	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // conn is a connection between two nodes. What is sent arrives in order; while the direction is cut
@@ -127,6 +129,9 @@ func (p *proc) Ban(uint64) { p.w.fail("n%d rejects a restarted process", p.id) }
 func (p *proc) Send(peer uint8, payload []byte) {
 	if payload[0] == payloadRaft && p.member.leader == 0 {
 		must(decodeRaft(payload, p.voted))
+	}
+	if m := p.member; m.leader == m.id { // it has voted for itself
+		p.w.votes[m.id] = &pb.Message{Term: new(m.term), To: new(m.id)}
 	}
 	if c := p.outs[peer]; c != nil {
 		payload = slices.Clone(payload)

@@ -27,6 +27,8 @@ type simNode struct {
 	disk *waltest.Disk
 	p    *proc // nil: no process runs
 
+	logHangs, epochHangs Time // a write that begins earlier ends only then
+
 	backup   *waltest.Disk
 	backupID uint64 // the identity in it
 	restored bool   // the node has not caught up since it started from its backup
@@ -205,7 +207,7 @@ func sortedSessions(m map[locktable.Session]*request) []locktable.Session {
 
 func (p *proc) TakeEpoch(op uint64, above uint32, _ bool) {
 	c, err := fencing.Choose(above, fencing.Origin.Add(p.w.now))
-	p.w.after(time.Millisecond, func() {
+	p.w.after(max(time.Millisecond, p.epochHangs-p.w.now), func() {
 		p.deliver(func() {
 			p.member.TookEpoch(p.w.now, op, replication.Epoch{N: c.Epoch, Node: uint8(p.id)}, c.Start, err)
 		})
@@ -238,7 +240,7 @@ func (p *proc) disked(failsOneIn int, write func() error) {
 		p.disk.Fail = nil
 	}
 	conf := p.member.conf
-	p.w.after(p.w.slowDisk+p.w.between(100*time.Microsecond, 2*time.Millisecond), func() {
+	p.w.after(max(p.w.slowDisk, p.logHangs-p.w.now)+p.w.between(100*time.Microsecond, 2*time.Millisecond), func() {
 		if p.dead {
 			return
 		}

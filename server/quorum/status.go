@@ -18,7 +18,7 @@ func (m *Member) Status() cluster.Status {
 	t := &m.table
 	s := cluster.Status{
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
-		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed,
+		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed || m.cannotLead(),
 		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
 		Syncing: !t.complete && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []cluster.PeerStatus{},
 	}
@@ -45,6 +45,9 @@ func (m *Member) Status() cluster.Status {
 		s.Reason = m.whyNoLeader()
 	}
 	s.RoleReason = s.Reason
+	if m.stalled {
+		s.Reason = whyCannotLead
+	}
 	for _, p := range m.peers {
 		v := cluster.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Problem: p.problem}
 		if v.Reachable {
@@ -63,13 +66,16 @@ func (m *Member) Status() cluster.Status {
 				behind = (m.now - p.upToDate).Round(time.Millisecond).Seconds()
 			}
 			v.LagSeconds = &behind
-			v.Replicating, v.Lag = v.Reachable && m.counts(p.said.ID), &lag
+			v.Replicating, v.Lag = v.Reachable && !p.said.Stalled && m.counts(p.said.ID), &lag
 			if v.Reachable && !v.Replicating {
 				v.Problem = "it has a new disk, and counts for no majority until it has the log"
 			}
 			if v.Replicating && lag <= maxLag {
 				s.InSync = append(s.InSync, int(p.id))
 			}
+		}
+		if v.Reachable && p.said.Stalled {
+			v.Problem = "its disk hangs"
 		}
 		s.Peers = append(s.Peers, v)
 	}
@@ -101,7 +107,7 @@ func (m *Member) whyNoLeader() string {
 		return m.whyNoCluster()
 	case m.mode == cluster.Redirect:
 		return "another node is active, and sends this node no changes"
-	case m.majority(m.live):
+	case m.hasMajority():
 		return "it waits for the election of an active node"
 	case incompatible:
 		return "it reaches no majority: a peer runs, but is incompatible"

@@ -171,6 +171,7 @@ func (s *State) load(b []byte) ([]byte, error) {
 // has all that came meanwhile: so a slow disk syncs less often.
 type disk struct {
 	busy    bool
+	began   Time          // of the write under way
 	writing []*pb.Message // what the write under way does for the engine
 	waiting []*pb.Message
 	buf     []byte
@@ -203,6 +204,9 @@ func (d *disk) add(msg *pb.Message) {
 	} // else only the commit index has changed, which can wait for the next write
 }
 
+// idle reports whether all writes have ended.
+func (d *disk) idle() bool { return !d.busy && len(d.waiting) == 0 }
+
 // flush has the commit index written now, and not with the next entry.
 func (d *disk) flush() { d.waiting = append(d.waiting, new(pb.Message)) }
 
@@ -212,6 +216,7 @@ func (m *Member) write() {
 	if d.busy {
 		return
 	}
+	d.began = m.now
 	if index := d.compactTo; index != 0 {
 		d.compactTo, d.busy = 0, true
 		m.env.Compact(index, m.head(index))
@@ -262,7 +267,6 @@ func (m *Member) Written(now Time) {
 func (m *Member) written() {
 	d := &m.disk
 	d.busy = false
-	m.founding = m.founding && len(d.waiting) > 0
 	done := d.writing
 	d.writing = nil
 	for _, msg := range done {
