@@ -407,6 +407,12 @@ func (a *acquire) moved(r *request, addr []byte, now time.Time) {
 
 func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 	n := r.conn
+	if ans.Code == protocol.CodeSuperseded && a.dangling {
+		// A server has read an older request of this call after this one (SPEC.md 13.10).
+		a.note(n.endpoint, "answered "+ans.Code.String())
+		a.moveOn(r, now)
+		return
+	}
 	switch ans.Code {
 	case protocol.CodeNoActive, protocol.CodeStopping:
 		a.unanswered(r, now)

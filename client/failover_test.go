@@ -267,6 +267,28 @@ func TestSilentActiveSpeaksAgain(t *testing.T) {
 	})
 }
 
+// If the older request has superseded the newer one and its connection speaks
+// again, the acquire waits there and sends nothing more.
+func TestSupersededByARevivedRequest(t *testing.T) {
+	virtual(t, func(w *world) {
+		c, a, b := pair(w, silent)
+		time.AfterFunc(2*time.Second, func() {
+			a.mu.Lock()
+			defer a.mu.Unlock()
+			a.mutePing = false
+			a.conns[0].send("P 1")
+		})
+		time.AfterFunc(2100*time.Millisecond, func() { b.last().send("E A k superseded") })
+		time.AfterFunc(time.Minute, func() { a.last().send("A k 7 30") })
+		if l := w.must(c, "k"); l.Token() != 7 {
+			t.Errorf("token %d", l.Token())
+		}
+		if got := append(a.seen("ARC"), b.seen("ARC")...); len(got) != 2 {
+			t.Errorf("want one A on each connection, got %v", texts(got))
+		}
+	})
+}
+
 // A call that ends without a lock leaves none behind at either server.
 func TestSilentActiveAndNoGrant(t *testing.T) {
 	virtual(t, func(w *world) {

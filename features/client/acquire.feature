@@ -469,6 +469,42 @@ Feature: A client acquires a lock from the active server
       Then Ann has the lock with the token 77
       And server 1 has received exactly 1 A
 
+    @C-13.10-superseded-by-pending @resume @must @timed
+    Scenario: A request that is still pending supersedes a later one of the same call
+      After a pause, a server may read the older request last. That request gets the grant.
+      Given 2 servers
+      And each server leaves each P unanswered
+      And each server answers each A with "E A KEY superseded"
+      And the first server to receive an A leaves it unanswered
+      And the client is connected to servers 1 and 2
+      When Ann acquires door
+      Then one of the servers receives "A door 0 30 *"
+      And another server receives "A door 0 30 *"
+      When 0.3 s pass
+      Then Ann's acquire has not ended
+      When the A of "door" is answered "A door 77 30"
+      Then Ann has the lock with the token 77
+      And no server has received "C door *"
+
+    @C-13.10-superseded-by-lost @resume @must @timed
+    Scenario: A request whose connection was lost supersedes a later one of the same call
+      The older request will get no answer. So the client asks again with the same nonce, with pauses that grow.
+      Given 2 servers
+      And each server answers each A with "E A KEY superseded"
+      And the first server to receive an A resets the connection
+      And the client is connected to servers 1 and 2
+      When Ann acquires door
+      Then one of the servers receives "A door 0 30 *"
+      And another server receives "A door 0 30 *"
+      And one of the servers receives "A door 0 30 *" within 0.5 s
+      And its nonce is that of the first A
+      When 1 s passes
+      Then Ann's acquire has not ended
+      And servers 1 and 2 have received at most 20 A each
+      When each server serves each A
+      Then Ann's acquire succeeds within 0.5 s
+      And no server has received "C door *"
+
   Rule: 9.8 Two processes never use the same nonces
 
     @C-9.8-fork @fork @must

@@ -292,6 +292,10 @@ export class Acquire extends Call implements Owner {
 		} else if (answer.op === "M") {
 			this.queueEnded(request, now);
 			this.moved(request, answer, now);
+		} else if (answer.code === "superseded" && this.dangling) {
+			// A server has read an older request of this call after this one (SPEC.md 13.10).
+			this.note(request.conn, "answered superseded");
+			this.moveOn(request, now);
 		} else if (answer.code === "spent") {
 			this.restart(request.conn, refused(answer, this.name, this.answerLost), now);
 		} else if (["no-active", "stopping", "limit"].includes(answer.code)) {

@@ -49,6 +49,7 @@ type acquire struct {
 	rounds      int
 	unsure      bool       // a request was written and its answer lost
 	asked       []*request // unanswered; all but the last on silent connections
+	repeated    bool       // the nonce was sent again although a request had no answer
 	anews       int
 	caller      context.Context
 	sent        bool // a request has been sent
@@ -327,6 +328,7 @@ func (a *acquire) send(n *conn) *failure {
 		a.nonce = ""
 	}
 	if n.resume && !c.f.NoNonce {
+		a.repeated = a.nonce != "" && (a.repeated || a.unsure || len(a.asked) > 0)
 		if a.nonce == "" || c.f.FreshNonces {
 			c.count++
 			a.nonce = c.prefix + strconv.Itoa(c.count)
@@ -462,6 +464,10 @@ func (a *acquire) answered(ctx context.Context, r *request, x answer, last bool)
 	case op == "M":
 		return nil, a.moved(r, x.field(3))
 	case op == "" || op == "T" || code == "no-active" || code == "stopping" || c.f.RetriesAnything && code != "spent":
+		return nil, nil
+	case code == "superseded" && a.repeated && !c.f.SupersededIsFinal:
+		a.unsure = true
+		a.unanswered(r, true)
 		return nil, nil
 	case code == "spent" && a.anews < 5 && !c.f.SpentIsFinal:
 		a.anews++

@@ -65,6 +65,7 @@ type Faults struct {
 	NeverElsewhere    bool // until the connection is reset
 	AsksTheSilent     bool // follows a redirect back to the silent server
 	SameTokenReleased bool
+	SupersededIsFinal bool // even if the call's own older request superseded it
 
 	// Redirects: 13.8, 13.9.
 	RedirectIgnored bool

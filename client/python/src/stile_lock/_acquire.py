@@ -269,6 +269,10 @@ class Acquire(Call):
             self._refused = True
             self._note(request.conn, f"answered {answer.code}")
             self.route(now)
+        elif answer.code == "superseded" and self._dangling:
+            # A server has read an older request of this call after this one (SPEC.md 13.10).
+            self._note(request.conn, "answered superseded")
+            self._move_on(request, now)
         elif answer.code == "spent":
             self._start_over(request.conn, refused(answer, self._name), now)
         else:

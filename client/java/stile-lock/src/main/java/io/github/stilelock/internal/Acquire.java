@@ -170,6 +170,11 @@ public final class Acquire extends Call<Grant> {
       proceed(now);
       return;
     }
+    if (answer.isError("superseded") && nonce.unsettled) {
+      // A server has read an older request of this call after this one (SPEC.md 13.10).
+      moveOn(request, "answered superseded", now);
+      return;
+    }
     RefusedException error = answer.toException(toString(), answerLost);
     if (answer.isError("spent")) {
       restart(request.connection, error, now);
