@@ -48,7 +48,7 @@ type acquire struct {
 	// that was only redirected is not: a place in the queue that no
 	// connection claims ends by itself.
 	dangling bool
-	// from and fromOrder are the connection and the place there that the
+	// from and fromOrder are the chain and the place there that the
 	// nonce was moved from.
 	from, fromOrder uint64
 
@@ -272,6 +272,10 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 	}
 	n.out = protocol.AppendAcquire(n.out, []byte(a.key), wait, a.lease, r.nonce.bytes(), a.share)
 	n.sent(r, now)
+	if r.chain = r.queue.head.chain; r.chain == 0 {
+		c.chains++
+		r.chain = c.chains
+	}
 	a.req = r
 }
 
@@ -294,7 +298,7 @@ func (a *acquire) abandonAsked() {
 // order of the requests; if it grants this acquire by its old place in the
 // queue, before others that were sent first, the grant is held back behind
 // answers that wait for its release. That cannot be when all those were moved
-// from the same connection and stood before this one there.
+// from the same chain and stood before this one there.
 func (a *acquire) clashes(q *pendingQueue) bool {
 	return a.known && (q.onlyFrom == 0 || q.onlyFrom != a.from || q.fromOrder >= a.fromOrder)
 }
@@ -387,10 +391,7 @@ func (a *acquire) moved(r *request, addr []byte, now time.Time) {
 	n := r.conn
 	if !a.nonce.none() {
 		// A node that handed over has handed over its queue too.
-		a.known, a.from, a.fromOrder = true, n.id, r.order
-		if r.op != opA {
-			a.from = 0
-		}
+		a.known, a.from, a.fromOrder = true, r.chain, r.order
 	}
 	s, err := a.c.follow(n, addr, now)
 	if err != nil {
@@ -485,7 +486,7 @@ func (a *acquire) moveOn(r *request, now time.Time) {
 	a.lost = true
 	if !r.nonce.none() {
 		a.known, a.dangling = true, true
-		a.from, a.fromOrder = r.conn.id, r.order
+		a.from, a.fromOrder = r.chain, r.order
 	}
 	a.c.route(a, now)
 }

@@ -31,7 +31,11 @@ type request struct {
 	// deadline (A) is when its own limit ends; zero for no limit.
 	deadline time.Time
 
-	// from and fromOrder (A) are the connection that the acquire was moved
+	// chain (A) is shared by acquires of a key that were pending behind each other.
+	// Only their order says who is first in the server's queue (SPEC.md 9.9).
+	chain uint64
+
+	// from and fromOrder (A) are the chain that the acquire was moved
 	// from together with its nonce, and its place there; 0 for none.
 	from, fromOrder uint64
 
@@ -83,9 +87,9 @@ type pendingQueue struct {
 	unlimited bool
 	latest    time.Time
 
-	// onlyFrom is the one old connection that every acquire in the queue
+	// onlyFrom is the one old chain that every acquire in the queue
 	// was moved from with its nonce, and fromOrder the last one's place
-	// there. 0 if there is no such connection.
+	// there. 0 if there is no such chain.
 	onlyFrom, fromOrder uint64
 }
 

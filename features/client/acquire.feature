@@ -537,6 +537,30 @@ Feature: A client acquires a lock from the active server
       And its nonce is that of the first A
       And no A after the second has the nonce of the first
 
+    @C-9.9-overtaken @resume @must @timed
+    Scenario: The younger of two callers overtakes the older on the way to the active node
+      Both come from server 3, and Bob was there first. Yet Ann may be ahead of him in the queue.
+      Given 4 servers
+      And servers 2, 3 and 4 are down
+      And each server leaves each A unanswered
+      And server 3 answers each A with "M A KEY ADDR4"
+      And the client is given servers 1, 2, 3 and 4
+      When Ann acquires door with a lease of 30 s
+      Then server 1 receives "A door 0 30 *"
+      When Bob acquires door with a lease of 20 s
+      Then server 1 receives "A door 0 20 *"
+      When server 2 is up again
+      And server 3 is up again
+      And server 4 is up again
+      And 4.5 s pass
+      And the A of "door" is answered "M A door ADDR2"
+      Then server 2 receives "A door 0 30 *"
+      When the A of "door" is answered "M A door ADDR3"
+      Then server 4 receives "A door 0 20 *"
+      When the A of "door" is answered "M A door ADDR3"
+      Then server 4 receives "C door *"
+      And its nonce is that of the first A
+
     @C-9.9-oldest-first @resume @must
     Scenario: Two callers that lose one connection move on in the order of their calls
       Given 2 servers

@@ -13,7 +13,7 @@ export const RETRY_FOR = 10_000; // how long to retry while servers answer but n
 const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
 const MAX_RESTARTS = 10;
 
-const placeOf = ({ conn, order }: Request): Place => ({ conn, order });
+const placeOf = ({ chain, order }: Request): Place => ({ chain, order });
 
 /**
  * One call of acquire, which may take several requests. Its states: a request is pending (`request`), a keep is confirming a
@@ -176,10 +176,11 @@ export class Acquire extends Call implements Owner {
 	 * Whether repeating the nonce behind this request could deadlock (SPEC.md 9.9).
 	 *
 	 * A server answers requests for one key in order. If the nonce holds the lock, its answer would wait for requests that wait
-	 * for the same lock. It is safe only if those requests moved from the same connection and were older.
+	 * for the same lock. It is safe only if those requests moved from the same chain and were older.
 	 */
 	private clashes({ movedFrom }: Request): boolean {
-		const isBehind = movedFrom && movedFrom.conn === this.movedFrom?.conn && movedFrom.order < this.movedFrom.order;
+		const own = this.movedFrom;
+		const isBehind = movedFrom && own && movedFrom.chain === own.chain && movedFrom.order < own.order;
 		return this.known && !isBehind;
 	}
 
@@ -259,8 +260,9 @@ export class Acquire extends Call implements Owner {
 		const nonce = conn.resumes ? this.nonce : "";
 		const request = conn.send("A", this.key, wire.acquire(this.key, waitMs, this.leaseMs, nonce, this.share), this, now);
 		request.nonce = nonce;
+		request.chain = last?.chain ?? {};
 		request.latest = Math.max(this.deadline, last?.latest ?? 0);
-		request.movedFrom = !last || last.movedFrom?.conn === this.movedFrom?.conn ? this.movedFrom : undefined;
+		request.movedFrom = !last || last.movedFrom?.chain === this.movedFrom?.chain ? this.movedFrom : undefined;
 		this.request = request;
 	}
 

@@ -20,9 +20,9 @@ export interface Owner {
 	asksTwice?(request: Request): boolean;
 }
 
-/** A place among the requests of a connection. */
+/** A place in a chain of acquires. */
 export interface Place {
-	readonly conn: Conn;
+	readonly chain: object | undefined;
 	readonly order: number;
 }
 
@@ -32,9 +32,11 @@ export class Request {
 	nonce = "";
 	/** The latest deadline of this and all earlier acquires of the key. */
 	latest = Number.POSITIVE_INFINITY;
+	/** Shared by acquires of a key that were pending behind each other. */
+	chain: object | undefined;
 	/**
-	 * The previous connection and sequence number of an acquire that moved with its nonce. Unset if an earlier acquire of the
-	 * key came from another connection.
+	 * The previous chain and sequence number of an acquire that moved with its nonce. Unset if an earlier acquire of the
+	 * key came from another chain.
 	 */
 	movedFrom: Place | undefined;
 

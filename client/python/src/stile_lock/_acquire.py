@@ -57,7 +57,7 @@ class Acquire(Call):
         self._nonce = b""
         self._known = False  # a server may have queued or granted the nonce
         self._dangling = False  # an answer was lost, so a failed call must cancel its nonce
-        self._moved_from: tuple[Conn, int] | None = None
+        self._moved_from: tuple[object, int] | None = None
         self._restarts = 0
 
         # A round asks every live connection once.
@@ -156,15 +156,15 @@ class Acquire(Call):
         """Whether repeating the nonce behind this request could deadlock (SPEC.md 9.9).
 
         A server answers requests for one key in order. If the nonce holds the lock, its answer would wait for
-        requests that wait for the same lock. It is safe only if those requests moved from the same connection and
+        requests that wait for the same lock. It is safe only if those requests moved from the same chain and
         were older.
         """
         if not self._known:
             return False
         if last.moved_from is None or self._moved_from is None:
             return True
-        (other_conn, other_order), (conn, order) = last.moved_from, self._moved_from
-        return other_conn is not conn or other_order > order
+        (other_chain, other_order), (chain, order) = last.moved_from, self._moved_from
+        return other_chain is not chain or other_order > order
 
     def _retry_or_fail(self, now: float) -> None:
         """Schedules another round after every live connection has failed, and dials the other addresses. Without a live
@@ -237,6 +237,7 @@ class Acquire(Call):
         nonce = self._nonce if conn.resumes else b""
         line = wire.acquire(self.key, wait_ms, self.lease_ms, nonce, self.share)
         self._request = request = conn.send(b"A", self.key, line, self, now, nonce=nonce)
+        request.chain = last.chain if last else object()
         request.deadline = self._deadline
         request.latest = max(self._deadline, last.latest) if last else self._deadline
         if self._moved_from and (last is None or (last.moved_from and last.moved_from[0] is self._moved_from[0])):
@@ -312,7 +313,7 @@ class Acquire(Call):
         elif self._nonce and (not self._known or request.conn.answered_sent > request.sent):
             # A node that hands off the role also passes on its queue. A node that redirects at once never queued the
             # nonce.
-            self._known, self._moved_from = True, (request.conn, request.order)
+            self._known, self._moved_from = True, (request.chain, request.order)
         self._target = self.machine.follow(request.conn, address, now)
         self._note(request.conn, f"redirects to {address.decode('utf-8', 'backslashreplace')}")
         if self._target and self._target.conn is None:
@@ -358,7 +359,7 @@ class Acquire(Call):
         self._lost = True
         if request.nonce:
             self._known = self._dangling = True
-            self._moved_from = (request.conn, request.order)
+            self._moved_from = (request.chain, request.order)
         self.route(now)
 
     # The grant

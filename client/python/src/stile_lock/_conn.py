@@ -40,7 +40,20 @@ class Owner:
 class Request:
     """A line that was sent and is not answered yet."""
 
-    __slots__ = ("conn", "deadline", "key", "latest", "moved_from", "nonce", "op", "order", "owner", "sent", "token")
+    __slots__ = (
+        "chain",
+        "conn",
+        "deadline",
+        "key",
+        "latest",
+        "moved_from",
+        "nonce",
+        "op",
+        "order",
+        "owner",
+        "sent",
+        "token",
+    )
 
     def __init__(self, conn: Conn, op: bytes, key: bytes, owner: Owner | None, now: float) -> None:
         self.conn, self.op, self.key, self.owner, self.sent = conn, op, key, owner, now
@@ -49,9 +62,10 @@ class Request:
         self.nonce = b""
         self.deadline = NEVER  # when the wait of an acquire ends
         self.latest = NEVER  # the latest deadline of this and all earlier acquires of the key
-        # The previous connection and sequence number of an acquire that moved with its nonce. Unset if an earlier
-        # acquire of the key came from another connection.
-        self.moved_from: tuple[Conn, int] | None = None
+        self.chain: object = None  # shared by acquires of a key that were pending behind each other
+        # The previous chain and sequence number of an acquire that moved with its nonce. Unset if an earlier
+        # acquire of the key came from another chain.
+        self.moved_from: tuple[object, int] | None = None
 
 
 class Conn:

@@ -22,6 +22,8 @@ pub(crate) struct ConnId(pub(super) u64);
 pub(super) struct Position {
     pub conn: ConnId,
     pub index: u64,
+    /// Shared by acquires of a key that were pending behind each other: the index of the first.
+    pub chain: u64,
 }
 
 /// A request that was sent and is not answered yet.
@@ -135,7 +137,7 @@ impl Conn {
             owner,
             key,
             command,
-            position: Position { conn: self.id, index: self.requests },
+            position: Position { conn: self.id, index: self.requests, chain: self.requests },
             sent: now,
             answered_by: NEVER,
             moved_from: None,

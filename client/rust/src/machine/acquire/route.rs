@@ -109,11 +109,12 @@ impl Acquire {
 
     /// A server answers the acquires of one key in order. If this nonce holds the lock already,
     /// its answer would wait for requests that wait for this very lock. That can't happen behind
-    /// requests that were also ahead of it on its former connection.
+    /// requests that were also pending ahead of it on its former connection.
     fn could_deadlock_behind(&self, last: &Request) -> bool {
         let former = last.moved_from.zip(self.attempt.moved_from);
-        let was_ahead =
-            former.is_some_and(|(its, own)| its.conn == own.conn && its.index < own.index);
+        let was_ahead = former.is_some_and(|(its, own)| {
+            its.conn == own.conn && its.chain == own.chain && its.index < own.index
+        });
         self.attempt.known && !was_ahead
     }
 
@@ -177,6 +178,7 @@ impl Acquire {
         request.answered_by = self.deadline;
         request.moved_from = self.attempt.moved_from;
         if let Some(last) = last {
+            request.position.chain = last.position.chain;
             request.answered_by = self.deadline.max(last.answered_by);
             request
                 .moved_from

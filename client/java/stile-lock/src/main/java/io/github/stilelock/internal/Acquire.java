@@ -97,6 +97,9 @@ public final class Acquire extends Call<Grant> {
     pending = connection.send(line, terms.key(), proof, this, now);
     pending.latestDeadline = last == null ? deadline : Math.max(deadline, last.latestDeadline);
     pending.movedFrom = nonce.movedFrom;
+    if (last != null) {
+      pending.chain = last.chain;
+    }
   }
 
   private String nonceFor(Connection connection, @Nullable Request last, long now) {

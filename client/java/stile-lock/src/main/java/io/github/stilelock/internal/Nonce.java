@@ -25,7 +25,7 @@ final class Nonce {
    * Whether the nonce must not be repeated behind this acquire of the same key: SPEC.md 9.9.
    *
    * <p>If the nonce has the lock, its answer would wait behind requests that wait for that lock.
-   * That cannot happen if all those stood before it on the connection that they came from.
+   * That cannot happen if all those stood before it in the chain that they came from.
    */
   boolean clashesWith(@Nullable Request last) {
     return known && last != null && (last.movedFrom == null || !last.movedFrom.isBefore(movedFrom));

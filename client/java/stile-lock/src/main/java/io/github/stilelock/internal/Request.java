@@ -22,10 +22,10 @@ final class Request {
     }
   }
 
-  /** A position among the requests of a connection. */
-  record Position(Connection connection, long index) {
+  /** A position in a chain of acquires. */
+  record Position(Object chain, long index) {
     boolean isBefore(@Nullable Position other) {
-      return other != null && connection == other.connection && index < other.index;
+      return other != null && chain == other.chain && index < other.index;
     }
   }
 
@@ -39,6 +39,9 @@ final class Request {
 
   /** For an acquire: the latest deadline among it and the acquires of its key before it. */
   long latestDeadline;
+
+  /** Shared by acquires of a key that were pending behind each other. */
+  Object chain = new Object();
 
   /**
    * For an acquire that repeats a nonce: its old position, if all before it came from there too.
@@ -54,6 +57,6 @@ final class Request {
   }
 
   Position position() {
-    return new Position(connection, index);
+    return new Position(chain, index);
   }
 }
