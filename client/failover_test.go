@@ -243,12 +243,7 @@ func TestSilentActiveIsReplaced(t *testing.T) {
 func TestSilentActiveSpeaksAgain(t *testing.T) {
 	virtual(t, func(w *world) {
 		c, a, b := pair(w, redirecting("n0:5625"))
-		time.AfterFunc(2*time.Second, func() {
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			a.mutePing = false
-			a.conns[0].send("P 1")
-		})
+		time.AfterFunc(2*time.Second, func() { endSilence(a) })
 		time.AfterFunc(5*time.Second, func() { a.last().send("A k 7 30") })
 		l := w.must(c, "k")
 		w.wantMs("granted", 5000)
@@ -272,12 +267,7 @@ func TestSilentActiveSpeaksAgain(t *testing.T) {
 func TestSupersededByARevivedRequest(t *testing.T) {
 	virtual(t, func(w *world) {
 		c, a, b := pair(w, silent)
-		time.AfterFunc(2*time.Second, func() {
-			a.mu.Lock()
-			defer a.mu.Unlock()
-			a.mutePing = false
-			a.conns[0].send("P 1")
-		})
+		time.AfterFunc(2*time.Second, func() { endSilence(a) })
 		time.AfterFunc(2100*time.Millisecond, func() { b.last().send("E A k superseded") })
 		time.AfterFunc(time.Minute, func() { a.last().send("A k 7 30") })
 		if l := w.must(c, "k"); l.Token() != 7 {
@@ -373,4 +363,12 @@ func TestLostWaiterDialsAgain(t *testing.T) {
 			}
 		})
 	}
+}
+
+// endSilence makes a silent server answer its first ping, and all later ones.
+func endSilence(s *server) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.mutePing = false
+	s.conns[0].send("P 1")
 }
