@@ -62,7 +62,7 @@ type Client struct {
 	endpoints []*endpoint // the rotation: listed in the caller's order, then unlisted
 	cursor    int         // index in endpoints where the next acquire starts to look
 	nextID    uint64      // of connections
-	chains    uint64      // see request.chain
+	chains    uint64      // the last id given to a request.chain
 	dials     uint64      // that have ended
 	nonces    nonces
 	active    acquireList // every acquire that is not finished

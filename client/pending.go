@@ -33,6 +33,7 @@ type request struct {
 
 	// chain (A) is shared by acquires of a key that were pending behind each other.
 	// Only their order says who is first in the server's queue (SPEC.md 9.9).
+	// It is 0 for other requests.
 	chain uint64
 
 	// from and fromOrder (A) are the chain that the acquire was moved

@@ -29,7 +29,7 @@ type replica struct {
 	frameDue bool   // frames have come that are not acknowledged
 	acked    replication.Position
 
-	// applyChange applies change to a shard. A function for each change would be allocated.
+	// applyChange applies change to a shard. It is made once, as each closure is an allocation.
 	change      *locktable.Change
 	applyChange func(*locktable.Shard)
 

@@ -31,11 +31,11 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		return // for an earlier identity of this node
 	}
 	if m.stalled {
-		return
+		return // see watchDisk
 	}
 	switch msg.GetType() {
 	case pb.MsgVoteResp:
-		// Votes wait for this node's own one. The engine would let the others elect it alone: with a
+		// Votes count only when this node's own is synced. Else the others could elect it: with a
 		// hung disk it could never serve, and after a crash it could lead the same term again.
 		if !m.disk.idle() {
 			m.disk.add(&pb.Message{Responses: []*pb.Message{msg}})

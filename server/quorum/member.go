@@ -272,7 +272,7 @@ func (m *Member) pass(now Time) {
 	if now-m.now > m.cfg.Heartbeat {
 		m.resumedAt = now
 		if !m.stalled {
-			m.disk.began += now - m.now
+			m.disk.began += now - m.now // the write may have ended during the pause
 		}
 	}
 	if now-m.now > m.cfg.FailureTimeout/2 {

@@ -75,7 +75,7 @@ func (m *Member) Status() cluster.Status {
 			}
 		}
 		if v.Reachable && p.said.Stalled {
-			v.Problem = "its disk hangs"
+			v.Problem = "its disk has stalled, so it counts for no majority: check that disk"
 		}
 		s.Peers = append(s.Peers, v)
 	}
