@@ -94,6 +94,9 @@ func (x *Matrix) Run(t *testing.T) {
 	seconds := make([]judged, len(chosen))
 	x.each(4, len(chosen), func(i int) {
 		second := judged{failed: map[string]string{}, unclear: x.unexpected(chosen[i], firsts[i])}
+		if len(second.unclear) > 0 {
+			t.Logf("%s: judging %v again", chosen[i].Name, second.unclear)
+		}
 		for look := 0; look < 5 && len(second.unclear) > 0; look++ {
 			j := x.judge(t, chosen[i], Tags(second.unclear), true)
 			maps.Copy(second.failed, j.failed)

@@ -51,8 +51,12 @@ const (
 const (
 	// silence is longer than the failure timeout, so a failover is over by then.
 	silence = 1500 * time.Millisecond
-	// pause is longer than a scheduling delay, and shorter than the failure timeout.
-	pause = 700 * time.Millisecond
+	// pause is longer than a scheduling delay, and shorter than the quickest failover
+	// from a silent node. That takes about 600 ms: the failure timeout counts from the
+	// last confirmed heartbeat, which may be two intervals old.
+	pause = 400 * time.Millisecond
+	// late is more than the suite tolerates for an answer that is due.
+	late = 700 * time.Millisecond
 )
 
 func (f *front) standby() bool { return f.index > 1 }
@@ -264,7 +268,7 @@ func (f *front) toClient(c *client, a []string) []string {
 		f.grant(a)
 	case "T":
 		if f.fault == lateWhileHeld && time.Since(f.began) < silence && len(asked.fields) > 2 && asked.fields[2] != "-1" {
-			time.AfterFunc(pause, func() { c.say("%s", strings.Join(a, " ")) })
+			time.AfterFunc(late, func() { c.say("%s", strings.Join(a, " ")) })
 			return nil
 		}
 	case "R", "K":
