@@ -22,6 +22,9 @@ const (
 	size   = 100 // of a block
 )
 
+// Count is the size of the range that ports are reserved from.
+const Count = blocks * size
+
 var given struct {
 	sync.Mutex
 	guards []net.Listener // kept, so that they are not closed

@@ -10,8 +10,8 @@ import (
 	"bytes"
 	"fmt"
 	"io"
-	"math/rand/v2"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -22,6 +22,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/ports"
 )
 
 // front is a node as the others and the clients see it.
@@ -33,7 +35,7 @@ type front struct {
 	dir              string   // of this node; the others have theirs beside it
 	real             string   // where the reference node listens
 
-	began time.Time
+	began time.Time // when the front began to listen
 
 	mu       sync.Mutex
 	stopping bool
@@ -63,7 +65,7 @@ func Main(args []string) int {
 	}
 	f := &front{
 		fault: args[0], listen: args[2], self: args[3], peers: strings.Split(args[4], ","), index: index, dir: args[6],
-		began: time.Now(), tokens: map[string]map[uint64]uint64{}, own: map[string]uint64{}, tick: time.Now(), heard: time.Now(),
+		tokens: map[string]map[uint64]uint64{}, own: map[string]uint64{}, tick: time.Now(), heard: time.Now(),
 	}
 	code, err := f.run(args[1])
 	if err != nil {
@@ -74,14 +76,13 @@ func Main(args []string) int {
 }
 
 func (f *front) run(stiled string) (int, error) {
-	var err error
-	if f.ip, _, err = net.SplitHostPort(f.listen); err != nil {
+	own, err := netip.ParseAddrPort(f.listen)
+	if err != nil {
 		return 0, err
 	}
+	// The front's port is reserved, so no other front arrives at the same address.
+	f.ip, f.real = own.Addr().String(), netip.AddrPortFrom(own.Addr(), own.Port()+ports.Count).String()
 	if err := os.MkdirAll(f.dir, 0o755); err != nil {
-		return 0, err
-	}
-	if f.real, err = free(f.ip); err != nil {
 		return 0, err
 	}
 	f.begin()
@@ -106,6 +107,7 @@ func (f *front) run(stiled string) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	f.began = time.Now()
 	go func() {
 		for {
 			c, err := l.Accept()
@@ -132,20 +134,6 @@ func (f *front) run(stiled string) (int, error) {
 		return 1, nil
 	}
 	return 0, nil
-}
-
-// free finds an address for the reference node, below the ephemeral ports.
-func free(ip string) (string, error) {
-	var last error
-	for range 1000 {
-		l, err := net.Listen("tcp", fmt.Sprintf("%s:%d", ip, 10000+rand.IntN(22000)))
-		if err == nil {
-			l.Close()
-			return l.Addr().String(), nil
-		}
-		last = err
-	}
-	return "", last
 }
 
 // client is one client's connection.
