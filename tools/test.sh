@@ -16,5 +16,8 @@ end() {
 }
 trap end EXIT
 
+# These take longest, and mostly wait. Started last, they would run on alone.
+first=(./conformance/certify ./tools/cmd/stile)
+
 # A busy machine may need more than Go's ten minutes for a package.
-go test -timeout 20m -count=1 -vet=off "$@" $(sed -n 's#^	\(\./.*\)#\1/...#p' go.work)
+go test -timeout 20m -count=1 -vet=off "$@" "${first[@]}" $(sed -n 's#^	\(\./.*\)#\1/...#p' go.work)

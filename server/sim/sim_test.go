@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"runtime"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -83,6 +84,7 @@ func TestSimulationOfPartitions(t *testing.T) {
 }
 
 func runMany(o Options, n int) (counts map[string]int, failed []*Result) {
+	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a run keeps little, and allocates much
 	counts = make(map[string]int)
 	var next atomic.Int64
 	var mu sync.Mutex

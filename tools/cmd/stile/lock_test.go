@@ -145,6 +145,7 @@ func TestLockNotObtained(t *testing.T) {
 }
 
 func TestLockWithoutServer(t *testing.T) {
+	t.Parallel()
 	addr, err := ports.Addr("127.0.0.1")
 	if err != nil {
 		t.Fatal(err)
@@ -478,6 +479,7 @@ func TestLeftover(t *testing.T) {
 
 // A failover does not disturb the command.
 func TestLockOverFailover(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t)
 	file := filepath.Join(t.TempDir(), "pids")
 	p := begin(t, c.env(), "lock", "k", "--lease", "4s", "-c", fmt.Sprintf(`echo $$ >>%s; sleep 6; echo done`, file))
@@ -654,6 +656,7 @@ func TestLockWithoutProc(t *testing.T) {
 
 // A waiting client keeps waiting while a single node restarts.
 func TestWaitOutlivesRestart(t *testing.T) {
+	t.Parallel()
 	addr, err := ports.Addr("127.0.0.1")
 	if err != nil {
 		t.Fatal(err)

@@ -36,6 +36,7 @@ func TestOnce(t *testing.T) {
 
 // The next that asks runs what has failed, was killed, or could not be started.
 func TestOnceFails(t *testing.T) {
+	t.Parallel()
 	n := startNode(t, "--max-lease", "24h")
 	noProgram := filepath.Join(t.TempDir(), "script")
 	if err := os.WriteFile(noProgram, []byte("#!/does/not/exist\n"), 0o755); err != nil {

@@ -126,6 +126,7 @@ func TestLeaseIsCut(t *testing.T) {
 // Waiting for standbys shortens a lease without a warning. The servers' limit
 // causes one, even after a wait in the queue.
 func TestLeaseInSyncMode(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, "--replication", "sync", "--max-lease", "1m")
 	within(t, 20*time.Second, "answers wait for standbys", func() bool {
 		var s struct {
@@ -165,6 +166,7 @@ func TestLeaseInSyncMode(t *testing.T) {
 
 // If nodes answer but don't serve, the error doesn't suggest that none is running.
 func TestNoMajority(t *testing.T) {
+	t.Parallel()
 	c := startCluster(t, "--replication", "quorum")
 	token := strings.TrimSpace(run(t, c.env(), "acquire", "k", "--lease", "10m").stdout)
 	c.nodes[1].kill()
@@ -341,6 +343,7 @@ func TestStatus(t *testing.T) {
 
 // A paused node is reported as not answering, not as missing from --admin.
 func TestSilentNodes(t *testing.T) {
+	t.Parallel()
 	secret := secretFile(t, "operators")
 	c := startCluster(t, "--admin-secret-file", secret)
 	env := append(c.env(), "STILE_ADMIN_SECRET_FILE="+secret)

@@ -382,6 +382,7 @@ func stopped(pid int) bool {
 
 // On a terminal, a long wait prints a hint.
 func TestHintWhileWaiting(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	run(t, n.env(), "acquire", "k", "--lease", "1m").want(t, 0)
 	s := startShell(t, n.env())
