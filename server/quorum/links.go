@@ -27,10 +27,10 @@ type peer struct {
 	process    uint64 // incarnation of the process that this node dialed
 	duplicates int    // how often another one has connected since
 
-	heard   Time // when the last message came
-	said    heartbeat
-	problem string   // why there can be no link
-	differs []string // settings that should be the same
+	heard        Time // when the last message came
+	said         heartbeat
+	incompatible Time     // when it last answered a dial and no link came of it
+	differs      []string // settings that should be the same
 
 	acked    Time // active node: when it last answered in this term
 	upToDate Time // active node: when it last had all committed entries
@@ -123,9 +123,8 @@ func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) 
 	}
 	if err != nil {
 		m.cut(p)
-		p.problem = err.Error()
 		if out { // else a peer that dials again and again would keep this node from dialing
-			p.dialAt = m.now + m.cfg.Heartbeat
+			p.dialAt, p.incompatible = m.now+m.cfg.Heartbeat, m.now
 		}
 		return err
 	}
@@ -142,7 +141,10 @@ func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) 
 		}
 	}
 	*l = link{true, gen}
-	p.heard, p.problem, p.gone, p.ended = m.now, "", false, false
+	p.heard, p.gone, p.ended = m.now, false, false
+	if out {
+		p.incompatible = 0
+	}
 	m.hear(p, said)
 	if p.out.up && p.in.up {
 		m.log(slog.LevelInfo, "peer connected", slog.Int("peer", int(id)))
@@ -197,9 +199,17 @@ func (m *Member) DialFailed(now Time, id uint8, refused, incompatible bool) {
 			m.log(slog.LevelWarn, "peer unreachable", slog.Int("peer", int(id)), slog.Bool("refused", true))
 		}
 	}
-	if incompatible {
-		p.problem = "it answers, but no connection is possible"
+	if refused {
+		p.incompatible = 0
+	} else if incompatible {
+		p.incompatible = m.now
 	}
+}
+
+// incompatiblePeer reports whether the peer answers dials, but no link is possible. The
+// runtime knows the cause.
+func (m *Member) incompatiblePeer(p *peer) bool {
+	return p.incompatible > 0 && m.now-p.incompatible <= 2*m.cfg.FailureTimeout
 }
 
 // Receive takes a message from a peer. It does not keep the payload.

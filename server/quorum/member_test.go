@@ -200,6 +200,22 @@ func TestDialsRejectedPeer(t *testing.T) {
 	}
 }
 
+// A peer is incompatible only while it answers: its machine may be gone without a refusal.
+func TestIncompatiblePeerFallsSilent(t *testing.T) {
+	w := newWorld(1, 2)
+	w.nodes[0].start()
+	m := w.nodes[0].p.member
+	w.run(beat)
+	m.DialFailed(m.now, 1, false, true)
+	if !m.Status().Peers[0].Incompatible {
+		t.Error("a peer that answered wrongly is not incompatible")
+	}
+	m.DialFailed(m.now+3*m.cfg.FailureTimeout, 1, false, false)
+	if m.Status().Peers[0].Incompatible {
+		t.Error("a silent peer is still incompatible")
+	}
+}
+
 // TestStaleLeader cuts off an active node that does not notice for a minute, and asks it for a held
 // key. It must not answer, as another node may have released the key since.
 func TestStaleLeader(t *testing.T) {

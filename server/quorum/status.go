@@ -49,7 +49,7 @@ func (m *Member) Status() cluster.Status {
 		s.Reason = whyCannotLead
 	}
 	for _, p := range m.peers {
-		v := cluster.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Problem: p.problem}
+		v := cluster.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Incompatible: m.incompatiblePeer(p)}
 		if v.Reachable {
 			v.Role, v.Epoch, v.Differs = p.said.Role.String(), p.said.epoch().String(), p.differs
 		}
@@ -100,7 +100,7 @@ func (m *Member) whyNoLeader() string {
 		if m.live(p) && p.said.Empty {
 			empty++
 		}
-		incompatible = incompatible || p.problem != ""
+		incompatible = incompatible || m.incompatiblePeer(p)
 	}
 	switch {
 	case len(m.conf.GetVoters()) == 0:

@@ -589,3 +589,34 @@ func TestStatusWaitsForReady(t *testing.T) {
 	ready.Store(true)
 	run(t, env, "status").want(t, 0, "redirected   yes", "served       yes")
 }
+
+// A peer with which no connection is possible may grant the same keys. In both modes the
+// active node reports that and its cause, for as long as the peer runs.
+func TestIncompatiblePeer(t *testing.T) {
+	t.Parallel()
+	ours, theirs := secretFile(t, strings.Repeat("ours", 8)), secretFile(t, strings.Repeat("theirs", 8))
+	for mode, other := range map[string]string{"async": "quorum", "quorum": "async"} {
+		t.Run(mode, func(t *testing.T) {
+			c := startCluster(t, "--replication", mode, "--cluster-secret-file", ours)
+			peers, last := c.nodes[0].addr+","+c.nodes[1].addr+","+c.nodes[2].addr, c.nodes[2]
+			last.kill()
+			for cause, args := range map[string][]string{
+				"another cluster secret": {"--replication", mode, "--cluster-secret-file", theirs},
+				"--replication quorum":   {"--replication", other, "--cluster-secret-file", ours},
+			} {
+				wrong := &node{addr: last.addr}
+				wrong.start(t, t.TempDir(), append(args, "--peers", peers)...)
+				problem := "node 2 at " + last.addr + " is incompatible"
+				within(t, 20*time.Second, "the status names "+cause, func() bool {
+					out := run(t, c.env(), "status").stdout
+					return strings.Contains(out, problem) && strings.Contains(out, cause)
+				})
+				wrong.kill()
+				within(t, 20*time.Second, "the status no longer names "+cause, func() bool {
+					out := run(t, c.env(), "status").stdout
+					return !strings.Contains(out, problem) && !strings.Contains(out, cause)
+				})
+			}
+		})
+	}
+}
