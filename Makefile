@@ -236,9 +236,11 @@ release-tag:
 release:
 	GORELEASER_CURRENT_TAG='$(TAG)' $(GORELEASER) release --clean
 
+# A tag with a hyphen is a pre-release, such as v1.1.0-rc.1, and must not become `latest`.
 image-release:
 	docker buildx build -f server/deploy/docker/Dockerfile --platform linux/amd64,linux/arm64 --push \
-	  --build-arg VERSION='$(TAG)' -t 'ghcr.io/stile-lock/stile:$(TAG)' -t ghcr.io/stile-lock/stile:latest .
+	  --build-arg VERSION='$(TAG)' -t 'ghcr.io/stile-lock/stile:$(TAG)' \
+	  $(if $(findstring -,$(TAG)),,-t ghcr.io/stile-lock/stile:latest) .
 
 release-check:
 	tools/release-check.sh "$$(sed -n 's#.*/protocol \(v.*\) =>.*#\1#p' go.work)" $(RELEASED)
