@@ -37,6 +37,15 @@ func Commit() string {
 	return setting("vcs.revision", "unknown")
 }
 
+// Release names the build for other nodes and for operators: its version, or its commit
+// if it has no version.
+func Release() string {
+	if v := Version(); v != "devel" || Commit() == "unknown" {
+		return v
+	}
+	return Commit()[:min(len(Commit()), 12)]
+}
+
 // Built is when the program, or the source it was made of, was finished.
 func Built() time.Time {
 	for _, s := range []string{built, setting("vcs.time", "")} {

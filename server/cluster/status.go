@@ -39,6 +39,9 @@ type Status struct {
 	Syncing    bool         `json:"syncing"`              // it receives a snapshot
 	Compacting bool         `json:"compacting,omitempty"` // quorum mode: it writes a snapshot into the log
 	Peers      []PeerStatus `json:"peers"`
+
+	Version int `json:"-"` // the cluster version
+	Speaks  int `json:"-"` // the highest one that this node allows
 }
 
 // PeerStatus is another node as this one sees it.
@@ -58,6 +61,11 @@ type PeerStatus struct {
 	Lag           *uint64  `json:"lag,omitempty"`          // changes that it has not applied; nil: it has none of this term
 	LagSeconds    *float64 `json:"lag_s,omitempty"`        // on the active node: for how long it has lagged; nil: as Lag
 	SilentSeconds *float64 `json:"silent_s,omitempty"`     // since it last answered a heartbeat; nil: it never has
+
+	// The peer's release and the highest cluster version that it allows, as of the last
+	// connection to it. They are empty if there was none.
+	Release string `json:"release,omitempty"`
+	Speaks  int    `json:"max_cluster_version,omitempty"`
 }
 
 // Status returns the present state.
