@@ -16,7 +16,7 @@ builds:
     dir: server
     main: ./cmd/stiled
     env: [CGO_ENABLED=0]
-    goos: [linux, darwin]
+    goos: [linux, darwin, windows]
     goarch: [amd64, arm64]
     flags: [-trimpath, -buildvcs=false]
     ldflags:
@@ -28,7 +28,6 @@ builds:
   - <<: *build
     id: stile
     binary: stile
-    goos: &clients [linux, darwin, windows]
     dir: tools
     main: ./cmd/stile
     ldflags:
@@ -38,7 +37,6 @@ builds:
   - <<: *build
     id: stile-conformance
     binary: stile-conformance
-    goos: *clients
     dir: conformance
     main: ./cmd/stile-conformance
     ldflags:
@@ -48,7 +46,6 @@ builds:
 
 archives:
   - formats: [tar.gz]
-    allow_different_binary_count: true # the node does not run on Windows
     format_overrides:
       - goos: windows
         formats: [zip]

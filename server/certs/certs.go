@@ -8,12 +8,13 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/disk"
 )
 
 // Files names the PEM files. Cert and Key are required.
@@ -114,7 +115,7 @@ func (f *Files) load(now time.Time) (*loaded, error) {
 		return nil, fmt.Errorf("--tls-cert %s is valid from %s to %s, and now it is %s: get a new one, or set the clock", f.Cert,
 			cert.Leaf.NotBefore.Format(time.RFC3339), cert.Leaf.NotAfter.Format(time.RFC3339), now.UTC().Format(time.RFC3339))
 	}
-	if info, err := os.Stat(f.Key); err == nil && info.Mode().Perm()&0o004 != 0 && info.Mode().Type() == fs.FileMode(0) {
+	if info, err := os.Stat(f.Key); err == nil && disk.Public(info) {
 		l.warnings = append(l.warnings, "every user of this machine can read "+f.Key+": chmod 600 it")
 	}
 	if w := f.doubts(cert.Leaf); w != "" {

@@ -7,7 +7,6 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"net/netip"
 	"os"
@@ -15,6 +14,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/secrets"
 )
 
@@ -60,7 +60,7 @@ func (s *secretFile) read() (warning string, err error) {
 	if err != nil {
 		return "", Temporary{fmt.Errorf("%s: %w", s.flag, err)}
 	}
-	if info.Mode().Perm()&0o004 != 0 && info.Mode().Type() == fs.FileMode(0) {
+	if disk.Public(info) {
 		warning = "every user of this machine can read " + s.name + ": chmod 600 it"
 	}
 	raw, err := os.ReadFile(s.name)

@@ -14,8 +14,9 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/disk"
 )
 
 const (
@@ -67,7 +68,7 @@ func OpenStore(dir string) (*Store, error) {
 		return nil, fmt.Errorf("state directory %s can't be written: %w; choose another with --state-dir", dir, err)
 	}
 	// The kernel releases the lock when the process ends.
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
+	if err := disk.Lock(lock); err != nil {
 		defer lock.Close()
 		pid, _ := io.ReadAll(io.LimitReader(lock, 20))
 		return nil, fmt.Errorf("state directory %s is in use by another process (%s): stop it if it should not run, or give each node its own --state-dir", dir, cmp.Or(string(pid), err.Error()))
@@ -271,7 +272,7 @@ func (s *Store) put(p Pair) (err error) {
 		return err
 	}
 	s.removeLeftovers()
-	return syncDir(s.dir)
+	return disk.SyncDir(s.dir)
 }
 
 // removeLeftovers removes the files of attempts that were interrupted by a crash.
@@ -285,15 +286,6 @@ func (s *Store) removeLeftovers() {
 			os.Remove(filepath.Join(s.dir, n.Name()))
 		}
 	}
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	defer d.Close()
-	return d.Sync()
 }
 
 // Origin is the time of epoch 0: an epoch from the clock is the number of seconds since then.

@@ -7,7 +7,6 @@ import (
 	"log/slog"
 	"net"
 	"os"
-	"syscall"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -41,7 +40,7 @@ func (n *Node) handshakeFailed(base net.Conn, err error) {
 		base.SetWriteDeadline(time.Now().Add(lingerFor))
 		base.Write(protocol.AppendError(nil, 0, nil, protocol.CodeBadRequest, text))
 		n.cfg.Log.Debug("client refused", slog.String("error", "no TLS"), slog.String("remote", transport.Remote(base)))
-	case errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, syscall.ECONNRESET):
+	case errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, errConnReset):
 		n.cfg.Log.Debug("TLS handshake not finished", slog.String("remote", transport.Remote(base)), slog.Any("error", err))
 	default:
 		n.badHandshake.Log(n.cfg.Log, slog.LevelWarn, "TLS handshake failed", slog.String("remote", transport.Remote(base)), slog.Any("error", err))

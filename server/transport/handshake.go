@@ -273,7 +273,7 @@ func refusedByAlert(err error) bool {
 // wasClosed reports whether the peer has ended the connection.
 func wasClosed(err error) bool {
 	return errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) ||
-		errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+		errors.Is(err, errConnReset) || errors.Is(err, errBrokenPipe)
 }
 
 // acceptHandshake is the acceptor's side of the handshake. The dialer gets only a version

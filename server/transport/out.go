@@ -10,7 +10,6 @@ import (
 	"net/netip"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 )
 
@@ -209,8 +208,8 @@ func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, hello []byte, refu
 	if err != nil {
 		// A host name can have several addresses. If one of them did not answer in time, the
 		// node may still run.
-		cut := errors.Is(err, syscall.ECONNRESET)
-		refused = ctx.Err() == nil && (errors.Is(err, syscall.ECONNREFUSED) || cut)
+		cut := errors.Is(err, errConnReset)
+		refused = ctx.Err() == nil && (errors.Is(err, errConnRefused) || cut)
 		if cut {
 			err = fmt.Errorf("%w: %w", errNoAnswer, err)
 		}

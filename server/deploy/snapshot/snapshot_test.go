@@ -28,15 +28,8 @@ import (
 	"github.com/sassoftware/go-rpmutils"
 )
 
-// programs are those that every archive and package has. Only the node is not for Windows.
+// programs are those that every archive and package has.
 var programs = []string{"stiled", "stile", "stile-conformance"}
-
-func programsFor(goos string) []string {
-	if goos == "windows" {
-		return programs[1:]
-	}
-	return programs
-}
 
 // documented are those with a man page and completions.
 var documented = programs[:2]
@@ -176,7 +169,7 @@ func TestArchives(t *testing.T) {
 					suffix, exe = ".zip", ".exe"
 				}
 				files := archive(t, one(t, "stile_*_"+goos+"_"+goarch+suffix))
-				for _, p := range programsFor(goos) {
+				for _, p := range programs {
 					e, ok := files[p+exe]
 					if !ok || e.mode.Perm() != 0o755 {
 						t.Errorf("%s is not there, or has the mode %v", p+exe, e.mode)
@@ -356,7 +349,7 @@ type component struct {
 
 func TestBillsOfMaterials(t *testing.T) {
 	for _, goos := range systems {
-		for _, p := range programsFor(goos) {
+		for _, p := range programs {
 			for _, goarch := range architectures {
 				text, err := os.ReadFile(one(t, "stile_*_"+goos+"_"+goarch+"."+p+".cdx.json"))
 				if err != nil {

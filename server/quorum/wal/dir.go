@@ -4,8 +4,8 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"syscall"
-	"time"
+
+	"github.com/stile-lock/stile/server/internal/disk"
 )
 
 // Dir is a directory on a disk. It must exist.
@@ -30,50 +30,12 @@ func (d Dir) Open(name string, size int64) (File, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := f.Truncate(size); err != nil {
+	// By its name, because Windows can't truncate through a handle that appends.
+	if err := os.Truncate(f.Name(), size); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
 	return f, nil
 }
 
-// Remove implements FS. It frees the blocks of the file in the background.
-func (d Dir) Remove(name string) error {
-	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_WRONLY, 0)
-	if err != nil {
-		return err
-	}
-	// Without the sync, a crash could bring the file back after it has lost its end.
-	if err := errors.Join(os.Remove(f.Name()), d.Sync()); err != nil {
-		return errors.Join(err, f.Close())
-	}
-	go shrink(f)
-	return nil
-}
-
-// A removed file shrinks by 50 MiB a second. Freeing 100 MiB at once can delay every sync on the
-// disk by 70 ms.
-const (
-	shrinkBy    = 256 << 10
-	shrinkEvery = 5 * time.Millisecond
-)
-
-// shrink frees the blocks of a removed file in small steps, and closes it.
-func shrink(f *os.File) {
-	defer f.Close() // frees the rest, also after an error
-	info, err := f.Stat()
-	if err != nil || info.Sys().(*syscall.Stat_t).Nlink > 0 {
-		return // a backup may have a hard link to it
-	}
-	for size := info.Size() - shrinkBy; size > 0 && f.Truncate(size) == nil; size -= shrinkBy {
-		time.Sleep(shrinkEvery)
-	}
-}
-
 // Sync implements FS.
-func (d Dir) Sync() error {
-	f, err := os.Open(string(d))
-	if err != nil {
-		return err
-	}
-	return errors.Join(f.Sync(), f.Close())
-}
+func (d Dir) Sync() error { return disk.SyncDir(string(d)) }

@@ -1,0 +1,6 @@
+package node
+
+import "syscall"
+
+// Sockets never return syscall.ECONNRESET on Windows.
+const errConnReset = syscall.WSAECONNRESET

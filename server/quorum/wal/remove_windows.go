@@ -1,0 +1,14 @@
+package wal
+
+import (
+	"os"
+	"path/filepath"
+)
+
+// Remove implements FS. Windows can't remove an open file, so its blocks are freed at once.
+func (d Dir) Remove(name string) error {
+	if err := os.Remove(filepath.Join(string(d), name)); err != nil {
+		return err
+	}
+	return d.Sync()
+}
