@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"io/fs"
 	"math/rand/v2"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/disk"
+	"github.com/stile-lock/stile/server/internal/versions"
 )
 
 const (
@@ -50,8 +50,9 @@ type Store struct {
 	lock  *os.File
 	clock func() time.Time // time.Now, except in tests
 
-	found record       // in the file when it was opened
-	ahead atomic.Int64 // seconds; see lead
+	found   record       // in the file when it was opened
+	ahead   atomic.Int64 // seconds; see lead
+	version atomic.Int64 // of the cluster
 
 	mu    sync.Mutex // held by an attempt, also after storeLimit
 	tried Pair       // the highest that may be in the file
@@ -78,6 +79,7 @@ func OpenStore(dir string) (*Store, error) {
 		fmt.Fprintf(lock, "pid %d", os.Getpid())
 	}
 	s := &Store{dir: dir, lock: lock, clock: time.Now}
+	s.version.Store(versions.Oldest)
 	if s.found, err = s.read(); err != nil {
 		s.Close()
 		return nil, err
@@ -91,11 +93,31 @@ func OpenStore(dir string) (*Store, error) {
 	return s, nil
 }
 
+// HasEpoch reports whether a directory has an epoch file.
+func HasEpoch(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, epochFile))
+	return err == nil
+}
+
 // Close unlocks the directory.
 func (s *Store) Close() error { return s.lock.Close() }
 
 // Known is the highest epoch in the directory when it was opened, 0 if there was none.
 func (s *Store) Known() Pair { return s.found.Pair }
+
+// Version is the cluster version that the file is marked with. A release that does not speak it
+// refuses the directory.
+func (s *Store) Version() int { return int(s.version.Load()) }
+
+// RaiseVersion has each later write mark the file with a cluster version, and reports whether that
+// is higher than before. It is for one goroutine at a time.
+func (s *Store) RaiseVersion(version int) bool {
+	if version <= s.Version() {
+		return false
+	}
+	s.version.Store(int64(version))
+	return true
+}
 
 // Choose is the function Choose for this node.
 //
@@ -164,29 +186,14 @@ func (s *Store) read() (r record, err error) {
 	if err != nil {
 		return r, fmt.Errorf("epoch file can't be read: %w", err)
 	}
-	if r, err = decodeEpoch(string(raw)); err != nil {
+	r, version, err := decodeEpoch(string(raw))
+	if err != nil {
 		return r, fmt.Errorf("epoch file %s is damaged (%w): restore it, or remove it if the clock of this machine is right", name, err)
 	}
-	return r, nil
-}
-
-// The file is one line: the version of the format, the epoch, the node that has taken it, the
-// rest of the record, and a checksum of all that.
-const epochFormat = "stile-epoch-1 %d %d %d %d"
-
-func encodeEpoch(r record) string {
-	body := fmt.Sprintf(epochFormat, r.N, r.Node, r.at, r.ahead)
-	return fmt.Sprintf("%s %08x\n", body, crc32.ChecksumIEEE([]byte(body)))
-}
-
-func decodeEpoch(line string) (record, error) {
-	var r record
-	if _, err := fmt.Sscanf(line, epochFormat, &r.N, &r.Node, &r.at, &r.ahead); err != nil {
-		return record{}, fmt.Errorf("not an epoch file: %w", err)
+	if version > versions.Newest {
+		return r, versions.Later("epoch file "+name, uint64(version))
 	}
-	if encodeEpoch(r) != line || r.N == 0 || r.N > maxEpoch || r.Node >= MaxNodes {
-		return record{}, errors.New("the checksum is wrong")
-	}
+	s.RaiseVersion(version)
 	return r, nil
 }
 
@@ -258,7 +265,7 @@ func (s *Store) put(p Pair) (err error) {
 			os.Remove(f.Name())
 		}
 	}()
-	_, err = f.WriteString(encodeEpoch(record{p, secondOf(s.clock()), uint32(s.ahead.Load())}))
+	_, err = f.WriteString(encodeEpoch(record{p, secondOf(s.clock()), uint32(s.ahead.Load())}, s.Version()))
 	if err == nil {
 		err = f.Sync()
 	}

@@ -111,7 +111,7 @@ func TestStoreNeverGoesBack(t *testing.T) {
 }
 
 func TestDamagedEpochFile(t *testing.T) {
-	good := encodeEpoch(record{Pair{N: 60_500_000, Node: 3}, 0, 0})
+	good := encodeEpoch(record{Pair{N: 60_500_000, Node: 3}, 0, 0}, 1)
 	for name, content := range map[string]string{
 		"empty":            "",
 		"zeros":            strings.Repeat("\x00", len(good)),
@@ -123,8 +123,8 @@ func TestDamagedEpochFile(t *testing.T) {
 		"other format":     "stile-epoch-2 60500000 00000000\n",
 		"only a number":    "60500000\n",
 		"leading zero":     strings.Replace(good, "60500000", "060500000", 1),
-		"zero":             encodeEpoch(record{Pair{N: 0, Node: 3}, 0, 0}),
-		"above the layout": encodeEpoch(record{Pair{N: maxEpoch + 1, Node: 3}, 0, 0}),
+		"zero":             encodeEpoch(record{Pair{N: 0, Node: 3}, 0, 0}, 1),
+		"above the layout": encodeEpoch(record{Pair{N: maxEpoch + 1, Node: 3}, 0, 0}, 1),
 		"a space more":     " " + good,
 		"spaces":           strings.ReplaceAll(good, " ", "  "),
 		"upper case":       strings.ToUpper(good),
@@ -156,7 +156,7 @@ func TestDamagedEpochFile(t *testing.T) {
 			for bit := range 8 {
 				raw := []byte(good)
 				raw[i] ^= 1 << bit
-				if epoch, err := decodeEpoch(string(raw)); err == nil {
+				if epoch, _, err := decodeEpoch(string(raw)); err == nil {
 					t.Errorf("%q was taken as %d", raw, epoch)
 				}
 			}
@@ -239,7 +239,7 @@ func TestLeftoversAreRemoved(t *testing.T) {
 	s := openStore(t, dir)
 	mustPut(t, s, 5)
 	// A crash between writing and renaming leaves this file, which is ignored.
-	writeFile(t, filepath.Join(dir, epochFile+".new-123"), encodeEpoch(record{Pair{N: 99, Node: 3}, 0, 0}))
+	writeFile(t, filepath.Join(dir, epochFile+".new-123"), encodeEpoch(record{Pair{N: 99, Node: 3}, 0, 0}, 1))
 	writeFile(t, filepath.Join(dir, epochFile+".new-456"), "")
 	writeFile(t, filepath.Join(dir, "note"), "of the operator's")
 	s.Close()
@@ -335,10 +335,10 @@ func TestRestoredCopies(t *testing.T) {
 	const now = 61_000_000
 	for name, first := range map[string]string{
 		"a new directory":                        "",
-		"an epoch of just now":                   encodeEpoch(record{Pair{N: now - 1}, now - 1, 0}),
-		"an epoch of 13 months ago":              encodeEpoch(record{Pair{N: now - 34_000_000}, now - 34_000_000, 0}),
-		"an epoch of next year":                  encodeEpoch(record{Pair{N: now + 30_000_000}, now - 100, 0}),
-		"an epoch of next year, without a clock": encodeEpoch(record{Pair{N: now + 30_000_000}, 0, 0}),
+		"an epoch of just now":                   encodeEpoch(record{Pair{N: now - 1}, now - 1, 0}, 1),
+		"an epoch of 13 months ago":              encodeEpoch(record{Pair{N: now - 34_000_000}, now - 34_000_000, 0}, 1),
+		"an epoch of next year":                  encodeEpoch(record{Pair{N: now + 30_000_000}, now - 100, 0}, 1),
+		"an epoch of next year, without a clock": encodeEpoch(record{Pair{N: now + 30_000_000}, 0, 0}, 1),
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
@@ -391,7 +391,7 @@ func TestRestoredCopyOfATimeToCome(t *testing.T) {
 	dir := t.TempDir()
 	seen := map[uint32]bool{}
 	for range 20 {
-		writeFile(t, filepath.Join(dir, epochFile), encodeEpoch(record{Pair{N: 90_000_000}, 90_000_000, 0}))
+		writeFile(t, filepath.Join(dir, epochFile), encodeEpoch(record{Pair{N: 90_000_000}, 90_000_000, 0}, 1))
 		s, err := OpenStore(dir)
 		if err != nil {
 			t.Fatal(err)

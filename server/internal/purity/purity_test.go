@@ -48,11 +48,13 @@ var pure = map[string]map[string][]string{
 		"sync/atomic": nil,
 		"time":        {"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"},
 
-		"github.com/stile-lock/stile/protocol":               nil,
-		"github.com/stile-lock/stile/server/internal/broken": {"Rule"},
-		"github.com/stile-lock/stile/server/locktable":       nil,
-		"github.com/stile-lock/stile/server/replication":     nil,
+		"github.com/stile-lock/stile/protocol":                 nil,
+		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
+		"github.com/stile-lock/stile/server/internal/versions": nil,
+		"github.com/stile-lock/stile/server/locktable":         nil,
+		"github.com/stile-lock/stile/server/replication":       nil,
 	},
+	"internal/versions": {"fmt": {"Sprintf"}},
 	"locktable": {
 		"bytes":     nil,
 		"cmp":       nil,
@@ -89,9 +91,10 @@ var pure = map[string]map[string][]string{
 		"go.etcd.io/raft/v3/tracker":       nil,
 		"google.golang.org/protobuf/proto": nil,
 
-		"github.com/stile-lock/stile/server/cluster":     nil,
-		"github.com/stile-lock/stile/server/locktable":   nil,
-		"github.com/stile-lock/stile/server/replication": nil,
+		"github.com/stile-lock/stile/server/cluster":           nil,
+		"github.com/stile-lock/stile/server/internal/versions": nil,
+		"github.com/stile-lock/stile/server/locktable":         nil,
+		"github.com/stile-lock/stile/server/replication":       nil,
 	},
 	"replication": {
 		"cmp":             nil,
