@@ -9,6 +9,7 @@
 //   - mesh.go: settings, events, and what both directions share
 //   - out.go, in.go: a connection's life, by who dialed it
 //   - handshake.go: the handshake below
+//   - version.go: which versions two nodes speak
 //   - frames.go: frames on a connection
 //
 // # The handshake
@@ -16,10 +17,10 @@
 // It runs on the port for clients; its first line differs from theirs. Numbers in the
 // binary parts are little-endian.
 //
-//	dialer:    N <version> <from> <to> <incarnation> <dial> <nonce>\n
+//	dialer:    N 1 <from> <to> <incarnation> <dial> <nonce>\n
 //	acceptor:  version (1 byte), nonce (16)
-//	dialer:    length (2), hello, proof (32)
-//	acceptor:  verdict (1), length (2), hello or reason, proof (32)
+//	dialer:    [length (2), introduction,] length (2), hello, proof (32)
+//	acceptor:  verdict (1), [length (2), introduction,] length (2), hello or reason, proof (32)
 //
 // In the line the ids are decimal; the others are hexadecimal: incarnation, a random
 // number of the process; dial, which grows with each connection of an incarnation; and the
@@ -30,6 +31,17 @@
 //
 // The proofs show who opened a connection. They don't protect it afterwards from an
 // attacker who can change data on the way; TLS does.
+//
+// # Versions
+//
+// The highest of the 8 bytes of dial is the highest version of the handshake that the dialer
+// speaks, as release aa8c2a8 refuses any other change of the line. That release sends 0. The
+// acceptor answers with the highest version that both speak, 1 at least.
+//
+// Version 2 adds the introductions. One is text: the highest cluster version that its sender
+// allows, the cluster version as the sender knows it, and the sender's release, with spaces
+// between them. Further fields are ignored. A node that can't speak the other's cluster version
+// is rejected.
 //
 // # TLS
 //

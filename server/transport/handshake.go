@@ -24,7 +24,6 @@ import (
 )
 
 const (
-	version   = 1
 	maxLine   = 256
 	nonceSize = 16
 	proofSize = sha256.Size
@@ -45,6 +44,7 @@ const (
 	SameNode                 // the dialer has the acceptor's id
 	DuplicateNode            // an older process with the dialer's id runs; see Mesh.Ban
 	WrongCertificate         // the dialer's certificate doesn't match the claimed node
+	wrongVersion             // one of the two can't speak the other's cluster version
 )
 
 // errUnproved is the error when the certificate or the secret of one side is wrong.
@@ -82,7 +82,13 @@ type dialer struct {
 	to          uint8 // the node that it wants
 	incarnation uint64
 	dial        uint64
-	hello       []byte
+	greeting
+}
+
+// greeting is what a node says of itself in the handshake.
+type greeting struct {
+	introduction
+	hello []byte
 }
 
 func newNonce() (nonce [nonceSize]byte) {
@@ -121,10 +127,10 @@ func readText(r io.Reader, transcript []byte) (_, text []byte, err error) {
 	return append(append(transcript, head[:]...), text...), text, err
 }
 
-// dialHandshake is the dialer's side of the handshake. It returns the peer's hello.
-func (m *Mesh) dialHandshake(nc net.Conn, o *out) (hello []byte, refused bool, err error) {
+// dialHandshake is the dialer's side of the handshake. It returns the peer's greeting.
+func (m *Mesh) dialHandshake(nc net.Conn, o *out) (theirs greeting, refused bool, err error) {
 	nonce := newNonce()
-	transcript := fmt.Appendf(nil, "N %d %d %d %x %x %x\n", version, m.cfg.Self, o.peer, m.cfg.Incarnation, o.gen, nonce)
+	transcript := fmt.Appendf(nil, "N %d %d %d %x %x %x\n", version, m.cfg.Self, o.peer, m.cfg.Incarnation, introducing<<offerShift|o.gen, nonce)
 	var challenge [1 + nonceSize]byte
 	_, err = nc.Write(transcript)
 	if err == nil {
@@ -132,22 +138,22 @@ func (m *Mesh) dialHandshake(nc net.Conn, o *out) (hello []byte, refused bool, e
 	}
 	switch {
 	case errors.Is(err, os.ErrDeadlineExceeded):
-		return nil, false, m.noAnswer(o.peer)
+		return theirs, false, m.noAnswer(o.peer)
 	case wasClosed(err) && m.cfg.TLS != nil:
 		// The TLS handshake has succeeded, so a process runs there.
-		return nil, false, incompatible{fmt.Errorf("connected over TLS, but %w: %w", errNoAnswer, err)}
+		return theirs, false, incompatible{fmt.Errorf("connected over TLS, but %w: %w", errNoAnswer, err)}
 	case wasClosed(err):
-		return nil, true, fmt.Errorf("connected, but %w: %w", errNoAnswer, err)
+		return theirs, true, fmt.Errorf("connected, but %w: %w", errNoAnswer, err)
 	case refusedByAlert(err):
-		return nil, false, incompatible{fmt.Errorf("%w: the peer refuses this node's certificate: %w; %s", errUnproved, err, fixOwnCertificate(err))}
+		return theirs, false, incompatible{fmt.Errorf("%w: the peer refuses this node's certificate: %w; %s", errUnproved, err, fixOwnCertificate(err))}
 	case err != nil:
-		return nil, false, asIncompatible(fmt.Errorf("connected, but the handshake failed: %w", err))
+		return theirs, false, asIncompatible(fmt.Errorf("connected, but the handshake failed: %w", err))
 	}
-	hello, err = m.proveSecret(nc, transcript, challenge)
+	theirs, err = m.proveSecret(nc, o.peer, transcript, challenge)
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		err = fmt.Errorf("%w; %s", m.noAnswer(o.peer), orLargePackets)
 	}
-	return hello, false, err
+	return theirs, false, err
 }
 
 // orLargePackets is another reason why the peer stops to answer within a handshake.
@@ -167,25 +173,31 @@ func (m *Mesh) noAnswer(peer uint8) error {
 }
 
 // proveSecret is the rest of the handshake, once the acceptor has sent its first byte.
-func (m *Mesh) proveSecret(nc net.Conn, transcript []byte, challenge [1 + nonceSize]byte) (theirs []byte, err error) {
+func (m *Mesh) proveSecret(nc net.Conn, peer uint8, transcript []byte, challenge [1 + nonceSize]byte) (theirs greeting, err error) {
+	own, agreed := m.introduction(), challenge[0]
 	switch {
-	case challenge[0] >= ' ':
-		return nil, incompatible{errors.New("the address does not answer as a node of a cluster: check the address, that the node there has --peers, and that all nodes have --tls-cert or none has")}
-	case challenge[0] == alertRecord:
-		return nil, incompatible{errors.New("the peer uses TLS and this node does not: give all nodes --tls-cert, or none")}
-	case challenge[0] != version:
-		return nil, incompatible{fmt.Errorf("the peer uses version %d of the protocol between nodes, this node %d: run the same release on both", challenge[0], version)}
+	case agreed >= ' ':
+		return theirs, incompatible{errors.New("the address does not answer as a node of a cluster: check the address, that the node there has --peers, and that all nodes have --tls-cert or none has")}
+	case agreed == alertRecord:
+		return theirs, incompatible{errors.New("the peer uses TLS and this node does not: give all nodes --tls-cert, or none")}
+	case agreed != version && agreed != introducing:
+		return theirs, incompatible{fmt.Errorf("the peer uses version %d of the handshake between nodes, this node %d at most: upgrade this node", agreed, introducing)}
+	case agreed == version && own.needs > unintroduced.speaks:
+		return theirs, incompatible{fmt.Errorf("the peer runs release aa8c2a8 or an earlier one, and the cluster is at version %d, which never falls: upgrade the peer", own.needs)}
 	}
 	if _, err := io.ReadFull(nc, challenge[1:]); err != nil {
-		return nil, err
+		return theirs, err
 	}
 
 	hello, err := m.hello()
 	if err != nil {
-		return nil, incompatible{err}
+		return theirs, incompatible{err}
 	}
 	transcript = append(transcript, challenge[:]...)
 	start := len(transcript)
+	if agreed == introducing {
+		transcript = appendText(transcript, own.encode())
+	}
 	transcript = appendText(transcript, hello)
 	transcript = append(transcript, m.proof(dialerLabel, transcript)...)
 	var verdict [1]byte
@@ -193,26 +205,53 @@ func (m *Mesh) proveSecret(nc net.Conn, transcript []byte, challenge [1 + nonceS
 		_, err = io.ReadFull(nc, verdict[:])
 	}
 	if wasClosed(err) {
-		return nil, incompatible{fmt.Errorf("%w: the peer closed the connection: it has another cluster secret (see its log), or it is stopping", errUnproved)}
+		return theirs, incompatible{fmt.Errorf("%w: the peer closed the connection: it has another cluster secret (see its log), or it is stopping", errUnproved)}
 	} else if err != nil {
-		return nil, asIncompatible(err)
+		return theirs, asIncompatible(err)
 	}
 	transcript = append(transcript, verdict[:]...)
-	transcript, text, err := readText(nc, transcript)
+	if agreed == introducing {
+		theirs, err = m.readGreeting(nc, acceptorLabel, &transcript, true)
+	} else {
+		theirs.introduction = unintroduced
+		theirs.hello, err = m.readFirstAnswer(nc, transcript)
+	}
 	if err != nil {
-		return nil, asIncompatible(err)
-	}
-	var proof [proofSize]byte
-	if _, err := io.ReadFull(nc, proof[:]); err != nil {
-		return nil, asIncompatible(err)
-	}
-	if !hmac.Equal(proof[:], m.proof(acceptorLabel, transcript)) {
-		return nil, incompatible{fmt.Errorf("%w: the peer does not have this node's cluster secret: set the same --cluster-secret-file on all nodes", errUnproved)}
+		return greeting{}, asIncompatible(err)
 	}
 	if v := Verdict(verdict[0]); v != accepted {
-		return nil, incompatible{&RejectedError{Verdict: v, Reason: string(text)}}
+		return greeting{}, incompatible{&RejectedError{Verdict: v, Reason: string(theirs.hello)}}
 	}
-	return text, nil
+	if err := tooOld(m.cfg.Self, own, peer, theirs.introduction); err != nil {
+		return greeting{}, incompatible{err}
+	}
+	return theirs, nil
+}
+
+// readGreeting reads an introduction if one is due, a hello or a reason, and their proof. It appends
+// all that to the transcript.
+func (m *Mesh) readGreeting(r io.Reader, label string, transcript *[]byte, introduced bool) (g greeting, err error) {
+	var text []byte
+	if introduced {
+		if *transcript, text, err = readText(r, *transcript); err != nil {
+			return g, err
+		}
+	}
+	if *transcript, g.hello, err = readText(r, *transcript); err != nil {
+		return g, err
+	}
+	var proof [proofSize]byte
+	if _, err := io.ReadFull(r, proof[:]); err != nil {
+		return g, err
+	}
+	if !hmac.Equal(proof[:], m.proof(label, *transcript)) {
+		return g, errWrongProof
+	}
+	*transcript = append(*transcript, proof[:]...)
+	if g.introduction = unintroduced; introduced {
+		g.introduction, err = parseIntroduction(text)
+	}
+	return g, err
 }
 
 // secure is the TLS handshake of the dialer.
@@ -287,8 +326,12 @@ func (m *Mesh) acceptHandshake(c *in) error {
 	if err != nil {
 		return err
 	}
+	agreed := byte(version)
+	if from.dial>>offerShift >= introducing {
+		agreed = introducing
+	}
 	nonce := newNonce()
-	transcript = append(transcript, version)
+	transcript = append(transcript, agreed)
 	transcript = append(transcript, nonce[:]...)
 	if _, err := c.nc.Write(transcript[len(transcript)-1-nonceSize:]); err != nil {
 		return err
@@ -297,20 +340,14 @@ func (m *Mesh) acceptHandshake(c *in) error {
 		return fmt.Errorf("the dialer uses version %d of the protocol between nodes, this node %d", theirs, version)
 	}
 
-	transcript, from.hello, err = readText(c.r, transcript)
+	from.greeting, err = m.readGreeting(c.r, dialerLabel, &transcript, agreed == introducing)
+	if errors.Is(err, errWrongProof) {
+		m.wrongSecret.Log(m.cfg.Log, slog.LevelWarn, "peer rejected", slog.String("error", "it does not have this node's cluster secret: set the same --cluster-secret-file on all nodes"),
+			slog.String("remote", Remote(c.nc)), slog.Int("peer", int(from.id)))
+	}
 	if err != nil {
 		return err
 	}
-	var proof [proofSize]byte
-	if _, err := io.ReadFull(c.r, proof[:]); err != nil {
-		return err
-	}
-	if !hmac.Equal(proof[:], m.proof(dialerLabel, transcript)) {
-		m.wrongSecret.Log(m.cfg.Log, slog.LevelWarn, "peer rejected", slog.String("error", "it does not have this node's cluster secret: set the same --cluster-secret-file on all nodes"),
-			slog.String("remote", Remote(c.nc)), slog.Int("peer", int(from.id)))
-		return errors.New("wrong cluster secret")
-	}
-	transcript = append(transcript, proof[:]...)
 
 	verdict, text := m.check(from, c.nc)
 	if verdict == accepted {
@@ -321,6 +358,9 @@ func (m *Mesh) acceptHandshake(c *in) error {
 	}
 	start := len(transcript)
 	transcript = append(transcript, byte(verdict))
+	if agreed == introducing {
+		transcript = appendText(transcript, m.introduction().encode())
+	}
 	transcript = appendText(transcript, text)
 	transcript = append(transcript, m.proof(acceptorLabel, transcript)...)
 	if _, err := c.nc.Write(transcript[start:]); err != nil {
@@ -349,6 +389,9 @@ func (m *Mesh) check(from dialer, nc net.Conn) (Verdict, []byte) {
 	}
 	if err := m.checkCertificate(from, nc); err != nil {
 		return WrongCertificate, fmt.Appendf(nil, "%v", err)
+	}
+	if err := tooOld(from.id, from.introduction, m.cfg.Self, m.introduction()); err != nil {
+		return wrongVersion, fmt.Appendf(nil, "%v", err)
 	}
 	return accepted, nil
 }

@@ -66,9 +66,16 @@ type Config struct {
 	// then it is called again after a [Mesh.Kick]. One goroutine for each peer calls it.
 	Next func(peer uint8, buf []byte) (frame []byte, ok bool)
 
-	// Hello returns the hello for a handshake, MaxHello bytes at most. It is called by
-	// several goroutines, right before sending.
+	// Hello returns the hello for a handshake, MaxHello bytes at most, in a form that the oldest
+	// cluster version has. It is called by several goroutines, right before sending.
 	Hello func() []byte
+
+	// Release names this build. MaxVersion is the highest cluster version that this node allows;
+	// 0 is the oldest. Version, if not nil, returns the cluster version, for any goroutine: a peer
+	// that can't speak it gets no connection.
+	Release    string
+	MaxVersion int
+	Version    func() int
 
 	// HandshakeTimeout bounds connecting and handshake, together.
 	HandshakeTimeout time.Duration
@@ -115,6 +122,10 @@ type Event struct {
 	Peer  uint8
 	Gen   uint64 // the number of the connection; a later one has a greater number
 	Hello []byte // OutUp, InUp: from the peer
+
+	// On OutUp: the peer's Config.Release and Config.MaxVersion.
+	Release    string
+	MaxVersion int
 
 	Payload []byte // valid until the event function returns
 

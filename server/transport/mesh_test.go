@@ -825,8 +825,8 @@ func TestRefusedOrSilent(t *testing.T) {
 			nc.Read(make([]byte, 256))
 		}, incompatible: true, text: "does not answer as a node"},
 		{name: "another version", serve: func(nc net.Conn) {
-			nc.Write(append([]byte{2}, make([]byte, 16)...))
-		}, incompatible: true, text: "uses version 2"},
+			nc.Write(append([]byte{3}, make([]byte, 16)...))
+		}, incompatible: true, text: "uses version 3"},
 		{name: "a hello that is too long", serve: func(nc net.Conn) {
 			nc.Read(make([]byte, 256))
 			nc.Write(append([]byte{1}, make([]byte, 16)...))

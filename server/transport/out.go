@@ -127,7 +127,7 @@ func (m *Mesh) runOut(o *out) {
 	if o.before != nil {
 		<-o.before
 	}
-	nc, hello, refused, err := m.connect(o)
+	nc, theirs, refused, err := m.connect(o)
 	if err != nil {
 		err = whyEnded(o.life, err)
 		m.endOut(o, err)
@@ -143,7 +143,7 @@ func (m *Mesh) runOut(o *out) {
 	}
 	m.mu.Unlock()
 	m.linked[o.peer].Store(true)
-	m.emit(Event{Kind: OutUp, Peer: o.peer, Gen: o.gen, Hello: hello})
+	m.emit(Event{Kind: OutUp, Peer: o.peer, Gen: o.gen, Hello: theirs.hello, Release: theirs.release, MaxVersion: theirs.speaks})
 
 	var writer sync.WaitGroup
 	writer.Go(func() { m.endOut(o, o.write(nc, m.writeTimeout)) })
@@ -186,23 +186,23 @@ func (o *out) write(nc net.Conn, timeout time.Duration) error {
 // ended right after its kernel accepted the connection. But a network fault may also have
 // reset the connection to a running node. So it tries again: if the process has ended, the
 // second connection is refused.
-func (m *Mesh) connect(o *out) (nc net.Conn, hello []byte, refused bool, err error) {
+func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err error) {
 	ctx, cancel := context.WithTimeout(o.life, m.cfg.HandshakeTimeout)
 	defer cancel()
-	nc, hello, refused, err = m.try(ctx, o)
+	nc, theirs, refused, err = m.try(ctx, o)
 	if errors.Is(err, errNoAnswer) {
-		nc, hello, refused, err = m.try(ctx, o)
+		nc, theirs, refused, err = m.try(ctx, o)
 	}
-	return nc, hello, refused, err
+	return nc, theirs, refused, err
 }
 
 // errNoAnswer is the end of a connection on which the peer sent nothing.
 var errNoAnswer = errors.New("the peer closed the connection without an answer")
 
-func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, hello []byte, refused bool, err error) {
+func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, theirs greeting, refused bool, err error) {
 	addr := o.addr
 	if addr == "" {
-		return nil, nil, false, fmt.Errorf("the address of node %d is not known", o.peer)
+		return nil, greeting{}, false, fmt.Errorf("the address of node %d is not known", o.peer)
 	}
 	nc, err = staggeredDial(ctx, m.cfg.HandshakeTimeout/attempts, func(ctx context.Context) (net.Conn, error) { return m.dial(ctx, addr) })
 	if err != nil {
@@ -213,7 +213,7 @@ func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, hello []byte, refu
 		if cut {
 			err = fmt.Errorf("%w: %w", errNoAnswer, err)
 		}
-		return nil, nil, refused, fmt.Errorf("node %d: %w", o.peer, err)
+		return nil, greeting{}, refused, fmt.Errorf("node %d: %w", o.peer, err)
 	}
 	Tune(nc)
 	deadline, _ := ctx.Deadline()
@@ -227,17 +227,17 @@ func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, hello []byte, refu
 		}
 	}
 	if err == nil {
-		hello, refused, err = m.dialHandshake(nc, o)
+		theirs, refused, err = m.dialHandshake(nc, o)
 	}
 	if !stop() || err != nil {
 		reset(nc)
 		if o.life.Err() != nil {
-			return nil, nil, false, context.Cause(o.life)
+			return nil, greeting{}, false, context.Cause(o.life)
 		}
-		return nil, nil, refused, fmt.Errorf("node %d at %s: %w", o.peer, addr, err)
+		return nil, greeting{}, refused, fmt.Errorf("node %d at %s: %w", o.peer, addr, err)
 	}
 	nc.SetDeadline(time.Time{})
-	return nc, hello, false, nil
+	return nc, theirs, false, nil
 }
 
 // attempts is how many connections a dial tries at most.
