@@ -21,6 +21,8 @@ var newMessage = [...]func() Message{
 	7: func() Message { return new(Go) },
 	8: func() Message { return new(Offer) },
 	9: func() Message { return new(Fetch) },
+	// From cluster version 2 on.
+	10: func() Message { return new(agreed) },
 }
 
 // Append appends the encoded message: its type, its fields in their order and of fixed

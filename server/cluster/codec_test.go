@@ -38,6 +38,7 @@ var samples = []struct {
 	{&Go{ID: 4, Position: replication.Position{Term: replication.Epoch{N: 1000, Node: 2}, Pos: 300}}, "07 0400000000000000e8030000022c01000000000000"},
 	{&Offer{Part: Part{From: 1, To: 2, ID: 3, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true, Frozen: 6}, Rows: []byte("rows")}, "08 01020300000000000000e903000001c800000001060000000000000004000000726f7773"},
 	{&Fetch{From: 2, To: 1, Offer: 3, Parts: 200, Done: true, Stalled: true}, "09 02010300000000000000c80000000101"},
+	{&agreed{2}, "0a 02000000"},
 }
 
 func TestEncoding(t *testing.T) {
@@ -75,7 +76,7 @@ func TestDecodeRefuses(t *testing.T) {
 	}{
 		{"nothing", nil},
 		{"type 0", []byte{0}},
-		{"an unknown type", []byte{10, 1}},
+		{"an unknown type", []byte{byte(len(newMessage)), 1}},
 		{"a frame of the stream", []byte{0x80, 1, 2, 3}},
 		{"a byte too many", append(Append(nil, &Join{Stream: 1}), 0)},
 		{"a role that is none", status(func(s *Heartbeat) { s.Role = Active + 1 })},
@@ -150,6 +151,8 @@ func genMessage(t *rapid.T) Message {
 		return &Prepared{rapid.Uint64().Draw(t, "id"), genEpoch(t, "epoch")}
 	case *Fetch:
 		return &Fetch{id("from"), id("to"), rapid.Uint64().Draw(t, "offer"), rapid.Uint32().Draw(t, "parts"), rapid.Bool().Draw(t, "done"), rapid.Bool().Draw(t, "stalled")}
+	case *agreed:
+		return &agreed{rapid.Uint32().Draw(t, "version")}
 	case *Go:
 		return &Go{rapid.Uint64().Draw(t, "id"), genPosition(t, "position")}
 	}

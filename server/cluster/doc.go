@@ -20,6 +20,7 @@
 //     answered (CLUSTER.md 1.9)
 //   - peers.go, settings.go: the list of peers, and settings that differ between
 //     nodes (CLUSTER.md 1.11)
+//   - version.go: the cluster version (CLUSTER.md 1.13)
 //
 // The rest serves them all:
 //

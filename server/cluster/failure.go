@@ -24,6 +24,7 @@ type peer struct {
 	differs             []string  // settings that differ, as logged
 	state               Heartbeat // its latest one
 	mismatch            bool      // its list of peers is incompatible
+	speaks, toldVersion int       // see version.go
 
 	heard     Time // when the last message or data came
 	echo      Time // when this node sent the latest heartbeat that the peer has echoed
@@ -293,7 +294,7 @@ func (m *Member) newIncarnation(p *peer, incarnation uint64) {
 	*p = peer{
 		id: p.id, rank: p.rank, out: p.out, in: p.in, dialing: p.dialing, dialed: p.dialed,
 		incarnation: incarnation, before: p.incarnation, began: m.now, reached: p.reached, linked: p.linked,
-		joinWait: p.joinWait, renewedFor: p.renewedFor,
+		joinWait: p.joinWait, renewedFor: p.renewedFor, speaks: p.speaks,
 	}
 	m.skipped &^= bit(p.id)
 	m.due[p.id] = 0

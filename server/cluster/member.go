@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -30,6 +31,10 @@ type Config struct {
 
 	// Known is the highest epoch in the epoch file, zero if there was none.
 	Known replication.Epoch
+
+	// Version is the cluster version in the epoch file, and MaxVersion the highest one that this
+	// node allows. 0 is the oldest.
+	Version, MaxVersion int
 
 	// Clients returns a digest of each secret that clients may use here, and of
 	// whether they need a certificate, as the given incarnation sends them. Two
@@ -66,6 +71,7 @@ type Member struct {
 	now       Time
 	beat      uint64 // number of the last heartbeat
 	startedAt Time
+	version   int // of the cluster
 
 	role           Role
 	why            string               // the reason for the role
@@ -156,7 +162,7 @@ func newMember(cfg Config, a actions, now Time) *Member {
 		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, lastActive: now, lastUseful: now,
 		known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N,
 		noSavedEpoch: cfg.Known.N == 0, handedTo: -1,
-		failbackWait: cfg.FailbackDelay, committed: 1<<64 - 1,
+		failbackWait: cfg.FailbackDelay, committed: 1<<64 - 1, version: max(cfg.Version, versions.Oldest),
 	}
 	for rank, p := range cfg.Peers {
 		if p.ID == cfg.Self {
@@ -229,7 +235,7 @@ func (m *Member) Stop(now Time) {
 }
 
 // errHello is an error of a peer's hello. Peers agree on the version before.
-var errHello = errors.New("it answers, but its first message can't be read: run the same release on all nodes, and --replication quorum on all or none")
+var errHello = errors.New("it answers, but its first message can't be read: set --replication quorum on all nodes or on none")
 
 // LinkUp reports a connection whose handshake is complete. out is the one that
 // this node dialed and sends on, else it is the one that it receives on. gen
@@ -322,6 +328,8 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 		m.receiveFetch(p, msg)
 	case *Offer:
 		m.receiveOffer(msg)
+	case *agreed:
+		m.raiseVersion(int(msg.Version))
 	}
 	m.step()
 }
@@ -381,6 +389,7 @@ func (m *Member) applyRules() {
 	m.finishStop()
 	m.setMode()
 	m.sendHeartbeats()
+	m.agreeOnVersion()
 }
 
 // activeRules applies the rules of an active node.

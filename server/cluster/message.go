@@ -141,6 +141,9 @@ type Part struct {
 	Frozen   time.Duration // for how long the table of From has stood still
 }
 
+// agreed says that all nodes have allowed a cluster version. It is for nodes that speak that version.
+type agreed struct{ Version uint32 }
+
 func (m *Heartbeat) layout() (byte, any, []*[]byte) { return 1, m, nil }
 func (m *Hello) layout() (byte, any, []*[]byte) {
 	return 2, &m.Heartbeat, []*[]byte{&m.Advertise, &m.Peers}
@@ -152,3 +155,4 @@ func (m *Prepared) layout() (byte, any, []*[]byte) { return 6, m, nil }
 func (m *Go) layout() (byte, any, []*[]byte)       { return 7, m, nil }
 func (m *Offer) layout() (byte, any, []*[]byte)    { return 8, &m.Part, []*[]byte{&m.Rows} }
 func (m *Fetch) layout() (byte, any, []*[]byte)    { return 9, m, nil }
+func (m *agreed) layout() (byte, any, []*[]byte)   { return 10, m, nil }

@@ -46,6 +46,8 @@ type node struct {
 
 	settings int // nodes with different ones are incompatible
 
+	speaks, version int // the highest cluster version of its release; the one in its epoch file
+
 	m           *Member // nil: no process
 	incarnation uint64
 	asleep      Time // until when it is paused
@@ -136,7 +138,7 @@ func (n *node) start(failureTimeout time.Duration) {
 	}
 	cfg := w.cfg
 	cfg.Self, cfg.Incarnation, cfg.Known, cfg.FailureTimeout = uint8(n.id), n.incarnation, n.disk, failureTimeout
-	cfg.Peers = list
+	cfg.Peers, cfg.Version, cfg.MaxVersion = list, n.version, n.speaks
 	n.m = newMember(cfg, n, w.now)
 	n.m.Tick(w.now)
 	n.endIfLeaving()
@@ -479,6 +481,9 @@ func (w *world) arrive(p *packet) {
 			n.endIfLeaving()
 		}
 	case c.toUp:
+		if _, later := p.msg.(*agreed); later && n.speaks < 2 {
+			w.fatalf("node %d gets a message that its release can't read", n.id)
+		}
 		n.m.receive(w.now, uint8(p.from.id), p.msg)
 		n.endIfLeaving()
 	}
@@ -501,7 +506,7 @@ func (w *world) arriveDial(p *packet) {
 		a.m.DialFailed(w.now, uint8(b.id), false, false)
 		a.endIfLeaving()
 		return
-	case w.way(a, b) == "incompatible" || a.settings != b.settings:
+	case w.way(a, b) == "incompatible" || a.settings != b.settings || a.m.version > max(b.speaks, 1) || b.m.version > max(a.speaks, 1):
 		a.m.DialFailed(w.now, uint8(b.id), false, true)
 		a.endIfLeaving()
 		return
@@ -524,6 +529,7 @@ func (w *world) arriveDial(p *packet) {
 	b.m.LinkUp(w.now, uint8(a.id), false, c.genTo, ours)
 	b.endIfLeaving()
 	if a.m != nil && c.fromUp {
+		a.m.Introduce(uint8(b.id), max(b.speaks, 1))
 		a.m.LinkUp(w.now, uint8(b.id), true, c.genFrom, theirs)
 		a.endIfLeaving()
 	}

@@ -1,0 +1,84 @@
+package cluster
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"pgregory.net/rapid"
+)
+
+// restartAs starts a release that speaks a cluster version, with the version that the node has stored.
+func (n *node) restartAs(speaks int) {
+	if n.m != nil {
+		n.version = n.m.Version()
+		n.crash()
+		n.w.rest()
+	}
+	n.speaks = speaks
+	n.start(n.w.cfg.FailureTimeout)
+}
+
+func (w *world) wantVersions(when string, want ...int) {
+	w.tick(3*time.Second, true)
+	var got []int
+	for _, n := range w.nodes {
+		if n.m == nil {
+			got = append(got, 0)
+		} else {
+			got = append(got, n.m.Version())
+		}
+	}
+	if !slices.Equal(got, want) {
+		w.fatalf("%s: the nodes are at the versions %v, want %v\n%s", when, got, want, w.tail())
+	}
+}
+
+func TestVersionWaitsForEveryNode(t *testing.T) {
+	w := newWorld(3, usual(), t.Fatalf)
+	for _, n := range w.nodes {
+		n.restartAs(2 - n.id%2)
+	}
+	w.wantVersions("node 1 is old", 1, 1, 1)
+	w.nodes[2].crash()
+	w.nodes[1].restartAs(2)
+	w.wantVersions("node 2 is down, and may come back old", 1, 1, 0)
+	w.cut[[2]int{0, 2}], w.cut[[2]int{2, 0}] = "silent", "silent"
+	w.nodes[2].restartAs(3)
+	w.wantVersions("only node 1 reaches all", 2, 2, 2)
+	w.nodes[1].crash()
+	w.nodes[2].crash()
+	w.nodes[0].restartAs(2)
+	w.wantVersions("node 0 restarts alone", 2, 0, 0)
+}
+
+// While a node is added, it may be in the lists of only some nodes.
+func TestVersionWaitsForAnUnlistedNode(t *testing.T) {
+	w := newWorld(3, usual(), t.Fatalf)
+	w.nodes[0].peers = "n0:1,n1:1"
+	w.cut[[2]int{0, 2}], w.cut[[2]int{2, 0}] = "silent", "silent"
+	for _, n := range w.nodes {
+		n.restartAs(1 + n.id%2)
+	}
+	w.wantVersions("nodes 0 and 2 are old", 1, 1, 1)
+	w.nodes[0].restartAs(2)
+	w.wantVersions("node 0 knows of node 2 only from node 1", 1, 1, 1)
+}
+
+// Nodes go forth and back between releases. The version is that of the oldest release when all run, and
+// never falls. The world checks that no node gets a message that it can't read.
+func TestVersionInAnyOrder(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		w := newWorld(rapid.IntRange(1, 4).Draw(t, "nodes"), usual(), t.Fatalf)
+		for _, n := range w.nodes {
+			n.restartAs(1)
+		}
+		version := 1
+		for range rapid.IntRange(1, 8).Draw(t, "restarts") {
+			n := w.nodes[rapid.IntRange(0, len(w.nodes)-1).Draw(t, "node")]
+			n.restartAs(rapid.IntRange(version, 3).Draw(t, "speaks"))
+			version = slices.MinFunc(w.nodes, func(a, b *node) int { return a.speaks - b.speaks }).speaks
+			w.wantVersions("after a restart", slices.Repeat([]int{version}, len(w.nodes))...)
+		}
+	})
+}
