@@ -14,6 +14,7 @@
 //   - storage.go: the log on the disk
 //   - founding.go: the first configuration of a cluster, and members that have lost their disks
 //   - recovery.go: logs that have lost entries, and clusters that have lost their majority
+//   - version.go: the cluster version
 //   - stall.go: disks that hang
 //   - message.go, status.go: messages between nodes; what operators see
 //

@@ -31,6 +31,7 @@ type peer struct {
 	said         heartbeat
 	incompatible Time     // when it last answered a dial and no link came of it
 	differs      []string // settings that should be the same
+	speaks       int      // the highest cluster version that it allows
 
 	acked    Time // active node: when it last answered in this term
 	upToDate Time // active node: when it last had all committed entries

@@ -10,6 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -62,7 +63,8 @@ type Config struct {
 	Heartbeat, FailureTimeout, StartupTimeout, StopTimeout time.Duration
 	FailbackDelay                                          time.Duration
 
-	Known replication.Epoch
+	Known      replication.Epoch
+	MaxVersion int
 
 	// SnapshotAfter is how many bytes the log has before the first snapshot of the table is
 	// written into it. 0: 32 MiB.
@@ -104,9 +106,10 @@ type Member struct {
 
 	ledTerm, lostTerm uint64 // the last term in which this member was the leader, and stepped down
 
-	table  table
-	epoch  replication.Epoch // the highest known
-	taking taking
+	version int // of the cluster
+	table   table
+	epoch   replication.Epoch // the highest known
+	taking  taking
 
 	// election.go
 	leaderHeard   Time
@@ -160,9 +163,10 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	if cfg.SnapshotAfter == 0 {
 		cfg.SnapshotAfter = 32 << 20
 	}
+	cfg.MaxVersion = max(cfg.MaxVersion, versions.Oldest)
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, idleAt: now, wakeAt: math.MaxInt64,
-		epoch: cfg.Known, leaderlessAt: now, campaignAt: now,
+		epoch: cfg.Known, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
 	}
 	for rank, listed := range cfg.Peers {
 		id := listed.ID
@@ -303,6 +307,7 @@ func (m *Member) step() {
 	m.foundIfNew()
 	m.reconfigure()
 	m.recordClock()
+	m.agreeOnVersion()
 	for {
 		m.elect()
 		m.catchUp()

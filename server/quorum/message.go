@@ -61,7 +61,7 @@ func (h *heartbeat) append(buf []byte) []byte {
 }
 
 var (
-	errMessage = errors.New("its messages can't be read: run the same release on both nodes")
+	errMessage = errors.New("its messages can't be read")
 	errMode    = errors.New("only one of the two nodes runs with --replication quorum: set the same on all nodes")
 )
 

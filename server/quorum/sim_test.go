@@ -47,6 +47,7 @@ type world struct {
 	clients       []*simClient
 	faultAt       Time   // of the next fault
 	flaky         bool   // nodes also crash when they write and vote
+	upgrading     bool   // an old node may start with the new release
 	quiet         bool   // clients begin nothing
 	mutant        string // the rule that is broken on purpose
 
@@ -199,6 +200,10 @@ func (w *world) settle() {
 		want := w.active().digest()
 		return !slices.ContainsFunc(w.nodes[1:], func(n *simNode) bool { return n.p.digest() != want })
 	})
+	w.until("the cluster version is that of the oldest node", func() bool {
+		want := slices.MinFunc(w.nodes, func(a, b *simNode) int { return a.speaks() - b.speaks() }).speaks()
+		return !slices.ContainsFunc(w.nodes, func(n *simNode) bool { return n.p == nil || n.p.member.Version() != want })
+	})
 }
 
 // The rules that TestSimulationNotices breaks.
@@ -227,6 +232,10 @@ func simulate(seed uint64, mutant string, out io.Writer) (w *world, err error) {
 	}
 	if w.oneIn(3) {
 		w.nodes[0].failureTimeout = 3 * timeout // it stays active beside its successor
+	}
+	w.upgrading = w.oneIn(3)
+	for _, n := range w.nodes {
+		n.old = w.upgrading
 	}
 	defer func() {
 		if e := recover(); e != nil {

@@ -108,6 +108,7 @@ func (p *proc) Dial(peer uint8, _ string) {
 		hello := p.member.Hello()
 		b.member.LinkUp(w.now, uint8(p.id), false, c.genB, hello)
 		if c.open {
+			p.member.Introduce(peer, b.member.cfg.MaxVersion)
 			p.member.LinkUp(w.now, peer, true, gen, b.member.Hello())
 		} else {
 			p.deliver(func() { p.member.DialFailed(w.now, peer, false, false) })

@@ -14,6 +14,7 @@ import (
 	"github.com/stile-lock/stile/server/admission"
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/quorum/wal"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
@@ -35,6 +36,7 @@ type simNode struct {
 
 	failureTimeout time.Duration // 0: that of all
 	list           cluster.List  // nil: that of all
+	old            bool          // its release speaks only the oldest cluster version
 }
 
 // proc is one life of a node: the Environment and the Table of its member.
@@ -107,13 +109,23 @@ func (n *simNode) start() {
 	if err := state.Check(peers, slices.IndexFunc(peers, func(p cluster.Peer) bool { return int(p.ID) == n.id })); err != nil {
 		w.fail("n%d: %v", n.id, err)
 	}
-	w.logf("n%d starts with %d entries", n.id, len(state.entries))
+	if w.upgrading && w.oneIn(2) {
+		n.old = false
+	}
+	w.logf("n%d starts with %d entries, and speaks version %d", n.id, len(state.entries), n.speaks())
 	p.member = New(Config{
 		Self: uint8(n.id), Peers: peers, Incarnation: w.rng.Uint64(),
 		Heartbeat: beat, FailureTimeout: cmp.Or(n.failureTimeout, timeout), StartupTimeout: time.Second, StopTimeout: 5 * time.Second, FailbackDelay: time.Second,
-		SnapshotAfter: w.snapshotAfter,
+		SnapshotAfter: w.snapshotAfter, MaxVersion: n.speaks(),
 	}, p, p, state, w.now)
 	p.tick()
+}
+
+func (n *simNode) speaks() int {
+	if n.old {
+		return versions.Oldest
+	}
+	return versions.Newest
 }
 
 func (n *simNode) startAfter(d Time) {

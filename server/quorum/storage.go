@@ -8,6 +8,8 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
+
+	"github.com/stile-lock/stile/server/internal/versions"
 )
 
 // State is what a member has on its disk.
@@ -20,6 +22,7 @@ type State struct {
 	base    *pb.SnapshotMetadata // where the log begins; nil: the member belongs to no cluster yet
 	hard    *pb.HardState
 	entries []*pb.Entry
+	version int // of the highest itemVersion, 0 if there is none
 }
 
 // NewID returns an identity for the node.
@@ -37,9 +40,10 @@ const (
 	itemEntry
 	itemDetached  // the log belongs to no cluster any more: see ForceNewCluster
 	itemDiscarded // all items before it are void
+	itemVersion   // what follows needs this cluster version: see version.go
 )
 
-var errState = errors.New("the state directory has a log that can't be read: it was written by another release, or it is damaged")
+var errState = errors.New("the state directory has a log that can't be read")
 
 // AppendID appends the first item of an empty state directory to buf.
 func AppendID(buf []byte, id uint64) []byte {
@@ -71,7 +75,7 @@ func appendEntry(buf []byte, e *pb.Entry) []byte {
 	return append(buf, e.GetData()...)
 }
 
-// Load reads the state from the batches on the disk.
+// Load reads the state from the batches on the disk. It refuses those of a later release.
 func Load(batches [][]byte) (s State, err error) {
 	for _, b := range batches {
 		for len(b) > 0 {
@@ -124,6 +128,12 @@ func (s *State) load(b []byte) ([]byte, error) {
 		*s = State{}
 	case itemDetached:
 		s.detach()
+	case itemVersion:
+		v := number()
+		if v > versions.Newest {
+			return nil, versions.Later("the log", v)
+		}
+		s.version = max(s.version, int(v))
 	case itemBase, itemReplaced:
 		base := new(pb.SnapshotMetadata)
 		if err := proto.Unmarshal(bytes(), base); err != nil || bad {
@@ -159,7 +169,8 @@ func (s *State) load(b []byte) ([]byte, error) {
 			s.entries = append(s.entries[:at-first], e)
 		}
 	default:
-		return nil, errState
+		// The batch has a right checksum, so this is no damage.
+		return nil, &versions.LaterError{What: "the log", Found: fmt.Sprintf("an item of kind %d, which came after version %d", kind, versions.Newest)}
 	}
 	if bad {
 		return nil, errState
@@ -180,7 +191,9 @@ type disk struct {
 
 	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
 
-	hard *pb.HardState // as last written, or about to be
+	// As last written, or about to be.
+	hard    *pb.HardState
+	version int
 }
 
 // maxSpare is the size of the largest buffer that is used again.
@@ -196,6 +209,9 @@ func (d *disk) add(msg *pb.Message) {
 		d.buf = appendHard(d.buf, d.hard)
 	}
 	for _, e := range msg.GetEntries() {
+		if v := versionOf(e); v > d.version {
+			d.buf, d.version = appendVersion(d.buf, v), v
+		}
 		d.buf = appendEntry(d.buf, e)
 		d.high = max(d.high, e.GetIndex())
 	}
@@ -247,7 +263,7 @@ func (m *Member) head(compactTo uint64) []byte {
 	}
 	// The commit index in disk.hard may be that of an entry which is not written yet.
 	hard := &pb.HardState{Term: m.disk.hard.Term, Vote: m.disk.hard.Vote, Commit: new(m.applied)}
-	return appendHard(appendBase(AppendID(nil, m.id), itemBase, m.base()), hard)
+	return appendHard(appendBase(AppendID(appendVersion(nil, m.disk.version), m.id), itemBase, m.base()), hard)
 }
 
 // base returns where the log begins.

@@ -49,7 +49,7 @@ func TestLoad(t *testing.T) {
 		{"a discarded log", [][]byte{entries(4, 5, 1), {itemDiscarded}}, 0, 0, 0, false},
 		{"a gap", [][]byte{appendBase(nil, itemBase, base(3)), entries(4, 5, 1), entries(7, 9, 1)}, 0, 0, 0, true},
 		{"a lost end", [][]byte{appendBase(nil, itemBase, base(3)), entries(4, 5, 1), appendHard(nil, hard(1, 6))}, 0, 0, 0, true},
-		{"an unknown item", [][]byte{{99}}, 0, 0, 0, true},
+		{"a truncated version", [][]byte{{itemVersion}}, 0, 0, 0, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			s, err := Load(c.batches)

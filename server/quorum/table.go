@@ -12,6 +12,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -23,6 +24,7 @@ const (
 	entryBegin              // a snapshot of the table begins
 	entryRows               // a part of it: rows that were true after the changes before this entry
 	entryEnd                // it is complete
+	entryVersion            // instead of records, the cluster version: see version.go
 )
 
 const (
@@ -83,6 +85,9 @@ type table struct {
 	last    uint64        // index of the last entry of this node
 	buf     []byte
 	snap    *snapshot
+
+	version    int  // the highest in the log, or about to be
+	versionDue bool // it is to be proposed next
 }
 
 type sent struct{ index, pos uint64 }
@@ -113,6 +118,7 @@ func (m *Member) initTable(to Table, state State) {
 	for _, e := range state.entries {
 		if e.GetIndex() <= state.hard.GetCommit() {
 			t.noteClock(e)
+			m.version = max(m.version, versionOf(e))
 		}
 	}
 	now := to.Now()
@@ -189,6 +195,9 @@ func (m *Member) apply(e *pb.Entry) error {
 		t.size += size
 	}
 	t.bytes += size
+	if kind == entryVersion {
+		return m.applyVersion(e)
+	}
 	own := t.serves() && e.GetTerm() == m.ledTerm
 	if known := own || kind == entryRows && t.complete; !known {
 		if err := m.applyRecords(e); err != nil {
@@ -284,6 +293,7 @@ func (m *Member) promote() {
 	must(err) // the log has one record
 	t.log, t.reader, t.began, t.base = log, reader, m.now, t.clock
 	t.pending, t.sent, t.last, t.snap = nil, nil, t.at, nil
+	t.version, t.versionDue = m.version, false
 	t.to.Committed(0)
 	t.to.UseTokens(epoch, start, false)
 	t.to.SetLog(log)
@@ -346,7 +356,9 @@ func (m *Member) propose() {
 		t.buf = append(t.buf[:0], entryRecords)
 		t.buf = binary.BigEndian.AppendUint64(t.buf, uint64(t.base+m.now-t.began))
 		var err error
-		if t.buf, err = t.reader.Read(t.buf, maxEntry-entryHeader, last); err != nil {
+		if t.versionDue {
+			kind, t.buf, t.versionDue = entryVersion, binary.AppendUvarint(t.buf, uint64(t.version)), false
+		} else if t.buf, err = t.reader.Read(t.buf, maxEntry-entryHeader, last); err != nil {
 			m.env.Fail("the disk is too slow: more than 64 MiB of changes waited for it, and the oldest are lost; check the disk and start the node again")
 			return
 		}
@@ -405,7 +417,7 @@ func (m *Member) takeRows(s *snapshot) (kind byte) {
 	t := &m.table
 	switch {
 	case !s.begun:
-		s.begun = true
+		s.begun, t.versionDue = true, t.version >= versions.Agreed
 		// Rows don't have the epoch.
 		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epoch})
 		return entryBegin

@@ -85,6 +85,23 @@ func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
 
 // Open reads a log, or begins one in a directory without one. It returns the data of each batch.
 func Open(fs FS) (l *Log, batches [][]byte, err error) {
+	if l, batches, err = read(fs); err != nil {
+		return nil, nil, err
+	}
+	if l.file, err = fs.Open(l.last().name(), l.size); err != nil {
+		return nil, nil, err
+	}
+	return l, batches, errors.Join(l.file.Sync(), fs.Sync())
+}
+
+// Read returns the data of each batch, and changes nothing.
+func Read(fs FS) (batches [][]byte, err error) {
+	_, batches, err = read(fs)
+	return batches, err
+}
+
+// read returns a log without an open file.
+func read(fs FS) (l *Log, batches [][]byte, err error) {
 	names, err := fs.List()
 	if err != nil {
 		return nil, nil, err
@@ -127,10 +144,7 @@ func Open(fs FS) (l *Log, batches [][]byte, err error) {
 			return nil, nil, &CorruptError{s.name(), 0, "it has no data, and the files before it were removed"}
 		}
 	}
-	if l.file, err = fs.Open(l.last().name(), l.size); err != nil {
-		return nil, nil, err
-	}
-	return l, batches, errors.Join(l.file.Sync(), fs.Sync())
+	return l, batches, nil
 }
 
 // Truncated returns how many bytes of an incomplete last batch Open has removed.
