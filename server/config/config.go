@@ -50,6 +50,8 @@ type Config struct {
 	FailureTimeout time.Duration `default:"1s" help:"Time without heartbeats after which a peer counts as failed: at least 3 heartbeats, at most 1m (${default})."`
 	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may vote or become active, at most 1m (${default})."`
 
+	MaxClusterVersion int `default:"0" help:"Keep the cluster version from rising above this one, so that you can go back to the release before an upgrade. 0: no limit."`
+
 	MaxConnections   int `default:"10000" help:"Maximum number of connections (${default})."`
 	MaxWaiters       int `default:"1000000" help:"Maximum number of waiting requests (${default})."`
 	MaxWaitersPerKey int `default:"200000" help:"Maximum number of waiting requests for one key (${default})."`
@@ -247,6 +249,7 @@ func (c *Config) check() error {
 		is       int
 		min, max int
 	}{
+		{"--max-cluster-version", c.MaxClusterVersion, 0, 1 << 20},
 		{"--max-connections", c.MaxConnections, 1, 1 << 20},
 		{"--max-connections-per-address", c.MaxConnectionsPerAddress, 0, 1 << 20},
 		{"--max-wrong-secrets", c.MaxWrongSecrets, 0, 1 << 30},

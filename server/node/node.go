@@ -117,6 +117,7 @@ type Node struct {
 	held        atomic.Int64 // connections whose reader is in lockShard
 	connections atomic.Int64
 	generation  atomic.Uint64 // of sessions
+	version     atomic.Int32  // of the cluster
 
 	// Counts of events that are not a shard's.
 	refused   [maxCodes]atomic.Uint64 // by code

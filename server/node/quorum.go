@@ -15,6 +15,7 @@ import (
 type member interface {
 	Tick(now time.Duration)
 	Stop(now time.Duration)
+	Introduce(peer uint8, speaks int)
 	LinkUp(now time.Duration, peer uint8, out bool, gen uint64, hello []byte) error
 	LinkDown(now time.Duration, peer uint8, out bool, gen uint64, ended bool)
 	DialFailed(now time.Duration, peer uint8, refused, incompatible bool)
@@ -30,6 +31,7 @@ type member interface {
 	WantEpoch(now time.Duration)
 
 	Role() cluster.Role
+	Version() int
 	Other() (id uint8, term replication.Epoch, ok bool)
 	Status() cluster.Status
 	Addr(id uint8) string
@@ -81,7 +83,7 @@ func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time
 	m := quorum.New(quorum.Config{
 		Self: cfg.Self, Peers: cfg.Peers, Incarnation: cfg.Incarnation, Clients: cfg.Clients,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
-		StopTimeout: cfg.StopTimeout, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known,
+		StopTimeout: cfg.StopTimeout, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known, MaxVersion: cfg.MaxVersion,
 	}, quorumEnvironment{env}, env, rt.cfg.Quorum.state, now)
 	rt.cfg.Quorum.state = quorum.State{} // or its entries would stay in memory after a compaction
 	go rt.writeLog(rt.cfg.Quorum.log)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/quorum"
 	"github.com/stile-lock/stile/server/quorum/wal"
 )
@@ -21,8 +22,8 @@ type QuorumLog struct {
 	state quorum.State
 }
 
-// ErrSettings says that a log can't be used with the settings: the next start would fail too.
-var ErrSettings = errors.New("the settings don't fit the log")
+// ErrSettings says that a state directory can't be used with the settings: the next start would fail too.
+var ErrSettings = errors.New("the settings don't fit the state directory")
 
 func logDir(stateDir string) string { return filepath.Join(stateDir, "log") }
 
@@ -59,6 +60,9 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 	if err != nil {
 		return nil, err
 	}
+	if err := CheckVersion(cfg, q.state.Version()); err != nil {
+		return nil, errors.Join(err, q.log.Close())
+	}
 	if existed && q.state.ID == 0 {
 		logger.Error("log truncated: nothing is left of it, so this node has no locks", slog.String("dir", dir))
 	} else if bytes := q.log.Truncated(); bytes > 0 {
@@ -88,10 +92,24 @@ func readLog(dir, remedy string) (*QuorumLog, error) {
 		return nil, fmt.Errorf("the log in %s can't be opened: %w", dir, err)
 	}
 	state, err := quorum.Load(batches)
+	if errors.As(err, new(*versions.LaterError)) {
+		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), log.Close())
+	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w; %s", dir, err, remedy), log.Close())
 	}
 	return &QuorumLog{log, state}, nil
+}
+
+// RefuseLaterLog returns an error if a later release has written the log in a state directory. It
+// changes nothing, and ignores damage.
+func RefuseLaterLog(stateDir string) error {
+	dir := logDir(stateDir)
+	batches, _ := wal.Read(wal.Dir(dir))
+	if _, err := quorum.Load(batches); errors.As(err, new(*versions.LaterError)) {
+		return fmt.Errorf("%s: %w", dir, err)
+	}
+	return nil
 }
 
 // DiscardQuorumLog moves the log of a stopped node into a new directory, and returns that directory.

@@ -199,6 +199,7 @@ func (c *conn) hello() bool {
 	} else if cluster != nil {
 		profiles = ClusterProfiles
 	}
+	profiles = offered(profiles, int(c.n.version.Load()), gated)
 	c.out.close(protocol.AppendWelcome(c.out.open(0), []byte(node), []byte(profiles)), &c.toFlush)
 	return true
 }

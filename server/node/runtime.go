@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
@@ -47,6 +48,12 @@ const (
 	maxHold = 2500 * time.Millisecond
 )
 
+// incarnationBits are set in every incarnation. The lowest keeps it from being 0. Release 37bce33
+// reads the other one as a part of the length of this node's hello. With it that length is absurd,
+// and the old node sees an incompatible peer; without it, it would wait, give this node up, and
+// become a second active.
+const incarnationBits = 1<<55 | 1
+
 // posted is how many calls can wait for the loop before post blocks.
 const posted = 256
 
@@ -77,16 +84,17 @@ type Runtime struct {
 	tokens    atomic.Pointer[fencing.Allocator]
 	watch     context.CancelFunc // of the loop: ends the watch of the allocator
 
-	unreached [16]unreached // of the loop
-	peerLogs  [16]ratelog.Line
-	role      cluster.Role      // of the loop: as last noted
-	term      replication.Epoch // of the loop: of another active node, as last noted
+	unreached  [16]unreached    // of the loop
+	introduced [16]introduction // of the loop
+	peerLogs   [16]ratelog.Line
+	role       cluster.Role      // of the loop: as last noted
+	term       replication.Epoch // of the loop: of another active node, as last noted
 }
 
 // NewRuntime starts a node. It serves no connection until Node().Serve is called.
 func NewRuntime(cfg RuntimeConfig) *Runtime {
 	rt := &Runtime{
-		cfg: cfg, log: cfg.Log, incarnation: rand.Uint64() | 1,
+		cfg: cfg, log: cfg.Log, incarnation: rand.Uint64() | incarnationBits,
 		posts: make(chan func(time.Duration), posted), data: make(chan func(time.Duration)),
 		wake: make(chan struct{}, 1), disk: make(chan func(*wal.Log) error, 1),
 		quit: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{}),
@@ -113,8 +121,10 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		Self: rt.self.ID, Incarnation: rt.incarnation,
 		List:   rt.peers.String(),
 		Secret: cfg.ClusterSecret, LocalIP: loopbackOf(cfg.Addr), Host: rt.certifiedHost(),
-		Next:             rt.next,
-		Hello:            rt.hello,
+		Next:    rt.next,
+		Hello:   rt.hello,
+		Release: buildinfo.Release(), MaxVersion: maxVersion(cfg.Config),
+		Version:          func() int { return int(rt.node.version.Load()) },
 		HandshakeTimeout: cfg.FailureTimeout,
 		Log:              cfg.Log,
 	}
@@ -144,8 +154,9 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		Sync:          inSync,
 		SyncTimeout:   min(cfg.FailureTimeout, 2*time.Second), // clients close a connection on which a reply is 3 s late
 		Known:         replication.Epoch(cfg.Store.Known()),
-		Clients:       func(incarnation uint64) [2]uint64 { return clientAuth(cfg.Secrets, rt.mutual(), incarnation) },
-		Clock:         func() uint64 { return uint64(cfg.Store.Second(cfg.Wall())) },
+		Version:       cfg.Store.Version(), MaxVersion: tc.MaxVersion,
+		Clients: func(incarnation uint64) [2]uint64 { return clientAuth(cfg.Secrets, rt.mutual(), incarnation) },
+		Clock:   func() uint64 { return uint64(cfg.Store.Second(cfg.Wall())) },
 		MetClock: func(epoch uint64) {
 			if ahead := cfg.Store.MetClock(epoch, cfg.Wall()); ahead > 0 {
 				cfg.Log.Warn("a peer's clock is ahead: set the clocks of all nodes", slog.Duration("ahead", ahead))
@@ -154,11 +165,15 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 			}
 		},
 	}
+	if rt.alone {
+		mc.Version = mc.MaxVersion
+	}
 	if quorum {
 		rt.member = rt.newQuorumMember(mc, env, now)
 	} else {
 		rt.member = cluster.New(mc, env, env, now)
 	}
+	rt.noteVersion()
 	rt.member.Tick(now)
 	rt.node.Passed(rt.member.LastLook())
 	rt.noteRole()
@@ -267,6 +282,7 @@ func (rt *Runtime) loop() {
 func (rt *Runtime) pass(f func(time.Duration)) {
 	f(clock())
 	rt.node.Passed(rt.member.LastLook())
+	rt.noteVersion()
 	if rt.member.Role() != rt.role {
 		rt.noteRole()
 	}
@@ -326,6 +342,7 @@ func (rt *Runtime) linkEvent(e transport.Event) {
 	switch e.Kind {
 	case transport.OutUp:
 		rt.post(func(now time.Duration) {
+			rt.introduce(e)
 			err := rt.member.LinkUp(now, id, true, gen, e.Hello)
 			if err != nil {
 				rt.logUnreached(transport.Event{Peer: id, Incompatible: true, Err: fmt.Errorf("node %d at %s: %w", id, rt.member.Addr(id), err)})
@@ -422,8 +439,10 @@ func (rt *Runtime) next(id uint8, buf []byte) ([]byte, bool) {
 func (rt *Runtime) Status() (s cluster.Status) {
 	rt.call(func() {
 		s = rt.member.Status()
+		s.Version, s.Speaks = rt.member.Version(), maxVersion(rt.cfg.Config)
 		for i := range s.Peers {
 			p := &s.Peers[i]
+			p.Release, p.Speaks = rt.introduced[p.ID].release, rt.introduced[p.ID].speaks
 			if p.Problem == "" && !p.Reachable {
 				p.Problem = rt.unreached[p.ID].why
 			}

@@ -23,6 +23,7 @@ import (
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/logqueue"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/node"
 )
 
@@ -30,7 +31,7 @@ import (
 const (
 	exitOK      = 0
 	exitFailure = 1 // a temporary error, a shutdown that took too long, or a failed --check
-	exitUsage   = 2 // wrong settings: the next start would fail too
+	exitUsage   = 2 // wrong settings, or files of a later release: the next start would fail too
 )
 
 // sameSignal is how long after the first signal a second one is ignored: some tools
@@ -65,7 +66,7 @@ func run(args []string, stdout, stderr io.Writer) int {
 	report := func(result string, err error) int {
 		if err != nil {
 			fmt.Fprintf(stderr, "stiled: %v\n", err)
-			return exitFailure
+			return statusOf(err)
 		}
 		fmt.Fprintln(stdout, result)
 		return exitOK
@@ -90,12 +91,17 @@ func run(args []string, stdout, stderr io.Writer) int {
 	log := newLogger(cfg, lines)
 	if err := serve(cfg, log, lines); err != nil {
 		log.Error("stiled ends", slog.Any("error", err))
-		if errors.Is(err, node.ErrSettings) {
-			return exitUsage
-		}
-		return exitFailure
+		return statusOf(err)
 	}
 	return exitOK
+}
+
+// statusOf returns the exit status for an error after the settings were read.
+func statusOf(err error) int {
+	if errors.Is(err, node.ErrSettings) || errors.As(err, new(*versions.LaterError)) {
+		return exitUsage
+	}
+	return exitFailure
 }
 
 func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {

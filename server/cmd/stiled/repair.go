@@ -27,14 +27,21 @@ const skippedEpochs = 50
 
 // repair runs --discard-log or --force-new-cluster, and returns what to tell the operator.
 func repair(cfg *config.Config) (string, error) {
-	if !node.HasQuorumLog(cfg.StateDir) {
-		return "", fmt.Errorf("state directory %s has no log: give the node's --config or --state-dir, and run this as the node's user", cfg.StateDir)
+	noLog := fmt.Errorf("state directory %s has no log: give the node's --config or --state-dir, and run this as the node's user", cfg.StateDir)
+	if !fencing.HasEpoch(cfg.StateDir) && !node.HasQuorumLog(cfg.StateDir) {
+		return "", noLog // and nothing is created in a wrong directory
 	}
 	store, err := fencing.OpenStore(cfg.StateDir) // fails while the node runs
 	if err != nil {
 		return "", err
 	}
 	defer store.Close()
+	if !node.HasQuorumLog(cfg.StateDir) {
+		return "", noLog
+	}
+	if err := node.RefuseLaterLog(cfg.StateDir); err != nil {
+		return "", err
+	}
 	if cfg.DiscardLog {
 		kept, err := node.DiscardQuorumLog(cfg.StateDir)
 		return fmt.Sprintf(discarded, kept), err

@@ -32,11 +32,16 @@ func (r *running) check() {
 func start(cfg *config.Config, store *fencing.Store, l net.Listener, log *slog.Logger) (*running, error) {
 	r := &running{history: new(node.History)}
 	rc := node.RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: log, History: r.history}
+	if err := node.CheckVersion(cfg, store.Version()); err != nil {
+		return nil, err
+	}
 	if cfg.Replication == "quorum" {
 		var err error
 		if rc.Quorum, err = node.OpenQuorumLog(cfg, log); err != nil {
 			return nil, err
 		}
+	} else if err := node.RefuseLaterLog(cfg.StateDir); err != nil {
+		return nil, err
 	} else if node.HasQuorumLog(cfg.StateDir) {
 		return nil, fmt.Errorf("%w: state directory %s has the locks of quorum mode, which this node would grant again: "+
 			"set --replication quorum, or run stiled --discard-log to leave that mode", node.ErrSettings, cfg.StateDir)

@@ -1,0 +1,74 @@
+package node
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/versions"
+	"github.com/stile-lock/stile/server/transport"
+)
+
+// gated has the profiles that need a cluster version above the oldest, with that version. A
+// profile that adds a record or a message belongs here: an older node could not follow it.
+var gated = map[string]int{}
+
+// offered returns those of the profiles that a cluster of the version can provide.
+func offered(profiles string, version int, gated map[string]int) string {
+	var kept []string
+	for name := range strings.SplitSeq(profiles, ",") {
+		if gated[name] <= version {
+			kept = append(kept, name)
+		}
+	}
+	return strings.Join(kept, ",")
+}
+
+// maxVersion is the highest cluster version that a node with these settings speaks.
+func maxVersion(cfg *config.Config) int {
+	return min(cmp.Or(cfg.MaxClusterVersion, versions.Newest), versions.Newest)
+}
+
+// CheckVersion returns ErrSettings if the settings don't allow the cluster version that the state
+// directory has.
+func CheckVersion(cfg *config.Config, stored int) error {
+	if stored <= maxVersion(cfg) {
+		return nil
+	}
+	return fmt.Errorf("%w: state directory %s is at cluster version %d, which never falls, and --max-cluster-version is %d: remove that setting",
+		ErrSettings, cfg.StateDir, stored, cfg.MaxClusterVersion)
+}
+
+// introduce passes on what a peer has said of itself in the handshake. Only the loop calls it.
+func (rt *Runtime) introduce(e transport.Event) {
+	rt.introduced[e.Peer] = introduction{e.Release, e.MaxVersion}
+	rt.member.Introduce(e.Peer, e.MaxVersion)
+}
+
+type introduction struct {
+	release string
+	speaks  int
+}
+
+// noteVersion makes the member's cluster version known to clients and peers, and marks the state
+// directory with it. Only the loop calls it.
+func (rt *Runtime) noteVersion() {
+	version := rt.member.Version()
+	if int(rt.node.version.Load()) == version {
+		return
+	}
+	rt.node.version.Store(int32(version))
+	// A node without peers and without a log leaves nothing that an older release could misread.
+	if rt.alone || !rt.cfg.Store.RaiseVersion(version) {
+		return
+	}
+	go func() {
+		if err := rt.cfg.Store.Remember(context.Background(), fencing.Pair{}); err != nil {
+			rt.log.Warn("the cluster version can't be stored: it follows with the next epoch", slog.Any("error", err))
+		}
+	}()
+}
