@@ -4,6 +4,7 @@
 package config
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,7 +74,7 @@ type Config struct {
 
 	AdminSecretFile string `placeholder:"FILE" help:"File with the secret for admin requests: needed beyond loopback, and for /break everywhere. A second line is accepted too. Default: the secret of --secret-file."`
 
-	ReadSecretFile string `placeholder:"FILE" help:"File with a read-only secret for Prometheus and dashboards: it allows all admin requests except /break. A second line is accepted too."`
+	ReadSecretFile string `placeholder:"FILE" help:"File with a read-only secret for Prometheus and dashboards: it allows all admin requests except /break. A second line is accepted too. If there is an admin secret, the file may be missing."`
 
 	ClusterSecretFile string `placeholder:"FILE" help:"File with the secret by which the nodes of a cluster authenticate each other. All nodes need the same."`
 
@@ -110,7 +111,14 @@ type Config struct {
 	// unless something forwards to it. Empty: they can.
 	Unreachable string `kong:"-"`
 
-	reloadable []source
+	reloadable  []source
+	syncTimeout time.Duration // see oldSettings; 0: not set
+}
+
+// LagTimeout is how long answers wait in sync mode for a standby that lags. It is at most 2 s,
+// because clients close a connection on which an answer is 3 s late.
+func (c *Config) LagTimeout() time.Duration {
+	return cmp.Or(c.syncTimeout, min(c.FailureTimeout, 2*time.Second))
 }
 
 // FailbackManual is a FailbackDelay that never ends: a returned node stays a standby
@@ -134,12 +142,14 @@ func (t Temporary) Unwrap() error { return t.Err }
 // Parse reads the settings. What it prints (--help, --version) goes to out.
 func Parse(args []string, out io.Writer) (*Config, error) {
 	var c Config
+	var old oldSettings
 	from := sources{found: map[string]found{}}
 	done := false
 	parser, err := kong.New(&c,
 		kong.Name("stiled"),
 		kong.Description("The node of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens.\n\n"+
 			"Every flag can also be set as STILE_… in the environment (--max-lease is STILE_MAX_LEASE) and in the file given with --config. Flags override the environment, which overrides the file."),
+		kong.Embed(&old),
 		kong.Writers(out, out),
 		kong.Exit(func(int) { done = true }),
 		kong.DefaultEnvars("STILE"),
@@ -155,7 +165,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, err = parser.Parse(args)
+	ctx, err := parser.Parse(args)
 	if done {
 		return nil, ErrHelp
 	}
@@ -174,6 +184,9 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	}
 	if err := checkEnviron(parser.Model, os.Environ()); err != nil {
 		return nil, err
+	}
+	if err := old.apply(&c, ctx, &from); err != nil {
+		return nil, from.explain(err)
 	}
 	if c.Admin == "off" {
 		c.Admin = ""

@@ -164,7 +164,7 @@ func TestEverySettingFromEverywhere(t *testing.T) {
 		name := settingOf(field)
 		values, ok := settings[name]
 		switch field.Name {
-		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable":
+		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "syncTimeout":
 			continue
 		}
 		if !ok {
@@ -650,6 +650,9 @@ func TestSettingsWithoutAValue(t *testing.T) {
 	for name := range settings {
 		env := envOf(name)
 		for _, blank := range []string{"", " ", "\t"} {
+			if name == "admin" && blank == "" { // see TestOldSettings
+				continue
+			}
 			refused(t, []string{"--" + name + "=" + blank}, "--"+name+" has no value")
 			refused(t, []string{"--" + name, blank}, "--"+name)
 			t.Run("", func(t *testing.T) {
@@ -660,6 +663,9 @@ func TestSettingsWithoutAValue(t *testing.T) {
 			})
 		}
 		for _, blank := range []string{"", " ''", " ' '", " ~", " null", "\n#  - 10.0.0.1:5625\n#  - 10.0.0.2:5625", " []", " ['']", "\n  -"} {
+			if name == "admin" && (blank == "" || blank == " ''" || strings.HasPrefix(blank, "\n#")) {
+				continue
+			}
 			refused(t, []string{"--config", file(t, "# settings\n"+name+":"+blank+"\n")}, `line 2: "`+name+`" has no value`)
 		}
 	}

@@ -22,6 +22,10 @@ import (
 func (c *Config) readSecrets() error {
 	for _, s := range c.secretFiles() {
 		*s.set = secrets.NewSet()
+		if s.absent() {
+			c.Warnings = append(c.Warnings, s.flag+" "+s.name+" does not exist: until it does, admin requests need the admin secret")
+			continue
+		}
 		warning, err := s.read()
 		if err != nil {
 			return err
@@ -41,15 +45,26 @@ type secretFile struct {
 	flag, name string
 	most       int // maximum number of lines
 	set        **secrets.Set
+	optional   bool
+}
+
+// absent reports whether an optional file is missing, and was never read.
+func (s *secretFile) absent() bool {
+	if !s.optional || len((*s.set).All()) > 0 {
+		return false
+	}
+	_, err := os.Stat(s.name)
+	return errors.Is(err, os.ErrNotExist)
 }
 
 func (c *Config) secretFiles() []secretFile {
 	all := []secretFile{
-		{"--secret-file", c.SecretFile, 2, &c.Secrets},
-		{"--admin-secret-file", c.AdminSecretFile, 2, &c.AdminSecrets},
-		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets},
+		{"--secret-file", c.SecretFile, 2, &c.Secrets, false},
+		{"--admin-secret-file", c.AdminSecretFile, 2, &c.AdminSecrets, false},
+		// Optional if another secret protects the admin port: a Kubernetes Secret may lack the key.
+		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets, c.AdminSecretFile != "" || c.SecretFile != ""},
 		// One line: nodes prove that they know the secret, without saying which one.
-		{"--cluster-secret-file", c.ClusterSecretFile, 1, &c.ClusterSecret},
+		{"--cluster-secret-file", c.ClusterSecretFile, 1, &c.ClusterSecret, false},
 	}
 	return slices.DeleteFunc(all, func(s secretFile) bool { return s.name == "" })
 }
@@ -174,8 +189,9 @@ type Reloaded struct {
 
 // source is a setting, or a group of settings, whose files can change at runtime.
 type source struct {
-	files []string
-	read  func() Reloaded
+	files  []string
+	read   func() Reloaded
+	absent func() bool // there is nothing to read; nil: there always is
 
 	seen   [sha256.Size]byte // digest at the latest check
 	tried  [sha256.Size]byte // digest when the files were last read
@@ -184,7 +200,7 @@ type source struct {
 
 func (c *Config) sources() (all []source) {
 	for _, s := range c.secretFiles() {
-		all = append(all, source{files: []string{s.name}, read: func() Reloaded {
+		all = append(all, source{files: []string{s.name}, absent: s.absent, read: func() Reloaded {
 			warning, err := s.read()
 			r := Reloaded{What: s.flag, Accepted: len((*s.set).All()), Err: err}
 			if warning != "" {
@@ -243,7 +259,7 @@ func (c *Config) reload(all bool) (done []Reloaded) {
 		now := digest(s.files)
 		settled, changed := now == s.seen, now != s.tried
 		s.seen = now
-		if !all && !(settled && (changed || s.failed)) {
+		if !all && !(settled && (changed || s.failed)) || s.absent != nil && s.absent() {
 			continue
 		}
 		s.tried = now

@@ -152,7 +152,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		StopTimeout:   cfg.StopTimeout * 9 / 10, // the rest is left to answer the clients
 		FailbackDelay: cfg.FailbackDelay,
 		Sync:          inSync,
-		SyncTimeout:   min(cfg.FailureTimeout, 2*time.Second), // clients close a connection on which a reply is 3 s late
+		SyncTimeout:   cfg.LagTimeout(),
 		Known:         replication.Epoch(cfg.Store.Known()),
 		Version:       cfg.Store.Version(), MaxVersion: tc.MaxVersion,
 		Clients: func(incarnation uint64) [2]uint64 { return clientAuth(cfg.Secrets, rt.mutual(), incarnation) },

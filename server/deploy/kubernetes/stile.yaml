@@ -1,6 +1,6 @@
 # Three nodes. First make the secrets, in the namespace of your choice: for clients,
-# for operators who may force-release locks, for monitoring (read-only), and for the
-# nodes among themselves.
+# for operators who may force-release locks, for monitoring (read-only, optional), and
+# for the nodes among themselves.
 #
 #   secret() { head -c 24 /dev/urandom | base64 | tr -d '/+='; }
 #   kubectl create secret generic stile --from-literal=clients="$(secret)" \
