@@ -69,12 +69,14 @@ type Server struct {
 	logWrong  ratelog.Line
 	overviews overviews
 	listings  chan struct{} // one element for each running listing
+	old       oldRoutes
 	http      *http.Server
 }
 
 // New returns a server that does not listen yet.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}, listings: make(chan struct{}, maxListings)}
+	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       2 * time.Minute,
@@ -115,6 +117,7 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /status", s.reader(s.status))
 	mux.Handle("GET /keys", s.reader(s.keys))
 	mux.Handle("GET /overview", s.reader(s.overview))
+	mux.Handle("GET /events", s.reader(s.events))
 	scrape := promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 	mux.Handle("GET /metrics", s.reader(scrape.ServeHTTP))
 	mux.Handle("POST /break", s.changer(s.breakLock))
@@ -196,7 +199,11 @@ type state struct {
 	Counts counts `json:"counts"`
 	// Problems of this node that an operator has to fix.
 	Problems []string       `json:"problems"`
-	Cluster  cluster.Status `json:"cluster"`
+	Cluster  clusterWithOld `json:"cluster"`
+	// The version at which the cluster works, and the highest one that this node allows.
+	ClusterVersion    int `json:"cluster_version"`
+	MaxClusterVersion int `json:"max_cluster_version"`
+	oldState
 }
 
 func (s *Server) state() state {
@@ -204,7 +211,9 @@ func (s *Server) state() state {
 	return state{
 		Problems: problems,
 		Status:   snap.Status, Role: snap.Cluster.Role, Ready: snap.Ready, Epoch: snap.Epoch,
-		Counts: countsOf(snap.Counts), Cluster: snap.Cluster,
+		Counts: countsOf(snap.Counts), Cluster: withOld(snap.Cluster),
+		ClusterVersion: snap.Cluster.Version, MaxClusterVersion: snap.Cluster.Speaks,
+		oldState: oldState{Kept: snap.Status.OnHold},
 	}
 }
 

@@ -38,6 +38,7 @@ type counts struct {
 	Accepted    uint64            `json:"connections_accepted"`
 	Rejected    uint64            `json:"connections_rejected"`
 	Reset       uint64            `json:"connections_reset"`
+	oldCounts
 }
 
 func countsOf(n *node.Counts) counts {
@@ -45,6 +46,7 @@ func countsOf(n *node.Counts) counts {
 		Grants: map[string]uint64{}, GrantsEnded: map[string]uint64{}, Timeouts: map[string]uint64{}, Refusals: map[string]uint64{},
 		Renewals: n.Renewals, Cancels: n.Cancels, Redirects: n.Redirects,
 		Accepted: n.Accepted, Rejected: n.Rejected, Reset: n.Reset,
+		oldCounts: oldCounts{Keeps: n.Renewals, TurnedAway: n.Rejected, CutOff: n.Reset},
 	}
 	for kind, v := range n.Granted {
 		c.Grants[locktable.GrantKind(kind).String()] = v
@@ -80,6 +82,7 @@ type change struct {
 	NextText  uint64  `json:"next_token_text,omitempty,string"`
 	Holder    *client `json:"holder,omitempty"`
 	By        string  `json:"by,omitempty"` // the address that sent the request
+	oldChange
 }
 
 // changes returns the node's history, the newest first.
@@ -93,6 +96,7 @@ func (s *Server) changes() []change {
 
 func changeOf(e *node.Event) change {
 	c := change{Time: instant(e.Time), Kind: e.Kind, Role: e.Role, Reason: e.Reason, Active: e.Active, Epoch: e.Epoch}
+	c.Why = c.Reason
 	if e.Kind == node.EventBreak {
 		c.key, c.Token, c.NextToken, c.By = keyOf(e.Key), e.Token, e.NextToken, e.By
 		c.Text, c.NextText = c.Token, c.NextToken

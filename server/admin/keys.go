@@ -131,6 +131,10 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 		k := keyOf(next)
 		p.Next, p.NextHex = k.Key, k.Hex
 	}
+	if q.text {
+		s.textKeys(w, p)
+		return
+	}
 	writeJSON(w, http.StatusOK, p)
 }
 
@@ -157,12 +161,13 @@ type query struct {
 	node.Query
 	key   []byte // only this key
 	order string // busiest, longest; "": that of the keys
+	text  bool   // see textKeys
 }
 
 // queryOf parses the parameters of /keys.
 func queryOf(v url.Values) (q query, err error) {
 	q.Query = node.Query{Limit: defaultKeys, Waiters: defaultWaiters, MaxWaiters: maxPageWaiters}
-	known := []string{"key", "key_hex", "prefix", "prefix_hex", "after", "after_hex", "limit", "waiters", "order"}
+	known := []string{"key", "key_hex", "prefix", "prefix_hex", "after", "after_hex", "limit", "waiters", "order", "tokens"}
 	for name, values := range v {
 		switch {
 		case !slices.Contains(known, name):
@@ -223,6 +228,9 @@ func queryOf(v url.Values) (q query, err error) {
 		case q.Limit > maxTop:
 			return q, fmt.Errorf("limit is %d: with order, want at most %d", q.Limit, maxTop)
 		}
+	}
+	if q.text = v.Has("tokens"); q.text && v.Get("tokens") != "text" {
+		return q, fmt.Errorf("tokens is %q: leave it out, and read the field token_text", v.Get("tokens"))
 	}
 	return q, nil
 }

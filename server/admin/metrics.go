@@ -117,6 +117,8 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_wait_seconds", histo, "", "Time from the first request for a key to its grant, across failovers. Immediate grants count, usually as 0.", &s.Counts.Wait},
 		{"stile_hold_seconds", histo, "", "Duration of grants that were made and ended on the same active node.", &s.Counts.Hold},
 		{"stile_next_grant_seconds", histo, "", "Time from the end of a grant (of an expired one: the end of its lease) until the kernel has the reply to the next waiter.", &s.Counts.GrantNext},
+		{"stile_cluster_version", gauge, "", "Cluster version: it rises when all nodes allow a higher one.", s.Cluster.Version},
+		{"stile_max_cluster_version", gauge, "", "Highest cluster version that this node allows.", s.Cluster.Speaks},
 		{"stile_promotions_total", counter, "", "Times the node became active.", s.Cluster.Promotions},
 		{"stile_handoffs_total", counter, "", "Times the node handed the active role off to a peer.", s.Cluster.Handoffs},
 		{"stile_step_downs_total", counter, "", "Times the node stepped down because another node was active, after a partition or a pause.", s.Cluster.StepDowns},
@@ -126,6 +128,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_in_sync_standbys", gauge, "", "Standbys that replies wait for; 0 on a node that is not active. Only in sync and quorum mode.", inSync},
 		{"stile_peer_settings_differ", gauge, "peer", "1 if settings that must be the same on all nodes differ from the peer's: --replication, --failure-timeout, or what clients must present. 0 while the peer is unreachable.", ofPeers(s, func(p *cluster.PeerStatus) any { return len(p.Differs) > 0 })},
 		{"stile_peer_reachable", gauge, "peer", "1 if the connection to the peer with that id is up.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Reachable })},
+		{"stile_peer_max_cluster_version", gauge, "peer", "Highest cluster version that the peer allows, as of the last connection to it; 0 if there was none.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Speaks })},
 		{"stile_replication_lag_records", gauge, "peer", "Records of this node's replication stream that the peer has not applied. Absent while the peer has no complete table.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Lag })},
 		{"stile_replication_lag_seconds", gauge, "peer", "On the active node: how long the peer has been behind. Absent while the peer has no complete table.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.LagSeconds })},
 		{"stile_peer_silent_seconds", gauge, "peer", "Time since the peer last answered a heartbeat. Absent if it never has.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.SilentSeconds })},
@@ -151,7 +154,7 @@ func (c collector) Describe(chan<- *prometheus.Desc) {}
 // Collect implements prometheus.Collector.
 func (c collector) Collect(out chan<- prometheus.Metric) {
 	s := c.take()
-	for _, m := range metricsOf(&s) {
+	for _, m := range withOldMetrics(metricsOf(&s), &s) {
 		if v := reflect.ValueOf(m.value); v.Kind() == reflect.Map {
 			for label, value := range v.Seq2() {
 				m.collect(out, value.Interface(), strings.Split(label.String(), ", ")...)

@@ -94,7 +94,9 @@ func TestDocument(t *testing.T) {
 		}
 		var labels []string
 		for _, l := range f.Metric[0].Label {
-			labels = append(labels, l.GetName())
+			if l.GetName() != "how" { // see TestOldMetrics
+				labels = append(labels, l.GetName())
+			}
 		}
 		want := strings.FieldsFunc(row.labels, func(r rune) bool { return r == ',' || r == ' ' })
 		slices.Sort(want)
@@ -102,8 +104,8 @@ func TestDocument(t *testing.T) {
 			t.Errorf("%s: %v with labels %v, %q; the row is %+v", row.name, f.GetType(), labels, f.GetHelp(), row)
 		}
 	}
-	for name := range families {
-		if !known[name] && !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
+	for name, f := range families {
+		if !known[name] && !strings.HasPrefix(f.GetHelp(), "Deprecated: ") && !strings.HasPrefix(name, "go_") && !strings.HasPrefix(name, "process_") {
 			t.Errorf("%s is not described", name)
 		}
 	}

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/node"
 )
 
@@ -27,6 +28,7 @@ type overview struct {
 	Time    time.Time `json:"time"`
 	Started time.Time `json:"started"`
 	Node    string    `json:"node"`
+	Version string    `json:"version"` // the release
 	Changes []change  `json:"changes"` // the newest first
 	// Busiest are the keys with the longest queues, Longest those held the longest,
 	// as of TopTime.
@@ -61,7 +63,7 @@ func (o *overviews) get(ctx context.Context, s *Server) *overview {
 
 func (s *Server) newOverview(t *top) *overview {
 	return &overview{
-		state: s.state(), Time: instant(time.Now()), Started: s.cfg.Started.UTC(), Node: s.cfg.Addr,
+		state: s.state(), Time: instant(time.Now()), Started: s.cfg.Started.UTC(), Node: s.cfg.Addr, Version: buildinfo.Version(),
 		Changes: s.changes(), Busiest: entriesOf(t.busiest), Longest: entriesOf(t.longest), TopTime: instant(t.at),
 	}
 }

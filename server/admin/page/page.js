@@ -431,22 +431,22 @@ function problemOf(n) {
 
 function nodesOf(e) {
   const c = e.cluster;
-  const self = { ...c, self: true, addr: e.node, reachable: true };
+  const self = { ...c, self: true, addr: e.node, reachable: true, release: e.version, max_cluster_version: e.max_cluster_version };
   return [self, ...c.peers].sort((a, b) => a.rank - b.rank);
 }
 
 function drawNodes(e) {
   const c = e.cluster;
-  set($('nodes-note'), c.peers.length ? 'as seen by this one, highest priority first' : '');
+  set($('nodes-note'), `${c.peers.length ? 'as seen by this one, highest priority first; ' : ''}cluster version ${e.cluster_version}`);
   lists($('nodes'), nodesOf(e), (n) => n.id, () => {
     const li = element('li');
     li.parts = {
       name: element('span'), role: element('span'), marks: element('span', 'soft'), addr: element('p', 'addr mono'),
-      epoch: element('dd'), lag: element('dd'), link: element('dd'), linkName: element('dt', '', 'Connection'),
+      release: element('dd'), epoch: element('dd'), lag: element('dd'), link: element('dd'), linkName: element('dt', '', 'Connection'),
     };
     const p = li.parts;
     li.append(element('h3', '', p.name, p.role, p.marks), p.addr, element('dl', '',
-      element('dt', '', 'Epoch'), p.epoch, element('dt', '', 'Lag'), p.lag, p.linkName, p.link));
+      element('dt', '', 'Epoch'), p.epoch, element('dt', '', 'Lag'), p.lag, p.linkName, p.link, element('dt', '', 'Release'), p.release));
     return li;
   }, (li, n) => {
     const p = li.parts;
@@ -463,6 +463,7 @@ function drawNodes(e) {
     set(p.addr, n.addr);
     set(p.epoch, epochOf(n.epoch) || 'unknown');
     set(p.lag, lagOf(e, n));
+    set(p.release, (n.release || 'unknown') + (n.max_cluster_version ? `, up to cluster version ${n.max_cluster_version}` : ''));
     p.link.hidden = p.linkName.hidden = Boolean(n.self);
     const silent = n.silent_s === undefined ? 'no heartbeat yet' : `heartbeat ${duration(n.silent_s)} ago`;
     set(p.link, n.problem ? `${problemOf(n)}${n.silent_s === undefined ? '' : '; ' + silent}` : silent);
