@@ -16,6 +16,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
@@ -207,8 +208,8 @@ func (c *Conn) Drop() {
 // Reset closes the connection with a TCP reset.
 func (c *Conn) Reset() {
 	c.drop("reset")
-	if tcp, ok := c.nc.(*net.TCPConn); ok {
-		tcp.SetLinger(0)
+	if plain, ok := c.nc.(tcp.Conn); ok {
+		plain.SetLinger(0)
 	}
 	c.nc.Close()
 }

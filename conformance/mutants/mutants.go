@@ -15,8 +15,10 @@ import (
 	"sync"
 	"testing"
 	"testing/fstest"
+	"testing/synctest"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 )
@@ -26,6 +28,10 @@ var (
 	table  = flag.String("table", "", "write what each mutant fails to this file")
 	only   = flag.String("mutants", "", "run only these, separated by commas")
 )
+
+// looks is how often a scenario is judged again while the machine is too busy for a
+// verdict. Then the test fails.
+const looks = 5
 
 // Mutant is a target that is wrong in one rule.
 type Mutant struct {
@@ -42,8 +48,12 @@ type Mutant struct {
 
 // expects reports whether the mutant is to fail a scenario, or may.
 func (m *Mutant) expects(id string) bool {
-	is := func(want string) bool { return stands(want, id) }
-	return slices.ContainsFunc(m.Fails, is) || slices.ContainsFunc(m.Sometimes, is)
+	return listed(m.Fails, id) || listed(m.Sometimes, id)
+}
+
+// listed reports whether an entry of the list stands for the scenario.
+func listed(list []string, id string) bool {
+	return slices.ContainsFunc(list, func(want string) bool { return stands(want, id) })
 }
 
 func stands(want, id string) bool { return id == want || outline(id) == want }
@@ -97,10 +107,11 @@ func (x *Matrix) Run(t *testing.T) {
 		if len(second.unclear) > 0 {
 			t.Logf("%s: judging %v again", chosen[i].Name, second.unclear)
 		}
-		for look := 0; look < 5 && len(second.unclear) > 0; look++ {
+		for look := 0; look < looks && len(second.unclear) > 0; look++ {
 			j := x.judge(t, chosen[i], Tags(second.unclear), true)
 			maps.Copy(second.failed, j.failed)
-			second.unclear = j.unclear
+			// The other rows of an outline ran too, and have their verdicts already.
+			second.unclear = slices.DeleteFunc(j.unclear, func(id string) bool { return !listed(second.unclear, id) })
 			second.problems = append(second.problems, j.problems...)
 		}
 		seconds[i] = second
@@ -184,10 +195,10 @@ func (x *Matrix) compare(t *testing.T, m *Mutant, first, second judged) (failed 
 	}
 	for _, want := range x.unexpected(m, first) {
 		switch {
-		case !m.expects(want) || contains(second.failed, want):
+		case contains(second.failed, want):
 		case slices.ContainsFunc(second.unclear, func(id string) bool { return stands(want, id) }):
-			t.Logf("%s could not be judged: this machine does not keep the time", want)
-		default:
+			t.Errorf("%s has no verdict after %d runs: this machine is too busy to measure time", want, looks)
+		case m.expects(want):
 			t.Errorf("it breaks %s, and passed %s", m.Clause, want)
 		}
 	}
@@ -224,19 +235,17 @@ type judged struct {
 }
 
 func (x *Matrix) judge(t *testing.T, m *Mutant, tags string, alone bool) (j judged) {
-	half, err := x.Open(m)
-	if err != nil {
-		j.problems = append(j.problems, err.Error())
-		return j
-	}
 	config := suite.Config{Tags: tags, Concurrency: x.Concurrency, SleepOff: time.Hour}
 	if alone {
 		config.Concurrency, config.SleepOff = 1, suite.SleepOff
-	} else if half.FS, err = relaxed(half.FS); err != nil {
-		j.problems = append(j.problems, err.Error())
-		return j
 	}
-	run, err := suite.Run(t.Context(), half, config)
+	run, err := runSuite(t, config, func() (suite.Half, error) {
+		half, err := x.Open(m)
+		if err == nil && !alone {
+			half.FS, err = relaxed(half.FS)
+		}
+		return half, err
+	})
 	if err != nil {
 		j.problems = append(j.problems, err.Error())
 		return j
@@ -253,6 +262,25 @@ func (x *Matrix) judge(t *testing.T, m *Mutant, tags string, alone bool) (j judg
 		}
 	}
 	return j
+}
+
+// runSuite opens a half and runs it, on virtual time if the network is simulated.
+func runSuite(t *testing.T, config suite.Config, open func() (suite.Half, error)) (run *report.Run, err error) {
+	do := func(t *testing.T) {
+		var half suite.Half
+		if half, err = open(); err == nil {
+			run, err = suite.Run(t.Context(), half, config)
+		}
+	}
+	if !tcp.Simulated() {
+		do(t)
+		return run, err
+	}
+	synctest.Test(t, func(t *testing.T) {
+		do(t)
+		time.Sleep(2 * time.Minute) // a bubble must outlast its goroutines, and some mutants go on for a minute
+	})
+	return run, err
 }
 
 // relaxed returns the feature files without @timed, so no scenario is repeated. A
@@ -301,10 +329,10 @@ func (x *Matrix) Check(t *testing.T, files fs.FS, uncaught map[string]string) {
 		caught := slices.ContainsFunc(x.Mutants, func(m Mutant) bool {
 			return slices.ContainsFunc(m.Fails, func(want string) bool { return outline(want) == id })
 		})
-		switch _, listed := uncaught[id]; {
-		case !caught && !listed:
+		switch _, excused := uncaught[id]; {
+		case !caught && !excused:
 			t.Errorf("no mutant fails %s (%s)", id, s.Name)
-		case caught && listed:
+		case caught && excused:
 			t.Errorf("%s is listed as failed by no mutant, but one fails it", id)
 		}
 	}
@@ -318,11 +346,7 @@ func (x *Matrix) Check(t *testing.T, files fs.FS, uncaught map[string]string) {
 func Right(t *testing.T, open func() (suite.Half, error), concurrency int, not ...string) {
 	t.Helper()
 	run := func(config suite.Config) []*report.Scenario {
-		half, err := open()
-		if err != nil {
-			t.Fatal(err)
-		}
-		run, err := suite.Run(t.Context(), half, config)
+		run, err := runSuite(t, config, open)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -340,17 +364,25 @@ func Right(t *testing.T, open func() (suite.Half, error), concurrency int, not .
 			t.Errorf("%s could not be judged: %s", s.ID, s.Reason)
 		}
 	}
-	if len(again) > 0 {
-		for _, s := range run(suite.Config{Tags: Tags(again), Concurrency: 1}) {
+	unclear := again
+	for look := 0; look < looks && len(unclear) > 0; look++ {
+		ids := unclear
+		unclear = nil
+		for _, s := range run(suite.Config{Tags: Tags(ids), Concurrency: 1}) {
 			switch {
+			case !slices.Contains(ids, s.ID): // another row of its outline
 			case s.Outcome == report.Passed:
 				passed = append(passed, s.ID)
 			case s.Outcome == report.NotJudged:
 				t.Logf("%s could not be judged: %s", s.ID, s.Reason)
-			case s.Must || !slices.ContainsFunc(not, func(want string) bool { return stands(want, s.ID) }):
+				unclear = append(unclear, s.ID)
+			case s.Must || !listed(not, s.ID):
 				t.Errorf("failed %s: %v\n%s", s.ID, s.Failure, report.Transcript(s))
 			}
 		}
+	}
+	if len(unclear) > 0 {
+		t.Errorf("no verdict after %d runs: %v", looks, unclear)
 	}
 	for _, id := range not {
 		if slices.Contains(passed, id) {

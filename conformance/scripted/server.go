@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"github.com/stile-lock/stile/conformance/ports"
+	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -67,7 +67,7 @@ type outgoing struct {
 
 // NewServer adds a server, which serves from now on.
 func (n *Network) NewServer() (*Server, error) {
-	l, err := ports.Listen("127.0.0.1")
+	l, err := tcp.Reserve()
 	if err != nil {
 		return nil, err
 	}
@@ -168,7 +168,7 @@ func (s *Server) Up() error {
 	var l net.Listener
 	var err error
 	for range 50 {
-		if l, err = net.Listen("tcp", s.Addr); err == nil {
+		if l, err = tcp.Listen(s.Addr); err == nil {
 			s.n.W.Note(s.Name, "listens again")
 			s.serve(l)
 			return nil
@@ -212,7 +212,7 @@ func (s *Server) close() {
 		c.mu.Unlock()
 		reset(c.nc)
 	}
-	ports.Free(s.Addr)
+	tcp.Free(s.Addr)
 }
 
 // Open reports whether neither side has ended the connection.
@@ -450,8 +450,8 @@ func (c *Conn) Reset() {
 }
 
 func reset(nc net.Conn) {
-	if tcp, ok := nc.(*net.TCPConn); ok {
-		tcp.SetLinger(0)
+	if plain, ok := nc.(tcp.Conn); ok {
+		plain.SetLinger(0)
 	}
 	nc.Close()
 }

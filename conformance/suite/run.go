@@ -57,7 +57,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 	if err != nil {
 		return nil, err
 	}
-	if problems := Lint(half.FS); len(problems) > 0 {
+	if problems := lint(all); len(problems) > 0 {
 		return nil, fmt.Errorf("the feature files are malformed:\n%s", strings.Join(problems, "\n"))
 	}
 	if config.Ledger != nil {

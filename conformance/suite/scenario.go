@@ -239,6 +239,10 @@ func Lint(files fs.FS) (problems []string) {
 	if err != nil {
 		return []string{err.Error()}
 	}
+	return lint(list)
+}
+
+func lint(list []*Scenario) (problems []string) {
 	ids, names := map[string]*Scenario{}, map[string]*Scenario{}
 	for _, s := range list {
 		complain := func(text string) {

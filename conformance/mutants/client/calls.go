@@ -206,7 +206,11 @@ func (a *acquire) step(ctx context.Context) (*lock, *failure) {
 	until, f := a.unservedBy()
 	c.mu.Unlock()
 	if f == nil {
+		began := time.Now()
 		c.wait(until, done, func() bool { return a.answerReady() || a.news() })
+		if time.Since(began) == 0 {
+			time.Sleep(time.Millisecond) // some mutants spin here, which would stop virtual time
+		}
 		c.mu.Lock()
 		if !a.again.IsZero() && !time.Now().Before(a.again) {
 			a.rounds++
@@ -682,7 +686,7 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 	var target *slot
 	end := start.Add(5 * time.Second)
 	if c.f.ReleasesForEver {
-		end = start.Add(time.Hour)
+		end = start.Add(time.Minute) // the time limit of a scenario
 	}
 	once := c.f.ReleaseOnce || c.f.CancelOnce && d.op == "C"
 	for {

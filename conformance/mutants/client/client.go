@@ -8,6 +8,7 @@ package client
 
 import (
 	"bufio"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -16,9 +17,10 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
+	"github.com/stile-lock/stile/conformance/mutants/internal/durable"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -30,7 +32,7 @@ type Client struct {
 	retry  time.Duration
 	prefix string // of nonces
 
-	mu      sync.Mutex
+	mu      durable.Mutex
 	slots   []*slot
 	cursor  int
 	cursorR int
@@ -235,7 +237,9 @@ func (s *slot) run() {
 func (s *slot) try(limit time.Duration) *conn {
 	c := s.c
 	end := time.Now().Add(limit)
-	nc, err := net.DialTimeout("tcp", s.addr, limit)
+	ctx, cancel := context.WithDeadline(context.Background(), end)
+	nc, err := tcp.Dial(ctx, s.addr)
+	cancel()
 	c.mu.Lock()
 	if err != nil || c.closed {
 		s.over(err)
@@ -567,8 +571,8 @@ func (n *conn) fail(err error) {
 	s, c := n.s, n.s.c
 	wasLive := n.live
 	n.dead, n.live = true, false
-	if tcp, ok := n.nc.(*net.TCPConn); ok && !c.f.ClosesPolitely {
-		tcp.SetLinger(0)
+	if !c.f.ClosesPolitely {
+		n.nc.(tcp.Conn).SetLinger(0)
 	}
 	n.nc.Close()
 	close(n.out)

@@ -2,13 +2,26 @@ package client
 
 import (
 	"errors"
+	"flag"
+	"runtime/debug"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/mutants"
 	steps "github.com/stile-lock/stile/conformance/steps/client"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/features"
 )
+
+// The long matrix runs on real TCP, which also shows that the simulated network hides nothing.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if flag.Lookup("matrix").Value.String() != "true" {
+		tcp.Simulate()
+		debug.SetGCPercent(400) // on virtual time, collecting is much of the work
+	}
+	m.Run()
+}
 
 func matrix() *mutants.Matrix {
 	x := &mutants.Matrix{

@@ -11,6 +11,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/mutants/internal/durable"
 	"github.com/stile-lock/stile/conformance/testee"
 	"github.com/stile-lock/stile/protocol"
 )
@@ -25,7 +26,7 @@ func Program(name string, f Faults) testee.Program {
 
 type driver struct {
 	f     Faults
-	mu    sync.Mutex
+	mu    durable.Mutex
 	out   *json.Encoder
 	c     *Client
 	calls map[int]context.CancelFunc

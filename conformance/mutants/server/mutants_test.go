@@ -2,15 +2,28 @@ package server
 
 import (
 	"errors"
+	"flag"
+	"runtime/debug"
 	"sync"
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/mutants"
 	steps "github.com/stile-lock/stile/conformance/steps/server"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/features"
 )
+
+// The long matrix runs on real TCP, which also shows that the simulated network hides nothing.
+func TestMain(m *testing.M) {
+	flag.Parse()
+	if flag.Lookup("matrix").Value.String() != "true" {
+		tcp.Simulate()
+		debug.SetGCPercent(400) // on virtual time, collecting is much of the work
+	}
+	m.Run()
+}
 
 // open starts a server, and tells the suite what an operator of it would.
 func open(c Config) (suite.Half, error) {

@@ -12,11 +12,12 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 	"time"
 	"unicode/utf8"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
+	"github.com/stile-lock/stile/conformance/mutants/internal/durable"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -52,7 +53,7 @@ type Server struct {
 	bug string
 	ln  net.Listener
 
-	mu      sync.Mutex
+	mu      durable.Mutex
 	token   uint64
 	keys    map[string]*key
 	conns   map[*conn]bool
@@ -146,7 +147,7 @@ type conn struct {
 
 // Start listens on a free port of loopback.
 func Start(c Config) (*Server, error) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := tcp.Listen("127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
@@ -190,7 +191,7 @@ func (s *Server) accept(nc net.Conn) {
 	case bugFreeCR:
 		most++
 	case bugBlocksOnWrites:
-		nc.(*net.TCPConn).SetWriteBuffer(1 << 14)
+		nc.(tcp.Conn).SetWriteBuffer(1 << 14)
 	}
 	c := &conn{s: s, nc: nc, queue: map[string][]*request{}, out: make(chan []byte, 1<<14), written: make(chan struct{})}
 	c.in = bufio.NewReaderSize(counted{c}, most)
@@ -223,7 +224,7 @@ func (c *conn) turnAway() {
 	if c.s.bug != bugTurnsAwaySilently {
 		c.nc.Write(protocol.AppendError(nil, 0, nil, protocol.CodeLimit, ""))
 	}
-	c.nc.(*net.TCPConn).CloseWrite()
+	c.nc.(tcp.Conn).CloseWrite()
 	c.nc.SetReadDeadline(time.Now().Add(time.Second))
 	io.Copy(io.Discard, c.nc)
 	c.nc.Close()
@@ -276,13 +277,13 @@ func (c *conn) write(out <-chan []byte) {
 			line = line[n:]
 		}
 	}
-	tcp := c.nc.(*net.TCPConn)
+	nc := c.nc.(tcp.Conn)
 	if c.s.bug == bugRudeClose {
-		tcp.SetLinger(0)
-		tcp.Close()
+		nc.SetLinger(0)
+		nc.Close()
 		return
 	}
-	tcp.CloseWrite()
+	nc.CloseWrite()
 }
 
 func (c *conn) read() {

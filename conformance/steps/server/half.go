@@ -15,6 +15,7 @@ import (
 
 	"github.com/cucumber/godog"
 
+	"github.com/stile-lock/stile/conformance/internal/tcp"
 	"github.com/stile-lock/stile/conformance/lines"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
@@ -67,7 +68,7 @@ func (t *target) dialTo(ctx context.Context, addr string) (net.Conn, error) {
 	if t.TLS != nil {
 		return (&tls.Dialer{Config: t.TLS}).DialContext(ctx, "tcp", addr)
 	}
-	return (&net.Dialer{}).DialContext(ctx, "tcp", addr)
+	return tcp.Dial(ctx, addr)
 }
 
 // hello is the hello that is said first on each connection, "" for none.
@@ -264,8 +265,8 @@ func (s *scenario) openNarrow(name string) (*client, error) {
 	if t, ok := nc.(*tls.Conn); ok {
 		plain = t.NetConn()
 	}
-	if tcp, ok := plain.(*net.TCPConn); ok {
-		tcp.SetReadBuffer(1 << 14)
+	if c, ok := plain.(tcp.Conn); ok {
+		c.SetReadBuffer(1 << 14)
 	}
 	return s.begin(name, nc, true)
 }

@@ -1,30 +1,24 @@
-package client
+package cluster
 
 import (
-	"path/filepath"
 	"slices"
 	"testing"
 
-	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/mutants"
+	clients "github.com/stile-lock/stile/conformance/mutants/client"
 	steps "github.com/stile-lock/stile/conformance/steps/client"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
-// The profile basic must catch wrong clients too. Its rules for servers have their
+// The profile basic must catch wrong clients too, which here talk to real nodes. Its rules for servers have their
 // mutants in mutants/server and mutants/cluster, under other ids.
 func TestBasic(t *testing.T) {
 	t.Parallel()
-	stiled := filepath.Join(t.TempDir(), "stiled")
-	if err := rig.Build(stiled); err != nil {
-		t.Fatal(err)
-	}
-	x := matrix()
+	x := &mutants.Matrix{Smoke: []string{"B-6.2-first-come"}, Own: 2, At: 3, Concurrency: 24}
 	x.Open = func(m *mutants.Mutant) (suite.Half, error) {
-		i := slices.IndexFunc(Mutants, func(c Mutant) bool { return c.Name == m.Name })
-		return steps.Basic(Program(m.Name, Mutants[i].Faults), stiled), nil
+		i := slices.IndexFunc(clients.Mutants, func(c clients.Mutant) bool { return c.Name == m.Name })
+		return steps.Basic(clients.Program(m.Name, clients.Mutants[i].Faults), stiled), nil
 	}
-	x.Smoke, x.At = []string{"B-6.2-first-come"}, 3
 	x.Mutants = []mutants.Mutant{
 		{Name: "redirect-is-an-error", Clause: "13.8", Fails: []string{"B-12.2-redirect"},
 			Sometimes: []string{"B-6.2-first-come", "B-12.1-failover", "B-12.1-handoff"}}, // if it asks a standby
