@@ -3,18 +3,14 @@ package rig
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
+
+	"github.com/stile-lock/stile/conformance/internal/programs"
 )
 
 // Build builds the node from the repository, for tests of it. The flags are those of go build.
 func Build(path string, flags ...string) error {
-	args := append([]string{"build", "-o", path}, flags...)
-	out, err := exec.Command("go", append(args, "github.com/stile-lock/stile/server/cmd/stiled")...).CombinedOutput()
-	if err != nil {
-		return fmt.Errorf("building stiled: %w\n%s", err, out)
-	}
-	return nil
+	return programs.Build(path, "server/cmd/stiled", flags...)
 }
 
 // RunTests is for TestMain: it builds the node, sets stiled to its path, runs the tests, and

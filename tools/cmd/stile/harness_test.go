@@ -21,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/ports"
 )
 
@@ -62,18 +63,11 @@ func buildAndRun(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	stile, stiled = filepath.Join(dir, "stile"), filepath.Join(dir, "stiled")
-	for _, b := range []struct {
-		dir, to, from string
-		flags         []string
-	}{
-		{".", stile, ".", raceFlag}, {filepath.Join("..", "..", "..", "server"), stiled, "./cmd/stiled", nil},
-	} {
-		build := exec.Command("go", append(append([]string{"build"}, b.flags...), "-o", b.to, b.from)...)
-		build.Dir, build.Stderr = b.dir, os.Stderr
-		if err := build.Run(); err != nil {
-			fmt.Fprintln(os.Stderr, "building", b.from, ":", err)
-			return 1
-		}
+	build := exec.Command("go", append(append([]string{"build"}, raceFlag...), "-o", stile, ".")...)
+	build.Stderr = os.Stderr
+	if err := errors.Join(build.Run(), rig.Build(stiled)); err != nil {
+		fmt.Fprintln(os.Stderr, "building stile and stiled:", err)
+		return 1
 	}
 	return m.Run()
 }

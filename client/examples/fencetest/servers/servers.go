@@ -19,6 +19,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/ports"
 )
 
@@ -181,8 +182,8 @@ func startRedis(args ...string) (*Server, error) {
 // in the workspace.
 func BuildStiled(dir string) (string, error) {
 	path := filepath.Join(dir, "stiled")
-	if out, err := exec.Command("go", "build", "-o", path, "github.com/stile-lock/stile/server/cmd/stiled").CombinedOutput(); err != nil {
-		return "", fmt.Errorf("building stiled: %w\n%s", err, out)
+	if err := rig.Build(path); err != nil {
+		return "", err
 	}
 	return path, nil
 }

@@ -1,0 +1,25 @@
+// Package programs gives tests the programs of the workspace.
+package programs
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"slices"
+)
+
+// Build puts the program of a package, such as "server/cmd/stiled", into a file. The
+// flags are those of go build. Without flags it takes the program from the directory
+// $TEST_PROGRAMS if it is there: tools/test.sh builds each once for all packages.
+func Build(file, pkg string, flags ...string) error {
+	if dir := os.Getenv("TEST_PROGRAMS"); dir != "" && len(flags) == 0 && os.Link(filepath.Join(dir, path.Base(pkg)), file) == nil {
+		return nil
+	}
+	args := slices.Concat([]string{"build", "-o", file}, flags, []string{"github.com/stile-lock/stile/" + pkg})
+	if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+		return fmt.Errorf("building %s: %w\n%s", path.Base(pkg), err, out)
+	}
+	return nil
+}
