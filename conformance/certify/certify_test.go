@@ -3,6 +3,7 @@ package certify
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"net"
 	"os"
@@ -10,29 +11,39 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/programs"
 	"github.com/stile-lock/stile/conformance/ports"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
 var (
-	keep     = flag.String("certificates", "", "directory for the certificates, badges and reports")
-	language = flag.String("client", "", "language of the client that TestClient certifies")
-	command  = flag.String("testee", "", "command of its testee, run at the root of the repository")
+	keep    = flag.String("certificates", "", "directory for the certificates, badges and reports")
+	testees = map[string]string{} // the commands, by language
 )
 
+func init() {
+	flag.Func("testee", "LANGUAGE=COMMAND: a client to certify, with a command for the root of the repository; may be repeated", func(text string) error {
+		language, command, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("want LANGUAGE=COMMAND")
+		}
+		testees[language] = command
+		return nil
+	})
+}
+
 // program builds a program of the workspace.
-func program(t *testing.T, module, pkg string) string {
+func program(t *testing.T, pkg string) string {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), filepath.Base(pkg))
-	build := exec.Command("go", "build", "-o", out, pkg)
-	build.Dir = filepath.Join("..", "..", module)
-	if text, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v: %v\n%s", build, err, text)
+	if err := programs.Build(out, pkg); err != nil {
+		t.Fatal(err)
 	}
 	return out
 }
@@ -78,10 +89,29 @@ func serve(t *testing.T, command func(addr string) *exec.Cmd) string {
 	}
 }
 
-// certify runs the suite against a target: it must be conformant, and pass
-// these profiles.
+// machine is shared by the first runs of the suite. A repeat has it alone.
+var machine sync.RWMutex
+
+// certify runs the suite against a target: it must be conformant, and pass these
+// profiles. While the machine is too busy for a verdict, it runs again, twice at most.
 func certify(t *testing.T, suite, name string, profiles []string, args ...string) {
 	t.Helper()
+	busy := attempt(t, machine.RLocker(), suite, name, profiles, args)
+	for again := 0; again < 2 && len(busy) > 0; again++ {
+		t.Logf("%s: running again, alone: this machine did not keep the time for %v", name, busy)
+		busy = attempt(t, &machine, suite, name, profiles, args)
+	}
+	if len(busy) > 0 {
+		t.Errorf("no verdict after three runs: this machine is too busy to keep the time for %v", busy)
+	}
+}
+
+// attempt is one run of certify. If only a busy machine prevented the certificate, it
+// returns the scenarios without a verdict.
+func attempt(t *testing.T, turn sync.Locker, suite, name string, profiles, args []string) (busy []string) {
+	t.Helper()
+	turn.Lock()
+	defer turn.Unlock()
 	dir := *keep
 	if dir == "" {
 		dir = t.TempDir()
@@ -91,6 +121,7 @@ func certify(t *testing.T, suite, name string, profiles []string, args ...string
 	defer cancel()
 	cmd := exec.CommandContext(ctx, suite, append(args,
 		"--certificate", file(".json"), "--badge", file(".svg"), "--html", file(".html"), "--junit", file(".xml"))...)
+	cmd.Dir = filepath.Join("..", "..")
 	cmd.Cancel = func() error { return cmd.Process.Signal(os.Interrupt) }
 	cmd.WaitDelay = 20 * time.Second
 	start := time.Now()
@@ -109,7 +140,6 @@ func certify(t *testing.T, suite, name string, profiles []string, args ...string
 	tooBusy := func(text string) bool {
 		return strings.Contains(text, "this machine was too busy") || strings.Contains(text, "no handshake from the testee")
 	}
-	var busy []string
 	for _, r := range got.Results {
 		switch {
 		case !r.Must || r.Outcome == report.Passed:
@@ -120,10 +150,10 @@ func certify(t *testing.T, suite, name string, profiles []string, args ...string
 		}
 	}
 	if t.Failed() {
-		return
+		return nil
 	}
 	if len(busy) > 0 {
-		t.Skipf("this machine is too busy for a certificate: it did not keep the time for %v", busy)
+		return busy
 	}
 	if err != nil {
 		t.Errorf("%v: %v", cmd, err)
@@ -136,6 +166,7 @@ func certify(t *testing.T, suite, name string, profiles []string, args ...string
 	if out, err := exec.Command(suite, "verify", file(".json")).CombinedOutput(); err != nil {
 		t.Errorf("verify: %v\n%s", err, out)
 	}
+	return nil
 }
 
 // makeKept makes the directory for certificates, if one was asked for.
@@ -153,34 +184,28 @@ func makeKept(t *testing.T) {
 	*keep = dir
 }
 
-// TestClient certifies a client in another language than Go, for `make clients`.
-func TestClient(t *testing.T) {
-	if *command == "" {
-		t.Skip("no -testee: `make clients` gives it")
-	}
-	makeKept(t)
-	suite := program(t, "conformance", "./cmd/stile-conformance")
-	t.Chdir(filepath.Join("..", ".."))
-	certify(t, suite, "client-"+*language, []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits"},
-		"client", "--testee", *command)
-}
-
 func TestCertify(t *testing.T) {
 	makeKept(t)
-	suite := program(t, "conformance", "./cmd/stile-conformance")
-	stiled := program(t, "server", "./cmd/stiled")
+	suite := program(t, "conformance/cmd/stile-conformance")
+	stiled := program(t, "server/cmd/stiled")
 	said, err := exec.Command(stiled, "--version").Output()
 	if err != nil {
 		t.Fatal(err)
 	}
 	version := strings.TrimSpace(string(said))
-	testee := program(t, "conformance", "./cmd/stile-testee-go")
+	testee := program(t, "conformance/cmd/stile-testee-go")
 	// python3 may be a slow wrapper script, so find the real interpreter once.
 	interpreter, noPython := exec.Command("python3", "-c", "import sys; print(sys.executable)").Output()
 	python := strings.TrimSpace(string(interpreter))
 	all := []string{"core", "keep", "ping", "hello", "resume"}
 	node := []string{"core", "keep", "ping", "hello", "resume", "share"}
 
+	for language, command := range testees {
+		t.Run("client in "+language, func(t *testing.T) {
+			t.Parallel()
+			certify(t, suite, "client-"+language, append(all, "share", "secret", "limits"), "client", "--testee", command)
+		})
+	}
 	t.Run("node", func(t *testing.T) {
 		t.Parallel()
 		secret := filepath.Join(t.TempDir(), "secret")
@@ -228,7 +253,7 @@ func TestCertify(t *testing.T) {
 	})
 	t.Run("python server", func(t *testing.T) {
 		if noPython != nil {
-			t.Skip("there is no python3 on this machine: the example in Python is not certified")
+			t.Fatalf("the example in Python needs python3, which `make test-deps` installs: %v", noPython)
 		}
 		t.Parallel()
 		addr := serve(t, func(addr string) *exec.Cmd {

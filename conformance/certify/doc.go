@@ -1,3 +1,4 @@
 // Package certify tests that stile-conformance certifies the reference node, the
-// Go client and the Python example. `make conformance` saves the certificates.
+// Python example, the Go client, and the clients that -testee names.
+// `make conformance` and `make clients` save the certificates.
 package certify

@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"encoding/xml"
+	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -17,6 +18,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/internal/programs"
 	"github.com/stile-lock/stile/conformance/report"
 )
 
@@ -33,16 +35,9 @@ func testMain(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	stiled, self = filepath.Join(dir, "stiled"), filepath.Join(dir, "stile-conformance")
-	for _, b := range []struct{ out, in, pkg string }{
-		{stiled, filepath.Join("..", "..", "..", "server"), "./cmd/stiled"},
-		{self, ".", "."},
-	} {
-		build := exec.Command("go", "build", "-o", b.out, b.pkg)
-		build.Dir, build.Stderr = b.in, os.Stderr
-		if err := build.Run(); err != nil {
-			fmt.Fprintln(os.Stderr, "building", b.pkg, err)
-			return 1
-		}
+	if err := errors.Join(programs.Build(stiled, "server/cmd/stiled"), programs.Build(self, "conformance/cmd/stile-conformance")); err != nil {
+		fmt.Fprintln(os.Stderr, err)
+		return 1
 	}
 	return m.Run()
 }
@@ -90,12 +85,17 @@ func program(t *testing.T, args ...string) (string, int) {
 	return out.String(), cmd.ProcessState.ExitCode()
 }
 
-// unjudged skips a test whose only trouble is that this machine was too busy.
-func unjudged(t *testing.T, out string, code int) {
+// judge is like program, with up to three runs while this machine is too busy for a
+// verdict.
+func judge(t *testing.T, args ...string) (out string, code int) {
 	t.Helper()
-	if code == int(report.CouldNotJudge) && strings.Contains(out, "this machine was too busy") {
-		t.Skip("this machine is too busy to judge:\n" + out)
+	for range 3 {
+		out, code = program(t, args...)
+		if code != int(report.CouldNotJudge) || !strings.Contains(out, "this machine was too busy") {
+			break
+		}
 	}
+	return out, code
 }
 
 func TestServerIsCertified(t *testing.T) {
@@ -105,9 +105,8 @@ func TestServerIsCertified(t *testing.T) {
 	file := func(name string) string { return filepath.Join(dir, name) }
 	start := time.Now()
 	const software = "<stiled> of the test"
-	out, code := program(t, "server", "--addr", addr, "--software", software, "--certificate", file("cert.json"), "--badge", file("badge.svg"),
+	out, code := judge(t, "server", "--addr", addr, "--software", software, "--certificate", file("cert.json"), "--badge", file("badge.svg"),
 		"--junit", file("junit.xml"), "--cucumber-json", file("cucumber.json"), "--html", file("page.html"))
-	unjudged(t, out, code)
 	if code != 0 {
 		t.Fatalf("exit %d:\n%s", code, out)
 	}
@@ -193,9 +192,8 @@ func TestServerWithSecretAndLimits(t *testing.T) {
 		t.Fatal(err)
 	}
 	addr, admin := startNode(t, "--secret-file", secret, "--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
-	out, code := program(t, "server", "--addr", addr, "--secret-file", secret,
+	out, code := judge(t, "server", "--addr", addr, "--secret-file", secret,
 		"--limits", "connections=200,waiters-per-key=1500,unanswered=2000,default-lease=30,max-lease=86400")
-	unjudged(t, out, code)
 	if code != 0 {
 		t.Fatalf("exit %d:\n%s", code, out)
 	}
@@ -237,9 +235,8 @@ func TestLaunch(t *testing.T) {
 		t.Fatal(err)
 	}
 	const some = "@N-12.2-names-the-active,@N-12.1-killed,@N-12.1-first-redirect,@N-12.6-replicated,@N-12.6-step-down,@N-12.4-places"
-	out, code := program(t, "server", "--launch", launch("--secret-file "+secret), "--secret-file", secret,
+	out, code := judge(t, "server", "--launch", launch("--secret-file "+secret), "--secret-file", secret,
 		"--tags", some, "--certificate", cert, "--node-logs", logs)
-	unjudged(t, out, code)
 	if code != 0 || !strings.Contains(out, "6 scenarios") {
 		t.Fatalf("exit %d:\n%s", code, out)
 	}
