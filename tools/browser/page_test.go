@@ -310,6 +310,7 @@ func TestManyKeys(t *testing.T) {
 		_, err = w.Ask(rig.Patience, "P in-step") // these requests are queued before the next client's
 		ok(t, err)
 	}
+	limit := time.Now().Add(600 * time.Second)
 	for range 300 {
 		w, err := rig.Dial(n.Advertise)
 		ok(t, err)
@@ -412,7 +413,10 @@ func TestManyKeys(t *testing.T) {
 		t.Errorf("the focus is at %s", focus)
 	}
 	p.do(chromedp.KeyEvent(kb.Enter))
-	p.shows("#list [open] .detail", fmt.Sprintf("Token %d", locks[0].Token()), "billing-11.example/11", "gives up in 9 min", "and 112 more waiting")
+	p.shows("#list [open] .detail", fmt.Sprintf("Token %d", locks[0].Token()), "billing-11.example/11", "and 112 more waiting")
+	p.agrees("#list [open] .detail", func() []string {
+		return []string{fmt.Sprintf("gives up in %d min", time.Until(limit)/time.Minute)}
+	})
 	p.picture("many-dark")
 	ok(t, locks[0].Release(t.Context()))
 	p.shows("#list [open] .detail", "Held by billing-0.example/0")
