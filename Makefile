@@ -1,28 +1,43 @@
-# Every target works from a fresh clone with Go, git and make.
+# Every change must pass these two, which .ci/run calls. CONTRIBUTING.md says what is in each.
 #
-#   make build    the binaries, into bin/
-#   make demo     see it work, in under a minute
-#   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
-#   make spec     what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
-#   make run      a node to try by hand
-#   make sim      the cluster simulators, with and without a quorum: SEED= (0) RUNS= (2000)
-#   make failover-report   measure the outage for each kind of failure
-#   make conformance   certify the node, the Go client and the examples, into bin/conformance/
-#   make clients  build, check and certify the clients in languages other than Go: LANG=python for one
-#   make mutants  every scenario against every wrong server and client, as tables in bin/
-#   make test     every test of every module
-#   make race     the same under the race detector, without the invariants and the simulators' seeds
-#   make test-deps   install what some of the tests need: databases, a browser, …
-#   make verify   format, vet, tidy, generated files
-#   make stilevet check all modules for misuse of the Go client; part of verify
-#   make fuzz     each fuzz target for FUZZTIME (60s)
-#   make bench    benchmarks of the codec, the lock table and the client
-#   make bench-smoke     run every workload briefly, and check each answer
-#   make bench-compare   Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
-#   make snapshot build a release without publishing it, into dist/
-#   make snapshot-test   build it and test it: contents, programs, installs, a second build
-#   make image    the container image, with docker: IMAGE= (stile)
+#   make test         the tests in memory and on virtual time, and the demo: two minutes, with only Go
+#   make test-all     all other tests and checks; installs what they need
+#
+# To build and try Stile, with Go, git and make:
+#
+#   make build        the binaries, into bin/
+#   make demo         see it work, in ten seconds
+#   make spec         what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
+#   make run          a node to try by hand
+#   make fmt, make tidy, make generate   correct what make verify finds
+#
+# The parts of test-all. Most need the programs that the first one installs.
+#
+#   make test-deps    install databases, a browser, the clients' toolchains, …
+#   make test-slow    the Go tests that start programs or wait in real time
+#   make test-seeds   2,000 more seeds of the simulator of priority failover
+#   make verify       format, vet, tidy, generated files, and stilevet: misuse of the Go client
+#   make conformance  certify the node, the Go client and the examples, into bin/conformance/
+#   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
+#   make bench-smoke  run every workload briefly, and check each answer
 #   make release-check   install the last commit as a user installs a release: nothing is published
+#
+# Too long for .ci/run, or in need of docker. GitHub runs them:
+#
+#   make race         the Go tests under the race detector, without the invariants and the simulators' seeds
+#   make fuzz         each fuzz target of each module for FUZZTIME (60s)
+#   make mutants      every scenario against every wrong server and client, on real TCP, as tables in bin/
+#   make sim          the cluster simulators, with and without a quorum: SEED= (0) RUNS= (2000)
+#   make snapshot     build a release without publishing it, into dist/
+#   make snapshot-test   build it and test it: contents, programs, installs, a second build
+#   make image        the container image, with docker: IMAGE= (stile)
+#
+# Measurements:
+#
+#   make bench        benchmarks of the codec, the lock table and the client
+#   make bench-compare     Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
+#   make failover-report   the outage for each kind of failure
+#   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
 
 GO       ?= go
 FUZZTIME ?= 60s
@@ -44,6 +59,22 @@ CLIENTS := $(LANG)
 unexport LANG
 endif
 PYTHON  ?= python3
+RUST_TARGET ?= $(CURDIR)/client/rust/target
+
+TESTEE_python     = bin/python/bin/python client/python/testee.py
+TESTEE_typescript = node client/typescript/build/testee.js
+TESTEE_java       = client/java/tools/testee
+TESTEE_rust       = "$(RUST_TARGET)/debug/examples/testee"
+TESTEES = $(foreach c,$(CLIENTS),-testee '$(c)=$(TESTEE_$(c))')
+
+# A certificate mostly waits, so three run side by side. More would delay each other's timers on two cores.
+CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 3 -certificates ../../bin/conformance
+
+# Makes two targets at a time, and prints the output of each in one piece. The make of macOS can't.
+SIDE_BY_SIDE := --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=2 --output-sync=target)
+
+# Without -trimpath, Go compiles everything again in each new directory.
+test test-all test-slow test-seeds race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # What --version says. A checkout without git builds too.
 COMMIT  := $(shell git rev-parse --short=12 HEAD 2>/dev/null)
@@ -56,9 +87,9 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 	-X main.commit=$(COMMIT) $(if $(VERSION),-X main.release=$(VERSION))
 
 .DEFAULT_GOAL := build
-.PHONY: build demo spec fence-demo run test test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
+.PHONY: build demo spec fence-demo run test test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras snapshot snapshot-test image image-release release release-version release-tag release-check \
-	stilevet clients clients-tables $(CLIENTS:%=client-%)
+	stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 build:
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet \
@@ -97,9 +128,10 @@ failover-report: build
 	$(GO) run ./tools/cmd/stile-failover -stiled bin/stiled
 
 conformance:
-	cd conformance && $(GO) test -count=1 -v -timeout 20m ./certify -args -certificates ../../bin/conformance
+	$(CERTIFY)
 
 clients: $(CLIENTS:%=client-%)
+	$(CERTIFY) -run TestCertify/client_in_ $(TESTEES)
 
 # The tests run what a user installs: the wheel.
 client-python: build
@@ -110,29 +142,24 @@ client-python: build
 	bin/python/bin/pip install -q --no-deps --force-reinstall bin/wheels/*.whl
 	cd client/python && ../../bin/python/bin/ruff format --check && ../../bin/python/bin/ruff check && \
 	  ../../bin/python/bin/mypy && ../../bin/python/bin/pytest
-	$(call CERTIFY,python,bin/python/bin/python client/python/testee.py)
 
 client-typescript: build
 	cd client/typescript && npm ci --no-audit --no-fund && STILED=../../bin/stiled npm run check
-	$(call CERTIFY,typescript,node client/typescript/build/testee.js)
 
 client-java: build
 	client/java/check
-	$(call CERTIFY,java,client/java/tools/testee)
 
+client-rust: export CARGO_TARGET_DIR = $(RUST_TARGET)
 client-rust: build
+	@# Cargo compares times of files, so it could take another checkout's build of the client for this one's.
+	$(if $(filter $(CURDIR)/%,$(RUST_TARGET)),,cd client/rust && cargo clean -q -p stile-lock)
 	cd client/rust && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
-	$(call CERTIFY,rust,client/rust/target/debug/examples/testee)
 
 # Into client/README.md, from the certificates of `make conformance clients`; and 4 minutes of measuring.
 clients-tables:
 	cd client/rust && cargo build -q --release -p speed
 	$(PYTHON) client/tables.py
-
-# Certifies a client. The arguments are its language and the command of its testee.
-CERTIFY = cd conformance && $(GO) test -count=1 -v -timeout 20m -run TestClient ./certify -args \
-	-certificates ../../bin/conformance -client $(1) -testee '$(2)'
 
 mutants:
 	@set -e; mkdir -p bin; for half in server client cluster; do \
@@ -140,15 +167,37 @@ mutants:
 	done
 
 test:
-	tools/test.sh -tags invariants
+	@# Most of these tests allocate much and keep little, so collecting less often saves time.
+	GOGC=400 tools/test.sh quick -tags invariants -skip Alloc -p 3
 	@# The tag invariants allocates, so these tests run without it.
-	$(GO) test -run Alloc $$(grep -rl 'func Test[A-Za-z]*Alloc' --include='*_test.go' $(MODULES) | xargs -n 1 dirname | sort -u | sed 's#^#./#')
-	@.ci/install -n
-	@echo '*** LEFT OUT: the clients in languages other than Go. To test them: make clients'
+	@tools/test.sh "$$(grep -rl 'func Test.*Alloc' --include='*_test.go' $(MODULES) | sed 's#\(.*\)/.*#./\1#' | sort -u)" -run Alloc
+	@$(MAKE) --no-print-directory demo
+	@echo '*** LEFT TO make test-all: the Go packages that tools/test.sh lists as slow, more seeds of the simulator, the'
+	@echo '*** certificates, the clients in other languages, and the checks of format, API and release.'
+
+# In the first and the last step, tests that depend on time run beside work that only computes, and yields to them.
+# CI=true makes a test fail, not skip, if a program is missing.
+test-all: export CI = true
+test-all: test-deps
+	$(MAKE) $(SIDE_BY_SIDE) test-slow nice-verify
+	$(MAKE) $(SIDE_BY_SIDE) $(CLIENTS:%=client-%) release-check bench-smoke
+	$(MAKE) $(SIDE_BY_SIDE) certify-all nice-test-seeds
+
+nice-%:
+	nice -n 19 $(MAKE) $*
+
+certify-all:
+	$(CERTIFY) $(TESTEES)
+
+test-slow:
+	tools/test.sh slow -tags invariants -p 3
+
+test-seeds:
+	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions)?$$' -seed 101 -runs 2000
 
 race:
-	tools/test.sh -race -skip TestSimulation
-	@echo '*** LEFT OUT: the seeds of the simulators, which run on one goroutine each. make test runs them.'
+	tools/test.sh all -race -skip TestSimulation
+	@echo '*** LEFT OUT: the seeds of the simulators, which run on one goroutine each. make test and make test-all run them.'
 
 test-deps:
 	.ci/install
@@ -179,9 +228,10 @@ generate:
 	cd protocol && $(GO) generate ./...
 
 fuzz:
-	@set -e; cd protocol && for f in $$(grep -ho 'func Fuzz[A-Za-z]*' *_test.go | cut -c6-); do \
-	  $(GO) test -run XXX -fuzz "^$$f$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x .; \
-	done
+	@failed=; for found in $$(grep -ro '^func Fuzz[A-Za-z0-9_]*' --include='*_test.go' $(MODULES) | sed 's#/[^/]*:func #:#' | sort -u); do \
+	  echo "== $$found"; \
+	  $(GO) test -run '^$$' -fuzz "^$${found#*:}$$" -fuzztime $(FUZZTIME) -fuzzminimizetime 10x "./$${found%:*}" || failed="$$failed $$found"; \
+	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 bench:
 	cd protocol && $(GO) test -run XXX -bench . -benchmem .

@@ -1,23 +1,59 @@
 #!/usr/bin/env bash
-# Tests all modules with one `go test`, which gets this script's arguments. Packages
-# run in parallel, and a failure doesn't stop the others. Caching is off, because Go
-# can't see changes in the programs that tests start. make verify runs `go vet`.
-set -uo pipefail
+# Runs the Go tests of a tier, and lists those that skipped, with their reasons.
+#
+#   tools/test.sh quick|slow|all|PACKAGES [FLAGS OF go test]
+#
+# Packages run in parallel, and a failure doesn't stop the others. Caching is off, because
+# Go can't see changes in the programs that tests start. make verify runs `go vet`.
+set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# On Linux, this variable identifies processes that a test left behind after a
-# timeout.
-export TEST_RUN="stile-$$-$RANDOM"
+# The packages that start programs, wait in real time, or need more than Go. Every other
+# package is quick, a new one too. The longest are first, or they would run on alone.
+slow=(
+  ./conformance/cluster ./conformance/mutants/cluster ./tools/cmd/stile ./server/e2e ./tools/browser
+  ./conformance/cmd/... ./conformance/realnode ./conformance/testee
+  ./client/examples/... ./client/stilecron ./server/deploy/...
+  ./tools/bench/cmd/... ./tools/bench/workload ./tools/cmd/stile/shelldoc ./tools/cmd/stilevet ./tools/vet
+)
+# Its verdicts depend on time, so make test-all runs it apart from the others.
+certify=./conformance/certify
+
+tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
+tier=$1
+shift
+case $tier in
+quick)
+  others=$(tested "${slow[@]}" $certify)
+  packages=$(tested work | grep -vxF "$others")
+  ;;
+slow) packages=$(tested "${slow[@]}") ;;
+all) packages=$(tested $certify "${slow[@]}" work) ;;
+*) packages=$tier ;;
+esac
+
+version=v1.13.0
+tools=${XDG_CACHE_HOME:-$HOME/.cache}/stile/gotestsum-$version
+[ -x "$tools/gotestsum" ] || GOBIN=$tools go install gotest.tools/gotestsum@$version
+
+# On Linux, TEST_RUN identifies processes that a test left behind after a timeout.
+TEST_RUN="stile-$$-$RANDOM" TEST_PROGRAMS=$(mktemp -d)
+export TEST_RUN TEST_PROGRAMS
 end() {
-  for environ in $(grep -lszFx "TEST_RUN=$TEST_RUN" /proc/[0-9]*/environ); do
+  export -n TEST_RUN # or grep would find itself
+  rm -rf "$TEST_PROGRAMS"
+  { grep -lszFx "TEST_RUN=$TEST_RUN" /proc/[0-9]*/environ || true; } | while read -r environ; do
     pid=${environ//[!0-9]/}
-    kill -9 "$pid" 2>/dev/null && echo "killed a process that a test has left: $pid"
+    if kill -9 "$pid" 2>/dev/null; then echo "killed a process that a test has left: $pid"; fi
   done
 }
 trap end EXIT
 
-# These take longest, and mostly wait. Started last, they would run on alone.
-first=(./conformance/certify ./tools/cmd/stile)
+case $tier in slow | all | "$certify")
+  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/stile-conformance
+  ;;
+esac
 
-# A busy machine may need more than Go's ten minutes for a package.
-go test -timeout 20m -count=1 -vet=off "$@" "${first[@]}" $(sed -n 's#^	\(\./.*\)#\1/...#p' go.work)
+# shellcheck disable=SC2086 # a word for each package
+"$tools/gotestsum" --format "${GOTESTSUM_FORMAT:-pkgname}" --format-icons text -- \
+  -timeout 30m -count=1 -vet=off $packages "$@"

@@ -1,4 +1,4 @@
-# What every change must pass. Each step is a make target that anybody can run.
+# What every change must pass: the targets of .ci/run. The checks of compatibility need the whole history.
 name: ci
 on:
   push:
@@ -7,30 +7,23 @@ on:
 permissions:
   contents: read
 jobs:
-  lint:
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache-dependency-path: "**/go.sum"
-      - run: make verify
   test:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
-      - run: make test-deps
-      - run: make build
       - run: make test
-  clients:
+  test-all:
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26"
@@ -41,36 +34,4 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: "20"
-      - run: make test-deps
-      - run: make clients
-  macos:
-    runs-on: macos-latest
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache-dependency-path: "**/go.sum"
-      - run: make build
-      - run: make demo
-  race:
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache-dependency-path: "**/go.sum"
-      - run: make test-deps
-      - run: make race
-  snapshot:
-    runs-on: ubuntu-latest
-    steps:
-      - uses: actions/checkout@v4
-      - uses: actions/setup-go@v5
-        with:
-          go-version: "1.26"
-          cache-dependency-path: "**/go.sum"
-      - run: make snapshot-test
-      - run: make image
-      - run: make release-check
+      - run: make test-all

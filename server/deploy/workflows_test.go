@@ -3,6 +3,7 @@ package deploy
 import (
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -30,6 +31,7 @@ func TestWorkflows(t *testing.T) {
 		t.Fatalf("no workflows: %v", err)
 	}
 	called := map[string]bool{}
+	var ci []string // the targets of ci.yml
 	for _, name := range names {
 		var workflow struct {
 			Permissions map[string]string
@@ -66,14 +68,26 @@ func TestWorkflows(t *testing.T) {
 						t.Errorf("%s, %s: make %s: there is no such target", name, id, w)
 					default:
 						called[w] = true
+						if filepath.Base(name) == "ci.yml" {
+							ci = append(ci, w)
+						}
 					}
 				}
 			}
 		}
 	}
-	for _, must := range []string{"verify", "test", "race", "snapshot-test", "release-check", "release"} {
+	for _, must := range []string{"test", "test-all", "race", "fuzz", "mutants", "sim", "snapshot-test", "release"} {
 		if !called[must] {
 			t.Errorf("no workflow calls make %s", must)
 		}
+	}
+	var local []string
+	for _, m := range regexp.MustCompile(`(?m)^make (\S+)`).FindAllStringSubmatch(read(t, "../../.ci/run"), -1) {
+		local = append(local, m[1])
+	}
+	slices.Sort(ci)
+	slices.Sort(local)
+	if !slices.Equal(ci, local) {
+		t.Errorf("ci.yml makes %v, but .ci/run makes %v", ci, local)
 	}
 }

@@ -16,16 +16,13 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	runs      = flag.Int("runs", 2000, "how many seeds are run")
+	runs      = flag.Int("runs", 100, "how many seeds are run; make test-all runs the next 2000")
 )
 
 // TestSimulation runs many clusters. See cmd/stile-sim for more of them, and for
 // one alone.
 func TestSimulation(t *testing.T) {
 	n := *runs
-	if testing.Short() {
-		n = 200
-	}
 	counts, failed := runMany(Options{Seed: *firstSeed}, n)
 	for i, r := range failed {
 		if i == 3 {

@@ -98,7 +98,7 @@ func TestRedisAndEtcd(t *testing.T) {
 		driver
 	}{{r.redis(), raw(load.Redis{})}, {r.etcd(1), throughEtcd}} {
 		t.Run(c.program, func(t *testing.T) {
-			if _, err := exec.LookPath(c.program); err != nil && (c.program == r.Etcd || os.Getenv("CI") == "") {
+			if _, err := exec.LookPath(c.program); err != nil && os.Getenv("CI") == "" {
 				t.Skip(err)
 			}
 			p := load.Plan{Connections: 2, Depth: 2, Contended: 0.5, HotKeys: 1, Cancel: 0.5, Hold: 5 * time.Millisecond}
