@@ -95,12 +95,17 @@ type waiters struct {
 // wait queues n clients for a held key.
 func (c *cluster) wait(active int, key string, n int) *waiters {
 	c.t.Helper()
+	return c.waitFor(active, key, n, 2*rig.Patience)
+}
+
+func (c *cluster) waitFor(active int, key string, n int, limit time.Duration) *waiters {
+	c.t.Helper()
 	w := &waiters{key: key}
 	before := c.status(active).Waiting
 	for i := range n {
 		cl := c.client()
 		w.wg.Go(func() {
-			lock, err := cl.Acquire(c.t.Context(), key, client.Wait(2*rig.Patience), client.Lease(time.Minute))
+			lock, err := cl.Acquire(c.t.Context(), key, client.Wait(limit), client.Lease(time.Minute))
 			w.mu.Lock()
 			w.got = append(w.got, i)
 			if err != nil {

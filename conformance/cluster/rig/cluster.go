@@ -1,6 +1,7 @@
 package rig
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -48,6 +49,7 @@ type Node struct {
 	Advertise string // in the list of peers
 	Admin     string
 	Peers     string // overrides the list of peers
+	Binary    string // overrides Options.Binary
 
 	c *Cluster
 	p *process // nil: not running
@@ -207,7 +209,7 @@ func (n *Node) WaitListens(limit time.Duration) error {
 
 // Launch starts the node and returns at once.
 func (n *Node) Launch(flags ...string) error {
-	command := append([]string{n.c.opts.Binary}, n.Args(flags...)...)
+	command := append([]string{cmp.Or(n.Binary, n.c.opts.Binary)}, n.Args(flags...)...)
 	if n.c.opts.Command != nil {
 		command = n.c.opts.Command(n)
 	}

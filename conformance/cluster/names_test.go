@@ -1,0 +1,319 @@
+package cluster
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/internal/programs"
+)
+
+// These tests ask the programs of the last release and of this commit for the names that other programs
+// may rely on. The lists may only grow.
+
+type names map[string]bool
+
+// lacks returns the names that only the release has.
+func (now names) lacks(release names) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(release)), func(name string) bool { return now[name] })
+}
+
+// built returns the path of a program of this commit.
+func built(t *testing.T, program string) string {
+	t.Helper()
+	if program == "stiled" {
+		return stiled
+	}
+	module := "tools"
+	if program == "stile-conformance" {
+		module = "conformance"
+	}
+	path := filepath.Join(t.TempDir(), program)
+	ok(t, programs.Build(path, module+"/cmd/"+program))
+	return path
+}
+
+// output runs a program without STILE_ variables, and returns its exit status and all that it printed.
+func output(t *testing.T, program string, args ...string) (int, string) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Env = slices.DeleteFunc(os.Environ(), func(v string) bool { return strings.HasPrefix(v, "STILE_") })
+	cmd.Dir = t.TempDir()
+	out, err := cmd.CombinedOutput()
+	if err != nil && !errors.As(err, new(*exec.ExitError)) {
+		t.Fatal(err)
+	}
+	return cmd.ProcessState.ExitCode(), string(out)
+}
+
+var (
+	helpFlag     = regexp.MustCompile(`(?m)^ {2,6}(-[\w-]+)(?:, (--[\w-]+))?`)
+	helpVariable = regexp.MustCompile(`\bSTILE_[A-Z_]+\b`)
+	helpCommand  = regexp.MustCompile(`(?m)^  ([a-z]+)\b`)
+)
+
+// addHelp adds the commands, flags and variables that a program's help lists.
+func (all names) addHelp(t *testing.T, program string, command ...string) {
+	t.Helper()
+	_, help := output(t, program, append(command, "--help")...)
+	at := strings.Join(append([]string{filepath.Base(program)}, command...), " ")
+	for _, m := range helpFlag.FindAllStringSubmatch(help, -1) {
+		all[at+" "+m[1]], all[at+" "+m[2]] = true, true
+	}
+	for _, variable := range helpVariable.FindAllString(help, -1) {
+		all[at+" $"+variable] = true
+	}
+	if _, commands, found := strings.Cut(help, "\nCommands:\n"); found && command == nil {
+		for _, m := range helpCommand.FindAllStringSubmatch(commands, -1) {
+			all.addHelp(t, program, m[1])
+		}
+	}
+}
+
+func TestUpgradeKeepsFlagsAndVariables(t *testing.T) {
+	t.Parallel()
+	release, now := names{}, names{}
+	for _, program := range []string{"stiled", "stile", "stile-conformance", "stilevet"} {
+		release.addHelp(t, released(t, lastRelease, program))
+		now.addHelp(t, built(t, program))
+	}
+	for _, name := range []string{"stiled --peers", "stiled $STILE_PEERS", "stile lock -w", "stile lock --wait", "stile-conformance client --testee", "stilevet -lostlock"} {
+		if !release[name] {
+			t.Fatalf("the help is not understood: it seems to lack %q", name)
+		}
+	}
+	if gone := now.lacks(release); len(gone) > 0 {
+		t.Errorf("these are gone: %q", gone)
+	}
+}
+
+// addJSON adds the path and the type of each value.
+func (all names) addJSON(path string, value any) {
+	switch value := value.(type) {
+	case nil:
+	case map[string]any:
+		for field, v := range value {
+			all.addJSON(path+"."+field, v)
+		}
+	case []any:
+		for _, v := range value {
+			all.addJSON(path+"[]", v)
+		}
+	default:
+		all[fmt.Sprintf("%s: %T", path, value)] = true
+	}
+}
+
+func (all names) addDocument(t *testing.T, from, text string) {
+	t.Helper()
+	var value any
+	if err := json.Unmarshal([]byte(text), &value); err != nil {
+		t.Fatalf("%s: %v in %q", from, err, text)
+	}
+	all.addJSON(from+" ", value)
+}
+
+// variable matches the values of labels that differ between two runs.
+var variable = regexp.MustCompile(`\b(version|commit|go)="[^"]*"`)
+
+// addMetrics adds each series, and the type of each metric.
+func (all names) addMetrics(text string) {
+	for line := range strings.Lines(text) {
+		if strings.HasPrefix(line, "# TYPE stile_") {
+			all[strings.TrimSpace(line)] = true
+		} else if strings.HasPrefix(line, "stile_") {
+			series := strings.TrimSpace(variable.ReplaceAllString(line[:strings.LastIndexByte(line, ' ')], "$1"))
+			// A series may get further labels.
+			name, labels, _ := strings.Cut(strings.TrimSuffix(series, "}"), "{")
+			for label := range strings.SplitSeq(labels, ",") {
+				all[name+"{"+label+"}"] = true
+			}
+		}
+	}
+}
+
+// scene is a cluster in which most fields have a value, with the command line of the same commit.
+type scene struct {
+	*cluster
+	stile, secret string
+	token         uint64 // of the key "door"
+}
+
+func newScene(t *testing.T, node, stile, mode string) scene {
+	t.Helper()
+	secret := filepath.Join(t.TempDir(), "secret")
+	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-admin\n"), 0o600))
+	c := newCluster(t, 2, false, "--replication="+mode, "--admin-secret-file="+secret, "--failure-timeout=5s")
+	for _, n := range c.Nodes() {
+		n.Binary = node
+	}
+	ok(t, c.StartAll())
+	c.settled(1)
+	until(t, "all is well", func() bool { return c.status(2).Ready && len(c.status(1).Problems)+len(c.status(2).Problems) == 0 })
+	conn := c.dial(1)
+	ask(t, conn, "H 1 a-name")
+	_, token, _ := rig.Granted(ask(t, conn, "A door 0 600 holder"))
+	for _, line := range []string{"A room 0 600 a /2", "A room 0 600 b /2", "A latin\xe9 0 600", "A room 600 600 c /2\nP 1", "A door 600 600 d\nP 2"} {
+		ask(t, conn, "%s", line)
+	}
+	return scene{c, stile, secret, token}
+}
+
+func (s scene) run(args ...string) (int, string) {
+	s.t.Helper()
+	return output(s.t, s.stile, append([]string{"--addrs", s.Addrs(), "--admin", s.Node(1).Admin + "," + s.Node(2).Admin, "--admin-secret-file", s.secret}, args...)...)
+}
+
+// names returns the routes with their statuses, the JSON fields and the metrics.
+func (s scene) names() names {
+	t, all := s.t, names{}
+	for _, n := range s.Nodes() {
+		for _, route := range []string{
+			"/", "/healthz", "/readyz", "/active", "/metrics", "/status", "/overview", "/break",
+			"/keys", "/keys?limit=1", "/keys?prefix=ro", "/keys?key=door", "/keys?order=busiest", "/keys?order=longest",
+		} {
+			from := fmt.Sprintf("node %d: GET %s", n.ID, route)
+			status, body := get(t, n, route)
+			all[fmt.Sprint(from, " is ", status)] = true
+			switch {
+			case route == "/metrics":
+				all.addMetrics(string(body))
+			case status == http.StatusOK && strings.HasPrefix(string(body), "{"):
+				all.addDocument(t, from, string(body))
+			}
+		}
+	}
+	command := func(args ...string) (result struct{ Token json.Number }) {
+		_, out := s.run(append(args, "--json")...)
+		all.addDocument(t, "stile "+args[0], out)
+		_ = json.Unmarshal([]byte(out), &result) // some print an array
+		return result
+	}
+	command("status")
+	command("keys")
+	token := command("acquire", "script").Token.String()
+	command("keep", "script", "--token", token)
+	command("release", "script", "--token", token)
+	command("break", "script", "--yes", "--token", command("acquire", "script").Token.String())
+	return all
+}
+
+func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"sync", "quorum"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			old := newScene(t, released(t, lastRelease, "stiled"), released(t, lastRelease, "stile"), mode)
+			old.names() // causes some, such as the fields of a broken lock
+			release, again := old.names(), old.names()
+			maps.DeleteFunc(release, func(name string, _ bool) bool { return !again[name] }) // of a passing state
+			for _, name := range []string{"node 1: GET /keys .keys[].waiters[].share: float64", `stile_grants_total{kind="queued"}`, "stile break .key: string"} {
+				if !release[name] {
+					t.Fatalf("the answers are not understood: they seem to lack %q in %q", name, names{}.lacks(release))
+				}
+			}
+			now, s := names{}, newScene(t, stiled, built(t, "stile"), mode)
+			if _, err := rig.Until(rig.Patience, "all names are there", func() (bool, error) {
+				maps.Copy(now, s.names())
+				return len(now.lacks(release)) == 0, nil
+			}); err != nil {
+				t.Errorf("these are gone: %q", now.lacks(release))
+			}
+		})
+	}
+}
+
+var jsonTag = regexp.MustCompile(`json:"(\w+)`)
+
+// Some fields appear only during a fault or a handoff, so the sources are compared too.
+func TestUpgradeKeepsRareFields(t *testing.T) {
+	t.Parallel()
+	tags := func(root string) names {
+		all := names{}
+		for _, module := range []string{"server", "tools", "conformance"} {
+			ok(t, filepath.WalkDir(filepath.Join(root, module), func(path string, _ os.DirEntry, err error) error {
+				if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+					return err
+				}
+				source, err := os.ReadFile(path)
+				for _, m := range jsonTag.FindAllSubmatch(source, -1) {
+					all[module+": "+string(m[1])] = true
+				}
+				return err
+			}))
+		}
+		return all
+	}
+	release := tags(filepath.Dir(filepath.Dir(released(t, lastRelease, "stiled"))))
+	if gone := tags("../..").lacks(release); len(gone) > 0 || !release["server: handoff"] {
+		t.Errorf("of %d fields these are gone: %q", len(release), gone)
+	}
+}
+
+func TestUpgradeKeepsExitStatuses(t *testing.T) {
+	t.Parallel()
+	for _, commit := range []string{lastRelease, "HEAD"} {
+		t.Run(commit, func(t *testing.T) {
+			t.Parallel()
+			paths := map[string]string{}
+			for _, name := range []string{"stiled", "stile", "stile-conformance"} {
+				if commit == lastRelease {
+					paths[name] = released(t, commit, name)
+				} else {
+					paths[name] = built(t, name)
+				}
+			}
+			s := newScene(t, paths["stiled"], paths["stile"], "async")
+			closed := newCluster(t, 1, false).Node(1)
+			for _, c := range []struct {
+				want int
+				line string
+			}{
+				{0, "stile status"},
+				{7, "stile lock free -- sh -c exit${IFS}7"},
+				{121, "stile lock door --no-wait -- true"},
+				{121, "stile acquire door --wait 10ms"},
+				{122, "stile acquire door --retry-for 10ms --addrs " + closed.Listen},
+				{123, "stile release door --token 1"},
+				{123, "stile keep door --token 1"},
+				{124, "stile lock free --max-hold 100ms -- sleep 60"},
+				{125, "stile lock free --no-such-flag"},
+				{126, "stile lock free -- " + s.secret},
+				{127, "stile lock free -- no-such-command"},
+				{128 + 9, "stile lock free -- sh -c kill${IFS}-9${IFS}$$"},
+				{0, fmt.Sprint("stile break door --yes --token ", s.token)},
+				{1, "stile status --admin " + s.Node(1).Admin + "," + closed.Admin},
+				{0, "stiled --version"},
+				{0, "stiled --check readyz --admin " + s.Node(1).Admin},
+				{1, "stiled --check active --admin " + s.Node(2).Admin},
+				{1, "stiled --admin off --listen " + s.Node(1).Listen},
+				{1, "stiled --discard-log"},
+				{2, "stiled --no-such-flag"},
+				{2, "stiled --max-lease 1s"},
+				{0, "stile-conformance list"},
+				{2, "stile-conformance server --addr " + closed.Listen},
+			} {
+				words := strings.Fields(c.line)
+				status, out := 0, ""
+				if words[0] == "stile" && !strings.Contains(c.line, " --ad") {
+					status, out = s.run(words[1:]...)
+				} else {
+					status, out = output(t, paths[words[0]], words[1:]...)
+				}
+				if status != c.want {
+					t.Errorf("%s: status %d, want %d\n%s", c.line, status, c.want, out)
+				}
+			}
+		})
+	}
+}

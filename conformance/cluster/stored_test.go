@@ -1,0 +1,208 @@
+package cluster
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+// stored has the state directories in testdata/stored; the README there says how they were made.
+var stored = []struct {
+	name        string
+	nodes       int
+	first, last uint64 // tokens; without a first one there is no table
+}{
+	{"37bce33-lone", 1, 0, 268587330578677761},
+	{"aa8c2a8-lone", 1, 0, 268587334675464193},
+	{"aa8c2a8-quorum", 1, 268587334745456641, 268587334745456654},
+	{"aa8c2a8-quorum-snapshot", 1, 268587352046698497, 268587352046698570},
+	{"aa8c2a8-quorum-three", 3, 268587377658167297, 268587377658167310},
+	{"version2-quorum", 1, 268587352046698497, 268587352046698570},
+}
+
+// storedTable returns the table that each directory of quorum mode has.
+func storedTable(first, last uint64) map[string]string {
+	return map[string]string{
+		"plain":                  fmt.Sprint(first),
+		"with-nonce":             fmt.Sprint(first + 1),
+		"café":                   fmt.Sprint(first + 2),
+		"latin\xe9":              fmt.Sprint(first + 3),
+		strings.Repeat("k", 255): fmt.Sprint(first + 4),
+		"renewed":                fmt.Sprint(first + 5),
+		"permits":                fmt.Sprintf("%d /3 %d /3", first+7, first+8),
+		"readers":                fmt.Sprintf("%d /0 %d /0 %d /0", first+9, first+10, first+11),
+		"queue":                  fmt.Sprintf("%d, 2 wait", first+12),
+		"last":                   fmt.Sprint(last),
+	}
+}
+
+// table returns the active node's table in the form of storedTable.
+func (c *cluster) table() map[string]string {
+	c.t.Helper()
+	type grant struct {
+		Token uint64
+		Share *int
+	}
+	var listing struct {
+		Keys []struct {
+			grant
+			Key     string
+			Hex     string `json:"key_hex"`
+			Others  []grant
+			Waiting int
+		}
+	}
+	_, body := get(c.t, c.Node(1), "/keys")
+	ok(c.t, json.Unmarshal(body, &listing))
+	table := map[string]string{}
+	for _, k := range listing.Keys {
+		var words []string
+		for _, g := range append([]grant{k.grant}, k.Others...) {
+			if words = append(words, fmt.Sprint(g.Token)); g.Share != nil {
+				words = append(words, fmt.Sprint("/", *g.Share))
+			}
+		}
+		if raw, _ := hex.DecodeString(k.Hex); len(raw) > 0 {
+			k.Key = string(raw)
+		}
+		if table[k.Key] = strings.Join(words, " "); k.Waiting > 0 {
+			table[k.Key] += fmt.Sprintf(", %d wait", k.Waiting)
+		}
+	}
+	return table
+}
+
+// withoutPeers returns a cluster of one node that has no --peers.
+func withoutPeers(t *testing.T, program string, flags ...string) *cluster {
+	t.Helper()
+	c, err := rig.New(rig.Options{Nodes: 1, Dir: t.TempDir(), Command: func(n *rig.Node) []string {
+		return append([]string{program, "--listen", n.Listen, "--admin", n.Admin, "--state-dir", n.StateDir()}, flags...)
+	}})
+	ok(t, err)
+	t.Cleanup(c.Close)
+	return &cluster{c, t}
+}
+
+// What a release stored opens whole, and again after this one has written to it.
+func TestUpgradeStored(t *testing.T) {
+	t.Parallel()
+	for _, s := range stored {
+		t.Run(s.name, func(t *testing.T) {
+			t.Parallel()
+			var flags []string
+			want := map[string]string{}
+			if s.first != 0 {
+				flags, want = []string{"--replication=quorum", "--max-lease=8760h", "--reattach-grace=1h"}, storedTable(s.first, s.last)
+			}
+			c := withoutPeers(t, stiled, flags...)
+			if s.nodes > 1 {
+				c = newCluster(t, s.nodes, false, flags...)
+			}
+			for i, n := range c.Nodes() {
+				from := filepath.Join("testdata/stored", s.name)
+				if s.nodes > 1 {
+					from = filepath.Join(from, fmt.Sprint(i))
+				}
+				ok(t, os.CopyFS(n.StateDir(), os.DirFS(from)))
+			}
+			highest := s.last
+			for life := range 2 {
+				for _, n := range c.Nodes() {
+					if n.Running() {
+						n.Kill()
+					}
+				}
+				ok(t, c.StartAll())
+				c.settled(1)
+				until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == newest })
+				if diff := cmp.Diff(want, c.table()); diff != "" {
+					t.Fatalf("start %d: the table (-want +got):\n%s", life+1, diff)
+				}
+				conn := c.dial(1)
+				_, token, _ := rig.Granted(ask(t, conn, "A released 5 60"))
+				if token <= highest {
+					t.Errorf("start %d: token %d after %d", life+1, token, highest)
+				}
+				highest = token
+				ask(t, conn, "R released %d", token)
+			}
+			if s.first == 0 {
+				return
+			}
+			// The waiters come back in the wrong order. The answer to a ping shows that the node has read a line.
+			second, first := c.dial(1), c.dial(1)
+			ask(t, second, "A queue 0 60 waiter2\nP 1")
+			ask(t, first, "A queue 0 60 waiter1\nP 1")
+			ask(t, c.dial(1), "R queue %d", s.first+12)
+			if answer, err := first.Read(rig.Patience); !strings.HasPrefix(answer, "A queue ") {
+				t.Errorf("the first waiter got %q, %v", answer, err)
+			}
+		})
+	}
+}
+
+// The releases refuse a log that this commit has migrated, also if the epoch file is removed as they
+// advise. They never see an empty directory.
+func TestUpgradeKeepsReleasesOut(t *testing.T) {
+	t.Parallel()
+	for _, try := range []struct {
+		commit, mode string
+		epoch        bool
+	}{{firstRelease, "async", true}, {lastRelease, "quorum", true}, {lastRelease, "quorum", false}, {lastRelease, "async", false}} {
+		dir := t.TempDir()
+		ok(t, os.CopyFS(dir, os.DirFS("testdata/stored/version2-quorum")))
+		if !try.epoch {
+			ok(t, os.Remove(filepath.Join(dir, "epoch")))
+		}
+		status, said, err := rig.Run(rig.Patience, released(t, try.commit, "stiled"), "--listen=127.0.0.1:0", "--admin=127.0.0.1:0", "--state-dir", dir, "--replication", try.mode)
+		if status == 0 || err != nil || !strings.Contains(said, dir) {
+			t.Errorf("%+v: status %d, %v:\n%s", try, status, err, said)
+		}
+	}
+}
+
+// contents returns the files of a state directory, except its lock.
+func contents(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	files := map[string]string{}
+	ok(t, fs.WalkDir(os.DirFS(dir), ".", func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() || path == "lock" {
+			return err
+		}
+		data, err := os.ReadFile(filepath.Join(dir, path))
+		files[path] = string(data)
+		return err
+	}))
+	return files
+}
+
+// The files of a later release are refused as such and left alone, whatever the node is asked to do.
+func TestUpgradeLaterRelease(t *testing.T) {
+	t.Parallel()
+	for name, found := range map[string]string{"later-epoch": "version 99", "later-log": "kind 127"} {
+		for _, flags := range [][]string{{"--replication=quorum"}, {"--replication=async"}, {"--force-new-cluster"}, {"--discard-log"}} {
+			dir := t.TempDir()
+			ok(t, os.CopyFS(dir, os.DirFS(filepath.Join("testdata/stored", name))))
+			before := contents(t, dir)
+			status, said, err := rig.Run(rig.Patience, stiled, append(flags, "--listen=127.0.0.1:0", "--admin=off", "--state-dir", dir)...)
+			says := func(text string) bool { return strings.Contains(said, text) }
+			if status != 2 || !says("later release") || !says(found) || !says(fmt.Sprint("version ", newest)) ||
+				slices.ContainsFunc([]string{"remove", "delete", "discard"}, says) {
+				t.Errorf("%s %s: status %d, %v:\n%s", name, flags, status, err, said)
+			}
+			if diff := cmp.Diff(before, contents(t, dir)); diff != "" {
+				t.Errorf("%s %s changed the directory:\n%s", name, flags, diff)
+			}
+		}
+	}
+}

@@ -1,0 +1,244 @@
+package cluster
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+// The released commits, and the cluster version of this one.
+const (
+	firstRelease = "37bce33"
+	lastRelease  = "aa8c2a8"
+	newest       = 2
+)
+
+// released returns the path of a program of a released commit.
+func released(t *testing.T, commit, program string) string {
+	t.Helper()
+	cmd := exec.Command("../../.ci/released", commit)
+	cmd.Stderr = os.Stderr
+	dir, err := cmd.Output()
+	if err != nil {
+		t.Fatalf("release %s can't be built: %v", commit, err)
+	}
+	return filepath.Join(strings.TrimSpace(string(dir)), "bin", program)
+}
+
+// get returns the status and the body of an answer of the admin server.
+func get(t *testing.T, n *rig.Node, path string) (int, []byte) {
+	t.Helper()
+	resp, err := (&http.Client{Timeout: rig.Patience}).Get("http://" + n.Admin + path)
+	ok(t, err)
+	body, err := io.ReadAll(resp.Body)
+	ok(t, err)
+	ok(t, resp.Body.Close())
+	return resp.StatusCode, body
+}
+
+// versions is what /status says of them. The last release says nothing.
+type versions struct {
+	Version int `json:"cluster_version"`
+	Cluster struct {
+		Peers []struct {
+			ID      int
+			Release string
+			Speaks  int `json:"max_cluster_version"`
+		}
+	}
+}
+
+func (c *cluster) versions(id int) (v versions) {
+	c.t.Helper()
+	_, body := get(c.t, c.Node(id), "/status")
+	ok(c.t, json.Unmarshal(body, &v))
+	return v
+}
+
+// replace restarts a node with another program, and waits as the manual says: until it is ready. Then
+// it waits for the failback, so that each step begins from the same state.
+func (c *cluster) replace(id int, program string, flags ...string) {
+	c.t.Helper()
+	c.stop(id)
+	c.Node(id).Binary = program
+	c.start(id, flags...)
+	until(c.t, fmt.Sprintf("node %d is ready", id), func() bool { return c.status(id).Ready })
+	c.settled(1)
+}
+
+// atVersion waits until each node of this commit is at the cluster version, and knows its peers.
+func (c *cluster) atVersion(want int) {
+	c.t.Helper()
+	for _, n := range c.Nodes() {
+		if n.Binary != stiled {
+			continue
+		}
+		until(c.t, fmt.Sprintf("node %d is at version %d, and names the releases of its peers", n.ID, want), func() bool {
+			v := c.versions(n.ID)
+			for _, p := range v.Cluster.Peers {
+				if old := c.Node(p.ID+1).Binary != stiled; p.Speaks == 0 || p.Release == "" || old && (p.Release != lastRelease || p.Speaks != 1) {
+					return false
+				}
+			}
+			return v.Version == want
+		})
+	}
+}
+
+// oldCluster starts three nodes of the last release, with a cluster secret. It has a long
+// failure timeout: a failover in async mode may lose a lock, and a busy machine must not cause one.
+func oldCluster(t *testing.T, mode string) *cluster {
+	t.Helper()
+	secret := filepath.Join(t.TempDir(), "secret")
+	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-cluster\n"), 0o600))
+	c := newCluster(t, 3, false, "--replication="+mode, "--cluster-secret-file="+secret, "--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms")
+	for _, n := range c.Nodes() {
+		n.Binary = released(t, lastRelease, "stiled")
+	}
+	ok(t, c.StartAll())
+	c.settled(1)
+	return c
+}
+
+// A cluster of the last release is upgraded under load, one node at a time, with one step back. No
+// call fails, no lock is lost, and the queue keeps its order.
+func TestUpgradeRolling(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"async", "sync", "quorum"} {
+		for _, order := range [][3]int{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} {
+			t.Run(fmt.Sprint(mode, order), func(t *testing.T) {
+				t.Parallel()
+				c := oldCluster(t, mode)
+				old := c.Node(1).Binary
+				held := c.hold(1, 100, time.Hour)
+				share, err := c.client().Acquire(t.Context(), "share", client.Share(2), client.Lease(time.Hour))
+				ok(t, err)
+				line := c.waitFor(1, held[0].key, 3, 10*rig.Patience)
+				l := c.load(func(l *rig.Load) { l.Hold = 20 * time.Millisecond })
+
+				c.replace(order[0], stiled)
+				c.replace(order[1], stiled)
+				c.atVersion(1)
+				c.replace(order[0], old)
+				c.replace(order[2], stiled)
+				c.atVersion(1)
+				c.replace(order[0], stiled)
+				c.atVersion(newest)
+
+				ops := l.Stop()
+				for _, o := range ops {
+					if o.Err != nil {
+						t.Errorf("a failed call: %v", o)
+					}
+				}
+				judge(t, l, ops, true)
+				c.stillHeld(1, held)
+				c.released(1, held)
+				ok(t, share.Release(t.Context()))
+				line.inOrder(t)
+			})
+		}
+	}
+}
+
+// One node's setting keeps the way back open. When the version has risen, the last release stays out:
+// with its directory it refuses to start, and with an empty one it does not serve.
+func TestUpgradeAndBack(t *testing.T) {
+	t.Parallel()
+	for _, mode := range []string{"async", "quorum"} {
+		t.Run(mode, func(t *testing.T) {
+			t.Parallel()
+			c := oldCluster(t, mode)
+			old, last := c.Node(1).Binary, c.Node(3)
+			held := c.hold(1, 10, time.Hour)
+			c.replace(3, stiled, "--max-cluster-version=1")
+			c.replace(2, stiled)
+			c.replace(1, stiled)
+			c.atVersion(1)
+			c.replace(1, old)
+			c.replace(1, stiled)
+			c.replace(3, stiled)
+			c.atVersion(newest)
+
+			until(t, "the directory has the version", func() bool {
+				epoch, err := os.ReadFile(filepath.Join(last.StateDir(), "epoch"))
+				return err == nil && strings.HasPrefix(string(epoch), fmt.Sprintf("stile-epoch-%d ", newest))
+			})
+			c.stop(3)
+			if status, said, err := rig.Run(rig.Patience, old, last.Args()...); status == 0 || err != nil {
+				t.Errorf("the last release ends with status %d, %v:\n%s", status, err, said)
+			}
+			if status, said, err := rig.Run(rig.Patience, stiled, last.Args("--max-cluster-version=1")...); status != 2 || !strings.Contains(said, "remove that setting") {
+				t.Errorf("with --max-cluster-version: status %d, %v:\n%s", status, err, said)
+			}
+			ok(t, last.Wipe())
+			last.Binary = old
+			c.start(3)
+			until(t, "both sides say why node 3 does not join", func() bool {
+				s := c.status(1)
+				return last.Said("upgrade node 2") && len(s.Problems) > 0 && strings.Contains(s.Cluster.Peers[1].Problem, "upgrade the peer")
+			})
+			time.Sleep(2 * failureTimeout) // beyond the startup timeout
+			if s := c.status(3); s.Ready || last.Said("this node is active") {
+				t.Errorf("the last release beside a later cluster version: %+v", s)
+			}
+			c.stillHeld(1, held)
+		})
+	}
+}
+
+// Nodes of the first release and of this one can't form a cluster, but whichever starts second never
+// becomes a second active. What a node makes of the other's handshake depends on a random number
+// of that process, so there are many tries. Package transport tests all numbers.
+func TestUpgradeBesideFirstRelease(t *testing.T) {
+	t.Parallel()
+	first := released(t, firstRelease, "stiled")
+	for _, oldRunsFirst := range []bool{true, false} {
+		t.Run(fmt.Sprint("the old node runs first: ", oldRunsFirst), func(t *testing.T) {
+			t.Parallel()
+			var clusters []*cluster
+			for range 12 {
+				c, err := rig.New(rig.Options{Binary: stiled, Nodes: 2, Dir: t.TempDir(), Flags: []string{"--failure-timeout=2s", "--boot-grace=2s"}})
+				ok(t, err)
+				t.Cleanup(c.Close)
+				clusters = append(clusters, &cluster{c, t})
+				if oldRunsFirst {
+					c.Node(1).Binary = first
+				} else {
+					c.Node(2).Binary = first
+				}
+				ok(t, c.Node(1).Launch())
+			}
+			for _, c := range clusters {
+				until(t, "node 1 serves", func() bool { s, _ := c.Node(1).Status(); return s.Ready })
+				ok(t, c.Node(2).Launch())
+			}
+			for _, c := range clusters {
+				n := c.Node(1)
+				if oldRunsFirst {
+					n = c.Node(2)
+				}
+				until(t, "the new node says why there is no cluster", func() bool {
+					s, _ := n.Status()
+					return len(s.Problems) > 0 && (n.Said("runs release 37bce33") || n.Said("first message can't be read"))
+				})
+			}
+			time.Sleep(5 * time.Second) // beyond the startup timeout and a failure timeout
+			for _, c := range clusters {
+				if s := c.status(2); s.Ready || s.Cluster.Role == "active" {
+					t.Fatalf("node 2 is %s:\n%s", s.Cluster.Role, c.Logs())
+				}
+			}
+		})
+	}
+}
