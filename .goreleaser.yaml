@@ -146,6 +146,7 @@ nfpms:
       - {src: bin/extras/doc/METRICS.md, dst: /usr/share/doc/stile/METRICS.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/OPERATING.md, dst: /usr/share/doc/stile/OPERATING.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/SECURITY.md, dst: /usr/share/doc/stile/SECURITY.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/UPGRADES.md, dst: /usr/share/doc/stile/UPGRADES.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/SPEC.md, dst: /usr/share/doc/stile/SPEC.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/deploy/grafana/stile.json, dst: /usr/share/doc/stile/deploy/grafana/stile.json, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/deploy/prometheus/alerts.yaml, dst: /usr/share/doc/stile/deploy/prometheus/alerts.yaml, type: doc, packager: rpm, file_info: *installed}

@@ -14,6 +14,7 @@ import (
 var shipped = map[string]string{
 	"server/deploy/README-package.md":      "README.md",
 	"CHANGELOG.md":                         "CHANGELOG.md",
+	"docs/upgrades.md":                     "UPGRADES.md",
 	"protocol/SPEC.md":                     "SPEC.md",
 	"server/CLUSTER.md":                    "CLUSTER.md",
 	"server/METRICS.md":                    "METRICS.md",
