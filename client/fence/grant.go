@@ -19,6 +19,27 @@ type Grant interface {
 	Shared() bool // others may hold the key at the same time
 }
 
+// Keyed is a key with its fencing token, which is all that guards require. It
+// stands for a lock, unless it is a [Grant] that is shared.
+type Keyed interface {
+	Key() string
+	Token() uint64
+}
+
+// GrantOf returns k if it is a [Grant], and otherwise the lock with its key and
+// token. The result is nil if k is nil or a nil pointer that is no Grant.
+func GrantOf(k Keyed) Grant {
+	if g, ok := k.(Grant); ok || isNil(k) {
+		return g
+	}
+	return NewGrant(k.Key(), k.Token())
+}
+
+func isNil(k Keyed) bool {
+	v := reflect.ValueOf(k)
+	return k == nil || v.Kind() == reflect.Pointer && v.IsNil()
+}
+
 type grant struct {
 	key    string
 	token  uint64
@@ -42,9 +63,9 @@ var ErrInvalid = errors.New("no grant")
 
 // Validate returns an error that wraps [ErrInvalid] if g can't be a grant. Every
 // guard calls it first.
-func Validate(g Grant) error {
+func Validate(g Keyed) error {
 	// A nil lock comes from a failed acquire whose error was ignored.
-	if v := reflect.ValueOf(g); g == nil || v.Kind() == reflect.Pointer && v.IsNil() {
+	if isNil(g) {
 		return fmt.Errorf("%w: it is nil: was the lock acquired?", ErrInvalid)
 	}
 	if g.Token() == 0 {
@@ -59,10 +80,10 @@ func Validate(g Grant) error {
 // FormatGrant returns the grant as text, to hand it to another process: the
 // token in decimal digits, a space, and the key, percent-encoded; for a share,
 // also a space and "shared". It is ASCII, whatever the key is.
-func FormatGrant(g Grant) string {
+func FormatGrant(g Keyed) string {
 	escaped := strings.ReplaceAll(url.QueryEscape(g.Key()), "+", "%20")
 	text := strconv.FormatUint(g.Token(), 10) + " " + escaped
-	if g.Shared() {
+	if GrantOf(g).Shared() {
 		text += ofShares
 	}
 	return text

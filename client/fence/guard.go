@@ -58,7 +58,7 @@ type seen struct {
 // A write that follows Check may come after the next holder's. [Guard.Do]
 // makes the two one step. Check alone is right before reading, see the
 // package's documentation.
-func (g *Guard) Check(ctx context.Context, grant Grant) error {
+func (g *Guard) Check(ctx context.Context, grant Keyed) error {
 	return g.Do(ctx, grant, func() error { return nil })
 }
 
@@ -66,18 +66,18 @@ func (g *Guard) Check(ctx context.Context, grant Grant) error {
 // Other calls for the key wait until write returns; only shares run concurrently
 // with each other. So write must not call the guard for the same key, and must not
 // keep writing after it returns. The token counts as seen even if write fails.
-func (g *Guard) Do(ctx context.Context, grant Grant, write func() error) error {
+func (g *Guard) Do(ctx context.Context, grant Keyed, write func() error) error {
 	if err := Validate(grant); err != nil {
 		return err
 	}
-	key, token := grant.Key(), grant.Token()
+	key, token, shared := grant.Key(), grant.Token(), GrantOf(grant).Shared()
 	if ctx.Err() != nil {
 		return ended(ctx)
 	}
-	s := g.enter(key, grant.Shared())
+	s := g.enter(key, shared)
 	defer g.leave(s)
 	begin, end := s.begin, s.end
-	if grant.Shared() {
+	if shared {
 		begin, end = s.join, s.part
 	}
 	if err := begin(ctx); err != nil {
@@ -87,7 +87,7 @@ func (g *Guard) Do(ctx context.Context, grant Grant, write func() error) error {
 	if token < s.token {
 		return &StaleError{Key: key, Token: token, Seen: s.token, Forgotten: !s.known}
 	}
-	if !grant.Shared() {
+	if !shared {
 		s.token, s.known = token, true
 	}
 	return write()

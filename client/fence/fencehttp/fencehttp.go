@@ -28,6 +28,7 @@ package fencehttp
 
 import (
 	"context"
+	"fmt"
 	"log"
 	"net/http"
 	"strconv"
@@ -49,8 +50,8 @@ type carried struct{ fence.Grant }
 // WithGrant returns a context that carries the grant, for [Transport] to send or
 // for a handler to read. Transport refuses a nil grant, so that a failed acquire
 // can't become a write without a token.
-func WithGrant(ctx context.Context, grant fence.Grant) context.Context {
-	return context.WithValue(ctx, contextKey{}, carried{grant})
+func WithGrant(ctx context.Context, grant fence.Keyed) context.Context {
+	return context.WithValue(ctx, contextKey{}, carried{fence.GrantOf(grant)})
 }
 
 // FromContext returns the grant of [WithGrant]. It returns false for a request
@@ -117,9 +118,31 @@ func elsewhere(req *http.Request) bool {
 }
 
 // Guard runs write unless the grant is stale, atomically with respect to the same
-// key. [fence.Guard] implements it.
-type Guard interface {
-	Do(ctx context.Context, grant fence.Grant, write func() error) error
+// key. It is a [*fence.Guard], or has one of these methods:
+//
+//	Do(ctx context.Context, grant fence.Grant, write func() error) error
+//	Do(ctx context.Context, grant fence.Keyed, write func() error) error
+//
+// No Go interface matches both, so [Middleware.Wrap] checks the type.
+type Guard any
+
+type doFunc func(ctx context.Context, grant fence.Grant, write func() error) error
+
+// doOf returns the method of a guard, nil if there is no guard.
+func doOf(guard Guard) doFunc {
+	switch g := guard.(type) {
+	case nil:
+		return nil
+	case interface {
+		Do(context.Context, fence.Grant, func() error) error
+	}:
+		return g.Do
+	case interface {
+		Do(context.Context, fence.Keyed, func() error) error
+	}:
+		return func(ctx context.Context, grant fence.Grant, write func() error) error { return g.Do(ctx, grant, write) }
+	}
+	panic(fmt.Sprintf("fencehttp: Middleware.Guard is a %T, which has no method Do(context.Context, fence.Grant, func() error) error", guard))
 }
 
 // Middleware passes a request to its handler only if it carries a grant that is
@@ -166,11 +189,13 @@ type Middleware struct {
 // does. Then the answer may be wrong: it is cut off ([http.ErrAbortHandler]),
 // and the error is written to the server's log.
 //
-// Handlers get the grant from [FromContext]. Wrap panics if there is no Key.
+// Handlers get the grant from [FromContext]. Wrap panics if there is no Key, or
+// if Guard lacks the method of a [Guard].
 func (m Middleware) Wrap(next http.Handler) http.Handler {
 	if m.Key == nil {
 		panic("fencehttp: Middleware.Key is nil: it says which lock guards a request")
 	}
+	do := doOf(m.Guard)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		key := m.Key(r)
 		if key == "" {
@@ -189,12 +214,12 @@ func (m Middleware) Wrap(next http.Handler) http.Handler {
 				return
 			}
 		}
-		if m.Guard == nil {
+		if do == nil {
 			next.ServeHTTP(w, r)
 			return
 		}
 		handled := false
-		err := m.Guard.Do(r.Context(), grant, func() error {
+		err := do(r.Context(), grant, func() error {
 			handled = true
 			next.ServeHTTP(w, r)
 			return nil

@@ -1,7 +1,8 @@
 -- KEYS[1]: where the greatest token is kept.
 -- KEYS[2...]: what the commands touch, for Redis Cluster.
 -- ARGV[1]: the token, in decimal digits without leading zeros.
--- ARGV[2]: 'shared' for a share, whose token is not remembered; else ''.
+-- ARGV[2]: 'shared' for a share, whose token is not remembered; else ''. For a
+-- lock it may be left out.
 -- ARGV[3...]: commands, each as the count of its words and then the words.
 --
 -- Answers {0, the greatest token seen} and does nothing if that is greater;
@@ -18,7 +19,7 @@ if ARGV[2] ~= 'shared' then
   redis.call('SET', KEYS[1], token)
 end
 local answer = {1}
-local at = 3
+local at = tonumber(ARGV[2] or '') and 2 or 3
 while at <= #ARGV do
   local count = tonumber(ARGV[at])
   answer[#answer + 1] = redis.call(unpack(ARGV, at + 1, at + count))

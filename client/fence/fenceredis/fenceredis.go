@@ -92,7 +92,7 @@ func (g *Guard) KeyOf(key string) string { return g.prefix + "{" + key + "}" }
 // for the key, and remembers it unless it is that of a share. A write that
 // follows may come after the next holder's; [Guard.Do] makes the two one step.
 // Check alone is right before reading.
-func (g *Guard) Check(ctx context.Context, grant fence.Grant) error {
+func (g *Guard) Check(ctx context.Context, grant fence.Keyed) error {
 	_, err := g.Do(ctx, grant, nil)
 	return err
 }
@@ -105,7 +105,7 @@ func (g *Guard) Check(ctx context.Context, grant fence.Grant) error {
 // returns the error of [Eval]. After a connection error the outcome is unknown.
 // Nothing was done after a [*fence.StaleError], an error that wraps
 // [fence.ErrInvalid], or an error about an invalid command or key.
-func (g *Guard) Do(ctx context.Context, grant fence.Grant, keys []string, cmds ...Cmd) ([]any, error) {
+func (g *Guard) Do(ctx context.Context, grant fence.Keyed, keys []string, cmds ...Cmd) ([]any, error) {
 	if err := fence.Validate(grant); err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func (g *Guard) Do(ctx context.Context, grant fence.Grant, keys []string, cmds .
 		return nil, fmt.Errorf("fenceredis: the key %q begins with a }, so that Redis Cluster can't tell it from braces around nothing: guard by another key", grant.Key())
 	}
 	args := []any{strconv.FormatUint(grant.Token(), 10), ""}
-	if grant.Shared() {
+	if fence.GrantOf(grant).Shared() {
 		args[1] = "shared"
 	}
 	for i, cmd := range cmds {

@@ -123,7 +123,7 @@ RETURNING token`
 //
 // Check returns a [*fence.StaleError], an error that wraps [fence.ErrInvalid] or
 // [ErrTokenRange], or the database's error.
-func (g Guard) Check(ctx context.Context, tx *sql.Tx, grant fence.Grant) error {
+func (g Guard) Check(ctx context.Context, tx *sql.Tx, grant fence.Keyed) error {
 	return g.CheckRow(grant, func(query string, args ...any) Row { return tx.QueryRowContext(ctx, query, args...) })
 }
 
@@ -137,7 +137,7 @@ type Row interface {
 //	err := guard.CheckRow(lock, func(query string, args ...any) fencesql.Row {
 //		return tx.QueryRow(ctx, query, args...)
 //	})
-func (g Guard) CheckRow(grant fence.Grant, query func(query string, args ...any) Row) error {
+func (g Guard) CheckRow(grant fence.Keyed, query func(query string, args ...any) Row) error {
 	if err := fence.Validate(grant); err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func (g Guard) CheckRow(grant fence.Grant, query func(query string, args ...any)
 		return fmt.Errorf("fencesql: token %d for %q: %w", token, grant.Key(), ErrTokenRange)
 	}
 	remember := int64(token)
-	if grant.Shared() {
+	if fence.GrantOf(grant).Shared() {
 		remember = 1 // the lowest token, which replaces no other
 	}
 	var seen int64
@@ -165,7 +165,7 @@ func (g Guard) CheckRow(grant fence.Grant, query func(query string, args ...any)
 //
 // Do returns the errors of Check, write and the database unchanged. It never
 // retries.
-func (g Guard) Do(ctx context.Context, db *sql.DB, opts *sql.TxOptions, grant fence.Grant, write func(tx *sql.Tx) error) error {
+func (g Guard) Do(ctx context.Context, db *sql.DB, opts *sql.TxOptions, grant fence.Keyed, write func(tx *sql.Tx) error) error {
 	tx, err := db.BeginTx(ctx, opts)
 	if err != nil {
 		return err
