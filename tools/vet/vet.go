@@ -4,6 +4,7 @@
 package vet
 
 import (
+	"flag"
 	"go/ast"
 	"go/types"
 	"slices"
@@ -17,6 +18,15 @@ import (
 
 // Analyzers lists all analyzers.
 var Analyzers = []*analysis.Analyzer{DeadRelease, LostLock, UnusedToken}
+
+// What the analyzers check besides ordinary files; see Flags.
+var inTests, inGenerated bool
+
+// Flags registers the flags that all analyzers share.
+func Flags(flags *flag.FlagSet) {
+	flags.BoolVar(&inTests, "tests", false, "report misuse in tests, too")
+	flags.BoolVar(&inGenerated, "generated", false, "report misuse in generated files, too")
+}
 
 const page = "https://github.com/stile-lock/stile/blob/main/tools/vet/README.md#"
 
@@ -52,11 +62,11 @@ func called(info *types.Info, call *ast.CallExpr) string {
 	return strings.Replace(fn.Origin().FullName(), "github.com/stile-lock/stile/", "", 1)
 }
 
-// calls returns the calls of the named functions. It skips generated files, and
-// tests, whose locks end with their servers.
+// calls returns the calls of the named functions. By default it skips generated
+// files, and tests, whose locks end with their servers.
 func calls(pass *analysis.Pass, names ...string) (found []inspector.Cursor) {
 	for file := range pass.ResultOf[inspect.Analyzer].(*inspector.Inspector).Root().Preorder((*ast.File)(nil)) {
-		if ast.IsGenerated(file.Node().(*ast.File)) || strings.HasSuffix(pass.Fset.File(file.Node().Pos()).Name(), "_test.go") {
+		if !inGenerated && ast.IsGenerated(file.Node().(*ast.File)) || !inTests && strings.HasSuffix(pass.Fset.File(file.Node().Pos()).Name(), "_test.go") {
 			continue
 		}
 		for cur := range file.Preorder((*ast.CallExpr)(nil)) {

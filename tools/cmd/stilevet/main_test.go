@@ -168,4 +168,9 @@ func TestLeftOut(t *testing.T) {
 	if out, status := run(t, dir, "go", "vet", "-vettool="+bin, "./..."); status != 0 {
 		t.Errorf("exit status %d:\n%s", status, out)
 	}
+	for flag, files := range map[string][2]string{"-tests": {"made_test.go:", "made.go:"}, "-generated": {"made.go:", "made_test.go:"}} {
+		if out, status := run(t, dir, "go", "vet", "-vettool="+bin, flag, "./..."); status != 1 || !strings.Contains(out, files[0]) || strings.Contains(out, files[1]) {
+			t.Errorf("%s: exit status %d:\n%s", flag, status, out)
+		}
+	}
 }
