@@ -17,6 +17,7 @@
 #   make test-slow    the Go tests that start programs or wait in real time
 #   make test-seeds   2,000 more seeds of the simulator of priority failover
 #   make verify       format, vet, tidy, generated files, and stilevet: misuse of the Go client
+#   make lint         the linters of all languages, on new files
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
 #   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
 #   make bench-smoke  run every workload briefly, and check each answer
@@ -89,7 +90,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 .DEFAULT_GOAL := build
 .PHONY: build demo spec fence-demo run test test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras snapshot snapshot-test image image-release release release-version release-tag release-check \
-	stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
+	lint stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 build:
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet \
@@ -179,7 +180,7 @@ test:
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
 test-all: test-deps
-	$(MAKE) $(SIDE_BY_SIDE) test-slow nice-verify
+	$(MAKE) $(SIDE_BY_SIDE) test-slow nice-verify nice-lint
 	$(MAKE) $(SIDE_BY_SIDE) $(CLIENTS:%=client-%) release-check bench-smoke
 	$(MAKE) $(SIDE_BY_SIDE) certify-all nice-test-seeds
 
@@ -210,6 +211,9 @@ verify: stilevet
 	done
 	tools/tidy.sh -diff
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
+
+lint:
+	.ci/lint
 
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
