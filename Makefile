@@ -245,8 +245,12 @@ bench:
 bin/stile-bench-compare: build
 	$(GO) build -trimpath -o bin/ ./tools/bench/cmd/...
 
+# A busy machine leaves workloads out. They get more time in the next run, and must not be missing in the end.
 bench-smoke: bin/stile-bench-compare
-	bin/stile-bench-compare --smoke
+	@for warmup in 50ms 300ms 1s; do \
+	  bin/stile-bench-compare --smoke --warmup $$warmup --json bin/bench-smoke.json || exit; \
+	  grep -q not_measured bin/bench-smoke.json || exit 0; \
+	done; echo 'No verdict: in three runs some workloads were not measured.'; exit 1
 
 bench-compare: bin/stile-bench-compare
 	bin/stile-bench-compare --json bin/bench-compare.json $(BENCH)

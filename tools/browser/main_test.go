@@ -3,7 +3,6 @@ package browser
 import (
 	"context"
 	"flag"
-	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -39,13 +38,6 @@ func run(m *testing.M) int {
 			break
 		}
 	}
-	if chromium == "" {
-		fmt.Fprintln(os.Stderr, "NOT TESTED: the page of the admin server. There is no Chromium here: install Debian's package chromium, or Chrome.")
-		if os.Getenv("CI") == "true" {
-			return 1
-		}
-		return 0
-	}
 	return rig.RunTests(m.Run, &stiled)
 }
 
@@ -60,6 +52,13 @@ func ok(t *testing.T, err error) {
 // loopback, and leaves nothing.
 func newBrowser(t *testing.T) context.Context {
 	t.Helper()
+	if chromium == "" {
+		const missing = "there is no Chromium here: install Debian's package chromium, or Chrome"
+		if os.Getenv("CI") == "true" {
+			t.Fatal(missing)
+		}
+		t.Skip(missing)
+	}
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(chromium),
 		chromedp.UserDataDir(t.TempDir()),

@@ -82,8 +82,7 @@ func TestCompletionsAreWhole(t *testing.T) {
 				t.Error("a quote is left open")
 			}
 			if _, err := exec.LookPath(sh); err != nil {
-				t.Logf("there is no %s here to read it", sh)
-				return
+				t.Skipf("there is no %s here to read it", sh)
 			}
 			file := filepath.Join(t.TempDir(), "completion")
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
@@ -204,14 +203,15 @@ func TestManPage(t *testing.T) {
 		}
 	}
 	for _, tool := range [][]string{{"groff", "-ww", "-man", "-Tutf8", "-z"}, {"mandoc", "-T", "lint", "-W", "error"}} {
-		if _, err := exec.LookPath(tool[0]); err != nil {
-			t.Logf("there is no %s here to read it", tool[0])
-			continue
-		}
-		cmd := exec.Command(tool[0], tool[1:]...)
-		cmd.Stdin = strings.NewReader(text)
-		if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
-			t.Errorf("%s: %v\n%s", tool[0], err, out)
-		}
+		t.Run(tool[0], func(t *testing.T) {
+			if _, err := exec.LookPath(tool[0]); err != nil {
+				t.Skipf("there is no %s here to read it", tool[0])
+			}
+			cmd := exec.Command(tool[0], tool[1:]...)
+			cmd.Stdin = strings.NewReader(text)
+			if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
+				t.Errorf("%s: %v\n%s", tool[0], err, out)
+			}
+		})
 	}
 }
