@@ -9,12 +9,13 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The packages that start programs, wait in real time, or need more than Go. Every other
-# package is quick, a new one too. The longest are first, or they would run on alone.
+# package is quick, a new one too. The longest are first, or they would run on alone. Load
+# disturbs conformance/cluster most, so the packages after it are those that only wait.
 slow=(
-  ./conformance/cluster ./conformance/mutants/cluster ./tools/cmd/stile ./server/e2e ./tools/browser
-  ./conformance/cmd/... ./conformance/realnode ./conformance/testee
-  ./client/examples/... ./client/stilecron ./server/deploy/...
-  ./tools/bench/cmd/... ./tools/bench/workload ./tools/cmd/stile/shelldoc ./tools/cmd/stilevet ./tools/vet
+  ./conformance/cluster ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron
+  ./conformance/mutants/cluster ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/browser
+  ./server/deploy/... ./tools/bench/cmd/... ./tools/bench/workload
+  ./tools/cmd/stile/shelldoc ./tools/cmd/stilevet ./tools/vet/...
 )
 # Its verdicts depend on time, so make test-all runs it apart from the others.
 certify=./conformance/certify
