@@ -78,7 +78,7 @@ func (c *caller) lockAndRelease(ctx context.Context, p *pair) error {
 	wait := ctx
 	if p.impatient {
 		var cancel context.CancelFunc
-		wait, cancel = context.WithTimeout(ctx, cancelAfter)
+		wait, cancel = context.WithTimeout(ctx, c.patience())
 		defer cancel()
 	}
 	lock, err := c.library.Acquire(wait, c.slot, string(p.key[:]), c.Lease)

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"encoding/binary"
 	"encoding/hex"
 	"math/rand/v2"
@@ -12,7 +13,7 @@ const keyPrefix = "stile-bench/key/" // eight digits follow
 type pair struct {
 	index     int // of the key in the ledger
 	key       [len(keyPrefix) + 8]byte
-	impatient bool // the acquire is cancelled if it waits for cancelAfter
+	impatient bool // the acquire is cancelled if it waits for Plan.CancelAfter
 	token     uint64
 
 	due, sent instant // of the acquire
@@ -23,11 +24,13 @@ type pair struct {
 // pairs starts and measures the pairs of one worker.
 type pairs struct {
 	recorder
+	rand       *rand.Rand
 	next, step int // in an open loop: the number of the worker's next pair, and of workers
 }
 
 func (r *run) pairsOf(worker, workers int) pairs {
-	return pairs{recorder: recorder{run: r}, next: worker, step: workers}
+	source := rand.NewPCG(cmp.Or(r.Seed, rand.Uint64()), uint64(worker))
+	return pairs{recorder: recorder{run: r}, rand: rand.New(source), next: worker, step: workers}
 }
 
 // begin makes p the next pair of a slot. It reports false if none is due.
@@ -41,11 +44,11 @@ func (w *pairs) begin(p *pair, slot int, now instant) bool {
 	}
 	w.next += w.step
 	*p = pair{due: due, sent: now}
-	if w.Contended > 0 && rand.Float64() < w.Contended {
-		p.index, p.impatient = w.Keys+rand.IntN(w.HotKeys), rand.Float64() < w.Cancel
+	if w.Contended > 0 && w.rand.Float64() < w.Contended {
+		p.index, p.impatient = w.Keys+w.rand.IntN(w.HotKeys), w.rand.Float64() < w.Cancel
 	} else {
 		own := w.Keys / w.Slots()
-		p.index = slot*own + rand.IntN(own)
+		p.index = slot*own + w.rand.IntN(own)
 	}
 	appendHex(append(p.key[:0], keyPrefix...), uint32(p.index))
 	return true

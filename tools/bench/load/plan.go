@@ -30,7 +30,7 @@ var (
 )
 
 const (
-	cancelAfter = time.Millisecond // see Plan.Cancel
+	cancelAfter = time.Millisecond // the default of Plan.CancelAfter
 	retryAfter  = time.Millisecond // where a server has no queue
 	maxKeys     = 1 << 28
 )
@@ -46,7 +46,11 @@ type Plan struct {
 	Keys      int     `json:"keys" placeholder:"N" help:"Keys that no request has to wait for (100000)."`
 	Contended float64 `json:"contended" placeholder:"N" help:"Fraction of the pairs, 0 to 1, that compete for the hot keys."`
 	HotKeys   int     `json:"hot_keys" placeholder:"N" help:"Number of hot keys (16)."`
-	Cancel    float64 `json:"cancel" placeholder:"N" help:"Fraction of the contended acquires, 0 to 1, that are cancelled if they still wait after 1ms."`
+	Cancel    float64 `json:"cancel" placeholder:"N" help:"Fraction of the contended acquires, 0 to 1, that are cancelled if they still wait after --cancel-after."`
+
+	CancelAfter time.Duration `json:"cancel_after_ns,omitzero" help:"How long such an acquire waits (1ms)."`
+	Drain       time.Duration `json:"drain_ns,omitzero" help:"How long to wait for answers after the end (10s)."`
+	Seed        uint64        `json:"seed,omitzero" placeholder:"N" help:"Seed for the choice of keys and cancellations. Default: random."`
 
 	Lease time.Duration `json:"lease_ns" help:"Lease to ask for (30s)."`
 	Hold  time.Duration `json:"hold_ns" help:"How long to hold each lock (0s)."`
@@ -54,6 +58,8 @@ type Plan struct {
 
 // Slots is the number of concurrent pairs.
 func (p Plan) Slots() int { return p.Connections * p.Depth }
+
+func (p *Plan) patience() time.Duration { return cmp.Or(p.CancelAfter, cancelAfter) }
 
 // complete sets the defaults of zero fields, and checks all fields.
 func (p *Plan) complete() error {
@@ -70,6 +76,8 @@ func (p *Plan) complete() error {
 		within("contended", p.Contended, 0, 1),
 		within("hot-keys", p.HotKeys, 1, maxKeys),
 		within("cancel", p.Cancel, 0, 1),
+		within("cancel-after", p.CancelAfter, 0, time.Hour),
+		within("drain", p.Drain, 0, 1000*time.Hour),
 		within("lease", p.Lease, time.Millisecond, protocol.MaxSeconds),
 		within("hold", p.Hold, 0, p.Lease-time.Millisecond),
 	)

@@ -165,7 +165,7 @@ func (c *pipeline) acquire(s *slot, now instant) bool {
 	c.send(protocol.OpAcquire, s)
 	if s.impatient {
 		s.floor = c.ledger[s.index].token.Load()
-		c.after(cancelAfter, s, c.giveUp)
+		c.after(c.patience(), s, c.giveUp)
 	}
 	return true
 }

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -101,7 +102,7 @@ func (r *run) execute(ctx context.Context, workers []worker) (*Result, error) {
 
 // drain gives the workers time to release their locks, which would block the next run.
 func (r *run) drain(ctx context.Context, done <-chan struct{}) {
-	limit := drainFor
+	limit := cmp.Or(r.Drain, drainFor)
 	if r.losses.count.Load() > 0 {
 		limit += r.Lease // a failover may lose a release: the next acquire then waits for the lease
 	}
