@@ -44,6 +44,7 @@ type Run struct {
 	NotTried map[string]int
 	// Ledger says what the ledger of known failures gets wrong.
 	Ledger      []string
+	Warnings    []string // they don't change the verdict
 	Interrupted bool
 	GaveUp      bool // nearly all scenarios failed, and the rest was not tried
 }

@@ -144,6 +144,9 @@ func (t *Terminal) End(run *Run) {
 	if run.GaveUp {
 		fmt.Fprintln(t.w, "Nearly all scenarios failed, so the run ended early. Begin with the failure of the lowest clause; with --tags @core the run continues.")
 	}
+	for _, w := range run.Warnings {
+		fmt.Fprintln(t.w, "warning:", Printable(w))
+	}
 	for _, l := range run.Ledger {
 		fmt.Fprintln(t.w, "known failures:", Printable(l))
 	}

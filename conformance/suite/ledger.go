@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"path"
+	"slices"
 	"strings"
 
 	"github.com/stile-lock/stile/conformance/report"
@@ -56,7 +57,7 @@ func (e entry) matches(id string) bool {
 	return ok
 }
 
-// Check returns an error if a pattern matches no scenario or too many.
+// Check returns an error if a pattern matches too many scenarios.
 func (l *Ledger) Check(all []*Scenario) error {
 	for _, e := range l.entries {
 		n := 0
@@ -65,14 +66,22 @@ func (l *Ledger) Check(all []*Scenario) error {
 				n++
 			}
 		}
-		switch {
-		case n == 0:
-			return fmt.Errorf("%s: %s matches no scenario", e.where, e.pattern)
-		case n > mostMatches:
+		if n > mostMatches {
 			return fmt.Errorf("%s: %s matches %d scenarios, more than %d", e.where, e.pattern, n, mostMatches)
 		}
 	}
 	return nil
+}
+
+// unknown returns a warning for each pattern that matches no scenario. It is no error, because
+// the list may be for another version of the suite.
+func (l *Ledger) unknown(all []*Scenario) (warnings []string) {
+	for _, e := range l.entries {
+		if !slices.ContainsFunc(all, func(s *Scenario) bool { return e.matches(s.ID) }) {
+			warnings = append(warnings, fmt.Sprintf("%s: %s matches no scenario of suite %s; correct it, or take it off the list", e.where, e.pattern, Version))
+		}
+	}
+	return warnings
 }
 
 // Apply turns listed failures into known ones, and complains about listed

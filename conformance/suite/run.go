@@ -17,8 +17,8 @@ import (
 	"github.com/stile-lock/stile/conformance/report"
 )
 
-// Version is the version of the suite.
-const Version = "1.0.0"
+// Version is the version of the suite. Every change of a feature file needs a new one.
+const Version = "1.1.0"
 
 // Config says what to run and how.
 type Config struct {
@@ -154,6 +154,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 	run.Took = time.Since(run.Started)
 	if config.Ledger != nil {
 		config.Ledger.Apply(run)
+		run.Warnings = config.Ledger.unknown(all)
 	}
 	return run, nil
 }

@@ -479,7 +479,13 @@ func TestLedger(t *testing.T) {
 		t.Error("an entry without a text was taken")
 	}
 	l, _ := ParseLedger(strings.NewReader("S-1.1-gone # x"), "list")
-	if _, err := Run(t.Context(), small(outcomes, register), Config{Ledger: l}); err == nil || !strings.Contains(err.Error(), "matches no scenario") {
-		t.Error(err)
+	r, err := Run(t.Context(), small(outcomes, register), Config{Ledger: l, Tags: "@S-1.1-passes"})
+	if err != nil || r.Verdict() != report.Conformant {
+		t.Fatal(r, err)
+	}
+	var out strings.Builder
+	report.NewTerminal(&out, false).End(r)
+	if !strings.Contains(out.String(), "warning: list:1: S-1.1-gone matches no scenario") {
+		t.Error(&out)
 	}
 }

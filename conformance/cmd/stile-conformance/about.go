@@ -70,16 +70,20 @@ func (c *verifyCommand) Run() error {
 	if err != nil {
 		return err
 	}
-	if cert.Suite != suite.Version {
-		return fmt.Errorf("the certificate is from suite %s, and this is suite %s: verify it with that version", cert.Suite, suite.Version)
-	}
 	files, ok := halves()[cert.Half]
+	if !ok && cert.Suite != suite.Version {
+		return otherSuite(cert)
+	}
 	if !ok {
 		return fmt.Errorf("the certificate is for a target of the unknown kind %q", cert.Half)
 	}
 	digest, err := suite.Digest(files)
 	if err != nil {
 		return err
+	}
+	// An older suite may have had the same scenarios for this kind of target.
+	if cert.Suite != suite.Version && (cert.Features != digest || !older(cert.Suite, suite.Version)) {
+		return otherSuite(cert)
 	}
 	list, err := suite.Scenarios(files)
 	if err != nil {

@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"fmt"
 	"runtime/debug"
+	"slices"
 
+	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
@@ -29,4 +31,27 @@ func version() string {
 		rev = ", commit " + rev
 	}
 	return fmt.Sprintf("stile-conformance %s (suite %s%s)", v, suite.Version, rev)
+}
+
+// older reports whether a version of the suite is before another. Both must be three numbers.
+func older(a, b string) bool {
+	var n [2][3]int
+	for i, v := range []string{a, b} {
+		if _, err := fmt.Sscanf(v, "%d.%d.%d", &n[i][0], &n[i][1], &n[i][2]); err != nil {
+			return false
+		}
+	}
+	return slices.Compare(n[0][:], n[1][:]) < 0
+}
+
+// otherSuite explains why this suite can't judge a certificate.
+func otherSuite(cert *report.Certificate) error {
+	which := "an unknown"
+	if older(cert.Suite, suite.Version) {
+		which = "an older"
+	} else if older(suite.Version, cert.Suite) {
+		which = "a newer"
+	}
+	return fmt.Errorf("the certificate is from %s suite, %s, and this is suite %s: verify it with the program that issued it, or certify the target again",
+		which, report.Printable(cert.Suite), suite.Version)
 }

@@ -1,0 +1,72 @@
+package main
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stile-lock/stile/conformance/suite"
+)
+
+// digests has the feature files of each version of the suite. Entries never change. The version
+// 1.0.0 has none, because two releases with different scenarios used it.
+var digests = map[string]string{
+	"1.1.0": "c025c18d32a8adf0fab850340023e99adc05c51f3368ed519b3941bf8e21bddb",
+}
+
+func TestChangedScenariosHaveANewVersion(t *testing.T) {
+	all, h := halves(), sha256.New()
+	for _, half := range slices.Sorted(maps.Keys(all)) {
+		digest, err := suite.Digest(all[half])
+		if err != nil {
+			t.Fatal(err)
+		}
+		h.Write([]byte(half + " " + digest + "\n"))
+	}
+	if got := fmt.Sprintf("%x", h.Sum(nil)); got != digests[suite.Version] {
+		t.Errorf("the feature files are not those of suite %s: raise suite.Version, and add it to digests with %q", suite.Version, got)
+	}
+	for v := range digests {
+		if older(suite.Version, v) {
+			t.Errorf("suite.Version is %s, which is before %s", suite.Version, v)
+		}
+	}
+}
+
+// The certificates in testdata were made by the released programs.
+func TestCertificatesOfOtherSuites(t *testing.T) {
+	for _, c := range []struct {
+		commit, suite string
+		code          int
+		says          string
+	}{
+		{"37bce33", "1.0.0", 2, "from an older suite"},
+		{"37bce33", "99.0.0", 2, "from a newer suite"},
+		{"37bce33", suite.Version, 1, "invalid: "},
+		{"37bce33", "one", 2, "unknown suite"},
+		{"aa8c2a8", "1.0.0", -1, ""},
+	} {
+		text, err := os.ReadFile("testdata/certificate-" + c.commit + ".json")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.code < 0 { // it stays valid for as long as its scenarios stay the same
+			c.code, c.says = 2, "from an older suite"
+			if digest, err := suite.Digest(halves()["server"]); err == nil && strings.Contains(string(text), digest) {
+				c.code, c.says = 0, "profiles: core"
+			}
+		}
+		file := filepath.Join(t.TempDir(), "certificate.json")
+		if err := os.WriteFile(file, []byte(strings.Replace(string(text), `"suite": "1.0.0"`, `"suite": "`+c.suite+`"`, 1)), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if out, code := program(t, "verify", file); code != c.code || !strings.Contains(out, c.says) || code != 1 && strings.Contains(out, "invalid") {
+			t.Errorf("%+v: exit %d:\n%s", c, code, out)
+		}
+	}
+}
