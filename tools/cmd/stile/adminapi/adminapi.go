@@ -106,6 +106,11 @@ type Status struct {
 	Counts      Counts    `json:"counts"`
 	Problems    []string  `json:"problems"` // of the node itself
 	Cluster     Cluster   `json:"cluster"`
+
+	// The version at which the cluster works, and the highest one that the node allows; 0 if its
+	// release has none.
+	ClusterVersion    int `json:"cluster_version,omitempty"`
+	MaxClusterVersion int `json:"max_cluster_version,omitempty"`
 }
 
 // Counts are counters since the node was started.
@@ -114,6 +119,7 @@ type Counts struct {
 	GrantsEnded map[string]uint64 `json:"grants_ended"`
 	Timeouts    map[string]uint64 `json:"timeouts"`
 	Renewals    uint64            `json:"renewals"`
+	oldCounts
 }
 
 // Cluster is a node's view of its cluster.
@@ -130,6 +136,7 @@ type Cluster struct {
 	InSync   []int  `json:"in_sync,omitempty"`
 	Handoff  string `json:"handoff,omitempty"`
 	Peers    []Peer `json:"peers"`
+	oldCluster
 }
 
 // Peer is another node as seen by the one that reports it.
@@ -143,6 +150,10 @@ type Peer struct {
 	Replicating  bool     `json:"replicating"` // from the reporting node
 	Lag          *uint64  `json:"lag,omitempty"`
 	Silent       *float64 `json:"silent_s,omitempty"`
+	// As of the last connection to the peer; empty if they are unknown.
+	Release           string `json:"release,omitempty"`
+	MaxClusterVersion int    `json:"max_cluster_version,omitempty"`
+	oldPeer
 }
 
 // Serves reports whether the node serves clients itself.
@@ -267,7 +278,8 @@ func (h *Holding) UnmarshalJSON(b []byte) error {
 		return err
 	}
 	k, err := j.key()
-	*h = Holding{k, j.Grant, j.Holders, j.Others, j.Waiting, j.Waiters}
+	// Releases without shares don't report the holders.
+	*h = Holding{k, j.Grant, max(j.Holders, 1), j.Others, j.Waiting, j.Waiters}
 	return err
 }
 

@@ -25,7 +25,7 @@ type statusCommand struct {
 
 // Help is shown by --help, and in the man page.
 func (*statusCommand) Help() string {
-	return `The first table has the nodes of --admin, the second each node's view of its peers. Below are each node's role with the reason, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
+	return `The first table has the nodes of --admin, the second each node's view of its peers. Below are each node's role with the reason, the cluster version, and all problems. Give the admin addresses of all nodes, so that unreachable ones are listed too.
 
 READY is the result of /readyz: a standby is ready when it has the complete lock table. REPLICATING means that NODE sends its changes to PEER, which as a rule only the active node does. IN SYNC appears in sync mode: replies of the active node wait for that standby.
 
@@ -122,7 +122,7 @@ func adminHint(errs []error) (status int, hint string) {
 }
 
 func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
-	t := newTable("ADMIN", "NODE", "ROLE", "CLIENTS ARE", "READY", "EPOCH", "HELD", "WAITING", "CONNECTIONS", "UP", "VERSION")
+	t := newTable("ADMIN", "NODE", "ROLE", "CLIENTS ARE", "READY", "EPOCH", "HELD", "WAITING", "CONNECTIONS", "UP", "RELEASE")
 	for _, n := range nodes {
 		if n.Err != nil {
 			t.Add(bad, n.Addr, "-", adminapi.Failure(n.Err))
@@ -180,6 +180,35 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 			fmt.Fprintf(a.Out, "%s is %s: %s\n", n.Got.Addr, n.Got.RoleName(), shown.Text(n.Got.Cluster.Reason))
 		}
 	}
+	if line := clusterVersion(nodes); line != "" {
+		a.println(normal, line)
+	}
+}
+
+// clusterVersion returns a line with the cluster version. It names the nodes if they disagree, or
+// if some allow a higher version.
+func clusterVersion(nodes []adminapi.Answer[adminapi.Status]) string {
+	var versions, each, higher []string
+	for _, n := range nodes {
+		s := n.Got
+		if s == nil {
+			continue
+		}
+		version := "unknown"
+		if s.ClusterVersion > 0 {
+			version = strconv.Itoa(s.ClusterVersion)
+		}
+		versions, each = append(versions, version), append(each, version+" at "+shown.Text(s.Addr))
+		if s.MaxClusterVersion > s.ClusterVersion {
+			higher = append(higher, fmt.Sprintf("; %s allows %d", shown.Text(s.Addr), s.MaxClusterVersion))
+		}
+	}
+	if versions = slices.Compact(versions); len(versions) == 0 {
+		return ""
+	} else if len(versions) > 1 {
+		versions = each
+	}
+	return "Cluster version: " + strings.Join(versions, ", ") + strings.Join(higher, "")
 }
 
 func yesNo(b bool) string {
