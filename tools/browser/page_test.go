@@ -87,6 +87,8 @@ func TestFailover(t *testing.T) {
 	one.shows("#changes", "This node became active")
 	two.shows("#changes", "Node 0, "+addr(1)+", is active")
 	two.shows("#nodes li:nth-child(2)", "this node", "Lag none")
+	two.shows("#nodes li:nth-child(1)", "Release ", ", up to cluster version ")
+	two.shows("#nodes-note", "; cluster version ")
 	one.picture("empty")
 
 	// The line, as it is.
