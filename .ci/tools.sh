@@ -43,3 +43,43 @@ from_lock_file() {
   need npm
   cp "$root"/client/typescript/package{,-lock}.json . && npm ci --silent --ignore-scripts --include=dev
 }
+
+tool_apidiff() {
+  local version=v0.0.0-20261121134650-e1094eeca1b5
+  cached tools/apidiff-$version from_go golang.org/x/exp/cmd/apidiff@$version
+}
+
+tool_griffe() { cached "tools/griffe-2.4.1-$(digest <(python3 -V))" from_pypi griffe==2.4.1; }
+
+from_npm() {
+  need npm
+  npm install --silent --ignore-scripts --prefix . "$1"
+}
+
+tool_api_extractor() { cached tools/api-extractor-7.60.2 from_npm @microsoft/api-extractor@7.60.2; }
+
+maven_dependency=org.apache.maven.plugins:maven-dependency-plugin:3.11.0
+
+tool_japicmp() { cached tools/japicmp-0.27.0 from_maven com.github.siom79.japicmp japicmp 0.27.0; }
+
+# from_maven GROUP ARTIFACT VERSION puts the jar and those that it needs into lib/.
+from_maven() {
+  need mvn
+  cat >pom.xml <<END
+<project>
+  <modelVersion>4.0.0</modelVersion><groupId>tool</groupId><artifactId>tool</artifactId><version>1</version>
+  <dependencies><dependency><groupId>$1</groupId><artifactId>$2</artifactId><version>$3</version></dependency></dependencies>
+</project>
+END
+  quiet mvn -B $maven_dependency:copy-dependencies -DoutputDirectory=lib
+}
+
+# It reads rustdoc's JSON, so a new release of Rust may need a new version.
+tool_cargo_semver_checks() { cached tools/cargo-semver-checks-0.51.0 from_cargo cargo-semver-checks@0.51.0; }
+
+# Optimizing would cost far more time than it saves on one small crate.
+from_cargo() {
+  need cargo
+  cargo install -q --locked --debug --root . --config profile.dev.debug=false \
+    --config 'profile.dev.package."*".opt-level=0' "$1"
+}
