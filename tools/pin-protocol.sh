@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# Makes all modules require the module protocol at the last commit that changed its code.
+# Then `go get` of the client and `go install` of stiled work without a tag (RELEASING.md).
+# With -check it changes nothing, and fails if the required version has other code.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+module=github.com/stile-lock/stile/protocol
+code=('protocol/*.go' protocol/go.mod ':!*_test.go' ':!protocol/internal/gen*')
+
+die() {
+  echo "$*" >&2
+  exit 1
+}
+differs() { ! git diff --quiet "$1" -- "${code[@]}" || [ -n "$(git ls-files -o --exclude-standard -- "${code[@]}")" ]; }
+
+if [ "${1-}" = -check ]; then
+  version=$(sed -n "s#.*$module \(v.*\)#\1#p" client/go.mod)
+  advice="Commit the change of protocol, run tools/pin-protocol.sh, and commit its result."
+  commit=protocol/$version
+  [[ ! $version =~ [0-9]{14}-([0-9a-f]{12})$ ]] || commit=${BASH_REMATCH[1]}
+  if ! git merge-base --is-ancestor "$commit" HEAD 2>/dev/null; then
+    # The commit of a release requires its own tag, which comes after the checks.
+    grep -qF "## [${version#v}]" CHANGELOG.md || die "go.mod requires protocol $version, which is not in this history. $advice"
+  elif differs "$commit"; then
+    die "go.mod requires protocol $version, so go get would fetch older code than this checkout has. $advice"
+  fi
+  exit
+fi
+
+! differs HEAD || die 'Commit the change of protocol first: its version is made of the hash of that commit.'
+dir=$(mktemp -d)
+trap 'rm -rf "$dir"' EXIT
+commit=$(git log -1 --format=%H -- "${code[@]}")
+git clone -q --bare . "$dir/clone"
+git -C "$dir/clone" branch -f pinned "$commit"
+# Go derives the version from the commit's time and the tags before it.
+version=$(cd "$dir" && GOWORK=off GOMODCACHE=$dir/modules GOFLAGS=-modcacherw GOPRIVATE=$module GIT_CONFIG_COUNT=1 \
+  GIT_CONFIG_KEY_0="url.file://$dir/clone.insteadOf" GIT_CONFIG_VALUE_0=https://github.com/stile-lock/stile \
+  go list -m -f '{{.Version}}' "$module@$commit")
+for file in $(git grep -l "$module v" -- go.work '*/go.mod'); do
+  sed "s#$module v[^ ]*#$module $version#" "$file" >"$dir/new"
+  cp "$dir/new" "$file"
+done
+echo "The modules require protocol $version."
