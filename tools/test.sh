@@ -13,8 +13,8 @@ cd "$(dirname "$0")/.."
 # disturbs conformance/cluster most, so the packages after it are those that only wait.
 slow=(
   ./conformance/cluster ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron
-  ./conformance/mutants/cluster ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/browser
-  ./server/deploy/... ./tools/bench/cmd/... ./tools/bench/workload
+  ./conformance/mutants/cluster ./conformance/cmd/... ./server/e2e ./client/examples/... ./server/deploy/...
+  ./tools/browser ./tools/bench/cmd/... ./tools/bench/workload
   ./tools/cmd/stile/shelldoc ./tools/cmd/stilevet ./tools/vet/...
 )
 # Its verdicts depend on time, so make test-all runs it apart from the others.
