@@ -54,7 +54,7 @@ GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
 IMAGE      ?= stile
 
 # The languages of `make clients`. LANG selects one only on the command line: in the environment it is the locale.
-CLIENTS := python typescript java rust
+CLIENTS := java rust python typescript
 ifeq ($(origin LANG),command line)
 CLIENTS := $(LANG)
 unexport LANG
@@ -71,8 +71,8 @@ TESTEES = $(foreach c,$(CLIENTS),-testee '$(c)=$(TESTEE_$(c))')
 # A certificate mostly waits, so three run side by side. More would delay each other's timers on two cores.
 CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 3 -certificates ../../bin/conformance
 
-# Makes two targets at a time, and prints the output of each in one piece. The make of macOS can't.
-SIDE_BY_SIDE := --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=2 --output-sync=target)
+# The flags to make $(1) targets at a time, and print the output of each in one piece. The make of macOS can't.
+JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Without -trimpath, Go compiles everything again in each new directory.
 test test-all test-slow test-seeds race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
@@ -154,7 +154,7 @@ client-rust: export CARGO_TARGET_DIR = $(RUST_TARGET)
 client-rust: build
 	@# Cargo compares times of files, so it could take another checkout's build of the client for this one's.
 	$(if $(filter $(CURDIR)/%,$(RUST_TARGET)),,cd client/rust && cargo clean -q -p stile-lock)
-	cd client/rust && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
+	cd client/rust && unset MAKEFLAGS && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
 
 # Into client/README.md, from the certificates of `make conformance clients`; and 4 minutes of measuring.
@@ -180,9 +180,9 @@ test:
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
 test-all: test-deps
-	$(MAKE) $(SIDE_BY_SIDE) test-slow nice-verify nice-lint
-	$(MAKE) $(SIDE_BY_SIDE) $(CLIENTS:%=client-%) release-check bench-smoke
-	$(MAKE) $(SIDE_BY_SIDE) certify-all nice-test-seeds
+	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint
+	$(MAKE) $(call JOBS,3) $(CLIENTS:%=client-%) release-check bench-smoke
+	$(MAKE) $(call JOBS,2) certify-all nice-test-seeds
 
 nice-%:
 	nice -n 19 $(MAKE) $*
@@ -212,8 +212,9 @@ verify: stilevet
 	tools/tidy.sh -diff
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
 
+# Cargo would look for the job server in MAKEFLAGS, which only other makes inherit.
 lint:
-	.ci/lint
+	MAKEFLAGS= .ci/lint
 
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
