@@ -18,10 +18,12 @@
 #   make test-seeds   2,000 more seeds of the simulator of priority failover
 #   make verify       format, vet, tidy, generated files, and stilevet: misuse of the Go client
 #   make lint         the linters of all languages, on new files
+#   make api          compare the API of each language with the latest release
+#   make installs     install each client as a user does, and try it with the latest release
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
 #   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
 #   make bench-smoke  run every workload briefly, and check each answer
-#   make release-check   install the last commit as a user installs a release: nothing is published
+#   make release-check   the part of installs that tries the checkout as a release: nothing is published
 #
 # Too long for .ci/run, or in need of docker. GitHub runs them:
 #
@@ -90,7 +92,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 .DEFAULT_GOAL := build
 .PHONY: build demo spec fence-demo run test test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras snapshot snapshot-test image image-release release release-version release-tag release-check \
-	lint stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
+	lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 build:
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet \
@@ -174,15 +176,15 @@ test:
 	@tools/test.sh "$$(grep -rl 'func Test.*Alloc' --include='*_test.go' $(MODULES) | sed 's#\(.*\)/.*#./\1#' | sort -u)" -run Alloc
 	@$(MAKE) --no-print-directory demo
 	@echo '*** LEFT TO make test-all: the Go packages that tools/test.sh lists as slow, more seeds of the simulator, the'
-	@echo '*** certificates, the clients in other languages, and the checks of format, API and release.'
+	@echo '*** certificates, the clients in other languages, and the checks of format, lint, API and installs.'
 
 # In the first and the last step, tests that depend on time run beside work that only computes, and yields to them.
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
 test-all: test-deps
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint
-	$(MAKE) $(call JOBS,3) $(CLIENTS:%=client-%) release-check bench-smoke
-	$(MAKE) $(call JOBS,2) certify-all nice-test-seeds
+	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
+	$(MAKE) $(call JOBS,2) certify-all nice-api nice-test-seeds
 
 nice-%:
 	nice -n 19 $(MAKE) $*
@@ -213,8 +215,8 @@ verify: stilevet
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
 
 # Cargo would look for the job server in MAKEFLAGS, which only other makes inherit.
-lint:
-	MAKEFLAGS= .ci/lint
+lint api installs:
+	MAKEFLAGS= .ci/$@
 
 stilevet:
 	@# With the commit in the binary, go vet would analyze all dependencies again after each commit.
