@@ -304,7 +304,7 @@ image-release:
 	  $(if $(findstring -,$(TAG)),,-t ghcr.io/stile-lock/stile:latest) .
 
 release-check:
-	tools/release-check.sh "$$(sed -n 's#.*/protocol \(v.*\) =>.*#\1#p' go.work)" $(RELEASED)
+	.ci/installs release
 
 clean:
 	rm -rf bin dist

@@ -34,4 +34,8 @@ jobs:
       - uses: actions/setup-node@v4
         with:
           node-version: "20"
+      - uses: actions/cache@v4
+        with:
+          path: ~/.cache/stile
+          key: tools-${{ hashFiles('.ci/**') }}
       - run: make test-all
