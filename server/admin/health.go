@@ -136,6 +136,9 @@ func (h *health) ofCluster() (all []finding) {
 		}
 		all = append(all, f)
 	}
+	for _, text := range c.Problems {
+		all = append(all, finding{problem: text})
+	}
 	for _, p := range c.Peers {
 		if p.Incompatible && serves {
 			all = append(all, finding{problem: fmt.Sprintf("node %d at %s is incompatible, and may grant locks on its own: fix its settings or stop it", p.ID, p.Addr)})

@@ -40,6 +40,9 @@ type Status struct {
 	Compacting bool         `json:"compacting,omitempty"` // quorum mode: it writes a snapshot into the log
 	Peers      []PeerStatus `json:"peers"`
 
+	// Problems are further ones that an operator has to fix, each with its cause and what to do.
+	Problems []string `json:"-"`
+
 	Version int `json:"-"` // the cluster version
 	Speaks  int `json:"-"` // the highest one that this node allows
 }

@@ -49,7 +49,7 @@ type Config struct {
 	FailbackDelay  time.Duration `default:"auto" type:"failback-delay" placeholder:"auto|manual|DURATION" help:"How long a returned node of higher priority must be in sync before it becomes active again, 0s to 24h; auto means 1s, manual never (${default})."`
 	Heartbeat      time.Duration `default:"200ms" help:"Time between heartbeats to peers, 10ms to 10s (${default})."`
 	FailureTimeout time.Duration `default:"1s" help:"Time without heartbeats after which a peer counts as failed: at least 3 heartbeats, at most 1m (${default})."`
-	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may vote or become active, at most 1m (${default})."`
+	StartupTimeout time.Duration `default:"1s" help:"How long a starting node waits for its peers before it may vote or become active, at most 1m (${default}). In quorum mode it waits two failure timeouts at most."`
 
 	MaxClusterVersion int `default:"0" help:"Keep the cluster version from rising above this one, so that you can go back to the release before an upgrade. 0: no limit."`
 

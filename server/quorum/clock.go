@@ -14,7 +14,11 @@ import (
 // they end late by the time without an active node, and never early.
 
 // clockEvery is how often an idle cluster records its clock while a lock is held.
-const clockEvery = time.Second
+const clockEvery = 500 * time.Millisecond
+
+// maxDrift is the most that a lease is made longer for the clock of a later leader, which may have run
+// faster. A standby's copy has the same limit (CLUSTER.md 1.10).
+const maxDrift = 100 * time.Millisecond
 
 // clockOf returns the leader's clock in an entry of a kind above 0.
 func clockOf(e *pb.Entry) time.Duration {
@@ -49,7 +53,7 @@ func (m *Member) ageOf(e *pb.Entry) time.Duration {
 		clock = max(clock, time.Duration(l.said.Clock)*time.Second)
 	}
 	age := max(0, clock-clockOf(e))
-	return age - age/1000 // the clock of a later leader may have run faster
+	return age - min(age/1000, maxDrift)
 }
 
 // backdate converts the times in a change that was made `age` ago.

@@ -15,7 +15,8 @@
 //   - founding.go: the first configuration of a cluster, and members that have lost their disks
 //   - recovery.go: logs that have lost entries, and clusters that have lost their majority
 //   - version.go: the cluster version
-//   - stall.go: disks that hang
+//   - guests.go: nodes that are being added or removed
+//   - stall.go, progress.go: disks that hang, and changes that don't commit
 //   - message.go, status.go: messages between nodes; what operators see
 //
 // Like cluster it is pure: it does no I/O, reads no clock and starts no goroutine.

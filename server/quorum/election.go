@@ -52,6 +52,9 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
 		if msg.GetTerm() == m.term {
 			p.acked = m.now
+			if msg.GetType() == pb.MsgAppResp {
+				m.noteAcknowledged(p, msg)
+			}
 			if msg.GetType() == pb.MsgAppResp && msg.GetIndex() >= m.commit {
 				p.upToDate = m.now
 			}
@@ -99,6 +102,9 @@ func (m *Member) turn() (wait Time) {
 		if p.rank < m.rank && m.live(p) {
 			wait += electionStep
 		}
+	}
+	if m.standsAside() {
+		wait += m.cfg.FailureTimeout // it is better than no active node
 	}
 	return wait
 }
@@ -156,6 +162,8 @@ func (m *Member) elect() {
 			m.resign("it reaches no majority")
 		} else if m.cannotLead() && len(m.conf.GetVoters()) > 1 {
 			m.resign(whyCannotLead)
+		} else if m.lasts(m.progress.at) {
+			m.standAside()
 		}
 		return
 	case m.leader != 0:
@@ -237,7 +245,7 @@ func (m *Member) changed(s raft.SoftState) {
 	case leads && !led:
 		m.tickedAt, m.ledTerm = m.now, m.term
 		for _, p := range m.peers {
-			p.acked, p.upToDate, p.readyFor = m.now, m.now, 0
+			p.acked, p.upToDate, p.readyFor, p.match = m.now, m.now, 0, 0
 		}
 	case led && !leads:
 		m.lostTerm = m.ledTerm
@@ -409,7 +417,9 @@ func (m *Member) paused() bool {
 }
 
 // upToDate reports whether this node has the lock table, and gets each change of it.
-func (m *Member) upToDate() bool { return m.table.complete && m.counts(m.id) && m.reachesLeader() }
+func (m *Member) upToDate() bool {
+	return m.table.complete && (m.counts(m.id) || m.isGuest()) && m.reachesLeader()
+}
 
 func (m *Member) setMode() {
 	if m.reachesLeader() {

@@ -44,6 +44,9 @@ func (m *Member) foundIfNew() {
 	}
 	var others []uint64
 	for _, p := range m.peers {
+		if p.guest() {
+			continue
+		}
 		if !m.live(p) || !p.said.Empty || p.said.Peers != m.list {
 			return
 		}
@@ -95,6 +98,13 @@ func (m *Member) reconfigure() {
 	settled := true // all listed nodes are members, and have the same list
 	for _, p := range m.peers {
 		id := p.said.ID
+		if p.guest() {
+			if m.live(p) && p.said.Empty && len(change.Changes) == 0 && !slices.Contains(identities(m.conf), id) {
+				add(pb.ConfChangeAddLearnerNode, id)
+				removeOld(m.conf.GetLearners(), id)
+			}
+			continue
+		}
 		same := m.live(p) && p.said.Peers == m.list
 		if slices.Contains(m.conf.GetVoters(), id) {
 			settled = settled && same
@@ -113,7 +123,7 @@ func (m *Member) reconfigure() {
 		}
 	}
 	for _, id := range identities(m.conf) {
-		if settled && len(change.Changes) == 0 && m.Addr(nodeOf(id)) == "" {
+		if _, listed := m.cfg.Peers.Index(nodeOf(id)); settled && len(change.Changes) == 0 && !listed && !m.awaited(id) {
 			m.log(slog.LevelInfo, "removing a member", slog.Int("id", int(nodeOf(id))))
 			add(pb.ConfChangeRemoveNode, id)
 		}
@@ -223,16 +233,19 @@ func checkList(peers cluster.List, conf *pb.ConfState) error {
 		order = append(order, p.ID)
 	}
 	members := nodesOf(conf)
-	known := 0
-	for _, id := range order {
-		if slices.Contains(members, id) {
-			known++
+	voters := nodesOf(&pb.ConfState{Voters: conf.GetVoters()})
+	listed := func(nodes []uint8) (count int) {
+		for _, id := range order {
+			if slices.Contains(nodes, id) {
+				count++
+			}
 		}
+		return count
 	}
 	switch {
 	case len(members) == 1 && len(order) > 1:
 		return fmt.Errorf("--peers has %d nodes, but this node's log is that of a single node: run stiled --force-new-cluster to found the cluster with its locks, or stiled --discard-log to join without them", len(order))
-	case known <= len(order)/2, known <= len(members)/2:
+	case listed(members) <= len(order)/2, listed(voters) <= len(voters)/2: // a learner may be a guest
 		return fmt.Errorf("--peers has the nodes %v, and the cluster %v: more than half of each must be in the other; give the cluster's --peers, and change them in several steps", order, members)
 	}
 	return nil

@@ -13,11 +13,13 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 )
 
-// peer is another node of the list.
+// peer is another node of the list, or a guest.
 type peer struct {
 	id      uint8
 	rank    int
 	out, in link // the connection that this node dialed, and the one that the peer dialed
+
+	guestAddr string // empty for a listed node
 
 	dialing bool
 	dialAt  Time
@@ -37,7 +39,9 @@ type peer struct {
 	upToDate Time // active node: when it last had all committed entries
 	readyFor Time // active node: since when it could take the role; 0: it can't
 
-	queue queue
+	// Leader: the last entry that it has acknowledged, and when it last did so or lacked nothing.
+	match     uint64
+	matchedAt Time
 
 	// The last message that only tells how much is committed. It waits for the next entries, for
 	// commitDelay at most: under load, every one would cost both nodes as much as an entry.
@@ -101,9 +105,10 @@ func (m *Member) cut(p *peer) {
 func (m *Member) lost(p *peer, l *link) {
 	l.up = false
 	p.commits = nil
-	p.queue.mu.Lock()
-	p.queue.buf = bytes.Buffer{}
-	p.queue.mu.Unlock()
+	q := &m.queues[p.id]
+	q.mu.Lock()
+	q.buf = bytes.Buffer{}
+	q.mu.Unlock()
 	if p.said.ID != 0 {
 		m.raft.ReportUnreachable(p.said.ID)
 	}
@@ -113,12 +118,15 @@ func (m *Member) lost(p *peer, l *link) {
 func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) error {
 	m.pass(now)
 	defer m.step()
+	said, err := decodeHeartbeat(hello)
 	p := m.byNode[id]
+	if p == nil && err == nil && !out {
+		p = m.admit(id, said.Peers)
+	}
 	if p == nil {
 		m.env.Cut(id)
 		return nil
 	}
-	said, err := decodeHeartbeat(hello)
 	if err == nil {
 		err = m.compatible(said.Peers)
 	}
@@ -245,6 +253,9 @@ func (m *Member) hear(p *peer, said heartbeat) {
 		// It may have refused to vote, as it had not noticed the end of the leader.
 		m.campaignAt = min(m.campaignAt, m.now+m.turn())
 	}
+	if said.ID != p.said.ID {
+		p.match = 0
+	}
 	p.said = said
 	if said.ID == m.leader {
 		m.checkList(said.Applied)
@@ -300,7 +311,7 @@ func (m *Member) send(msg *pb.Message) {
 		return
 	}
 	p.commits, p.commitAt = nil, m.now+commitDelay
-	q := &p.queue
+	q := &m.queues[p.id]
 	q.mu.Lock()
 	fits := p.in.up && q.buf.Len() < maxQueue
 	if fits {
@@ -317,11 +328,7 @@ func (m *Member) send(msg *pb.Message) {
 // Next appends the next frame for the peer to buf; see cluster.Member.Next. It is safe for
 // concurrent use.
 func (m *Member) Next(id uint8, most int, buf []byte) (frame []byte, ok bool, overrun uint64) {
-	p := m.byNode[id]
-	if p == nil {
-		return buf, false, 0
-	}
-	q := &p.queue
+	q := &m.queues[id]
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	queued := q.buf.Bytes()
@@ -375,7 +382,7 @@ func (m *Member) Hello() []byte {
 
 func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
-		ID: m.id, Empty: m.empty(), Eligible: m.table.complete && !m.cannotLead(), Stalled: m.stalled,
+		ID: m.id, Empty: m.empty(), Eligible: m.table.complete && !m.cannotLead() && !m.standsAside() && m.hasMajority(), Stalled: m.stalled,
 		Stopping: m.stopping, Role: m.Role(), Term: m.term,
 		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epoch.N)<<4 | uint64(m.epoch.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,

@@ -81,6 +81,7 @@ type Member struct {
 	list   string  // Config.Peers
 	peers  []*peer // highest priority first
 	byNode [16]*peer
+	queues [16]queue // by node
 
 	now       Time
 	startedAt Time
@@ -106,10 +107,11 @@ type Member struct {
 
 	ledTerm, lostTerm uint64 // the last term in which this member was the leader, and stepped down
 
-	version int // of the cluster
-	table   table
-	epoch   replication.Epoch // the highest known
-	taking  taking
+	version  int // of the cluster
+	progress progress
+	table    table
+	epoch    replication.Epoch // the highest known
+	taking   taking
 
 	// election.go
 	leaderHeard   Time
@@ -164,6 +166,8 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 		cfg.SnapshotAfter = 32 << 20
 	}
 	cfg.MaxVersion = max(cfg.MaxVersion, versions.Oldest)
+	// A majority that runs must not wait long for a node that doesn't.
+	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, idleAt: now, wakeAt: math.MaxInt64,
 		epoch: cfg.Known, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
@@ -223,10 +227,13 @@ func (m *Member) empty() bool {
 	return len(m.conf.GetVoters())+len(m.conf.GetLearners()) == 0 && m.term == 0
 }
 
-// Addr is the address of a node, also for clients. It is empty if the node is not listed.
+// Addr is the address of a node, also for clients. It is empty if it is unknown.
 func (m *Member) Addr(id uint8) string {
 	if i, ok := m.cfg.Peers.Index(id); ok {
 		return m.cfg.Peers[i].Addr
+	}
+	if p := m.byNode[id]; p != nil {
+		return p.guestAddr
 	}
 	return ""
 }
@@ -303,6 +310,8 @@ func (m *Member) wake(at Time) {
 // step applies the rules until nothing is left to do.
 func (m *Member) step() {
 	m.watchDisk()
+	m.watchProgress()
+	m.dismiss()
 	m.links()
 	m.foundIfNew()
 	m.reconfigure()

@@ -316,9 +316,13 @@ func TestPositionOfSurvivor(t *testing.T) {
 	}
 }
 
+// At the oldest cluster version there are no guests.
 func TestReasonWithUnlistedLeader(t *testing.T) {
-	w := startCluster(1, 3)
+	w := newWorld(1, 3)
 	n := w.nodes[2]
+	n.old = true
+	w.startAll(0)
+	w.until("the cluster is calm", w.calm)
 	n.p.kill(false)
 	n.list = cluster.List{{ID: 1, Addr: "n1:1"}, {ID: 2, Addr: "n2:1"}}
 	n.start()

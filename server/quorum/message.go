@@ -22,7 +22,7 @@ const (
 type heartbeat struct {
 	ID          uint64 // identity of the member
 	Empty       bool   // it was never part of a cluster
-	Eligible    bool   // it has the lock table, and its disk lets it become active
+	Eligible    bool   // it could be active: it has the lock table, a working disk, and a majority
 	Stalled     bool   // a write of its log hangs
 	Stopping    bool
 	Role        cluster.Role

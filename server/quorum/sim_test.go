@@ -39,17 +39,19 @@ type world struct {
 	events []event   // the next one is the last
 	out    io.Writer // nil: nothing is logged
 
-	nodes         []*simNode
-	blocked       [16][16]bool // from, to
-	stalled       []func()     // deliveries that wait until the network heals
-	slowDisk      Time         // is added to each write
-	snapshotAfter int
-	clients       []*simClient
-	faultAt       Time   // of the next fault
-	flaky         bool   // nodes also crash when they write and vote
-	upgrading     bool   // an old node may start with the new release
-	quiet         bool   // clients begin nothing
-	mutant        string // the rule that is broken on purpose
+	nodes          []*simNode
+	blocked        [16][16]bool // from, to
+	noData         [16]int      // a bit for each node that the large frames of this one don't reach
+	stalled        []func()     // deliveries that wait until the network heals
+	slowDisk       Time         // is added to each write
+	snapshotAfter  int
+	startupTimeout Time // 0: a second
+	clients        []*simClient
+	faultAt        Time   // of the next fault
+	flaky          bool   // nodes also crash when they write and vote
+	upgrading      bool   // an old node may start with the new release
+	quiet          bool   // clients begin nothing
+	mutant         string // the rule that is broken on purpose
 
 	grants  int
 	tokens  map[uint64]*simClient
@@ -190,9 +192,15 @@ func (w *world) calm() bool {
 func (w *world) settle() {
 	w.flaky, w.quiet = false, true
 	w.heal()
+	w.healData()
 	w.until("all clients have their answers", func() bool {
 		return !slices.ContainsFunc(w.clients, func(c *simClient) bool { return c.busy })
 	})
+	for _, n := range w.nodes {
+		if n.p != nil {
+			w.run(max(0, n.p.member.progress.asideUntil-w.now))
+		}
+	}
 	w.until("the first node is active, and all nodes are members with its lock table", func() bool {
 		if !w.calm() || w.active().id != 0 {
 			return false

@@ -32,7 +32,7 @@ func (w *world) fault() {
 		n = a.simNode
 	}
 	p, redundant := n.p, len(w.nodes) >= 3 && w.whole()
-	switch kind := w.rng.IntN(13); {
+	switch kind := w.rng.IntN(14); {
 	case kind <= 1 && p != nil:
 		p.crash(kind == 0)
 	case kind == 2 && p != nil:
@@ -61,6 +61,10 @@ func (w *world) fault() {
 		n.epochHangs = n.logHangs
 		w.logf("the disk of n%d hangs until %v", n.id, n.logHangs)
 		w.counts["hung disks"]++
+	case kind == 11:
+		w.noData[n.id] = w.rng.IntN(1<<len(w.nodes)) | w.rng.IntN(1<<len(w.nodes))
+		w.logf("large frames of n%d don't reach %08b", n.id, w.noData[n.id])
+		w.after(w.between(0, 8*timeout), w.healData)
 	default:
 		side := 1<<n.id | w.rng.IntN(1<<len(w.nodes))&w.rng.IntN(1<<len(w.nodes))
 		w.cut(side, ^side)
@@ -95,6 +99,7 @@ func (w *world) restore(n *simNode) {
 	}
 	w.flaky = false
 	w.heal()
+	w.healData()
 	w.until("the cluster is calm", w.calm)
 	w.logf("n%d is restored from a backup", n.id)
 	w.counts["restored disks"]++

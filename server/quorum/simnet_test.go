@@ -16,6 +16,7 @@ type conn struct {
 	genB   uint64
 	open   bool
 	busy   bool
+	stuck  bool        // behind a frame that the network drops
 	queues [2][]func() // from a, from b
 	moving [2]bool
 }
@@ -144,6 +145,23 @@ func (p *proc) Send(peer uint8, payload []byte) {
 	}
 }
 
+// largeFrame is the length above which a network with a wrong MTU drops a frame. It is far below a real
+// one, as the simulated clients are few.
+const largeFrame = 100
+
+// healData ends the loss of large frames. Real connections would recover, or time out.
+func (w *world) healData() {
+	clear(w.noData[:])
+	for _, n := range w.nodes {
+		for id := 0; n.p != nil && id < len(w.nodes); id++ {
+			if c := n.p.ins[id]; c != nil && c.stuck {
+				c.close(n.p, false)
+				n.p.deliver(func() { c.b.member.LinkDown(w.now, uint8(id), false, c.genB, false) })
+			}
+		}
+	}
+}
+
 func (p *proc) Kick(peer uint8) {
 	c := p.ins[peer]
 	if c == nil || c.busy {
@@ -152,11 +170,15 @@ func (p *proc) Kick(peer uint8) {
 	c.busy = true
 	p.w.after(10*time.Microsecond, func() {
 		c.busy = false
-		if !c.open || p.dead {
+		if !c.open || p.dead || c.stuck {
 			return
 		}
 		frame, ok, _ := p.member.Next(peer, 64<<10, nil)
 		if !ok {
+			return
+		}
+		if c.stuck = p.w.noData[p.id]>>peer&1 == 1 && len(frame) > largeFrame; c.stuck {
+			p.w.counts["dropped frames"]++
 			return
 		}
 		c.send(1, func() {

@@ -115,7 +115,7 @@ func (n *simNode) start() {
 	w.logf("n%d starts with %d entries, and speaks version %d", n.id, len(state.entries), n.speaks())
 	p.member = New(Config{
 		Self: uint8(n.id), Peers: peers, Incarnation: w.rng.Uint64(),
-		Heartbeat: beat, FailureTimeout: cmp.Or(n.failureTimeout, timeout), StartupTimeout: time.Second, StopTimeout: 5 * time.Second, FailbackDelay: time.Second,
+		Heartbeat: beat, FailureTimeout: cmp.Or(n.failureTimeout, timeout), StartupTimeout: cmp.Or(w.startupTimeout, time.Second), StopTimeout: 5 * time.Second, FailbackDelay: time.Second,
 		SnapshotAfter: w.snapshotAfter, MaxVersion: n.speaks(),
 	}, p, p, state, w.now)
 	p.tick()

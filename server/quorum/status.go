@@ -40,13 +40,16 @@ func (m *Member) Status() cluster.Status {
 	case l != nil:
 		s.Active, s.Reason = int(l.id), "another node is active"
 		behind := l.said.Applied - min(l.said.Applied, t.at)
-		s.Lag = &behind
+		s.Lag, s.NoData = &behind, m.lasts(m.progress.appliedAt) && !m.stalled
 	default:
 		s.Reason = m.whyNoLeader()
 	}
 	s.RoleReason = s.Reason
 	if m.stalled {
 		s.Reason = whyCannotLead
+	}
+	if text := m.progressProblem(); text != "" {
+		s.Problems = append(s.Problems, text)
 	}
 	for _, p := range m.peers {
 		v := cluster.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Incompatible: m.incompatiblePeer(p)}
@@ -59,6 +62,9 @@ func (m *Member) Status() cluster.Status {
 		}
 		if v.Reachable && !p.said.Empty && s.Active >= 0 && m.leader != 0 && !slices.Contains(m.conf.GetVoters(), p.said.ID) && !slices.Contains(m.conf.GetLearners(), p.said.ID) {
 			v.Problem = "its log is that of a member that was replaced, or of another cluster: stop it, run stiled --discard-log, and start it again"
+			if p.guest() {
+				v.Problem = "it is no member, and not in --peers: stop it"
+			}
 		}
 		if at, ok := match[p.said.ID]; ok {
 			lag, behind := m.commit-min(m.commit, at), 0.0
@@ -69,8 +75,14 @@ func (m *Member) Status() cluster.Status {
 			v.Replicating, v.Lag = v.Reachable && !p.said.Stalled && m.counts(p.said.ID), &lag
 			if v.Reachable && !v.Replicating {
 				v.Problem = "it has a new disk, and counts for no majority until it has the log"
+				if p.guest() {
+					v.Problem = "it is not in --peers of the active node, and counts for no majority until it is"
+				}
 			}
-			if v.Replicating && lag <= maxLag {
+			if v.Replicating && m.lasts(p.matchedAt) {
+				v.NoData, v.Problem = true, "heartbeats arrive, but it acknowledges no changes: "+hintData
+			}
+			if v.Replicating && lag <= maxLag && !v.NoData {
 				s.InSync = append(s.InSync, int(p.id))
 			}
 		}
@@ -122,7 +134,7 @@ func (m *Member) whyNoLeader() string {
 func (m *Member) whyNoCluster() string {
 	for _, p := range m.peers {
 		switch {
-		case !m.live(p):
+		case !m.live(p) || p.guest():
 		case p.said.Peers != m.list:
 			return fmt.Sprintf("the --peers of node %d differ from its own: it joins when they are equal", p.id)
 		case !p.said.Empty && m.detached():

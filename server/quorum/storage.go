@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"math"
+	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
@@ -183,6 +184,7 @@ func (s *State) load(b []byte) ([]byte, error) {
 type disk struct {
 	busy    bool
 	began   Time          // of the write under way
+	took    time.Duration // the last write
 	writing []*pb.Message // what the write under way does for the engine
 	waiting []*pb.Message
 	buf     []byte
@@ -276,6 +278,7 @@ func (m *Member) base() *pb.SnapshotMetadata {
 // Written reports that the write or compaction under way is on the disk.
 func (m *Member) Written(now Time) {
 	m.pass(now)
+	m.disk.took = m.now - m.disk.began
 	m.written()
 	m.step()
 }

@@ -1,0 +1,61 @@
+package quorum
+
+import (
+	"slices"
+
+	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+// A guest is a node that lists this one, and that this one does not list: it is being added or removed
+// (CLUSTER.md 1.12). One that is added gets the log as a learner, and becomes a member when the active node
+// lists it. One that is removed counts for majorities until it is no member any more. So the lists can
+// change one node at a time, without an outage.
+
+// admit returns a new peer for a node that has connected with the list, nil if it can't be a guest. The
+// oldest version counts learners as members when it checks its list, and would end.
+func (m *Member) admit(id uint8, list string) *peer {
+	theirs, err := cluster.Parse(list)
+	if err != nil || m.version < versions.Agreed || len(m.cfg.Peers) == 1 || id == m.cfg.Self || cluster.Compatible(m.cfg.Peers, theirs) != nil {
+		return nil
+	}
+	i, listsItself := theirs.Index(id)
+	if _, listsThis := theirs.Index(m.cfg.Self); !listsItself || !listsThis {
+		return nil
+	}
+	p := &peer{id: id, rank: len(m.cfg.Peers) + int(id), guestAddr: theirs[i].Addr, dialAt: m.now, heard: m.now}
+	m.peers, m.byNode[id] = append(m.peers, p), p
+	slices.SortFunc(m.peers, func(a, b *peer) int { return a.rank - b.rank })
+	return p
+}
+
+func (p *peer) guest() bool { return p.guestAddr != "" }
+
+// dismiss forgets the guests that are silent and no members.
+func (m *Member) dismiss() {
+	m.peers = slices.DeleteFunc(m.peers, func(p *peer) bool {
+		if !p.guest() || m.now-p.heard < 2*m.cfg.FailureTimeout || slices.Contains(nodesOf(m.conf), p.id) {
+			return false
+		}
+		m.cut(p)
+		m.byNode[p.id] = nil
+		return true
+	})
+}
+
+// awaited reports whether the identity is that of a guest that waits to be listed.
+func (m *Member) awaited(id uint64) bool {
+	p := m.peerOf(id)
+	return p != nil && m.live(p) && slices.Contains(m.conf.GetLearners(), id)
+}
+
+// isGuest reports whether this node is a learner that the active node does not list.
+func (m *Member) isGuest() bool {
+	l := m.liveLeader()
+	if l == nil || l.said.Peers == m.list || !slices.Contains(m.conf.GetLearners(), m.id) {
+		return false
+	}
+	theirs, _ := cluster.Parse(l.said.Peers) // LinkUp has checked it
+	_, listed := theirs.Index(m.cfg.Self)
+	return !listed
+}

@@ -1,0 +1,109 @@
+package quorum
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"github.com/stile-lock/stile/server/cluster"
+)
+
+func listOf(ids ...int) (list cluster.List) {
+	for _, id := range ids {
+		list = append(list, cluster.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
+	}
+	return list
+}
+
+// change is a cluster whose lists change while a lock is held.
+type change struct {
+	*world
+	t *testing.T
+}
+
+func startChange(t *testing.T, nodes int, ids ...int) change {
+	c := change{newWorld(1, nodes), t}
+	for _, id := range ids {
+		c.nodes[id].list = listOf(ids...)
+		c.nodes[id].start()
+	}
+	c.try("held")
+	c.run(timeout)
+	return c
+}
+
+// stop ends a node as SIGTERM does, and checks that the others serve without it.
+func (c change) stop(id int) {
+	c.t.Helper()
+	p := c.nodes[id].p
+	p.member.env = stays{p}
+	p.member.Stop(c.now)
+	c.until("the node has stopped", func() bool { return p.dead })
+	if c.run(2 * timeout); c.active() == nil {
+		c.t.Fatalf("no node serves while node %d is down", id)
+	}
+}
+
+// stays is the environment of a node that nobody starts again.
+type stays struct{ *proc }
+
+func (s stays) Done() { s.w.after(0, func() { s.kill(false) }) }
+
+// restart starts nodes with a list, one at a time, and waits until each is ready.
+func (c change) restart(list cluster.List, ids ...int) {
+	c.t.Helper()
+	for _, id := range ids {
+		n := c.nodes[id]
+		if n.p != nil {
+			c.stop(id)
+		}
+		n.list = list
+		n.start()
+		c.until(fmt.Sprintf("node %d is ready", id), func() bool { return n.p.member.Status().Complete })
+	}
+}
+
+func (c change) wantMembers(ids ...uint8) {
+	c.t.Helper()
+	c.run(8 * timeout)
+	conf := c.active().member.conf
+	if !slices.Equal(nodesOf(conf), ids) || len(conf.GetLearners()) > 0 || c.try("held") != 0 {
+		c.t.Errorf("the members are %v, want %v and the lock", conf, ids)
+	}
+}
+
+// A StatefulSet starts the new pods, and restarts the old ones only when these are ready.
+func TestScaleUpInOneStep(t *testing.T) {
+	for _, all := range [][]int{{0, 1, 2, 3, 4}, {0, 1, 2, 3, 4, 5, 6}} {
+		c := startChange(t, len(all), 0, 1, 2)
+		c.restart(listOf(all...), all[3:]...)
+		if voters := c.active().member.conf.GetVoters(); len(voters) != 3 {
+			t.Errorf("%d nodes vote while the active node lists three", len(voters))
+		}
+		c.restart(listOf(all...), 2, 1, 0)
+		c.wantMembers([]uint8{0, 1, 2, 3, 4, 5, 6}[:len(all)]...)
+	}
+}
+
+func TestReplaceWithoutOutage(t *testing.T) {
+	for removed := range 3 {
+		c := startChange(t, 4, 0, 1, 2)
+		stay := slices.Delete([]int{0, 1, 2}, removed, removed+1)
+		c.nodes[3].list = listOf(append(stay, 3)...)
+		c.nodes[3].start() // it and the removed node don't know each other
+		c.restart(c.nodes[3].list, stay[1], stay[0])
+		c.stop(removed)
+		c.wantMembers(uint8(stay[0]), uint8(stay[1]), 3)
+	}
+}
+
+// A node that was started by mistake leaves no trace when it stops.
+func TestGuestLeaves(t *testing.T) {
+	c := startChange(t, 4, 0, 1, 2)
+	c.restart(listOf(0, 1, 2, 3), 3)
+	c.stop(3)
+	c.wantMembers(0, 1, 2)
+	if peers := c.active().member.Status().Peers; len(peers) != 2 {
+		t.Errorf("the active node shows %+v", peers)
+	}
+}
