@@ -23,6 +23,7 @@ var appendOnly = []string{
 	"version",
 	"no-active",
 	"stopping",
+	"no-room",
 }
 
 func TestRegistryOnlyGrows(t *testing.T) {

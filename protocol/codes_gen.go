@@ -27,6 +27,8 @@ const (
 	CodeNoActive
 	// CodeStopping: The node is shutting down and has nobody to hand over to.
 	CodeStopping
+	// CodeNoRoom: The node has no room for another lock: too many are held for its limit, its memory or its disk. Releases and renewals go on.
+	CodeNoRoom
 
 	codeEnd
 )
@@ -44,6 +46,7 @@ var registry = [codeEnd]codeInfo{
 	CodeVersion:      {name: "version", noEffect: true, retry: true, meaning: "The version of the hello is not spoken here; the first word of the text lists those that are, separated by commas."},
 	CodeNoActive:     {name: "no-active", noEffect: true, retry: true, meaning: "No node that could serve the request is known at the moment."},
 	CodeStopping:     {name: "stopping", noEffect: true, retry: true, meaning: "The node is shutting down and has nobody to hand over to."},
+	CodeNoRoom:       {name: "no-room", noEffect: true, retry: true, meaning: "The node has no room for another lock: too many are held for its limit, its memory or its disk. Releases and renewals go on."},
 }
 
 func codeOf(name string) Code {
@@ -72,6 +75,8 @@ func codeOf(name string) Code {
 		return CodeNoActive
 	case "stopping":
 		return CodeStopping
+	case "no-room":
+		return CodeNoRoom
 	}
 	return CodeUnknown
 }

@@ -51,6 +51,8 @@ type Config struct {
 	// TokensUsedUp reports whether the node has no fencing token left to grant;
 	// nil: it always has.
 	TokensUsedUp func() bool
+	// Disk returns the state of the log of quorum mode. It or its result may be nil.
+	Disk func() *node.LogStatus
 }
 
 const (
@@ -179,7 +181,7 @@ func (s *Server) snapshot() (snapshot, []string) {
 		AdminRefused: refused,
 		Started:      s.cfg.Started, LogLines: logLines, Certificates: h.certificates, FailedReloads: len(h.reloads),
 		Status: s.cfg.Node.Status(), Counts: s.cfg.Node.Counts(), Epoch: s.cfg.Epoch(),
-		Ready: ready, Serving: serving, Cluster: h.cluster,
+		Problems: len(problems(found)), Ready: ready, Serving: serving, Cluster: h.cluster,
 	}, problems(found)
 }
 
@@ -187,6 +189,9 @@ func (s *Server) snapshot() (snapshot, []string) {
 func (s *Server) scraped() snapshot {
 	snap, _ := s.snapshot()
 	snap.OldestGrant, snap.OldestWaiter = s.cfg.Node.Oldest()
+	if s.cfg.Disk != nil {
+		snap.Disk = s.cfg.Disk()
+	}
 	return snap
 }
 

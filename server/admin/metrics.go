@@ -20,12 +20,14 @@ import (
 
 // snapshot is the state of a node at the time of a scrape.
 type snapshot struct {
-	Status  node.Status
-	Counts  *node.Counts
-	Epoch   uint32
-	Ready   bool
-	Serving bool
-	Cluster cluster.Status
+	Status   node.Status
+	Counts   *node.Counts
+	Epoch    uint32
+	Ready    bool
+	Serving  bool
+	Cluster  cluster.Status
+	Problems int
+	Disk     *node.LogStatus // nil without a quorum
 
 	Started       time.Time
 	LogLines      uint64            // dropped
@@ -84,15 +86,24 @@ func metricsOf(s *snapshot) []metric {
 	if s.Cluster.Sync {
 		inSync = new(len(s.Cluster.InSync))
 	}
+	var logBytes, freeBytes *int64
+	var writes *histogram.Counts
+	if d := s.Disk; d != nil {
+		logBytes, freeBytes, writes = &d.Bytes, &d.Free, &d.Writes
+	}
 	return []metric{
 		{"stile_build_info", gauge, "version, commit, go", "Always 1; the labels identify the build.", map[string]int{buildinfo.Version() + ", " + buildinfo.Commit() + ", " + runtime.Version(): 1}},
 		{"stile_role", gauge, "role", "1 for the node's current role, 0 for the others: joining, standby, candidate, active.", roles},
 		{"stile_ready", gauge, "", "1 if /readyz returns 200.", s.Ready},
+		{"stile_problems", gauge, "", "Entries in `problems` of /status: what an operator has to fix.", s.Problems},
 		{"stile_serving", gauge, "", "1 if the node grants locks. An active node that can't grant at the moment has 0.", s.Serving},
 		{"stile_stopping", gauge, "", "1 while the node shuts down.", s.Status.Stopping},
 		{"stile_epoch", gauge, "", "Epoch of the fencing tokens that this node grants; 0 if it was never active.", s.Epoch},
 		{"stile_start_time_seconds", gauge, "", "Start time of the process, in seconds since 1970.", float64(s.Started.UnixMilli()) / 1e3},
 		{"stile_cannot_persist", gauge, "", "1 while the node can't write its state directory. It can't become active; an active node serves until its tokens run out, unless the log of quorum mode hangs.", s.Cluster.CannotPersist},
+		{"stile_wal_bytes", gauge, "", "Size of the files that have the locks. Only in quorum mode.", logBytes},
+		{"stile_wal_free_bytes", gauge, "", "Free space on the volume of these files. Only in quorum mode.", freeBytes},
+		{"stile_wal_write_seconds", histo, "", "Duration of a write to these files, with its fsync. Only in quorum mode.", writes},
 		{"stile_log_lines_dropped_total", counter, "", "Log lines dropped because the reader of standard error was too slow or gone.", s.LogLines},
 		{"stile_admin_refusals_total", counter, "reason", "Requests to the admin port refused because their secret was missing or wrong.", s.AdminRefused},
 		{"stile_certificate_expiry_timestamp_seconds", gauge, "certificate", "Expiry time of the node's own certificate (node) and of the first authority in --tls-client-ca and --tls-ca to expire (authority), in seconds since 1970. Absent without TLS.", expiries},
@@ -175,6 +186,7 @@ func (m *metric) collect(out chan<- prometheus.Metric, value any, labels ...stri
 		typ = prometheus.CounterValue
 	}
 	switch v := reflect.Indirect(reflect.ValueOf(value)); {
+	case !v.IsValid():
 	case m.typ == histo:
 		h := value.(*histogram.Counts)
 		below, sum := make(map[float64]uint64, len(histogram.Bounds)), uint64(0)
@@ -183,7 +195,6 @@ func (m *metric) collect(out chan<- prometheus.Metric, value any, labels ...stri
 			below[bound.Seconds()] = sum
 		}
 		out <- prometheus.MustNewConstHistogram(desc, h.Count(), h.Sum/1e9, below)
-	case !v.IsValid():
 	case v.Kind() == reflect.Bool:
 		out <- prometheus.MustNewConstMetric(desc, typ, map[bool]float64{true: 1}[v.Bool()], labels...)
 	default:

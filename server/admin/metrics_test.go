@@ -39,6 +39,7 @@ func full() snapshot {
 		Status: node.Status{Connections: 3, Held: 2, Waiting: 1, OnHold: 4},
 		Counts: &node.Counts{Refused: map[protocol.Code]uint64{protocol.CodeNotHeld: 9}, Renewals: 5, Redirects: 6},
 		Epoch:  60, Ready: true, Serving: true,
+		Disk:          &node.LogStatus{Bytes: 1 << 20, Free: 1 << 30},
 		FailedReloads: 2, OldestGrant: time.Hour, OldestWaiter: 90 * time.Second,
 		AdminRefused: map[string]uint64{"wrong": 3},
 		Certificates: []certs.Expiry{{Which: certs.Node, At: time.Unix(2e9, 0)}, {Which: certs.Authority, At: time.Unix(3e9, 0)}},

@@ -54,6 +54,7 @@ type Config struct {
 	MaxClusterVersion int `default:"0" help:"Keep the cluster version from rising above this one, so that you can go back to the release before an upgrade. 0: no limit."`
 
 	MaxConnections   int `default:"10000" help:"Maximum number of connections (${default})."`
+	MaxHeld          int `default:"10000000" help:"Maximum number of held locks, each share counted (${default}). A node also refuses new locks before its memory or its disk is full."`
 	MaxWaiters       int `default:"1000000" help:"Maximum number of waiting requests (${default})."`
 	MaxWaitersPerKey int `default:"200000" help:"Maximum number of waiting requests for one key (${default})."`
 	MaxUnanswered    int `default:"4096" help:"Maximum number of pending requests on one connection, at least 1024 (${default})."`
@@ -266,6 +267,7 @@ func (c *Config) check() error {
 		{"--max-connections", c.MaxConnections, 1, 1 << 20},
 		{"--max-connections-per-address", c.MaxConnectionsPerAddress, 0, 1 << 20},
 		{"--max-wrong-secrets", c.MaxWrongSecrets, 0, 1 << 30},
+		{"--max-held", c.MaxHeld, 1, 1 << 30},
 		{"--max-waiters", c.MaxWaiters, 1, 1 << 30},
 		{"--max-waiters-per-key", c.MaxWaitersPerKey, 1, 1 << 30},
 		{"--max-unanswered", c.MaxUnanswered, 1024, 1 << 20},

@@ -104,6 +104,7 @@ var settings = map[string][3]struct {
 	"stop-timeout":                {{"0s", time.Duration(0)}, {"1.5s", 1500 * time.Millisecond}, {"1h", time.Hour}},
 	"idle-timeout":                {{"0s", time.Duration(0)}, {"1m", time.Minute}, {"8760h", 8760 * time.Hour}},
 	"max-connections":             {{"1", 1}, {"20000", 20_000}, {"1048576", 1 << 20}},
+	"max-held":                    {{"1", 1}, {"5", 5}, {"1073741824", 1 << 30}},
 	"max-waiters":                 {{"1", 1}, {"5", 5}, {"1073741824", 1 << 30}},
 	"max-cluster-version":         {{"0", 0}, {"1", 1}, {"99", 99}},
 	"max-waiters-per-key":         {{"1", 1}, {"5", 5}, {"1073741824", 1 << 30}},

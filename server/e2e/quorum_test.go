@@ -274,10 +274,11 @@ func TestQuorumLogAtStart(t *testing.T) {
 	dir := t.TempDir()
 	n := startIn(t, dir, "--replication=quorum")
 	n.dial().acquire("kept", "3600")
+	n.waitFor("moved the log")
 	n.kill()
 	refusesToStart(t, mustStiled(t), dir, 2, nil, "set --replication quorum")
 
-	file := filepath.Join(dir, "log", "0000000000000000.log")
+	file := filepath.Join(dir, "wal", "0000000000000000.wal")
 	data, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
@@ -295,7 +296,7 @@ func TestQuorumLogAtStart(t *testing.T) {
 	if err := os.Truncate(file, 0); err != nil {
 		t.Fatal(err)
 	}
-	startIn(t, dir, "--replication=quorum").waitFor("nothing is left of it")
+	refusesToStart(t, mustStiled(t), dir, 1, []string{"--replication=quorum"}, "missing or empty")
 }
 
 // A node that was started without its list of peers grants locks beside its cluster, and says so.

@@ -24,8 +24,10 @@ const (
 	lockFile  = "lock"
 
 	// storeLimit is how long one attempt to store an epoch may take. If the disk is slower,
-	// the attempt has failed.
-	storeLimit = time.Second
+	// the attempt has failed. After a slow write that has succeeded in the end, the next one
+	// may take twice as long as that, up to maxStoreLimit.
+	storeLimit    = time.Second
+	maxStoreLimit = 5 * time.Second
 )
 
 // Pair is an epoch and the node that has taken it. Pairs are ordered by epoch, then by node.
@@ -53,6 +55,7 @@ type Store struct {
 	found   record       // in the file when it was opened
 	ahead   atomic.Int64 // seconds; see lead
 	version atomic.Int64 // of the cluster
+	took    atomic.Int64 // the last write that succeeded
 
 	mu    sync.Mutex // held by an attempt, also after storeLimit
 	tried Pair       // the highest that may be in the file
@@ -199,7 +202,7 @@ func (s *Store) read() (r record, err error) {
 
 // Put stores an epoch that this node takes. It is on the disk when Put returns nil: a new file is
 // written, synced and renamed over the old one, and the directory is synced. An attempt that takes
-// longer than a second has failed, even if it succeeds later.
+// longer than a second has failed, even if it succeeds later. Then the next one gets more time.
 //
 // Put refuses an epoch that is not above all earlier ones, including those that could not be
 // stored.
@@ -210,8 +213,9 @@ func (s *Store) Put(ctx context.Context, p Pair) error { return s.attempt(ctx, p
 func (s *Store) Remember(ctx context.Context, p Pair) error { return s.attempt(ctx, p, false) }
 
 func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
-	ctx, cancel := context.WithTimeoutCause(ctx, storeLimit,
-		fmt.Errorf("the disk took longer than %v", storeLimit))
+	limit := min(max(2*time.Duration(s.took.Load()).Round(time.Millisecond), storeLimit), maxStoreLimit)
+	ctx, cancel := context.WithTimeoutCause(ctx, limit,
+		fmt.Errorf("the disk took longer than %v", limit))
 	defer cancel()
 	start := time.Now()
 	done := make(chan error, 1)
@@ -232,18 +236,23 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 		if s.tried.less(p) {
 			s.tried = p
 		}
-		done <- s.put(s.tried)
+		began := time.Now()
+		err := s.put(s.tried)
+		if err == nil {
+			s.took.Store(int64(time.Since(began)))
+		}
+		done <- err
 	}()
 	var err error
 	select {
 	case err = <-done:
 	case <-ctx.Done():
 		err = context.Cause(ctx)
-		if errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(start) > storeLimit+storeLimit/10 {
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) && time.Since(start) > limit+limit/10 {
 			// The process was paused, so the disk may be fine.
 			select {
 			case err = <-done:
-			case <-time.After(storeLimit):
+			case <-time.After(limit):
 			}
 		}
 	}

@@ -20,6 +20,9 @@ type Acquire struct {
 	// MayQueue is false if the node has no room for another waiter: a request that would
 	// have to wait is refused with queue-full.
 	MayQueue bool
+	// NoRoom is true if the node has no room for another holder: a new request that would be
+	// granted at once is refused with no-room. A waiter still gets its turn.
+	NoRoom bool
 
 	held *request // set if Serve repeats a held request
 }
@@ -58,8 +61,10 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
 		s.lastArrival++
 		p.arrival = s.lastArrival
 	}
-	switch {
-	case lock.fits(a.Share) && !s.waitsBefore(lock, p.arrival):
+	switch free := lock.fits(a.Share) && !s.waitsBefore(lock, p.arrival); {
+	case free && a.NoRoom && !repeated:
+		s.reply(lock, a, Refused, protocol.CodeNoRoom, 0, false, p)
+	case free:
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
 		}

@@ -165,6 +165,9 @@ func (s *Shard) Grants() int { return s.leases.len() }
 // Waiting returns the number of waiters, detached ones included.
 func (s *Shard) Waiting() int { return s.waiters.len() }
 
+// Finished returns the number of finished requests that the shard remembers.
+func (s *Shard) Finished() int { return s.finished.n }
+
 // HighestToken returns the greatest token that was ever granted here or replicated from
 // another node, 0 if there is none.
 func (s *Shard) HighestToken() uint64 { return s.highestToken }

@@ -113,11 +113,13 @@ type Node struct {
 	refusalSlots chan uint32
 	conns        sync.WaitGroup
 
-	waiting     atomic.Int64 // requests in all shards
-	held        atomic.Int64 // connections whose reader is in lockShard
-	connections atomic.Int64
-	generation  atomic.Uint64 // of sessions
-	version     atomic.Int32  // of the cluster
+	waiting              atomic.Int64 // requests in all shards
+	grants               atomic.Int64 // in all shards; see shard.publishGrants
+	diskFull, memoryFull atomic.Bool
+	held                 atomic.Int64 // connections whose reader is in lockShard
+	connections          atomic.Int64
+	generation           atomic.Uint64 // of sessions
+	version              atomic.Int32  // of the cluster
 
 	// Counts of events that are not a shard's.
 	refused   [maxCodes]atomic.Uint64 // by code

@@ -1,7 +1,7 @@
 package node
 
 import (
-	"runtime"
+	"iter"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -41,11 +41,11 @@ type member interface {
 type quorumEnvironment struct{ environment }
 
 func (env quorumEnvironment) Write(index uint64, batch []byte) {
-	env.rt.disk <- func(l *wal.Log) error { return l.Append(index, batch) }
+	env.rt.writer.writes <- func(l *wal.Log) error { return l.Append(index, batch) }
 }
 
 func (env quorumEnvironment) Compact(index uint64, head []byte) {
-	env.rt.disk <- func(l *wal.Log) error { return l.Compact(index, head) }
+	env.rt.writer.writes <- func(l *wal.Log) error { return l.Compact(index, head) }
 }
 
 func (env quorumEnvironment) Wake(after time.Duration) {
@@ -59,35 +59,27 @@ func (env quorumEnvironment) Wake(after time.Duration) {
 	}
 }
 
-// writeLog does the writes of the member, one after the other. After a failed one nobody knows what
-// is on the disk, and a second try may succeed without having written anything: the process ends.
-func (rt *Runtime) writeLog(l *wal.Log) {
-	defer l.Close()
-	for {
-		select {
-		case write := <-rt.disk:
-			if err := write(l); err != nil {
-				rt.fail("the log can't be written: " + err.Error())
-				return
-			}
-			runtime.Gosched() // so that the next write has the requests that have arrived already
-			rt.post(func(now time.Duration) { rt.member.(*quorum.Member).Written(now) })
-		case <-rt.quit:
-			return
-		}
-	}
-}
-
 // newQuorumMember returns the member of a node that decides with a majority.
 func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) member {
-	m := quorum.New(quorum.Config{
+	q := rt.cfg.Quorum
+	w := &logWriter{rt: rt, log: q.log, files: q.files, writes: make(chan func(*wal.Log) error, 1), risen: make(chan struct{}, 1)}
+	rt.writer = w
+	w.member = quorum.New(quorum.Config{
 		Self: cfg.Self, Peers: cfg.Peers, Incarnation: cfg.Incarnation, Clients: cfg.Clients,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout: cfg.StopTimeout, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known, MaxVersion: cfg.MaxVersion,
-	}, quorumEnvironment{env}, env, rt.cfg.Quorum.state, now)
-	rt.cfg.Quorum.state = quorum.State{} // or its entries would stay in memory after a compaction
-	go rt.writeLog(rt.cfg.Quorum.log)
-	return m
+		MaxLog: int(rt.cfg.Memory / 8),
+		Rewrite: func(batches iter.Seq2[uint64, []byte]) {
+			w.writes <- func(l *wal.Log) error {
+				w.repairing = false
+				return l.Replace(batches)
+			}
+		},
+	}, quorumEnvironment{env}, env, q.state, now)
+	q.state = quorum.State{} // or its entries would stay in memory after a compaction
+	rt.writers.Go(w.run)
+	go w.syncMark()
+	return w.member
 }
 
 // Reset implements quorum.Table.

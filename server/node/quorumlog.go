@@ -8,9 +8,13 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/quorum"
 	"github.com/stile-lock/stile/server/quorum/wal"
@@ -19,25 +23,22 @@ import (
 // QuorumLog is the part of a cluster's log that this node has on its disk.
 type QuorumLog struct {
 	log   *wal.Log
+	files *logFiles
 	state quorum.State
 }
 
 // ErrSettings says that a state directory can't be used with the settings: the next start would fail too.
 var ErrSettings = errors.New("the settings don't fit the state directory")
 
-func logDir(stateDir string) string { return filepath.Join(stateDir, "log") }
-
-// logFiles returns the paths of the log's files in a state directory, the oldest first.
-func logFiles(stateDir string) []string {
-	names, _ := fs.Glob(os.DirFS(logDir(stateDir)), wal.Pattern) // only a malformed pattern is an error
-	for i, name := range names {
-		names[i] = filepath.Join(logDir(stateDir), name)
+// HasQuorumLog reports whether the state directory has a log of quorum mode, or has had one that was not discarded.
+func HasQuorumLog(stateDir string) bool {
+	files, err := findLog(stateDir)
+	if err != nil {
+		return true
 	}
-	return names
+	_, err = files.Size(wal.MarkName)
+	return len(files.paths) > 0 || err == nil
 }
-
-// HasQuorumLog reports whether the state directory has a log of quorum mode.
-func HasQuorumLog(stateDir string) bool { return len(logFiles(stateDir)) > 0 }
 
 // OpenQuorumLog opens the log in the node's state directory. An empty directory gets a new log, and
 // with it the node a new identity. The error is ErrSettings if the log belongs to another node, or to
@@ -47,32 +48,38 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 	if self < 0 {
 		peers, self = make(cluster.List, 1), 0
 	}
-	dir := logDir(cfg.StateDir)
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		return nil, err
-	}
 	remedy := "check the disk, run stiled --discard-log and start the node again: the other nodes send it the log"
 	if len(peers) == 1 {
 		remedy = "check the disk, run stiled --discard-log and start the node again: that frees all locks"
 	}
-	existed := HasQuorumLog(cfg.StateDir)
-	q, err := readLog(dir, remedy)
+	// A node stores no epoch before its log has an identity.
+	used := HasQuorumLog(cfg.StateDir) && fencing.HasEpoch(cfg.StateDir)
+	q, err := readLog(cfg.StateDir, remedy)
 	if err != nil {
 		return nil, err
 	}
-	if err := CheckVersion(cfg, q.state.Version()); err != nil {
+	dir := q.files.dir
+	if used && q.state.ID == 0 {
+		err = lostData(cfg.StateDir, wal.ErrEmpty, remedy)
+	} else if q.state.LostEnd && len(peers) == 1 {
+		err = lostData(cfg.StateDir, errLostEnd, remedy+"; or run stiled --force-new-cluster, which keeps the locks that are left")
+	} else {
+		err = CheckVersion(cfg, q.state.Version())
+	}
+	if err != nil {
 		return nil, errors.Join(err, q.log.Close())
 	}
-	if existed && q.state.ID == 0 {
-		logger.Error("log truncated: nothing is left of it, so this node has no locks", slog.String("dir", dir))
+	if q.state.LostEnd {
+		logger.Error("the log has lost its end: this node does not vote before an active node has replaced it", slog.String("dir", dir),
+			slog.String("position", q.state.Position()), slog.String("hint", "check the disk, and whether something removes files from the state directory"))
 	} else if bytes := q.log.Truncated(); bytes > 0 {
 		logger.Warn("log truncated: its last write was incomplete", slog.String("dir", dir), slog.Int("bytes", bytes),
-			slog.String("position", q.state.Position()), slog.String("hint", "expected after a crash or a full disk; otherwise the disk has lost data"))
+			slog.String("position", q.state.Position()), slog.String("hint", "expected after a crash or a full disk"))
 	}
 	if q.state.ID == 0 {
 		logger.Info("created an empty log", slog.String("dir", dir))
 		q.state.ID = quorum.NewID(peers[self].ID, rand.Uint64())
-		err = errors.Join(q.log.Append(0, quorum.AppendID(nil, q.state.ID)), wal.Dir(cfg.StateDir).Sync())
+		err = errors.Join(q.log.Append(0, quorum.AppendID(nil, q.state.ID)), q.files.SyncFile(wal.MarkName))
 	} else if wrong := q.state.Check(peers, self); wrong != nil {
 		err = fmt.Errorf("%w: %w", ErrSettings, wrong)
 	}
@@ -82,32 +89,46 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 	return q, nil
 }
 
+var errLostEnd = errors.New("it ends before its last write")
+
+func lostData(stateDir string, how error, remedy string) error {
+	return fmt.Errorf("the log in %s has lost data: %w; %s", stateDir, how, remedy)
+}
+
 // readLog opens a log. If the log is damaged, the error ends with the remedy.
-func readLog(dir, remedy string) (*QuorumLog, error) {
-	log, batches, err := wal.Open(wal.Dir(dir))
-	if damaged := new(wal.CorruptError); errors.As(err, &damaged) {
-		return nil, fmt.Errorf("the log in %s has lost data: %w; %s", dir, err, remedy)
+func readLog(stateDir, remedy string) (*QuorumLog, error) {
+	q := new(QuorumLog)
+	var err, unreadable error
+	if q.files, err = findLog(stateDir); err == nil {
+		q.log, _, err = wal.OpenMarked(q.files, func(batches [][]byte) error {
+			q.state, unreadable = quorum.Load(batches)
+			return unreadable
+		})
 	}
-	if err != nil {
-		return nil, fmt.Errorf("the log in %s can't be opened: %w", dir, err)
+	switch {
+	case errors.As(err, new(*versions.LaterError)):
+		return nil, fmt.Errorf("%s: %w", q.files.dir, err)
+	case unreadable != nil:
+		return nil, fmt.Errorf("%s: %w; %s", q.files.dir, err, remedy)
+	case errors.As(err, new(*wal.CorruptError)), errors.Is(err, wal.ErrEmpty):
+		return nil, lostData(stateDir, err, remedy)
+	case err != nil:
+		return nil, fmt.Errorf("the log in %s can't be opened: %w", stateDir, err)
 	}
-	state, err := quorum.Load(batches)
-	if errors.As(err, new(*versions.LaterError)) {
-		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), log.Close())
-	}
-	if err != nil {
-		return nil, errors.Join(fmt.Errorf("%s: %w; %s", dir, err, remedy), log.Close())
-	}
-	return &QuorumLog{log, state}, nil
+	q.state.LostEnd = q.log.Lost()
+	return q, nil
 }
 
 // RefuseLaterLog returns an error if a later release has written the log in a state directory. It
 // changes nothing, and ignores damage.
 func RefuseLaterLog(stateDir string) error {
-	dir := logDir(stateDir)
-	batches, _ := wal.Read(wal.Dir(dir))
+	files, err := findLog(stateDir)
+	if err != nil {
+		return nil
+	}
+	batches, _ := wal.Read(files)
 	if _, err := quorum.Load(batches); errors.As(err, new(*versions.LaterError)) {
-		return fmt.Errorf("%s: %w", dir, err)
+		return fmt.Errorf("%s: %w", files.dir, err)
 	}
 	return nil
 }
@@ -115,21 +136,32 @@ func RefuseLaterLog(stateDir string) error {
 // DiscardQuorumLog moves the log of a stopped node into a new directory, and returns that directory.
 func DiscardQuorumLog(stateDir string) (kept string, err error) {
 	// The log's own directory stays, because it may be a mount point.
-	if kept, err = os.MkdirTemp(logDir(stateDir), "discarded-"); err != nil {
-		return "", err
-	}
-	for _, file := range logFiles(stateDir) {
-		if err := os.Rename(file, filepath.Join(kept, filepath.Base(file))); err != nil {
+	for _, place := range places {
+		dir := filepath.Join(stateDir, place.dir)
+		names, _ := fs.Glob(os.DirFS(dir), strings.TrimSuffix(wal.Pattern, oldSuffix)+place.suffix) // only a malformed pattern is an error
+		if names = slices.DeleteFunc(names, func(name string) bool { return name == signpost }); len(names) == 0 {
+			continue
+		}
+		if kept, err = os.MkdirTemp(dir, "discarded-"); err != nil {
+			return "", err
+		}
+		for _, name := range names {
+			if err := os.Rename(filepath.Join(dir, name), filepath.Join(kept, name)); err != nil {
+				return "", err
+			}
+		}
+		if err := disk.SyncDir(dir); err != nil {
 			return "", err
 		}
 	}
-	return kept, wal.Dir(logDir(stateDir)).Sync()
+	// The mark goes last: until then no node starts with what is left.
+	return kept, errors.Join(os.RemoveAll(filepath.Join(stateDir, oldDir, signpost)), os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
 }
 
 // ForceNewCluster makes a stopped node found a new cluster with its locks when it starts again. It
 // returns the position at which the log ends.
 func ForceNewCluster(stateDir string) (position string, err error) {
-	q, err := readLog(logDir(stateDir), "use another node")
+	q, err := readLog(stateDir, "use another node")
 	if err != nil {
 		return "", err
 	}

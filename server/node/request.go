@@ -94,6 +94,7 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 			return true
 		}
 	}
+	full := c.n.diskFull.Load() || c.n.memoryFull.Load()
 	if !sh.admission.Acquire(now, &locktable.Acquire{
 		Session:  c.session,
 		Key:      r.Key,
@@ -101,7 +102,8 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 		Lease:    r.Lease,
 		Nonce:    locktable.MakeNonce(r.Nonce),
 		Share:    r.Share,
-		MayQueue: c.n.waiting.Load() < int64(c.n.cfg.MaxWaiters),
+		MayQueue: !full && c.n.waiting.Load() < int64(c.n.cfg.MaxWaiters),
+		NoRoom:   full || c.n.atMaxHeld(),
 	}) {
 		c.pending.Add(-1)
 		c.redirect(sh)

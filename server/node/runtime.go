@@ -22,7 +22,6 @@ import (
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
-	"github.com/stile-lock/stile/server/quorum/wal"
 	"github.com/stile-lock/stile/server/replication"
 	"github.com/stile-lock/stile/server/transport"
 )
@@ -37,6 +36,8 @@ type RuntimeConfig struct {
 	History *History // gets the changes of the role
 	// Quorum is the log of a node with --replication quorum, nil for others.
 	Quorum *QuorumLog
+	// Memory is how many bytes the process may use; 0: no limit is known.
+	Memory int64
 }
 
 const (
@@ -66,13 +67,14 @@ type Runtime struct {
 	node        *Node
 	member      member
 	mesh        *transport.Mesh
+	writer      *logWriter // nil without a quorum
+	writers     sync.WaitGroup
 	log         *slog.Logger
 	incarnation uint64
 
 	posts  chan func(now time.Duration)
 	data   chan func(now time.Duration) // frames of the stream; posts come first
 	wake   chan struct{}                // the member is to be called soon
-	disk   chan func(*wal.Log) error    // writes of a quorum.Member
 	quit   chan struct{}                // closed by Close
 	ended  chan struct{}                // closed when the loop has ended
 	done   chan struct{}                // closed when the member may end
@@ -87,6 +89,7 @@ type Runtime struct {
 	unreached  [16]unreached    // of the loop
 	introduced [16]introduction // of the loop
 	peerLogs   [16]ratelog.Line
+	memoryLog  ratelog.Line
 	role       cluster.Role      // of the loop: as last noted
 	term       replication.Epoch // of the loop: of another active node, as last noted
 }
@@ -96,7 +99,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	rt := &Runtime{
 		cfg: cfg, log: cfg.Log, incarnation: rand.Uint64() | incarnationBits,
 		posts: make(chan func(time.Duration), posted), data: make(chan func(time.Duration)),
-		wake: make(chan struct{}, 1), disk: make(chan func(*wal.Log) error, 1),
+		wake: make(chan struct{}, 1),
 		quit: make(chan struct{}), ended: make(chan struct{}), done: make(chan struct{}),
 		failed: make(chan error, 1),
 		watch:  func() {},
@@ -178,6 +181,9 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	rt.node.Passed(rt.member.LastLook())
 	rt.noteRole()
 	go rt.loop()
+	if cfg.Memory > 0 {
+		go rt.watchMemory()
+	}
 	return rt
 }
 
@@ -440,6 +446,7 @@ func (rt *Runtime) Status() (s cluster.Status) {
 	rt.call(func() {
 		s = rt.member.Status()
 		s.Version, s.Speaks = rt.member.Version(), maxVersion(rt.cfg.Config)
+		s.Problems = append(s.Problems, rt.roomProblems()...)
 		for i := range s.Peers {
 			p := &s.Peers[i]
 			p.Release, p.Speaks = rt.introduced[p.ID].release, rt.introduced[p.ID].speaks
@@ -471,6 +478,15 @@ func (rt *Runtime) Close() {
 	rt.once.Do(func() { close(rt.quit) })
 	<-rt.ended
 	rt.mesh.Close()
+	closed := make(chan struct{})
+	go func() {
+		rt.writers.Wait()
+		close(closed)
+	}()
+	select {
+	case <-closed:
+	case <-time.After(time.Second): // the disk hangs
+	}
 }
 
 func (rt *Runtime) nextToken() (uint64, bool) {

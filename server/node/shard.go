@@ -37,6 +37,7 @@ type shard struct {
 	armed locktable.Time // when the timer fires; Never: it is not set
 
 	waiting int // as last added to Node.waiting
+	grants  int // likewise
 	counts  counts
 }
 
@@ -132,6 +133,7 @@ func (sh *shard) unlock() {
 		sh.n.waiting.Add(int64(w - sh.waiting))
 		sh.waiting = w
 	}
+	sh.publishGrants()
 	if next := sh.admission.Next(); next < sh.armed {
 		sh.armed = next
 		sh.timer.Reset(time.Duration(next - sh.n.now()))

@@ -62,6 +62,9 @@ func (rt *Runtime) noteVersion() {
 		return
 	}
 	rt.node.version.Store(int32(version))
+	if w := rt.writer; w != nil && len(w.risen) == 0 {
+		w.risen <- struct{}{}
+	}
 	// A node without peers and without a log leaves nothing that an older release could misread.
 	if rt.alone || !rt.cfg.Store.RaiseVersion(version) {
 		return

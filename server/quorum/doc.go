@@ -14,6 +14,7 @@
 //   - storage.go: the log on the disk
 //   - founding.go: the first configuration of a cluster, and members that have lost their disks
 //   - recovery.go: logs that have lost entries, and clusters that have lost their majority
+//   - rewrite.go, room.go: files that have lost data, and disks that are small
 //   - version.go: the cluster version
 //   - guests.go: nodes that are being added or removed
 //   - stall.go, progress.go: disks that hang, and changes that don't commit

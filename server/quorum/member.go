@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"fmt"
+	"iter"
 	"log/slog"
 	"math"
 	"time"
@@ -69,6 +70,12 @@ type Config struct {
 	// SnapshotAfter is how many bytes the log has before the first snapshot of the table is
 	// written into it. 0: 32 MiB.
 	SnapshotAfter int
+	// MaxLog is how many bytes the log should have at most, as it is in memory too. 0: no limit.
+	MaxLog int
+
+	// Rewrite replaces all files of the log with the batches, which come with their indexes. It is a
+	// write like those of Environment. Only an owner that calls FilesLost needs it.
+	Rewrite func(batches iter.Seq2[uint64, []byte])
 }
 
 // Member decides the role of one node, and keeps its lock table in step with the cluster. Its owner
@@ -93,6 +100,8 @@ type Member struct {
 	storage   *raft.MemoryStorage
 	disk      disk
 	conf      *pb.ConfState
+	room      int    // see SetRoom; 0: unknown
+	inDoubt   bool   // the log has lost its end: see resolveDoubt
 	stalled   bool   // see watchDisk
 	unchecked bool   // conf was not compared with the list of peers yet
 	checkAt   uint64 // it is when this entry is applied; 0: unknown
@@ -171,6 +180,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, idleAt: now, wakeAt: math.MaxInt64,
 		epoch: cfg.Known, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
+		inDoubt: state.LostEnd, stalled: state.LostEnd,
 	}
 	for rank, listed := range cfg.Peers {
 		id := listed.ID
@@ -309,6 +319,7 @@ func (m *Member) wake(at Time) {
 
 // step applies the rules until nothing is left to do.
 func (m *Member) step() {
+	m.resolveDoubt()
 	m.watchDisk()
 	m.watchProgress()
 	m.dismiss()

@@ -23,7 +23,7 @@ type heartbeat struct {
 	ID          uint64 // identity of the member
 	Empty       bool   // it was never part of a cluster
 	Eligible    bool   // it could be active: it has the lock table, a working disk, and a majority
-	Stalled     bool   // a write of its log hangs
+	Stalled     bool   // a write of its log hangs, or the log has lost its end
 	Stopping    bool
 	Role        cluster.Role
 	Term        uint64 // of the engine

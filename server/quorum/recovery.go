@@ -47,7 +47,7 @@ func (m *Member) discard() {
 	m.changed(raft.SoftState{RaftState: raft.StateFollower})
 	m.id = NewID(m.cfg.Self, m.id*31+m.cfg.Incarnation)
 	m.setStorage(State{})
-	m.disk = disk{busy: m.disk.busy, began: m.disk.began, compactTo: math.MaxUint64}
+	m.disk = disk{busy: m.disk.busy, began: m.disk.began, rewrite: m.disk.rewrite, compactTo: math.MaxUint64}
 	m.applied = 0
 	m.table.clear()
 	m.restart()

@@ -34,7 +34,7 @@ func (w *world) try(key string) uint64 {
 
 // forceNewCluster does what stiled --force-new-cluster does.
 func (n *simNode) forceNewCluster() error {
-	log, batches, err := wal.Open(n.disk)
+	log, batches, err := wal.OpenMarked(n.disk, nil)
 	must(err)
 	state, err := Load(batches)
 	must(err)

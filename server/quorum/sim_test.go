@@ -222,6 +222,7 @@ const (
 	voteNotSynced   = "a vote is not synced"
 	staleAnswers    = "a stale leader answers T"
 	hastyFounding   = "founding without everybody"
+	trustsItsLog    = "a log without its end passes for whole"
 )
 
 var (
@@ -295,6 +296,7 @@ func TestSimulationNotices(t *testing.T) {
 		nothingSynced:   lostLock,
 		keepsIdentity:   lostLock,
 		hastyFounding:   lostLock,
+		trustsItsLog:    lostLock,
 		voteNotSynced:   "has forgotten its vote",
 		staleAnswers:    "answers T from an outdated table",
 	} {

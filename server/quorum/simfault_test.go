@@ -6,6 +6,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/quorum/wal"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
 
@@ -32,7 +33,7 @@ func (w *world) fault() {
 		n = a.simNode
 	}
 	p, redundant := n.p, len(w.nodes) >= 3 && w.whole()
-	switch kind := w.rng.IntN(14); {
+	switch kind := w.rng.IntN(16); {
 	case kind <= 1 && p != nil:
 		p.crash(kind == 0)
 	case kind == 2 && p != nil:
@@ -61,6 +62,10 @@ func (w *world) fault() {
 		n.epochHangs = n.logHangs
 		w.logf("the disk of n%d hangs until %v", n.id, n.logHangs)
 		w.counts["hung disks"]++
+	case kind == 12 && redundant:
+		w.loseEnd(n)
+	case kind == 13:
+		w.cleanUp(n)
 	case kind == 11:
 		w.noData[n.id] = w.rng.IntN(1<<len(w.nodes)) | w.rng.IntN(1<<len(w.nodes))
 		w.logf("large frames of n%d don't reach %08b", n.id, w.noData[n.id])
@@ -111,6 +116,79 @@ func (w *world) restore(n *simNode) {
 	committed := w.active().member.commit
 	w.until("the restored node has caught up", func() bool { return w.calm() && n.p.member.applied >= committed })
 	w.flaky, n.restored = true, false
+}
+
+// quietly ends all other faults until the node is a member with a whole log again. Damage to the disks of a
+// majority needs an operator.
+func (w *world) quietly(n *simNode, damage func()) {
+	w.flaky = false
+	w.heal()
+	w.healData()
+	w.until("the cluster is calm", w.calm)
+	n.restored, n.backup = true, nil
+	damage()
+	w.until("the damaged node is whole", func() bool { return w.calm() && !n.p.member.inDoubt && n.p.log.Check() == nil && !n.p.member.disk.busy })
+	w.flaky, n.restored = true, false
+}
+
+// loseEnd cuts off the end of a node's log. Only that node and the active one have those changes, and all
+// nodes restart, the active one last.
+func (w *world) loseEnd(n *simNode) {
+	w.quietly(n, func() {
+		active := w.active()
+		if active.simNode == n {
+			return
+		}
+		w.logf("the log of n%d loses its end", n.id)
+		w.counts["lost ends"]++
+		name, size := n.lastFile()
+		for _, other := range w.nodes {
+			w.blocked[active.id][other.id] = other != n && len(w.nodes) == 3
+		}
+		w.run(timeout / 2)
+		for _, other := range w.nodes {
+			if other.p != nil {
+				other.p.kill(false)
+			}
+		}
+		if last, now := n.lastFile(); last == name && now > size {
+			n.disk.Put(name, n.disk.Files()[name][:size])
+		}
+		w.heal()
+		for _, other := range w.nodes {
+			if other == active.simNode {
+				other.startAfter(3 * timeout)
+			} else {
+				other.startAfter(0)
+			}
+		}
+	})
+}
+
+func (n *simNode) lastFile() (name string, size int) {
+	for file, data := range n.disk.Files() {
+		if file != wal.MarkName && file > name {
+			name, size = file, len(data)
+		}
+	}
+	return name, size
+}
+
+// cleanUp empties the files of a running node, which notices that.
+func (w *world) cleanUp(n *simNode) {
+	w.quietly(n, func() {
+		w.logf("the files of n%d are cleaned up", n.id)
+		w.counts["lost files"]++
+		for name := range n.disk.Files() {
+			if name != wal.MarkName {
+				n.disk.Put(name, nil)
+			}
+		}
+		n.p.member.FilesLost(w.now)
+	})
+	if p := n.p; w.oneIn(2) {
+		p.crash(true)
+	}
 }
 
 // depose cuts off the active node until the others have had the time to replace it. Then a client

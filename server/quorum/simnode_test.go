@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"io"
+	"iter"
 	"log/slog"
 	"slices"
 	"time"
@@ -75,7 +76,7 @@ type simShard struct {
 func (n *simNode) start() {
 	w := n.w
 	p := &proc{simNode: n, outs: make([]*conn, len(w.nodes)), ins: make([]*conn, len(w.nodes)), sessions: map[locktable.Session]*request{}, committed: 1<<64 - 1}
-	log, batches, err := wal.Open(n.disk)
+	log, batches, err := wal.OpenMarked(n.disk, nil)
 	if err != nil {
 		w.fail("n%d: %v", n.id, err)
 	}
@@ -84,7 +85,12 @@ func (n *simNode) start() {
 	if err != nil {
 		w.fail("n%d: %v", n.id, err)
 	}
-	w.checkVote(state)
+	if state.LostEnd = log.Lost() && w.mutant != trustsItsLog; state.LostEnd && !n.restored && w.mutant == "" {
+		w.fail("n%d doubts a log that has lost nothing", n.id)
+	}
+	if !log.Lost() && !n.restored {
+		w.checkVote(state)
+	}
 	if state.ID == 0 {
 		state.ID = NewID(uint8(n.id), w.rng.Uint64())
 		if w.mutant == keepsIdentity {
@@ -117,6 +123,9 @@ func (n *simNode) start() {
 		Self: uint8(n.id), Peers: peers, Incarnation: w.rng.Uint64(),
 		Heartbeat: beat, FailureTimeout: cmp.Or(n.failureTimeout, timeout), StartupTimeout: cmp.Or(w.startupTimeout, time.Second), StopTimeout: 5 * time.Second, FailbackDelay: time.Second,
 		SnapshotAfter: w.snapshotAfter, MaxVersion: n.speaks(),
+		Rewrite: func(batches iter.Seq2[uint64, []byte]) {
+			p.disked(1<<30, func() error { return p.log.Replace(batches) })
+		},
 	}, p, p, state, w.now)
 	p.tick()
 }

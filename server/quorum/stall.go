@@ -12,6 +12,9 @@ const stallAfter = 5 * time.Second
 // watchDisk notes whether a write of the log hangs. Such a node ignores the engine's messages: it would
 // collect entries without limit, and its answers to heartbeats would feign a majority.
 func (m *Member) watchDisk() {
+	if m.inDoubt {
+		return // and it stays out in the same way
+	}
 	stalled := m.disk.busy && m.now-m.disk.began > stallAfter
 	if stalled && !m.stalled {
 		m.log(slog.LevelError, "disk stalled", slog.Duration("for", stallAfter),

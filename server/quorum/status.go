@@ -45,7 +45,9 @@ func (m *Member) Status() cluster.Status {
 		s.Reason = m.whyNoLeader()
 	}
 	s.RoleReason = s.Reason
-	if m.stalled {
+	if m.inDoubt {
+		s.Reason, s.CannotPersist, s.Problems = whyInDoubt, false, []string{whyInDoubt}
+	} else if m.stalled {
 		s.Reason = whyCannotLead
 	}
 	if text := m.progressProblem(); text != "" {
@@ -87,7 +89,7 @@ func (m *Member) Status() cluster.Status {
 			}
 		}
 		if v.Reachable && p.said.Stalled {
-			v.Problem = "its disk has stalled, so it counts for no majority: check that disk"
+			v.Problem = "its disk has stalled or has lost data, so it counts for no majority: see its problems"
 		}
 		s.Peers = append(s.Peers, v)
 	}

@@ -20,6 +20,9 @@ type State struct {
 	// directory is empty.
 	ID uint64
 
+	// LostEnd: the disk had more than this. The member may have acknowledged what is missing.
+	LostEnd bool
+
 	base    *pb.SnapshotMetadata // where the log begins; nil: the member belongs to no cluster yet
 	hard    *pb.HardState
 	entries []*pb.Entry
@@ -191,6 +194,7 @@ type disk struct {
 	spare   []byte // the batch of the last write, to be used again when that has ended
 	high    uint64 // the highest index of an entry in buf
 
+	rewrite   bool   // before the next write, write the whole log again
 	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
 
 	// As last written, or about to be.
@@ -240,6 +244,11 @@ func (m *Member) write() {
 		m.env.Compact(index, m.head(index))
 		return
 	}
+	if d.rewrite {
+		d.rewrite, d.busy = false, true
+		m.cfg.Rewrite(m.rewritten())
+		return
+	}
 	if len(d.waiting) == 0 {
 		return
 	}
@@ -263,9 +272,13 @@ func (m *Member) head(compactTo uint64) []byte {
 	if compactTo == math.MaxUint64 {
 		return AppendID([]byte{itemDiscarded}, m.id)
 	}
-	// The commit index in disk.hard may be that of an entry which is not written yet.
-	hard := &pb.HardState{Term: m.disk.hard.Term, Vote: m.disk.hard.Vote, Commit: new(m.applied)}
-	return appendHard(appendBase(AppendID(appendVersion(nil, m.disk.version), m.id), itemBase, m.base()), hard)
+	return appendHard(appendBase(AppendID(appendVersion(nil, m.disk.version), m.id), itemBase, m.base()), m.writtenHard())
+}
+
+// writtenHard is disk.hard with a commit index that is on the disk: its own may be that of an entry which is not
+// written yet.
+func (m *Member) writtenHard() *pb.HardState {
+	return &pb.HardState{Term: m.disk.hard.Term, Vote: m.disk.hard.Vote, Commit: new(m.applied)}
 }
 
 // base returns where the log begins.

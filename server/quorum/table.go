@@ -73,6 +73,7 @@ type table struct {
 	bytes  int                  // length of the log
 	before int                  // length of the log before that entry
 	size   int                  // length of the last snapshot
+	row    int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
 
 	// Of the active node.
 	log     *replication.Log // nil: this node is not active
@@ -193,6 +194,7 @@ func (m *Member) apply(e *pb.Entry) error {
 		}
 	case entryRows:
 		t.size += size
+		t.sampleRow(e)
 	}
 	t.bytes += size
 	if kind == entryVersion {
@@ -384,7 +386,7 @@ func (m *Member) nextRows() *snapshot {
 	t := &m.table
 	s := t.snap
 	if s == nil {
-		if t.bytes <= max(m.cfg.SnapshotAfter, 4*t.size) && !m.newLearner() || m.handoff != nil {
+		if t.bytes <= m.period() && !m.newLearner() || m.handoff != nil {
 			return nil
 		}
 		s = &snapshot{

@@ -129,15 +129,22 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		return fmt.Errorf("can't listen on --listen %s: %w; give a free address of this machine", cfg.Listen, err)
 	}
 	defer l.Close()
+	var https *tls.Config
+	if cfg.TLS != nil {
+		https = cfg.TLS.Admin()
+	}
 	var adminListener net.Listener
+	started := func() {}
 	if cfg.Admin != "" {
 		if adminListener, err = net.Listen("tcp", cfg.Admin); err != nil {
 			return fmt.Errorf("can't listen on --admin %s: %w; give another address, or --admin=off for none", cfg.Admin, err)
 		}
 		defer adminListener.Close()
+		started = admin.Starting(adminListener.(*net.TCPListener), https)
 	}
 	fitDescriptors(cfg)
 	n, err := start(cfg, store, l, log)
+	started()
 	if err != nil {
 		return err
 	}
@@ -170,7 +177,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		ac := admin.Config{
 			Node: n.Node(), Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: n.Epoch, Cluster: n.Status,
 			History: n.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Log: log, DroppedLogLines: lines.Lost,
-			FailedReloads: n.lastReload, TokensUsedUp: n.TokensUsedUp,
+			FailedReloads: n.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus,
 			Unreachable: func() string {
 				if n.PeerConnected() { // something forwards to --listen
 					return ""
@@ -183,10 +190,6 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		}
 		srv := admin.New(ac)
 		defer srv.Close()
-		var https *tls.Config
-		if cfg.TLS != nil {
-			https = cfg.TLS.Admin()
-		}
 		go func() { failed <- srv.Serve(adminListener, https) }()
 	}
 	if len(cfg.Environment) > 0 {

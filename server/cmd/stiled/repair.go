@@ -2,15 +2,19 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"io/fs"
+	"path/filepath"
 	"time"
 
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/node"
 )
 
-const discarded = `Moved the log to %s. You can delete that directory.
+const discarded = `%s
 Start the node. If its cluster has an active node, it gets the locks from there.
 If no node has a log, all locks are free.`
 
@@ -31,6 +35,10 @@ func repair(cfg *config.Config) (string, error) {
 	if !fencing.HasEpoch(cfg.StateDir) && !node.HasQuorumLog(cfg.StateDir) {
 		return "", noLog // and nothing is created in a wrong directory
 	}
+	// A node has created that file, so it belongs to the node's user.
+	if err := disk.BecomeOwnerOf(filepath.Join(cfg.StateDir, "lock")); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", fmt.Errorf("can't act as the owner of state directory %s: %w; run this as the node's user", cfg.StateDir, err)
+	}
 	store, err := fencing.OpenStore(cfg.StateDir) // fails while the node runs
 	if err != nil {
 		return "", err
@@ -44,7 +52,10 @@ func repair(cfg *config.Config) (string, error) {
 	}
 	if cfg.DiscardLog {
 		kept, err := node.DiscardQuorumLog(cfg.StateDir)
-		return fmt.Sprintf(discarded, kept), err
+		if kept == "" {
+			return fmt.Sprintf(discarded, "No file of the log was left."), err
+		}
+		return fmt.Sprintf(discarded, "Moved the log to "+kept+". You can delete that directory."), err
 	}
 	position, err := node.ForceNewCluster(cfg.StateDir)
 	if err != nil {

@@ -31,7 +31,7 @@ func (r *running) check() {
 
 func start(cfg *config.Config, store *fencing.Store, l net.Listener, log *slog.Logger) (*running, error) {
 	r := &running{history: new(node.History)}
-	rc := node.RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: log, History: r.history}
+	rc := node.RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: log, History: r.history, Memory: limitMemory(log)}
 	if err := node.CheckVersion(cfg, store.Version()); err != nil {
 		return nil, err
 	}
@@ -63,7 +63,7 @@ func (r *running) awaitActive() error {
 		switch s := r.Status(); {
 		case s.Role == cluster.Active.String():
 			return nil
-		case s.CannotPersist && time.Since(begin) > 3*time.Second:
+		case s.CannotPersist && time.Since(begin) > 10*time.Second:
 			return errors.New("the state directory can't be written: see the error above")
 		}
 		time.Sleep(time.Millisecond)

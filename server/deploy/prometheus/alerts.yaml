@@ -121,6 +121,33 @@ groups:
         annotations:
           summary: "A lock of {{ $labels.job }} has been held for {{ $value | humanizeDuration }}"
           runbook: "A job that hangs may renew its lease forever, and each later run waits or is skipped. `stile top` shows the keys held the longest, with holder and address. Check that process: if it hangs, kill it, which ends the lock. If it is surely dead or harmless, force-release the lock with `stile break KEY --token N`. `stile lock --max-hold 6h` limits the time of a job."
+      - alert: StileNoRoom
+        expr: sum by (job) (increase(stile_refusals_total{code="no-room"}[10m])) > 0
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.job }} refuses new locks"
+          runbook: "Too many locks are held for --max-held, the memory or the disk: `stile status` says which, and `stile keys` who holds them. Releases and renewals go on. Stop the client that takes them, or raise the limit."
+      - alert: StileDiskFillsUp
+        expr: stile_wal_free_bytes < stile_wal_bytes or stile_wal_free_bytes < 16 * 1024 * 1024
+        for: 1m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B left for its locks"
+          runbook: "`stile status` shows the sizes. Enlarge the volume of the state directory on all nodes, before new locks are refused. Never delete files there: they are the locks."
+      - alert: StileSlowDisk
+        expr: histogram_quantile(0.9, rate(stile_wal_write_seconds_bucket[10m])) > 0.25
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Writes of {{ $labels.instance }} take {{ $value | humanizeDuration }}"
+          runbook: "Each answer waits for the disks of a majority. `stile status` shows which node is active. Give the state directory a faster disk, or one that nothing else writes to."
+      - alert: StileProblem
+        expr: stile_problems > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} reports {{ $value }} problems"
+          runbook: "`stile status` lists them below its tables, each with its cause and what to do."
       - alert: StileQueueFull
         expr: sum by (job) (increase(stile_refusals_total{code="queue-full"}[10m])) > 0
         labels: {severity: ticket}

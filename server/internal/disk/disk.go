@@ -19,3 +19,16 @@ func SyncDir(dir string) error { return syncDir(dir) }
 func Public(info fs.FileInfo) bool {
 	return runtime.GOOS != "windows" && info.Mode().IsRegular() && info.Mode().Perm()&0o004 != 0
 }
+
+// Space returns how many bytes this process may still write to the volume of a directory, and its size.
+func Space(dir string) (free, size int64, err error) { return space(dir) }
+
+// BecomeOwnerOf makes a process of root go on as the owner of a file, so that this user can read
+// what it writes. For other users it does nothing.
+func BecomeOwnerOf(path string) error {
+	info, err := os.Stat(path)
+	if err != nil {
+		return err
+	}
+	return giveUp(info)
+}

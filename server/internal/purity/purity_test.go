@@ -74,6 +74,8 @@ var pure = map[string]map[string][]string{
 	},
 	"quorum": {
 		"bytes":           {"Buffer"},
+		"cmp":             nil,
+		"iter":            {"Seq2"},
 		"encoding/binary": nil,
 		"errors":          nil,
 		"fmt":             {"Sprint", "Sprintf", "Errorf"},

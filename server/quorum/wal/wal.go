@@ -11,6 +11,7 @@
 //
 // A crash can leave the last batch incomplete. Nobody was told that it is on the disk, so Open
 // removes it. Any other damage is an error, as acknowledged data is lost: [CorruptError].
+// Only a mark tells a lost end from an incomplete one: see [OpenMarked].
 package wal
 
 import (
@@ -74,11 +75,17 @@ type Log struct {
 	buf      []byte
 
 	truncated int
+	lastBatch []byte // as it was read, with its header
+
+	marked MarkedFS // nil: the log has no mark
+	mark   position
+	lost   bool
 }
 
 type segment struct {
 	number uint64
 	high   uint64 // the highest index of a batch
+	size   int64
 }
 
 func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
@@ -88,10 +95,19 @@ func Open(fs FS) (l *Log, batches [][]byte, err error) {
 	if l, batches, err = read(fs); err != nil {
 		return nil, nil, err
 	}
-	if l.file, err = fs.Open(l.last().name(), l.size); err != nil {
+	if err := l.open(); err != nil {
 		return nil, nil, err
 	}
-	return l, batches, errors.Join(l.file.Sync(), fs.Sync())
+	return l, batches, nil
+}
+
+// open opens the last segment, and removes an incomplete batch.
+func (l *Log) open() (err error) {
+	l.lastBatch = nil
+	if l.file, err = l.fs.Open(l.last().name(), l.size); err != nil {
+		return err
+	}
+	return errors.Join(l.file.Sync(), l.fs.Sync())
 }
 
 // Read returns the data of each batch, and changes nothing.
@@ -136,7 +152,10 @@ func read(fs FS) (l *Log, batches [][]byte, err error) {
 		}
 		found, end := s.parse(data)
 		batches = append(batches, found...)
-		l.size, l.truncated = int64(end), len(data)-end
+		s.size, l.size, l.truncated, l.lastBatch = int64(end), int64(end), len(data)-end, nil
+		if len(found) > 0 {
+			l.lastBatch = data[end-headerLen-len(found[len(found)-1]) : end]
+		}
 		switch last := i == len(l.segments)-1; {
 		case end < len(data) && (!last || s.batchAfter(data, end)):
 			return nil, nil, &CorruptError{s.name(), end, "a checksum is wrong, and this is not the end of the log"}
@@ -182,9 +201,18 @@ func (s *segment) batch(data []byte, at int) (index uint64, b []byte, end int) {
 	return binary.LittleEndian.Uint64(head[8:]), b, end
 }
 
-// batchAfter reports whether a valid batch begins somewhere behind an invalid one.
+// shortBatch bounds the work for each offset in batchAfter.
+const shortBatch = 4 << 10
+
+// batchAfter reports whether a valid batch begins somewhere behind an invalid one. Any four bytes may be
+// a length, so it checks a long batch only where one is expected: next, or last.
 func (s *segment) batchAfter(data []byte, invalid int) bool {
-	for at := invalid + 1; at < len(data); at++ {
+	length := func(at int) int { return int(binary.LittleEndian.Uint32(data[at:]) & math.MaxInt32) }
+	for at := invalid + 1; at+headerLen < len(data); at++ {
+		next, last := at-invalid-headerLen == length(invalid), len(data)-at-headerLen == length(at)
+		if length(at) > shortBatch && !next && !last {
+			continue
+		}
 		if _, _, end := s.batch(data, at); end > 0 {
 			return true
 		}
@@ -203,6 +231,13 @@ func (s *segment) checksum(offset int64, index, data []byte) uint32 {
 // Append writes a batch, and returns when it is on the disk. The index tells Compact when the
 // batch is no longer needed. Data must not be empty.
 func (l *Log) Append(index uint64, data []byte) error {
+	if err := l.write(index, data); err != nil {
+		return err
+	}
+	return l.setMark(l.end())
+}
+
+func (l *Log) write(index uint64, data []byte) error {
 	if len(data) == 0 || len(data) > MaxBatch {
 		return fmt.Errorf("a batch of %d bytes: want 1 to %d", len(data), MaxBatch)
 	}
@@ -220,12 +255,23 @@ func (l *Log) Append(index uint64, data []byte) error {
 		return err
 	}
 	l.size += int64(len(b))
+	s.size = l.size
 	return l.file.Sync()
 }
 
 // Compact begins a new segment with a batch, and removes the oldest segments as long as all their
 // batches have an index up to the given one.
 func (l *Log) Compact(index uint64, head []byte) error {
+	if err := l.beginSegment(); err != nil {
+		return err
+	}
+	if err := l.Append(0, head); err != nil {
+		return err
+	}
+	return l.removeUpTo(index)
+}
+
+func (l *Log) beginSegment() error {
 	if l.last().number == math.MaxUint64 {
 		return errors.New("no number is left for a file")
 	}
@@ -238,9 +284,10 @@ func (l *Log) Compact(index uint64, head []byte) error {
 		return err
 	}
 	l.file, l.size, l.segments = file, 0, append(l.segments, next)
-	if err := l.Append(0, head); err != nil {
-		return err
-	}
+	return nil
+}
+
+func (l *Log) removeUpTo(index uint64) error {
 	for len(l.segments) > 1 && l.segments[0].high <= index {
 		if err := l.fs.Remove(l.segments[0].name()); err != nil {
 			return err
@@ -254,5 +301,10 @@ func (l *Log) Compact(index uint64, head []byte) error {
 	return nil
 }
 
-// Close closes the file.
-func (l *Log) Close() error { return l.file.Close() }
+// Close closes the file, and syncs the mark.
+func (l *Log) Close() error {
+	if l.marked == nil || l.mark == (position{}) {
+		return l.file.Close()
+	}
+	return errors.Join(l.file.Close(), l.marked.SyncFile(MarkName))
+}

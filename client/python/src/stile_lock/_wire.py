@@ -15,6 +15,7 @@ NO_QUEUE = -1
 # The codes that say that a request changed nothing. Any other, also an unknown one, may have had an effect.
 NO_EFFECT = frozenset(
     "bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping".split()
+    + ["no-room"]
 )
 
 _CR = ord("\r")

@@ -2,7 +2,8 @@
 package waltest
 
 import (
-	"errors"
+	"fmt"
+	"io/fs"
 	"maps"
 	"math/rand/v2"
 	"slices"
@@ -10,7 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/quorum/wal"
 )
 
-// Disk is a wal.FS in memory.
+// Disk is a wal.MarkedFS in memory.
 type Disk struct {
 	files  map[string]*file // as a process sees them
 	stable map[string]*file // the synced directory
@@ -26,6 +27,8 @@ type file struct {
 	d      *Disk
 	data   []byte
 	synced int // how much of data is durable
+
+	before []byte // the durable data, if WriteAt has changed it since
 }
 
 // New returns an empty disk.
@@ -76,6 +79,11 @@ func (d *Disk) Crash(rng *rand.Rand) {
 			delete(d.stable, name) // its removal has reached the disk
 			continue
 		}
+		if f.before != nil && rng.IntN(2) == 0 {
+			f.data = f.before
+			f.synced = min(f.synced, len(f.data))
+		}
+		f.before = nil
 		if lost := f.data[f.synced:]; len(lost) > 0 {
 			kept := rng.IntN(len(lost) + 1)
 			tail := make([]byte, rng.IntN(len(lost)-kept+1))
@@ -99,7 +107,7 @@ func (d *Disk) Read(name string) ([]byte, error) {
 	if f := d.files[name]; f != nil {
 		return slices.Clone(f.data), nil
 	}
-	return nil, errors.New("no such file: " + name)
+	return nil, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 }
 
 // Open implements wal.FS.
@@ -111,6 +119,38 @@ func (d *Disk) Open(name string, size int64) (wal.File, error) {
 	f.data = f.data[:size:size]
 	f.synced = min(f.synced, len(f.data))
 	return f, d.fail()
+}
+
+// WriteAt implements wal.MarkedFS. A loss of power keeps all of such a write or nothing, as for one sector.
+func (d *Disk) WriteAt(name string, data []byte, offset int64) error {
+	if d.files[name] == nil {
+		d.files[name] = &file{d: d}
+	}
+	f, end := d.files[name], int(offset)+len(data)
+	if f.before == nil && int(offset) < f.synced && !slices.Equal(f.data[offset:min(end, len(f.data))], data) {
+		f.before = slices.Clone(f.data[:f.synced])
+	}
+	f.data = append(f.data, make([]byte, max(0, end-len(f.data)))...)
+	copy(f.data[offset:], data)
+	return d.fail()
+}
+
+// SyncFile implements wal.MarkedFS.
+func (d *Disk) SyncFile(name string) error {
+	f := d.files[name]
+	if f == nil {
+		return fs.ErrNotExist
+	}
+	if err := f.Sync(); err != nil {
+		return err
+	}
+	return d.Sync()
+}
+
+// Size implements wal.MarkedFS.
+func (d *Disk) Size(name string) (int64, error) {
+	data, err := d.Read(name)
+	return int64(len(data)), err
 }
 
 // Remove implements wal.FS.
@@ -136,7 +176,7 @@ func (f *file) Write(b []byte) (int, error) {
 func (f *file) Sync() error {
 	err := f.d.fail()
 	if err == nil && !f.d.Forget {
-		f.synced = len(f.data)
+		f.synced, f.before = len(f.data), nil
 	}
 	return err
 }

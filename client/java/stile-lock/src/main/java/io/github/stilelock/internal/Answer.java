@@ -25,6 +25,7 @@ record Answer(char op, char requestOp, String key, String value, long leaseMilli
           "not-held",
           "spent",
           "queue-full",
+          "no-room",
           "limit",
           "unauthorized",
           "version",

@@ -1,0 +1,177 @@
+package node
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/stile-lock/stile/server/internal/disk"
+	"github.com/stile-lock/stile/server/quorum/wal"
+)
+
+// Release aa8c2a8 keeps the log in log/*.log, which clean-up jobs and people take for output that may go.
+// From cluster version 2 on it is in wal/*.wal; or in log/*.wal, if log is on a disk of its own.
+const (
+	oldDir, oldSuffix = "log", ".log"
+	newDir, newSuffix = "wal", ".wal"
+
+	// signpost is a directory with the name of a segment. Release aa8c2a8 fails to read it, where it
+	// would find no log and start without the locks.
+	signpost     = "ffffffffffffffff" + oldSuffix
+	signpostText = "The locks of this node are in the files *.wal. Keep this directory: it keeps older releases from starting without them.\n"
+)
+
+// places are those of segments, the oldest first.
+var places = []struct{ dir, suffix string }{{oldDir, oldSuffix}, {oldDir, newSuffix}, {newDir, newSuffix}}
+
+// logFiles is the wal.MarkedFS of a state directory. It gives each segment the name that package wal
+// expects, wherever the file is.
+type logFiles struct {
+	state string
+	paths map[string]string // of the segments, by their names
+	// Where the next segment goes.
+	dir, suffix string
+}
+
+// findLog looks for the segments in a state directory. After an interrupted move they are in two places.
+func findLog(state string) (*logFiles, error) {
+	f := &logFiles{state: state, paths: map[string]string{}, dir: filepath.Join(state, oldDir), suffix: oldSuffix}
+	for _, place := range places {
+		dir, suffix := filepath.Join(state, place.dir), place.suffix
+		entries, err := os.ReadDir(dir)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		for _, e := range entries {
+			number, ok := strings.CutSuffix(e.Name(), suffix)
+			name := number + oldSuffix
+			if matches, _ := filepath.Match(wal.Pattern, name); !ok || !matches || e.IsDir() {
+				continue
+			}
+			if other := f.paths[name]; other != "" {
+				return nil, &wal.CorruptError{File: name, Reason: "there are two files with this number, and one is " + other}
+			}
+			f.paths[name], f.dir, f.suffix = filepath.Join(dir, e.Name()), dir, suffix
+		}
+	}
+	return f, nil
+}
+
+func (f *logFiles) path(name string) string {
+	if name == wal.MarkName {
+		return filepath.Join(f.state, name) // so it outlasts the log's directory
+	}
+	if path := f.paths[name]; path != "" {
+		return path
+	}
+	return filepath.Join(f.dir, strings.TrimSuffix(name, oldSuffix)+f.suffix)
+}
+
+func (f *logFiles) List() (names []string, err error) {
+	for name := range f.paths {
+		names = append(names, name)
+	}
+	slices.Sort(names)
+	return names, nil
+}
+
+func (f *logFiles) Read(name string) ([]byte, error) { return os.ReadFile(f.path(name)) }
+
+func (f *logFiles) Open(name string, size int64) (wal.File, error) {
+	path := f.path(name)
+	if err := makeDir(filepath.Dir(path)); err != nil {
+		return nil, err
+	}
+	f.paths[name] = path
+	return wal.Dir(filepath.Dir(path)).Open(filepath.Base(path), size)
+}
+
+// makeDir creates a directory durably, unless it exists.
+func makeDir(dir string) error {
+	if _, err := os.Stat(dir); err == nil {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(dir, 0o700), disk.SyncDir(filepath.Dir(dir)))
+}
+
+// Remove succeeds if the file is gone already.
+func (f *logFiles) Remove(name string) error {
+	path := f.path(name)
+	delete(f.paths, name)
+	if err := wal.Dir(filepath.Dir(path)).Remove(filepath.Base(path)); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}
+
+func (f *logFiles) Sync() error { return disk.SyncDir(f.dir) }
+
+func (f *logFiles) WriteAt(name string, data []byte, offset int64) error {
+	file, err := os.OpenFile(f.path(name), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return err
+	}
+	_, err = file.WriteAt(data, offset)
+	return errors.Join(err, file.Close())
+}
+
+func (f *logFiles) SyncFile(name string) error {
+	return errors.Join(syncFile(f.path(name)), disk.SyncDir(filepath.Dir(f.path(name))))
+}
+
+func syncFile(path string) error {
+	file, err := os.OpenFile(path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(file.Sync(), file.Close())
+}
+
+func (f *logFiles) Size(name string) (int64, error) {
+	info, err := os.Stat(f.path(name))
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+// moved reports whether all segments have their new names.
+func (f *logFiles) moved() bool {
+	for _, path := range f.paths {
+		if !strings.HasSuffix(path, newSuffix) {
+			return false
+		}
+	}
+	return f.suffix == newSuffix
+}
+
+// move gives the segments their new names. It can be interrupted at any point, and repeated.
+func (f *logFiles) move() error {
+	old := filepath.Join(f.state, oldDir)
+	if err := errors.Join(makeDir(filepath.Join(old, signpost)), os.WriteFile(filepath.Join(old, signpost, "README"), []byte(signpostText), 0o600)); err != nil {
+		return err
+	}
+	inner := filepath.Join(f.state, newDir)
+	if err := f.moveTo(inner, old); err == nil || os.Remove(inner) != nil {
+		return err
+	}
+	return f.moveTo(old, old) // no file could be moved: the directory is on another disk
+}
+
+func (f *logFiles) moveTo(dir, old string) error {
+	f.dir, f.suffix = dir, newSuffix
+	if err := makeDir(f.dir); err != nil {
+		return err
+	}
+	for name, from := range f.paths {
+		to := filepath.Join(f.dir, strings.TrimSuffix(name, oldSuffix)+newSuffix)
+		if err := os.Rename(from, to); err != nil {
+			return err
+		}
+		f.paths[name] = to
+	}
+	return errors.Join(f.Sync(), disk.SyncDir(old))
+}

@@ -1,0 +1,42 @@
+package node
+
+import (
+	"errors"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/quorum"
+)
+
+// A move that was interrupted after any file is completed at the next start.
+func TestMoveOfTheLog(t *testing.T) {
+	for _, movedBefore := range []string{"", "0000000000000000", "0000000000000001"} {
+		cfg := &config.Config{StateDir: t.TempDir(), Self: -1}
+		open := func() *QuorumLog {
+			q, err := OpenQuorumLog(cfg, slog.New(slog.DiscardHandler))
+			if err != nil {
+				t.Fatal(err)
+			}
+			return q
+		}
+		q := open()
+		id := q.state.ID
+		err := errors.Join(q.log.Append(9, quorum.AppendID(nil, id)), q.log.Compact(1, quorum.AppendID(nil, id)), q.log.Close())
+		if movedBefore != "" {
+			to := filepath.Join(cfg.StateDir, "wal")
+			err = errors.Join(err, os.Mkdir(to, 0o700), os.Rename(filepath.Join(cfg.StateDir, "log", movedBefore+".log"), filepath.Join(to, movedBefore+".wal")))
+		}
+		q = open()
+		if err := errors.Join(err, q.log.Reopen(q.files.move), q.log.Append(10, quorum.AppendID(nil, id)), q.log.Check(), q.log.Close()); err != nil {
+			t.Fatal(err)
+		}
+		q = open()
+		moved, _ := filepath.Glob(filepath.Join(cfg.StateDir, "wal", "*.wal"))
+		if q.state.ID != id || len(moved) != 2 || !q.files.moved() || q.log.Close() != nil {
+			t.Errorf("%q was moved before: now the files are %v", movedBefore, q.files.paths)
+		}
+	}
+}

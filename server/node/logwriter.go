@@ -1,0 +1,185 @@
+package node
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"path/filepath"
+	"runtime"
+	"sync/atomic"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/disk"
+	"github.com/stile-lock/stile/server/internal/histogram"
+	"github.com/stile-lock/stile/server/internal/versions"
+	"github.com/stile-lock/stile/server/quorum"
+	"github.com/stile-lock/stile/server/quorum/wal"
+)
+
+const (
+	// The files and the free space are checked after checkEvery, and the free space also after each
+	// measureEvery bytes: a burst can fill a small volume within a second.
+	checkEvery   = time.Second
+	measureEvery = 256 << 10
+
+	// Above warnFill of what the disk is enough for, there is a problem.
+	warnFill = 0.7
+	// lowSpace is a problem on any volume that is more than half full: others may be filling it.
+	lowSpace = 32 << 20
+
+	// rememberLoss is how long lost files stay a problem, although they were written again.
+	rememberLoss = time.Hour
+)
+
+// logWriter does the writes of a quorum.Member, one after the other, and watches the log's files.
+type logWriter struct {
+	rt     *Runtime
+	member *quorum.Member // only the loop calls it
+	log    *wal.Log
+	files  *logFiles
+	writes chan func(*wal.Log) error
+	risen  chan struct{} // the cluster version has changed
+
+	measuredAt int64 // the size of the log at that time
+	repairing  bool  // the member is about to write the log again
+
+	// For any goroutine.
+	size, free, volume atomic.Int64
+	took               histogram.Shared
+	loss               atomic.Pointer[loss] // the last one
+}
+
+type loss struct {
+	at   time.Time
+	what string
+}
+
+// run ends the process after a failed write: nobody knows what is on the disk then, and a second try
+// may succeed without having written anything.
+func (w *logWriter) run() {
+	check := time.NewTicker(checkEvery)
+	defer check.Stop()
+	err := w.measure()
+	for err == nil {
+		select {
+		case write := <-w.writes:
+			err = w.write(write)
+		case <-check.C:
+			err = w.check()
+		case <-w.risen:
+			err = w.check()
+		case <-w.rt.quit:
+			if err := w.log.Close(); err != nil {
+				w.rt.log.Error("the log can't be closed", slog.Any("error", err))
+			}
+			return
+		}
+	}
+	w.rt.fail("the log can't be written: " + err.Error() + "; check the disk of the state directory, and its free space")
+	_ = w.log.Close() // the first error counts
+}
+
+func (w *logWriter) write(write func(*wal.Log) error) error {
+	began := time.Now()
+	if err := write(w.log); err != nil {
+		return err
+	}
+	w.took.Observe(time.Since(began))
+	runtime.Gosched() // so that the next write has the requests that have arrived already
+	w.rt.post(func(now time.Duration) { w.member.Written(now) })
+	if grown := w.log.Size() - w.measuredAt; grown < 0 || grown >= measureEvery {
+		return w.measure()
+	}
+	return nil
+}
+
+// check notices lost files, and moves whole ones when the cluster version allows it.
+func (w *logWriter) check() error {
+	var damaged *wal.CorruptError
+	switch err := w.log.Check(); {
+	case w.repairing || w.log.Lost():
+	case errors.As(err, &damaged):
+		what := w.files.path(damaged.File) + ": " + damaged.Reason
+		w.rt.log.Error("a file of the log was removed or cut", slog.String("file", what), slog.String("hint", keepAway))
+		w.repairing = true
+		w.rt.post(func(now time.Duration) { w.member.FilesLost(now) })
+		w.loss.Store(&loss{time.Now(), what})
+	case err != nil:
+		return err
+	case w.rt.node.version.Load() >= versions.Agreed && !w.files.moved():
+		if err := w.log.Reopen(w.files.move); err != nil {
+			return err
+		}
+		w.rt.log.Info("moved the log", slog.String("dir", w.files.dir))
+	}
+	return w.measure()
+}
+
+const keepAway = "these files are the locks: keep clean-up jobs away from the state directory"
+
+// measure tells the member how much room the log has, and refuses new locks if that is too little.
+func (w *logWriter) measure() error {
+	free, volume, err := disk.Space(w.files.dir)
+	if err != nil {
+		return nil // the directory was removed, which check notices
+	}
+	size := w.log.Size()
+	w.measuredAt = size
+	w.size.Store(size)
+	w.free.Store(free)
+	w.volume.Store(volume)
+	w.rt.post(func(now time.Duration) {
+		w.member.SetRoom(now, int(min(size+free, math.MaxInt)))
+		// The second test is for rows that are far longer than those before.
+		w.rt.node.diskFull.Store(w.member.Fill() > 1 || free < (size+free)/4)
+	})
+	return nil
+}
+
+// syncMark bounds how far the mark is behind after a loss of power. Beside the writes it does not delay them.
+func (w *logWriter) syncMark() {
+	tick := time.NewTicker(checkEvery)
+	defer tick.Stop()
+	for {
+		select {
+		case <-tick.C:
+			_ = syncFile(filepath.Join(w.files.state, wal.MarkName)) // an older mark is true too, and writes notice a failing disk
+		case <-w.rt.quit:
+			return
+		}
+	}
+}
+
+// problems returns those of the disk. Only the loop calls it.
+func (w *logWriter) problems() (all []string) {
+	if l := w.loss.Load(); l != nil && time.Since(l.at) < rememberLoss {
+		all = append(all, fmt.Sprintf("at %s a file of the log was lost (%s), and this node has written it again; %s", l.at.UTC().Format(time.RFC3339), l.what, keepAway))
+	}
+	free := w.free.Load()
+	space := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB", free>>20, w.files.state, w.size.Load()>>20)
+	switch {
+	case w.rt.node.diskFull.Load():
+		all = append(all, "the disk is too full for new locks, so this node refuses them when it is active: "+space+"; enlarge the volume, or release locks")
+	case w.member.Fill() > warnFill || free < min(lowSpace, w.volume.Load()/2):
+		all = append(all, "the disk is filling up: "+space+"; enlarge the volume before new locks are refused")
+	}
+	return all
+}
+
+// LogStatus is the state of the disk in quorum mode.
+type LogStatus struct {
+	Bytes, Free int64
+	Writes      histogram.Counts // how long each took, with its sync
+}
+
+// LogStatus returns nil in other modes.
+func (rt *Runtime) LogStatus() *LogStatus {
+	w := rt.writer
+	if w == nil {
+		return nil
+	}
+	s := &LogStatus{Bytes: w.size.Load(), Free: w.free.Load()}
+	w.took.AddTo(&s.Writes)
+	return s
+}

@@ -1,0 +1,73 @@
+package node
+
+import (
+	"fmt"
+	"log/slog"
+	"runtime"
+	"runtime/metrics"
+	"time"
+)
+
+// A node refuses new locks while --max-held are held, or its memory or its disk (logwriter.go) has no room
+// for more. Releases and renewals always go on.
+
+// publishGrants adds the shard's holders to those of the node. With a high limit it waits until their number
+// has changed by some: a counter that all processors write would slow every acquire. The sum is then off
+// by a thousandth of the limit at most. Called with the lock held.
+func (sh *shard) publishGrants() {
+	slack := sh.n.cfg.MaxHeld / shardCount / 1024
+	if more := sh.table.Grants() - sh.grants; more > slack || more < -slack {
+		sh.n.grants.Add(int64(more))
+		sh.grants += more
+	}
+}
+
+func (n *Node) atMaxHeld() bool { return n.cfg.MaxHeld > 0 && n.grants.Load() >= int64(n.cfg.MaxHeld) }
+
+// memoryEvery is short, as one connection can add 100 MB in a second.
+const memoryEvery = 20 * time.Millisecond
+
+// watchMemory keeps the live heap below two fifths of the limit. The rest is for garbage, for tables that
+// double, and for the second copy of the locks that a standby has while it receives a snapshot.
+func (rt *Runtime) watchMemory() {
+	most := uint64(rt.cfg.Memory) * 2 / 5
+	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}, {Name: "/gc/heap/live:bytes"}}
+	tick := time.NewTicker(memoryEvery)
+	defer tick.Stop()
+	var collectAt time.Time
+	for {
+		select {
+		case <-tick.C:
+		case <-rt.quit:
+			return
+		}
+		metrics.Read(heap)
+		if heap[0].Value.Uint64() > most && time.Now().After(collectAt) {
+			// Only a collection shows what is live, and none comes by itself while nothing is allocated.
+			began := time.Now()
+			runtime.GC()
+			collectAt = time.Now().Add(max(time.Second, 20*time.Since(began)))
+			metrics.Read(heap)
+		}
+		withGarbage, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
+		full := live > most || withGarbage > most*7/4
+		if rt.node.memoryFull.Swap(full) != full && full {
+			rt.memoryLog.Log(rt.log, slog.LevelWarn, "memory is short: refusing new locks", slog.Int64("limit_mib", rt.cfg.Memory>>20))
+		}
+	}
+}
+
+// roomProblems says why the node refuses new locks, or soon will. Only the loop calls it.
+func (rt *Runtime) roomProblems() (all []string) {
+	const holders = "; `stile keys` shows who holds them"
+	if rt.node.atMaxHeld() {
+		all = append(all, fmt.Sprintf("%d locks are held, which is --max-held, so new ones are refused: release some, or raise the limit"+holders, rt.cfg.MaxHeld))
+	}
+	if rt.node.memoryFull.Load() {
+		all = append(all, fmt.Sprintf("the locks fill what the memory limit of %d MiB allows, so new ones are refused: release some, or raise the limit"+holders, rt.cfg.Memory>>20))
+	}
+	if rt.writer != nil {
+		all = append(all, rt.writer.problems()...)
+	}
+	return all
+}

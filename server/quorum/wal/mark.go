@@ -1,0 +1,172 @@
+package wal
+
+import (
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"iter"
+	"math"
+)
+
+// A log that has lost its end looks like one whose last write was torn, or like a shorter one. So a
+// small file of its own, the mark, says how far the log was on the disk at least:
+//
+//	segment (8 bytes) | offset (8) | CRC-32C (4)
+//
+// It is overwritten after each sync of the log and before Append returns, so it is exact when the
+// process ends. It is not synced each time: after a loss of power it may be as old as its last sync.
+
+// MarkName is the name of the mark in a MarkedFS.
+const MarkName = "last-write"
+
+// MarkedFS is an FS that can keep a mark.
+type MarkedFS interface {
+	FS
+	// WriteAt overwrites a part of a file. It creates a file that does not exist.
+	WriteAt(name string, data []byte, offset int64) error
+	// SyncFile makes what WriteAt has written durable, and the file itself.
+	SyncFile(name string) error
+	// Size and Read return fs.ErrNotExist for a file that does not exist.
+	Size(name string) (int64, error)
+}
+
+// position is an offset in a segment.
+type position struct {
+	segment uint64
+	offset  uint64
+}
+
+func (p position) less(q position) bool {
+	return p.segment < q.segment || p.segment == q.segment && p.offset < q.offset
+}
+
+func (p position) encode() []byte {
+	b := binary.LittleEndian.AppendUint64(binary.LittleEndian.AppendUint64(make([]byte, 0, 20), p.segment), p.offset)
+	return binary.LittleEndian.AppendUint32(b, crc32.Checksum(b, castagnoli))
+}
+
+// decodeMark returns the zero position for a damaged mark, which a crash can leave when it is created.
+func decodeMark(b []byte) (p position) {
+	if len(b) < 16 {
+		return position{}
+	}
+	p = position{binary.LittleEndian.Uint64(b), binary.LittleEndian.Uint64(b[8:])}
+	if string(p.encode()) != string(b) {
+		return position{}
+	}
+	return p
+}
+
+// ErrEmpty says that a log has existed, and nothing is left of it.
+var ErrEmpty = errors.New("its files are missing or empty")
+
+// OpenMarked is Open for a log with a mark. A log without one gets it. If the log has lost its end,
+// it is opened all the same, and Lost says so. If accept is not nil, it sees the batches before anything is
+// written, and its error is returned.
+func OpenMarked(disk MarkedFS, accept func(batches [][]byte) error) (l *Log, batches [][]byte, err error) {
+	mark, err := disk.Read(MarkName)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, nil, err
+	}
+	marked := err == nil
+	if l, batches, err = read(disk); err != nil {
+		return nil, nil, err
+	}
+	if marked && len(batches) == 0 {
+		return nil, nil, ErrEmpty
+	}
+	if accept != nil {
+		if err := accept(batches); err != nil {
+			return nil, nil, err
+		}
+	}
+	l.marked, l.mark = disk, decodeMark(mark)
+	if l.lost = l.end().less(l.mark); !l.lost && len(l.lastBatch) > 0 {
+		// After a failed sync the kernel may keep data in memory that it will never write, and report
+		// later syncs as successful. Only the last write can have failed, so it is done again.
+		if err := disk.WriteAt(l.last().name(), l.lastBatch, l.size-int64(len(l.lastBatch))); err != nil {
+			return nil, nil, err
+		}
+	}
+	if err := l.open(); err != nil {
+		return nil, nil, err
+	}
+	if !l.lost && len(batches) > 0 {
+		err = errors.Join(l.setMark(l.end()), disk.SyncFile(MarkName))
+	}
+	return l, batches, err
+}
+
+// Lost reports whether the log ends before its mark: it lacks data that was on the disk. That stays
+// so, also for the next OpenMarked, until the log is written to.
+func (l *Log) Lost() bool { return l.lost }
+
+func (l *Log) end() position { return position{l.last().number, uint64(l.size)} }
+
+// setMark syncs the mark only if an older one would not be true.
+func (l *Log) setMark(to position) error {
+	if l.marked == nil {
+		return nil
+	}
+	falls := to.less(l.mark)
+	l.mark, l.lost = to, false
+	if err := l.marked.WriteAt(MarkName, to.encode(), 0); err != nil || !falls {
+		return err
+	}
+	return l.marked.SyncFile(MarkName)
+}
+
+// Size is the length of all files.
+func (l *Log) Size() (bytes int64) {
+	for _, s := range l.segments {
+		bytes += s.size
+	}
+	return bytes
+}
+
+// Check returns a *CorruptError if a file of a marked log was removed or cut since it was written.
+func (l *Log) Check() error {
+	for _, s := range l.segments {
+		switch size, err := l.marked.Size(s.name()); {
+		case errors.Is(err, fs.ErrNotExist):
+			return &CorruptError{s.name(), 0, "it was removed"}
+		case err != nil:
+			return err
+		case size != s.size:
+			return &CorruptError{s.name(), int(min(size, s.size)), fmt.Sprintf("it has %d bytes, and %d were written", size, s.size)}
+		}
+	}
+	return nil
+}
+
+// Replace writes the batches, each with its index, to a new segment of a marked log, and removes all
+// others. If that is interrupted, the log counts as one that has lost its end.
+func (l *Log) Replace(batches iter.Seq2[uint64, []byte]) error {
+	if err := errors.Join(l.setMark(position{segment: math.MaxUint64}), l.marked.SyncFile(MarkName)); err != nil {
+		return err
+	}
+	if err := l.beginSegment(); err != nil {
+		return err
+	}
+	if err := l.removeUpTo(math.MaxUint64); err != nil {
+		return err
+	}
+	for index, data := range batches {
+		if err := l.write(index, data); err != nil {
+			return err
+		}
+	}
+	return l.setMark(l.end())
+}
+
+// Reopen closes the file that is appended to, calls f, and opens the file again. Windows can't rename
+// an open file.
+func (l *Log) Reopen(f func() error) (err error) {
+	if err := errors.Join(l.file.Close(), f()); err != nil {
+		return err
+	}
+	l.file, err = l.fs.Open(l.last().name(), l.size)
+	return err
+}
