@@ -65,3 +65,29 @@ func TestMemoryLimit(t *testing.T) {
 		return strings.HasPrefix(c.line(), "A ")
 	})
 }
+
+func TestOneClientCantTakeAllPlaces(t *testing.T) {
+	t.Parallel()
+	n := start(t, "--max-waiters=1000")
+	holder, greedy := n.dial(), n.dial()
+	holder.acquire("mine", "600")
+	token := holder.acquire("theirs", "600")
+	greedy.write([]byte(strings.Repeat("A mine 0 600\n", 1000)))
+	greedy.inStep()
+	n.waiting(900)
+	n.problem("--max-waiters")
+	other := n.dial()
+	other.send("A theirs 0 600")
+	n.waiting(901)
+	holder.release("theirs", token)
+	other.grant("theirs")
+}
+
+func TestMaxConnectionsIsAProblem(t *testing.T) {
+	t.Parallel()
+	n := start(t, "--max-connections=2")
+	for _, c := range n.dialAll(2) {
+		c.inStep()
+	}
+	n.problem("--max-connections")
+}

@@ -37,6 +37,7 @@ type conn struct {
 	req     protocol.Request
 	toFlush toFlush
 	wrong   int  // secrets
+	hasTurn bool // see nextTurn
 	held    bool // a request was held back in lockShard since the last read
 
 	// passToCluster has read the first bytes, with this error. They are not handled yet.
@@ -276,7 +277,8 @@ func (c *conn) read() (graceful bool) {
 // handleLines handles every whole line that was read. It reports false if the connection
 // must be closed.
 func (c *conn) handleLines(now locktable.Time) bool {
-	for {
+	defer c.endTurn()
+	for handled := 0; ; handled++ {
 		line, ok, err := c.lines.Next()
 		if err != nil {
 			c.refuse(0, nil, protocol.CodeBadRequest, "a line has at most 1024 bytes")
@@ -290,6 +292,9 @@ func (c *conn) handleLines(now locktable.Time) bool {
 		}
 		if !ok {
 			return true
+		}
+		if handled%turnLines == 0 {
+			now = c.nextTurn(now, handled == 0)
 		}
 		if !c.handle(now, line) {
 			return false

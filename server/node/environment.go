@@ -136,6 +136,7 @@ func (t Table) NewShard(int) *locktable.Shard { return locktable.New(t.n.tableCo
 // sync mode, answers about changes of earlier terms wait until the standbys in sync have
 // the table that this log begins with.
 func (t Table) SetLog(log *replication.Log) {
+	t.n.changes.Store(log)
 	for _, sh := range t.n.shards {
 		sh.mu.Lock()
 		sh.log, sh.pos = log, 1

@@ -19,6 +19,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/locktable"
+	"github.com/stile-lock/stile/server/replication"
 )
 
 // The profiles that a node lists in its answer to a hello: Profiles if it runs alone,
@@ -145,9 +146,11 @@ type Node struct {
 	dialedUntil   atomic.Int64 // locktable.Time until which DialedByPeers is true
 
 	// For a member of a cluster.
-	loopRan    atomic.Int64  // when the cluster's loop last looked at the clock
-	polling    chan struct{} // has a value while a goroutine polls loopRan
-	committed  atomic.Uint64 // the position in the log up to which answers may be sent
+	loopRan    atomic.Int64                    // when the cluster's loop last looked at the clock
+	polling    chan struct{}                   // has a value while a goroutine polls loopRan
+	committed  atomic.Uint64                   // the position in the log up to which answers may be sent
+	changes    atomic.Pointer[replication.Log] // that log; nil: this node is not active
+	turn       chan struct{}                   // has a value while a connection has its turn
 	awaitingMu sync.Mutex
 	awaiting   []*conn // with answers that wait for the standbys
 }
@@ -168,6 +171,7 @@ func New(cfg Config) *Node {
 
 		refusalSlots: make(chan uint32, maxRefusals),
 		stopped:      make(chan struct{}),
+		turn:         make(chan struct{}, 1),
 		polling:      make(chan struct{}, 1),
 		advancing:    make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		listeners:    make(map[net.Listener]struct{}),

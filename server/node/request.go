@@ -102,7 +102,7 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 		Lease:    r.Lease,
 		Nonce:    locktable.MakeNonce(r.Nonce),
 		Share:    r.Share,
-		MayQueue: !full && c.n.waiting.Load() < int64(c.n.cfg.MaxWaiters),
+		MayQueue: !full && c.mayQueue(),
 		NoRoom:   full || c.n.atMaxHeld(),
 	}) {
 		c.pending.Add(-1)
@@ -160,6 +160,7 @@ func (c *conn) lockShard(sh *shard, read, limit locktable.Time) {
 	if !sh.admission.Holds() {
 		return
 	}
+	c.endTurn()
 	n := c.n
 	until := min(limit, read+locktable.Time(n.cfg.Cluster.HoldFor))
 	n.held.Add(1)

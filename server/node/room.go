@@ -24,6 +24,22 @@ func (sh *shard) publishGrants() {
 
 func (n *Node) atMaxHeld() bool { return n.cfg.MaxHeld > 0 && n.grants.Load() >= int64(n.cfg.MaxHeld) }
 
+// reserve is the last tenth of the places for waiters. A limit of a few places has none.
+func (n *Node) reserve() int {
+	if n.cfg.MaxWaiters < 100 {
+		return 0
+	}
+	return n.cfg.MaxWaiters / 10
+}
+
+// mayQueue reports whether the connection may have a further waiter. The reserve is divided among as many
+// connections as the node takes, so that no client can leave the others without a place.
+func (c *conn) mayQueue() bool {
+	n := c.n
+	free := n.cfg.MaxWaiters - int(n.waiting.Load())
+	return free > n.reserve() || free > 0 && int(c.pending.Load()) <= max(1, n.reserve()/n.cfg.MaxConnections)
+}
+
 // memoryEvery is short, as one connection can add 100 MB in a second.
 const memoryEvery = 20 * time.Millisecond
 
@@ -57,11 +73,17 @@ func (rt *Runtime) watchMemory() {
 	}
 }
 
-// roomProblems says why the node refuses new locks, or soon will. Only the loop calls it.
+// roomProblems says why the node refuses new locks, waiters or clients, or soon will. Only the loop calls it.
 func (rt *Runtime) roomProblems() (all []string) {
 	const holders = "; `stile keys` shows who holds them"
 	if rt.node.atMaxHeld() {
 		all = append(all, fmt.Sprintf("%d locks are held, which is --max-held, so new ones are refused: release some, or raise the limit"+holders, rt.cfg.MaxHeld))
+	}
+	if waiting := int(rt.node.waiting.Load()); waiting > 0 && waiting >= rt.cfg.MaxWaiters-rt.node.reserve() {
+		all = append(all, fmt.Sprintf("%d requests wait, and --max-waiters is %d, so further ones are refused: `stile top` shows the longest queues", waiting, rt.cfg.MaxWaiters))
+	}
+	if len(rt.node.freeSlots) == 0 {
+		all = append(all, fmt.Sprintf("--max-connections (%d) are open, so further clients are refused: close some, or raise the limit", rt.cfg.MaxConnections))
 	}
 	if rt.node.memoryFull.Load() {
 		all = append(all, fmt.Sprintf("the locks fill what the memory limit of %d MiB allows, so new ones are refused: release some, or raise the limit"+holders, rt.cfg.Memory>>20))

@@ -1,0 +1,63 @@
+package node
+
+import (
+	"runtime"
+	"time"
+
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// Where answers wait for other nodes, every client waits for all changes before its own. So a node lets only
+// so many wait, and busy connections take turns to add theirs. A connection with one request at a time never
+// has to: it adds no more than that.
+const (
+	// maxBacklog is how many changes may be uncommitted before connections take turns.
+	maxBacklog = 4096
+	// turnLines is how many requests a connection handles in a turn.
+	turnLines = 128
+)
+
+// congested reports whether too many changes are uncommitted.
+func (n *Node) congested() bool {
+	log, committed := n.changes.Load(), n.committed.Load()
+	return log != nil && log.Pos()-min(committed, log.Pos()) >= maxBacklog && !n.stopping.Load()
+}
+
+// nextTurn is called before each turnLines requests of a read, and before the first one. It returns the time
+// that counts for them.
+func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
+	n := c.n
+	if n.cfg.Cluster == nil {
+		return now
+	}
+	c.endTurn()
+	if !n.sync || len(n.turn) == 0 && !n.congested() || first && !c.out.awaitsCommit() {
+		if !first {
+			runtime.Gosched() // heartbeats must not wait for the whole reads of all busy connections
+		}
+		return now
+	}
+	c.toFlush.flush()
+	n.turn <- struct{}{} // a channel serves its senders in order
+	c.hasTurn = true
+	for n.congested() {
+		time.Sleep(loopPoll)
+	}
+	n.waitForLoop()
+	now = n.now()
+	c.lastRead.Store(int64(now))
+	return now
+}
+
+func (c *conn) endTurn() {
+	if c.hasTurn {
+		c.hasTurn = false
+		<-c.n.turn
+	}
+}
+
+func (o *outbound) awaitsCommit() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.uncommitted) > 0
+}

@@ -1,0 +1,54 @@
+package node
+
+import (
+	"fmt"
+	"io"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// While nothing commits, floods add a bounded number of changes, and a light client gets in at once. Then the
+// floods advance side by side.
+func TestFloodsTakeTurns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := clusterNode(t)
+		const floods, each = 8, 4000
+		var sent [floods]chan struct{}
+		for i := range sent {
+			c := talkTo(t, n)
+			var lines strings.Builder
+			for k := range each {
+				fmt.Fprintf(&lines, "A flood%d/%d -1 3600\n", i, k)
+			}
+			sent[i] = make(chan struct{})
+			go func() { _, _ = io.Copy(io.Discard, c.in) }()
+			go func() {
+				_, _ = io.WriteString(c.nc, lines.String())
+				close(sent[i])
+			}()
+		}
+		synctest.Wait()
+		flooded := log.Pos()
+		if flooded < maxBacklog || flooded > maxBacklog+floods*turnLines {
+			t.Fatalf("%d changes are uncommitted", flooded)
+		}
+		light := talkTo(t, n)
+		light.say("A door -1 30")
+		if synctest.Wait(); log.Pos() != flooded+1 {
+			t.Fatalf("the light client has made %d changes", log.Pos()-flooded)
+		}
+		for log.Pos() < floods*each {
+			n.Table().Committed(log.Pos())
+			committed := log.Pos()
+			time.Sleep(2 * loopPoll)
+			synctest.Wait()
+			if ahead := log.Pos() - committed; ahead == 0 || ahead > maxBacklog+floods*turnLines {
+				t.Fatalf("%d changes are uncommitted", ahead)
+			}
+		}
+		n.Table().Committed(log.Pos())
+		light.hear(fmt.Sprintf("A door %d 30", flooded+1))
+	})
+}
