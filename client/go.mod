@@ -4,5 +4,5 @@ go 1.26
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261225212049-490612698ee7
+	github.com/stile-lock/stile/protocol v0.0.0-20261225214938-cd8fa3615b6c
 )

@@ -12,7 +12,7 @@ require (
 	github.com/kballard/go-shellquote v0.0.0-20180428030007-95032a82bc51
 	github.com/stile-lock/stile/client v0.1.0
 	github.com/stile-lock/stile/features v0.1.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261225212049-490612698ee7
+	github.com/stile-lock/stile/protocol v0.0.0-20261225214938-cd8fa3615b6c
 )
 
 require (
