@@ -173,6 +173,11 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	if blank := blank(args); blank != nil {
 		return nil, blank
 	}
+	if err != nil {
+		if err := checkConfigPath(args); err != nil {
+			return nil, err
+		}
+	}
 	if file := new(fs.PathError); errors.As(err, &file) {
 		err = Temporary{err} // --config can't be read
 	}
@@ -192,9 +197,18 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	if c.Admin == "off" {
 		c.Admin = ""
 	}
-	if c.Check != "" || c.DiscardLog || c.ForceNewCluster {
-		// The result must not depend on files and names that only a start needs.
+	// The result of these commands must not depend on files and names that only a start needs.
+	if c.Check != "" {
 		return &c, nil
+	}
+	if err := c.checkPaths(parser.Model, "DIR"); err != nil {
+		return nil, from.explain(err)
+	}
+	if c.DiscardLog || c.ForceNewCluster {
+		return &c, nil
+	}
+	if err := c.checkPaths(parser.Model, "FILE"); err != nil {
+		return nil, from.explain(err)
 	}
 	if err := c.check(); err != nil {
 		return nil, from.explain(err)

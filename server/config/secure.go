@@ -57,12 +57,15 @@ func (s *secretFile) absent() bool {
 	return errors.Is(err, os.ErrNotExist)
 }
 
+// readSecretIsOptional reports whether another secret protects the admin port: a Kubernetes Secret
+// may lack the key.
+func (c *Config) readSecretIsOptional() bool { return c.AdminSecretFile != "" || c.SecretFile != "" }
+
 func (c *Config) secretFiles() []secretFile {
 	all := []secretFile{
 		{"--secret-file", c.SecretFile, 2, &c.Secrets, false},
 		{"--admin-secret-file", c.AdminSecretFile, 2, &c.AdminSecrets, false},
-		// Optional if another secret protects the admin port: a Kubernetes Secret may lack the key.
-		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets, c.AdminSecretFile != "" || c.SecretFile != ""},
+		{"--read-secret-file", c.ReadSecretFile, 2, &c.ReadSecrets, c.readSecretIsOptional()},
 		// One line: nodes prove that they know the secret, without saying which one.
 		{"--cluster-secret-file", c.ClusterSecretFile, 1, &c.ClusterSecret, false},
 	}

@@ -28,6 +28,11 @@ To compare with other servers, see tools/bench in the repository.`
 }
 
 func (k *benchCommand) Run(a *app) error {
+	// The parser has made the path absolute. The name of the working directory may be anything.
+	wd, _ := os.Getwd()
+	if err := checkPath("--json", strings.TrimPrefix(k.JSON, wd+string(os.PathSeparator))); err != nil {
+		return err
+	}
 	driver, err := k.driver(a)
 	if err != nil {
 		return err

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -60,6 +61,9 @@ func (a *app) secret(flag, name string) (string, error) {
 		return "", nil
 	}
 	a.warnIfReadable(flag, name)
+	if err := checkPath(flag, name); err != nil {
+		return "", err
+	}
 	raw, err := os.ReadFile(name)
 	if err != nil {
 		return "", failed(ExitFailure, "%s: %w", flag, err)
@@ -86,6 +90,9 @@ func (a *app) warnIfReadable(flag, name string) {
 func (a *app) tls() (*tls.Config, error) {
 	if !a.TLS && a.TLSCA == "" && a.TLSCert == "" && a.TLSKey == "" {
 		return nil, nil
+	}
+	if err := cmp.Or(checkPath("--tls-ca", a.TLSCA), checkPath("--tls-cert", a.TLSCert), checkPath("--tls-key", a.TLSKey)); err != nil {
+		return nil, err
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.TLSCA != "" {
