@@ -282,7 +282,8 @@ image:
 	docker build -f server/deploy/docker/Dockerfile -t $(IMAGE) .
 
 # The next four targets release TAG, see RELEASING.md.
-VERSIONED = go.work $(MODULES:%=%/go.mod) server/deploy/docker/compose.yaml server/deploy/kubernetes/stile.yaml
+VERSIONED = go.work $(MODULES:%=%/go.mod) server/deploy/docker/compose.yaml server/deploy/kubernetes/stile.yaml \
+	server/deploy/kubernetes-quorum/repair.yaml
 release-version:
 	sed -i.bak -E 's#(stile-lock/stile(/[a-z/]+ |:))(v[0-9]|latest)[^ }]*#\1$(TAG)#' $(VERSIONED)
 	rm $(VERSIONED:%=%.bak)

@@ -34,7 +34,7 @@ type manifests struct {
 func variants(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{"plain": read(t, "kubernetes/stile.yaml")}
-	for name, dir := range map[string]string{"kustomize": "kubernetes", "tls": "kubernetes-tls"} {
+	for name, dir := range map[string]string{"kustomize": "kubernetes", "tls": "kubernetes-tls", "quorum": "kubernetes-quorum"} {
 		built, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
 		if err != nil {
 			t.Fatalf("%s: %v", dir, err)

@@ -1,0 +1,40 @@
+# The three nodes of ../kubernetes/stile.yaml in quorum mode: no lock has two holders, and
+# locks outlast the restart of all pods. Make the secrets of that file, then:
+#
+#   kubectl apply -k .
+#
+# The volumes hold the locks. Never restore one from a snapshot. To replace one, delete its
+# claim and its pod, and wait until the pod is ready before the next. repair.yaml is for a
+# lost majority.
+#
+# To grow, raise replicas and append the new pods to --peers, in one step.
+#
+# Kubernetes can't change the volumes of a StatefulSet, and a change of the mode needs a stop
+# of all nodes. Coming from another mode, run `kubectl delete statefulset stile` first, which
+# frees all locks, and enlarge the claims.
+apiVersion: kustomize.config.k8s.io/v1beta1
+kind: Kustomization
+resources: [../kubernetes]
+patches:
+  - target:
+      kind: StatefulSet
+      name: stile
+    patch: |-
+      - op: add
+        path: /spec/template/spec/containers/0/args/-
+        value: --replication=quorum
+      # Enough for as many locks as the memory limit allows.
+      - op: replace
+        path: /spec/volumeClaimTemplates/0/spec/resources/requests/storage
+        value: 2Gi
+      # A node reads its log at the start. It answers this probe meanwhile, but a new volume
+      # may be slow at first.
+      - op: add
+        path: /spec/template/spec/containers/0/startupProbe
+        value:
+          httpGet:
+            path: /healthz
+            port: admin
+          periodSeconds: 2
+          timeoutSeconds: 5
+          failureThreshold: 60
