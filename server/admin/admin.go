@@ -3,6 +3,7 @@
 package admin
 
 import (
+	"context"
 	"crypto/tls"
 	"encoding/json"
 	"log/slog"
@@ -51,6 +52,8 @@ type Config struct {
 	// TokensUsedUp reports whether the node has no fencing token left to grant;
 	// nil: it always has.
 	TokensUsedUp func() bool
+	// HandOff passes the active role to a node; nil: there is no such route.
+	HandOff func(ctx context.Context, to int) (active uint8, err error)
 	// Disk returns the state of the log of quorum mode. It or its result may be nil.
 	Disk func() *node.LogStatus
 }
@@ -123,6 +126,9 @@ func (s *Server) handler() http.Handler {
 	scrape := promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 	mux.Handle("GET /metrics", s.reader(scrape.ServeHTTP))
 	mux.Handle("POST /break", s.changer(s.breakLock))
+	if s.cfg.HandOff != nil {
+		mux.Handle("POST /handoff", s.changer(s.handOff))
+	}
 	page.Mount(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))

@@ -48,7 +48,7 @@ func (s *Server) changer(h http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case len(s.cfg.Secrets.All()) == 0:
-			fail(w, http.StatusForbidden, "forbidden", "breaking a lock needs a secret, and this node has none: start it with --admin-secret-file (or --secret-file)")
+			fail(w, http.StatusForbidden, "forbidden", "breaking a lock or moving the role needs a secret, and this node has none: start it with --admin-secret-file (or --secret-file)")
 		case s.authorized(w, r, false):
 			h(w, r)
 		}
@@ -68,7 +68,7 @@ func (s *Server) authorized(w http.ResponseWriter, r *http.Request, readOnly boo
 	if s.cfg.ReadSecrets.Has([]byte(given)) {
 		// A read secret can't break locks even if --admin-secret-file has it too.
 		if !readOnly {
-			fail(w, http.StatusForbidden, "read-only", "this secret is from --read-secret-file and is read-only: to break a lock, send the one from --admin-secret-file")
+			fail(w, http.StatusForbidden, "read-only", "this secret is from --read-secret-file and is read-only: to change anything, send the one from --admin-secret-file")
 		}
 		return readOnly
 	}

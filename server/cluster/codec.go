@@ -23,6 +23,7 @@ var newMessage = [...]func() Message{
 	9: func() Message { return new(Fetch) },
 	// From cluster version 2 on.
 	10: func() Message { return new(agreed) },
+	11: func() Message { return new(keep) },
 }
 
 // Append appends the encoded message: its type, its fields in their order and of fixed

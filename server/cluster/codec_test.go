@@ -39,6 +39,7 @@ var samples = []struct {
 	{&Offer{Part: Part{From: 1, To: 2, ID: 3, Epoch: replication.Epoch{N: 1001, Node: 1}, Seq: 200, Last: true, Frozen: 6}, Rows: []byte("rows")}, "08 01020300000000000000e903000001c800000001060000000000000004000000726f7773"},
 	{&Fetch{From: 2, To: 1, Offer: 3, Parts: 200, Done: true, Stalled: true}, "09 02010300000000000000c80000000101"},
 	{&agreed{2}, "0a 02000000"},
+	{&keep{4}, "0b 0400000000000000"},
 }
 
 func TestEncoding(t *testing.T) {
@@ -151,6 +152,8 @@ func genMessage(t *rapid.T) Message {
 		return &Prepared{rapid.Uint64().Draw(t, "id"), genEpoch(t, "epoch")}
 	case *Fetch:
 		return &Fetch{id("from"), id("to"), rapid.Uint64().Draw(t, "offer"), rapid.Uint32().Draw(t, "parts"), rapid.Bool().Draw(t, "done"), rapid.Bool().Draw(t, "stalled")}
+	case *keep:
+		return &keep{rapid.Uint64().Draw(t, "id")}
 	case *agreed:
 		return &agreed{rapid.Uint32().Draw(t, "version")}
 	case *Go:

@@ -14,6 +14,7 @@
 //   - mode.go: whether clients are answered (CLUSTER.md 1.5)
 //   - handoff.go, eligibility.go: the handoff of the role, at a stop or to a
 //     node of higher priority (CLUSTER.md 1.6)
+//   - request.go: the handoff that an operator asks for
 //   - splitbrain.go, merge.go: two active nodes that meet (CLUSTER.md 1.7)
 //   - standbys.go: which standbys are sent changes (CLUSTER.md 1.8)
 //   - insync.go: which standbys must have applied a change before it is

@@ -304,7 +304,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.deciding, m.unconfirmed, m.wantNext = false, false, false
 	m.handedTo, m.skipped, m.due = -1, 0, [MaxPeers]Time{}
 	m.handoffAfter, m.handoffPause = 0, 0
-	m.splitSince, m.higher = 0, false
+	m.splitSince, m.higher, m.request, m.keepsRole = 0, false, nil, false
 	m.noSavedEpoch = false
 	for _, p := range m.peers {
 		p.eligible, p.behind, p.acked = 0, 0, replication.Position{}

@@ -47,6 +47,7 @@ type prepared struct {
 	since Time
 	epoch replication.Epoch
 	start uint32
+	keep  bool // an operator has asked for it
 }
 
 // handOff begins a handoff, or takes it to its next step.
@@ -63,6 +64,9 @@ func (m *Member) handOff() {
 		m.handoffID++
 		m.handoff = &handoff{id: m.handoffID, to: p.id, why: why, failback: failback, since: m.now}
 		m.send(p.id, &Prepare{m.handoffID, m.known})
+		if p == m.requested() {
+			m.send(p.id, &keep{m.handoffID})
+		}
 		return
 	}
 	p := m.byID[h.to]
@@ -128,7 +132,9 @@ func (m *Member) successor() (p *peer, why string, failback bool) {
 		return m.stopSuccessor(), "it is stopping", false
 	case m.cannotPersist && (m.wantNext || m.sawHigherEpoch):
 		return m.best(m.closeBehind), "it can't store an epoch", false
-	case m.cfg.FailbackDelay >= 0:
+	case m.requested() != nil:
+		return m.requested(), "an operator asked for it", false
+	case m.cfg.FailbackDelay >= 0 && !m.keepsRole:
 		return m.failbackSuccessor(), "a node of higher priority is back", true
 	}
 	return nil, "", false
@@ -320,6 +326,9 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 	m.lastActive = m.now
 	p.state.Role = Standby // as its next heartbeat will say
 	m.becomeActive(s.epoch, s.start, true, "the active node handed off its role")
+	if m.keepsRole = s.keep; s.keep {
+		m.why = "an operator chose this node"
+	}
 }
 
 // finishStop decides when a node that was told to stop may end.

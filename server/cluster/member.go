@@ -126,6 +126,10 @@ type Member struct {
 	finished     bool
 	done         bool
 
+	// request.go
+	request   *request
+	keepsRole bool // an operator has chosen this node
+
 	// splitbrain.go
 	merging    *merging
 	splitSince Time // since when another active node has been seen, 0 if none is
@@ -235,7 +239,7 @@ func (m *Member) Stop(now Time) {
 }
 
 // errHello is an error of a peer's hello. Peers agree on the version before.
-var errHello = errors.New("it answers, but its first message can't be read: set --replication quorum on all nodes or on none")
+var errHello = errors.New("it answers, but its first message can't be read: set --replication quorum on all nodes or on none, and run no node of release 37bce33")
 
 // LinkUp reports a connection whose handshake is complete. out is the one that
 // this node dialed and sends on, else it is the one that it receives on. gen
@@ -328,6 +332,10 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 		m.receiveFetch(p, msg)
 	case *Offer:
 		m.receiveOffer(msg)
+	case *keep:
+		if s := m.prepared; s != nil && s.id == msg.ID && s.from == p.id {
+			s.keep = true
+		}
 	case *agreed:
 		m.raiseVersion(int(msg.Version))
 	}

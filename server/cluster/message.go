@@ -144,6 +144,9 @@ type Part struct {
 // agreed says that all nodes have allowed a cluster version. It is for nodes that speak that version.
 type agreed struct{ Version uint32 }
 
+// keep follows the Prepare with its ID, if an operator has asked for the handoff: the successor is to keep the role.
+type keep struct{ ID uint64 }
+
 func (m *Heartbeat) layout() (byte, any, []*[]byte) { return 1, m, nil }
 func (m *Hello) layout() (byte, any, []*[]byte) {
 	return 2, &m.Heartbeat, []*[]byte{&m.Advertise, &m.Peers}
@@ -156,3 +159,4 @@ func (m *Go) layout() (byte, any, []*[]byte)       { return 7, m, nil }
 func (m *Offer) layout() (byte, any, []*[]byte)    { return 8, &m.Part, []*[]byte{&m.Rows} }
 func (m *Fetch) layout() (byte, any, []*[]byte)    { return 9, m, nil }
 func (m *agreed) layout() (byte, any, []*[]byte)   { return 10, m, nil }
+func (m *keep) layout() (byte, any, []*[]byte)     { return 11, m, nil }

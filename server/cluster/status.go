@@ -114,7 +114,7 @@ func (m *Member) Status() Status {
 	v.RoleReason = v.Reason
 	if m.handoff != nil {
 		v.Handoff = m.handoff.why
-	} else if m.role == Active && !m.stopping {
+	} else if m.role == Active && !m.stopping && !m.keepsRole {
 		if back := m.noFailback(); back != "" {
 			v.Reason += "; " + back
 		}

@@ -15,6 +15,7 @@ import (
 type member interface {
 	Tick(now time.Duration)
 	Stop(now time.Duration)
+	HandOff(now time.Duration, to int) (id uint8, err error)
 	Introduce(peer uint8, speaks int)
 	LinkUp(now time.Duration, peer uint8, out bool, gen uint64, hello []byte) error
 	LinkDown(now time.Duration, peer uint8, out bool, gen uint64, ended bool)

@@ -244,6 +244,7 @@ func (m *Member) changed(s raft.SoftState) {
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:
 		m.tickedAt, m.ledTerm = m.now, m.term
+		m.request = request{keeps: m.now < m.request.offeredUntil}
 		for _, p := range m.peers {
 			p.acked, p.upToDate, p.readyFor, p.match = m.now, m.now, 0, 0
 		}
@@ -308,6 +309,9 @@ func (m *Member) lead() {
 		m.log(slog.LevelWarn, "handoff aborted", slog.Int("peer", int(h.to.id)))
 	case !h.sent && m.table.settled():
 		h.sent = true
+		if h.to == m.requested() {
+			m.env.Send(h.to.id, []byte{payloadKeep})
+		}
 		m.raft.TransferLeader(h.to.said.ID)
 	}
 }
@@ -343,12 +347,15 @@ func (m *Member) noteReady() {
 
 // successor is the node that is to be active instead of this one.
 func (m *Member) successor() (to *peer, why string) {
+	if p := m.requested(); p != nil {
+		return p, "an operator asked for it"
+	}
 	for _, p := range m.peers {
 		switch {
 		case !slices.Contains(m.conf.GetVoters(), p.said.ID):
 		case m.stopping && m.eligible(p):
 			return p, "this node stops"
-		case !m.stopping && p.rank < m.rank && p.readyFor != 0 && m.cfg.FailbackDelay >= 0 && m.now-p.readyFor >= m.cfg.FailbackDelay:
+		case !m.stopping && !m.request.keeps && p.rank < m.rank && p.readyFor != 0 && m.cfg.FailbackDelay >= 0 && m.now-p.readyFor >= m.cfg.FailbackDelay:
 			return p, "a node of higher priority is back"
 		}
 	}

@@ -233,6 +233,8 @@ func (m *Member) Receive(now Time, id uint8, payload []byte) {
 	var err error
 	if payload[0] == payloadRaft {
 		err = decodeRaft(payload, func(msg *pb.Message) { m.receive(p, msg) })
+	} else if payload[0] == payloadKeep {
+		m.request.offeredUntil = m.now + cluster.RequestLasts
 	} else {
 		var said heartbeat
 		if said, err = decodeHeartbeat(payload); err == nil {

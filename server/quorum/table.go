@@ -305,6 +305,8 @@ func (m *Member) promote() {
 	m.why = "it was elected by a majority"
 	if len(m.peers) == 0 {
 		m.why = "it is the only node"
+	} else if m.request.keeps {
+		m.why = "an operator chose this node"
 	}
 	m.log(slog.LevelInfo, "this node is active", slog.String("reason", m.why), slog.String("epoch", epoch.String()))
 	m.noteReady()

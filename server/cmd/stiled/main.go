@@ -181,7 +181,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		ac := admin.Config{
 			Node: n.Node(), Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: n.Epoch, Cluster: n.Status,
 			History: n.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Log: log, DroppedLogLines: lines.Lost,
-			FailedReloads: n.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus,
+			FailedReloads: n.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus, HandOff: n.HandOff,
 			Unreachable: func() string {
 				if n.PeerConnected() { // something forwards to --listen
 					return ""

@@ -1,0 +1,65 @@
+package cluster
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+// AnyNode lets HandOff choose the successor.
+const AnyNode = -1
+
+// RequestLasts is for how long a node tries to hand its role off after HandOff.
+const RequestLasts = 3 * time.Second
+
+// The errors of HandOff that both modes have.
+var (
+	ErrNotActive  = errors.New("this node is not active")
+	ErrOldCluster = errors.New("a node of an older release would take the role back: complete the upgrade first")
+)
+
+// request is an operator's wish for a handoff.
+type request struct {
+	to    *peer
+	until Time
+}
+
+// HandOff asks the active node to pass its role to a node, which keeps it: there is no failback from that
+// node (CLUSTER.md 1.6). It returns that node's id, or why it can't take the role.
+func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
+	m.advanceClock(now)
+	defer m.step()
+	switch {
+	case m.role != Active:
+		return 0, ErrNotActive
+	case to == int(m.cfg.Self):
+		return m.cfg.Self, nil
+	case m.version < versions.Agreed:
+		return 0, ErrOldCluster
+	}
+	p := m.best(m.closeBehind)
+	if to != AnyNode {
+		if to < 0 || to > MaxID || m.byID[to] == nil {
+			return 0, fmt.Errorf("there is no node with the id %d", to)
+		}
+		p = m.byID[to]
+		if why := cmp.Or(m.ineligible(p), m.lacks(p)); why != "" {
+			return 0, fmt.Errorf("node %d %s", to, why)
+		}
+	} else if p == nil {
+		return 0, errors.New(m.noSuccessor())
+	}
+	m.request = &request{p, m.now + RequestLasts}
+	return p.id, nil
+}
+
+// requested is the successor that an operator has asked for, nil if there is none.
+func (m *Member) requested() *peer {
+	if r := m.request; r != nil && m.now < r.until && m.ineligible(r.to) == "" {
+		return r.to
+	}
+	return nil
+}

@@ -1,0 +1,56 @@
+package quorum
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+// request is an operator's wish for a handoff, at both of its ends.
+type request struct {
+	to    *peer
+	until Time
+
+	offeredUntil Time // this node is the successor, if it is elected by then
+	keeps        bool // it has got the role in that way
+}
+
+// HandOff asks the active node to pass its role to a node, which keeps it; see cluster.Member.HandOff.
+func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
+	m.pass(now)
+	defer m.step()
+	switch {
+	case !m.table.serves():
+		return 0, cluster.ErrNotActive
+	case to == int(m.cfg.Self):
+		return m.cfg.Self, nil
+	case m.version < versions.Agreed:
+		return 0, cluster.ErrOldCluster
+	}
+	const needs = "a successor must be a member, have the lock table and a working disk, and reach a majority"
+	err = fmt.Errorf("there is no node with the id %d", to)
+	if to == cluster.AnyNode {
+		err = errors.New("no other node can take the role: " + needs)
+	}
+	for _, p := range m.peers {
+		switch {
+		case to != cluster.AnyNode && to != int(p.id):
+		case m.counts(p.said.ID) && m.eligible(p):
+			m.request.to, m.request.until = p, m.now+cluster.RequestLasts
+			return p.id, nil
+		case to != cluster.AnyNode:
+			err = fmt.Errorf("node %d can't take the role: %s", to, needs)
+		}
+	}
+	return 0, err
+}
+
+// requested is the successor that an operator has asked for, nil if there is none.
+func (m *Member) requested() *peer {
+	if r := &m.request; m.now < r.until && m.eligible(r.to) {
+		return r.to
+	}
+	return nil
+}

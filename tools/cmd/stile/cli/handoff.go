@@ -1,0 +1,51 @@
+package cli
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+)
+
+type handoffCommand struct {
+	Node *uint8 `arg:"" optional:"" help:"The id of the node, as stile status shows it. Default: the standby of highest priority."`
+}
+
+// Help is shown by --help, and in the man page.
+func (*handoffCommand) Help() string {
+	return `Makes another node active, without stopping one: for instance when clients can't reach the active node, and the other nodes can. No call fails and no lock is lost.
+
+That node keeps the role until it stops or fails, or until the next stile handoff. It does not give the role back to a node of higher priority by itself.
+
+It always needs a secret: --admin-secret-file, or --secret-file if the nodes have only that one.`
+}
+
+func (h *handoffCommand) Run(a *app) error {
+	api, err := a.admin()
+	if err != nil {
+		return err
+	}
+	nodes := adminapi.All(a.ctx, api, api.Status)
+	if refusedAll(nodes) {
+		return noNode(nodes)
+	}
+	var tried []error
+	for _, addr := range likelyFirst(nodes) {
+		active, err := api.HandOff(a.ctx, addr, h.Node)
+		var e *adminapi.Error
+		switch {
+		case err == nil:
+			_, err = fmt.Fprintf(a.Out, "Node %d is active.\n", active)
+			return err
+		case !errors.As(err, &e) || e.Code == "not-active":
+			tried = append(tried, err)
+		case e.Status == http.StatusNotFound:
+			return failed(ExitFailure, "%s runs a release without handoffs: upgrade it, or restart it to move the role", shown.Text(addr))
+		default:
+			return err
+		}
+	}
+	return failed(ExitNoServer, "no active node answered:\n  %s\nAdd the admin address of the active node to --admin.", lines(tried, "  "))
+}
