@@ -211,6 +211,7 @@ verify: stilevet
 	@set -e; for m in $(MODULES); do \
 	  echo "== $$m"; (cd $$m && $(GO) vet ./... && $(GO) vet -tags invariants ./...); \
 	done
+	cd server && GOOS=windows GOARCH=amd64 $(GO) vet ./cmd/stiled
 	tools/tidy.sh -diff
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
 
