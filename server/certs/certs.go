@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/disk"
+	"github.com/stile-lock/stile/server/internal/userfile"
 )
 
 // Files names the PEM files. Cert and Key are required.
@@ -106,7 +107,7 @@ func (c *Certs) Leaf() *x509.Certificate { return c.now.Load().leaf }
 func (c *Certs) Warnings() []string { return c.now.Load().warnings }
 
 func (f *Files) load(now time.Time) (*loaded, error) {
-	cert, err := tls.LoadX509KeyPair(f.Cert, f.Key)
+	cert, err := userfile.KeyPair(f.Cert, f.Key)
 	if err != nil {
 		return nil, fmt.Errorf("--tls-cert %s, --tls-key %s: %w", f.Cert, f.Key, err)
 	}
@@ -220,9 +221,12 @@ func (f *Files) checkPeers(cert *tls.Certificate, clientCA, ca *x509.CertPool) e
 // readPool reads all certificates of a file. One that can't be read is an error, as its clients
 // would be refused later.
 func readPool(flag, name string) (pool *x509.CertPool, all []*x509.Certificate, err error) {
-	rest, err := os.ReadFile(name)
+	rest, err := userfile.PEM(name)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", flag, err)
+	}
+	if n := userfile.Malformed(rest); n > 0 {
+		return nil, nil, fmt.Errorf("%s %s: block %d is malformed: it is cut off, indented or damaged; restore or remove it", flag, name, n)
 	}
 	pool = x509.NewCertPool()
 	for count := 1; ; count++ {

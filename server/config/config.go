@@ -16,6 +16,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/alecthomas/kong"
@@ -156,6 +157,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 		kong.DefaultEnvars("STILE"),
 		kong.NamedMapper("failback-delay", kong.MapperFunc(readFailback)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(readDuration)),
+		kong.KindMapper(reflect.Int, kong.MapperFunc(readNumber)),
 		kong.Resolvers(&from),
 		kong.Configuration(func(r io.Reader) (_ kong.Resolver, err error) {
 			from.file, err = readYAML(r)
@@ -201,6 +203,10 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	if c.Check != "" {
 		return &c, nil
 	}
+	if names := slices.Compact(configFiles(args)); len(names) > 1 {
+		last := len(names) - 1
+		c.Warnings = append(c.Warnings, fmt.Sprintf("--config is given %d times: only %s is read, and the settings in %s are ignored; put all settings into one file", len(names), names[last], strings.Join(names[:last], ", ")))
+	}
 	if err := c.checkPaths(parser.Model, "DIR"); err != nil {
 		return nil, from.explain(err)
 	}
@@ -214,7 +220,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 		return nil, from.explain(err)
 	}
 	counts, warnings := from.environment(parser.Model)
-	c.Environment, c.Warnings = counts, append(c.Warnings, warnings...)
+	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, os.Environ()))
 	return &c, nil
 }
 

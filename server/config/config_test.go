@@ -548,13 +548,17 @@ func testSecretFile(t *testing.T, flag string, most int, secret func(*Config) []
 		"open-sesame":     "open-sesame",
 		"open-sesame\n":   "open-sesame",
 		"open-sesame\r\n": "open-sesame",
+		"open-sesame\n\n": "open-sesame",
+		"\nopen-sesame":   "open-sesame",
+		" open-sesame":    "open-sesame",
+		"open-sesame \n":  "open-sesame",
 		"\xff\xfe":        "\xff\xfe",
 		long + "\n":       long,
 	}
 	bad := map[string]string{
-		"": "it is empty", "\n": "line 1 is empty", "\r\n": "line 1 is empty", "open-sesame\n\n": "line 2 is empty", "\nopen-sesame": "line 1 is empty",
-		"open sesame\n": "line 1 has a space", " open-sesame": "line 1 has a space", "open-sesame \n": "line 1 has a space",
-		"tab\tbed": "line 1 has", "nul\x00": "line 1 has", "del\x7f": "line 1 has", "two\rlines": "line 1 has", "open\nses ame\n": "line 2 has a space",
+		"": "it is empty", "\n": "it is empty", "\r\n": "it is empty",
+		"open sesame\n": "line 1 has a space",
+		"tab\tbed":      "line 1 has", "nul\x00": "line 1 has", "del\x7f": "line 1 has", "two\rlines": "line 1 has", "open\nses ame\n": "line 2 has a space",
 		long + "s": "line 1 has 256 bytes", "three\nlines\nsesame\n": "it has 3 lines",
 		"\xef\xbb\xbfopen-sesame\n": "byte order mark", "\xff\xfes\x00e\x00": "UTF-16", "\xfe\xff\x00s\x00e": "UTF-16",
 	}

@@ -18,6 +18,7 @@ var leftovers = []struct {
 }{
 	{regexp.MustCompile(`[\p{Cc}\x{FEFF}]`), "a control character, such as the CR of a Windows line end"},
 	{regexp.MustCompile(`^["'“‘]|["'”’]$`), "quotes, which count as part of the name"},
+	{regexp.MustCompile(`\x{FFFD}`), "bytes that are not UTF-8, which are replaced"}, // by kong
 	{regexp.MustCompile(`^~`), "a ~, which is not expanded"},
 	{regexp.MustCompile(`\$[{(A-Za-z_]|%[A-Za-z_]\w+%|^%[A-Za-z](/|$)`), "a variable, which is not expanded"},
 	{regexp.MustCompile(`^\s|\s$`), "a space at one end"},

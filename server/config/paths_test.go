@@ -50,6 +50,7 @@ func TestPathsWithLeftovers(t *testing.T) {
 		parse(t, "--check=healthz", "--state-dir", path)
 	}
 	refused(t, []string{"--config", file(t, "state-dir: ~/stile\n")}, "a ~", "move its directory", "line 1")
+	refused(t, []string{"--state-dir=/srv/caf\xe9"}, "not UTF-8")
 	t.Setenv("STILE_STATE_DIR", "/srv/stile\r")
 	refused(t, nil, `"/srv/stile\r"`, "is from STILE_STATE_DIR")
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"bytes"
 	"cmp"
 	"crypto/sha256"
 	"crypto/x509"
@@ -16,6 +15,7 @@ import (
 	"github.com/stile-lock/stile/server/certs"
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/secrets"
+	"github.com/stile-lock/stile/server/internal/userfile"
 )
 
 // readSecrets reads all secret files.
@@ -81,12 +81,15 @@ func (s *secretFile) read() (warning string, err error) {
 	if disk.Public(info) {
 		warning = "every user of this machine can read " + s.name + ": chmod 600 it"
 	}
-	raw, err := os.ReadFile(s.name)
+	raw, err := userfile.Read(s.name)
 	if err != nil {
 		return "", Temporary{fmt.Errorf("%s: %w", s.flag, err)}
 	}
-	set, wrong := secretLines(raw, s.most)
-	if wrong != "" {
+	set, wrong := userfile.Secrets(raw, s.most)
+	if len(raw) == 0 && info.Mode()&os.ModeNamedPipe != 0 {
+		return "", fmt.Errorf("%s %s is a pipe, which can be read only once: give a file, because the node reloads it", s.flag, s.name)
+	}
+	if wrong != nil {
 		want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters", protocol.MaxSecret)
 		if s.most > 1 {
 			want += ", and optionally a second one, which is accepted too, for changing the secret"
@@ -99,36 +102,6 @@ func (s *secretFile) read() (warning string, err error) {
 	}
 	(*s.set).Replace(set)
 	return warning, nil
-}
-
-// secretLines returns the lines of a file, or what is wrong with it, without quoting its
-// text, which may be a secret.
-func secretLines(raw []byte, most int) (set [][]byte, wrong string) {
-	switch {
-	case len(raw) == 0:
-		return nil, "it is empty"
-	case bytes.HasPrefix(raw, []byte("\xef\xbb\xbf")):
-		return nil, "it begins with a byte order mark, which would become part of the secret: save it as UTF-8 without one"
-	case bytes.HasPrefix(raw, []byte("\xff\xfe")) && bytes.IndexByte(raw, 0) >= 0, bytes.HasPrefix(raw, []byte("\xfe\xff")) && bytes.IndexByte(raw, 0) >= 0:
-		return nil, "it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one"
-	}
-	set = bytes.Split(bytes.TrimSuffix(raw, []byte("\n")), []byte("\n"))
-	for i, line := range set {
-		line = bytes.TrimSuffix(line, []byte("\r"))
-		set[i] = line
-		switch {
-		case len(line) == 0:
-			return nil, fmt.Sprintf("line %d is empty", i+1)
-		case len(line) > protocol.MaxSecret:
-			return nil, fmt.Sprintf("line %d has %d bytes", i+1, len(line))
-		case !protocol.ValidSecret(line):
-			return nil, fmt.Sprintf("line %d has a space or a control character in it", i+1)
-		}
-	}
-	if len(set) > most {
-		return nil, fmt.Sprintf("it has %d lines", len(set))
-	}
-	return set, ""
 }
 
 // checkTLS refuses TLS settings that have no effect without others.
@@ -237,7 +210,7 @@ func digest(files []string) (sum [sha256.Size]byte) {
 		if name == "" {
 			continue
 		}
-		content, err := os.ReadFile(name)
+		content, err := userfile.Read(name)
 		fmt.Fprintf(h, "%d %t ", len(content), err == nil)
 		h.Write(content)
 	}

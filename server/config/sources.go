@@ -6,12 +6,15 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
 	"go.yaml.in/yaml/v3"
+
+	"github.com/stile-lock/stile/server/internal/userfile"
 )
 
 // yamlFile is a parsed settings file.
@@ -21,19 +24,22 @@ type yamlFile struct {
 	lines    map[string]int       // line numbers of the names
 }
 
+// bareIPv6 matches an address in brackets that is not in quotes or in a comment.
+var bareIPv6 = regexp.MustCompile(`(?m)^[^#"'\n]*?(\[[0-9a-fA-F:.]+(%\w+)?\]:\d+)`)
+
 // readYAML reads a settings file.
 func readYAML(r io.Reader) (yamlFile, error) {
 	f := yamlFile{name: "the settings file"}
 	if named, ok := r.(interface{ Name() string }); ok {
 		f.name = named.Name()
 	}
-	raw, err := io.ReadAll(r)
+	raw, err := userfile.ReadAll(r, f.name)
 	if err != nil {
 		return f, err
 	}
 	// A crash or a full disk can leave an empty file, and a node of a cluster would start
 	// alone. The error is temporary because the file may be being written.
-	if len(bytes.TrimSpace(raw)) == 0 {
+	if len(bytes.TrimSpace(bytes.TrimPrefix(raw, []byte("\ufeff")))) == 0 {
 		return f, Temporary{fmt.Errorf("%s is empty: restore it, or leave --config out", f.name)}
 	}
 	dec := yaml.NewDecoder(bytes.NewReader(raw))
@@ -44,6 +50,9 @@ func readYAML(r io.Reader) (yamlFile, error) {
 	}
 	if err == nil {
 		err = doc.Decode(&f.settings)
+	}
+	if addr := bareIPv6.FindSubmatch(raw); err != nil && addr != nil {
+		err = fmt.Errorf("%w; YAML takes brackets for a list, so put the value with %s in quotes", err, addr[1])
 	}
 	if err != nil {
 		return f, fmt.Errorf("%s is not a YAML file of `setting: value` lines: %w", f.name, err)
@@ -95,6 +104,10 @@ func (f yamlFile) validate(app *kong.Application) error {
 			return wrong(line, "there is no setting %q with nested ones%s", key, notNested(key, names))
 		case !slices.Contains(names, key):
 			return wrong(line, "there is no setting %q%s", key, didYouMean(key, names))
+		case strings.HasPrefix(node.Tag, "!") && !strings.HasPrefix(node.Tag, "!!"):
+			return wrong(line, "%q has the YAML tag %s, which would be ignored: write the value itself, in quotes if it begins with !", key, node.Tag)
+		case key == "peers" && peersInComment.MatchString(node.LineComment):
+			return wrong(line, "%q is a comment, so these peers would be ignored: write HOST:PORT#ID without a space", node.LineComment)
 		case key == "peers" && node.Kind == yaml.SequenceNode:
 			for _, entry := range node.Content {
 				if entry.Kind != yaml.ScalarNode || entry.Value == "" {
@@ -106,6 +119,23 @@ func (f yamlFile) validate(app *kong.Application) error {
 		}
 	}
 	return nil
+}
+
+// A space before #ID makes a YAML comment of the ID and the rest of the line.
+var (
+	peersInComment = regexp.MustCompile(`^#\d+\s*,\s*\S+:\d+`)
+	idInComment    = regexp.MustCompile(`^#\d+\s*(#|$)`)
+)
+
+// lostIDs returns warnings about comments that look like the ID of a peer. They may only number the lines.
+func (f yamlFile) lostIDs() (warnings []string) {
+	peers := f.settings["peers"]
+	for _, entry := range append([]*yaml.Node{&peers}, peers.Content...) {
+		if idInComment.MatchString(entry.LineComment) {
+			warnings = append(warnings, fmt.Sprintf("%s, line %d: %q is a comment, not the ID of a peer: for an ID write HOST:PORT#ID without a space", f.name, entry.Line, entry.LineComment))
+		}
+	}
+	return warnings
 }
 
 // yamlValue returns a setting in the format of its flag.
@@ -145,6 +175,22 @@ func checkEnviron(app *kong.Application, environ []string) error {
 		return fmt.Errorf("the environment has %s, but there is no such setting%s", name, didYouMean(name, known))
 	}
 	return nil
+}
+
+// ignoredVariables returns warnings about variables that look like settings of a node, and are none.
+func (c *Config) ignoredVariables(app *kong.Application, environ []string) (warnings []string) {
+	for _, kv := range environ {
+		name, value, _ := strings.Cut(kv, "=")
+		meant := strings.Replace(strings.ToUpper(strings.ReplaceAll(name, "-", "_")), "STILED_", "STILE_", 1)
+		_, alsoSet := os.LookupEnv(meant)
+		if !alsoSet && slices.ContainsFunc(app.Flags, func(f *kong.Flag) bool { return slices.Contains(f.Envs, meant) }) {
+			warnings = append(warnings, fmt.Sprintf("%s in the environment is ignored: the setting is %s", name, meant))
+		}
+		if name == "STILE_TLS" && c.TLSCert == "" && slices.Contains([]string{"true", "1", "yes"}, strings.ToLower(value)) {
+			warnings = append(warnings, "STILE_TLS in the environment is for clients, and this node does not use TLS: give --tls-cert and --tls-key")
+		}
+	}
+	return warnings
 }
 
 func flagNames(app *kong.Application) (names []string) {

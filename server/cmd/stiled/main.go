@@ -79,6 +79,9 @@ func run(args []string, stdout, stderr io.Writer) int {
 	case cfg.Check != "":
 		return report(admin.Check(cfg.Admin, cfg.TLSCert != "", cfg.Check))
 	case cfg.DiscardLog, cfg.ForceNewCluster:
+		for _, w := range cfg.Warnings {
+			fmt.Fprintf(stderr, "stiled: warning: %s\n", w)
+		}
 		return report(repair(cfg))
 	}
 	if os.Getenv("GOGC") == "" {
