@@ -134,6 +134,7 @@ func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
 		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 100}),
 		kong.Vars{"version": version()},
 		kong.KindMapper(reflect.String, kong.MapperFunc(asGiven)),
+		kong.KindMapper(reflect.Int, kong.MapperFunc(readNumber)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(duration)),
 		kong.NamedMapper("token", kong.MapperFunc(token)),
 		kong.ExplicitGroups([]kong.Group{{Key: "Servers", Title: "Servers:"}, {Key: "Security", Title: "Security:"}}),
@@ -236,6 +237,7 @@ func run(args []string, s Streams) (status int, err error) {
 		return ExitFailure, err
 	}
 	a := &app{Globals: c.Globals, Streams: s, line: args, ctx: context.Background(), model: parser.Model, exit: os.Exit}
+	a.warnOfDoubts(command)
 	err = command.Run(a)
 	if err == nil {
 		return ExitOK, nil

@@ -30,7 +30,7 @@ Exit status: 0 after SIGTERM, 128+N after another signal N, or the command's sta
 }
 
 func (k *leadCommand) Run(a *app) error {
-	command, err := k.check("lead", a.line)
+	command, err := k.check("lead", a)
 	if err != nil {
 		return err
 	}

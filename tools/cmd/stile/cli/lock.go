@@ -67,7 +67,7 @@ If five machines run stile lock, the command runs five times, one after the othe
 Exit status: the command's, or 128+N if signal N ended it (Ctrl+C also ends stile and the calling script); 121 the lock was busy, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
 }
 
-func (k *lockCommand) check(line []string) (command job.Command, err error) {
+func (k *lockCommand) check(a *app) (command job.Command, err error) {
 	if err := cmp.Or(k.waiting.check(), k.sharing.check()); err != nil {
 		return command, err
 	}
@@ -82,7 +82,7 @@ func (k *lockCommand) check(line []string) (command job.Command, err error) {
 			return command, err
 		}
 	}
-	return k.running.check("lock", line)
+	return k.running.check("lock", a)
 }
 
 func checkStatus(flag string, is int) error {
@@ -93,11 +93,11 @@ func checkStatus(flag string, is int) error {
 }
 
 // check validates the flags and finds the command. name is lock, lead or once.
-func (k *running) check(name string, line []string) (command job.Command, err error) {
+func (k *running) check(name string, a *app) (command job.Command, err error) {
 	if !job.Supported {
 		return command, failed(ExitFailure, "%s needs a Unix system: use acquire, keep and release here", name)
 	}
-	if k.keyIsMissing(line) {
+	if k.keyIsMissing(a.line) {
 		return command, failed(ExitFailure, "no KEY before --: stile %[1]s KEY -- COMMAND…; if KEY begins with a dash, write: stile %[1]s -- -KEY -- COMMAND…", name)
 	}
 	if err := checkLease(k.Lease); err != nil {
@@ -126,6 +126,9 @@ func (k *running) check(name string, line []string) (command job.Command, err er
 	}
 	if len(args) == 0 {
 		return command, failed(ExitFailure, "no command: stile %s %s -- COMMAND…; `stile acquire` takes a lock without one", name, k.Key)
+	}
+	if hint := k.splitKey(name); hint != "" {
+		a.warn("warning: %s", hint)
 	}
 	command.Args = args
 	// Check before the wait, so that a mistyped command fails at once.
@@ -185,7 +188,7 @@ func cannotRun(err error) error {
 }
 
 func (k *lockCommand) Run(a *app) error {
-	command, err := k.check(a.line)
+	command, err := k.check(a)
 	if err != nil {
 		return err
 	}

@@ -108,7 +108,7 @@ func (k *onceCommand) Run(a *app) error {
 	if err := checkStatus("--conflict-exit-code", k.ConflictExitCode); err != nil {
 		return err
 	}
-	command, err := k.check("once", a.line)
+	command, err := k.check("once", a)
 	if err != nil {
 		return err
 	}

@@ -8,11 +8,11 @@ import (
 	"os"
 	"runtime"
 	"slices"
-	"strings"
 	"sync"
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/tools/cmd/stile/internal/userfile"
 )
 
 // credentials reloads the secret and the certificates for each connection, because
@@ -55,7 +55,8 @@ func isPipe(name string) bool {
 	return err == nil && !info.Mode().IsRegular()
 }
 
-// secret reads a secret of one line from a file; "" for no file.
+// secret reads a secret from a file; "" for no file. Of the two lines that a node's file may have,
+// it returns the first.
 func (a *app) secret(flag, name string) (string, error) {
 	if name == "" {
 		return "", nil
@@ -64,15 +65,15 @@ func (a *app) secret(flag, name string) (string, error) {
 	if err := checkPath(flag, name); err != nil {
 		return "", err
 	}
-	raw, err := os.ReadFile(name)
+	raw, err := userfile.Read(name)
 	if err != nil {
 		return "", failed(ExitFailure, "%s: %w", flag, err)
 	}
-	secret := strings.TrimRight(string(raw), "\r\n")
-	if !protocol.ValidSecret([]byte(secret)) {
-		return "", failed(ExitFailure, "%s %s: want one line of 1 to %d bytes without spaces or control characters", flag, name, protocol.MaxSecret)
+	set, err := userfile.Secrets(raw, 2)
+	if err != nil {
+		return "", failed(ExitFailure, "%s %s: %w; want one line of 1 to %d bytes without spaces or control characters", flag, name, err, protocol.MaxSecret)
 	}
-	return secret, nil
+	return string(set[0]), nil
 }
 
 // warnIfReadable warns, once, of a file with a secret that everybody can read.
@@ -96,7 +97,7 @@ func (a *app) tls() (*tls.Config, error) {
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.TLSCA != "" {
-		pem, err := os.ReadFile(a.TLSCA)
+		pem, err := userfile.PEM(a.TLSCA)
 		if err != nil {
 			return nil, failed(ExitFailure, "--tls-ca: %w", err)
 		}
@@ -104,13 +105,18 @@ func (a *app) tls() (*tls.Config, error) {
 		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, failed(ExitFailure, "--tls-ca %s: the file contains no certificate: want PEM, with BEGIN CERTIFICATE", a.TLSCA)
 		}
+		if n := userfile.Malformed(pem); n > 0 {
+			if _, again := a.warnedOf.LoadOrStore("--tls-ca "+a.TLSCA, true); !again {
+				a.warn("warning: --tls-ca %s: block %d is malformed, and is ignored: restore or remove it", a.TLSCA, n)
+			}
+		}
 	}
 	if (a.TLSCert == "") != (a.TLSKey == "") {
 		return nil, failed(ExitFailure, "--tls-cert and --tls-key go together: give both, or neither")
 	}
 	if a.TLSCert != "" {
 		a.warnIfReadable("--tls-key", a.TLSKey)
-		pair, err := tls.LoadX509KeyPair(a.TLSCert, a.TLSKey)
+		pair, err := userfile.KeyPair(a.TLSCert, a.TLSKey)
 		if err != nil {
 			return nil, failed(ExitFailure, "--tls-cert %s, --tls-key %s: %w", a.TLSCert, a.TLSKey, err)
 		}

@@ -1,0 +1,66 @@
+package cli
+
+import (
+	"fmt"
+	"net"
+	"os"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/alecthomas/kong"
+)
+
+// warnOfDoubts warns of a command line that is valid, and probably does not do what was meant.
+func (a *app) warnOfDoubts(command *kong.Context) {
+	given := map[string]int{}
+	for _, p := range command.Path {
+		switch {
+		case p.Flag != nil:
+			given[p.Flag.Name]++
+		case p.Positional != nil && p.Positional.Name == "key":
+			if key := p.Positional.Target.String(); looksLikeAnother(key) {
+				a.warn("warning: the key %+q is not UTF-8, or has an invisible character: it is another lock than the key that looks the same", key)
+			}
+		}
+	}
+	for _, list := range []string{"addrs", "admin"} {
+		if given[list] > 1 {
+			a.warn("warning: --%s is given %d times, and only the last one counts: write one list, with commas", list, given[list])
+		}
+	}
+	_, set := os.LookupEnv("STILE_ADMIN_ADDRS")
+	if ofNode := os.Getenv("STILE_ADMIN"); !set && given["admin"] == 0 && elsewhere(ofNode, a.Admin) &&
+		slices.Contains([]string{"status", "keys", "break", "top"}, command.Selected().Name) {
+		a.warn("warning: STILE_ADMIN is a variable of stiled, so stile asks %s: set STILE_ADMIN_ADDRS, or give --admin", a.Admin)
+	}
+}
+
+// looksLikeAnother reports whether a key has what an editor or another locale adds to it.
+func looksLikeAnother(key string) bool {
+	return !utf8.ValidString(key) || strings.ContainsFunc(key, func(r rune) bool {
+		return r == '\ufeff' || r == '\u200b' || r >= utf8.RuneSelf && unicode.IsSpace(r)
+	})
+}
+
+// elsewhere reports whether a node that listens at an address is not the one at a loopback address.
+func elsewhere(listen, loopback string) bool {
+	host, port, err := net.SplitHostPort(listen)
+	if err != nil {
+		return strings.Contains(listen, ":") // a list or a URL
+	}
+	if slices.Contains([]string{"", "0.0.0.0", "::", "localhost"}, host) {
+		host = "127.0.0.1"
+	}
+	return net.JoinHostPort(host, port) != loopback
+}
+
+// splitKey returns a hint if words stand between KEY and --, as after an unquoted $KEY with a
+// space. They may also be a command with a -- of its own: stile lock KEY rm -- FILE.
+func (k *running) splitKey(name string) string {
+	if slices.Index(k.Command, "--") < 1 {
+		return ""
+	}
+	return fmt.Sprintf("the key is %q and the command is %q, which stands before --: a key has no spaces; if that is meant, write: stile %s KEY -- COMMAND…", k.Key, k.Command[0], name)
+}

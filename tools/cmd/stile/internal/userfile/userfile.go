@@ -1,0 +1,103 @@
+// Package userfile reads the files that users write: secrets and certificates. stiled has the same
+// rules, in its own package of this name.
+package userfile
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/tls"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"regexp"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// maxSize is far more than a bundle of all public authorities has.
+const maxSize = 4 << 20
+
+// Read reads a file that may have no end, such as /dev/urandom.
+func Read(name string) ([]byte, error) {
+	f, err := os.Open(name)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = f.Close() }()
+	raw, err := io.ReadAll(io.LimitReader(f, maxSize+1))
+	if len(raw) > maxSize {
+		return nil, fmt.Errorf("%s has more than %d MiB: give the right file", name, maxSize>>20)
+	}
+	return raw, err
+}
+
+const byteOrderMark = "\xef\xbb\xbf"
+
+func isUTF16(raw []byte) bool {
+	return (bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))) && bytes.IndexByte(raw, 0) >= 0
+}
+
+// Secrets returns the secrets of a file, one for each line that is not blank. Its errors don't
+// quote the text.
+func Secrets(raw []byte, most int) (set [][]byte, err error) {
+	if isUTF16(raw) {
+		return nil, errors.New("it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one")
+	}
+	for i, line := range bytes.Split(raw, []byte("\n")) {
+		switch line = bytes.Trim(line, " \t\r"); {
+		case len(line) == 0:
+			continue
+		case bytes.HasPrefix(line, []byte(byteOrderMark)):
+			// Programs that read the same file would send the mark as part of the secret.
+			return nil, fmt.Errorf("line %d begins with a byte order mark, which would become part of the secret: save it as UTF-8 without one", i+1)
+		case len(line) > protocol.MaxSecret:
+			return nil, fmt.Errorf("line %d has %d bytes", i+1, len(line))
+		case !protocol.ValidSecret(line):
+			return nil, fmt.Errorf("line %d has a space or a control character in it", i+1)
+		}
+		set = append(set, line)
+	}
+	switch {
+	case len(set) == 0:
+		return nil, errors.New("it is empty")
+	case len(set) > most:
+		return nil, fmt.Errorf("it has %d lines", len(set))
+	}
+	return set, nil
+}
+
+// PEM reads a PEM file, and removes what makes package pem skip a block without an error: byte
+// order marks, and the missing line end between two files that were joined.
+func PEM(name string) ([]byte, error) {
+	raw, err := Read(name)
+	if isUTF16(raw) {
+		return nil, fmt.Errorf("%s is UTF-16: save it as UTF-8", name)
+	}
+	raw = bytes.ReplaceAll(raw, []byte(byteOrderMark), nil)
+	return bytes.ReplaceAll(raw, []byte("----------BEGIN "), []byte("-----\n-----BEGIN ")), err
+}
+
+var blockBegins = regexp.MustCompile(`(?m)^[ \t]*-----BEGIN`)
+
+// Malformed returns the number of the first block that package pem would skip, from 1; 0 for none.
+func Malformed(text []byte) int {
+	begins := append(blockBegins.FindAllIndex(text, -1), []int{len(text)})
+	for i := range len(begins) - 1 {
+		if block, _ := pem.Decode(text[begins[i][0]:begins[i+1][0]]); block == nil {
+			return i + 1
+		}
+	}
+	return 0
+}
+
+// KeyPair is tls.LoadX509KeyPair for files as PEM reads them.
+func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
+	cert, certErr := PEM(certFile)
+	key, keyErr := PEM(keyFile)
+	if err := cmp.Or(certErr, keyErr); err != nil {
+		return tls.Certificate{}, err
+	}
+	return tls.X509KeyPair(cert, key)
+}
