@@ -18,6 +18,7 @@ import (
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/proxyproto"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/node"
@@ -40,6 +41,10 @@ type Config struct {
 	// everybody who reaches the port can read.
 	ReadSecrets *secrets.Set
 	Log         *slog.Logger
+
+	// ProxyProtocol allows a header of the PROXY protocol before a connection's requests, as
+	// balancers send it with health checks. The address in it is ignored.
+	ProxyProtocol bool
 
 	// DroppedLogLines counts log lines that were never written; nil: none.
 	DroppedLogLines func() uint64
@@ -98,6 +103,9 @@ func (s *Server) Serve(l net.Listener, tlsConfig *tls.Config) error {
 	s.loopback = onLoopback(l.Addr())
 	s.http.Handler = s.handler()
 	s.http.ConnState = (&limit{max: maxConnections, idle: map[net.Conn]time.Time{}}).state
+	if s.cfg.ProxyProtocol {
+		l = proxyproto.Skip(l)
+	}
 	if tlsConfig == nil || s.loopback {
 		return s.http.Serve(l)
 	}

@@ -9,12 +9,23 @@ import (
 	"net/http"
 	"os"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/proxyproto"
 )
 
 // Starting answers on the listener while the node reads its state directory: a supervisor would end a
 // process that leaves /healthz unanswered. Everything else gets 503. The listener is free for Serve when
 // the returned function has returned.
 func Starting(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
+	return starting(l, borrowed{l}, tlsConfig)
+}
+
+// StartingBehindProxy is Starting for a server with Config.ProxyProtocol.
+func StartingBehindProxy(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
+	return starting(l, proxyproto.Skip(borrowed{l}), tlsConfig)
+}
+
+func starting(l *net.TCPListener, accepts net.Listener, tlsConfig *tls.Config) (started func()) {
 	srv := &http.Server{
 		ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -26,7 +37,6 @@ func Starting(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
 		}),
 	}
 	srv.SetKeepAlivesEnabled(false)
-	var accepts net.Listener = borrowed{l}
 	if tlsConfig != nil && !onLoopback(l.Addr()) {
 		accepts = tls.NewListener(accepts, tlsConfig)
 	}

@@ -147,7 +147,11 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 			return fmt.Errorf("can't listen on --admin %s: %w; give another address, or --admin=off for none", cfg.Admin, err)
 		}
 		defer adminListener.Close()
-		started = admin.Starting(adminListener.(*net.TCPListener), https)
+		starting := admin.Starting
+		if cfg.ProxyProtocol {
+			starting = admin.StartingBehindProxy
+		}
+		started = starting(adminListener.(*net.TCPListener), https)
 	}
 	fitDescriptors(cfg)
 	n, err := start(cfg, store, l, log)
@@ -185,6 +189,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 			Node: n.Node(), Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: n.Epoch, Cluster: n.Status,
 			History: n.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Log: log, DroppedLogLines: lines.Lost,
 			FailedReloads: n.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus, HandOff: n.HandOff,
+			ProxyProtocol: cfg.ProxyProtocol,
 			Unreachable: func() string {
 				if n.PeerConnected() { // something forwards to --listen
 					return ""

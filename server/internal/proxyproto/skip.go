@@ -1,0 +1,39 @@
+package proxyproto
+
+import (
+	"net"
+	"sync"
+)
+
+// Skip returns a listener whose connections drop the header, if they begin with one. Their remote
+// address stays that of the proxy.
+func Skip(l net.Listener) net.Listener { return skipper{l} }
+
+type skipper struct{ net.Listener }
+
+func (s skipper) Accept() (net.Conn, error) {
+	nc, err := s.Listener.Accept()
+	if tcp, ok := nc.(*net.TCPConn); ok && err == nil {
+		p := &Conn{TCPConn: tcp}
+		return &skipping{Conn: tcp, proxied: p, header: sync.OnceValue(p.ReadHeader)}, nil
+	}
+	return nc, err
+}
+
+// skipping reads the header at the first Read, under the reader's deadline. In Accept a silent
+// client would delay all others.
+type skipping struct {
+	net.Conn
+	proxied *Conn
+	header  func() error
+}
+
+func (s *skipping) Read(b []byte) (int, error) {
+	if err := s.header(); err != nil {
+		return 0, err
+	}
+	return s.proxied.Read(b)
+}
+
+// CloseWrite lets net/http deliver a response to a request that it has not read to its end.
+func (s *skipping) CloseWrite() error { return s.proxied.CloseWrite() }
