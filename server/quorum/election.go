@@ -244,7 +244,7 @@ func (m *Member) changed(s raft.SoftState) {
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:
 		m.tickedAt, m.ledTerm = m.now, m.term
-		m.request = request{keeps: m.now < m.request.offeredUntil}
+		m.request = wish{keeps: m.now < m.request.offeredUntil}
 		for _, p := range m.peers {
 			p.acked, p.upToDate, p.readyFor, p.match = m.now, m.now, 0, 0
 		}

@@ -131,7 +131,7 @@ type Member struct {
 	quietUntil    Time // not to be a candidate before
 	handoff       *handoff
 	handoffAfter  Time
-	request       request
+	request       wish
 	stopping      bool
 	stopAt        Time
 	finished      bool // clients are told that this node stops

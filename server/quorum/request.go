@@ -8,8 +8,8 @@ import (
 	"github.com/stile-lock/stile/server/internal/versions"
 )
 
-// request is an operator's wish for a handoff, at both of its ends.
-type request struct {
+// wish is an operator's request for a handoff, at both of its ends.
+type wish struct {
 	to    *peer
 	until Time
 
