@@ -30,6 +30,7 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 	for _, tt := range []struct{ name, text, wrong string }{
 		{"marks", mark + one + mark + two, ""},
 		{"CRLF", strings.ReplaceAll(one+two, "\n", "\r\n"), ""},
+		{"CR", strings.ReplaceAll(one+two, "\n", "\r"), ""},
 		{"joined", strings.TrimSpace(one) + mark + two, ""},
 		{"comments", "# one\n" + one + "subject=two\n" + two, ""},
 		{"cut off", one[:100] + "\n" + two, "block 1 is malformed"},

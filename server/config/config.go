@@ -296,6 +296,9 @@ func (c *Config) check() error {
 			return fmt.Errorf("%s %d is out of range: want %d to %d", n.name, n.is, n.min, n.max)
 		}
 	}
+	if _, err := os.Stat(c.StateDir); err != nil && c.Replication == "quorum" && !filepath.IsAbs(c.StateDir) {
+		c.Warnings = append(c.Warnings, "--state-dir "+c.StateDir+" is relative and new: a start from another working directory does not find its locks; give an absolute path")
+	}
 	if c.StateDir, err = filepath.Abs(c.StateDir); err != nil {
 		return fmt.Errorf("--state-dir: %w", err)
 	}

@@ -64,6 +64,7 @@ func TestYAMLThatMeansSomethingElse(t *testing.T) {
 		"\ufeff\r\n":                                    "is empty",
 		"listen: [::1]:5625\n":                          "put the value with [::1]:5625 in quotes",
 		"peers:\n- [::1]:5625\n":                        "put the value with [::1]:5625 in quotes",
+		"listen:\u00a0:1\nadmin: off\n":                 "line 1 has a no-break space",
 		"state-dir: !env DIR\n":                         "the YAML tag !env",
 		"peers: 127.0.0.1:5625 #0, 127.0.0.2:5625 #1\n": "these peers would be ignored",
 	} {

@@ -85,3 +85,14 @@ func TestOptionalFileWithALeftover(t *testing.T) {
 		t.Errorf("warnings %q", c.Warnings)
 	}
 }
+
+func TestRelativeStateDirInQuorumMode(t *testing.T) {
+	clean(t)
+	t.Chdir(t.TempDir())
+	warns(t, "stile-state is relative and new", "--replication=quorum")
+	for _, dir := range []string{".", filepath.Join(t.TempDir(), "new")} {
+		if c := parse(t, "--replication=quorum", "--state-dir", dir); len(c.Warnings) > 0 {
+			t.Errorf("%s: %q", dir, c.Warnings)
+		}
+	}
+}

@@ -53,7 +53,8 @@ func TestPEMAsEditorsSaveIt(t *testing.T) {
 	both.AppendCertsFromPEM([]byte(one + two))
 	cert, key := ca.Issue("client", nil, nil)
 	for bundle, warning := range map[string]string{
-		mark + one + mark + two: "", strings.TrimSpace(one) + two: "", one + one[:100] + "\n" + two: "block 2 is malformed",
+		strings.ReplaceAll(one+two, "\n", "\r"): "",
+		mark + one + mark + two:                 "", strings.TrimSpace(one) + two: "", one + one[:100] + "\n" + two: "block 2 is malformed",
 	} {
 		var said strings.Builder
 		a := &app{Streams: Streams{Err: &said}}

@@ -12,6 +12,7 @@ import (
 	"io"
 	"os"
 	"regexp"
+	"strings"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -69,14 +70,14 @@ func Secrets(raw []byte, most int) (set [][]byte, err error) {
 }
 
 // PEM reads a PEM file, and removes what makes package pem skip a block without an error: byte
-// order marks, and the missing line end between two files that were joined.
+// order marks, CR as a line end, and the missing line end between two files that were joined.
 func PEM(name string) ([]byte, error) {
 	raw, err := Read(name)
 	if isUTF16(raw) {
 		return nil, fmt.Errorf("%s is UTF-16: save it as UTF-8", name)
 	}
-	raw = bytes.ReplaceAll(raw, []byte(byteOrderMark), nil)
-	return bytes.ReplaceAll(raw, []byte("----------BEGIN "), []byte("-----\n-----BEGIN ")), err
+	text := strings.NewReplacer(byteOrderMark, "", "\r\n", "\n", "\r", "\n").Replace(string(raw))
+	return []byte(strings.ReplaceAll(text, "----------BEGIN ", "-----\n-----BEGIN ")), err
 }
 
 var blockBegins = regexp.MustCompile(`(?m)^[ \t]*-----BEGIN`)
