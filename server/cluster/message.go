@@ -122,7 +122,7 @@ type Fetch struct {
 	Offer    uint64 // the id of the offer that From is merging, 0 before the first part
 	Parts    uint32 // how many parts of it have arrived, without a gap
 	Done     bool   // the last one is among them, so To steps down
-	Stalled  bool   // no part has come for a failure timeout, so To begins again
+	Stalled  bool   // no part has come for a failure timeout
 }
 
 // Offer is a part of an active node's changes. It answers Fetch.

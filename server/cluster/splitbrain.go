@@ -22,13 +22,18 @@ type merging struct {
 	stalled Time // when it last reported a stall
 
 	// Of the node that offers.
-	via    uint8 // the peer that the last Fetch came from
-	stalls int
+	via       uint8     // the peer that the last Fetch came from
+	stalls    int       // reported in a row, without a part between them
+	stalledAt [2]uint64 // the offer and the parts that the last of them named
 }
 
-// maxStalls is how often an offer may stall on a live link before its node steps down all the
-// same. A network that drops large packets must not stop both nodes for ever.
-const maxStalls = 3
+// A slow network may deliver no part for a failure timeout, and then go on. After lostPart such stalls in
+// a row a part counts as lost, and the offer begins again. After maxStalls its node steps down all the
+// same: a network that drops large packets must not stop both nodes for ever.
+const (
+	lostPart  = 2
+	maxStalls = 3
+)
 
 // resolveSplitBrain looks for other active nodes. The one of highest priority merges the tables of
 // the others, one at a time. A node that fetches changes offers its own only after that, so that
@@ -170,7 +175,12 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 	case f.Offer == g.offer && (f.Done || !f.Stalled):
 		g.parts, g.done = f.Parts, f.Done
 	case f.Stalled:
-		g.offer, g.stalls = 0, g.stalls+1
+		if at := [2]uint64{f.Offer, uint64(f.Parts)}; at != g.stalledAt {
+			g.stalls, g.stalledAt = 0, at
+		}
+		if g.stalls++; g.stalls == lostPart || f.Parts == 0 { // then nothing is sent in vain
+			g.offer = 0
+		}
 	case g.parts > 0:
 		g.offer = 0 // the other node has begun another merge
 	}

@@ -224,3 +224,27 @@ func TestLostPart(t *testing.T) {
 	}
 	wantMerged(t, r)
 }
+
+// The line stands still for more than a failure timeout, again and again. The merge goes on where it was.
+func TestMergeOnAStutteringLine(t *testing.T) {
+	r := beforeMerge(t)
+	a, b := r.nodes[0], r.nodes[1]
+	b.slowPeer[0] = true
+	r.heal(0, 1)
+	r.until(func() bool { return b.m.merging != nil && b.m.merging.offer != 0 })
+	offer := b.m.merging.offer
+	for range 2 * maxStalls {
+		part, ok, _ := b.m.Next(0, 64<<10, nil)
+		if !ok {
+			t.Fatal("no part is left")
+		}
+		a.m.Receive(r.now, 1, part)
+		r.run(failureTimeout * 3 / 2)
+		if g := b.m.merging; g == nil || g.offer != offer {
+			t.Fatalf("the merge has ended or begun again: %+v", g)
+		}
+	}
+	b.slowPeer[0] = false
+	b.Kick(0)
+	wantMerged(t, r)
+}
