@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -169,6 +170,28 @@ func TestUpgradeKeepsReleasesOut(t *testing.T) {
 			t.Errorf("%+v: status %d, %v:\n%s", try, status, err, said)
 		}
 	}
+}
+
+// The last release discards the log and begins another one. It knows nothing of this commit's mark.
+func TestUpgradeAfterTheLastReleaseHasDiscardedTheLog(t *testing.T) {
+	t.Parallel()
+	old := released(t, lastRelease, "stiled")
+	c := newCluster(t, 1, false, "--replication=quorum")
+	n := c.Node(1)
+	c.start(1, "--max-cluster-version=1")
+	c.settled(1)
+	c.hold(1, 200, time.Hour)
+	c.stop(1)
+	time.Sleep(20 * time.Millisecond) // the times of files are coarse
+	if status, said, err := rig.Run(rig.Patience, old, n.Args("--discard-log")...); status != 0 || err != nil {
+		t.Fatalf("status %d, %v:\n%s", status, err, said)
+	}
+	n.Binary = old
+	c.start(1)
+	c.settled(1)
+	held := c.hold(1, 1, time.Hour)
+	c.replace(1, stiled)
+	c.stillHeld(1, held)
 }
 
 // contents returns the files of a state directory, except its lock.

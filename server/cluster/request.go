@@ -18,7 +18,7 @@ const RequestLasts = 3 * time.Second
 // The errors of HandOff that both modes have.
 var (
 	ErrNotActive  = errors.New("this node is not active")
-	ErrOldCluster = errors.New("a node of an older release would take the role back: complete the upgrade first")
+	ErrOldCluster = errors.New("a handoff needs cluster version 2: upgrade all nodes, and remove --max-cluster-version; stile status names the nodes that allow it already")
 )
 
 // request is an operator's wish for a handoff.

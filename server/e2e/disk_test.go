@@ -60,6 +60,26 @@ func TestSingleLogLosesItsEnd(t *testing.T) {
 	startIn(t, dir, quorum...).dial().acquire("kept", "60")
 }
 
+// Whatever trace of a log is left, the node does not start without its locks.
+func TestOnlyATraceOfTheLogIsLeft(t *testing.T) {
+	t.Parallel()
+	for _, removed := range [][]string{{"wal", "last-write"}, {"wal/*", "log", "last-write"}, {"wal", "log/*", "last-write"}} {
+		dir := t.TempDir()
+		n := startIn(t, dir, "--replication=quorum")
+		n.waitFor("moved the log")
+		n.kill()
+		for _, pattern := range removed {
+			paths, _ := filepath.Glob(filepath.Join(dir, pattern))
+			for _, path := range paths {
+				must(t, os.RemoveAll(path))
+			}
+		}
+		refusesToStart(t, mustStiled(t), dir, 1, []string{"--replication=quorum"}, "missing or empty", "--discard-log")
+		repair(t, 0, "Start the node", "--discard-log", "--state-dir="+dir)
+		startIn(t, dir, "--replication=quorum")
+	}
+}
+
 // Two nodes have a lock, and one of them loses it. With the third one it must not be a majority.
 func TestMemberLosesItsEnd(t *testing.T) {
 	t.Parallel()

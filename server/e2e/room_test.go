@@ -50,7 +50,7 @@ func TestMemoryLimit(t *testing.T) {
 		for range 500 {
 			if f := strings.Fields(c.line()); f[0] == "A" {
 				tokens[f[1]] = f[2]
-			} else if refused = true; f[len(f)-1] != "no-room" {
+			} else if refused = true; f[3] != "no-room" {
 				t.Fatalf("the answer is %q", f)
 			}
 		}

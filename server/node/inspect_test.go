@@ -9,6 +9,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -56,8 +57,8 @@ func (c *talk) hear(want string) {
 }
 
 func counting() func() (uint64, bool) {
-	last := uint64(0)
-	return func() (uint64, bool) { last++; return last, true }
+	var last atomic.Uint64
+	return func() (uint64, bool) { return last.Add(1), true }
 }
 
 func aloneNode(t *testing.T, cfg Config) *Node {

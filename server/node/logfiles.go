@@ -2,6 +2,7 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -17,6 +18,9 @@ import (
 const (
 	oldDir, oldSuffix = "log", ".log"
 	newDir, newSuffix = "wal", ".wal"
+
+	// discarded begins the names of the directories that --discard-log moves a log to.
+	discarded = "discarded-"
 
 	// signpost is a directory with the name of a segment. Release aa8c2a8 fails to read it, where it
 	// would find no log and start without the locks.
@@ -52,7 +56,8 @@ func findLog(state string) (*logFiles, error) {
 				continue
 			}
 			if other := f.paths[name]; other != "" {
-				return nil, &wal.CorruptError{File: name, Reason: "there are two files with this number, and one is " + other}
+				return nil, fmt.Errorf("there are two logs, as an older release has begun one of its own: %s and %s; "+
+					"move the files of the one whose locks are outdated out of the state directory", other, filepath.Join(dir, e.Name()))
 			}
 			f.paths[name], f.dir, f.suffix = filepath.Join(dir, e.Name()), dir, suffix
 		}
@@ -91,7 +96,7 @@ func (f *logFiles) Open(name string, size int64) (wal.File, error) {
 
 // makeDir creates a directory durably, unless it exists.
 func makeDir(dir string) error {
-	if _, err := os.Stat(dir); err == nil {
+	if exists(dir) {
 		return nil
 	}
 	return errors.Join(os.MkdirAll(dir, 0o700), disk.SyncDir(filepath.Dir(dir)))
@@ -136,6 +141,21 @@ func (f *logFiles) Size(name string) (int64, error) {
 		return 0, err
 	}
 	return info.Size(), nil
+}
+
+// dropStaleMark removes the mark of a log that release aa8c2a8 has discarded since: it knows no marks.
+func (f *logFiles) dropStaleMark() error {
+	mark, err := os.Stat(f.path(wal.MarkName))
+	if err != nil || f.suffix != oldSuffix {
+		return nil
+	}
+	entries, _ := os.ReadDir(f.dir) // an error says that there are none
+	for _, e := range entries {
+		if info, err := e.Info(); err == nil && strings.HasPrefix(e.Name(), discarded) && info.ModTime().After(mark.ModTime()) {
+			return os.Remove(f.path(wal.MarkName))
+		}
+	}
+	return nil
 }
 
 // moved reports whether all segments have their new names.

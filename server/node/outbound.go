@@ -124,7 +124,11 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 		return o.close(protocol.AppendMoved(o.open(0), protocol.OpAcquire, e.Key, sh.active), sh.toFlush)
 	}
 	sh.counts.refused[e.Code]++
-	return o.close(protocol.AppendError(o.open(sh.answerPos(e.Code)), protocol.OpAcquire, e.Key, e.Code, ""), sh.toFlush)
+	text := ""
+	if e.Code == protocol.CodeNoRoom {
+		text = "too many locks are held: see the problems in stile status"
+	}
+	return o.close(protocol.AppendError(o.open(sh.answerPos(e.Code)), protocol.OpAcquire, e.Key, e.Code, text), sh.toFlush)
 }
 
 // flush writes the answers, unless another goroutine is writing: that one writes these

@@ -36,8 +36,21 @@ func HasQuorumLog(stateDir string) bool {
 	if err != nil {
 		return true
 	}
-	_, err = files.Size(wal.MarkName)
-	return len(files.paths) > 0 || err == nil
+	return len(files.paths) > 0 || exists(files.path(wal.MarkName)) || exists(filepath.Join(stateDir, oldDir, signpost))
+}
+
+// HadQuorumLog is HasQuorumLog, but also true if a directory of the log is empty. Release aa8c2a8 leaves no
+// other trace of files that were removed.
+func HadQuorumLog(stateDir string) bool {
+	return HasQuorumLog(stateDir) || slices.ContainsFunc([]string{oldDir, newDir}, func(dir string) bool {
+		entries, err := os.ReadDir(filepath.Join(stateDir, dir))
+		return err == nil && len(entries) == 0
+	})
+}
+
+func exists(path string) bool {
+	_, err := os.Stat(path)
+	return err == nil
 }
 
 // OpenQuorumLog opens the log in the node's state directory. An empty directory gets a new log, and
@@ -53,7 +66,7 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 		remedy = "check the disk, run stiled --discard-log and start the node again: that frees all locks"
 	}
 	// A node stores no epoch before its log has an identity.
-	used := HasQuorumLog(cfg.StateDir) && fencing.HasEpoch(cfg.StateDir)
+	used := HadQuorumLog(cfg.StateDir) && fencing.HasEpoch(cfg.StateDir)
 	q, err := readLog(cfg.StateDir, remedy)
 	if err != nil {
 		return nil, err
@@ -100,6 +113,9 @@ func readLog(stateDir, remedy string) (*QuorumLog, error) {
 	q := new(QuorumLog)
 	var err, unreadable error
 	if q.files, err = findLog(stateDir); err == nil {
+		err = q.files.dropStaleMark()
+	}
+	if err == nil {
 		q.log, _, err = wal.OpenMarked(q.files, func(batches [][]byte) error {
 			q.state, unreadable = quorum.Load(batches)
 			return unreadable
@@ -142,7 +158,7 @@ func DiscardQuorumLog(stateDir string) (kept string, err error) {
 		if names = slices.DeleteFunc(names, func(name string) bool { return name == signpost }); len(names) == 0 {
 			continue
 		}
-		if kept, err = os.MkdirTemp(dir, "discarded-"); err != nil {
+		if kept, err = os.MkdirTemp(dir, discarded); err != nil {
 			return "", err
 		}
 		for _, name := range names {
@@ -154,8 +170,19 @@ func DiscardQuorumLog(stateDir string) (kept string, err error) {
 			return "", err
 		}
 	}
+	if err := os.RemoveAll(filepath.Join(stateDir, oldDir, signpost)); err != nil {
+		return "", err
+	}
+	for _, dir := range []string{oldDir, newDir} {
+		dir = filepath.Join(stateDir, dir)
+		if entries, err := os.ReadDir(dir); err == nil && len(entries) == 0 { // see HadQuorumLog
+			if _, err := os.MkdirTemp(dir, discarded); err != nil {
+				return "", err
+			}
+		}
+	}
 	// The mark goes last: until then no node starts with what is left.
-	return kept, errors.Join(os.RemoveAll(filepath.Join(stateDir, oldDir, signpost)), os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
+	return kept, errors.Join(os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
 }
 
 // ForceNewCluster makes a stopped node found a new cluster with its locks when it starts again. It

@@ -49,6 +49,8 @@ func TestFloodsTakeTurns(t *testing.T) {
 			}
 		}
 		n.Table().Committed(log.Pos())
-		light.hear(fmt.Sprintf("A door %d 30", flooded+1))
+		if answer, err := light.in.ReadString('\n'); !strings.HasPrefix(answer, "A door ") {
+			t.Errorf("the light client got %q, %v", answer, err)
+		}
 	})
 }

@@ -97,6 +97,19 @@ func TestReplaceWithoutOutage(t *testing.T) {
 	}
 }
 
+// The nodes of highest priority go, so the role has to be moved to one that has the new list.
+func TestShrinkByTwo(t *testing.T) {
+	c := startChange(t, 5, 0, 1, 2, 3, 4)
+	c.restart(listOf(2, 3, 4), 4, 3, 2)
+	c.until("the role moves", func() bool {
+		_, err := c.nodes[0].p.member.HandOff(c.now, 2)
+		return err == nil
+	})
+	c.wantMembers(2, 3, 4)
+	c.stop(0)
+	c.stop(1)
+}
+
 // A node that was started by mistake leaves no trace when it stops.
 func TestGuestLeaves(t *testing.T) {
 	c := startChange(t, 4, 0, 1, 2)

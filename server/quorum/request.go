@@ -40,6 +40,8 @@ func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 		case m.counts(p.said.ID) && m.eligible(p):
 			m.request.to, m.request.until = p, m.now+cluster.RequestLasts
 			return p.id, nil
+		case to != cluster.AnyNode && !m.live(p):
+			err = fmt.Errorf("node %d is unreachable", to)
 		case to != cluster.AnyNode:
 			err = fmt.Errorf("node %d can't take the role: %s", to, needs)
 		}

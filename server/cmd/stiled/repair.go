@@ -44,7 +44,7 @@ func repair(cfg *config.Config) (string, error) {
 		return "", err
 	}
 	defer store.Close()
-	if !node.HasQuorumLog(cfg.StateDir) {
+	if !node.HadQuorumLog(cfg.StateDir) {
 		return "", noLog
 	}
 	if err := node.RefuseLaterLog(cfg.StateDir); err != nil {

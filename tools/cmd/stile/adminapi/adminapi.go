@@ -94,6 +94,7 @@ func (e *TimeoutError) Error() string {
 // Status is a node's /status.
 type Status struct {
 	Version     string    `json:"version"`
+	Commit      string    `json:"commit,omitempty"`
 	Addr        string    `json:"addr"` // for clients
 	Role        string    `json:"role"`
 	Started     time.Time `json:"started"`

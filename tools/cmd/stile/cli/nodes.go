@@ -135,7 +135,7 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 		}
 		t.Add(style,
 			n.Addr, s.Addr, s.RoleName(), s.Cluster.ClientsAre(), yesNo(s.Ready), s.Cluster.Epoch, strconv.Itoa(s.Held), strconv.Itoa(s.Waiting),
-			strconv.Itoa(s.Connections), short(time.Since(s.Started)), shown.Text(s.Version),
+			strconv.Itoa(s.Connections), short(time.Since(s.Started)), shown.Text(releaseOf(s)),
 		)
 	}
 	t.Draw(unlimited, 0, a.println)
@@ -183,6 +183,14 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	if line := clusterVersion(nodes); line != "" {
 		a.println(normal, line)
 	}
+}
+
+// releaseOf is the node's version, or its commit if it was built without one.
+func releaseOf(s *adminapi.Status) string {
+	if s.Version != "devel" || s.Commit == "" || s.Commit == "unknown" {
+		return s.Version
+	}
+	return s.Commit[:min(len(s.Commit), 12)]
 }
 
 // clusterVersion returns a line with the cluster version. It names the nodes if they disagree, or

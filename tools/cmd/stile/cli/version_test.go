@@ -22,3 +22,15 @@ func TestClusterVersion(t *testing.T) {
 		}
 	}
 }
+
+func TestReleaseOf(t *testing.T) {
+	for want, s := range map[string]*adminapi.Status{
+		"v1.0.0":       {Version: "v1.0.0", Commit: "aa8c2a8"},
+		"aa8c2a812345": {Version: "devel", Commit: "aa8c2a8123456789"},
+		"devel":        {Version: "devel", Commit: "unknown"},
+	} {
+		if got := releaseOf(s); got != want {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
