@@ -127,7 +127,7 @@ func (w *world) quietly(n *simNode, damage func()) {
 	w.until("the cluster is calm", w.calm)
 	n.restored, n.backup = true, nil
 	damage()
-	w.until("the damaged node is whole", func() bool { return w.calm() && !n.p.member.inDoubt && n.p.log.Check() == nil && !n.p.member.disk.busy })
+	w.until("the damaged node is whole", func() bool { return w.calm() && !n.p.member.inDoubt && n.p.log.Check() == nil && !n.p.filesLost })
 	w.flaky, n.restored = true, false
 }
 
@@ -184,6 +184,7 @@ func (w *world) cleanUp(n *simNode) {
 				n.disk.Put(name, nil)
 			}
 		}
+		n.p.filesLost = true
 		n.p.member.FilesLost(w.now)
 	})
 	if p := n.p; w.oneIn(2) {

@@ -64,6 +64,7 @@ type proc struct {
 	onHold    []*request // wait for the next mode
 	sessions  map[locktable.Session]*request
 	ticket    locktable.Session
+	filesLost bool   // and not written again yet
 	interrupt func() // what a crash does to the write under way
 }
 
@@ -123,9 +124,7 @@ func (n *simNode) start() {
 		Self: uint8(n.id), Peers: peers, Incarnation: w.rng.Uint64(),
 		Heartbeat: beat, FailureTimeout: cmp.Or(n.failureTimeout, timeout), StartupTimeout: cmp.Or(w.startupTimeout, time.Second), StopTimeout: 5 * time.Second, FailbackDelay: time.Second,
 		SnapshotAfter: w.snapshotAfter, MaxVersion: n.speaks(),
-		Rewrite: func(batches iter.Seq2[uint64, []byte]) {
-			p.disked(1<<30, func() error { return p.log.Replace(batches) })
-		},
+		Rewrite: p.rewrite,
 	}, p, p, state, w.now)
 	p.tick()
 }
@@ -243,6 +242,13 @@ func (p *proc) Write(index uint64, batch []byte) {
 func (p *proc) Compact(index uint64, head []byte) {
 	p.w.counts["compactions"]++
 	p.disked(50, func() error { return p.log.Compact(index, head) })
+}
+
+func (p *proc) rewrite(batches iter.Seq2[uint64, []byte]) {
+	p.disked(1<<30, func() error {
+		p.filesLost = false
+		return p.log.Replace(batches)
+	})
 }
 
 func (p *proc) disked(failsOneIn int, write func() error) {
