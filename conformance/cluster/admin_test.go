@@ -149,9 +149,11 @@ func TestSince(t *testing.T) {
 	inLine := time.Now()
 	// What the node's two clocks, and the JSON, may do to an instant.
 	const slack = 20 * time.Millisecond
+	// Nodes exchange ages, so each copy is later by its time on the way. An age that was reset is a second later.
+	const onTheWay = 400 * time.Millisecond
 	within := func(when string, id int, what string, at, from, to time.Time) {
 		t.Helper()
-		if at.Before(from.Add(-slack)) || at.After(to.Add(slack)) {
+		if at.Before(from.Add(-slack)) || at.After(to.Add(onTheWay)) {
 			t.Errorf("%s: node %d says that %s since %v, and it was between %v and %v", when, id, what, at, from, to)
 		}
 	}
