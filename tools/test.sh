@@ -51,7 +51,9 @@ end() {
 trap end EXIT
 
 case $tier in slow | all | "$certify")
-  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/stile-conformance
+  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/stile-conformance ./tools/cmd/stile ./tools/cmd/stilevet
+  # Built here, the releases take no processor from tests that depend on time.
+  [ "$tier" = "$certify" ] || { .ci/released && .ci/released 37bce33; } >/dev/null
   ;;
 esac
 

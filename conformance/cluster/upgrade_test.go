@@ -201,7 +201,7 @@ func TestUpgradeAndBack(t *testing.T) {
 // becomes a second active. What a node makes of the other's handshake depends on a random number
 // of that process, so there are many tries. Package transport tests all numbers.
 func TestUpgradeBesideFirstRelease(t *testing.T) {
-	t.Parallel()
+	// Not in parallel: so many processes would disturb the tests that depend on time.
 	first := released(t, firstRelease, "stiled")
 	for _, oldRunsFirst := range []bool{true, false} {
 		t.Run(fmt.Sprint("the old node runs first: ", oldRunsFirst), func(t *testing.T) {
