@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"syscall"
 
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/quorum/wal"
@@ -46,7 +47,7 @@ func findLog(state string) (*logFiles, error) {
 	for _, place := range places {
 		dir, suffix := filepath.Join(state, place.dir), place.suffix
 		entries, err := os.ReadDir(dir)
-		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, syscall.ENOTDIR) {
 			return nil, err
 		}
 		for _, e := range entries {

@@ -40,3 +40,16 @@ func TestMoveOfTheLog(t *testing.T) {
 		}
 	}
 }
+
+// Operators keep their own files in the state directory, such as the node's output.
+func TestOtherFilesAreNoLog(t *testing.T) {
+	dir := t.TempDir()
+	for _, name := range []string{"log", "wal"} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte("output"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if HadQuorumLog(dir) || RefuseLaterLog(dir) != nil {
+		t.Error("a file passes for a log")
+	}
+}

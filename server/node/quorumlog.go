@@ -34,7 +34,7 @@ var ErrSettings = errors.New("the settings don't fit the state directory")
 func HasQuorumLog(stateDir string) bool {
 	files, err := findLog(stateDir)
 	if err != nil {
-		return true
+		return !errors.As(err, new(*fs.PathError)) // a directory that the node can't read is somebody else's
 	}
 	return len(files.paths) > 0 || exists(files.path(wal.MarkName)) || exists(filepath.Join(stateDir, oldDir, signpost))
 }
