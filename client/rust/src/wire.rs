@@ -276,7 +276,10 @@ impl Refusal<'_> {
     pub fn had_no_effect(&self) -> bool {
         self.is_unavailable()
             || matches!(self.code, b"bad-request" | b"bad-key" | b"unknown-op" | b"version")
-            || matches!(self.code, b"not-held" | b"spent" | b"queue-full" | b"no-room" | b"unauthorized")
+            || matches!(
+                self.code,
+                b"not-held" | b"spent" | b"queue-full" | b"no-room" | b"unauthorized"
+            )
     }
 
     /// Whether another server, or this one later, may serve the request.

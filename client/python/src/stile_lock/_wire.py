@@ -14,8 +14,9 @@ NO_QUEUE = -1
 
 # The codes that say that a request changed nothing. Any other, also an unknown one, may have had an effect.
 NO_EFFECT = frozenset(
-    "bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping".split()
-    + ["no-room"]
+    (
+        "bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping no-room"
+    ).split()
 )
 
 _CR = ord("\r")
