@@ -12,7 +12,7 @@ import (
 // has to: it adds no more than that.
 const (
 	// maxBacklog is how many changes may be uncommitted before connections take turns.
-	maxBacklog = 4096
+	maxBacklog = 2048
 	// turnLines is how many requests a connection handles in a turn.
 	turnLines = 128
 )
