@@ -51,6 +51,7 @@ func (rt *Runtime) watchMemory() {
 	tick := time.NewTicker(memoryEvery)
 	defer tick.Stop()
 	var collectAt time.Time
+	fits := -1 // locks and waiters when the heap grew beyond most; -1 while it is below
 	for {
 		select {
 		case <-tick.C:
@@ -62,11 +63,21 @@ func (rt *Runtime) watchMemory() {
 			// Only a collection shows what is live, and none comes by itself while nothing is allocated.
 			began := time.Now()
 			runtime.GC()
-			collectAt = time.Now().Add(max(time.Second, 20*time.Since(began)))
+			collectAt = time.Now().Add(min(max(time.Second, 20*time.Since(began)), 5*time.Second))
 			metrics.Read(heap)
 		}
 		withGarbage, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
-		full := live > most || withGarbage > most*7/4
+		full := withGarbage > most*7/4
+		if live <= most {
+			fits = -1
+		} else {
+			// The table keeps some freed memory for the next locks, so the heap may stay while they are released.
+			s := rt.node.Status()
+			if fits < 0 {
+				fits = max(s.Holders+s.Waiting, int(most/2048)) // fewer can't be the cause
+			}
+			full = full || s.Holders+s.Waiting >= fits-fits/10
+		}
 		if rt.node.memoryFull.Swap(full) != full && full {
 			rt.memoryLog.Log(rt.log, slog.LevelWarn, "memory is short: refusing new locks", slog.Int64("limit_mib", rt.cfg.Memory>>20))
 		}
