@@ -282,7 +282,7 @@ func TestUpgradeKeepsExitStatuses(t *testing.T) {
 				{0, "stile status"},
 				{7, "stile lock free -- sh -c exit${IFS}7"},
 				{121, "stile lock door --no-wait -- true"},
-				{121, "stile acquire door --wait 10ms"},
+				{121, "stile acquire door --wait 2s"},
 				{122, "stile acquire door --retry-for 10ms --addrs " + closed.Listen},
 				{123, "stile release door --token 1"},
 				{123, "stile keep door --token 1"},
