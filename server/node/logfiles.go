@@ -176,6 +176,9 @@ func (f *logFiles) move() error {
 		return err
 	}
 	inner := filepath.Join(f.state, newDir)
+	if info, err := os.Stat(inner); err == nil && !info.IsDir() {
+		return f.moveTo(old, old) // an operator's file has that name
+	}
 	if err := f.moveTo(inner, old); err == nil || os.Remove(inner) != nil {
 		return err
 	}

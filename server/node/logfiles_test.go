@@ -53,3 +53,18 @@ func TestOtherFilesAreNoLog(t *testing.T) {
 		t.Error("a file passes for a log")
 	}
 }
+
+func TestMoveKeepsAnotherFileNamedWal(t *testing.T) {
+	cfg := &config.Config{StateDir: t.TempDir(), Self: -1}
+	other := filepath.Join(cfg.StateDir, "wal")
+	q, err := OpenQuorumLog(cfg, slog.New(slog.DiscardHandler))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := errors.Join(os.WriteFile(other, []byte("output"), 0o600), q.log.Reopen(q.files.move), q.log.Check(), q.log.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if text, err := os.ReadFile(other); string(text) != "output" || !q.files.moved() {
+		t.Errorf("the file reads %q, %v; the log is in %v", text, err, q.files.paths)
+	}
+}
