@@ -17,7 +17,7 @@ import (
 	"github.com/stile-lock/stile/server/admin/page"
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
@@ -32,7 +32,7 @@ type Config struct {
 	StateDir string
 	Started  time.Time
 	Epoch    func() uint32
-	Cluster  func() cluster.Status
+	Cluster  func() contract.Status
 	History  *node.History
 
 	// Secrets allow every request. Without them no lock can be broken.

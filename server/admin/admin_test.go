@@ -16,8 +16,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -53,8 +53,8 @@ func newServer(t *testing.T, n *node.Node, secret string) *Server {
 	return New(Config{
 		Node: n, Addr: "127.0.0.1:5625", StateDir: "/var/lib/stile", Started: testStart,
 		Epoch: func() uint32 { return 60_500_000 }, History: past,
-		Cluster: func() cluster.Status {
-			return cluster.Status{Role: "active", Mode: "serve", Peers: []cluster.PeerStatus{}}
+		Cluster: func() contract.Status {
+			return contract.Status{Role: "active", Mode: "serve", Peers: []contract.PeerStatus{}}
 		},
 		Secrets: set, Log: slog.New(slog.DiscardHandler),
 	})

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"time"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // handOff serves POST /handoff.
@@ -23,12 +23,12 @@ func (s *Server) handOff(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad-request", `want {"node": 1} with the successor's id, or no body for the next node: `+err.Error())
 		return
 	}
-	to := cluster.AnyNode
+	to := contract.AnyNode
 	if body.Node != nil {
 		to = int(*body.Node)
 	}
 	switch active, err := s.cfg.HandOff(r.Context(), to); {
-	case errors.Is(err, cluster.ErrNotActive):
+	case errors.Is(err, contract.ErrNotActive):
 		fail(w, http.StatusMisdirectedRequest, "not-active", "this node is not active: send the request to the admin port of the active node")
 	case err != nil:
 		fail(w, http.StatusConflict, "no-handoff", err.Error())

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // idleFor is how long a node may serve no clients before that is a problem: a start,
@@ -41,7 +41,7 @@ func (r FailedReload) problem() string {
 type health struct {
 	now          time.Time
 	stopping     bool
-	cluster      cluster.Status
+	cluster      contract.Status
 	usedUp       bool // no fencing token is left
 	certificates []certs.Expiry
 	reloads      []FailedReload
@@ -55,7 +55,7 @@ func (h *health) findings() (all []finding) {
 		all = append(all, finding{unready: "stopping"})
 	}
 	all = append(all, h.ofCluster()...)
-	if h.usedUp && h.cluster.Mode == cluster.Serve.String() {
+	if h.usedUp && h.cluster.Mode == contract.Serve.String() {
 		const text = "no fencing token is left, because the next epoch can't be saved: every acquire is refused"
 		all = append(all, finding{unready: text, problem: text + "; check the state directory"})
 	}
@@ -93,7 +93,7 @@ const (
 
 func (h *health) ofCluster() (all []finding) {
 	c := &h.cluster
-	serves, redirects := c.Mode == cluster.Serve.String(), c.Mode == cluster.Redirect.String()
+	serves, redirects := c.Mode == contract.Serve.String(), c.Mode == contract.Redirect.String()
 	// A state that is usually temporary is a problem once it lasts.
 	lasting := func(unready string) finding {
 		f := finding{unready: unready}
@@ -114,12 +114,12 @@ func (h *health) ofCluster() (all []finding) {
 		none := fmt.Sprintf("standby receives no data from node %d: the latest locks are lost if that node fails", c.Active)
 		all = append(all, finding{none, none + "; see the problems of that node"})
 	case redirects:
-	case c.Mode == cluster.Refuse.String():
+	case c.Mode == contract.Refuse.String():
 		none := c.Role + ": " + c.Reason + "; clients get no-active"
 		all = append(all, finding{none, none})
 	default:
 		f := lasting(c.Role + ", not serving clients (mode " + c.Mode + ")")
-		if c.Mode == cluster.Hold.String() && slices.ContainsFunc(c.Peers, func(p cluster.PeerStatus) bool { return p.Incompatible }) {
+		if c.Mode == contract.Hold.String() && slices.ContainsFunc(c.Peers, func(p contract.PeerStatus) bool { return p.Incompatible }) {
 			f.unready += ": " + c.Reason
 			f.problem = f.unready
 		}
@@ -128,7 +128,7 @@ func (h *health) ofCluster() (all []finding) {
 	if c.CannotPersist {
 		const cannot = "this node can't write its state directory"
 		f := finding{problem: cannot + ", so it can't become active: see its log"}
-		if c.Role == cluster.Active.String() && c.Mode != cluster.Refuse.String() {
+		if c.Role == contract.Active.String() && c.Mode != contract.Refuse.String() {
 			f.problem = cannot + ", so it stops serving when its fencing tokens run out: see its log"
 		}
 		if !serves { // an active node serves on
@@ -178,7 +178,7 @@ func (h *health) ready(all []finding) (text string, ready bool) {
 		return "stopping", false
 	case len(why) > 0:
 		return "not ready: " + strings.Join(why, "; "), false
-	case c.Mode == cluster.Redirect.String():
+	case c.Mode == contract.Redirect.String():
 		return fmt.Sprintf("ok: standby, node %d is active", c.Active), true
 	case c.Sync && len(c.Peers) == 0:
 		return "ok: active, but " + noPeers, true
@@ -191,7 +191,7 @@ func (h *health) ready(all []finding) (text string, ready bool) {
 // active reports whether the node serves clients itself, for load balancers.
 func (h *health) active(all []finding) (text string, active bool) {
 	text, ready := h.ready(all)
-	if ready && h.cluster.Mode == cluster.Redirect.String() {
+	if ready && h.cluster.Mode == contract.Redirect.String() {
 		return "not active: " + strings.TrimPrefix(text, "ok: "), false
 	}
 	return text, ready

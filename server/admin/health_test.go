@@ -14,7 +14,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol/testca"
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // For each state of a node: whether it is ready, and its problems. What makes a node
@@ -24,40 +24,40 @@ func TestHealth(t *testing.T) {
 	ended := certs.Expiry{Which: certs.Node, File: "/etc/node.pem", At: now.Add(-time.Hour), NoClientsFrom: now.Add(-time.Hour)}
 	for _, tc := range []struct {
 		name     string
-		view     cluster.Status // its mode empty: the node is active
+		view     contract.Status // its mode empty: the node is active
 		health   health
 		said     string
 		problems []string // a part of each
 		passing  bool
 	}{
 		{name: "stops", health: health{stopping: true}, said: "stopping", passing: true},
-		{name: "active, without a token", view: cluster.Status{Mode: "serve"}, health: health{usedUp: true}, said: "not ready: no fencing token is left, because the next epoch can't be saved: every acquire is refused", problems: []string{"no fencing token is left"}},
-		{name: "standby that has used its tokens up", view: cluster.Status{Mode: "redirect", Complete: true, Active: 2}, health: health{usedUp: true}, said: "ok: standby, node 2 is active"},
-		{name: "active", view: cluster.Status{Mode: "serve"}, said: "ok: active"},
-		{name: "active, sync", view: cluster.Status{Mode: "serve", Sync: true, Peers: []cluster.PeerStatus{{ID: 1}}, InSync: []int{1}}, said: "ok: active"},
-		{name: "active, nobody in sync", view: cluster.Status{Mode: "serve", Sync: true, Peers: []cluster.PeerStatus{{ID: 1}}}, said: "ok: active, but no standby is in sync: recent grants are lost if this node fails", problems: []string{"no standby is in sync"}},
-		{name: "active, nobody else listed", view: cluster.Status{Mode: "serve", Sync: true}, said: "ok: active, but --peers has no other node to replicate to: locks are lost if this node fails", problems: []string{"--peers has no other node"}},
-		{name: "active, can't persist", view: cluster.Status{Role: "active", Mode: "serve", CannotPersist: true}, said: "ok: active", problems: []string{"stops serving when its fencing tokens run out"}},
-		{name: "standby, can't persist", view: cluster.Status{Role: "standby", Mode: "redirect", Active: 2, Complete: true, CannotPersist: true}, said: "not ready: this node can't write its state directory, so it can't become active", problems: []string{"can't become active: see its log"}},
-		{name: "serving, can't persist", view: cluster.Status{Mode: "serve", CannotPersist: true}, said: "ok: active", problems: []string{"can't write its state directory"}},
-		{name: "no majority", view: cluster.Status{Role: "standby", Reason: "it reaches no majority", Mode: "refuse"}, said: "not ready: standby: it reaches no majority; clients get no-active", problems: []string{"it reaches no majority"}},
-		{name: "frozen", view: cluster.Status{Role: "active", Mode: "freeze"}, said: "not ready: active, not serving clients (mode freeze)", passing: true},
-		{name: "frozen for long", view: cluster.Status{Role: "active", Mode: "freeze", Idle: 3*idleFor + time.Second}, said: "not ready: active, not serving clients (mode freeze)", problems: []string{"freeze), for more than 3m"}},
-		{name: "standby", view: cluster.Status{Mode: "redirect", Complete: true, Active: 2}, said: "ok: standby, node 2 is active"},
-		{name: "standby without data", view: cluster.Status{Mode: "redirect", Complete: true, NoData: true, Active: 2}, said: "not ready: standby receives no data from node 2: the latest locks are lost if that node fails", problems: []string{"receives no data from node 2"}},
-		{name: "active, a standby without data", view: cluster.Status{Mode: "serve", Peers: []cluster.PeerStatus{{ID: 1}, {ID: 2, Addr: "c:1", NoData: true, Problem: "the reason"}}}, said: "ok: active",
+		{name: "active, without a token", view: contract.Status{Mode: "serve"}, health: health{usedUp: true}, said: "not ready: no fencing token is left, because the next epoch can't be saved: every acquire is refused", problems: []string{"no fencing token is left"}},
+		{name: "standby that has used its tokens up", view: contract.Status{Mode: "redirect", Complete: true, Active: 2}, health: health{usedUp: true}, said: "ok: standby, node 2 is active"},
+		{name: "active", view: contract.Status{Mode: "serve"}, said: "ok: active"},
+		{name: "active, sync", view: contract.Status{Mode: "serve", Sync: true, Peers: []contract.PeerStatus{{ID: 1}}, InSync: []int{1}}, said: "ok: active"},
+		{name: "active, nobody in sync", view: contract.Status{Mode: "serve", Sync: true, Peers: []contract.PeerStatus{{ID: 1}}}, said: "ok: active, but no standby is in sync: recent grants are lost if this node fails", problems: []string{"no standby is in sync"}},
+		{name: "active, nobody else listed", view: contract.Status{Mode: "serve", Sync: true}, said: "ok: active, but --peers has no other node to replicate to: locks are lost if this node fails", problems: []string{"--peers has no other node"}},
+		{name: "active, can't persist", view: contract.Status{Role: "active", Mode: "serve", CannotPersist: true}, said: "ok: active", problems: []string{"stops serving when its fencing tokens run out"}},
+		{name: "standby, can't persist", view: contract.Status{Role: "standby", Mode: "redirect", Active: 2, Complete: true, CannotPersist: true}, said: "not ready: this node can't write its state directory, so it can't become active", problems: []string{"can't become active: see its log"}},
+		{name: "serving, can't persist", view: contract.Status{Mode: "serve", CannotPersist: true}, said: "ok: active", problems: []string{"can't write its state directory"}},
+		{name: "no majority", view: contract.Status{Role: "standby", Reason: "it reaches no majority", Mode: "refuse"}, said: "not ready: standby: it reaches no majority; clients get no-active", problems: []string{"it reaches no majority"}},
+		{name: "frozen", view: contract.Status{Role: "active", Mode: "freeze"}, said: "not ready: active, not serving clients (mode freeze)", passing: true},
+		{name: "frozen for long", view: contract.Status{Role: "active", Mode: "freeze", Idle: 3*idleFor + time.Second}, said: "not ready: active, not serving clients (mode freeze)", problems: []string{"freeze), for more than 3m"}},
+		{name: "standby", view: contract.Status{Mode: "redirect", Complete: true, Active: 2}, said: "ok: standby, node 2 is active"},
+		{name: "standby without data", view: contract.Status{Mode: "redirect", Complete: true, NoData: true, Active: 2}, said: "not ready: standby receives no data from node 2: the latest locks are lost if that node fails", problems: []string{"receives no data from node 2"}},
+		{name: "active, a standby without data", view: contract.Status{Mode: "serve", Peers: []contract.PeerStatus{{ID: 1}, {ID: 2, Addr: "c:1", NoData: true, Problem: "the reason"}}}, said: "ok: active",
 			problems: []string{"node 2 at c:1 receives no data: the reason"}},
-		{name: "standby, copies", view: cluster.Status{Mode: "redirect", Active: 2, Idle: idleFor - 1}, said: "not ready: standby without a complete copy of the lock table; clients are redirected to node 2", passing: true},
-		{name: "standby, copies for long", view: cluster.Status{Mode: "redirect", Active: 2, Idle: idleFor}, said: "not ready: standby without a complete copy of the lock table; clients are redirected to node 2", problems: []string{", for more than 1m"}},
-		{name: "complete standby, can't persist", view: cluster.Status{Mode: "redirect", Complete: true, Active: 2, CannotPersist: true}, said: "not ready: this node can't write its state directory, so it can't become active", problems: []string{"can't write its state directory"}},
-		{name: "waits", view: cluster.Status{Role: "joining", Mode: "hold", Reason: "the reason"}, said: "not ready: joining, not serving clients (mode hold)", passing: true},
-		{name: "waits for long", view: cluster.Status{Role: "standby", Mode: "hold", Idle: 2 * idleFor}, said: "not ready: standby, not serving clients (mode hold)", problems: []string{"hold), for more than 2m"}},
-		{name: "waits, can't persist, and stops", view: cluster.Status{Role: "standby", Mode: "hold", Idle: 2 * idleFor, CannotPersist: true}, health: health{stopping: true}, said: "stopping", problems: []string{"can't write its state directory"}, passing: true},
-		{name: "an incompatible peer", view: cluster.Status{Role: "joining", Mode: "hold", Reason: "the reason", Peers: []cluster.PeerStatus{{ID: 1}, {ID: 2, Incompatible: true}}},
+		{name: "standby, copies", view: contract.Status{Mode: "redirect", Active: 2, Idle: idleFor - 1}, said: "not ready: standby without a complete copy of the lock table; clients are redirected to node 2", passing: true},
+		{name: "standby, copies for long", view: contract.Status{Mode: "redirect", Active: 2, Idle: idleFor}, said: "not ready: standby without a complete copy of the lock table; clients are redirected to node 2", problems: []string{", for more than 1m"}},
+		{name: "complete standby, can't persist", view: contract.Status{Mode: "redirect", Complete: true, Active: 2, CannotPersist: true}, said: "not ready: this node can't write its state directory, so it can't become active", problems: []string{"can't write its state directory"}},
+		{name: "waits", view: contract.Status{Role: "joining", Mode: "hold", Reason: "the reason"}, said: "not ready: joining, not serving clients (mode hold)", passing: true},
+		{name: "waits for long", view: contract.Status{Role: "standby", Mode: "hold", Idle: 2 * idleFor}, said: "not ready: standby, not serving clients (mode hold)", problems: []string{"hold), for more than 2m"}},
+		{name: "waits, can't persist, and stops", view: contract.Status{Role: "standby", Mode: "hold", Idle: 2 * idleFor, CannotPersist: true}, health: health{stopping: true}, said: "stopping", problems: []string{"can't write its state directory"}, passing: true},
+		{name: "an incompatible peer", view: contract.Status{Role: "joining", Mode: "hold", Reason: "the reason", Peers: []contract.PeerStatus{{ID: 1}, {ID: 2, Incompatible: true}}},
 			said: "not ready: joining, not serving clients (mode hold): the reason", problems: []string{"hold): the reason"}},
-		{name: "an incompatible peer of a node that serves", view: cluster.Status{Mode: "serve", Peers: []cluster.PeerStatus{{ID: 2, Addr: "c:1", Incompatible: true}}}, said: "ok: active",
+		{name: "an incompatible peer of a node that serves", view: contract.Status{Mode: "serve", Peers: []contract.PeerStatus{{ID: 2, Addr: "c:1", Incompatible: true}}}, said: "ok: active",
 			problems: []string{"node 2 at c:1 is incompatible"}},
-		{name: "other settings", view: cluster.Status{Mode: "serve", Peers: []cluster.PeerStatus{{ID: 1}, {ID: 2, Addr: "c:1", Differs: []string{"one", "two"}}}}, said: "ok: active",
+		{name: "other settings", view: contract.Status{Mode: "serve", Peers: []contract.PeerStatus{{ID: 1}, {ID: 2, Addr: "c:1", Differs: []string{"one", "two"}}}}, said: "ok: active",
 			problems: []string{"node 2 at c:1 has different settings: one", "node 2 at c:1 has different settings: two"}},
 		{name: "a certificate that ends", health: health{certificates: []certs.Expiry{{Which: certs.Node, File: "/etc/node.pem", At: now.Add(time.Hour), NoClientsFrom: now.Add(time.Hour)}}}, said: "ok: active", problems: []string{"/etc/node.pem expires at"}},
 		{name: "a certificate that has ended", health: health{certificates: []certs.Expiry{ended}}, said: "not ready: a certificate has expired: no client can connect", problems: []string{"/etc/node.pem expired at"}},
@@ -71,7 +71,7 @@ func TestHealth(t *testing.T) {
 			problems: []string{"wrong secrets from 192.0.2.1 (and 1 more) within a minute"}},
 		{name: "peers can't connect", health: health{unreachable: "--listen is wrong"}, said: "ok: active", problems: []string{"--listen is wrong"}},
 		{name: "dialed by nodes of a cluster", health: health{dialed: true}, said: "ok: active", problems: []string{"nodes of a cluster dial this node, which has no --peers"}},
-		{name: "two reasons", view: cluster.Status{Role: "standby", Reason: "it reaches no majority", Mode: "refuse"}, health: health{certificates: []certs.Expiry{ended}},
+		{name: "two reasons", view: contract.Status{Role: "standby", Reason: "it reaches no majority", Mode: "refuse"}, health: health{certificates: []certs.Expiry{ended}},
 			said: "not ready: standby: it reaches no majority; clients get no-active; a certificate has expired: no client can connect", problems: []string{"it reaches no majority", "expired at"}},
 	} {
 		h := tc.health

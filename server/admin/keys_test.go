@@ -17,7 +17,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/node"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -272,7 +272,7 @@ func TestBreakGoesOn(t *testing.T) {
 		t.Cleanup(func() { n.Shutdown(context.Background()) })
 		log := replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
 		n.Table().SetLog(log)
-		n.Table().SetMode(cluster.Serve, "")
+		n.Table().SetMode(contract.Serve, "")
 		n.Table().Committed(1000)
 		connect(t, n, 1, "A k 0 600\n")
 		n.Table().Committed(log.Pos())

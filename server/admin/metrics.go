@@ -13,7 +13,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -25,7 +25,7 @@ type snapshot struct {
 	Epoch    uint32
 	Ready    bool
 	Serving  bool
-	Cluster  cluster.Status
+	Cluster  contract.Status
 	Problems int
 	Disk     *node.LogStatus // nil without a quorum
 
@@ -71,7 +71,7 @@ const (
 func metricsOf(s *snapshot) []metric {
 	n := countsOf(s.Counts)
 	roles := map[string]bool{}
-	for _, r := range []cluster.Role{cluster.Joining, cluster.Standby, cluster.Candidate, cluster.Active} {
+	for _, r := range []contract.Role{contract.Joining, contract.Standby, contract.Candidate, contract.Active} {
 		roles[r.String()] = s.Cluster.Role == r.String()
 	}
 	expiries := map[string]int64{}
@@ -137,17 +137,17 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_table_complete", gauge, "", "1 if the node has the whole lock table of the active node, or is active.", s.Cluster.Complete},
 		{"stile_syncing", gauge, "", "1 while the node receives a snapshot of the lock table.", s.Cluster.Syncing},
 		{"stile_in_sync_standbys", gauge, "", "Standbys that replies wait for; 0 on a node that is not active. Only in sync and quorum mode.", inSync},
-		{"stile_peer_settings_differ", gauge, "peer", "1 if settings that must be the same on all nodes differ from the peer's: --replication, --failure-timeout, or what clients must present. 0 while the peer is unreachable.", ofPeers(s, func(p *cluster.PeerStatus) any { return len(p.Differs) > 0 })},
-		{"stile_peer_reachable", gauge, "peer", "1 if the connection to the peer with that id is up.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Reachable })},
-		{"stile_peer_max_cluster_version", gauge, "peer", "Highest cluster version that the peer allows, as of the last connection to it; 0 if there was none.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Speaks })},
-		{"stile_replication_lag_records", gauge, "peer", "Records of this node's replication stream that the peer has not applied. Absent while the peer has no complete table.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.Lag })},
-		{"stile_replication_lag_seconds", gauge, "peer", "On the active node: how long the peer has been behind. Absent while the peer has no complete table.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.LagSeconds })},
-		{"stile_peer_silent_seconds", gauge, "peer", "Time since the peer last answered a heartbeat. Absent if it never has.", ofPeers(s, func(p *cluster.PeerStatus) any { return p.SilentSeconds })},
+		{"stile_peer_settings_differ", gauge, "peer", "1 if settings that must be the same on all nodes differ from the peer's: --replication, --failure-timeout, or what clients must present. 0 while the peer is unreachable.", ofPeers(s, func(p *contract.PeerStatus) any { return len(p.Differs) > 0 })},
+		{"stile_peer_reachable", gauge, "peer", "1 if the connection to the peer with that id is up.", ofPeers(s, func(p *contract.PeerStatus) any { return p.Reachable })},
+		{"stile_peer_max_cluster_version", gauge, "peer", "Highest cluster version that the peer allows, as of the last connection to it; 0 if there was none.", ofPeers(s, func(p *contract.PeerStatus) any { return p.Speaks })},
+		{"stile_replication_lag_records", gauge, "peer", "Records of this node's replication stream that the peer has not applied. Absent while the peer has no complete table.", ofPeers(s, func(p *contract.PeerStatus) any { return p.Lag })},
+		{"stile_replication_lag_seconds", gauge, "peer", "On the active node: how long the peer has been behind. Absent while the peer has no complete table.", ofPeers(s, func(p *contract.PeerStatus) any { return p.LagSeconds })},
+		{"stile_peer_silent_seconds", gauge, "peer", "Time since the peer last answered a heartbeat. Absent if it never has.", ofPeers(s, func(p *contract.PeerStatus) any { return p.SilentSeconds })},
 	}
 }
 
 // ofPeers returns the values of all peers by their ids.
-func ofPeers(s *snapshot, value func(*cluster.PeerStatus) any) map[string]any {
+func ofPeers(s *snapshot, value func(*contract.PeerStatus) any) map[string]any {
 	all := map[string]any{}
 	for i := range s.Cluster.Peers {
 		p := &s.Cluster.Peers[i]

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -43,9 +43,9 @@ func full() snapshot {
 		FailedReloads: 2, OldestGrant: time.Hour, OldestWaiter: 90 * time.Second,
 		AdminRefused: map[string]uint64{"wrong": 3},
 		Certificates: []certs.Expiry{{Which: certs.Node, At: time.Unix(2e9, 0)}, {Which: certs.Authority, At: time.Unix(3e9, 0)}},
-		Cluster: cluster.Status{
+		Cluster: contract.Status{
 			Role: "active", CannotPersist: true, Promotions: 2, Sync: true, InSync: []int{1},
-			Peers: []cluster.PeerStatus{{ID: 1, Reachable: true, Lag: &lag, LagSeconds: &lagS, SilentSeconds: &silent}, {ID: 2, Differs: []string{"--replication"}}},
+			Peers: []contract.PeerStatus{{ID: 1, Reachable: true, Lag: &lag, LagSeconds: &lagS, SilentSeconds: &silent}, {ID: 2, Differs: []string{"--replication"}}},
 		},
 	}
 	s.Counts.Granted[locktable.FromQueue] = 8
@@ -199,6 +199,6 @@ func TestValues(t *testing.T) {
 // same.
 func TestScrapeAfterStop(t *testing.T) {
 	s := full()
-	s.Cluster = cluster.Status{}
+	s.Cluster = contract.Status{}
 	gather(t, s)
 }

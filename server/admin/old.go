@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 type oldState struct {
@@ -28,9 +28,9 @@ type oldCounts struct {
 	CutOff     uint64 `json:"connections_cut_off"`
 }
 
-// clusterWithOld is a cluster.Status with the old names of its fields.
+// clusterWithOld is a contract.Status with the old names of its fields.
 type clusterWithOld struct {
-	cluster.Status
+	contract.Status
 	Why    string        `json:"why"`
 	Place  string        `json:"place"`
 	Behind *uint64       `json:"behind,omitempty"`
@@ -39,13 +39,13 @@ type clusterWithOld struct {
 }
 
 type peerWithOld struct {
-	cluster.PeerStatus
+	contract.PeerStatus
 	Reached bool `json:"reached"`
 	There   bool `json:"there,omitempty"`
 	Fed     bool `json:"fed"`
 }
 
-func withOld(c cluster.Status) clusterWithOld {
+func withOld(c contract.Status) clusterWithOld {
 	peers := make([]peerWithOld, len(c.Peers))
 	for i, p := range c.Peers {
 		peers[i] = peerWithOld{p, p.Reachable, p.Incompatible, p.Replicating}

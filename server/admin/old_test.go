@@ -15,7 +15,7 @@ import (
 
 	dto "github.com/prometheus/client_model/go"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -40,10 +40,10 @@ func wantFields(t *testing.T, v any, want map[string]any) {
 func TestOldFieldsAndVersions(t *testing.T) {
 	s := newServer(t, newNode(t), "")
 	s.loopback = true
-	s.cfg.Cluster = func() cluster.Status {
-		return cluster.Status{
+	s.cfg.Cluster = func() contract.Status {
+		return contract.Status{
 			Role: "standby", Reason: "a reason", Position: "7.0:9", Lag: new(uint64(3)), CannotPersist: true, Version: 1, Speaks: 2,
-			Peers: []cluster.PeerStatus{{Reachable: true, Release: "v1.2.3", Speaks: 3}, {Incompatible: true}, {Replicating: true}},
+			Peers: []contract.PeerStatus{{Reachable: true, Release: "v1.2.3", Speaks: 3}, {Incompatible: true}, {Replicating: true}},
 		}
 	}
 	_, body, _ := get(s.handler(), "GET", "/status")

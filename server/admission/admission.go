@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -15,27 +15,27 @@ import (
 // After each call the caller delivers the changes and effects of the shard.
 type Controller struct {
 	Shard *locktable.Shard
-	mode  cluster.Mode
+	mode  contract.Mode
 }
 
 // New returns a controller in the mode Serve.
 func New(shard *locktable.Shard) *Controller {
-	return &Controller{Shard: shard, mode: cluster.Serve}
+	return &Controller{Shard: shard, mode: contract.Serve}
 }
 
 // Mode is the present mode.
-func (c *Controller) Mode() cluster.Mode { return c.mode }
+func (c *Controller) Mode() contract.Mode { return c.mode }
 
 // Holds reports whether requests have to wait, since nobody can know the answer before
 // the mode changes. A request that can't wait any longer is refused with no-active.
-func (c *Controller) Holds() bool { return c.mode == cluster.Hold || c.mode == cluster.Freeze }
+func (c *Controller) Holds() bool { return c.mode == contract.Hold || c.mode == contract.Freeze }
 
 // refusal is the code that the mode refuses requests with, 0 if it admits them.
 func (c *Controller) refusal() protocol.Code {
 	switch c.mode {
-	case cluster.Hold, cluster.Freeze, cluster.Refuse:
+	case contract.Hold, contract.Freeze, contract.Refuse:
 		return protocol.CodeNoActive
-	case cluster.Ending:
+	case contract.Ending:
 		return protocol.CodeStopping
 	}
 	return 0
@@ -45,7 +45,7 @@ func (c *Controller) refusal() protocol.Code {
 // reports false if the client is to be redirected: then the shard has no effect, and
 // no other answer of the session is pending either.
 func (c *Controller) Acquire(now locktable.Time, a *locktable.Acquire) (ok bool) {
-	if c.mode == cluster.Redirect {
+	if c.mode == contract.Redirect {
 		return false
 	}
 	if code := c.refusal(); code != 0 {
@@ -59,11 +59,11 @@ func (c *Controller) Acquire(now locktable.Time, a *locktable.Acquire) (ok bool)
 // Change does what a release, keep or cancel asks for, and returns the lease that a keep
 // got, or the code of a refusal. It reports false if the client is to be redirected.
 func (c *Controller) Change(now locktable.Time, s locktable.Session, r *protocol.Request) (lease time.Duration, code protocol.Code, ok bool) {
-	if c.mode == cluster.Redirect {
+	if c.mode == contract.Redirect {
 		return 0, 0, false
 	}
 	// A node that ends still accepts releases, so that the key is free for the next one.
-	if code = c.refusal(); code != 0 && (c.mode != cluster.Ending || c.Shard.Standby()) {
+	if code = c.refusal(); code != 0 && (c.mode != contract.Ending || c.Shard.Standby()) {
 		return 0, code, true
 	}
 	held := true
@@ -84,7 +84,7 @@ func (c *Controller) Change(now locktable.Time, s locktable.Session, r *protocol
 // Break ends the grant of a key as an operator asks; see [locktable.Shard.Break]. It
 // reports false, and changes nothing, if this node can't change its table.
 func (c *Controller) Break(now locktable.Time, key []byte, token uint64) (holder, next uint64, ok bool) {
-	if c.mode != cluster.Serve {
+	if c.mode != contract.Serve {
 		return 0, 0, false
 	}
 	holder, next = c.Shard.Break(now, key, token)
@@ -93,14 +93,14 @@ func (c *Controller) Break(now locktable.Time, key []byte, token uint64) (holder
 
 // SetMode changes the mode, and answers waiting clients if they can't be granted their
 // keys in the new one.
-func (c *Controller) SetMode(now locktable.Time, mode cluster.Mode) {
+func (c *Controller) SetMode(now locktable.Time, mode contract.Mode) {
 	c.mode = mode
-	c.Shard.Freeze(mode == cluster.Freeze)
+	c.Shard.Freeze(mode == contract.Freeze)
 	switch mode {
-	case cluster.Hold, cluster.Freeze:
-	case cluster.Serve:
+	case contract.Hold, contract.Freeze:
+	case contract.Serve:
 		c.Shard.Serve(now)
-	case cluster.Redirect:
+	case contract.Redirect:
 		c.Shard.EndSessions(now, locktable.Moved, 0)
 	default:
 		c.Shard.EndSessions(now, locktable.Refused, c.refusal())
@@ -111,12 +111,12 @@ func (c *Controller) SetMode(now locktable.Time, mode cluster.Mode) {
 // [locktable.Shard.Advance]. It reports whether more are due. In the mode Freeze it
 // does nothing.
 func (c *Controller) Advance(now locktable.Time, most int) (more bool) {
-	return c.mode != cluster.Freeze && c.Shard.Advance(now, most)
+	return c.mode != contract.Freeze && c.Shard.Advance(now, most)
 }
 
 // Next is when Advance is due.
 func (c *Controller) Next() locktable.Time {
-	if c.mode == cluster.Freeze {
+	if c.mode == contract.Freeze {
 		return locktable.Never
 	}
 	return c.Shard.Next()

@@ -10,7 +10,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -26,7 +26,7 @@ type rig struct {
 	lines []string
 }
 
-func newRig(t *testing.T, mode cluster.Mode) *rig {
+func newRig(t *testing.T, mode contract.Mode) *rig {
 	g := &rig{t: t, token: 100, now: 1000 * ms}
 	shard := locktable.New(locktable.Config{
 		DefaultLease: 30 * time.Second, MaxLease: time.Minute, ReattachGrace: time.Second,
@@ -40,7 +40,7 @@ func newRig(t *testing.T, mode cluster.Mode) *rig {
 }
 
 // setMode changes the mode and writes down the effects.
-func (g *rig) setMode(mode cluster.Mode) {
+func (g *rig) setMode(mode contract.Mode) {
 	g.ctl.SetMode(g.now, mode)
 	g.settle()
 }
@@ -147,8 +147,8 @@ func (g *rig) expect(want ...string) {
 
 // loaded returns a controller in the mode over a table in which 1 holds "held"
 // with token 101, and 2 waits for it.
-func loaded(t *testing.T, mode cluster.Mode) *rig {
-	g := newRig(t, cluster.Serve)
+func loaded(t *testing.T, mode contract.Mode) *rig {
+	g := newRig(t, contract.Serve)
 	g.acquire(1, "held")
 	g.acquire(2, "held")
 	g.expect("1: A held #1 token 101")
@@ -181,8 +181,8 @@ func TestEachModeAndOp(t *testing.T) {
 		"1: K other no-active",
 		"2: C other no-active",
 	}
-	want := map[cluster.Mode][]string{
-		cluster.Serve: {
+	want := map[contract.Mode][]string{
+		contract.Serve: {
 			"3: A free #3 token 102",
 			"3: A held #3 timed out",
 			"2: A held #2 token 102; 1: R held done",
@@ -191,9 +191,9 @@ func TestEachModeAndOp(t *testing.T) {
 			"1: K other not-held",
 			"2: C other done",
 		},
-		cluster.Hold:   refused, // they have waited for as long as they can
-		cluster.Freeze: refused,
-		cluster.Redirect: {
+		contract.Hold:   refused, // they have waited for as long as they can
+		contract.Freeze: refused,
+		contract.Redirect: {
 			"3: A free #3 moved",
 			"3: A held #3 moved",
 			"1: R held moved",
@@ -202,8 +202,8 @@ func TestEachModeAndOp(t *testing.T) {
 			"1: K other moved",
 			"2: C other moved",
 		},
-		cluster.Refuse: refused,
-		cluster.Ending: {
+		contract.Refuse: refused,
+		contract.Ending: {
 			"3: A free #3 stopping",
 			"3: A held #3 stopping",
 			"1: R held done", // the waiting client was told that the node ends
@@ -221,7 +221,7 @@ func TestEachModeAndOp(t *testing.T) {
 				if got := strings.Join(g.take(), "; "); got != answers[i] {
 					t.Errorf("answered %q, want %q", got, answers[i])
 				}
-				if got := g.ctl.Holds(); got != (mode == cluster.Hold || mode == cluster.Freeze) {
+				if got := g.ctl.Holds(); got != (mode == contract.Hold || mode == contract.Freeze) {
 					t.Errorf("requests wait: %t", got)
 				}
 				if g.ctl.Mode() != mode {
@@ -235,18 +235,18 @@ func TestEachModeAndOp(t *testing.T) {
 // Waiting clients are answered when the mode changes to one in which they can't be
 // granted their keys; otherwise they keep waiting. Grants stay.
 func TestWaitersWhenTheModeChanges(t *testing.T) {
-	for mode, want := range map[cluster.Mode][]string{
-		cluster.Serve: nil, cluster.Hold: nil, cluster.Freeze: nil,
-		cluster.Redirect: {"2: A held #2 moved", "3: A held #3 moved"},
-		cluster.Refuse:   {"2: A held #2 no-active", "3: A held #3 no-active"},
-		cluster.Ending:   {"2: A held #2 stopping", "3: A held #3 stopping"},
+	for mode, want := range map[contract.Mode][]string{
+		contract.Serve: nil, contract.Hold: nil, contract.Freeze: nil,
+		contract.Redirect: {"2: A held #2 moved", "3: A held #3 moved"},
+		contract.Refuse:   {"2: A held #2 no-active", "3: A held #3 no-active"},
+		contract.Ending:   {"2: A held #2 stopping", "3: A held #3 stopping"},
 	} {
 		for _, standby := range []bool{false, true} {
 			t.Run(fmt.Sprintf("%v, standby %t", mode, standby), func(t *testing.T) {
-				g := loaded(t, cluster.Serve)
+				g := loaded(t, contract.Serve)
 				g.acquire(3, "held", nonce("n"))
-				if g.setMode(cluster.Freeze); standby {
-					if mode == cluster.Serve {
+				if g.setMode(contract.Freeze); standby {
+					if mode == contract.Serve {
 						return
 					}
 					g.ctl.Shard.Follow(g.now)
@@ -264,14 +264,14 @@ func TestWaitersWhenTheModeChanges(t *testing.T) {
 // In the mode Freeze no lease and no wait ends. Afterwards all of them are due. A grant
 // that its client did not hear of ends with the connection, also in this mode.
 func TestFreezeStandsStill(t *testing.T) {
-	g := newRig(t, cluster.Serve)
+	g := newRig(t, contract.Serve)
 	g.acquire(1, "k", func(a *locktable.Acquire) { a.Lease = time.Second })
 	g.acquire(2, "k", wait(500*time.Millisecond))
 	g.acquire(3, "k")
 	g.acquire(4, "k")
 	g.acquire(5, "lost")
 	g.expect("1: A k #1 token 101", "5: A lost #5 token 102")
-	g.setMode(cluster.Freeze)
+	g.setMode(contract.Freeze)
 	g.advance(time.Hour)
 	g.ctl.Shard.Drop(g.now, 3)
 	g.ctl.Shard.Undo(g.now, 5, []byte("lost"), 102, locktable.Place{})
@@ -283,22 +283,22 @@ func TestFreezeStandsStill(t *testing.T) {
 	if g.ctl.Shard.Held() != 1 || g.ctl.Shard.Waiting() != 2 {
 		t.Errorf("held %d, waiting %d", g.ctl.Shard.Held(), g.ctl.Shard.Waiting())
 	}
-	g.setMode(cluster.Serve)
+	g.setMode(contract.Serve)
 	g.advance(0)
 	g.expect("2: A k #2 timed out", "4: A k #4 token 103")
 }
 
 // No request reaches the table of a standby.
 func TestStandby(t *testing.T) {
-	g := loaded(t, cluster.Serve)
+	g := loaded(t, contract.Serve)
 	g.ctl.Shard.Follow(g.now)
 	g.settle()
-	g.setMode(cluster.Redirect)
+	g.setMode(contract.Redirect)
 	g.expect("2: A held #2 moved")
 	g.acquire(5, "free")
 	g.change(5, protocol.OpRelease, "held", 101)
 	g.expect("5: A free #3 moved", "5: R held moved")
-	g.setMode(cluster.Ending)
+	g.setMode(contract.Ending)
 	g.acquire(5, "free")
 	g.change(5, protocol.OpRelease, "held", 101)
 	g.expect("5: A free #4 stopping", "5: R held stopping")

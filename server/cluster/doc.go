@@ -19,14 +19,15 @@
 //   - standbys.go: which standbys are sent changes (CLUSTER.md 1.8)
 //   - insync.go: which standbys must have applied a change before it is
 //     answered (CLUSTER.md 1.9)
-//   - peers.go, settings.go: the list of peers, and settings that differ between
-//     nodes (CLUSTER.md 1.11)
+//   - settings.go: lists of peers and settings that differ between nodes
+//     (CLUSTER.md 1.11)
 //   - version.go: the cluster version (CLUSTER.md 1.13)
 //
 // The rest serves them all:
 //
 //   - member.go: the state of a node, and its events
 //   - replica.go, feed.go: the table and the streams that keep it in step
+//   - contract.go: the names that this package shares with package quorum
 //   - environment.go: the interfaces to the outside
 //   - message.go, codec.go: the messages between nodes
 //   - status.go: what an operator sees

@@ -9,10 +9,6 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// Time is the node's monotonic clock. It also runs while the machine sleeps.
-// Its origin does not matter, but it is always above 0.
-type Time = time.Duration
-
 // Config is what [New] needs to know of the node and its cluster.
 type Config struct {
 	Self        uint8  // id of this node

@@ -6,29 +6,6 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// Role is the role of a node in its cluster.
-type Role uint8
-
-const (
-	// Joining is the role of a node that has just started.
-	Joining Role = iota
-	// Standby follows the active node, or waits for one.
-	Standby
-	// Candidate is about to become active.
-	Candidate
-	// Active serves clients.
-	Active
-)
-
-var roleNames = [...]string{"joining", "standby", "candidate", "active"}
-
-func (r Role) String() string {
-	if int(r) < len(roleNames) {
-		return roleNames[r]
-	}
-	return "unknown"
-}
-
 // Message is a message between nodes. The stream has a format of its own.
 type Message interface {
 	// layout returns the number of the message's type, the struct with its fields, which

@@ -1,27 +1,5 @@
 package cluster
 
-// Mode is how a node answers its clients.
-type Mode uint8
-
-const (
-	// Hold keeps requests for a moment. Their timeouts go on.
-	Hold Mode = iota
-	// Freeze keeps requests, and nothing changes the table.
-	Freeze
-	// Serve answers them.
-	Serve
-	// Redirect sends clients to the active node.
-	Redirect
-	// Refuse answers no-active, as this node reaches no majority.
-	Refuse
-	// Ending answers stopping, as no other node can take over.
-	Ending
-)
-
-var modeNames = [...]string{"hold", "freeze", "serve", "redirect", "refuse", "ending"}
-
-func (m Mode) String() string { return modeNames[m] }
-
 // chooseMode returns the mode, and the id for Redirect. Nothing else decides whether
 // clients are answered.
 func (m *Member) chooseMode() (Mode, int) {

@@ -4,21 +4,8 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/stile-lock/stile/server/internal/versions"
-)
-
-// AnyNode lets HandOff choose the successor.
-const AnyNode = -1
-
-// RequestLasts is for how long a node tries to hand its role off after HandOff.
-const RequestLasts = 3 * time.Second
-
-// The errors of HandOff that both modes have.
-var (
-	ErrNotActive  = errors.New("this node is not active")
-	ErrOldCluster = errors.New("a handoff needs cluster version 2: upgrade all nodes, and remove --max-cluster-version; stile status names the nodes that allow it already")
 )
 
 // request is an operator's wish for a handoff.

@@ -81,7 +81,7 @@ func newRig(t *testing.T, nodes, shards int, opts ...option) *rig {
 	r := &rig{t: t, now: 10 * time.Second, cut: map[[2]int]bool{}}
 	var peers List
 	for id := range uint8(nodes) {
-		peers = append(peers, Peer{id, addr(id)})
+		peers = append(peers, Peer{ID: id, Addr: addr(id)})
 	}
 	for id := range nodes {
 		n := &rigNode{

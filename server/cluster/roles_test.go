@@ -18,7 +18,7 @@ import (
 func newMachine(cfg Config) *Member {
 	n := newWorld(3, cfg, func(format string, args ...any) { panic(fmt.Sprintf(format, args...)) }).nodes[0]
 	n.feeds = map[int]uint64{}
-	cfg.Peers, cfg.Incarnation = List{{0, addr(0)}, {1, addr(1)}, {2, addr(2)}}, 1
+	cfg.Peers, cfg.Incarnation = List{{ID: 0, Addr: addr(0)}, {ID: 1, Addr: addr(1)}, {ID: 2, Addr: addr(2)}}, 1
 	n.m = newMember(cfg, n, origin)
 	n.m.Tick(origin)
 	return n.m

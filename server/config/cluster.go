@@ -13,14 +13,14 @@ import (
 
 	"github.com/alecthomas/kong"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // checkCluster validates settings that must fit together in a cluster. Each value has
 // been validated before.
 func (c *Config) checkCluster(listen host) error {
 	c.Self = -1
-	list, err := cluster.Parse(strings.Join(c.Peers, ","))
+	list, err := contract.Parse(strings.Join(c.Peers, ","))
 	if err != nil {
 		return fmt.Errorf("--peers: %w", err)
 	}
@@ -113,7 +113,7 @@ func (c *Config) self(listen host) (int, error) {
 		return ips
 	}
 	self, err := c.PeerList.Self(advertise, ipsOf)
-	elsewhere := func(p cluster.Peer) bool {
+	elsewhere := func(p contract.Peer) bool {
 		ips := ipsOf(hostOf(p))
 		return len(ips) == 0 || slices.ContainsFunc(ips, beyondLoopback)
 	}
@@ -177,8 +177,8 @@ func (c *Config) checkReach(listen host, self int, ipsOf func(string) []netip.Ad
 	return nil
 }
 
-func hostOf(p cluster.Peer) string {
-	host, _, _ := net.SplitHostPort(p.Addr) // cluster.Parse has checked it
+func hostOf(p contract.Peer) string {
+	host, _, _ := net.SplitHostPort(p.Addr) // contract.Parse has checked it
 	return host
 }
 

@@ -8,7 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // know makes names of nodes known, instead of those that the network knows.
@@ -65,7 +65,7 @@ func TestPeers(t *testing.T) {
 		}
 	}
 	c := parse(t, "--peers=Node1.:5625#4,node2:5625", "--advertise=node1:5625")
-	if want := (cluster.Peer{ID: 4, Addr: "Node1.:5625"}); c.PeerList[c.Self] != want {
+	if want := (contract.Peer{ID: 4, Addr: "Node1.:5625"}); c.PeerList[c.Self] != want {
 		t.Errorf("this is %v, want %v", c.PeerList[c.Self], want)
 	}
 }

@@ -24,7 +24,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/secrets"
 )
 
@@ -102,7 +102,7 @@ type Config struct {
 	// TLS is what the TLS files hold; nil: none is spoken.
 	TLS *certs.Certs `kong:"-"`
 	// PeerList is Peers, parsed.
-	PeerList cluster.List `kong:"-"`
+	PeerList contract.List `kong:"-"`
 	// Self is the index of this node in PeerList; -1 without peers.
 	Self int `kong:"-"`
 	// Environment has the names of the variables in effect.

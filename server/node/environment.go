@@ -29,7 +29,7 @@ func (env environment) StoreEpoch(e replication.Epoch) {
 	rt := env.rt
 	go func() {
 		err := rt.cfg.Store.Remember(context.Background(), fencing.Pair(e))
-		rt.post(func(now time.Duration) { rt.member.StoredEpoch(now, e, err) })
+		rt.post(func(now time.Duration) { rt.priority.StoredEpoch(now, e, err) })
 	}()
 }
 

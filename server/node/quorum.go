@@ -5,38 +5,10 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/quorum"
 	"github.com/stile-lock/stile/server/quorum/wal"
-	"github.com/stile-lock/stile/server/replication"
 )
-
-// member decides the role of the node: a cluster.Member by priority alone, or a quorum.Member with
-// a majority.
-type member interface {
-	Tick(now time.Duration)
-	Stop(now time.Duration)
-	HandOff(now time.Duration, to int) (id uint8, err error)
-	Introduce(peer uint8, speaks int)
-	LinkUp(now time.Duration, peer uint8, out bool, gen uint64, hello []byte) error
-	LinkDown(now time.Duration, peer uint8, out bool, gen uint64, ended bool)
-	DialFailed(now time.Duration, peer uint8, refused, incompatible bool)
-	Receive(now time.Duration, peer uint8, payload []byte)
-	Next(peer uint8, most int, buf []byte) (frame []byte, ok bool, overrun uint64)
-	Overrun(now time.Duration, peer uint8, stream uint64)
-	KickAll()
-	Hello() []byte
-	LastLook() time.Duration
-
-	StoredEpoch(now time.Duration, e replication.Epoch, err error)
-	TookEpoch(now time.Duration, op uint64, e replication.Epoch, start uint32, err error)
-	WantEpoch(now time.Duration)
-
-	Role() cluster.Role
-	Version() int
-	Other() (id uint8, term replication.Epoch, ok bool)
-	Status() cluster.Status
-	Addr(id uint8) string
-}
 
 // quorumEnvironment is the quorum.Environment of a node.
 type quorumEnvironment struct{ environment }
@@ -61,7 +33,7 @@ func (env quorumEnvironment) Wake(after time.Duration) {
 }
 
 // newQuorumMember returns the member of a node that decides with a majority.
-func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) member {
+func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) contract.Member {
 	q := rt.cfg.Quorum
 	w := &logWriter{rt: rt, log: q.log, files: q.files, writes: make(chan func(*wal.Log) error, 1), risen: make(chan struct{}, 1)}
 	rt.writer = w

@@ -20,6 +20,7 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/replication"
@@ -65,7 +66,8 @@ type Runtime struct {
 	peers       cluster.List // with this node
 	self        cluster.Peer
 	node        *Node
-	member      member
+	member      contract.Member
+	priority    *cluster.Member // the member, without a quorum
 	mesh        *transport.Mesh
 	writer      *logWriter // nil without a quorum
 	writers     sync.WaitGroup
@@ -174,7 +176,8 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	if quorum {
 		rt.member = rt.newQuorumMember(mc, env, now)
 	} else {
-		rt.member = cluster.New(mc, env, env, now)
+		rt.priority = cluster.New(mc, env, env, now)
+		rt.member = rt.priority
 	}
 	rt.noteVersion()
 	rt.member.Tick(now)
@@ -436,7 +439,7 @@ const maxData = 64 << 10
 func (rt *Runtime) next(id uint8, buf []byte) ([]byte, bool) {
 	frame, ok, overrun := rt.member.Next(id, maxData, buf)
 	if overrun != 0 {
-		rt.post(func(now time.Duration) { rt.member.Overrun(now, id, overrun) })
+		rt.post(func(now time.Duration) { rt.priority.Overrun(now, id, overrun) })
 	}
 	return frame, ok
 }

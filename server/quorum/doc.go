@@ -3,7 +3,7 @@
 // on its disks before a client is told of it. So no lock has two holders, also in a partition, and
 // locks survive the death of all processes.
 //
-// A [Member] has the same methods as cluster.Member, which decides by priority alone. The
+// A [Member] takes the place of that of package cluster, which decides by priority alone. The
 // consensus itself is that of go.etcd.io/raft, which the comments call the engine. This package adds
 //
 //   - links.go: which peers can be reached

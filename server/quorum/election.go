@@ -9,7 +9,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 const (
@@ -363,29 +363,29 @@ func (m *Member) successor() (to *peer, why string) {
 }
 
 // answer returns how clients are answered, and the id of the active node for Redirect.
-func (m *Member) answer() (cluster.Mode, uint8) {
+func (m *Member) answer() (contract.Mode, uint8) {
 	if m.finished {
-		return cluster.Ending, 0
+		return contract.Ending, 0
 	}
 	if m.table.serves() {
 		if m.stalled {
-			return cluster.Refuse, 0 // a single node, which keeps its role
+			return contract.Refuse, 0 // a single node, which keeps its role
 		}
 		if m.handoff != nil || m.paused() {
-			return cluster.Freeze, 0
+			return contract.Freeze, 0
 		}
-		return cluster.Serve, 0
+		return contract.Serve, 0
 	}
 	if l := m.liveLeader(); l != nil && !l.said.Stopping {
-		return cluster.Redirect, l.id
+		return contract.Redirect, l.id
 	}
 	if l := m.witnessed(); l != nil {
-		return cluster.Redirect, l.id
+		return contract.Redirect, l.id
 	}
 	if m.hasMajority() || m.now-m.startedAt < m.cfg.StartupTimeout {
-		return cluster.Hold, 0
+		return contract.Hold, 0
 	}
-	return cluster.Refuse, 0
+	return contract.Refuse, 0
 }
 
 // liveLeader is the other node that this one follows, nil if there is none or no connection with it.
@@ -433,7 +433,7 @@ func (m *Member) setMode() {
 		m.leaderReached = m.now
 	}
 	mode, at := m.answer()
-	if mode == cluster.Serve || mode == cluster.Redirect && m.upToDate() {
+	if mode == contract.Serve || mode == contract.Redirect && m.upToDate() {
 		m.idleAt = 0
 	} else if m.idleAt == 0 {
 		m.idleAt = m.now
@@ -441,13 +441,13 @@ func (m *Member) setMode() {
 	m.useMode(mode, at)
 }
 
-func (m *Member) useMode(mode cluster.Mode, at uint8) {
+func (m *Member) useMode(mode contract.Mode, at uint8) {
 	if m.modeSet && mode == m.mode && at == m.modeAt {
 		return
 	}
 	m.mode, m.modeAt, m.modeSet = mode, at, true
 	addr := ""
-	if mode == cluster.Redirect {
+	if mode == contract.Redirect {
 		addr = m.Addr(at)
 	}
 	m.table.to.SetMode(mode, addr)
@@ -458,7 +458,7 @@ func (m *Member) stop() {
 	if !m.stopping || m.done {
 		return
 	}
-	another := !m.table.serves() && m.mode == cluster.Redirect
+	another := !m.table.serves() && m.mode == contract.Redirect
 	possible := m.hasMajority() && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
 	if !another && possible && m.now < m.stopAt {
 		m.wake(min(m.stopAt, m.now+m.cfg.Heartbeat/4))

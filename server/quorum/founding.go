@@ -10,7 +10,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // firstIndex is where the log of a cluster begins.
@@ -188,7 +188,7 @@ func (m *Member) checkList(applied uint64) {
 }
 
 // Check returns an error if the state belongs to another node, or to a cluster with another list.
-func (s *State) Check(peers cluster.List, self int) error {
+func (s *State) Check(peers contract.List, self int) error {
 	if id := peers[self].ID; nodeOf(s.ID) != id {
 		return fmt.Errorf("this log is that of node %d, and this is node %d of --peers: give each node its own --state-dir, and keep its id, as in --peers HOST:PORT#%[1]d", nodeOf(s.ID), id)
 	}
@@ -224,7 +224,7 @@ func (s *State) conf() (*pb.ConfState, error) {
 // checkList refuses a list of peers in which only a minority belongs to the cluster: two clusters could
 // each take such a list for their own, and grant the same locks to the same clients. With only a
 // minority of the cluster in the list, none of its nodes could become active.
-func checkList(peers cluster.List, conf *pb.ConfState) error {
+func checkList(peers contract.List, conf *pb.ConfState) error {
 	if len(conf.GetVoters()) == 0 {
 		return nil
 	}

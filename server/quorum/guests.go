@@ -3,7 +3,7 @@ package quorum
 import (
 	"slices"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 )
 
@@ -15,8 +15,8 @@ import (
 // admit returns a new peer for a node that has connected with the list, nil if it can't be a guest. The
 // oldest version counts learners as members when it checks its list, and would end.
 func (m *Member) admit(id uint8, list string) *peer {
-	theirs, err := cluster.Parse(list)
-	if err != nil || m.version < versions.Agreed || len(m.cfg.Peers) == 1 || id == m.cfg.Self || cluster.Compatible(m.cfg.Peers, theirs) != nil {
+	theirs, err := contract.Parse(list)
+	if err != nil || m.version < versions.Agreed || len(m.cfg.Peers) == 1 || id == m.cfg.Self || contract.Compatible(m.cfg.Peers, theirs) != nil {
 		return nil
 	}
 	i, listsItself := theirs.Index(id)
@@ -55,7 +55,7 @@ func (m *Member) isGuest() bool {
 	if l == nil || l.said.Peers == m.list || !slices.Contains(m.conf.GetLearners(), m.id) {
 		return false
 	}
-	theirs, _ := cluster.Parse(l.said.Peers) // LinkUp has checked it
+	theirs, _ := contract.Parse(l.said.Peers) // LinkUp has checked it
 	_, listed := theirs.Index(m.cfg.Self)
 	return !listed
 }

@@ -5,12 +5,12 @@ import (
 	"slices"
 	"testing"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
-func listOf(ids ...int) (list cluster.List) {
+func listOf(ids ...int) (list contract.List) {
 	for _, id := range ids {
-		list = append(list, cluster.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
+		list = append(list, contract.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
 	}
 	return list
 }
@@ -50,7 +50,7 @@ type stays struct{ *proc }
 func (s stays) Done() { s.w.after(0, func() { s.kill(false) }) }
 
 // restart starts nodes with a list, one at a time, and waits until each is ready.
-func (c change) restart(list cluster.List, ids ...int) {
+func (c change) restart(list contract.List, ids ...int) {
 	c.t.Helper()
 	for _, id := range ids {
 		n := c.nodes[id]

@@ -10,7 +10,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // peer is another node of the list, or a guest.
@@ -114,7 +114,7 @@ func (m *Member) lost(p *peer, l *link) {
 	}
 }
 
-// LinkUp reports a connection whose handshake is complete; see cluster.Member.LinkUp.
+// LinkUp reports a connection whose handshake is complete; see contract.Member.LinkUp.
 func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) error {
 	m.pass(now)
 	defer m.step()
@@ -166,14 +166,14 @@ func (m *Member) compatible(list string) error {
 	if list == m.list {
 		return nil
 	}
-	theirs, err := cluster.Parse(list)
+	theirs, err := contract.Parse(list)
 	if err != nil {
 		return err
 	}
-	return cluster.Compatible(m.cfg.Peers, theirs)
+	return contract.Compatible(m.cfg.Peers, theirs)
 }
 
-// LinkDown reports the end of a connection; see cluster.Member.LinkDown.
+// LinkDown reports the end of a connection; see contract.Member.LinkDown.
 func (m *Member) LinkDown(now Time, id uint8, out bool, gen uint64, ended bool) {
 	m.pass(now)
 	defer m.step()
@@ -193,7 +193,7 @@ func (m *Member) LinkDown(now Time, id uint8, out bool, gen uint64, ended bool) 
 	p.dialAt = m.now
 }
 
-// DialFailed reports that a peer could not be reached; see cluster.Member.DialFailed.
+// DialFailed reports that a peer could not be reached; see contract.Member.DialFailed.
 func (m *Member) DialFailed(now Time, id uint8, refused, incompatible bool) {
 	m.pass(now)
 	defer m.step()
@@ -234,7 +234,7 @@ func (m *Member) Receive(now Time, id uint8, payload []byte) {
 	if payload[0] == payloadRaft {
 		err = decodeRaft(payload, func(msg *pb.Message) { m.receive(p, msg) })
 	} else if payload[0] == payloadKeep {
-		m.request.offeredUntil = m.now + cluster.RequestLasts
+		m.request.offeredUntil = m.now + contract.RequestLasts
 	} else {
 		var said heartbeat
 		if said, err = decodeHeartbeat(payload); err == nil {
@@ -248,7 +248,7 @@ func (m *Member) Receive(now Time, id uint8, payload []byte) {
 }
 
 func (m *Member) hear(p *peer, said heartbeat) {
-	if said.Role == cluster.Active && p.said.Role != cluster.Active {
+	if said.Role == contract.Active && p.said.Role != contract.Active {
 		m.seen = seen{said.ID, said.epoch()}
 	}
 	if m.leaderlessAt != 0 && said.Leader == 0 && p.said.Leader != 0 {
@@ -327,7 +327,7 @@ func (m *Member) send(msg *pb.Message) {
 	m.env.Kick(p.id)
 }
 
-// Next appends the next frame for the peer to buf; see cluster.Member.Next. It is safe for
+// Next appends the next frame for the peer to buf; see contract.Member.Next. It is safe for
 // concurrent use.
 func (m *Member) Next(id uint8, most int, buf []byte) (frame []byte, ok bool, overrun uint64) {
 	q := &m.queues[id]

@@ -10,24 +10,20 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// Time is the node's monotonic clock, as in package cluster.
-type Time = time.Duration
+var _ contract.Member = (*Member)(nil)
+
+// Time is the node's monotonic clock.
+type Time = contract.Time
 
 // Environment is the network, the disk and the process around a [Member]. No method blocks, and
 // none calls the member back.
 type Environment interface {
-	// Ban, Dial, Cut, Send, Kick and TakeEpoch are those of cluster.Environment.
-	Ban(incarnation uint64)
-	Dial(peer uint8, addr string)
-	Cut(peer uint8)
-	Send(peer uint8, payload []byte)
-	Kick(peer uint8)
-	TakeEpoch(op uint64, above uint32, clock bool)
+	contract.Environment
 
 	// Write appends a batch to the log on the disk; the index is that of its last entry. Compact
 	// begins a new file with the head, and removes what has only entries up to the index.
@@ -38,17 +34,11 @@ type Environment interface {
 
 	// Wake calls Tick after the duration. It may be called by any goroutine.
 	Wake(after time.Duration)
-
-	Log(level slog.Level, text string, attrs []slog.Attr)
-	// Fail ends the process, as going on would do harm.
-	Fail(reason string)
-	// Done reports that the process may end.
-	Done()
 }
 
-// Table is a cluster.Table that can also end the connections of all clients.
+// Table is a contract.Table that can also end the connections of all clients.
 type Table interface {
-	cluster.Table
+	contract.Table
 	// Reset resets all clients. No answer that waits for Committed is sent any more.
 	Reset()
 }
@@ -57,7 +47,7 @@ type Table interface {
 // those of cluster.Config.
 type Config struct {
 	Self        uint8
-	Peers       cluster.List
+	Peers       contract.List
 	Incarnation uint64
 	Clients     func(incarnation uint64) [2]uint64
 
@@ -137,7 +127,7 @@ type Member struct {
 	finished      bool // clients are told that this node stops
 	done          bool
 
-	mode    cluster.Mode
+	mode    contract.Mode
 	modeAt  uint8
 	modeSet bool
 	idleAt  Time // since when clients are neither served nor redirected; 0: they are
@@ -250,16 +240,16 @@ func (m *Member) Addr(id uint8) string {
 }
 
 // Role is the node's role.
-func (m *Member) Role() cluster.Role {
+func (m *Member) Role() contract.Role {
 	switch {
 	case m.table.serves():
-		return cluster.Active
+		return contract.Active
 	case m.state == raft.StateLeader:
-		return cluster.Candidate
+		return contract.Candidate
 	case len(m.conf.GetVoters()) == 0:
-		return cluster.Joining
+		return contract.Joining
 	}
-	return cluster.Standby
+	return contract.Standby
 }
 
 // LastLook is the time of the latest call.
@@ -415,7 +405,7 @@ func (m *Member) takeEpoch() {
 	}
 }
 
-// TookEpoch answers Environment.TakeEpoch; see cluster.Member.TookEpoch.
+// TookEpoch answers Environment.TakeEpoch; see contract.Member.TookEpoch.
 func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint32, err error) {
 	m.pass(now)
 	defer m.step()
@@ -451,10 +441,6 @@ func (m *Member) WantEpoch(now Time) {
 	}
 	m.step()
 }
-
-// StoredEpoch and Overrun are never due: this member does not call what they answer.
-func (m *Member) StoredEpoch(Time, replication.Epoch, error) {}
-func (m *Member) Overrun(Time, uint8, uint64)                {}
 
 // logger drops what the engine logs: the member logs what concerns people.
 type logger struct{}

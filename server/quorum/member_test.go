@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
 
@@ -40,7 +40,7 @@ func TestReasonWithoutMajority(t *testing.T) {
 	w.run(3 * time.Second)
 	says(0, "every node of --peers")
 	w.nodes[1].start()
-	w.nodes[2].list = cluster.List{{ID: 0, Addr: "n0:1"}, {ID: 2, Addr: "n2:1"}}
+	w.nodes[2].list = contract.List{{ID: 0, Addr: "n0:1"}, {ID: 2, Addr: "n2:1"}}
 	w.nodes[2].start()
 	w.run(3 * time.Second)
 	says(0, "the --peers of node 2 differ from its own")
@@ -93,10 +93,10 @@ func TestOneLostConnection(t *testing.T) {
 		w.run(3 * time.Second)
 		for range 100 {
 			w.run(beat / 4)
-			if w.nodes[0].p.mode != cluster.Serve {
+			if w.nodes[0].p.mode != contract.Serve {
 				t.Fatalf("one way %t: the active node does not serve", oneWay)
 			}
-			if p.mode != cluster.Redirect || p.active != "n0:1" {
+			if p.mode != contract.Redirect || p.active != "n0:1" {
 				t.Fatalf("one way %t: mode %v %s, want a redirect to the active node", oneWay, p.mode, p.active)
 			}
 			if s := p.member.Status(); s.Active != 0 || s.Complete || s.Idle == 0 {
@@ -146,9 +146,9 @@ func TestReplaceAllNodes(t *testing.T) {
 	w := newWorld(1, 6)
 	restart := func(ids ...int) {
 		t.Helper()
-		var list cluster.List
+		var list contract.List
 		for _, id := range ids {
-			list = append(list, cluster.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
+			list = append(list, contract.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
 		}
 		for _, id := range slices.Backward(ids) {
 			if n := w.nodes[id]; n.p != nil {
@@ -240,7 +240,7 @@ func TestStaleLeader(t *testing.T) {
 			w.blocked[0][id], w.blocked[id][0] = true, true
 		}
 		w.run(3 * time.Second)
-		if w.nodes[0].p.mode != cluster.Serve || w.nodes[1].p.mode != cluster.Serve {
+		if w.nodes[0].p.mode != contract.Serve || w.nodes[1].p.mode != contract.Serve {
 			t.Fatal("want two nodes that take themselves for active")
 		}
 		if a := ask(); (a != nil) != (mutant != "") {
@@ -324,7 +324,7 @@ func TestReasonWithUnlistedLeader(t *testing.T) {
 	w.startAll(0)
 	w.until("the cluster is calm", w.calm)
 	n.p.kill(false)
-	n.list = cluster.List{{ID: 1, Addr: "n1:1"}, {ID: 2, Addr: "n2:1"}}
+	n.list = contract.List{{ID: 1, Addr: "n1:1"}, {ID: 2, Addr: "n2:1"}}
 	n.start()
 	w.run(timeout)
 	if s := n.p.member.Status(); !strings.Contains(s.Reason, "node 0 is not in its --peers") {

@@ -7,7 +7,7 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -26,7 +26,7 @@ type heartbeat struct {
 	Eligible    bool   // it could be active: it has the lock table, a working disk, and a majority
 	Stalled     bool   // a write of its log hangs, or the log has lost its end
 	Stopping    bool
-	Role        cluster.Role
+	Role        contract.Role
 	Term        uint64 // of the engine
 	Leader      uint64 // identity of the member that it follows, 0: none
 	Lost        uint64 // the last term in which it was the leader and stepped down
@@ -70,11 +70,11 @@ func decodeHeartbeat(b []byte) (h heartbeat, err error) {
 	if len(b) > 0 && b[0] < 0x10 {
 		return h, errMode
 	}
-	if len(b) < 2 || b[0] != payloadHeartbeat || cluster.Role(b[1]>>4) > cluster.Active {
+	if len(b) < 2 || b[0] != payloadHeartbeat || contract.Role(b[1]>>4) > contract.Active {
 		return h, errMessage
 	}
 	h.Empty, h.Eligible, h.Stopping, h.Stalled = b[1]&1 != 0, b[1]&2 != 0, b[1]&4 != 0, b[1]&8 != 0
-	h.Role = cluster.Role(b[1] >> 4)
+	h.Role = contract.Role(b[1] >> 4)
 	b = b[2:]
 	for _, v := range h.numbers() {
 		n := 0

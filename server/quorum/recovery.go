@@ -10,7 +10,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // checkLog reports whether this node's log has an entry that the node has acknowledged. A heartbeat of
@@ -35,7 +35,7 @@ func (m *Member) checkLog(heartbeat *pb.Message) bool {
 // may be from a backup, so it takes no part in elections while that node has the time for checkLog.
 func (m *Member) awaitsLogCheck() bool {
 	return m.now-m.startedAt < m.cfg.StartupTimeout && slices.ContainsFunc(m.peers, func(p *peer) bool {
-		return !p.gone && !p.ended && (p.said.ID == 0 || p.said.Role == cluster.Active)
+		return !p.gone && !p.ended && (p.said.ID == 0 || p.said.Role == contract.Active)
 	})
 }
 

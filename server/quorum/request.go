@@ -4,7 +4,7 @@ import (
 	"errors"
 	"fmt"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 )
 
@@ -17,32 +17,32 @@ type wish struct {
 	keeps        bool // it has got the role in that way
 }
 
-// HandOff asks the active node to pass its role to a node, which keeps it; see cluster.Member.HandOff.
+// HandOff asks the active node to pass its role to a node, which keeps it; see contract.Member.HandOff.
 func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	m.pass(now)
 	defer m.step()
 	switch {
 	case !m.table.serves():
-		return 0, cluster.ErrNotActive
+		return 0, contract.ErrNotActive
 	case to == int(m.cfg.Self):
 		return m.cfg.Self, nil
 	case m.version < versions.Agreed:
-		return 0, cluster.ErrOldCluster
+		return 0, contract.ErrOldCluster
 	}
 	const needs = "a successor must be a member, have the lock table and a working disk, and reach a majority"
 	err = fmt.Errorf("there is no node with the id %d", to)
-	if to == cluster.AnyNode {
+	if to == contract.AnyNode {
 		err = errors.New("no other node can take the role: " + needs)
 	}
 	for _, p := range m.peers {
 		switch {
-		case to != cluster.AnyNode && to != int(p.id):
+		case to != contract.AnyNode && to != int(p.id):
 		case m.counts(p.said.ID) && m.eligible(p):
-			m.request.to, m.request.until = p, m.now+cluster.RequestLasts
+			m.request.to, m.request.until = p, m.now+contract.RequestLasts
 			return p.id, nil
-		case to != cluster.AnyNode && !m.live(p):
+		case to != contract.AnyNode && !m.live(p):
 			err = fmt.Errorf("node %d is unreachable", to)
-		case to != cluster.AnyNode:
+		case to != contract.AnyNode:
 			err = fmt.Errorf("node %d can't take the role: %s", to, needs)
 		}
 	}

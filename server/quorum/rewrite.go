@@ -6,7 +6,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // This is what a member does when its log has lost data (CLUSTER.md 1.12).
@@ -22,7 +22,7 @@ func (m *Member) resolveDoubt() {
 	}
 	for _, p := range m.peers {
 		// A node that needs this one for its majority has stepped down by then.
-		if m.live(p) && p.said.Role == cluster.Active && p.heard-m.startedAt > 2*m.cfg.FailureTimeout {
+		if m.live(p) && p.said.Role == contract.Active && p.heard-m.startedAt > 2*m.cfg.FailureTimeout {
 			m.inDoubt, m.stalled = false, false
 			m.discard()
 			return

@@ -16,7 +16,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
 
@@ -146,7 +146,7 @@ func (w *world) startAll(clients int) {
 
 func (w *world) active() *proc {
 	for _, n := range w.nodes {
-		if n.p != nil && n.p.mode == cluster.Serve {
+		if n.p != nil && n.p.mode == contract.Serve {
 			return n.p
 		}
 	}

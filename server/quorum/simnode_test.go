@@ -13,8 +13,8 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/admission"
-	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/quorum/wal"
@@ -36,7 +36,7 @@ type simNode struct {
 	restored bool   // the node has not caught up since it started from its backup
 
 	failureTimeout time.Duration // 0: that of all
-	list           cluster.List  // nil: that of all
+	list           contract.List // nil: that of all
 	old            bool          // its release speaks only the oldest cluster version
 }
 
@@ -57,7 +57,7 @@ type proc struct {
 	shards    [2]*simShard
 	changes   *replication.Log
 	committed uint64
-	mode      cluster.Mode
+	mode      contract.Mode
 	active    string
 	alloc     *fencing.Allocator
 	held      []*reply
@@ -104,16 +104,16 @@ func (n *simNode) start() {
 	}
 	for i := range p.shards {
 		p.shards[i] = &simShard{Controller: admission.New(p.NewShard(i)), armed: locktable.Never}
-		p.shards[i].SetMode(0, cluster.Hold)
+		p.shards[i].SetMode(0, contract.Hold)
 	}
-	var peers cluster.List
+	var peers contract.List
 	for id := range w.nodes {
-		peers = append(peers, cluster.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
+		peers = append(peers, contract.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
 	}
 	if n.list != nil {
 		peers = n.list
 	}
-	if err := state.Check(peers, slices.IndexFunc(peers, func(p cluster.Peer) bool { return int(p.ID) == n.id })); err != nil {
+	if err := state.Check(peers, slices.IndexFunc(peers, func(p contract.Peer) bool { return int(p.ID) == n.id })); err != nil {
 		w.fail("n%d: %v", n.id, err)
 	}
 	if w.upgrading && w.oneIn(2) {
@@ -403,13 +403,13 @@ func (p *proc) SetLog(l *replication.Log) {
 	for _, sh := range p.shards {
 		sh.pos = 1
 		// In a real node, a request may arrive between any two calls of the table.
-		if l == nil && (p.mode == cluster.Serve || !sh.Shard.Standby()) {
+		if l == nil && (p.mode == contract.Serve || !sh.Shard.Standby()) {
 			p.w.fail("n%d serves without a log", p.id)
 		}
 	}
 }
 
-func (p *proc) SetMode(mode cluster.Mode, active string) {
+func (p *proc) SetMode(mode contract.Mode, active string) {
 	p.w.logf("n%d: mode %v %s", p.id, mode, active)
 	p.mode, p.active = mode, active
 	for _, sh := range p.shards {

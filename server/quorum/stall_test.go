@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // grantsAt reports whether the node grants a free key within 100 ms.
@@ -58,7 +58,7 @@ func hungDisk(t *testing.T, size, hung, dead int) {
 		if id == dead {
 			continue
 		}
-		if s := n.p.member.Status(); s.CannotPersist != (id == hung) || (n.p.mode == cluster.Refuse) == serves {
+		if s := n.p.member.Status(); s.CannotPersist != (id == hung) || (n.p.mode == contract.Refuse) == serves {
 			t.Errorf("node %d: %+v", id, s)
 		}
 	}
@@ -99,7 +99,7 @@ func TestPauseIsNoStall(t *testing.T) {
 	w.grantsAt(0)
 	n.p.pause(2 * stallAfter)
 	w.run(2*stallAfter + beat)
-	if n.p.mode != cluster.Serve {
+	if n.p.mode != contract.Serve {
 		t.Errorf("mode %v after the pause", n.p.mode)
 	}
 }

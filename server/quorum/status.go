@@ -8,24 +8,24 @@ import (
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/tracker"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
-// Status returns the present state, in the words of cluster.Status. A position is the term and the
+// Status returns the present state, in the words of contract.Status. A position is the term and the
 // index of the last entry on the disk. In sync are the members that have all committed
 // entries on their disks.
-func (m *Member) Status() cluster.Status {
+func (m *Member) Status() contract.Status {
 	t := &m.table
-	s := cluster.Status{
+	s := contract.Status{
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
 		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed || m.cannotLead(),
 		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
-		Syncing: !t.complete && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []cluster.PeerStatus{},
+		Syncing: !t.complete && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}
 	if m.idleAt != 0 {
 		s.Idle = m.now - m.idleAt
 	}
-	if m.mode == cluster.Redirect {
+	if m.mode == contract.Redirect {
 		s.Active = int(m.modeAt)
 	}
 	if m.handoff != nil {
@@ -54,7 +54,7 @@ func (m *Member) Status() cluster.Status {
 		s.Problems = append(s.Problems, text)
 	}
 	for _, p := range m.peers {
-		v := cluster.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Incompatible: m.incompatiblePeer(p)}
+		v := contract.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Incompatible: m.incompatiblePeer(p)}
 		if v.Reachable {
 			v.Role, v.Epoch, v.Differs = p.said.Role.String(), p.said.epoch().String(), p.differs
 		}
@@ -119,7 +119,7 @@ func (m *Member) whyNoLeader() string {
 	switch {
 	case len(m.conf.GetVoters()) == 0:
 		return m.whyNoCluster()
-	case m.mode == cluster.Redirect:
+	case m.mode == contract.Redirect:
 		return "another node is active, and sends this node no changes"
 	case m.hasMajority():
 		return "it waits for the election of an active node"

@@ -10,6 +10,7 @@ import (
 	"google.golang.org/protobuf/testing/protocmp"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 func entry(term, index uint64) *pb.Entry {
@@ -85,7 +86,7 @@ func TestLoadCut(t *testing.T) {
 
 func TestHeartbeat(t *testing.T) {
 	want := heartbeat{
-		ID: NewID(3, 1<<63), Empty: true, Stopping: true, Role: cluster.Active, Term: 7, Lost: 6, Applied: 1 << 40, Epoch: 9,
+		ID: NewID(3, 1<<63), Empty: true, Stopping: true, Role: contract.Active, Term: 7, Lost: 6, Applied: 1 << 40, Epoch: 9,
 		Clients: [2]uint64{1, 2}, Timeout: 1e9, Incarnation: 5, Peers: "a:1#0,b:1#1",
 	}
 	b := want.append(nil)

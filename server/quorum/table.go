@@ -11,7 +11,7 @@ import (
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
@@ -323,7 +323,7 @@ func (t *table) useAhead(e replication.Epoch, start uint32) {
 func (m *Member) demote() (lost bool) {
 	t := &m.table
 	// Clients run beside this goroutine, and an answer without a log would wait for no majority.
-	m.useMode(cluster.Freeze, 0)
+	m.useMode(contract.Freeze, 0)
 	now := t.to.Now()
 	t.each(func(s *locktable.Shard) { s.Follow(now) })
 	t.to.SetLog(nil)

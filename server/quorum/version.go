@@ -21,7 +21,7 @@ import (
 // Version is the cluster version, as far as this node knows. It never falls.
 func (m *Member) Version() int { return m.version }
 
-// Introduce reports the highest cluster version that a peer allows; see cluster.Member.Introduce.
+// Introduce reports the highest cluster version that a peer allows; see contract.Member.
 func (m *Member) Introduce(id uint8, speaks int) {
 	if p := m.byNode[id]; p != nil {
 		p.speaks = speaks

@@ -25,9 +25,9 @@ var pure = map[string]map[string][]string{
 	"admission": {
 		"time": {"Duration"},
 
-		"github.com/stile-lock/stile/protocol":         nil,
-		"github.com/stile-lock/stile/server/cluster":   {"Mode", "Hold", "Freeze", "Serve", "Redirect", "Refuse", "Ending"},
-		"github.com/stile-lock/stile/server/locktable": nil,
+		"github.com/stile-lock/stile/protocol":                 nil,
+		"github.com/stile-lock/stile/server/internal/contract": {"Mode", "Hold", "Freeze", "Serve", "Redirect", "Refuse", "Ending"},
+		"github.com/stile-lock/stile/server/locktable":         nil,
 	},
 	"cluster": {
 		"cmp":             nil,
@@ -39,8 +39,6 @@ var pure = map[string]map[string][]string{
 			"Level", "LevelDebug", "LevelInfo", "LevelWarn", "LevelError",
 		},
 		"math/bits":   nil,
-		"net":         {"SplitHostPort", "JoinHostPort"},
-		"net/netip":   nil,
 		"slices":      nil,
 		"strconv":     nil,
 		"strings":     nil,
@@ -50,9 +48,25 @@ var pure = map[string]map[string][]string{
 
 		"github.com/stile-lock/stile/protocol":                 nil,
 		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
+		"github.com/stile-lock/stile/server/internal/contract": nil,
 		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,
 		"github.com/stile-lock/stile/server/replication":       nil,
+	},
+	"internal/contract": {
+		"errors":    nil,
+		"fmt":       {"Sprintf", "Errorf", "Fprintf"},
+		"log/slog":  {"Attr", "Level"},
+		"net":       {"SplitHostPort", "JoinHostPort"},
+		"net/netip": nil,
+		"slices":    nil,
+		"strconv":   nil,
+		"strings":   nil,
+		"time":      {"Duration", "Second"},
+
+		"github.com/stile-lock/stile/protocol":           nil,
+		"github.com/stile-lock/stile/server/locktable":   nil,
+		"github.com/stile-lock/stile/server/replication": nil,
 	},
 	"internal/versions": {"fmt": {"Sprintf"}},
 	"locktable": {
@@ -93,7 +107,7 @@ var pure = map[string]map[string][]string{
 		"go.etcd.io/raft/v3/tracker":       nil,
 		"google.golang.org/protobuf/proto": nil,
 
-		"github.com/stile-lock/stile/server/cluster":           nil,
+		"github.com/stile-lock/stile/server/internal/contract": nil,
 		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,
 		"github.com/stile-lock/stile/server/replication":       nil,
