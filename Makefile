@@ -29,7 +29,7 @@
 #
 #   make race         the Go tests under the race detector, without the invariants and the simulators' seeds
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
-#   make mutants      every scenario against every wrong server and client, on real TCP, as tables in bin/
+#   make mutants      every scenario against every wrong server and client, on real TCP; rewrites their fails.txt
 #   make sim          the cluster simulators, with and without a quorum: SEED= (0) RUNS= (2000)
 #   make snapshot     build a release without publishing it, into dist/
 #   make snapshot-test   build it and test it: contents, programs, installs, a second build
@@ -166,7 +166,7 @@ clients-tables:
 
 mutants:
 	@set -e; mkdir -p bin; for half in server client cluster; do \
-	  (cd conformance && $(GO) test -count=1 -timeout 60m ./mutants/$$half -args -matrix -table ../../../bin/mutants-$$half.md); \
+	  (cd conformance && $(GO) test -count=1 -timeout 60m ./mutants/$$half -args -matrix -rewrite -table ../../../bin/mutants-$$half.md); \
 	done
 
 test:

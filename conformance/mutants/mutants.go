@@ -19,14 +19,16 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/internal/tcp"
+	"github.com/stile-lock/stile/conformance/mutants/internal/record"
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
 var (
-	matrix = flag.Bool("matrix", false, "run every scenario against every mutant, not only its own and the smoke set")
-	table  = flag.String("table", "", "write what each mutant fails to this file")
-	only   = flag.String("mutants", "", "run only these, separated by commas")
+	matrix  = flag.Bool("matrix", false, "run every scenario against every mutant, not only its own and the smoke set")
+	table   = flag.String("table", "", "write what each mutant fails to this file")
+	rewrite = flag.Bool("rewrite", false, "run every scenario, and write what each mutant fails to fails.txt")
+	only    = flag.String("mutants", "", "run only these, separated by commas")
 )
 
 // looks is how often a scenario is judged again while the machine is too busy for a
@@ -39,7 +41,8 @@ type Mutant struct {
 	Clause string // of SPEC.md, that it breaks
 	// Fails are the ids of all scenarios that it fails, @must and @should. An
 	// id stands for some row or all rows of its outline unless it names one.
-	// The first ones are those that were made for the rule.
+	// The first was made for the rule. The tables name only that one; the others
+	// come from the generated fails.txt beside each table.
 	Fails []string
 	// Sometimes lists scenarios whose result depends on chance, such as which node is
 	// asked first, or where a read ends.
@@ -74,6 +77,11 @@ type Matrix struct {
 	// Own is how many of a mutant's own scenarios are run, the first ones; 0
 	// for all.
 	Own int
+	// Witnesses adds to them, so that each scenario that any mutant fails is run
+	// against one such mutant.
+	Witnesses bool
+	// Record is the file that -rewrite updates.
+	Record string
 	// At is how many mutants run at once, and Concurrency how many scenarios
 	// of each.
 	At, Concurrency int
@@ -94,7 +102,7 @@ func (x *Matrix) Run(t *testing.T) {
 	firsts := make([]judged, len(chosen))
 	x.each(x.At, len(chosen), func(i int) {
 		tags := ""
-		if !*matrix {
+		if !everything() {
 			tags = Tags(slices.Concat(x.own(chosen[i]), x.Smoke))
 		}
 		firsts[i] = x.judge(t, chosen[i], tags, false)
@@ -126,6 +134,15 @@ func (x *Matrix) Run(t *testing.T) {
 			}
 		})
 	}
+	if *rewrite && x.Record != "" {
+		lines := map[string][]string{}
+		for i, m := range chosen {
+			lines[m.Name] = x.observed(m, firsts[i], seconds[i])
+		}
+		if err := record.Update(x.Record, lines, *only != ""); err != nil {
+			t.Error(err)
+		}
+	}
 	if *table != "" {
 		var rows []string
 		for _, m := range chosen {
@@ -139,12 +156,63 @@ func (x *Matrix) Run(t *testing.T) {
 	}
 }
 
+// everything reports whether all scenarios run against each mutant.
+func everything() bool { return *matrix || *rewrite }
+
 // own are the scenarios of the mutant that are run.
 func (x *Matrix) own(m *Mutant) []string {
-	if *matrix || x.Own == 0 {
+	if everything() || x.Own == 0 {
 		return m.Fails
 	}
-	return m.Fails[:min(x.Own, len(m.Fails))]
+	var ids []string
+	for i, id := range m.Fails {
+		if i < x.Own || x.Witnesses && x.witness(id) == m.Name {
+			ids = append(ids, id)
+		}
+	}
+	return ids
+}
+
+// witness names the mutant that shows that a scenario can fail: one that runs it anyway, or else the one that
+// fails the fewest others.
+func (x *Matrix) witness(id string) (name string) {
+	fewest := 0
+	for _, m := range x.Mutants {
+		switch i := slices.Index(m.Fails, id); {
+		case i < 0:
+		case i < x.Own:
+			return m.Name
+		case name == "" || len(m.Fails) < fewest:
+			name, fewest = m.Name, len(m.Fails)
+		}
+	}
+	return name
+}
+
+// observed is the mutant's line in the record. A surprise that the second run confirms adds or removes an id. If the
+// two runs disagree, the result depends on chance.
+func (x *Matrix) observed(m *Mutant, first, second judged) (line []string) {
+	for _, id := range m.Sometimes {
+		line = append(line, id+record.Chance)
+	}
+	for _, id := range m.Fails[min(1, len(m.Fails)):] {
+		switch {
+		case contains(first.failed, id), slices.ContainsFunc(second.unclear, func(row string) bool { return stands(id, row) }):
+			line = append(line, id)
+		case contains(second.failed, id):
+			line = append(line, id+record.Chance)
+		}
+	}
+	for id := range first.failed {
+		switch {
+		case m.expects(id):
+		case contains(second.failed, id):
+			line = append(line, id)
+		default:
+			line = append(line, id+record.Chance)
+		}
+	}
+	return line
 }
 
 // each calls do n times, at most at of them at once. The calls mostly wait, so at
@@ -190,7 +258,7 @@ func (x *Matrix) compare(t *testing.T, m *Mutant, first, second judged) (failed 
 	for id, why := range second.failed {
 		failed = append(failed, id)
 		if !m.expects(id) {
-			t.Errorf("it breaks %s, and also failed %s: %s", m.Clause, id, why)
+			t.Errorf("it breaks %s, and also failed %s%s: %s", m.Clause, id, x.advice(m), why)
 		}
 	}
 	for _, want := range x.unexpected(m, first) {
@@ -206,6 +274,17 @@ func (x *Matrix) compare(t *testing.T, m *Mutant, first, second judged) (failed 
 		t.Error(p)
 	}
 	return failed
+}
+
+// advice says how to accept a result that is right.
+func (x *Matrix) advice(m *Mutant) string {
+	switch {
+	case x.Record == "":
+		return ""
+	case *rewrite:
+		return " (" + x.Record + " now says so: review the difference)"
+	}
+	return " (if it should, run this test with -rewrite -mutants " + m.Name + ")"
 }
 
 func contains(got map[string]string, want string) bool {

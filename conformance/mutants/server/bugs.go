@@ -1,6 +1,11 @@
 package server
 
-import "time"
+import (
+	_ "embed"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/mutants/internal/record"
+)
 
 // Mutant is a server that is wrong in one rule; see mutants.Mutant.
 type Mutant struct {
@@ -38,147 +43,150 @@ var Different = []Mutant{
 // Mutants has a server for each bug below.
 var Mutants []Mutant
 
+//go:embed fails.txt
+var recorded string
+
 // add registers a mutant and returns its name, the value of Config.Bug.
 func add(m Mutant) string {
+	m.Fails, m.Sometimes = record.Complete(recorded, m.Name, m.Fails, m.Sometimes)
 	Mutants = append(Mutants, m)
 	return m.Name
 }
 
-// The bugs. Each breaks one rule.
+// The bugs. Each breaks one rule, and names the scenario that was made for that rule.
 var (
 	bugLIFO = add(Mutant{Name: "lifo", Clause: "6.2", // the newest waiter is granted first
-		Fails: []string{"S-6.2-end-of-the-line", "S-6.2-fifo", "S-6.2-fifo-after-a-lease", "S-6.2-mixed-limits", "S-6.2-one-holder", "S-3.3-held-back", "S-6.3-others-stay", "S-7.2-chain", "S-7.2-from-the-grant", "S-9.4-superseded", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-9.6-two-come-back", "S-3.3-granted-meanwhile", "S-6.2-fifo-after-a-cancel", "S-6.2-two-of-one", "S-6.6-held-back", "S-3.3-superseded-in-turn", "S-6.7-nobody-overtakes", "S-6.7-one-for-one"}})
+		Fails: []string{"S-6.2-end-of-the-line"}})
 	bugBarging = add(Mutant{Name: "barging", Clause: "6.2", // a released key is free for a moment
-		Fails: []string{"S-6.2-end-of-the-line", "S-6.2-no-barging"}, Sometimes: []string{"S-6.2-no-barging-at-the-end"}})
+		Fails: []string{"S-6.2-end-of-the-line"}})
 	bugSlowHandOver = add(Mutant{Name: "slow-hand-over", Clause: "6.2", // a released key is granted 0.4 s late
-		Fails: []string{"S-6.2-at-once", "S-6.2-end-of-the-line", "S-6.2-fifo-after-a-lease", "S-6.2-mixed-limits", "S-6.2-no-barging", "S-3.3-held-back", "S-4.1-do-not-queue-leaves-nothing", "S-4.1-timeout-leaves-nothing", "S-4.3-extends", "S-4.3-shortens", "S-4.4-granted", "S-4.4-waiting", "S-5.4-refused-keep", "S-6.3-not-after-the-limit", "S-6.3-others-stay", "S-6.5-closed-by-the-server", "S-6.5-lease-goes-on", "S-6.5-several", "S-6.5-waiter-leaves", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-reclaimed", "S-7.3-lease", "S-9.4-gives-up", "S-9.4-superseded", "S-9.5-not-renewed", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-6.2-fifo-after-a-cancel", "S-6.2-no-barging-at-the-end", "S-6.6-held-back", "S-9.4-old-connection", "S-9.6-grace-ends"}})
+		Fails: []string{"S-6.2-at-once"}})
 	bugGrantsTwo = add(Mutant{Name: "grants-two", Clause: "6.2", // a release grants to two
-		Fails: []string{"S-6.2-end-of-the-line", "S-6.2-fifo", "S-6.2-mixed-limits", "S-6.2-one-holder", "S-3.3-held-back", "S-6.3-others-stay", "S-7.2-chain", "S-7.2-from-the-grant", "S-9.4-superseded", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-9.6-two-come-back", "S-3.3-granted-meanwhile", "S-6.2-fifo-after-a-cancel", "S-6.2-two-of-one", "S-6.6-held-back", "S-6.2-fifo-after-a-lease", "S-6.7-nobody-overtakes", "S-6.7-one-for-one"}})
+		Fails: []string{"S-6.2-end-of-the-line"}})
 	bugTokenTwice = add(Mutant{Name: "token-twice", Clause: "8.1", // two grants have one token
-		Fails: []string{"S-8.1-next-grant", "S-8.1-hand-over", "S-8.1-after-a-lease", "S-8.1-many", "S-8.1-new-grant-after-asking-again", "S-4.2-old-token", "S-4.4-granted", "S-3.3-released-meanwhile", "S-3.3-told-late", "S-7.2-late-release-spares-the-next", "S-6.7-own-grant"}})
+		Fails: []string{"S-8.1-next-grant"}})
 	bugTokenFalls = add(Mutant{Name: "token-falls", Clause: "8.1", // tokens fall
-		Fails: []string{"S-8.1-after-a-lease", "S-8.1-hand-over", "S-8.1-many", "S-8.1-new-grant-after-asking-again", "S-8.1-next-grant", "S-8.1-other-key", "S-9.1-another-key", "S-6.7-own-grant"}})
+		Fails: []string{"S-8.1-after-a-lease"}})
 	bugTokenPerKey = add(Mutant{Name: "token-per-key", Clause: "8.1", // each key counts its own tokens
-		Fails: []string{"S-8.1-many", "S-8.1-other-key", "S-3.2-echo", "S-3.3-other-keys-pass", "S-4.2-token-of-another-key", "S-4.2-wrong-token", "S-4.3-wrong-token", "S-9.1-another-key", "S-6.4-thousand"}})
+		Fails: []string{"S-8.1-many"}})
 	bugGrantAfterT = add(Mutant{Name: "grant-after-t", Clause: "6.3", // a request that timed out stays queued
-		Fails: []string{"S-6.3-not-after-the-limit", "S-6.3-others-stay", "S-3.3-held-back", "S-4.1-timeout-leaves-nothing", "S-6.7-writer-gives-up"}})
+		Fails: []string{"S-6.3-not-after-the-limit"}})
 	bugWaitZero = add(Mutant{Name: "wait-zero", Clause: "4.1", // a wait of 0 does not queue
-		Fails: []string{"S-4.1-do-not-queue-leaves-nothing", "S-4.1-timeout-leaves-nothing", "S-4.1-wait-0-is-no-limit", "S-11.3-closed", "S-3.3-do-not-queue-in-turn", "S-3.3-held-back", "S-3.3-refusals-in-turn", "S-3.3-told-late", "S-3.5-behind-own-lock", "S-3.6-allowed", "S-4.3-extends", "S-4.3-shortens", "S-4.4-at-its-turn", "S-4.4-granted", "S-4.4-waiting", "S-5.4-refused-keep", "S-6.2-at-once", "S-6.2-end-of-the-line", "S-6.2-fifo", "S-6.2-fifo-after-a-lease", "S-6.2-mixed-limits", "S-6.2-no-barging", "S-6.2-one-holder", "S-6.2-own-key", "S-6.3-not-after-the-limit", "S-6.3-others-stay", "S-6.4-thousand", "S-6.5-closed-by-the-server", "S-6.5-lease-goes-on", "S-6.5-several", "S-6.5-waiter-leaves", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-late-release-spares-the-next", "S-7.2-reclaimed", "S-7.3-lease", "S-8.1-after-a-lease", "S-8.1-hand-over", "S-9.4-gives-up", "S-9.4-new-limit", "S-9.4-same-connection", "S-9.4-superseded", "S-9.5-not-renewed", "S-9.6-back-to-a-free-key", "S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-too-late", "S-2.5-zeros-wait", "S-3.3-released-meanwhile", "S-9.2-handed-on", "S-9.6-two-come-back", "S-3.3-granted-meanwhile", "S-3.3-spent-in-turn", "S-3.3-superseded-in-turn", "S-4.3-handed-on", "S-4.4-handed-on", "S-6.2-fifo-after-a-cancel", "S-6.2-no-barging-at-the-end", "S-6.2-two-of-one", "S-6.6-held-back", "S-9.4-longer-limit", "S-9.4-old-connection", "S-9.6-do-not-queue", "S-9.6-grace-ends", "S-6.7-nobody-overtakes", "S-6.7-one-for-one", "S-6.7-permits", "S-6.7-readers-together", "S-6.7-writer-gives-up", "S-6.7-writer-waits"}})
+		Fails: []string{"S-4.1-do-not-queue-leaves-nothing"}})
 	bugQueuesMinusOne = add(Mutant{Name: "queues-minus-one", Clause: "4.1", // a wait of -1 queues for a moment
-		Fails:     []string{"S-4.1-do-not-queue"},
-		Sometimes: []string{"S-4.3-again"}}) // that lease ends just when the moment does
+		Fails: []string{"S-4.1-do-not-queue"}})
 	bugTimesOutLate = add(Mutant{Name: "times-out-late", Clause: "7.3", // a wait ends 0.4 s late
-		Fails: []string{"S-7.3-wait", "S-4.1-each-its-own-wait", "S-4.1-timeout", "S-9.4-new-limit", "S-9.6-own-limit", "S-2.5-short-wait"}})
+		Fails: []string{"S-7.3-wait"}})
 	bugTimesOutEarly = add(Mutant{Name: "times-out-early", Clause: "7.3", // a wait ends when four fifths are over
-		Fails: []string{"S-7.3-wait", "S-4.1-each-its-own-wait", "S-4.1-timeout", "S-9.4-new-limit"}})
+		Fails: []string{"S-7.3-wait"}})
 	bugNeverReclaims = add(Mutant{Name: "never-reclaims", Clause: "7.2", // a lease does not end
-		Fails: []string{"S-7.2-chain", "S-7.2-each-its-own", "S-7.2-free-again", "S-7.2-from-the-grant", "S-7.2-late-release", "S-7.2-late-release-spares-the-next", "S-7.2-reclaimed", "S-3.3-told-late", "S-4.3-extends", "S-4.3-no-revival", "S-4.3-shortens", "S-5.4-refused-keep", "S-6.2-fifo-after-a-lease", "S-6.3-not-after-the-limit", "S-6.5-lease-goes-on", "S-7.3-lease", "S-8.1-after-a-lease", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.2-lease-ended", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.2-handed-on", "S-3.3-granted-meanwhile", "S-6.2-no-barging-at-the-end", "S-7.2-to-the-millisecond", "S-6.7-dead-holder"}})
+		Fails: []string{"S-7.2-chain"}})
 	bugReclaimsEarly = add(Mutant{Name: "reclaims-early", Clause: "7.3", // a lease ends when half of it is over
-		Fails: []string{"S-7.3-lease", "S-4.3-extends", "S-4.3-shortens", "S-5.4-refused-keep", "S-6.2-fifo-after-a-lease", "S-6.3-not-after-the-limit", "S-6.5-lease-goes-on", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-reclaimed", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.2-handed-on", "S-4.1-wait-0-is-no-limit", "S-4.3-again", "S-11.2-releases-nothing"}})
+		Fails: []string{"S-7.3-lease"}})
 	bugReclaimsLate = add(Mutant{Name: "reclaims-late", Clause: "7.3", // a lease ends 0.4 s late
-		Fails: []string{"S-7.3-lease", "S-4.3-extends", "S-4.3-no-revival", "S-4.3-shortens", "S-5.4-refused-keep", "S-6.2-fifo-after-a-lease", "S-6.3-not-after-the-limit", "S-6.5-lease-goes-on", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-free-again", "S-7.2-from-the-grant", "S-7.2-late-release", "S-7.2-reclaimed", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.2-lease-ended", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.2-handed-on", "S-7.2-to-the-millisecond"}})
+		Fails: []string{"S-7.3-lease"}})
 	bugLongerLease = add(Mutant{Name: "longer-lease", Clause: "7.1", // no lease is under a second
-		Fails: []string{"S-7.1-as-asked/milliseconds", "S-2.5-shortest/hundredth", "S-4.3-no-revival", "S-7.2-free-again", "S-7.2-late-release", "S-9.2-lease-ended", "S-7.2-to-the-millisecond"}})
+		Fails: []string{"S-7.1-as-asked/milliseconds"}})
 	bugLeaseFromRequest = add(Mutant{Name: "lease-from-request", Clause: "7.2", // a lease counts from the request
-		Fails: []string{"S-7.2-chain", "S-7.2-from-the-grant"}})
+		Fails: []string{"S-7.2-chain"}})
 	bugAnyToken = add(Mutant{Name: "any-token", Clause: "4.2", // any token releases
-		Fails: []string{"S-4.2-old-token", "S-4.2-token-of-another-key", "S-4.2-wrong-token", "S-3.2-echo", "S-3.3-other-keys-pass", "S-3.3-told-late", "S-4.3-wrong-token", "S-4.4-granted", "S-7.2-late-release-spares-the-next", "S-3.3-released-meanwhile", "S-4.2-other-high-bits", "S-6.4-thousand", "S-6.7-own-grant"}})
+		Fails: []string{"S-4.2-old-token"}})
 	bugOwnConnection = add(Mutant{Name: "own-connection", Clause: "4.2", // only the connection that was granted may release
-		Fails: []string{"S-4.2-any-connection", "S-6.5-holder-keeps", "S-9.5-after-a-drop", "S-3.3-released-meanwhile", "S-6.7-one-for-one", "S-6.7-own-grant", "S-6.7-permits", "S-6.7-writer-waits"}})
+		Fails: []string{"S-4.2-any-connection"}})
 	bugReleaseAlwaysFine = add(Mutant{Name: "release-always-fine", Clause: "4.2", // a release that finds nothing is answered R
-		Fails: []string{"S-4.2-old-token", "S-4.2-token-of-another-key", "S-4.2-twice", "S-4.2-wrong-token", "S-11.3-answers-due", "S-2.5-good-token", "S-3.2-echo", "S-3.3-other-keys-pass", "S-3.3-told-late", "S-4.4-granted", "S-7.2-late-release", "S-7.2-late-release-spares-the-next", "S-3.3-released-meanwhile", "S-4.2-other-high-bits", "S-7.2-to-the-millisecond", "S-6.4-thousand", "S-6.7-own-grant"}})
+		Fails: []string{"S-4.2-old-token"}})
 	bugEchoesAnotherKey = add(Mutant{Name: "echoes-another-key", Clause: "3.2", // not-held names another key
-		Fails: []string{"S-3.2-echo", "S-11.3-answers-due", "S-2.5-good-token", "S-3.3-other-keys-pass", "S-3.3-told-late", "S-4.2-old-token", "S-4.2-token-of-another-key", "S-4.2-twice", "S-4.2-wrong-token", "S-4.4-granted", "S-7.2-late-release", "S-7.2-late-release-spares-the-next", "S-3.3-released-meanwhile", "S-4.2-other-high-bits", "S-7.2-to-the-millisecond", "S-6.4-thousand", "S-6.7-own-grant"}})
+		Fails: []string{"S-3.2-echo"}})
 	bugAnyOrder = add(Mutant{Name: "any-order", Clause: "3.3", // answers come when they are ready
-		Fails: []string{"S-3.3-do-not-queue-in-turn", "S-3.3-held-back", "S-3.3-refusals-in-turn", "S-3.3-told-late", "S-4.4-at-its-turn", "S-3.3-released-meanwhile", "S-3.3-granted-meanwhile", "S-3.3-spent-in-turn", "S-3.3-superseded-in-turn", "S-6.6-held-back"}})
+		Fails: []string{"S-3.3-do-not-queue-in-turn"}})
 	bugWholeRequestWaits = add(Mutant{Name: "whole-request-waits", Clause: "3.3", // the request waits with its answer
 		Fails: []string{"S-3.3-held-back"}})
 	bugRefusalOvertakes = add(Mutant{Name: "refusal-overtakes", Clause: "3.3", // refusals do not take their turn
 		Fails: []string{"S-3.3-refusals-in-turn"}})
 	bugStaleLease = add(Mutant{Name: "stale-lease", Clause: "3.3", // a delayed answer carries the whole lease
-		Fails: []string{"S-3.3-told-late", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.2-handed-on", "S-3.3-released-meanwhile", "S-3.3-granted-meanwhile"}})
+		Fails: []string{"S-3.3-told-late"}})
 	bugStopsReading = add(Mutant{Name: "stops-reading", Clause: "3.5", // a connection is not read while an acquire waits
-		Fails: []string{"S-11.3-closed", "S-3.3-other-keys-pass", "S-3.3-told-late", "S-3.6-allowed", "S-4.4-at-its-turn", "S-4.5-while-waiting", "S-6.5-closed-by-the-server", "S-6.5-several", "S-6.5-waiter-leaves", "S-7.2-each-its-own", "S-9.4-same-connection", "S-9.6-is-skipped", "S-9.6-newcomer", "S-9.6-too-late", "S-3.3-released-meanwhile", "S-4.3-extends", "S-9.5-not-renewed", "S-3.3-granted-meanwhile", "S-3.3-superseded-in-turn", "S-4.1-wait-0-is-no-limit", "S-6.6-held-back", "S-9.4-longer-limit", "S-6.2-two-of-one", "S-6.4-thousand"}})
+		Fails: []string{"S-11.3-closed"}})
 	bugTellsOfTheEnd = add(Mutant{Name: "tells-of-the-end", Clause: "3.1", // the holder is told of the end of its lease
-		Fails: []string{"S-3.1-nothing-unsolicited", "S-9.2-lease-ended"}})
+		Fails: []string{"S-3.1-nothing-unsolicited"}})
 	bugUnfinishedLine = add(Mutant{Name: "unfinished-line", Clause: "2.2", // a last line without LF is executed
 		Fails: []string{"S-2.2-unfinished"}})
 	bugKeepsCR = add(Mutant{Name: "keeps-cr", Clause: "2.2", // CR before LF is not dropped
-		Fails: []string{"S-2.2-cr-before-lf", "S-2.2-empty"}})
+		Fails: []string{"S-2.2-cr-before-lf"}})
 	bugEmptyLine = add(Mutant{Name: "empty-line", Clause: "2.2", // an empty line is refused
 		Fails: []string{"S-2.2-empty"}})
 	bugLongLines = add(Mutant{Name: "long-lines", Clause: "5.1", // a line of any length is skipped
-		Fails: []string{"S-5.1-too-long", "S-2.2-cr-counts"}})
+		Fails: []string{"S-5.1-too-long"}})
 	bugSpaces = add(Mutant{Name: "spaces", Clause: "2.3", // spaces are taken as in a shell
-		Fails: []string{"S-2.3-control-bytes/tab-for-sp", "S-2.3-control-bytes/tab-in-key", "S-2.3-spaces", "S-2.2-cr-inside", "S-2.2-two-crs", "S-5.2-strangers/space", "S-5.2-strangers/tab-for-sp", "S-2.3-release-spaces"}})
+		Fails: []string{"S-2.3-control-bytes/tab-for-sp"}})
 	bugWraps = add(Mutant{Name: "wraps", Clause: "2.5", // big numbers wrap
-		Fails: []string{"S-2.5-bad-lease/tenth-digit", "S-2.5-bad-lease/wraps-64-bits", "S-2.5-bad-wait/tenth-digit", "S-2.5-bad-wait/tenth-digit-zero", "S-2.5-bad-wait/wraps-32-bits", "S-2.5-bad-wait/wraps-64-bits"}})
+		Fails: []string{"S-2.5-bad-lease/tenth-digit"}})
 	bugFoldsCase = add(Mutant{Name: "folds-case", Clause: "2.6", // keys are case-insensitive
 		Fails: []string{"S-2.6-equal-bytes"}})
 	bugClosesOnBadKey = add(Mutant{Name: "closes-on-bad-key", Clause: "5.2", // a bad key closes the connection
-		Fails: []string{"S-5.2-bad-key", "S-2.2-cr-inside", "S-2.3-control-bytes/del-in-key", "S-2.3-control-bytes/nul-in-key", "S-2.3-control-bytes/tab-for-sp", "S-2.3-control-bytes/tab-in-key", "S-2.3-spaces/before-key", "S-2.6-question-mark", "S-2.6-too-long", "S-3.1-one-each", "S-4.5-no-word", "S-4.5-bad-word", "S-4.6-bad-version", "S-5.1-order/bad-key-and-wait", "S-5.1-order/unknown-op-bad-key", "S-5.1-order/unknown-op-no-key"}})
+		Fails: []string{"S-5.2-bad-key"}})
 	bugClosesOnBadRequest = add(Mutant{Name: "closes-on-bad-request", Clause: "5.2", // a bad request closes the connection
-		Fails: []string{"S-5.2-fields", "S-5.2-fields-keep", "S-5.2-fields-ping", "S-5.2-fields-resume", "S-2.2-longest", "S-2.2-two-crs", "S-2.3-control-bytes/in-lease", "S-2.3-control-bytes/in-wait", "S-2.3-spaces/at-the-end", "S-2.3-spaces/between-fields", "S-2.5-bad-keep", "S-2.5-bad-token", "S-2.8-cut", "S-3.1-one-each", "S-3.3-refusals-in-turn", "S-4.6-no-name", "S-9.2-bad-request"}})
+		Fails: []string{"S-5.2-fields"}})
 	bugClosesOnUnknownOp = add(Mutant{Name: "closes-on-unknown-op", Clause: "5.2", On: coreOnly, // an unknown op closes the connection
-		Fails: []string{"S-5.2-unknown-op", "S-10.1-no-keep", "S-10.1-no-ping", "S-10.1-no-cancel", "S-4.6-no-hello", "S-5.1-order/unknown-op-fields", "S-3.1-one-each"}})
+		Fails: []string{"S-5.2-unknown-op"}})
 	bugBadKeyAsRequest = add(Mutant{Name: "bad-key-as-request", Clause: "5.2", // a bad key is called a bad request
-		Fails: []string{"S-5.2-bad-key", "S-11.3-answers-due", "S-2.2-cr-inside", "S-2.3-control-bytes/del-in-key", "S-2.3-control-bytes/nul-in-key", "S-2.3-control-bytes/tab-for-sp", "S-2.3-control-bytes/tab-in-key", "S-2.3-spaces/before-key", "S-2.6-question-mark", "S-2.6-too-long", "S-4.5-no-word", "S-5.1-order/bad-key-and-wait", "S-5.1-order/unknown-op-bad-key", "S-5.1-order/unknown-op-no-key", "S-4.5-bad-word", "S-4.6-bad-version"}})
+		Fails: []string{"S-5.2-bad-key"}})
 	bugExtraFields = add(Mutant{Name: "extra-fields", Clause: "5.2", // extra fields of a release are ignored
-		Fails: []string{"S-5.2-fields/after-the-token", "S-5.4-refused-release", "S-2.3-release-spaces"}})
+		Fails: []string{"S-5.2-fields/after-the-token"}})
 	bugGhostAfterDrop = add(Mutant{Name: "ghost-after-drop", Clause: "6.5", // a disconnected waiter stays queued
-		Fails: []string{"S-6.5-closed-by-the-server", "S-6.5-several", "S-6.5-waiter-leaves", "S-9.6-is-skipped", "S-9.6-newcomer", "S-9.6-too-late", "S-6.6-held-back"}})
+		Fails: []string{"S-6.5-closed-by-the-server"}})
 	bugDropReleases = add(Mutant{Name: "drop-releases", Clause: "6.5", // a drop releases what was held
-		Fails: []string{"S-6.5-holder-keeps", "S-6.5-lease-goes-on", "S-11.4-before-it", "S-9.5-after-a-drop"}})
+		Fails: []string{"S-6.5-holder-keeps"}})
 	bugGoesOn = add(Mutant{Name: "goes-on", Clause: "11.4", // the connection goes on after a line that is no request
-		Fails: []string{"S-11.4-not-executed", "S-11.4-before-it", "S-11.4-line-arrives", "S-5.2-strangers", "S-6.5-closed-by-the-server"}})
+		Fails: []string{"S-11.4-not-executed"}})
 	bugRevives = add(Mutant{Name: "revives", Clause: "4.3", // a keep revives what has ended
-		Fails: []string{"S-4.3-no-revival", "S-4.3-released"}})
+		Fails: []string{"S-4.3-no-revival"}})
 	bugKeepAdds = add(Mutant{Name: "keep-adds", Clause: "4.3", // a keep adds to what is left
-		Fails: []string{"S-4.3-extends", "S-4.3-shortens", "S-9.2-kept"}})
+		Fails: []string{"S-4.3-extends"}})
 	bugKeepOnlyExtends = add(Mutant{Name: "keep-only-extends", Clause: "4.3", // a keep does not shorten
-		Fails: []string{"S-4.3-shortens", "S-9.2-kept"}})
+		Fails: []string{"S-4.3-shortens"}})
 	bugKeepNewToken = add(Mutant{Name: "keep-new-token", Clause: "4.3", // a keep changes the token
-		Fails: []string{"S-4.3-any-connection", "S-4.3-default", "S-4.3-token-stays", "S-3.3-keeps-in-turn", "S-3.4-keep-then-release", "S-4.3-again"}})
+		Fails: []string{"S-4.3-any-connection"}})
 	bugForgetsNonce = add(Mutant{Name: "forgets-nonce", Clause: "9.2", // a nonce is forgotten when its grant ends
-		Fails: []string{"S-9.2-lease-ended", "S-9.2-released", "S-9.7-ten-seconds", "S-9.2-cancelled/granted"}})
+		Fails: []string{"S-9.2-lease-ended"}})
 	bugRepeatRenews = add(Mutant{Name: "repeat-renews", Clause: "9.5", // asking again renews the lease
-		Fails: []string{"S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.2-kept", "S-3.3-told-late"}})
+		Fails: []string{"S-9.5-after-a-drop"}})
 	bugRepeatNewToken = add(Mutant{Name: "repeat-new-token", Clause: "9.5", // asking again gives a new token
-		Fails: []string{"S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-3.3-told-late", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.2-handed-on", "S-3.3-released-meanwhile"}})
+		Fails: []string{"S-9.5-after-a-drop"}})
 	bugRepeatWholeLease = add(Mutant{Name: "repeat-whole-lease", Clause: "9.5", // asking again tells of the whole lease
-		Fails: []string{"S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-8.1-new-grant-after-asking-again", "S-9.2-kept", "S-9.2-handed-on"}})
+		Fails: []string{"S-9.5-after-a-drop"}})
 	bugTakeOverAtTheEnd = add(Mutant{Name: "take-over-at-the-end", Clause: "9.4", // a repeated acquire goes to the end of the queue
-		Fails: []string{"S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-two-come-back", "S-9.4-superseded", "S-3.3-granted-meanwhile", "S-6.6-held-back"}})
+		Fails: []string{"S-9.6-comes-back"}})
 	bugTakeOverOldTerms = add(Mutant{Name: "take-over-old-terms", Clause: "9.4", // the older request's wait and lease stay
-		Fails: []string{"S-9.4-new-limit", "S-9.4-same-connection", "S-9.4-superseded", "S-9.6-comes-back", "S-9.4-longer-limit"}})
+		Fails: []string{"S-9.4-new-limit"}})
 	bugTakeOverQueues = add(Mutant{Name: "take-over-queues", Clause: "9.4", // with -1 the place is not given up
 		Fails: []string{"S-9.4-gives-up"}})
 	bugNoGrace = add(Mutant{Name: "no-grace", Clause: "9.6", // a waiter that dropped is forgotten at once
-		Fails: []string{"S-9.6-comes-back", "S-9.6-is-skipped", "S-9.6-own-limit", "S-9.6-two-come-back"}})
+		Fails: []string{"S-9.6-comes-back"}})
 	bugGraceForEver = add(Mutant{Name: "grace-for-ever", Clause: "9.6", // a disconnected waiter is never forgotten
 		Fails: []string{"S-9.6-too-late"}})
 	bugDetachedBlocks = add(Mutant{Name: "detached-blocks", Clause: "9.6", // a detached waiter holds the others up
-		Fails: []string{"S-9.6-is-skipped", "S-9.6-newcomer", "S-6.6-held-back"}})
+		Fails: []string{"S-9.6-is-skipped"}})
 	bugCancelForgets = add(Mutant{Name: "cancel-forgets", Clause: "4.4", // a cancel that overtook its acquire is forgotten
-		Fails: []string{"S-4.4-unknown", "S-9.7-cancelled", "S-9.7-many", "S-3.3-spent-in-turn"}})
+		Fails: []string{"S-4.4-unknown"}})
 	bugCancelKeepsPlace = add(Mutant{Name: "cancel-keeps-place", Clause: "4.4", // a cancelled acquire stays queued
-		Fails: []string{"S-4.4-at-its-turn", "S-4.4-waiting"}})
+		Fails: []string{"S-4.4-at-its-turn"}})
 	bugCancelKeepsGrant = add(Mutant{Name: "cancel-keeps-grant", Clause: "4.4", // a cancel does not end a grant
-		Fails: []string{"S-4.4-again", "S-4.4-granted", "S-3.4-acquire-then-cancel", "S-4.4-handed-on", "S-6.2-fifo-after-a-cancel"}})
+		Fails: []string{"S-4.4-again"}})
 	bugNormalises = add(Mutant{Name: "normalises", Clause: "2.3", // two spellings of a letter are one key
 		Fails: []string{"S-2.3-not-normalised"}})
 	bugShortKeys = add(Mutant{Name: "short-keys", Clause: "2.6", // a key of 255 bytes is too long
-		Fails: []string{"S-2.6-longest", "S-4.5-pong/long"}})
+		Fails: []string{"S-2.6-longest"}})
 	bugShortLines = add(Mutant{Name: "short-lines", Clause: "5.1", // a line has at most 1,000 bytes
-		Fails: []string{"S-5.1-not-yet", "S-2.2-longest", "S-2.8-cut"}})
+		Fails: []string{"S-5.1-not-yet"}})
 	bugReleaseLater = add(Mutant{Name: "release-later", Clause: "3.4", // a release is answered before it takes effect
-		Fails: []string{"S-3.4-release-then-acquire", "S-11.3-answers-due", "S-4.1-default-lease", "S-4.2-any-connection", "S-4.2-release", "S-4.3-default", "S-6.5-holder-keeps", "S-8.1-many", "S-9.2-released", "S-9.5-after-a-drop", "S-9.6-newcomer", "S-2.5-zeros-lease", "S-3.3-held-back", "S-4.1-do-not-queue-leaves-nothing", "S-4.1-timeout-leaves-nothing", "S-4.2-twice", "S-4.3-released", "S-4.3-zero", "S-4.4-waiting", "S-5.4-refused-acquire", "S-6.2-mixed-limits", "S-6.3-others-stay", "S-6.5-closed-by-the-server", "S-6.5-several", "S-6.5-waiter-leaves/closed", "S-6.5-waiter-leaves/half-close", "S-6.5-waiter-leaves/reset", "S-9.4-gives-up", "S-9.4-old-connection", "S-9.4-superseded", "S-9.6-comes-back", "S-9.6-do-not-queue", "S-9.6-grace-ends", "S-9.6-is-skipped", "S-9.6-too-late", "S-6.7-own-grant"}})
+		Fails: []string{"S-3.4-release-then-acquire"}})
 	bugReentrant = add(Mutant{Name: "reentrant", Clause: "3.5", // a holder is granted its key again
-		Fails: []string{"S-3.5-not-reentrant", "S-3.5-behind-own-lock", "S-3.2-echo", "S-3.4-acquire-then-acquire"}})
+		Fails: []string{"S-3.5-not-reentrant"}})
 	bugLeaseUntold = add(Mutant{Name: "lease-untold", Clause: "4.1", // a grant reports two seconds too many
-		Fails: []string{"S-4.1-free", "S-2.5-shortest", "S-2.6-longest", "S-3.2-echo", "S-3.3-do-not-queue-in-turn", "S-3.3-held-back", "S-3.3-refusals-in-turn", "S-3.3-told-late", "S-3.4-acquire-then-acquire", "S-3.5-behind-own-lock", "S-4.4-at-its-turn", "S-5.4-refused-keep", "S-6.2-fifo-after-a-lease", "S-6.3-not-after-the-limit", "S-6.5-lease-goes-on", "S-7.1-as-asked", "S-7.2-chain", "S-7.2-each-its-own", "S-7.2-from-the-grant", "S-7.2-reclaimed", "S-7.3-lease", "S-8.1-new-grant-after-asking-again", "S-9.4-same-connection", "S-9.4-superseded", "S-9.5-after-a-drop", "S-9.5-not-renewed", "S-9.5-same-token", "S-9.5-without-a-wait", "S-9.6-comes-back", "S-9.2-handed-on", "S-3.3-released-meanwhile", "S-2.6-not-utf-8", "S-3.3-spent-in-turn", "S-3.3-superseded-in-turn", "S-3.4-acquire-then-cancel", "S-4.3-zero", "S-6.2-two-of-one"}})
+		Fails: []string{"S-4.1-free"}})
 	bugNoDefault = add(Mutant{Name: "no-default", Clause: "4.1", // a lease of 0 is refused
-		Fails: []string{"S-4.1-default-lease", "S-2.5-zeros-lease", "S-4.3-zero"}})
+		Fails: []string{"S-4.1-default-lease"}})
 	bugCancelsElsewhere = add(Mutant{Name: "cancels-elsewhere", Clause: "4.4", // a cancel also ends the grants of other keys under the nonce
 		Fails: []string{"S-4.4-only-its-own"}})
 	bugHelloOnce = add(Mutant{Name: "hello-once", Clause: "4.6", // a second hello is refused
@@ -186,49 +194,49 @@ var (
 	bugShortNames = add(Mutant{Name: "short-names", Clause: "4.6", // a name of 64 bytes is too long
 		Fails: []string{"S-4.6-long-name"}})
 	bugShortNonces = add(Mutant{Name: "short-nonces", Clause: "5.2", // a nonce of 32 bytes is too long
-		Fails: []string{"S-5.2-longest-nonce", "S-9.1-whole/last-byte"}})
+		Fails: []string{"S-5.2-longest-nonce"}})
 	bugTimeoutForgets = add(Mutant{Name: "timeout-forgets", Clause: "9.2", // a nonce whose wait has ended may be used again
-		Fails: []string{"S-9.2-timed-out", "S-9.2-not-queued", "S-9.6-own-limit"}})
+		Fails: []string{"S-9.2-timed-out"}})
 	bugSilenceFrees = add(Mutant{Name: "silence-frees", Clause: "11.2", // a connection that is silent for 2 s is closed
-		Fails: []string{"S-11.2-idle", "S-11.2-releases-nothing", "S-4.1-wait-0-is-no-limit", "S-4.3-extends", "S-9.7-ten-seconds", "S-9.7-cancelled"}, Sometimes: []string{"S-6.3-not-after-the-limit"}})
+		Fails: []string{"S-11.2-idle"}})
 	bugOneAtATime = add(Mutant{Name: "one-at-a-time", Clause: "11.7", // a connection is accepted when the one before has said something
 		Fails: []string{"S-11.7-silent"}})
 	bugLastRelease = add(Mutant{Name: "last-release", Clause: "3.2", // a release is answered with the key of the one before
-		Fails: []string{"S-3.2-release-echo", "S-11.2-idle", "S-6.5-several", "S-8.1-many"}})
+		Fails: []string{"S-3.2-release-echo"}})
 	bugRefusedWaits = add(Mutant{Name: "refused-waits", Clause: "5.4", // a refused acquire is queued
-		Fails: []string{"S-5.4-refused-acquire", "S-3.1-one-each", "S-3.3-refusals-in-turn"}})
+		Fails: []string{"S-5.4-refused-acquire"}})
 	bugGreets = add(Mutant{Name: "greets", Clause: "2.1", // a connection that says nothing is greeted
 		Fails: []string{"S-2.1-no-greeting"}})
 	bugFreeCR = add(Mutant{Name: "free-cr", Clause: "2.2", // a CR before the LF does not count
-		Fails: []string{"S-2.2-cr-counts", "S-5.1-too-long"}})
+		Fails: []string{"S-2.2-cr-counts"}})
 	bugDropsPieces = add(Mutant{Name: "drops-pieces", Clause: "2.2", // a line that comes in many pieces is lost
 		Fails: []string{"S-2.2-pieces"}})
 	bugThreeAtOnce = add(Mutant{Name: "three-at-once", Clause: "2.2", // of three lines or more that come at once only the first is read
-		Fails: []string{"S-2.2-several", "S-3.1-one-each", "S-3.5-pipelined", "S-3.6-allowed", "S-11.3-answers-due", "S-3.6-answered", "S-9.7-many", "S-6.4-thousand"}})
+		Fails: []string{"S-2.2-several"}})
 	bugOnlyUTF8 = add(Mutant{Name: "only-utf-8", Clause: "2.3", // a key has to be UTF-8
-		Fails: []string{"S-2.3-any-bytes/not-utf-8", "S-2.3-any-bytes/half-utf-8", "S-4.5-pong/not-utf-8", "S-2.6-not-utf-8"}})
+		Fails: []string{"S-2.3-any-bytes/not-utf-8"}})
 	bugVersionLast = add(Mutant{Name: "version-last", Clause: "4.6", // the number of fields of a hello is looked at before its version
-		Fails: []string{"S-4.6-version-first/alone", "S-4.6-version-first/with-more"}})
+		Fails: []string{"S-4.6-version-first/alone"}})
 	bugShortNumbers = add(Mutant{Name: "short-numbers", Clause: "2.5", // a wait of nine digits is refused
-		Fails: []string{"S-2.5-good-wait/longest", "S-2.5-long-wait/longest"}})
+		Fails: []string{"S-2.5-good-wait/longest"}})
 	bugZeroWaitEnds = add(Mutant{Name: "zero-wait-ends", Clause: "2.5", // a wait of 0.000 is over at once
 		Fails: []string{"S-2.5-zeros-wait"}})
 	bugZeroLease = add(Mutant{Name: "zero-lease", Clause: "2.5", // a lease of 0.000 is not the default
 		Fails: []string{"S-2.5-zeros-lease"}})
 	bugPaddedKeep = add(Mutant{Name: "padded-keep", Clause: "2.5", // leading zeros in a keep are skipped
-		Fails: []string{"S-2.5-bad-keep/leading-zero", "S-2.5-bad-keep/token-padded", "S-3.3-keeps-in-turn"}})
+		Fails: []string{"S-2.5-bad-keep/leading-zero"}})
 	bugPortZero = add(Mutant{Name: "port-zero", Clause: "2.7", // a hello is answered with port 0
 		Fails: []string{"S-2.7-hello"}})
 	bugEchoesInText = add(Mutant{Name: "echoes-in-text", Clause: "2.8", // the text of an error repeats the line
-		Fails: []string{"S-2.8-no-control-bytes", "S-2.8-cut", "S-2.2-longest"}})
+		Fails: []string{"S-2.8-no-control-bytes"}})
 	bugLosesAnswers = add(Mutant{Name: "loses-answers", Clause: "3.1", // every thousandth answer of a connection is lost
-		Fails: []string{"S-3.5-pipelined", "S-3.6-answered", "S-9.7-many"}})
+		Fails: []string{"S-3.5-pipelined"}})
 	bugHelloLater = add(Mutant{Name: "hello-later", Clause: "3.4", On: asksSecret, // a secret counts after 50 ms
 		Fails: []string{"S-3.4-hello-then-acquire"}})
 	bugUnboundedConnection = add(Mutant{Name: "unbounded-connection", Clause: "3.6", On: hasLimits, // there may be more unanswered than its limit
 		Fails: []string{"S-3.6-beyond"}})
 	bugSlowDoNotQueue = add(Mutant{Name: "slow-do-not-queue", Clause: "4.1", // a first acquire that does not queue is answered after 0.4 s
-		Fails: []string{"S-4.1-do-not-queue-free", "S-3.3-other-keys-pass", "S-4.1-do-not-queue", "S-11.7-silent", "S-11.7-half-a-line", "S-11.6-slow-reader", "S-4.3-again"}})
+		Fails: []string{"S-4.1-do-not-queue-free"}})
 	bugTakesNonces = add(Mutant{Name: "takes-nonces", Clause: "4.1", On: coreOnly, // a nonce that is not known of is ignored
 		Fails: []string{"S-4.1-no-nonces"}})
 	bugKeepsForEver = add(Mutant{Name: "keeps-for-ever", Clause: "4.3", On: hasLimits, // the maximum does not hold for a keep
@@ -242,35 +250,35 @@ var (
 	bugBadVersionAsRequest = add(Mutant{Name: "bad-version-as-request", Clause: "4.6", // a missing version is called a bad request
 		Fails: []string{"S-4.6-bad-version"}})
 	bugForgetsProfiles = add(Mutant{Name: "forgets-profiles", Clause: "4.6", // only the first hello tells of all profiles
-		Fails: []string{"S-4.6-hello", "S-4.6-again", "S-4.6-long-name", "S-4.6-secret-not-asked-for", "S-10.3-try-another"}})
+		Fails: []string{"S-4.6-hello"}})
 	bugForgetsTrustedProfiles = add(Mutant{Name: "forgets-profiles-behind-a-secret", Clause: "4.6", On: asksSecret, // the same
-		Fails: []string{"S-10.4-accepted", "S-10.4-none-is-not-wrong", "S-10.4-two-wrong"}})
+		Fails: []string{"S-10.4-accepted"}})
 	bugRefusesSecret = add(Mutant{Name: "refuses-secret", Clause: "4.6", // a secret where none is asked for is refused
 		Fails: []string{"S-4.6-secret-not-asked-for"}})
 	bugSecretFirst = add(Mutant{Name: "secret-first", Clause: "5.1", On: asksSecret, // the secret is looked at before the fields
 		Fails: []string{"S-10.4-form-comes-first"}})
 	bugUnboundedLine = add(Mutant{Name: "unbounded-line", Clause: "6.4", On: hasLimits, // more may wait for a key than its limit
-		Fails: []string{"S-6.4-queue-full", "S-9.2-queue-full"}})
+		Fails: []string{"S-6.4-queue-full"}})
 	bugTakeOverNeedsPlace = add(Mutant{Name: "take-over-needs-place", Clause: "6.4", On: hasLimits, // a place in a full queue is not taken over
 		Fails: []string{"S-6.4-take-over"}})
 	bugOtherDefault = add(Mutant{Name: "other-default", Clause: "7.1", On: hasLimits, // the default is half of what it is said to be
 		Fails: []string{"S-7.1-default"}})
 	bugRefusesLongLeases = add(Mutant{Name: "refuses-long-leases", Clause: "7.1", On: hasLimits, // a lease above the maximum is refused
-		Fails: []string{"S-7.1-maximum", "S-2.5-long-lease"}})
+		Fails: []string{"S-7.1-maximum"}})
 	bugLowMaximum = add(Mutant{Name: "low-maximum", Clause: "7.1", On: hasLimits, // no lease is above 50 s
-		Fails: []string{"S-7.1-sixty", "S-4.3-maximum", "S-7.1-maximum", "S-2.5-long-lease"}})
+		Fails: []string{"S-7.1-sixty"}})
 	bugCancelFrees = add(Mutant{Name: "cancel-frees", Clause: "9.2", // a nonce is unknown after a cancel
-		Fails: []string{"S-9.2-cancelled", "S-4.4-detached"}})
+		Fails: []string{"S-9.2-cancelled"}})
 	bugHandedOnForgets = add(Mutant{Name: "handed-on-forgets", Clause: "9.2", // a nonce is unknown when its request was granted after a wait
-		Fails: []string{"S-9.2-handed-on", "S-4.4-handed-on"}})
+		Fails: []string{"S-9.2-handed-on"}})
 	bugUnauthorizedSpends = add(Mutant{Name: "unauthorized-spends", Clause: "9.2", On: asksSecret, // an acquire without the secret spends its nonce
 		Fails: []string{"S-9.2-unauthorized"}})
 	bugQueueFullSpends = add(Mutant{Name: "queue-full-spends", Clause: "9.2", On: hasLimits, // an acquire that finds the queue full spends its nonce
 		Fails: []string{"S-9.2-queue-full"}})
 	bugUnknownAsRequest = add(Mutant{Name: "unknown-as-request", Clause: "10.1", On: coreOnly, // ops of other profiles are called bad requests
-		Fails: []string{"S-10.1-no-keep", "S-10.1-no-ping", "S-10.1-no-cancel"}})
+		Fails: []string{"S-10.1-no-keep"}})
 	bugAcquiresWithoutSecret = add(Mutant{Name: "acquires-without-secret", Clause: "10.4", On: asksSecret, // an acquire needs no secret
-		Fails: []string{"S-10.4-unauthorized/acquire", "S-10.4-each-connection", "S-9.2-unauthorized"}})
+		Fails: []string{"S-10.4-unauthorized/acquire"}})
 	bugReleasesWithoutSecret = add(Mutant{Name: "releases-without-secret", Clause: "10.4", On: asksSecret, // a release needs no secret
 		Fails: []string{"S-10.4-unauthorized/release"}})
 	bugKeepsWithoutSecret = add(Mutant{Name: "keeps-without-secret", Clause: "10.4", On: asksSecret, // a keep needs no secret
@@ -278,17 +286,17 @@ var (
 	bugCancelsWithoutSecret = add(Mutant{Name: "cancels-without-secret", Clause: "10.4", On: asksSecret, // a cancel needs no secret
 		Fails: []string{"S-10.4-unauthorized-cancel"}})
 	bugSecretForAll = add(Mutant{Name: "secret-for-all", Clause: "10.4", On: asksSecret, // one secret opens all connections
-		Fails: []string{"S-10.4-each-connection", "S-9.2-unauthorized", "S-10.4-unauthorized", "S-10.4-unauthorized-keep", "S-10.4-unauthorized-cancel"}})
+		Fails: []string{"S-10.4-each-connection"}})
 	bugNoneIsWrong = add(Mutant{Name: "none-is-wrong", Clause: "10.4", On: asksSecret, // no secret counts as a wrong one
 		Fails: []string{"S-10.4-none-is-not-wrong"}})
 	bugGuessesForEver = add(Mutant{Name: "guesses-for-ever", Clause: "10.4", On: asksSecret, // a third wrong secret does not close
 		Fails: []string{"S-10.4-third-wrong"}})
 	bugClosesOnSecond = add(Mutant{Name: "closes-on-second", Clause: "10.4", On: asksSecret, // a second wrong secret closes
-		Fails: []string{"S-10.4-two-wrong", "S-10.4-third-wrong"}})
+		Fails: []string{"S-10.4-two-wrong"}})
 	bugBadHelloLocks = add(Mutant{Name: "bad-hello-locks", Clause: "10.4", On: asksSecret, // a wrong secret takes an earlier right one away
 		Fails: []string{"S-10.4-stays-in-force"}})
 	bugComparesAPrefix = add(Mutant{Name: "compares-a-prefix", Clause: "10.4", On: asksSecret, // a secret is right when it begins right
-		Fails: []string{"S-10.4-third-wrong", "S-10.4-two-wrong", "S-10.4-stays-in-force"}})
+		Fails: []string{"S-10.4-third-wrong"}})
 	bugRudeClose = add(Mutant{Name: "rude-close", Clause: "11.4", // a connection is closed by a reset
 		Fails: []string{"S-11.4-line-arrives"}})
 	bugTurnsAwaySilently = add(Mutant{Name: "turns-away-silently", Clause: "11.5", On: hasLimits, // a connection over the limit is closed without an error
@@ -296,7 +304,7 @@ var (
 	bugBlocksOnWrites = add(Mutant{Name: "blocks-on-writes", Clause: "11.6", // nobody is served while a client does not read
 		Fails: []string{"S-11.6-slow-reader"}})
 	bugHalfALine = add(Mutant{Name: "half-a-line", Clause: "11.7", // nobody is served between the first byte of a line and its LF
-		Fails: []string{"S-11.7-half-a-line"}, Sometimes: []string{"S-11.6-slow-reader"}}) // if its reads end inside a line
+		Fails: []string{"S-11.7-half-a-line"}})
 	bugTrimsReleases = add(Mutant{Name: "trims-releases", Clause: "2.3", // spaces at the end of a release are ignored
 		Fails: []string{"S-2.3-release-spaces"}})
 	bugWaitsIn32Bits = add(Mutant{Name: "waits-in-32-bits", Clause: "2.5", // a wait is counted in milliseconds of 32 bits
@@ -308,7 +316,7 @@ var (
 	bugLeasesIn32Bits = add(Mutant{Name: "leases-in-32-bits", Clause: "2.5", On: hasLimits, // a lease is counted in milliseconds of 32 bits
 		Fails: []string{"S-2.5-long-lease"}})
 	bugReplacesBytes = add(Mutant{Name: "replaces-bytes", Clause: "2.6", // all invalid UTF-8 bytes count as equal
-		Fails: []string{"S-2.6-not-utf-8", "S-2.3-any-bytes/half-utf-8", "S-2.3-any-bytes/not-utf-8", "S-4.5-pong/not-utf-8"}})
+		Fails: []string{"S-2.6-not-utf-8"}})
 	bugSupersededOvertakes = add(Mutant{Name: "superseded-overtakes", Clause: "3.3", // superseded does not take its turn
 		Fails: []string{"S-3.3-superseded-in-turn"}})
 	bugSpentOvertakes = add(Mutant{Name: "spent-overtakes", Clause: "3.3", // spent does not take its turn
@@ -318,7 +326,7 @@ var (
 	bugKeepsAnsweredLate = add(Mutant{Name: "keeps-answered-late", Clause: "3.3", // a keep is answered 20 ms later
 		Fails: []string{"S-3.3-keeps-in-turn"}})
 	bugKeepsLast = add(Mutant{Name: "keeps-last", Clause: "3.4", // a keep takes effect after the line that came with it
-		Fails: []string{"S-3.4-keep-then-release", "S-3.3-keeps-in-turn"}})
+		Fails: []string{"S-3.4-keep-then-release"}})
 	bugCancelsFirst = add(Mutant{Name: "cancels-first", Clause: "3.4", // a cancel takes effect before the acquire that came with it
 		Fails: []string{"S-3.4-acquire-then-cancel"}})
 	bugCountsTimeouts = add(Mutant{Name: "counts-timeouts", Clause: "3.6", On: hasLimits, // what was answered T counts as unanswered
@@ -328,11 +336,11 @@ var (
 	bugZeroIsFourSeconds = add(Mutant{Name: "zero-is-four-seconds", Clause: "4.1", // a wait of 0 is one of 4 s
 		Fails: []string{"S-4.1-wait-0-is-no-limit"}})
 	bugKeepsOnce = add(Mutant{Name: "keeps-once", Clause: "4.3", // a second keep is answered and changes nothing
-		Fails: []string{"S-4.3-again", "S-4.3-shorter-then-longer"}})
+		Fails: []string{"S-4.3-again"}})
 	bugKeepsFirstGrants = add(Mutant{Name: "keeps-first-grants", Clause: "4.3", // a keep of a grant that came after a wait changes nothing
 		Fails: []string{"S-4.3-handed-on"}})
 	bugShorterStays = add(Mutant{Name: "shorter-stays", Clause: "4.3", // a lease that was shortened stays short
-		Fails: []string{"S-4.3-shorter-then-longer", "S-4.3-again", "S-4.3-extends", "S-4.3-handed-on"}})
+		Fails: []string{"S-4.3-shorter-then-longer"}})
 	bugZeroIsTheLast = add(Mutant{Name: "zero-is-the-last", Clause: "4.3", // a keep with 0 asks for the lease before
 		Fails: []string{"S-4.3-zero"}})
 	bugCancelSparesHandedOn = add(Mutant{Name: "cancel-spares-handed-on", Clause: "4.4", // a cancel does not end a grant that came after a wait
@@ -340,7 +348,7 @@ var (
 	bugCancelLIFO = add(Mutant{Name: "cancel-lifo", Clause: "6.2", // a key that a cancel frees goes to the newest waiter
 		Fails: []string{"S-6.2-fifo-after-a-cancel"}})
 	bugBargingAtTheEnd = add(Mutant{Name: "barging-at-the-end", Clause: "6.2", // the key is free for a moment when a lease has ended
-		Fails: []string{"S-6.2-no-barging-at-the-end"}, Sometimes: []string{"S-7.3-lease"}})
+		Fails: []string{"S-6.2-no-barging-at-the-end"}})
 	bugTakesTurns = add(Mutant{Name: "takes-turns", Clause: "6.2", // a connection is granted a key again when nobody else waits
 		Fails: []string{"S-6.2-two-of-one"}})
 	bugNoUndo = add(Mutant{Name: "no-undo", Clause: "6.6", // an unsent grant is not undone
@@ -366,21 +374,21 @@ var (
 	bugTakesShares = add(Mutant{Name: "takes-shares", Clause: "6.7", On: coreOnly, // a share that is not known of is ignored
 		Fails: []string{"S-6.7-no-shares"}})
 	bugPermitTooMany = add(Mutant{Name: "permit-too-many", Clause: "6.7", // a key has one holder more than they allow
-		Fails: []string{"S-6.7-permits", "S-6.7-smallest-number", "S-6.7-one-for-one"}})
+		Fails: []string{"S-6.7-permits"}})
 	bugPermitLost = add(Mutant{Name: "permit-lost", Clause: "6.7", // a share whose lease ended is not free again
 		Fails: []string{"S-6.7-dead-holder"}})
 	bugWakesAll = add(Mutant{Name: "wakes-all", Clause: "6.7", // one free share is granted to all waiters
-		Fails: []string{"S-6.7-one-for-one", "S-6.7-nobody-overtakes"}})
+		Fails: []string{"S-6.7-one-for-one"}})
 	bugWakesOne = add(Mutant{Name: "wakes-one", Clause: "6.7", // when the key is free, one of several readers is granted it
 		Fails: []string{"S-6.7-readers-together"}})
 	bugReaderOvertakes = add(Mutant{Name: "reader-overtakes", Clause: "6.7", // a reader is granted the key though a writer waits
 		Fails: []string{"S-6.7-nobody-overtakes"}})
 	bugWriterBesideReaders = add(Mutant{Name: "writer-beside-readers", Clause: "6.7", // a writer is granted the key beside readers
-		Fails: []string{"S-6.7-writer-waits", "S-6.7-writer-gives-up"}})
+		Fails: []string{"S-6.7-writer-waits"}})
 	bugTimeoutBlocks = add(Mutant{Name: "timeout-blocks", Clause: "6.7", // when a writer's wait ends, the readers behind it go on waiting
 		Fails: []string{"S-6.7-writer-gives-up"}})
 	bugOwnNumber = add(Mutant{Name: "own-number", Clause: "6.7", // only the number of the client that asks counts
-		Fails: []string{"S-6.7-smallest-number/holder", "S-6.7-writer-waits", "S-6.7-nobody-overtakes"}})
+		Fails: []string{"S-6.7-smallest-number/holder"}})
 	bugReleaseEndsAll = add(Mutant{Name: "release-ends-all", Clause: "6.7", // a release ends the shares of all holders
-		Fails: []string{"S-6.7-own-grant", "S-6.7-one-for-one", "S-6.7-writer-waits"}})
+		Fails: []string{"S-6.7-own-grant"}})
 )
