@@ -48,8 +48,10 @@ func (a *Answer) parse(line []byte) (ok bool) {
 		return false
 	}
 	switch a.Op {
-	case OpAcquire, OpKeep:
+	case OpAcquire, OpKeep, OpFinish:
 		ok = more && a.grantFields(rest)
+	case OpWho:
+		ok = more && a.holderFields(rest)
 	case OpRelease:
 		token, _, _ := cut(rest)
 		a.Token, ok = parseToken(token)
@@ -120,6 +122,10 @@ func AppendAnswer(dst []byte, a *Answer) []byte {
 		return AppendRelease(dst, a.Key, a.Token)
 	case OpKeep:
 		return AppendKeep(dst, a.Key, a.Token, a.Lease)
+	case OpWho:
+		return AppendHolder(dst, a.Key, a.Token, a.Lease, a.Holders, a.Value)
+	case OpFinish:
+		return AppendFinish(dst, a.Key, a.Token, a.Lease, nil)
 	case OpTimeout:
 		return AppendTimeout(dst, a.Key)
 	case OpCancel:

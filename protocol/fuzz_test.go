@@ -22,6 +22,7 @@ func oneLine(t *testing.T, appended []byte) []byte {
 // FuzzParseRequest: what is parsed and appended parses to the same; what is
 // refused is refused with a line that its client can read.
 func FuzzParseRequest(f *testing.F) {
+	seedValueLines(f)
 	for _, s := range streams(f) {
 		f.Add(bytes.TrimSuffix(s, []byte("\n")))
 	}
@@ -75,6 +76,7 @@ func FuzzParseRequest(f *testing.F) {
 // FuzzParseAnswer: what is parsed and appended parses to the same, but for
 // control bytes in the text of an E.
 func FuzzParseAnswer(f *testing.F) {
+	seedValueLines(f)
 	for _, s := range streams(f) {
 		f.Add(bytes.TrimSuffix(s, []byte("\n")))
 	}

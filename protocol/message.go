@@ -71,18 +71,19 @@ func (o Op) String() string {
 type Request struct {
 	Op Op
 
-	// Key is the key of A, R, K and C, the word of P, the version of H.
+	// Key is the key of A, R, K, C, W and F, the word of P, the version of H.
 	Key []byte
 
-	// Wait (A) limits the waiting: 0 is no limit, [NoQueue] is -1.
+	// Wait (A, W) limits the waiting: 0 is no limit, [NoQueue] is -1.
 	// Whole milliseconds.
 	Wait time.Duration
 
-	// Lease (A, K) is the lease asked for; 0 asks for the server's default.
+	// Lease (A, K, F) is the lease asked for; 0 asks for the server's default.
 	// Whole milliseconds.
 	Lease time.Duration
 
-	// Token (R, K) names the grant. Never 0.
+	// Token (R, K, F) names the grant, and is never 0. In W it is the holder that the
+	// client knows of, 0 for none.
 	Token uint64
 
 	// Nonce (A, C) names a logical acquire; empty in an A without one.
@@ -95,6 +96,9 @@ type Request struct {
 	// Name and Secret (H) are the client's; Secret is empty if none was sent.
 	Name   []byte
 	Secret []byte
+
+	// Value (A, F) is escaped, see [AppendUnescaped]; empty in an A without one.
+	Value []byte
 }
 
 // Answer is one parsed answer line. Which fields have a meaning depends on
@@ -110,10 +114,10 @@ type Answer struct {
 	// It is nil where the line has "?".
 	Key []byte
 
-	// Token (A, R, K) is the fencing token of the grant.
+	// Token (A, R, K, W, F) is the fencing token of the grant.
 	Token uint64
 
-	// Lease (A, K) is what was left of the lease when the answer took its
+	// Lease (A, K, W, F) is what was left of the lease when the answer took its
 	// place in the stream (SPEC.md 3.3). Whole milliseconds; 0 is possible.
 	Lease time.Duration
 
@@ -134,4 +138,10 @@ type Answer struct {
 	// Text (E) is for people and may be empty. No program compares it. It
 	// may have any byte but LF: escape it before a terminal sees it.
 	Text []byte
+
+	// Holders (W) is how many hold the key. Token, Lease and Value are those of the oldest.
+	Holders int
+
+	// Value (W) is escaped, see [AppendUnescaped]; empty if the grant has none.
+	Value []byte
 }

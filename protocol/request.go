@@ -38,6 +38,11 @@ func ParseRequest(line []byte, r *Request) Code {
 		ok = more && r.keepFields(rest)
 	case OpCancel:
 		r.Nonce, ok = rest, more && ValidNonce(rest)
+	case OpWho:
+		r.Wait = NoQueue
+		ok = !more || r.whoFields(rest)
+	case OpFinish:
+		ok = r.finishFields(rest)
 	case OpPing:
 		ok = !more
 	case OpHello:
@@ -70,14 +75,19 @@ func (r *Request) acquireFields(b []byte) (ok bool) {
 	if !more {
 		return true
 	}
-	if len(rest) > 0 && rest[0] != '/' {
+	if len(rest) > 0 && rest[0] != '/' && rest[0] != valueMark {
 		r.Nonce, rest, more = cut(rest)
 		if !ValidNonce(r.Nonce) {
 			return false
 		}
 	}
-	if more {
-		r.Share, ok = parseShare(rest)
+	if more && !isValue(rest) {
+		var share []byte
+		share, rest, more = cut(rest)
+		r.Share, ok = parseShare(share)
+	}
+	if more && ok {
+		r.Value, ok = parseValue(rest)
 	}
 	return ok
 }
@@ -102,7 +112,11 @@ func (r *Request) helloFields(b []byte) bool {
 func AppendRequest(dst []byte, r *Request) []byte {
 	switch r.Op {
 	case OpAcquire:
-		return AppendAcquire(dst, r.Key, r.Wait, r.Lease, r.Nonce, r.Share)
+		return withValue(AppendAcquire(dst, r.Key, r.Wait, r.Lease, r.Nonce, r.Share), r.Value)
+	case OpWho:
+		return AppendWho(dst, r.Key, r.Token, r.Wait)
+	case OpFinish:
+		return AppendFinish(dst, r.Key, r.Token, r.Lease, r.Value)
 	case OpRelease:
 		return AppendRelease(dst, r.Key, r.Token)
 	case OpKeep:
