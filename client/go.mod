@@ -4,5 +4,5 @@ go 1.26
 
 require (
 	github.com/google/go-cmp v0.7.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261225214938-cd8fa3615b6c
+	github.com/stile-lock/stile/protocol v0.0.0-20261226010701-461e003a88ed
 )

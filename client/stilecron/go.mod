@@ -7,7 +7,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/stile-lock/stile/client v0.1.0
 	github.com/stile-lock/stile/conformance v0.1.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261225214938-cd8fa3615b6c
+	github.com/stile-lock/stile/protocol v0.0.0-20261226010701-461e003a88ed
 )
 
 require (

@@ -76,7 +76,7 @@ require (
 	github.com/prometheus/procfs v0.22.0 // indirect
 	github.com/santhosh-tekuri/jsonschema/v6 v6.0.2 // indirect
 	github.com/sirupsen/logrus v1.9.4 // indirect
-	github.com/stile-lock/stile/protocol v0.0.0-20261225214938-cd8fa3615b6c // indirect
+	github.com/stile-lock/stile/protocol v0.0.0-20261226010701-461e003a88ed // indirect
 	github.com/stile-lock/stile/tools v0.1.0
 	github.com/tonistiigi/go-csvvalue v0.0.0-20240814133006-030d3b2625d0 // indirect
 	github.com/ulikunitz/xz v0.5.12 // indirect
