@@ -84,14 +84,14 @@ def test_an_unlisted_address_is_dropped_30_seconds_after_it_ceased_to_serve() ->
     world.run(0.1)
     world.servers["s1:1"].on["A"] = "M A KEY new:1"
     world.hold()
-    assert len(world.machine.endpoints) == 3
+    assert len(world.machine.pool.endpoints) == 3
     world.servers["new:1"].on["A"] = "M A KEY s1:1"
     del world.servers["s1:1"].on["A"]
     world.hold("other")
     world.run(29)
-    assert len(world.machine.endpoints) == 3
+    assert len(world.machine.pool.endpoints) == 3
     world.run(2)
-    assert len(world.machine.endpoints) == 2
+    assert len(world.machine.pool.endpoints) == 2
     assert not world.servers["new:1"].conns
 
 
@@ -393,7 +393,7 @@ def test_a_slow_answer_is_no_silence() -> None:
     world.run(0.1)
     world.acquire()
     world.run(1.1)
-    conn = world.machine.endpoints[0].conn
+    conn = world.machine.pool.endpoints[0].conn
     assert conn
     assert conn._ping
     for _ in range(5):

@@ -4,19 +4,33 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
+from typing import Protocol
 
 from . import _wire as wire
 from ._conn import Conn, Owner, Request
 from ._endpoint import RETRY_MAX, Endpoint, retry_pause
 from ._errors import NoActive, NoConnection, NotGranted, StileError, Unsupported
-from ._held import Call, Delivery, Grant
-from ._machine import MAX_ACQUIRES, MAX_SAME_KEY, Machine, refused
+from ._held import Call, CallHost, Delivery, Grant, refused
+from ._pool import MAX_ACQUIRES, MAX_SAME_KEY
 from ._timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
 RETRY_FOR = 10.0  # how long to retry while servers answer but none is active
 HELD_BY_SERVER = 3.0  # a node that is not active holds a request for less than this
 MAX_RESTARTS = 10
+
+
+class AcquireHost(CallHost, Protocol):
+    """What an acquire needs of the machine."""
+
+    retry_for: float | None
+    dials_ended: int
+    acquires: dict[Acquire, None]
+    waiting_for_connection: deque[Acquire]
+    waiting_for_capacity: deque[Acquire]
+
+    def nonce(self) -> bytes: ...
+    def knows(self, token: int) -> bool: ...
 
 
 class Acquire(Call):
@@ -26,9 +40,11 @@ class Acquire(Call):
     connection or for capacity, or it is done.
     """
 
+    machine: AcquireHost
+
     def __init__(
         self,
-        machine: Machine,
+        machine: AcquireHost,
         key: bytes,
         wait_ms: int,
         lease_ms: int,
@@ -106,7 +122,7 @@ class Acquire(Call):
             return
         conn, full = self._pick()
         if conn:
-            self.machine.pass_cursor(conn.endpoint)
+            self.machine.pool.pass_cursor(conn)
             self._send(conn, now)
         elif full:
             self._wait_in(self.machine.waiting_for_capacity)
@@ -116,7 +132,7 @@ class Acquire(Call):
     def _pick(self) -> tuple[Conn | None, bool]:
         """Returns the next connection of this round, and whether one was skipped because it is full."""
         best, full, best_fit = None, False, 0
-        for endpoint, conn in self.machine.rotation():
+        for endpoint, conn in self.machine.pool.rotation():
             if not self._may_ask(conn):
                 continue
             if endpoint.spare and best:
@@ -172,7 +188,7 @@ class Acquire(Call):
         """
         machine = self.machine
         connected = dialling = able = False
-        for endpoint in machine.endpoints:
+        for endpoint in machine.pool.endpoints:
             if endpoint.conn and endpoint.conn.live:
                 connected = True
                 able = able or self._supports(endpoint.conn)
@@ -314,7 +330,7 @@ class Acquire(Call):
             # A node that hands off the role also passes on its queue. A node that redirects at once never queued the
             # nonce.
             self._known, self._moved_from = True, (request.chain, request.order)
-        self._target = self.machine.follow(request.conn, address, now)
+        self._target = self.machine.pool.follow(request.conn, address, now)
         self._note(request.conn, f"redirects to {address.decode('utf-8', 'backslashreplace')}")
         if self._target and self._target.conn is None:
             self._target.demand(now)
@@ -440,7 +456,7 @@ class Acquire(Call):
             return
         unserved = self._queue is self.machine.waiting_for_connection
         if self._queue is self.machine.waiting_for_capacity:
-            unserved = not any(conn.last_acquire(self.key) for _, conn in self.machine.rotation())
+            unserved = not any(conn.last_acquire(self.key) for _, conn in self.machine.pool.rotation())
         if self._request and not self._unconfirmed and not self._behind():
             self._note(self._request.conn, "no answer in time")
             unserved = True
@@ -504,7 +520,7 @@ class Acquire(Call):
 
     @property
     def _why(self) -> str:
-        return self.machine.reasons(self._reasons)
+        return self.machine.pool.reasons(self._reasons)
 
     def _note(self, conn: Conn, what: str) -> None:
         self._reasons[conn.endpoint.address.text] = what

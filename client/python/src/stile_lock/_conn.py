@@ -5,21 +5,40 @@ from __future__ import annotations
 import itertools
 import logging
 from collections import deque
-from collections.abc import Callable
-from typing import TYPE_CHECKING
+from collections.abc import Callable, Iterator
+from typing import Protocol
 
 from . import _wire as wire
-from ._timers import NEVER
-
-if TYPE_CHECKING:
-    from ._address import Address
-    from ._endpoint import Endpoint
-    from ._machine import Machine
+from ._address import Address
+from ._timers import NEVER, Timers
 
 PING_AFTER = 1.0  # without a byte, while anything is unanswered
 SILENT_AFTER = 0.2  # after that ping
 RESET_AFTER = 2.0  # after that ping
 PING_IDLE = 15.0
+
+
+class ConnHost(Protocol):
+    """What a connection needs of the machine."""
+
+    timers: Timers
+    words: Iterator[int]
+    writes: dict[Conn, None]
+    resets: list[Conn]
+
+    def log(self, level: int, message: str, *values: object) -> None: ...
+    def knows(self, token: int) -> bool: ...
+    def wake(self, now: float) -> None: ...
+    def fill(self, now: float) -> None: ...
+
+
+class Home(Protocol):
+    """What a connection needs of its endpoint."""
+
+    address: Address
+
+    def serves(self, now: float) -> None: ...
+    def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None: ...
 
 
 class Owner:
@@ -71,7 +90,7 @@ class Request:
 class Conn:
     """One established connection."""
 
-    def __init__(self, machine: Machine, endpoint: Endpoint, peer: Address | None, secure: bool, now: float) -> None:
+    def __init__(self, machine: ConnHost, endpoint: Home, peer: Address | None, secure: bool, now: float) -> None:
         self.machine, self.endpoint, self.peer, self.secure = machine, endpoint, peer, secure
         self.live = False  # the hello was answered
         self.dead = False
@@ -224,7 +243,9 @@ class Conn:
 
     def _falls_silent(self, now: float) -> None:
         self.silent = True
-        self.machine.fell_silent(self, now)
+        for request in list(self.unanswered.values()):  # they try other servers, oldest first
+            if request.owner:
+                request.owner.silent(request, now)
 
     def _gives_up(self, now: float) -> None:
         self.fail("no answer, not even to a ping, for 2 seconds", now)

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import logging
-from typing import TYPE_CHECKING
+import random
+from typing import Protocol
 
-from ._timers import Timer
-
-if TYPE_CHECKING:
-    from ._address import Address
-    from ._conn import Conn
-    from ._machine import Machine
+from ._address import Address
+from ._conn import Conn
+from ._timers import Timer, Timers
 
 RECONNECT_EVERY = 3.0  # between tries to connect in the background
 DIAL_ON_DEMAND = 1.0
@@ -23,10 +21,26 @@ def retry_pause(failures: int) -> float:
     return float(min(RETRY_MIN * 2 ** min(failures, 10), RETRY_MAX))
 
 
+class EndpointHost(Protocol):
+    """What an endpoint needs of the machine."""
+
+    timers: Timers
+    random: random.Random
+    closed: bool
+    dials: list[tuple[Endpoint, int, float]]
+    dials_ended: int
+
+    def log(self, level: int, message: str, *values: object) -> None: ...
+    def dial_ended(self, now: float) -> None: ...
+    def connected_again(self, now: float) -> None: ...
+    def wake(self, now: float) -> None: ...
+    def remove(self, endpoint: Endpoint, now: float) -> None: ...
+
+
 class Endpoint:
     """An address in the rotation, with at most one connection."""
 
-    def __init__(self, machine: Machine, address: Address, listed: bool, now: float) -> None:
+    def __init__(self, machine: EndpointHost, address: Address, listed: bool, now: float) -> None:
         self.machine, self.address, self.listed = machine, address, listed
         self.conn: Conn | None = None  # also while its hello is unanswered
         self.why = "no connection yet"
@@ -110,8 +124,7 @@ class Endpoint:
         machine.dials_ended += 1
         self.ended = machine.dials_ended
         self.tried = True
-        if all(e.tried for e in machine.endpoints):
-            machine.get_ready(now)
+        machine.dial_ended(now)
 
     def _fails(self, now: float) -> None:
         self._rest_until = now + retry_pause(self._failures)

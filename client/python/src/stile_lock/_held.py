@@ -5,13 +5,14 @@ from __future__ import annotations
 import logging
 from collections import deque
 from collections.abc import Callable
+from typing import Protocol
 
 from . import _wire as wire
 from ._conn import Conn, Owner, Request
 from ._endpoint import Endpoint, retry_pause
-from ._errors import Closed, LeaseLost, StileError, Undelivered, Unsupported
-from ._machine import MAX_WITH_KEEPS, Machine, refused
-from ._timers import NEVER, Timer
+from ._errors import Closed, LeaseLost, Refused, StileError, Undelivered, Unsupported
+from ._pool import MAX_WITH_KEEPS, Pool
+from ._timers import NEVER, Timer, Timers
 
 RESEND = 0.2
 DELIVER_FOR = 5.0
@@ -22,10 +23,34 @@ MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease end
 RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
 
 
+def refused(answer: wire.Answer, what: str) -> StileError:
+    return Refused(
+        f"{what}: the server answered {answer.code} {answer.text!r}" if answer.text else f"{what}: {answer.code}",
+        answer.code,
+        may_have_happened=answer.code not in wire.NO_EFFECT,
+    )
+
+
+class CallHost(Protocol):
+    """What calls and grants need of the machine."""
+
+    timers: Timers
+    pool: Pool
+    closed: bool
+    callbacks: list[Callable[[], None]]
+    grants: dict[int, Grant]
+    deliveries: dict[Delivery, None]
+    keeps: dict[Keep, None]
+    pauses: dict[Pause, None]
+
+    def log(self, level: int, message: str, *values: object) -> None: ...
+    def forget(self, token: int) -> None: ...
+
+
 class Call(Owner):
     """An operation that a caller can wait for. notify is called when it ends."""
 
-    def __init__(self, machine: Machine, notify: Callable[[], None] | None) -> None:
+    def __init__(self, machine: CallHost, notify: Callable[[], None] | None) -> None:
         self.machine, self.notify = machine, notify
         self.done = False
         self.error: StileError | None = None
@@ -62,7 +87,7 @@ class Grant:
     """A lock that this client was granted. expires never lies after the server's own end of the lease."""
 
     def __init__(
-        self, machine: Machine, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, shared: bool = False
+        self, machine: CallHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, shared: bool = False
     ) -> None:
         self.machine, self.conn, self.key, self.token = machine, conn, key, token
         self.asked_ms = asked_ms  # 0: the server's default
@@ -196,7 +221,7 @@ class Delivery(Call):
 
     def __init__(
         self,
-        machine: Machine,
+        machine: CallHost,
         op: bytes,
         key: bytes,
         token: int,
@@ -241,7 +266,7 @@ class Delivery(Call):
 
     def _on_timer(self, now: float) -> None:
         if now >= self._ends:
-            text = f"release {wire.show(self._key)}: not confirmed within 5 seconds ({self.machine.reasons({})})"
+            text = f"release {wire.show(self._key)}: not confirmed within 5 seconds ({self.machine.pool.reasons({})})"
             self.end(Undelivered(text, may_have_happened=True))
             return
         self._again(now, RESEND)
@@ -261,13 +286,14 @@ class Delivery(Call):
         target, self._target = self._target, None
         conn = target.conn if target else None
         if conn is None or not conn.usable or not self._suits(conn):
-            conn = self.machine.pick(self._origin, self._avoid, self._suits)
+            conn = self.machine.pool.pick(self._origin, self._avoid, self._suits)
         self._needs_connection = conn is None
         if conn is None:
-            if self._dials == 0 and self._origin and self._origin.endpoint.conn is None:
-                self._origin.endpoint.demand(now)
+            home = [e for e in self.machine.pool.endpoints if self._origin and e is self._origin.endpoint]
+            if self._dials == 0 and home and home[0].conn is None:
+                home[0].demand(now)
             else:
-                self.machine.demand_next(self._dials, now)
+                self.machine.pool.demand_next(self._dials, now)
             self._dials += 1
             return
         self._copies += 1
@@ -283,7 +309,7 @@ class Delivery(Call):
             self.end(None)
         elif answer.op == b"M":
             self._avoid = request.conn
-            self._target = self.machine.follow(request.conn, answer.address, now)
+            self._target = self.machine.pool.follow(request.conn, answer.address, now)
             self._soon(now)
             if self._target and self._target.conn is None:
                 self._target.demand(now)
@@ -310,7 +336,7 @@ class Delivery(Call):
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
         self._pending -= 1
-        elsewhere = any(e.address != request.conn.endpoint.address for e, _ in self.machine.rotation())
+        elsewhere = any(e.address != request.conn.endpoint.address for e, _ in self.machine.pool.rotation())
         if not self.done and self._pending == 0 and elsewhere:
             self._soon(now)
 
@@ -388,13 +414,13 @@ class Keep(Call):
         if target and target.trying:
             self._target = target
             return None
-        conn = self.machine.pick(self.grant.conn, self._avoid, lambda conn: conn.keeps, MAX_WITH_KEEPS)
+        conn = self.machine.pool.pick(self.grant.conn, self._avoid, lambda conn: conn.keeps, MAX_WITH_KEEPS)
         if conn is None:
-            can_keep = [other.keeps for _, other in self.machine.rotation()]
+            can_keep = [other.keeps for _, other in self.machine.pool.rotation()]
             if can_keep and not any(can_keep):
                 self._unsupported()
             else:
-                self.machine.demand_next(self._dials, now)
+                self.machine.pool.demand_next(self._dials, now)
                 self._dials += 1
         return conn
 
@@ -411,7 +437,7 @@ class Keep(Call):
         self._request = None
         if answer.op == b"M":
             self._avoid = request.conn
-            self._target = self.machine.follow(request.conn, answer.address, now)
+            self._target = self.machine.pool.follow(request.conn, answer.address, now)
             if self._target and self._target.conn is None:
                 self._target.demand(now)
             self.step(now)
