@@ -51,8 +51,8 @@ func TestComesToRest(t *testing.T) {
 			case n.position != active.position || active.m.byID[uint8(n.id)].acked != n.position:
 				t.Fatalf("%d is at %v, acknowledged %v, while %d is at %v\n%s", n.id, n.position,
 					active.m.byID[uint8(n.id)].acked, active.id, active.position, w.tail())
-			case n.m.known != active.m.known || n.disk.Less(n.m.known) || active.m.epoch != active.m.known:
-				t.Fatalf("%d knows %v and has stored %v, %d uses %v\n%s", n.id, n.m.known, n.disk, active.id, active.m.epoch, w.tail())
+			case n.m.epochs.known != active.m.epochs.known || n.disk.Less(n.m.epochs.known) || active.m.epochs.tokens.epoch != active.m.epochs.known:
+				t.Fatalf("%d knows %v and has stored %v, %d uses %v\n%s", n.id, n.m.epochs.known, n.disk, active.id, active.m.epochs.tokens.epoch, w.tail())
 			}
 		}
 	})
@@ -110,7 +110,7 @@ func (w *world) wellAgain() {
 	clear(w.stalled)
 	for _, n := range w.nodes {
 		n.how, n.asleep = "ok", 0
-		if n.m != nil && n.m.stopping {
+		if n.m != nil && n.m.stop.begun {
 			n.crash()
 		}
 		if n.m == nil {

@@ -26,6 +26,7 @@
 // The rest serves them all:
 //
 //   - member.go: the state of a node, and its events
+//   - term.go: how a node becomes active, and steps down
 //   - replica.go, feed.go: the table and the streams that keep it in step
 //   - contract.go: the names that this package shares with package quorum
 //   - environment.go: the interfaces to the outside

@@ -10,6 +10,60 @@ import (
 // pullFor is how long a donor has to send a candidate the changes it lacks.
 const pullFor = 500 * time.Millisecond
 
+// election is how a node that knows no active node finds out which one is next.
+type election struct {
+	lastActive Time // when an active node was last heard
+
+	deciding     bool
+	question     uint64
+	asked        Time // when the question was asked
+	staleAnswers bool // the others answered while one peer was undecided, so their answers may be old
+	failedDonors uint16
+	due          [MaxPeers]Time // since when each node should have become active
+	skipped      uint16         // ids of nodes that did not, though due
+	candidacy    *candidacy
+}
+
+// ask numbers a new question to all peers. What a heartbeat with that number says
+// was true after this moment.
+func (e *election) ask(now Time) {
+	e.question++
+	e.asked = now
+}
+
+// begin begins an election, unless one is under way.
+func (e *election) begin(now Time) {
+	if !e.deciding {
+		e.deciding, e.failedDonors = true, 0
+		e.ask(now)
+	}
+}
+
+// interrupt ends an election without a result. The nodes that were skipped stay so.
+func (e *election) interrupt() { e.deciding, e.due = false, [MaxPeers]Time{} }
+
+// end is called when some node is active.
+func (e *election) end() {
+	e.interrupt()
+	e.skipped, e.candidacy = 0, nil
+}
+
+// skipIfLate skips a node that should have become active for longer than patience, and
+// reports whether it did.
+func (e *election) skipIfLate(now Time, id uint8, patience time.Duration) bool {
+	if e.due[id] == 0 {
+		e.due[id] = now
+	} else if now-e.due[id] > patience {
+		e.skipped |= bit(id)
+		e.ask(now)
+		return true
+	}
+	return false
+}
+
+// forgive gives a node another turn.
+func (e *election) forgive(id uint8) { e.skipped, e.due[id] = e.skipped&^bit(id), 0 }
+
 // following is the stream that a standby receives, or that a candidate fetches
 // from a donor.
 type following struct {
@@ -30,12 +84,12 @@ type candidacy struct {
 
 // standbyRules applies the rules of a node that is not active.
 func (m *Member) standbyRules() {
-	if m.prepared != nil && m.now-m.prepared.since > 2*m.cfg.FailureTimeout {
-		m.prepared = nil
+	if m.handoffs.prepared != nil && m.now-m.handoffs.prepared.since > 2*m.cfg.FailureTimeout {
+		m.handoffs.prepared = nil
 	}
 	if p := m.liveActive(); p != nil {
 		m.withdraw("another node is active")
-		m.deciding, m.skipped, m.due = false, 0, [MaxPeers]Time{}
+		m.election.end()
 		m.finishJoining()
 		m.followActive(p)
 		return
@@ -43,14 +97,11 @@ func (m *Member) standbyRules() {
 	if m.follow != nil && !m.follow.pull {
 		m.follow = nil
 	}
-	if m.stopping {
+	if m.stop.begun {
 		m.withdraw("this node is stopping")
 		return
 	}
-	if !m.deciding {
-		m.deciding, m.failedDonor = true, 0
-		m.ask()
-	}
+	m.election.begin(m.now)
 	m.decide()
 }
 
@@ -122,7 +173,7 @@ func (m *Member) decide() {
 		case p.mismatch && (p.reached == live && p.state.Role == Active || p.reached == gone && !p.refused):
 			return // it may serve clients, and its tokens could equal this node's
 		case p.reached == undecided:
-			m.staleAnswers = true
+			m.election.staleAnswers = true
 			if m.incompatiblePeer(p) && !p.out.up && !p.loggedIncompatible {
 				p.loggedIncompatible = true
 				m.log(slog.LevelWarn, "not becoming active: an incompatible peer answers and may be active",
@@ -131,18 +182,18 @@ func (m *Member) decide() {
 			return
 		}
 	}
-	if m.staleAnswers {
+	if m.election.staleAnswers {
 		// The answers, and the epoch, may date from before a peer was given up.
 		// Another node may have become active since, and its tokens must not be
 		// greater than this node's.
-		m.staleAnswers = false
-		if c := m.candidacy; c != nil && c.stored && m.takeEpoch(toPromote) {
+		m.election.staleAnswers = false
+		if c := m.election.candidacy; c != nil && c.stored && m.takeEpoch(toPromote) {
 			c.stored = false
 		}
-		m.ask()
+		m.election.ask(m.now)
 	}
 	for _, p := range m.peers {
-		if p.reached == live && p.state.Answer < m.question {
+		if p.reached == live && p.state.Answer < m.election.question {
 			return
 		}
 	}
@@ -161,13 +212,13 @@ func (m *Member) decide() {
 	if m.pullMissing(term) {
 		return
 	}
-	switch c := m.candidacy; {
+	switch c := m.election.candidacy; {
 	case c == nil:
-		if !m.cannotPersist && m.takeEpoch(toPromote) {
-			m.role, m.candidacy = Candidate, new(candidacy)
+		if !m.epochs.cannotPersist && m.takeEpoch(toPromote) {
+			m.role, m.election.candidacy = Candidate, new(candidacy)
 		}
 	case !c.stored:
-	case c.epoch.Less(m.known):
+	case c.epoch.Less(m.epochs.known):
 		// A higher epoch became known meanwhile.
 		if m.takeEpoch(toPromote) {
 			c.stored = false
@@ -192,7 +243,7 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 	}
 	bestRank, bestHas, found := 0, false, false
 	consider := func(id uint8, rank int, has, eligible bool) {
-		if !eligible || m.skipped&bit(id) != 0 {
+		if !eligible || m.election.skipped&bit(id) != 0 {
 			return
 		}
 		if !found || has && !bestHas || has == bestHas && rank < bestRank {
@@ -200,7 +251,7 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 		}
 	}
 	// If no other node is left either, this one goes on trying to store an epoch.
-	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.cannotPersist)
+	consider(m.cfg.Self, m.rank, m.Position().Term == term, !m.epochs.cannotPersist)
 	for _, p := range m.peers {
 		if p.usable() {
 			consider(p.id, p.rank, p.state.Position.Term == term, !p.state.CannotPersist && !p.state.Stopping)
@@ -214,12 +265,8 @@ func (m *Member) choose() (best uint8, term replication.Epoch) {
 
 // await gives the node two failure timeouts to become active. Then it is skipped.
 func (m *Member) await(id uint8) {
-	if m.due[id] == 0 {
-		m.due[id] = m.now
-	} else if m.now-m.due[id] > 2*m.cfg.FailureTimeout {
-		m.skipped |= bit(id)
+	if m.election.skipIfLate(m.now, id, 2*m.cfg.FailureTimeout) {
 		m.log(slog.LevelWarn, "skipped a node that did not become active in time", slog.Int("peer", int(id)))
-		m.ask()
 	}
 }
 
@@ -232,9 +279,9 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 		case mine.Term == f.target.Term && mine.Pos >= f.target.Pos:
 			m.follow = nil
 		case m.now-f.since > pullFor:
-			m.failedDonor |= bit(f.peer)
+			m.election.failedDonors |= bit(f.peer)
 			m.follow = nil
-			m.ask()
+			m.election.ask(m.now)
 			return true
 		default:
 			return true
@@ -243,7 +290,7 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 	var donor *peer
 	for _, p := range m.peers {
 		at := p.state.Position
-		if !p.usable() || at.Term != term || m.failedDonor&bit(p.id) != 0 ||
+		if !p.usable() || at.Term != term || m.election.failedDonors&bit(p.id) != 0 ||
 			mine.Term == term && at.Pos <= mine.Pos || at == (replication.Position{}) {
 			continue
 		}
@@ -260,94 +307,22 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 }
 
 func (m *Member) candidateStored(e replication.Epoch, start uint32, err error) {
-	if m.candidacy == nil {
+	if m.election.candidacy == nil {
 		return
 	}
 	if err != nil {
 		m.withdraw("its epoch can't be stored")
 		return
 	}
-	*m.candidacy = candidacy{true, e, start}
-	m.ask() // once more, as another node may have become active
+	*m.election.candidacy = candidacy{true, e, start}
+	m.election.ask(m.now) // once more, as another node may have become active
 }
 
 // withdraw ends a candidacy. Its epoch is not used again.
 func (m *Member) withdraw(why string) {
-	if m.candidacy == nil {
+	if m.election.candidacy == nil {
 		return
 	}
-	m.candidacy, m.role, m.deciding = nil, Standby, false
+	m.election.candidacy, m.role, m.election.deciding = nil, Standby, false
 	m.log(slog.LevelInfo, "this node does not become active", slog.String("reason", why))
-}
-
-// Start is the first log position of a term whose tokens come after start. It
-// depends on start, as a node that loses its disk and restarts within a second may
-// take the same epoch twice. Positions of these two terms must differ. It is above 0,
-// which a standby without the table of the term has applied: in sync mode the first
-// answers wait for it, too.
-func Start(term replication.Epoch, start uint32) replication.Position {
-	return replication.Position{Term: term, Pos: uint64(start)<<16 + 1}
-}
-
-func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, why string) {
-	m.promotions++
-	m.why = why
-	m.forkPoint = m.Position()
-	if m.actions.Diverged() {
-		m.forkPoint = replication.Position{}
-	}
-	gap := m.now - m.lastActive
-	m.role, m.term, m.epoch, m.ahead, m.sawHigherEpoch = Active, e, e, replication.Epoch{}, false
-	m.do().Promote(e, start, m.forkPoint, gap)
-	m.learn(e)
-	m.candidacy, m.follow, m.prepared, m.merging, m.handoff = nil, nil, nil, nil, nil
-	m.deciding, m.unconfirmed, m.wantNext = false, false, false
-	m.handedTo, m.skipped, m.due = -1, 0, [MaxPeers]Time{}
-	m.handoffAfter, m.handoffPause = 0, 0
-	m.splitSince, m.higher, m.request, m.keepsRole = 0, false, nil, false
-	m.noSavedEpoch = false
-	for _, p := range m.peers {
-		p.eligible, p.behind, p.acked = 0, 0, replication.Position{}
-		m.stopStream(p)
-		if p.reached == live {
-			p.renewedFor = p.incarnation
-		}
-	}
-	m.awaitStandbys()
-	if !handed {
-		m.dampFailback()
-	}
-	level := slog.LevelWarn
-	if handed || m.forkPoint == (replication.Position{}) {
-		level = slog.LevelInfo // a handoff, or the first term of the cluster
-	}
-	m.log(level, "this node is active", slog.String("reason", why), slog.Uint64("epoch", uint64(e.N)),
-		slog.Uint64("fork_term", uint64(m.forkPoint.Term.N)), slog.Uint64("fork_position", m.forkPoint.Pos))
-	for _, p := range m.peers {
-		if !p.mismatch && m.forkPoint.Term.Less(p.state.Position.Term) {
-			m.log(slog.LevelWarn, "an unreachable node had a newer lock table: its latest locks are lost", slog.Int("peer", int(p.id)),
-				slog.Uint64("its_term", uint64(p.state.Position.Term.N)))
-		}
-	}
-}
-
-// stepDown makes an active node a standby at the position.
-func (m *Member) stepDown(level slog.Level, at replication.Position, why string, attrs ...slog.Attr) {
-	m.role, m.unconfirmed, m.merging, m.handoff, m.deciding = Standby, false, nil, nil, false
-	if m.handedTo < 0 {
-		m.stepDowns++
-	} else {
-		m.handedOff++
-	}
-	m.why = why
-	m.lastActive = m.now
-	m.inSync = 0
-	if at != m.Position() {
-		// The table has diverged, so no standby may follow it.
-		for _, p := range m.peers {
-			m.stopStream(p)
-		}
-	}
-	m.do().Demote(at)
-	m.log(level, "this node is no longer active", append([]slog.Attr{slog.String("reason", why)}, attrs...)...)
 }

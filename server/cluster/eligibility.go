@@ -78,10 +78,10 @@ func (m *Member) awaited(p *peer) string {
 	switch b := m.notReady(p, m.reachable()); {
 	case b != "":
 		return b
-	case p.eligible != 0 && m.now-p.eligible >= m.failbackWait:
+	case p.eligible != 0 && m.now-p.eligible >= m.handoffs.failbackWait:
 		return "is about to become active"
-	case m.failbackWait > m.cfg.FailbackDelay:
-		return fmt.Sprintf("becomes active when it has been ready for %v: it failed soon after the last failback", m.failbackWait)
+	case m.handoffs.failbackWait > m.cfg.FailbackDelay:
+		return fmt.Sprintf("becomes active when it has been ready for %v: it failed soon after the last failback", m.handoffs.failbackWait)
 	}
-	return fmt.Sprintf("becomes active when it has been ready for %v", m.failbackWait)
+	return fmt.Sprintf("becomes active when it has been ready for %v", m.handoffs.failbackWait)
 }

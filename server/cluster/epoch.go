@@ -27,24 +27,104 @@ const (
 	toTestDisk // after a failed write
 )
 
-// learn notes an epoch that another node knows.
-func (m *Member) learn(e replication.Epoch) {
-	if m.role == Active && m.epoch.Less(e) && e != m.ahead {
-		m.sawHigherEpoch = true
+// epochs is what a node knows of epochs, and what its disk does with them.
+type epochs struct {
+	known     replication.Epoch // the highest known one
+	stored    replication.Epoch // the highest one on this node's disk
+	tried     uint32            // the highest number ever chosen here
+	noneSaved bool              // this node started without an epoch file, and was not active since
+
+	storing       bool
+	storeAt       Time // earliest time of the next write
+	tryAt         Time // when the disk is tested again
+	cannotPersist bool
+
+	taking purpose
+	takeOp uint64
+	takeAt Time // earliest time to take the next one
+
+	tokens tokens
+}
+
+// tokens has the epochs that an active node grants with.
+type tokens struct {
+	epoch     replication.Epoch
+	ahead     replication.Epoch // to use next, zero if none is taken yet
+	wantNext  bool              // the present one runs out
+	overtaken bool              // another node knows a higher one
+}
+
+// top is the highest epoch that is used, or taken to be used next.
+func (t *tokens) top() replication.Epoch {
+	if t.epoch.Less(t.ahead) {
+		return t.ahead
 	}
-	if m.known.Less(e) {
-		m.known = e
-		m.tried = max(m.tried, e.N)
+	return t.epoch
+}
+
+// begin makes e the epoch of a new term.
+func (s *epochs) begin(e replication.Epoch) {
+	s.tokens, s.noneSaved = tokens{epoch: e}, false
+	s.know(e)
+}
+
+func (s *epochs) know(e replication.Epoch) {
+	if s.known.Less(e) {
+		s.known = e
+		s.avoid(e.N)
 	}
 }
 
-// topEpoch is the highest epoch that this active node uses, or has taken to use
-// next.
-func (m *Member) topEpoch() replication.Epoch {
-	if m.epoch.Less(m.ahead) {
-		return m.ahead
+// avoid keeps the next epoch of this node above the number.
+func (s *epochs) avoid(n uint32) { s.tried = max(s.tried, n) }
+
+// mayAck reports whether applied records may be acknowledged. The epochs among
+// them must be on disk first.
+func (s *epochs) mayAck() bool { return !s.stored.Less(s.known) }
+
+// storeDue reports whether the known epoch is to be stored, for the first time or as a test.
+func (s *epochs) storeDue(now Time) bool {
+	return s.stored.Less(s.known) || s.known.N > 0 && (s.cannotPersist && now >= s.takeAt || now >= s.tryAt)
+}
+
+// storeEnded takes the result of StoreEpoch.
+func (s *epochs) storeEnded(now Time, e replication.Epoch, err error) {
+	s.storing, s.tryAt = false, now+tryStoreEvery
+	if err != nil {
+		s.storeAt = now + retryStore
+	} else if s.stored.Less(e) {
+		s.stored = e
 	}
-	return m.epoch
+}
+
+// take reports whether an epoch can be taken now, and notes that one is.
+func (s *epochs) take(now Time, why purpose) bool {
+	if s.taking != noPurpose || now < s.takeAt {
+		return false
+	}
+	s.taking = why
+	s.takeOp++
+	return true
+}
+
+// takeEnded takes the result of TakeEpoch, and returns what the epoch is for.
+func (s *epochs) takeEnded(now Time, e replication.Epoch, err error) (why purpose) {
+	why, s.taking = s.taking, noPurpose
+	s.avoid(e.N)
+	if err != nil {
+		s.takeAt = now + retryStore
+	} else if s.stored.Less(e) {
+		s.stored, s.tryAt = e, now+tryStoreEvery
+	}
+	return why
+}
+
+// learn notes an epoch that another node knows.
+func (m *Member) learn(e replication.Epoch) {
+	if t := &m.epochs.tokens; m.role == Active && t.epoch.Less(e) && e != t.ahead {
+		t.overtaken = true
+	}
+	m.epochs.know(e)
 }
 
 // storeKnown stores the highest known epoch: this node must choose a higher one
@@ -54,14 +134,14 @@ func (m *Member) topEpoch() replication.Epoch {
 // full disk would show only when this node has to become active. After a failure to
 // take an epoch the test waits for a second, so that another node becomes active.
 func (m *Member) storeKnown() {
-	if m.storing || m.taking != noPurpose || m.now < m.storeAt {
+	if m.epochs.storing || m.epochs.taking != noPurpose || m.now < m.epochs.storeAt {
 		return
 	}
 	switch {
-	case m.stored.Less(m.known), m.known.N > 0 && (m.cannotPersist && m.now >= m.takeAt || m.now >= m.tryAt):
-		m.storing = true
-		m.do().StoreEpoch(m.known)
-	case m.cannotPersist && m.role != Active:
+	case m.epochs.storeDue(m.now):
+		m.epochs.storing = true
+		m.do().StoreEpoch(m.epochs.known)
+	case m.epochs.cannotPersist && m.role != Active:
 		m.takeEpoch(toTestDisk)
 	}
 }
@@ -69,44 +149,32 @@ func (m *Member) storeKnown() {
 // StoredEpoch reports the result of StoreEpoch.
 func (m *Member) StoredEpoch(now Time, e replication.Epoch, err error) {
 	m.advanceClock(now)
-	m.storing = false
-	m.tryAt = m.now + tryStoreEvery
-	if err != nil {
-		m.storeAt = m.now + retryStore
-	} else if m.stored.Less(e) {
-		m.stored = e
-	}
+	m.epochs.storeEnded(m.now, e, err)
 	m.notePersisted(err)
 	m.step()
 }
 
 func (m *Member) notePersisted(err error) {
 	switch {
-	case err != nil && !m.cannotPersist:
-		m.cannotPersist = true
+	case err != nil && !m.epochs.cannotPersist:
+		m.epochs.cannotPersist = true
 		text := "an epoch can't be stored: this node can't become active"
 		if m.role == Active {
 			text = "an epoch can't be stored: this node serves no longer than its tokens last"
 		}
 		m.log(slog.LevelError, text, slog.Any("error", err))
-	case err == nil && m.cannotPersist:
-		m.cannotPersist = false
+	case err == nil && m.epochs.cannotPersist:
+		m.epochs.cannotPersist = false
 		m.log(slog.LevelInfo, "epochs can be stored again")
 	}
 }
 
-// mayAck reports whether applied records may be acknowledged. The epochs among
-// them must be on disk first.
-func (m *Member) mayAck() bool { return !m.stored.Less(m.known) }
-
 // takeEpoch starts to take an epoch, and reports whether it could.
 func (m *Member) takeEpoch(why purpose) bool {
-	if m.taking != noPurpose || m.now < m.takeAt {
+	if !m.epochs.take(m.now, why) {
 		return false
 	}
-	m.taking = why
-	m.takeOp++
-	m.do().TakeEpoch(m.takeOp, m.tried, why == toRenew)
+	m.do().TakeEpoch(m.epochs.takeOp, m.epochs.tried, why == toRenew)
 	return true
 }
 
@@ -114,17 +182,10 @@ func (m *Member) takeEpoch(why purpose) bool {
 // after an error.
 func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint32, err error) {
 	m.advanceClock(now)
-	if op != m.takeOp {
+	if op != m.epochs.takeOp {
 		return
 	}
-	why := m.taking
-	m.taking = noPurpose
-	m.tried = max(m.tried, e.N)
-	if err != nil {
-		m.takeAt = m.now + retryStore
-	} else if m.stored.Less(e) {
-		m.stored, m.tryAt = e, m.now+tryStoreEvery
-	}
+	why := m.epochs.takeEnded(m.now, e, err)
 	m.notePersisted(err)
 	switch why {
 	case toPromote:
@@ -139,24 +200,25 @@ func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint3
 
 // activeStored lets an active node use a further epoch that it has taken.
 func (m *Member) activeStored(why purpose, e replication.Epoch, start uint32, err error) {
+	t := &m.epochs.tokens
 	switch {
 	case m.role != Active:
 		return
 	case err != nil && why == toReserve:
-		m.handoffAfter = 0 // another node must take over soon
+		m.handoffs.notBefore = 0 // another node must take over soon
 		return
 	case err != nil || e.N == 0:
 		return
 	case why == toReserve:
-		if m.ahead.N != 0 {
-			m.epoch = m.ahead // its tokens run out now
+		if t.ahead.N != 0 {
+			t.epoch = t.ahead // its tokens run out now
 		}
-		m.ahead, m.wantNext = e, false
-	case e.Less(m.known):
-		m.sawHigherEpoch = true // a higher one has turned up since
+		t.ahead, t.wantNext = e, false
+	case e.Less(m.epochs.known):
+		t.overtaken = true // a higher one has turned up since
 		return
 	default:
-		m.epoch, m.ahead, m.sawHigherEpoch = e, replication.Epoch{}, false
+		t.epoch, t.ahead, t.overtaken = e, replication.Epoch{}, false
 	}
 	m.learn(e)
 	m.do().UseEpoch(e, start, why == toReserve)
@@ -168,24 +230,24 @@ func (m *Member) activeStored(why purpose, e replication.Epoch, start uint32, er
 // WantEpoch reports that 7/8 of the tokens of the epoch are used.
 func (m *Member) WantEpoch(now Time) {
 	m.advanceClock(now)
-	m.wantNext = true
+	m.epochs.tokens.wantNext = true
 	m.step()
 }
 
 // updateEpoch takes a new epoch when this node does not use the highest known
 // one, and when its tokens run out.
 func (m *Member) updateEpoch() {
-	if m.unconfirmed {
+	if m.term.unconfirmed {
 		return
 	}
 	switch {
-	case m.sawHigherEpoch:
+	case m.epochs.tokens.overtaken:
 		// Of two active nodes the one of lower priority is about to step down.
 		// Until then they would take ever higher epochs in turn.
-		if !m.higher && !m.activeComing() {
+		if !m.split.higher && !m.activeComing() {
 			m.takeEpoch(toOvertake)
 		}
-	case m.wantNext:
+	case m.epochs.tokens.wantNext:
 		m.takeEpoch(toReserve)
 	default:
 		m.renew()

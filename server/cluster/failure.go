@@ -153,8 +153,8 @@ func (m *Member) checkLinks() {
 			m.noteStarved(p)
 		case p.reached == gone && was != gone:
 			p.loggedIncompatible = false
-			if m.deciding && was == live && m.now-m.asked > m.witnessFor() {
-				m.staleAnswers = true // the other peers answered while it was silent
+			if m.election.deciding && was == live && m.now-m.election.asked > m.witnessFor() {
+				m.election.staleAnswers = true // the other peers answered while it was silent
 			}
 			if p.out.up || p.in.up {
 				// Otherwise a one-way link would make the peer undecided again and
@@ -187,8 +187,8 @@ func (m *Member) unlink(p *peer) {
 	if m.follow != nil && m.follow.peer == p.id {
 		m.follow = nil
 	}
-	if m.prepared != nil && m.prepared.from == p.id {
-		m.prepared = nil
+	if m.handoffs.prepared != nil && m.handoffs.prepared.from == p.id {
+		m.handoffs.prepared = nil
 	}
 }
 
@@ -296,9 +296,8 @@ func (m *Member) newIncarnation(p *peer, incarnation uint64) {
 		incarnation: incarnation, before: p.incarnation, began: m.now, reached: p.reached, linked: p.linked,
 		joinWait: p.joinWait, renewedFor: p.renewedFor, speaks: p.speaks,
 	}
-	m.skipped &^= bit(p.id)
-	m.due[p.id] = 0
-	m.failedDonor &^= bit(p.id)
+	m.election.forgive(p.id)
+	m.election.failedDonors &^= bit(p.id)
 }
 
 func (m *Member) linkDown(id uint8, out bool, gen uint64, ended bool) {

@@ -27,6 +27,59 @@ const (
 	failbackForgiven = 5 * time.Minute
 )
 
+// handoffs is a node's part in the passing of the role, as the giver and as the successor.
+type handoffs struct {
+	giver
+	prepared *prepared
+	lastID   uint64
+
+	failbackGo   Time // when this node last gave the role back
+	failbackWait time.Duration
+}
+
+// giver is the part of handoffs that lasts for one term.
+type giver struct {
+	current   *handoff
+	notBefore Time // of the next attempt
+	pause     time.Duration
+	handedTo  int // id of the successor, -1 if there is none
+	request   *request
+	keepsRole bool // an operator has chosen this node
+}
+
+// begin is called when this node becomes active.
+func (h *handoffs) begin() { h.giver, h.prepared = giver{handedTo: -1}, nil }
+
+// backOff puts off the next attempt, for longer each time.
+func (g *giver) backOff(now Time) {
+	g.pause = min(max(2*g.pause, firstHandoffPause), maxHandoffPause)
+	g.notBefore = now + g.pause
+}
+
+// dampFailback is called when this node becomes active without a handoff. If it
+// handed off its role in a failback a moment ago, the other node has failed, and the
+// next failback waits longer.
+func (h *handoffs) dampFailback(now Time, delay time.Duration) {
+	if h.failbackGo == 0 {
+		return
+	}
+	switch since := now - h.failbackGo; {
+	case since < failbackTrial:
+		h.failbackWait = min(max(2*h.failbackWait, minFailbackWait), max(maxFailbackWait, delay))
+	case since > failbackForgiven:
+		h.failbackWait = delay
+	}
+	h.failbackGo = 0
+}
+
+// stop is how far a node is with its end.
+type stop struct {
+	begun    bool
+	since    Time
+	finished bool // no other node can take over
+	done     bool // the process may end
+}
+
 // handoff is the state of the active node. It can abort the handoff until it sends
 // Go. From then on it is a standby.
 type handoff struct {
@@ -52,20 +105,21 @@ type prepared struct {
 
 // handOff begins a handoff, or takes it to its next step.
 func (m *Member) handOff() {
-	h := m.handoff
+	h := m.handoffs.current
 	if h == nil {
-		if m.unconfirmed || m.merging != nil || m.now < m.handoffAfter && !m.stopTimedOut() || m.sawHigherEpoch && !m.cannotPersist {
+		if m.term.unconfirmed || m.split.merging != nil || m.now < m.handoffs.notBefore && !m.stopTimedOut() ||
+			m.epochs.tokens.overtaken && !m.epochs.cannotPersist {
 			return
 		}
 		p, why, failback := m.successor()
-		if p == nil || failback && (m.taking != noPurpose || m.epochForgotten(0)) {
+		if p == nil || failback && (m.epochs.taking != noPurpose || m.epochForgotten(0)) {
 			return // an epoch that is taken meanwhile would abort it
 		}
-		m.handoffID++
-		m.handoff = &handoff{id: m.handoffID, to: p.id, why: why, failback: failback, since: m.now}
-		m.send(p.id, &Prepare{m.handoffID, m.known})
+		m.handoffs.lastID++
+		m.handoffs.current = &handoff{id: m.handoffs.lastID, to: p.id, why: why, failback: failback, since: m.now}
+		m.send(p.id, &Prepare{m.handoffs.lastID, m.epochs.known})
 		if p == m.requested() {
-			m.send(p.id, &keep{m.handoffID})
+			m.send(p.id, &keep{m.handoffs.lastID})
 		}
 		return
 	}
@@ -75,52 +129,47 @@ func (m *Member) handOff() {
 		m.abortHandoff("the successor is unreachable")
 	case p.state.Stopping && !broken.Rule("stopping-successor"):
 		m.abortHandoff("the successor is stopping")
-	case m.sawHigherEpoch && !m.cannotPersist:
+	case m.epochs.tokens.overtaken && !m.epochs.cannotPersist:
 		m.abortHandoff("another node knows a higher epoch")
-	case m.merging != nil:
+	case m.split.merging != nil:
 		m.abortHandoff("another node is active too")
 	case !h.prepared && m.now-h.since > m.cfg.FailureTimeout+time.Second:
 		m.abortHandoff("the successor did not prepare in time")
-		m.pauseHandoffs()
-	case h.prepared && h.epoch.Less(m.known):
+		m.handoffs.backOff(m.now)
+	case h.prepared && h.epoch.Less(m.epochs.known):
 		// The successor would have to reject the handoff.
 		m.abortHandoff("a higher epoch was taken during the handoff")
 	case h.prepared && m.now-h.since > h.hold:
 		m.abortHandoff("the standbys did not catch up in time")
-		m.pauseHandoffs()
-	case h.prepared && m.mode == Freeze && p.acked == m.Position() && (!h.failback || m.commitPosition() >= m.Position().Pos):
+		m.handoffs.backOff(m.now)
+	case h.prepared && m.answers.mode == Freeze && p.acked == m.Position() && (!h.failback || m.commitPosition() >= m.Position().Pos):
 		// A failback is not urgent, so it waits for all standbys in sync. One that
 		// lacks a record would need the whole table again.
 		m.sendGo(h, p)
 	}
 }
 
-func (m *Member) pauseHandoffs() {
-	m.handoffPause = min(max(2*m.handoffPause, firstHandoffPause), maxHandoffPause)
-	m.handoffAfter = m.now + m.handoffPause
-}
-
 // sendGo sends Go, and with it the role.
 func (m *Member) sendGo(h *handoff, p *peer) {
 	at := m.Position()
 	m.send(p.id, &Go{h.id, at})
-	m.handedTo = int(p.id)
+	m.handoffs.handedTo = int(p.id)
 	if h.failback {
-		m.failbackGo = m.now
+		m.handoffs.failbackGo = m.now
 	}
 	if broken.Rule("giver-resumes") {
-		m.handoff = nil
+		m.handoffs.current = nil
 		return
 	}
 	m.stepDown(slog.LevelInfo, at, h.why, slog.Int("successor", int(p.id)))
 }
 
 func (m *Member) abortHandoff(why string) {
-	h := m.handoff
+	h := m.handoffs.current
 	if h == nil {
 		return
 	}
-	m.handoff = nil
+	m.handoffs.current = nil
 	m.send(h.to, new(Prepare))
 	m.log(slog.LevelWarn, "handoff aborted", slog.Int("successor", int(h.to)), slog.String("reason", why))
 }
@@ -128,13 +177,13 @@ func (m *Member) abortHandoff(why string) {
 // successor is the node that should become active in place of this one, if any.
 func (m *Member) successor() (p *peer, why string, failback bool) {
 	switch {
-	case m.stopping:
+	case m.stop.begun:
 		return m.stopSuccessor(), "it is stopping", false
-	case m.cannotPersist && (m.wantNext || m.sawHigherEpoch):
+	case m.epochs.cannotPersist && (m.epochs.tokens.wantNext || m.epochs.tokens.overtaken):
 		return m.best(m.closeBehind), "it can't store an epoch", false
 	case m.requested() != nil:
 		return m.requested(), "an operator asked for it", false
-	case m.cfg.FailbackDelay >= 0 && !m.keepsRole:
+	case m.cfg.FailbackDelay >= 0 && !m.handoffs.keepsRole:
 		return m.failbackSuccessor(), "a node of higher priority is back", true
 	}
 	return nil, "", false
@@ -158,14 +207,14 @@ func (m *Member) closeBehind(p *peer) bool { return m.lacks(p) == "" }
 // stopSuccessor is the successor of a node that is stopping. It waits for one that
 // still receives its table.
 func (m *Member) stopSuccessor() *peer {
-	if m.finished {
+	if m.stop.finished {
 		return nil
 	}
 	ready := m.best(m.closeBehind)
 	if ready != nil && !m.stopTimedOut() {
 		return ready
 	}
-	left := m.stopSince + m.cfg.StopTimeout - m.now
+	left := m.stop.since + m.cfg.StopTimeout - m.now
 	if left > 0 && left < m.cfg.StopTimeout/2 {
 		// Half of the time is over. The standby may catch up while requests are on
 		// hold.
@@ -178,11 +227,11 @@ func (m *Member) stopSuccessor() *peer {
 		return nil // it may still catch up
 	}
 	for _, p := range m.peers {
-		if left > 0 && p.reached == undecided && m.now-m.stopSince <= m.cfg.FailureTimeout {
+		if left > 0 && p.reached == undecided && m.now-m.stop.since <= m.cfg.FailureTimeout {
 			return nil
 		}
 	}
-	m.finished = true
+	m.stop.finished = true
 	lost := "all locks are lost"
 	if m.best(func(p *peer) bool { return p.state.Position.Term == m.Position().Term }) != nil {
 		lost = "locks that no standby has are lost"
@@ -193,7 +242,7 @@ func (m *Member) stopSuccessor() *peer {
 
 // stopTimedOut reports whether this node is stopping and has no time left for a handoff.
 func (m *Member) stopTimedOut() bool {
-	return m.stopping && m.now-m.stopSince >= m.cfg.StopTimeout
+	return m.stop.begun && m.now-m.stop.since >= m.cfg.StopTimeout
 }
 
 // failbackSuccessor is the node of highest priority, if it has been ready for long
@@ -208,7 +257,7 @@ func (m *Member) failbackSuccessor() *peer {
 		}
 	}
 	p := m.best(func(p *peer) bool { return p.rank < m.rank })
-	if p == nil || p.eligible == 0 || m.now-p.eligible < m.failbackWait {
+	if p == nil || p.eligible == 0 || m.now-p.eligible < m.handoffs.failbackWait {
 		return nil
 	}
 	return p
@@ -229,7 +278,7 @@ func (m *Member) notReady(p *peer, reach uint16) string {
 	if there := p.state.Reach | bit(p.id); there|reach != there {
 		return "can't reach all nodes that this one can reach"
 	}
-	if m.cfg.Sync && m.cannotPersist {
+	if m.cfg.Sync && m.epochs.cannotPersist {
 		return "waits until this node can store epochs, and so follow it"
 	}
 	return ""
@@ -246,46 +295,31 @@ func (m *Member) reachable() uint16 {
 	return reach
 }
 
-// dampFailback is called when this node becomes active without a handoff. If it
-// handed off its role in a failback a moment ago, the other node has failed, and the
-// next failback waits longer.
-func (m *Member) dampFailback() {
-	if m.failbackGo == 0 {
-		return
-	}
-	switch since := m.now - m.failbackGo; {
-	case since < failbackTrial:
-		m.failbackWait = min(max(2*m.failbackWait, minFailbackWait), max(maxFailbackWait, m.cfg.FailbackDelay))
-	case since > failbackForgiven:
-		m.failbackWait = m.cfg.FailbackDelay
-	}
-	m.failbackGo = 0
-}
-
 func (m *Member) receivePrepare(p *peer, msg *Prepare) {
 	if msg.ID == 0 {
-		if m.prepared != nil && m.prepared.from == p.id {
-			m.prepared = nil
+		if m.handoffs.prepared != nil && m.handoffs.prepared.from == p.id {
+			m.handoffs.prepared = nil
 		}
 		return
 	}
 	m.learn(msg.Above)
 	f := m.follow
-	if m.role != Standby || m.stopping && !broken.Rule("stopping-successor") || m.cannotPersist || f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.takeEpoch(toPrepare) {
+	if m.role != Standby || m.stop.begun && !broken.Rule("stopping-successor") || m.epochs.cannotPersist ||
+		f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.takeEpoch(toPrepare) {
 		m.send(p.id, &Prepared{ID: msg.ID})
 		return
 	}
-	m.prepared = &prepared{id: msg.ID, from: p.id, since: m.now}
+	m.handoffs.prepared = &prepared{id: msg.ID, from: p.id, since: m.now}
 }
 
 func (m *Member) preparedStored(e replication.Epoch, start uint32, err error) {
-	s := m.prepared
+	s := m.handoffs.prepared
 	if s == nil {
 		return
 	}
 	if err != nil {
 		e = replication.Epoch{}
-		m.prepared = nil
+		m.handoffs.prepared = nil
 	} else {
 		s.epoch, s.start = e, start
 	}
@@ -293,19 +327,19 @@ func (m *Member) preparedStored(e replication.Epoch, start uint32, err error) {
 }
 
 func (m *Member) receivePrepared(p *peer, msg *Prepared) {
-	h := m.handoff
+	h := m.handoffs.current
 	if h == nil || h.id != msg.ID || h.to != p.id {
 		return
 	}
 	if msg.Epoch.N == 0 {
 		m.abortHandoff("the successor can't become active now")
-		m.pauseHandoffs()
+		m.handoffs.backOff(m.now)
 		return
 	}
-	m.tried = max(m.tried, msg.Epoch.N)
+	m.epochs.avoid(msg.Epoch.N)
 	// The records that the successor lacks need about as long as this answer.
 	h.hold = max(holdFor, min(m.now-h.since, m.cfg.FailureTimeout/4))
-	if m.stopping {
+	if m.stop.begun {
 		// There may be no time for a second attempt.
 		h.hold = max(holdFor, min(2*(m.now-h.since), m.cfg.FailureTimeout))
 	}
@@ -315,33 +349,33 @@ func (m *Member) receivePrepared(p *peer, msg *Prepared) {
 // receiveGo makes this node active, if nothing has changed since it was prepared.
 // Otherwise both nodes are standbys at the same position, and an election follows.
 func (m *Member) receiveGo(p *peer, msg *Go) {
-	s := m.prepared
-	m.prepared = nil
-	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != Standby || m.stopping && !broken.Rule("stopping-successor") ||
+	s := m.handoffs.prepared
+	m.handoffs.prepared = nil
+	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != Standby || m.stop.begun && !broken.Rule("stopping-successor") ||
 		m.follow == nil || m.follow.peer != p.id ||
-		m.reach(p) != live || m.Position() != msg.Position || s.epoch.Less(m.known) {
+		m.reach(p) != live || m.Position() != msg.Position || s.epoch.Less(m.epochs.known) {
 		m.log(slog.LevelWarn, "rejected stale handoff", slog.Int("peer", int(p.id)))
 		return
 	}
-	m.lastActive = m.now
+	m.election.lastActive = m.now
 	p.state.Role = Standby // as its next heartbeat will say
 	m.becomeActive(s.epoch, s.start, true, "the active node handed off its role")
-	if m.keepsRole = s.keep; s.keep {
+	if m.handoffs.keepsRole = s.keep; s.keep {
 		m.why = "an operator chose this node"
 	}
 }
 
 // finishStop decides when a node that was told to stop may end.
 func (m *Member) finishStop() {
-	if !m.stopping || m.done {
+	if !m.stop.begun || m.stop.done {
 		return
 	}
 	switch {
-	case m.modeSet && m.mode == Ending, m.modeSet && m.mode == Redirect && m.role != Active:
+	case m.answers.set && m.answers.mode == Ending, m.answers.set && m.answers.mode == Redirect && m.role != Active:
 		// The mode was set before, so all clients have been answered by it.
-		m.done = true
+		m.stop.done = true
 		m.do().Done()
-	case m.role != Active && (m.handedTo < 0 || m.now-max(m.stopSince, m.lastActive) > m.cfg.FailureTimeout+time.Second):
-		m.finished = m.knownActive() < 0
+	case m.role != Active && (m.handoffs.handedTo < 0 || m.now-max(m.stop.since, m.election.lastActive) > m.cfg.FailureTimeout+time.Second):
+		m.stop.finished = m.knownActive() < 0
 	}
 }

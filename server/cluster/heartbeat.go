@@ -50,12 +50,13 @@ func (m *Member) stamp(s Heartbeat) Heartbeat {
 
 func (m *Member) heartbeat() Heartbeat {
 	s := Heartbeat{
-		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.known,
-		Stopping: m.stopping, CannotPersist: m.cannotPersist, NoSavedEpoch: m.noSavedEpoch, Diverged: m.actions.Diverged(), Paused: m.unconfirmed, Sync: m.cfg.Sync,
-		Ask: m.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
+		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.epochs.known,
+		Stopping: m.stop.begun, CannotPersist: m.epochs.cannotPersist, NoSavedEpoch: m.epochs.noneSaved,
+		Diverged: m.actions.Diverged(), Paused: m.term.unconfirmed, Sync: m.cfg.Sync,
+		Ask: m.election.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
 	}
 	if m.role == Active {
-		s.Epoch = m.topEpoch()
+		s.Epoch = m.epochs.tokens.top()
 	}
 	for _, p := range m.peers {
 		if p.reached != live {
@@ -91,8 +92,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	}
 	first := !p.known
 	if p.known && p.state.Role != s.Role {
-		m.skipped &^= bit(p.id)
-		m.due[p.id] = 0
+		m.election.forgive(p.id)
 	}
 	p.known, p.state, p.theirBeat = true, *s, s.Beat
 	if s.Echo <= m.beat && Time(s.Echo) > m.startedAt {
@@ -107,7 +107,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 		p.theirAsk, p.answerNow = s.Ask, true
 	}
 	if s.Role == Active {
-		m.lastActive = m.now
+		m.election.lastActive = m.now
 	}
 	if first {
 		m.checkList(p)
@@ -116,7 +116,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	if p.mismatch {
 		// Otherwise two active nodes that can't merge would take ever higher
 		// epochs in turn. The next epoch of this node is higher all the same.
-		m.tried = max(m.tried, s.Known.N, s.Epoch.N)
+		m.epochs.avoid(max(s.Known.N, s.Epoch.N))
 	} else {
 		m.learn(s.Known)
 		m.learn(s.Epoch)

@@ -32,7 +32,7 @@ func (m *Member) logNone() {
 // appliedBy is the position that the peer is known to have applied, 0 if it does not have
 // the table of this term yet.
 func (m *Member) appliedBy(p *peer) uint64 {
-	if p.feeding == 0 || p.acked.Term != m.term {
+	if p.feeding == 0 || p.acked.Term != m.term.epoch {
 		return 0
 	}
 	return p.acked.Pos
@@ -63,7 +63,7 @@ func (m *Member) commitPosition() uint64 {
 // noteBehind notes since when each peer has lacked a record. It returns the peers
 // that lack none, or that have just applied such a record within the sync timeout.
 func (m *Member) noteBehind() (keepUp uint16) {
-	if m.unconfirmed {
+	if m.term.unconfirmed {
 		return 0
 	}
 	at := m.Position().Pos
@@ -90,7 +90,7 @@ func (m *Member) noteBehind() (keepUp uint16) {
 // answers are delayed by one more sync timeout. Waiting longer would be worse: after
 // a fault of all standbys none would be in sync.
 func (m *Member) keepInSync(keepUp uint16) {
-	if !m.cfg.Sync || m.unconfirmed {
+	if !m.cfg.Sync || m.term.unconfirmed {
 		return
 	}
 	members := m.inSync

@@ -67,86 +67,28 @@ type Member struct {
 	now       Time
 	beat      uint64 // number of the last heartbeat
 	startedAt Time
-	version   int // of the cluster
+	version   int  // of the cluster
+	resumedAt Time // end of the last pause; the start counts as one
 
-	role           Role
-	why            string               // the reason for the role
-	term           replication.Epoch    // Active: the epoch that the term began with
-	forkPoint      replication.Position // Active: the position that the term began from
-	epoch          replication.Epoch    // Active: the epoch of the tokens
-	ahead          replication.Epoch    // Active: the epoch to use next, zero if none is taken yet
-	sawHigherEpoch bool                 // Active: another node knows a higher epoch
+	role Role
+	why  string // the reason for the role
+	term term   // the present one, or the last in which this node was active
 
-	// pause.go
-	resumedAt   Time // end of the last pause; the start counts as one
-	unconfirmed bool // Active: another node may have taken over during the pause
+	epochs   epochs
+	election election
+	handoffs handoffs
+	split    split
+	stop     stop
+	answers  answers
 
-	// epoch.go
-	known         replication.Epoch // the highest known one
-	stored        replication.Epoch // the highest one on this node's disk
-	tried         uint32            // the highest number ever chosen here
-	storing       bool
-	storeAt       Time // earliest time of the next write
-	tryAt         Time // when the disk is tested again
-	cannotPersist bool
-	taking        purpose
-	takeOp        uint64
-	takeAt        Time // earliest time to take the next one
-	wantNext      bool // the tokens of the epoch run out
-	noSavedEpoch  bool // this node started without an epoch file
+	follow  *following
+	streams uint64 // how many this node has asked for
 
-	// election.go
-	deciding     bool
-	question     uint64
-	asked        Time // when the question was asked
-	staleAnswers bool // the others answered while one peer was undecided, so their answers may be old
-	failedDonor  uint16
-	due          [MaxPeers]Time // since when each node should have become active
-	skipped      uint16         // ids of nodes that did not, though due
-	candidacy    *candidacy
-	follow       *following
-	streams      uint64
-	lastActive   Time // when an active node was last heard
-
-	// handoff.go
-	handoff      *handoff
-	handoffID    uint64
-	handoffAfter Time
-	handoffPause time.Duration
-	prepared     *prepared
-	handedTo     int // id of the successor, -1 if there is none
-	failbackGo   Time
-	failbackWait time.Duration
-	stopping     bool
-	stopSince    Time
-	finished     bool
-	done         bool
-
-	// request.go
-	request   *request
-	keepsRole bool // an operator has chosen this node
-
-	// splitbrain.go
-	merging    *merging
-	splitSince Time // since when another active node has been seen, 0 if none is
-	higher     bool // another active node has higher priority
-
-	// insync.go
 	inSync    uint16 // the standbys that must have applied a change before it is answered
 	committed uint64 // as last passed to the table
 
-	promotions, handedOff, stepDowns, conflicts uint64 // for the status
-
-	lastSent   Heartbeat // as last sent to all
-	mode       Mode
-	modeAt     int
-	modeSet    bool
-	idle       bool // clients are neither served nor redirected to an active node whose table this node has
-	lastUseful Time // when idle was last false
-
-	// Standby: when it last applied a change or lacked none, and its position then.
-	applied   Time
-	appliedTo replication.Position
+	lastSent Heartbeat                                                   // as last sent to all
+	counts   struct{ promotions, handoffs, stepDowns, conflicts uint64 } // for the status
 }
 
 // New returns a member that is joining. It does nothing before the first Tick.
@@ -159,10 +101,12 @@ func New(cfg Config, env Environment, table Table, now Time) *Member {
 
 func newMember(cfg Config, a actions, now Time) *Member {
 	m := &Member{
-		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, lastActive: now, lastUseful: now,
-		known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N,
-		noSavedEpoch: cfg.Known.N == 0, handedTo: -1,
-		failbackWait: cfg.FailbackDelay, committed: 1<<64 - 1, version: max(cfg.Version, versions.Oldest),
+		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now,
+		epochs:    epochs{known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N, noneSaved: cfg.Known.N == 0},
+		election:  election{lastActive: now},
+		handoffs:  handoffs{giver: giver{handedTo: -1}, failbackWait: cfg.FailbackDelay},
+		answers:   answers{lastUseful: now},
+		committed: 1<<64 - 1, version: max(cfg.Version, versions.Oldest),
 	}
 	for rank, p := range cfg.Peers {
 		if p.ID == cfg.Self {
@@ -228,8 +172,8 @@ func (m *Member) Tick(now Time) {
 // Stop makes the node hand off its role; Environment.Done follows.
 func (m *Member) Stop(now Time) {
 	m.advanceClock(now)
-	if !m.stopping {
-		m.stopping, m.stopSince = true, m.now
+	if !m.stop.begun {
+		m.stop.begun, m.stop.since = true, m.now
 	}
 	m.step()
 }
@@ -329,7 +273,7 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 	case *Offer:
 		m.receiveOffer(msg)
 	case *keep:
-		if s := m.prepared; s != nil && s.id == msg.ID && s.from == p.id {
+		if s := m.handoffs.prepared; s != nil && s.id == msg.ID && s.from == p.id {
 			s.keep = true
 		}
 	case *agreed:
@@ -345,7 +289,7 @@ func (m *Member) streamed(now Time, id uint8, epoch replication.Epoch, err error
 	if p := m.byID[id]; p != nil {
 		p.heard = m.now
 		if p.known && p.state.Role == Active {
-			m.lastActive = m.now
+			m.election.lastActive = m.now
 		}
 	}
 	m.learn(epoch)
@@ -372,7 +316,7 @@ func (m *Member) step() {
 	for m.acted = true; m.acted; {
 		m.acted = false
 		m.applyRules()
-		m.actions.Acknowledge(m.mayAck())
+		m.actions.Acknowledge(m.epochs.mayAck())
 		m.commit()
 	}
 }

@@ -1,27 +1,43 @@
 package cluster
 
+import "github.com/stile-lock/stile/server/replication"
+
+// answers is how clients are answered.
+type answers struct {
+	set    bool // the table was told a mode
+	mode   Mode
+	active int // the id for Redirect
+
+	idle       bool // clients are neither served nor redirected to an active node whose table this node has
+	lastUseful Time // when idle was last false
+
+	// Standby: when it last applied a change or lacked none, and its position then.
+	applied   Time
+	appliedTo replication.Position
+}
+
 // chooseMode returns the mode, and the id for Redirect. Nothing else decides whether
 // clients are answered.
 func (m *Member) chooseMode() (Mode, int) {
 	if m.role == Active {
 		switch {
-		case m.finished:
+		case m.stop.finished:
 			return Ending, 0
-		case m.unconfirmed, // another node may be active since the pause
-			m.merging != nil,                       // another node is active
-			m.sawHigherEpoch,                       // another node may have granted greater tokens
-			m.handoff != nil && m.handoff.prepared: // the table must stand still
+		case m.term.unconfirmed, // another node may be active since the pause
+			m.split.merging != nil,                                   // another node is active
+			m.epochs.tokens.overtaken,                                // another node may have granted greater tokens
+			m.handoffs.current != nil && m.handoffs.current.prepared: // the table must stand still
 			return Freeze, 0
 		}
 		return Serve, 0
 	}
-	if m.prepared != nil {
+	if m.handoffs.prepared != nil {
 		return Hold, 0
 	}
 	if id := m.knownActive(); id >= 0 {
 		return Redirect, id
 	}
-	if m.finished {
+	if m.stop.finished {
 		return Ending, 0
 	}
 	return Hold, 0
@@ -83,21 +99,22 @@ func (m *Member) lag() uint64 {
 // receivesNothing reports whether this standby lags and has applied nothing for 3 failure
 // timeouts. Its heartbeats arrive, so it still follows the active node.
 func (m *Member) receivesNothing() bool {
-	return m.lag() > 0 && m.now-max(m.applied, m.resumedAt) > 3*m.cfg.FailureTimeout
+	return m.lag() > 0 && m.now-max(m.answers.applied, m.resumedAt) > 3*m.cfg.FailureTimeout
 }
 
 func (m *Member) setMode() {
+	a := &m.answers
 	mode, at := m.chooseMode()
-	if m.idle = !(mode == Serve || mode == Redirect && m.hasActiveTable()); !m.idle {
-		m.lastUseful = m.now
+	if a.idle = !(mode == Serve || mode == Redirect && m.hasActiveTable()); !a.idle {
+		a.lastUseful = m.now
 	}
-	if position := m.Position(); position != m.appliedTo || m.lag() == 0 {
-		m.applied, m.appliedTo = m.now, position
+	if position := m.Position(); position != a.appliedTo || m.lag() == 0 {
+		a.applied, a.appliedTo = m.now, position
 	}
-	if m.modeSet && mode == m.mode && at == m.modeAt {
+	if a.set && mode == a.mode && at == a.active {
 		return
 	}
-	m.mode, m.modeAt, m.modeSet = mode, at, true
+	a.mode, a.active, a.set = mode, at, true
 	m.commit() // before the mode lets answers out that wait for standbys
 	m.do().SetMode(mode, uint8(at))
 }

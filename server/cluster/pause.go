@@ -22,19 +22,16 @@ func (m *Member) advanceClock(now Time) {
 	}
 	m.log(slog.LevelWarn, "this node was paused", slog.Duration("for", gap))
 	m.abortHandoff("this node was paused")
-	m.prepared = nil
+	m.handoffs.prepared = nil
 	m.withdraw("this node was paused")
 	for _, p := range m.peers {
 		p.nextDial, p.oneWay, p.refused = m.now, false, false
 	}
 	if m.role == Active {
-		m.unconfirmed = true
-		m.ask()
+		m.term.unconfirmed = true
+		m.election.ask(m.now)
 	}
-	m.deciding = false
-	for i := range m.due {
-		m.due[i] = 0
-	}
+	m.election.interrupt()
 }
 
 // pauseLimit is a heartbeat, or the shortest failure timeout of any node.
@@ -52,13 +49,13 @@ func (m *Member) pauseLimit() time.Duration {
 // question asked after it, has refused a connection since, or was silent for a
 // failure timeout.
 func (m *Member) confirmRole() {
-	if !m.unconfirmed {
+	if !m.term.unconfirmed {
 		return
 	}
 	for _, p := range m.peers {
 		switch p.reached {
 		case live:
-			if p.state.Answer < m.question {
+			if p.state.Answer < m.election.question {
 				return
 			}
 		case undecided:
@@ -69,12 +66,5 @@ func (m *Member) confirmRole() {
 			}
 		}
 	}
-	m.unconfirmed = false
-}
-
-// ask numbers a new question to all peers. What a heartbeat with that number says
-// was true after this moment.
-func (m *Member) ask() {
-	m.question++
-	m.asked = m.now
+	m.term.unconfirmed = false
 }

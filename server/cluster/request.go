@@ -39,13 +39,13 @@ func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	} else if p == nil {
 		return 0, errors.New(m.noSuccessor())
 	}
-	m.request = &request{p, m.now + RequestLasts}
+	m.handoffs.request = &request{p, m.now + RequestLasts}
 	return p.id, nil
 }
 
 // requested is the successor that an operator has asked for, nil if there is none.
 func (m *Member) requested() *peer {
-	if r := m.request; r != nil && m.now < r.until && m.ineligible(r.to) == "" {
+	if r := m.handoffs.request; r != nil && m.now < r.until && m.ineligible(r.to) == "" {
 		return r.to
 	}
 	return nil

@@ -237,7 +237,7 @@ func TestOldHeartbeat(t *testing.T) {
 		{Incarnation: 7, Beat: 5, Stopping: true, Known: replication.Epoch{N: 9}},
 	} {
 		m.receive(origin, 1, s)
-		if m.byID[1].state.Stopping || m.known.N != 0 {
+		if m.byID[1].state.Stopping || m.epochs.known.N != 0 {
 			t.Errorf("%+v was taken", s)
 		}
 	}

@@ -361,11 +361,11 @@ func (n *node) showStatus() {
 	m := n.m
 	fmt.Fprintf(out, "%d %v, %s, at %v", n.id, m.role, n.showMode(), n.position)
 	if m.role == Active {
-		fmt.Fprintf(out, ", epoch %v, fork point %v", m.epoch, m.forkPoint)
+		fmt.Fprintf(out, ", epoch %v, fork point %v", m.epochs.tokens.epoch, m.term.forkPoint)
 	}
-	fmt.Fprintf(out, ", known %v", m.known)
-	if m.stored.Less(m.known) {
-		fmt.Fprintf(out, " (stored %v)", m.stored)
+	fmt.Fprintf(out, ", known %v", m.epochs.known)
+	if m.epochs.stored.Less(m.epochs.known) {
+		fmt.Fprintf(out, " (stored %v)", m.epochs.stored)
 	}
 	var reach, fed uint16
 	for _, p := range m.peers {
@@ -390,8 +390,8 @@ func (n *node) showStatus() {
 		on   bool
 		name string
 	}{
-		{m.unconfirmed, "guarded"}, {m.stopping, "stopping"}, {m.cannotPersist, "cannot persist"}, {m.merging != nil, "merging"},
-		{m.handoff != nil, "handing off"}, {m.prepared != nil, "prepared"}, {n.w.now < n.asleep, "paused"},
+		{m.term.unconfirmed, "guarded"}, {m.stop.begun, "stopping"}, {m.epochs.cannotPersist, "cannot persist"}, {m.split.merging != nil, "merging"},
+		{m.handoffs.current != nil, "handing off"}, {m.handoffs.prepared != nil, "prepared"}, {n.w.now < n.asleep, "paused"},
 	} {
 		if f.on {
 			fmt.Fprintf(out, ", %s", f.name)

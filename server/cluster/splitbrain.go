@@ -5,6 +5,13 @@ import (
 	"slices"
 )
 
+// split is what an active node knows of other active nodes.
+type split struct {
+	since   Time // since when one has been seen, 0 if none is
+	higher  bool // one of them has higher priority
+	merging *merging
+}
+
 // merging is the state of two active nodes that have met. Both stop serving, and the one of
 // higher priority fetches the changes of the other. That one stays active until they have all
 // arrived. So whatever interrupts a merge leaves two active nodes, which merge again.
@@ -40,28 +47,28 @@ const (
 // none are lost among three nodes.
 func (m *Member) resolveSplitBrain() {
 	var lower *peer
-	m.higher = false
+	m.split.higher = false
 	for _, p := range m.peers {
 		switch {
 		case m.pathToActive(p) == nil:
 		case p.rank < m.rank:
-			m.higher = true
+			m.split.higher = true
 		case lower == nil:
 			lower = p
 		}
 	}
-	if !m.higher && lower == nil {
-		m.splitSince = 0
-	} else if m.splitSince == 0 {
-		m.splitSince = m.now
+	if !m.split.higher && lower == nil {
+		m.split.since = 0
+	} else if m.split.since == 0 {
+		m.split.since = m.now
 	}
-	switch g := m.merging; {
+	switch g := m.split.merging; {
 	case g == nil:
-		if !m.higher && lower != nil && (lower.reached == live || m.now-m.splitSince > m.cfg.FailureTimeout) {
+		if !m.split.higher && lower != nil && (lower.reached == live || m.now-m.split.since > m.cfg.FailureTimeout) {
 			m.log(slog.LevelWarn, "another node is active too: merging its lock table", slog.Int("peer", int(lower.id)))
-			m.merging = &merging{with: lower, since: m.now}
+			m.split.merging = &merging{with: lower, since: m.now}
 		}
-	case m.unconfirmed || m.mode != Freeze:
+	case m.term.unconfirmed || m.answers.mode != Freeze:
 	case !g.begun:
 		g.begun, g.heard = true, m.now
 		m.do().BeginMerge()
@@ -105,7 +112,7 @@ func (m *Member) fetchChanges(g *merging) {
 		m.sendFetch(g, via)
 	case !g.done && g.with.reached != live && m.now-g.heard <= m.cfg.FailureTimeout:
 		// The link may come back.
-	case m.sawHigherEpoch && !m.cannotPersist && !m.higher:
+	case m.epochs.tokens.overtaken && !m.epochs.cannotPersist && !m.split.higher:
 		// Tokens must go on above those of the other node. A node that can't store an epoch
 		// hands off its role before it grants anything; one that steps down next needs none.
 	default:
@@ -133,7 +140,7 @@ func (m *Member) receiveOffer(o *Offer) {
 		return
 	}
 	m.learn(o.Epoch)
-	g := m.merging
+	g := m.split.merging
 	if g == nil || g.with.id != o.From || !g.begun {
 		return
 	}
@@ -161,11 +168,11 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 	if m.role != Active || from == nil || from.rank > m.rank || m.pathToActive(from) == nil {
 		return
 	}
-	if m.merging == nil {
+	if m.split.merging == nil {
 		m.log(slog.LevelWarn, "another node is active too: sending it the changes of this one", slog.Int("peer", int(from.id)))
-		m.merging = &merging{with: from, since: m.now}
+		m.split.merging = &merging{with: from, since: m.now}
 	}
-	g := m.merging
+	g := m.split.merging
 	if g.with != from {
 		return
 	}
@@ -190,23 +197,23 @@ func (m *Member) receiveFetch(via *peer, f *Fetch) {
 func (m *Member) offerChanges(g *merging) {
 	switch to := slog.Int("active", int(g.with.id)); {
 	case g.done:
-		m.stepDown(slog.LevelWarn, m.forkPoint, "another active has higher priority", to)
+		m.stepDown(slog.LevelWarn, m.term.forkPoint, "another active has higher priority", to)
 	case g.stalls >= maxStalls:
-		m.stepDown(slog.LevelError, m.forkPoint, "another active has higher priority; the changes of this one don't reach it, and are lost: check the MTU of the network", to)
+		m.stepDown(slog.LevelError, m.term.forkPoint, "another active has higher priority; the changes of this one don't reach it, and are lost: check the MTU of the network", to)
 	case m.now-g.heard > m.cfg.FailureTimeout:
 		m.endMerge(g)
 	case g.offer == 0:
 		m.beat++ // rises with the clock, so a later offer has a greater id
 		g.offer, g.parts = m.beat, 0
-		m.do().SendOffer(g.via, Part{From: m.cfg.Self, To: g.with.id, ID: g.offer, Epoch: m.known})
+		m.do().SendOffer(g.via, Part{From: m.cfg.Self, To: g.with.id, ID: g.offer, Epoch: m.epochs.known})
 	}
 }
 
 // endMerge lets the table serve again.
 func (m *Member) endMerge(g *merging) {
-	m.merging, m.splitSince = nil, m.now
+	m.split.merging, m.split.since = nil, m.now
 	rows, conflicts := m.do().EndMerge(m.now - g.since)
-	m.conflicts += uint64(conflicts)
+	m.counts.conflicts += uint64(conflicts)
 	m.awaitStandbys()
 	level, text := slog.LevelWarn, "merged another active node's lock table"
 	if !g.done {

@@ -92,7 +92,7 @@ func TestInterruptedMerge(t *testing.T) {
 						r.heal(0, 1)
 					}
 					r.until(func() bool {
-						g := r.nodes[0].m.merging
+						g := r.nodes[0].m.split.merging
 						return g != nil && (g.done || g.parts > 0 && when == "first part")
 					})
 					fault(r)
@@ -109,7 +109,7 @@ func TestRelayIsBounded(t *testing.T) {
 	between := r.nodes[2]
 	between.slowPeer[0] = true
 	r.heal(0, 2)
-	r.until(func() bool { return r.nodes[1].m.merging != nil })
+	r.until(func() bool { return r.nodes[1].m.split.merging != nil })
 	r.run(failureTimeout / 2)
 	if got := len(between.m.replica.feeds.each[0].relayed); got != maxParts {
 		t.Errorf("%d parts wait, want %d", got, maxParts)
@@ -183,7 +183,7 @@ func TestSlowMergeKeepsOrder(t *testing.T) {
 	}
 	b.slowPeer[0] = true
 	r.heal(0, 1)
-	r.until(func() bool { return b.m.merging != nil })
+	r.until(func() bool { return b.m.split.merging != nil })
 	var parts [][]byte
 	for {
 		part, ok, _ := b.m.Next(0, 64<<10, nil)
@@ -218,7 +218,7 @@ func TestDivergedNodeHasNoCopy(t *testing.T) {
 func TestLostPart(t *testing.T) {
 	r := beforeMerge(t)
 	r.heal(0, 1)
-	r.until(func() bool { return r.nodes[0].m.merging != nil && r.nodes[0].m.merging.parts > 0 })
+	r.until(func() bool { return r.nodes[0].m.split.merging != nil && r.nodes[0].m.split.merging.parts > 0 })
 	if _, ok, _ := r.nodes[1].m.Next(0, 64<<10, nil); !ok {
 		t.Fatal("no part is left to lose")
 	}
@@ -231,8 +231,8 @@ func TestMergeOnAStutteringLine(t *testing.T) {
 	a, b := r.nodes[0], r.nodes[1]
 	b.slowPeer[0] = true
 	r.heal(0, 1)
-	r.until(func() bool { return b.m.merging != nil && b.m.merging.offer != 0 })
-	offer := b.m.merging.offer
+	r.until(func() bool { return b.m.split.merging != nil && b.m.split.merging.offer != 0 })
+	offer := b.m.split.merging.offer
 	for range 2 * maxStalls {
 		part, ok, _ := b.m.Next(0, 64<<10, nil)
 		if !ok {
@@ -240,7 +240,7 @@ func TestMergeOnAStutteringLine(t *testing.T) {
 		}
 		a.m.Receive(r.now, 1, part)
 		r.run(failureTimeout * 3 / 2)
-		if g := b.m.merging; g == nil || g.offer != offer {
+		if g := b.m.split.merging; g == nil || g.offer != offer {
 			t.Fatalf("the merge has ended or begun again: %+v", g)
 		}
 	}

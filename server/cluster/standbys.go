@@ -11,7 +11,7 @@ import (
 func (m *Member) startStreams() {
 	for _, p := range m.peers {
 		if p.join == nil || !p.usable() || m.now < p.joinFrom || m.Position() == (replication.Position{}) || m.actions.Diverged() ||
-			m.merging != nil && m.merging.with == p { // its table stays until this one has all of it
+			m.split.merging != nil && m.split.merging.with == p { // its table stays until this one has all of it
 			continue
 		}
 		j := p.join
@@ -53,7 +53,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 		return
 	}
 	p.ackedAt = m.now
-	if m.role == Active && a.Position.Term == m.term && p.acked.Term != m.term {
+	if m.role == Active && a.Position.Term == m.term.epoch && p.acked.Term != m.term.epoch {
 		m.log(slog.LevelInfo, "standby has the lock table", slog.Int("peer", int(p.id)))
 	}
 	p.acked = a.Position

@@ -9,13 +9,14 @@ import (
 func (m *Member) Status() Status {
 	at := m.Position()
 	v := Status{
-		Conflicts: m.conflicts, Syncing: m.actions.Syncing(),
-		ID: m.cfg.Self, Rank: m.rank, Role: m.role.String(), Reason: m.why, Mode: m.mode.String(), Position: at.String(), Epoch: m.known.String(), KnownEpoch: m.known.N,
-		Promotions: m.promotions, Handoffs: m.handedOff, StepDowns: m.stepDowns, Peers: []PeerStatus{},
-		Active: m.knownActive(), CannotPersist: m.cannotPersist, Stopping: m.stopping, Sync: m.cfg.Sync,
+		Conflicts: m.counts.conflicts, Syncing: m.actions.Syncing(),
+		ID: m.cfg.Self, Rank: m.rank, Role: m.role.String(), Reason: m.why, Mode: m.answers.mode.String(),
+		Position: at.String(), Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N,
+		Promotions: m.counts.promotions, Handoffs: m.counts.handoffs, StepDowns: m.counts.stepDowns, Peers: []PeerStatus{},
+		Active: m.knownActive(), CannotPersist: m.epochs.cannotPersist, Stopping: m.stop.begun, Sync: m.cfg.Sync,
 	}
-	if m.idle {
-		v.Idle = m.now - m.lastUseful
+	if m.answers.idle {
+		v.Idle = m.now - m.answers.lastUseful
 	}
 	v.Complete, v.NoData = m.hasActiveTable(), m.receivesNothing()
 	if m.role == Active {
@@ -35,7 +36,7 @@ func (m *Member) Status() Status {
 		v.Reason = fmt.Sprintf("node %d is there and may be active, but there can be no link with it: see its problem", beside)
 	case m.role == Candidate:
 		v.Reason = "it is about to become active"
-	case m.cannotPersist && m.role != Active && v.Active < 0:
+	case m.epochs.cannotPersist && m.role != Active && v.Active < 0:
 		v.Reason = "it can't store epochs, so it can't become active"
 	case v.Reason != "":
 	case m.role == Joining:
@@ -46,9 +47,9 @@ func (m *Member) Status() Status {
 		v.Reason = "it waits for a node to become active"
 	}
 	v.RoleReason = v.Reason
-	if m.handoff != nil {
-		v.Handoff = m.handoff.why
-	} else if m.role == Active && !m.stopping && !m.keepsRole {
+	if m.handoffs.current != nil {
+		v.Handoff = m.handoffs.current.why
+	} else if m.role == Active && !m.stop.begun && !m.handoffs.keepsRole {
 		if back := m.noFailback(); back != "" {
 			v.Reason += "; " + back
 		}

@@ -551,7 +551,7 @@ func (w *world) flow(pick func(from, to *node) bool) (moved bool) {
 		b.position, b.diverged, b.began, b.ackDue = a.position, false, stream, true
 		var epoch replication.Epoch
 		if a.m.role == Active {
-			epoch = a.m.epoch
+			epoch = a.m.epochs.tokens.epoch
 		}
 		b.m.streamed(w.now, uint8(a.id), epoch, nil)
 		b.endIfLeaving()

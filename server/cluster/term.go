@@ -1,0 +1,80 @@
+package cluster
+
+import (
+	"log/slog"
+
+	"github.com/stile-lock/stile/server/replication"
+)
+
+// term is the time in which a node is active.
+type term struct {
+	epoch       replication.Epoch    // that it began with
+	forkPoint   replication.Position // that it began from
+	unconfirmed bool                 // another node may have taken over during a pause: see pause.go
+}
+
+// Start is the first log position of a term whose tokens come after start. It
+// depends on start, as a node that loses its disk and restarts within a second may
+// take the same epoch twice. Positions of these two terms must differ. It is above 0,
+// which a standby without the table of the term has applied: in sync mode the first
+// answers wait for it, too.
+func Start(term replication.Epoch, start uint32) replication.Position {
+	return replication.Position{Term: term, Pos: uint64(start)<<16 + 1}
+}
+
+func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, why string) {
+	m.counts.promotions++
+	m.role, m.why, m.term = Active, why, term{epoch: e, forkPoint: m.Position()}
+	if m.actions.Diverged() {
+		m.term.forkPoint = replication.Position{}
+	}
+	m.epochs.begin(e)
+	m.election.end()
+	m.handoffs.begin()
+	m.split, m.follow = split{}, nil
+	m.do().Promote(e, start, m.term.forkPoint, m.now-m.election.lastActive)
+	for _, p := range m.peers {
+		p.eligible, p.behind, p.acked = 0, 0, replication.Position{}
+		m.stopStream(p)
+		if p.reached == live {
+			p.renewedFor = p.incarnation
+		}
+	}
+	m.awaitStandbys()
+	if !handed {
+		m.handoffs.dampFailback(m.now, m.cfg.FailbackDelay)
+	}
+	level := slog.LevelWarn
+	if handed || m.term.forkPoint == (replication.Position{}) {
+		level = slog.LevelInfo // a handoff, or the first term of the cluster
+	}
+	m.log(level, "this node is active", slog.String("reason", why), slog.Uint64("epoch", uint64(e.N)),
+		slog.Uint64("fork_term", uint64(m.term.forkPoint.Term.N)), slog.Uint64("fork_position", m.term.forkPoint.Pos))
+	for _, p := range m.peers {
+		if !p.mismatch && m.term.forkPoint.Term.Less(p.state.Position.Term) {
+			m.log(slog.LevelWarn, "an unreachable node had a newer lock table: its latest locks are lost", slog.Int("peer", int(p.id)),
+				slog.Uint64("its_term", uint64(p.state.Position.Term.N)))
+		}
+	}
+}
+
+// stepDown makes an active node a standby at the position.
+func (m *Member) stepDown(level slog.Level, at replication.Position, why string, attrs ...slog.Attr) {
+	m.role, m.term.unconfirmed, m.split.merging, m.handoffs.current, m.election.deciding = Standby, false, nil, nil, false
+	if m.handoffs.handedTo < 0 {
+		m.counts.stepDowns++
+	} else {
+		m.counts.handoffs++
+	}
+	m.why = why
+	m.election.lastActive = m.now
+	m.inSync = 0
+	if at != m.Position() {
+		// The table has diverged, so no standby may follow it.
+		for _, p := range m.peers {
+			m.stopStream(p)
+		}
+	}
+	m.do().Demote(at)
+	m.log(level, "this node is no longer active", append([]slog.Attr{slog.String("reason", why)}, attrs...)...)
+}
