@@ -21,6 +21,7 @@ import (
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/peererr"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/replication"
@@ -354,7 +355,7 @@ func (rt *Runtime) linkEvent(e transport.Event) {
 			rt.introduce(e)
 			err := rt.member.LinkUp(now, id, true, gen, e.Hello)
 			if err != nil {
-				rt.logUnreached(transport.Event{Peer: id, Incompatible: true, Err: fmt.Errorf("node %d at %s: %w", id, rt.member.Addr(id), err)})
+				rt.logUnreached(transport.Event{Peer: id, Incompatible: true, Err: &peererr.Error{ID: id, Addr: rt.member.Addr(id), Err: err}})
 				return
 			}
 			rt.unreached[id] = unreached{}
@@ -402,7 +403,7 @@ func (rt *Runtime) linkEvent(e transport.Event) {
 }
 
 // unreached is why the last dial of a peer failed.
-type unreached struct{ kind, why string }
+type unreached struct{ kind, why, cause string }
 
 // logUnreached logs why a peer can't be dialed, once for each kind of reason. Otherwise
 // a wrong name or address would show only at a failover.
@@ -420,7 +421,7 @@ func (rt *Runtime) logUnreached(e transport.Event) {
 		kind = "failed"
 	}
 	was := rt.unreached[e.Peer].kind
-	rt.unreached[e.Peer] = unreached{kind, e.Err.Error()}
+	rt.unreached[e.Peer] = unreached{kind, e.Err.Error(), peererr.Cause(e.Err)}
 	if was != kind {
 		rt.peerLogs[e.Peer].Log(rt.log, level, "can't connect to peer",
 			slog.Int("peer", int(e.Peer)), slog.String("address", rt.member.Addr(e.Peer)), slog.Any("error", e.Err))
@@ -454,7 +455,7 @@ func (rt *Runtime) Status() (s cluster.Status) {
 			p := &s.Peers[i]
 			p.Release, p.Speaks = rt.introduced[p.ID].release, rt.introduced[p.ID].speaks
 			if p.Problem == "" && !p.Reachable {
-				p.Problem = rt.unreached[p.ID].why
+				p.Problem, p.Cause = rt.unreached[p.ID].why, rt.unreached[p.ID].cause
 			}
 		}
 	})

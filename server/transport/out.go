@@ -11,6 +11,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/peererr"
 )
 
 // out is a connection that this node dials, from the first attempt to its end.
@@ -213,7 +215,7 @@ func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, theirs greeting, r
 		if cut {
 			err = fmt.Errorf("%w: %w", errNoAnswer, err)
 		}
-		return nil, greeting{}, refused, fmt.Errorf("node %d: %w", o.peer, err)
+		return nil, greeting{}, refused, &peererr.Error{ID: o.peer, Err: err}
 	}
 	Tune(nc)
 	deadline, _ := ctx.Deadline()
@@ -234,7 +236,7 @@ func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, theirs greeting, r
 		if o.life.Err() != nil {
 			return nil, greeting{}, false, context.Cause(o.life)
 		}
-		return nil, greeting{}, refused, fmt.Errorf("node %d at %s: %w", o.peer, addr, err)
+		return nil, greeting{}, refused, &peererr.Error{ID: o.peer, Addr: addr, Err: err}
 	}
 	nc.SetDeadline(time.Time{})
 	return nc, theirs, false, nil

@@ -421,14 +421,6 @@ function lagOf(e, n) {
   return count(n.lag, 'record', 'records') + (n.lag_s > 0 ? `, ${duration(n.lag_s)}` : '');
 }
 
-// problemOf returns why a connection is down, without the name of the node and details
-// of the system call.
-function problemOf(n) {
-  const text = n.problem.replace(/^node \d+: /, '');
-  const [, addr, what] = text.match(/^(?:dial|read|write) tcp[46]? (?:\S*->)?(\S+): (?:(?:connect|connectex|read|write|wsarecv|wsasend): )?(.+)$/s) ?? [];
-  return what ? `${addr}: ${what}` : text.replace(/^dial tcp[46]?: /, '');
-}
-
 function nodesOf(e) {
   const c = e.cluster;
   const self = { ...c, self: true, addr: e.node, reachable: true, release: e.version, max_cluster_version: e.max_cluster_version };
@@ -466,7 +458,8 @@ function drawNodes(e) {
     set(p.release, (n.release || 'unknown') + (n.max_cluster_version ? `, up to cluster version ${n.max_cluster_version}` : ''));
     p.link.hidden = p.linkName.hidden = Boolean(n.self);
     const silent = n.silent_s === undefined ? 'no heartbeat yet' : `heartbeat ${duration(n.silent_s)} ago`;
-    set(p.link, n.problem ? `${problemOf(n)}${n.silent_s === undefined ? '' : '; ' + silent}` : silent);
+    const fault = n.cause ? `${n.addr}: ${n.cause}` : n.problem;
+    set(p.link, fault ? `${fault}${n.silent_s === undefined ? '' : '; ' + silent}` : silent);
   });
 }
 

@@ -54,6 +54,7 @@ type PeerStatus struct {
 	Reachable     bool     `json:"reachable"`
 	Incompatible  bool     `json:"incompatible,omitempty"` // it answers, but no connection is possible
 	Problem       string   `json:"problem,omitempty"`      // why it is unreachable, or does not replicate
+	Cause         string   `json:"cause,omitempty"`        // if Problem is a failed dial: its short form
 	NoData        bool     `json:"-"`                      // it is reachable, and receives no changes
 	Mismatch      bool     `json:"-"`                      // its list of peers is incompatible
 	Differs       []string `json:"-"`                      // settings that should be the same on all nodes

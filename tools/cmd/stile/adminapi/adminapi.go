@@ -148,7 +148,8 @@ type Peer struct {
 	Reachable    bool     `json:"reachable"`
 	Incompatible bool     `json:"incompatible,omitempty"` // it answers, but no connection is possible
 	Problem      string   `json:"problem,omitempty"`
-	Replicating  bool     `json:"replicating"` // from the reporting node
+	Cause        string   `json:"cause,omitempty"` // of a failed dial: Problem without the peer's name and address
+	Replicating  bool     `json:"replicating"`     // from the reporting node
 	Lag          *uint64  `json:"lag,omitempty"`
 	Silent       *float64 `json:"silent_s,omitempty"`
 	// As of the last connection to the peer; empty if they are unknown.

@@ -1,9 +1,9 @@
 package adminapi
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -71,7 +71,7 @@ func ProblemsOf(nodes []Answer[Status]) *Problems {
 			}
 			text := "unreachable"
 			if peer.Problem != "" {
-				text = namesPeer.ReplaceAllString(peer.Problem, "")
+				text = cmp.Or(peer.Cause, peer.Problem)
 			} else if peer.Reachable {
 				continue
 			}
@@ -153,9 +153,6 @@ func tooMany(serving []*Status, incompatible map[string]bool) (wrong []string) {
 func (s *Status) lists(o *Status) bool {
 	return slices.ContainsFunc(s.Cluster.Peers, func(p Peer) bool { return p.Addr == o.Addr })
 }
-
-// namesPeer matches the name of the peer in its problem: the line begins with it already.
-var namesPeer = regexp.MustCompile(`^(node \d+( at \S+)?: )?(dial tcp \S+: )?`)
 
 // reports are problems of peers, each with all nodes that report it.
 type reports []struct {

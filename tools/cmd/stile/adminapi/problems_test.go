@@ -63,10 +63,13 @@ func TestProblems(t *testing.T) {
 		},
 		"one is dead": {nodes: []answer{member("a", "serve", Peer{Addr: "z"}), dead}, want: []string{"admin-z: refused", "z: unreachable (reported by a)"}},
 		"a problem":   {nodes: []answer{member("a", "serve", Peer{Addr: "z", Problem: "other\x1bversion"})}, want: []string{`z: "other\x1bversion" (reported by a)`}},
-		"problems that name the peer": {
-			nodes: []answer{member("a", "serve", Peer{Addr: "z", Problem: "node 1 at z: no answer"}, Peer{Addr: "y", Problem: "node 12: dial tcp [::1]:0->[::2]:5625: connect: connection refused"},
-				Peer{Addr: "x", Problem: "dial tcp 10.0.0.1:1: i/o timeout"}, Peer{Addr: "w", Problem: "node 2: dial tcp: lookup w: no such host"}, Peer{Addr: "v", Problem: "another node dial tcp 1: x"})},
-			want: []string{"z: no answer (reported by a)", "y: connect: connection refused (reported by a)", "x: i/o timeout (reported by a)", "w: dial tcp: lookup w: no such host (reported by a)", "v: another node dial tcp 1: x (reported by a)"},
+		"a failed dial": {
+			nodes: []answer{member("a", "serve", Peer{Addr: "z", Problem: "node 1: dial tcp z: connect: connection refused", Cause: "connection refused"})},
+			want:  []string{"z: connection refused (reported by a)"},
+		},
+		"a failed dial, from a release that names no cause": {
+			nodes: []answer{member("a", "serve", Peer{Addr: "z", Problem: "node 1: dial tcp z: connect: connection refused"})},
+			want:  []string{"z: node 1: dial tcp z: connect: connection refused (reported by a)"},
 		},
 		"two say the same of one, and a third says more": {
 			nodes: []answer{member("a", "serve", Peer{Addr: "z"}), member("b", "redirect", Peer{Addr: "z"}), member("c", "redirect", Peer{Addr: "z", Problem: "refused"})},
