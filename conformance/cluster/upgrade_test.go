@@ -20,7 +20,7 @@ import (
 const (
 	firstRelease = "37bce33"
 	lastRelease  = "aa8c2a8"
-	newest       = 2
+	newest       = 3
 )
 
 // released returns the path of a program of a released commit.

@@ -58,10 +58,18 @@ type grant struct {
 	Until  time.Time `json:"until"`
 	Holder client    `json:"holder"`
 	Share  *int      `json:"share,omitempty"` // how many may hold the key together; 0: any number; missing: a lock
+
+	Value    string `json:"value,omitempty"`
+	ValueHex string `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
+	Record   bool   `json:"record,omitempty"`    // the holder has finished, and left it behind
 }
 
 func grantOf(g *node.Grant) grant {
-	return grant{Token: g.Token, Text: g.Token, Since: instant(g.Since), Until: instant(g.Until), Holder: clientOf(g.Holder), Share: shareOf(g.Share)}
+	value := keyOf([]byte(g.Value))
+	return grant{
+		Token: g.Token, Text: g.Token, Since: instant(g.Since), Until: instant(g.Until), Holder: clientOf(g.Holder), Share: shareOf(g.Share),
+		Value: value.Key, ValueHex: value.Hex, Record: g.Record,
+	}
 }
 
 // shareOf returns a share as a request has it on the wire, nil for a plain lock.

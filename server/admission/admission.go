@@ -56,8 +56,22 @@ func (c *Controller) Acquire(now locktable.Time, a *locktable.Acquire) (ok bool)
 	return true
 }
 
-// Change does what a release, keep or cancel asks for, and returns the lease that a keep
-// got, or the code of a refusal. It reports false if the client is to be redirected.
+// Watch admits a watch or refuses it; its answer is a sighting of the shard. It reports false
+// if the client is to be redirected, as Acquire does.
+func (c *Controller) Watch(now locktable.Time, w *locktable.Watch) (ok bool) {
+	if c.mode == contract.Redirect {
+		return false
+	}
+	if code := c.refusal(); code != 0 {
+		c.Shard.RefuseWatch(now, w.Session, w.Tag, w.Key, code)
+	} else {
+		c.Shard.Watch(now, *w)
+	}
+	return true
+}
+
+// Change does what a release, keep, cancel or finish asks for, and returns the lease that a keep
+// or finish got, or the code of a refusal. It reports false if the client is to be redirected.
 func (c *Controller) Change(now locktable.Time, s locktable.Session, r *protocol.Request) (lease time.Duration, code protocol.Code, ok bool) {
 	if c.mode == contract.Redirect {
 		return 0, 0, false
@@ -72,6 +86,8 @@ func (c *Controller) Change(now locktable.Time, s locktable.Session, r *protocol
 		held = c.Shard.Release(now, r.Key, r.Token)
 	case protocol.OpKeep:
 		lease, held = c.Shard.Keep(now, s, r.Key, r.Token, r.Lease)
+	case protocol.OpFinish:
+		lease, held = c.Shard.Finish(now, s, r.Key, r.Token, r.Lease, string(protocol.AppendUnescaped(nil, r.Value)))
 	case protocol.OpCancel:
 		c.Shard.Cancel(now, r.Key, locktable.MakeNonce(r.Nonce))
 	}

@@ -58,6 +58,7 @@ type Config struct {
 	MaxHeld          int `default:"10000000" help:"Maximum number of held locks, each share counted (${default}). A node also refuses new locks before its memory or its disk is full."`
 	MaxWaiters       int `default:"1000000" help:"Maximum number of waiting requests (${default})."`
 	MaxWaitersPerKey int `default:"200000" help:"Maximum number of waiting requests for one key (${default})."`
+	MaxWatchers      int `default:"100000" help:"Maximum number of requests that wait for a change of a key's holder (${default})."`
 	MaxUnanswered    int `default:"4096" help:"Maximum number of pending requests on one connection, at least 1024 (${default})."`
 
 	MaxConnectionsPerAddress int `default:"0" help:"Maximum number of connections from one address (for IPv6: a /64), except loopback. 0: half of --max-connections."`
@@ -290,6 +291,7 @@ func (c *Config) check() error {
 		{"--max-held", c.MaxHeld, 1, 1 << 30},
 		{"--max-waiters", c.MaxWaiters, 1, 1 << 30},
 		{"--max-waiters-per-key", c.MaxWaitersPerKey, 1, 1 << 30},
+		{"--max-watchers", c.MaxWatchers, 1, 1 << 30},
 		{"--max-unanswered", c.MaxUnanswered, 1024, 1 << 20},
 	} {
 		if n.is < n.min || n.is > n.max {

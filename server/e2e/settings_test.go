@@ -121,7 +121,7 @@ func TestSettingsReachTheNode(t *testing.T) {
 		t.Errorf("longest lease: %s", line)
 	}
 	c.send("H 1 me")
-	c.want("H 1 stile.example:5625 core,keep,ping,hello,resume,share")
+	c.want("H 1 stile.example:5625 core,keep,ping,hello,resume,share,value")
 }
 
 // Who listens beyond loopback without a secret is told so at every start.

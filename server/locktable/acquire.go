@@ -24,6 +24,8 @@ type Acquire struct {
 	// granted at once is refused with no-room. A waiter still gets its turn.
 	NoRoom bool
 
+	Value string // of the grant; may be empty
+
 	held *request // set if Serve repeats a held request
 }
 
@@ -68,7 +70,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
 		}
-		if token := s.grant(lock, a.Session, p.lease, a.Share, id); token != 0 {
+		if token := s.grant(lock, a.Session, p.lease, a.Share, a.Value, id); token != 0 {
 			s.stats.grant(Immediate, time.Duration(s.now-p.since))
 			s.reply(lock, a, Granted, 0, token, false, p)
 			break
@@ -148,12 +150,12 @@ func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (i
 }
 
 // grant grants the key under a new token. It returns 0 if there is no token left.
-func (s *Shard) grant(lock *lockState, session Session, asked time.Duration, share uint16, id *requestID) (token uint64) {
+func (s *Shard) grant(lock *lockState, session Session, asked time.Duration, share uint16, value string, id *requestID) (token uint64) {
 	token, ok := s.cfg.NextToken()
 	if !ok {
 		return 0
 	}
-	s.setGrant(lock, token, session, s.leaseFor(asked), 0, share, id)
+	s.setGrant(lock, token, session, s.leaseFor(asked), 0, share, value, id)
 	return token
 }
 
@@ -206,7 +208,9 @@ func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
 			}
 		}
 	case id.isGrantOf(lock) && id.nonce == nonce:
-		s.endGrant(id.grant, Cancelled)
+		if !id.grant.record {
+			s.endGrant(id.grant, Cancelled)
+		}
 	case id.request != nil && id.request.lock == lock && id.nonce == nonce:
 		r := id.request
 		r.id = nil

@@ -55,7 +55,12 @@ func (s *Shard) apply(c *Change) {
 				s.forgetNonce(fp)
 				id = s.newRequestID(fp, &c.Nonce)
 			}
-			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, c.Share, id)
+			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, c.Share, c.Value, id)
+		}
+		if c.Record {
+			g = lock.grant(c.Token)
+			g.record = true
+			s.setValueOfGrant(g, c.Value)
 		}
 	case GrantKept:
 		if g != nil {
@@ -79,12 +84,13 @@ func (s *Shard) apply(c *Change) {
 			r := id.request
 			p.since = min(p.since, r.place.since)
 			r.place, r.share = p, c.Share
+			s.setValueOfRequest(r, c.Value)
 			s.waiters.move(r.waitSlot, int64(p.until))
 			r.lock.queue.replicas.move(r.queueSlot, int64(p.arrival))
 			break
 		}
 		s.forgetNonce(fp)
-		s.addReplica(lock, p, c.Share, s.newRequestID(fp, &c.Nonce))
+		s.addReplica(lock, p, c.Share, c.Value, s.newRequestID(fp, &c.Nonce))
 	case WaiterLeft:
 		if id := s.findRequestID(fp); id != nil && id.request != nil {
 			s.forgetNonce(fp)
@@ -115,10 +121,11 @@ func (s *Shard) waitUntil(wait time.Duration) Time {
 
 // addReplica adds a waiter that waits on another node, or did before this node became a
 // standby.
-func (s *Shard) addReplica(lock *lockState, p Place, share uint16, id *requestID) {
+func (s *Shard) addReplica(lock *lockState, p Place, share uint16, value string, id *requestID) {
 	r := s.newRequest()
 	r.lock, r.place, r.share = lock, p, share
 	r.setID(id)
+	s.setValueOfRequest(r, value)
 	r.state, r.replica = detached, true
 	q := s.queueOf(lock)
 	q.detached++

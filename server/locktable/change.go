@@ -8,8 +8,8 @@ type ChangeKind uint8
 // The comments name the fields that are set, besides Key. The numbers are sent to other nodes and
 // stored in quorum mode, so a new kind goes to the end.
 const (
-	// GrantMade: Token, Lease (remaining), Age, Nonce, Share. A waiter with this nonce
-	// is no longer queued.
+	// GrantMade: Token, Lease (remaining), Age, Nonce, Share, Value, Record. A waiter with this
+	// nonce is no longer queued. A grant that exists can become a record by it, never the reverse.
 	GrantMade ChangeKind = iota + 1
 	// GrantKept: Token, Lease (remaining).
 	GrantKept
@@ -18,7 +18,7 @@ const (
 	// GrantUndone: Token. The request id of the grant is removed. If the request
 	// returns to the queue, a WaiterQueued follows.
 	GrantUndone
-	// WaiterQueued: Nonce, Arrival, Wait (remaining), Asked, Age, Share. If the waiter is
+	// WaiterQueued: Nonce, Arrival, Wait (remaining), Asked, Age, Share, Value. If the waiter is
 	// queued already, this updates it; the greater age counts.
 	WaiterQueued
 	// WaiterLeft: Nonce. The request id is removed.
@@ -58,6 +58,9 @@ type Change struct {
 	// Expired: the wait or the lease ran out, and no client ended the request. Another
 	// active node may still have the grant.
 	Expired bool
+
+	Record bool   // the grant is a record; it has a value then
+	Value  string // may be empty
 }
 
 // Forever is a wait without a limit.
@@ -101,5 +104,6 @@ func (s *Shard) waiterChange(r *request) Change {
 	return Change{
 		Kind: WaiterQueued, Key: r.lock.key, Nonce: r.id.nonceOrNone(),
 		Wait: wait, Asked: r.place.lease, Arrival: r.place.arrival, Age: time.Duration(s.now - r.place.since), Share: r.share,
+		Value: s.valueOfRequest(r),
 	}
 }

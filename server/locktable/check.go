@@ -8,7 +8,7 @@ import (
 // check panics if an invariant does not hold. Test builds call it after every change. As it
 // reads the whole shard, it skips calls in proportion to the size of that.
 func (s *Shard) check() {
-	size := s.waiters.len() + s.leases.len() + s.requestIDs.Len() + s.finished.span() + s.replyOrders.Len()
+	size := s.waiters.len() + s.leases.len() + s.requestIDs.Len() + s.finished.span() + s.replyOrders.Len() + s.Watching()
 	if s.callsUnchecked++; size > 64 && s.callsUnchecked < size {
 		return
 	}
@@ -20,6 +20,7 @@ func (s *Shard) check() {
 		}
 	}
 	s.finished.check(s)
+	s.checkValuesAndWatchers()
 	s.keys.All(func(lock *lockState) {
 		if lock.hash != s.hash(lock.key) || s.lookup(lock.key, lock.hash) != lock {
 			s.broken("key %q has a wrong hash", lock.key)
@@ -162,6 +163,34 @@ func (s *Shard) check() {
 		if v := s.finished.at(number); !v.forgotten && s.findRequestID(v.fp) != nil {
 			s.broken("a request id is both finished and live")
 		}
+	}
+}
+
+func (s *Shard) checkValuesAndWatchers() {
+	for g := range s.grantValues {
+		if !g.hasValue || g.token == 0 {
+			s.broken("the value of an ended grant was kept")
+		}
+	}
+	for r := range s.requestValues {
+		if !r.hasValue || r.lock == nil {
+			s.broken("the value of an ended request was kept")
+		}
+	}
+	listed, ofSessions := 0, 0
+	for _, all := range s.watchers.byKey {
+		listed += all.Len()
+	}
+	for _, all := range s.watchers.due {
+		listed += all.Len()
+	}
+	for _, keys := range s.watchers.bySession {
+		for _, all := range keys {
+			ofSessions += len(all)
+		}
+	}
+	if n := s.Watching(); listed != n || ofSessions != n {
+		s.broken("there are %d watchers, but keys have %d and sessions %d", n, listed, ofSessions)
 	}
 }
 

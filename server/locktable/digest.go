@@ -40,6 +40,9 @@ func (s *Shard) Digest(buf []byte) []byte {
 				buf = append(buf, '-')
 			}
 			buf = appendShare(append(buf, g.id.bytes()...), g.share)
+			if buf = appendValue(buf, s.valueOfGrant(g)); g.record {
+				buf = append(buf, " record"...)
+			}
 		}
 		if lock.holders() == 0 {
 			buf = append(buf, " free"...)
@@ -51,11 +54,18 @@ func (s *Shard) Digest(buf []byte) []byte {
 		for _, r := range queue {
 			buf = append(append(buf, " < "...), r.id.bytes()...)
 			buf = append(strconv.AppendInt(append(buf, ' '), int64(r.place.lease), 10), "ns"...)
-			buf = appendShare(buf, r.share)
+			buf = appendValue(appendShare(buf, r.share), s.valueOfRequest(r))
 		}
 		buf = append(buf, '\n')
 	}
 	return buf
+}
+
+func appendValue(buf []byte, value string) []byte {
+	if value == "" {
+		return buf
+	}
+	return strconv.AppendQuote(append(buf, " ="...), value)
 }
 
 func appendShare(buf []byte, share uint16) []byte {

@@ -11,6 +11,8 @@
 //   - queue.go: the waiters of a key, and who is next
 //   - dedup.go: recognizes repeated requests by their nonce
 //   - finished.go: how long finished requests are remembered
+//   - value.go: the values of grants, and records
+//   - watch.go: tells who holds a key, and when that changes
 //   - reply.go: replies, and their order
 //   - session.go: what happens when a connection drops
 //   - change.go, apply.go: how changes get to the standbys

@@ -7,7 +7,7 @@ import (
 )
 
 // Keep renews the lease: it ends `lease` from now, which may be sooner than before. Keep
-// returns the new lease, or false if the key isn't held with this token.
+// returns the new lease, or false if the key isn't held with this token, or that is a record.
 //
 // The session becomes the holder. It knows the token, so that a lost reply to another
 // session must not undo the grant.
@@ -23,7 +23,7 @@ func (s *Shard) Keep(now Time, session Session, key []byte, token uint64, lease 
 	}
 	defer s.freeIfUnused(lock)
 	g := lock.grant(token)
-	if g == nil {
+	if g == nil || g.record {
 		return 0, false
 	}
 	lease = s.leaseFor(lease)
@@ -40,8 +40,9 @@ func (s *Shard) leaseFor(asked time.Duration) time.Duration {
 	return min(asked, s.cfg.MaxLease)
 }
 
-// Advance ends waits and leases whose deadline has passed, at most `most` of them, and
-// reports whether more are due. On a standby it only times out held requests.
+// Advance ends waits and leases whose deadline has passed, at most `most` of them, replies to as
+// many watchers, and reports whether more are due. On a standby it only times out held requests
+// and watchers.
 //
 // Waits end before leases: a request is never granted after its deadline, however late
 // Advance is called.
@@ -50,6 +51,11 @@ func (s *Shard) Advance(now Time, most int) (more bool) {
 	if invariants.Enabled {
 		defer s.check()
 	}
+	more = s.advanceLocks(most)
+	return s.advanceWatchers(most) || more
+}
+
+func (s *Shard) advanceLocks(most int) (more bool) {
 	s.forgetOldFinished()
 	for ; s.heldRequests.len() > 0 && Time(s.heldRequests.items[0].at) <= s.now; most-- {
 		if most <= 0 {
@@ -99,7 +105,7 @@ func (s *Shard) Advance(now Time, most int) (more bool) {
 
 // Next returns when Advance is due, [Never] if nothing has a deadline.
 func (s *Shard) Next() Time {
-	next := s.nextFinishedExpiry()
+	next := min(s.nextFinishedExpiry(), s.nextWatcher())
 	if s.heldRequests.len() > 0 {
 		next = min(next, Time(s.heldRequests.items[0].at))
 	}
@@ -152,7 +158,11 @@ func (s *Shard) endGrant(g *grant, how EndKind) {
 	if how == Expired {
 		freed = max(s.ends(g), s.reservedUntil)
 	}
-	s.stats.end(how, time.Duration(s.now-g.since), s.inherited(g))
+	counts := how
+	if g.record && how == Expired {
+		counts = Released // as its holder has planned
+	}
+	s.stats.end(counts, time.Duration(s.now-g.since), s.inherited(g) || g.record)
 	if s.cfg.Record {
 		s.changes = append(s.changes, Change{Kind: GrantEnded, Key: lock.key, Token: g.token, Expired: how == Expired})
 	}
@@ -186,10 +196,14 @@ func (s *Shard) ends(g *grant) Time { return g.deadline + s.leaseExtension }
 // inherited reports whether the grant was made before the last promotion.
 func (s *Shard) inherited(g *grant) bool { return g.term != s.term }
 
-// extend sets the deadline of the lease.
-func (s *Shard) extend(g *grant, deadline Time) {
+func (s *Shard) setDeadline(g *grant, deadline Time) {
 	g.deadline, g.updatedAt = deadline-s.leaseExtension, second(s.now)
 	s.leases.move(g.leaseSlot, int64(g.deadline))
+}
+
+// extend sets the deadline of the lease, and records that.
+func (s *Shard) extend(g *grant, deadline Time) {
+	s.setDeadline(g, deadline)
 	if s.cfg.Record && !s.standby {
 		s.changes = append(s.changes, Change{Kind: GrantKept, Key: g.lock.key, Token: g.token, Lease: time.Duration(deadline - s.now)})
 	}
@@ -197,10 +211,13 @@ func (s *Shard) extend(g *grant, deadline Time) {
 
 // setGrant adds a holder that fits beside the others. age is how long it has held the key on
 // other nodes; id may be nil.
-func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age time.Duration, share uint16, id *requestID) {
+func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age time.Duration, share uint16, value string, id *requestID) {
 	g := &lock.first
 	if lock.limit == 0 { // the key was free
 		lock.limit = share
+		if len(s.watchers.byKey) > 0 {
+			s.watchers.wake(lock.key)
+		}
 	} else {
 		g, lock.limit = s.addHolder(lock, token), min(lock.limit, share)
 	}
@@ -211,10 +228,11 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 	if id != nil {
 		id.grant, id.request = g, nil
 	}
+	s.setValueOfGrant(g, value)
 	s.leases.push(int64(g.deadline), token, g)
 	s.highestToken = max(s.highestToken, token)
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Share: share})
+		s.changes = append(s.changes, Change{Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Share: share, Value: value})
 	}
 }
 
@@ -222,6 +240,10 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 // returns, if any.
 func (s *Shard) clearGrant(g *grant) *requestID {
 	s.leases.remove(g.leaseSlot)
+	s.setValueOfGrant(g, "")
+	if len(s.watchers.byKey) > 0 && g.lock.oldest() == g {
+		s.watchers.wake(g.lock.key)
+	}
 	id := g.id
 	if g.lock.limit > 0 {
 		s.removeHolder(g)

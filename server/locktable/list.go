@@ -19,6 +19,9 @@ type Holder struct {
 	Since Time
 	Until Time
 	Share uint16 // how many may hold the key together; 0 for a lock
+
+	Value  string
+	Record bool // its holder has finished; see Shard.Finish
 }
 
 // Queued describes a waiter to operators.
@@ -45,7 +48,7 @@ func (s *Shard) holding(lock *lockState) Holding {
 }
 
 func (s *Shard) holder(g *grant) Holder {
-	h := Holder{Token: g.token, Session: g.holder, Since: g.since, Until: s.ends(g), Share: g.share}
+	h := Holder{Token: g.token, Session: g.holder, Since: g.since, Until: s.ends(g), Share: g.share, Value: s.valueOfGrant(g), Record: g.record}
 	if s.standby {
 		h.Session = 0 // the client may be connected to another node
 	}

@@ -183,7 +183,7 @@ func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 		}
 	}
 	slices.SortFunc(all, func(a, b Change) int {
-		return cmp.Or(cmp.Compare(b.Token, a.Token), cmp.Compare(b.Lease, a.Lease))
+		return cmp.Or(cmp.Compare(b.Token, a.Token), recordFirst(a, b), cmp.Compare(b.Lease, a.Lease))
 	})
 	var stay []Change
 	tokens, nonces, limit := map[uint64]bool{}, map[Nonce]bool{}, uint16(math.MaxUint16)
@@ -211,6 +211,16 @@ func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 		s.applyAndRecord(&c)
 	}
 	return lost
+}
+
+func recordFirst(a, b Change) int {
+	switch {
+	case a.Record == b.Record:
+		return 0
+	case a.Record:
+		return -1
+	}
+	return 1
 }
 
 // mergeQueue merges the waiters of the other side into the queue of their key.

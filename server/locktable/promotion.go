@@ -49,6 +49,7 @@ func (s *Shard) Promote(now Time, gap time.Duration) {
 		it.at = int64(min(it.v.place.until, until))
 	}
 	s.waiters.reorder()
+	s.watchers.wakeAll() // the table may have been replaced
 }
 
 // replicaGrace is how long a replicated waiter stays queued without its client.

@@ -43,6 +43,7 @@ func (s *Shard) enqueue(lock *lockState, a *Acquire, p Place, id *requestID) {
 	}
 	r.place, r.share = p, a.Share
 	r.setID(id)
+	s.setValueOfRequest(r, a.Value)
 	r.state = queued
 	s.queueOf(lock).attached.push(int64(p.arrival), 0, inQueue{r})
 	s.waiters.push(int64(p.until), p.arrival, r)
@@ -81,7 +82,7 @@ func (s *Shard) grantNext(lock *lockState) {
 		}
 		id := r.id
 		r.id = nil
-		if r.token = s.grant(lock, r.session, r.place.lease, r.share, id); r.token == 0 {
+		if r.token = s.grant(lock, r.session, r.place.lease, r.share, s.valueOfRequest(r), id); r.token == 0 {
 			if id != nil {
 				s.recordNonce(WaiterLeft, lock, &id.nonce)
 				s.removeRequestID(id)

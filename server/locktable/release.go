@@ -61,7 +61,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 		return
 	}
 	s.stats.Ended[Undone]++
-	share := g.share
+	share, value := g.share, s.valueOfGrant(g)
 	id := s.clearGrant(g)
 	if s.cfg.Record {
 		s.changes = append(s.changes, Change{Kind: GrantUndone, Key: lock.key, Token: token})
@@ -71,6 +71,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 			r := s.newRequest()
 			r.lock, r.place, r.share = lock, p, share
 			r.setID(id)
+			s.setValueOfRequest(r, value)
 			s.detach(r)
 			s.recordWaiter(r)
 		} else {

@@ -18,6 +18,8 @@ const (
 	Refused
 	// Moved is the reply "M A key addr"; the caller knows the address.
 	Moved
+	// Seen is the reply "W key token lease holders value", in a Sighting.
+	Seen
 )
 
 // Effect is the reply to one acquire. Effects for the same session and key come in the

@@ -28,8 +28,9 @@ type request struct {
 	code   protocol.Code // if ended and Refused
 	repeat bool          // if ended and Granted
 
-	replica bool   // it was queued before the last promotion
-	share   uint16 // how many may hold the key together; 0 for a lock
+	replica  bool   // it was queued before the last promotion
+	hasValue bool   // in Shard.requestValues
+	share    uint16 // how many may hold the key together; 0 for a lock
 
 	queueSlot, waitSlot int32
 
@@ -73,6 +74,7 @@ func (s *Shard) newRequest() *request {
 // freeRequest puts the request into the pool, with the id that it still has: one that is
 // not indexed.
 func (s *Shard) freeRequest(r *request) {
+	s.setValueOfRequest(r, "")
 	if r.id != nil {
 		s.freeRequestID(r.id)
 		r.id = nil // a snapshot may still read the request

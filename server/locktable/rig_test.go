@@ -123,6 +123,7 @@ func (g *rig) after() {
 			continue
 		}
 		key := string(e.Key)
+		g.checkValue(&e)
 		if e.Token > g.newest[key] {
 			g.older[key], g.newest[key] = g.newest[key], e.Token
 		}
@@ -141,6 +142,20 @@ func (g *rig) after() {
 	}
 	g.checkNext()
 	g.checkStats()
+}
+
+// checkValue checks that a new grant has the value of the request that it answers.
+func (g *rig) checkValue(e *Effect) {
+	g.t.Helper()
+	want := ""
+	if e.Tag%3 == 0 {
+		want = fmt.Sprint("value ", e.Tag)
+	}
+	for _, h := range g.shard.Holders(e.Key, math.MaxInt) {
+		if h.Token == e.Token && !e.Repeat && h.Value != want {
+			g.t.Fatalf("the grant to #%d has the value %q, want %q", e.Tag, h.Value, want)
+		}
+	}
 }
 
 // endingGrant is `after` for a call that may have ended a grant.
@@ -192,6 +207,9 @@ func (g *rig) acquire(a Acquire, key string) {
 	g.begin()
 	g.lastTag++
 	a.Tag = g.lastTag
+	if a.Tag%3 == 0 {
+		a.Value = fmt.Sprint("value ", a.Tag)
+	}
 	a.Key = g.key(key)
 	g.observer.acquire(&a)
 	g.model.acquire(g.now, a)
@@ -344,6 +362,7 @@ func nothingLeft(t tb, s *Shard) {
 	for what, n := range map[string]int{
 		"keys": s.keys.Len(), "leases": s.leases.len(), "waits": s.waiters.len(), "reply orders": s.replyOrders.Len(),
 		"sessions": len(s.sessions), "request ids": s.requestIDs.Len(), "finished requests": s.finished.n,
+		"values": len(s.grantValues) + len(s.requestValues), "watchers": s.Watching() + len(s.watchers.byKey) + len(s.watchers.bySession),
 	} {
 		if n != 0 {
 			t.Fatalf("%d %s are left", n, what)

@@ -14,6 +14,7 @@ func (s *Shard) Drop(now Time, session Session) {
 	if invariants.Enabled {
 		defer s.check()
 	}
+	s.watchers.drop(session)
 	// All requests leave the queues first, so that nothing below is granted to this
 	// session. The field prev is unused then, and links them.
 	var first, last *request
@@ -55,13 +56,17 @@ func (s *Shard) Drop(now Time, session Session) {
 	}
 }
 
-// EndSessions replies to every pending acquire, in order of arrival. Grants stay. An active
+// EndSessions replies to every pending acquire and watch, in order of arrival. Grants stay. An active
 // node also removes its detached waiters; a standby keeps its replicas.
 func (s *Shard) EndSessions(now Time, kind Kind, code protocol.Code) {
 	s.begin(now)
 	if invariants.Enabled {
 		defer s.check()
 	}
+	for _, w := range s.watchers.byArrival() {
+		s.endWatcher(w, Sighting{Key: w.key, Kind: kind, Code: code})
+	}
+	s.watchers.due = nil
 	all := s.heldByArrival()
 	if !s.standby {
 		for _, it := range s.waiters.items {

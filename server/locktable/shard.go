@@ -51,7 +51,7 @@ type Config struct {
 // methods must not be called concurrently.
 //
 // A method that takes `now` may cause replies to any request. They must be taken with
-// [Shard.Effects] before the next call.
+// [Shard.Effects] before the next call, and those to watches with [Shard.Sightings].
 //
 // A Shard either serves or is a standby, a copy of a table that another node serves. A
 // standby changes only by [Shard.Apply], [Shard.Merge] and [Shard.Install].
@@ -75,6 +75,11 @@ type Shard struct {
 	sessions    map[Session]*request               // the oldest pending request of each session
 	requestIDs  hashtable.Table[requestID, *requestID]
 	finished    finishedIDs
+
+	grantValues   map[*grant]string
+	requestValues map[*request]string
+	watchers      watchers
+	sightings     []Sighting
 
 	lastArrival  uint64
 	highestToken uint64 // ever in the table
@@ -130,6 +135,9 @@ func New(cfg Config) *Shard {
 		leases:   heap[*grant]{maxNewest: maxNewLeases},
 		sessions: make(map[Session]*request),
 		finished: finishedIDs{hash: newPairHash(cfg.Seed)},
+
+		grantValues:   make(map[*grant]string),
+		requestValues: make(map[*request]string),
 	}
 }
 

@@ -24,6 +24,8 @@ type grant struct {
 	share           uint16 // how many may hold the key together; 0 for a lock
 	term            uint16 // Shard.term at the time of the grant
 	severalSessions bool   // several sessions know the token: a lost reply does not undo the grant
+	hasValue        bool   // in Shard.grantValues
+	record          bool   // see Finish
 }
 
 func (g *grant) setSlot(i int32) { g.leaseSlot = i }

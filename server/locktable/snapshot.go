@@ -110,6 +110,7 @@ func (s *Shard) grantChange(g *grant, at Time) Change {
 	return Change{
 		Kind: GrantMade, Key: g.lock.key, Token: g.token, Nonce: g.id.nonceOrNone(), Share: g.share,
 		Lease: max(0, time.Duration(s.ends(g)-at)), Age: time.Duration(s.now - g.since),
+		Value: s.valueOfGrant(g), Record: g.record,
 	}
 }
 
@@ -135,6 +136,8 @@ func (s *Shard) Install(staged *Shard, now Time) {
 	s.keys, s.leases, s.waiters, s.leaseExtension = staged.keys, staged.leases, staged.waiters, staged.leaseExtension
 	s.sharing, s.requestIDs, s.finished = staged.sharing, staged.requestIDs, staged.finished
 	s.lastArrival, s.highestToken = max(s.lastArrival, staged.lastArrival), staged.highestToken
+	values := s.requestValues
+	s.grantValues, s.requestValues = staged.grantValues, staged.requestValues
 	orders := s.replyOrders
 	s.replyOrders = hashtable.Table[request, *request]{}
 	orders.All(func(last *request) {
@@ -142,6 +145,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 		q := s.queueOf(lock)
 		for r := last; r != nil; r = r.older {
 			r.lock = lock
+			s.setValueOfRequest(r, values[r])
 			q.pendingReplies++
 		}
 		s.replyOrders.Add(last)

@@ -73,7 +73,7 @@ type Stats struct {
 	// Adopted ones do not.
 	Wait histogram.Counts
 	// Hold is how long keys were held. Grants that were undone, or made before the last
-	// promotion, do not count.
+	// promotion, do not count. A record counts until it became one.
 	Hold histogram.Counts
 }
 
@@ -100,9 +100,9 @@ func (t *Stats) grant(kind GrantKind, waited time.Duration) {
 	t.Wait.Observe(waited)
 }
 
-func (t *Stats) end(how EndKind, held time.Duration, inherited bool) {
+func (t *Stats) end(how EndKind, held time.Duration, noHold bool) {
 	t.Ended[how]++
-	if !inherited {
+	if !noHold {
 		t.Hold.Observe(held)
 	}
 }

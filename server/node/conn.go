@@ -53,7 +53,7 @@ type conn struct {
 	lastRead atomic.Int64           // locktable.Time
 	name     atomic.Pointer[string] // from the client's hello
 
-	// pending counts the acquires without an answer.
+	// pending counts the acquires and watches without an answer.
 	pending atomic.Int32
 
 	// pendingAt is when the sweep for idle connections last found a pending acquire. Only

@@ -147,6 +147,9 @@ func (t Table) SetLog(log *replication.Log) {
 // SetMode changes how requests are answered. When it returns, no request is answered by
 // the earlier mode any more. active is the address that clients are redirected to.
 func (t Table) SetMode(mode cluster.Mode, active string) {
+	if mode == cluster.Serve || mode == cluster.Redirect {
+		t.n.agreeSoon(agreeWithin)
+	}
 	var flush toFlush
 	for _, sh := range t.n.shards {
 		sh.lock(&flush)

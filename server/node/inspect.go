@@ -32,6 +32,8 @@ type Grant struct {
 	Since, Until time.Time
 	Holder       Client
 	Share        uint16 // how many may hold the key together, as in protocol.Request
+	Value        string
+	Record       bool // the holder has finished, and left it behind
 }
 
 // Waiter is a client that waits for a key.
@@ -192,7 +194,7 @@ func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {
 	}
 	k := Key{Key: key, Holders: h.Holders, Waiting: h.Waiting}
 	for i, h := range holders {
-		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session), Share: h.Share}
+		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session), Share: h.Share, Value: h.Value, Record: h.Record}
 		if i == 0 {
 			k.Grant = g
 		} else {

@@ -23,7 +23,8 @@ import (
 )
 
 // The profiles that a node lists in its answer to a hello: Profiles if it runs alone,
-// ClusterProfiles as a member of a cluster, and QuorumProfiles if that needs a majority.
+// ClusterProfiles as a member of a cluster, and QuorumProfiles if that needs a majority. Those
+// that need a cluster version follow; see gated.
 const (
 	Profiles        = "core,keep,ping,hello,resume,share"
 	ClusterProfiles = "core,cluster,keep,ping,hello,resume,share"
@@ -115,12 +116,14 @@ type Node struct {
 	conns        sync.WaitGroup
 
 	waiting              atomic.Int64 // requests in all shards
+	watching             atomic.Int64 // watchers in all shards
 	grants               atomic.Int64 // in all shards; see shard.publishGrants
 	diskFull, memoryFull atomic.Bool
 	held                 atomic.Int64 // connections whose reader is in lockShard
 	connections          atomic.Int64
 	generation           atomic.Uint64 // of sessions
 	version              atomic.Int32  // of the cluster
+	agreeBy              atomic.Int64  // locktable.Time; see agreeing
 
 	// Counts of events that are not a shard's.
 	refused   [maxCodes]atomic.Uint64 // by code
@@ -205,7 +208,10 @@ func New(cfg Config) *Node {
 		n.shards[i] = newShard(n, n.tableConfig)
 	}
 	if cfg.Cluster != nil {
+		n.agreeBy.Store(int64(locktable.Never))
 		n.Table().SetMode(cluster.Hold, "")
+	} else {
+		n.version.Store(int32(maxVersion(cfg.Config)))
 	}
 	go n.sweep()
 	return n
@@ -264,6 +270,7 @@ type Status struct {
 	Held        int  `json:"held"`
 	Holders     int  `json:"-"` // more than Held if keys are shared
 	Waiting     int  `json:"waiting"`
+	Watching    int  `json:"watching"`
 	OnHold      int  `json:"on_hold"` // connections with requests that can't be answered at the moment
 	Goroutines  int  `json:"goroutines"`
 	Stopping    bool `json:"stopping"`
@@ -282,6 +289,7 @@ func (n *Node) Status() Status {
 		s.Held += sh.table.Held()
 		s.Holders += sh.table.Grants()
 		s.Waiting += sh.table.Waiting()
+		s.Watching += sh.table.Watching()
 		sh.mu.Unlock()
 	}
 	return s

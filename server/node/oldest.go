@@ -20,8 +20,8 @@ type oldest struct {
 // every minute or so, however often Oldest is called.
 const scanShare = 100
 
-// Oldest returns the age of the oldest grant, and that of the oldest request at the head of
-// a queue; 0 if there is none. With millions of keys the result may be minutes old.
+// Oldest returns the age of the oldest grant that is no record, and that of the oldest request at
+// the head of a queue; 0 if there is none. With millions of keys the result may be minutes old.
 func (n *Node) Oldest() (grant, waiter time.Duration) {
 	o := &n.oldest
 	o.mu.Lock()
@@ -29,7 +29,10 @@ func (n *Node) Oldest() (grant, waiter time.Duration) {
 	if began := n.now(); began >= o.scanAt {
 		o.grant, o.waiter = locktable.Never, locktable.Never
 		n.eachHolding(context.Background(), func(h *locktable.Holding) {
-			o.grant, o.waiter = min(o.grant, h.Since), min(o.waiter, h.WaitingSince)
+			if !h.Record {
+				o.grant = min(o.grant, h.Since)
+			}
+			o.waiter = min(o.waiter, h.WaitingSince)
 		})
 		o.scanAt = n.now() + scanShare*(n.now()-began)
 	}

@@ -24,6 +24,8 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 		return true
 	case code != 0 && r.Op == protocol.OpAcquire && r.Key != nil:
 		return c.acquire(now, code)
+	case code != 0 && r.Op == protocol.OpWho && r.Key != nil:
+		return c.watch(now, code)
 	case code != 0 && r.Op == 0 && isProxyHeader(line):
 		c.n.badProxy.Log(c.n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", proxyHint), slog.String("remote", transport.Remote(c.nc)))
 		c.refuse(0, nil, code, proxyHint)
@@ -47,10 +49,19 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 		c.refuse(r.Op, r.Key, protocol.CodeUnauthorized, "say hello with the secret first: H 1 name secret")
 		return true
 	}
-	if r.Op == protocol.OpAcquire {
-		return c.acquire(now, 0)
+	if r.Op == protocol.OpWho || len(r.Value) > 0 {
+		code = c.admitValue(now)
 	}
-	c.change(now)
+	switch {
+	case r.Op == protocol.OpAcquire:
+		return c.acquire(now, code)
+	case r.Op == protocol.OpWho:
+		return c.watch(now, code)
+	case code != 0:
+		c.refuse(r.Op, r.Key, code, "")
+	default:
+		c.change(now)
+	}
 	return true
 }
 
@@ -65,14 +76,23 @@ func (n *Node) noteDialByPeer(now locktable.Time, c *conn) {
 // last minute.
 func (n *Node) DialedByPeers() bool { return int64(n.now()) < n.dialedUntil.Load() }
 
-// acquire passes an acquire to the lock table. So it does with a malformed one, which is
-// to be refused with a code: the table keeps the answers for a key in order.
-func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
+// addPending counts a request that may have to wait. It reports false, and the connection must be
+// closed, if there are too many.
+func (c *conn) addPending() bool {
 	if int(c.pending.Load()) >= c.n.cfg.MaxUnanswered {
 		c.refuse(0, nil, protocol.CodeLimit, "too many unanswered requests on this connection")
 		return false
 	}
 	c.pending.Add(1)
+	return true
+}
+
+// acquire passes an acquire to the lock table. So it does with a malformed one, which is
+// to be refused with a code: the table keeps the answers for a key in order.
+func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
+	if !c.addPending() {
+		return false
+	}
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
 	if malformed != 0 {
 		sh.lock(&c.toFlush)
@@ -94,6 +114,11 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 			return true
 		}
 	}
+	value := ""
+	if len(r.Value) > 0 {
+		var buf [protocol.MaxValue]byte
+		value = string(protocol.AppendUnescaped(buf[:0], r.Value))
+	}
 	full := c.n.diskFull.Load() || c.n.memoryFull.Load()
 	if !sh.admission.Acquire(now, &locktable.Acquire{
 		Session:  c.session,
@@ -102,6 +127,7 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 		Lease:    r.Lease,
 		Nonce:    locktable.MakeNonce(r.Nonce),
 		Share:    r.Share,
+		Value:    value,
 		MayQueue: !full && c.mayQueue(),
 		NoRoom:   full || c.n.atMaxHeld(),
 	}) {
@@ -111,7 +137,7 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 	return true
 }
 
-// change does a release, keep or cancel, and answers it.
+// change does a release, keep, cancel or finish, and answers it.
 func (c *conn) change(now locktable.Time) {
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
 	c.lockShard(sh, now, locktable.Never)
@@ -137,6 +163,9 @@ func (c *conn) change(now locktable.Time) {
 		sh.counts.renewals++
 		c.out.granted = true
 		buf = protocol.AppendKeep(buf, r.Key, r.Token, lease)
+	case r.Op == protocol.OpFinish:
+		c.out.granted = true
+		buf = protocol.AppendFinish(buf, r.Key, r.Token, lease, nil)
 	case r.Op == protocol.OpCancel:
 		sh.counts.cancels++
 		buf = protocol.AppendCancel(buf, r.Key, r.Nonce)
@@ -202,7 +231,7 @@ func (c *conn) hello() bool {
 	} else if cluster != nil {
 		profiles = ClusterProfiles
 	}
-	profiles = offered(profiles, int(c.n.version.Load()), gated)
+	profiles = offered(profiles+",value", c.n.expectedVersion(), gated)
 	c.out.close(protocol.AppendWelcome(c.out.open(0), []byte(node), []byte(profiles)), &c.toFlush)
 	return true
 }

@@ -93,6 +93,9 @@ func (rt *Runtime) roomProblems() (all []string) {
 	if waiting := int(rt.node.waiting.Load()); waiting > 0 && waiting >= rt.cfg.MaxWaiters-rt.node.reserve() {
 		all = append(all, fmt.Sprintf("%d requests wait, and --max-waiters is %d, so further ones are refused: `stile top` shows the longest queues", waiting, rt.cfg.MaxWaiters))
 	}
+	if int(rt.node.watching.Load()) >= rt.cfg.MaxWatchers && rt.cfg.MaxWatchers > 0 {
+		all = append(all, fmt.Sprintf("%d requests wait for a change of the holder, which is --max-watchers, so further ones are refused: raise the limit", rt.cfg.MaxWatchers))
+	}
 	if len(rt.node.freeSlots) == 0 {
 		all = append(all, fmt.Sprintf("--max-connections (%d) are open, so further clients are refused: close some, or raise the limit", rt.cfg.MaxConnections))
 	}

@@ -36,9 +36,10 @@ type shard struct {
 	timer *time.Timer
 	armed locktable.Time // when the timer fires; Never: it is not set
 
-	waiting int // as last added to Node.waiting
-	grants  int // likewise
-	counts  counts
+	waiting  int // as last added to Node.waiting
+	watching int // likewise
+	grants   int // likewise
+	counts   counts
 }
 
 // counts are the answers of a shard. They are guarded by its lock, so counting takes no
@@ -132,6 +133,9 @@ func (sh *shard) unlock() {
 	if w := sh.table.Waiting(); w != sh.waiting {
 		sh.n.waiting.Add(int64(w - sh.waiting))
 		sh.waiting = w
+	}
+	if sh.watching > 0 {
+		sh.deliverSightings()
 	}
 	sh.publishGrants()
 	if next := sh.admission.Next(); next < sh.armed {

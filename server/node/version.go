@@ -6,16 +6,19 @@ import (
 	"fmt"
 	"log/slog"
 	"strings"
+	"time"
 
+	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/versions"
+	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/transport"
 )
 
 // gated has the profiles that need a cluster version above the oldest, with that version. A
 // profile that adds a record or a message belongs here: an older node could not follow it.
-var gated = map[string]int{}
+var gated = map[string]int{"value": versions.Values}
 
 // offered returns those of the profiles that a cluster of the version can provide.
 func offered(profiles string, version int, gated map[string]int) string {
@@ -26,6 +29,54 @@ func offered(profiles string, version int, gated map[string]int) string {
 		}
 	}
 	return strings.Join(kept, ",")
+}
+
+// agreeWithin is how long the nodes may take to agree on the cluster version once one is active.
+const agreeWithin = time.Second
+
+// agreeing reports whether the cluster version may be about to rise: the node has just started,
+// and has met no older one.
+func (n *Node) agreeing() bool {
+	return int(n.version.Load()) < maxVersion(n.cfg.Config) && int64(n.now()) < n.agreeBy.Load()
+}
+
+// agreeSoon notes that the cluster version will be known within this time.
+func (n *Node) agreeSoon(within time.Duration) {
+	by := int64(n.now()) + int64(within)
+	for old := n.agreeBy.Load(); by < old && !n.agreeBy.CompareAndSwap(old, by); {
+		old = n.agreeBy.Load()
+	}
+}
+
+// expectedVersion is the cluster version that a hello counts on. Otherwise the clients of a new
+// cluster would take it for an old one.
+func (n *Node) expectedVersion() int {
+	if n.agreeing() {
+		return maxVersion(n.cfg.Config)
+	}
+	return int(n.version.Load())
+}
+
+// admitValue returns the code that refuses a request of the profile value, 0 if the cluster has
+// that profile. It holds the request back until that is known.
+func (c *conn) admitValue(read locktable.Time) protocol.Code {
+	n := c.n
+	for n.version.Load() < versions.Values {
+		switch {
+		case n.expectedVersion() < versions.Values && c.req.Op == protocol.OpAcquire:
+			return protocol.CodeBadRequest
+		case n.expectedVersion() < versions.Values:
+			return protocol.CodeUnknownOp
+		case n.stopping.Load(), n.now() >= read+locktable.Time(n.cfg.Cluster.HoldFor):
+			return protocol.CodeNoActive
+		}
+		c.endTurn()
+		c.toFlush.flush() // answers to earlier requests
+		time.Sleep(10 * loopPoll)
+		c.held = true
+		n.waitForLoop()
+	}
+	return 0
 }
 
 // maxVersion is the highest cluster version that a node with these settings speaks.
@@ -47,6 +98,9 @@ func CheckVersion(cfg *config.Config, stored int) error {
 func (rt *Runtime) introduce(e transport.Event) {
 	rt.introduced[e.Peer] = introduction{e.Release, e.MaxVersion}
 	rt.member.Introduce(e.Peer, e.MaxVersion)
+	if e.MaxVersion < maxVersion(rt.node.cfg.Config) {
+		rt.node.agreeSoon(0)
+	}
 }
 
 type introduction struct {

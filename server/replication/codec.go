@@ -28,10 +28,12 @@ type Record struct {
 }
 
 // A record is its length in two bytes, its kind in one, and the fields of that kind. The kind is
-// wireEpochTaken, or the locktable.ChangeKind of a change.
+// wireEpochTaken, or the locktable.ChangeKind of a change. A change with a value has wireWithValue
+// in its kind, and needs the cluster version versions.Values.
 const (
 	lengthLen      = 2
 	wireEpochTaken = 0x40
+	wireWithValue  = 0x20
 )
 
 // fields is a set of fields of a locktable.Change. They are encoded in this order.
@@ -47,24 +49,34 @@ const (
 	hasAge
 	hasShare
 	hasExpired
+	hasValue // like the key
+	hasRecord
+)
+
+const (
+	grantFields  = hasKey | hasNonce | hasToken | hasLease | hasAge | hasShare
+	waiterFields = hasKey | hasNonce | hasPlace | hasAge | hasShare
 )
 
 // fieldsOf has the fields of each kind of change, and none for other numbers.
 var fieldsOf = [256]fields{
-	locktable.GrantMade:       hasKey | hasNonce | hasToken | hasLease | hasAge | hasShare,
+	locktable.GrantMade:       grantFields,
 	locktable.GrantKept:       hasKey | hasToken | hasLease,
 	locktable.GrantEnded:      hasKey | hasToken | hasExpired,
 	locktable.GrantUndone:     hasKey | hasToken,
-	locktable.WaiterQueued:    hasKey | hasNonce | hasPlace | hasAge | hasShare,
+	locktable.WaiterQueued:    waiterFields,
 	locktable.WaiterLeft:      hasKey | hasNonce,
 	locktable.RequestFinished: hasKey | hasNonce | hasExpired,
 	locktable.FinishedEarlier: hasPair | hasAge | hasExpired,
 	locktable.TokenSeen:       hasToken,
 	locktable.LeasesExtended:  hasLease,
+
+	wireWithValue | locktable.GrantMade:    grantFields | hasValue | hasRecord,
+	wireWithValue | locktable.WaiterQueued: waiterFields | hasValue,
 }
 
-// MaxRecord is the length of the longest record, a waiter's.
-const MaxRecord = lengthLen + 1 + (1 + protocol.MaxKey) + (1 + protocol.MaxNonce) + 4*binary.MaxVarintLen64 + binary.MaxVarintLen16
+// MaxRecord is the length of the longest record, a waiter's with a value.
+const MaxRecord = lengthLen + 1 + (1 + protocol.MaxKey) + (1 + protocol.MaxNonce) + 4*binary.MaxVarintLen64 + binary.MaxVarintLen16 + (1 + protocol.MaxValue)
 
 var (
 	errTruncated = errors.New("a record or frame is truncated")
@@ -72,6 +84,7 @@ var (
 	errKind      = errors.New("unknown kind of record")
 	errVarint    = errors.New("a number is out of range, or not in its shortest form")
 	errKey       = errors.New("malformed key")
+	errValue     = errors.New("an empty value")
 	errNonce     = errors.New("malformed nonce")
 	errToken     = errors.New("a token is out of range: 1 to 2^63-1")
 )
@@ -89,11 +102,15 @@ func AppendRecord(buf []byte, r *Record) []byte {
 }
 
 func appendChange(buf []byte, c *locktable.Change) []byte {
-	f, start := fieldsOf[c.Kind], len(buf)
-	if f == 0 || len(c.Key) > protocol.MaxKey {
-		panic("replication: a change of an unknown kind, or with a key that is too long")
+	kind := c.Kind
+	if c.Value != "" {
+		kind |= wireWithValue
 	}
-	buf = append(buf, 0, 0, byte(c.Kind))
+	f, start := fieldsOf[kind], len(buf)
+	if f == 0 || c.Kind&wireWithValue != 0 || len(c.Key) > protocol.MaxKey || len(c.Value) > protocol.MaxValue {
+		panic("replication: a change of an unknown kind, or with a key or value that is too long")
+	}
+	buf = append(buf, 0, 0, byte(kind))
 	if f&hasKey != 0 {
 		buf = appendText(buf, c.Key)
 	}
@@ -122,6 +139,12 @@ func appendChange(buf []byte, c *locktable.Change) []byte {
 	}
 	if f&hasExpired != 0 {
 		buf = appendBool(buf, c.Expired)
+	}
+	if f&hasValue != 0 {
+		buf = append(append(buf, byte(len(c.Value))), c.Value...)
+	}
+	if f&hasRecord != 0 {
+		buf = appendBool(buf, c.Record)
 	}
 	binary.BigEndian.PutUint16(buf[start:], uint16(len(buf)-start-lengthLen))
 	return buf
@@ -194,6 +217,7 @@ func (d *decoder) require(ok bool, err error) bool {
 func (d *decoder) change(c *locktable.Change) {
 	f := fieldsOf[c.Kind]
 	d.require(f != 0, errKind)
+	c.Kind &^= wireWithValue
 	if f&hasKey != 0 {
 		c.Key = d.text()
 		d.require(protocol.ValidKey(c.Key), errKey)
@@ -226,6 +250,13 @@ func (d *decoder) change(c *locktable.Change) {
 	}
 	if f&hasExpired != 0 {
 		c.Expired = d.number(1) == 1
+	}
+	if f&hasValue != 0 {
+		c.Value = string(d.text())
+		d.require(c.Value != "", errValue)
+	}
+	if f&hasRecord != 0 {
+		c.Record = d.number(1) == 1
 	}
 }
 

@@ -12,8 +12,11 @@ const (
 	// Agreed is the first version that nodes announce and store.
 	Agreed = 2
 
+	// Values is the first version whose grants and waiters may have a value.
+	Values = 3
+
 	// Newest is the highest version that this release can read and write.
-	Newest = Agreed
+	Newest = Values
 )
 
 // LaterError says that a later release has written a file. Trying again can't succeed.

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// watch passes a W to the lock table, also one that is to be refused with a code: the table keeps
+// the answers for a key in order.
+func (c *conn) watch(now locktable.Time, refusal protocol.Code) bool {
+	if !c.addPending() {
+		return false
+	}
+	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
+	if refusal != 0 {
+		sh.lock(&c.toFlush)
+		sh.table.RefuseWatch(now, c.session, 0, r.Key, refusal)
+	} else {
+		c.lockShard(sh, now, locktable.Never)
+		w := locktable.Watch{Session: c.session, Key: r.Key, Token: r.Token, Wait: r.Wait, MayWait: c.mayWatch()}
+		if !sh.admission.Watch(now, &w) {
+			c.pending.Add(-1)
+			c.redirect(sh)
+		}
+	}
+	sh.deliver()
+	sh.deliverSightings()
+	sh.unlock()
+	return true
+}
+
+// mayWatch reports whether the connection may have a further watcher. The last tenth of the places
+// is for connections that have nothing else pending, so that no client can take them all.
+func (c *conn) mayWatch() bool {
+	n := c.n
+	free := n.cfg.MaxWatchers - int(n.watching.Load())
+	return !n.memoryFull.Load() && (free > n.cfg.MaxWatchers/10 || free > 0 && c.pending.Load() == 1)
+}
+
+// deliverSightings appends the answers to watches to the buffers of their connections. Called with
+// the lock held, after deliver.
+func (sh *shard) deliverSightings() {
+	if w := sh.table.Watching(); w != sh.watching {
+		sh.n.watching.Add(int64(w - sh.watching))
+		sh.watching = w
+	}
+	sightings := sh.table.Sightings()
+	if len(sightings) > 0 {
+		sh.barrier()
+	}
+	for i := range sightings {
+		if c := sh.n.connOf(sightings[i].Session); c != nil {
+			c.out.tell(sh, &sightings[i])
+		}
+	}
+}
+
+// tell appends the answer to a watch. Called with the shard's lock held.
+func (o *outbound) tell(sh *shard, v *locktable.Sighting) {
+	o.c.pending.Add(-1)
+	key := []byte(v.Key)
+	switch v.Kind {
+	case locktable.Seen:
+		var buf [2 * protocol.MaxValue]byte
+		value := protocol.AppendEscaped(buf[:0], v.Value)
+		o.close(protocol.AppendHolder(o.open(sh.pos), key, v.Token, v.Lease, v.Holders, value), sh.toFlush)
+	case locktable.Moved:
+		sh.counts.redirects++
+		o.close(protocol.AppendMoved(o.open(0), protocol.OpWho, key, sh.active), sh.toFlush)
+	default:
+		if v.Code != protocol.CodeNotHeld { // which is an ordinary answer here
+			sh.counts.refused[v.Code]++
+		}
+		o.close(protocol.AppendError(o.open(sh.answerPos(v.Code)), protocol.OpWho, key, v.Code, ""), sh.toFlush)
+	}
+}

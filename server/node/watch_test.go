@@ -1,0 +1,118 @@
+package node
+
+import (
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+// hearNothing fails if an answer comes within the time.
+func (c *talk) hearNothing(within time.Duration) {
+	c.t.Helper()
+	_ = c.nc.SetReadDeadline(time.Now().Add(within))
+	if line, err := c.in.ReadString('\n'); err == nil {
+		c.t.Fatalf("received %q too early", line)
+	}
+	_ = c.nc.SetReadDeadline(time.Time{})
+}
+
+// Another node may have become active, and granted the key.
+func TestWhoWaitsForTheMajority(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, log := clusterNode(t)
+		n.cfg.Cluster.Quorum = true
+		n.version.Store(versions.Values)
+		c := talkTo(t, n)
+		for _, request := range []string{"W k", "W k 0 0.5"} {
+			n.Table().Committed(log.Pos())
+			c.say(request)
+			c.hearNothing(time.Second)
+			n.Table().Committed(log.Pos())
+			c.hear("E W k not-held")
+		}
+		c.say("W k 0 0")
+		n.Table().SetMode(cluster.Redirect, "other:5625")
+		c.hear("M W k other:5625")
+		c.say("W k")
+		c.hear("M W k other:5625")
+	})
+}
+
+func TestValuesWaitForTheClusterVersion(t *testing.T) {
+	const old = "H 1 a:1 core,cluster,keep,ping,hello,resume,share"
+	start := func(t *testing.T) (*Node, *talk) {
+		n, _ := clusterNode(t)
+		n.cfg.Advertise = "a:1"
+		n.version.Store(versions.Agreed)
+		c := talkTo(t, n)
+		c.say("H 1 me")
+		c.hear(old + ",value")
+		c.say("W k")
+		c.hearNothing(agreeWithin / 2)
+		return n, c
+	}
+	synctest.Test(t, func(t *testing.T) {
+		n, c := start(t)
+		n.version.Store(versions.Values)
+		n.Table().Committed(1)
+		c.hear("E W k not-held")
+	})
+	synctest.Test(t, func(t *testing.T) {
+		n, c := start(t)
+		c.hear("E W k unknown-op")
+		for request, answer := range map[string]string{
+			"H 1 me": old, "A k 0 30 =v": "E A k bad-request", "F k 1 30 =v": "E F k unknown-op",
+		} {
+			c.say(request)
+			c.hear(answer)
+		}
+		if held := n.Status().Held; held != 0 {
+			t.Errorf("%d keys are held", held)
+		}
+	})
+}
+
+func TestWatchersHaveALimit(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := aloneNode(t, Config{Config: with(func(c *config.Config) { c.MaxWatchers = 10 })})
+		greedy, other, late := talkTo(t, n), talkTo(t, n), talkTo(t, n)
+		for _, key := range "abcdefghij" {
+			greedy.say("W " + string(key) + " 0 0")
+		}
+		greedy.hear("E W j queue-full")
+		other.say("W k 0 0")
+		late.say("W k 0 0\nW k\nA k 0 30")
+		for _, want := range []string{"E W k queue-full", "E W k not-held", "A k 1 30"} {
+			late.hear(want)
+		}
+		other.hear("W k 1 30 1")
+		if err := greedy.nc.Close(); err != nil {
+			t.Fatal(err)
+		}
+		synctest.Wait()
+		if s := n.Status(); s.Watching != 0 || n.watching.Load() != 0 {
+			t.Errorf("%d watchers are left, and %d counted", s.Watching, n.watching.Load())
+		}
+	})
+}
+
+func TestARecordIsNoOldGrant(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := aloneNode(t, Config{})
+		c := talkTo(t, n)
+		c.say("A k 0 30\nF k 1 3600 =two~`words")
+		c.hear("A k 1 30")
+		c.hear("F k 1 3600")
+		time.Sleep(time.Minute)
+		if age, _ := n.Oldest(); age != 0 {
+			t.Errorf("the oldest grant is %v old", age)
+		}
+		if k, _ := n.Key([]byte("k"), 0); k.Value != "two words" || !k.Record {
+			t.Errorf("the key is %+v", k)
+		}
+	})
+}
