@@ -1,7 +1,7 @@
 # `make release TAG=vX.Y.Z` publishes a release, and `make snapshot` only builds
 # one. Builds are reproducible, which `make snapshot-test` checks. The Makefile
 # sets STILE_COMMIT, STILE_BUILT and STILE_EPOCH, because goreleaser finds no
-# commit without a remote. See RELEASING.md.
+# commit without a remote. See docs/internals/releasing.md.
 version: 2
 project_name: stile
 
@@ -142,11 +142,23 @@ nfpms:
       # Files marked as documents need their full names.
       - {src: bin/extras/doc/README.md, dst: /usr/share/doc/stile/README.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/CHANGELOG.md, dst: /usr/share/doc/stile/CHANGELOG.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/CLUSTER.md, dst: /usr/share/doc/stile/CLUSTER.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/METRICS.md, dst: /usr/share/doc/stile/METRICS.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/OPERATING.md, dst: /usr/share/doc/stile/OPERATING.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/SECURITY.md, dst: /usr/share/doc/stile/SECURITY.md, type: doc, packager: rpm, file_info: *installed}
-      - {src: bin/extras/doc/UPGRADES.md, dst: /usr/share/doc/stile/UPGRADES.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/clients.md, dst: /usr/share/doc/stile/clients.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/cluster.md, dst: /usr/share/doc/stile/cluster.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/command-line.md, dst: /usr/share/doc/stile/command-line.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/configuration.md, dst: /usr/share/doc/stile/configuration.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/conformance.md, dst: /usr/share/doc/stile/conformance.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/fencing.md, dst: /usr/share/doc/stile/fencing.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/glossary.md, dst: /usr/share/doc/stile/glossary.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/go-client.md, dst: /usr/share/doc/stile/go-client.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/guarantees.md, dst: /usr/share/doc/stile/guarantees.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/install.md, dst: /usr/share/doc/stile/install.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/monitoring.md, dst: /usr/share/doc/stile/monitoring.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/patterns.md, dst: /usr/share/doc/stile/patterns.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/performance.md, dst: /usr/share/doc/stile/performance.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/recovery.md, dst: /usr/share/doc/stile/recovery.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/security.md, dst: /usr/share/doc/stile/security.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/troubleshooting.md, dst: /usr/share/doc/stile/troubleshooting.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/upgrades.md, dst: /usr/share/doc/stile/upgrades.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/SPEC.md, dst: /usr/share/doc/stile/SPEC.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/deploy/grafana/stile.json, dst: /usr/share/doc/stile/deploy/grafana/stile.json, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/deploy/prometheus/alerts.yaml, dst: /usr/share/doc/stile/deploy/prometheus/alerts.yaml, type: doc, packager: rpm, file_info: *installed}

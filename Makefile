@@ -1,4 +1,4 @@
-# Every change must pass these two, which .ci/run calls. CONTRIBUTING.md says what is in each.
+# Every change must pass these two, which .ci/run calls. docs/internals/testing.md says what is in each.
 #
 #   make test         the tests in memory and on virtual time, and the demo: two minutes, with only Go
 #   make test-all     all other tests and checks; installs what they need
@@ -49,7 +49,7 @@ RUNS     ?= 2000
 ROUNDS   ?= 200
 MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 
-# The modules that a release has (RELEASING.md).
+# The modules that a release has (docs/internals/releasing.md).
 RELEASED   := protocol features client client/stilecron server conformance tools
 GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
 	$(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
@@ -159,7 +159,7 @@ client-rust: build
 	cd client/rust && unset MAKEFLAGS && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
 
-# Into client/README.md, from the certificates of `make conformance clients`; and 4 minutes of measuring.
+# Into the manual, from the certificates of `make conformance clients`; and 4 minutes of measuring.
 clients-tables:
 	cd client/rust && cargo build -q --release -p speed
 	$(PYTHON) client/tables.py
@@ -282,7 +282,7 @@ snapshot-test: snapshot
 image:
 	docker build -f server/deploy/docker/Dockerfile -t $(IMAGE) .
 
-# The next four targets release TAG, see RELEASING.md.
+# The next four targets release TAG, see docs/internals/releasing.md.
 VERSIONED = go.work $(MODULES:%=%/go.mod) server/deploy/docker/compose.yaml server/deploy/kubernetes/stile.yaml \
 	server/deploy/kubernetes-quorum/repair.yaml
 release-version:

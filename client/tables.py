@@ -1,4 +1,4 @@
-"""Writes the tables of certificates and of speed into README.md: `make clients-tables`.
+"""Writes the tables of certificates and of speed into the manual: `make clients-tables`.
 
 It reads the certificates of `make conformance clients`. Measuring needs redis-server and an idle machine for 4 minutes.
 """
@@ -44,7 +44,7 @@ def header(*cells: str) -> str:
 
 
 def certificates() -> str:
-    table = header("client", "scenarios passed", "profiles passed", "not applicable")
+    table = header("client", "scenarios passed", "not applicable")
     for language in ("Go", *SPEED):
         path = ROOT / f"bin/conformance/client-{language.lower()}.json"
         if not path.exists():
@@ -54,9 +54,8 @@ def certificates() -> str:
             sys.exit(f"{path}: {', '.join(failed)} did not pass: see {path.with_suffix('.html')}")
         outcomes = [result["outcome"] for result in certificate["results"]]
         table += row(
-            certificate["target"]["hello"],
+            language,
             f"{outcomes.count('passed')} of {len(outcomes)}",
-            ", ".join(p["name"] for p in certificate["profiles"]),
             ", ".join(certificate.get("not_tried", {})),
         )
     return table
@@ -113,13 +112,12 @@ def speed() -> str:
     return f"{table}\nMedians. Rounds: {ROUNDS}; cores: {os.cpu_count()}; load average: {load:.0f}.\n"
 
 
-def write(name: str, table: str) -> None:
-    readme = ROOT / "client/README.md"
+def write(page: Path, name: str, table: str) -> None:
     begin, end = f"<!-- {name}: written by make clients-tables -->\n", "<!-- end -->"
-    before, rest = readme.read_text().split(begin)
-    readme.write_text(before + begin + table + end + rest.partition(end)[2])
+    before, rest = page.read_text().split(begin)
+    page.write_text(before + begin + table + end + rest.partition(end)[2])
 
 
 if __name__ == "__main__":
-    write("certificates", certificates())
-    write("speed", speed())
+    write(ROOT / "docs/conformance.md", "certificates", certificates())
+    write(ROOT / "docs/performance.md", "speed", speed())

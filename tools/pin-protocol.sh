@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Makes all modules require the module protocol at the last commit that changed its code.
-# Then `go get` of the client and `go install` of stiled work without a tag (RELEASING.md).
+# Then `go get` of the client and `go install` of stiled work without a tag (docs/internals/releasing.md).
 # With -check it changes nothing, and fails if the required version has other code.
 set -euo pipefail
 cd "$(dirname "$0")/.."

@@ -1,5 +1,5 @@
 # A tag of the repository, which is pushed after those of its modules, becomes a
-# release. See RELEASING.md.
+# release. See docs/internals/releasing.md.
 name: release
 on:
   push:

@@ -26,7 +26,7 @@ func keyOf(b []byte) key {
 // instant returns a time as the responses format it.
 func instant(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
 
-// counts has the counters of METRICS.md by name, since the start of the process.
+// counts has the counters of docs/monitoring.md by name, since the start of the process.
 type counts struct {
 	Grants      map[string]uint64 `json:"grants"`
 	GrantsEnded map[string]uint64 `json:"grants_ended"`

@@ -53,7 +53,7 @@ func newMetrics(take func() snapshot) *prometheus.Registry {
 	return r
 }
 
-// metric is a metric as METRICS.md describes it.
+// metric is a metric as docs/monitoring.md describes it.
 type metric struct {
 	name, typ, labels, help string
 	// value is a number, a bool, a histogram, or a map with one of these for each value of
@@ -67,7 +67,7 @@ const (
 	histo   = "histogram"
 )
 
-// metricsOf returns all metrics, in the order of METRICS.md.
+// metricsOf returns all metrics, in the order of docs/monitoring.md.
 func metricsOf(s *snapshot) []metric {
 	n := countsOf(s.Counts)
 	roles := map[string]bool{}

@@ -23,9 +23,9 @@ import (
 // document is where the metrics are described. After a change on purpose:
 //
 //	go test ./admin -run TestDocument -rewrite
-const document = "../METRICS.md"
+const document = "../../docs/monitoring.md"
 
-var rewrite = flag.Bool("rewrite", false, "write the table of METRICS.md")
+var rewrite = flag.Bool("rewrite", false, "write the table of docs/monitoring.md")
 
 const (
 	tableBegins = "<!-- metrics: begin, written by go test ./admin -run TestDocument -rewrite -->\n"

@@ -4,24 +4,24 @@
 // no I/O, starts no goroutine and reads no clock, so the real node and the
 // simulator run the same code.
 //
-// A [Member] applies the rules of CLUSTER.md in the server module. Each section
-// has its file:
+// A [Member] applies the rules of docs/internals/priority-failover.md. Each
+// section has its file:
 //
-//   - election.go: which node becomes active (CLUSTER.md 1.1)
-//   - failure.go, heartbeat.go: which peers are reachable (CLUSTER.md 1.2)
-//   - pause.go: what a node does after it was paused (CLUSTER.md 1.3)
-//   - epoch.go: which epochs are known, stored and taken (CLUSTER.md 1.4)
-//   - mode.go: whether clients are answered (CLUSTER.md 1.5)
+//   - election.go: which node becomes active (priority-failover.md 1)
+//   - failure.go, heartbeat.go: which peers are reachable (priority-failover.md 2)
+//   - pause.go: what a node does after it was paused (priority-failover.md 3)
+//   - epoch.go: which epochs are known, stored and taken (priority-failover.md 4)
+//   - mode.go: whether clients are answered (priority-failover.md 5)
 //   - handoff.go, eligibility.go: the handoff of the role, at a stop or to a
-//     node of higher priority (CLUSTER.md 1.6)
+//     node of higher priority (priority-failover.md 6)
 //   - request.go: the handoff that an operator asks for
-//   - splitbrain.go, merge.go: two active nodes that meet (CLUSTER.md 1.7)
-//   - standbys.go: which standbys are sent changes (CLUSTER.md 1.8)
+//   - splitbrain.go, merge.go: two active nodes that meet (priority-failover.md 7)
+//   - standbys.go: which standbys are sent changes (priority-failover.md 8)
 //   - insync.go: which standbys must have applied a change before it is
-//     answered (CLUSTER.md 1.9)
+//     answered (priority-failover.md 9)
 //   - settings.go: lists of peers and settings that differ between nodes
-//     (CLUSTER.md 1.11)
-//   - version.go: the cluster version (CLUSTER.md 1.13)
+//     (priority-failover.md 11)
+//   - version.go: the cluster version (formats.md)
 //
 // The rest serves them all:
 //

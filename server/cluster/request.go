@@ -15,7 +15,7 @@ type request struct {
 }
 
 // HandOff asks the active node to pass its role to a node, which keeps it: there is no failback from that
-// node (CLUSTER.md 1.6). It returns that node's id, or why it can't take the role.
+// node (priority-failover.md 6). It returns that node's id, or why it can't take the role.
 func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	m.advanceClock(now)
 	defer m.step()

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// checkList compares the lists of peers (CLUSTER.md 1.11).
+// checkList compares the lists of peers (priority-failover.md 11).
 func (m *Member) checkList(p *peer) {
 	if p.list == m.list {
 		p.mismatch = false

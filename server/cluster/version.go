@@ -19,7 +19,7 @@ func (m *Member) Introduce(peer uint8, speaks int) {
 }
 
 // agreeOnVersion raises the cluster version when all nodes allow it, and tells the peers: some
-// of them may not reach all nodes (CLUSTER.md 1.13).
+// of them may not reach all nodes (formats.md).
 func (m *Member) agreeOnVersion() {
 	if m.version < m.cfg.MaxVersion && !m.stop.begun {
 		m.raiseVersion(m.commonVersion())

@@ -16,7 +16,7 @@ import (
 var rewrite = flag.Bool("rewrite", false, "write the settings into the operators' document")
 
 const (
-	reference       = "../README.md"
+	reference       = "../../docs/configuration.md"
 	settingsBegin   = "<!-- settings: begin, written by go test ./config -run TestReference -rewrite -->\n"
 	settingsEnd     = "<!-- settings: end -->\n"
 	settingsHeading = "| setting | meaning (default) |\n| --- | --- |\n"

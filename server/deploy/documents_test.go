@@ -1,8 +1,8 @@
 package deploy
 
 import (
-	"io/fs"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -11,55 +11,81 @@ import (
 
 var (
 	links     = regexp.MustCompile(`\]\(([^()\s]+)\)`)
+	ourSite   = regexp.MustCompile(`^https://github\.com/stile-lock/stile/(?:blob|tree)/main/`)
 	headings  = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	noAnchor  = regexp.MustCompile(`[^\p{L}\p{N}_ -]`)
 	goFiles   = regexp.MustCompile("`([a-z_/]+\\.go)`")
 	codeBlock = regexp.MustCompile("(?ms)^```.*?^```$")
 )
 
-// documents returns the text of each Markdown file of the repository, by its path.
+// sources returns the text of each file of the repository that matches one of
+// git's patterns, by its path.
+func sources(t *testing.T, patterns ...string) map[string]string {
+	t.Helper()
+	args := append([]string{"-C", "../..", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"}, patterns...)
+	names, err := exec.Command("git", args...).Output()
+	if err != nil {
+		t.Fatalf("git ls-files: %v", err)
+	}
+	texts := make(map[string]string)
+	for name := range strings.SplitSeq(strings.TrimSuffix(string(names), "\x00"), "\x00") {
+		path := filepath.Join("../..", name)
+		text, err := os.ReadFile(path)
+		if err == nil {
+			texts[path] = string(text)
+		} else if !os.IsNotExist(err) { // removed, and not yet committed
+			t.Fatal(err)
+		}
+	}
+	if len(texts) < 10 {
+		t.Fatalf("only %d files match %q", len(texts), patterns)
+	}
+	return texts
+}
+
+// documents returns each Markdown file without its blocks of code.
 func documents(t *testing.T) map[string]string {
 	t.Helper()
-	texts := make(map[string]string)
-	err := filepath.WalkDir("../..", func(path string, d fs.DirEntry, err error) error {
-		switch name := d.Name(); {
-		case err != nil:
-			return err
-		case d.IsDir() && (strings.HasPrefix(name, ".") && name != ".." && name != ".github" || name == "bin" || name == "dist" || name == "node_modules"):
-			return filepath.SkipDir
-		case filepath.Ext(name) == ".md":
-			text, err := os.ReadFile(path)
-			texts[path] = codeBlock.ReplaceAllString(string(text), "")
-			return err
-		}
-		return nil
-	})
-	if err != nil || len(texts) < 10 {
-		t.Fatalf("%d documents were found: %v", len(texts), err)
+	texts := sources(t, "*.md")
+	for path, text := range texts {
+		texts[path] = codeBlock.ReplaceAllString(text, "")
 	}
 	return texts
 }
 
 // TestLinks checks that each link of a document leads to a file, and to a heading
-// if it names one.
+// if it names one. READMEs that registries show link to the repository by its URL.
 func TestLinks(t *testing.T) {
 	texts := documents(t)
 	for path, text := range texts {
 		for _, m := range links.FindAllStringSubmatch(text, -1) {
 			file, anchor, _ := strings.Cut(m[1], "#")
-			if strings.Contains(file, ":") {
-				continue // of another site
-			}
 			to := path
-			if file != "" {
+			switch {
+			case ourSite.MatchString(file):
+				to = filepath.Join("../..", ourSite.ReplaceAllString(file, ""))
+			case strings.Contains(file, ":"):
+				continue // of another site
+			case file != "":
 				to = filepath.Join(filepath.Dir(path), file)
 			}
 			if _, err := os.Stat(to); err != nil {
 				t.Errorf("%s links to %s, which is not there", path, m[1])
-			}
-			if target, ok := texts[to]; ok && anchor != "" && !hasAnchor(target, anchor) {
+			} else if anchor != "" && !hasAnchor(texts[to], anchor) {
 				t.Errorf("%s links to %s, and there is no such heading", path, m[1])
 			}
+		}
+	}
+}
+
+// TestPagesAreListed checks that the README leads to each page of the manual, and
+// CONTRIBUTING.md to each of its internals.
+func TestPagesAreListed(t *testing.T) {
+	texts := documents(t)
+	lists := map[string]string{"../../docs": "../../README.md", "../../docs/internals": "../../CONTRIBUTING.md"}
+	for path := range texts {
+		if list, ok := lists[filepath.Dir(path)]; ok && !strings.Contains(texts[list], "]("+strings.TrimPrefix(path, "../../")) {
+			t.Errorf("%s has no link to %s", list, path)
 		}
 	}
 }
@@ -78,9 +104,10 @@ func hasAnchor(text, anchor string) bool {
 // reader of the code. Those of the server are named from its folder on.
 func TestNamedFiles(t *testing.T) {
 	texts := documents(t)
-	for _, path := range []string{"../../ARCHITECTURE.md", "../../server/CLUSTER.md"} {
+	for page, least := range map[string]int{"architecture.md": 10, "priority-failover.md": 10, "quorum.md": 10, "formats.md": 3} {
+		path := "../../docs/internals/" + page
 		named := goFiles.FindAllStringSubmatch(texts[path], -1)
-		if len(named) < 10 {
+		if len(named) < least {
 			t.Errorf("%s names only %d files", path, len(named))
 		}
 		for _, m := range named {

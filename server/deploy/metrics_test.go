@@ -13,21 +13,21 @@ import (
 	"github.com/prometheus/prometheus/promql/parser"
 )
 
-// metric is a line of METRICS.md, whose table a test of the server compares
+// metric is a line of docs/monitoring.md, whose table a test of the server compares
 // with what a scrape gives.
 type metric struct{ typ, labels, meaning string }
 
 func metrics(t *testing.T) map[string]metric {
 	t.Helper()
 	known := map[string]metric{}
-	for line := range strings.Lines(read(t, "../METRICS.md")) {
+	for line := range strings.Lines(read(t, "../../docs/monitoring.md")) {
 		cells := strings.Split(line, "|")
 		if len(cells) == 6 && strings.HasPrefix(cells[1], " `stile_") {
 			known[strings.Trim(cells[1], " `")] = metric{strings.TrimSpace(cells[2]), cells[3], cells[4]}
 		}
 	}
 	if len(known) < 20 {
-		t.Fatalf("METRICS.md describes only %d metrics", len(known))
+		t.Fatalf("docs/monitoring.md describes only %d metrics", len(known))
 	}
 	return known
 }

@@ -10,7 +10,7 @@
 //   - line_test.go: who is next, and who is gone
 //   - values_test.go: odd numbers, keys and tokens
 //   - limits_test.go: floods, strangers, and those who do not read
-//   - recipe_test.go: the lines of SECURITY.md that make secrets and certificates
+//   - recipe_test.go: the lines of docs/security.md that make secrets and certificates
 //   - log_test.go: a log that nobody reads
 //   - tls_test.go: certificates and secrets, reloaded on SIGHUP
 //   - hostile_test.go: random and mutated input, and no descriptors left

@@ -14,10 +14,10 @@ import (
 	"github.com/stile-lock/stile/server/certs"
 )
 
-// recipe is the block of commands below a heading of SECURITY.md.
+// recipe is the block of commands below a heading of docs/security.md.
 func recipe(t *testing.T, heading string) string {
 	t.Helper()
-	raw, err := os.ReadFile("../SECURITY.md")
+	raw, err := os.ReadFile("../../docs/security.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -25,7 +25,7 @@ func recipe(t *testing.T, heading string) string {
 	_, rest, ok2 := strings.Cut(rest, "```sh\n")
 	block, _, ok3 := strings.Cut(rest, "```\n")
 	if !ok || !ok2 || !ok3 {
-		t.Fatalf("SECURITY.md has no commands below %q", heading)
+		t.Fatalf("docs/security.md has no commands below %q", heading)
 	}
 	return block
 }
@@ -45,7 +45,7 @@ func opensslIsThere() error {
 	return nil
 }
 
-// What SECURITY.md says to type makes secrets and certificates that nodes take
+// What docs/security.md says to type makes secrets and certificates that nodes take
 // without a warning, and clients too.
 func TestRecipe(t *testing.T) {
 	t.Parallel()
@@ -57,7 +57,7 @@ func TestRecipe(t *testing.T) {
 		t.Skip(err)
 	}
 	dir := t.TempDir()
-	lines := recipe(t, "How to make secrets and certificates")
+	lines := recipe(t, "Make secrets and certificates")
 	if !strings.Contains(lines, "IP:10.0.0.1") {
 		t.Fatalf("no node of it is 10.0.0.1:\n%s", lines)
 	}

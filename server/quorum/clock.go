@@ -17,7 +17,7 @@ import (
 const clockEvery = 500 * time.Millisecond
 
 // maxDrift is the most that a lease is made longer for the clock of a later leader, which may have run
-// faster. A standby's copy has the same limit (CLUSTER.md 1.10).
+// faster. A standby's copy has the same limit (priority-failover.md 10).
 const maxDrift = 100 * time.Millisecond
 
 // clockOf returns the leader's clock in an entry of a kind above 0.

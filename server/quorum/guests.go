@@ -8,7 +8,7 @@ import (
 )
 
 // A guest is a node that lists this one, and that this one does not list: it is being added or removed
-// (CLUSTER.md 1.12). One that is added gets the log as a learner, and becomes a member when the active node
+// (quorum.md 4). One that is added gets the log as a learner, and becomes a member when the active node
 // lists it. One that is removed counts for majorities until it is no member any more. So the lists can
 // change one node at a time, without an outage.
 

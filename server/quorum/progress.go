@@ -10,7 +10,7 @@ import (
 )
 
 // Heartbeats are small and have connections of their own, so they may arrive while entries don't. What
-// counts for clients is whether changes commit (CLUSTER.md 1.12).
+// counts for clients is whether changes commit (quorum.md 1).
 
 const (
 	// After it has resigned for that reason, a node leaves the role to the others for minAside. That time

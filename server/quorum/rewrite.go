@@ -9,7 +9,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/contract"
 )
 
-// This is what a member does when its log has lost data (CLUSTER.md 1.12).
+// This is what a member does when its log has lost data (quorum.md 5).
 
 const whyInDoubt = "its log has lost its end, so it does not vote before an active node has replaced that log. " +
 	"If no majority of the logs is whole, see stiled --force-new-cluster"

@@ -10,7 +10,7 @@ import (
 )
 
 // The disk has up to two periods of the log, and a period has changes and a snapshot. The active node
-// sizes the periods by the room on its own disk, and takes no more locks than fit (CLUSTER.md 1.12).
+// sizes the periods by the room on its own disk, and takes no more locks than fit (quorum.md 6).
 
 const (
 	// minPeriod keeps a full disk from causing one snapshot after the other.

@@ -97,7 +97,7 @@ func (w *world) wipe(n *simNode) {
 }
 
 // restore starts a node from a backup. Only the active node can notice that, so there is no other
-// fault until the two have met (CLUSTER.md 1.12).
+// fault until the two have met (quorum.md 5).
 func (w *world) restore(n *simNode) {
 	if n.backupID != n.p.member.id {
 		return // the log of a replaced member needs an operator: see TestReplacedMember

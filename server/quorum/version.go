@@ -14,7 +14,7 @@ import (
 )
 
 // The cluster version is that of the last committed entryVersion. The active node proposes one when
-// all members allow a higher version, and repeats it in each snapshot (CLUSTER.md 1.13). A node
+// all members allow a higher version, and repeats it in each snapshot (formats.md). A node
 // writes an itemVersion before such an entry and at the head of each file, so that an older release
 // refuses the log before it reads anything of a later version.
 

@@ -81,7 +81,7 @@ func TestLogOfALaterRelease(t *testing.T) {
 	}
 }
 
-// A new kind needs a new cluster version, which gates it, and a row in docs/upgrades.md.
+// A new kind needs a new cluster version, which gates it, and an entry in docs/internals/formats.md.
 func TestKindsOfTheNewestVersion(t *testing.T) {
 	var items []int
 	for kind := range 256 {

@@ -9,7 +9,7 @@ import (
 )
 
 // An older node can't read a new kind of record or frame. So that needs a new cluster version, which
-// gates it, and a row in docs/upgrades.md.
+// gates it, and an entry in docs/internals/formats.md.
 func TestKindsOfTheNewestVersion(t *testing.T) {
 	var records, frames []int
 	for kind := range 256 {

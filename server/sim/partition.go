@@ -12,7 +12,7 @@ import (
 )
 
 // partitions are the faults in which only links fail, so that no table is lost. In a
-// run without others the checks below demand all that CLUSTER.md 1.7 promises.
+// run without others the checks below demand all that priority-failover.md 7 promises.
 var partitions = []string{"two-way", "partition", "isolate"}
 
 // promises is the state of these checks.

@@ -1,4 +1,4 @@
-# Alert rules. METRICS.md of the server describes the metrics. All nodes of a cluster
+# Alert rules. monitoring.md of the manual describes the metrics. All nodes of a cluster
 # must have the same `job`. If that is not named stile, change each job="stile".
 #
 # severity: page (act now), ticket (act today), info.
@@ -79,7 +79,7 @@ groups:
         labels: {severity: ticket}
         annotations:
           summary: "{{ $labels.instance }} can't reach node {{ $labels.peer }}"
-          runbook: "Fewer nodes can take over. `stile status` shows the reason below its tables: the peer does not run, or its address, secret, certificate or route is wrong. Each pair of nodes must reach each other in both directions, at the addresses in --peers. If the node is gone for good, remove it from the lists (CLUSTER.md)."
+          runbook: "Fewer nodes can take over. `stile status` shows the reason below its tables: the peer does not run, or its address, secret, certificate or route is wrong. Each pair of nodes must reach each other in both directions, at the addresses in --peers. If the node is gone for good, remove it from the lists (cluster.md in the manual)."
       - alert: StilePeerSettingsDiffer
         # Settings are changed on one node after the other, which takes time.
         expr: stile_peer_settings_differ == 1
@@ -212,4 +212,4 @@ groups:
         labels: {severity: info}
         annotations:
           summary: "An operator force-released a lock at {{ $labels.instance }}"
-          runbook: "Somebody used `stile break` or POST /break. The log of the node and the changes in its /status have the key, the holder and the address of the request. If it was not intended, change the admin secret (SECURITY.md)."
+          runbook: "Somebody used `stile break` or POST /break. The log of the node and the changes in its /status have the key, the holder and the address of the request. If it was not intended, change the admin secret (security.md in the manual)."

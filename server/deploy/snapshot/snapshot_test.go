@@ -117,7 +117,11 @@ var links = regexp.MustCompile(`\]\(([^)]+)\)`)
 func documents(t *testing.T, files contents, dir string) {
 	t.Helper()
 	at := "https://github.com/stile-lock/stile/blob/" + strings.TrimSpace(output(t, ".", "git", "rev-parse", "--short=12", "HEAD")) + "/"
-	for _, name := range []string{"README.md", "CHANGELOG.md", "CLUSTER.md", "METRICS.md", "OPERATING.md", "SECURITY.md", "SPEC.md", "UPGRADES.md"} {
+	pages, err := fs.Glob(os.DirFS("../../../docs"), "*.md")
+	if err != nil || len(pages) == 0 {
+		t.Fatalf("the manual has no pages: %v", err)
+	}
+	for _, name := range append(pages, "README.md", "CHANGELOG.md", "SPEC.md") {
 		text := string(files[path.Join(dir, name)].text)
 		if text == "" {
 			t.Errorf("there is no %s", path.Join(dir, name))

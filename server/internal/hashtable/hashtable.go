@@ -1,7 +1,7 @@
 // Package hashtable has a hash table of records that are linked through a field of
 // their own.
 //
-// The lock table uses it because it is faster than Go's maps; PERFORMANCE.md has the figures.
+// The lock table uses it because it is faster than Go's maps, and never pauses to grow.
 package hashtable
 
 import "fmt"

@@ -1,5 +1,5 @@
 // Package versions has the range of cluster versions that this release speaks. The cluster
-// version is the version of all that nodes store and exchange: docs/upgrades.md lists the
+// version is the version of all that nodes store and exchange: docs/internals/formats.md lists the
 // formats of each.
 package versions
 

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
@@ -9,19 +10,32 @@ import (
 	"strings"
 )
 
-// shipped maps the path of each document in the repository to its path in a
-// package.
-var shipped = map[string]string{
+// manualDir has the pages of the manual. A package has all but the internals.
+const manualDir = "docs"
+
+// others maps the paths of the other shipped files to their paths in a package.
+var others = map[string]string{
 	"server/deploy/README-package.md":      "README.md",
 	"CHANGELOG.md":                         "CHANGELOG.md",
-	"docs/upgrades.md":                     "UPGRADES.md",
 	"protocol/SPEC.md":                     "SPEC.md",
-	"server/CLUSTER.md":                    "CLUSTER.md",
-	"server/METRICS.md":                    "METRICS.md",
-	"server/README.md":                     "OPERATING.md",
-	"server/SECURITY.md":                   "SECURITY.md",
 	"server/deploy/grafana/stile.json":     "deploy/grafana/stile.json",
 	"server/deploy/prometheus/alerts.yaml": "deploy/prometheus/alerts.yaml",
+}
+
+// shippedFiles maps the path of each document in the repository to its path in a
+// package.
+func shippedFiles(root string) (map[string]string, error) {
+	pages, err := os.ReadDir(filepath.Join(root, manualDir))
+	if err != nil {
+		return nil, err
+	}
+	shipped := maps.Clone(others)
+	for _, page := range pages {
+		if path.Ext(page.Name()) == ".md" {
+			shipped[path.Join(manualDir, page.Name())] = page.Name()
+		}
+	}
+	return shipped, nil
 }
 
 // repository is the base URL for links to files that a package lacks.
@@ -29,6 +43,10 @@ const repository = "https://github.com/stile-lock/stile/blob/"
 
 // documents are the texts of all that is shipped, by their names in a package.
 func documents(root, version, ref string) (map[string]string, error) {
+	shipped, err := shippedFiles(root)
+	if err != nil {
+		return nil, err
+	}
 	texts := map[string]string{}
 	for from, to := range shipped {
 		text, err := os.ReadFile(filepath.Join(root, filepath.FromSlash(from)))
@@ -39,7 +57,7 @@ func documents(root, version, ref string) (map[string]string, error) {
 		if path.Ext(from) != ".md" {
 			continue
 		}
-		if texts[to], err = relink(root, from, string(text), ref); err != nil {
+		if texts[to], err = relink(shipped, root, from, string(text), ref); err != nil {
 			return nil, err
 		}
 		texts[to] = strings.ReplaceAll(texts[to], "{VERSION}", strings.TrimPrefix(version, "v"))
@@ -52,7 +70,7 @@ var link = regexp.MustCompile(`\]\(([^()\s]+)\)`)
 
 // relink points a document's links to files of the package, or else to the
 // repository. A broken link is an error.
-func relink(root, from, text, ref string) (string, error) {
+func relink(shipped map[string]string, root, from, text, ref string) (string, error) {
 	var failed error
 	text = link.ReplaceAllStringFunc(text, func(found string) string {
 		target := link.FindStringSubmatch(found)[1]

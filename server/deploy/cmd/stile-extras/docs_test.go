@@ -1,10 +1,12 @@
 package main
 
 import (
+	"maps"
 	"os"
 	"path"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -45,7 +47,7 @@ func TestDocuments(t *testing.T) {
 	if outside == 0 {
 		t.Error("nothing leads to the repository: links are not understood")
 	}
-	for _, name := range []string{"README.md", "CHANGELOG.md", "SPEC.md", "CLUSTER.md", "METRICS.md", "OPERATING.md", "SECURITY.md", "deploy/grafana/stile.json", "deploy/prometheus/alerts.yaml"} {
+	for _, name := range []string{"README.md", "CHANGELOG.md", "SPEC.md", "cluster.md", "monitoring.md", "configuration.md", "security.md", "upgrades.md", "deploy/grafana/stile.json", "deploy/prometheus/alerts.yaml"} {
 		if texts[name] == "" {
 			t.Errorf("there is no %s", name)
 		}
@@ -56,21 +58,48 @@ func TestDocuments(t *testing.T) {
 	}
 }
 
+// An rpm takes its documents by name, so a new page needs a line in the release's settings.
+func TestRPMHasAllDocuments(t *testing.T) {
+	shipped, err := shippedFiles(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	settings, err := os.ReadFile(filepath.Join(root, ".goreleaser.yaml"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	var listed []string
+	for _, m := range regexp.MustCompile(`src: bin/extras/doc/(\S+), dst: /usr/share/doc/stile/(\S+), type: doc`).FindAllStringSubmatch(string(settings), -1) {
+		if m[1] != m[2] {
+			t.Errorf("%s is installed as %s", m[1], m[2])
+		}
+		listed = append(listed, m[1])
+	}
+	slices.Sort(listed)
+	if want := slices.Sorted(maps.Values(shipped)); !slices.Equal(listed, want) {
+		t.Errorf(".goreleaser.yaml gives the rpm\n%q, want\n%q", listed, want)
+	}
+}
+
 func TestRelink(t *testing.T) {
+	shipped, err := shippedFiles(root)
+	if err != nil {
+		t.Fatal(err)
+	}
 	for from, want := range map[string]string{
-		"[a](METRICS.md#x)":                  "[a](METRICS.md#x)",
-		"[a](../protocol/SPEC.md)":           "[a](SPEC.md)",
-		"[a](deploy/grafana/stile.json)":     "[a](deploy/grafana/stile.json)",
-		"[a](#here) [b](https://x.example/)": "[a](#here) [b](https://x.example/)",
-		"[a](../README.md#limits)":           "[a](https://github.com/stile-lock/stile/blob/abc/README.md#limits)",
-		"[a](PERFORMANCE.md), [b](deploy)": "[a](https://github.com/stile-lock/stile/blob/abc/server/PERFORMANCE.md), " +
+		"[a](monitoring.md#x)":                     "[a](monitoring.md#x)",
+		"[a](../protocol/SPEC.md)":                 "[a](SPEC.md)",
+		"[a](../server/deploy/grafana/stile.json)": "[a](deploy/grafana/stile.json)",
+		"[a](#here) [b](https://x.example/)":       "[a](#here) [b](https://x.example/)",
+		"[a](../README.md#limits)":                 "[a](https://github.com/stile-lock/stile/blob/abc/README.md#limits)",
+		"[a](internals/quorum.md), [b](../server/deploy)": "[a](https://github.com/stile-lock/stile/blob/abc/docs/internals/quorum.md), " +
 			"[b](https://github.com/stile-lock/stile/blob/abc/server/deploy)",
 	} {
-		if got, err := relink(root, "server/CLUSTER.md", from, "abc"); err != nil || got != want {
+		if got, err := relink(shipped, root, "docs/cluster.md", from, "abc"); err != nil || got != want {
 			t.Errorf("%s: %s, %v; want %s", from, got, err, want)
 		}
 	}
-	if _, err := relink(root, "server/CLUSTER.md", "[a](NOWHERE.md)", "abc"); err == nil {
+	if _, err := relink(shipped, root, "docs/cluster.md", "[a](nowhere)", "abc"); err == nil {
 		t.Error("a link to a file that is nowhere was taken")
 	}
 }

@@ -9,16 +9,16 @@ import (
 	"time"
 )
 
-// TestSQLOfTheReadme takes the statements as they stand in the README, to a
+// TestSQLOfTheManual takes the statements as they stand in the manual, to a
 // table that has a row already.
-func TestSQLOfTheReadme(t *testing.T) {
-	readme, err := os.ReadFile("../../../README.md")
+func TestSQLOfTheManual(t *testing.T) {
+	page, err := os.ReadFile("../../../docs/fencing.md")
 	ok(t, err)
-	_, text, _ := strings.Cut(string(readme), "```sql\n")
+	_, text, _ := strings.Cut(string(page), "```sql\n")
 	text, _, _ = strings.Cut(text, "```")
 	statements := strings.Split(strings.TrimSuffix(strings.TrimSpace(text), ";"), ";")
 	if len(statements) != 3 {
-		t.Fatalf("the README has %d statements: %q", len(statements), text)
+		t.Fatalf("docs/fencing.md has %d statements: %q", len(statements), text)
 	}
 
 	test := func(db *sql.DB, parameter string) func(t *testing.T) {
