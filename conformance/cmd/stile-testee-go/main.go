@@ -11,6 +11,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,12 +47,20 @@ type testee struct {
 	locks map[int]*client.Lock
 }
 
+// version is that of this program's module, which is released together with the client.
+func version() string {
+	if info, ok := debug.ReadBuildInfo(); ok && strings.HasPrefix(info.Main.Version, "v") {
+		return info.Main.Version
+	}
+	return "devel"
+}
+
 func main() { run(os.Stdin, os.Stdout) }
 
 func run(stdin io.Reader, stdout io.Writer) {
 	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}}
 	t.write(reply{
-		"stile_testee": 1, "client": "stile-go", "version": "1.0.0",
+		"stile_testee": 1, "client": "stile-go", "version": version(),
 		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits"},
 	})
 	in := bufio.NewScanner(stdin)
