@@ -27,6 +27,7 @@
 //   - quorum.go: the same for package quorum, and its log on the disk
 //   - history.go: the last events
 //
-// Two locks may be held at once: that of a shard and then that of an outbound. No system
-// call that can block is made under either.
+// Locks are taken in this order: that of oldest; of one shard, never two; of the replication
+// log or of an outbound; and under that of an outbound, Node.awaitingMu. The clock's lock may be
+// taken under any of them. No system call that can block is made under these locks.
 package node
