@@ -241,6 +241,8 @@ const peerMark = "N "
 // read handles lines until the connection ends. It reports whether answers can still
 // reach the client.
 func (c *conn) read() (graceful bool) {
+	// After a short read the next one mostly finds nothing. It can't be skipped: the end of
+	// the input may have come with the data, and a half-closed connection would hang.
 	for {
 		got, err := 0, c.earlyErr
 		if !c.early {

@@ -349,7 +349,9 @@ func (t *table) settled() bool {
 func (m *Member) propose() {
 	t := &m.table
 	if m.disk.busy && len(t.sent) > 0 {
-		return // so the next entry has the changes of more clients
+		// So the next entry has the changes of more clients. Waiting for the commit too would
+		// cost a round trip for each entry.
+		return
 	}
 	for t.serves() && m.state == raft.StateLeader && (m.handoff == nil || !m.handoff.sent) {
 		kind, last, pos := byte(entryRecords), uint64(math.MaxUint64), uint64(0)

@@ -11,7 +11,9 @@
 //
 // A crash can leave the last batch incomplete. Nobody was told that it is on the disk, so Open
 // removes it. Any other damage is an error, as acknowledged data is lost: [CorruptError].
-// Only a mark tells a lost end from an incomplete one: see [OpenMarked].
+// Only a mark tells a lost end from an incomplete one: see [OpenMarked]. Segments are not
+// filled with zeros in advance, although syncs would be faster: that writes every byte twice,
+// and a lost end would look like unused space.
 package wal
 
 import (
