@@ -3,8 +3,8 @@
 import type { Conn, Owner, Place, Request } from "./conn.js";
 import { type Endpoint, PAUSE_MAX, pauseAfter } from "./endpoint.js";
 import { NoActiveError, NoConnectionError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
-import { Call, Delivery, Grant, type Notify, refused } from "./held.js";
-import { MAX_ACQUIRES, MAX_SAME_KEY, type Machine } from "./machine.js";
+import { Call, Delivery, Grant, type HeldHost, type Notify, refused } from "./held.js";
+import { MAX_ACQUIRES, MAX_SAME_KEY } from "./pool.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -13,13 +13,24 @@ export const RETRY_FOR = 10_000; // how long to retry while servers answer but n
 const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
 const MAX_RESTARTS = 10;
 
+/** What an acquire needs of the machine. */
+export interface AcquireHost extends HeldHost {
+	readonly acquires: Set<Acquire>;
+	readonly waitingForConnection: Set<Acquire>;
+	readonly waitingForCapacity: Set<Acquire>;
+	readonly retryForMs: number | undefined;
+	readonly dialsEnded: number;
+	nonce(): string;
+	knows(token: string): boolean;
+}
+
 const placeOf = ({ chain, order }: Request): Place => ({ chain, order });
 
 /**
  * One call of acquire, which may take several requests. Its states: a request is pending (`request`), a keep is confirming a
  * late grant (`unconfirmed`), it waits for a connection or for capacity, or it is done.
  */
-export class Acquire extends Call implements Owner {
+export class Acquire extends Call<AcquireHost> implements Owner {
 	grant: Grant | undefined;
 
 	private deadline = Number.POSITIVE_INFINITY;
@@ -54,7 +65,7 @@ export class Acquire extends Call implements Owner {
 	 * of 0 allows any number of holders.
 	 */
 	constructor(
-		machine: Machine,
+		machine: AcquireHost,
 		readonly key: string,
 		private readonly waitMs: number,
 		private readonly leaseMs: number,
@@ -109,7 +120,7 @@ export class Acquire extends Call implements Owner {
 		}
 		const { best, isFull } = this.pick();
 		if (best) {
-			this.machine.passCursor(best.endpoint);
+			this.machine.pool.passCursor(best);
 			this.send(best, now);
 		} else if (isFull) {
 			this.machine.waitingForCapacity.add(this);
@@ -123,7 +134,7 @@ export class Acquire extends Call implements Owner {
 		let best: Conn | undefined;
 		let bestFit = 0;
 		let isFull = false;
-		for (const conn of this.machine.rotation()) {
+		for (const conn of this.machine.pool.rotation()) {
 			if (!this.mayAsk(conn)) {
 				continue;
 			}
@@ -193,7 +204,7 @@ export class Acquire extends Call implements Owner {
 		let isConnected = false;
 		let isDialling = false;
 		let isAble = false;
-		for (const endpoint of machine.endpoints) {
+		for (const endpoint of machine.pool.endpoints) {
 			if (endpoint.conn?.live) {
 				isConnected = true;
 				isAble ||= this.supports(endpoint.conn);
@@ -215,7 +226,7 @@ export class Acquire extends Call implements Owner {
 			} else if (!isDialling || now > Math.max(limit, this.unservedSince + RETRY_FOR)) {
 				const text = isConnected ? "no server is active" : "no server could be reached";
 				const Kind = isConnected ? NoActiveError : NoConnectionError;
-				this.fail(new Kind(`${this.name}: ${text} (${machine.reasons(this.reasons)})`, this.answerLost), now);
+				this.fail(new Kind(`${this.name}: ${text} (${machine.pool.reasons(this.reasons)})`, this.answerLost), now);
 				return;
 			}
 		}
@@ -345,7 +356,7 @@ export class Acquire extends Call implements Owner {
 	private moved(request: Request, answer: wire.Answer, now: number): void {
 		this.known ||= this.nonce !== ""; // a node that hands off the role also passes on its queue
 		this.movedFrom = request.op === "A" ? placeOf(request) : undefined;
-		this.target = this.machine.follow(request.conn, answer.address, now);
+		this.target = this.machine.pool.follow(request.conn, answer.address, now);
 		this.note(request.conn, `redirects to ${wire.show(answer.address)}`);
 		this.route(now);
 	}
@@ -503,14 +514,14 @@ export class Acquire extends Call implements Owner {
 		}
 		const { machine } = this;
 		const isUnserved = machine.waitingForCapacity.has(this)
-			? machine.rotation().every((conn) => conn.acquires(this.key).length === 0)
+			? machine.pool.rotation().every((conn) => conn.acquires(this.key).length === 0)
 			: machine.waitingForConnection.has(this);
 		this.timeOut(isUnserved, now);
 	}
 
 	private timeOut(isUnserved: boolean, now: number): void {
 		const text = isUnserved
-			? `no server granted or refused it in time (${this.machine.reasons(this.reasons)})`
+			? `no server granted or refused it in time (${this.machine.pool.reasons(this.reasons)})`
 			: "not granted in time";
 		this.fail(new NotGrantedError(`${this.name}: ${text}`, this.mayHaveHappened, isUnserved), now);
 	}

@@ -1,14 +1,34 @@
 /** One connection: matches answers to requests, and detects a dead server (SPEC.md 3.2, 13.3, 13.13). */
 import type { Address } from "./address.js";
-import type { Endpoint } from "./endpoint.js";
-import type { Machine } from "./machine.js";
-import { Timer } from "./timers.js";
+import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
 const PING_AFTER = 1000; // without a byte, while anything is unanswered
 const SILENT_AFTER = 200; // after that ping
 const RESET_AFTER = 2000; // after that ping
 const PING_IDLE = 15_000;
+
+export type Level = "debug" | "info" | "warn";
+
+/** What a connection needs of the machine. */
+export interface ConnHost {
+	readonly timers: Timers;
+	readonly writes: Conn[];
+	readonly resets: Conn[];
+	words: number;
+	log(level: Level, message: string): void;
+	knows(token: string): boolean;
+	wake(now: number): void;
+	fill(now: number): void;
+}
+
+/** What a connection needs of the endpoint that dialled it. */
+export interface Home {
+	readonly address: Address;
+	readonly spare: boolean;
+	serves(now: number): void;
+	lost(conn: Conn, reason: string, wasLive: boolean, now: number): void;
+}
 
 /** The sender of a request. Each request ends with a call of `answered` or `dropped`. */
 export interface Owner {
@@ -75,8 +95,8 @@ export class Conn {
 	private readonly check: Timer;
 
 	constructor(
-		readonly machine: Machine,
-		readonly endpoint: Endpoint,
+		private readonly machine: ConnHost,
+		readonly endpoint: Home,
 		readonly peer: Address | undefined,
 		now: number,
 	) {

@@ -4,9 +4,9 @@ import { readFile } from "node:fs/promises";
 import net from "node:net";
 import tls from "node:tls";
 import { Address } from "./address.js";
-import type { Conn } from "./conn.js";
+import type { Conn, Level } from "./conn.js";
 import type { Endpoint } from "./endpoint.js";
-import { type Level, Machine, type Settings } from "./machine.js";
+import { Machine, type Settings } from "./machine.js";
 import * as wire from "./wire.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases

@@ -1,7 +1,6 @@
 /** One address in the rotation, and when the client dials it (SPEC.md 13.2, 13.7, 13.8). */
 import type { Address } from "./address.js";
-import type { Conn } from "./conn.js";
-import type { Machine } from "./machine.js";
+import type { Conn, ConnHost, Home } from "./conn.js";
 import { Timer } from "./timers.js";
 
 export const RECONNECT_EVERY = 3000; // between tries to connect in the background
@@ -12,8 +11,16 @@ const KEEP_UNLISTED = 30_000;
 /** Returns the backoff after this many consecutive failures (SPEC.md 13.7). */
 export const pauseAfter = (failures: number): number => Math.min(5 * 2 ** failures, PAUSE_MAX);
 
+/** What an endpoint needs of the machine. */
+export interface EndpointHost extends Pick<ConnHost, "timers" | "log" | "wake"> {
+	readonly dials: { endpoint: Endpoint; attempt: number }[];
+	dialsEnded: number;
+	random(): number;
+	connected(now: number): void;
+}
+
 /** An address in the rotation, with at most one connection. */
-export class Endpoint {
+export class Endpoint implements Home {
 	conn: Conn | undefined; // also while its hello is unanswered
 	spare = false; // the server redirected, so it is tried last
 	dialling = false; // a dial or a hello is scheduled or in progress
@@ -25,6 +32,7 @@ export class Endpoint {
 	private why = "no connection yet";
 	private extended = 0; // the last attempt that got more time
 	private failures = 0;
+	private isRemoved = false;
 	private startedAt = 0;
 	private restUntil = 0;
 	/** Times a dial out, or starts one after its backoff. */
@@ -34,13 +42,14 @@ export class Endpoint {
 	private readonly retire: Timer;
 
 	constructor(
-		private readonly machine: Machine,
+		private readonly machine: EndpointHost,
 		readonly address: Address,
 		readonly listed: boolean,
+		remove: (endpoint: Endpoint, now: number) => void,
 	) {
 		this.limit = new Timer(machine.timers, (now) => this.onLimit(now));
 		this.beat = new Timer(machine.timers, (now) => this.dial(RECONNECT_EVERY, now));
-		this.retire = new Timer(machine.timers, (now) => machine.remove(this, now));
+		this.retire = new Timer(machine.timers, (now) => remove(this, now));
 	}
 
 	/** Starts a connection attempt. */
@@ -124,7 +133,7 @@ export class Endpoint {
 			this.endDial();
 			this.restUntil = now + pauseAfter(this.failures++);
 		}
-		if (this.machine.endpoints.includes(this)) {
+		if (!this.isRemoved) {
 			this.scheduleRemoval(now);
 			this.beat.set(Math.max(now, since + RECONNECT_EVERY * (0.9 + 0.2 * this.machine.random())));
 		}
@@ -152,6 +161,7 @@ export class Endpoint {
 	}
 
 	removed(now: number): void {
+		this.isRemoved = true;
 		this.beat.stop();
 		this.limit.stop();
 		this.attempt++; // ignores a late result of the dial

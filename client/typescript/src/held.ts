@@ -1,10 +1,10 @@
 /** A granted lock: its lease, its renewal and its release (SPEC.md 13.11, 13.12). */
 
-import type { Conn, Owner, Request } from "./conn.js";
+import type { Conn, Level, Owner, Request } from "./conn.js";
 import { type Endpoint, pauseAfter } from "./endpoint.js";
 import { LeaseLostError, RefusedError, type StileError, UndeliveredError, UnsupportedError } from "./errors.js";
-import { MAX_WITH_KEEPS, type Machine } from "./machine.js";
-import { Timer } from "./timers.js";
+import { MAX_WITH_KEEPS, type Pool } from "./pool.js";
+import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
 const RESEND = 200;
@@ -21,16 +21,30 @@ export function refused(answer: wire.Answer, what: string, mayHaveHappened: bool
 	return new RefusedError(`${what}: refused: ${text}`, mayHaveHappened || !wire.hadNoEffect(answer.code), code);
 }
 
+/** What a held lock and its requests need of the machine. */
+export interface HeldHost {
+	readonly pool: Pool;
+	readonly timers: Timers;
+	readonly leases: Timers;
+	readonly callbacks: (() => void)[];
+	readonly grants: Map<string, Grant>;
+	readonly deliveries: Set<Delivery>;
+	readonly keeps: Set<Keep>;
+	readonly closed: boolean;
+	log(level: Level, message: string): void;
+	forget(token: string): void;
+}
+
 export type Notify = (error: StileError | undefined) => void;
 
 /** An operation that a caller can wait for. */
-export class Call {
+export class Call<Host extends HeldHost = HeldHost> {
 	done = false;
 	error: StileError | undefined;
 
 	/** notify is called once, when the call is done. */
 	constructor(
-		readonly machine: Machine,
+		readonly machine: Host,
 		readonly notify: Notify | undefined,
 	) {}
 
@@ -69,7 +83,7 @@ export class Grant {
 	private readonly timer: Timer;
 
 	constructor(
-		readonly machine: Machine,
+		readonly machine: HeldHost,
 		public conn: Conn,
 		readonly key: string,
 		readonly token: string,
@@ -259,7 +273,7 @@ export class Delivery extends Call implements Owner {
 
 	/** proof is the token of a release, and the nonce of a cancel. */
 	constructor(
-		machine: Machine,
+		machine: HeldHost,
 		private readonly op: "R" | "C",
 		private readonly key: string,
 		private readonly proof: string,
@@ -293,7 +307,7 @@ export class Delivery extends Call implements Owner {
 
 	private onTimer(now: number): void {
 		if (now >= this.ends) {
-			const why = `not confirmed within 5 seconds (${this.machine.reasons()})`;
+			const why = `not confirmed within 5 seconds (${this.machine.pool.reasons()})`;
 			this.end(new UndeliveredError(`${this.name}: ${why}`, true));
 		} else if (this.isUndelivered) {
 			this.write(now);
@@ -316,11 +330,11 @@ export class Delivery extends Call implements Owner {
 		this.again(RESEND, now);
 		const suits = (conn: Conn) => this.op === "R" || conn.resumes;
 		const target = this.target?.conn;
-		const conn = target?.isUsable && suits(target) ? target : this.machine.pick(this.origin, this.avoid, suits);
+		const conn = target?.isUsable && suits(target) ? target : this.machine.pool.pick(this.origin, this.avoid, suits);
 		this.target = undefined;
 		this.needsConnection = !conn;
 		if (!conn) {
-			this.machine.demandAll(now);
+			this.machine.pool.demandAll(now);
 			return;
 		}
 		this.copies++;
@@ -342,7 +356,7 @@ export class Delivery extends Call implements Owner {
 		} else if (answer.op === "M") {
 			this.copies--; // this copy had no effect
 			this.avoid = request.conn;
-			this.target = this.machine.follow(request.conn, answer.address, now);
+			this.target = this.machine.pool.follow(request.conn, answer.address, now);
 			this.needsConnection = this.target !== undefined && !this.target.conn?.live;
 			this.soon(now);
 		} else if (answer.code === "not-held" && this.op === "R") {
@@ -364,7 +378,7 @@ export class Delivery extends Call implements Owner {
 
 	dropped(request: Request, _reason: string, now: number): void {
 		this.pending--;
-		const elsewhere = this.machine.rotation().some((conn) => conn.endpoint.address !== request.conn.endpoint.address);
+		const elsewhere = this.machine.pool.rotation().some((conn) => conn.endpoint.address !== request.conn.endpoint.address);
 		if (!this.done && this.pending === 0 && elsewhere) {
 			this.soon(now);
 		}
@@ -438,13 +452,13 @@ export class Keep extends Call implements Owner {
 		const suits = (conn: Conn) => conn.keeps;
 		const target = this.target?.conn;
 		const conn =
-			target?.isUsable && target.keeps ? target : this.machine.pick(this.grant.conn, this.avoid, suits, MAX_WITH_KEEPS);
+			target?.isUsable && target.keeps ? target : this.machine.pool.pick(this.grant.conn, this.avoid, suits, MAX_WITH_KEEPS);
 		if (!conn) {
-			const usable = this.machine.rotation();
+			const usable = this.machine.pool.rotation();
 			if (usable.length > 0 && !usable.some(suits)) {
 				this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`, this.isUnsure));
 			} else {
-				this.machine.demandAll(now);
+				this.machine.pool.demandAll(now);
 			}
 			return;
 		}
@@ -472,7 +486,7 @@ export class Keep extends Call implements Owner {
 			return; // a later one decides
 		} else if (answer.op === "M") {
 			this.avoid = request.conn;
-			this.target = this.machine.follow(request.conn, answer.address, now);
+			this.target = this.machine.pool.follow(request.conn, answer.address, now);
 			this.step(now);
 		} else if (answer.code === "not-held") {
 			this.grant.lose("the server no longer has it");

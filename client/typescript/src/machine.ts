@@ -1,25 +1,20 @@
 /**
- * The protocol as a state machine without I/O: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9).
+ * The protocol as a state machine without I/O. It owns the connections, the calls and the held locks; each of these parts
+ * declares what it needs of the machine.
  *
  * Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks` and
  * `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
  */
-import type { Acquire } from "./acquire.js";
-import { Address } from "./address.js";
-import { Conn, hello } from "./conn.js";
-import { DIAL_ON_DEMAND, Endpoint, RECONNECT_EVERY } from "./endpoint.js";
+import type { Acquire, AcquireHost } from "./acquire.js";
+import type { Address } from "./address.js";
+import { Conn, type ConnHost, hello, type Level } from "./conn.js";
+import { DIAL_ON_DEMAND, type Endpoint, type EndpointHost } from "./endpoint.js";
 import { ClosedError, type StileError } from "./errors.js";
 import type { Delivery, Grant, Keep } from "./held.js";
+import { Pool } from "./pool.js";
 import { Timer, Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
-// A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is room for
-// the releases that they wait for.
-const MAX_UNANSWERED = 1000;
-export const MAX_WITH_KEEPS = 1020; // a flood of releases or cancels must not delay a renewal
-export const MAX_ACQUIRES = 900;
-export const MAX_SAME_KEY = 800; // the waiters of one key must not keep its holder from a second key
-const MAX_UNLISTED = 16;
 const PAST_GRANTS = 1024;
 
 export interface Settings {
@@ -34,9 +29,7 @@ export interface Settings {
 	random: () => number;
 }
 
-export type Level = "debug" | "info" | "warn";
-
-export class Machine {
+export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	// Effects, for the driver.
 	readonly dials: { endpoint: Endpoint; attempt: number }[] = [];
 	readonly writes: Conn[] = []; // connections with bytes in `out`
@@ -47,7 +40,7 @@ export class Machine {
 	/** The ends of leases, and their renewals. They come before everything else that is due. */
 	readonly leases = new Timers();
 	readonly timers = new Timers();
-	readonly endpoints: Endpoint[] = [];
+	readonly pool: Pool;
 	readonly random: () => number;
 	readonly retryForMs: number | undefined;
 	closed = false;
@@ -65,7 +58,6 @@ export class Machine {
 	private past = new Set<string>();
 	private olderPast = new Set<string>();
 	private nonces = 0;
-	private cursor = 0;
 	// An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
 	private ready = false;
 	private readonly early: Acquire[] = [];
@@ -77,16 +69,7 @@ export class Machine {
 	) {
 		this.random = settings.random;
 		this.retryForMs = settings.retryForMs;
-		const listed = [...new Map(settings.addresses.map((address) => [address.id, address])).values()];
-		if (listed.length === 1) {
-			listed.push(...listed); // so that a call has somewhere to go when one connection ends
-		}
-		for (const address of listed) {
-			this.endpoints.push(new Endpoint(this, address, true));
-		}
-		for (const endpoint of this.endpoints) {
-			endpoint.dial(RECONNECT_EVERY, now);
-		}
+		this.pool = new Pool(this, settings.addresses, settings.onlyListed, now);
 		this.getReady.set(now + DIAL_ON_DEMAND);
 	}
 
@@ -106,7 +89,7 @@ export class Machine {
 
 	/** A handshake can't progress while the event loop is blocked, so that time is not held against the server. */
 	wasBlocked(now: number): void {
-		for (const endpoint of this.endpoints) {
+		for (const endpoint of this.pool.endpoints) {
 			endpoint.extendDial(now);
 		}
 		if (!this.ready) {
@@ -150,7 +133,7 @@ export class Machine {
 
 	/** Resumes the acquires that wait for a connection. */
 	wake(now: number): void {
-		if (!this.ready && this.endpoints.every((endpoint) => endpoint.ended)) {
+		if (!this.ready && this.pool.endpoints.every((endpoint) => endpoint.ended)) {
 			this.onReady(now);
 		}
 		for (const acquire of [...this.waitingForConnection]) {
@@ -164,116 +147,12 @@ export class Machine {
 	fill(now: number): void {
 		for (let n = this.waitingForCapacity.size; n > 0; n--) {
 			const [first] = this.waitingForCapacity;
-			if (!first || !this.endpoints.some(({ conn }) => conn?.isUsable && first.hasRoom(conn))) {
+			if (!first || !this.pool.endpoints.some(({ conn }) => conn?.isUsable && first.hasRoom(conn))) {
 				return;
 			}
 			this.waitingForCapacity.delete(first);
 			first.route(now);
 		}
-	}
-
-	/** The usable connections from the cursor on, spares last. */
-	rotation(): Conn[] {
-		const serving: Conn[] = [];
-		const spares: Conn[] = [];
-		for (let i = 0; i < this.endpoints.length; i++) {
-			const conn = this.endpoints[(this.cursor + i) % this.endpoints.length]?.conn;
-			if (conn?.isUsable) {
-				(conn.endpoint.spare ? spares : serving).push(conn);
-			}
-		}
-		return spares.length > 0 ? [...serving, ...spares] : serving;
-	}
-
-	/** The next acquire begins behind this one. */
-	passCursor(endpoint: Endpoint): void {
-		this.cursor = (this.endpoints.indexOf(endpoint) + 1) % this.endpoints.length;
-	}
-
-	/**
-	 * Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation. `avoid` has
-	 * just refused, and is the last resort.
-	 */
-	pick(
-		origin: Conn | undefined,
-		avoid: Conn | undefined,
-		suits: (conn: Conn) => boolean,
-		limit = MAX_UNANSWERED,
-	): Conn | undefined {
-		const isFit = (conn: Conn) => suits(conn) && conn.unanswered.size < limit;
-		if (origin?.isUsable && origin !== avoid && isFit(origin)) {
-			return origin;
-		}
-		const found = this.rotation().filter(isFit);
-		return found.find((conn) => conn !== avoid) ?? found[0];
-	}
-
-	demandAll(now: number): void {
-		for (const endpoint of this.endpoints) {
-			endpoint.demand(now);
-		}
-	}
-
-	/** Finds the endpoint that a redirect names, undefined if it is refused. Its sender becomes a spare. */
-	follow(conn: Conn, bytes: string, now: number): Endpoint | undefined {
-		conn.endpoint.spare = true;
-		conn.endpoint.scheduleRemoval(now);
-		const found = this.named(conn, Buffer.from(bytes, "latin1").toString());
-		if (typeof found === "string") {
-			const warning = `${conn.endpoint.address.text}: redirect to ${wire.show(bytes)} refused: ${found}`;
-			if (conn.endpoint.warning !== warning) {
-				conn.endpoint.warning = warning; // log it once, not for every request
-				this.log("warn", warning);
-			}
-			return undefined;
-		}
-		found.demand(now);
-		return found;
-	}
-
-	private named(conn: Conn, text: string): Endpoint | string {
-		let address: Address;
-		try {
-			address = Address.parse(text);
-		} catch {
-			return "the address is invalid";
-		}
-		if (address.isUnspecified) {
-			return "it is the unspecified address";
-		}
-		if (address.id === conn.endpoint.address.id || address.id === conn.peer?.id) {
-			return "it leads back to the server that sent it";
-		}
-		if (address.isLoopback && !conn.peer?.isLoopback) {
-			return "it is a loopback address of another machine";
-		}
-		const same = this.endpoints.filter((endpoint) => endpoint.address.id === address.id);
-		for (const endpoint of same) {
-			endpoint.named();
-		}
-		const known = same.find((endpoint) => endpoint.conn?.isUsable) ?? same[0];
-		if (known) {
-			return known;
-		}
-		if (this.settings.onlyListed) {
-			return "it is not among the addresses that the client was given";
-		}
-		if (this.endpoints.filter((endpoint) => !endpoint.listed).length >= MAX_UNLISTED) {
-			return `${MAX_UNLISTED} addresses that the client was not given are in use already`;
-		}
-		const endpoint = new Endpoint(this, address, false);
-		this.endpoints.push(endpoint);
-		return endpoint;
-	}
-
-	remove(endpoint: Endpoint, now: number): void {
-		const place = this.endpoints.indexOf(endpoint);
-		this.endpoints.splice(place, 1);
-		if (this.cursor > place) {
-			this.cursor--;
-		}
-		this.cursor %= this.endpoints.length;
-		endpoint.removed(now);
 	}
 
 	nonce(): string {
@@ -307,7 +186,7 @@ export class Machine {
 		this.acquires = new Set(this.acquires);
 		this.deliveries = new Set(this.deliveries);
 		this.grants = new Map(this.grants);
-		for (const { conn } of this.endpoints) {
+		for (const { conn } of this.pool.endpoints) {
 			conn?.copyTables();
 		}
 	}
@@ -323,12 +202,6 @@ export class Machine {
 		} else {
 			acquire.start(now);
 		}
-	}
-
-	/** Lists the state of each address, for an error message. */
-	reasons(own: ReadonlyMap<string, string> = new Map()): string {
-		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
-		return [...new Map([...all, ...own])].map(([address, reason]) => `${address}: ${reason}`).join("; ");
 	}
 
 	/** Ends the releases and cancels that are still unanswered when the connections close. */

@@ -146,7 +146,7 @@ test("an address that only a redirect named is used, and dropped 30 s after it c
 	assert.equal(two.conns.length, 1);
 	solo.run(2000);
 	assert.equal(two.conns.length, 0);
-	assert.equal(solo.machine.endpoints.length, 2);
+	assert.equal(solo.machine.pool.endpoints.length, 2);
 });
 
 test("redirects that lead nowhere are refused", () => {
@@ -157,7 +157,7 @@ test("redirects that lead nowhere are refused", () => {
 		const caller = world.acquire("door", { wait: 500 });
 		world.run(1000);
 		assert.ok(caller.error instanceof errors.NotGrantedError && caller.error.unserved, address);
-		assert.equal(world.machine.endpoints.length, 2, address);
+		assert.equal(world.machine.pool.endpoints.length, 2, address);
 		assert.equal(world.logs.filter((line) => line.includes("refused:")).length, 2, "one for each connection");
 	}
 });
@@ -239,7 +239,7 @@ test("an address that refused a while ago is dialled again when a connection is 
 	});
 	const early = world.acquire("door", { lease: 30_000 });
 	world.acquire("door", { lease: 20_000 });
-	const refuses = world.machine.endpoints[1];
+	const refuses = world.machine.pool.endpoints[1];
 	world.act(() => refuses?.failed(1, "connection refused", world.now));
 	world.run(500);
 	world.server(2).dials = "accepts";
