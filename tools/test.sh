@@ -51,7 +51,12 @@ end() {
 trap end EXIT
 
 case $tier in slow | all | "$certify")
-  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/stile-conformance ./tools/cmd/stile ./tools/cmd/stilevet
+  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/... ./tools/cmd/stile ./tools/cmd/stilevet
+  # server/e2e and conformance/cluster want a node that is built as they are, and look for it under these flags.
+  for flags in -race '-tags invariants'; do
+    # shellcheck disable=SC2086 # one or two words
+    [[ " $* " != *" $flags "* ]] || go build $flags -o "$TEST_PROGRAMS/$flags/" ./server/cmd/stiled
+  done
   # Built here, the releases take no processor from tests that depend on time.
   [ "$tier" = "$certify" ] || { .ci/released && .ci/released 37bce33; } >/dev/null
   ;;

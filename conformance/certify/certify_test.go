@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/internal/programs"
 	"github.com/stile-lock/stile/conformance/ports"
 	"github.com/stile-lock/stile/conformance/report"
@@ -56,25 +57,12 @@ func serve(t *testing.T, command func(addr string) *exec.Cmd) string {
 	if err != nil {
 		t.Fatal(err)
 	}
-	var said strings.Builder
 	cmd := command(addr)
-	cmd.Stdout, cmd.Stderr = &said, &said
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	ended := make(chan error, 1)
-	go func() { ended <- cmd.Wait() }()
+	p := rig.Spawn(t, cmd)
 	t.Cleanup(func() {
 		cmd.Process.Signal(syscall.SIGTERM)
-		select {
-		case <-ended:
-		case <-time.After(10 * time.Second):
-			t.Error("the server did not stop")
-			cmd.Process.Kill()
-			<-ended
-		}
-		if t.Failed() {
-			t.Logf("the server said:\n%s", said.String())
+		if _, err := p.Wait(10 * time.Second); err != nil {
+			t.Errorf("the server did not stop: %v", err)
 		}
 	})
 	for limit := time.Now().Add(20 * time.Second); ; time.Sleep(20 * time.Millisecond) {

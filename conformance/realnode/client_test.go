@@ -49,14 +49,14 @@ func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 	for _, peer := range []string{"resume", "core"} {
 		t.Run(peer, func(t *testing.T) {
 			n := startNode(t)
-			addr := n.addr
+			addr := n.Addr
 			if peer == "core" {
-				addr = startProxy(t, n.addr, coreOnly).Addr().String()
+				addr = startProxy(t, n.Addr, coreOnly).Addr().String()
 			}
 			before := n.status(t)
 			goroutines, fds := runtime.NumGoroutine(), descriptors(t, os.Getpid())
 
-			holder, err := client.Dial(t.Context(), n.addr)
+			holder, err := client.Dial(t.Context(), n.Addr)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -115,7 +115,7 @@ func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 // a lock that is held, or leaves none.
 func TestCancelRacesGrant(t *testing.T) {
 	n := startNode(t)
-	a, b := dial(t, n.addr), dial(t, n.addr)
+	a, b := dial(t, n.Addr), dial(t, n.Addr)
 	const rounds = 1000
 	won := 0
 	for i := range rounds {
@@ -141,7 +141,7 @@ func TestCancelRacesGrant(t *testing.T) {
 // Many calls of one client on one key each get a grant of their own.
 func TestOneKeyManyCallers(t *testing.T) {
 	n := startNode(t)
-	c := dial(t, n.addr)
+	c := dial(t, n.Addr)
 	var mu sync.Mutex
 	var last uint64
 	var wg sync.WaitGroup
@@ -169,8 +169,8 @@ func TestOneKeyManyCallers(t *testing.T) {
 // soon as it is free.
 func TestWaiterSurvivesACutConnection(t *testing.T) {
 	n := startNode(t)
-	p := startProxy(t, n.addr, nil)
-	direct, c := dial(t, n.addr), dial(t, p.Addr().String())
+	p := startProxy(t, n.Addr, nil)
+	direct, c := dial(t, n.Addr), dial(t, p.Addr().String())
 	held := acquire(t, direct, "k", client.Lease(time.Minute))
 	got := make(chan error, 1)
 	go func() {
@@ -199,13 +199,13 @@ func TestWaiterSurvivesACutConnection(t *testing.T) {
 func TestLateReleaseCopiesSpareTheNextGrant(t *testing.T) {
 	n := startNode(t)
 	var swallow atomic.Bool
-	p := startProxy(t, n.addr, func(line string) string {
+	p := startProxy(t, n.Addr, func(line string) string {
 		if swallow.Load() && line[0] == 'R' {
 			return ""
 		}
 		return line
 	})
-	c, other := dial(t, p.Addr().String()), dial(t, n.addr)
+	c, other := dial(t, p.Addr().String()), dial(t, n.Addr)
 	first := acquire(t, c, "k", client.Lease(time.Minute))
 	swallow.Store(true)
 	released := make(chan error, 1)
@@ -227,7 +227,7 @@ func TestLateReleaseCopiesSpareTheNextGrant(t *testing.T) {
 // limits.
 func TestBlackHole(t *testing.T) {
 	n := startNode(t)
-	p := startProxy(t, n.addr, nil)
+	p := startProxy(t, n.Addr, nil)
 	c := dial(t, p.Addr().String())
 	l := acquire(t, c, "k", client.Lease(2*time.Second))
 	p.setDeaf(true)
@@ -255,8 +255,8 @@ func TestBlackHole(t *testing.T) {
 
 func TestStoppedProcess(t *testing.T) {
 	first, second := startNode(t), startNode(t)
-	c := dial(t, first.addr+","+second.addr)
-	first.cmd.Process.Signal(syscall.SIGSTOP)
+	c := dial(t, first.Addr+","+second.Addr)
+	first.Cmd.Process.Signal(syscall.SIGSTOP)
 	for i := range 2 {
 		start := time.Now()
 		l := acquire(t, c, fmt.Sprintf("k%d", i), client.Wait(20*time.Second))
@@ -265,7 +265,7 @@ func TestStoppedProcess(t *testing.T) {
 		}
 		release(t, l)
 	}
-	first.cmd.Process.Signal(syscall.SIGCONT)
+	first.Cmd.Process.Signal(syscall.SIGCONT)
 }
 
 // A node that is killed and started again serves its client, with greater
@@ -276,11 +276,11 @@ func TestKilledAndStartedAgain(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	n := startNodeAt(t, addr, dir)
-	c := dial(t, n.addr, client.RetryFor(30*time.Second))
+	n := startNode(t, "--listen", addr, "--state-dir", dir)
+	c := dial(t, n.Addr, client.RetryFor(30*time.Second))
 	before := acquire(t, c, "k", client.Lease(time.Minute))
-	n.kill()
-	startNodeAt(t, n.addr, dir)
+	n.Kill()
+	startNode(t, "--listen", n.Addr, "--state-dir", dir)
 	after := acquire(t, c, "k", client.Wait(30*time.Second))
 	if after.Token() <= before.Token() {
 		t.Errorf("token %d after %d", after.Token(), before.Token())
@@ -295,7 +295,7 @@ func TestKilledAndStartedAgain(t *testing.T) {
 // left over.
 func TestFlappingNetworkAndClose(t *testing.T) {
 	n := startNode(t)
-	p := startProxy(t, n.addr, nil)
+	p := startProxy(t, n.Addr, nil)
 	goroutines := runtime.NumGoroutine()
 	stop := time.Now().Add(4 * time.Second)
 	for time.Now().Before(stop) {

@@ -8,10 +8,8 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"os/exec"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -24,52 +22,11 @@ var stiled string
 func TestMain(m *testing.M) { os.Exit(rig.RunTests(m.Run, &stiled)) }
 
 // node is a stiled process that ends with the test.
-type node struct {
-	cmd         *exec.Cmd
-	addr, admin string
-}
+type node struct{ *rig.Single }
 
 func startNode(t *testing.T, args ...string) *node {
 	t.Helper()
-	return startNodeAt(t, "127.0.0.1:0", t.TempDir(), args...)
-}
-
-func startNodeAt(t *testing.T, listen, dir string, args ...string) *node {
-	t.Helper()
-	cmd := exec.Command(stiled, append([]string{
-		"--listen", listen, "--admin", "127.0.0.1:0", "--state-dir", dir, "--log-format", "json",
-	}, args...)...)
-	logs, err := cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	n := &node{cmd: cmd}
-	t.Cleanup(func() {
-		cmd.Process.Signal(syscall.SIGCONT)
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
-	in := bufio.NewScanner(logs)
-	var seen []string
-	for n.addr == "" && in.Scan() {
-		var line struct{ Listen, Admin string }
-		json.Unmarshal(in.Bytes(), &line)
-		n.addr, n.admin = line.Listen, line.Admin
-		seen = append(seen, in.Text())
-	}
-	if n.addr == "" {
-		t.Fatalf("stiled did not start:\n%s", strings.Join(seen, "\n"))
-	}
-	go io.Copy(io.Discard, logs)
-	return n
-}
-
-func (n *node) kill() {
-	n.cmd.Process.Kill()
-	n.cmd.Wait()
+	return &node{rig.Serve(t, rig.Command(stiled, t.TempDir(), args...))}
 }
 
 type status struct{ Connections, Held, Waiting, Goroutines, Descriptors int }
@@ -77,7 +34,7 @@ type status struct{ Connections, Held, Waiting, Goroutines, Descriptors int }
 func (n *node) status(t *testing.T) (s status) {
 	t.Helper()
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}, Timeout: 10 * time.Second}
-	resp, err := client.Get("http://" + n.admin + "/status")
+	resp, err := client.Get("http://" + n.Admin + "/status")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -85,7 +42,7 @@ func (n *node) status(t *testing.T) (s status) {
 	if err := json.NewDecoder(resp.Body).Decode(&s); err != nil {
 		t.Fatal(err)
 	}
-	s.Descriptors = descriptors(t, n.cmd.Process.Pid)
+	s.Descriptors = descriptors(t, n.Cmd.Process.Pid)
 	return s
 }
 

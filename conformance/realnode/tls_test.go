@@ -40,7 +40,7 @@ func TestTLS(t *testing.T) {
 			if tt.cfg != nil {
 				opts = append(opts, client.TLS(tt.cfg))
 			}
-			c := dial(t, tt.n.addr, opts...)
+			c := dial(t, tt.n.Addr, opts...)
 			l, err := c.Acquire(t.Context(), "k", client.Wait(5*time.Second))
 			if tt.cfg == nil || tt.want != "" {
 				if !errors.Is(err, client.ErrNoConnection) || !strings.Contains(err.Error(), tt.want) {
@@ -65,16 +65,16 @@ func TestTLSReload(t *testing.T) {
 	ca, next := testca.New(t, "ours"), testca.New(t, "next")
 	cert, key := ca.Issue("node", []string{"127.0.0.1"}, nil)
 	n := startNode(t, "--tls-cert", cert, "--tls-key", key)
-	c := dial(t, n.addr, client.TLS(&tls.Config{RootCAs: ca.Pool}))
+	c := dial(t, n.Addr, client.TLS(&tls.Config{RootCAs: ca.Pool}))
 	l := acquire(t, c, "k", client.Lease(time.Minute))
 	connections := n.status(t).Connections
 
 	next.IssueTo(cert, key, "node", []string{"127.0.0.1"}, nil)
-	if err := n.cmd.Process.Signal(syscall.SIGHUP); err != nil {
+	if err := n.Cmd.Process.Signal(syscall.SIGHUP); err != nil {
 		t.Fatal(err)
 	}
 	within(t, 10*time.Second, "the new certificate is in use", func() bool {
-		nc, err := tls.Dial("tcp", n.addr, &tls.Config{RootCAs: next.Pool})
+		nc, err := tls.Dial("tcp", n.Addr, &tls.Config{RootCAs: next.Pool})
 		if err == nil {
 			nc.Close()
 		}
@@ -85,6 +85,6 @@ func TestTLSReload(t *testing.T) {
 	}
 	release(t, l)
 	within(t, 10*time.Second, "the client has its connections", func() bool { return n.status(t).Connections == connections })
-	later := dial(t, n.addr, client.TLS(&tls.Config{RootCAs: next.Pool}))
+	later := dial(t, n.Addr, client.TLS(&tls.Config{RootCAs: next.Pool}))
 	release(t, acquire(t, later, "k"))
 }

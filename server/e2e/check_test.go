@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -15,11 +16,10 @@ import (
 // tells by its exit status: a container has no other program for it.
 func TestCheck(t *testing.T) {
 	t.Parallel()
-	bin := mustStiled(t)
 	check := func(t *testing.T, status int, text string, args ...string) {
 		t.Helper()
-		cmd := exec.Command(bin, args...)
-		cmd.Env = cleanEnv()
+		cmd := exec.Command(stiled, args...)
+		cmd.Env = rig.Environ()
 		out, _ := cmd.CombinedOutput()
 		if got := cmd.ProcessState.ExitCode(); got != status || !strings.Contains(string(out), text) || strings.Count(string(out), "\n") != 1 {
 			t.Errorf("%q: status %d, %q, want %d and a line with %q", args, got, out, status, text)

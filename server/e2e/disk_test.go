@@ -43,7 +43,7 @@ func TestSingleLogLosesItsEnd(t *testing.T) {
 	n.kill()
 	must(t, os.Truncate(firstFile(dir), before))
 	for range 2 {
-		refusesToStart(t, mustStiled(t), dir, 1, quorum, "ends before its last write", "--force-new-cluster")
+		refusesToStart(t, stiled, dir, 1, quorum, "ends before its last write", "--force-new-cluster")
 	}
 	repair(t, 0, "are lost", "--force-new-cluster", "--state-dir="+dir)
 	n = startIn(t, dir, quorum...)
@@ -54,8 +54,8 @@ func TestSingleLogLosesItsEnd(t *testing.T) {
 	n.kill()
 	must(t, os.RemoveAll(filepath.Join(dir, "wal")))
 	must(t, os.RemoveAll(filepath.Join(dir, "log")))
-	refusesToStart(t, mustStiled(t), dir, 1, quorum, "missing or empty", "--discard-log")
-	refusesToStart(t, mustStiled(t), dir, 2, nil, "set --replication quorum")
+	refusesToStart(t, stiled, dir, 1, quorum, "missing or empty", "--discard-log")
+	refusesToStart(t, stiled, dir, 2, nil, "set --replication quorum")
 	repair(t, 0, "No file of the log was left", "--discard-log", "--state-dir="+dir)
 	startIn(t, dir, quorum...).dial().acquire("kept", "60")
 }
@@ -74,7 +74,7 @@ func TestOnlyATraceOfTheLogIsLeft(t *testing.T) {
 				must(t, os.RemoveAll(path))
 			}
 		}
-		refusesToStart(t, mustStiled(t), dir, 1, []string{"--replication=quorum"}, "missing or empty", "--discard-log")
+		refusesToStart(t, stiled, dir, 1, []string{"--replication=quorum"}, "missing or empty", "--discard-log")
 		repair(t, 0, "Start the node", "--discard-log", "--state-dir="+dir)
 		startIn(t, dir, "--replication=quorum")
 	}

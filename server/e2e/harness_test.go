@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"bufio"
-	"bytes"
 	"encoding/json"
 	"errors"
 	"flag"
@@ -22,6 +21,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/protocol/invariants"
 )
 
@@ -36,7 +36,8 @@ const (
 	tooLate = 2 * time.Second
 )
 
-var binDir string // removed at the end
+// stiled is the binary under test.
+var stiled string
 
 // helperEnv makes the test binary one of the helpers below instead.
 const helperEnv = "STILED_E2E_HELPER"
@@ -62,167 +63,66 @@ func run(m *testing.M) int {
 	if f := flag.Lookup("test.parallel"); f.Value.String() == f.DefValue {
 		f.Value.Set("16")
 	}
-	dir, err := os.MkdirTemp("", "stile-e2e-")
-	if err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
-	defer os.RemoveAll(dir)
-	binDir = dir
-	return m.Run()
+	return rig.RunTests(m.Run, &stiled, buildFlags()...)
 }
 
-// stiled is the binary, built once, when the first test needs it.
-var stiled = sync.OnceValues(func() (string, error) { return build("stiled", "") })
-
-// build builds the server as the tests were built.
-func build(name, ldflags string) (string, error) {
-	bin := filepath.Join(binDir, name)
-	args := []string{"build", "-o", bin, "-buildvcs=false"}
+// buildFlags build the server as the tests were built.
+func buildFlags() (flags []string) {
 	if raceEnabled {
-		args = append(args, "-race")
+		flags = append(flags, "-race")
 	}
 	if invariants.Enabled {
-		args = append(args, "-tags", "invariants")
+		flags = append(flags, "-tags", "invariants")
 	}
-	if ldflags != "" {
-		args = append(args, "-ldflags", ldflags)
-	}
-	out, err := exec.Command("go", append(args, "github.com/stile-lock/stile/server/cmd/stiled")...).CombinedOutput()
-	if err != nil {
-		return "", fmt.Errorf("go build: %w\n%s", err, out)
-	}
-	return bin, nil
+	return flags
 }
 
 func mustBuild(t *testing.T, name, ldflags string) string {
 	t.Helper()
-	bin, err := build(name, ldflags)
-	if err != nil {
+	bin := filepath.Join(t.TempDir(), name)
+	if err := rig.Build(bin, append(buildFlags(), "-ldflags", ldflags)...); err != nil {
 		t.Fatal(err)
 	}
 	return bin
 }
 
-// process is a program under test.
+// process is a program under test. Its methods end the test if they fail.
 type process struct {
-	t    *testing.T
-	cmd  *exec.Cmd
-	done chan struct{} // closed when it has ended and all is read
-	*said
+	t *testing.T
+	*rig.Process
 }
 
-// said is what a process has written.
-type said struct {
-	stdout bytes.Buffer // to be read when it has ended
-
-	mu     sync.Mutex
-	lines  []string      // of stderr
-	change chan struct{} // there are more of them
-}
-
-// launch starts a program and makes sure that it ends with the test.
+// launch starts a program that ends with the test.
 func launch(t *testing.T, cmd *exec.Cmd) *process {
 	t.Helper()
-	p := &process{t: t, cmd: cmd, done: make(chan struct{}), said: &said{change: make(chan struct{}, 1)}}
-	stderr, err := cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if cmd.Stdout == nil {
-		cmd.Stdout = &p.stdout
-	}
-	if cmd.Env == nil {
-		cmd.Env = cleanEnv()
-	}
-	endWithUs(cmd)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	go func() {
-		defer close(p.done)
-		r := bufio.NewReader(stderr)
-		for {
-			line, err := r.ReadString('\n')
-			if line != "" {
-				p.mu.Lock()
-				p.lines = append(p.lines, strings.TrimSuffix(line, "\n"))
-				p.mu.Unlock()
-				select {
-				case p.change <- struct{}{}:
-				default:
-				}
-			}
-			if err != nil {
-				break
-			}
-		}
-		cmd.Wait()
-	}()
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		<-p.done
-		if t.Failed() {
-			t.Logf("%s wrote:\n%s", filepath.Base(cmd.Path), p.stderr())
-		}
-	})
-	return p
+	return &process{t, rig.Spawn(t, cmd)}
 }
 
-// cleanEnv is the environment without our settings.
-func cleanEnv() []string {
-	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "STILE_") })
-}
-
-func (p *process) stderr() string {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return strings.Join(p.lines, "\n")
-}
+func (p *process) stderr() string { return strings.Join(p.Lines(), "\n") }
 
 // waitFor waits until a line of stderr has the text, and returns the line.
 func (p *process) waitFor(text string) string {
 	p.t.Helper()
-	deadline := time.After(patience)
-	for {
-		p.mu.Lock()
-		i := slices.IndexFunc(p.lines, func(line string) bool { return strings.Contains(line, text) })
-		line := ""
-		if i >= 0 {
-			line = p.lines[i]
-		}
-		p.mu.Unlock()
-		if i >= 0 {
-			return line
-		}
-		select {
-		case <-p.change:
-		case <-p.done:
-			// The last lines came with the end.
-			if !strings.Contains(p.stderr(), text) {
-				p.t.Fatalf("it ended, %v, and never said %q:\n%s", p.cmd.ProcessState, text, p.stderr())
-			}
-		case <-deadline:
-			p.t.Fatalf("it does not say %q; it said:\n%s", text, p.stderr())
-		}
+	line, err := p.WaitFor(text, patience)
+	if err != nil {
+		p.t.Fatal(err)
 	}
+	return line
 }
 
 // status waits for the end and returns the exit status, -1 for a signal.
 func (p *process) status(within time.Duration) int {
 	p.t.Helper()
-	select {
-	case <-p.done:
-		return p.cmd.ProcessState.ExitCode()
-	case <-time.After(within):
-		p.t.Fatalf("it runs on after %v", within)
-		return 0
+	status, err := p.Wait(within)
+	if err != nil {
+		p.t.Fatal(err)
 	}
+	return status
 }
 
 func (p *process) signal(s os.Signal) {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(s); err != nil {
+	if err := p.Cmd.Process.Signal(s); err != nil {
 		p.t.Fatal(err)
 	}
 }
@@ -251,36 +151,40 @@ func start(t *testing.T, flags ...string) *node {
 
 func startIn(t *testing.T, dir string, flags ...string) *node {
 	t.Helper()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return startBin(t, bin, dir, flags...)
+	return startBin(t, stiled, dir, flags...)
 }
 
 func startBin(t *testing.T, bin, dir string, flags ...string) *node {
 	t.Helper()
-	n := &node{process: launch(t, stiledCmd(bin, dir, flags...)), dir: dir}
+	n := serve(t, dir, stiledCmd(bin, dir, flags...))
 	var line struct {
-		Listen, Admin string
-		StateDir      string `json:"state_dir"`
-		Epoch         uint64
-		Version       string
+		StateDir string `json:"state_dir"`
+		Epoch    uint64
+		Version  string
 	}
 	said := n.waitFor(`"stiled serves"`)
 	if err := json.Unmarshal([]byte(said), &line); err != nil {
 		t.Fatalf("%v: %s", err, said)
 	}
-	if line.Listen == "" || line.StateDir != dir || line.Epoch == 0 || line.Version == "" {
+	if n.addr == "" || line.StateDir != dir || line.Epoch == 0 || line.Version == "" {
 		t.Errorf("the start line misses something: %s", said)
 	}
-	n.addr, n.admin, n.epoch = line.Listen, line.Admin, line.Epoch
-	t.Cleanup(func() {
-		n.cmd.Process.Kill()
-		<-n.done
-		n.checkLog()
-	})
+	n.epoch = line.Epoch
 	return n
+}
+
+// serve starts a node, and returns when it listens. In the end its stderr must hold nothing but log lines: no panic, and
+// no report of the race detector.
+func serve(t *testing.T, dir string, cmd *exec.Cmd) *node {
+	t.Helper()
+	s := rig.Serve(t, cmd)
+	t.Cleanup(func() {
+		s.Kill()
+		if slices.ContainsFunc(s.Lines(), func(line string) bool { return !json.Valid([]byte(line)) }) {
+			t.Error("stderr has more than the log")
+		}
+	})
+	return &node{process: &process{t, s.Process}, addr: s.Addr, admin: s.Admin, dir: dir}
 }
 
 // on returns the node for use in a subtest.
@@ -291,22 +195,7 @@ func (n *node) on(t *testing.T) *node {
 }
 
 func stiledCmd(bin, dir string, flags ...string) *exec.Cmd {
-	return exec.Command(bin, append([]string{
-		"--listen=127.0.0.1:0", "--admin=127.0.0.1:0", "--state-dir", dir, "--log-format=json", "--log-level=debug",
-	}, flags...)...)
-}
-
-// checkLog fails the test if the log holds anything but log lines: a panic,
-// or a report of the race detector.
-func (n *node) checkLog() {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, line := range n.lines {
-		if !json.Valid([]byte(line)) {
-			n.t.Errorf("stderr has more than the log:\n%s", strings.Join(n.lines, "\n"))
-			return
-		}
-	}
+	return rig.Command(bin, dir, append([]string{"--log-level=debug"}, flags...)...)
 }
 
 // state is what the node says of itself.

@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"crypto/tls"
 	"encoding/binary"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -301,24 +300,10 @@ func (s *siege) run() {
 // startOne starts a cluster of one node, which listens to peers.
 func startOne(t *testing.T, flags ...string) *node {
 	t.Helper()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
 	const self = "127.0.0.1:5625"
 	dir := t.TempDir()
-	n := &node{dir: dir, process: launch(t, stiledCmd(bin, dir, append([]string{"--peers=" + self, "--advertise=" + self, "--log-level=info"}, flags...)...))}
-	var line struct{ Listen, Admin string }
-	if err := json.Unmarshal([]byte(n.waitFor(`"stiled listens"`)), &line); err != nil {
-		t.Fatal(err)
-	}
-	n.addr, n.admin = line.Listen, line.Admin
+	n := serve(t, dir, stiledCmd(stiled, dir, append([]string{"--peers=" + self, "--advertise=" + self, "--log-level=info"}, flags...)...))
 	n.waitFor(`"this node is active"`)
-	t.Cleanup(func() {
-		n.cmd.Process.Kill()
-		<-n.done
-		n.checkLog()
-	})
 	return n
 }
 
@@ -417,22 +402,13 @@ func TestOutOfDescriptors(t *testing.T) {
 // told so.
 func TestFewDescriptors(t *testing.T) {
 	t.Parallel()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
 	if _, err := exec.LookPath("sh"); err != nil {
 		t.Skip("there is no sh")
 	}
 	dir := t.TempDir()
-	cmd := stiledCmd(bin, dir)
+	cmd := stiledCmd(stiled, dir)
 	sh := exec.Command("sh", append([]string{"-c", `ulimit -n 200 && exec "$0" "$@"`}, cmd.Args...)...)
-	n := &node{process: launch(t, sh), dir: dir}
-	var line struct{ Listen, Admin string }
-	if err := json.Unmarshal([]byte(n.waitFor(`"stiled serves"`)), &line); err != nil {
-		t.Fatal(err)
-	}
-	n.addr, n.admin = line.Listen, line.Admin
+	n := serve(t, dir, sh)
 	n.waitFor("it can open 200 files (ulimit -n), so it accepts 100 connections")
 	inside := n.dialAll(100)
 	for _, c := range inside {

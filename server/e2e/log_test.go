@@ -14,31 +14,15 @@ import (
 // unread starts a node whose log nobody reads after its first lines.
 func unread(t *testing.T, flags ...string) (n *node, log *bufio.Reader, pipe *os.File) {
 	t.Helper()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
 	r, w, err := os.Pipe()
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { r.Close() })
-	cmd := stiledCmd(bin, t.TempDir(), flags...)
-	cmd.Stderr, cmd.Env = w, cleanEnv()
-	endWithUs(cmd)
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	cmd := stiledCmd(stiled, t.TempDir(), flags...)
+	cmd.Stderr = w
+	p := launch(t, cmd)
 	w.Close()
-	p := &process{t: t, cmd: cmd, done: make(chan struct{}), said: &said{change: make(chan struct{}, 1)}}
-	go func() {
-		cmd.Wait()
-		close(p.done)
-	}()
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		<-p.done
-	})
 	// Small, so that what is not read begins soon.
 	log = bufio.NewReaderSize(r, 16)
 	var line struct{ Msg, Listen, Admin string }

@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // A service manager hears that the node is ready when it takes connections,
@@ -19,10 +21,6 @@ import (
 // While the process stands still the watchdog hears nothing.
 func TestServiceManager(t *testing.T) {
 	t.Parallel()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
 	dir, err := os.MkdirTemp("", "stile-notify-") // short: a socket's path is at most 107 bytes
 	if err != nil {
 		t.Fatal(err)
@@ -43,8 +41,8 @@ func TestServiceManager(t *testing.T) {
 		return string(buf[:n])
 	}
 
-	cmd := exec.Command(bin, "--listen", "127.0.0.1:0", "--admin=off", "--state-dir", filepath.Join(dir, "state"), "--stop-timeout", "7s")
-	cmd.Env = append(cleanEnv(),
+	cmd := exec.Command(stiled, "--listen", "127.0.0.1:0", "--admin=off", "--state-dir", filepath.Join(dir, "state"), "--stop-timeout", "7s")
+	cmd.Env = append(rig.Environ(),
 		"NOTIFY_SOCKET="+filepath.Join(dir, "notify"), "WATCHDOG_USEC="+strconv.Itoa(int((600*time.Millisecond).Microseconds())))
 	p := launch(t, cmd)
 	if got := hear(patience); got != "READY=1" {
@@ -64,18 +62,18 @@ func TestServiceManager(t *testing.T) {
 		}
 	}
 
-	p.cmd.Process.Signal(syscall.SIGSTOP)
+	p.Cmd.Process.Signal(syscall.SIGSTOP)
 	for hear(50*time.Millisecond) != "" { // what was sent before
 	}
 	if got := hear(time.Second); got != "" {
 		t.Errorf("the manager heard %q from a process that stands still", got)
 	}
-	p.cmd.Process.Signal(syscall.SIGCONT)
+	p.Cmd.Process.Signal(syscall.SIGCONT)
 	if got := hear(patience); got != "WATCHDOG=1" {
 		t.Errorf("the manager heard %q from a process that goes on, want WATCHDOG=1", got)
 	}
 
-	p.cmd.Process.Signal(syscall.SIGTERM)
+	p.Cmd.Process.Signal(syscall.SIGTERM)
 	got := hear(patience)
 	for got == "WATCHDOG=1" {
 		got = hear(patience)
@@ -83,8 +81,8 @@ func TestServiceManager(t *testing.T) {
 	if want := "STOPPING=1\nEXTEND_TIMEOUT_USEC=8000000"; got != want {
 		t.Errorf("the manager heard %q, want %q", got, want)
 	}
-	<-p.done
-	if status := p.cmd.ProcessState.ExitCode(); status != 0 {
+	p.status(patience)
+	if status := p.Cmd.ProcessState.ExitCode(); status != 0 {
 		t.Errorf("exit status %d", status)
 	}
 }

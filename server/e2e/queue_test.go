@@ -12,6 +12,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // lineUp makes every client wait for the key, in their order.
@@ -144,7 +146,7 @@ func init() {
 func (n *node) waiterProcess(line string) *process {
 	n.t.Helper()
 	cmd := exec.Command(os.Args[0], n.addr, line)
-	cmd.Env = append(cleanEnv(), helperEnv+"=waiter")
+	cmd.Env = append(rig.Environ(), helperEnv+"=waiter")
 	p := launch(n.t, cmd)
 	p.waitFor("in line")
 	return p

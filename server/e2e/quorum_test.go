@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // A single node with --replication quorum keeps its locks over kill -9 and over a stop.
@@ -87,16 +89,7 @@ func startQuorum(t *testing.T) *quorumCluster {
 
 func (c *quorumCluster) start(i int) {
 	c.t.Helper()
-	bin, err := stiled()
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	p := launch(c.t, stiledCmd(bin, c.dirs[i], "--replication=quorum", "--listen="+c.addrs[i], "--peers="+c.peers))
-	c.nodes[i] = p
-	c.t.Cleanup(func() {
-		p.cmd.Process.Kill()
-		<-p.done
-	})
+	c.nodes[i] = launch(c.t, stiledCmd(stiled, c.dirs[i], "--replication=quorum", "--listen="+c.addrs[i], "--peers="+c.peers))
 }
 
 func (c *quorumCluster) end(i int, s os.Signal) {
@@ -197,9 +190,8 @@ func TestQuorumOtherList(t *testing.T) {
 	c := startQuorum(t)
 	c.isFree("kept")
 	c.end(0, syscall.SIGKILL)
-	bin := mustStiled(t)
 	for _, peers := range []string{c.addrs[0], c.addrs[0] + "," + c.addrs[1] + "#7," + c.addrs[2] + "#8", c.addrs[1] + "," + c.addrs[0] + "," + c.addrs[2]} {
-		refusesToStart(t, bin, c.dirs[0], 2, []string{"--replication=quorum", "--listen=" + c.addrs[0], "--peers=" + peers}, "--peers")
+		refusesToStart(t, stiled, c.dirs[0], 2, []string{"--replication=quorum", "--listen=" + c.addrs[0], "--peers=" + peers}, "--peers")
 	}
 
 	// Node 3 takes the place of node 2.
@@ -235,8 +227,8 @@ func TestQuorumAnswersBeforeItCloses(t *testing.T) {
 // repair runs a command of stiled that starts no node.
 func repair(t *testing.T, status int, text string, args ...string) {
 	t.Helper()
-	cmd := exec.Command(mustStiled(t), args...)
-	cmd.Env = cleanEnv()
+	cmd := exec.Command(stiled, args...)
+	cmd.Env = rig.Environ()
 	out, _ := cmd.CombinedOutput()
 	if got := cmd.ProcessState.ExitCode(); got != status || !strings.Contains(string(out), text) {
 		t.Fatalf("%q: status %d, %q; want %d and %q", args, got, out, status, text)
@@ -276,7 +268,7 @@ func TestQuorumLogAtStart(t *testing.T) {
 	n.dial().acquire("kept", "3600")
 	n.waitFor("moved the log")
 	n.kill()
-	refusesToStart(t, mustStiled(t), dir, 2, nil, "set --replication quorum")
+	refusesToStart(t, stiled, dir, 2, nil, "set --replication quorum")
 
 	file := filepath.Join(dir, "wal", "0000000000000000.wal")
 	data, err := os.ReadFile(file)
@@ -296,7 +288,7 @@ func TestQuorumLogAtStart(t *testing.T) {
 	if err := os.Truncate(file, 0); err != nil {
 		t.Fatal(err)
 	}
-	refusesToStart(t, mustStiled(t), dir, 1, []string{"--replication=quorum"}, "missing or empty")
+	refusesToStart(t, stiled, dir, 1, []string{"--replication=quorum"}, "missing or empty")
 }
 
 // A node that was started without its list of peers grants locks beside its cluster, and says so.

@@ -30,15 +30,6 @@ func refusesToStart(t *testing.T, bin, dir string, status int, flags []string, p
 	}
 }
 
-func mustStiled(t *testing.T) string {
-	t.Helper()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
-	return bin
-}
-
 // After kill -9 and a restart all locks are free, and tokens go on above the
 // old ones.
 func TestKillAndRestart(t *testing.T) {
@@ -144,7 +135,7 @@ func TestStateDirThatCantBeWritten(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, dir := range []string{file, filepath.Join(file, "state"), "/dev/null/state"} {
-		refusesToStart(t, mustStiled(t), dir, 1, nil, "state directory "+dir+" can't be", "--state-dir", "not a directory")
+		refusesToStart(t, stiled, dir, 1, nil, "state directory "+dir+" can't be", "--state-dir", "not a directory")
 	}
 	// The directory can be opened, but no epoch can be stored in it.
 	dir := t.TempDir()
@@ -157,7 +148,7 @@ func TestStateDirThatCantBeWritten(t *testing.T) {
 	if err := os.MkdirAll(epoch, 0o700); err != nil {
 		t.Fatal(err)
 	}
-	refusesToStart(t, mustStiled(t), dir, 1, nil, epoch)
+	refusesToStart(t, stiled, dir, 1, nil, epoch)
 }
 
 func TestDamagedEpochFile(t *testing.T) {
@@ -175,7 +166,7 @@ func TestDamagedEpochFile(t *testing.T) {
 		if err := os.WriteFile(file, []byte(bad), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		refusesToStart(t, mustStiled(t), dir, 1, nil, file, "damaged", "restore it")
+		refusesToStart(t, stiled, dir, 1, nil, file, "damaged", "restore it")
 		if now, _ := os.ReadFile(file); string(now) != bad {
 			t.Errorf("the damaged file was changed to %q", now)
 		}
@@ -191,7 +182,7 @@ func TestDamagedEpochFile(t *testing.T) {
 func TestTwoProcessesWithOneStateDir(t *testing.T) {
 	t.Parallel()
 	n := start(t)
-	refusesToStart(t, mustStiled(t), n.dir, 1, nil, "state directory "+n.dir+" is in use by another process", "--state-dir")
+	refusesToStart(t, stiled, n.dir, 1, nil, "state directory "+n.dir+" is in use by another process", "--state-dir")
 	n.dial().acquire("k", "30")
 	n.kill()
 	startIn(t, n.dir)

@@ -34,9 +34,8 @@ func TestMaxHeld(t *testing.T) {
 }
 
 func TestMemoryLimit(t *testing.T) {
-	stiled := mustStiled(t) // the compiler needs more memory
 	t.Setenv("GOMEMLIMIT", "32MiB")
-	n := startBin(t, stiled, t.TempDir())
+	n := start(t)
 	c, tokens := n.dial(), map[string]string{}
 	for refused := false; !refused; {
 		if len(tokens) > 200_000 {

@@ -7,14 +7,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // stiledOnce runs stiled, which must end by itself, with an environment.
 func stiledOnce(t *testing.T, env []string, args ...string) *process {
 	t.Helper()
-	cmd := exec.Command(mustStiled(t), args...)
-	cmd.Env = append(cleanEnv(), env...)
-	cmd.Dir = t.TempDir()
+	cmd := exec.Command(stiled, args...)
+	cmd.Env = append(rig.Environ(), env...)
+	cmd.Dir, cmd.Stdout = t.TempDir(), new(strings.Builder)
 	p := launch(t, cmd)
 	p.status(patience)
 	if left, err := os.ReadDir(cmd.Dir); err != nil || len(left) > 0 {
@@ -58,7 +60,7 @@ func TestWrongSettings(t *testing.T) {
 		{1, nil, []string{"--listen=lock1.invalid:5625", "--insecure"}, []string{"--listen", "lock1.invalid"}},
 	} {
 		p := stiledOnce(t, tt.env, tt.args...)
-		if status := p.cmd.ProcessState.ExitCode(); status != tt.status {
+		if status := p.Cmd.ProcessState.ExitCode(); status != tt.status {
 			t.Errorf("%q %q: exit status %d, want %d", tt.env, tt.args, status, tt.status)
 		}
 		said := p.stderr()
@@ -77,8 +79,9 @@ func TestHelpAndVersion(t *testing.T) {
 	t.Parallel()
 	for flag, part := range map[string]string{"--version": "stiled ", "--help": "--state-dir", "-h": "STILE_STATE_DIR"} {
 		p := stiledOnce(t, nil, flag)
-		if status := p.cmd.ProcessState.ExitCode(); status != 0 || !strings.Contains(p.stdout.String(), part) || p.stderr() != "" {
-			t.Errorf("%s: exit status %d, stdout %q, stderr %q", flag, status, p.stdout.String(), p.stderr())
+		stdout := p.Cmd.Stdout.(*strings.Builder).String()
+		if status := p.Cmd.ProcessState.ExitCode(); status != 0 || !strings.Contains(stdout, part) || p.stderr() != "" {
+			t.Errorf("%s: exit status %d, stdout %q, stderr %q", flag, status, stdout, p.stderr())
 		}
 	}
 }
@@ -87,8 +90,8 @@ func TestPortInUse(t *testing.T) {
 	t.Parallel()
 	n := start(t)
 	dir := t.TempDir()
-	refusesToStart(t, mustStiled(t), dir, 1, []string{"--listen", n.addr}, "--listen "+n.addr, "in use")
-	refusesToStart(t, mustStiled(t), dir, 1, []string{"--admin", n.admin}, "--admin "+n.admin, "in use", "--admin=off")
+	refusesToStart(t, stiled, dir, 1, []string{"--listen", n.addr}, "--listen "+n.addr, "in use")
+	refusesToStart(t, stiled, dir, 1, []string{"--admin", n.admin}, "--admin "+n.admin, "in use", "--admin=off")
 	if _, err := os.Stat(filepath.Join(dir, "epoch")); err == nil {
 		t.Error("a start that failed took an epoch")
 	}
@@ -102,8 +105,8 @@ func TestSettingsReachTheNode(t *testing.T) {
 		t.Fatal(err)
 	}
 	dir := t.TempDir()
-	cmd := stiledCmd(mustStiled(t), dir, "--config", name, "--advertise=stile.example:5625", "--admin=off")
-	cmd.Env = append(cleanEnv(), "STILE_DEFAULT_LEASE=1.5s", "STILE_SERVICE_HOST=10.0.0.1")
+	cmd := stiledCmd(stiled, dir, "--config", name, "--advertise=stile.example:5625", "--admin=off")
+	cmd.Env = append(rig.Environ(), "STILE_DEFAULT_LEASE=1.5s", "STILE_SERVICE_HOST=10.0.0.1")
 	p := launch(t, cmd)
 	said := p.waitFor("stiled serves")
 	if strings.Contains(said, `"admin"`) || !strings.Contains(said, `"advertise":"stile.example:5625"`) || !strings.Contains(said, `"secret":false`) {
@@ -137,7 +140,7 @@ func TestInsecureIsSaid(t *testing.T) {
 // node becomes active. Until a peer connects, by way of a forwarder, that is a problem.
 func TestListenOnLoopbackWithPeersElsewhere(t *testing.T) {
 	t.Parallel()
-	p := launch(t, stiledCmd(mustStiled(t), t.TempDir(), "--peers=192.0.2.1:5625,192.0.2.2:5625", "--advertise=192.0.2.1:5625"))
+	p := launch(t, stiledCmd(stiled, t.TempDir(), "--peers=192.0.2.1:5625,192.0.2.2:5625", "--advertise=192.0.2.1:5625"))
 	var line struct{ Admin string }
 	if err := json.Unmarshal([]byte(p.waitFor(`"stiled listens"`)), &line); err != nil {
 		t.Fatal(err)

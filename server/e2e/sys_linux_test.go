@@ -3,30 +3,21 @@ package e2e
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"strings"
 	"syscall"
 
 	"golang.org/x/sys/unix"
 )
 
-// endWithUs makes the child end when the tests are killed.
-func endWithUs(cmd *exec.Cmd) {
-	if cmd.SysProcAttr == nil {
-		cmd.SysProcAttr = new(syscall.SysProcAttr)
-	}
-	cmd.SysProcAttr.Pdeathsig = syscall.SIGKILL
-}
-
 // descriptors counts the open files of the process.
 func (p *process) descriptors() (int, bool) {
-	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.cmd.Process.Pid))
+	fds, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.Cmd.Process.Pid))
 	return len(fds), err == nil
 }
 
 // residentKiB is the memory of the process that is in use.
 func (p *process) residentKiB() (int, bool) {
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 	if err != nil {
 		return 0, false
 	}
@@ -38,18 +29,18 @@ func (p *process) residentKiB() (int, bool) {
 
 // proc is a file of the process in /proc.
 func (p *process) proc(file string) (string, bool) {
-	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.cmd.Process.Pid, file))
+	text, err := os.ReadFile(fmt.Sprintf("/proc/%d/%s", p.Cmd.Process.Pid, file))
 	return string(text), err == nil
 }
 
 // limitDescriptors sets how many files the process may have open from now on.
 func (p *process) limitDescriptors(most int) bool {
 	var limit unix.Rlimit
-	if err := unix.Prlimit(p.cmd.Process.Pid, unix.RLIMIT_NOFILE, nil, &limit); err != nil {
+	if err := unix.Prlimit(p.Cmd.Process.Pid, unix.RLIMIT_NOFILE, nil, &limit); err != nil {
 		return false
 	}
 	limit.Cur = uint64(most)
-	return unix.Prlimit(p.cmd.Process.Pid, unix.RLIMIT_NOFILE, &limit, nil) == nil
+	return unix.Prlimit(p.Cmd.Process.Pid, unix.RLIMIT_NOFILE, &limit, nil) == nil
 }
 
 // smallReceiveBuffer makes a connection's receive buffer as small as the

@@ -2,12 +2,7 @@
 
 package e2e
 
-import (
-	"os/exec"
-	"syscall"
-)
-
-func endWithUs(*exec.Cmd) {}
+import "syscall"
 
 func (p *process) descriptors() (int, bool) { return 0, false }
 

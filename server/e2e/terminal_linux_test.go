@@ -41,10 +41,6 @@ func openTerminal(t *testing.T) (window, inside *os.File) {
 // that the node runs in does the node stop.
 func TestTerminal(t *testing.T) {
 	t.Parallel()
-	bin, err := stiled()
-	if err != nil {
-		t.Fatal(err)
-	}
 	for name, tc := range map[string]struct {
 		shell string // runs the node, "$@"
 		left  bool   // the shell ends before the terminal does
@@ -60,14 +56,14 @@ func TestTerminal(t *testing.T) {
 			t.Parallel()
 			window, inside := openTerminal(t)
 			dir := t.TempDir()
-			node := stiledCmd(bin, dir, "--admin=off", "--secret-file="+secretFile(t, "open-sesame"))
+			node := stiledCmd(stiled, dir, "--admin=off", "--secret-file="+secretFile(t, "open-sesame"))
 			cmd := exec.Command("sh", append([]string{"-c", tc.shell, "sh"}, node.Args...)...)
 			cmd.Stdin = inside
-			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
+			cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true, Pdeathsig: syscall.SIGKILL}
 			p := launch(t, cmd)
 			p.waitFor(`"stiled serves"`)
 			// Whoever forgot this node is told which process it is.
-			said, _ := exec.Command(bin, node.Args[1:]...).CombinedOutput()
+			said, _ := exec.Command(stiled, node.Args[1:]...).CombinedOutput()
 			_, after, _ := strings.Cut(string(said), "in use by another process (pid ")
 			var pid int
 			if _, err := fmt.Sscanf(after, "%d", &pid); err != nil {

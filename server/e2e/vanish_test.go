@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // A machine that vanishes says nothing, not even that it is gone. To have one
@@ -94,7 +96,7 @@ func vanishingMachine([]string) error {
 // goes to stderr, line by line.
 func nodesNamespace(args []string) error {
 	machine := exec.Command(os.Args[0])
-	machine.Env = append(cleanEnv(), helperEnv+"=machine")
+	machine.Env = append(rig.Environ(), helperEnv+"=machine")
 	machine.Stderr = os.Stderr
 	inNewNetwork(machine)
 	to, err := machine.StdinPipe()
@@ -134,7 +136,7 @@ func nodesNamespace(args []string) error {
 	}
 
 	stiled := exec.Command(args[0], "--listen", nodeAddr+":5625", "--insecure", "--admin=127.0.0.1:5626", "--state-dir", args[1], "--log-level=debug")
-	stiled.Env = cleanEnv()
+	stiled.Env = rig.Environ()
 	stiled.Stderr = os.Stderr
 	stiled.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	if err := stiled.Start(); err != nil {
@@ -212,8 +214,8 @@ func TestMachineThatVanishes(t *testing.T) {
 	if out, err := probe.CombinedOutput(); err != nil {
 		t.Skipf("NOT TESTED: that a machine which vanished is noticed: no network namespaces here: %v: %s", err, out)
 	}
-	cmd := exec.Command(os.Args[0], mustStiled(t), t.TempDir())
-	cmd.Env = append(cleanEnv(), helperEnv+"=namespace")
+	cmd := exec.Command(os.Args[0], stiled, t.TempDir())
+	cmd.Env = append(rig.Environ(), helperEnv+"=namespace")
 	inNewNetwork(cmd)
 	p := launch(t, cmd)
 	if status := p.status(vanishedWithin + patience); status != 0 {

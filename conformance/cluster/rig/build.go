@@ -13,6 +13,11 @@ func Build(path string, flags ...string) error {
 	return programs.Build(path, "server/cmd/stiled", flags...)
 }
 
+// BuildProgram is Build for any program of the repository, such as "tools/cmd/stile".
+func BuildProgram(path, pkg string, flags ...string) error {
+	return programs.Build(path, pkg, flags...)
+}
+
 // RunTests is for TestMain: it builds the node, sets stiled to its path, runs the tests, and
 // returns their exit status.
 func RunTests(run func() int, stiled *string, flags ...string) int {

@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -52,7 +53,7 @@ type Node struct {
 	Binary    string // overrides Options.Binary
 
 	c *Cluster
-	p *process // nil: not running
+	p *Process // nil: not running
 }
 
 // New chooses the addresses of a cluster. It starts no node.
@@ -213,7 +214,7 @@ func (n *Node) Launch(flags ...string) error {
 	if n.c.opts.Command != nil {
 		command = n.c.opts.Command(n)
 	}
-	p, err := launch(command[0], command[1:]...)
+	p, err := launch(exec.Command(command[0], command[1:]...), maxLines)
 	if err != nil {
 		return err
 	}
@@ -241,25 +242,25 @@ func (n *Node) Kill() {
 
 // Pause sends SIGSTOP to the node's process group, and waits until it has stopped.
 func (n *Node) Pause() {
-	signalGroup(n.p.cmd.Process, pause)
-	Until(Patience, "the process has stopped", func() (bool, error) { return n.p.ended() || stopped(n.p.cmd.Process), nil })
+	signalGroup(n.p.Cmd.Process, pause)
+	Until(Patience, "the process has stopped", func() (bool, error) { return n.p.ended() || stopped(n.p.Cmd.Process), nil })
 }
 
 // Resume lets a paused process go on.
-func (n *Node) Resume() { signalGroup(n.p.cmd.Process, resume) }
+func (n *Node) Resume() { signalGroup(n.p.Cmd.Process, resume) }
 
 // Signal sends the process a signal.
 func (n *Node) Signal(s os.Signal) { n.p.signal(s) }
 
 // Pid is the id of the process.
-func (n *Node) Pid() int { return n.p.cmd.Process.Pid }
+func (n *Node) Pid() int { return n.p.Cmd.Process.Pid }
 
 // Terminate asks the node to stop, and returns at once.
 func (n *Node) Terminate() { n.p.signal(terminate) }
 
 // Wait waits until the node exits, and returns its exit status.
 func (n *Node) Wait(limit time.Duration) (int, error) {
-	status, err := n.p.wait(limit)
+	status, err := n.p.Wait(limit)
 	if err == nil {
 		n.bury()
 	}

@@ -1,5 +1,6 @@
 // Package rig runs clusters of real stiled processes on loopback, injects process
-// and network faults, and measures what clients see.
+// and network faults, and measures what clients see. All Go tests start stiled with it:
+// those that need no Cluster with Serve.
 //
 // Nodes are counted from 1, in the order of priority; 0 stands for the clients.
 // Node i listens on 127.0.1.i and dials its peers from that address. With relays,

@@ -3,6 +3,8 @@ package rig
 import (
 	"bufio"
 	"fmt"
+	"io"
+	"math"
 	"os"
 	"os/exec"
 	"slices"
@@ -15,62 +17,105 @@ import (
 // failing test takes.
 const Patience = 15 * time.Second
 
-// maxLines is how many lines of its log are kept of one process.
+// maxLines is how many lines of its log are kept of one node of a cluster.
 const maxLines = 5000
 
-// process is a running program, in a process group of its own.
-type process struct {
-	cmd  *exec.Cmd
+// Process is a running program, in a process group of its own.
+type Process struct {
+	Cmd  *exec.Cmd
 	done chan struct{} // closed when the process has exited and its log is read
+
+	began, end time.Time
 
 	mu    sync.Mutex
 	lines []string
 }
 
-func launch(name string, args ...string) (*process, error) {
-	p := &process{cmd: exec.Command(name, args...), done: make(chan struct{})}
-	p.cmd.Env = slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "STILE_") })
-	p.cmd.SysProcAttr = ownGroup()
-	stderr, err := p.cmd.StderrPipe()
-	if err != nil {
+// Environ is the environment without the settings of Stile.
+func Environ() []string {
+	return slices.DeleteFunc(os.Environ(), func(kv string) bool { return strings.HasPrefix(kv, "STILE_") })
+}
+
+// launch starts a command, and keeps the first lines of its stderr. What the caller has set of Env, SysProcAttr and
+// Stderr stays.
+func launch(cmd *exec.Cmd, keep int) (*Process, error) {
+	if cmd.Env == nil {
+		cmd.Env = Environ()
+	}
+	if cmd.SysProcAttr == nil {
+		cmd.SysProcAttr = ownGroup()
+	}
+	var stderr io.Reader = strings.NewReader("")
+	if cmd.Stderr == nil {
+		var err error
+		if stderr, err = cmd.StderrPipe(); err != nil {
+			return nil, err
+		}
+	}
+	p := &Process{Cmd: cmd, done: make(chan struct{}), began: time.Now()}
+	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	start := time.Now()
-	if err := p.cmd.Start(); err != nil {
-		return nil, err
-	}
-	p.note(fmt.Sprintf("-- started as process %d at %s", p.cmd.Process.Pid, start.Format("15:04:05.000")))
 	go func() {
 		defer close(p.done)
-		for in := bufio.NewScanner(stderr); in.Scan(); {
-			p.note(in.Text())
+		in := bufio.NewScanner(stderr)
+		in.Buffer(nil, math.MaxInt)
+		for in.Scan() {
+			p.mu.Lock()
+			if len(p.lines) < keep {
+				p.lines = append(p.lines, in.Text())
+			}
+			p.mu.Unlock()
 		}
-		p.cmd.Wait()
-		p.note(fmt.Sprintf("-- ended at %s: %v", time.Now().Format("15:04:05.000"), p.cmd.ProcessState))
+		cmd.Wait()
+		p.end = time.Now()
 	}()
 	return p, nil
 }
 
-func (p *process) note(line string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if len(p.lines) < maxLines {
-		p.lines = append(p.lines, line)
-	}
-}
-
-func (p *process) log() []string {
+// Lines returns what the process has written to stderr so far.
+func (p *Process) Lines() []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.lines)
 }
 
-// said reports whether a line of the log has the text.
-func (p *process) said(text string) bool {
-	return slices.ContainsFunc(p.log(), func(line string) bool { return strings.Contains(line, text) })
+// log is Lines, with the times of the start and the end.
+func (p *Process) log() []string {
+	const clock = "15:04:05.000"
+	ended := p.ended()
+	log := append([]string{fmt.Sprintf("-- started as process %d at %s", p.Cmd.Process.Pid, p.began.Format(clock))}, p.Lines()...)
+	if ended {
+		log = append(log, fmt.Sprintf("-- ended at %s: %v", p.end.Format(clock), p.Cmd.ProcessState))
+	}
+	return log
 }
 
-func (p *process) ended() bool {
+// find returns the first line of the log that has the text, or "".
+func (p *Process) find(text string) string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if i := slices.IndexFunc(p.lines, func(line string) bool { return strings.Contains(line, text) }); i >= 0 {
+		return p.lines[i]
+	}
+	return ""
+}
+
+func (p *Process) said(text string) bool { return p.find(text) != "" }
+
+// WaitFor waits until a line of stderr has the text, and returns the line.
+func (p *Process) WaitFor(text string, limit time.Duration) (line string, err error) {
+	_, err = Until(limit, fmt.Sprintf("process %d writes %q", p.Cmd.Process.Pid, text), func() (bool, error) {
+		ended := p.ended() // first, as the last lines come with the end
+		if line = p.find(text); line == "" && ended {
+			return false, fmt.Errorf("the process ended, %v, and never wrote %q", p.Cmd.ProcessState, text)
+		}
+		return line != "", nil
+	})
+	return line, err
+}
+
+func (p *Process) ended() bool {
 	select {
 	case <-p.done:
 		return true
@@ -79,33 +124,40 @@ func (p *process) ended() bool {
 	}
 }
 
-func (p *process) signal(s os.Signal) { p.cmd.Process.Signal(s) }
+func (p *Process) signal(s os.Signal) { p.Cmd.Process.Signal(s) }
 
 // kill ends the process and whatever it started.
-func (p *process) kill() {
-	killGroup(p.cmd.Process)
+func (p *Process) kill() {
+	killGroup(p.Cmd.Process)
 	<-p.done
 }
 
-// wait waits for the end and returns the exit status, -1 for a signal.
-func (p *process) wait(limit time.Duration) (int, error) {
+// Kill ends the process as kill -9 does, unless it has ended, and waits for that.
+func (p *Process) Kill() {
+	if !p.ended() { // or its id may belong to another process by now
+		p.kill()
+	}
+}
+
+// Wait waits for the end and returns the exit status, -1 for a signal.
+func (p *Process) Wait(limit time.Duration) (int, error) {
 	select {
 	case <-p.done:
-		return p.cmd.ProcessState.ExitCode(), nil
+		return p.Cmd.ProcessState.ExitCode(), nil
 	case <-time.After(limit):
-		return 0, fmt.Errorf("process %d runs on after %v", p.cmd.Process.Pid, limit)
+		return 0, fmt.Errorf("process %d runs on after %v", p.Cmd.Process.Pid, limit)
 	}
 }
 
 // Run runs a program that is expected to end by itself, and returns its exit
 // status and what it wrote to stderr.
 func Run(limit time.Duration, name string, args ...string) (status int, stderr string, err error) {
-	p, err := launch(name, args...)
+	p, err := launch(exec.Command(name, args...), maxLines)
 	if err != nil {
 		return 0, "", err
 	}
 	defer p.kill()
-	status, err = p.wait(limit)
+	status, err = p.Wait(limit)
 	stderr = strings.Join(p.log(), "\n")
 	if err != nil {
 		err = fmt.Errorf("%w:\n%s", err, stderr)

@@ -1,13 +1,11 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"encoding/xml"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"os"
 	"os/exec"
@@ -18,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/internal/programs"
 	"github.com/stile-lock/stile/conformance/report"
 )
@@ -46,31 +45,8 @@ func testMain(m *testing.M) int {
 // and that of its admin server.
 func startNode(t *testing.T, args ...string) (addr, admin string) {
 	t.Helper()
-	cmd := exec.Command(stiled, append([]string{
-		"--listen", "127.0.0.1:0", "--admin", "127.0.0.1:0", "--state-dir", t.TempDir(), "--log-format", "json",
-	}, args...)...)
-	logs, err := cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
-	})
-	in := bufio.NewScanner(logs)
-	for addr == "" && in.Scan() {
-		var line struct{ Listen, Admin string }
-		json.Unmarshal(in.Bytes(), &line)
-		addr, admin = line.Listen, line.Admin
-	}
-	if addr == "" {
-		t.Fatal("stiled did not start")
-	}
-	go io.Copy(io.Discard, logs)
-	return addr, admin
+	n := rig.Serve(t, rig.Command(stiled, t.TempDir(), args...))
+	return n.Addr, n.Admin
 }
 
 // program runs stile-conformance and returns what it says and its exit code.

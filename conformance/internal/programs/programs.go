@@ -8,13 +8,14 @@ import (
 	"path"
 	"path/filepath"
 	"slices"
+	"strings"
 )
 
 // Build puts the program of a package, such as "server/cmd/stiled", into a file. The
-// flags are those of go build. Without flags it takes the program from the directory
-// $TEST_PROGRAMS if it is there: tools/test.sh builds each once for all packages.
+// flags are those of go build. tools/test.sh builds each program once for all packages:
+// into $TEST_PROGRAMS, and with flags into a folder there that is named by them.
 func Build(file, pkg string, flags ...string) error {
-	if dir := os.Getenv("TEST_PROGRAMS"); dir != "" && len(flags) == 0 && os.Link(filepath.Join(dir, path.Base(pkg)), file) == nil {
+	if dir := os.Getenv("TEST_PROGRAMS"); dir != "" && os.Link(filepath.Join(dir, strings.Join(flags, " "), path.Base(pkg)), file) == nil {
 		return nil
 	}
 	args := slices.Concat([]string{"build", "-o", file}, flags, []string{"github.com/stile-lock/stile/" + pkg})

@@ -3,7 +3,6 @@
 package main
 
 import (
-	"bufio"
 	"bytes"
 	"encoding/json"
 	"errors"
@@ -63,9 +62,7 @@ func buildAndRun(m *testing.M) int {
 	}
 	defer os.RemoveAll(dir)
 	stile, stiled = filepath.Join(dir, "stile"), filepath.Join(dir, "stiled")
-	build := exec.Command("go", append(append([]string{"build"}, raceFlag...), "-o", stile, ".")...)
-	build.Stderr = os.Stderr
-	if err := errors.Join(build.Run(), rig.Build(stiled)); err != nil {
+	if err := errors.Join(rig.BuildProgram(stile, "tools/cmd/stile", raceFlag...), rig.Build(stiled)); err != nil {
 		fmt.Fprintln(os.Stderr, "building stile and stiled:", err)
 		return 1
 	}
@@ -76,6 +73,7 @@ func buildAndRun(m *testing.M) int {
 type node struct {
 	cmd         *exec.Cmd
 	addr, admin string
+	kill        func()
 }
 
 func startNode(t *testing.T, args ...string) *node {
@@ -92,36 +90,8 @@ func startNode(t *testing.T, args ...string) *node {
 
 func (n *node) start(t *testing.T, dir string, args ...string) {
 	t.Helper()
-	n.cmd = exec.Command(stiled, append([]string{
-		"--listen", n.addr, "--admin", "127.0.0.1:0", "--state-dir", dir, "--log-format", "json",
-	}, args...)...)
-	n.cmd.Env = cleanEnv()
-	logs, err := n.cmd.StderrPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := n.cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(n.kill)
-	in := bufio.NewScanner(logs)
-	var seen []string
-	for n.admin == "" && in.Scan() {
-		var line struct{ Admin string }
-		json.Unmarshal(in.Bytes(), &line)
-		n.admin = line.Admin
-		seen = append(seen, in.Text())
-	}
-	if n.admin == "" {
-		t.Fatalf("stiled did not start:\n%s", strings.Join(seen, "\n"))
-	}
-	go io.Copy(io.Discard, logs)
-}
-
-func (n *node) kill() {
-	n.cmd.Process.Signal(syscall.SIGCONT)
-	n.cmd.Process.Kill()
-	n.cmd.Wait()
+	s := rig.Serve(t, rig.Command(stiled, dir, append([]string{"--listen", n.addr}, args...)...))
+	n.cmd, n.admin, n.kill = s.Cmd, s.Admin, s.Kill
 }
 
 func (n *node) stop(t *testing.T) { signalTo(t, n.cmd.Process.Pid, syscall.SIGSTOP) }
@@ -154,15 +124,9 @@ func (n *node) renewals(t *testing.T) int {
 }
 
 // cleanEnv is the environment without settings of Stile.
-func cleanEnv() (env []string) {
+func cleanEnv() []string {
 	// A program under the race detector else sleeps for a second at its end.
-	env = append(env, "GORACE=atexit_sleep_ms=10")
-	for _, kv := range os.Environ() {
-		if !strings.HasPrefix(kv, "STILE_") {
-			env = append(env, kv)
-		}
-	}
-	return env
+	return append([]string{"GORACE=atexit_sleep_ms=10"}, rig.Environ()...)
 }
 
 func (n *node) env() []string {

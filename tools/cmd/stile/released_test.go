@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/ports"
 )
 
@@ -48,11 +49,7 @@ func nodesOf(t *testing.T, program string, size int) []string {
 		if size > 1 {
 			cmd.Args = append(cmd.Args, "--peers", peers, "--replication", "sync", "--failure-timeout", "10s")
 		}
-		cmd.Env = cleanEnv()
-		if err := cmd.Start(); err != nil {
-			t.Fatal(err)
-		}
-		t.Cleanup((&node{cmd: cmd}).kill)
+		rig.Spawn(t, cmd)
 	}
 	return append(cleanEnv(), "STILE_ADDRS="+peers, "STILE_ADMIN_ADDRS="+strings.Join(admins, ","))
 }

@@ -1,0 +1,13 @@
+// A module of its own, so that installing stiled does not need the module conformance.
+module github.com/stile-lock/stile/server/e2e
+
+go 1.26.0
+
+require (
+	github.com/stile-lock/stile/conformance v0.1.0
+	github.com/stile-lock/stile/protocol v0.0.0-20261226010701-461e003a88ed
+	github.com/stile-lock/stile/server v0.1.0
+	golang.org/x/sys v0.50.0
+)
+
+require github.com/stile-lock/stile/client v0.1.0 // indirect
