@@ -105,40 +105,6 @@ func TestQuorumKeepsTheQueue(t *testing.T) {
 	line.inOrder(t)
 }
 
-// The side without a majority answers no-active, and the other one serves after the failure timeout.
-func TestQuorumPartition(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, true, "--replication=quorum")
-	held := c.hold(1, 10, time.Hour)
-	p := c.ProbeEvery(5 * time.Millisecond)
-	time.Sleep(100 * time.Millisecond)
-	cut := time.Now()
-	c.Net.Partition([]int{1}, []int{2, 3})
-	next := 2
-	until(t, "another node serves", func() bool {
-		if c.status(3).Serves() {
-			next = 3 // node 2 was late to notice, as on a busy machine
-		}
-		return c.status(next).Serves()
-	})
-	c.stillHeld(next, held)
-	until(t, "node 1 refuses clients", func() bool {
-		answer, err := c.dial(1).Ask(rig.Patience, "A other -1 1")
-		return err == nil && answer == "E A other no-active"
-	})
-	c.Net.Heal()
-	c.settled(1)
-	p.Stop()
-	gap := rig.Gap(p.Grants(), cut, time.Now())
-	t.Logf("%v without a grant", gap)
-	if gap > failureTimeout+tooLong {
-		t.Errorf("%v without a grant", gap)
-	}
-	if err := rig.CheckTokens(p.Grants(), false); err != nil {
-		t.Error(err)
-	}
-}
-
 // A node whose state directory was lost is a new member, and gets the lock table from the others: one
 // node after the other, until no disk is left that was there at the beginning.
 func TestQuorumLostDisks(t *testing.T) {

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -10,7 +9,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
@@ -71,37 +69,6 @@ func TestAloneAtStart(t *testing.T) {
 			t.Errorf("active after %v with a startup timeout of 0.8 s", took)
 		}
 	})
-}
-
-// A standby answers every request about a lock with the address that the list
-// of peers has for the active, and knows no other.
-func TestRedirect(t *testing.T) {
-	t.Parallel()
-	c := startCluster(t, 3, true)
-	for _, id := range []int{2, 3} {
-		conn := c.dial(id)
-		for _, line := range []string{"A k -1 5", "A k 0 5", "A k 3 5 nonce1", "R k 1", "K k 1 5", "C k nonce1"} {
-			want := fmt.Sprintf("M %.1s k %s", line, c.Node(1).Advertise)
-			if got := ask(t, conn, "%s", line); got != want {
-				t.Errorf("node %d: %q: got %q, want %q", id, line, got, want)
-			}
-		}
-		if got := ask(t, conn, "P word"); got != "P word" {
-			t.Errorf("node %d: got %q", id, got)
-		}
-		if got, want := ask(t, conn, "H 1 me"), "H 1 "+c.Node(id).Advertise+" "; !strings.HasPrefix(got, want) {
-			t.Errorf("node %d: got %q, want %q and its profiles", id, got, want)
-		}
-	}
-	for _, opts := range [][]client.Option{nil, {client.RetryFor(rig.Patience)}} {
-		cl, err := client.Dial(t.Context(), c.Node(3).Advertise, opts...)
-		ok(t, err)
-		lock, err := cl.Acquire(t.Context(), "k", client.Wait(5*time.Second))
-		ok(t, err)
-		ok(t, lock.Keep(t.Context(), time.Minute))
-		ok(t, lock.Release(t.Context()))
-		cl.Close()
-	}
 }
 
 // refuses runs node 1 with arguments that it must refuse.

@@ -7,7 +7,7 @@
 //   - stop_test.go: signals
 //   - settings_test.go: exit statuses and messages
 //   - time_test.go: leases and waits, never early
-//   - line_test.go: who is next, and who is gone
+//   - queue_test.go: many waiters, and those who leave
 //   - values_test.go: odd numbers, keys and tokens
 //   - limits_test.go: floods, strangers, and those who do not read
 //   - recipe_test.go: the lines of docs/security.md that make secrets and certificates
@@ -15,6 +15,8 @@
 //   - tls_test.go: certificates and secrets, reloaded on SIGHUP
 //   - hostile_test.go: random and mutated input, and no descriptors left
 //   - vanish_test.go: a machine that vanishes without a word
+//
+// What a scenario in features/server checks is not repeated here.
 //
 // Nothing here needs luck with time: "not before" is exact, "at the latest"
 // is generous, and how late things were is printed with -v.

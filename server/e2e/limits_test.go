@@ -78,17 +78,6 @@ func TestUnanswered(t *testing.T) {
 	}
 }
 
-func TestUnansweredIsASetting(t *testing.T) {
-	t.Parallel()
-	n := start(t, "--max-unanswered=1024")
-	c := n.dial()
-	c.acquire("k", "600")
-	c.write(bytes.Repeat([]byte("A k 0 600\n"), 1024))
-	c.inStep()
-	c.answer("A k 0 600", "E ? ? limit")
-	c.closed()
-}
-
 // Who asks for much and reads nothing is cut off, holds up nobody, and leaves
 // nothing but the leases of its keys.
 func TestClientThatDoesNotRead(t *testing.T) {

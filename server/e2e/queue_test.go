@@ -7,13 +7,9 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"os"
-	"os/exec"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // lineUp makes every client wait for the key, in their order.
@@ -23,79 +19,6 @@ func lineUp(all []*client, key, lease string) {
 		c.send("A %s 600 %s", key, lease)
 		c.inStep() // it is queued before the next one comes
 	}
-}
-
-func TestFirstComeFirstServed(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-
-	t.Run("by release", func(t *testing.T) {
-		n := n.on(t)
-		holder, all := n.dial(), n.dialAll(20)
-		token := holder.acquire("k", "600")
-		lineUp(all, "k", "600")
-		holder.release("k", token)
-		for i, c := range all {
-			next := c.grant("k")
-			if next != token+1 {
-				t.Fatalf("waiter %d has token %d, after %d", i, next, token)
-			}
-			token = next
-			// Nobody else has it meanwhile, and nobody pushes in.
-			holder.send("A k -1 600")
-			holder.want("T k")
-			if i+1 < len(all) {
-				all[i+1].inStep()
-			}
-			c.release("k", token)
-		}
-		holder.release("k", holder.acquire("k", "600"))
-	})
-
-	t.Run("by the end of leases", func(t *testing.T) {
-		n := n.on(t)
-		holder, all := n.dial(), n.dialAll(20)
-		late := lateness{t: t, what: "lease in a chain of 20"}
-		begin := time.Now()
-		token := holder.acquire("l", "3") // all must be queued by then
-		lineUp(all, "l", "0.05")
-		for i, c := range all {
-			if next := c.grant("l"); next != token+1 {
-				t.Fatalf("waiter %d has token %d, after %d", i, next, token)
-			}
-			late.add(begin, 3*time.Second+time.Duration(i)*50*time.Millisecond)
-			token++
-		}
-		late.print()
-	})
-
-	// What timed out in the middle of the line is passed over.
-	t.Run("with timeouts", func(t *testing.T) {
-		n := n.on(t)
-		holder, all := n.dial(), n.dialAll(20)
-		token := holder.acquire("m", "600")
-		for i, c := range all {
-			wait := "600"
-			if i%2 == 1 {
-				wait = "3" // all must be queued by then
-			}
-			c.send("A m %s 600", wait)
-			c.inStep()
-		}
-		for i, c := range all {
-			if i%2 == 1 {
-				c.want("T m")
-			}
-		}
-		holder.release("m", token)
-		for i, c := range all {
-			if i%2 == 0 {
-				token++
-				c.granted("m", token, 600)
-				c.release("m", token)
-			}
-		}
-	})
 }
 
 // A thousand that time out leave nothing behind.
@@ -124,85 +47,6 @@ func TestThousandTimeouts(t *testing.T) {
 	fresh.send("A k -1 600")
 	fresh.granted("k", token+1, 600)
 	t.Logf("a fresh acquire is granted after %v; %d waits of 200 ms were read within %v", time.Since(asked), len(all), time.Since(begin[0]))
-}
-
-func init() {
-	helpers["waiter"] = func(args []string) error {
-		nc, err := net.Dial("tcp", args[0])
-		if err != nil {
-			return err
-		}
-		fmt.Fprintf(nc, "%s\nP in-line\n", args[1])
-		if line, err := bufio.NewReader(nc).ReadString('\n'); line != "P in-line\n" {
-			return fmt.Errorf("got %q, %v", line, err)
-		}
-		fmt.Fprintln(os.Stderr, "in line")
-		_, err = io.Copy(io.Discard, nc)
-		return err
-	}
-}
-
-// waiterProcess is a process of its own that waits for the key.
-func (n *node) waiterProcess(line string) *process {
-	n.t.Helper()
-	cmd := exec.Command(os.Args[0], n.addr, line)
-	cmd.Env = append(rig.Environ(), helperEnv+"=waiter")
-	p := launch(n.t, cmd)
-	p.waitFor("in line")
-	return p
-}
-
-// A waiter that is gone is not granted: the next waiter gets the key at
-// once, with the very next token.
-func TestWaiterThatIsGone(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-	inLine := func(n *node, key string) *client {
-		c := n.dial()
-		c.send("A %s 0 600", key)
-		c.inStep()
-		return c
-	}
-	for name, lineUp := range map[string]func(n *node, key string) (leave func()){
-		"closed":      func(n *node, key string) func() { c := inLine(n, key); return func() { c.Close() } },
-		"reset":       func(n *node, key string) func() { c := inLine(n, key); return c.reset },
-		"half-closed": func(n *node, key string) func() { c := inLine(n, key); return func() { c.CloseWrite() } },
-		"killed":      func(n *node, key string) func() { return n.waiterProcess("A " + key + " 0 600").kill },
-		"with a nonce": func(n *node, key string) func() {
-			c := n.dial()
-			c.send("A %s 0 600 nonce", key)
-			c.inStep()
-			return c.reset
-		},
-	} {
-		t.Run(name, func(t *testing.T) {
-			n := n.on(t)
-			before := n.state()
-			key := "gone"
-			a, c := n.dial(), n.dial()
-			token := a.acquire(key, "600")
-			leave := lineUp(n, key)
-			c.send("A %s 0 600", key)
-			c.inStep()
-			leave()
-			n.eventually("the drop is seen", func(s state) bool { return s.Connections == before.Connections+2 })
-			begin := time.Now()
-			a.send("R %s %d", key, token)
-			c.granted(key, token+1, 600)
-			if d := time.Since(begin); d > tooLate {
-				t.Errorf("granted after %v", d)
-			} else {
-				t.Logf("granted after %v", d)
-			}
-			a.want("R %s %d", key, token)
-			c.release(key, token+1)
-			a.Close()
-			c.Close()
-			n.eventually("nothing is left", func(s state) bool {
-				return s.Waiting == 0 && s.Held == 0 && s.Connections == before.Connections
-			})
-		})
-	}
 }
 
 // A waiter leaves at the very moment at which the key falls free. Either it
@@ -322,22 +166,6 @@ func TestHalfClose(t *testing.T) {
 	t.Parallel()
 	n := start(t)
 
-	t.Run("answers that are due", func(t *testing.T) {
-		n := n.on(t)
-		// As by: printf 'A k 0 5\n' | nc -N
-		c := n.dial()
-		c.send("A due 0 5\nP one\nR due 1\nP two")
-		c.CloseWrite()
-		c.grant("due")
-		c.want("P one")
-		c.want("E R due not-held")
-		c.want("P two")
-		c.closed()
-		other := n.dial()
-		other.send("A due -1 5")
-		other.want("T due")
-	})
-
 	t.Run("many of them", func(t *testing.T) {
 		n := n.on(t)
 		const many = 20_000
@@ -367,52 +195,6 @@ func TestHalfClose(t *testing.T) {
 		}
 		c.closed()
 	})
-
-	t.Run("waiters leave", func(t *testing.T) {
-		n := n.on(t)
-		holder, c := n.dial(), n.dial()
-		token := holder.acquire("w", "600")
-		c.send("A w 0 600\nA w 0 600\nP last")
-		c.CloseWrite()
-		c.want("P last")
-		c.closed()
-		n.waiting(0)
-		holder.release("w", token)
-		holder.send("A w -1 600")
-		holder.granted("w", token+1, 600)
-	})
-
-	t.Run("a last line without its end", func(t *testing.T) {
-		n := n.on(t)
-		c := n.dial()
-		c.write([]byte("P first\nA unfinished -1 600"))
-		c.CloseWrite()
-		c.want("P first")
-		c.closed()
-		n.dial().acquire("unfinished", "600")
-	})
-}
-
-// A holder that is there but says nothing keeps its key for its lease and no
-// longer; so does one that closed its connection.
-func TestHolderThatIsSilent(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-	for name, leave := range map[string]func(c *client){
-		"silent": func(*client) {},
-		"closed": func(c *client) { c.Close() },
-		"reset":  (*client).reset,
-	} {
-		holder, waiter := n.dial(), n.dial()
-		late := lateness{t: t, what: "lease of a holder that is " + name}
-		begin := time.Now()
-		token := holder.acquire(name, "0.4")
-		leave(holder)
-		waiter.send("A %s 0 600", name)
-		waiter.granted(name, token+1, 600)
-		late.add(begin, 400*time.Millisecond)
-		late.print()
-	}
 }
 
 // After a thousand connections nothing of them is left: no descriptor, no

@@ -101,27 +101,6 @@ func TestWaitsEndOnTime(t *testing.T) {
 	})
 }
 
-// A keep counts from the keep, whether it makes the lease longer or shorter.
-func TestKeptLeasesEndOnTime(t *testing.T) {
-	ofEach(t, func(t *testing.T, n *node, d time.Duration) {
-		late := lateness{t: t, what: "lease kept for " + d.String()}
-		c := n.dial()
-		for _, lease := range []string{"60", "1.6"} {
-			key := "keep-" + lease + "-" + d.String()
-			token := c.acquire(key, lease)
-			c.send("A %s 0 60", key)
-			begin := time.Now()
-			c.send("K %s %d %s", key, token, seconds(d))
-			if line := c.line(); !same(line[:2], "K ") {
-				t.Fatalf("got %q", line)
-			}
-			c.grant(key)
-			late.add(begin, d)
-		}
-		late.print()
-	})
-}
-
 // A release hands the key on at once.
 func TestHandOver(t *testing.T) {
 	n := start(t)
@@ -141,25 +120,5 @@ func TestHandOver(t *testing.T) {
 		}
 		a, b, token = b, a, next
 	}
-	late.print()
-}
-
-// A lease runs from the grant, not from when its request began to wait.
-func TestLeaseRunsFromTheGrant(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-	a, b, c := n.dial(), n.dial(), n.dial()
-	token := a.acquire("k", "20")
-	b.send("A k 30 0.3")
-	b.inStep()
-	c.send("A k 30 10")
-	c.inStep()
-	time.Sleep(600 * time.Millisecond) // longer than the lease of b
-	late := lateness{t: t, what: "lease after a wait"}
-	begin := time.Now()
-	a.release("k", token)
-	b.granted("k", token+1, 0.3)
-	c.granted("k", token+2, 10)
-	late.add(begin, 300*time.Millisecond)
 	late.print()
 }

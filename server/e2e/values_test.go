@@ -79,59 +79,6 @@ func TestWrongTokens(t *testing.T) {
 	b.answer(fmt.Sprintf("R k %d", token), "E R k not-held")
 }
 
-// A holder that wakes up after its lease can't harm the next one.
-func TestLateRelease(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-	a, b, c := n.dial(), n.dial(), n.dial()
-	token := a.acquire("k", "0.2")
-	b.send("A k 0 600")
-	b.granted("k", token+1, 600)
-	for range 3 {
-		a.answer(fmt.Sprintf("R k %d", token), "E R k not-held")
-		a.answer(fmt.Sprintf("K k %d 600", token), "E K k not-held")
-		c.answer("A k -1 600", "T k")
-	}
-	b.release("k", token+1)
-
-	// Nor does it come back to life where nobody was next.
-	token = a.acquire("free", "0.2")
-	time.Sleep(250 * time.Millisecond)
-	a.answer(fmt.Sprintf("K free %d 600", token), "E K free not-held")
-	a.answer(fmt.Sprintf("R free %d", token), "E R free not-held")
-	c.acquire("free", "600")
-}
-
-// Copies of a release that come late meet a newer grant of the same client,
-// and don't touch it.
-func TestOldReleasesMeetANewerGrant(t *testing.T) {
-	t.Parallel()
-	n := start(t)
-	a, b := n.dial(), n.dial()
-	first := a.acquire("k", "600")
-	a.release("k", first)
-	second := a.acquire("k", "600")
-	for range 25 {
-		a.answer(fmt.Sprintf("R k %d", first), "E R k not-held")
-		b.answer(fmt.Sprintf("R k %d", first), "E R k not-held")
-	}
-	b.answer("A k -1 600", "T k")
-	// All in one write, the newer grant among them.
-	var lines, want []string
-	lines = append(lines, fmt.Sprintf("R k %d", second), "A k -1 600")
-	want = append(want, fmt.Sprintf("R k %d", second), fmt.Sprintf("A k %d 600", second+1))
-	for range 25 {
-		lines = append(lines, fmt.Sprintf("R k %d", second))
-		want = append(want, "E R k not-held")
-	}
-	a.write([]byte(strings.Join(lines, "\n") + "\n"))
-	for _, w := range want {
-		a.want("%s", w)
-	}
-	b.answer("A k -1 600", "T k")
-	a.release("k", second+1)
-}
-
 // Numbers are taken as they are or refused: never cut, never wrapped.
 func TestOddNumbers(t *testing.T) {
 	t.Parallel()
