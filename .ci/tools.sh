@@ -25,6 +25,15 @@ tool_shellcheck() {
   fi
 }
 
+tool_kustomize() {
+  local version=5.8.1
+  if has micromamba; then
+    cached tools/kustomize-$version from_conda kustomize=$version
+  else
+    cached tools/kustomize-$version from_go sigs.k8s.io/kustomize/kustomize/v5@v$version
+  fi
+}
+
 # ruff, mypy, and the packages that the Python client's programs import.
 tool_python() {
   local list=$root/client/python/requirements-dev.txt

@@ -1,5 +1,5 @@
 // Package deploy tests the files for operators: the systemd service, the image,
 // the Kubernetes manifests, the dashboard and the alert rules. It checks them
-// against stiled and against their schemas. Package snapshot checks the contents
-// of a release.
+// against stiled and their schemas, and with promtool, kustomize and systemd.
+// Package snapshot checks the contents of a release.
 package deploy

@@ -16,8 +16,6 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"sigs.k8s.io/kustomize/api/krusty"
-	"sigs.k8s.io/kustomize/kyaml/filesys"
 	"sigs.k8s.io/yaml"
 )
 
@@ -35,15 +33,7 @@ func variants(t *testing.T) map[string]string {
 	t.Helper()
 	all := map[string]string{"plain": read(t, "kubernetes/stile.yaml")}
 	for name, dir := range map[string]string{"kustomize": "kubernetes", "tls": "kubernetes-tls", "quorum": "kubernetes-quorum"} {
-		built, err := krusty.MakeKustomizer(krusty.MakeDefaultOptions()).Run(filesys.MakeFsOnDisk(), dir)
-		if err != nil {
-			t.Fatalf("%s: %v", dir, err)
-		}
-		text, err := built.AsYaml()
-		if err != nil {
-			t.Fatal(err)
-		}
-		all[name] = string(text)
+		all[name] = output(t, "kustomize", "build", dir)
 	}
 	return all
 }

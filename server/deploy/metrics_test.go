@@ -2,15 +2,11 @@ package deploy
 
 import (
 	"encoding/json"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
-
-	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/labels"
-	"github.com/prometheus/prometheus/model/rulefmt"
-	"github.com/prometheus/prometheus/promql/parser"
 )
 
 // metric is a line of docs/monitoring.md, whose table a test of the server compares
@@ -41,94 +37,81 @@ var foreign = []string{
 	"up", "process_cpu_seconds_total", "process_resident_memory_bytes", "process_open_fds", "process_max_fds", "go_gc_duration_seconds",
 }
 
-// checkExpr checks that an expression can be read and names only what there is:
-// metrics, their labels, and the values of these.
+var (
+	// selector also matches a function, a keyword, a list of labels and a number, so that no part of them passes for a metric.
+	selector = regexp.MustCompile(`\b(?:(?:by|without|on|ignoring|group_left|group_right) *\([^)]*\)|\w+ *\(|\d[\w.]*|` +
+		`(?:sum|min|max|avg|count|and|or|unless|bool|offset)\b|([\w:]+)(?:\{([^}]*)\})?(\[)?)`)
+	matcher = regexp.MustCompile(`(\w+) *[=!~]+ *"([^"]*)"`)
+)
+
+// checkExpr checks that an expression names only what there is: metrics, their labels, and the values of these.
+// promtool checks its syntax.
 func checkExpr(t *testing.T, where, text string) (names []string) {
 	t.Helper()
-	expr, err := parser.ParseExpr(text)
-	if err != nil {
-		t.Errorf("%s: %v: %s", where, err, text)
-		return nil
-	}
 	known, errorCodes := metrics(t), codes(t)
-	parser.Inspect(expr, func(n parser.Node, _ []parser.Node) error {
-		s, ok := n.(*parser.VectorSelector)
-		if !ok {
-			return nil
+	for _, found := range selector.FindAllStringSubmatch(text, -1) {
+		name, matchers, ranged := found[1], found[2], found[3] != ""
+		if name == "" {
+			continue
 		}
-		names = append(names, s.Name)
-		if slices.Contains(foreign, s.Name) {
-			return nil
+		names = append(names, name)
+		if slices.Contains(foreign, name) {
+			continue
 		}
-		name := s.Name
 		m, ok := known[name]
 		for _, suffix := range []string{"_bucket", "_sum", "_count"} {
-			if base, found := strings.CutSuffix(s.Name, suffix); found && !ok && known[base].typ == "histogram" {
+			if base, found := strings.CutSuffix(name, suffix); found && !ok && known[base].typ == "histogram" {
 				m, ok = known[base], true
 			}
 		}
 		if !ok {
-			t.Errorf("%s: there is no metric %s", where, s.Name)
-			return nil
+			t.Errorf("%s: there is no metric %s", where, name)
+			continue
 		}
-		for _, l := range s.LabelMatchers {
-			switch {
-			case l.Name == labels.MetricName, l.Name == "job", l.Name == "instance":
-			case !strings.Contains(m.labels, l.Name):
-				t.Errorf("%s: %s has no label %s", where, s.Name, l.Name)
-			case l.Name == "code":
-				if !strings.Contains(errorCodes, `"`+l.Value+`"`) {
-					t.Errorf("%s: there is no code %s", where, l.Value)
+		// Only the increase of a counter is meaningful.
+		if (m.typ == "counter" || strings.HasSuffix(name, "_bucket")) && !ranged {
+			t.Errorf("%s: the counter %s without rate or increase", where, name)
+		}
+		for _, l := range matcher.FindAllStringSubmatch(matchers, -1) {
+			switch label, value := l[1], l[2]; {
+			case label == "job", label == "instance":
+			case !strings.Contains(m.labels, label):
+				t.Errorf("%s: %s has no label %s", where, name, label)
+			case label == "code":
+				if !strings.Contains(errorCodes, `"`+value+`"`) {
+					t.Errorf("%s: there is no code %s", where, value)
 				}
-			case !strings.Contains(m.meaning, l.Value):
-				t.Errorf("%s: nothing is known of %s=%q of %s", where, l.Name, l.Value, s.Name)
+			case !strings.Contains(m.meaning, value):
+				t.Errorf("%s: nothing is known of %s=%q of %s", where, label, value, name)
 			}
 		}
-		return nil
-	})
-	// Only the increase of a counter is meaningful.
-	parser.Inspect(expr, func(n parser.Node, path []parser.Node) error {
-		if s, ok := n.(*parser.VectorSelector); ok && (known[s.Name].typ == "counter" || strings.HasSuffix(s.Name, "_bucket")) {
-			if _, ranged := path[len(path)-1].(*parser.MatrixSelector); !ranged {
-				t.Errorf("%s: the counter %s without rate or increase", where, s.Name)
-			}
-		}
-		return nil
-	})
+	}
 	return names
 }
 
 var lookAt = regexp.MustCompile("`stile (status|top|keys|break)\\b")
 
 func TestAlerts(t *testing.T) {
-	groups, errs := rulefmt.Parse([]byte(read(t, "prometheus/alerts.yaml")), false, model.LegacyValidation)
-	for _, err := range errs {
-		t.Error(err)
-	}
-	if t.Failed() {
-		return
-	}
+	output(t, "promtool", "check", "rules", "prometheus/alerts.yaml")
 	seen := map[string]bool{}
-	for _, g := range groups.Groups {
-		for _, r := range g.Rules {
-			if r.Alert == "" || seen[r.Alert] || !strings.HasPrefix(r.Alert, "Stile") {
-				t.Errorf("%q: want a name of its own, with Stile in front", r.Alert)
-			}
-			seen[r.Alert] = true
-			if len(checkExpr(t, r.Alert, r.Expr)) == 0 {
-				t.Errorf("%s looks at no metric", r.Alert)
-			}
-			if !slices.Contains([]string{"page", "ticket", "info"}, r.Labels["severity"]) {
-				t.Errorf("%s has the severity %q", r.Alert, r.Labels["severity"])
-			}
-			// The runbook must tell an operator where to look.
-			if !lookAt.MatchString(r.Annotations["runbook"]) {
-				t.Errorf("%s: its runbook names no command of stile: %q", r.Alert, r.Annotations["runbook"])
-			}
-			for _, name := range []string{"summary", "runbook"} {
-				if text := r.Annotations[name]; text == "" || strings.Contains(text, "\n") {
-					t.Errorf("%s: its %s is %q, want a line", r.Alert, name, text)
-				}
+	for _, r := range rules(t) {
+		if r.Alert == "" || seen[r.Alert] || !strings.HasPrefix(r.Alert, "Stile") {
+			t.Errorf("%q: want a name of its own, with Stile in front", r.Alert)
+		}
+		seen[r.Alert] = true
+		if len(checkExpr(t, r.Alert, r.Expr)) == 0 {
+			t.Errorf("%s looks at no metric", r.Alert)
+		}
+		if !slices.Contains([]string{"page", "ticket", "info"}, r.Labels["severity"]) {
+			t.Errorf("%s has the severity %q", r.Alert, r.Labels["severity"])
+		}
+		// The runbook must tell an operator where to look.
+		if !lookAt.MatchString(r.Annotations["runbook"]) {
+			t.Errorf("%s: its runbook names no command of stile: %q", r.Alert, r.Annotations["runbook"])
+		}
+		for _, name := range []string{"summary", "runbook"} {
+			if text := r.Annotations[name]; text == "" || strings.Contains(text, "\n") {
+				t.Errorf("%s: its %s is %q, want a line", r.Alert, name, text)
 			}
 		}
 	}
@@ -179,12 +162,14 @@ func TestDashboard(t *testing.T) {
 	if !slices.Equal(variables, []string{"datasource", "job"}) {
 		t.Errorf("the variables are %v", variables)
 	}
+	var queries []object
 	check := func(where, expr string) []string {
 		// What Grafana puts in place of its own names.
 		expr = strings.ReplaceAll(expr, "$__rate_interval", "5m")
 		if left := strings.ReplaceAll(expr, `"$job"`, ""); strings.Contains(left, "$") {
 			t.Errorf("%s: an unknown variable: %s", where, expr)
 		}
+		queries = append(queries, object{"record": fmt.Sprint("query", len(queries)), "expr": expr})
 		return checkExpr(t, where, expr)
 	}
 	for _, a := range d.Annotations.List {
@@ -224,6 +209,7 @@ func TestDashboard(t *testing.T) {
 			}
 		}
 	}
+	output(t, "promtool", "check", "rules", yamlFile(t, object{"groups": []object{{"name": "dashboard", "rules": queries}}}))
 	// What is measured of the locks is shown.
 	for name := range metrics(t) {
 		if strings.HasSuffix(name, "_total") && !used[name] && name != "stile_connections_accepted_total" && name != "stile_conflicts_total" {

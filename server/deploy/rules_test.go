@@ -1,112 +1,122 @@
 package deploy
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/prometheus/common/model"
-	"github.com/prometheus/prometheus/model/rulefmt"
+	"sigs.k8s.io/yaml"
 )
 
-// expr is the expression of an alert.
-func expr(t *testing.T, alert string) string {
+type rule struct {
+	Alert, Expr         string
+	Labels, Annotations map[string]string
+}
+
+func rules(t *testing.T) (all []rule) {
 	t.Helper()
-	groups, errs := rulefmt.Parse([]byte(read(t, "prometheus/alerts.yaml")), false, model.LegacyValidation)
-	if len(errs) > 0 {
-		t.Fatal(errs)
+	var file struct{ Groups []struct{ Rules []rule } }
+	if err := yaml.Unmarshal([]byte(read(t, "prometheus/alerts.yaml")), &file); err != nil {
+		t.Fatal(err)
 	}
-	for _, g := range groups.Groups {
-		for _, r := range g.Rules {
-			if r.Alert == alert {
-				return strings.Join(strings.Fields(r.Expr), " ")
-			}
-		}
+	for _, g := range file.Groups {
+		all = append(all, g.Rules...)
 	}
-	t.Fatalf("there is no alert %s", alert)
-	return ""
+	return all
 }
 
 // Run the rules in an engine: a rule that parses may still never fire.
 func TestRulesFire(t *testing.T) {
+	all := rules(t)
 	for _, tt := range []struct {
 		alert, name string
 		load        string // one sample a minute
 		at          string
-		fires       []string // labels and value
+		fires       string // labels and value
 	}{
 		{"StileNoNodeServes", "one serves",
 			`up{job="stile", instance="a"} 1x10
 			up{job="stile", instance="b"} 1x10
 			stile_serving{job="stile", instance="a"} 1x10
-			stile_serving{job="stile", instance="b"} 0x10`, "10m", nil},
+			stile_serving{job="stile", instance="b"} 0x10`, "10m", ""},
 		{"StileNoNodeServes", "none serves",
 			`up{job="stile", instance="a"} 1x10
-			stile_serving{job="stile", instance="a"} 0x10`, "10m", []string{`{job="stile"} 0`}},
+			stile_serving{job="stile", instance="a"} 0x10`, "10m", `{job="stile"} 0`},
 		{"StileNoNodeServes", "all are down",
 			`up{job="stile", instance="a"} 1x5 0x5
 			up{job="stile", instance="b"} 1x5 0x5
 			stile_serving{job="stile", instance="a"} 1x5 stale
-			stile_serving{job="stile", instance="b"} 0x5 stale`, "10m", []string{`{job="stile"} 0`}},
+			stile_serving{job="stile", instance="b"} 0x5 stale`, "10m", `{job="stile"} 0`},
 		{"StileNoNodeServes", "the one that serves is down",
 			`up{job="stile", instance="a"} 1x5 0x5
 			up{job="stile", instance="b"} 1x10
 			stile_serving{job="stile", instance="a"} 1x5 stale
-			stile_serving{job="stile", instance="b"} 0x10`, "10m", []string{`{job="stile"} 0`}},
+			stile_serving{job="stile", instance="b"} 0x10`, "10m", `{job="stile"} 0`},
 		{"StileNoNodeServes", "one of two is down",
 			`up{job="stile", instance="a"} 1x10
 			up{job="stile", instance="b"} 0x10
-			stile_serving{job="stile", instance="a"} 1x10`, "10m", nil},
+			stile_serving{job="stile", instance="a"} 1x10`, "10m", ""},
 		{"StileNoNodeServes", "nothing is scraped",
-			`up{job="other"} 1x10`, "10m", []string{`{job="stile"} 1`}},
+			`up{job="other"} 1x10`, "10m", `{job="stile"} 1`},
 		{"StileNoNodeServes", "another job has no node",
 			`up{job="stile", instance="a"} 1x10
 			up{job="other", instance="a"} 0x10
-			stile_serving{job="stile", instance="a"} 1x10`, "10m", nil},
+			stile_serving{job="stile", instance="a"} 1x10`, "10m", ""},
 
 		{"StileNodeDown", "one is down",
 			`up{job="stile", instance="a"} 1x10
-			up{job="stile", instance="b"} 0x10`, "10m", []string{`{__name__="up", instance="b", job="stile"} 0`}},
+			up{job="stile", instance="b"} 0x10`, "10m", `{instance="b", job="stile"} 0`},
 
 		// Counters restart with the process, so they can't show a crash loop.
 		{"StileRestartsOften", "a crash loop",
 			`stile_start_time_seconds{job="stile", instance="a"} 100+90x60
 			stile_start_time_seconds{job="stile", instance="b"} 100x60
-			stile_promotions_total{job="stile", instance="a"} 1x60`, "60m", []string{`{instance="a", job="stile"} 59`}},
+			stile_promotions_total{job="stile", instance="a"} 1x60`, "60m", `{instance="a", job="stile"} 59`},
 		{"StileRestartsOften", "with gaps",
-			`stile_start_time_seconds{job="stile", instance="a"} 1x9 stale _x4 2x9 stale _x4 3x9 stale _x4 4x9 stale _x4 5x9`, "65m", []string{`{instance="a", job="stile"} 4`}},
+			`stile_start_time_seconds{job="stile", instance="a"} 1x9 stale _x4 2x9 stale _x4 3x9 stale _x4 4x9 stale _x4 5x9`, "65m", `{instance="a", job="stile"} 4`},
 		{"StileRestartsOften", "an upgrade",
 			`stile_start_time_seconds{job="stile", instance="a"} 100x30 200x30
-			stile_start_time_seconds{job="stile", instance="b"} 100x20 200x40`, "60m", nil},
+			stile_start_time_seconds{job="stile", instance="b"} 100x20 200x40`, "60m", ""},
 		{"StileRoleChangesOften", "to and fro",
 			`stile_promotions_total{job="stile", instance="a"} 0+0.1x120
-			stile_promotions_total{job="stile", instance="b"} 0+0.1x120`, "120m", []string{`{job="stile"} 12`}},
+			stile_promotions_total{job="stile", instance="b"} 0+0.1x120`, "120m", `{job="stile"} 12`},
 		{"StileRoleChangesOften", "a failover",
 			`stile_promotions_total{job="stile", instance="a"} 1x120
-			stile_promotions_total{job="stile", instance="b"} 0x60 1x60`, "120m", nil},
+			stile_promotions_total{job="stile", instance="b"} 0x60 1x60`, "120m", ""},
 
 		{"StileCertificateExpiresSoon", "in ten days and in twenty",
 			`stile_certificate_expiry_timestamp_seconds{job="stile", instance="a", certificate="node"} 864000x10
 			stile_certificate_expiry_timestamp_seconds{job="stile", instance="a", certificate="authority"} 1728000x10`, "10m",
-			[]string{`{certificate="node", instance="a", job="stile"} 863400`}},
-		{"StileCertificateExpires", "in ten days", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 864000x10`, "10m", nil},
-		{"StileCertificateExpires", "it has ended", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 60x10`, "10m", []string{`{certificate="node"} -540`}},
+			`{certificate="node", instance="a", job="stile"} 863400`},
+		{"StileCertificateExpires", "in ten days", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 864000x10`, "10m", ""},
+		{"StileCertificateExpires", "it has ended", `stile_certificate_expiry_timestamp_seconds{certificate="node"} 60x10`, "10m", `{certificate="node"} -540`},
 		{"StilePeerSettingsDiffer", "one of two differs",
 			`stile_peer_settings_differ{instance="a", peer="1"} 0x20
-			stile_peer_settings_differ{instance="a", peer="2"} 0x5 1x15`, "15m", []string{`{__name__="stile_peer_settings_differ", instance="a", peer="2"} 1`}},
-		{"StileReloadFailed", "a reload fails", `stile_reload_failed{instance="a"} 0x5 2x5`, "10m", []string{`{__name__="stile_reload_failed", instance="a"} 2`}},
-		{"StileReloadFailed", "and then succeeds", `stile_reload_failed{instance="a"} 0x2 2x5 0x5`, "10m", nil},
-		{"StileLogLinesDropped", "lines are lost", `stile_log_lines_dropped_total{instance="a"} 0x5 50x5`, "10m", []string{`{instance="a"} 50`}},
+			stile_peer_settings_differ{instance="a", peer="2"} 0x5 1x15`, "15m", `{instance="a", peer="2"} 1`},
+		{"StileReloadFailed", "a reload fails", `stile_reload_failed{instance="a"} 0x5 2x5`, "10m", `{instance="a"} 2`},
+		{"StileReloadFailed", "and then succeeds", `stile_reload_failed{instance="a"} 0x2 2x5 0x5`, "10m", ""},
+		{"StileLogLinesDropped", "lines are lost", `stile_log_lines_dropped_total{instance="a"} 0x5 50x5`, "10m", `{instance="a"} 50`},
 	} {
 		t.Run(tt.alert+"/"+tt.name, func(t *testing.T) {
-			at, err := time.ParseDuration(tt.at)
-			if err != nil {
-				t.Fatal(err)
+			i := slices.IndexFunc(all, func(r rule) bool { return r.Alert == tt.alert })
+			if i < 0 {
+				t.Fatalf("there is no alert %s", tt.alert)
 			}
-			if got := query(t, expr(t, tt.alert), tt.load, at); !slices.Equal(got, tt.fires) {
-				t.Errorf("found %q, want %q", got, tt.fires)
+			var series []object
+			for line := range strings.Lines(tt.load) {
+				name, values, _ := strings.Cut(strings.TrimSpace(line), "} ")
+				series = append(series, object{"series": name + "}", "values": values})
 			}
+			query := object{"expr": all[i].Expr, "eval_time": tt.at}
+			if labels, value, fires := strings.Cut(tt.fires, "} "); fires {
+				// Within 2 %, because a range has one sample more before Prometheus 3.
+				query["expr"] = fmt.Sprintf("abs((%s) - %s) <= bool scalar(abs(vector(%[2]s))) / 50", all[i].Expr, value)
+				query["exp_samples"] = []object{{"labels": labels + "}", "value": 1}}
+			}
+			output(t, "promtool", "test", "rules", yamlFile(t, object{
+				"tests": []object{{"interval": "1m", "input_series": series, "promql_expr_test": []object{query}}},
+			}))
 		})
 	}
 }

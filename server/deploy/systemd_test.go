@@ -12,6 +12,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -142,12 +143,15 @@ func TestUnit(t *testing.T) {
 }
 
 func TestUserIsMade(t *testing.T) {
-	sysusers, err := exec.LookPath("systemd-sysusers")
-	if err != nil {
-		t.Skip("systemd-sysusers is not installed")
+	if runtime.GOOS != "linux" {
+		t.Skip("systemd needs Linux")
 	}
+	sysusers := []string{program(t, "systemd-sysusers")}
 	if os.Getuid() != 0 {
-		t.Skip("systemd-sysusers needs root")
+		if os.Getenv("CI") != "true" {
+			t.Skip("systemd-sysusers needs root")
+		}
+		sysusers = []string{"sudo", "-n", sysusers[0]}
 	}
 	root, err := filepath.EvalSymlinks(t.TempDir())
 	if err != nil {
@@ -160,7 +164,7 @@ func TestUserIsMade(t *testing.T) {
 	if err := os.Mkdir(filepath.Join(root, "etc"), 0o755); err != nil {
 		t.Fatal(err)
 	}
-	if out, err := exec.Command(sysusers, "--root="+root, conf).CombinedOutput(); err != nil {
+	if out, err := exec.Command(sysusers[0], append(sysusers[1:], "--root="+root, conf)...).CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)
 	}
 	if passwd := read(t, filepath.Join(root, "etc/passwd")); !regexp.MustCompile(`(?m)^stile:x:\d+:\d+:[^:]*:/var/lib/stile:.*/nologin$`).MatchString(passwd) {
@@ -174,10 +178,10 @@ func TestUserIsMade(t *testing.T) {
 // The service manager itself reads the unit, where there is one. With the program
 // in another place: systemd-analyze wants that it exists.
 func TestUnitIsUnderstood(t *testing.T) {
-	analyze, err := exec.LookPath("systemd-analyze")
-	if err != nil {
-		t.Skip("systemd-analyze is not installed")
+	if runtime.GOOS != "linux" {
+		t.Skip("systemd needs Linux")
 	}
+	analyze := program(t, "systemd-analyze")
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)
