@@ -25,7 +25,7 @@ const (
 	maxPageWaiters = 50_000
 	// maxTop limits listings in another order than that of the keys.
 	maxTop = 100
-	// maxListings limits concurrent listings: each scans the whole table.
+	// maxListings limits concurrent listings: each may scan the whole table.
 	maxListings = 2
 )
 

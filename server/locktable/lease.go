@@ -229,6 +229,7 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 		id.grant, id.request = g, nil
 	}
 	s.setValueOfGrant(g, value)
+	s.additions++
 	s.leases.push(int64(g.deadline), token, g)
 	s.highestToken = max(s.highestToken, token)
 	if s.cfg.Record && !s.standby {

@@ -81,6 +81,7 @@ type Shard struct {
 	watchers      watchers
 	sightings     []Sighting
 
+	additions    uint64
 	lastArrival  uint64
 	highestToken uint64 // ever in the table
 	effects      []Effect
@@ -169,6 +170,9 @@ func (s *Shard) Held() int { return s.leases.len() - s.sharing }
 
 // Grants returns the number of holders of all keys.
 func (s *Shard) Grants() int { return s.leases.len() }
+
+// Additions returns a number that rises whenever a key may have become held.
+func (s *Shard) Additions() uint64 { return s.additions }
 
 // Waiting returns the number of waiters, detached ones included.
 func (s *Shard) Waiting() int { return s.waiters.len() }

@@ -136,6 +136,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 	s.keys, s.leases, s.waiters, s.leaseExtension = staged.keys, staged.leases, staged.waiters, staged.leaseExtension
 	s.sharing, s.requestIDs, s.finished = staged.sharing, staged.requestIDs, staged.finished
 	s.lastArrival, s.highestToken = max(s.lastArrival, staged.lastArrival), staged.highestToken
+	s.additions++
 	values := s.requestValues
 	s.grantValues, s.requestValues = staged.grantValues, staged.requestValues
 	orders := s.replyOrders

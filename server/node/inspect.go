@@ -1,13 +1,9 @@
 package node
 
 import (
-	"bytes"
-	"cmp"
-	"container/heap"
 	"context"
 	"errors"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -55,114 +51,9 @@ type Client struct {
 // lookAtOnce is how many keys are read under one hold of a shard's lock.
 const lookAtOnce = 256
 
-// Query says which keys Keys returns.
-type Query struct {
-	Prefix  []byte
-	After   []byte // only keys that come after it
-	Limit   int    // how many keys, at least 1
-	Waiters int    // how many waiters of each key, and how many further holders
-
-	// MaxWaiters is how many waiters a page may have in all. A page that reaches it ends,
-	// even with fewer keys than Limit.
-	MaxWaiters int
-}
-
-// Keys returns a page of the held keys, in bytewise order. next is the After of the next
-// page, nil if there is none. Keys reads all keys, in portions: one that is granted or
-// released meanwhile may be missing.
-func (n *Node) Keys(ctx context.Context, q Query) (page []Key, next []byte, err error) {
-	found := leastKeys{limit: q.Limit + 1}
-	err = n.eachHolding(ctx, func(h *locktable.Holding) {
-		if bytes.HasPrefix(h.Key, q.Prefix) && (q.After == nil || bytes.Compare(h.Key, q.After) > 0) {
-			found.offer(h.Key)
-		}
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	// A key may be in the heap twice if it was released and granted again meanwhile.
-	keys := found.keys
-	slices.SortFunc(keys, bytes.Compare)
-	keys = slices.CompactFunc(keys, bytes.Equal)
-	wall, listed := n.wall(), 0
-	for i, key := range keys {
-		if i == q.Limit || listed >= q.MaxWaiters && i > 0 {
-			return page, keys[i-1], nil
-		}
-		k, ok := n.look(key, q.Waiters, wall)
-		if ok {
-			page = append(page, k)
-			listed += len(k.Waiters)
-		}
-	}
-	if len(found.keys) > q.Limit {
-		next = keys[len(keys)-1]
-	}
-	return page, next, nil
-}
-
 // Key returns one key with its first waiters, and as many of its further holders. It reports
 // false if the key is not held.
 func (n *Node) Key(key []byte, waiters int) (Key, bool) { return n.look(key, waiters, n.wall()) }
-
-// TopQuery says which keys Top returns.
-type TopQuery struct {
-	Prefix  []byte
-	Most    int // how many busiest and how many longest
-	Waiters int // how many waiters of each key
-}
-
-// Top returns the keys with the most waiters, and those that have been held for the longest
-// time. It reads all keys.
-func (n *Node) Top(ctx context.Context, q TopQuery) (busiest, longest []Key, err error) {
-	// lead is a key that is among the first so far, by a number.
-	type lead struct {
-		key []byte
-		by  int64
-	}
-	offer := func(leads []lead, key []byte, by int64) []lead {
-		if len(leads) == q.Most && leads[q.Most-1].by >= by {
-			return leads
-		}
-		i, _ := slices.BinarySearchFunc(leads, by, func(l lead, by int64) int {
-			if l.by >= by {
-				return -1
-			}
-			return 1
-		})
-		return slices.Insert(leads, i, lead{bytes.Clone(key), by})[:min(q.Most, len(leads)+1)]
-	}
-	var queues, ages []lead
-	err = n.eachHolding(ctx, func(h *locktable.Holding) {
-		if !bytes.HasPrefix(h.Key, q.Prefix) {
-			return
-		}
-		if h.Waiting > 0 {
-			queues = offer(queues, h.Key, int64(h.Waiting))
-		}
-		ages = offer(ages, h.Key, -int64(h.Since))
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	wall := n.wall()
-	look := func(leads []lead) (keys []Key) {
-		for _, l := range leads {
-			if k, ok := n.look(l.key, q.Waiters, wall); ok {
-				keys = append(keys, k)
-			}
-		}
-		return keys
-	}
-	busiest, longest = look(queues), look(ages)
-	slices.SortStableFunc(busiest, func(a, b Key) int {
-		return cmp.Or(b.Waiting-a.Waiting, bytes.Compare(a.Key, b.Key))
-	})
-	slices.SortStableFunc(longest, func(a, b Key) int {
-		return cmp.Or(a.Since.Compare(b.Since), bytes.Compare(a.Key, b.Key))
-	})
-	return busiest, longest, nil
-}
 
 // eachHolding calls f for every held key, with its shard's lock held.
 func (n *Node) eachHolding(ctx context.Context, f func(*locktable.Holding)) error {
@@ -246,35 +137,6 @@ func (c *conn) client() Client {
 		client.Name = *name
 	}
 	return client
-}
-
-// leastKeys keeps the smallest of the keys that it is offered, in a heap with the greatest on
-// top.
-type leastKeys struct {
-	keys  [][]byte
-	limit int
-}
-
-func (l *leastKeys) offer(key []byte) {
-	if len(l.keys) < l.limit {
-		heap.Push(l, bytes.Clone(key))
-		return
-	}
-	if bytes.Compare(key, l.keys[0]) < 0 {
-		l.keys[0] = append(l.keys[0][:0], key...)
-		heap.Fix(l, 0)
-	}
-}
-
-// Len, Less, Swap, Push and Pop implement heap.Interface.
-func (l *leastKeys) Len() int           { return len(l.keys) }
-func (l *leastKeys) Less(i, j int) bool { return bytes.Compare(l.keys[i], l.keys[j]) > 0 }
-func (l *leastKeys) Swap(i, j int)      { l.keys[i], l.keys[j] = l.keys[j], l.keys[i] }
-func (l *leastKeys) Push(x any)         { l.keys = append(l.keys, x.([]byte)) }
-func (l *leastKeys) Pop() any {
-	last := l.keys[len(l.keys)-1]
-	l.keys = l.keys[:len(l.keys)-1]
-	return last
 }
 
 // Serving reports whether the node serves clients. If not, it returns the address of the

@@ -110,6 +110,8 @@ type Node struct {
 	sessions  []atomic.Pointer[conn]
 	departed  []atomic.Pointer[departed] // by slot, the last one there
 	oldest    oldest
+	index     keyIndex
+	top       topScans
 	freeSlots chan uint32
 	// refusalSlots are for connections over a limit.
 	refusalSlots chan uint32

@@ -1,0 +1,121 @@
+package node
+
+import (
+	"bytes"
+	"context"
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// Query says which keys Keys returns.
+type Query struct {
+	Prefix  []byte
+	After   []byte // only keys that come after it
+	Limit   int    // how many keys, at least 1
+	Waiters int    // how many waiters of each key, and how many further holders
+
+	// MaxWaiters is how many waiters a page may have in all. A page that reaches it ends,
+	// even with fewer keys than Limit.
+	MaxWaiters int
+}
+
+// Keys returns a page of the held keys, in bytewise order. next is the After of the next page, nil
+// if there is none. A key that is granted after the first page was asked for may be missing.
+func (n *Node) Keys(ctx context.Context, q Query) (page []Key, next []byte, err error) {
+	keys, err := n.index.sorted(ctx, n, q.After)
+	if err != nil {
+		return nil, nil, err
+	}
+	prefix, after := string(q.Prefix), string(q.After)
+	keys = keys[sort.Search(len(keys), func(i int) bool { return keys[i] >= prefix && keys[i] > after }):]
+	wall, listed := n.wall(), 0
+	for _, key := range keys {
+		if !strings.HasPrefix(key, prefix) {
+			break
+		}
+		k, ok := n.look([]byte(key), q.Waiters, wall)
+		if !ok {
+			continue
+		}
+		if len(page) == q.Limit || listed >= q.MaxWaiters && len(page) > 0 {
+			next = bytes.Clone(page[len(page)-1].Key)
+			n.index.expect(next)
+			break
+		}
+		page, listed = append(page, k), listed+len(k.Waiters)
+	}
+	return page, next, nil
+}
+
+const (
+	// indexFor is how long an index that nobody uses is kept.
+	indexFor = 10 * time.Second
+	// maxContinued is how many listings can be under way with the same index.
+	maxContinued = 1024
+)
+
+// keyIndex has the held keys in order, while somebody lists them. The lock table has no order, which
+// would slow every acquire. So the first page of a listing sorts all keys, and the others use that.
+type keyIndex struct {
+	mu        sync.Mutex
+	keys      []string // never changed, only replaced
+	additions uint64   // of the table before the keys were read
+	continued map[string]bool
+	forget    *time.Timer // nil: there is no index
+}
+
+// sorted returns the keys for a page after this key. They are up to date unless the page continues
+// a listing.
+func (x *keyIndex) sorted(ctx context.Context, n *Node, after []byte) ([]string, error) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if err := ctx.Err(); err != nil {
+		return nil, err
+	}
+	additions := uint64(0)
+	for _, sh := range n.shards {
+		sh.mu.Lock()
+		additions += sh.table.Additions()
+		sh.mu.Unlock()
+	}
+	if x.forget == nil {
+		x.forget, x.continued = time.AfterFunc(indexFor, x.clear), map[string]bool{}
+	} else if x.forget.Reset(indexFor); x.continued[string(after)] || additions == x.additions {
+		delete(x.continued, string(after))
+		return x.keys, nil
+	}
+	// This goes on if the caller gives up: its next try then has the result.
+	x.keys, x.additions = n.sortedKeys(), additions
+	x.forget.Reset(indexFor)
+	return x.keys, nil
+}
+
+// expect notes that a listing will continue after this key.
+func (x *keyIndex) expect(after []byte) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if len(x.continued) >= maxContinued {
+		clear(x.continued)
+	}
+	if x.continued != nil {
+		x.continued[string(after)] = true
+	}
+}
+
+func (x *keyIndex) clear() {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	x.keys, x.continued, x.forget = nil, nil, nil
+}
+
+func (n *Node) sortedKeys() []string {
+	keys := make([]string, 0, n.Status().Held)
+	_ = n.eachHolding(context.Background(), func(h *locktable.Holding) { keys = append(keys, string(h.Key)) })
+	slices.Sort(keys)
+	return slices.Compact(keys) // a key that was released and granted again may be there twice
+}
