@@ -563,6 +563,7 @@ function makeKey(k) {
   const p = li.parts = {
     key: element('bdi', 'key', ...keyNodes(k)), count: element('span', 'count'), facts: element('span', 'facts'), line: element('span', 'line'),
     token: element('dd', 'mono'), holder: element('dd', 'mono'), since: element('dd'), until: element('dd'),
+    valued: element('dt', '', 'Value'), value: element('dd', 'mono'),
     sharing: element('dt', '', 'Shared with'), others: element('dd', 'mono'), queue: element('ol', 'queue'), rest: element('p', 'soft'),
   };
   p.line.setAttribute('aria-hidden', 'true'); // the list below has the same for screen readers
@@ -572,7 +573,7 @@ function makeKey(k) {
   const details = element('details', '', element('summary', '', p.key, p.count, p.facts, p.line),
     element('div', 'detail', full, element('dl', '',
       element('dt', '', 'Held by'), p.holder, element('dt', '', 'Token'), p.token,
-      element('dt', '', 'Since'), p.since, element('dt', '', 'Lease ends'), p.until, p.sharing, p.others), p.queue, p.rest));
+      element('dt', '', 'Since'), p.since, element('dt', '', 'Lease ends'), p.until, p.valued, p.value, p.sharing, p.others), p.queue, p.rest));
   details.addEventListener('toggle', () => { if (details.open) unfold(li, true); });
   li.append(details);
   li.of = k.key_hex === undefined ? { key: k.key } : { key_hex: k.key_hex };
@@ -592,7 +593,7 @@ function updateKey(li, k, e) {
   const left = seconds(e.time, k.until);
   const lease = left > 0 ? `lease ends in ${duration(left)}` : 'the lease has expired';
   const others = k.holders > 1 ? `, with ${count(k.holders - 1, 'other holder', 'other holders')}` : '';
-  set(p.facts, `held for ${duration(seconds(k.since, e.time))}, ${lease}${others}`);
+  set(p.facts, `${k.record ? 'done, granted' : 'held for'} ${duration(seconds(k.since, e.time))}${k.record ? ' ago' : ''}, ${lease}${others}`);
   const waiters = k.waiters ?? [];
   const picture = JSON.stringify([name, k.holder.gone, k.waiting, narrow.matches, waiters.map(clientText)]);
   if (p.picture !== picture) {
@@ -647,6 +648,8 @@ function drawDetail(li, k, e) {
   set(p.token, k.token_text);
   set(p.since, clock(k.since));
   set(p.until, clock(k.until));
+  p.valued.hidden = p.value.hidden = !k.value && !k.value_hex;
+  replace(p.value, k.value_hex ? keyNodes({ key_hex: k.value_hex }) : shown(k.value ?? ''));
   const others = k.others ?? [], rest = k.holders - 1 - others.length;
   p.sharing.hidden = p.others.hidden = k.share === undefined;
   replace(p.others, [`at most ${k.share ? number(k.share - 1) : 'any number'}`, ...others.flatMap((g, i) => [i ? ', ' : ': ', ...shown(clientText(g.holder) || g.token_text)]),

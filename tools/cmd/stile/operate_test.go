@@ -188,6 +188,19 @@ func TestNoMajority(t *testing.T) {
 	}
 }
 
+func TestKeysShowValuesAsText(t *testing.T) {
+	n := startNode(t)
+	conn, err := net.Dial("tcp", n.addr)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer conn.Close()
+	fmt.Fprint(conn, "A plain 0 60\nA escape 0 60 =~[[2J\nA bytes 0 60 =\xff\nA leader 0 60 =10.0.0.7:8080\n")
+	within(t, 10*time.Second, "all are held", func() bool { held, _, _ := n.count(t); return held == 4 })
+	run(t, n.env(), "keys").want(t, 0, "VALUE", "10.0.0.7:8080", `"\x1b[2J"`, `"\xff"`)
+	run(t, n.env(), "keys", "--json").want(t, 0, `"value": "10.0.0.7:8080"`, `"value": "\u001b[2J"`, `"value_hex": "ff"`)
+}
+
 func TestKeysAndBreak(t *testing.T) {
 	n := startNode(t, "--secret-file", secretFile(t, "clients"), "--admin-secret-file", secretFile(t, "operators"))
 	env := append(n.env(), "STILE_SECRET_FILE="+secretFile(t, "clients"))

@@ -257,6 +257,16 @@ type Grant struct {
 	Until  time.Time  `json:"until"`
 	Holder ClientInfo `json:"holder"`
 	Share  *int       `json:"share,omitempty"` // how many may hold the key together; 0: any number; nil: a lock
+
+	Value    string `json:"value,omitempty"`
+	ValueHex string `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
+	Record   bool   `json:"record,omitempty"`    // the holder has finished, and left it behind
+}
+
+// RawValue returns the bytes of the value, "" if there is none.
+func (g *Grant) RawValue() string {
+	b, _ := hex.DecodeString(g.ValueHex)
+	return g.Value + string(b)
 }
 
 type holdingJSON struct {

@@ -347,17 +347,25 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 		return
 	}
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
-	if slices.ContainsFunc(keys, isShared) {
-		columns = append(columns, "SHARE")
+	shares, values := slices.ContainsFunc(keys, isShared), slices.ContainsFunc(keys, hasValue)
+	// optional appends the cells of the columns that only some listings have.
+	optional := func(cells []string, share, value string) []string {
+		if shares {
+			cells = append(cells, share)
+		}
+		if values {
+			cells = append(cells, value)
+		}
+		return cells
 	}
-	t := newTable(columns...)
+	t := newTable(optional(columns, "SHARE", "VALUE")...)
 	for _, h := range keys {
 		row := func(key, waiting string, g adminapi.Grant) {
 			cells := []string{
 				key, strconv.FormatUint(g.Token, 10), orDash(g.Holder.Client), addrOf(g.Holder),
-				short(now.Sub(g.Since)), short(g.Until.Sub(now)), waiting, shareOf(g.Share),
+				short(now.Sub(g.Since)), short(g.Until.Sub(now)), waiting,
 			}
-			t.Add(normal, cells[:len(columns)]...)
+			t.Add(normal, optional(cells, shareOf(g.Share), orDash(g.RawValue()))...)
 		}
 		row(shown.Text(string(h.Key)), strconv.Itoa(h.Waiting), h.Grant)
 		for _, g := range h.Others {
@@ -371,8 +379,8 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 			if w.Until != nil {
 				limit = short(w.Until.Sub(now))
 			}
-			cells := []string{"", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit, "", shareOf(w.Share)}
-			t.Add(normal, cells[:len(columns)]...)
+			cells := []string{"", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit, ""}
+			t.Add(normal, optional(cells, shareOf(w.Share), "")...)
 		}
 		if more := h.Waiting - len(h.Waiters); more > 0 && len(h.Waiters) > 0 {
 			t.Add(normal, "", fmt.Sprintf("and %d more", more))
@@ -384,6 +392,10 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 // isShared reports whether a holder or a waiter of the key allows others beside it.
 func isShared(h adminapi.Holding) bool {
 	return h.Share != nil || slices.ContainsFunc(h.Waiters, func(w adminapi.Waiter) bool { return w.Share != nil })
+}
+
+func hasValue(h adminapi.Holding) bool {
+	return h.RawValue() != "" || slices.ContainsFunc(h.Others, func(g adminapi.Grant) bool { return g.RawValue() != "" })
 }
 
 // shareOf shows how many may hold a key together.
