@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,7 +30,11 @@ var stored = []struct {
 	{"aa8c2a8-quorum-snapshot", 1, 268587352046698497, 268587352046698570},
 	{"aa8c2a8-quorum-three", 3, 268587377658167297, 268587377658167310},
 	{"version2-quorum", 1, 268587352046698497, 268587352046698570},
+	{"version3-quorum", 1, 268587352046698497, 268587352046698570},
 }
+
+// storedSince3 is what the directories have in addition from cluster version 3 on.
+var storedSince3 = map[string]string{"valued": "268685397442691073 =two words", "record": "268685397442691074 =done record"}
 
 // storedTable returns the table that each directory of quorum mode has.
 func storedTable(first, last uint64) map[string]string {
@@ -51,8 +56,10 @@ func storedTable(first, last uint64) map[string]string {
 func (c *cluster) table() map[string]string {
 	c.t.Helper()
 	type grant struct {
-		Token uint64
-		Share *int
+		Token  uint64
+		Share  *int
+		Value  string
+		Record bool
 	}
 	var listing struct {
 		Keys []struct {
@@ -71,6 +78,12 @@ func (c *cluster) table() map[string]string {
 		for _, g := range append([]grant{k.grant}, k.Others...) {
 			if words = append(words, fmt.Sprint(g.Token)); g.Share != nil {
 				words = append(words, fmt.Sprint("/", *g.Share))
+			}
+			if g.Value != "" {
+				words = append(words, "="+g.Value)
+			}
+			if g.Record {
+				words = append(words, "record")
 			}
 		}
 		if raw, _ := hex.DecodeString(k.Hex); len(raw) > 0 {
@@ -104,6 +117,9 @@ func TestUpgradeStored(t *testing.T) {
 			want := map[string]string{}
 			if s.first != 0 {
 				flags, want = []string{"--replication=quorum", "--max-lease=8760h", "--reattach-grace=1h"}, storedTable(s.first, s.last)
+			}
+			if s.name == "version3-quorum" {
+				maps.Copy(want, storedSince3)
 			}
 			c := withoutPeers(t, stiled, flags...)
 			if s.nodes > 1 {

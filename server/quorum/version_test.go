@@ -54,7 +54,7 @@ func TestVersionIsInTheLog(t *testing.T) {
 	restart(c, true)
 	want("it has come back old", 1, a, b, c)
 	restart(c, false)
-	want("all are new", 2, a, b, c)
+	want("all are new", versions.Newest, a, b, c)
 
 	compactions := w.counts["compactions"]
 	w.until("the entry is compacted away", func() bool { return w.counts["compactions"] > compactions+12 })
@@ -62,11 +62,11 @@ func TestVersionIsInTheLog(t *testing.T) {
 		n.p.kill(true)
 	}
 	a.start()
-	want("one node runs alone", 2, a)
+	want("one node runs alone", versions.Newest, a)
 	b.start()
 	c.disk = waltest.New()
 	c.start()
-	want("a node has a new disk", 2, a, b, c)
+	want("a node has a new disk", versions.Newest, a, b, c)
 }
 
 func TestLogOfALaterRelease(t *testing.T) {
