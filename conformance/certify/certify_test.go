@@ -186,7 +186,7 @@ func TestCertify(t *testing.T) {
 	interpreter, noPython := exec.Command("python3", "-c", "import sys; print(sys.executable)").Output()
 	python := strings.TrimSpace(string(interpreter))
 	all := []string{"core", "keep", "ping", "hello", "resume"}
-	node := []string{"core", "keep", "ping", "hello", "resume", "share"}
+	node := []string{"core", "keep", "ping", "hello", "resume", "share", "value"}
 
 	for language, command := range testees {
 		t.Run("client in "+language, func(t *testing.T) {

@@ -96,10 +96,10 @@ func TestServerIsCertified(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if got := cert.Passed(); !slices.Equal(got, []string{"core", "keep", "ping", "hello", "resume", "share"}) {
+	if got := cert.Passed(); !slices.Equal(got, []string{"core", "keep", "ping", "hello", "resume", "share", "value"}) {
 		t.Errorf("certified: %v", got)
 	}
-	if !slices.Equal(cert.Target.Profiles, []string{"core", "keep", "ping", "hello", "resume", "share"}) || cert.Target.Name != addr || cert.Target.Software != software {
+	if !slices.Equal(cert.Target.Profiles, []string{"core", "keep", "ping", "hello", "resume", "share", "value"}) || cert.Target.Name != addr || cert.Target.Software != software {
 		t.Errorf("the certificate is of %+v", cert.Target)
 	}
 	if !strings.Contains(out, "software: "+software) {

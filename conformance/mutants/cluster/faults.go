@@ -45,6 +45,8 @@ const (
 	noReplication      = "no-replication"
 	neverStepsDown     = "never-steps-down"
 	lowerTokenStays    = "lower-token-stays"
+	valuesForgotten    = "values-forgotten"
+	watchersNotTold    = "watchers-not-told"
 	needsNoMajority    = "needs-no-majority"
 )
 
@@ -296,7 +298,14 @@ func (f *front) toClient(c *client, a []string) []string {
 		if f.fault == needsNoMajority && len(a) > 3 {
 			a[3] += ",quorum"
 		}
+	case "W":
+		if f.fault == valuesForgotten && f.standby() {
+			return a[:min(len(a), 5)]
+		}
 	case "M":
+		if f.fault == watchersNotTold && a[1] == "W" && !f.standby() {
+			return nil
+		}
 		return f.redirect(a, asked)
 	}
 	return a

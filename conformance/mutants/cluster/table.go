@@ -49,6 +49,8 @@ var Mutants = []mutants.Mutant{
 	{Name: wokenServes, Clause: "12.5", Fails: []string{"N-12.5-woken"}},
 	{Name: noReplication, Clause: "12.6", Fails: []string{"N-12.6-replicated"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},
+	{Name: valuesForgotten, Clause: "12.4", Fails: []string{"N-12.4-values"}},
+	{Name: watchersNotTold, Clause: "12.3", Fails: []string{"N-12.3-watchers-too"}},
 	{Name: needsNoMajority, Clause: "12.7", Fails: []string{"N-12.7-partition"}},
 	{Name: lowerTokenStays, Clause: "12.6", Fails: []string{"N-12.6-greater-token"}},
 }

@@ -61,6 +61,8 @@ type Server struct {
 	greeted bool // for bugs
 	trusted bool
 	spent   []func()
+
+	watchers []*watcher // by arrival
 }
 
 // key is one lock, with its holders and its queue.
@@ -84,6 +86,9 @@ type grant struct {
 	share uint16
 	from  *waiter // what was granted, for an undo
 	told  bool
+
+	value  string // escaped
+	record bool
 
 	// For bugs.
 	began time.Time
@@ -119,6 +124,7 @@ type request struct {
 	c      *conn
 	op     protocol.Op
 	key    string
+	value  string // escaped
 	answer func() []byte // nil until it has ended; called when its turn comes
 }
 
@@ -256,6 +262,7 @@ func (s *Server) after(d time.Duration, do func()) *time.Timer {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		do()
+		s.tellChanges()
 	})
 }
 
@@ -500,6 +507,16 @@ func (s *Server) serve(c *conn, line []byte) bool {
 		}
 	case bugTakesNonces:
 		r.Nonce = nil
+	case bugTakesValues:
+		r.Value = nil
+	case bugShortValues:
+		r.Value = r.Value[:min(len(r.Value), protocol.MaxValue)]
+	case bugUpperValues:
+		r.Value = bytes.ToUpper(r.Value)
+	case bugDropsBadValues:
+		if before, _, found := bytes.Cut(line, []byte(" =")); found && code != 0 {
+			code = protocol.ParseRequest(before, &r)
+		}
 	case bugTakesShares:
 		r.Share = 0
 	case bugSlowDoNotQueue:
@@ -510,9 +527,9 @@ func (s *Server) serve(c *conn, line []byte) bool {
 	}
 	if s.Core && code != protocol.CodeBadKey && r.Op != 0 {
 		switch {
-		case r.Op == 'H' || strings.ContainsRune("KCP", rune(r.Op)) && s.bug != bugUnknownAsRequest:
+		case r.Op == 'H' || strings.ContainsRune("KCPWF", rune(r.Op)) && s.bug != bugUnknownAsRequest:
 			code = protocol.CodeUnknownOp
-		case len(r.Nonce) > 0 || r.Share > 0 || strings.ContainsRune("KCP", rune(r.Op)):
+		case len(r.Nonce) > 0 || r.Share > 0 || len(r.Value) > 0 || strings.ContainsRune("KCPWF", rune(r.Op)):
 			code = protocol.CodeBadRequest
 		}
 	}
@@ -536,7 +553,9 @@ func (s *Server) serve(c *conn, line []byte) bool {
 		c.say(protocol.AppendError(nil, 0, nil, protocol.CodeLimit, ""))
 		return false
 	}
+	defer s.tellChanges()
 	req := s.expect(c, r.Op, string(r.Key))
+	req.value = string(r.Value)
 	var k *key
 	if r.Op != 'P' && r.Op != 'H' {
 		k = s.key(string(r.Key))
@@ -551,6 +570,10 @@ func (s *Server) serve(c *conn, line []byte) bool {
 		s.keep(k, req, r.Token, r.Lease)
 	case 'C':
 		s.cancel(k, req, string(r.Nonce))
+	case 'W':
+		s.who(k, req, r.Token, r.Wait)
+	case 'F':
+		s.finish(k, req, r.Token, r.Lease)
 	case 'P':
 		req.end(protocol.AppendPing(nil, r.Key))
 	case 'H':
@@ -593,6 +616,8 @@ func (s *Server) refuses(c *conn, op protocol.Op) bool {
 		return s.bug != bugKeepsWithoutSecret
 	case 'C':
 		return s.bug != bugCancelsWithoutSecret
+	case 'W':
+		return s.bug != bugWhoWithoutSecret
 	}
 	return true
 }
@@ -623,7 +648,7 @@ func (s *Server) hello(c *conn, req *request, secret []byte) bool {
 	// The bug looks at all that has arrived before it does any of it.
 	c.late = s.bug == bugHelloLater && c.in.Buffered() > 0
 	c.trusted, s.trusted = true, true
-	profiles := []string{"core", "keep", "ping", "hello", "resume", "share"}
+	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value"}
 	addr := s.ln.Addr().String()
 	switch {
 	case s.Chatty:
@@ -812,6 +837,7 @@ func (s *Server) drop(c *conn) {
 		}
 	}
 	c.gone = true
+	s.tellChanges()
 	close(c.out)
 	c.out = nil // its requests stay known by their nonces, and must not keep its buffer
 	delete(s.conns, c)

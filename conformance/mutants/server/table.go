@@ -218,6 +218,9 @@ func (s *Server) grant(k *key, w *waiter) {
 		lease = max(lease, time.Second)
 	}
 	g := &grant{token: s.nextToken(k), nonce: w.nonce, share: w.share, from: w, began: time.Now(), asked: lease}
+	if !w.queued || s.bug != bugWaiterLosesValue {
+		g.value = w.req.value
+	}
 	k.last = w.req.c
 	if k.held != nil {
 		k.others = append(k.others, k.held)
@@ -482,7 +485,7 @@ func (s *Server) keep(k *key, req *request, token uint64, lease time.Duration) {
 	if s.bug == bugRevives && k.held == nil && s.isPast(k, token) {
 		k.held = &grant{token: token}
 	}
-	if !s.living(k, token) {
+	if !s.living(k, token) || k.held.record && s.bug != bugKeepsRecords {
 		req.end(protocol.AppendError(nil, 'K', []byte(k.name), protocol.CodeNotHeld, ""))
 		return
 	}
@@ -549,6 +552,7 @@ func (s *Server) cancel(k *key, req *request, name string) {
 	req.end(protocol.AppendCancel(nil, []byte(k.name), []byte(name)))
 	switch {
 	case n == nil || n.grant == nil || !k.front(n.grant) || s.bug == bugCancelKeepsGrant:
+	case n.grant.record && s.bug != bugCancelsRecords:
 	case s.bug == bugCancelSparesHandedOn && n.grant.from.queued:
 	case s.bug == bugCancelLIFO:
 		slices.Reverse(k.line)
