@@ -153,6 +153,10 @@ func (g Guard) CheckRow(grant fence.Keyed, query func(query string, args ...any)
 	if err := query(g.CheckSQL(), []byte(grant.Key()), remember).Scan(&seen); err != nil {
 		return err
 	}
+	if seen < remember {
+		// A driver that only queues the statement, as in a batch, leaves seen as it was.
+		return fmt.Errorf("fencesql: the check for %q returned %d, less than it stored: the query must run before Scan returns", grant.Key(), seen)
+	}
 	if uint64(seen) > token {
 		return &fence.StaleError{Key: grant.Key(), Token: token, Seen: uint64(seen)}
 	}
