@@ -464,8 +464,8 @@ func TestShorterLimitTakesAFreeConnection(t *testing.T) {
 		if got[1].conn == got[3].conn {
 			t.Errorf("both on one connection: %v", got)
 		}
-		if n := len(s.seen("C")); n != 0 {
-			t.Errorf("%d cancels; the server's own T should have ended it", n)
+		if n := len(s.seen("C")); n != 1 {
+			t.Errorf("%d cancels; want only the barrier: the server's own T should have ended it", n)
 		}
 	})
 }
@@ -643,7 +643,7 @@ func TestManyReleasesOfOneKey(t *testing.T) {
 	})
 }
 
-// More acquires wait than a connection may owe: the rest waits its turn, and
+// More acquires wait than a connection may owe: the rest gets further ones, and
 // releases still get through.
 func TestMoreCallsThanAConnectionCarries(t *testing.T) {
 	virtual(t, func(w *world) {
@@ -686,10 +686,11 @@ func TestMoreCallsThanAConnectionCarries(t *testing.T) {
 	})
 }
 
-// An acquire that found no room was never sent, so its key may be free.
+// Without barriers, an acquire that can't follow its key's earlier ones waits for them. That of
+// another key is sent, and this server's silence says nothing about its holder.
 func TestTimeoutWithoutRoom(t *testing.T) {
 	virtual(t, func(w *world) {
-		w.server("n0:5625", func(*sconn, request4) {})
+		w.server("n0:5625", func(*sconn, request4) {}, core)
 		c := w.client("n0:5625")
 		time.Sleep(time.Second)
 		for i := range 2000 {

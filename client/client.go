@@ -3,6 +3,7 @@ package client
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -12,7 +13,7 @@ import (
 // The times of the protocol's client rules.
 const (
 	beatEvery    = 3 * time.Second        // reconnecting in the background
-	demandLimit  = time.Second            // one dial on demand
+	lookupLimit  = 30 * time.Second       // for a name, and for the user's credentials
 	pingAfter    = time.Second            // without a byte, with anything unanswered
 	silentAfter  = 200 * time.Millisecond // more, after that ping: ask elsewhere as well
 	resetAfter   = 2 * time.Second        // after that ping
@@ -25,6 +26,7 @@ const (
 	heldTop      = 3 * time.Second // longer than a node holds a request by default
 	anewsTop     = 10
 	unlistedKeep = 30 * time.Second // after an unlisted address ceased to serve
+	furtherKeep  = 10 * time.Second // after the last answer on a further connection
 	leastMaximum = 60 * time.Second // every server's maximum lease is at least this
 
 	closeFlush = 250 * time.Millisecond // for the last lines of a Close
@@ -33,14 +35,16 @@ const (
 )
 
 // unansweredTop bounds what one connection owes: a server may close one with
-// more than 1,024 unanswered requests. Acquires stop earlier, so that a
-// release always finds room behind those that wait for it. Those behind
-// another of their key stop earlier still: its holder may need a second key.
+// more than 1,024 unanswered requests. Acquires and their barriers stop earlier,
+// so that a release always finds room behind those that wait for it.
 const (
 	unansweredTop = 1000
+	barriersTop   = 950
 	acquiresTop   = 900
-	sameKeyTop    = 800
 )
+
+// callsTop bounds the calls that wait in one client, and with them its connections.
+const callsTop = 100_000
 
 // Client is a client of one group of Stile servers. See the package's
 // documentation.
@@ -50,6 +54,7 @@ type Client struct {
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // endpoints and flushers
 	calls  freeAcquires
+	asking sharedCredentials
 
 	// mu is the only lock of this package (a *Lock has none of its own), so
 	// there is no order of locks to keep. It guards every field below and
@@ -60,21 +65,26 @@ type Client struct {
 	mu sync.Mutex
 
 	endpoints []*endpoint // the rotation: listed in the caller's order, then unlisted
+	further   []*endpoint // outside the rotation, while its connections are full
 	cursor    int         // index in endpoints where the next acquire starts to look
 	nextID    uint64      // of connections
 	chains    uint64      // the last id given to a request.chain
 	dials     uint64      // that have ended
 	nonces    nonces
-	active    acquireList // every acquire that is not finished
-	noConn    acquireFIFO // acquires that wait for a connection, oldest first
-	noRoom    acquireFIFO // acquires that wait for capacity, oldest first
-	due       deliveries  // unfinished releases and cancels, next due first
+	active    acquireList         // every acquire that is not finished
+	youngest  map[string]*acquire // of each key that has any
+	noConn    acquireFIFO         // acquires that wait for a connection, oldest first
+	noRoom    acquireFIFO         // acquires that wait for capacity, oldest first
+	due       deliveries          // unfinished releases and cancels, next due first
 	keeps     map[*keep]struct{}
 	held      map[grantID]*Lock
 	sweepAt   int // size of held at which it is swept next
 	past      pastGrants
 	free      freeRequests
 	late      *lateCalls // while a read is dealt with: whom to tell once mu is free
+
+	nudged  *acquire // the next for the loop in nudge
+	nudging bool     // that loop runs
 
 	manyCallers bool // the last read ended several calls
 
@@ -132,6 +142,7 @@ func newClient(cfg config, list []address) *Client {
 	c := &Client{
 		cfg:       cfg,
 		nonces:    newNonces(),
+		youngest:  make(map[string]*acquire),
 		keeps:     make(map[*keep]struct{}),
 		held:      make(map[grantID]*Lock),
 		ready:     make(chan struct{}),
@@ -159,15 +170,18 @@ func (c *Client) markReady() {
 	}
 }
 
-// Acquire waits until the caller holds key and returns the lock. See [Wait],
-// [Lease], [Share] and [Shared] for its options; ctx ends the call at once. Keys
+// Acquire waits until the caller holds key and returns the lock. It does not
+// renew the lease unless [Renewed] is among the options; [Client.Do] always does.
+// See also [Wait], [Lease], [Share] and [Shared]; ctx ends the call at once. Keys
 // are any 1 to 255 bytes, each above 0x20 and not 0x7F, except the single byte
-// "?"; they are compared byte by byte.
+// "?"; they are compared byte by byte, and [KeyOf] makes one from any text. The
+// calls of one client for a key are granted in the order in which they were made.
 //
 // The errors: [ErrTimeout] when the limit on waiting ended, [ErrNoConnection]
 // and [ErrNoActive] when no server could be reached or none serves, a
-// [*ServerError], [ErrClosed], [ErrBadKey], [ErrInvalid], the context's error,
-// or [errors.ErrUnsupported] for a share where the servers know only locks.
+// [*ServerError], [ErrClosed], [ErrBadKey], [ErrInvalid], [ErrTooManyCalls], the
+// context's error, or [errors.ErrUnsupported] for an option that the servers
+// don't know.
 // Whatever the error, the caller does not hold the lock: a call that was given
 // up is cancelled at the server, and a grant that comes too late is given back.
 // The outcome is [DidNotHappen] when a server said so or nothing was sent, else
@@ -190,7 +204,24 @@ func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOpti
 }
 
 func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, error) {
-	refuse := func(err error) (*Lock, error) {
+	a, err := c.call(ctx, key, p)
+	if err != nil {
+		return nil, err
+	}
+	lock, err := a.lock, a.err
+	c.calls.putAcquire(a)
+	if err != nil {
+		return nil, err
+	}
+	if p.renew {
+		go lock.Renew(c.ctx)
+	}
+	return lock, nil
+}
+
+// call returns the finished call, or an error if it did not begin.
+func (c *Client) call(ctx context.Context, key string, p params) (*acquire, error) {
+	refuse := func(err error) (*acquire, error) {
 		return nil, &Error{Op: "acquire", Key: key, Outcome: DidNotHappen, Err: err}
 	}
 	if !protocol.ValidKey([]byte(key)) {
@@ -203,12 +234,17 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 		return refuse(contextError(ctx))
 	}
 	a := c.calls.acquire(c)
-	a.key, a.wait, a.lease, a.share = key, p.wait, p.lease.Truncate(time.Millisecond), p.share
+	a.key, a.params = key, p
+	a.lease = p.lease.Truncate(time.Millisecond)
 	now := time.Now()
 	c.mu.Lock()
 	if c.closed {
 		c.mu.Unlock()
 		return refuse(ErrClosed)
+	}
+	if c.active.len >= callsTop {
+		c.mu.Unlock()
+		return refuse(ErrTooManyCalls)
 	}
 	limit := c.begin(a, now)
 	c.mu.Unlock()
@@ -239,12 +275,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 		if limit >= 0 {
 			a.timer.Stop()
 		}
-		lock, err := a.lock, a.err
-		c.calls.putAcquire(a)
-		if err != nil {
-			return nil, err
-		}
-		return lock, nil
+		return a, nil
 	}
 }
 
@@ -284,7 +315,8 @@ func (c *Client) shutDown() {
 	}
 	c.cancel()
 	c.markReady()
-	for _, s := range c.endpoints {
+	all := slices.Concat(c.endpoints, c.further)
+	for _, s := range all {
 		s.stopTimers()
 		s.kick()
 		if n := s.conn; n != nil {
@@ -294,7 +326,7 @@ func (c *Client) shutDown() {
 	last := time.AfterFunc(closeFlush+50*time.Millisecond, func() {
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		for _, s := range c.endpoints {
+		for _, s := range all {
 			if n := s.conn; n != nil {
 				n.fail(ErrClosed)
 			}
@@ -305,6 +337,21 @@ func (c *Client) shutDown() {
 		last.Stop()
 		close(c.closeDone)
 	}()
+}
+
+// Connected returns nil while the client has a connection to some server. Otherwise
+// the error is [ErrNoConnection] with the reason of each address, or [ErrClosed]. It
+// asks no server, and does not tell whether one is active.
+func (c *Client) Connected() error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	switch {
+	case c.closed:
+		return &Error{Op: "dial", Outcome: DidNotHappen, Err: ErrClosed}
+	case slices.ContainsFunc(c.endpoints, func(s *endpoint) bool { return s.conn.usable() }):
+		return nil
+	}
+	return &Error{Op: "dial", Outcome: DidNotHappen, Err: ErrNoConnection, Addrs: c.addrErrors(nil)}
 }
 
 // addrErrors lists what is known about every address, the acquire's own

@@ -19,11 +19,13 @@ type conn struct {
 	endpoint *endpoint
 	id       uint64 // never 0, never used twice
 	nc       net.Conn
+	target   string  // what was dialled
 	peer     address // the other end, if peerOK
 	peerOK,
 	secure bool
 
 	live                bool // its hello was answered: it may serve
+	wasLive             bool
 	dead                bool // given up
 	closing             bool // the client is closing: half-close once all is written
 	keep, resume, share bool // profiles of the peer
@@ -197,6 +199,7 @@ func (n *conn) handle(lines *protocol.Lines, a *protocol.Answer, m int, err erro
 	if m > 0 {
 		if n.silence.heard(now) {
 			n.c.wake(now)
+			n.nudgeAll(now)
 		}
 	}
 	for {
@@ -289,12 +292,11 @@ func (n *conn) fail(reason error) {
 		return
 	}
 	now := time.Now()
-	wasLive := n.live
 	n.dead, n.live = true, false
 	n.silence.stop()
 	close(n.gone)
 	reset(n.nc)
-	n.endpoint.lost(n, reason, wasLive, now)
+	n.endpoint.lost(n, reason, now)
 	for r := n.pend.takeAll(); r != nil; {
 		next := r.next
 		if r.owner != nil {
@@ -338,7 +340,8 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 		n.violation("a redirect in answer to a hello")
 		return
 	}
-	n.live = true
+	n.live, n.wasLive = true, true
+	n.endpoint.home.goodIP = n.target
 	n.endpoint.serves(now)
 }
 

@@ -18,7 +18,9 @@ import (
 // ctx. A server that does not speak keep cannot renew: there fn has as long
 // as the lease.
 func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) error {
-	l, err := c.Acquire(ctx, key, opts...)
+	p := newParams(opts)
+	p.renew = false // hold does
+	l, err := c.acquire(ctx, key, p)
 	if err != nil {
 		return err
 	}
@@ -63,6 +65,17 @@ func (l *Lock) Renew(ctx context.Context) {
 	want, held := l.asked, l.Context().Done()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
+	now := make(chan struct{}, 1)
+	l.c.mu.Lock()
+	l.renewNow = now
+	l.c.mu.Unlock()
+	defer func() {
+		l.c.mu.Lock()
+		defer l.c.mu.Unlock()
+		if l.renewNow == now {
+			l.renewNow = nil
+		}
+	}()
 	for {
 		l.c.mu.Lock()
 		left := l.expires.Sub(time.Now())
@@ -71,6 +84,7 @@ func (l *Lock) Renew(ctx context.Context) {
 		timer.Reset(max(pause, time.Millisecond))
 		select {
 		case <-timer.C:
+		case <-now:
 		case <-held:
 			return
 		case <-ctx.Done():
@@ -79,6 +93,9 @@ func (l *Lock) Renew(ctx context.Context) {
 		err := l.Keep(ctx, want)
 		switch {
 		case err == nil:
+			if len(now) > 0 {
+				<-now
+			}
 		case errors.Is(err, ErrNotHeld), errors.Is(err, ErrClosed), errors.Is(err, errors.ErrUnsupported), ctx.Err() != nil:
 			return
 		default:

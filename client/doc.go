@@ -6,18 +6,22 @@
 //	}
 //	defer c.Close()
 //
-//	lock, err := c.Acquire(ctx, "orders/42", client.Wait(5*time.Second), client.Lease(30*time.Second))
-//	if err != nil {
-//		return err
-//	}
-//	defer lock.Release(ctx)
-//	err = store.Write(lock.Token(), order) // the store refuses a lower token
+//	err = c.Do(ctx, "orders/42", func(ctx context.Context, lock *client.Lock) error {
+//		return store.Write(ctx, lock.Token(), order) // the store refuses a lower token
+//	}, client.Wait(5*time.Second))
+//
+// [Client.Do] renews the lease while the function runs, ends its context if the
+// lock is lost, and releases the key. [Client.Acquire] leaves all three to the
+// caller: its lock ends with the lease, unless it was acquired with [Renewed].
+// [KeyOf] makes a key from any text.
 //
 // A [Client] is safe for use by many goroutines and is meant to live as long
 // as the program. It keeps one connection to each address in the background
 // (two, if there is one address), takes turns among those that are live, moves
 // what waits on a lost connection to the next, and follows redirects. While any
 // server answers, an acquire rides out a failover by itself: see [RetryFor].
+// Up to 100,000 calls may wait at once; the client opens further connections while
+// it needs them.
 //
 // Locks are not re-entrant: a second acquire of a key waits for the first
 // one's release, also within one client. A lock ends with its lease, whatever
@@ -34,8 +38,7 @@
 //
 // Several times the longest pause that you expect in a holder (garbage
 // collection, a stuck disk, a slow call), and short enough to wait for after a
-// crash: 10 to 60 seconds suit most programs. [Client.Do] renews the lease in
-// the background.
+// crash: 10 to 60 seconds suit most programs.
 //
 // # Several holders
 //
@@ -52,8 +55,8 @@
 //
 // # Secrets and TLS
 //
-// [Secret] and [TLS] are fixed for the life of the client. [Credentials] is
-// asked at each connection, for programs that outlive a secret or a certificate.
+// [Secret] and [TLS] are fixed for the life of the client. [SecretFile] is read,
+// and [Credentials] is asked, at each connection: for programs that outlive a secret or a certificate.
 //
 // # Errors
 //

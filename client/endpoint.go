@@ -2,10 +2,6 @@ package client
 
 import (
 	"context"
-	"crypto/tls"
-	"errors"
-	"fmt"
-	"net"
 	"time"
 )
 
@@ -15,12 +11,13 @@ import (
 type endpoint struct {
 	c      *Client
 	addr   address
-	listed bool // given to Dial; else only a redirect named it
+	listed bool      // given to Dial; else only a redirect named it
+	home   *endpoint // itself, or the endpoint that it is a further connection of
 
-	conn    *conn // nil while down; not yet live while its hello is unanswered
-	trying  bool  // a dial or a hello is under way, or about to begin
-	tries   uint64
-	lastErr error // why it is down
+	conn    *conn  // nil while down; not yet live while its hello is unanswered
+	trying  bool   // a dial or a hello is under way, or about to begin
+	goodIP  string // of its name, the one that worked last
+	lastErr error  // why it is down
 
 	// spare: it answered a redirect. A spare stays connected and serves
 	// again when a redirect names it, when it is reconnected, or when nothing
@@ -29,19 +26,21 @@ type endpoint struct {
 
 	beatAt   time.Time // the next try in the background
 	demanded bool      // the next try is on demand
+	urgent   bool      // a call waits for the try
 	wake     chan struct{}
 	removed  bool
 
+	// For the IP address that is being tried (dial.go).
 	tryEnds  time.Time
 	tryTimer *time.Timer
 	tryStop  context.CancelFunc
-	dialCtx  context.Context // of the try under way
 
 	firstTried bool
 
 	dialled   uint64    // Client.dials when the last try ended, however it did
 	failures  int       // in a row
 	restUntil time.Time // not dialled on demand before
+	widenAt   time.Time // no further connection is dialled before
 
 	// For the rules on redirects (redirect.go).
 	served bool
@@ -52,7 +51,7 @@ type endpoint struct {
 func (c *Client) addEndpoint(a address, listed bool) *endpoint {
 	s := &endpoint{c: c, addr: a, listed: listed, wake: make(chan struct{}, 1)}
 	now := time.Now()
-	s.beatAt = now
+	s.home, s.beatAt = s, now
 	if listed {
 		s.trying = true
 	}
@@ -78,7 +77,7 @@ func (s *endpoint) run() {
 
 // beats reports whether the endpoint is dialled in the background: an address
 // that only a redirect named must have served first.
-func (s *endpoint) beats() bool { return s.listed || s.served }
+func (s *endpoint) beats() bool { return !s.isFurther() && (s.listed || s.served) }
 
 // await sleeps until the endpoint is to be dialled. It returns false when there
 // is nothing left to do.
@@ -116,86 +115,23 @@ func (s *endpoint) await() bool {
 // begin starts a try. The beat goes on from its start; a try on demand is
 // extra and leaves the beat as it is, unless that falls due meanwhile.
 func (s *endpoint) begin(now time.Time) {
-	limit := demandLimit
-	if !s.demanded {
-		limit = beatEvery
-	}
 	if !s.beatAt.After(now) {
 		s.beatAt = now.Add(s.c.cfg.jitter(beatEvery))
 	}
 	s.trying, s.demanded = true, false
-	s.tries++
-	s.tryEnds = now.Add(limit)
-	ctx, cancel := context.WithCancel(s.c.ctx)
-	s.tryStop = cancel
-	this := s.tries
-	s.tryTimer = time.AfterFunc(limit, func() {
-		s.c.mu.Lock()
-		defer s.c.mu.Unlock()
-		if s.tries != this || !s.trying {
-			return
-		}
-		if s.conn != nil {
-			s.conn.fail(errors.New("connected, but no answer to the hello in time"))
-			return
-		}
-		cancel()
-	})
-	s.dialCtx = ctx
 }
 
-// demand asks for a try now, of one second at most.
+// demand asks for a try now, or cuts the time of the one under way to the connect timeout.
 func (s *endpoint) demand(now time.Time) {
-	switch {
+	s.urgent = true
+	switch limit := s.c.cfg.connectTimeout; {
 	case !s.trying:
 		s.trying, s.demanded = true, true
 		s.kick()
-	case s.tryTimer != nil && s.tryEnds.Sub(now) > demandLimit:
-		s.tryEnds = now.Add(demandLimit)
-		s.tryTimer.Reset(demandLimit)
+	case s.tryTimer != nil && s.tryEnds.Sub(now) > limit:
+		s.tryEnds = now.Add(limit)
+		s.tryTimer.Reset(limit)
 	}
-}
-
-// try dials, and reads until the connection ends.
-func (s *endpoint) try() {
-	secret, cfg, err := s.c.cfg.current(s.dialCtx)
-	var nc net.Conn
-	if err == nil {
-		nc, err = s.dial(s.dialCtx, cfg)
-	}
-	s.c.mu.Lock()
-	if err == nil && (s.c.closed || s.dialCtx.Err() != nil) {
-		reset(nc)
-		err = context.Cause(s.dialCtx)
-	}
-	if err != nil {
-		if s.dialCtx.Err() != nil && !s.c.closed {
-			err = errors.New("no connection in time")
-		}
-		s.tryFailed(err, time.Now())
-		s.c.mu.Unlock()
-		return
-	}
-	n := s.start(nc, secret, time.Now())
-	s.c.mu.Unlock()
-	n.read()
-}
-
-func (s *endpoint) dial(ctx context.Context, cfg *tls.Config) (net.Conn, error) {
-	nc, err := s.c.cfg.dial(ctx, "tcp", s.addr.text)
-	if err != nil || cfg == nil {
-		return nc, err
-	}
-	t := cfg.Clone()
-	if t.ServerName == "" || !s.listed {
-		t.ServerName = s.addr.host
-	}
-	conn := tls.Client(nc, t)
-	if err := conn.HandshakeContext(ctx); err != nil {
-		reset(nc)
-		return nil, fmt.Errorf("TLS: %w", err)
-	}
-	return conn, nil
 }
 
 // tryFailed ends a try that came to nothing, and lets go on whoever waited
@@ -206,6 +142,9 @@ func (s *endpoint) tryFailed(err error, now time.Time) {
 	s.fails(now)
 	if !s.c.closed {
 		s.c.cfg.log.Debug("stile: cannot connect", "addr", s.addr.text, "reason", err)
+	}
+	if s.isFurther() {
+		s.furtherFailed(err, now)
 	}
 	s.c.wake(now)
 }
@@ -218,7 +157,7 @@ func (s *endpoint) fails(now time.Time) {
 }
 
 func (s *endpoint) tryEnded() {
-	s.trying = false
+	s.trying, s.urgent = false, false
 	s.c.dials++
 	s.dialled = s.c.dials
 	s.stopTimers()
@@ -244,12 +183,20 @@ func (s *endpoint) stopTimers() {
 // serves puts a connection whose hello was answered into the rotation.
 func (s *endpoint) serves(now time.Time) {
 	s.tryEnded()
+	if s.isFurther() {
+		s.closeWhenIdle()
+		return
+	}
+	back := s.failures > 0
 	s.lastErr = nil
 	s.spare, s.served, s.failures = false, true, 0
 	s.ceased = time.Time{}
 	s.c.markReady()
 	s.c.wake(now)
-	s.c.due.connected(now)
+	s.c.due.connected(back, now)
+	for _, l := range s.c.held {
+		l.recheck()
+	}
 	for k := range s.c.keeps {
 		k.again()
 	}
@@ -258,7 +205,7 @@ func (s *endpoint) serves(now time.Time) {
 // lost takes note that n ended. One that ended before anything was read on it
 // was a failed try, and the beat goes on as if it had been refused; else the
 // beat starts anew from the drop.
-func (s *endpoint) lost(n *conn, reason error, wasLive bool, now time.Time) {
+func (s *endpoint) lost(n *conn, reason error, now time.Time) {
 	if s.conn != n {
 		return
 	}
@@ -267,13 +214,15 @@ func (s *endpoint) lost(n *conn, reason error, wasLive bool, now time.Time) {
 	if n.silence.everRead {
 		s.beatAt = now.Add(s.c.cfg.jitter(beatEvery))
 	}
-	if !wasLive {
-		s.tryEnded()
-		s.fails(now)
-	} else if !s.c.closed {
+	if n.wasLive && !s.c.closed && !s.removed {
 		s.c.cfg.log.Info("stile: connection lost", "addr", s.addr.text, "reason", reason)
 	}
-	s.ceases(now)
+	switch {
+	case !s.isFurther():
+		s.ceases(now)
+	case n.wasLive:
+		s.endFurther()
+	}
 }
 
 // reason says, for an error, why the address is of no use now.

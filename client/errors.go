@@ -45,7 +45,10 @@ var (
 	ErrClosed = errors.New("client is closed")
 
 	// ErrBadKey: the key is one that the protocol cannot carry.
-	ErrBadKey = errors.New("bad key: a key is 1 to 255 bytes, each above 0x20 and not 0x7F, and not the single byte \"?\"")
+	ErrBadKey = errors.New("bad key: a key is 1 to 255 bytes, each above 0x20 and not 0x7F, and not the single byte \"?\"; KeyOf makes one from any text")
+
+	// ErrTooManyCalls: 100,000 calls of this client are waiting already.
+	ErrTooManyCalls = errors.New("100,000 calls are waiting in this client, which is its limit: make fewer at once")
 
 	// ErrInvalid: an argument or an option is outside what is allowed.
 	ErrInvalid = errors.New("invalid argument")

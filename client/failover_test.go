@@ -327,6 +327,7 @@ func TestSilentActiveAndAYoungerAcquire(t *testing.T) {
 			}
 		}
 		c, a, b := pair(w, only)
+		a.script(only) // for the barrier of the younger one
 		go c.Acquire(bg, "k", Wait(4*time.Second))
 		synctest.Wait()
 		go c.Acquire(bg, "k", Wait(4*time.Second)) // the younger one, at the other server
@@ -336,7 +337,7 @@ func TestSilentActiveAndAYoungerAcquire(t *testing.T) {
 		c.mu.Unlock()
 		s := w.server("n2:5625", redirecting("n1:5625"))
 		time.Sleep(2 * time.Second)
-		if got := append(a.seen("C"), b.seen("C")...); len(got) != 0 {
+		if got := append(a.seen("C")[1:], b.seen("C")...); len(got) != 0 {
 			t.Errorf("given up: %v", got)
 		}
 		if len(s.seen("A")) == 0 || third.removed {

@@ -12,11 +12,12 @@ import (
 // keep is one Keep under way: K lines are sent, one at a time, until one is
 // answered or the lease has ended. Guarded by Client.mu, apart from ch.
 type keep struct {
-	lock  *Lock
-	lease time.Duration
-	avoid uint64
-	req   *request
-	sent  time.Time // the last copy: the next comes 200 ms later or more
+	lock   *Lock
+	lease  time.Duration
+	check  bool  // it only asks whether the lock is held: the lease is what is left
+	failed idSet // connections that have not served it in this round
+	req    *request
+	sent   time.Time // the last copy: the next comes 200 ms later or more
 
 	target *endpoint
 	dials  int
@@ -41,7 +42,27 @@ type keep struct {
 // lease may have been changed all the same. Expires allows for that; and
 // [Error.Addrs] says what became of each address.
 func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
-	c := l.c
+	return l.send(ctx, &keep{lease: lease})
+}
+
+// recheck asks whether a lock is still held whose connection was lost: the server may have
+// restarted (SPEC.md 13.18). Without a context, nobody would hear the answer.
+func (l *Lock) recheck() {
+	switch {
+	case l.origin == nil || !l.origin.dead:
+	case l.renewNow != nil:
+		select {
+		case l.renewNow <- struct{}{}:
+		default:
+		}
+	case l.ctx != nil && l.origin.keep && len(l.keepTurn) == 0:
+		go func() { _ = l.send(l.ctx, &keep{check: true}) }() // the context tells of a loss
+	}
+}
+
+// send sends k until it has ended.
+func (l *Lock) send(ctx context.Context, k *keep) error {
+	c, lease := l.c, k.lease
 	if err := checkDuration("the lease", lease); err != nil {
 		return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: err}
 	}
@@ -66,9 +87,11 @@ func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
 	if lease = lease.Truncate(time.Millisecond); lease == 0 {
 		lease = l.lease
 	}
-	k := &keep{lock: l, lease: lease, ch: make(chan struct{}, 1)}
+	k.lock, k.lease, k.ch = l, lease, make(chan struct{}, 1)
 	if c.closed {
 		k.finish(ErrClosed, DidNotHappen)
+	} else if k.check && !l.origin.dead {
+		k.finish(nil, Happened) // a keep has succeeded meanwhile
 	} else {
 		c.keeps[k] = struct{}{}
 	}
@@ -132,19 +155,21 @@ func (k *keep) step(now time.Time) time.Duration {
 		}
 		return min(left, resendEvery)
 	}
-	k.avoid = 0
+	if k.req != nil {
+		k.forget() // the one on the silent connection may still be read
+	}
+	if k.check {
+		k.lease = roundUp(left)
+	}
 	r := c.free.request()
 	r.op, r.key, r.token, r.owner = opK, l.key, l.token, k
 	n.out = protocol.AppendKeep(n.out, []byte(l.key), l.token, k.lease)
 	n.sent(r, now)
-	if k.req != nil {
-		k.forget() // the one on the silent connection may still be read
-	}
 	k.req, k.sent = r, now
 	// The server may read it at any time from now on. Its maximum is not
 	// known, but is at least what it granted before, and a minute.
-	if l.adopting {
-		return left // nothing is known of the lease that this could cut
+	if l.adopting || k.check {
+		return left // nothing is known of the lease that this could cut, or it cuts nothing
 	}
 	if soonest := now.Add(min(k.lease, max(l.lease, leastMaximum))); soonest.Before(l.expires) {
 		l.setExpires(soonest, now)
@@ -166,17 +191,11 @@ func (k *keep) choose(now time.Time) *conn {
 		}
 	}
 	k.target = nil
-	if n := c.pickOther(l.origin, k.avoid, keepPeer); n != nil {
+	if n := c.pickInTurn(l.origin, &k.failed, keepPeer, now); n != nil {
 		return n
 	}
-	live := false
-	for _, s := range c.endpoints {
-		live = live || s.conn != nil && s.conn.live
-	}
-	if live {
-		if n := c.pickOther(nil, 0, anyPeer); n != nil && !n.keep {
-			k.finish(fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported), k.unsure())
-		}
+	if c.pickOther(nil, nil, anyPeer) != nil {
+		k.finish(fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported), k.unsure())
 		return nil
 	}
 	for range c.endpoints {
@@ -235,7 +254,7 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 		k.good(r, a, now)
 	case a.Op == protocol.OpMoved:
 		s, err := c.follow(r.conn, a.Addr, now)
-		k.avoid = r.conn.id
+		k.failed.add(r.conn.id)
 		if err == nil {
 			k.target = s
 			if s.conn == nil {
@@ -247,7 +266,7 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 		l.end(ErrLeaseLost)
 		k.finish(ErrLeaseLost, DidNotHappen)
 	case a.Code == protocol.CodeNoActive, a.Code == protocol.CodeStopping, a.Code == protocol.CodeLimit, a.Code == protocol.CodeQueueFull:
-		k.avoid = r.conn.id
+		k.failed.add(r.conn.id)
 		k.again()
 	case a.Code == protocol.CodeUnknownOp:
 		k.finish(fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported), k.unsure())
@@ -263,8 +282,14 @@ func (k *keep) good(r *request, a *protocol.Answer, now time.Time) {
 	l := k.lock
 	l.check(now)
 	switch {
+	case l.state == lockHeld && k.check:
+		l.origin = r.conn
+		if end := r.sent.Add(a.Lease); end.Before(l.expires) {
+			l.setExpires(end, now)
+		}
+		k.finish(nil, Happened)
 	case l.state == lockHeld:
-		l.adopting = false
+		l.adopting, l.origin = false, r.conn
 		lease := a.Lease
 		if l.keepLeast > 0 {
 			lease = min(lease, l.keepLeast)

@@ -6,9 +6,13 @@ import (
 )
 
 // acquireList is every unfinished acquire.
-type acquireList struct{ head *acquire }
+type acquireList struct {
+	head *acquire
+	len  int
+}
 
 func (l *acquireList) push(a *acquire) {
+	l.len++
 	a.prev, a.next = nil, l.head
 	if l.head != nil {
 		l.head.prev = a
@@ -17,6 +21,7 @@ func (l *acquireList) push(a *acquire) {
 }
 
 func (l *acquireList) remove(a *acquire) {
+	l.len--
 	if a.prev != nil {
 		a.prev.next = a.next
 	} else {
@@ -29,9 +34,13 @@ func (l *acquireList) remove(a *acquire) {
 }
 
 // acquireFIFO is acquires that wait for something, oldest first.
-type acquireFIFO struct{ head, tail *acquire }
+type acquireFIFO struct {
+	head, tail *acquire
+	len        int
+}
 
 func (q *acquireFIFO) push(a *acquire) {
+	q.len++
 	a.prevWait, a.nextWait = q.tail, nil
 	if q.tail == nil {
 		q.head = a
@@ -42,6 +51,7 @@ func (q *acquireFIFO) push(a *acquire) {
 }
 
 func (q *acquireFIFO) pushFront(a *acquire) {
+	q.len++
 	a.prevWait, a.nextWait = nil, q.head
 	if q.head == nil {
 		q.tail = a
@@ -52,6 +62,7 @@ func (q *acquireFIFO) pushFront(a *acquire) {
 }
 
 func (q *acquireFIFO) remove(a *acquire) {
+	q.len--
 	if a.prevWait == nil {
 		q.head = a.nextWait
 	} else {
@@ -127,7 +138,7 @@ func (f *freeAcquires) putAcquire(a *acquire) {
 	if a.againTimer != nil {
 		return
 	}
-	*a = acquire{done: a.done, timer: a.timer, tried: a.tried[:0], asked: a.asked[:0]}
+	*a = acquire{done: a.done, timer: a.timer, search: search{tried: a.tried[:0]}, attempts: attempts{asked: a.asked[:0]}}
 	f.Put(a)
 }
 

@@ -11,11 +11,11 @@ type Lock struct {
 	c      *Client
 	key    string
 	token  uint64
-	origin *conn // where the grant came from
 	asked  time.Duration
 	shared bool
 
 	// Guarded by Client.mu.
+	origin   *conn         // where the grant or its last renewal came from
 	lease    time.Duration // as last granted
 	expires  time.Time     // never later than the server's end of the lease
 	state    lockState
@@ -25,6 +25,7 @@ type Lock struct {
 	timer    *time.Timer // ends ctx with the lease
 	rel      delivery
 	keepTurn chan struct{} // one keep at a time
+	renewNow chan struct{} // wakes Renew; nil while none runs
 	// keepLeast is the shortest lease among keeps whose answer was lost. A
 	// server may still read such a line later than a newer one.
 	keepLeast time.Duration
@@ -168,7 +169,7 @@ func (l *Lock) giveBack(now time.Time) {
 //
 // While no server can be reached it is tried every 200 ms for 5 s, then the
 // error is [ErrUndelivered]: the release may have happened, and if not, the
-// lease ends the lock. [ErrNotHeld] means that the lock was not held any
+// client sends it again when a server is back within the lease. [ErrNotHeld] means that the lock was not held any
 // more; it matches [ErrLeaseLost] if its lease had ended by the client's own
 // clock. If ctx ends, the call ends with its error while the release goes on
 // in the background. Other errors are [ErrClosed] and a [*ServerError].

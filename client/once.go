@@ -63,11 +63,12 @@ func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn 
 	if wait == 0 || wait > period/2 {
 		wait = max(period/2, time.Millisecond)
 	}
-	opts = append(opts, Wait(wait))
-	l, err := c.Acquire(ctx, key, opts...)
+	p := newParams(opts)
+	p.wait, p.renew = wait, false
+	l, err := c.acquire(ctx, key, p)
 	// The wait is for other machines. It must not cut short the search for a server.
 	for timedOutUnserved(err) && time.Since(called) < min(c.cfg.retryFor, period/2-wait) {
-		l, err = c.Acquire(ctx, key, opts...)
+		l, err = c.acquire(ctx, key, p)
 	}
 	if errors.Is(err, ErrTimeout) && !timedOutUnserved(err) {
 		return false, nil

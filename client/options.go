@@ -8,6 +8,10 @@ import (
 	"log/slog"
 	"math/rand/v2"
 	"net"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -16,6 +20,7 @@ import (
 type config struct {
 	tls              *tls.Config
 	secret           string
+	secretFile       string
 	credentials      func(ctx context.Context) (string, *tls.Config, error)
 	name             string
 	log              *slog.Logger
@@ -23,6 +28,8 @@ type config struct {
 	retryUnreachable bool // for retryFor, too
 	onlyListed       bool
 	dial             func(ctx context.Context, network, addr string) (net.Conn, error)
+	lookUp           func(ctx context.Context, host string) ([]string, error) // nil if dial takes names
+	connectTimeout   time.Duration
 	jitter           func(time.Duration) time.Duration
 	err              error
 }
@@ -47,7 +54,7 @@ var errBadSecret = fmt.Errorf("%w: a secret is 1 to 255 bytes, each above 0x20 a
 // [Dial], never to one that a redirect named.
 func Secret(secret string) Option {
 	return func(c *config) {
-		c.secret = secret
+		c.secret, c.secretFile = secret, ""
 		if !protocol.ValidSecret([]byte(secret)) {
 			c.err = errBadSecret
 		}
@@ -55,17 +62,18 @@ func Secret(secret string) Option {
 }
 
 // Credentials asks f for the secret and the TLS settings of each new
-// connection, in place of [Secret] and [TLS], which say what they mean. So a
+// connection, in place of [Secret], [SecretFile] and [TLS], which say what they mean. So a
 // client that lives for long follows when secrets, certificates or authorities
 // change. An empty secret is none, and without settings there is no TLS. If f
-// fails, so does that attempt to connect, with f's error as its reason. f is
-// called from several goroutines, and must return soon after ctx has ended.
+// fails, so does that attempt to connect, with f's error as its reason. f has
+// 30 seconds, outside the [ConnectTimeout], and must return soon after ctx has
+// ended. Connections that are opened at the same time share one call.
 func Credentials(f func(ctx context.Context) (secret string, cfg *tls.Config, err error)) Option {
 	return func(c *config) { c.credentials = f }
 }
 
 // Name is how the client appears to people who look at the server: 1 to 64
-// bytes, each above 0x20 and not 0x7F. The default is "stile-go".
+// bytes, each above 0x20 and not 0x7F. The default is program@host:pid.
 func Name(name string) Option {
 	return func(c *config) {
 		c.name = name
@@ -104,6 +112,18 @@ func RetryFor(d time.Duration) Option {
 	}
 }
 
+// ConnectTimeout is how long TCP, TLS and the hello may take together at one IP
+// address; the default is a second. Each IP address of a name gets its turn. The
+// lookup of the name has 30 seconds of its own.
+func ConnectTimeout(d time.Duration) Option {
+	return func(c *config) {
+		c.connectTimeout = cmp.Or(d, time.Second)
+		if err := checkDuration("ConnectTimeout", d); err != nil {
+			c.err = err
+		}
+	}
+}
+
 // OnlyListed refuses redirects to addresses that were not given to [Dial].
 func OnlyListed() Option {
 	return func(c *config) { c.onlyListed = true }
@@ -111,17 +131,22 @@ func OnlyListed() Option {
 
 // Dialer replaces the way connections are made, as for a proxy. The network
 // is always "tcp"; dial must return soon after ctx has ended. TLS, if it is
-// on, runs over the connection that dial returns.
+// on, runs over the connection that dial returns. dial gets names as they are,
+// so its lookups count towards the [ConnectTimeout].
 func Dialer(dial func(ctx context.Context, network, addr string) (net.Conn, error)) Option {
 	return func(c *config) {
 		if dial != nil {
-			c.dial = dial
+			c.dial, c.lookUp = dial, nil
 		}
 	}
 }
 
 // current returns the secret and the TLS settings for a new connection.
 func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, err error) {
+	if c.credentials == nil && c.secretFile != "" {
+		secret, err = ReadSecretFile(c.secretFile)
+		return secret, c.tls, err
+	}
 	if c.credentials == nil {
 		return c.secret, c.tls, nil
 	}
@@ -134,16 +159,44 @@ func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, e
 
 func newConfig(opts []Option) config {
 	c := config{
-		name:     "stile-go",
-		retryFor: 10 * time.Second,
-		log:      slog.New(slog.DiscardHandler),
-		dial:     (&net.Dialer{}).DialContext,
-		jitter:   jitter,
+		name:           defaultName(),
+		connectTimeout: time.Second,
+		lookUp:         net.DefaultResolver.LookupHost,
+		retryFor:       10 * time.Second,
+		log:            slog.New(slog.DiscardHandler),
+		dial:           (&net.Dialer{}).DialContext,
+		jitter:         jitter,
 	}
 	for _, o := range opts {
 		o(&c)
 	}
 	return c
+}
+
+// defaultName tells operators where to look for a holder.
+func defaultName() string {
+	host, _ := os.Hostname()
+	program := ""
+	if len(os.Args) > 0 {
+		program = filepath.Base(os.Args[0])
+	}
+	return nameOf(program, host, os.Getpid())
+}
+
+// nameOf makes program@host:pid, and cuts first the host and then the program to fit.
+func nameOf(program, host string, pid int) string {
+	clean := func(text string, room int) string {
+		text = strings.Map(func(r rune) rune {
+			if r <= ' ' || r == 0x7F {
+				return '_'
+			}
+			return r
+		}, cmp.Or(text, "unknown"))
+		return strings.ToValidUTF8(text[:min(len(text), room)], "")
+	}
+	tail := ":" + strconv.Itoa(pid)
+	program = clean(program, protocol.MaxName-len("@h")-len(tail)) + "@"
+	return program + clean(host, protocol.MaxName-len(program)-len(tail)) + tail
 }
 
 // jitter spreads the beat by 10 % to each side, so that many clients do not
@@ -165,6 +218,7 @@ const (
 	optLease
 	optShare // d is the number
 	optShared
+	optRenewed
 )
 
 // Wait limits how long the acquire waits for the key: d is rounded up to
@@ -202,11 +256,18 @@ func Share(n int) AcquireOption { return AcquireOption{optShare, time.Duration(n
 // released, and readers that come later wait behind it. See [Share].
 func Shared() AcquireOption { return AcquireOption{kind: optShared} }
 
+// Renewed has the lease renewed in the background until the lock is released or
+// lost, or the client is closed; [Lock.Context] tells of a loss. A lock that the
+// program forgets to release stays held for as long as the program runs.
+// [Client.Do], [Client.Lead] and [Client.Once] renew without this option.
+func Renewed() AcquireOption { return AcquireOption{kind: optRenewed} }
+
 // params is what the options of an acquire say.
 type params struct {
 	wait, lease time.Duration
 	share       uint16 // as in [protocol.Request]
-	err         error
+	renew       bool
+	invalid     error
 }
 
 func newParams(opts []AcquireOption) (p params) {
@@ -216,11 +277,13 @@ func newParams(opts []AcquireOption) (p params) {
 			p.wait = o.d
 		case optLease:
 			p.lease = o.d
+		case optRenewed:
+			p.renew = true
 		case optShared:
 			p.share = protocol.AnyShare
 		case optShare:
 			if o.d < 1 || o.d > protocol.MaxShare {
-				p.err = fmt.Errorf("%w: Share(%d): it is 1 to %d", ErrInvalid, o.d, protocol.MaxShare)
+				p.invalid = fmt.Errorf("%w: Share(%d): it is 1 to %d", ErrInvalid, o.d, protocol.MaxShare)
 			}
 			p.share = uint16(o.d)
 		}
@@ -232,7 +295,7 @@ func newParams(opts []AcquireOption) (p params) {
 }
 
 func (p *params) check() error {
-	return cmp.Or(p.err, checkDuration("Lease", p.lease), checkDuration("Wait", max(p.wait, 0)))
+	return cmp.Or(p.invalid, checkDuration("Lease", p.lease), checkDuration("Wait", max(p.wait, 0)))
 }
 
 // roundUp rounds up to milliseconds, so that a wait is never shorter than

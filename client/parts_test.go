@@ -128,7 +128,7 @@ func TestClashes(t *testing.T) {
 		{pendingFrom([2]uint64{7, 1}, [2]uint64{0, 0}), true},
 		{pendingFrom([2]uint64{0, 0}, [2]uint64{7, 1}), true},
 	} {
-		a := &acquire{known: true, from: 7, fromOrder: 5}
+		a := &identity{known: true, from: 7, fromOrder: 5}
 		if got := a.clashes(test.q); got != test.want {
 			t.Errorf("behind %+v: %v", test.q, got)
 		}

@@ -40,6 +40,10 @@ type request struct {
 	// from together with its nonce, and its place there; 0 for none.
 	from, fromOrder uint64
 
+	// reached (A): a barrier behind it was answered, so it has taken effect.
+	// barrierFailed: the barrier was refused.
+	reached, barrierFailed bool
+
 	queue      *pendingQueue
 	behind     *request // the next in it
 	prev, next *request // all of the connection, in order
@@ -94,10 +98,8 @@ type pendingQueue struct {
 	onlyFrom, fromOrder uint64
 }
 
-// hasRoomFor reports whether another acquire of the key may be sent.
-func (p *pending) hasRoomFor(key string) bool {
-	return p.count < sameKeyTop || p.count < acquiresTop && p.acquires[key] == nil
-}
+// hasRoom reports whether another acquire may be sent.
+func (p *pending) hasRoom() bool { return p.count < acquiresTop }
 
 // oldest returns the request that an answer for op and key belongs to.
 func (p *pending) oldest(op protocol.Op, key []byte) *request {

@@ -13,8 +13,8 @@ const unlistedTop = 16
 // refused one counts as an answer that no active server is known. n is the
 // connection that the redirect came on. It becomes a spare.
 func (c *Client) follow(n *conn, addr []byte, now time.Time) (*endpoint, error) {
-	n.endpoint.spare = true
-	n.endpoint.ceases(now)
+	n.endpoint.home.spare = true
+	n.endpoint.home.ceases(now)
 	s, err := c.redirectEndpoint(n, string(addr))
 	if err != nil {
 		c.cfg.log.Warn("stile: redirect refused", "from", n.endpoint.addr.text, "to", string(addr), "reason", err)
@@ -103,7 +103,7 @@ func (s *endpoint) ceases(now time.Time) {
 			return
 		}
 		if left := unlistedKeep - time.Since(s.ceased); left > 0 || s.trying {
-			s.retire.Reset(max(left, demandLimit))
+			s.retire.Reset(max(left, time.Second))
 			return
 		}
 		s.remove()

@@ -2,6 +2,7 @@ package client
 
 import (
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -29,12 +30,14 @@ type delivery struct {
 	copies  int       // written so far
 	last    *conn     // where the last one went
 	owing   int       // of those, how many a live connection has yet to answer
-	avoid   uint64    // a connection that just declined
+	failed  idSet     // connections that have not served it in this round
 	target  *endpoint // where a redirect leads
 	hurried int       // copies that were due sooner than usual
 
 	wants bool // found no connection: the first that becomes live gets it
 	dials int  // asked for, to take turns among the addresses
+
+	owed bool // its 5 s are over, and it is in deliveries.owed
 
 	done   bool
 	err    error
@@ -52,6 +55,9 @@ type deliveries struct {
 	timer      *time.Timer
 	armed      bool
 	at         time.Time // if armed; never later than the first is due
+
+	owed      []*delivery // releases whose 5 s are over, while the lease lasts
+	owedTimer *time.Timer
 }
 
 func (q *deliveries) init(c *Client) { q.c = c }
@@ -125,6 +131,7 @@ func (q *deliveries) tick() {
 		q.remove(d)
 		if now.Sub(d.start) >= resendFor {
 			d.end(ErrUndelivered, MayHaveHappened)
+			q.owe(d)
 			continue
 		}
 		q.push(d, now, resendEvery)
@@ -138,11 +145,12 @@ func (q *deliveries) tick() {
 }
 
 // connected offers a connection that just became live to deliveries that
-// found none.
-func (q *deliveries) connected(now time.Time) {
+// found none. back says that dials had failed before it.
+func (q *deliveries) connected(back bool, now time.Time) {
+	q.resendOwed(back, now)
 	for d, last := q.head, q.tail; d != nil; {
 		next := d.next
-		if d.wants && d.undelivered() && now.Sub(d.start) < resendFor {
+		if d.wants && (d.target == nil || !d.target.trying) && d.undelivered() && now.Sub(d.start) < resendFor {
 			// The pace of the copies goes on from here.
 			q.remove(d)
 			q.push(d, now, resendEvery)
@@ -155,7 +163,42 @@ func (q *deliveries) connected(now time.Time) {
 	}
 }
 
+// owe goes on with the release of a lock whose caller has been told that it is undelivered
+// (SPEC.md 13.12).
+func (q *deliveries) owe(d *delivery) {
+	if d.lock == nil {
+		return
+	}
+	q.owed = append(q.owed, &delivery{c: q.c, op: opR, key: d.key, token: d.token, lock: d.lock, owed: true})
+	if q.owedTimer != nil {
+		return
+	}
+	q.owedTimer = time.AfterFunc(beatEvery, func() {
+		q.c.mu.Lock()
+		defer q.c.mu.Unlock()
+		if q.resendOwed(true, time.Now()); len(q.owed) == 0 {
+			q.owedTimer = nil
+			return
+		}
+		q.owedTimer.Reset(beatEvery)
+	})
+}
+
+// resendOwed sends all owed releases, or those that found no connection last time.
+func (q *deliveries) resendOwed(all bool, now time.Time) {
+	q.owed = slices.DeleteFunc(q.owed, func(d *delivery) bool { return d.done || !now.Before(d.lock.expires) })
+	for _, d := range q.owed {
+		if (all || d.wants) && d.undelivered() {
+			d.hurried = 0
+			d.write(now)
+		}
+	}
+}
+
 func (q *deliveries) closeAll() {
+	if q.owed = nil; q.owedTimer != nil {
+		q.owedTimer.Stop()
+	}
 	for d := q.head; d != nil; d = q.head {
 		outcome := MayHaveHappened
 		if d.copies == 0 {
@@ -185,7 +228,7 @@ func (d *delivery) write(now time.Time) {
 	if s := d.target; s != nil && s.conn.usable() && d.can()(s.conn) {
 		n = s.conn
 	} else {
-		n = c.pickOther(d.origin, d.avoid, d.can())
+		n = c.pickInTurn(d.origin, &d.failed, d.can(), now)
 	}
 	d.target = nil
 	if n == nil {
@@ -203,7 +246,6 @@ func (d *delivery) write(now time.Time) {
 	d.copies++
 	d.owing++
 	d.last = n
-	d.avoid = 0
 	n.sent(r, now)
 }
 
@@ -243,7 +285,7 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 	case a.Code == protocol.CodeNotHeld && d.op == opR:
 		d.notHeld(now)
 	case a.Code == protocol.CodeNoActive, a.Code == protocol.CodeStopping, a.Code == protocol.CodeLimit, a.Code == protocol.CodeQueueFull:
-		d.avoid = r.conn.id
+		d.failed.add(r.conn.id)
 		d.soon(now)
 	default:
 		outcome := outcomeOfCode(a.Code)
@@ -272,7 +314,7 @@ func (d *delivery) notHeld(now time.Time) {
 
 // moved goes on to where a redirect leads: at once if it is the first one.
 func (d *delivery) moved(n *conn, addr []byte, now time.Time) {
-	d.avoid = n.id
+	d.failed.add(n.id)
 	s, err := d.c.follow(n, addr, now)
 	if err == nil {
 		d.target = s
@@ -282,13 +324,20 @@ func (d *delivery) moved(n *conn, addr []byte, now time.Time) {
 		}
 	}
 	d.soon(now)
-	if err == nil && d.hurried == 1 && s.conn.usable() {
+	if err == nil && d.hurried == 1 && !d.owed && s.conn.usable() {
 		d.write(now)
 	}
 }
 
-// soon makes the next copy due after a pause that grows to the usual one.
+// soon makes the next copy due after a pause that grows to the usual one. An owed release
+// asks each node once, and then rests.
 func (d *delivery) soon(now time.Time) {
+	if d.owed {
+		if d.hurried++; d.hurried < len(d.c.endpoints) && !d.c.closed {
+			d.write(now)
+		}
+		return
+	}
 	d.c.due.remove(d)
 	d.c.due.push(d, now, min(retryPause(d.hurried), resendEvery))
 	d.hurried++

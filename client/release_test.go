@@ -75,8 +75,8 @@ func TestReleaseAfterAllLinksWereCut(t *testing.T) {
 				}
 				time.Sleep(2 * time.Second)
 				l2 := w.must(c, "k")
-				if took := w.ms() - begun; took != 20000 {
-					t.Errorf("granted again after %d ms; want the end of the lease", took)
+				if took := w.ms() - begun; took != 7000 {
+					t.Errorf("granted again after %d ms; want the owed release to free it at once", took)
 				}
 				l2.Release(bg)
 				return

@@ -106,7 +106,7 @@ func TestTLSVerifiesTheRedirectsHost(t *testing.T) {
 					t.Error(err)
 				}
 				<-hellos
-				if got := <-hellos; got != "n9:5625 H 1 stile-go s3cret" {
+				if got := <-hellos; got != "n9:5625 H 1 "+defaultName()+" s3cret" {
 					t.Errorf("under TLS the redirect's target read %q; want the secret too", got)
 				}
 				return

@@ -1,0 +1,307 @@
+package client
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// attempts are the requests of one call, and the nonce that they share.
+type attempts struct {
+	req *request // the latest, while it is pending
+	// asked are requests with the same nonce as req that are pending on
+	// connections that fell silent. The first grant counts.
+	asked []*request
+
+	identity
+
+	anews int  // starts with a fresh nonce, without a grant that can be used
+	lost  bool // a request was written and its answer lost: it may have happened
+}
+
+// identity is a nonce, and what servers may know of it.
+type identity struct {
+	nonce nonce
+	born  uint64 // greater for a nonce that was made later
+	// known: a server may have a place for the nonce, or a grant.
+	known bool
+	// dangling: a request under the nonce was lost or given up unanswered,
+	// so that an acquire that ends without a lock is cancelled with C. One
+	// that was only redirected is not: a place in the queue that no
+	// connection claims ends by itself.
+	dangling bool
+	// from and fromOrder are the chain and the place there that the
+	// nonce was moved from.
+	from, fromOrder uint64
+}
+
+// sendAcquire writes the acquire to n with what is left of its wait.
+func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
+	wait, ok := a.left(now)
+	if !ok {
+		a.unservedAtEnd = true // no server has said that the key is held
+		a.finish(nil, ErrTimeout, a.outcome())
+		return
+	}
+	if own := n.endpoint.home.conn; own != nil {
+		a.tried.add(own.id)
+	}
+	a.state, a.target, a.crowded = acquireSent, nil, false
+	r := c.free.request()
+	r.op, r.key, r.owner, r.deadline = opA, a.key, a, a.deadline
+	if n.resume {
+		if a.clashesOn(n) || a.wouldOvertake() {
+			c.cancelNonce(a, n, now)
+		}
+		if a.nonce.none() {
+			a.freshNonce()
+		}
+		r.nonce, r.from, r.fromOrder = a.nonce, a.from, a.fromOrder
+	}
+	n.out = protocol.AppendAcquire(n.out, []byte(a.key), wait, a.lease, r.nonce.bytes(), a.share)
+	n.sent(r, now)
+	if r.chain = r.queue.head.chain; r.chain == 0 {
+		c.chains++
+		r.chain = c.chains
+	}
+	a.req = r
+	c.nudge(a.younger, now)
+}
+
+// speaksAgain goes back to a request whose connection is not silent any more, if there is one.
+func (a *acquire) speaksAgain() bool {
+	for i, r := range a.asked {
+		if r.conn.usable() {
+			a.asked = slices.Delete(a.asked, i, i+1)
+			a.state, a.req = acquireSent, r
+			return true
+		}
+	}
+	return false
+}
+
+func (a *acquire) freshNonce() {
+	a.abandonAsked()
+	a.identity = identity{nonce: a.c.nonces.next()}
+	a.born = a.c.nonces.count
+}
+
+// abandonAsked leaves the requests on silent connections to themselves.
+func (a *acquire) abandonAsked() {
+	for _, r := range a.asked {
+		r.owner = (*abandoned)(a.c)
+	}
+	a.asked = a.asked[:0]
+}
+
+// clashes reports whether the nonce of a moved acquire cannot stay on a
+// connection that owes the answers in q. A server answers equal keys in the
+// order of the requests; if it grants this acquire by its old place in the
+// queue, before others that were sent first, the grant is held back behind
+// answers that wait for its release. That cannot be when all those were moved
+// from the same chain and stood before this one there.
+func (a *identity) clashes(q *pendingQueue) bool {
+	return a.known && (q.onlyFrom == 0 || q.onlyFrom != a.from || q.fromOrder >= a.fromOrder)
+}
+
+// mustNotAsk reports whether the nonce would have to be given up on n, although a
+// silent server may still grant it.
+func (a *acquire) mustNotAsk(n *conn) bool { return len(a.asked) > 0 && a.clashesOn(n) }
+
+func (a *acquire) clashesOn(n *conn) bool {
+	if !a.known {
+		return false
+	}
+	q := n.pend.acquires[a.key]
+	return q != nil && a.clashes(q)
+}
+
+// cancelNonce gives the old nonce up at n and starts anew.
+func (c *Client) cancelNonce(a *acquire, n *conn, now time.Time) {
+	c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: n}, now)
+	a.freshNonce()
+}
+
+// answered is called for the A, and for those in asked.
+func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
+	if r != a.req {
+		a.asked = slices.DeleteFunc(a.asked, func(x *request) bool { return x == r })
+		if a.state == acquireConfirming || ans.Op != opA && ans.Op != protocol.OpTimeout {
+			(*abandoned)(a.c).answered(r, ans, now) // the later request decides
+			return
+		}
+		a.stopAsking()
+	}
+	n := r.conn
+	a.req = nil
+	switch ans.Op {
+	case opA:
+		a.granted(r, ans, now)
+	case protocol.OpTimeout:
+		if !r.nonce.none() {
+			a.dangling, a.lost = false, false // the nonce is spent, wherever it was seen
+		}
+		if a.refused && now.Sub(r.sent) <= heldTop {
+			// A node that holds a request says T too when the limit passes.
+			a.note(n.endpoint, "answered that the wait is over, but may not have served")
+			a.unservedAtEnd = true
+		}
+		a.finish(nil, ErrTimeout, a.outcome())
+	case protocol.OpMoved:
+		a.unanswered(r, now)
+		a.moved(r, ans.Addr, now)
+	case protocol.OpError:
+		a.failed(r, ans, now)
+	default:
+		panic("client: answer " + ans.Op.String() + " to an acquire")
+	}
+}
+
+// stopAsking ends what the acquire does at the moment, as an earlier request
+// was answered.
+func (a *acquire) stopAsking() {
+	switch a.state {
+	case acquireSent:
+		a.asked = append(a.asked, a.req)
+	case acquireNoConn:
+		a.c.noConn.remove(a)
+	case acquireNoRoom:
+		a.c.noRoom.remove(a)
+	case acquireBehind:
+		a.leaveBarrier()
+	}
+	a.state = acquireNew
+}
+
+func (a *acquire) moved(r *request, addr []byte, now time.Time) {
+	n := r.conn
+	if !a.nonce.none() {
+		// A node that handed over has handed over its queue too.
+		a.known, a.from, a.fromOrder = true, r.chain, r.order
+	}
+	s, err := a.c.follow(n, addr, now)
+	if err != nil {
+		a.note(n.endpoint, fmt.Sprintf("redirect to %s refused: %v", shown(string(addr)), err))
+	} else {
+		a.note(n.endpoint, "redirects to "+shown(string(addr)))
+		a.target = s
+		if s.conn == nil {
+			s.demand(now)
+		}
+	}
+	a.c.route(a, now)
+}
+
+func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
+	n := r.conn
+	if ans.Code == protocol.CodeSuperseded && a.dangling {
+		// A server has read an older request of this call after this one (SPEC.md 13.10).
+		a.note(n.endpoint, "answered "+ans.Code.String())
+		a.moveOn(r, now)
+		return
+	}
+	switch ans.Code {
+	case protocol.CodeNoActive, protocol.CodeStopping:
+		a.unanswered(r, now)
+		a.refused = true
+		a.note(n.endpoint, "answered "+ans.Code.String())
+		a.c.route(a, now)
+	case protocol.CodeLimit:
+		a.note(n.endpoint, "answered "+ans.Code.String())
+		a.c.route(a, now)
+	case protocol.CodeSpent:
+		a.startAnew(n, serverError(ans), now)
+	default:
+		outcome := outcomeOfCode(ans.Code)
+		if outcome == DidNotHappen {
+			outcome = a.outcome()
+		} else {
+			a.dangling = !a.nonce.none()
+		}
+		a.finish(nil, serverError(ans), outcome)
+	}
+}
+
+// startAnew asks again with a fresh nonce, on the same connection if it
+// lives. A server that never lets an acquire get anywhere ends it with err.
+func (a *acquire) startAnew(n *conn, err error, now time.Time) {
+	a.abandonAsked()
+	a.identity = identity{}
+	if a.anews++; a.anews > anewsTop {
+		a.finish(nil, err, a.outcome())
+		return
+	}
+	if n.live && n.pend.hasRoom() {
+		a.c.sendAcquire(a, n, now)
+		return
+	}
+	a.c.route(a, now)
+}
+
+// dropped is called when the connection ended before the answer: the acquire
+// moves on by itself, with the same nonce.
+func (a *acquire) dropped(r *request, reason error, now time.Time) {
+	a.note(r.conn.endpoint, reason.Error())
+	if r != a.req {
+		a.asked = slices.DeleteFunc(a.asked, func(x *request) bool { return x == r })
+		return
+	}
+	a.moveOn(r, now)
+}
+
+// askElsewhere is called when the connection of r fell silent. The same nonce
+// may be sent twice, so the acquire moves on, and r counts still.
+func (a *acquire) askElsewhere(r *request, now time.Time) {
+	if r != a.req || a.state != acquireSent || r.nonce.none() {
+		return
+	}
+	a.note(r.conn.endpoint, "silent")
+	a.asked = append(a.asked, r)
+	a.moveOn(r, now)
+}
+
+func (a *acquire) moveOn(r *request, now time.Time) {
+	a.req = nil
+	a.unanswered(r, now)
+	// An address that refused while the request waited may be up by now. Quick losses in a row
+	// don't count, or a server that drops every request would keep the call going for ever.
+	if !a.lost || now.Sub(r.sent) > heldTop {
+		a.dials = a.c.dials
+	}
+	a.lost = true
+	if !r.nonce.none() {
+		a.known, a.dangling = true, true
+		a.from, a.fromOrder = r.chain, r.order
+	}
+	a.c.route(a, now)
+}
+
+// outcome is that of an acquire that ends without a grant by the last answer:
+// it did not happen, unless an earlier request's answer was lost.
+func (a *attempts) outcome() Outcome {
+	if a.lost {
+		return MayHaveHappened
+	}
+	return DidNotHappen
+}
+
+// abandoned owns an acquire that nobody waits for: one without a nonce whose
+// caller has gone, or one that was asked elsewhere too. A late grant is given
+// back at once, unless it is the very one that the call got elsewhere.
+type abandoned Client
+
+func (x *abandoned) answered(r *request, a *protocol.Answer, now time.Time) {
+	if c := (*Client)(x); a.Op == opA && !c.closed && !c.known(r.key, a.Token) {
+		c.giveBack(r.key, a.Token, r.conn, now)
+	}
+}
+
+func (x *abandoned) dropped(*request, error, time.Time) {}
+
+// giveBack releases a grant that nobody will use.
+func (c *Client) giveBack(key string, token uint64, origin *conn, now time.Time) {
+	c.past.add(key, token)
+	c.due.add(&delivery{c: c, op: opR, key: key, token: token, origin: origin}, now)
+}

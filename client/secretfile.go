@@ -1,0 +1,81 @@
+package client
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"os"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+const secretFileTop = 64 << 10
+
+// SecretFile is [Secret] with the secret in a file, as [ReadSecretFile] reads it.
+// [Dial] fails if it can't be read. It is read again for each connection, so the
+// secret can change while the program runs; that rules out a pipe.
+func SecretFile(name string) Option {
+	return func(c *config) {
+		c.secretFile = name
+		if _, err := ReadSecretFile(name); err != nil {
+			c.err = fmt.Errorf("%w: the secret file %w", ErrInvalid, err)
+		}
+	}
+}
+
+// ReadSecretFile returns the secret in a file, by the rule that the servers have.
+// Blank lines, and spaces and line ends around a secret, are ignored. While a secret
+// is being changed the file may have two, of which the first counts. The errors
+// begin with the file's name, and never quote the secret.
+func ReadSecretFile(name string) (string, error) {
+	var raw []byte
+	f, err := os.Open(name)
+	if err == nil {
+		raw, err = io.ReadAll(io.LimitReader(f, secretFileTop+1))
+		_ = f.Close()
+	}
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err
+	}
+	if err != nil {
+		return "", fmt.Errorf("%s: %w", name, err)
+	}
+	secret, err := parseSecrets(raw)
+	if err != nil {
+		return "", fmt.Errorf("%s: %w; want one line of 1 to %d bytes without spaces or control characters", name, err, protocol.MaxSecret)
+	}
+	return secret, nil
+}
+
+func parseSecrets(raw []byte) (first string, err error) {
+	switch {
+	case len(raw) > secretFileTop:
+		return "", fmt.Errorf("it has more than %d KiB", secretFileTop>>10)
+	case (bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))) && bytes.IndexByte(raw, 0) >= 0:
+		return "", errors.New("it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one")
+	}
+	var set [][]byte
+	for i, line := range bytes.Split(raw, []byte("\n")) {
+		switch line = bytes.Trim(line, " \t\r"); {
+		case len(line) == 0:
+			continue
+		case bytes.HasPrefix(line, []byte("\xef\xbb\xbf")):
+			// Programs that read the same file would send the mark as part of the secret.
+			return "", fmt.Errorf("line %d begins with a byte order mark, which would become part of the secret: save it as UTF-8 without one", i+1)
+		case len(line) > protocol.MaxSecret:
+			return "", fmt.Errorf("line %d has %d bytes", i+1, len(line))
+		case !protocol.ValidSecret(line):
+			return "", fmt.Errorf("line %d has a space or a control character in it", i+1)
+		}
+		set = append(set, line)
+	}
+	switch {
+	case len(set) == 0:
+		return "", errors.New("it is empty")
+	case len(set) > 2:
+		return "", fmt.Errorf("it has %d lines", len(set))
+	}
+	return string(set[0]), nil
+}
