@@ -4,7 +4,7 @@
 // With a [Locker], the schedulers compete for each run. The lock's key comes
 // from the job's name, so give each job its own with [gocron.WithName]:
 //
-//	locker := stilecron.NewLocker(locks, "cron/", shortestInterval/2)
+//	locker := stilecron.NewLocker(locks, "cron/", atLeast) // see NewLocker
 //	gocron.NewScheduler(gocron.WithDistributedLocker(locker))
 //
 // With an [Elector], one scheduler runs all jobs until it stops or fails:

@@ -3,6 +3,7 @@ package stilecron
 import (
 	"context"
 	"errors"
+	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -18,6 +19,7 @@ const firstElection = time.Second
 // Elector is a gocron.Elector. Candidates lead in the order of their start, as
 // in [client.Client.Lead].
 type Elector struct {
+	locks   *client.Client
 	term    atomic.Pointer[term]
 	decided <-chan struct{} // closed when the first election is won or over
 	resign  context.CancelFunc
@@ -35,7 +37,7 @@ type term struct {
 func NewElector(locks *client.Client, key string, opts ...client.AcquireOption) *Elector {
 	ctx, resign := context.WithCancel(context.Background())
 	first, decide := context.WithTimeout(context.Background(), firstElection)
-	e := &Elector{decided: first.Done(), resign: resign, stopped: make(chan struct{})}
+	e := &Elector{locks: locks, decided: first.Done(), resign: resign, stopped: make(chan struct{})}
 	go func() {
 		defer decide()
 		defer close(e.stopped)
@@ -51,8 +53,10 @@ func NewElector(locks *client.Client, key string, opts ...client.AcquireOption) 
 
 // IsLeader returns nil while this scheduler leads. Otherwise it returns
 // [ErrNotLeader], or the error that has ended the campaign, such as
-// [client.ErrBadKey]. It asks no server. In the Elector's first second it waits
-// for the election, so that a job that starts immediately is not skipped.
+// [client.ErrBadKey]. While no server can be reached, the error is also
+// [client.ErrNoConnection], with the reasons. It asks no server. In the Elector's
+// first second it waits for the election, so that a job that starts immediately
+// is not skipped.
 func (e *Elector) IsLeader(ctx context.Context) error {
 	select {
 	case <-e.decided:
@@ -67,8 +71,11 @@ func (e *Elector) IsLeader(ctx context.Context) error {
 	case <-e.stopped:
 		return e.err
 	default:
-		return ErrNotLeader
 	}
+	if err := e.locks.Connected(); err != nil {
+		return fmt.Errorf("%w: %w", ErrNotLeader, err)
+	}
+	return ErrNotLeader
 }
 
 // Close ends the campaign, and lets the next candidate lead at once. Call it

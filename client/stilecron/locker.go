@@ -32,12 +32,20 @@ type Locker struct {
 }
 
 // NewLocker returns a Locker whose keys are prefix and the name of the job.
-// Give each job its own name with [gocron.WithName].
+// Give each job its own name with [gocron.WithName]. The name is escaped by
+// [url.PathEscape], not by [client.KeyOf]; if the key would be too long, its
+// SHA-256 in hexadecimal takes its place.
 //
-// A job stays locked for atLeast from its start, even if it ends sooner, so
-// that a scheduler whose clock is late does not repeat the run. Half the
-// shortest interval of the jobs is a good value. With 0, the Locker only keeps
-// runs from overlapping. The servers cut atLeast to their --max-lease.
+// A job stays locked for atLeast from its start, even if it ends sooner. With 0,
+// the Locker only keeps runs from overlapping. The servers cut atLeast to their
+// --max-lease.
+//
+//   - For jobs at times of the clock ([gocron.CronJob], [gocron.DailyJob]), give half
+//     of the shortest interval: a scheduler whose clock is late then skips the run.
+//   - A [gocron.DurationJob] counts from the start of each scheduler, so each asks
+//     at another time, and the job runs up to once per atLeast. Give 95 % of its
+//     interval, with [gocron.WithDistributedJobLocker] if intervals differ, or use
+//     an [Elector].
 //
 // If a machine crashes during a run, its lock ends with the lease instead, which
 // [client.Lease] among opts sets.
@@ -104,6 +112,8 @@ func startRun(lock *client.Lock, atLeast time.Duration) *run {
 // gocron ignores the error, so a lost lock is also logged.
 func (r *run) Unlock(ctx context.Context) error {
 	r.stopRenewal()
+	// gocron ends ctx at a shutdown, and after the last run of a job.
+	ctx = context.WithoutCancel(ctx)
 	if cause := context.Cause(r.lock.Context()); cause != nil {
 		slog.Warn("stilecron: lock lost while the job ran", "key", r.lock.Key(), "reason", cause)
 	}

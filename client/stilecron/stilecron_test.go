@@ -193,3 +193,22 @@ func TestElectorReportsABadKey(t *testing.T) {
 	_, locks := start(t)
 	eventually(t, client.ErrBadKey, stilecron.NewElector(locks, "no spaces").IsLeader)
 }
+
+// gocron ends the context before Unlock at a shutdown, and after a job's last run.
+func TestUnlockWithAnEndedContext(t *testing.T) {
+	_, locks := start(t)
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	for _, atLeast := range []time.Duration{0, time.Hour} {
+		must(t, lockJob(t, stilecron.NewLocker(locks, atLeast.String(), atLeast)).Unlock(ended))
+	}
+}
+
+func TestElectorSaysThatNoServerIsThere(t *testing.T) {
+	node, locks := start(t)
+	node.Kill()
+	elector := stilecron.NewElector(locks, "leader")
+	defer elector.Close()
+	eventually(t, client.ErrNoConnection, elector.IsLeader)
+	eventually(t, stilecron.ErrNotLeader, elector.IsLeader)
+}
