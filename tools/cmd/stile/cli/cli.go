@@ -59,6 +59,7 @@ type CLI struct {
 	Acquire acquireCommand `cmd:"" help:"Acquire KEY and print the token. The lock lasts until its release or the end of its lease."`
 	Keep    keepCommand    `cmd:"" help:"Renew the lease of KEY."`
 	Release releaseCommand `cmd:"" help:"Release KEY."`
+	KeyOf   keyOfCommand   `cmd:"" help:"Print the key for any text, such as a name with spaces or a long URL."`
 
 	Status  statusCommand  `cmd:"" help:"Show each node's role with the reason, and all problems."`
 	Keys    keysCommand    `cmd:"" help:"Show held keys, their holders and their waiters."`
@@ -276,6 +277,8 @@ func explain(err error) (status int, text string) {
 		return noServer(text, ofClient)
 	case errors.Is(err, client.ErrNoActive):
 		return ExitNoServer, text + "\n" + waitsHint + "; --retry-for waits longer for them."
+	case errors.Is(err, client.ErrBadKey):
+		return ExitFailure, strings.Replace(text, "; KeyOf makes", "; `stile key-of` makes", 1)
 	case errors.Is(err, client.ErrLeaseLost):
 		return ExitLost, text
 	case errors.Is(err, client.ErrNotHeld) && errors.As(err, &ofClient):

@@ -96,7 +96,7 @@ func TestDoubtfulCommandLines(t *testing.T) {
 		"acquire db --addrs=127.0.0.1:2":       "--addrs is given 2 times",
 		"status":                               "STILE_ADMIN is a variable of stiled",
 		"status --admin=127.0.0.1:1":           "",
-		"acquire db --secret-file=/dev/zero":   "more than 4 MiB",
+		"acquire db --secret-file=/dev/zero":   "more than 64 KiB",
 		"keys --admin=127.0.0.1:1 --limit=1e3": "digits only",
 	} {
 		status, said := stile(t, strings.Fields(line)...)

@@ -11,7 +11,6 @@ import (
 	"sync"
 
 	"github.com/stile-lock/stile/client"
-	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/tools/cmd/stile/internal/userfile"
 )
 
@@ -65,15 +64,11 @@ func (a *app) secret(flag, name string) (string, error) {
 	if err := checkPath(flag, name); err != nil {
 		return "", err
 	}
-	raw, err := userfile.Read(name)
+	secret, err := client.ReadSecretFile(name)
 	if err != nil {
-		return "", failed(ExitFailure, "%s: %w", flag, err)
+		return "", failed(ExitFailure, "%s %w", flag, err)
 	}
-	set, err := userfile.Secrets(raw, 2)
-	if err != nil {
-		return "", failed(ExitFailure, "%s %s: %w; want one line of 1 to %d bytes without spaces or control characters", flag, name, err, protocol.MaxSecret)
-	}
-	return string(set[0]), nil
+	return secret, nil
 }
 
 // warnIfReadable warns, once, of a file with a secret that everybody can read.

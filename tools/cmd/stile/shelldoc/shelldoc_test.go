@@ -175,7 +175,7 @@ func TestManPage(t *testing.T) {
 		t.Errorf("it begins with %.60q", text)
 	}
 	for _, c := range commands {
-		if !strings.Contains(text, ".SS \"stile "+c) {
+		if !strings.Contains(text, ".SS \"stile "+strings.ReplaceAll(c, "-", `\-`)) {
 			t.Errorf("no command %s", c)
 		}
 	}

@@ -1,5 +1,5 @@
-// Package userfile reads the files that users write: secrets and certificates. stiled has the same
-// rules, in its own package of this name.
+// Package userfile reads the certificates that users give. stiled has the same rules, in its own
+// package of this name.
 package userfile
 
 import (
@@ -7,14 +7,11 @@ import (
 	"cmp"
 	"crypto/tls"
 	"encoding/pem"
-	"errors"
 	"fmt"
 	"io"
 	"os"
 	"regexp"
 	"strings"
-
-	"github.com/stile-lock/stile/protocol"
 )
 
 // maxSize is far more than a bundle of all public authorities has.
@@ -38,35 +35,6 @@ const byteOrderMark = "\xef\xbb\xbf"
 
 func isUTF16(raw []byte) bool {
 	return (bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))) && bytes.IndexByte(raw, 0) >= 0
-}
-
-// Secrets returns the secrets of a file, one for each line that is not blank. Its errors don't
-// quote the text.
-func Secrets(raw []byte, most int) (set [][]byte, err error) {
-	if isUTF16(raw) {
-		return nil, errors.New("it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one")
-	}
-	for i, line := range bytes.Split(raw, []byte("\n")) {
-		switch line = bytes.Trim(line, " \t\r"); {
-		case len(line) == 0:
-			continue
-		case bytes.HasPrefix(line, []byte(byteOrderMark)):
-			// Programs that read the same file would send the mark as part of the secret.
-			return nil, fmt.Errorf("line %d begins with a byte order mark, which would become part of the secret: save it as UTF-8 without one", i+1)
-		case len(line) > protocol.MaxSecret:
-			return nil, fmt.Errorf("line %d has %d bytes", i+1, len(line))
-		case !protocol.ValidSecret(line):
-			return nil, fmt.Errorf("line %d has a space or a control character in it", i+1)
-		}
-		set = append(set, line)
-	}
-	switch {
-	case len(set) == 0:
-		return nil, errors.New("it is empty")
-	case len(set) > most:
-		return nil, fmt.Errorf("it has %d lines", len(set))
-	}
-	return set, nil
 }
 
 // PEM reads a PEM file, and removes what makes package pem skip a block without an error: byte
