@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 import contextlib
 import os
 import shutil
@@ -14,9 +15,13 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
+import asyncpg
+import django.conf
+import django.db.transaction
 import psycopg
 import pymysql
 import pytest
+import sqlalchemy.ext.asyncio
 import sqlalchemy.orm
 
 from stile_lock import fence
@@ -63,7 +68,7 @@ def database(init: str, serve: str, connect: Callable[[str], Any]) -> Iterator[A
         yield connection
 
 
-@pytest.fixture(scope="module", params=["sqlite", "postgresql+psycopg", "mysql+pymysql"])
+@pytest.fixture(scope="module", params=["postgresql+psycopg", "sqlite", "mysql+pymysql"])
 def dialect(request: pytest.FixtureRequest) -> Any:
     return request.param
 
@@ -162,3 +167,74 @@ def test_sqlalchemy(connection: Any, dialect: str) -> None:
             fence.update(session, "doc", {"id": 7}, {"body": "stale"}, 5)
         fence.update(session, "doc", {"id": 7}, {"body": "rolled back"}, 7)
     assert body(connection) == "committed"
+
+
+def test_a_count_that_is_unknown_is_no_success() -> None:
+    class Cursor(sqlite3.Cursor):
+        rowcount = -1
+
+    class Own(sqlite3.Connection):
+        def cursor(self, *_: Any) -> Any:
+            return Cursor(self)
+
+    connection = sqlite3.connect(":memory:", factory=Own)
+    connection.executescript(TABLE)
+    with pytest.raises(RuntimeError, match="did not tell"):
+        fence.update(connection, "doc", {"id": 7}, {}, 5)
+
+
+postgres = pytest.mark.parametrize("dialect", ["postgresql+psycopg"], indirect=True)
+
+
+@postgres
+def test_in_a_pipeline(connection: Any) -> None:
+    with connection.pipeline():
+        fence.update(connection, "doc", {"id": 7}, {"body": "first"}, 100)
+        with pytest.raises(fence.StaleToken):
+            fence.update(connection, "doc", {"id": 7}, {"body": "stale"}, 5)
+    assert body(connection) == "first"
+
+
+@postgres
+@pytest.mark.parametrize("kind", ["psycopg", "pipeline", "asyncpg", "pool", "core asyncpg", "session psycopg"])
+def test_asynchronous_connections(connection: Any, kind: str) -> None:
+    async def main() -> None:
+        async with contextlib.AsyncExitStack() as stack:
+            own: Any
+            if kind in ("psycopg", "pipeline"):
+                own = await stack.enter_async_context(await psycopg.AsyncConnection.connect(**where))
+                if kind == "pipeline":
+                    await stack.enter_async_context(own.pipeline())
+            elif kind in ("asyncpg", "pool"):
+                pool = await stack.enter_async_context(asyncpg.create_pool(min_size=1, **where))
+                own = pool if kind == "pool" else await stack.enter_async_context(pool.acquire())
+            else:
+                engine = sqlalchemy.ext.asyncio.create_async_engine(
+                    f"postgresql+{kind.split()[1]}://", connect_args=where
+                )
+                stack.push_async_callback(engine.dispose)
+                begins = engine if kind.startswith("core") else sqlalchemy.ext.asyncio.async_sessionmaker(engine)
+                own = await stack.enter_async_context(begins.begin())
+            await fence.update_async(own, "doc", {"id": 7}, {"body": "{new}"}, 100)
+            with pytest.raises(fence.StaleToken):
+                await fence.update_async(own, "doc", {"id": 7}, {"body": "stale"}, 5)
+            with pytest.raises(TypeError, match="update_async"):
+                fence.update(own, "doc", {"id": 7}, {"body": "unawaited"}, 200)
+            with pytest.raises(TypeError, match="not asynchronous"):
+                await fence.update_async(connection, "doc", {"id": 7}, {}, 200)
+
+    where: dict[str, Any] = {"host": connection.info.host, "user": "postgres"}
+    asyncio.run(main())
+    assert body(connection) == "{new}"
+
+
+@postgres
+def test_django(connection: Any) -> None:
+    database = {"ENGINE": "django.db.backends.postgresql", "NAME": "postgres", "USER": "postgres"}
+    django.conf.settings.configure(DATABASES={"default": database | {"HOST": connection.info.host}})
+    django.setup()
+    with contextlib.closing(django.db.connection), django.db.transaction.atomic():
+        fence.update(django.db.connection, "doc", {"id": 7}, {"body": "100%"}, 100)
+        with pytest.raises(fence.StaleToken):
+            fence.update(django.db.connection, "doc", {"id": 7}, {"body": "stale"}, 5)
+    assert body(connection) == "100%"

@@ -11,15 +11,16 @@ MySQL and MariaDB count only rows that changed, so they need a second column, wh
 
 from __future__ import annotations
 
+import inspect
 import re
 import sys
 from collections.abc import Mapping
 from contextlib import closing
 from typing import Any
 
-__all__ = ["StaleToken", "update"]
+__all__ = ["StaleToken", "update", "update_async"]
 
-_PLACEHOLDERS = {"qmark": "?", "format": "%s", "pyformat": "%s"}
+_PLACEHOLDERS = {"qmark": "?", "format": "%s", "pyformat": "%s", "numeric_dollar": "${}"}
 
 
 class StaleToken(Exception):
@@ -41,7 +42,8 @@ def update(
     can still write between your read and your update.
 
     Args:
-        connection: A DB-API connection to PostgreSQL, SQLite or MySQL, or an SQLAlchemy Connection or Session.
+        connection: A DB-API connection to PostgreSQL, SQLite or MySQL, an SQLAlchemy Connection or Session, or
+            Django's connection.
         table: The table's name, perhaps with a schema. Names are quoted, so their case matters.
         row: The columns and values that identify the row.
         changes: The columns to set, with their new values.
@@ -50,14 +52,77 @@ def update(
 
     Raises:
         StaleToken: Roll the transaction back.
+        RuntimeError: The driver did not tell whether the row changed. Roll back, too.
     """
+    if _is_async(connection):
+        raise TypeError(f"{type(connection).__name__} is asynchronous: use `await fence.update_async(...)`")
+    if hasattr(connection, "get_bind"):  # an SQLAlchemy Session
+        connection = connection.connection()
+    statement, values = _statement(*_driver(connection), table, row, changes, token, shared)
+    _check(_execute(connection, statement, values), table, row, token)
+
+
+async def update_async(
+    connection: Any,
+    table: str,
+    row: Mapping[str, Any],
+    changes: Mapping[str, Any],
+    token: int,
+    *,
+    shared: bool = False,
+) -> None:
+    """Is update for an asynchronous connection of asyncpg, psycopg or SQLAlchemy, and for an AsyncSession.
+
+    Django has no asynchronous connections: call update inside sync_to_async, together with its transaction.
+    """
+    if not _is_async(connection):
+        raise TypeError(f"{type(connection).__name__} is not asynchronous: use fence.update")
+    if hasattr(connection, "run_sync"):
+        await connection.run_sync(update, table, row, changes, token, shared=shared)
+    elif hasattr(connection, "fetchval"):
+        statement, values = _statement("asyncpg", "${}", table, row, changes, token, shared)
+        status = await connection.execute(statement, *values)  # such as "UPDATE 1"
+        _check(int(status.rpartition(" ")[2]), table, row, token)
+    elif hasattr(connection, "pgconn"):
+        statement, values = _statement("psycopg", "%s", table, row, changes, token, shared)
+        async with connection.cursor() as cursor:
+            if _in_pipeline(connection):
+                await cursor.execute(statement + " RETURNING 1", values)
+                count = len(await cursor.fetchall())
+            else:
+                count = (await cursor.execute(statement, values)).rowcount
+        _check(count, table, row, token)
+    else:
+        raise TypeError(f"{type(connection).__name__} is not a connection of asyncpg, psycopg or SQLAlchemy")
+
+
+def _is_async(connection: Any) -> bool:
+    methods = (getattr(connection, name, None) for name in ("execute", "commit"))
+    return hasattr(connection, "fetchval") or any(map(inspect.iscoroutinefunction, methods))
+
+
+def _in_pipeline(connection: Any) -> bool:
+    """In psycopg's pipeline mode a statement has no count until its rows are fetched."""
+    return bool(getattr(getattr(connection, "pgconn", None), "pipeline_status", 0))
+
+
+def _check(count: object, table: str, row: Mapping[str, Any], token: int) -> None:
+    if count == 0:
+        raise StaleToken(f"{table} {dict(row)} was written with a token above {token}, or does not exist")
+    if not isinstance(count, int) or count < 0:
+        raise RuntimeError(
+            f"the driver did not tell whether {table} {dict(row)} changed (its count is {count!r}), so the token "
+            "may be stale: roll back, and call the guard outside of a pipeline or batch"
+        )
+
+
+def _statement(
+    driver: str, mark: str, table: str, row: Mapping[str, Any], changes: Mapping[str, Any], token: int, shared: bool
+) -> tuple[str, tuple[Any, ...]]:
     if not isinstance(token, int):
         raise TypeError(f"token is {token!r}: pass lock.token")
     if not row:
         raise ValueError("row is empty: name the columns that identify the row, as in {'id': 7}")
-    if hasattr(connection, "get_bind"):  # an SQLAlchemy Session
-        connection = connection.connection()
-    driver, mark = _driver(connection)
     is_mysql = "mysql" in driver or "maria" in driver
     quote = "`" if is_mysql or "sqlite" in driver else '"'  # SQLite reads an unknown "name" as a string
 
@@ -68,8 +133,8 @@ def update(
     where = " AND ".join(f"{_name(column, quote)} = {mark}" for column in row)
     statement = f"UPDATE {_name(table, quote)} SET {', '.join(assignments)} WHERE {where} AND fence <= {mark}"
     stored = () if shared else (token,)
-    if _execute(connection, statement, (*changes.values(), *stored, *row.values(), token)) == 0:
-        raise StaleToken(f"{table} {dict(row)} was written with a token above {token}, or does not exist")
+    values = (*changes.values(), *stored, *row.values(), token)
+    return statement.format(*range(1, len(values) + 1)), values  # numbers the placeholders of asyncpg
 
 
 def _name(name: str, quote: str) -> str:
@@ -78,22 +143,31 @@ def _name(name: str, quote: str) -> str:
     return ".".join(quote + part + quote for part in name.split("."))
 
 
-def _execute(connection: Any, statement: str, values: tuple[Any, ...]) -> int:
+def _execute(connection: Any, statement: str, values: tuple[Any, ...]) -> object:
     if hasattr(connection, "exec_driver_sql"):
-        return int(connection.exec_driver_sql(statement, values).rowcount)
+        return connection.exec_driver_sql(statement, values).rowcount
     with closing(connection.cursor()) as cursor:
+        if _in_pipeline(connection):
+            cursor.execute(statement + " RETURNING 1", values)
+            return len(cursor.fetchall())
         cursor.execute(statement, values)
-        return int(cursor.rowcount)
+        return cursor.rowcount
 
 
 def _driver(connection: Any) -> tuple[str, str]:
     """Returns the name of the driver's module in lower case, and its placeholder for parameters."""
     if hasattr(connection, "exec_driver_sql"):
-        connection = connection.connection.dbapi_connection
+        dialect = connection.dialect
+        if mark := _PLACEHOLDERS.get(dialect.paramstyle) or _PLACEHOLDERS.get(dialect.dbapi.paramstyle):
+            return dialect.name, mark
+    if hasattr(connection, "vendor") and hasattr(connection, "ops"):  # Django
+        return connection.vendor, "%s"
     for kind in type(connection).__mro__:
         name = kind.__module__
         while name:
             if mark := _PLACEHOLDERS.get(getattr(sys.modules.get(name), "paramstyle", "")):
                 return name.lower(), mark
             name = name.rpartition(".")[0]
-    raise TypeError(f"{type(connection).__name__} is not a connection of a synchronous DB-API driver or of SQLAlchemy")
+    raise TypeError(
+        f"{type(connection).__name__} is not a connection of a synchronous DB-API driver, SQLAlchemy or Django"
+    )
