@@ -240,7 +240,7 @@ def test_ten_thousand_cancelled_acquires(run: Run) -> None:
         end = time.monotonic() + 10
         while machine.deliveries and time.monotonic() < end:
             await asyncio.sleep(0.01)
-        assert not machine.acquires
+        assert not machine.routed
         assert not machine.deliveries
         del tasks
         assert count_objects() < objects + 1000

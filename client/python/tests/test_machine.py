@@ -293,9 +293,8 @@ def test_nonces_from_two_connections_do_not_stand_behind_each_other() -> None:
     one.goes_down()
     other.goes_down()
     world.run(0.1)
-    first, second = (server.received[0].split()[4] for server in (one, other))
-    assert third.received[0] == f"A door 0 30 {first}"
-    assert f"C door {second}" in third.received
+    nonces = [server.received[0].split()[4].encode() for server in (one, other)]
+    assert [[r.nonce for r in conn.queues[b"A", b"door"]] for conn in third.conns] == [nonces[:1], nonces[1:]]
 
 
 def test_nonces_from_one_connection_move_together() -> None:
@@ -679,9 +678,9 @@ def test_nothing_is_left_after_many_cancelled_acquires() -> None:
                             conn.received(b"T %b\n" % request.key, world.now)
             world.run(0.01)
     machine = world.machine
-    assert not machine.acquires
+    assert not machine.routed
     assert not machine.deliveries
-    assert not machine.waiting_for_capacity
+    assert not machine.lines
     assert not any(c.unanswered for s in world.servers.values() for c in s.conns)
     assert len(machine.timers._heap) < 300
 
@@ -798,7 +797,9 @@ def test_the_waiters_of_one_key_leave_room_for_other_keys() -> None:
 
 @pytest.mark.parametrize(("key", "unserved"), [("free", True), ("key0", False)])
 def test_an_acquire_without_room_does_not_call_a_free_key_taken(key: str, unserved: bool) -> None:
-    world = crowded([f"key{i}" for i in range(2100)])
+    world = crowded([f"key{i}" for i in range(1800)])
+    for server in world.servers.values():
+        server.most_conns = 1
     call = world.acquire(key, wait=0)
     world.ends(call, 1)
     assert isinstance(call.error, errors.NotGranted)

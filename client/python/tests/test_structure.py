@@ -15,4 +15,4 @@ def test_no_modules_import_each_other_in_a_circle() -> None:
         for path in Path(stile_lock.__file__).parent.glob("*.py")
     }
     order = list(graphlib.TopologicalSorter(imports).static_order())
-    assert order.index("_conn") < order.index("_acquire") < order.index("_machine") < order.index("_driver")
+    assert order.index("_conn") < order.index("_held") < order.index("_machine") < order.index("_driver")

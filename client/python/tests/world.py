@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import heapq
 import itertools
 import random
@@ -10,9 +11,10 @@ from collections.abc import Callable
 from stile_lock import _wire as wire
 from stile_lock._acquire import Acquire
 from stile_lock._address import Address
+from stile_lock._call import Call
 from stile_lock._conn import Conn
 from stile_lock._endpoint import Endpoint
-from stile_lock._held import Call, Delivery, Grant, Keep
+from stile_lock._held import Delivery, Grant, Keep
 from stile_lock._machine import Machine
 
 WAY = 0.001  # of a line, in one direction
@@ -33,6 +35,8 @@ class Server:
         self.received: list[str] = []  # without hellos and pings
         self.times: list[float] = []
         self.conns: list[Conn] = []
+        self.most_conns = 1000
+        self.asking: Conn  # the connection of the line that is being answered
 
     def answer(self, line: str) -> str | None:
         fields = line.split()
@@ -66,7 +70,7 @@ class Server:
 
 
 class World:
-    def __init__(self, *addresses: str, retry_for: float | None = None) -> None:
+    def __init__(self, *addresses: str, retry_for: float | None = None, connect_timeout: float = 1.0) -> None:
         self.now = 1000.0
         self._events: list[tuple[float, int, Callable[[], None]]] = []
         self._order = itertools.count()
@@ -74,8 +78,18 @@ class World:
         self.servers = {a: Server(self, a) for a in addresses}
         self.dialled: list[str] = []
         self.logs: list[str] = []
+        self.ips: dict[str, list[str]] = {}  # of the names that stand for other servers
+        self.lookup_takes = 0.0
+        self.delay: Callable[[Conn], float] = lambda conn: WAY  # of requests
+        self.most_owed = 0
+        self._peers: dict[Conn, Server] = {}
         self.machine = Machine(
-            [Address(a) for a in addresses], self.now, retry_for=retry_for, rng=random.Random(1), name=b"test"
+            [Address(a) for a in addresses],
+            self.now,
+            retry_for=retry_for,
+            rng=random.Random(1),
+            name=b"test",
+            connect_timeout=connect_timeout,
         )
         self._drain()
 
@@ -104,17 +118,24 @@ class World:
 
     def _drain(self) -> None:
         machine = self.machine
+        while machine.lookups:
+            endpoint, attempt = machine.lookups.pop(0)
+            if self.lookup_takes:
+                self.later(self.lookup_takes, functools.partial(self._look_up, endpoint, attempt))
+            else:
+                self._look_up(endpoint, attempt)
         while machine.dials:
-            endpoint, attempt, _ = machine.dials.pop(0)
-            self.dialled.append(endpoint.address.text)
-            self.later(WAY, lambda e=endpoint, a=attempt: self._dial(e, a))  # type: ignore[misc]
+            endpoint, attempt, ip, _ = machine.dials.pop(0)
+            self.dialled.append(f"{ip}:{endpoint.address.port}")
+            self.later(WAY, functools.partial(self._dial, endpoint, attempt, self.dialled[-1]))
         while machine.writes:
             conn, _ = machine.writes.popitem()
             lines, conn.out = bytes(conn.out).decode().splitlines(), bytearray()
-            self.later(WAY, lambda c=conn, ls=lines: self._arrive(c, ls))  # type: ignore[misc]
+            self.most_owed = max(self.most_owed, len(conn.unanswered) - len(conn._held_others) - len(conn._held_keeps))
+            self.later(self.delay(conn), lambda c=conn, ls=lines: self._arrive(c, ls))  # type: ignore[misc]
         while machine.resets:
             conn = machine.resets.pop()
-            server = self.servers[conn.endpoint.address.text]
+            server = self._peers[conn]
             if conn in server.conns:
                 server.conns.remove(conn)
         self.logs += [message % values for _, message, values in machine.logs]
@@ -122,20 +143,28 @@ class World:
         callbacks, machine.callbacks = machine.callbacks, []
         for notify in callbacks:
             notify()
+        if callbacks:
+            self._drain()
 
-    def _dial(self, endpoint: Endpoint, attempt: int) -> None:
-        server = self.servers.get(endpoint.address.text)
-        if server is None or not server.up:
+    def _look_up(self, endpoint: Endpoint, attempt: int) -> None:
+        host = endpoint.address.host
+        endpoint.prepared(attempt, self.ips.get(host, [host]), b"", self.now)
+
+    def _dial(self, endpoint: Endpoint, attempt: int, address: str) -> None:
+        server = self.servers.get(address)
+        if server is None or not server.up or len(server.conns) >= server.most_conns:
             endpoint.failed(attempt, "connection refused", self.now)
         elif server.accepts:
-            conn = self.machine.connected(endpoint, attempt, endpoint.address, False, b"", self.now)
+            conn = self.machine.connected(endpoint, attempt, endpoint.address, False, self.now)
             if conn:
                 server.conns.append(conn)
+                self._peers[conn] = server
 
     def _arrive(self, conn: Conn, lines: list[str]) -> None:
-        server = self.servers[conn.endpoint.address.text]
+        server = self._peers[conn]
         for line in lines:
             if conn in server.conns and not server.silent:
+                server.asking = conn
                 answer = server.answer(line)
                 if answer:
                     self.sends(server, conn, answer)

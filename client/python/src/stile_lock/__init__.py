@@ -22,6 +22,7 @@ from ._errors import (
     Undelivered,
     Unsupported,
 )
+from ._keys import key_of
 
 __all__ = [
     "AsyncClient",
@@ -39,4 +40,5 @@ __all__ = [
     "Undelivered",
     "Unsupported",
     "fence",
+    "key_of",
 ]

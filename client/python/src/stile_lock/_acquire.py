@@ -1,46 +1,51 @@
-"""One acquire, from the call to its end: SPEC.md 13.6, 13.7, 13.10, and the start of the lease in 13.11."""
+"""One acquire, from the call to its end: SPEC.md 13.6, 13.10, 13.17, and the start of the lease in 13.11."""
 
 from __future__ import annotations
 
-from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
 from . import _wire as wire
+from ._address import Address
+from ._call import refused
 from ._conn import Conn, Owner, Request
-from ._endpoint import RETRY_MAX, Endpoint, retry_pause
-from ._errors import NoActive, NoConnection, NotGranted, StileError, Unsupported
-from ._held import Call, CallHost, Delivery, Grant, refused
-from ._pool import MAX_ACQUIRES, MAX_SAME_KEY
+from ._errors import NotGranted, StileError
+from ._held import Delivery, Grant, GrantHost
+from ._line import Line, Place
+from ._route import GOOD, HELD_BY_SERVER, NOT_SERVING, Routed, RouteHost
 from ._timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
-RETRY_FOR = 10.0  # how long to retry while servers answer but none is active
-HELD_BY_SERVER = 3.0  # a node that is not active holds a request for less than this
+SAME_LIMIT = 0.05  # an answer may be held back for so long
 MAX_RESTARTS = 10
+MAX_SPREAD = 8  # further connections for the calls of one key whose limits differ
+CLASHES, DELAYS = 1, 2  # ranks of a connection, below GOOD
+
+PLAIN: frozenset[bytes] = frozenset()
 
 
-class AcquireHost(CallHost, Protocol):
+class AcquireHost(RouteHost, GrantHost, Protocol):
     """What an acquire needs of the machine."""
 
-    retry_for: float | None
-    dials_ended: int
-    acquires: dict[Acquire, None]
-    waiting_for_connection: deque[Acquire]
-    waiting_for_capacity: deque[Acquire]
+    lines: dict[bytes, Line]
 
+    def when_ready(self, run: Callable[[float], None], now: float) -> None: ...
     def nonce(self) -> bytes: ...
     def knows(self, token: int) -> bool: ...
 
 
-class Acquire(Call):
+class Acquire(Routed):
     """One call of acquire, which may take several requests.
 
     Its states: a request is pending (`_request`), a keep is confirming a late grant (`_unconfirmed`), it waits for a
-    connection or for capacity, or it is done.
+    connection or for an earlier call of its key, or it is done.
     """
 
     machine: AcquireHost
+    verb = "acquire"
+    moves_cursor = True
+    _line: Line
+    _place: Place
 
     def __init__(
         self,
@@ -57,16 +62,15 @@ class Acquire(Call):
         """The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's
         default; a share of 0 allows any number of holders.
         """
-        super().__init__(machine, notify)
-        self.key, self.wait_ms, self.lease_ms, self.renews = key, wait_ms, lease_ms, renews
+        super().__init__(machine, key, PLAIN if share == 1 else PLAIN | {b"share"}, notify)
+        self.wait_ms, self.lease_ms, self.renews = wait_ms, lease_ms, renews
         self.share, self._leads = share, leads
         self.grant: Grant | None = None
         self._on_lost = on_lost
         self._deadline = NEVER
         self._limit: Timer | None = None
-        self._queue: deque[Acquire] | None = None  # the machine's queue in which this acquire waits
+        self._roams = True  # it has neither asked nor waited, so the rotation chooses its address
 
-        self._request: Request | None = None
         self._unconfirmed: Grant | None = None
         # Requests with the same nonce that are pending on connections that fell silent. The first grant counts.
         self._asked: list[Request] = []
@@ -74,99 +78,115 @@ class Acquire(Call):
         self._known = False  # a server may have queued or granted the nonce
         self._dangling = False  # an answer was lost, so a failed call must cancel its nonce
         self._moved_from: tuple[object, int] | None = None
+        self._left: Address | None = None  # where it last lost a request
         self._restarts = 0
-
-        # A round asks every live connection once.
-        self._tried: set[Conn] = set()
-        self._target: Endpoint | None = None  # where a redirect leads
-        self._rounds = 0
-        self._round_dials = machine.dials_ended  # its value at the start of the round
-        self._again: Timer | None = None
-        self._again_at = NEVER
-        self._unserved_since = 0.0  # the start of the call, or when it last left a server's queue
-        self._refused = False  # since then a server has answered that it is not active
-        self._reasons: dict[str, str] = {}
-        self._lost = False  # an answer was lost, so the key may have been granted
 
     @property
     def tries_once(self) -> bool:
         return self.wait_ms == wire.NO_QUEUE
 
-    def start(self, now: float) -> None:
-        if self.done:
-            return
-        self._unserved_since = now
+    def _begin(self, now: float) -> None:
+        machine = self.machine
+        self._line = machine.lines.get(self.key) or machine.lines.setdefault(self.key, Line(self.key, machine.nonce))
+        self._place = self._line.join(self.route)
         if self.wait_ms:
             self._deadline = now + max(0, self.wait_ms) / 1000
-            first = self._deadline + ANSWER_GRACE if self.tries_once else self._deadline
-            self._limit = self.machine.timers.at(first, self._on_limit)
+            if self.tries_once:
+                machine.when_ready(self._limit_try, now)
+            else:
+                self._limit = machine.timers.at(self._deadline, self._on_limit)
         self.route(now)
+
+    def _limit_try(self, now: float) -> None:
+        if not self.done:
+            self._limit = self.machine.timers.at(now + ANSWER_GRACE, self._on_limit)
 
     # Routing
 
     def route(self, now: float) -> None:
-        """Sends the acquire to the next connection, waits for one, or fails."""
-        self._queue = None
+        self._leave_queue()
+        place = self._place
         for request in self._asked:
             if request.conn.usable:  # the silent connection has recovered
                 self._asked.remove(request)
                 self._request = request
+                self._line.sent(place, request, now)
                 return
-        target, self._target = self._target, None
-        conn = target.conn if target else None
-        if conn and conn.usable and not self._supports(conn):
-            self._fail_without_shares(now)
-            return
-        if conn and conn.usable and self._may_ask(conn) and self._has_room(conn):
-            self._send(conn, now)
-            return
-        conn, full = self._pick()
-        if conn:
-            self.machine.pool.pass_cursor(conn)
-            self._send(conn, now)
-        elif full:
-            self._wait_in(self.machine.waiting_for_capacity)
+        place.parked = not self._line.has_turn(place)
+        if place.parked:
+            self._roams = False
+        elif place.before and place.before.request:
+            self._follow(place.before.request.conn, now)
         else:
-            self._retry_or_fail(now)
+            super().route(now)
 
-    def _pick(self) -> tuple[Conn | None, bool]:
-        """Returns the next connection of this round, and whether one was skipped because it is full."""
-        best, full, best_fit = None, False, 0
+    def _follow(self, ahead: Conn, now: float) -> None:
+        """Routes a call whose predecessor has its request on the connection ahead."""
+        place = self._place
+        place.parked = True  # until it is sent
+        if not ahead.usable:
+            self._roams = False
+            self._wait_in(self.machine.waiting_for_connection)
+            return
+        conn: Conn | None = ahead
+        if ahead.resumes and ahead is not place.refused_at:
+            wanted = self._other_address(ahead) or ahead
+            conn = wanted if wanted.has_room and self._may_follow(wanted, GOOD) else self._better(wanted)
+            if conn is None and self._may_widen(wanted) and self._widen(wanted, now):
+                self._line.clears(place, None, now)  # the barrier need not wait for the dial
+                return
+        if conn is None or conn is ahead:
+            if not (ahead.has_room and self._may_follow(ahead, 0)):
+                if not self._supports(ahead):
+                    self._unsupported([ahead], now)
+                elif conn is None:
+                    self._retry_or_fail(now)
+                return
+            conn = ahead
+        if self._line.clears(place, conn, now):
+            if self._roams and conn.address != ahead.address:
+                self.machine.pool.pass_cursor(conn)
+            self._send(conn, now)
+
+    def _other_address(self, ahead: Conn) -> Conn | None:
+        """Returns the connection to which a redirect or the rotation leads, if it has another address."""
+        conn = self._target.conn if self._target else None
+        if self._roams:
+            conn = next((c for e, c in self.machine.pool.rotation() if not e.spare), None)
+        return conn if conn and conn.usable and conn.address != ahead.address and self._may_ask(conn) else None
+
+    def _better(self, wanted: Conn) -> Conn | None:
         for endpoint, conn in self.machine.pool.rotation():
-            if not self._may_ask(conn):
-                continue
-            if endpoint.spare and best:
-                break
-            if not self._has_room(conn):
-                full = True
-                continue
-            last = conn.last_acquire(self.key)
-            if last is None:
-                return conn, False
-            # An earlier request with a longer wait would delay the answer (SPEC.md 3.3).
-            fit = 1 if self._clashes(last) else 2 if last.latest > self._deadline else 3
-            if fit > best_fit:
-                best, best_fit = conn, fit
-        return best, full
+            if (conn.address == wanted.address or not endpoint.spare) and conn.has_room and self._fits(conn):
+                return conn
+        return self.machine.pool.annex(wanted).find(self._fits)
 
-    def _has_room(self, conn: Conn) -> bool:
-        count = len(conn.unanswered)
-        return count < MAX_SAME_KEY or (count < MAX_ACQUIRES and not conn.last_acquire(self.key))
+    def _may_widen(self, wanted: Conn) -> bool:
+        further = self.machine.pool.annex(wanted).conns
+        if not self._supports(wanted) or not self._tried.isdisjoint(further):
+            return False
+        if not wanted.has_room or self._rank(wanted) == CLASHES:
+            return True
+        return sum(c.last_acquire(self.key) is not None for c in further) < MAX_SPREAD
+
+    def _shuns(self, conn: Conn) -> bool:
+        """The server that has the call in its queue is still there. A new nonce would cost the call its place."""
+        return conn.address == self._left and self._rank(conn) == CLASHES
+
+    def _rank(self, conn: Conn) -> int:
+        last = conn.last_acquire(self.key)
+        if last is None:
+            return GOOD
+        # An earlier request with a longer wait would delay the answer (SPEC.md 3.3).
+        return CLASHES if self._clashes(last) else DELAYS if last.latest > self._deadline + SAME_LIMIT else GOOD
 
     def _may_ask(self, conn: Conn) -> bool:
-        """Excludes connections that were tried in this round, and those that would need a new nonce while a silent
-        server may still grant the old one.
-        """
-        last = conn.last_acquire(self.key) if self._asked else None
-        return conn not in self._tried and self._supports(conn) and not (last and self._clashes(last))
+        return conn not in self._tried and self._may_follow(conn, 0)
 
-    def _supports(self, conn: Conn) -> bool:
-        """Whether the server supports the request. A plain lock is no substitute for a share."""
-        return self.share == 1 or conn.shares
-
-    def _fail_without_shares(self, now: float) -> None:
-        text = f"{self._name}: the servers don't support shares: upgrade them"
-        self._fail(Unsupported(text, may_have_happened=self._lost), now)
+    def _may_follow(self, conn: Conn, rank: int) -> bool:
+        """Also excludes a connection that would need a new nonce while a silent server may still grant the old one."""
+        rank = max(rank, DELAYS if self._asked else 0)
+        return self._supports(conn) and (rank == 0 or self._rank(conn) >= rank)
 
     def _clashes(self, last: Request) -> bool:
         """Whether repeating the nonce behind this request could deadlock (SPEC.md 9.9).
@@ -182,58 +202,6 @@ class Acquire(Call):
         (other_chain, other_order), (chain, order) = last.moved_from, self._moved_from
         return other_chain is not chain or other_order > order
 
-    def _retry_or_fail(self, now: float) -> None:
-        """Schedules another round after every live connection has failed, and dials the other addresses. Without a live
-        connection, the acquire fails when all dials have failed.
-        """
-        machine = self.machine
-        connected = dialling = able = False
-        for endpoint in machine.pool.endpoints:
-            if endpoint.conn and endpoint.conn.live:
-                connected = True
-                able = able or self._supports(endpoint.conn)
-            elif endpoint.ended <= self._round_dials:
-                endpoint.demand(now)
-                dialling = True
-        if connected and not dialling and not able:
-            self._fail_without_shares(now)
-            return
-        pause = RETRY_MAX if connected and dialling else retry_pause(self._rounds)
-        if self._again_at > now + pause:
-            retries = connected or (machine.retry_for is not None and not dialling)
-            limit = RETRY_FOR if machine.retry_for is None else machine.retry_for
-            if retries and now + pause <= self._unserved_since + limit:
-                machine.timers.cancel(self._again)
-                self._again_at = now + pause
-                self._again = machine.timers.at(self._again_at, self._next_round)
-            elif not dialling:
-                what = "no server is active" if connected else "no server could be reached"
-                kind = NoActive if connected else NoConnection
-                self._fail(kind(f"{self._name}: {what} ({self._why})", may_have_happened=self._lost), now)
-                return
-        self._wait_in(machine.waiting_for_connection)
-
-    def _wait_in(self, queue: deque[Acquire]) -> None:
-        self._queue = queue
-        queue.append(self)
-
-    def _leave_queue(self) -> None:
-        if self._queue is not None:
-            self._queue.remove(self)
-            self._queue = None
-
-    def _next_round(self, now: float) -> None:
-        self._new_round()
-        self._rounds += 1
-        if self._queue is self.machine.waiting_for_connection:
-            self._leave_queue()
-            self.route(now)
-
-    def _new_round(self) -> None:
-        self.machine.timers.cancel(self._again)
-        self._tried.clear()
-        self._target, self._again_at, self._round_dials = None, NEVER, self.machine.dials_ended
-
     def _send(self, conn: Conn, now: float) -> None:
         wait_ms = self.wait_ms
         if wait_ms > 0:
@@ -241,9 +209,8 @@ class Acquire(Call):
             if wait_ms <= 0:  # 0 would be no limit
                 self._time_out(now, unserved=True)
                 return
-        if not self._tried:
-            self._round_dials = self.machine.dials_ended
-        self._tried.add(conn)
+        self._asking(conn)
+        self._roams, self._refused = False, self._refused or conn is self._place.refused_at
         last = conn.last_acquire(self.key)
         if conn.resumes:
             if last and self._clashes(last):
@@ -258,6 +225,7 @@ class Acquire(Call):
         request.latest = max(self._deadline, last.latest) if last else self._deadline
         if self._moved_from and (last is None or (last.moved_from and last.moved_from[0] is self._moved_from[0])):
             request.moved_from = self._moved_from
+        self._line.sent(self._place, request, now)
 
     # Answers
 
@@ -278,14 +246,8 @@ class Acquire(Call):
                 self._dangling = self._lost = False  # the nonce is spent, wherever it was seen
             # A node that is not active also answers T when the wait ends.
             self._time_out(now, unserved=self._refused and now <= request.sent + HELD_BY_SERVER)
-        elif answer.op == b"M":
-            self._queue_ended(request, now)
-            self._moved(request, answer.address, now)
-        elif answer.code in ("no-active", "stopping", "limit"):
-            self._queue_ended(request, now)
-            self._refused = True
-            self._note(request.conn, f"answered {answer.code}")
-            self.route(now)
+        elif answer.op == b"M" or answer.code in NOT_SERVING:
+            self._not_served(request, answer, now)
         elif answer.code == "superseded" and self._dangling:
             # A server has read an older request of this call after this one (SPEC.md 13.10).
             self._note(request.conn, "answered superseded")
@@ -315,13 +277,7 @@ class Acquire(Call):
         if self._request:
             self._asked.append(self._request)
         self._leave_queue()
-
-    def _queue_ended(self, request: Request, now: float) -> None:
-        """Restarts the retry period if the request had waited in a server's queue (SPEC.md 13.7)."""
-        if now > request.sent + HELD_BY_SERVER:
-            self._unserved_since, self._refused, self._rounds = now, False, 0
-            self._new_round()
-            self._tried.add(request.conn)
+        self._place.parked = False
 
     def _moved(self, request: Request, address: bytes, now: float) -> None:
         if request.op != b"A":
@@ -330,11 +286,7 @@ class Acquire(Call):
             # A node that hands off the role also passes on its queue. A node that redirects at once never queued the
             # nonce.
             self._known, self._moved_from = True, (request.chain, request.order)
-        self._target = self.machine.pool.follow(request.conn, address, now)
-        self._note(request.conn, f"redirects to {address.decode('utf-8', 'backslashreplace')}")
-        if self._target and self._target.conn is None:
-            self._target.demand(now)
-        self.route(now)
+        super()._moved(request, address, now)
 
     def _fresh_nonce(self) -> None:
         self._nonce, self._moved_from = b"", None
@@ -368,15 +320,11 @@ class Acquire(Call):
             self._move_on(request, now)
 
     def _move_on(self, request: Request, now: float) -> None:
-        self._request = None
-        self._queue_ended(request, now)
-        if request.sent + RETRY_MAX < now < self._unserved_since + RETRY_FOR:
-            self._round_dials = self.machine.dials_ended  # a dial that failed before may succeed now
-        self._lost = True
+        self._lost, self._left = True, request.conn.address
         if request.nonce:
             self._known = self._dangling = True
             self._moved_from = (request.chain, request.order)
-        self.route(now)
+        super()._move_on(request, now)
 
     # The grant
 
@@ -454,12 +402,12 @@ class Acquire(Call):
         if waits_for_answer and now < self._deadline + ANSWER_GRACE:
             self._limit = self.machine.timers.at(self._deadline + ANSWER_GRACE, self._on_limit)
             return
-        unserved = self._queue is self.machine.waiting_for_connection
-        if self._queue is self.machine.waiting_for_capacity:
-            unserved = not any(conn.last_acquire(self.key) for _, conn in self.machine.pool.rotation())
-        if self._request and not self._unconfirmed and not self._behind():
-            self._note(self._request.conn, "no answer in time")
-            unserved = True
+        request = self._request
+        refused = self._refused and (not request or now <= request.sent + HELD_BY_SERVER)
+        refused = refused or self._place.refused_at is not None
+        unserved = not self._unconfirmed and (refused or not self._behind())
+        if request and unserved and not refused:
+            self._note(request.conn, "no answer in time")
         self._time_out(now, unserved)
 
     def _before(self) -> list[Request]:
@@ -474,8 +422,11 @@ class Acquire(Call):
         return not self.tries_once and any(r.deadline > self._deadline for r in self._before())
 
     def _behind(self) -> bool:
-        """Whether an older request explains the missing answer."""
-        return any(isinstance(r.owner, Acquire) and not r.owner.done for r in self._before())
+        """Whether an older call that a server has queued explains the missing answer."""
+        first = self._line.first
+        if first is self._place or not (first and first.request and first.request.conn.usable):
+            return False
+        return self._request is None or bool(self._before())
 
     def _time_out(self, now: float, unserved: bool) -> None:
         may_have_happened = self._lost or self._request is not None
@@ -502,28 +453,21 @@ class Acquire(Call):
             origin = self._request.conn
             if self._request.nonce:
                 self._dangling, self._request.owner = True, None
-        self._finish(error, now)
         if self._dangling and self._nonce:
             Delivery(self.machine, b"C", self.key, 0, self._nonce, origin).start(now)
+        self._finish(error, now)
 
     def _finish(self, error: StileError | None, now: float) -> None:
-        self._leave_queue()
-        self._request = self._unconfirmed = None
+        began = self in self.machine.routed
+        self._unconfirmed = None
         self.machine.timers.cancel(self._limit)
-        self.machine.timers.cancel(self._again)
-        self.machine.acquires.pop(self, None)
-        self.end(error)
-
-    @property
-    def _name(self) -> str:
-        return f"acquire {wire.show(self.key)}"
-
-    @property
-    def _why(self) -> str:
-        return self.machine.pool.reasons(self._reasons)
-
-    def _note(self, conn: Conn, what: str) -> None:
-        self._reasons[conn.endpoint.address.text] = what
+        super()._finish(error, now)
+        if began:
+            self._line.leave(self._place)
+            if self._line.first:
+                self._line.advance(now)
+            else:
+                del self.machine.lines[self.key]
 
 
 class Confirming(Owner):

@@ -22,15 +22,13 @@ class Address:
             self.ip = getattr(ip, "ipv4_mapped", None) or ip
         except ValueError:
             self.ip = None
+        self._identity = str(self.ip or self.host.lower().removesuffix(".")), self.port
 
     def __eq__(self, other: object) -> bool:
-        return isinstance(other, Address) and self._identity() == other._identity()
+        return isinstance(other, Address) and self._identity == other._identity
 
     def __hash__(self) -> int:
-        return hash(self._identity())
-
-    def _identity(self) -> tuple[object, int]:
-        return self.ip or self.host.lower().removesuffix("."), self.port
+        return hash(self._identity)
 
     @property
     def loopback(self) -> bool:

@@ -7,7 +7,6 @@ import contextlib
 import inspect
 import logging
 import threading
-import time
 from collections.abc import Awaitable, Callable
 from types import TracebackType
 from typing import Any, Self, TypeVar, cast
@@ -23,14 +22,18 @@ from ._base import (
     Seconds,
     lease_to_ms,
     log_term,
+    stalled,
     to_key,
     to_ms,
     to_share,
     wait_to_ms,
 )
+from ._call import Call, Pause
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
+from ._loss import Loss
+from ._runtime import monotonic
 
 log = logging.getLogger("stile_lock")
 
@@ -67,33 +70,19 @@ class Waiter:
             timer.cancel()
 
 
-class Loss:
-    """Tells the event loop that a lock is lost, and cancels the block that runs under it."""
-
-    def __init__(self) -> None:
-        self._loop = asyncio.get_running_loop()
-        self.event = asyncio.Event()
-        self.cancelled = False
-        self._task: asyncio.Task[Any] | None = None
-        self._cancelling = 0
-
-    def notify(self) -> None:
-        self._loop.call_soon_threadsafe(self._deliver)
-
-    def _deliver(self) -> None:
-        self.event.set()
-        if self._task:
-            self.cancelled = True
-            self._task.cancel()
-
-    def enter(self) -> None:
-        self._task = asyncio.current_task()
-        self._cancelling = self._task.cancelling() if self._task else 0
-
-    def leave(self) -> bool:
-        """Stops watching the block. Returns whether the loss of the lock was the only reason to cancel the task."""
-        task, self._task = self._task, None
-        return self.cancelled and task is not None and task.uncancel() <= self._cancelling
+async def perform(driver: Driver, call: Call, within: float | None = None) -> None:
+    """Starts a call, waits for its end, and raises its error."""
+    waiter = Waiter()
+    call.notify = waiter.notify
+    try:
+        driver.post(lambda machine, now: machine.begin(call, now))
+        if not await waiter.wait(within):
+            raise stalled(within or 0)
+    except BaseException:  # or a cancellation
+        driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
+        raise
+    if call.error:
+        raise call.error
 
 
 class AsyncLock(BaseLock):
@@ -106,7 +95,9 @@ class AsyncLock(BaseLock):
     @property
     def lost(self) -> asyncio.Event:
         """An event that is set when the lock is lost."""
-        return self._loss.event
+        if self._driver.inherited:
+            self._loss.lost = True
+        return self._loss.event()
 
     async def keep(self, lease: Seconds | None = None) -> None:
         """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
@@ -150,22 +141,29 @@ class AsyncLock(BaseLock):
 
     async def __aenter__(self) -> Self:
         self._enter()
-        if self.lost.is_set():  # a leader is notified while it still holds the lock
+        if not self._loss.enter():  # a leader is notified while it still holds the lock
             self._release_later()
             raise self._lost_error()
-        self._loss.enter()
         return self
 
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        may_await = not isinstance(error, GeneratorExit) or self._loss.may_await()
         only_ours = self._loss.leave()
         if error is None:
             await self._release(RELEASE_WAIT)
             return
-        if not self._released:
-            self._released = True
-            self._release_later()
+        if not may_await:
+            if not self._released:
+                self._released = True
+                self._release_later()
+            return
+        try:
+            await self._release(RELEASE_WAIT)
+        except StileError as lost:
+            if not only_ours:
+                log.warning("release failed after the block raised an error: %s", lost)
         if only_ours and isinstance(error, asyncio.CancelledError):
             raise self._lost_error() from error
 
@@ -257,18 +255,17 @@ class AsyncClient(BaseClient):
         leads: bool = False,
     ) -> AsyncLock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
-        driver, waiter, loss = self._drive(), Waiter(), Loss()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, waiter.notify, loss.notify, share, leads)
-        try:
-            driver.post(lambda machine, now: machine.begin(call, now))
-            await waiter.wait()
-            if call.grant:
-                return AsyncLock(self, driver, call.grant, key, loss)
-        except BaseException:  # a cancellation
-            driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
-            raise
-        assert call.error
-        raise call.error
+        driver, loss = self._drive(), Loss()
+        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads)
+        await perform(driver, call, self._backstop(wait_ms))
+        assert call.grant
+        return AsyncLock(self, driver, call.grant, key, loss)
+
+    async def _pause(self, seconds: float) -> None:
+        """Returns after that time, or when the client is closed."""
+        with contextlib.suppress(Closed):
+            driver = self._drive()
+            await perform(driver, Pause(driver.machine, seconds, None))
 
     async def try_lock(
         self, key: str | bytes, *, lease: Seconds | None = None, share: int = 1, shared: bool = False
@@ -301,7 +298,7 @@ class AsyncClient(BaseClient):
             began = None
             try:
                 async with await self._acquire(key, None, lease, True, permits, leads=True) as lock:
-                    began = time.monotonic()
+                    began = monotonic()
                     if not self._closed:
                         await run(work, lock)
             except Exception as error:
@@ -309,9 +306,7 @@ class AsyncClient(BaseClient):
                     log_term(key, began, error)
             if self._closed:
                 return
-            waiter = Waiter()
-            self._pause(pauses.after(began), waiter.notify)
-            await waiter.wait()
+            await self._pause(pauses.after(began))
 
     async def once(
         self,
@@ -336,7 +331,7 @@ class AsyncClient(BaseClient):
                     raise
         async with lock:
             if asked.probe:
-                began = time.monotonic()
+                began = monotonic()
                 asked.check(await self.acquire(asked.probe, lease=asked.lease, renew=False), began)
             await run(work, lock)
             if left := asked.left():

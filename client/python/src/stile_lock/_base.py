@@ -8,25 +8,28 @@ import logging
 import os
 import secrets
 import ssl
+import sys
 import threading
-import time
 import weakref
 from collections.abc import Callable, Iterable
 from datetime import timedelta
 from typing import NoReturn
 
 from . import _wire as wire
-from ._acquire import RETRY_FOR
 from ._address import Address
-from ._driver import Driver, Secret, Settings
-from ._endpoint import RECONNECT_EVERY
-from ._errors import Closed, LeaseLost, NotHeld, StileError, Unsupported
-from ._held import GUARANTEED_LEASE, Delivery, Grant, Keep, Pause
+from ._driver import Driver
+from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
+from ._errors import Closed, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
+from ._held import GUARANTEED_LEASE, Delivery, Grant, Keep
+from ._route import RETRY_FOR
+from ._runtime import monotonic
+from ._settings import Secret, Settings
 
 log = logging.getLogger("stile_lock")
 
 
 RELEASE_WAIT = 1.0  # how long the end of a block waits for the server to confirm the release
+BACKSTOP = 10.0  # how long after its limit a caller still waits for the I/O thread
 LEAD_PAUSE_MIN, LEAD_PAUSE_MAX = 0.1, 30.0
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
 
@@ -69,14 +72,23 @@ def to_share(share: int, shared: bool) -> int:
 
 
 def to_key(key: str | bytes) -> bytes:
-    data = key.encode() if isinstance(key, str) else key
+    try:
+        data = key.encode() if isinstance(key, str) else key
+    except UnicodeEncodeError:
+        data = b""
     if not isinstance(data, bytes):
         raise TypeError(f"the key is {key!r}: it must be str or bytes")
     if not wire.valid_key(data):
         raise ValueError(
             f"{key!r} is not a valid key: a key is 1 to 255 bytes without spaces and control characters, and not '?'"
+            "; stile_lock.key_of(text) makes a key of any text"
         )
     return data
+
+
+def stalled(within: float) -> NotGranted:
+    text = f"no result after {within:g} seconds: the client's thread does not run"
+    return NotGranted(text, may_have_happened=True, unserved=True)
 
 
 class LeadPauses:
@@ -87,7 +99,7 @@ class LeadPauses:
 
     def after(self, began: float | None) -> float:
         """Returns the next pause. began is the start of the term, or None if the acquire failed."""
-        if began is not None and time.monotonic() - began > LEAD_PAUSE_MAX:
+        if began is not None and monotonic() - began > LEAD_PAUSE_MAX:
             self._next = LEAD_PAUSE_MIN
         pause = min(self._next, RECONNECT_EVERY if began is None else LEAD_PAUSE_MAX)
         self._next = pause * 2
@@ -101,7 +113,7 @@ class Period:
         self._ms = to_ms(period, "period")
         if self._ms == 0:
             raise ValueError("period is 0: it must be a millisecond or more")
-        self._began = time.monotonic()
+        self._began = monotonic()
         half = max(1, self._ms // 2)
         self.wait = min(half, half if wait is None else to_ms(wait, "wait")) / 1000
         self.lease = self._ms / 1000
@@ -111,18 +123,18 @@ class Period:
 
     def may_retry(self) -> bool:
         """The wait is for other machines. It must not cut short the search for a server."""
-        return time.monotonic() < self._began + self._retry_for
+        return monotonic() < self._began + self._retry_for
 
     def left(self) -> float:
         """Returns the remaining seconds, or 0 if they are too few for a lease."""
-        left = self._began + self.lease - time.monotonic()
+        left = self._began + self.lease - monotonic()
         return left if left >= 0.001 else 0.0
 
     def check(self, probe: BaseLock, asked: float) -> None:
         """Raises ValueError if the server shortened the lease of the probe, which was requested at `asked`."""
         probe._release_later()
         longest = probe._grant.lease
-        if longest + time.monotonic() - asked < self.lease - 0.001:
+        if longest + monotonic() - asked < self.lease - 0.001:
             raise ValueError(
                 f"period is {self.lease:g} s, but the servers let a key be held for {longest:g} s at most: "
                 "raise their --max-lease"
@@ -145,22 +157,25 @@ class BaseClient:
         *,
         secret: Secret | None = None,
         tls: ssl.SSLContext | bool = False,
-        name: str = "stile-python",
+        name: str | None = None,
         retry_for: Seconds | None = None,
         only_listed: bool = False,
+        connect_timeout: Seconds = CONNECT_TIMEOUT,
     ) -> None:
         """Connects to the servers of one cluster in the background. A server that is down is not an error.
 
         Args:
             addresses: host:port of each server, as a list or separated by commas.
-            secret: The secret as a str, a pathlib.Path whose first line it is, or a function that returns it. The
+            secret: The secret as a str, the pathlib.Path of a secret file, or a function that returns it. The
                 last two are read for each new connection. Without tls the secret is sent in clear text.
             tls: An SSLContext, or True for the system's certificate authorities.
-            name: The client's name in the servers' logs.
+            name: The client's name in the servers' logs and pages. The default is program@host:pid.
             retry_for: Seconds for which an acquire retries, within its wait, while no server is active. By default
                 it retries for 10 seconds during a failover, and fails at once if no server is reachable (SPEC.md
                 13.7).
             only_listed: Follow redirects only to the given addresses.
+            connect_timeout: Seconds for TCP, TLS and the hello with one IP address. The name lookup and the secret have
+                30 seconds each besides.
 
         Raises:
             ValueError, TypeError: An argument is invalid.
@@ -169,7 +184,7 @@ class BaseClient:
         parsed = tuple(Address(a.strip()) for a in listed or () if a.strip())
         if not parsed:
             raise ValueError("no address was given: it must be one or more host:port, separated by commas")
-        if not wire.valid_name(name.encode()):
+        if name is not None and not wire.valid_name(name.encode()):
             raise ValueError(f"{name!r} is not a valid name: it is 1 to 64 bytes without spaces and control characters")
         if not isinstance(tls, (ssl.SSLContext, bool)):
             raise TypeError(f"tls is {tls!r}: pass True, or ssl.create_default_context(cafile=...)")
@@ -177,21 +192,29 @@ class BaseClient:
             raise TypeError(f"the secret is {type(secret).__name__}: it must be a str, a pathlib.Path or a function")
         context = ssl.create_default_context() if tls is True else tls or None
         retry = None if retry_for is None else to_ms(retry_for, "retry_for") / 1000
-        self._settings = Settings(parsed, name.encode(), secret, context, retry, only_listed)
+        connect = to_ms(connect_timeout, "connect_timeout") / 1000
+        if connect == 0:
+            raise ValueError("connect_timeout is 0: leave it out for 1 second")
+        self._settings = Settings(parsed, name.encode() if name else None, secret, context, retry, only_listed, connect)
         if isinstance(secret, str):
             self._settings.read_secret()
         self._closed = False
         self._leaders: list[int] = []  # the threads that are inside Client.lead
-        self._mutex = threading.Lock()
+        self._mutexes: dict[int, threading.Lock] = {}  # by process id: a thread of the parent may hold its one
         self._driver: Driver | None = None
         _clients.add(self)
-        self._drive()
+        if "uwsgi" not in sys.modules:  # uWSGI forks without care for other threads, so its master had better have none
+            self._drive()
+
+    def _mutex(self) -> threading.Lock:
+        return self._mutexes.setdefault(os.getpid(), threading.Lock())
 
     def _drive(self) -> Driver:
         """Returns the driver. A child process makes a new one when it first uses the client."""
         driver = self._driver
-        if driver is None:
-            with self._mutex:
+        if driver is None or driver.inherited:
+            with self._mutex():
+                self._disown()
                 if self._closed:
                     raise Closed("the client is closed")
                 driver = self._driver
@@ -200,23 +223,25 @@ class BaseClient:
                     weakref.finalize(self, driver.retire).atexit = False
         return driver
 
-    def _pause(self, seconds: float, notify: Callable[[], None]) -> None:
-        """Calls notify after that time, or when the client is closed."""
-        driver = self._drive()
-        pause = Pause(driver.machine, notify)
-        driver.post(lambda machine, now: pause.start(seconds, now))
-
-    def _forked(self) -> None:
-        self._mutex = threading.Lock()  # another thread of the parent may have held the old one
-        driver, self._driver = self._driver, None
-        if driver:
+    def _disown(self) -> None:
+        """Drops the driver if it is the parent's."""
+        driver = self._driver
+        if driver and driver.inherited:
+            self._driver = None
             driver.abandon()
 
-    def _close(self) -> None:
-        with self._mutex:
+    def _backstop(self, wait_ms: int) -> float | None:
+        """Returns when a caller stops waiting, even if the I/O thread never tells it to."""
+        return max(0, wait_ms) / 1000 + self._settings.connect_timeout + BACKSTOP if wait_ms else None
+
+    def _stop(self) -> Driver | None:
+        with self._mutex():
             self._closed = True
-            driver = self._driver
-        if driver:
+            self._disown()
+            return self._driver
+
+    def _close(self) -> None:
+        if driver := self._stop():
             driver.close(wait=threading.get_ident() not in self._leaders)  # a leader would wait for itself
 
     def __reduce__(self) -> NoReturn:
@@ -231,13 +256,15 @@ _clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
 
 def _after_fork() -> None:
     for client in list(_clients):
-        client._forked()
+        client._mutexes.clear()
+        client._disown()
 
 
 def _at_exit() -> None:
     """Sends pending releases and cancels before the program exits."""
     for client in list(_clients):
-        client._close()
+        if driver := client._stop():
+            driver.wind_down()
 
 
 atexit.register(_at_exit)
@@ -264,7 +291,7 @@ class BaseLock:
     @property
     def held(self) -> bool:
         """Whether the lock is held: neither released nor lost."""
-        return self._grant.held and time.monotonic() < self._grant.expires and not self._driver.inherited
+        return self._grant.held and monotonic() < self._grant.expires and not self._driver.inherited
 
     def _lost_error(self) -> LeaseLost:
         why = (

@@ -6,7 +6,6 @@ import contextlib
 import inspect
 import logging
 import threading
-import time
 from collections.abc import Callable
 from types import TracebackType
 from typing import Any, Self, TypeVar
@@ -22,14 +21,17 @@ from ._base import (
     Seconds,
     lease_to_ms,
     log_term,
+    stalled,
     to_key,
     to_ms,
     to_share,
     wait_to_ms,
 )
+from ._call import Call, Pause
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
+from ._runtime import Waiter, for_this_thread, monotonic
 
 log = logging.getLogger("stile_lock")
 
@@ -41,22 +43,25 @@ def check_synchronous(func: Callable[..., object]) -> None:
         raise TypeError(f"{func!r} would run after the release: use AsyncClient, or `with` inside the function")
 
 
+def perform(driver: Driver, call: Call, within: float | None = None) -> None:
+    """Starts a call, waits for its end, and raises its error."""
+    waiter = Waiter()
+    call.notify = waiter.notify
+    try:
+        driver.post(lambda machine, now: machine.begin(call, now))
+        if not waiter.wait(within):
+            raise stalled(within or 0)
+    except BaseException:  # or an interrupt
+        driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
+        raise
+    if call.error:
+        raise call.error
+
+
 def run(work: Callable[[Lock], object], lock: Lock) -> None:
     if inspect.iscoroutine(result := work(lock)):
         result.close()
         raise TypeError(f"{work!r} returned a coroutine, which Client does not run: use AsyncClient")
-
-
-class Waiter:
-    """Lets a thread wait for the end of a call."""
-
-    def __init__(self) -> None:
-        self._lock = threading.Lock()
-        self._lock.acquire()
-        self.notify = self._lock.release
-
-    def wait(self, within: float | None = None) -> bool:
-        return self._lock.acquire(True, -1 if within is None else within)
 
 
 class Loss:
@@ -65,15 +70,17 @@ class Loss:
     def __init__(self) -> None:
         self._lost = False
         self._events: list[threading.Event] = []  # if two threads each create one, the first counts
+        self._set: Callable[[], None] | None = None
 
     def notify(self) -> None:
         self._lost = True
-        if self._events:
-            self._events[0].set()
+        if self._set:
+            self._set()
 
     def event(self) -> threading.Event:
         if not self._events:
             self._events.append(threading.Event())
+            self._set = for_this_thread(self._events[0].set)
         if self._lost:
             self._events[0].set()
         return self._events[0]
@@ -249,18 +256,17 @@ class Client(BaseClient):
         leads: bool = False,
     ) -> Lock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
-        driver, waiter, loss = self._drive(), Waiter(), Loss()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, waiter.notify, loss.notify, share, leads)
-        try:
-            driver.post(lambda machine, now: machine.begin(call, now))
-            waiter.wait()
-            if call.grant:
-                return Lock(self, driver, call.grant, key, loss)
-        except BaseException:  # an interrupt
-            driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
-            raise
-        assert call.error
-        raise call.error
+        driver, loss = self._drive(), Loss()
+        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads)
+        perform(driver, call, self._backstop(wait_ms))
+        assert call.grant
+        return Lock(self, driver, call.grant, key, loss)
+
+    def _pause(self, seconds: float) -> None:
+        """Returns after that time, or when the client is closed."""
+        with contextlib.suppress(Closed):
+            driver = self._drive()
+            perform(driver, Pause(driver.machine, seconds, None))
 
     def try_lock(
         self, key: str | bytes, *, lease: Seconds | None = None, share: int = 1, shared: bool = False
@@ -302,7 +308,7 @@ class Client(BaseClient):
             began = None
             try:
                 with self._acquire(key, None, lease, True, permits, leads=True) as lock:
-                    began = time.monotonic()
+                    began = monotonic()
                     if not self._closed:
                         run(work, lock)
             except Exception as error:
@@ -310,9 +316,7 @@ class Client(BaseClient):
                     log_term(key, began, error)
             if self._closed:
                 return
-            waiter = Waiter()
-            self._pause(pauses.after(began), waiter.notify)
-            waiter.wait()
+            self._pause(pauses.after(began))
 
     def once(
         self,
@@ -350,7 +354,7 @@ class Client(BaseClient):
                     raise
         with lock:
             if asked.probe:
-                began = time.monotonic()
+                began = monotonic()
                 asked.check(self.acquire(asked.probe, lease=asked.lease, renew=False), began)
             run(work, lock)
             if left := asked.left():

@@ -17,6 +17,12 @@ SILENT_AFTER = 0.2  # after that ping
 RESET_AFTER = 2.0  # after that ping
 PING_IDLE = 15.0
 
+# A server may close a connection with more than 1,024 unanswered requests (SPEC.md 3.6). Those that may wait stop
+# earlier, so that there is room for the releases that they wait for.
+MAX_WAITING = 900
+MAX_UNANSWERED = 1000
+MAX_WITH_KEEPS = 1020  # a flood of releases or cancels must not delay a renewal
+
 
 class ConnHost(Protocol):
     """What a connection needs of the machine."""
@@ -29,7 +35,6 @@ class ConnHost(Protocol):
     def log(self, level: int, message: str, *values: object) -> None: ...
     def knows(self, token: int) -> bool: ...
     def wake(self, now: float) -> None: ...
-    def fill(self, now: float) -> None: ...
 
 
 class Home(Protocol):
@@ -37,8 +42,9 @@ class Home(Protocol):
 
     address: Address
 
-    def serves(self, now: float) -> None: ...
+    def serves(self, conn: Conn, now: float) -> None: ...
     def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None: ...
+    def moved_on(self, now: float) -> None: ...
 
 
 class Owner:
@@ -92,10 +98,15 @@ class Conn:
 
     def __init__(self, machine: ConnHost, endpoint: Home, peer: Address | None, secure: bool, now: float) -> None:
         self.machine, self.endpoint, self.peer, self.secure = machine, endpoint, peer, secure
+        self.address = endpoint.address
         self.live = False  # the hello was answered
         self.dead = False
-        self.keeps = self.resumes = self.shares = False  # the profiles of the server
+        self.profiles: frozenset[bytes] = frozenset()
+        self.keeps = self.resumes = False
         self.out = bytearray()
+        # The lines of keeps and of other requests that wait for a place. Answers that come at once make room for them.
+        self._held_keeps: deque[bytes] = deque()
+        self._held_others: deque[bytes] = deque()
         self.blocked = False  # the driver waits for the socket to become writable
         self._lines = wire.Lines()
         # Answers carry no number: each belongs to the oldest request with its op and key.
@@ -104,6 +115,7 @@ class Conn:
         self._orders = itertools.count(1)
         self.answered_sent = 0.0  # the send time of the newest answered request
         self.read_at = self._busy_since = now
+        self.used = now  # the last request or answer, pings aside
         self.heard = False
         self.silent = False
         self._ping: Request | None = None
@@ -113,6 +125,16 @@ class Conn:
     @property
     def usable(self) -> bool:
         return self.live and not self.silent
+
+    @property
+    def has_room(self) -> bool:
+        """Whether there is a place for a request that may wait."""
+        return len(self.unanswered) < MAX_WAITING
+
+    @property
+    def owes(self) -> bool:
+        """Whether a request other than a ping is unanswered."""
+        return len(self.unanswered) > (self._ping is not None)
 
     def send(
         self, op: bytes, key: bytes, line: bytes, owner: Owner | None, now: float, token: int = 0, nonce: bytes = b""
@@ -126,11 +148,23 @@ class Conn:
         if queue is None:
             queue = self.queues[op, key] = deque()
         queue.append(request)
-        self.out += line
-        self.machine.writes[self] = None
+        if op != b"P":
+            self.used = now
+        if op != b"P" and (len(self.unanswered) > MAX_UNANSWERED or self._held_others or self._held_keeps):
+            (self._held_keeps if op == b"K" else self._held_others).append(line)
+            self._fill()
+        else:
+            self.out += line
+            self.machine.writes[self] = None
         if self._check_at > now + PING_AFTER:
             self._check_again(now + PING_AFTER)
         return request
+
+    def _fill(self) -> None:
+        for lines, limit in ((self._held_keeps, MAX_WITH_KEEPS), (self._held_others, MAX_UNANSWERED)):
+            while lines and len(self.unanswered) - len(self._held_keeps) - len(self._held_others) < limit:
+                self.out += lines.popleft()
+                self.machine.writes[self] = None
 
     def last_acquire(self, key: bytes) -> Request | None:
         queue = self.queues.get((b"A", key))
@@ -155,7 +189,7 @@ class Conn:
         if self._lines.too_long:
             self.reset("the server sent a line of more than 1,024 bytes", now)
             return
-        self.machine.fill(now)
+        self._fill()
 
     def _answer(self, answer: wire.Answer, now: float) -> None:
         if answer.key == b"?":
@@ -185,12 +219,14 @@ class Conn:
         self.answered_sent = max(self.answered_sent, request.sent)
         if request is self._ping:
             self._ping = None  # even unknown-op shows that the server is alive
-        elif request.owner:
+            return
+        self.used = now
+        if request.owner:
             request.owner.answered(request, answer, now)
 
     def reset(self, reason: str, now: float) -> None:
         """Resets the connection after a protocol error."""
-        self.machine.log(logging.WARNING, "%s: connection reset: %s", self.endpoint.address.text, reason)
+        self.machine.log(logging.WARNING, "%s: connection reset: %s", self.address.text, reason)
         self.fail(reason, now)
 
     def fail(self, reason: str, now: float) -> None:
@@ -209,8 +245,7 @@ class Conn:
         for request in left:
             if request.owner:
                 request.owner.dropped(request, reason, now)
-        self.machine.wake(now)
-        self.machine.fill(now)
+        self.endpoint.moved_on(now)
 
     def _check_again(self, when: float) -> None:
         self.machine.timers.cancel(self._check)
@@ -219,6 +254,9 @@ class Conn:
 
     def _on_check(self, now: float) -> None:
         """Pings a quiet server, then marks it silent, then resets the connection."""
+        if not self.live:  # the hello has the time limit of its dial
+            self._check_again(now + PING_AFTER)
+            return
         due, act = self._due()
         if now >= due:
             act(now)
@@ -258,7 +296,7 @@ class Hello(Owner):
         conn = request.conn
         if answer.op == b"H":
             conn.keeps, conn.resumes = b"keep" in answer.profiles, b"resume" in answer.profiles
-            conn.shares = b"share" in answer.profiles
+            conn.profiles = frozenset(answer.profiles)
         elif answer.op != b"E":
             conn.reset("the server sent a redirect in answer to a hello", now)
             return
@@ -266,4 +304,4 @@ class Hello(Owner):
             conn.reset(f"hello refused: {answer.code} {answer.text}".rstrip(), now)
             return
         conn.live = True
-        conn.endpoint.serves(now)
+        conn.endpoint.serves(conn, now)

@@ -1,7 +1,4 @@
-"""The machine's sockets, clock and thread.
-
-A dial has a thread of its own, because looking a name up can't be interrupted.
-"""
+"""The machine's sockets, clock and thread."""
 
 from __future__ import annotations
 
@@ -11,52 +8,30 @@ import os
 import selectors
 import socket
 import ssl
-import struct
+import sys
 import threading
 import time
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass
 
-from . import _wire as wire
 from ._address import Address
 from ._conn import Conn
+from ._dial import Dialler, explain, reset
 from ._endpoint import Endpoint
 from ._machine import Machine
+from ._runtime import LONGEST_SLEEP, monotonic, start_thread
+from ._settings import Settings, default_name
 from ._timers import NEVER
 
 log = logging.getLogger("stile_lock")
 
-LONGEST_SLEEP = 3600.0
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
 CLOSE_WITHIN = 0.25  # how long close() waits for the last writes
+FLUSH_WITHIN = 1.0  # how long the end of the program waits for releases
+STALL, AFTER_STALL = 0.1, 0.05
+BATCH = 500  # posted actions between two reads
 
-Secret = str | os.PathLike[str] | Callable[[], str]
 Act = Callable[[Machine, float], object]
-
-
-@dataclass(frozen=True)
-class Settings:
-    addresses: tuple[Address, ...]
-    name: bytes
-    secret: Secret | None
-    tls: ssl.SSLContext | None
-    retry_for: float | None
-    only_listed: bool
-
-    def read_secret(self) -> bytes:
-        """Reads the secret for each new connection, so that it can be rotated."""
-        secret = self.secret
-        if secret is None:
-            return b""
-        if isinstance(secret, os.PathLike):
-            with open(secret, encoding="utf-8") as file:  # noqa: PTH123 - any PathLike
-                secret = file.readline().strip()
-        elif callable(secret):
-            secret = secret().strip()
-        if not wire.valid_secret(secret.encode()):
-            raise ValueError("a secret is 1 to 255 bytes without spaces and control characters")
-        return secret.encode()
 
 
 class Driver:
@@ -68,23 +43,34 @@ class Driver:
 
     def __init__(self, settings: Settings) -> None:
         self._settings = settings
-        self.inherited = False  # from the parent process, after a fork
+        self._pid = os.getpid()
         self._posted: deque[Act] = deque()
         self._asleep = False
-        self._ended = False
+        self._ended = self._gone = False
+        self._woke = self._timers_rest = monotonic()
+        self._rested = False
+        self._ident = 0
         self._close_by = NEVER
         self._sockets: dict[Conn, socket.socket] = {}
-        self._dialling: set[socket.socket] = set()
         self._selector = selectors.DefaultSelector()
         self._waker, self._woken = socket.socketpair()
         self._waker.setblocking(False)
         self._woken.setblocking(False)
-        self._selector.register(self._woken, selectors.EVENT_READ)
         self.machine = Machine(
-            settings.addresses, time.monotonic(), settings.name, settings.only_listed, settings.retry_for
+            settings.addresses,
+            monotonic(),
+            settings.name or default_name(),
+            settings.only_listed,
+            settings.retry_for,
+            connect_timeout=settings.connect_timeout,
         )
-        self._thread = threading.Thread(target=self._run, name="stile_lock", daemon=True)
-        self._thread.start()
+        self._dialler = Dialler(settings, self.machine.timers, lambda act: self.post(lambda machine, now: act(now)))
+        start_thread(self._run, "stile_lock")
+
+    @property
+    def inherited(self) -> bool:
+        """Whether the driver is the parent's, after a fork. uWSGI forks without Python's hooks."""
+        return self._pid != os.getpid()
 
     def post(self, act: Act) -> None:
         """Schedules act(machine, now) on the I/O thread. It is safe in any thread and in signal handlers."""
@@ -97,12 +83,50 @@ class Driver:
                 pass  # the socket is full, which also wakes the thread, or closed
         if self._ended:
             self._take_posted()  # the closed machine fails every call
+        elif sys.is_finalizing():
+            self._stand_in()
 
     def close(self, wait: bool) -> None:
         """Closes the connections, and waits for that if asked to."""
         self.post(self._start_close)
-        if wait and threading.current_thread() is not self._thread:
-            self._thread.join(RESIGN_WITHIN + 1)
+        if wait and not sys.is_finalizing():
+            self._wait_for(lambda: self._gone, RESIGN_WITHIN + 1)
+
+    def wind_down(self) -> None:
+        """Ends the calls and the leaders when the program exits, and lets their releases go out.
+
+        The thread goes on, because later exit handlers and finalizers may still release locks.
+        """
+        self.post(Machine.stop_calls)
+        self.post(lambda machine, now: self._resign())
+        self._wait_for(lambda: self._gone or not self._leads(), RESIGN_WITHIN)
+        self._wait_for(lambda: self._gone or (self._asleep and not self._busy()), FLUSH_WITHIN)
+
+    def _wait_for(self, done: Callable[[], bool], within: float) -> None:
+        end = monotonic() + within
+        while not done() and monotonic() < end and threading.get_ident() != self._ident:
+            time.sleep(0.001)
+
+    def _leads(self) -> bool:
+        return any(grant.leads for grant in list(self.machine.grants.values()))
+
+    def _busy(self) -> bool:
+        machine = self.machine
+        return bool(self._posted or machine.keeps or any(not d.owed for d in list(machine.deliveries)))
+
+    def _stand_in(self) -> None:
+        """Does the work of the thread, which the interpreter has stopped for its last finalizers."""
+        if self._ident == threading.get_ident():
+            return
+        self._ident, end = threading.get_ident(), monotonic() + FLUSH_WITHIN
+        self.machine.stop_calls(monotonic())
+        self.machine.timers.at(end, lambda now: None)
+        while self._busy() and monotonic() < end:
+            self._poll()
+            self._apply_effects()
+        if self._busy():
+            self._shut_down()
+        self._ident = 0
 
     def retire(self) -> None:
         """Closes in the background, after the client was garbage-collected."""
@@ -111,8 +135,7 @@ class Driver:
 
     def abandon(self) -> None:
         """Closes a child process's copies of the parent's sockets, without sending anything."""
-        self.inherited = True
-        for sock in [*self._sockets.values(), *self._dialling, self._waker, self._woken]:
+        for sock in [*self._sockets.values(), *self._dialler.sockets, self._waker, self._woken]:
             fd = sock.detach()
             if fd >= 0:
                 os.close(fd)
@@ -121,10 +144,12 @@ class Driver:
     # The thread
 
     def _run(self) -> None:
+        self._ident = threading.get_ident()
         try:
-            while not self.inherited:  # under gevent this is a greenlet, which survives a fork
+            self._selector.register(self._woken, selectors.EVENT_READ)  # here, since gevent's hubs are per thread
+            while not self.inherited:  # under eventlet this is a greenlet, which survives a fork
                 self._apply_effects()
-                if self._close_by < NEVER and self._continue_close(time.monotonic()):
+                if self._close_by < NEVER and self._continue_close(monotonic()):
                     break
                 self._poll()
         except Exception:
@@ -137,21 +162,26 @@ class Driver:
 
     def _poll(self) -> None:
         """Reads before it runs the timers, so that a server that answered during a pause does not look silent."""
+        began = monotonic()
+        if began > self._woke + STALL and not self._rested:
+            # Another thread kept the GIL, so a request may have been written only now. Its answer gets a moment.
+            self._timers_rest, self._rested = began + AFTER_STALL, True
         self._asleep = True
-        due = min(self.machine.timers.next(), self._close_by)
-        events = self._selector.select(0.0 if self._posted else min(due - time.monotonic(), LONGEST_SLEEP))
-        self._asleep = False
+        due = max(self.machine.timers.next(), self._timers_rest)
+        events = self._selector.select(0.0 if self._posted else min(min(due, self._close_by) - began, LONGEST_SLEEP))
+        self._asleep, self._woke = False, monotonic()
         for key, _ in events:
             if key.data:
                 self._read(key.data)
             else:
                 self._woken.recv(256)
-        self._take_posted()
-        if (now := time.monotonic()) >= due:
-            self.machine.tick(now)
+        if began >= self._timers_rest:
+            self._rested = False
+            self.machine.tick(monotonic(), began)
+        self._take_posted(BATCH)
 
     def _shut_down(self) -> None:
-        self.machine.close(time.monotonic())
+        self.machine.close(monotonic())
         self._ended = True
         self._take_posted()
         for conn in list(self._sockets):
@@ -159,14 +189,15 @@ class Driver:
         self._selector.close()
         self._waker.close()
         self._woken.close()
+        self._gone = True
 
-    def _take_posted(self) -> None:
-        for _ in range(len(self._posted)):  # busy callers must not keep the thread from reading and renewing
+    def _take_posted(self, most: int = sys.maxsize) -> None:
+        for _ in range(min(len(self._posted), most)):  # busy callers must not keep the thread from renewing
             try:
                 act = self._posted.popleft()
             except IndexError:  # another caller of a closed client took it
                 break
-            act(self.machine, time.monotonic())
+            act(self.machine, monotonic())
         if self._ended:
             self._deliver()
 
@@ -179,8 +210,10 @@ class Driver:
                 self._write(conn)
             while machine.resets:
                 self._reset(machine.resets.pop())
-        while machine.dials:
-            self._start_dial(*machine.dials.pop())
+        while machine.lookups and not machine.closed:
+            self._dialler.prepare(*machine.lookups.pop(0), monotonic())
+        while machine.dials and not machine.closed:
+            self._dial(*machine.dials.pop(0))
         self._deliver()
 
     def _deliver(self) -> None:
@@ -197,7 +230,7 @@ class Driver:
 
     def _read(self, conn: Conn) -> None:
         while not conn.dead:
-            now = time.monotonic()
+            now = monotonic()
             try:
                 data = self._sockets[conn].recv(65536)
             except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
@@ -222,7 +255,7 @@ class Driver:
         except (BlockingIOError, ssl.SSLWantReadError, ssl.SSLWantWriteError):
             pass
         except OSError as why:
-            conn.fail(explain(why), time.monotonic())
+            conn.fail(explain(why), monotonic())
             return
         if conn.blocked != bool(conn.out):
             conn.blocked = bool(conn.out)
@@ -236,15 +269,18 @@ class Driver:
     def _start_close(self, machine: Machine, now: float) -> None:
         if self._close_by == NEVER:
             self._close_by = now + RESIGN_WITHIN
-            for grant in machine.grants.values():
-                if grant.leads:
-                    grant.notify_lost()
+            self._resign()
+
+    def _resign(self) -> None:
+        for grant in self.machine.grants.values():
+            if grant.leads:
+                grant.notify_lost()
 
     def _continue_close(self, now: float) -> bool:
         """Waits for leaders to release their locks, then for the servers to hang up. Returns True when it is done."""
         machine = self.machine
         if not machine.closed:
-            if now < self._close_by and any(grant.leads for grant in machine.grants.values()):
+            if now < self._close_by and self._leads():
                 return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN
@@ -256,73 +292,22 @@ class Driver:
 
     # Dials
 
-    def _start_dial(self, endpoint: Endpoint, attempt: int, limit: float) -> None:
-        thread = threading.Thread(
-            target=self._dial, args=(endpoint, attempt, limit), name="stile_lock dial", daemon=True
-        )
-        try:
-            thread.start()
-        except RuntimeError as error:  # too many threads, or the interpreter is about to end
-            why = str(error)
-            self.post(lambda machine, now: endpoint.failed(attempt, why, now))
+    def _dial(self, endpoint: Endpoint, attempt: int, ip: str, limit: float) -> None:
+        self._dialler.dial(endpoint, ip, limit, lambda sock, now: self._dialled(endpoint, attempt, sock, now))
 
-    def _dial(self, endpoint: Endpoint, attempt: int, limit: float) -> None:
-        try:
-            secret = self._settings.read_secret()
-            sock = self._connect(endpoint.address, time.monotonic() + limit)
-        except Exception as error:  # includes errors of a secret function
-            why = explain(error)
-            self.post(lambda machine, now: endpoint.failed(attempt, why, now))
-        else:
-            self.post(lambda machine, now: self._connected(endpoint, attempt, sock, secret, now))
-
-    def _connect(self, address: Address, end: float) -> socket.socket:
-        error = OSError("the name has no address")
-        for family, kind, protocol, _, where in socket.getaddrinfo(address.host, address.port, type=socket.SOCK_STREAM):
-            sock = socket.socket(family, kind, protocol)
-            self._dialling.add(sock)
-            try:
-                sock.settimeout(max(0.001, end - time.monotonic()))
-                sock.connect(where)
-                sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-                if self._settings.tls:
-                    self._dialling.discard(sock)
-                    sock = self._settings.tls.wrap_socket(
-                        sock, server_hostname=address.host, do_handshake_on_connect=False
-                    )
-                    self._dialling.add(sock)
-                    sock.do_handshake()
-                sock.setblocking(False)
-                return sock
-            except OSError as why:
-                error = why
-                self._dialling.discard(sock)
-                reset(sock)
-        raise error
-
-    def _connected(self, endpoint: Endpoint, attempt: int, sock: socket.socket, secret: bytes, now: float) -> None:
-        self._dialling.discard(sock)
+    def _dialled(self, endpoint: Endpoint, attempt: int, sock: socket.socket | Exception, now: float) -> None:
+        if isinstance(sock, Exception):
+            endpoint.failed(attempt, explain(sock), now)
+            return
+        self._dialler.sockets.discard(sock)
         try:
             host, port = sock.getpeername()[:2]
             peer = Address(f"[{host.partition('%')[0]}]:{port}" if ":" in host else f"{host}:{port}")
         except (OSError, ValueError):
             peer = None
-        conn = self.machine.connected(endpoint, attempt, peer, self._settings.tls is not None, secret, now)
+        conn = self.machine.connected(endpoint, attempt, peer, self._settings.tls is not None, now)
         if conn is None:
             reset(sock)
         else:
             self._sockets[conn] = sock
             self._selector.register(sock, selectors.EVENT_READ, conn)
-
-
-def explain(error: Exception) -> str:
-    """Returns the error's text without its number."""
-    text = (isinstance(error, OSError) and not error.filename and error.strerror) or str(error) or type(error).__name__
-    return f"TLS: {text}" if isinstance(error, ssl.SSLError) else text
-
-
-def reset(sock: socket.socket) -> None:
-    """Closes without delivering what is still in the send buffer."""
-    with contextlib.suppress(OSError):
-        sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, struct.pack("ii", 1, 0))
-    sock.close()

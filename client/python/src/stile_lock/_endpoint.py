@@ -11,7 +11,7 @@ from ._conn import Conn
 from ._timers import Timer, Timers
 
 RECONNECT_EVERY = 3.0  # between tries to connect in the background
-DIAL_ON_DEMAND = 1.0
+CONNECT_TIMEOUT = 1.0
 RETRY_MIN, RETRY_MAX = 0.005, 0.25
 KEEP_UNLISTED = 30.0
 
@@ -27,12 +27,14 @@ class EndpointHost(Protocol):
     timers: Timers
     random: random.Random
     closed: bool
-    dials: list[tuple[Endpoint, int, float]]
+    connect_timeout: float
+    lookups: list[tuple[Endpoint, int]]
+    dials: list[tuple[Endpoint, int, str, float]]
     dials_ended: int
 
     def log(self, level: int, message: str, *values: object) -> None: ...
     def dial_ended(self, now: float) -> None: ...
-    def connected_again(self, now: float) -> None: ...
+    def connected_again(self, conn: Conn, after_outage: bool, now: float) -> None: ...
     def wake(self, now: float) -> None: ...
     def remove(self, endpoint: Endpoint, now: float) -> None: ...
 
@@ -53,39 +55,52 @@ class Endpoint:
         self._removed = False
         self._failures = 0
         self._rest_until = 0.0
-        self._try_ends = 0.0
+        self.secret = b""
+        self._ips: list[str] = []  # those that this try has not finished with; the first is being dialled
+        self._good_ip = ""
+        self._whys: list[str] = []
+        self._limit = 0.0  # for each IP address
+        self._began = self._try_ends = 0.0
         self._try_timer: Timer | None = None
         self._beat: Timer | None = None
         self._beat_at = now
         self._ceased: float | None = None  # when an unlisted address stopped serving
         self._retire: Timer | None = None
 
-    def start(self, now: float, limit: float = RECONNECT_EVERY) -> None:
-        """Starts a connection attempt."""
-        timers = self.machine.timers
-        self.trying = True
+    def start(self, now: float, on_demand: bool = False) -> None:
+        """Starts a try: the driver looks the name up, and then each IP address gets its turn."""
+        self.trying, self._began = True, now
         self.attempt += 1
         if self._beat_at <= now:
             self._next_beat(now)
-        self._try_ends = now + limit
-        timers.cancel(self._try_timer)
-        self._try_timer = timers.at(self._try_ends, self._try_over)
-        self.machine.dials.append((self, self.attempt, limit))
+        self._limit = max(self.machine.connect_timeout, 0 if on_demand else RECONNECT_EVERY)
+        self.machine.lookups.append((self, self.attempt))
+
+    def prepared(self, attempt: int, ips: list[str], secret: bytes, now: float) -> None:
+        if attempt == self.attempt and not self.machine.closed:
+            self._ips, self._whys, self.secret = sorted(ips, key=lambda ip: ip != self._good_ip), [], secret
+            self._dial(now)
+
+    def _dial(self, now: float) -> None:
+        self._end_dial_at(now + self._limit)
+        self.machine.dials.append((self, self.attempt, self._ips[0], self._limit))
+
+    def _end_dial_at(self, when: float) -> None:
+        self.machine.timers.cancel(self._try_timer)
+        self._try_ends = when
+        self._try_timer = self.machine.timers.at(when, self._try_over)
 
     def demand(self, now: float) -> None:
-        """Dials now, with a timeout of one second, because a call needs the connection."""
-        timers = self.machine.timers
-        if not self.trying:
+        """Dials now, and with the shorter timeout, because a call needs the connection."""
+        if self.trying:
+            self._limit = self.machine.connect_timeout
+            if self._ips and self._try_ends > now + self._limit:
+                self._end_dial_at(now + self._limit)
+        elif self._rest_until <= now:
+            self.start(now, True)
+        else:
             self.trying = True
-            if self._rest_until <= now:
-                self.start(now, DIAL_ON_DEMAND)
-            else:
-                self._try_timer = timers.at(self._rest_until, lambda now: self.start(now, DIAL_ON_DEMAND))
-                self._try_ends = now
-        elif self._try_ends > now + DIAL_ON_DEMAND:
-            timers.cancel(self._try_timer)
-            self._try_ends = now + DIAL_ON_DEMAND
-            self._try_timer = timers.at(self._try_ends, self._try_over)
+            self._try_timer = self.machine.timers.at(self._rest_until, lambda now: self.start(now, True))
 
     def _next_beat(self, now: float) -> None:
         timers = self.machine.timers
@@ -107,35 +122,48 @@ class Endpoint:
             self.failed(self.attempt, "no connection in time", now)
 
     def failed(self, attempt: int, reason: str, now: float) -> None:
-        """Records a failed dial."""
-        if attempt != self.attempt or not self.trying or self.conn:
-            return
+        """Records a failed lookup or dial."""
+        if attempt == self.attempt and self.trying and not self.conn:
+            self._next_ip(reason, now)
+
+    def _next_ip(self, reason: str, now: float) -> None:
         self.attempt += 1  # ignores a late result of the dial
+        if self._ips:
+            ip = self._ips.pop(0)
+            self._whys.append(reason if ip == self.address.host else f"at {ip} {reason}")
+            reason = ", ".join(self._whys)
         self.why = reason
-        self._end_try(now)
-        self._fails(now)
-        self.machine.log(logging.DEBUG, "%s: cannot connect: %s", self.address.text, reason)
-        self.machine.wake(now)
+        if self._ips and not self.machine.closed:
+            self._dial(now)
+        else:
+            self._end_try(now)
+            self.machine.log(logging.DEBUG, "%s: cannot connect: %s", self.address.text, reason)
+            self._gave_up(now)
 
     def _end_try(self, now: float) -> None:
         machine = self.machine
         machine.timers.cancel(self._try_timer)
-        self.trying = False
+        self.trying, self._ips = False, []
         machine.dials_ended += 1
         self.ended = machine.dials_ended
         self.tried = True
         machine.dial_ended(now)
 
-    def _fails(self, now: float) -> None:
+    def _gave_up(self, now: float) -> None:
         self._rest_until = now + retry_pause(self._failures)
         self._failures += 1
+        self.machine.wake(now)
 
-    def serves(self, now: float) -> None:
-        """Puts a connection whose hello was answered into the rotation."""
+    def serves(self, conn: Conn, now: float) -> None:
+        """Puts a connection whose hello was answered to use."""
+        self._good_ip, self.why = self._ips[0], "connected"
         self._end_try(now)
-        self.why = "connected"
+        self._opened(conn, now)
+
+    def _opened(self, conn: Conn, now: float) -> None:
+        after_outage = self._failures > 0 or now > self._began + RECONNECT_EVERY
         self.spare, self._served, self._failures, self._ceased = False, True, 0, None
-        self.machine.connected_again(now)
+        self.machine.connected_again(conn, after_outage, now)
 
     def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None:
         if self.conn is not conn:
@@ -143,12 +171,19 @@ class Endpoint:
         self.conn, self.why = None, reason
         if conn.heard or self._beat_at <= now:
             self._next_beat(now)  # a connection that never answered counts as a failed dial
-        if not was_live:
-            self._end_try(now)
-            self._fails(now)
-        elif not self.machine.closed:
-            self.machine.log(logging.INFO, "%s: connection lost: %s", self.address.text, reason)
+        if was_live:
+            self._closed(conn, now)
+        else:
+            self._next_ip(reason, now)
         self.schedule_removal(now)
+
+    def _closed(self, conn: Conn, now: float) -> None:
+        if not self.machine.closed:
+            self.machine.log(logging.INFO, "%s: connection lost: %s", self.address.text, self.why)
+
+    def moved_on(self, now: float) -> None:
+        """The requests of a lost connection have moved on. Younger calls come after them."""
+        self.machine.wake(now)
 
     def schedule_removal(self, now: float) -> None:
         """Schedules the removal of an unlisted address, unless it serves again within 30 seconds."""

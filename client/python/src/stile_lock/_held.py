@@ -8,11 +8,12 @@ from collections.abc import Callable
 from typing import Protocol
 
 from . import _wire as wire
-from ._conn import Conn, Owner, Request
-from ._endpoint import Endpoint, retry_pause
-from ._errors import Closed, LeaseLost, Refused, StileError, Undelivered, Unsupported
-from ._pool import MAX_WITH_KEEPS, Pool
-from ._timers import NEVER, Timer, Timers
+from ._call import Call, CallHost, refused
+from ._conn import Conn, Request
+from ._endpoint import RECONNECT_EVERY, retry_pause
+from ._errors import Closed, LeaseLost, Undelivered, Unsupported
+from ._pool import Turns
+from ._timers import NEVER, Timer
 
 RESEND = 0.2
 DELIVER_FOR = 5.0
@@ -23,71 +24,21 @@ MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease end
 RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
 
 
-def refused(answer: wire.Answer, what: str) -> StileError:
-    return Refused(
-        f"{what}: the server answered {answer.code} {answer.text!r}" if answer.text else f"{what}: {answer.code}",
-        answer.code,
-        may_have_happened=answer.code not in wire.NO_EFFECT,
-    )
+class GrantHost(CallHost, Protocol):
+    """What grants, releases and keeps need of the machine."""
 
-
-class CallHost(Protocol):
-    """What calls and grants need of the machine."""
-
-    timers: Timers
-    pool: Pool
-    closed: bool
-    callbacks: list[Callable[[], None]]
     grants: dict[int, Grant]
     deliveries: dict[Delivery, None]
     keeps: dict[Keep, None]
-    pauses: dict[Pause, None]
 
-    def log(self, level: int, message: str, *values: object) -> None: ...
     def forget(self, token: int) -> None: ...
-
-
-class Call(Owner):
-    """An operation that a caller can wait for. notify is called when it ends."""
-
-    def __init__(self, machine: CallHost, notify: Callable[[], None] | None) -> None:
-        self.machine, self.notify = machine, notify
-        self.done = False
-        self.error: StileError | None = None
-
-    def end(self, error: StileError | None) -> bool:
-        """Returns False if the call had ended before."""
-        if self.done:
-            return False
-        self.done, self.error = True, error
-        if self.notify:
-            self.machine.callbacks.append(self.notify)
-        return True
-
-
-class Pause(Call):
-    """Ends after a time, or with the client."""
-
-    def start(self, seconds: float, now: float) -> None:
-        if self.machine.closed:
-            self.end(Closed("the client is closed"))
-        else:
-            self.machine.pauses[self] = None
-            self.machine.timers.at(now + seconds, self._over)
-
-    def _over(self, now: float) -> None:
-        self.end(None)
-
-    def end(self, error: StileError | None) -> bool:
-        self.machine.pauses.pop(self, None)
-        return super().end(error)
 
 
 class Grant:
     """A lock that this client was granted. expires never lies after the server's own end of the lease."""
 
     def __init__(
-        self, machine: CallHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, shared: bool = False
+        self, machine: GrantHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, shared: bool = False
     ) -> None:
         self.machine, self.conn, self.key, self.token = machine, conn, key, token
         self.asked_ms = asked_ms  # 0: the server's default
@@ -147,6 +98,13 @@ class Grant:
             self.end("its lease ended before it was renewed")
         return self.held
 
+    def verify(self, conn: Conn, now: float) -> None:
+        """Asks whether the lock is still held, if conn replaces its lost connection (SPEC.md 13.18)."""
+        handed_out = self._timer is not None
+        if handed_out and self.conn.dead and self.conn.address == conn.address and not (self.keeps or self.dropped):
+            self.conn = conn
+            self.begin(Keep(self, self.asked_ms, None, None if self.renews else self.expires), now)
+
     def end(self, why: str) -> None:
         """Marks the lock as lost and notifies the holder."""
         if self.held:
@@ -184,12 +142,13 @@ class Grant:
         if not self.held:
             return
         if keep.last and keep.error is None:
+            self.released = True  # so that the late answer to an older keep is no reason to release it
             self._over("it is held until its lease ends")
             return
         if keep.error is None:
-            self.asked_ms = keep.lease_ms
+            self.asked_ms = self.asked_ms if keep.until else keep.lease_ms
         elif keep.notify is None:  # a renewal, for which no caller waits
-            self.renews = not isinstance(keep.error, Unsupported)
+            self.renews = self.renews and not isinstance(keep.error, Unsupported)
             self._pause_until = keep.sent + RESEND
             self.machine.log(logging.WARNING, "cannot renew %s: %s", wire.show(self.key), keep.error)
         if self.keeps:
@@ -209,7 +168,8 @@ class Grant:
         self.released = True
         if self.check(now):
             self._over("it was released")
-        delivery.start(now, self.expires)
+        delivery.expires = self.expires
+        delivery.start(now)
 
 
 class Delivery(Call):
@@ -219,9 +179,12 @@ class Delivery(Call):
     available.
     """
 
+    machine: GrantHost
+    owed = False
+
     def __init__(
         self,
-        machine: CallHost,
+        machine: GrantHost,
         op: bytes,
         key: bytes,
         token: int,
@@ -232,25 +195,24 @@ class Delivery(Call):
         super().__init__(machine, notify)
         self._op, self._key, self._token, self._nonce, self._origin = op, key, token, nonce, origin
         self._line = wire.release(key, token) if op == b"R" else wire.cancel(key, nonce)
-        self._ends = self._expires = 0.0
-        self._copies = self._pending = self._retries = self._dials = 0
+        self.expires = 0.0  # the end of the lease, if the caller had the lock
+        self._ends = 0.0
+        self._copies = self._pending = self._retries = 0
         self._last: Conn | None = None
-        self._avoid: Conn | None = None
-        self._target: Endpoint | None = None
+        self._turns = Turns(machine.pool, b"" if op == b"R" else b"resume")
         self._needs_connection = False  # resend as soon as a connection is live
         self._timer: Timer | None = None
 
-    def start(self, now: float, expires: float = 0.0) -> None:
-        """expires is the end of the lease, if the caller had the lock."""
+    def start(self, now: float) -> None:
         if self.machine.closed:
             self.end(Closed(f"release {wire.show(self._key)}: the client is closed"))
             return
-        self._ends, self._expires = now + DELIVER_FOR, expires
+        self._ends = now + DELIVER_FOR
         self.machine.deliveries[self] = None
         self._again(now, RESEND)
         self._write(now)
 
-    def end(self, error: StileError | None) -> bool:
+    def end(self, error: Exception | None) -> bool:
         if not super().end(error):
             return False
         self.machine.timers.cancel(self._timer)
@@ -268,37 +230,27 @@ class Delivery(Call):
         if now >= self._ends:
             text = f"release {wire.show(self._key)}: not confirmed within 5 seconds ({self.machine.pool.reasons({})})"
             self.end(Undelivered(text, may_have_happened=True))
+            if now < self.expires:
+                Owed(self).start(now)
             return
         self._again(now, RESEND)
         if self._undelivered():
             self._write(now)
 
-    def connected(self, now: float) -> None:
+    def connected(self, after_outage: bool, now: float) -> None:
         """A connection became live."""
         if self._needs_connection and self._undelivered():
             self._again(now, RESEND)
             self._write(now)
 
-    def _suits(self, conn: Conn) -> bool:
-        return self._op == b"R" or conn.resumes
-
     def _write(self, now: float) -> None:
-        target, self._target = self._target, None
-        conn = target.conn if target else None
-        if conn is None or not conn.usable or not self._suits(conn):
-            conn = self.machine.pool.pick(self._origin, self._avoid, self._suits)
+        conn = self._turns.choose(self._origin, now)
         self._needs_connection = conn is None
         if conn is None:
-            home = [e for e in self.machine.pool.endpoints if self._origin and e is self._origin.endpoint]
-            if self._dials == 0 and home and home[0].conn is None:
-                home[0].demand(now)
-            else:
-                self.machine.pool.demand_next(self._dials, now)
-            self._dials += 1
             return
         self._copies += 1
         self._pending += 1
-        self._last, self._avoid = conn, None
+        self._last = conn
         conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
@@ -308,18 +260,17 @@ class Delivery(Call):
         if answer.op == self._op:
             self.end(None)
         elif answer.op == b"M":
-            self._avoid = request.conn
-            self._target = self.machine.pool.follow(request.conn, answer.address, now)
+            self._turns.redirected(request.conn, answer.address, now)
             self._soon(now)
-            if self._target and self._target.conn is None:
-                self._target.demand(now)
+            target = self._turns.target
+            if target and not (target.conn and target.conn.live):
                 self._needs_connection = True
-            elif self._target and self._retries == 1:
+            elif target and self._retries == 1:
                 self._write(now)
         elif answer.code == "not-held" and self._op == b"R":
             self._not_held(now)
         elif answer.code in RETRYABLE:
-            self._avoid = request.conn
+            self._turns.failed(request.conn)
             self._soon(now)
         else:
             error = refused(answer, f"release {wire.show(self._key)}")
@@ -328,7 +279,7 @@ class Delivery(Call):
 
     def _not_held(self, now: float) -> None:
         """Treats not-held as success if an earlier copy must have released the lock."""
-        if self._copies > 1 and now < self._expires:
+        if self._copies > 1 and now < self.expires:
             self.end(None)
             return
         text = f"release {wire.show(self._key)}: the lock was not held any more"
@@ -336,7 +287,8 @@ class Delivery(Call):
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
         self._pending -= 1
-        elsewhere = any(e.address != request.conn.endpoint.address for e, _ in self.machine.pool.rotation())
+        self._turns.failed(request.conn)
+        elsewhere = any(e.address != request.conn.address for e, _ in self.machine.pool.rotation())
         if not self.done and self._pending == 0 and elsewhere:
             self._soon(now)
 
@@ -345,27 +297,60 @@ class Delivery(Call):
         self._retries += 1
 
 
+class Owed(Delivery):
+    """A release that was undelivered after 5 s. It is sent every 3 s and after an outage, until the lease ends."""
+
+    owed = True
+
+    def __init__(self, first: Delivery) -> None:
+        super().__init__(first.machine, b"R", first._key, first._token, b"", first._origin)
+        self._ends, self._turns = first.expires, first._turns
+
+    def start(self, now: float) -> None:
+        self.machine.deliveries[self] = None
+        self._again(now, RECONNECT_EVERY)
+
+    def _on_timer(self, now: float) -> None:
+        if now >= self._ends:
+            self.end(None)
+            return
+        self._again(now, RECONNECT_EVERY)
+        if self._undelivered() and any(self.machine.pool.rotation()):
+            self._write(now)
+
+    def connected(self, after_outage: bool, now: float) -> None:
+        if after_outage:
+            self._retries = 0
+            self._on_timer(now)
+
+    def _soon(self, now: float) -> None:
+        self._retries += 1
+
+
 class Keep(Call):
     """One renewal: it is sent over any connection until it is answered, or the lease ends."""
 
-    def __init__(self, grant: Grant, lease_ms: int, notify: Callable[[], None] | None) -> None:
+    machine: GrantHost
+
+    def __init__(
+        self, grant: Grant, lease_ms: int, notify: Callable[[], None] | None, until: float | None = None
+    ) -> None:
+        """With until, each copy asks for the time that is left until then."""
         super().__init__(grant.machine, notify)
-        self.grant = grant
+        self.grant, self.until = grant, until
         self.lease_ms = lease_ms or max(1, round(grant.lease * 1000))
         self.last = False  # the handle is given up after this keep
         self._request: Request | None = None
         self.sent = -NEVER
         self._answer_lost = False
-        self._avoid: Conn | None = None
-        self._target: Endpoint | None = None
-        self._dials = 0
+        self._turns = Turns(grant.machine.pool, b"keep")
         self._timer: Timer | None = None
 
     @property
     def unsure(self) -> bool:
         return self._request is not None or self._answer_lost
 
-    def end(self, error: StileError | None) -> bool:
+    def end(self, error: Exception | None) -> bool:
         if not super().end(error):
             return False
         if self._request:
@@ -399,29 +384,20 @@ class Keep(Call):
             return
         if self._request:
             self._forget()  # the one on the silent connection may still be read
+        if self.until:
+            self.lease_ms = max(1, int((self.until - now) * 1000))
         line = wire.keep(grant.key, grant.token, self.lease_ms)
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
-        self._avoid, self.sent = None, now
+        self.sent = now
         # The server may read it at any time from now on, and it may shorten the lease.
         least = min(self.lease_ms / 1000, max(grant.lease, GUARANTEED_LEASE))
         if now + least < grant.expires:
             grant.renewed(now, least, now)
 
     def _choose(self, now: float) -> Conn | None:
-        target, self._target = self._target, None
-        if target and target.conn and target.conn.usable and target.conn.keeps:
-            return target.conn
-        if target and target.trying:
-            self._target = target
-            return None
-        conn = self.machine.pool.pick(self.grant.conn, self._avoid, lambda conn: conn.keeps, MAX_WITH_KEEPS)
-        if conn is None:
-            can_keep = [other.keeps for _, other in self.machine.pool.rotation()]
-            if can_keep and not any(can_keep):
-                self._unsupported()
-            else:
-                self.machine.pool.demand_next(self._dials, now)
-                self._dials += 1
+        conn = self._turns.choose(self.grant.conn, now)
+        if conn is None and any(self.machine.pool.rotation()):
+            self._unsupported()
         return conn
 
     def _unsupported(self) -> None:
@@ -436,15 +412,12 @@ class Keep(Call):
             return  # a later one decides
         self._request = None
         if answer.op == b"M":
-            self._avoid = request.conn
-            self._target = self.machine.pool.follow(request.conn, answer.address, now)
-            if self._target and self._target.conn is None:
-                self._target.demand(now)
+            self._turns.redirected(request.conn, answer.address, now)
             self.step(now)
         elif answer.code == "not-held":
             self.grant.end("the server no longer has it")
         elif answer.code in RETRYABLE:
-            self._avoid = request.conn
+            self._turns.failed(request.conn)
             self.step(now)
         elif answer.code == "unknown-op":
             self._unsupported()
@@ -456,7 +429,7 @@ class Keep(Call):
         if request is self._request:
             self._request = None
         if grant.check(now):
-            grant.lease = lease
+            grant.lease = grant.lease if self.until else lease
             grant.conn = request.conn
             grant.renewed(request.sent, min(lease, grant.least), now)
             if grant.held:
@@ -468,11 +441,13 @@ class Keep(Call):
         Delivery(self.machine, b"R", grant.key, grant.token, b"", request.conn).start(now)
 
     def silent(self, request: Request, now: float) -> None:
+        self._turns.failed(request.conn)
         self.step(now)
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
         if request is self._request:
             self._answer_lost = True
+            self._turns.failed(request.conn)
             self._forget()
             self._request = None
             self.step(now)

@@ -1,7 +1,7 @@
 """The protocol as a state machine without I/O. It holds the parts together, and none of them imports it.
 
-Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks`
-and `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
+Its inputs are calls, received bytes and the time. Its effects collect in `lookups`, `dials`, `writes`, `resets`,
+`callbacks` and `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
 """
 
 from __future__ import annotations
@@ -9,17 +9,20 @@ from __future__ import annotations
 import itertools
 import random
 import secrets
-from collections import OrderedDict, deque
+from collections import OrderedDict
 from collections.abc import Callable, Iterable, Iterator
 
 from . import _wire as wire
-from ._acquire import Acquire
 from ._address import Address
+from ._call import Call
 from ._conn import Conn, Hello
-from ._endpoint import DIAL_ON_DEMAND, Endpoint
+from ._endpoint import CONNECT_TIMEOUT, Endpoint
 from ._errors import Closed
-from ._held import Call, Delivery, Grant, Keep, Pause
+from ._further import Queue
+from ._held import Delivery, Grant, Keep
+from ._line import Line
 from ._pool import Pool
+from ._route import Routed
 from ._timers import Timers
 
 PAST_GRANTS = 1024
@@ -34,14 +37,16 @@ class Machine:
         only_listed: bool = False,
         retry_for: float | None = None,
         rng: random.Random | None = None,
+        connect_timeout: float = CONNECT_TIMEOUT,
     ) -> None:
-        self.name, self.retry_for = name, retry_for
+        self.name, self.retry_for, self.connect_timeout = name, retry_for, connect_timeout
         self.random = rng or random.Random()
         self.timers = Timers()
-        self.closed = False
+        self.closing = self.closed = False  # closing: only the locks that are held are still served
 
         # Effects, for the driver.
-        self.dials: list[tuple[Endpoint, int, float]] = []  # with the number of the try, and its limit in seconds
+        self.lookups: list[tuple[Endpoint, int]] = []  # with the number of the try
+        self.dials: list[tuple[Endpoint, int, str, float]] = []  # also with the IP address and the limit in seconds
         self.writes: dict[Conn, None] = {}  # connections with bytes in `out`
         self.resets: list[Conn] = []
         self.callbacks: list[Callable[[], None]] = []  # a call has ended, or a lock is lost
@@ -52,17 +57,17 @@ class Machine:
         self._nonces = itertools.count(1)
         self.grants: dict[int, Grant] = {}  # held locks, by token
         self._past: OrderedDict[int, None] = OrderedDict()  # the latest tokens that were released or lost
-        self.acquires: dict[Acquire, None] = {}
-        self.waiting_for_connection: deque[Acquire] = deque()
-        self.waiting_for_capacity: deque[Acquire] = deque()
+        self.calls: dict[Call, None] = {}  # all that begin() has started
+        self.routed: dict[Routed, None] = {}
+        self.lines: dict[bytes, Line] = {}
+        self.waiting_for_connection = Queue()
         self.deliveries: dict[Delivery, None] = {}
         self.keeps: dict[Keep, None] = {}
-        self.pauses: dict[Pause, None] = {}
 
         # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
         self._ready = False
-        self._early: list[Acquire] = []
-        self.timers.at(now + DIAL_ON_DEMAND, self.get_ready)
+        self._early: list[Callable[[float], None]] = []
+        self.timers.at(now + connect_timeout, self.get_ready)
 
         self.dials_ended = 0
         self.pool = Pool(self, addresses, only_listed, now)
@@ -70,57 +75,54 @@ class Machine:
     def log(self, level: int, message: str, *values: object) -> None:
         self.logs.append((level, message, values))
 
-    def tick(self, now: float) -> None:
-        """Runs the timers that are due."""
-        self.timers.run(now)
+    def tick(self, now: float, until: float | None = None) -> None:
+        """Runs the timers that are due, or only those that were due at until."""
+        self.timers.run(now if until is None else until, now)
 
     # Connections
 
     def connected(
-        self, endpoint: Endpoint, attempt: int, peer: Address | None, secure: bool, secret: bytes, now: float
+        self, endpoint: Endpoint, attempt: int, peer: Address | None, secure: bool, now: float
     ) -> Conn | None:
         """Registers a new connection and sends the hello, unless the dial has timed out."""
         if self.closed or attempt != endpoint.attempt or not endpoint.trying:
             return None
         conn = endpoint.conn = Conn(self, endpoint, peer, secure, now)
-        if not (endpoint.listed or secure):
-            secret = b""  # never send it in clear text to an address from a redirect
+        secret = endpoint.secret if endpoint.listed or secure else b""  # never in clear text after a redirect
         conn.send(b"H", b"1", wire.hello(self.name, secret), Hello(), now)
         return conn
 
-    def get_ready(self, now: float) -> None:
-        if not self._ready:
-            self._ready = True
-            for acquire in self._early:
-                acquire.start(now)
-            self._early.clear()
+    def when_ready(self, run: Callable[[float], None], now: float) -> None:
+        if self._ready:
+            run(now)
+        else:
+            self._early.append(run)
 
-    def connected_again(self, now: float) -> None:
+    def get_ready(self, now: float) -> None:
+        self._ready = True
+        while self._early:
+            self._early.pop()(now)
+
+    def connected_again(self, conn: Conn, after_outage: bool, now: float) -> None:
         self.get_ready(now)
         self.wake(now)
         for delivery in list(self.deliveries):
-            delivery.connected(now)
+            delivery.connected(after_outage, now)
         for keep in list(self.keeps):
             keep.step(now)
+        if conn.keeps:
+            for grant in list(self.grants.values()):
+                grant.verify(conn, now)
 
     def dial_ended(self, now: float) -> None:
         if all(e.tried for e in self.pool.endpoints):
             self.get_ready(now)
 
     def wake(self, now: float) -> None:
-        """Resumes the acquires that wait for a connection."""
-        for _ in range(len(self.waiting_for_connection)):
-            if self.waiting_for_connection:
-                self.waiting_for_connection.popleft().route(now)
-
-    def fill(self, now: float) -> None:
-        """Resumes the acquires that wait for capacity."""
-        while self.waiting_for_capacity:
-            acquire = self.waiting_for_capacity.popleft()
-            acquire.route(now)
-            if self.waiting_for_capacity and self.waiting_for_capacity[-1] is acquire:
-                self.waiting_for_capacity.rotate(1)  # it keeps its turn
-                return
+        """Resumes the calls that wait for a connection."""
+        for call in list(self.waiting_for_connection):
+            if call in self.waiting_for_connection:
+                call.route(now)
 
     def remove(self, endpoint: Endpoint, now: float) -> None:
         self.pool.remove(endpoint, now)
@@ -143,24 +145,27 @@ class Machine:
 
     # Calls
 
-    def begin(self, acquire: Acquire, now: float) -> None:
-        if self.closed:
-            acquire.end(Closed("the client is closed"))
-            return
-        self.acquires[acquire] = None
-        if acquire.tries_once and not self._ready:
-            self._early.append(acquire)
-        else:
-            acquire.start(now)
+    def begin(self, call: Call, now: float) -> None:
+        if self.closing:
+            call.end(Closed("the client is closed"))
+        elif not call.done:
+            self.calls[call] = None
+            call.start(now)
+
+    def stop_calls(self, now: float) -> None:
+        """Fails the calls that wait, and all later ones. Locks are still renewed and released."""
+        self.closing = True
+        for call in reversed(list(self.calls)):  # the youngest first, or each would be sent when its turn comes
+            if not call.done:
+                call.give_up(Closed, "the client was closed", now)
 
     def close(self, now: float) -> None:
         """Fails every call. The driver should still flush the connections."""
         if self.closed:
             return
-        for acquire in list(self.acquires):
-            acquire.give_up(Closed, "the client was closed", now)
+        self.stop_calls(now)
         self.closed = True
-        calls: list[Call] = [*self.deliveries, *self.keeps, *self.pauses]
+        calls: list[Call] = [*self.deliveries, *self.keeps]
         for call in calls:
             call.end(Closed("the client was closed", may_have_happened=True))
         for grant in list(self.grants.values()):

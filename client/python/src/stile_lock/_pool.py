@@ -3,18 +3,13 @@
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 
 from ._address import Address
 from ._conn import Conn
 from ._endpoint import Endpoint, EndpointHost
+from ._further import Annex
 
-# A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is
-# room for the releases that they wait for.
-MAX_UNANSWERED = 1000
-MAX_WITH_KEEPS = 1020  # a flood of releases or cancels must not delay a renewal
-MAX_ACQUIRES = 900
-MAX_SAME_KEY = 800  # the waiters of one key must not keep its holder from a second key
 MAX_UNLISTED = 16
 
 
@@ -22,6 +17,7 @@ class Pool:
     def __init__(self, machine: EndpointHost, addresses: Iterable[Address], only_listed: bool, now: float) -> None:
         self._machine, self._only_listed = machine, only_listed
         self.cursor = 0
+        self._annexes: dict[Address, Annex] = {}
         listed = list(dict.fromkeys(addresses))
         if len(listed) == 1:
             listed *= 2  # so that a call has somewhere to go when one connection ends
@@ -45,48 +41,42 @@ class Pool:
                     yield endpoint, endpoint.conn
 
     def pass_cursor(self, conn: Conn) -> None:
-        self.cursor = ([e.conn for e in self.endpoints].index(conn) + 1) % len(self.endpoints)
+        for place, endpoint in enumerate(self.endpoints):
+            if endpoint.conn is conn:
+                self.cursor = (place + 1) % len(self.endpoints)
 
-    def pick(
-        self, origin: Conn | None, avoid: Conn | None, suits: Callable[[Conn], bool], limit: int = MAX_UNANSWERED
-    ) -> Conn | None:
-        """Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation.
-        `avoid` has just refused, and is the last resort.
-        """
-        if origin and origin is not avoid and origin.usable and suits(origin) and len(origin.unanswered) < limit:
-            return origin
-        found = [c for _, c in self.rotation() if suits(c) and len(c.unanswered) < limit]
-        return next((c for c in found if c is not avoid), found[0] if found else None)
-
-    def demand_next(self, turn: int, now: float) -> None:
-        """Dials one address that is down, a different one at each turn."""
-        count = len(self.endpoints)
-        for i in range(count):
-            endpoint = self.endpoints[(self.cursor + turn + i) % count]
-            if endpoint.conn is None and not endpoint.trying:
-                endpoint.demand(now)
-                return
+    def annex(self, conn: Conn) -> Annex:
+        """The further connections to the address of conn."""
+        annex = self._annexes.get(conn.address)
+        if annex is None:
+            homes = [e for e in self.endpoints if e.address == conn.address]
+            home = homes[0] if homes else Endpoint(self._machine, conn.address, False, 0.0)
+            annex = self._annexes[conn.address] = Annex(self._machine, home)
+        return annex
 
     # Redirects
 
     def follow(self, conn: Conn, text: bytes, now: float) -> Endpoint | None:
-        """Finds the endpoint that a redirect names, None if it is refused. Its sender becomes a spare."""
+        """Finds the endpoint that a redirect names, and dials it; None if it is refused. Its sender becomes a spare."""
         for endpoint in self.endpoints:
-            if endpoint is conn.endpoint:
+            if endpoint.address == conn.address:
                 endpoint.spare = True
                 endpoint.schedule_removal(now)
         try:
             address = Address(text.decode("utf-8", "surrogateescape"))
             if address.ip and address.ip.is_unspecified:
                 raise ValueError("it is the unspecified address")
-            if address in (conn.endpoint.address, conn.peer):
+            if address in (conn.address, conn.peer):
                 raise ValueError("it leads back to the server that sent it")
             if address.loopback and not (conn.peer and conn.peer.loopback):
                 raise ValueError("it is a loopback address of another machine")
-            return self._named(address, now)
+            target = self._named(address, now)
         except ValueError as why:
-            self._machine.log(logging.WARNING, "%s: redirect to %r refused: %s", conn.endpoint.address.text, text, why)
+            self._machine.log(logging.WARNING, "%s: redirect to %r refused: %s", conn.address.text, text, why)
             return None
+        if target.conn is None:
+            target.demand(now)
+        return target
 
     def _named(self, address: Address, now: float) -> Endpoint:
         same = [e for e in self.endpoints if e.address == address]
@@ -109,5 +99,44 @@ class Pool:
         if self.cursor > place:
             self.cursor -= 1
         self.cursor %= len(self.endpoints)
-        if endpoint.conn:
-            endpoint.conn.fail("dropped: it has not served for 30 seconds", now)
+        annex = self._annexes.pop(endpoint.address, None)
+        for conn in [endpoint.conn, *(annex.conns if annex else ())]:
+            if conn:
+                conn.fail("dropped: it has not served for 30 seconds", now)
+
+
+class Turns:
+    """Chooses connections for a release, keep or cancel, so that every node gets its turn (SPEC.md 13.4)."""
+
+    def __init__(self, pool: Pool, needs: bytes = b"") -> None:
+        """needs is a profile that the server must have."""
+        self._pool, self._needs = pool, needs
+        self._failed: set[Address] = set()
+        self.target: Endpoint | None = None  # where a redirect leads
+
+    def failed(self, conn: Conn) -> None:
+        self._failed.add(conn.address)
+
+    def redirected(self, conn: Conn, address: bytes, now: float) -> None:
+        self.failed(conn)
+        self.target = self._pool.follow(conn, address, now)
+
+    def suits(self, conn: Conn) -> bool:
+        return conn.usable and (not self._needs or self._needs in conn.profiles)
+
+    def choose(self, origin: Conn | None, now: float) -> Conn | None:
+        """Prefers the target of a redirect, then the origin of the grant, then the order of the rotation."""
+        if origin and not self._failed and not self.target and self.suits(origin):
+            return origin
+        target = self.target.conn if self.target else None
+        conns = [c for c in (target, origin, *(c for _, c in self._pool.rotation())) if c and self.suits(c)]
+        conn = next((c for c in conns if c.address not in self._failed), None)
+        if conn is None:
+            self._failed.clear()
+            for endpoint in self._pool.endpoints:
+                if endpoint.conn is None:
+                    endpoint.demand(now)
+            conn = conns[0] if conns else None
+        if conn and conn is target:
+            self.target = None
+        return conn

@@ -43,8 +43,8 @@ class Timers:
             self._cancelled -= 1
         return self._heap[0][0] if self._heap else NEVER
 
-    def run(self, now: float) -> None:
-        while self.next() <= now:
+    def run(self, until: float, now: float) -> None:
+        while self.next() <= until:
             _, _, timer = heapq.heappop(self._heap)
             run, timer.run = timer.run, None
             if run:

@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import shutil
 import subprocess
 import tempfile
@@ -19,6 +20,8 @@ from pathlib import Path
 from typing import Self
 
 import pytest
+
+from ._runtime import monotonic
 
 START_WITHIN = 20.0
 STOP_WITHIN = 10.0
@@ -40,9 +43,10 @@ class Node:
         """Starts the server, also again: then on the same address as before."""
         path = Path(self._folder.name, "log")
         with path.open("wb") as log:
-            self.process = subprocess.Popen([*self._command, "--listen", self.address], stdout=log, stderr=log)
-        end = time.monotonic() + START_WITHIN
-        while self.process.poll() is None and time.monotonic() < end:
+            command = [*self._command, "--listen", self.address]
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self._environment())
+        end = monotonic() + START_WITHIN
+        while self.process.poll() is None and monotonic() < end:
             for line in path.read_text().splitlines():
                 if '"listen":' in line:
                     self.address = str(json.loads(line)["listen"])
@@ -50,6 +54,14 @@ class Node:
             time.sleep(0.01)
         self.stop()
         raise RuntimeError(f"stiled did not start: {path.read_text()}")
+
+    def _environment(self) -> dict[str, str]:
+        """Leaves out the application's own STILE_ variables, which stiled would refuse as misspelled settings."""
+        foreign = {name for name in os.environ if name.startswith("STILE_")}
+        if foreign:
+            flags = re.findall(r"--([a-z-]+)", subprocess.check_output([self._command[0], "--help"], text=True))
+            foreign -= {"STILE_" + flag.upper().replace("-", "_") for flag in flags}
+        return {name: value for name, value in os.environ.items() if name not in foreign}
 
     def stop(self) -> None:
         """Stops the server. Its clients lose their locks."""

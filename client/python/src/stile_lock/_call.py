@@ -1,0 +1,72 @@
+"""What all calls have in common."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import Protocol
+
+from . import _wire as wire
+from ._conn import Owner
+from ._errors import Refused, StileError
+from ._pool import Pool
+from ._timers import Timers
+
+
+class CallHost(Protocol):
+    """What every call needs of the machine."""
+
+    timers: Timers
+    pool: Pool
+    closed: bool
+    callbacks: list[Callable[[], None]]
+    calls: dict[Call, None]
+
+    def log(self, level: int, message: str, *values: object) -> None: ...
+
+
+class Call(Owner):
+    """An operation that a caller can wait for. notify is called when it ends."""
+
+    def __init__(self, machine: CallHost, notify: Callable[[], None] | None) -> None:
+        self.machine, self.notify = machine, notify
+        self.done = False
+        self.error: Exception | None = None
+
+    def start(self, now: float) -> None:
+        raise NotImplementedError
+
+    def give_up(self, kind: type[StileError], text: str, now: float) -> None:
+        """Ends the call, or undoes it if its caller will never see the result."""
+        self.end(kind(text))
+
+    def end(self, error: Exception | None) -> bool:
+        """Returns False if the call had ended before."""
+        if self.done:
+            return False
+        self.done, self.error = True, error
+        self.machine.calls.pop(self, None)
+        if self.notify:
+            self.machine.callbacks.append(self.notify)
+        return True
+
+
+class Pause(Call):
+    """Ends after a time, or with the client."""
+
+    def __init__(self, machine: CallHost, seconds: float, notify: Callable[[], None] | None) -> None:
+        super().__init__(machine, notify)
+        self._seconds = seconds
+
+    def start(self, now: float) -> None:
+        self.machine.timers.at(now + self._seconds, self._over)
+
+    def _over(self, now: float) -> None:
+        self.end(None)
+
+
+def refused(answer: wire.Answer, what: str) -> StileError:
+    return Refused(
+        f"{what}: the server answered {answer.code} {answer.text!r}" if answer.text else f"{what}: {answer.code}",
+        answer.code,
+        may_have_happened=answer.code not in wire.NO_EFFECT,
+    )

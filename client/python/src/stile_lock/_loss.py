@@ -1,0 +1,110 @@
+"""Tells asyncio that a lock is lost, in whichever loop, task or generator uses the lock."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import gc
+import inspect
+import sys
+from types import FrameType
+from typing import Any
+
+LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
+
+
+class Loss:
+    """Sets the events of a lock, and cancels the block that runs under it."""
+
+    def __init__(self) -> None:
+        self.lost = False
+        self._events: dict[asyncio.AbstractEventLoop | None, asyncio.Event] = {}
+        self._loop: asyncio.AbstractEventLoop | None = None  # that of the block
+        self._task: asyncio.Task[Any] | None = None
+        self._generator: FrameType | None = None
+        self._cancelled = False
+        self._cancelling = 0
+
+    def event(self) -> asyncio.Event:
+        """Returns the event of the running loop. An event works in one loop only."""
+        try:
+            loop = asyncio.get_running_loop()
+        except RuntimeError:
+            loop = None
+        event = self._events.setdefault(loop, asyncio.Event())
+        if self.lost:
+            event.set()
+        return event
+
+    def notify(self) -> None:
+        """Runs in the I/O thread."""
+        self.lost = True
+        for loop, event in list(self._events.items()):
+            with contextlib.suppress(RuntimeError):  # the loop is closed
+                if loop := loop or getattr(event, "_loop", None):
+                    loop.call_soon_threadsafe(event.set)
+                else:
+                    event.set()
+        if loop := self._loop:
+            loop.call_soon_threadsafe(self._cancel)
+
+    def enter(self) -> bool:
+        """Watches the block that begins, unless the lock is lost already."""
+        self._loop, self._task = asyncio.get_running_loop(), asyncio.current_task()
+        self._cancelling = self._task.cancelling() if self._task else 0
+        self._generator = enclosing_generator()
+        if self.lost:
+            self.leave()
+        return self._loop is not None
+
+    def may_await(self) -> bool:
+        """Whether the block may await while it is being closed: a generator may, inside of its loop."""
+        return self._generator is not None and asyncio._get_running_loop() is not None
+
+    def _cancel(self) -> None:
+        if self._loop is None:
+            return
+        if self._generator:
+            # Between two items no task is in the block. Cancelling the consumer would end it without a word.
+            self._task = next((task for task in asyncio.all_tasks() if runs(task, self._generator)), None)
+            if self._task is None:
+                self._loop.call_later(LOOK_AGAIN, self._cancel)
+                return
+            self._cancelling = self._task.cancelling()
+        if self._task:
+            self._cancelled = self._task.cancel()
+
+    def leave(self) -> bool:
+        """Stops watching the block. Returns whether the loss of the lock was the only reason to cancel the task."""
+        task, self._loop, self._task, self._generator = self._task, None, None, None
+        return self._cancelled and task is not None and task.uncancel() <= self._cancelling
+
+
+def enclosing_generator() -> FrameType | None:
+    """Returns the frame of the async generator that enters a block, unless that generator is a context manager."""
+    frame: FrameType | None = sys._getframe(2)
+    while frame and frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR):
+        caller = frame.f_back
+        if frame.f_code.co_flags & inspect.CO_ASYNC_GENERATOR and not (
+            caller and caller.f_code.co_name == "__aenter__"
+        ):
+            return frame
+        frame = caller
+    return None
+
+
+def runs(task: asyncio.Task[Any], generator: FrameType) -> bool:
+    """Whether the task waits inside the generator."""
+    step: Any = task.get_coro()
+    while step is not None:
+        if inspect.isasyncgen(step):
+            if step.ag_frame is generator:
+                return True
+            step = step.ag_await
+        elif hasattr(step, "cr_await"):
+            step = step.cr_await
+        elif type(step).__name__ in ("async_generator_asend", "async_generator_athrow", "anext_awaitable"):
+            step = gc.get_referents(step)[0]  # these have no attribute for what they wrap
+        else:
+            break
+    return False

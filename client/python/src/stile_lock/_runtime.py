@@ -1,0 +1,55 @@
+"""The clock and threads, also where freezegun or gevent has replaced them."""
+
+from __future__ import annotations
+
+import functools
+import sys
+import threading
+import time
+from collections.abc import Callable
+from typing import Any
+
+# Leases run in real time. freezegun replaces time.monotonic in the globals of every module, but not inside a partial.
+monotonic: Callable[[], float] = functools.partial(
+    getattr(sys.modules.get("freezegun.api"), "real_monotonic", time.monotonic)
+)
+
+LONGEST_SLEEP = 3600.0
+
+
+def _gevent() -> Any:
+    """Returns the module gevent if it has made threads into greenlets."""
+    monkey = sys.modules.get("gevent.monkey")
+    return sys.modules["gevent"] if monkey and monkey.is_module_patched("threading") else None
+
+
+def start_thread(run: Callable[[], None], name: str) -> None:
+    """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
+    if gevent := _gevent():
+        gevent.monkey.get_original("_thread", "start_new_thread")(run, ())
+    else:
+        threading.Thread(target=run, name=name, daemon=True).start()
+
+
+def for_this_thread(notify: Callable[[], None]) -> Callable[[], None]:
+    """Returns a function with which another thread can notify this one. Only their own hub may wake greenlets."""
+    if gevent := _gevent():
+        return functools.partial(gevent.get_hub().loop.run_callback_threadsafe, notify)
+    return notify
+
+
+class Waiter:
+    """Lets a thread wait for the end of a call."""
+
+    def __init__(self) -> None:
+        self._lock = threading.Lock()
+        self._lock.acquire()
+        self.notify = for_this_thread(self._lock.release)
+
+    def wait(self, within: float | None = None) -> bool:
+        # Always with a timeout: gevent takes a wait without one for a deadlock.
+        while within is None or within > LONGEST_SLEEP:
+            if self._lock.acquire(True, LONGEST_SLEEP):
+                return True
+            within = within and within - LONGEST_SLEEP
+        return self._lock.acquire(True, within)
