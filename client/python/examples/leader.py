@@ -1,6 +1,6 @@
 """An ASGI application: every replica serves requests, and one of them, the leader, also runs a background job.
 
-    STILE_ADDR=127.0.0.1:5625 uvicorn leader:app --workers 3
+    STILE_ADDRS=127.0.0.1:5625 uvicorn leader:app --workers 3
 
 With FastAPI or Starlette, pass `lifespan=lifespan` to the application instead of using `app` below.
 """
@@ -31,7 +31,7 @@ async def make_reports(lock: stile.AsyncLock) -> None:
 @contextlib.asynccontextmanager
 async def lifespan(_app: object) -> AsyncIterator[None]:
     # Closing the client ends lead() and releases the lock, so the next replica takes over at once.
-    async with stile.AsyncClient(os.environ["STILE_ADDR"]) as locks:
+    async with stile.AsyncClient(os.environ["STILE_ADDRS"]) as locks:
         leading = asyncio.create_task(locks.lead("leader/reports", make_reports))
         yield
     await leading

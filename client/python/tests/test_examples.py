@@ -62,7 +62,7 @@ def test_leader(stile_node: str) -> None:
             process = subprocess.Popen(
                 [sys.executable, "-m", "uvicorn", "leader:app", "--no-access-log", f"--fd={listener.fileno()}"],
                 cwd=HERE / "examples",
-                env=ENVIRONMENT | {"STILE_ADDR": stile_node},
+                env=ENVIRONMENT | {"STILE_ADDRS": stile_node},
                 pass_fds=[listener.fileno()],
                 stdout=subprocess.PIPE,
                 text=True,
