@@ -13,8 +13,9 @@ import (
 // entry, after a restart or with a new disk, subtracts the entry's age on that clock from its leases. So
 // they end late by the time without an active node, and never early.
 
-// clockEvery is how often an idle cluster records its clock while a lock is held.
-const clockEvery = 500 * time.Millisecond
+// clockEvery is how often an idle cluster records its clock while a lock is held. After a restart a lease
+// may end late by twice that, as the disk learns that an entry is committed only with the next one.
+const clockEvery = 300 * time.Millisecond
 
 // maxDrift is the most that a lease is made longer for the clock of a later leader, which may have run
 // faster. A standby's copy has the same limit (priority-failover.md 10).
