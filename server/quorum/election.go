@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"log/slog"
 	"slices"
 	"time"
@@ -210,7 +211,7 @@ func (m *Member) elect() {
 
 // resign makes the engine give up the role of the leader.
 func (m *Member) resign(why string) {
-	m.why = why
+	m.resigned = why
 	// The first check only begins a period of the engine, in which nobody has answered yet.
 	for range 2 {
 		_ = m.raft.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
@@ -243,7 +244,7 @@ func (m *Member) changed(s raft.SoftState) {
 	}
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:
-		m.tickedAt, m.ledTerm = m.now, m.term
+		m.tickedAt, m.ledTerm, m.resigned = m.now, m.term, ""
 		m.request = wish{keeps: m.now < m.request.offeredUntil}
 		for _, p := range m.peers {
 			p.acked, p.upToDate, p.readyFor, p.match = m.now, m.now, 0, 0
@@ -261,7 +262,7 @@ func (m *Member) stepDown() {
 	if !m.table.serves() {
 		return
 	}
-	why := m.why
+	why := cmp.Or(m.resigned, "another node is being elected, or was")
 	switch {
 	case gave:
 		m.handoffs++

@@ -132,7 +132,7 @@ type Member struct {
 	modeSet bool
 	idleAt  Time // since when clients are neither served nor redirected; 0: they are
 
-	why                             string
+	why, resigned                   string // the reasons for the role, and for giving it up
 	promotions, handoffs, stepDowns uint64
 
 	seen    seen
