@@ -15,7 +15,7 @@
 #
 #   make test-deps    install databases, a browser, the clients' toolchains, …
 #   make test-slow    the Go tests that start programs or wait in real time
-#   make test-seeds   2,000 more seeds of the simulator of priority failover
+#   make test-seeds   more seeds of the simulator: 2,000 of priority failover, 500 of partitions, 500 of quorum mode
 #   make verify       format, vet, tidy, generated files, and stilevet: misuse of the Go client
 #   make lint         the linters of all languages, on new files
 #   make api          compare the API of each language with the latest release
@@ -27,10 +27,10 @@
 #
 # Too long for .ci/run, or in need of docker. GitHub runs them:
 #
-#   make race         the Go tests under the race detector, without the invariants and the simulators' seeds
+#   make race         the Go tests under the race detector, without the invariants and the simulator's seeds
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
 #   make mutants      every scenario against every wrong server and client, on real TCP; rewrites their fails.txt
-#   make sim          the cluster simulators, with and without a quorum: SEED= (0) RUNS= (2000)
+#   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make snapshot     build a release without publishing it, into dist/
 #   make snapshot-test   build it and test it: contents, programs, installs, a second build
 #   make image        the container image, with docker: IMAGE= (stile)
@@ -124,8 +124,8 @@ run: build
 	@bin/stiled
 
 sim:
-	cd server && $(GO) run ./sim/cmd/stile-sim -seed $(SEED) -runs $(RUNS)
-	cd server && $(GO) test -count=1 -v -timeout 0 -run 'TestSimulation$$' ./quorum -seed $(SEED) -runs $(RUNS)
+	cd server && $(GO) run ./sim/cmd/stile-sim -mode priority -seed $(SEED) -runs $(RUNS)
+	cd server && $(GO) run ./sim/cmd/stile-sim -mode quorum -seed $(SEED) -runs $(RUNS)
 
 failover-report: build
 	$(GO) run ./tools/cmd/stile-failover -stiled bin/stiled
@@ -196,11 +196,11 @@ test-slow:
 	tools/test.sh slow -tags invariants -p 3
 
 test-seeds:
-	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions)?$$' -seed 101 -runs 2000
+	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions|OfQuorum)?$$' -seed 101 -runs 2000
 
 race:
 	tools/test.sh all -race -skip TestSimulation
-	@echo '*** LEFT OUT: the seeds of the simulators, which run on one goroutine each. make test and make test-all run them.'
+	@echo '*** LEFT OUT: the seeds of the simulator, which run on one goroutine each. make test and make test-all run them.'
 
 test-deps:
 	.ci/install

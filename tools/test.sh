@@ -26,7 +26,7 @@ shift
 case $tier in
 quick)
   others=$(tested "${slow[@]}" $certify)
-  packages=$(tested ./server/quorum ./server/sim ./server/cluster work | grep -vxF "$others")
+  packages=$(tested ./server/sim work | grep -vxF "$others")
   ;;
 slow) packages=$(tested "${slow[@]}") ;;
 all) packages=$(tested $certify "${slow[@]}" work) ;;

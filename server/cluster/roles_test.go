@@ -33,7 +33,7 @@ func bans(m *Member) []uint64 {
 
 func linkUp(t *testing.T, m *Member, now Time, peer uint8, out bool, gen uint64, hello *Heartbeat) {
 	t.Helper()
-	hello.FailureTimeout = max(hello.FailureTimeout, uint64(failureTimeout))
+	hello.FailureTimeout = max(hello.FailureTimeout, uint64(usual().FailureTimeout))
 	if err := m.LinkUp(now, peer, out, gen, Append(nil, &Hello{*hello, []byte(m.Addr(peer)), []byte(m.list)})); err != nil {
 		t.Fatal(err)
 	}
@@ -342,3 +342,5 @@ func TestAnyMessage(t *testing.T) {
 		w.activeNode(t)
 	})
 }
+
+func addr(id uint8) string { return fmt.Sprintf("n%d:1", id) }

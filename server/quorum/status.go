@@ -155,3 +155,12 @@ func (m *Member) whyNoCluster() string {
 func (m *Member) counts(id uint64) bool {
 	return slices.Contains(m.conf.GetVoters(), id) && len(m.conf.GetVotersOutgoing()) == 0
 }
+
+// Engine returns the state of the consensus, for the simulator.
+func (m *Member) Engine() contract.Engine {
+	return contract.Engine{
+		ID: m.id, Term: m.disk.hard.GetTerm(), Vote: m.disk.hard.GetVote(), Leader: m.leader, Commit: m.commit, Applied: m.applied,
+		Voters: m.conf.GetVoters(), Learners: m.conf.GetLearners(), Changing: len(m.conf.GetVotersOutgoing()) > 0,
+		Settled: m.table.serves() && m.table.settled(), InDoubt: m.inDoubt,
+	}
+}

@@ -103,3 +103,11 @@ func TestHeartbeat(t *testing.T) {
 		t.Errorf("the heartbeat of a node without a quorum gives %v", err)
 	}
 }
+
+func TestForceNewClusterNeedsATable(t *testing.T) {
+	for name, s := range map[string]State{"no log": {}, "half a snapshot": {base: base(7), entries: []*pb.Entry{entry(1, 8)}}} {
+		if _, err := s.ForceNewCluster(1); err == nil {
+			t.Errorf("%s: no error", name)
+		}
+	}
+}

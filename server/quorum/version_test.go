@@ -5,69 +5,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stile-lock/stile/server/internal/versions"
-	"github.com/stile-lock/stile/server/quorum/wal"
-	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
-
-// stored returns the cluster version that a release needs to read the node's disk.
-func (n *simNode) stored(t *testing.T) int {
-	t.Helper()
-	_, batches, err := wal.Open(n.disk.Clone())
-	if err != nil {
-		t.Fatal(err)
-	}
-	state, err := Load(batches)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return state.Version()
-}
-
-func TestVersionIsInTheLog(t *testing.T) {
-	w := newWorld(1, 3)
-	want := func(when string, version int, nodes ...*simNode) {
-		t.Helper()
-		w.run(5 * time.Second)
-		for _, n := range nodes {
-			if got, stored := n.p.member.Version(), n.stored(t); got != version || stored != version {
-				t.Fatalf("%s: node %d is at version %d, and its disk at %d; want %d", when, n.id, got, stored, version)
-			}
-		}
-	}
-	restart := func(n *simNode, old bool) {
-		if n.p != nil {
-			n.p.kill(true)
-		}
-		n.old = old
-		n.start()
-	}
-	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
-	b.old = true
-	w.startAll(4)
-	want("a standby is old", 1, a, b, c)
-	c.p.kill(false)
-	restart(b, false)
-	want("a member is down, and may come back old", 1, a, b)
-	restart(c, true)
-	want("it has come back old", 1, a, b, c)
-	restart(c, false)
-	want("all are new", versions.Newest, a, b, c)
-
-	compactions := w.counts["compactions"]
-	w.until("the entry is compacted away", func() bool { return w.counts["compactions"] > compactions+12 })
-	for _, n := range w.nodes {
-		n.p.kill(true)
-	}
-	a.start()
-	want("one node runs alone", versions.Newest, a)
-	b.start()
-	c.disk = waltest.New()
-	c.start()
-	want("a node has a new disk", versions.Newest, a, b, c)
-}
 
 func TestLogOfALaterRelease(t *testing.T) {
 	for text, item := range map[string][]byte{

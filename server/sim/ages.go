@@ -33,7 +33,8 @@ func (a *ages) first(r *request) {
 // waited, at least.
 func (s *Sim) atLeast(nonce string) Time {
 	at, known := s.ages.queued[nonce]
-	if !known || s.ages.late >= at-lateBy {
+	// The clock of a quorum stands still while no node is active.
+	if !known || s.plan.quorum || s.ages.late >= at-lateBy {
 		return s.now
 	}
 	for _, n := range s.cuts {

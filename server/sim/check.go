@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -27,6 +27,7 @@ type checks struct {
 
 	ages     ages
 	promises promises
+	agreed   agreed
 
 	disturbed []disturbance
 	cuts      []int // open ones, by from*nodes+to
@@ -77,6 +78,7 @@ func (s *Sim) initChecks() {
 	s.holds = make(map[string][]*hold)
 	s.ages.init()
 	s.initPromises()
+	s.agreed = agreed{votes: make(map[uint64]vote), ended: make(map[string]Time)}
 	s.byEpoch = make(map[replication.Epoch][]*term)
 	s.cuts = make([]int, s.plan.nodes*s.plan.nodes)
 	for range s.plan.nodes {
@@ -158,11 +160,11 @@ func (s *Sim) checkToken(p *process, token uint64) {
 	if p.n.proc != p {
 		s.fail("n%d: a process that has ended grants", p.n.id)
 	}
-	if !p.member.Active() {
+	if !p.active() {
 		s.fail("n%d grants and is not active", p.n.id)
 	}
 	switch p.mode {
-	case cluster.Serve, cluster.Ending:
+	case contract.Serve, contract.Ending:
 	default:
 		// After it has merged the table of another active node it serves again.
 		if !p.within {
@@ -182,15 +184,15 @@ func (s *Sim) checkEpoch(p *process, e replication.Epoch, start uint32) {
 	if d := p.n.disk.epoch; d.Compare(e) < 0 {
 		s.fail("n%d gives tokens of %v, and has %v on its disk", p.n.id, e, d)
 	}
-	if p.log != nil {
-		return // those of the other nodes were checked when its term began
+	if p.log != nil || s.plan.quorum {
+		return // those of the other nodes were checked when its term began, or are in its log
 	}
 	for _, o := range s.nodes {
 		q := o.proc
-		if q == nil || q == p || q.paused || q.member.Active() || !s.linked(p, q) {
+		if q == nil || q == p || q.paused || q.active() || !s.linked(p, q) {
 			continue
 		}
-		if r := s.termAt(q.member.Position()); r != nil && s.now-r.began < 250*time.Millisecond {
+		if r := s.termAt(q.position()); r != nil && s.now-r.began < 250*time.Millisecond {
 			continue // its heartbeat may not have reached the candidate yet
 		}
 		if first <= q.highest() {
@@ -224,6 +226,13 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 		number: uint64(len(s.terms) + 1), epoch: l.Term(), by: p, start: l.Pos(), began: s.now, base: l.ForkPoint(),
 		digests: make(map[uint64]uint64), spent: make(map[string]Time),
 	}
+	s.logf("n%d: term %d, %v, begins at %v", p.n.id, r.number, r.epoch, r.base)
+	s.count("terms")
+	p.view.promoted(p)
+	if s.plan.quorum {
+		s.terms, p.term = append(s.terms, r), r
+		return
+	}
 	for _, old := range s.byEpoch[r.epoch] {
 		last := old.start
 		for pos := range old.digests {
@@ -236,8 +245,6 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 	if p.told {
 		s.fail("n%d takes the role though it is stopping", p.n.id)
 	}
-	s.logf("n%d: term %d, %v, begins at %v", p.n.id, r.number, r.epoch, r.base)
-	s.count("terms")
 	if old := s.termAt(r.base); old != nil && !p.diverged {
 		s.compare(p, old, r.base.Pos, "at its promotion")
 	}
@@ -251,7 +258,6 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 		s.checkLoss(p, r)
 	}
 	r.digests[r.start] = s.digestOf(p)
-	p.view.promoted(p)
 }
 
 // checkWitness fails if a node becomes active though a node that it can reach has a
@@ -259,7 +265,7 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 func (s *Sim) checkWitness(p *process) {
 	if p.member.Status().RoleReason == "the active node handed off its role" {
 		for _, g := range s.nodes {
-			if g.proc != nil && g.proc != p && g.proc.member.Active() && g.proc.log != nil && g.proc.log.Term() == p.log.ForkPoint().Term {
+			if g.proc != nil && g.proc != p && g.proc.active() && g.proc.log != nil && g.proc.log.Term() == p.log.ForkPoint().Term {
 				s.fail("n%d takes a role that n%d still has", p.n.id, g.id)
 			}
 		}
@@ -270,7 +276,7 @@ func (s *Sim) checkWitness(p *process) {
 			continue
 		}
 		for _, a := range s.nodes {
-			if a != w && a.proc != nil && a.proc != p && a.proc.member.Active() && s.steady(w, a) && s.now-a.proc.term.began > failureTimeout {
+			if a != w && a.proc != nil && a.proc != p && a.proc.active() && s.steady(w, a) && s.now-a.proc.term.began > failureTimeout {
 				s.fail("n%d becomes active, and n%d, which it reaches, has a link to n%d, which is", p.n.id, w.id, a.id)
 			}
 		}
@@ -285,7 +291,7 @@ func (s *Sim) checkBeside(p *process, r *term) {
 	}
 	for _, o := range s.nodes {
 		q := o.proc
-		if q == nil || q == p || q.incompatible == p.incompatible || q.paused || !q.member.Active() || s.now-q.term.began < 4*failureTimeout ||
+		if q == nil || q == p || q.incompatible == p.incompatible || q.paused || !q.active() || s.now-q.term.began < 4*failureTimeout ||
 			s.cuts[p.n.id*s.plan.nodes+o.id] > 0 || s.cuts[o.id*s.plan.nodes+p.n.id] > 0 {
 			continue
 		}
@@ -391,6 +397,9 @@ func (s *Sim) termOf(p *process) uint64 {
 // checkReleased is called when an answer goes out.
 func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 	s.noteEnd(h)
+	if s.plan.quorum && h.a.ofTable() && h.a.term > 0 {
+		s.checkAgreed(p, h.r, &h.a)
+	}
 	if p.log == nil {
 		if h.a.term > 0 {
 			return // made before the node stepped down
@@ -433,10 +442,10 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 func (s *Sim) checkApplied(p *process, r *term, h *heldAnswer, members uint) {
 	for ; members != 0; members &= members - 1 {
 		q := s.nodes[bits.TrailingZeros(members)].proc
-		if q == nil || q.begun >= r.began || q.member.Active() || q.diverged {
+		if q == nil || q.begun >= r.began || q.active() || q.diverged {
 			continue
 		}
-		at := q.member.Position()
+		at := q.position()
 		if at.Term != r.epoch && !s.steady(p.n, q.n) {
 			continue // it had applied the change, and follows another node by now
 		}
@@ -477,6 +486,9 @@ func (s *Sim) checkChanges(p *process, sh *shard, changes []locktable.Change) {
 func (s *Sim) checkGrant(p *process, r *term, key string, token uint64, share uint16, nonce string) {
 	if at, ok := r.spent[nonce]; ok && nonce != "" && s.now-at < rememberFinished {
 		s.fail("n%d grants %s to the nonce %s, spent at %v", p.n.id, key, nonce, at)
+	}
+	if s.plan.quorum {
+		return // the grant counts when it is committed: see checkHolders
 	}
 	holds := s.holds[key]
 	left := holds[:0]
@@ -553,6 +565,9 @@ func (s *Sim) holdBegins(h *hold) {
 		h.over = true // it may have lost the key while the answer was on its way
 	}
 	s.holds[h.key] = append(s.holds[h.key], h)
+	if s.plan.quorum {
+		s.checkHolders(h)
+	}
 }
 
 // write uses the lock: the resource refuses a token that is lower than one it has
@@ -568,11 +583,10 @@ func (s *Sim) write(k *call) {
 	s.count("writes")
 }
 
-// digestOf is a hash of the whole table of a node.
-func (s *Sim) digestOf(p *process) uint64 {
-	sum := uint64(14695981039346656037)
-	for _, b := range p.digest() {
-		sum = (sum ^ uint64(b)) * 1099511628211
+// digestOf is a hash of the whole table of a node, whichever shards its keys are in.
+func (s *Sim) digestOf(p *process) (sum uint64) {
+	for line := range bytes.Lines(p.digest()) {
+		sum += locktable.HashKey(line)
 	}
 	return sum
 }
@@ -599,10 +613,10 @@ func (s *Sim) checkTable(p *process) {
 // checkCopy compares the table of a standby with that of the active node, after a
 // frame.
 func (s *Sim) checkCopy(p *process, before replication.Position, fork bool) {
-	if p.dead || p.member.Active() {
+	if p.dead || p.active() {
 		return
 	}
-	at := p.member.Position()
+	at := p.position()
 	if fork && at != before {
 		p.diverged = false // a stream has replaced it
 	}
@@ -633,11 +647,14 @@ func (s *Sim) checkMode(p *process) {
 		return
 	}
 	switch p.mode {
-	case cluster.Serve, cluster.Freeze:
-		if !p.member.Active() {
+	case contract.Serve, contract.Freeze:
+		if !p.active() {
 			s.fail("n%d has mode %v and is not active", p.n.id, p.mode)
 		}
-	case cluster.Redirect:
+		if s.plan.sync && p.committed == 1<<64-1 && len(p.member.Status().InSync) > 0 {
+			s.fail("n%d has mode %v, and its answers don't wait for the standbys in sync", p.n.id, p.mode)
+		}
+	case contract.Redirect:
 		if p.redirect == address(p.n.id) {
 			s.fail("n%d redirects to itself", p.n.id)
 		}
@@ -656,12 +673,15 @@ const monitorEvery = 100 * time.Millisecond
 // monitor checks the cluster as a whole from time to time.
 func (s *Sim) monitor() {
 	s.after(monitorEvery, s.monitor)
+	s.checkService()
+	if s.plan.quorum {
+		return
+	}
 	for i, n := range s.nodes {
 		for _, o := range s.nodes[i+1:] {
 			s.checkPair(n, o)
 		}
 	}
-	s.checkService()
 	if s.sides() != 1 {
 		s.promises.alone = s.now
 	} else if a := s.active(); a != nil && s.now-s.promises.alone > 3*monitorEvery {
@@ -691,13 +711,13 @@ func (s *Sim) checkService() {
 // lacksService returns why there is no full service, or an empty text.
 func (s *Sim) lacksService() string {
 	for _, n := range s.nodes {
-		if n.proc == nil || !n.proc.member.Active() {
+		if n.proc == nil || !n.proc.active() {
 			continue
 		}
-		switch v := n.proc.member.Status(); {
-		case n.proc.mode != cluster.Serve:
+		switch {
+		case n.proc.mode != contract.Serve:
 			return address(n.id) + " is active, in mode " + n.proc.mode.String()
-		case s.plan.sync && len(v.InSync) == 0:
+		case s.plan.sync && len(n.proc.member.Status().InSync) == 0:
 			return "nobody is in sync with " + address(n.id)
 		}
 		return ""
@@ -709,11 +729,11 @@ func (s *Sim) lacksService() string {
 func (s *Sim) well() bool {
 	for i, n := range s.nodes {
 		p := n.proc
-		if p == nil || p.paused || p.stopping || len(n.disk.pending) > 0 || p.member.Status().CannotPersist {
+		if p == nil || p.paused || p.stopping || len(n.disk.pending) > 0 || n.disk.logHangs > s.now || s.plan.quorum && p.quorum.Engine().InDoubt || p.member.Status().CannotPersist {
 			return false // with a disk that fails, or is slow, no standby can follow a new epoch
 		}
 		for j, o := range s.nodes {
-			if i != j && (o.proc == nil || !s.linked(p, o.proc) || s.cuts[i*s.plan.nodes+j] > 0 || s.now < s.slow[i*s.plan.nodes+j]) {
+			if i != j && (o.proc == nil || !s.linked(p, o.proc) || s.cuts[s.way(i, j)] > 0 || s.now < max(s.slow[s.way(i, j)], s.lossy[s.way(i, j)])) {
 				return false
 			}
 		}
@@ -725,7 +745,7 @@ func (s *Sim) well() bool {
 func (s *Sim) checkPair(n, o *node) {
 	p, q := n.proc, o.proc
 	since := &s.together[n.id][o.id]
-	if p == nil || q == nil || p.paused || q.paused || !p.member.Active() || !q.member.Active() {
+	if p == nil || q == nil || p.paused || q.paused || !p.active() || !q.active() {
 		*since = 0
 		return
 	}

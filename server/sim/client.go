@@ -84,15 +84,17 @@ const (
 
 // hold is a lock as its holder sees it.
 type hold struct {
-	c       *client
-	key     string
-	token   uint64
-	share   uint16
-	since   Time // the grant was asked for
-	until   Time // by the holder's own clock
-	granted Time
-	term    uint64 // number of the term that granted or last kept it
-	over    bool   // it was released, or may have been
+	c          *client
+	key        string
+	token      uint64
+	share      uint16
+	since      Time // the grant was asked for
+	until      Time // by the holder's own clock
+	granted    Time
+	from, ends Time   // the node has said that it holds the lock in that time, unless it is released
+	term       uint64 // number of the term that granted or last kept it
+	over       bool   // it was released, or may have been
+	released   Time   // when the release was sent, 0: it was not
 }
 
 // free is a lock being released.
@@ -102,7 +104,8 @@ type free struct {
 	at     int // node
 	until  Time
 	next   Time
-	copies int
+	copies int   // that may have taken effect
+	hold   *hold // nil: the grant came too late
 	done   bool
 }
 
@@ -154,28 +157,33 @@ func (c *client) poll() {
 	if c.paused {
 		return
 	}
-	for n, x := range append(slices.Clone(c.sessions), c.second) {
-		switch {
-		case x == nil:
-			if n < len(s.nodes) && s.now-c.dialedAt[n] > 3*time.Second {
-				c.connect(s.nodes[n])
-			}
-		case x.connected && len(x.unanswered) > 0:
-			silent := s.now - max(x.lastRead, x.unanswered[0].sent)
-			if silent > 3*time.Second {
-				s.count("sessions reset by clients: silent")
-				x.closeAtClient()
-			} else if silent > time.Second && !x.pinged {
-				x.pinged = true
-				x.send(&request{op: protocol.OpPing, key: "p"})
-			}
+	for n, x := range c.sessions {
+		if x != nil {
+			x.watch()
+		} else if s.now-c.dialedAt[n] > 3*time.Second {
+			c.connect(s.nodes[n])
 		}
+	}
+	if c.second != nil {
+		c.second.watch()
 	}
 	c.act()
 }
 
-// poke is called when something has changed.
-func (c *client) poke() { c.act() }
+// watch pings a node that is silent, and then gives it up.
+func (x *session) watch() {
+	if !x.connected || len(x.unanswered) == 0 {
+		return
+	}
+	s := x.c.s
+	if silent := s.now - max(x.lastRead, x.unanswered[0].sent); silent > 3*time.Second {
+		s.count("sessions reset by clients: silent")
+		x.closeAtClient()
+	} else if silent > time.Second && !x.pinged {
+		x.pinged = true
+		x.send(&request{op: protocol.OpPing, key: "p"})
+	}
+}
 
 func (c *client) act() {
 	s := c.s
@@ -358,8 +366,8 @@ func (c *client) actHold(k *call) {
 	if k.state == holding && s.now >= k.holdEnd {
 		s.write(k)
 		if k.style != dead {
-			c.release(k.key, k.token, k.by)
-			k.hold.over = true
+			c.release(k.key, k.token, k.by, k.hold)
+			k.hold.over, k.hold.released = true, s.now
 		}
 		c.done(k)
 		return
@@ -392,9 +400,9 @@ func (c *client) cancel(k *call) {
 	c.actCall(k)
 }
 
-func (c *client) release(key string, token uint64, at int) {
+func (c *client) release(key string, token uint64, at int, h *hold) {
 	s := c.s
-	f := &free{key: key, token: token, at: at, until: s.now + 5*time.Second}
+	f := &free{key: key, token: token, at: at, hold: h, until: s.now + 5*time.Second}
 	c.frees = append(c.frees, f)
 	c.actFree(f)
 }
@@ -434,9 +442,7 @@ func (c *client) lost(gone []*request) {
 func (c *client) answered(r *request, a answer) {
 	s := c.s
 	if a.kind == protocol.OpMoved {
-		if to, err := strconv.Atoi(a.addr[1:]); err == nil {
-			c.target = to
-		}
+		c.target = nodeAt(a.addr)
 		if a.addr == address(r.session.n.id) {
 			s.fail("n%d redirects to itself", r.session.n.id)
 		}
@@ -449,10 +455,13 @@ func (c *client) answered(r *request, a answer) {
 	case protocol.OpRelease:
 		for _, f := range c.frees {
 			if f.key == r.key && f.token == r.token {
-				switch {
-				case a.kind == protocol.OpRelease || a.kind == protocol.OpError && a.code == protocol.CodeNotHeld:
-					f.done = true
-				case a.kind == protocol.OpMoved:
+				if a.code == protocol.CodeNotHeld && f.copies == 1 && f.hold != nil {
+					s.checkLease(f.hold, &a)
+				}
+				if f.done = f.done || a.ofTable(); !f.done {
+					f.copies--
+				}
+				if a.kind == protocol.OpMoved {
 					f.at, f.next = c.target, s.now
 				}
 			}
@@ -465,7 +474,7 @@ func (c *client) answered(r *request, a answer) {
 		switch {
 		case a.kind == protocol.OpKeep:
 			k.until = r.sent + a.lease
-			k.hold.until, k.hold.term = k.until, a.term
+			k.hold.until, k.hold.term, k.hold.ends = k.until, a.term, max(k.hold.ends, a.ends)
 			k.keepAt = r.sent + k.lease/3
 			if k.state == confirming {
 				c.use(k)
@@ -475,6 +484,7 @@ func (c *client) answered(r *request, a answer) {
 		case a.code == protocol.CodeNotHeld:
 			s.count("locks lost: a keep says not-held")
 			s.checkNotHeld(k.hold)
+			s.checkLease(k.hold, &a)
 			k.hold.over = true
 			c.done(k)
 		}
@@ -507,7 +517,7 @@ func (c *client) answeredAcquire(k *call, r *request, a answer) {
 			// The cancel ends it.
 		default:
 			s.count("grants that came too late")
-			c.release(r.key, a.token, r.session.n.id)
+			c.release(r.key, a.token, r.session.n.id, nil)
 		}
 	case protocol.OpTimeout:
 		if k.state == acquiring {
@@ -554,7 +564,7 @@ func (c *client) answeredAcquire(k *call, r *request, a answer) {
 func (c *client) granted(k *call, r *request, a answer) {
 	s := c.s
 	k.token, k.by, k.until = a.token, r.session.n.id, r.sent+a.lease
-	k.hold = &hold{c: c, key: k.key, token: a.token, share: k.share, since: r.sent, granted: s.now, until: k.until, term: a.term}
+	k.hold = &hold{c: c, key: k.key, token: a.token, share: k.share, since: r.sent, granted: s.now, until: k.until, term: a.term, from: a.made, ends: a.ends}
 	s.holdBegins(k.hold)
 	k.keepAt = s.now + k.lease/3
 	if k.until-s.now < k.lease/2 {

@@ -4,10 +4,11 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// disk has the epoch file of a node.
+// disk has the epoch file of a node, and in quorum mode the files of its log.
 type disk struct {
 	s     *Sim
 	epoch replication.Epoch
@@ -16,6 +17,12 @@ type disk struct {
 	slowUntil Time // and are slow until then
 	free      Time // when the writes before are through
 	pending   []*diskWrite
+
+	files                *waltest.Disk
+	epochHangs, logHangs Time // a write that begins earlier ends only then
+	backup               *waltest.Disk
+	backupID             uint64 // the identity in it
+	damaged              bool   // the files have lost data, and the node has not caught up since
 }
 
 type diskWrite struct {
@@ -41,7 +48,7 @@ func (d *disk) write(e replication.Epoch, done func(error)) {
 	default:
 		took = s.between(200*time.Microsecond, 6*time.Millisecond)
 	}
-	end := max(s.now, d.free) + took
+	end := max(s.now, d.free, d.epochHangs) + took
 	d.free = end
 	fails := s.now < d.badUntil || s.chance(s.plan.failedWrites)
 	w := &diskWrite{epoch: e, landing: !fails || s.chance(0.5)}
@@ -53,7 +60,7 @@ func (d *disk) write(e replication.Epoch, done func(error)) {
 		d.land(w)
 	})
 	switch {
-	case end-s.now > attempt:
+	case end-s.now > attempt && s.now >= d.epochHangs:
 		s.count("disk: a write took too long")
 		s.after(attempt, func() { done(errDisk) })
 	case fails:
@@ -85,7 +92,7 @@ func (d *disk) crash() {
 // loseDisk empties it. From here on the clock is all that keeps the node above
 // the epochs that it took, so it must have passed the beginning of the latest.
 func (n *node) loseDisk() {
-	n.disk.epoch = replication.Epoch{}
+	n.disk.epoch, n.disk.files = replication.Epoch{}, waltest.New()
 	if behind := time.Duration(n.taken)*time.Second + time.Millisecond - n.s.plan.wall - n.s.now - n.clockOffset; behind > 0 {
 		n.clockOffset += behind
 	}

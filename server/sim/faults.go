@@ -43,6 +43,7 @@ func init() {
 		{"incompatible", (*Sim).faultIncompatible},
 		{"firewall", (*Sim).faultFirewall},
 	}
+	faults = append(faults, quorumFaults...)
 }
 
 // FaultKinds are the names of all kinds of faults.
@@ -53,17 +54,31 @@ func FaultKinds() (names []string) {
 	return names
 }
 
-// nextFault lets something go wrong, until the faults are over.
-func (s *Sim) nextFault() {
-	if s.quiet {
-		return
+// chaos lets one thing after the other go wrong.
+func (s *Sim) chaos() {
+	s.run(s.between(0, s.plan.startSpread+2*time.Second))
+	for s.now < s.plan.chaos {
+		if s.chance(0.5) {
+			s.rush()
+		}
+		s.oneFault()
+		gap := s.between(s.plan.gap/2, s.plan.gap*3/2)
+		if s.chance(s.plan.hurry) {
+			gap = s.between(0, 400*time.Millisecond)
+		}
+		s.run(min(gap, max(0, s.plan.chaos-s.now)))
 	}
-	s.oneFault()
-	if s.chance(s.plan.hurry) {
-		s.after(s.between(0, 400*time.Millisecond), s.nextFault)
-	} else {
-		s.after(s.between(s.plan.gap/2, s.plan.gap*3/2), s.nextFault)
+}
+
+// rush has the clients begin their next calls now, so that a fault meets changes on their way.
+func (s *Sim) rush() {
+	for _, c := range s.clients {
+		if !c.paused {
+			c.next = s.now
+			c.act()
+		}
 	}
+	s.run(s.between(0, 5*s.plan.latency+2*time.Millisecond))
 }
 
 // disturbMerge may let something go wrong during a merge that begins. The tables here are so
@@ -106,7 +121,7 @@ func (s *Sim) later(d Time, f func()) {
 // active is the node of highest priority that says it is active, nil if there is none.
 func (s *Sim) active() *node {
 	for _, n := range s.nodes {
-		if n.proc != nil && n.proc.member.Active() {
+		if n.proc != nil && n.proc.active() {
 			return n
 		}
 	}
@@ -123,9 +138,9 @@ func (s *Sim) victim() *node {
 	return s.nodes[s.rng.IntN(len(s.nodes))]
 }
 
-// another draws another node.
+// another draws another node, if there is one.
 func (s *Sim) another(n *node) *node {
-	return s.nodes[(n.id+1+s.rng.IntN(len(s.nodes)-1))%len(s.nodes)]
+	return s.nodes[(n.id+1+s.rng.IntN(max(1, len(s.nodes)-1)))%len(s.nodes)]
 }
 
 // lostResets decides for each reset of an ending process whether it is lost.
@@ -134,13 +149,20 @@ func (s *Sim) lostResets() func() bool {
 	return func() bool { return all && s.chance(0.8) }
 }
 
+// crash kills the process of a node, and reports whether there was one. The disk may lose power too.
 func (s *Sim) crash(n *node) bool {
 	if n.proc == nil {
 		return false
 	}
 	n.proc.end("killed", s.lostResets())
+	if s.chance(0.5) {
+		n.disk.files.Crash(s.rng)
+	}
 	return true
 }
+
+// kill ends the process of a node. No reset is lost, and the disk keeps its power.
+func (n *node) kill() { n.proc.end("killed", func() bool { return false }) }
 
 // restart starts a node's next process after a time.
 func (s *Sim) restart(n *node, d Time) {
@@ -175,7 +197,9 @@ func (s *Sim) faultQuickRestart() {
 // faultDiskLoss is a restart with an empty disk, often within the same second.
 func (s *Sim) faultDiskLoss() {
 	n := s.victim()
-	if s.crash(n) {
+	if s.plan.quorum {
+		s.wipe(n)
+	} else if s.crash(n) {
 		n.loseDisk()
 		s.restart(n, pick(s, s.between(10*time.Millisecond, 300*time.Millisecond), s.anyTime()))
 	}
@@ -256,8 +280,9 @@ func (s *Sim) faultPartition() {
 }
 
 // faultIsolate cuts a node from all others, but not from clients.
-func (s *Sim) faultIsolate() {
-	n := s.victim()
+func (s *Sim) faultIsolate() { s.isolate(s.victim()) }
+
+func (s *Sim) isolate(n *node) {
 	d := s.cutTime()
 	in, out := s.chance(0.8), s.chance(0.8)
 	s.logf("n%d is isolated for %v: in %v, out %v", n.id, d, in, out)
@@ -429,13 +454,15 @@ func (s *Sim) faultHostDown() {
 		}
 	}
 	n.proc.end("the power is off", func() bool { return true })
+	n.disk.files.Crash(s.rng)
 	s.restart(n, d+s.between(0, 200*time.Millisecond))
 }
 
 func (s *Sim) faultAllDown() {
 	for _, n := range s.nodes {
 		s.crash(n)
-		if s.chance(0.1) {
+		n.disk.files.Crash(s.rng)
+		if !s.plan.quorum && s.chance(0.1) {
 			n.loseDisk()
 		}
 		s.restart(n, pick(s, s.between(0, 300*time.Millisecond), s.between(0, 3*time.Second)))
@@ -506,7 +533,7 @@ func (s *Sim) faultIncompatible() {
 	}
 	n.incompatible = true
 	s.restart(n, s.between(10*time.Millisecond, time.Second))
-	s.later(s.between(time.Second, 6*time.Second), func() {
+	s.after(s.between(time.Second, 6*time.Second), func() {
 		n.incompatible = false
 		if n.proc != nil && n.proc.incompatible && s.crash(n) {
 			s.restart(n, s.anyTime())

@@ -116,6 +116,7 @@ func (l *link) greet(hello []byte) {
 func (l *link) upA(hello []byte) {
 	l.aUp = true
 	l.s.logf("n%d: link out to n%d, gen %d", l.a.n.id, l.to.id, l.genA)
+	l.a.member.Introduce(uint8(l.to.id), l.b.speaks)
 	l.a.member.LinkUp(l.a.clock(), uint8(l.to.id), true, l.genA, hello)
 }
 
@@ -236,9 +237,7 @@ func (p *process) addLink(l *link) {
 // send sends a message to the other end.
 func (l *link) send(payload []byte) {
 	s := l.s
-	if s.log.on {
-		s.logPayload(l.from, l.to, payload)
-	}
+	s.sent(l.from, l.to, payload)
 	payload = s.twist(payload)
 	l.fwd.send(func() {
 		buffered := l.b.paused
@@ -246,7 +245,7 @@ func (l *link) send(payload []byte) {
 			if buffered {
 				payload = s.twistBuffered(l.b, payload)
 			}
-			l.b.member.Receive(l.b.clock(), uint8(l.from.id), payload)
+			l.b.receive(l.from, payload)
 		})
 	})
 }
@@ -254,7 +253,7 @@ func (l *link) send(payload []byte) {
 // pump writes data to the dialer, one frame after the other.
 func (l *link) pump() {
 	s := l.s
-	if !l.bUp || !l.kicked || l.writing || l.b.dead || l.inFlight >= s.plan.window {
+	if !l.bUp || !l.kicked || l.writing || l.b.dead || l.inFlight >= s.plan.window || l.to.mute&(1<<l.from.id) != 0 {
 		return
 	}
 	frame, ok, overrun := l.b.member.Next(uint8(l.from.id), s.plan.chunk, nil)
@@ -263,26 +262,40 @@ func (l *link) pump() {
 		if overrun != 0 {
 			s.logf("n%d: n%d is too slow for stream %d", l.to.id, l.from.id, overrun)
 			s.after(0, func() {
-				l.b.deliver(func() { l.b.member.Overrun(l.b.clock(), uint8(l.from.id), overrun) })
+				l.b.deliver(func() { l.b.priority.Overrun(l.b.clock(), uint8(l.from.id), overrun) })
 			})
 		}
 		return
 	}
 	s.countFrame(frame)
 	l.writing = true
-	s.after(Time(len(frame))*time.Second/Time(s.bandwidth(l.to.id, l.from.id)), func() {
+	var write func()
+	write = func() {
 		l.b.deliver(func() {
-			l.writing = false
-			if l.bUp {
+			switch {
+			case !l.bUp:
+			case len(frame) > largeFrame && s.now < s.lossy[s.way(l.to.id, l.from.id)]:
+				s.count("large frames lost")
+				s.after(heartbeat, write) // as TCP does
+			default:
+				l.writing = false
 				l.sendData(frame)
 				l.pump()
 			}
 		})
-	})
+	}
+	s.after(Time(len(frame))*time.Second/Time(s.bandwidth(l.to.id, l.from.id)), write)
 }
+
+// largeFrame is the length above which a network with a wrong MTU drops a frame. It is far below a real
+// one, as the simulated clients are few.
+const largeFrame = 100
 
 // countFrame counts how streams begin, and the snapshots that are complete.
 func (s *Sim) countFrame(frame []byte) {
+	if !replication.IsFrame(frame) {
+		return
+	}
 	switch frame[0] & 0x0F {
 	case 0:
 		s.count("streams, " + replication.Mode(frame[13]).String())
@@ -295,32 +308,54 @@ func (l *link) sendData(frame []byte) {
 	s := l.s
 	size := len(frame)
 	l.inFlight += size
-	if s.log.on {
-		s.logPayload(l.to, l.from, frame)
-	}
+	s.sent(l.to, l.from, frame)
 	frame = s.twist(frame)
 	l.sendBack(func() {
 		full := l.inFlight >= s.plan.window
 		l.inFlight -= size
-		before, fork := l.a.member.Position(), l.a.diverged
-		l.a.member.Receive(l.a.clock(), uint8(l.to.id), frame)
-		if replication.IsFrame(frame) {
-			s.checkCopy(l.a, before, fork)
-		}
+		l.a.receive(l.to, frame)
 		if full {
 			s.after(s.latency(l.from.id, l.to.id), func() { l.b.deliver(l.pump) })
 		}
 	})
 }
 
-func (s *Sim) logPayload(from, to *node, payload []byte) {
-	if replication.IsFrame(payload) {
+// receive passes a payload to the member, which must not keep it.
+func (p *process) receive(from *node, payload []byte) {
+	s := p.s
+	var before replication.Position
+	frame, fork := replication.IsFrame(payload), p.diverged
+	if frame {
+		before = p.position()
+	}
+	s.payload = append(s.payload[:0], payload...)
+	p.member.Receive(p.clock(), uint8(from.id), s.payload)
+	clear(s.payload)
+	if frame {
+		s.checkCopy(p, before, fork)
+	}
+}
+
+// sent is called with all that leaves a node for another.
+func (s *Sim) sent(from, to *node, payload []byte) {
+	if s.tap != nil {
+		s.tap(from, to, payload)
+	}
+	if !s.log.on {
+		return
+	}
+	if m := engineMessage(payload); m != nil {
+		s.logf("n%d > n%d: %v term %d index %d commit %d, %d entries%s", from.id, to.id,
+			m.GetType(), m.GetTerm(), m.GetIndex(), m.GetCommit(), len(m.GetEntries()), when(m.GetReject(), ", rejected"))
+		return
+	}
+	if s.plan.quorum || replication.IsFrame(payload) {
 		s.logf("n%d > n%d: frame %x of %d bytes", from.id, to.id, payload[0], len(payload))
 		return
 	}
 	msg, err := cluster.Decode(payload)
 	if err != nil {
-		s.logf("n%d > n%d: %v", from.id, to.id, err)
+		s.fail("n%d sends what is no message: %x", from.id, payload)
 		return
 	}
 	switch m := msg.(type) {

@@ -2,7 +2,9 @@ package sim
 
 import (
 	"encoding/binary"
+	"maps"
 	"math"
+	"slices"
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/cluster"
@@ -48,6 +50,19 @@ const (
 	doubleAnswers mutant = "double-answers"
 	// A semaphore has one permit more than its clients allow.
 	extraPermit mutant = "extra-permit"
+
+	// Answers don't wait for a majority.
+	eagerAnswers mutant = "eager-answers"
+	// A timeout doesn't wait until the node has proved that it is still active.
+	staleTimeout mutant = "stale-timeout"
+	// The log is never synced.
+	nothingSynced mutant = "nothing-synced"
+	// A vote is not synced.
+	voteNotSynced mutant = "vote-not-synced"
+	// A member that has lost its disk keeps its identity.
+	keepsIdentity mutant = "keeps-identity"
+	// A log without its end passes for whole.
+	trustsItsLog mutant = "trusts-its-log"
 )
 
 // These rules are broken inside the node; see package broken.
@@ -64,25 +79,31 @@ const (
 	incompatibleAreGone mutant = "incompatible-peers-are-gone"
 	// A standby that was dropped from the set never counts as in sync again.
 	droppedForGood mutant = "dropped-for-good"
+	// After the startup timeout, a cluster is founded without the nodes that can't be reached.
+	hastyFounding mutant = "hasty-founding"
 )
 
-var within = []mutant{giverResumes, stoppingSuccessor, wokenPromotes, endedReturns, incompatibleAreGone, droppedForGood}
+var within = []mutant{giverResumes, stoppingSuccessor, wokenPromotes, endedReturns, incompatibleAreGone, droppedForGood, hastyFounding}
+
+// mutants has all, each with the mode that has its rule.
+var mutants = map[mutant]string{
+	tokenReuse: "priority", earlyEpoch: "priority", noWitness: "priority", priorityAlone: "priority", neverEmpty: "priority",
+	standbyGrants: "priority", orderLost: "priority", agesLost: "priority", bufferedGuard: "priority", pauseUnnoticed: "priority",
+	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", extraPermit: "",
+	giverResumes: "priority", stoppingSuccessor: "priority", wokenPromotes: "priority", endedReturns: "priority", incompatibleAreGone: "priority",
+	eagerKeep: "sync", eagerGrant: "sync", droppedForGood: "sync",
+	eagerAnswers: "quorum", staleTimeout: "quorum", nothingSynced: "quorum", voteNotSynced: "quorum", keepsIdentity: "quorum",
+	trustsItsLog: "quorum", hastyFounding: "quorum",
+}
 
 // Mutants returns the names of all.
-func Mutants() []string {
-	var out []string
-	for _, m := range []mutant{
-		tokenReuse, earlyEpoch, noWitness, priorityAlone, neverEmpty, standbyGrants, orderLost, agesLost,
-		bufferedGuard, pauseUnnoticed, eagerKeep, eagerGrant, grantsLost, heldForgotten, doubleAnswers, extraPermit,
-	} {
-		out = append(out, string(m))
-	}
-	if broken.Enabled {
-		for _, m := range within {
-			out = append(out, string(m))
+func Mutants() (names []string) {
+	for _, m := range slices.Sorted(maps.Keys(mutants)) {
+		if broken.Enabled || !slices.Contains(within, m) {
+			names = append(names, string(m))
 		}
 	}
-	return out
+	return names
 }
 
 func (s *Sim) breaks(m mutant) bool { return s.opt.Mutant == string(m) }
@@ -170,11 +191,13 @@ func (s *Sim) twistBuffered(p *process, payload []byte) []byte {
 
 // eager reports whether an answer goes out without waiting.
 func (s *Sim) eager(a *answer) bool {
-	switch a.kind {
-	case protocol.OpKeep, protocol.OpRelease:
-		return s.breaks(eagerKeep)
-	case protocol.OpAcquire:
-		return s.breaks(eagerGrant)
+	switch mutant(s.opt.Mutant) {
+	case eagerKeep:
+		return a.kind == protocol.OpKeep || a.kind == protocol.OpRelease
+	case eagerGrant:
+		return a.kind == protocol.OpAcquire
+	case staleTimeout:
+		return a.kind == protocol.OpTimeout
 	}
-	return false
+	return s.breaks(eagerAnswers)
 }

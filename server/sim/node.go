@@ -3,10 +3,13 @@ package sim
 import (
 	"fmt"
 	"log/slog"
+	"strconv"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -30,6 +33,11 @@ type node struct {
 	wantUp       bool   // it is to be restarted in the end
 	restarting   bool
 	incompatible bool // its next process has other settings
+
+	old            bool // its release speaks only the oldest cluster version
+	failureTimeout time.Duration
+	peers          contract.List // nil: all nodes
+	mute           uint          // no data is written to these nodes, as bits
 }
 
 // process is one life of a node. It is the Environment and the Table of its
@@ -47,16 +55,19 @@ type process struct {
 	told         bool // the member was told to stop
 	paused       bool
 	pausedAt     Time
+	ticking      bool // the next tick is scheduled
 	backlog      []func()
 
-	member *cluster.Member
+	member   contract.Member
+	priority *cluster.Member // the member, without a quorum
+	speaks   int
+	voter
 	table
 	tried replication.Epoch // the highest one that was written, or should have been
 
-	gens  uint64
-	outs  []*link // by node
-	ins   []*link
-	links []*link // all that have an open end here
+	gens      uint64
+	outs, ins [contract.MaxPeers]*link // by node
+	links     []*link                  // all that have an open end here
 }
 
 func (n *node) start() {
@@ -64,31 +75,52 @@ func (n *node) start() {
 	n.starts++
 	p := &process{
 		s: s, n: n, incompatible: n.incompatible, incarnation: s.rng.Uint64() | 1, begun: s.now, origin: s.between(time.Second, time.Hour),
-		outs: make([]*link, len(s.nodes)), ins: make([]*link, len(s.nodes)),
 	}
 	n.proc = p
 	n.restarting = false
 	s.shake(n.id)
 	known := n.disk.epoch
 	s.logf("n%d: process %d starts, epoch on disk %v", n.id, n.starts, known)
-	var peers cluster.List
-	for id := range s.nodes {
-		peers = append(peers, cluster.Peer{ID: uint8(id), Addr: address(id)})
-	}
 	p.tried = known
 	p.initTable()
-	p.member = cluster.New(cluster.Config{
-		Self: uint8(n.id), Peers: peers, Incarnation: p.incarnation,
-		Heartbeat: heartbeat, FailureTimeout: failureTimeout, StartupTimeout: time.Second, StopTimeout: 10 * time.Second,
+	n.old = n.old && !(s.plan.upgrading && n.starts > 1 && s.chance(0.5))
+	p.speaks = n.speaks()
+	cfg := cluster.Config{
+		Self: uint8(n.id), Peers: n.peers, Incarnation: p.incarnation,
+		Heartbeat: heartbeat, FailureTimeout: n.failureTimeout, StartupTimeout: s.plan.startupTimeout, StopTimeout: 10 * time.Second,
 		FailbackDelay: s.plan.failback,
 		Sync:          s.plan.sync, SyncTimeout: time.Second,
-		Known:   known,
+		Known: known, MaxVersion: p.speaks,
 		KeepLog: s.plan.keepLog,
-	}, p, p, p.clock())
-	s.after(0, p.tick)
+	}
+	for id := 0; n.peers == nil && id < len(s.nodes); id++ {
+		cfg.Peers = append(cfg.Peers, contract.Peer{ID: uint8(id), Addr: address(id)})
+	}
+	if s.plan.quorum {
+		p.member = p.newVoter(cfg)
+	} else {
+		p.priority = cluster.New(cfg, p, p, p.clock())
+		p.member = p.priority
+	}
+	p.tick()
 }
 
-func address(id int) string { return fmt.Sprintf("n%d", id) }
+func (n *node) speaks() int {
+	if n.old {
+		return versions.Oldest
+	}
+	return versions.Newest
+}
+
+func address(id int) string { return "n" + strconv.Itoa(id) + ":1" }
+
+// nodeAt is the id of the node with the address.
+func nodeAt(addr string) int { return int(addr[1] - '0') }
+
+func (p *process) active() bool { return p.member.Role() == contract.Active }
+
+// position is that of the table, without a quorum.
+func (p *process) position() replication.Position { return p.priority.Position() }
 
 // clock is the process's monotonic clock.
 func (p *process) clock() Time { return p.origin + p.s.now - p.begun }
@@ -106,13 +138,10 @@ func (p *process) deliver(f func()) {
 }
 
 func (p *process) tick() {
-	if p.dead {
+	if p.ticking = !p.dead && !p.paused; !p.ticking {
 		return
 	}
 	p.s.after(heartbeat/4-p.s.between(0, 5*time.Millisecond), p.tick)
-	if p.paused {
-		return
-	}
 	p.member.Tick(p.clock())
 	p.wantEpoch()
 }
@@ -155,7 +184,11 @@ func (p *process) wake() {
 			p.member.Tick(at)
 		}
 	}
-	p.member.Tick(p.clock())
+	if p.ticking {
+		p.member.Tick(p.clock())
+	} else {
+		p.tick()
+	}
 	backlog := p.backlog
 	p.backlog = nil
 	for _, f := range backlog {
@@ -198,13 +231,16 @@ func (p *process) end(why string, lost func() bool) {
 	for _, c := range p.sessionList {
 		c.closeAtNode(lost())
 	}
+	if p.interrupt != nil {
+		p.interrupt()
+	}
 	p.dead = true
 	p.n.disk.crash()
 	p.n.proc, p.n.downAt = nil, s.now
 }
 
 // Now and what follows make process a cluster.Environment; see table.go for
-// the rest of cluster.Table.
+// the rest of contract.Table.
 func (p *process) Now() locktable.Time { return locktable.Time(p.clock()) }
 
 func (p *process) Dial(peer uint8, _ string) { p.dial(int(peer)) }
@@ -230,6 +266,9 @@ func (p *process) Ban(incarnation uint64) {
 }
 
 func (p *process) Send(peer uint8, payload []byte) {
+	if p.quorum != nil {
+		p.noteVote(payload)
+	}
 	if l := p.outs[peer]; l != nil && l.aUp {
 		l.send(payload)
 	}
@@ -249,7 +288,7 @@ func (p *process) StoreEpoch(e replication.Epoch) {
 		p.tried = e
 	}
 	p.n.disk.write(p.tried, func(err error) {
-		p.deliver(func() { p.member.StoredEpoch(p.clock(), e, err) })
+		p.deliver(func() { p.priority.StoredEpoch(p.clock(), e, err) })
 	})
 }
 
@@ -271,7 +310,7 @@ func (p *process) TakeEpoch(op uint64, above uint32, fromClock bool) {
 	if s.breaks(tokenReuse) && p.n.disk.epoch.N > 0 {
 		e.N = p.n.disk.epoch.N
 	}
-	if s.breaks(neverEmpty) && p.member.Position() == (replication.Position{}) {
+	if s.breaks(neverEmpty) && p.position() == (replication.Position{}) {
 		return
 	}
 	p.tried, p.n.taken = e, max(p.n.taken, e.N)
@@ -288,8 +327,11 @@ func (p *process) TakeEpoch(op uint64, above uint32, fromClock bool) {
 
 func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.count(text)
-	if text == "another node is active too: merging its lock table" {
+	switch text {
+	case "another node is active too: merging its lock table":
 		p.s.disturbMerge()
+	case "discarded an outdated log":
+		p.s.checkDamaged(p.n, "discards")
 	}
 	for _, a := range attrs {
 		if a.Key == "reason" {

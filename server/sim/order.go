@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -87,7 +87,7 @@ func (s *Sim) checkRequest(p *process, r *request) {
 		return
 	}
 	s.ages.first(r)
-	if p.mode == cluster.Serve && (r.wait <= 0 || r.taken+r.wait > s.now) {
+	if p.mode == contract.Serve && (r.wait <= 0 || r.taken+r.wait > s.now) {
 		p.view.take(p, r)
 	}
 }
@@ -130,7 +130,7 @@ func (v *queueView) change(p *process, c *locktable.Change) {
 		}
 	case locktable.WaiterLeft:
 		if w != nil {
-			if w.replica && p.mode == cluster.Serve && p.s.now-v.since < 3*time.Second && p.alloc.Left() > 0 {
+			if w.replica && p.mode == contract.Serve && p.s.now-v.since < 3*time.Second && p.alloc.Left() > 0 {
 				p.s.fail("n%d: %s in the line of %s lost its place %v after the promotion", p.n.id, nonce, key, p.s.now-v.since)
 			}
 			v.remove(key, w)

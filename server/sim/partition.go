@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -30,14 +30,14 @@ func (s *Sim) initPromises() {
 			return
 		}
 	}
-	s.promises.owed = slices.Max(s.plan.weights) > 0 && s.plan.failedWrites == 0
+	s.promises.owed = slices.Max(s.plan.weights) > 0 && s.plan.failedWrites == 0 && !s.plan.quorum
 }
 
 // sides is how many nodes have a table of their own: they are active, or have handed off
 // their role and no node has taken it yet.
 func (s *Sim) sides() (n int) {
 	for _, o := range s.nodes {
-		if o.proc != nil && (o.proc.member.Active() || o.proc.apart) {
+		if o.proc != nil && (o.proc.active() || o.proc.apart) {
 			n++
 		}
 	}
@@ -54,7 +54,7 @@ func (s *Sim) noteSuccessor(base replication.Position) {
 			continue
 		}
 		o.proc.apart = false
-		if at := o.proc.member.Position(); at.Term == base.Term && at.Pos > base.Pos {
+		if at := o.proc.position(); at.Term == base.Term && at.Pos > base.Pos {
 			s.promises.owed = false
 			s.count("partitions that cut a handoff off")
 		}
@@ -79,6 +79,9 @@ func (s *Sim) contested(h *hold) bool { return s.promises.greatest[h.key] > h.to
 
 // noteEnd is called with each answer, and notes which acquires and grants have ended.
 func (s *Sim) noteEnd(h *heldAnswer) {
+	if !s.promises.owed {
+		return
+	}
 	what := string(h.a.kind) + " at " + s.now.String()
 	switch {
 	case h.a.kind == protocol.OpRelease:
@@ -90,7 +93,7 @@ func (s *Sim) noteEnd(h *heldAnswer) {
 
 // checkPromises checks the table of the only active node.
 func (s *Sim) checkPromises(p *process) {
-	if !s.promises.owed || p.mode != cluster.Serve || s.sides() != 1 || !p.member.Active() {
+	if !s.promises.owed || p.mode != contract.Serve || s.sides() != 1 || !p.active() {
 		return
 	}
 	s.count("tables checked after a partition")

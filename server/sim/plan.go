@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -12,9 +13,17 @@ type plan struct {
 	nodes, clients, keys int
 	sameKeys             bool // clients wait for one key twice at a time
 
-	sync     bool
-	failback time.Duration
-	keepLog  int // bytes of the stream
+	sync, quorum   bool
+	failback       time.Duration
+	startupTimeout time.Duration
+	keepLog        int  // bytes of the stream
+	upgrading      bool // nodes begin with the oldest cluster version, and may restart with the newest
+	scripted       bool // a test says what happens, and its tables may be too large to compare after each change
+
+	// In quorum mode.
+	snapshotAfter int  // bytes of the log
+	slowLog       Time // is added to each write of it
+	patient       bool // the first node has a longer failure timeout, so it stays active beside its successor
 
 	latency       Time    // of a packet, on average
 	late          float64 // the part of them that is later
@@ -41,14 +50,20 @@ type plan struct {
 
 func (s *Sim) draw() {
 	p := &s.plan
+	p.sync, p.quorum = s.chance(0.5), s.chance(1.0/3) && !s.opt.Partitions
+	if m := cmp.Or(s.opt.Mode, mutants[mutant(s.opt.Mutant)]); m != "" {
+		p.sync, p.quorum = m == "sync" || m == "priority" && p.sync, m == "quorum"
+	}
 	p.nodes = pick(s, 2, 2, 3, 3, 3, 3, 4, 5)
-	p.sync = s.chance(0.5)
-	if s.opt.Nodes > 0 {
-		p.nodes = s.opt.Nodes
+	if p.quorum {
+		p.sync, p.nodes = false, pick(s, 1, 2, 3, 3, 3, 3, 4, 5, 5)
+		p.snapshotAfter, p.patient = 2048<<s.rng.IntN(4), s.chance(0.3)
+		if s.chance(0.1) {
+			p.slowLog = s.between(0, 100*time.Millisecond)
+		}
 	}
-	if s.opt.Mode != "" {
-		p.sync = s.opt.Mode == "sync"
-	}
+	p.nodes = cmp.Or(s.opt.Nodes, p.nodes)
+	p.startupTimeout, p.upgrading = time.Second, s.chance(0.3)
 	p.clients = 5 + s.rng.IntN(6)
 	p.keys = 3 + s.rng.IntN(4)
 	p.sameKeys = s.chance(0.25)
@@ -75,6 +90,9 @@ func (s *Sim) draw() {
 	p.hurry = pick(s, 0, 0.2, 0.5)
 	p.lostResets = pick(s, 0, 0.3, 0.3, 0.8)
 	p.stayDown = pick(s, 0, 0, 0.3)
+	if p.quorum {
+		p.chaos, p.stayDown = p.chaos+6*time.Second, 0 // it has more kinds of faults, and needs its majority
+	}
 	p.longCut, p.longHold = 5*time.Second, 3*time.Second
 	s.drawFaults()
 	if s.losesDisks() {
@@ -94,7 +112,7 @@ func (s *Sim) drawFaults() {
 		if len(s.opt.Faults) > 0 {
 			on = slices.Contains(s.opt.Faults, faults[i].name)
 		}
-		if on {
+		if on && (p.quorum || i < len(faults)-len(quorumFaults)) {
 			p.weights[i] = w
 		}
 	}
@@ -125,10 +143,10 @@ func (p *plan) String() string {
 			kinds = append(kinds, fmt.Sprintf("%s %d", faults[i].name, w))
 		}
 	}
-	return fmt.Sprintf("%d nodes, %d clients, %d keys, sync %v, failback %v, keep %d, latency %v (%.2f later by up to %v), "+
+	return fmt.Sprintf("%d nodes, %d clients, %d keys, sync %v, quorum %v, upgrading %v, failback %v, keep %d, latency %v (%.2f later by up to %v), "+
 		"window %d, chunk %d, slow %d B/s, clocks %v apart, few tokens %v, slow writes %.2f, failed writes %.2f, faults until %v every %v (%.1f at once), "+
-		"lost resets %.1f: %s",
-		p.nodes, p.clients, p.keys, p.sync, p.failback, p.keepLog, p.latency, p.late, p.latest,
+		"snapshot after %d, slow log %v, patient %v, lost resets %.1f: %s",
+		p.nodes, p.clients, p.keys, p.sync, p.quorum, p.upgrading, p.failback, p.keepLog, p.latency, p.late, p.latest,
 		p.window, p.chunk, p.slowBandwidth, p.clockSpread, p.fewTokens, p.slowWrites, p.failedWrites, p.chaos, p.gap, p.hurry,
-		p.lostResets, strings.Join(kinds, ", "))
+		p.snapshotAfter, p.slowLog, p.patient, p.lostResets, strings.Join(kinds, ", "))
 }

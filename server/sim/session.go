@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -15,7 +15,7 @@ type session struct {
 	p  *process // from the acceptance on
 	id locktable.Session
 
-	up, down *pipe
+	up, down *pipe // nil: the client is a test, which looks at the answers in its requests
 
 	// At the client.
 	clientOpen bool
@@ -44,19 +44,30 @@ type request struct {
 	wait    time.Duration
 	lease   time.Duration
 	sent    Time
-	taken   Time // read by the node
-	held    bool // the connection's reader waits with it
-	over    bool // answered, or its session is gone
-	made    bool // its answer was made
+	taken   Time    // read by the node
+	held    bool    // the connection's reader waits with it
+	over    bool    // answered, or its session is gone
+	made    bool    // its answer was made
+	answer  *answer // that has left the node
+	term    uint64  // the latest in which an answer had left any node when this was sent
 }
 
 type answer struct {
-	kind  protocol.Op
-	token uint64
-	lease time.Duration
-	addr  string
-	code  protocol.Code
-	term  uint64 // in which it was made, 0: none
+	kind       protocol.Op
+	token      uint64
+	lease      time.Duration
+	addr       string
+	code       protocol.Code
+	term       uint64 // in which it was made, 0: none
+	made, ends Time   // when, and when its lease ends
+}
+
+// ofTable reports whether the answer says something about the table.
+func (a *answer) ofTable() bool {
+	if a.kind == protocol.OpError {
+		return a.code == protocol.CodeNotHeld || a.code == protocol.CodeSpent || a.code == protocol.CodeSuperseded
+	}
+	return a.kind != protocol.OpMoved
 }
 
 // connect begins a session.
@@ -76,20 +87,12 @@ func (c *client) dial(n *node) *session {
 			return
 		}
 		x.p, x.nodeOpen = p, true
-		p.deliver(func() {
-			if !x.nodeOpen {
-				return
-			}
-			p.lastSession++
-			x.id = p.lastSession
-			p.sessions[x.id] = x
-			p.sessionList = append(p.sessionList, x)
-		})
+		p.deliver(func() { p.accept(x) })
 		x.down.send(func() {
 			c.deliver(func() {
 				if x.clientOpen {
 					x.connected, x.lastRead = true, s.now
-					c.poke()
+					c.act()
 				}
 			})
 		})
@@ -104,11 +107,26 @@ func (c *client) dial(n *node) *session {
 	return x
 }
 
+func (p *process) accept(x *session) {
+	if x.nodeOpen {
+		p.lastSession++
+		x.id = p.lastSession
+		p.sessions[x.id] = x
+		p.sessionList = append(p.sessionList, x)
+	}
+}
+
+// number gives a request of the session its number.
+func (x *session) number(r *request) {
+	s := x.c.s
+	r.session, r.sent, r.id, r.term = x, s.now, uint64(len(s.requests)), s.agreed.term
+	s.requests = append(s.requests, r)
+}
+
 // send writes a line.
 func (x *session) send(r *request) {
 	s := x.c.s
-	r.session, r.sent, r.id = x, s.now, uint64(len(s.requests))
-	s.requests = append(s.requests, r)
+	x.number(r)
 	x.unanswered = append(x.unanswered, r)
 	if s.log.on {
 		s.logf("c%d > n%d: #%d %c %s token %d nonce %q wait %v lease %v share %d", x.c.id, x.n.id, r.id, r.op, r.key, r.token, r.nonce, r.wait, r.lease, r.share)
@@ -246,9 +264,12 @@ func (x *session) answer(r *request, a answer) {
 	if s.log.on {
 		s.logf("n%d > c%d: #%d %c %s %c token %d lease %v %s %s", x.n.id, x.c.id, r.id, r.op, r.key, a.kind, a.token, a.lease, a.addr, codeName(a.code))
 	}
-	if s.breaks(doubleAnswers) && x.p.mode == cluster.Redirect && r.op != protocol.OpPing && r.taken < s.now {
+	if s.breaks(doubleAnswers) && x.p.mode == contract.Redirect && r.op != protocol.OpPing && r.taken < s.now {
 		s.opt.Mutant = "" // once
 		x.answer(r, a)
+	}
+	if r.answer = &a; x.down == nil {
+		return
 	}
 	x.down.send(func() {
 		if !x.clientOpen {
@@ -328,10 +349,10 @@ func (x *session) lostAtClient() {
 
 // closeAtNode resets it from the node's side; its process forgets it by drop.
 func (x *session) closeAtNode(lost bool) {
-	if x.nodeOpen {
-		x.nodeOpen = false
+	if x.nodeOpen && x.down != nil {
 		x.down.reset(lost, x.lostAtClient)
 	}
+	x.nodeOpen = false
 }
 
 func (x *session) lostAtNode() {

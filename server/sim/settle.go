@@ -1,10 +1,11 @@
 package sim
 
 import (
-	"strings"
+	"fmt"
+	"slices"
 	"time"
 
-	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // settle ends the faults. From here on the cluster must come to rest.
@@ -27,6 +28,7 @@ func (s *Sim) settle() {
 	}
 	clear(s.slow)
 	clear(s.refused)
+	clear(s.lossy)
 	s.plan.slowWrites, s.plan.failedWrites = 0, 0
 	s.plan.late = min(s.plan.late, 0.01)
 	alive := 0
@@ -45,16 +47,17 @@ func (s *Sim) settle() {
 			n.wantUp, n.restarting = false, false
 			s.logf("n%d stays down", n.id)
 		} else if n.proc == nil {
-			n.restarting = true
-			s.after(s.between(0, 500*time.Millisecond), func() {
-				if n.proc == nil {
-					n.start()
-				}
-			})
+			n.restarting = false
+			s.restart(n, s.between(0, 500*time.Millisecond))
 		}
 	}
-	begun := s.now
-	s.after(time.Second, func() { s.awaitRest(begun) })
+	s.awaitRest()
+	s.draining = true
+	s.await(20*time.Second, s.undrained)
+	s.await(settleSoon, s.disagreement)
+	s.probeAll()
+	s.run(s.longest + 4*time.Second) // the leases of clients that died end now
+	s.finish()
 }
 
 const (
@@ -68,22 +71,18 @@ const (
 )
 
 // awaitRest waits until one node is active and all others follow it.
-func (s *Sim) awaitRest(begun Time) {
-	problem, late := s.unrest()
-	limit := settleSoon
-	if late {
-		limit = settleLate
-	}
-	switch {
-	case problem == "":
-		s.logf("at rest after %v", s.now-begun)
-		s.restTook(s.now - begun)
-		s.drain()
-		return
-	case s.now-begun > limit:
-		s.fail("after %v without faults: %s", s.now-begun, problem)
-	}
-	s.after(50*time.Millisecond, func() { s.awaitRest(begun) })
+func (s *Sim) awaitRest() {
+	begun := s.now
+	s.run(time.Second)
+	s.await(settleLate, func() string {
+		problem, late := s.unrest()
+		if problem != "" && !late && s.now-begun > settleSoon {
+			s.fail("after %v without faults: %s", s.now-begun, problem)
+		}
+		return problem
+	})
+	s.logf("at rest after %v", s.now-begun)
+	s.restTook(s.now - begun)
 }
 
 func (s *Sim) restTook(d Time) {
@@ -116,7 +115,7 @@ func (s *Sim) unrest() (problem string, late bool) {
 		if first == nil {
 			first = n
 		}
-		if n.proc.member.Active() {
+		if n.proc.active() {
 			if active != nil {
 				return "two are active", false
 			}
@@ -126,18 +125,18 @@ func (s *Sim) unrest() (problem string, late bool) {
 	switch {
 	case active == nil:
 		return "nobody is active", false
-	case active.mode != cluster.Serve:
-		return address(active.n.id) + " is in mode " + active.mode.String(), active.mode == cluster.Freeze
+	case active.mode != contract.Serve:
+		return address(active.n.id) + " is in mode " + active.mode.String(), active.mode == contract.Freeze
 	}
 	for _, n := range s.nodes {
 		p := n.proc
 		if p == nil || p == active {
 			continue
 		}
-		if p.member.Position().Term != active.log.Term() {
+		if p.quorum != nil && !p.member.Status().Complete || p.quorum == nil && p.position().Term != active.log.Term() {
 			return address(n.id) + " does not follow " + address(active.n.id), true
 		}
-		if p.mode != cluster.Redirect || p.redirect != address(active.n.id) {
+		if p.mode != contract.Redirect || p.redirect != address(active.n.id) {
 			return address(n.id) + " does not redirect to " + address(active.n.id), false
 		}
 	}
@@ -156,23 +155,22 @@ func (s *Sim) alive() (out []*node) {
 	return out
 }
 
-// drain lets the clients finish, then takes every key once.
-func (s *Sim) drain() {
-	s.draining = true
-	began := s.now
-	var look func()
-	look = func() {
-		problem := s.undrained()
-		if problem == "" {
-			s.probeAll()
-			return
+// disagreement returns in what the nodes still differ.
+func (s *Sim) disagreement() string {
+	alive := s.alive()
+	oldest := slices.MinFunc(s.nodes, func(a, b *node) int { return a.speaks() - b.speaks() })
+	for _, n := range alive {
+		if v := n.proc.member.Version(); len(alive) == len(s.nodes) && v != oldest.speaks() {
+			return fmt.Sprintf("n%d is at the cluster version %d, and the oldest node speaks %d", n.id, v, oldest.speaks())
 		}
-		if s.now-began > 20*time.Second {
-			s.fail("%s, 20 s after the last acquire", problem)
+		if s.digestOf(n.proc) != s.digestOf(alive[0].proc) {
+			return fmt.Sprintf("the table of n%d is not that of n%d", n.id, alive[0].id)
 		}
-		s.after(100*time.Millisecond, look)
 	}
-	look()
+	if s.plan.quorum && !s.whole() {
+		return "not all nodes are members"
+	}
+	return ""
 }
 
 func (s *Sim) undrained() string {
@@ -182,7 +180,7 @@ func (s *Sim) undrained() string {
 		}
 		for _, k := range c.calls {
 			if k.state != ended || len(k.open) > 0 {
-				return "c" + strings.TrimPrefix(address(c.id), "n") + " still waits for " + k.key
+				return fmt.Sprintf("c%d still waits for %s", c.id, k.key)
 			}
 		}
 		if len(c.frees) > 0 {
@@ -197,30 +195,21 @@ func (s *Sim) probeAll() {
 	s.logf("every key is acquired once more")
 	c := s.clients[len(s.clients)-1]
 	s.probes = s.plan.keys
-	began := s.now
 	for i := range s.plan.keys {
 		k := c.begin("k" + string(rune('0'+i)))
 		k.probe, k.wait, k.style = true, 0, quick
 		k.patience = s.now + s.longest + 3*time.Second
 	}
-	var look func()
-	look = func() {
-		if s.probes == 0 && len(c.calls) == 0 && len(c.frees) == 0 {
-			// The leases of clients that died end now.
-			s.after(s.longest+4*time.Second, s.finish)
-			return
+	s.await(s.longest+20*time.Second, func() string {
+		if s.probes > 0 || len(c.calls)+len(c.frees) > 0 {
+			return fmt.Sprintf("%d keys could not be acquired in the end", s.probes)
 		}
-		if s.now-began > s.longest+20*time.Second {
-			s.fail("%d keys could not be acquired in the end", s.probes)
-		}
-		s.after(100*time.Millisecond, look)
-	}
-	look()
+		return ""
+	})
 }
 
 // finish checks that no locks and waiters are left in the end.
 func (s *Sim) finish() {
-	s.finished = true
 	active := s.active()
 	for _, n := range s.alive() {
 		p := n.proc
@@ -243,8 +232,8 @@ func (s *Sim) finish() {
 				s.fail("n%d: #%d of c%d was never answered", n.id, x.pending[0].id, x.c.id)
 			}
 		}
-		if active != nil && p != active.proc && p.member.Position() != active.proc.log.Position() {
-			s.fail("n%d is at %v in the end, and its active at %v", n.id, p.member.Position(), active.proc.log.Position())
+		if active != nil && p != active.proc && !s.plan.quorum && p.position() != active.proc.log.Position() {
+			s.fail("n%d is at %v in the end, and its active at %v", n.id, p.position(), active.proc.log.Position())
 		}
 	}
 	for _, c := range s.clients {

@@ -8,14 +8,15 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
 
 // Options describe a run. Options with their zero value are drawn from the seed.
 type Options struct {
 	Seed   uint64
 	Nodes  int
-	Mode   string   // "async", "sync"
+	Mode   string   // "async", "sync", "priority" for either of them, "quorum"
 	Faults []string // only these kinds; ["none"] for none
 	Log    io.Writer
 	Mutant string // a rule to break, see mutant.go
@@ -83,13 +84,14 @@ func Run(o Options) *Result {
 
 // Sim is a run.
 type Sim struct {
-	opt    Options
-	rng    *rand.Rand
-	now    Time
-	queue  queue
-	events int
-	log    journal
-	counts map[string]int
+	opt     Options
+	rng     *rand.Rand
+	now     Time
+	queue   queue
+	events  int
+	log     journal
+	payload []byte // that a member is reading
+	counts  map[string]int
 
 	plan     plan
 	net      *network
@@ -97,11 +99,15 @@ type Sim struct {
 	clients  []*client
 	requests []*request
 	slow     []Time // by from*nodes+to: until when the direction is slow
-	refused  []Time // and until when a firewall refuses connections
+	refused  []Time // until when a firewall refuses connections
+	lossy    []Time // until when large frames are lost
 
-	quiet    bool // the faults are over
+	quiet    bool // the faults are over, or rest
 	draining bool // clients begin nothing
-	finished bool
+
+	// For tests that follow a script.
+	failed func(text string)                    // instead of a panic
+	tap    func(from, to *node, payload []byte) // sees what nodes send
 
 	checks
 }
@@ -110,12 +116,20 @@ type Sim struct {
 type failed struct{ text string }
 
 func (s *Sim) fail(format string, args ...any) {
-	panic(failed{fmt.Sprintf(format, args...)})
+	if s.failed == nil {
+		panic(failed{fmt.Sprintf(format, args...)})
+	}
+	s.failed(fmt.Sprintf(format, args...))
+}
+
+func newSim(o Options) *Sim {
+	s := &Sim{opt: o, rng: rand.New(rand.NewPCG(o.Seed, 0x5711e)), counts: make(map[string]int)}
+	s.log.on, s.log.out = o.logged, o.Log
+	return s
 }
 
 func run(o Options) (r *Result) {
-	s := &Sim{opt: o, rng: rand.New(rand.NewPCG(o.Seed, 0x5711e)), counts: make(map[string]int)}
-	s.log.on, s.log.out = o.logged, o.Log
+	s := newSim(o)
 	r = &Result{Seed: o.Seed, Counts: s.counts, options: o}
 	defer func() {
 		if e := recover(); e != nil {
@@ -132,47 +146,73 @@ func run(o Options) (r *Result) {
 	}()
 	s.draw()
 	s.logf("plan: %v", &s.plan)
+	s.build()
 	s.begin()
-	for !s.finished {
-		if len(s.queue.heap) == 0 {
-			s.fail("nothing is to happen any more")
-		}
-		e := s.queue.pop()
-		s.now = e.at
-		s.events++
-		if s.events > 4_000_000 {
-			s.fail("the run does not end")
-		}
-		e.f()
-	}
+	s.chaos()
+	s.settle()
 	return r
 }
 
-func (s *Sim) begin() {
+// build makes the machines of the plan. No process runs on them yet.
+func (s *Sim) build() {
 	s.net = newNetwork(s, s.plan.nodes+s.plan.clients+1)
-	s.slow = make([]Time, s.plan.nodes*s.plan.nodes)
-	s.refused = make([]Time, s.plan.nodes*s.plan.nodes)
+	pairs := s.plan.nodes * s.plan.nodes
+	s.slow, s.refused, s.lossy = make([]Time, pairs), make([]Time, pairs), make([]Time, pairs)
 	s.initChecks()
 	for i := range s.plan.nodes {
-		n := &node{s: s, id: i, wantUp: true}
-		n.disk.s = s
-		n.clockOffset = s.drawOffset()
+		n := &node{s: s, id: i, wantUp: true, old: s.plan.upgrading, clockOffset: s.drawOffset(), failureTimeout: failureTimeout}
+		n.disk = disk{s: s, files: waltest.New()}
 		s.nodes = append(s.nodes, n)
 	}
+	if s.plan.patient {
+		s.nodes[0].failureTimeout *= 3
+	}
+}
+
+// begin starts the nodes, the clients and the checks.
+func (s *Sim) begin() {
 	for _, n := range s.nodes {
-		s.after(s.between(0, s.plan.startSpread), func() {
-			if n.proc == nil {
-				n.start()
-			}
-		})
+		s.restart(n, s.between(0, s.plan.startSpread))
 	}
 	for i := range s.plan.clients + 1 {
 		s.clients = append(s.clients, s.newClient(i, i == s.plan.clients))
 	}
-	s.after(s.plan.startSpread+s.between(0, 2*time.Second), s.nextFault)
-	s.at(s.plan.chaos, s.settle)
 	s.after(monitorEvery, s.monitor)
 }
+
+// step lets the next event happen, and reports whether one was due by the time.
+func (s *Sim) step(until Time) bool {
+	if len(s.queue.heap) == 0 || s.queue.heap[0].at > until {
+		return false
+	}
+	e := s.queue.pop()
+	s.now = e.at
+	if s.events++; s.events > 4_000_000 {
+		s.fail("the run does not end")
+	}
+	e.f()
+	return true
+}
+
+// run lets time pass. No event may call it.
+func (s *Sim) run(d Time) {
+	end := s.now + d
+	for s.step(end) {
+	}
+	s.now = end
+}
+
+// await lets time pass until there is no problem any more, and fails after the limit.
+func (s *Sim) await(limit Time, problem func() string) {
+	for end := s.now + limit; problem() != ""; s.run(heartbeat / 4) {
+		if s.now > end {
+			s.fail("%s, after %v", problem(), limit)
+		}
+	}
+}
+
+// way is the index of a direction between two nodes.
+func (s *Sim) way(from, to int) int { return from*s.plan.nodes + to }
 
 func (s *Sim) at(t Time, f func()) { s.queue.push(t, f) }
 

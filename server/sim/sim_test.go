@@ -3,12 +3,12 @@ package sim
 import (
 	"bytes"
 	"flag"
+	"regexp"
 	"runtime"
 	"runtime/debug"
 	"strconv"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stile-lock/stile/server/internal/broken"
@@ -16,26 +16,19 @@ import (
 
 var (
 	firstSeed = flag.Uint64("seed", 1, "the first seed")
-	runs      = flag.Int("runs", 100, "how many seeds are run; make test-all runs the next 2000")
+	runs      = flag.Int("runs", 100, "how many seeds TestSimulation runs; the other two run a quarter, and at least 100")
+	trace     = flag.Bool("trace", false, "print all that happens in the tests that follow a script")
 )
 
-// TestSimulation runs many clusters. See cmd/stile-sim for more of them, and for
+func TestMain(m *testing.M) {
+	debug.SetGCPercent(800) // a run keeps little, and allocates much
+	m.Run()
+}
+
+// TestSimulation runs many clusters with priority failover. See cmd/stile-sim for more of them, and for
 // one alone.
 func TestSimulation(t *testing.T) {
-	n := *runs
-	counts, failed := runMany(Options{Seed: *firstSeed}, n)
-	for i, r := range failed {
-		if i == 3 {
-			t.Errorf("and %d more", len(failed)-i)
-			break
-		}
-		t.Error(r)
-	}
-	if t.Failed() || n < 2000 {
-		return
-	}
-	// What the runs are for must happen in them.
-	for _, what := range []string{
+	simulate(t, Options{Mode: "priority"}, *runs, 2000,
 		"this node is active: no other node was active, and this one was next",
 		"this node is active: the active node handed off its role",
 		"this node is no longer active: a node of higher priority is back",
@@ -60,55 +53,69 @@ func TestSimulation(t *testing.T) {
 		"answers: superseded", "answers: spent", "answers: no-active", "answers: stopping",
 		"stale writes refused", "tables compared", "locks broken",
 		"ages checked", "ages checked that are from an earlier term",
-	} {
-		if counts[what] == 0 {
-			t.Errorf("in %d runs it never happens: %s", n, what)
-		}
-	}
+	)
+}
+
+func TestSimulationOfQuorum(t *testing.T) {
+	simulate(t, Options{Mode: "quorum"}, max(100, *runs/4), 500,
+		"this node is no longer active: it handed off the role",
+		"this node is no longer active: it reaches no majority",
+		"this node is no longer active: it can't write its state directory",
+		"this node is no longer active: its changes reach no majority, although heartbeats do",
+		"adding a member", "discarded an outdated log", "writing the log again", "compactions", "cluster version raised",
+		"disks replaced", "disks restored", "ends of logs lost", "disk: a write of the log failed", "crashes after a vote",
+		"sessions reset for lack of a majority", "grants undone whose answer was held", "tokens run out: next epoch wanted",
+		"shares checked in quorum mode", "acquires cancelled", "turns checked", "locks broken",
+	)
 }
 
 // TestSimulationOfPartitions runs clusters in which nothing fails but links: nothing may be
 // lost then.
 func TestSimulationOfPartitions(t *testing.T) {
-	_, failed := runMany(Options{Seed: *firstSeed, Partitions: true}, max(100, *runs/4))
-	for i, r := range failed {
-		if i == 3 {
-			t.Errorf("and %d more", len(failed)-i)
-			break
+	simulate(t, Options{Partitions: true}, max(100, *runs/4), 100, "tables checked after a partition")
+}
+
+// simulate runs n seeds. If these are enough, what they are for must happen in them.
+func simulate(t *testing.T, o Options, n, enough int, happens ...string) {
+	counts, failures := make(map[string]int), 0
+	o.Seed = *firstSeed
+	runMany(o, n, Run, func(r *Result) bool {
+		for what, n := range r.Counts {
+			counts[what] += n
 		}
-		t.Error(r)
+		if r.Failure != "" {
+			failures++
+			t.Error(r)
+		}
+		return failures < 3
+	})
+	for _, what := range happens {
+		if !t.Failed() && n >= enough && counts[what] == 0 {
+			t.Errorf("in %d runs it never happens: %s", n, what)
+		}
 	}
 }
 
-func runMany(o Options, n int) (counts map[string]int, failed []*Result) {
-	defer debug.SetGCPercent(debug.SetGCPercent(800)) // a run keeps little, and allocates much
-	counts = make(map[string]int)
-	var next atomic.Int64
+// runMany runs n seeds on all processors, as long as the results are wanted.
+func runMany(o Options, n int, run func(Options) *Result, wanted func(*Result) bool) {
 	var mu sync.Mutex
 	var all sync.WaitGroup
 	for range runtime.GOMAXPROCS(0) {
 		all.Go(func() {
-			for {
-				i := next.Add(1) - 1
-				if i >= int64(n) {
-					return
-				}
-				o := o
-				o.Seed += uint64(i)
-				r := Run(o)
-				mu.Lock()
-				for what, n := range r.Counts {
-					counts[what] += n
-				}
-				if r.Failure != "" {
-					failed = append(failed, r)
-				}
+			mu.Lock()
+			defer mu.Unlock()
+			for n > 0 {
+				next := o
+				n, o.Seed = n-1, o.Seed+1
 				mu.Unlock()
+				r := run(next)
+				if mu.Lock(); !wanted(r) {
+					n = 0
+				}
 			}
 		})
 	}
 	all.Wait()
-	return counts, failed
 }
 
 // TestDeterminism runs the same seeds twice: all that happens must be the
@@ -137,14 +144,29 @@ const mostMutantRuns = 1000
 
 // focus has the faults that a mutant takes, where it takes special ones, so
 // that few runs notice it.
-var focus = map[string]Options{
-	"priority-alone":              {Faults: []string{"quick-restart", "crash"}},
-	"buffered-guard":              {Faults: []string{"pause"}, Mode: "sync"},
-	"pause-unnoticed":             {Faults: []string{"pause"}, Mode: "sync"},
-	"woken-promotes":              {Faults: []string{"pause"}, Mode: "sync"},
-	"stopping-successor":          {Faults: []string{"stop", "rolling"}},
-	"incompatible-peers-are-gone": {Faults: []string{"incompatible"}},
-	"ended-returns":               {Partitions: true},
+var focus = map[mutant]Options{
+	priorityAlone:       {Faults: []string{"quick-restart"}, Mode: "sync", Nodes: 3},
+	noWitness:           {Faults: []string{"two-way"}, Nodes: 3},
+	agesLost:            {Faults: []string{"stop", "crash"}},
+	bufferedGuard:       {Faults: []string{"pause"}, Mode: "sync"},
+	pauseUnnoticed:      {Faults: []string{"pause"}, Mode: "sync"},
+	wokenPromotes:       {Faults: []string{"pause"}, Mode: "sync"},
+	stoppingSuccessor:   {Faults: []string{"stop", "rolling"}},
+	incompatibleAreGone: {Faults: []string{"incompatible"}},
+	endedReturns:        {Partitions: true},
+	staleTimeout:        {Faults: []string{"isolate"}, Nodes: 3},
+	keepsIdentity:       {Faults: []string{"disk-loss", "isolate"}, Nodes: 3},
+	hastyFounding:       {Faults: []string{"disk-loss", "isolate"}, Nodes: 3},
+	trustsItsLog:        {Faults: []string{"lost-end"}, Nodes: 3},
+}
+
+const lostLock = "has too many holders|before the end of its lease"
+
+// harm is what the rules of quorum mode prevent. Their mutants must cause that, and not just any failure.
+var harm = map[mutant]string{
+	eagerAnswers: lostLock, nothingSynced: lostLock, keepsIdentity: lostLock, hastyFounding: lostLock, trustsItsLog: lostLock,
+	voteNotSynced: "has forgotten its vote",
+	staleTimeout:  "answers T from an outdated table",
 }
 
 // TestSimulationNotices breaks one rule after the other. Each must be noticed. It is not
@@ -154,23 +176,18 @@ func TestSimulationNotices(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			broken.Break(name)
 			defer broken.Break("")
-			noticed := func(from uint64, n int) bool {
-				o := focus[name]
-				o.Seed, o.Mutant = from, name
-				_, failed := runMany(o, n)
-				if len(failed) == 0 {
-					return false
+			o, harm, noticed := focus[mutant(name)], regexp.MustCompile(harm[mutant(name)]), false
+			o.Seed, o.Mutant = 1, name
+			runMany(o, mostMutantRuns, run, func(r *Result) bool {
+				if first, _, _ := strings.Cut(r.Failure, "\n"); first != "" && harm.MatchString(first) {
+					t.Logf("seed %d: %s", r.Seed, first)
+					noticed = true
 				}
-				first, _, _ := strings.Cut(failed[0].Failure, "\n")
-				t.Logf("seed %d: %s", failed[0].Seed, first)
-				return true
+				return !noticed
+			})
+			if !noticed {
+				t.Errorf("not noticed in %d runs", mostMutantRuns)
 			}
-			for from := uint64(1); from <= mostMutantRuns; from += 25 {
-				if noticed(from, 25) {
-					return
-				}
-			}
-			t.Errorf("not noticed in %d runs", mostMutantRuns)
 		})
 	}
 }

@@ -6,8 +6,8 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/admission"
-	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -22,7 +22,7 @@ const (
 // table is the lock table of a process with its clients.
 type table struct {
 	shards    [shardCount]*shard
-	mode      cluster.Mode
+	mode      contract.Mode
 	redirect  string
 	log       *replication.Log
 	alloc     *fencing.Allocator
@@ -52,6 +52,8 @@ type shard struct {
 	admission *admission.Controller
 	armed     locktable.Time
 	undo      []undoGrant
+	pos       uint64 // in the log, of its last change
+	changed   bool   // by the last call
 }
 
 type undoGrant struct {
@@ -65,7 +67,6 @@ type heldAnswer struct {
 	r     *request
 	a     answer
 	pos   uint64
-	since Time
 	shard *shard
 	place locktable.Place // of a grant that can be undone
 	first bool            // it is one
@@ -82,10 +83,11 @@ func (p *process) initTable() {
 	p.view.init()
 }
 
-// Shards, ShardOf and so on make process a cluster.Table.
+// Shards, ShardOf and so on make process a contract.Table.
 func (p *process) Shards() int { return shardCount }
 
-func (p *process) ShardOf(hash uint64) int { return int(hash % shardCount) }
+// ShardOf differs between nodes.
+func (p *process) ShardOf(hash uint64) int { return int((hash + uint64(p.n.id)) % shardCount) }
 
 func (p *process) shardOf(key string) *shard {
 	return p.shards[p.ShardOf(locktable.HashKey([]byte(key)))]
@@ -106,7 +108,7 @@ func (p *process) With(i int, f func(*locktable.Shard)) {
 
 func (p *process) NewShard(i int) *locktable.Shard {
 	return locktable.New(locktable.Config{
-		DefaultLease: defaultLease, MaxLease: time.Minute,
+		DefaultLease: defaultLease, MaxLease: 24 * time.Hour,
 		ReattachGrace: time.Second, RememberFinished: rememberFinished, MaxFinished: 1 << 16,
 		MaxWaitersPerKey: 1 << 16, Seed: p.incarnation + uint64(i),
 		NextToken: p.nextToken, Record: true,
@@ -129,6 +131,13 @@ func (p *process) nextToken() (uint64, bool) {
 
 func (p *process) SetLog(l *replication.Log) {
 	p.log = l
+	for _, sh := range p.shards {
+		sh.pos = 1
+		// In a real node, a request may arrive between any two calls of the table.
+		if l == nil && p.quorum != nil && (p.mode == contract.Serve || !sh.admission.Shard.Standby()) {
+			p.s.fail("n%d serves without a log", p.n.id)
+		}
+	}
 	if l != nil {
 		p.s.checkTerm(p, l)
 		p.diverged, p.apart = false, false // its table is the one of the new term
@@ -142,6 +151,7 @@ func (p *process) SetLog(l *replication.Log) {
 // node.
 func (p *process) Abandon() {
 	if p.log == nil { // otherwise it stays active, and refuses clients
+		p.s.count("tables given up")
 		p.diverged, p.apart = true, false // another active node must have all its changes
 		if p.term != nil {
 			p.term.steppedDown = true
@@ -150,31 +160,41 @@ func (p *process) Abandon() {
 	held := p.held
 	p.held = nil
 	for i := range held {
-		c := held[i].r.session
-		if !c.nodeOpen {
-			continue
-		}
-		p.s.count("sessions reset with answers held")
+		p.cutOff(held[i].r.session, "sessions reset with answers held")
+	}
+}
+
+// Reset resets all sessions.
+func (p *process) Reset() {
+	p.held = nil
+	for _, c := range p.sessionList {
+		p.cutOff(c, "sessions reset for lack of a majority")
+	}
+}
+
+func (p *process) cutOff(c *session, why string) {
+	if c.nodeOpen {
+		p.s.count(why)
 		c.closeAtNode(false)
 		p.s.after(0, func() { p.deliver(func() { p.endOfInput(c) }) })
 	}
 }
 
-func (p *process) SetMode(mode cluster.Mode, active string) {
+func (p *process) SetMode(mode contract.Mode, active string) {
 	p.s.logf("n%d: mode %v %s", p.n.id, mode, active)
 	p.s.count("mode " + mode.String())
 	p.mode, p.redirect = mode, active
 	p.s.checkMode(p)
 	p.release()
-	if mode == cluster.Serve && p.promoted > 0 {
+	if mode == contract.Serve && p.promoted > 0 {
 		p.s.checkPromises(p)
 		p.view.promoted(p)
 		p.view.since, p.promoted = p.promoted, 0
 	}
-	if p.s.breaks(standbyGrants) && mode == cluster.Redirect {
-		p.mode, mode = cluster.Serve, cluster.Serve
+	if p.s.breaks(standbyGrants) && mode == contract.Redirect {
+		p.mode, mode = contract.Serve, contract.Serve
 	}
-	if p.s.breaks(heldForgotten) && mode == cluster.Serve {
+	if p.s.breaks(heldForgotten) && mode == contract.Serve {
 		for _, x := range p.sessionList {
 			x.queue = nil
 		}
@@ -209,15 +229,25 @@ func (p *process) Committed(pos uint64) {
 
 // release sends the answers that need not wait any longer.
 func (p *process) release() {
-	for len(p.held) > 0 && p.mode != cluster.Freeze && p.held[0].pos <= p.committed {
-		h := p.held[0]
-		p.held = p.held[1:]
+	held := p.held
+	p.held = held[:0]
+	for _, h := range held {
+		if p.mustWait(&h) {
+			p.held = append(p.held, h)
+			continue
+		}
 		if h.a.kind == protocol.OpAcquire {
-			h.a.lease = max(0, h.a.lease-(p.s.now-h.since)).Truncate(time.Millisecond)
+			h.a.lease = max(0, h.a.lease-(p.s.now-h.a.made)).Truncate(time.Millisecond)
 		}
 		p.s.checkReleased(p, &h)
 		h.r.session.answer(h.r, h.a)
 	}
+}
+
+// mustWait reports whether an answer waits for other nodes, or behind one of its session that does.
+func (p *process) mustWait(h *heldAnswer) bool {
+	return h.pos > p.committed || p.mode == contract.Freeze && p.quorum == nil ||
+		slices.ContainsFunc(p.held, func(o heldAnswer) bool { return o.r.session == h.r.session })
 }
 
 // reply answers a request, or keeps the answer until it may go out.
@@ -226,22 +256,21 @@ func (p *process) reply(r *request, a answer, sh *shard, place locktable.Place, 
 		return
 	}
 	r.session.inOrder(r)
-	a.term = p.s.termOf(p)
-	h := heldAnswer{r: r, a: a, since: p.s.now, shard: sh, place: place, first: first}
-	if p.log != nil {
+	a.term, a.made, a.ends = p.s.termOf(p), p.s.now, p.s.now+a.lease
+	h := heldAnswer{r: r, a: a, shard: sh, place: place, first: first}
+	if p.log != nil && a.ofTable() {
 		h.pos = p.log.Pos()
-		if a.kind == protocol.OpError && a.code != protocol.CodeNotHeld && a.code != protocol.CodeSpent && a.code != protocol.CodeSuperseded {
-			h.pos = 0 // it depends on no change of the table
+		if p.quorum != nil {
+			// As in node.shard.barrier: another node may have changed the table.
+			if !sh.changed {
+				sh.pos, sh.changed = p.log.Barrier(), true
+			}
+			h.pos = sh.pos
 		}
-		if p.s.eager(&a) {
-			p.s.checkReleased(p, &h)
-			r.session.answer(r, a)
-			return
-		}
-		if p.mode == cluster.Freeze || h.pos > p.committed || len(p.held) > 0 {
-			p.held = append(p.held, h)
-			return
-		}
+	}
+	if p.log != nil && !p.s.eager(&a) && p.mustWait(&h) {
+		p.held = append(p.held, h)
+		return
 	}
 	if a.kind == protocol.OpMoved && a.addr == "" {
 		p.s.fail("n%d answers #%d with M and no address, in mode %v", p.n.id, r.id, p.mode)
@@ -262,8 +291,8 @@ func (sh *shard) Settle() {
 	p := sh.p
 	for {
 		changes := sh.admission.Shard.Changes()
-		if p.log != nil && len(changes) > 0 {
-			p.log.AppendChanges(changes)
+		if sh.changed = p.log != nil && len(changes) > 0; sh.changed {
+			sh.pos = p.log.AppendChanges(changes)
 		}
 		effects := sh.admission.Shard.Effects()
 		p.view.ending = effects
@@ -272,7 +301,7 @@ func (sh *shard) Settle() {
 		for i := range effects {
 			sh.effect(&effects[i])
 		}
-		if p.log != nil && len(changes) > 0 {
+		if p.log != nil && len(changes) > 0 && p.priority != nil && !p.s.plan.scripted {
 			p.s.checkTable(p)
 		}
 		last := len(sh.undo) - 1

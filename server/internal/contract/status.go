@@ -68,3 +68,18 @@ type PeerStatus struct {
 	Release string `json:"release,omitempty"`
 	Speaks  int    `json:"max_cluster_version,omitempty"`
 }
+
+// Engine is the state of the consensus within a member of quorum mode. The simulator checks it, and
+// learns from it which faults a cluster must survive at the moment.
+type Engine struct {
+	ID              uint64 // the identity of the member
+	Term, Vote      uint64 // as written, or about to be
+	Leader          uint64 // 0: none
+	Commit, Applied uint64
+
+	Voters, Learners []uint64
+	Changing         bool // the voters are being replaced
+
+	Settled bool // it is active, and all its changes are committed
+	InDoubt bool // its log has lost its end
+}

@@ -107,6 +107,7 @@ var pure = map[string]map[string][]string{
 		"go.etcd.io/raft/v3/tracker":       nil,
 		"google.golang.org/protobuf/proto": nil,
 
+		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
 		"github.com/stile-lock/stile/server/internal/contract": nil,
 		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,

@@ -1,4 +1,4 @@
-package quorum
+package sim
 
 import (
 	"fmt"
@@ -9,12 +9,14 @@ import (
 	"github.com/stile-lock/stile/server/internal/contract"
 )
 
+// stallAfter is how long a member waits for its disk.
+const stallAfter = 5 * time.Second
+
 // grantsAt reports whether the node grants a free key within 100 ms.
-func (w *world) grantsAt(node int) (granted bool) {
-	c := &simClient{w: w, node: node}
-	c.send(request{op: protocol.OpAcquire, key: fmt.Sprint(w.now), lease: time.Hour}, func(a *reply) { granted = a != nil && a.token != 0 })
+func (w *world) grantsAt(id int) bool {
+	r := w.nodes[id].ask(request{op: protocol.OpAcquire, key: fmt.Sprint(w.now), lease: time.Hour})
 	w.run(100 * time.Millisecond)
-	return granted
+	return r.answer != nil && r.answer.token != 0
 }
 
 // For any hung disk and any dead node: the first healthy node serves if a majority is healthy, and all
@@ -32,23 +34,23 @@ func TestHungDisk(t *testing.T) {
 }
 
 func hungDisk(t *testing.T, size, hung, dead int) {
-	w := startCluster(1, size)
+	w := startCluster(t, 1, size, majority)
 	w.run(2 * time.Second)
-	w.nodes[hung].logHangs = w.now + 30*time.Second
+	w.nodes[hung].disk.logHangs = w.now + 30*time.Second
 	var healthy []int
 	for id, n := range w.nodes {
 		if id == dead {
-			n.p.kill(false)
+			n.kill()
 		} else if id != hung {
 			healthy = append(healthy, id)
 		}
 	}
 	serves := len(healthy) > size/2
-	w.run(timeout / 2)
-	if a := w.active(); (a != nil && w.grantsAt(a.id)) != serves {
+	w.run(failureTimeout / 2)
+	if a := w.serving(); (a != nil && w.grantsAt(a.id)) != serves {
 		t.Errorf("after half a failure timeout, a grant is %t", !serves)
 	}
-	w.run(stallAfter + 2*timeout)
+	w.run(stallAfter + 2*failureTimeout)
 	for range 150 {
 		if w.grantsAt(append(healthy, hung)[0]) != serves {
 			t.Fatalf("at %v, a grant is %t", w.now, !serves)
@@ -58,7 +60,7 @@ func hungDisk(t *testing.T, size, hung, dead int) {
 		if id == dead {
 			continue
 		}
-		if s := n.p.member.Status(); s.CannotPersist != (id == hung) || (n.p.mode == contract.Refuse) == serves {
+		if s := n.status(); s.CannotPersist != (id == hung) || (n.proc.mode == contract.Refuse) == serves {
 			t.Errorf("node %d: %+v", id, s)
 		}
 	}
@@ -66,40 +68,38 @@ func hungDisk(t *testing.T, size, hung, dead int) {
 	if dead >= 0 {
 		w.nodes[dead].start()
 	}
-	w.settle()
+	w.recover()
 }
 
 // The log may be on another disk than the epoch. A node without an epoch votes, but does not lead.
 func TestHungEpoch(t *testing.T) {
-	w := newWorld(1, 3)
-	w.nodes[0].epochHangs = w.now + time.Minute
-	for _, n := range w.nodes {
-		n.start()
-	}
-	w.run(stallAfter + timeout)
-	w.nodes[2].p.kill(false)
+	w := newWorld(t, 1, 3, majority)
+	w.nodes[0].disk.epochHangs = w.now + time.Minute
+	w.startAll()
+	w.run(stallAfter + failureTimeout)
+	w.nodes[2].kill()
 	for range 150 {
 		if !w.grantsAt(1) {
 			t.Fatalf("at %v the second node does not grant", w.now)
 		}
 	}
-	if !w.nodes[0].p.member.Status().CannotPersist {
+	if !w.nodes[0].status().CannotPersist {
 		t.Error("the first node does not report its disk")
 	}
 	w.nodes[2].start()
 	w.run(time.Minute)
-	w.settle()
+	w.recover()
 }
 
 // A write that spans a pause of the process says nothing about the disk.
 func TestPauseIsNoStall(t *testing.T) {
-	w := startCluster(1, 1)
+	w := startCluster(t, 1, 1, majority)
 	n := w.nodes[0]
-	n.logHangs = w.now + 2*stallAfter + time.Second
+	n.disk.logHangs = w.now + 2*stallAfter + time.Second
 	w.grantsAt(0)
-	n.p.pause(2 * stallAfter)
-	w.run(2*stallAfter + beat)
-	if n.p.mode != contract.Serve {
-		t.Errorf("mode %v after the pause", n.p.mode)
+	n.proc.pause(2 * stallAfter)
+	w.run(2*stallAfter + heartbeat)
+	if n.proc.mode != contract.Serve {
+		t.Errorf("mode %v after the pause", n.proc.mode)
 	}
 }

@@ -1,4 +1,4 @@
-package quorum
+package sim
 
 import (
 	"fmt"
@@ -10,65 +10,60 @@ import (
 
 func listOf(ids ...int) (list contract.List) {
 	for _, id := range ids {
-		list = append(list, contract.Peer{ID: uint8(id), Addr: fmt.Sprintf("n%d:1", id)})
+		list = append(list, contract.Peer{ID: uint8(id), Addr: address(id)})
 	}
 	return list
 }
 
 // change is a cluster whose lists change while a lock is held.
-type change struct {
-	*world
-	t *testing.T
-}
+type change struct{ *world }
 
 func startChange(t *testing.T, nodes int, ids ...int) change {
-	c := change{newWorld(1, nodes), t}
+	c := change{newWorld(t, 1, nodes, majority)}
 	for _, id := range ids {
-		c.nodes[id].list = listOf(ids...)
+		c.nodes[id].peers = listOf(ids...)
 		c.nodes[id].start()
 	}
 	c.try("held")
-	c.run(timeout)
+	c.run(failureTimeout)
 	return c
 }
 
 // stop ends a node as SIGTERM does, and checks that the others serve without it.
 func (c change) stop(id int) {
 	c.t.Helper()
-	p := c.nodes[id].p
-	p.member.env = stays{p}
-	p.member.Stop(c.now)
+	p := c.nodes[id].proc
+	p.stop()
 	c.until("the node has stopped", func() bool { return p.dead })
-	if c.run(2 * timeout); c.active() == nil {
+	if c.run(2 * failureTimeout); c.serving() == nil {
 		c.t.Fatalf("no node serves while node %d is down", id)
 	}
 }
-
-// stays is the environment of a node that nobody starts again.
-type stays struct{ *proc }
-
-func (s stays) Done() { s.w.after(0, func() { s.kill(false) }) }
 
 // restart starts nodes with a list, one at a time, and waits until each is ready.
 func (c change) restart(list contract.List, ids ...int) {
 	c.t.Helper()
 	for _, id := range ids {
 		n := c.nodes[id]
-		if n.p != nil {
+		if n.proc != nil {
 			c.stop(id)
 		}
-		n.list = list
+		n.peers = list
 		n.start()
-		c.until(fmt.Sprintf("node %d is ready", id), func() bool { return n.p.member.Status().Complete })
+		c.until(fmt.Sprintf("node %d is ready", id), func() bool { return n.status().Complete })
 	}
 }
 
 func (c change) wantMembers(ids ...uint8) {
 	c.t.Helper()
-	c.run(8 * timeout)
-	conf := c.active().member.conf
-	if !slices.Equal(nodesOf(conf), ids) || len(conf.GetLearners()) > 0 || c.try("held") != 0 {
-		c.t.Errorf("the members are %v, want %v and the lock", conf, ids)
+	c.run(8 * failureTimeout)
+	e := c.serving().engine()
+	var voters []uint8
+	for _, id := range e.Voters {
+		voters = append(voters, uint8(id&contract.MaxID))
+	}
+	if slices.Sort(voters); !slices.Equal(voters, ids) || len(e.Learners) > 0 || c.try("held") != 0 {
+		c.t.Errorf("the members are %v and the learners %v, want %v and the lock", voters, e.Learners, ids)
 	}
 }
 
@@ -77,7 +72,7 @@ func TestScaleUpInOneStep(t *testing.T) {
 	for _, all := range [][]int{{0, 1, 2, 3, 4}, {0, 1, 2, 3, 4, 5, 6}} {
 		c := startChange(t, len(all), 0, 1, 2)
 		c.restart(listOf(all...), all[3:]...)
-		if voters := c.active().member.conf.GetVoters(); len(voters) != 3 {
+		if voters := c.serving().engine().Voters; len(voters) != 3 {
 			t.Errorf("%d nodes vote while the active node lists three", len(voters))
 		}
 		c.restart(listOf(all...), 2, 1, 0)
@@ -89,9 +84,9 @@ func TestReplaceWithoutOutage(t *testing.T) {
 	for removed := range 3 {
 		c := startChange(t, 4, 0, 1, 2)
 		stay := slices.Delete([]int{0, 1, 2}, removed, removed+1)
-		c.nodes[3].list = listOf(append(stay, 3)...)
+		c.nodes[3].peers = listOf(append(stay, 3)...)
 		c.nodes[3].start() // it and the removed node don't know each other
-		c.restart(c.nodes[3].list, stay[1], stay[0])
+		c.restart(c.nodes[3].peers, stay[1], stay[0])
 		c.stop(removed)
 		c.wantMembers(uint8(stay[0]), uint8(stay[1]), 3)
 	}
@@ -101,9 +96,9 @@ func TestReplaceWithoutOutage(t *testing.T) {
 func TestShrinkByTwo(t *testing.T) {
 	c := startChange(t, 5, 0, 1, 2, 3, 4)
 	c.restart(listOf(2, 3, 4), 4, 3, 2)
-	c.until("the role moves", func() bool {
-		_, err := c.nodes[0].p.member.HandOff(c.now, 2)
-		return err == nil
+	c.await(settleSoon, func() string {
+		_, err := c.nodes[0].proc.member.HandOff(c.nodes[0].proc.clock(), 2)
+		return when(err != nil, "the role does not move")
 	})
 	c.wantMembers(2, 3, 4)
 	c.stop(0)
@@ -116,7 +111,7 @@ func TestGuestLeaves(t *testing.T) {
 	c.restart(listOf(0, 1, 2, 3), 3)
 	c.stop(3)
 	c.wantMembers(0, 1, 2)
-	if peers := c.active().member.Status().Peers; len(peers) != 2 {
+	if peers := c.serving().status().Peers; len(peers) != 2 {
 		t.Errorf("the active node shows %+v", peers)
 	}
 }
