@@ -313,11 +313,15 @@ func Serve(c *Conn, line *Entry) {
 		c.Answer(line, "K KEY TOKEN LEASE")
 	case "C":
 		c.Answer(line, "C KEY NONCE")
+	case "W":
+		c.Answer(line, "E W KEY not-held")
+	case "F":
+		c.Answer(line, "F KEY TOKEN LEASE")
 	}
 }
 
 // Answer answers a line. In the template these words stand for what fits:
-// OP, KEY, TOKEN (of an R or a K), NONCE (of a C), LEASE (as asked for, 30 for
+// OP, KEY, TOKEN (of an R, a K or an F), NONCE (of a C), LEASE (as asked for, 30 for
 // the default), NEW (the next token), SELF (the server's address), PROFILES,
 // and ADDR1 and PORT1, ADDR2 and PORT2, … (those of the servers).
 func (c *Conn) Answer(line *Entry, template string) {

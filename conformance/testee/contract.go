@@ -37,6 +37,12 @@ type Request struct {
 	Call    int     `json:"call,omitempty"`
 	Renew   bool    `json:"renew,omitempty"`
 	MS      int64   `json:"ms,omitempty"`
+
+	Value    string   `json:"value,omitempty"` // hexadecimal
+	Keys     []string `json:"keys,omitempty"`
+	Count    int      `json:"count,omitempty"`
+	PeriodMS int64    `json:"period_ms,omitempty"`
+	Fail     bool     `json:"fail,omitempty"`
 }
 
 // Reply is one line from a testee: a reply, or an event.
@@ -47,6 +53,12 @@ type Reply struct {
 	Token       string   `json:"token,omitempty"`
 	ExpiresInMS *float64 `json:"expires_in_ms,omitempty"`
 	Held        *bool    `json:"held,omitempty"`
+
+	Holders int      `json:"holders,omitempty"`
+	Value   string   `json:"value,omitempty"` // hexadecimal
+	Seen    *[]Reply `json:"seen,omitempty"`  // a pointer, so that replies can be compared
+	Result  string   `json:"result,omitempty"`
+	By      string   `json:"by,omitempty"`
 
 	Error   string `json:"error,omitempty"`
 	Code    string `json:"code,omitempty"`

@@ -131,7 +131,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
 
     @C-3.6-stays-below @limits @must @timed
     Scenario: 1,100 callers wait at once
-      The client has one connection. The remaining calls wait until it has capacity.
+      The client has one connection, and needs a further one (13.16).
       Given 2 servers
       And server 2 is down
       And each server leaves each A unanswered

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -23,6 +24,7 @@ type lock struct {
 	released   bool
 	tell       func() // called once when it is lost
 	timer      *time.Timer
+	others     []*lock // of the same call
 }
 
 func fail(kind, outcome, text string) *failure {
@@ -37,6 +39,7 @@ type acquire struct {
 	key         string
 	wait, lease time.Duration
 	share       *int // nil for a lock
+	value       string
 	start       time.Time
 	unserved    time.Time // when the call began, or last lost its place in the queue
 	deadline    time.Time // zero: no limit
@@ -57,7 +60,7 @@ type acquire struct {
 	dialling    bool // it waits for a dial
 }
 
-func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Duration, share *int) (*lock, *failure) {
+func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Duration, share *int, value string) (*lock, *failure) {
 	strict := c.f.KeysTooStrict && strings.ContainsFunc(key, func(r rune) bool { return r > 0x7e })
 	if !c.f.KeysUnchecked && !protocol.ValidKey([]byte(key)) || strict {
 		return nil, fail("bad_argument", "no", "bad key")
@@ -72,9 +75,16 @@ func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Durat
 	case *share == 1 && !c.f.ShareOfOne, *share == 0 && c.f.ReaderIsALock:
 		share = nil
 	}
+	if len(value) > protocol.MaxValue && !c.f.ValueUnchecked {
+		return nil, fail("bad_argument", "no", "bad value")
+	}
+	if value != "" && !c.hasValue() {
+		return nil, errUnsupported
+	}
 	now := time.Now()
-	a := &acquire{c: c, key: key, wait: wait, lease: lease, share: share, start: now, unserved: now, caller: ctx}
+	a := &acquire{c: c, key: key, value: value, wait: wait, lease: lease, share: share, start: now, unserved: now, caller: ctx}
 	c.mu.Lock()
+	c.calls[key] = append(c.calls[key], a)
 	a.round()
 	c.mu.Unlock()
 	defer a.placed()
@@ -199,7 +209,24 @@ func (a *acquire) step(ctx context.Context) (*lock, *failure) {
 	// Calls that lost the same connection are resent in their original order.
 	c.wait(time.Now().Add(time.Second), done, a.turn)
 	c.mu.Lock()
+	ahead, ok := a.ahead()
+	if !ok {
+		c.mu.Unlock()
+		c.wait(time.Now().Add(time.Second), done, func() bool { _, ok := a.ahead(); return ok })
+		return nil, nil
+	}
+	cursor, target := c.cursor, a.target
 	if n := a.choose(); n != nil {
+		switch {
+		case ahead == nil:
+		case a.follows(ahead, n, target != nil):
+			n, c.cursor = ahead.c, cursor
+		case !c.f.NoBarrier:
+			c.cursor, a.target = cursor, target
+			defer a.barrier(ahead, done)()
+			c.mu.Unlock()
+			return nil, nil
+		}
 		defer c.mu.Unlock()
 		return nil, a.send(n)
 	}
@@ -320,6 +347,9 @@ func (a *acquire) send(n *conn) *failure {
 			left = a.wait
 		}
 	}
+	if a.sent && c.f.ValueOnce {
+		a.value = ""
+	}
 	a.sent = true
 	a.tried[n] = true
 	line := fmt.Sprintf("A %s %s %s", a.key, protocol.AppendWait(nil, left), text(a.lease))
@@ -344,6 +374,14 @@ func (a *acquire) send(n *conn) *failure {
 	}
 	if a.share != nil {
 		line += " /" + strconv.Itoa(*a.share)
+	}
+	if a.value != "" && c.f.ValueRaw {
+		line += " =" + a.value
+	} else if a.value != "" {
+		line += " =" + string(protocol.AppendEscaped(nil, a.value))
+	}
+	if len(c.calls[a.key]) > 1 {
+		c.broadcast()
 	}
 	r := n.send("A", a.key, line, make(chan answer, 1))
 	r.call = a
@@ -382,6 +420,9 @@ func (a *acquire) turn() bool {
 func (a *acquire) placed() {
 	a.c.mu.Lock()
 	defer a.c.mu.Unlock()
+	if a.c.calls[a.key] = slices.DeleteFunc(a.c.calls[a.key], func(b *acquire) bool { return b == a }); len(a.c.calls[a.key]) > 0 {
+		a.c.broadcast()
+	}
 	a.leavesMoving()
 }
 
@@ -432,8 +473,12 @@ func (a *acquire) choose() *conn {
 		if c.f.NoRotation {
 			c.cursor = 0
 		}
+		return n
 	}
-	return n
+	if full := c.next(&cursor, func(n *conn) bool { return !a.tried[n] && len(n.order) >= crowd }); full != nil {
+		return a.further(full.s)
+	}
+	return nil
 }
 
 // answered handles the answer to r. For all but the last request, only A and T
@@ -608,6 +653,7 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l.arm()
+	c.locks = append(c.locks, l)
 	return l, nil
 }
 
@@ -659,7 +705,15 @@ func (l *lock) release(ctx context.Context) *failure {
 		sending = ctx
 	}
 	go func() {
-		over <- c.deliver(sending, &delivery{op: "R", key: l.key, arg: l.token, origin: l.origin, l: l})
+		d := &delivery{op: "R", key: l.key, arg: l.token, origin: l.origin, l: l}
+		f := c.deliver(sending, d)
+		over <- f
+		for f != nil && f.kind == "undelivered" && !c.f.NothingOwed && time.Now().Before(l.expires) && sending.Err() == nil {
+			if c.wait(time.Now().Add(3*time.Second), nil, func() bool { return c.closed }) {
+				return
+			}
+			f = c.deliver(sending, d)
+		}
 	}()
 	select {
 	case f := <-over:
@@ -682,7 +736,8 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 		next = time.Now().Add(min(pause(hurried), 200*time.Millisecond))
 		hurried++
 	}
-	var avoid, last *conn
+	var last *conn
+	avoid := map[*conn]bool{}
 	var target *slot
 	end := start.Add(5 * time.Second)
 	if c.f.ReleasesForEver {
@@ -722,7 +777,7 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 			if c.f.ReleasePace != 0 {
 				next = now.Add(c.f.ReleasePace)
 			}
-			avoid, target, last = nil, nil, n
+			target, last = nil, n
 		}
 		until := end
 		if next.Before(until) && (copies == 0 || !once) || c.f.ReleasesPileUp {
@@ -748,15 +803,15 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 			case d.op:
 				return nil
 			case "M":
-				avoid = x.from.c
+				c.refusedBy(avoid, x.from.c)
 				c.mu.Lock()
-				if target = c.follow(x.from.c, x.field(3)); target != nil && !c.f.ReleaseNotMoved {
+				if !c.f.ReleaseNotMoved {
+					target = c.follow(x.from.c, x.field(3))
+				}
+				if target != nil {
 					target.ask()
 				}
 				c.mu.Unlock()
-				if c.f.ReleaseNotMoved {
-					target = nil
-				}
 				if soon(); hurried == 1 {
 					next = time.Now()
 				}
@@ -772,7 +827,7 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 					}
 					return fail("not_held", "no", "")
 				case code == "no-active", code == "stopping":
-					avoid = x.from.c
+					c.refusedBy(avoid, x.from.c)
 					soon()
 				case c.f.ReleaseRetriesAnything:
 				default:
@@ -785,8 +840,26 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 	}
 }
 
+// refusedBy adds n to the connections to avoid. If that leaves none, the next round begins.
+func (c *Client) refusedBy(avoid map[*conn]bool, n *conn) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.f.AvoidsTheLast {
+		clear(avoid)
+	}
+	if avoid[n] = true; c.next(new(int), func(n *conn) bool { return !avoid[n] }) != nil {
+		return
+	}
+	clear(avoid)
+	for _, s := range c.slots {
+		if !c.f.NoDialInTurn && !c.f.NoDemand {
+			s.ask()
+		}
+	}
+}
+
 // forDelivery is the connection for the next copy.
-func (c *Client) forDelivery(d *delivery, avoid *conn, target *slot) *conn {
+func (c *Client) forDelivery(d *delivery, avoid map[*conn]bool, target *slot) *conn {
 	if target != nil {
 		if target.conn != nil && target.conn.live {
 			return target.conn
@@ -795,7 +868,7 @@ func (c *Client) forDelivery(d *delivery, avoid *conn, target *slot) *conn {
 			return nil
 		}
 	}
-	fine := func(n *conn) bool { return n != avoid && (d.op == "R" || n.resume) }
+	fine := func(n *conn) bool { return !avoid[n] && (d.op == "R" || n.resume) }
 	if o := d.origin; o != nil && o.live && fine(o) && !c.f.RotatesR && !c.f.ReleaseMovesCursor {
 		return o
 	}
@@ -830,6 +903,7 @@ func (c *Client) askForDelivery(d *delivery, target *slot) {
 func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 	c := l.c
 	unsure := "no"
+	avoid := map[*conn]bool{}
 	for {
 		c.mu.Lock()
 		if l.lost || l.released {
@@ -840,8 +914,8 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 		n := l.origin
 		if c.f.KeepMovesCursor {
 			n = c.next(&c.cursor, func(n *conn) bool { return n.keep })
-		} else if !n.live || c.f.RotatesR {
-			n = c.next(&c.cursorR, func(n *conn) bool { return n.keep })
+		} else if !n.live || c.f.RotatesR || avoid[n] {
+			n = c.next(&c.cursorR, func(n *conn) bool { return n.keep && !avoid[n] })
 		}
 		if n == nil || !n.live || !n.keep && !c.f.KeepAlways {
 			live := c.next(&c.cursorR, func(*conn) bool { return true }) != nil
@@ -865,6 +939,10 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 				if c.f.KeepOnce {
 					return fail("other", "maybe", "connection lost")
 				}
+				time.Sleep(50 * time.Millisecond)
+				continue
+			case x.field(3) == "no-active":
+				c.refusedBy(avoid, n)
 				time.Sleep(50 * time.Millisecond)
 				continue
 			case x.field(0) == "K":

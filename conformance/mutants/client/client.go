@@ -36,11 +36,13 @@ type Client struct {
 	slots   []*slot
 	cursor  int
 	cursorR int
-	count   int             // of nonces and ping words
-	rounds  int             // of dials for releases
-	held    map[string]bool // key and token of each grant that was read
-	moving  []*acquire      // calls that lost their connection and were not resent yet
-	changed chan struct{}   // closed and replaced when a connection changes
+	count   int                   // of nonces and ping words
+	rounds  int                   // of dials for releases
+	held    map[string]bool       // key and token of each grant that was read
+	moving  []*acquire            // calls that lost their connection and were not resent yet
+	calls   map[string][]*acquire // the unfinished ones of each key, oldest first
+	locks   []*lock
+	changed chan struct{} // closed and replaced when a connection changes
 	closed  bool
 
 	answeredSent time.Time // for a fault
@@ -62,6 +64,7 @@ type slot struct {
 	wake    chan struct{}
 	removed bool
 	demand  bool
+	further bool // outside the rotation, and removed when it is idle
 }
 
 type conn struct {
@@ -71,7 +74,9 @@ type conn struct {
 	live, dead   bool
 	everRead     bool
 	keep, resume bool
-	share        bool
+	share, value bool
+	hello        string
+	welcomed     time.Time
 	pend         map[string][]*request // by op and key
 	order        []*request
 	answeredSent time.Time
@@ -83,14 +88,17 @@ type conn struct {
 }
 
 type request struct {
-	op, key, token, nonce string
-	sent                  time.Time
-	call                  *acquire
-	c                     *conn
-	answer                chan answer
+	op, key, token, nonce  string
+	sent                   time.Time
+	call                   *acquire
+	c                      *conn
+	answer                 chan answer
+	reached, barrierFailed bool // what became of a barrier behind it
 	// late replaces the channel after the call has ended. It runs under the lock.
 	late func(answer)
 }
+
+const plainName = "plain@here:1"
 
 // crowd is how many requests may be unanswered on one connection.
 const crowd = 1000
@@ -112,7 +120,7 @@ func (a answer) field(n int) string {
 
 // dial makes a client.
 func dial(f Faults, addrs []string, secret string, only bool, retry time.Duration) *Client {
-	c := &Client{f: f, secret: secret, only: only, retry: retry, held: map[string]bool{}, changed: make(chan struct{})}
+	c := &Client{f: f, secret: secret, only: only, retry: retry, held: map[string]bool{}, calls: map[string][]*acquire{}, changed: make(chan struct{})}
 	for range 16 {
 		c.prefix += string(rune('a' + rand.IntN(26)))
 	}
@@ -249,10 +257,14 @@ func (s *slot) try(limit time.Duration) *conn {
 	n := &conn{s: s, nc: nc, out: make(chan string, 2000), stir: make(chan struct{}, 1), pend: map[string][]*request{}, lastRead: time.Now()}
 	s.conn = n
 	go n.write()
-	hello := "H 1 plain"
+	hello := "H 1 " + plainName
+	if c.f.FixedName {
+		hello = "H 1 plain"
+	}
 	if c.secret != "" && (s.listed || c.f.SecretToAnybody) {
 		hello += " " + c.secret
 	}
+	n.hello = hello
 	if c.f.NoHello {
 		n.live = true
 		s.serves()
@@ -281,6 +293,16 @@ func (s *slot) serves() {
 	s.dialing, s.spare, s.served, s.err, s.ceased = false, s.spare && s.c.f.SparesStaySpares, true, nil, time.Time{}
 	s.tries++
 	s.c.broadcast()
+	for _, l := range s.c.locks {
+		if n := s.conn; l.origin.dead && n.keep && !l.lost && !l.released && !s.c.f.NoCheck {
+			l.origin = n
+			left := max(time.Until(l.expires).Truncate(time.Millisecond), time.Millisecond)
+			if s.c.f.CheckRenews {
+				left = l.lease
+			}
+			go l.keep(context.Background(), left)
+		}
+	}
 }
 
 // welcome takes the answer to the hello.
@@ -299,6 +321,7 @@ func (n *conn) welcome(a answer) {
 			return false
 		}
 		n.keep, n.resume, n.share = has("keep"), has("resume"), has("share")
+		n.value, n.welcomed = has("value"), a.at
 	case a.field(0) != "E" || a.field(3) != "unknown-op":
 		n.fail(errors.New("hello refused"))
 		return
@@ -380,6 +403,8 @@ func (n *conn) due(helloBy time.Time) time.Time {
 		return later(n.lastRead, n.pinged).Add(2 * time.Second)
 	case len(n.order) > 0:
 		return later(n.lastRead, n.busySince).Add(time.Second)
+	case n.s.further && !f.FurtherForEver:
+		return n.lastRead.Add(10 * time.Second)
 	case f.NoIdlePing:
 		return time.Now().Add(time.Hour)
 	}
@@ -396,6 +421,8 @@ func (n *conn) overdue() {
 		c.broadcast()
 	case !n.pinged.IsZero() && !c.f.PingsPileUp:
 		n.fail(errors.New("silent"))
+	case n.s.further && len(n.order) == 0 && !c.f.FurtherForEver:
+		n.s.remove()
 	default:
 		c.count++
 		n.pinged = time.Now()
@@ -487,7 +514,7 @@ func (n *conn) take(line string, now time.Time) {
 		bad = true
 	}
 	for profile := range strings.SplitSeq(string(a.Profiles), ",") {
-		if c.f.KnownProfilesOnly && !slices.Contains([]string{"", "-", "core", "cluster", "keep", "ping", "hello", "resume", "share"}, profile) {
+		if c.f.KnownProfilesOnly && !slices.Contains([]string{"", "-", "core", "cluster", "keep", "ping", "hello", "resume", "share", "value"}, profile) {
 			bad = true
 		}
 	}
@@ -621,22 +648,26 @@ func (s *slot) ceases() {
 		if !s.ceased.Equal(at) {
 			return
 		}
-		s.removed = true
-		for i, o := range s.c.slots {
-			if o == s {
-				s.c.slots = append(s.c.slots[:i:i], s.c.slots[i+1:]...)
-				s.c.cursor = 0
-				break
-			}
-		}
-		if s.conn != nil {
-			s.conn.fail(errors.New("dropped"))
-		}
-		select {
-		case s.wake <- struct{}{}:
-		default:
-		}
+		s.remove()
 	})
+}
+
+func (s *slot) remove() {
+	s.removed = true
+	for i, o := range s.c.slots {
+		if o == s {
+			s.c.slots = append(s.c.slots[:i:i], s.c.slots[i+1:]...)
+			s.c.cursor = 0
+			break
+		}
+	}
+	if s.conn != nil {
+		s.conn.fail(errors.New("dropped"))
+	}
+	select {
+	case s.wake <- struct{}{}:
+	default:
+	}
 }
 
 // next returns the next live connection that pass accepts. Spares come last.
@@ -648,7 +679,7 @@ func (c *Client) next(cursor *int, pass func(*conn) bool) *conn {
 		for i := range c.slots {
 			at := (*cursor + i) % len(c.slots)
 			s := c.slots[at]
-			if s.conn == nil || !s.conn.live || s.conn.silent || s.spare != spares && !c.f.SparesServe || !pass(s.conn) {
+			if s.conn == nil || s.further || !s.conn.live || s.conn.silent || s.spare != spares && !c.f.SparesServe || !pass(s.conn) {
 				continue
 			}
 			*cursor = (at + 1) % len(c.slots)

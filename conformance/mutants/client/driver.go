@@ -3,6 +3,7 @@ package client
 import (
 	"bufio"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -40,7 +41,7 @@ func (d *driver) write(v any) {
 }
 
 func (d *driver) run(in io.Reader) {
-	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "fork", "block", "forget"}
+	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fork", "block", "forget"}
 	d.write(testee.Hello{Contract: testee.Contract, Client: "plain", Version: "1", Profiles: profiles})
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
@@ -92,8 +93,21 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		d.c = c
 		d.mu.Unlock()
 		return testee.Reply{OK: true}
+	case "holder":
+		return either(c.holder(ctx, *r.Key, ""))
+	case "watch":
+		return either(c.watch(ctx, *r.Key, r.Count))
+	case "once":
+		return either(c.once(ctx, *r.Key, ms(&r.PeriodMS), ms(r.WaitMS), ms(r.LeaseMS), r.Fail))
+	case "acquire_all":
+		l, f := c.acquireAll(ctx, r.Keys, ms(r.WaitMS), ms(r.LeaseMS))
+		d.mu.Lock()
+		defer d.mu.Unlock()
+		d.locks[r.ID] = l
+		return either(testee.Reply{OK: true}, f)
 	case "acquire":
-		l, f := c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS), r.Share)
+		value, _ := hex.DecodeString(r.Value)
+		l, f := c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS), r.Share, string(value))
 		if f != nil {
 			return describe(f)
 		}
@@ -139,6 +153,9 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		d.mu.Unlock()
 		return testee.Reply{OK: true}
 	case "release":
+		for _, other := range l.others {
+			other.release(ctx)
+		}
 		if f := l.release(ctx); f != nil {
 			return describe(f)
 		}
@@ -205,10 +222,17 @@ func (d *driver) fork(ctx context.Context, c *Client, l *lock, key string) teste
 			c.mu.Unlock()
 		}
 	}
-	if _, f := child.acquire(ctx, key, 0, 30*time.Second, nil); f != nil {
+	if _, f := child.acquire(ctx, key, 0, 30*time.Second, nil, ""); f != nil {
 		return describe(f)
 	}
 	return testee.Reply{OK: true}
+}
+
+func either(r testee.Reply, f *failure) testee.Reply {
+	if f != nil {
+		return describe(f)
+	}
+	return r
 }
 
 func describe(f *failure) testee.Reply {

@@ -130,6 +130,43 @@ type Faults struct {
 	LockForAShare  bool // if the server has no shares
 	ShareUnchecked bool
 
+	// Order and outages: 13.1, 13.4, 13.12, 13.16 to 13.18.
+	NoOrder         bool // each acquire goes by the rotation
+	NoBarrier       bool
+	OvertakesAPause bool
+	NoFurther       bool
+	FurtherForEver  bool
+	AvoidsTheLast   bool // R, K and C avoid only the connection that has just refused
+	NoDialInTurn    bool // R, K and C dial only if no connection is live
+	NothingOwed     bool
+	NoCheck         bool
+	CheckRenews     bool // for the whole lease
+	FixedName       bool
+
+	// The profile value: 2.9, 13.20 to 13.23.
+	ValueRaw         bool // neither escaped nor unescaped
+	ValueOnce        bool // only the first request of a call has it
+	ValueUnchecked   bool
+	ValueAlways      bool // whatever the hello lists
+	HelloOnce        bool
+	QuestionNotMoved bool
+	WatchRepeats     bool // tells of a holder again
+	WatchEnds        bool // when no server can be reached
+	KeysAsUTF16      bool
+	WaitForEach      bool
+	KeepsSome        bool // after a failure
+	SomeNotRenewed   bool
+	KeepForRecord    bool
+	FailureRecorded  bool
+	RecordIgnored    bool
+	AnyRecordSkips   bool
+	HeldSkips        bool
+	NoServerIsBusy   bool
+	RecordOnce       bool // never resends an F
+	RecordReleased   bool // if its F is refused
+	MaximumUnchecked bool
+	OnceNeedsValue   bool
+
 	// The program: 9.8, 13.1, 13.11.
 	StaysOpen          bool // when it is closed
 	ForkedNonces       bool // a child counts on from its parent's

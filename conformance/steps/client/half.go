@@ -67,6 +67,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s.registerServers(sc)
 	s.registerCalls(sc)
 	s.registerSeen(sc)
+	s.registerValue(sc)
 }
 
 // nobody records nothing.

@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -20,6 +21,13 @@ func (s *scenario) registerSeen(sc *godog.ScenarioContext) {
 	step(sc, `the same connection receives "([^"]*)", no later than ([\d.]+) s after the A was read`, s.receivesBy)
 	step(sc, `server 1 receives "([^"]*)", ([\d.]+) s after the H or later`, s.receivesAfterHello)
 	step(sc, `server 1 receives "P \*", 15 s after the last line to it`, s.idlePing)
+	step(sc, `server (\d) receives "([^"]*)" anewWHEN`, s.receivesAnew)
+	step(sc, `an unanswered "([^"]*)" came before that`, s.unansweredBefore)
+	step(sc, `its lease is what is left of ([\d.]+) s`, s.leaseLeft)
+	step(sc, `its name is like program@host:pid`, func() error {
+		return s.w.Expect(defaultName.MatchString(s.cur.Field(2)), "a name like program@host:pid", s.cur.Text)
+	})
+	step(sc, `server (\d) has only 1 open connection within (\d+) s`, s.backToOne)
 	step(sc, `one of the servers receives an A of that key`, s.receivesKey)
 	step(sc, `no server receives "([^"]*)" for ([\d.]+) s`, s.receivesNot)
 	step(sc, `no server has received "([^"]*)"`, s.hasNotReceived)
@@ -155,6 +163,37 @@ func (s *scenario) receivedBefore(pattern string) error {
 	return s.w.Fail(pattern+" before "+s.cur.Text, "not before it"+s.received())
 }
 
+// receivesAnew ignores the lines that came before the last action.
+func (s *scenario) receivesAnew(server int, pattern, text string) error {
+	m, from := moment(text), s.mark
+	return s.expect(fmt.Sprintf("server %d to receive %s%s", server, pattern, m.text), m, func(e *entry) bool {
+		return e.At >= from && e.Conn.Server == s.server(server) && matches(pattern, e)
+	})
+}
+
+func (s *scenario) unansweredBefore(pattern string) error {
+	list := s.net.Lines(func(e *entry) bool { return e == s.cur || matches(pattern, e) && !s.net.Answered(e) })
+	return s.w.Expect(list[0] != s.cur, "an unanswered "+pattern+" before "+s.cur.Text, "the later call was sent first")
+}
+
+func (s *scenario) leaseLeft(total string) error {
+	a, err := s.firstA()
+	if err != nil {
+		return err
+	}
+	left, asked := seconds(total)-(s.cur.At-a.At), seconds(s.cur.Field(3))
+	return s.w.Expect(asked <= left+suite.Told && asked >= left-suite.Slack, "a keep for the "+span(left)+" that are left", s.cur.Text)
+}
+
+var defaultName = regexp.MustCompile(`^.+@.+:\d+$`)
+
+func (s *scenario) backToOne(server int, d string) error {
+	if _, err := s.net.Wait(seconds(d), func() bool { return len(s.server(server).Conns()) <= 1 }); err != nil {
+		return err
+	}
+	return s.hasAtMostOpen(server, 1)
+}
+
 func (s *scenario) receivesBy(pattern, d string) error {
 	a := s.cur
 	if a == nil {
@@ -245,7 +284,7 @@ func (s *scenario) word(n int, word string, want bool) error {
 
 func nonce(e *entry) string {
 	switch {
-	case e == nil, strings.HasPrefix(e.Field(4), "/"): // a share follows the lease directly
+	case e == nil, strings.HasPrefix(e.Field(4), "/"), strings.HasPrefix(e.Field(4), "="): // a share or a value follows the lease directly
 		return ""
 	case e.Op() == "A":
 		return e.Field(4)
