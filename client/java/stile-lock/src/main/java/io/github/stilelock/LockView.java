@@ -7,13 +7,14 @@ import java.util.Optional;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.Condition;
 import java.util.concurrent.locks.Lock;
+import org.jspecify.annotations.Nullable;
 
 /**
  * A key as a {@link Lock}, for code that expects one. {@link Stile#asLock} creates it.
  *
  * <p>Unlike a {@link StileLock}, a view is <b>reentrant and owned by a thread</b>. All views of one
  * key from one client are the same lock. A thread cannot change between shared and exclusive while
- * it holds the key.
+ * it holds the key. If the thread ends without unlocking, the renewal ends too.
  *
  * <p>Methods that lock throw a {@link StileException} if no server is available. If the lock is
  * lost, the thread is not interrupted: reentering and the last {@link #unlock} throw a {@link
@@ -63,9 +64,21 @@ public final class LockView implements Lock {
     return reenter() || enterIfPresent(client.tryOnce(key, options));
   }
 
+  /**
+   * {@inheritDoc}
+   *
+   * <p>Leader elections such as Spring's call this again and again to see whether they still lead.
+   * So a reentry has the safety margin of {@link Stile#lead}: it throws a {@link
+   * LeaseLostException} if renewals have failed and a third of the lease is left, 10 seconds at
+   * most.
+   */
   @Override
   public boolean tryLock(long time, TimeUnit unit) throws InterruptedException {
     Stile.checkInterrupt();
+    Hold hold = holds.get().get(key);
+    if (hold != null && hold.lock().isHeld() && hold.lock().isInDanger()) {
+      throw new LeaseLostException(hold.lock() + " is about to be lost: unlock it first", false);
+    }
     Duration wait = Duration.ofNanos(Math.max(0, Math.min(unit.toNanos(time), MAX_WAIT_NANOS)));
     return reenter() || enterIfPresent(client.tryAcquire(key, options.withWait(wait)));
   }
@@ -131,7 +144,22 @@ public final class LockView implements Lock {
   }
 
   private void enter(StileLock lock) {
+    lock.ownedBy(Thread.currentThread());
     holds.get().put(key, new Hold(lock, options.share(), 1));
+  }
+
+  /** Views are equal if they are the same lock: of one client and key, with the same share. */
+  @Override
+  public boolean equals(@Nullable Object other) {
+    return other instanceof LockView that
+        && client == that.client
+        && key.equals(that.key)
+        && options.share() == that.options.share();
+  }
+
+  @Override
+  public int hashCode() {
+    return key.hashCode();
   }
 
   @Override

@@ -1,6 +1,6 @@
 package io.github.stilelock;
 
-/** A server refused the request. */
+/** A server refused the request, or the client has too many waiting calls (code {@code limit}). */
 public final class RefusedException extends StileException {
   private static final long serialVersionUID = 1L;
 

@@ -27,7 +27,8 @@ import org.jspecify.annotations.Nullable;
 /** The settings of a client. {@link Stile#builder} creates it. It is not thread-safe. */
 public final class StileBuilder {
   private final List<Address> addresses = new ArrayList<>();
-  private String name = "stile-java";
+  private @Nullable String name;
+  private Duration connectTimeout = Duration.ofSeconds(1);
   private boolean onlyListed;
   private @Nullable Duration retryFor;
   private @Nullable Supplier<String> secret;
@@ -46,7 +47,10 @@ public final class StileBuilder {
     }
   }
 
-  /** Sets the client's name in the servers' logs and listings: 1 to 64 bytes without spaces. */
+  /**
+   * Sets the client's name in the servers' logs and listings: 1 to 64 bytes without spaces. The
+   * default is {@code program@host:pid}, where the program is the jar or the main class.
+   */
   public StileBuilder name(String name) {
     this.name = Wire.name(name);
     return this;
@@ -62,29 +66,26 @@ public final class StileBuilder {
 
   /**
    * Gets the secret for each new connection from a thread-safe supplier, so that it can change. The
-   * supplier must be quick: a dial may take only one second.
+   * supplier may take 30 seconds; connections that are opened together share one call.
    */
   public StileBuilder secret(Supplier<String> secret) {
-    this.secret = requireNonNull(secret, "secret");
+    requireNonNull(secret, "secret");
+    this.secret = () -> Wire.secret(secret.get());
     return this;
   }
 
   /**
-   * Reads the secret for each new connection from the first line of a file.
+   * Reads the secret for each new connection from a file like that of the servers: one or two
+   * lines, of which the client sends the first. Blank lines, and blanks around a secret, are
+   * ignored.
    *
    * @throws UncheckedIOException if the file cannot be read now
+   * @throws IllegalArgumentException if the servers would refuse the file, or it exceeds 64 KiB
    */
   public StileBuilder secretFile(Path file) {
-    Wire.secret(readSecret(file));
-    return secret(() -> readSecret(file));
-  }
-
-  private static String readSecret(Path file) {
-    try {
-      return Files.readString(file).split("\n", 2)[0].strip();
-    } catch (IOException e) {
-      throw new UncheckedIOException("cannot read the secret: " + e, e);
-    }
+    SecretFile.read(file);
+    this.secret = () -> SecretFile.read(file);
+    return this;
   }
 
   /** Uses TLS with the JVM's default trust store and key store. */
@@ -149,6 +150,15 @@ public final class StileBuilder {
   }
 
   /**
+   * Sets how long TCP, TLS and the hello may take at one IP address. The default is one second. The
+   * name lookup and the suppliers of secret and TLS context have 30 seconds each (SPEC.md 13.2).
+   */
+  public StileBuilder connectTimeout(Duration timeout) {
+    this.connectTimeout = Duration.ofMillis(Wire.positiveMillis("connectTimeout", timeout));
+    return this;
+  }
+
+  /**
    * Sets whether to refuse redirects to addresses that the client was not given. The default is
    * false.
    */
@@ -167,7 +177,13 @@ public final class StileBuilder {
 
   /** Creates the client, as {@link Stile#connect} does. */
   public Stile connect() {
-    var settings = new Settings(List.copyOf(addresses), name, onlyListed, retryFor);
+    var settings =
+        new Settings(
+            List.copyOf(addresses),
+            name != null ? name : DefaultName.VALUE,
+            onlyListed,
+            retryFor,
+            connectTimeout);
     System.Logger log = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
     return new Stile(Driver.start(settings, new Dialer(secret, tls), log));
   }

@@ -116,12 +116,22 @@ public final class StileLock implements AutoCloseable {
   }
 
   /**
+   * Like {@link #keep}, without blocking. The future completes on a worker thread of the client.
+   */
+  public CompletableFuture<@Nullable Void> keepAsync(Duration lease) {
+    return driver
+        .keep(grant, Wire.positiveMillis("lease", lease))
+        .whenCompleteAsync((result, error) -> {}, driver.workers());
+  }
+
+  /**
    * Releases the lock, and waits for a server to confirm that (SPEC.md 13.12). Only the first of
    * all calls that release or close the lock has an effect.
    *
    * @throws LeaseLostException if the lock was lost, so that your work may have overlapped
    *     another's
-   * @throws UndeliveredException if no server confirms within 5 seconds
+   * @throws UndeliveredException if no server confirms within 5 seconds; the client goes on sending
+   *     the release until the lease ends
    * @throws InterruptedException if the thread is interrupted; the release goes on
    */
   public void release() throws InterruptedException {
@@ -185,6 +195,14 @@ public final class StileLock implements AutoCloseable {
     if (!isHeld()) {
       throw new LeaseLostException(grant + " was lost before the work began", false);
     }
+  }
+
+  void ownedBy(Thread owner) {
+    grant.renewWhileAlive(owner);
+  }
+
+  boolean isInDanger() {
+    return grant.isInDanger(driver.now());
   }
 
   boolean wasLost() {

@@ -9,6 +9,9 @@ import io.github.stilelock.testing.TestCertificate;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicInteger;
 import java.util.function.Supplier;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
@@ -70,6 +73,26 @@ class ConnectTest {
         };
     try (Stile locks = Stile.builder("127.0.0.1:1").secret(vault).connect()) {
       awaitFailure(locks, "the vault is sealed");
+    }
+  }
+
+  @Test
+  void slowSecretSupplierFailsNoCallAndIsShared() throws Exception {
+    var calls = new AtomicInteger();
+    var secret = new CompletableFuture<String>();
+    Supplier<String> vault =
+        () -> {
+          calls.incrementAndGet();
+          return secret.join();
+        };
+    Path file = Files.writeString(directory.resolve("secret"), "open-sesame\n");
+    try (Node node = Node.start("--secret-file=" + file);
+        Stile locks =
+            Stile.builder(node.address()).secret(vault).connectTimeout(PATIENCE).connect()) {
+      var lock = locks.acquireAsync("door", LockOptions.defaults());
+      secret.completeOnTimeout("open-sesame", 100, TimeUnit.MILLISECONDS);
+      assertThat(lock.get().isHeld()).isTrue();
+      assertThat(calls).hasValue(1);
     }
   }
 

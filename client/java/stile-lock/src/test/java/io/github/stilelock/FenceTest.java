@@ -5,9 +5,13 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.stilelock.jdbc.Fence;
 import io.github.stilelock.jdbc.StaleTokenException;
+import java.lang.reflect.InvocationHandler;
+import java.lang.reflect.Proxy;
 import java.sql.Connection;
 import java.sql.DriverManager;
+import java.sql.PreparedStatement;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.util.List;
 import java.util.Map;
 import org.junit.jupiter.api.AutoClose;
@@ -70,5 +74,24 @@ class FenceTest extends WithServer {
       assertThatThrownBy(() -> Fence.update(database, "doc", row, Map.of(), lock))
           .isInstanceOf(IllegalArgumentException.class);
     }
+  }
+
+  @Test
+  void unknownRowCountIsNoSuccess() throws Exception {
+    StileLock lock = pastLock(DEFAULTS);
+    for (int count : List.of(-1, Statement.SUCCESS_NO_INFO)) {
+      var statement = stub(PreparedStatement.class, "executeUpdate", count);
+      var silent = stub(Connection.class, "prepareStatement", statement);
+      assertThatThrownBy(() -> Fence.update(silent, "doc", ROW, Map.of(), lock))
+          .isExactlyInstanceOf(SQLException.class)
+          .hasMessageContaining("row counts");
+    }
+  }
+
+  private static <T> T stub(Class<T> type, String name, Object result) {
+    InvocationHandler handler =
+        (self, method, args) -> method.getName().equals(name) ? result : null;
+    return type.cast(
+        Proxy.newProxyInstance(FenceTest.class.getClassLoader(), new Class<?>[] {type}, handler));
   }
 }

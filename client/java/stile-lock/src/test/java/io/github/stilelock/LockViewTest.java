@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
+import java.time.Duration;
 import java.util.concurrent.TimeUnit;
 import org.junit.jupiter.api.Test;
 
@@ -52,5 +53,28 @@ class LockViewTest extends WithServer {
     assertThatThrownBy(view::unlock).isInstanceOf(LeaseLostException.class);
     view.lock();
     assertThat(view.current().isHeld()).isTrue();
+  }
+
+  @Test
+  void lockOfADeadThreadRunsOut() throws Exception {
+    LockView brief = locks.asLock("door", DEFAULTS.withLease(Duration.ofSeconds(1)));
+    StileLock reachable =
+        Threads.start(
+                () -> {
+                  brief.lock();
+                  return brief.current();
+                })
+            .get();
+    awaitFree("door");
+    assertThat(reachable.isHeld()).isFalse();
+  }
+
+  @Test
+  void viewsOfOneLockAreEqual() {
+    assertThat(locks.asLock("door", DEFAULTS.withLease(HOUR)))
+        .isEqualTo(view)
+        .hasSameHashCodeAs(view)
+        .isNotEqualTo(locks.asLock("gate"))
+        .isNotEqualTo(locks.asLock("door", DEFAULTS.shared()));
   }
 }

@@ -3,28 +3,24 @@ package io.github.stilelock.internal;
 import static io.github.stilelock.internal.Timers.MILLISECOND;
 import static io.github.stilelock.internal.Timers.NEVER;
 
-import io.github.stilelock.ClientClosedException;
 import io.github.stilelock.NotGrantedException;
 import io.github.stilelock.RefusedException;
 import io.github.stilelock.StileException;
-import java.util.concurrent.CancellationException;
-import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /**
  * One acquire, from the call to the start of the lease: SPEC.md 13.6, 13.10 and 13.11.
  *
- * <p>Until it is done, it either has a pending request, or waits in the machine for a connection or
- * for room on one.
+ * <p>Until it is done, it either has a pending request, or waits in its {@link Line} to send one.
  */
-public final class Acquire extends Call<Grant> {
+public final class Acquire extends Seeker<Grant> {
   private static final long ANSWER_GRACE = 200 * MILLISECOND;
   private static final int MAX_RESTARTS = 10;
 
   private final Terms terms;
-  private final Search search;
   private final Timers.Timer limit;
   private Nonce nonce = new Nonce();
+  private long number;
   private long deadline = NEVER;
   private @Nullable Request pending;
 
@@ -38,25 +34,22 @@ public final class Acquire extends Call<Grant> {
   Acquire(Machine machine, Terms terms) {
     super(machine);
     this.terms = terms;
-    this.search = new Search(machine, this, terms);
     this.limit = machine.timers.create(this::onLimit);
   }
 
-  public CompletableFuture<Grant> result() {
-    return result;
+  /** Returns the position among all acquires of this client. */
+  long number() {
+    return number;
   }
 
+  @Override
   boolean mayHaveHappened() {
     return answerLost || pending != null;
   }
 
-  void start(long now) {
-    if (machine.isClosed()) {
-      clientClosed(now);
-      return;
-    }
-    machine.calls.add(this);
-    search.start(now);
+  @Override
+  void begin(long now) {
+    number = ++machine.acquires;
     if (terms.waitMillis() == Wire.NO_QUEUE) {
       deadline = now;
       limit.set(now + ANSWER_GRACE);
@@ -69,17 +62,87 @@ public final class Acquire extends Call<Grant> {
 
   @Override
   void proceed(long now) {
+    pending = null;
+    line().await(this, now);
+  }
+
+  private Line line() {
+    return machine.lines.computeIfAbsent(terms.key(), key -> new Line(machine, key));
+  }
+
+  /** Sends a request if it can. Every earlier call of the key has one out. */
+  void ask(long now) {
+    stopWaiting();
     pending = nonce.takeRevived();
-    if (pending == null) {
-      Connection connection = search.next(nonce, deadline, now);
-      if (connection != null) {
-        send(connection, now);
-      }
+    if (pending != null) {
+      line().sent(this, pending);
+      return;
+    }
+    Request ahead = line().ahead(this);
+    Connection connection = ahead == null ? search.next(now) : behind(ahead, now);
+    if (connection != null) {
+      send(connection, now);
     }
   }
 
-  boolean hasRoomOn(Connection connection) {
-    return connection.hasRoomForAcquire(terms.key());
+  /** Returns a connection on which the call cannot overtake an earlier one: SPEC.md 13.17. */
+  private @Nullable Connection behind(Request ahead, long now) {
+    Connection connection = ahead.connection;
+    if (!connection.isUsable()) {
+      waitIn(machine.awaitingConnection);
+      return null;
+    }
+    Fit fit = fit(connection);
+    if (mayUse(connection) && fit.isGood() && !search.leadsAwayFrom(connection)) {
+      return search.use(connection);
+    }
+    if (ahead.barrier == Request.Barrier.PASSED) {
+      return search.next(now);
+    }
+    if (ahead.barrier == Request.Barrier.REFUSED || !connection.supports("resume")) {
+      if (missingProfile(connection) != null) {
+        return search.next(now);
+      }
+      return fit == Fit.FULL || !mayUse(connection) ? null : search.use(connection);
+    }
+    if (!connection.hasRoom()) {
+      waitIn(connection.backlog);
+    } else if (ahead.barrier == Request.Barrier.NONE) {
+      line().sendBarrier(ahead, now);
+    }
+    return null;
+  }
+
+  @Override
+  Fit fit(Connection connection) {
+    if (!connection.hasRoomToWait()) {
+      return Fit.FULL;
+    }
+    Request last = connection.lastAcquire(terms.key());
+    if (last == null) {
+      return Fit.FREE;
+    }
+    if (nonce.clashesWith(last)) {
+      return Fit.NEEDS_NEW_NONCE;
+    }
+    return last.latestDeadline > deadline ? Fit.BEHIND_LONGER_WAIT : Fit.BEHIND_SHORTER_WAIT;
+  }
+
+  @Override
+  @Nullable String missingProfile(Connection connection) {
+    return terms.share() == 1 || connection.supports("share") ? null : "share";
+  }
+
+  @Override
+  boolean mayUse(Connection connection) {
+    // The acquire keeps its nonce while a silent server may still grant it.
+    return super.mayUse(connection)
+        && (nonce.stranded.isEmpty() || !nonce.clashesWith(connection.lastAcquire(terms.key())));
+  }
+
+  @Override
+  boolean isBehindOwnKey() {
+    return line().ahead(this) != null;
   }
 
   private void send(Connection connection, long now) {
@@ -100,6 +163,7 @@ public final class Acquire extends Call<Grant> {
     if (last != null) {
       pending.chain = last.chain;
     }
+    line().sent(this, pending);
   }
 
   private String nonceFor(Connection connection, @Nullable Request last, long now) {
@@ -133,7 +197,9 @@ public final class Acquire extends Call<Grant> {
       stopWaiting();
       decide(request, answer, now);
     } else if (answer.op() == 'A' && !machine.knowsToken(answer.value()) && !isCancelled(request)) {
-      new Grant(machine, terms, answer.value(), request.connection).releaseInBackground(now);
+      var unwanted = new Grant(machine, terms, answer.value(), request.connection);
+      unwanted.setLease(now, answer.leaseMillis());
+      unwanted.releaseInBackground(now);
     }
   }
 
@@ -193,7 +259,8 @@ public final class Acquire extends Call<Grant> {
     if (++restarts > MAX_RESTARTS) {
       giveUp(ifHopeless, now);
     } else {
-      send(connection, now);
+      search.restartAt(connection);
+      proceed(now);
     }
   }
 
@@ -231,6 +298,7 @@ public final class Acquire extends Call<Grant> {
 
   private void granted(Request request, Answer answer, long now) {
     Connection connection = request.connection;
+    line().leave(this, now);
     grant = new Grant(machine, terms, answer.value(), connection);
     grant.setLease(connection.lastAnsweredSentAt(), answer.leaseMillis());
     long remaining = grant.remaining(now);
@@ -240,7 +308,7 @@ public final class Acquire extends Call<Grant> {
     if (connection.supports("keep") && (remaining == 0 || remaining < whole / 2)) {
       pending = grant.sendKeep(connection, terms.leaseMillis(), new Confirmation(grant), now);
     } else if (remaining > 0) {
-      handOut(grant);
+      handOut(grant, now);
     } else {
       grant.releaseInBackground(now);
       restartAfterLateGrant(connection, now);
@@ -253,8 +321,8 @@ public final class Acquire extends Call<Grant> {
     restart(connection, new NotGrantedException(message, false, true), now);
   }
 
-  private void handOut(Grant confirmed) {
-    confirmed.schedule();
+  private void handOut(Grant confirmed, long now) {
+    confirmed.handOut(now);
     succeed(confirmed);
   }
 
@@ -276,7 +344,7 @@ public final class Acquire extends Call<Grant> {
         late.setLease(request.sentAt, answer.leaseMillis());
       }
       if ((answer.op() == 'K' || answer.isError("unknown-op")) && late.remaining(now) > 0) {
-        handOut(late);
+        handOut(late, now);
       } else if (answer.op() == 'M') {
         search.start(now);
         search.redirected(request, answer, now);
@@ -332,8 +400,8 @@ public final class Acquire extends Call<Grant> {
     if (pending != null) {
       return grant == null && hasOlderAcquire(pending.connection);
     }
-    return machine.acquiresAwaitingRoom.contains(this)
-        && machine.rotation.usable().stream().anyMatch(this::hasOlderAcquire);
+    Request ahead = line().ahead(this);
+    return ahead != null && ahead.connection.isUsable() && ahead.barrier != Request.Barrier.SENT;
   }
 
   private boolean hasOlderAcquire(Connection connection) {
@@ -348,25 +416,19 @@ public final class Acquire extends Call<Grant> {
   private void timeOut(boolean unserved, long now) {
     String text =
         unserved ? "no server granted or refused it in time " + search : "not granted in time";
-    if (machine.acquiresAwaitingRoom.contains(this)) {
-      text += "; too many acquires of this client are waiting";
-    }
     giveUp(new NotGrantedException(this + ": " + text, mayHaveHappened(), unserved), now);
   }
 
-  @Override
-  void clientClosed(long now) {
-    giveUp(new ClientClosedException(this + ": the client is closed", mayHaveHappened()), now);
-  }
-
   /** The caller no longer wants the lock, even if it has just been granted. */
+  @Override
   void abandon(long now) {
     if (!isDone() || grant != null) {
-      giveUp(new CancellationException(), now);
+      super.abandon(now);
     }
   }
 
   /** Ends the acquire without a lock, and leaves nothing behind at the servers. */
+  @Override
   void giveUp(RuntimeException error, long now) {
     Connection connection = pending == null ? null : pending.connection;
     pending = null;
@@ -377,12 +439,13 @@ public final class Acquire extends Call<Grant> {
       cancel = Release.ofNonce(machine, terms.key(), nonce.value);
       cancel.start(connection, now);
     }
+    line().leave(this, now);
   }
 
   @Override
   void stopTimers() {
     limit.stop();
-    search.stop();
+    super.stopTimers();
   }
 
   @Override

@@ -66,6 +66,10 @@ public final class Address {
     }
   }
 
+  boolean isLiteral() {
+    return host.contains(":") || host.matches("\\d+(\\.\\d+){3}");
+  }
+
   boolean isLoopback() {
     return canonicalHost.startsWith("127.")
         || canonicalHost.equals("0:0:0:0:0:0:0:1")

@@ -1,6 +1,7 @@
 package io.github.stilelock.internal;
 
 import io.github.stilelock.ClientClosedException;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
@@ -9,6 +10,7 @@ abstract class Call<T extends @Nullable Object> implements Request.Owner {
   final Machine machine;
   final CompletableFuture<T> result = new CompletableFuture<>();
   private boolean done;
+  private @Nullable Set<Call<?>> waitingIn;
 
   Call(Machine machine) {
     this.machine = machine;
@@ -50,9 +52,17 @@ abstract class Call<T extends @Nullable Object> implements Request.Owner {
     }
   }
 
+  /** Waits until the owner of the set lets its calls proceed. */
+  final void waitIn(Set<Call<?>> calls) {
+    stopWaiting();
+    waitingIn = calls;
+    calls.add(this);
+  }
+
   final void stopWaiting() {
-    machine.awaitingConnection.remove(this);
-    machine.acquiresAwaitingRoom.remove(this);
-    machine.othersAwaitingRoom.remove(this);
+    if (waitingIn != null) {
+      waitingIn.remove(this);
+      waitingIn = null;
+    }
   }
 }

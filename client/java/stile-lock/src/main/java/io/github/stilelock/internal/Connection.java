@@ -24,10 +24,7 @@ final class Connection {
   // A server may close a connection with more than 1,024 unanswered requests. Acquires stop
   // earlier, to leave room for the releases that they wait for.
   private static final int MAX_REQUESTS = 1000;
-  private static final int MAX_ACQUIRES = 900;
-
-  // The waiters of one key must not keep its holder from a second key.
-  private static final int MAX_SAME_KEY = 800;
+  static final int MAX_WAITING = 900;
 
   enum State {
     DIALLING,
@@ -37,6 +34,13 @@ final class Connection {
   }
 
   final Endpoint endpoint;
+
+  /** The calls that wait for this connection to open, or to have room. */
+  final Set<Call<?>> backlog = new LinkedHashSet<>();
+
+  /** Null until the name is looked up. */
+  @Nullable Route route;
+
   private final Machine machine;
   private final LineReader input = new LineReader();
   private final StringBuilder output = new StringBuilder();
@@ -54,6 +58,7 @@ final class Connection {
   private long requests;
   private long readAt = -1;
   private long busySince;
+  private long usedAt;
   private long lastAnsweredSentAt;
 
   Connection(Machine machine, Endpoint endpoint) {
@@ -87,9 +92,13 @@ final class Connection {
     return unanswered.size() < MAX_REQUESTS;
   }
 
-  boolean hasRoomForAcquire(String key) {
-    int count = unanswered.size();
-    return count < MAX_SAME_KEY || (count < MAX_ACQUIRES && lastAcquire(key) == null);
+  boolean hasRoomToWait() {
+    return unanswered.size() < MAX_WAITING;
+  }
+
+  /** Returns when the connection last served a request other than a ping. */
+  long usedAt(long now) {
+    return unanswered.size() > (ping == null ? 0 : 1) ? now : usedAt;
   }
 
   /** Returns when the latest answered request was sent. No lease that is read now began earlier. */
@@ -123,7 +132,7 @@ final class Connection {
       return;
     }
     state = State.LIVE;
-    endpoint.connected();
+    endpoint.connected(this, now);
     machine.connectionsChanged(now);
   }
 
@@ -166,7 +175,15 @@ final class Connection {
     if (input.isTooLong()) {
       fail("the server sent a line of more than 1,024 bytes", now);
     }
-    machine.useCapacity(now);
+    serveBacklog(now);
+  }
+
+  private void serveBacklog(long now) {
+    while (!backlog.isEmpty() && state != State.GREETING && (hasRoom() || !isUsable())) {
+      Call<?> call = backlog.iterator().next();
+      call.stopWaiting();
+      call.proceed(now);
+    }
   }
 
   private void dispatch(String line, long now) {
@@ -190,6 +207,9 @@ final class Connection {
       queues.remove(name);
     }
     unanswered.remove(request);
+    if (request != ping) {
+      usedAt = now;
+    }
     lastAnsweredSentAt = Math.max(lastAnsweredSentAt, request.sentAt);
     request.owner.answered(request, answer, now);
   }
@@ -219,6 +239,7 @@ final class Connection {
     for (Request request : dropped) {
       request.owner.dropped(request, reason, now);
     }
+    serveBacklog(now);
     machine.connectionsChanged(now);
   }
 
@@ -231,7 +252,9 @@ final class Connection {
       } else if (!silent) {
         fallSilent(now);
       } else {
-        fail("no answer to a ping for 2 seconds", now);
+        if (state == State.LIVE) { // The hello has a limit of its own.
+          fail("no answer to a ping for 2 seconds", now);
+        }
         return;
       }
     }
@@ -243,7 +266,7 @@ final class Connection {
     for (Request request : List.copyOf(unanswered)) {
       request.owner.silent(request, now);
     }
-    machine.useCapacity(now);
+    serveBacklog(now);
   }
 
   private long nextWatch() {

@@ -5,6 +5,18 @@ import java.net.InetAddress;
 import java.net.InetSocketAddress;
 import java.net.StandardSocketOptions;
 import java.nio.channels.SocketChannel;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.Future;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import javax.net.ssl.SSLException;
@@ -12,46 +24,62 @@ import org.jspecify.annotations.Nullable;
 
 /** The blocking steps before a hello: secret, DNS, TCP and TLS. An interrupt ends them. */
 public final class Dialer {
-  /** How long an IP address may take if the host has more to try. */
-  private static final int FALLBACK_MILLIS = 300;
+  private static final int PREPARE_SECONDS = 30;
 
   private final @Nullable Supplier<String> secret;
   private final @Nullable Supplier<SSLContext> tls;
 
+  /** The latest run of each step that dials share, by its description. */
+  private final Map<String, Future<?>> steps = new ConcurrentHashMap<>();
+
+  private final Map<Address, InetAddress> lastConnected = new ConcurrentHashMap<>();
+
+  /** The secret is supplied as its bytes. */
   public Dialer(@Nullable Supplier<String> secret, @Nullable Supplier<SSLContext> tls) {
     this.secret = secret;
     this.tls = tls;
   }
 
-  /** Without TLS, only addresses that the user gave receive the secret: SPEC.md 13.9. */
-  String secretFor(Endpoint endpoint) {
-    return secret != null && (endpoint.listed || tls != null) ? Wire.secret(secret.get()) : "";
+  Route prepare(Pool pool, ExecutorService workers)
+      throws IOException, ExecutionException, InterruptedException {
+    // Without TLS, only addresses that the user gave receive the secret: SPEC.md 13.9.
+    boolean sendsSecret = secret != null && (pool.listed || tls != null);
+    String bytes = sendsSecret ? share("getting the secret", secret::get, workers) : "";
+    SSLContext context = tls == null ? null : share("getting the SSLContext", tls::get, workers);
+    String host = pool.address.host;
+    InetAddress[] found =
+        pool.address.isLiteral()
+            ? InetAddress.getAllByName(host)
+            : share("looking up " + host, () -> InetAddress.getAllByName(host), workers);
+    var ips = new ArrayList<>(List.of(found));
+    Collections.rotate(ips, -Math.max(0, ips.indexOf(lastConnected.get(pool.address))));
+    return new Route(ips, bytes, context);
   }
 
-  Transport open(Address address) throws IOException {
-    InetAddress[] candidates = InetAddress.getAllByName(address.host);
-    int last = candidates.length - 1;
-    for (int i = 0; i < last; i++) {
-      try {
-        return open(address, candidates[i], FALLBACK_MILLIS);
-      } catch (SSLException e) {
-        throw e;
-      } catch (IOException ignored) {
-        // The last candidate reports its failure.
-      }
+  @SuppressWarnings("unchecked") // Each description has one type.
+  private <T> T share(String what, Callable<T> step, ExecutorService workers)
+      throws IOException, ExecutionException, InterruptedException {
+    Future<?> run =
+        steps.compute(
+            what, (key, last) -> last == null || last.isDone() ? workers.submit(step) : last);
+    try {
+      return (T) run.get(PREPARE_SECONDS, TimeUnit.SECONDS);
+    } catch (TimeoutException | CancellationException e) {
+      run.cancel(true);
+      throw new IOException(what + " took more than " + PREPARE_SECONDS + " seconds", e);
     }
-    return open(address, candidates[last], 0);
   }
 
-  private Transport open(Address address, InetAddress ip, int timeoutMillis) throws IOException {
+  Transport open(Address address, Route route) throws IOException {
     SocketChannel channel = SocketChannel.open();
     try {
       channel.setOption(StandardSocketOptions.TCP_NODELAY, true);
-      channel.socket().connect(new InetSocketAddress(ip, address.port), timeoutMillis);
-      if (tls == null) {
+      channel.connect(new InetSocketAddress(route.ips().get(0), address.port));
+      lastConnected.put(address, route.ips().get(0));
+      if (route.tls() == null) {
         return new Transport(channel);
       }
-      var transport = new TlsTransport(channel, tls.get(), address);
+      var transport = new TlsTransport(channel, route.tls(), address);
       try {
         transport.handshake();
       } catch (IOException e) {
@@ -62,5 +90,9 @@ public final class Dialer {
       channel.close();
       throw e;
     }
+  }
+
+  void close() {
+    steps.values().forEach(run -> run.cancel(true));
   }
 }

@@ -78,7 +78,7 @@ public final class Driver {
     this.machine = new Machine(settings, randomNoncePrefix(), new Random(), now());
   }
 
-  /** Returns when a server is connected, or every address was dialled once. */
+  /** Returns when a server is connected, every address was dialled once, or after 3 seconds. */
   public static Driver start(Settings settings, Dialer dialer, System.Logger logger) {
     try {
       var driver = new Driver(settings, dialer, logger);
@@ -127,8 +127,8 @@ public final class Driver {
     return acquire;
   }
 
-  public void abandon(Acquire acquire) {
-    execute(acquire::abandon);
+  public void abandon(Seeker<?> call) {
+    execute(call::abandon);
   }
 
   public CompletableFuture<@Nullable Void> keep(Grant grant, long leaseMillis) {

@@ -6,40 +6,53 @@ import static java.util.Objects.requireNonNull;
 import java.lang.System.Logger.Level;
 import org.jspecify.annotations.Nullable;
 
-/** An address in the rotation, with at most one connection: SPEC.md 13.2, 13.5 and 13.8. */
+/**
+ * The place of one connection to an address, in the rotation or as a further one: SPEC.md 13.2,
+ * 13.5, 13.8 and 13.16.
+ */
 final class Endpoint {
   private static final long RECONNECT_EVERY = 3 * SECOND;
-  private static final long DIAL_ON_DEMAND = SECOND;
   private static final long KEEP_UNLISTED = 30 * SECOND;
+  private static final long KEEP_FURTHER = 10 * SECOND;
 
+  final Pool pool;
   final Address address;
-
-  /** Whether the user gave the address, as opposed to a redirect. */
-  final boolean listed;
+  final boolean further;
 
   private final Machine machine;
   private final Timers.Timer reconnect;
   private final Timers.Timer backoff;
   private final Timers.Timer dialTimeout;
   private final Timers.Timer retirement;
+
+  /** Why the earlier IP addresses of this dial failed. */
+  private String failedIps = "";
+
   private @Nullable Connection connection;
   private boolean dialling;
+  private boolean demanded;
   private boolean spare;
   private String failure = "no connection yet";
-  private String lastWarning = "";
   private int failures;
   private long dialledAt;
   private long backoffUntil;
   private long lastDial;
+  private long lostAt = -1;
 
-  Endpoint(Machine machine, Address address, boolean listed) {
+  Endpoint(Machine machine, Pool pool, boolean further) {
     this.machine = machine;
-    this.address = address;
-    this.listed = listed;
+    this.pool = pool;
+    this.address = pool.address;
+    this.further = further;
     this.reconnect = machine.timers.create(this::connect);
     this.backoff = machine.timers.create(this::demand);
     this.dialTimeout = machine.timers.create(this::dialTimedOut);
-    this.retirement = machine.timers.create(this::retire);
+    this.retirement = machine.timers.create(further ? this::closeIfIdle : this::retire);
+  }
+
+  /** Returns the connection while it is being opened. */
+  @Nullable Connection dialling() {
+    return dialling ? connection : null;
   }
 
   /** Returns the connection if its hello was answered. */
@@ -64,7 +77,7 @@ final class Endpoint {
 
   /** Dials in the background. */
   void connect(long now) {
-    dial(RECONNECT_EVERY, now);
+    dial(false, now);
   }
 
   /** Dials for a call that waits, unless there is a connection. */
@@ -73,22 +86,39 @@ final class Endpoint {
       return;
     }
     if (connection != null) {
-      dialTimeout.setNoLaterThan(now + DIAL_ON_DEMAND);
+      demanded = true;
+      if (connection.route != null) {
+        dialTimeout.setNoLaterThan(now + machine.settings.connectTimeout().toNanos());
+      }
     } else if (now < backoffUntil) {
       backoff.setNoLaterThan(backoffUntil);
     } else {
-      dial(DIAL_ON_DEMAND, now);
+      dial(true, now);
     }
   }
 
-  private void dial(long timeout, long now) {
+  private void dial(boolean onDemand, long now) {
     reconnect.stop();
     backoff.stop();
     dialledAt = now;
-    dialTimeout.set(now + timeout);
+    demanded = onDemand;
+    failedIps = "";
     connection = new Connection(machine, this);
     dialling = true;
     machine.dials.add(connection);
+  }
+
+  /** Goes on with the dial at the first IP address of a route. */
+  void connect(Connection next, Route route, long now) {
+    if (next.state() == Connection.State.CLOSED) {
+      return;
+    }
+    long timeout = machine.settings.connectTimeout().toNanos();
+    boolean patient = !demanded && route.isLast();
+    dialTimeout.set(now + (patient ? Math.max(timeout, RECONNECT_EVERY) : timeout));
+    connection = next;
+    next.route = route;
+    machine.dials.add(next);
   }
 
   private void dialTimedOut(long now) {
@@ -96,23 +126,44 @@ final class Endpoint {
     connection.fail(greeting ? "connected, but the hello timed out" : "connect timed out", now);
   }
 
-  void connected() {
+  void connected(Connection opened, long now) {
     machine.log(lastDial == 0 ? Level.DEBUG : Level.INFO, address + ": connected");
     endDial();
-    failures = 0;
-    lastWarning = "";
+    pool.connected();
+    if (further) {
+      retirement.set(now + KEEP_FURTHER);
+      return;
+    }
     promote();
+    machine.reconnected(opened, lostAt, failures > 0, now);
+    failures = 0;
   }
 
   void disconnected(String reason, boolean heardFrom, long now) {
+    Route route = requireNonNull(connection).route;
     connection = null;
-    failure = reason;
+    if (dialling && route != null && !route.isLast() && pool.endpoints.contains(this)) {
+      failedIps += route + ": " + reason + ", ";
+      connect(new Connection(machine, this), route.rest(), now);
+      return;
+    }
+    failure = dialling && !failedIps.isEmpty() ? failedIps + route + ": " + reason : reason;
+    if (further) {
+      if (dialling) {
+        pool.furtherFailed(failure, now);
+      }
+      dialTimeout.stop();
+      retirement.stop();
+      pool.endpoints.remove(this);
+      return;
+    }
     if (dialling) {
-      warn("cannot connect: " + reason);
+      pool.warn("cannot connect: " + failure);
       endDial();
       backoffUntil = now + Backoff.after(failures++);
     } else {
-      warn("connection lost: " + reason);
+      pool.warn("connection lost: " + reason);
+      lostAt = now;
     }
     scheduleRetirement(now);
     long pause = (long) (RECONNECT_EVERY * (0.9 + 0.2 * machine.random.nextDouble()));
@@ -135,18 +186,23 @@ final class Endpoint {
 
   /** The server redirected. */
   void demote(long now) {
-    spare = true;
-    scheduleRetirement(now);
+    if (further) {
+      pool.endpoints.stream().filter(other -> !other.further).forEach(other -> other.demote(now));
+    } else {
+      spare = true;
+      scheduleRetirement(now);
+    }
   }
 
   private void scheduleRetirement(long now) {
-    if (!listed) {
+    if (!pool.listed) {
       retirement.setNoLaterThan(now + KEEP_UNLISTED);
     }
   }
 
   private void retire(long now) {
     machine.rotation.remove(this);
+    pool.endpoints.remove(this);
     if (connection != null) {
       connection.fail("the address is not listed and has not served for 30 seconds", now);
     }
@@ -156,21 +212,19 @@ final class Endpoint {
     machine.connectionsChanged(now);
   }
 
-  /** Logs a warning unless it repeats the last one for this address. */
-  void warn(String warning) {
-    if (!warning.equals(lastWarning)) {
-      for (Endpoint twin : machine.rotation.endpoints) {
-        if (twin.address.equals(address)) {
-          twin.lastWarning = warning;
-        }
-      }
-      machine.log(Level.WARNING, address + ": " + warning);
+  private void closeIfIdle(long now) {
+    long at = requireNonNull(connection).usedAt(now) + KEEP_FURTHER;
+    if (now < at) {
+      retirement.set(at);
+    } else {
+      connection.fail("the further connection is idle", now);
     }
   }
 
   String status() {
     if (live() == null) {
-      return failure;
+      boolean preparing = connection != null && connection.route == null && lastDial == 0;
+      return preparing ? "waiting for the name lookup or the secret" : failure;
     }
     if (usable() == null) {
       return "silent";

@@ -2,14 +2,22 @@ package io.github.stilelock.internal;
 
 import static io.github.stilelock.internal.Timers.MILLISECOND;
 
+import java.util.HashMap;
+import java.util.Map;
 import org.jspecify.annotations.Nullable;
 
-/** A call that follows an acquire. It prefers the connection of that acquire: SPEC.md 13.4. */
+/**
+ * A call that follows an acquire. It prefers the connection of that acquire, and then gives every
+ * node its turn: SPEC.md 13.4.
+ */
 abstract class FollowUp extends Call<@Nullable Void> {
   static final long RESEND_EVERY = 200 * MILLISECOND;
 
+  private record Failure(int turn, boolean redirected) {}
+
   private final String profile;
-  private @Nullable Connection declinedBy;
+  private final Map<Address, Failure> failures = new HashMap<>();
+  private int turns;
   private @Nullable Endpoint redirect;
 
   FollowUp(Machine machine, String profile) {
@@ -20,50 +28,56 @@ abstract class FollowUp extends Call<@Nullable Void> {
   /** Returns the connection for the next request, or null if the call now waits for one. */
   final @Nullable Connection route(@Nullable Connection origin, long now) {
     stopWaiting();
-    Connection connection = choose(origin);
+    Connection connection = redirect == null ? null : redirect.usable();
+    if (!serves(connection)) {
+      connection = choose(origin, now);
+    }
     if (connection == null) {
       machine.rotation.demandAll(now);
-      machine.awaitingConnection.add(this);
+      waitIn(machine.awaitingConnection);
       return null;
     }
     if (!connection.hasRoom()) {
-      machine.othersAwaitingRoom.add(this);
+      waitIn(connection.backlog);
       return null;
     }
-    declinedBy = null;
     redirect = null;
     return connection;
   }
 
-  private @Nullable Connection choose(@Nullable Connection origin) {
-    Connection named = redirect == null ? null : redirect.usable();
-    if (isReady(named)) {
-      return named;
-    }
-    if (isReady(origin)) {
-      return origin;
-    }
-    Connection fallback = null;
-    for (Connection connection : machine.rotation.usable()) {
-      if (fallback != null && !fallback.hasRoom() && connection.endpoint.isSpare()) {
-        break; // A spare would only redirect to the full connection.
-      }
-      if (isReady(connection)) {
-        return connection;
-      }
-      if (fallback == null && connection.supports(profile)) {
-        fallback = connection;
+  /** Returns the connection whose address has not failed the call, or did so longest ago. */
+  private @Nullable Connection choose(@Nullable Connection origin, long now) {
+    Connection best = serves(origin) ? origin : null;
+    if (best == null || lastTurn(best.endpoint) > 0) {
+      for (Connection connection : machine.rotation.usable()) {
+        if (serves(connection)
+            && (best == null || lastTurn(connection.endpoint) < lastTurn(best.endpoint))) {
+          best = connection;
+        }
       }
     }
-    return fallback;
+    if (best != null && lastTurn(best.endpoint) > 0) {
+      for (Endpoint endpoint : machine.rotation.endpoints) {
+        if (lastTurn(endpoint) == 0) {
+          endpoint.demand(now);
+        }
+      }
+    }
+    return best;
   }
 
-  private boolean isReady(@Nullable Connection connection) {
-    return connection != null
-        && connection != declinedBy
-        && connection.isUsable()
-        && connection.supports(profile)
-        && connection.hasRoom();
+  private boolean serves(@Nullable Connection connection) {
+    return connection != null && connection.isUsable() && connection.supports(profile);
+  }
+
+  private int lastTurn(Endpoint endpoint) {
+    Failure failure = failures.get(endpoint.address);
+    return failure == null ? 0 : failure.turn();
+  }
+
+  /** The connection of a request was lost, or is silent. */
+  final void unanswered(Request request) {
+    failures.put(request.connection.endpoint.address, new Failure(++turns, false));
   }
 
   /** Whether the server did nothing, and the call should try again. */
@@ -71,12 +85,18 @@ abstract class FollowUp extends Call<@Nullable Void> {
     return answer.op() == 'M' || answer.isUnavailable();
   }
 
-  /** Steers the next request away from a server that declined. */
-  final void declined(Request request, Answer answer, long now) {
-    declinedBy = request.connection;
-    redirect = answer.op() == 'M' ? machine.rotation.follow(request.connection, answer, now) : null;
-    if (answer.op() != 'M') {
+  /** Steers the next request away from a server that declined. Returns whether it has a lead. */
+  final boolean declined(Request request, Answer answer, long now) {
+    boolean moved = answer.op() == 'M';
+    failures.put(request.connection.endpoint.address, new Failure(++turns, moved));
+    redirect = moved ? machine.rotation.follow(request.connection, answer, now) : null;
+    Failure earlier = redirect == null ? null : failures.get(redirect.address);
+    if (earlier != null && earlier.redirected()) {
+      redirect = null; // Two nodes that name each other must not keep the call from a third.
+    }
+    if (!moved) {
       machine.rotation.demandAll(now); // The active server may be one that is not connected.
     }
+    return redirect != null;
   }
 }

@@ -28,6 +28,7 @@ public final class Grant {
   private final Deque<Keep> keeps = new ArrayDeque<>(1);
 
   private volatile @Nullable Reference<?> handle;
+  private volatile @Nullable Thread owner;
   private volatile long leaseMillis;
   private volatile long leaseEnd;
 
@@ -37,6 +38,10 @@ public final class Grant {
   private Connection connection;
   private long leaseStart;
   private long renewNotBefore;
+
+  /** When a server last showed that the lock is held; never, until the caller has it. */
+  private long shownAt = NEVER;
+
   private boolean renews;
   private boolean ended;
   private boolean released;
@@ -77,6 +82,41 @@ public final class Grant {
     this.handle = handle;
   }
 
+  /** Stops the renewal once this thread has ended. */
+  public void renewWhileAlive(Thread owner) {
+    this.owner = owner;
+  }
+
+  /** Whether the lock is renewed, but so little of its lease is left that a leader should stop. */
+  public boolean isInDanger(long now) {
+    return terms.renews() && remaining(now) < leaderNotice(leaseMillis * MILLISECOND);
+  }
+
+  private static long leaderNotice(long lease) {
+    return Math.min(lease / 3, MAX_LEADER_NOTICE);
+  }
+
+  long millisLeft(long now) {
+    return Math.max(1, (leaseEnd - now) / MILLISECOND);
+  }
+
+  void handOut(long now) {
+    shownAt = now;
+    schedule();
+  }
+
+  /** Asks whether a lock that was held over a lost connection still is: SPEC.md 13.18. */
+  void checkIfHeldAt(long lostAt, long now) {
+    if (shownAt > lostAt || !keeps.isEmpty() || !checkLease(now)) {
+      return;
+    }
+    if (renews) {
+      renew(now);
+    } else {
+      keep(new Keep(machine, this, millisLeft(now), Keep.Purpose.CHECK), now);
+    }
+  }
+
   Connection connection() {
     return connection;
   }
@@ -101,7 +141,7 @@ public final class Grant {
   }
 
   private long noticeAt() {
-    return terms.leads() ? leaseEnd - Math.min(thirdOfLease(), MAX_LEADER_NOTICE) : leaseEnd;
+    return terms.leads() ? leaseEnd - leaderNotice(leaseEnd - leaseStart) : leaseEnd;
   }
 
   private long thirdOfLease() {
@@ -124,11 +164,14 @@ public final class Grant {
 
   private void renew(long now) {
     Reference<?> reference = handle;
-    if (reference != null && reference.refersTo(null)) {
+    boolean collected = reference != null && reference.refersTo(null);
+    if (collected || (owner != null && !owner.isAlive())) {
       renews = false;
-      machine.log(
-          Level.WARNING,
-          this + " was garbage collected without being closed: its lease will run out");
+      String fate =
+          collected
+              ? " was garbage collected without being closed"
+              : " was not unlocked by the thread \"" + owner.getName() + "\", which has ended";
+      machine.log(Level.WARNING, this + fate + ": its lease will run out");
     } else {
       keep(new Keep(machine, this, Math.max(1, leaseMillis), Keep.Purpose.AUTOMATIC), now);
     }
@@ -226,7 +269,12 @@ public final class Grant {
     }
     if (checkLease(now) && !keep.isDone()) {
       connection = request.connection;
-      setLease(request.sentAt, millis);
+      shownAt = request.sentAt;
+      if (keep.purpose == Keep.Purpose.CHECK) {
+        leaseEnd = Math.min(leaseEnd, request.sentAt + millis * MILLISECOND);
+      } else {
+        setLease(request.sentAt, millis);
+      }
     }
     if (!checkLease(now)) {
       releaseInBackground(now); // The lock stays lost, so nobody would use the new lease.
@@ -274,7 +322,7 @@ public final class Grant {
     end();
     if (!released) {
       released = true;
-      newRelease().start(connection, now);
+      newRelease().start(connection, leaseEnd, now);
     }
   }
 

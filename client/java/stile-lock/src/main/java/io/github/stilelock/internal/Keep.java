@@ -11,13 +11,15 @@ final class Keep extends FollowUp {
     AUTOMATIC,
     /** The holder asked for it. */
     MANUAL,
+    /** The client finds out whether a server still knows the lock, and adds no time. */
+    CHECK,
     /** The holder is done, and leaves the key to this lease. */
     FINAL
   }
 
   final Purpose purpose;
   private final Grant grant;
-  private final long leaseMillis;
+  private long leaseMillis;
   private final Timers.Timer timer;
   private @Nullable Request pending;
   private boolean answerLost;
@@ -67,6 +69,9 @@ final class Keep extends FollowUp {
     if (pending != null) {
       abandonRequest();
     }
+    if (purpose == Purpose.CHECK) {
+      leaseMillis = grant.millisLeft(now);
+    }
     pending = grant.sendKeep(connection, leaseMillis, this, now);
     notBefore = now + RESEND_EVERY;
     if (purpose != Purpose.FINAL) {
@@ -112,12 +117,14 @@ final class Keep extends FollowUp {
 
   @Override
   public void silent(Request request, long now) {
+    unanswered(request);
     proceed(now);
   }
 
   @Override
   public void dropped(Request request, String reason, long now) {
     if (request == pending) {
+      unanswered(request);
       abandonRequest();
       proceed(now);
     }

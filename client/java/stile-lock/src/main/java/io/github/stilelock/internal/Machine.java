@@ -2,6 +2,7 @@ package io.github.stilelock.internal;
 
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
+import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -10,7 +11,6 @@ import java.util.Queue;
 import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.function.BiPredicate;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -22,6 +22,7 @@ import org.jspecify.annotations.Nullable;
  */
 final class Machine {
   private static final int REMEMBERED_TOKENS = 1024;
+  private static final long START_WITHIN = 3 * Timers.SECOND;
 
   record LogEntry(Level level, String message) {}
 
@@ -31,7 +32,7 @@ final class Machine {
   final Queue<Runnable> completions = new ArrayDeque<>();
   final Queue<LogEntry> logs = new ArrayDeque<>();
 
-  /** Completes when a server is connected, or every address was dialled once. */
+  /** Completes when a server is connected, every address was dialled once, or time is up. */
   final CompletableFuture<@Nullable Void> started = new CompletableFuture<>();
 
   final Timers timers = new Timers();
@@ -41,8 +42,18 @@ final class Machine {
 
   final Set<Call<?>> calls = new LinkedHashSet<>();
   final Set<Call<?>> awaitingConnection = new LinkedHashSet<>();
-  final Set<Acquire> acquiresAwaitingRoom = new LinkedHashSet<>();
-  final Set<Call<?>> othersAwaitingRoom = new LinkedHashSet<>();
+
+  /** The acquires that wait, by key. */
+  final Map<String, Line> lines = new HashMap<>();
+
+  /** The releases that have ended as undelivered, and are still sent: SPEC.md 13.12. */
+  final Set<Release> owed = new LinkedHashSet<>();
+
+  /** How many acquires were started. */
+  long acquires;
+
+  /** How many seekers are under way. */
+  int seekers;
 
   /** The grants that are held, by token. */
   final Map<String, Grant> grants = new LinkedHashMap<>();
@@ -57,6 +68,7 @@ final class Machine {
     this.noncePrefix = noncePrefix;
     this.random = random;
     this.rotation = new Rotation(this, now);
+    timers.create(at -> completions.add(() -> started.complete(null))).set(now + START_WITHIN);
   }
 
   void log(Level level, String message) {
@@ -91,26 +103,15 @@ final class Machine {
         call.proceed(now);
       }
     }
-    useCapacity(now);
   }
 
-  /** Resumes the calls that wait for room on a connection. */
-  void useCapacity(long now) {
-    resume(othersAwaitingRoom, (call, connection) -> connection.hasRoom(), now);
-    resume(acquiresAwaitingRoom, Acquire::hasRoomOn, now);
-  }
-
-  private <C extends Call<?>> void resume(
-      Set<C> waiting, BiPredicate<C, Connection> hasRoom, long now) {
-    // A call may join the end again, so each gets one turn.
-    int turns = waiting.size();
-    while (turns-- > 0 && !waiting.isEmpty()) {
-      C first = waiting.iterator().next();
-      if (rotation.isSaturated(connection -> hasRoom.test(first, connection))) {
-        return;
-      }
-      waiting.remove(first);
-      first.proceed(now);
+  /** A server is reachable again. The last connection of its endpoint ended at {@code lostAt}. */
+  void reconnected(Connection connection, long lostAt, boolean afterFailedDials, long now) {
+    if (afterFailedDials) {
+      List.copyOf(owed).forEach(release -> release.proceed(now));
+    }
+    if (connection.supports("keep") && !closed) {
+      List.copyOf(grants.values()).forEach(grant -> grant.checkIfHeldAt(lostAt, now));
     }
   }
 

@@ -10,6 +10,7 @@ import org.jspecify.annotations.Nullable;
 /** The release of a grant, or the cancel of a nonce, until a server confirms it: SPEC.md 13.12. */
 final class Release extends FollowUp {
   private static final long DELIVER_FOR = 5 * SECOND;
+  private static final long OWED_EVERY = 3 * SECOND;
 
   private final String line;
   private final String key;
@@ -55,15 +56,18 @@ final class Release extends FollowUp {
 
   @Override
   void proceed(long now) {
-    if (now >= deadline) {
-      fail(
-          new UndeliveredException(
-              this
-                  + ": no server confirmed it within 5 seconds "
-                  + machine.rotation.describe(Map.of())));
+    if (isDone()) {
+      if (now >= leaseEnd || machine.isClosed()) {
+        settle();
+        return;
+      }
+      timer.set(now + OWED_EVERY);
+    } else if (now >= deadline) {
+      undelivered(now);
       return;
+    } else {
+      retryIn(RESEND_EVERY, now);
     }
-    retryIn(RESEND_EVERY, now);
     if (pending != null && !pending.connection.isSilent()) {
       return;
     }
@@ -74,12 +78,32 @@ final class Release extends FollowUp {
     }
   }
 
+  private void undelivered(long now) {
+    String reasons = machine.rotation.describe(Map.of());
+    fail(new UndeliveredException(this + ": no server confirmed it within 5 seconds " + reasons));
+    if (now < leaseEnd) {
+      machine.owed.add(this);
+      timer.set(now + OWED_EVERY);
+    }
+  }
+
+  private void settle() {
+    machine.owed.remove(this);
+    timer.stop();
+    stopWaiting();
+  }
+
   @Override
   public void answered(Request request, Answer answer, long now) {
     if (request == pending) {
       pending = null;
     }
     if (isDone()) {
+      if (!isDeclined(answer)) {
+        settle();
+      } else if (machine.owed.contains(this) && declined(request, answer, now)) {
+        timer.set(now + RESEND_EVERY);
+      }
       return;
     }
     if (isDeclined(answer)) {
@@ -99,16 +123,25 @@ final class Release extends FollowUp {
 
   @Override
   public void dropped(Request request, String reason, long now) {
-    if (request != pending || isDone()) {
+    if (request != pending) {
       return;
     }
     pending = null;
+    unanswered(request);
+    if (isDone()) {
+      return;
+    }
     for (Connection other : machine.rotation.usable()) {
       if (!other.endpoint.address.equals(request.connection.endpoint.address)) {
         retrySoon(now);
         return;
       }
     }
+  }
+
+  @Override
+  public void silent(Request request, long now) {
+    unanswered(request);
   }
 
   private void retrySoon(long now) {

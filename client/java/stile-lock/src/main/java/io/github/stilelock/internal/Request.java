@@ -29,16 +29,26 @@ final class Request {
     }
   }
 
+  /** What became of the barrier behind an acquire: SPEC.md 13.17. */
+  enum Barrier {
+    NONE,
+    SENT,
+    PASSED,
+    REFUSED
+  }
+
   final Connection connection;
   final Owner owner;
   final long sentAt;
-  private final long index;
+  final long index;
 
   /** The token or nonce in the request, or "". */
   final String proof;
 
   /** For an acquire: the latest deadline among it and the acquires of its key before it. */
   long latestDeadline;
+
+  Barrier barrier = Barrier.NONE;
 
   /** Shared by acquires of a key that were pending behind each other. */
   Object chain = new Object();

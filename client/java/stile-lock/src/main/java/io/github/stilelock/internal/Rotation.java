@@ -8,7 +8,6 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.StringJoiner;
-import java.util.function.Predicate;
 import org.jspecify.annotations.Nullable;
 
 /** The endpoints, and the order in which calls use them: SPEC.md 13.1, 13.4, 13.8 and 13.9. */
@@ -26,15 +25,15 @@ final class Rotation {
 
   Rotation(Machine machine, long now) {
     this.machine = machine;
-    var addresses = new ArrayList<>(new LinkedHashSet<>(machine.settings.addresses()));
-    if (addresses.size() == 1) {
-      addresses.add(addresses.get(0)); // A call needs somewhere to go when one connection ends.
-    }
+    var addresses = new LinkedHashSet<>(machine.settings.addresses());
     for (Address address : addresses) {
-      var endpoint = new Endpoint(machine, address, true);
-      endpoints.add(endpoint);
-      endpoint.connect(now);
+      var pool = new Pool(machine, address, true);
+      endpoints.add(pool.add(false));
+      if (addresses.size() == 1) {
+        endpoints.add(pool.add(false)); // A call needs somewhere to go when one connection ends.
+      }
     }
+    endpoints.forEach(endpoint -> endpoint.connect(now));
     maxEndpoints = endpoints.size() + MAX_UNLISTED;
   }
 
@@ -50,21 +49,6 @@ final class Rotation {
       }
     }
     return usable;
-  }
-
-  /** Whether there are connections that serve, and none of them has room. */
-  boolean isSaturated(Predicate<Connection> hasRoom) {
-    boolean saturated = false;
-    for (Connection connection : usable()) {
-      if (saturated && connection.endpoint.isSpare()) {
-        break;
-      }
-      if (hasRoom.test(connection)) {
-        return false;
-      }
-      saturated = true;
-    }
-    return saturated;
   }
 
   /** Whether a server is connected, or every address was dialled once. */
@@ -101,11 +85,11 @@ final class Rotation {
     Endpoint target = find(address);
     String objection = objection(from, address, target != null);
     if (objection != null) {
-      from.endpoint.warn("redirect to " + address + " refused: " + objection);
+      from.endpoint.pool.warn("redirect to " + address + " refused: " + objection);
       return null;
     }
     if (target == null) {
-      target = new Endpoint(machine, address, false);
+      target = new Pool(machine, address, false).add(false);
       endpoints.add(target);
     }
     for (Endpoint endpoint : endpoints) {

@@ -5,6 +5,7 @@ import static io.github.stilelock.internal.Timers.SECOND;
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.UnsupportedException;
+import io.github.stilelock.internal.Seeker.Fit;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.HashMap;
@@ -13,8 +14,8 @@ import java.util.Map;
 import org.jspecify.annotations.Nullable;
 
 /**
- * The search of one acquire for the active server: SPEC.md 13.7. Each round asks every live
- * connection once, and dials every address that is down.
+ * The search of one call for the active server: SPEC.md 13.7. Each round asks every live connection
+ * once, and dials every address that is down.
  */
 final class Search {
   static final long RETRY_FOR = 10 * SECOND;
@@ -22,9 +23,11 @@ final class Search {
   /** A server that is not active holds a request for less than this: SPEC.md 12.3. */
   private static final long MAX_HOLD = 3 * SECOND;
 
+  /** How many connections to one address may have room, and yet not suit a call. */
+  private static final int MAX_UNSUITED = 8;
+
   private final Machine machine;
-  private final Acquire acquire;
-  private final Terms terms;
+  private final Seeker<?> call;
   private final Timers.Timer pause;
   private final List<Connection> asked = new ArrayList<>(2);
   private final Map<Address, String> seen = new HashMap<>();
@@ -33,11 +36,11 @@ final class Search {
   private long dialsBeforeRound;
   private long startedAt;
   private boolean declined;
+  private boolean hasAsked;
 
-  Search(Machine machine, Acquire acquire, Terms terms) {
+  Search(Machine machine, Seeker<?> call) {
     this.machine = machine;
-    this.acquire = acquire;
-    this.terms = terms;
+    this.call = call;
     this.pause = machine.timers.create(this::nextRound);
   }
 
@@ -50,48 +53,71 @@ final class Search {
     pause.stop();
   }
 
-  /** Returns the connection to ask next, or null if the acquire now waits or has failed. */
-  @Nullable Connection next(Nonce nonce, long deadline, long now) {
-    Connection next = redirect == null ? null : redirect.usable();
-    redirect = null;
-    if (next != null && !isCapable(next)) {
-      failUnsupported(now);
+  /** Goes on from where the call before this one in its line has ended. */
+  void takeOver(Search earlier) {
+    startedAt = Math.max(startedAt, earlier.startedAt);
+    dialsBeforeRound = Math.max(dialsBeforeRound, earlier.dialsBeforeRound);
+    earlier.seen.forEach(seen::putIfAbsent);
+  }
+
+  /** Returns the connection to ask next, or null if the call now waits or has failed. */
+  @Nullable Connection next(long now) {
+    Connection named = named();
+    if (named != null && call.missingProfile(named) != null) {
+      redirect = null;
+      failUnsupported(named, now);
       return null;
     }
-    if (next == null || !mayAsk(next, nonce) || !next.hasRoomForAcquire(terms.key())) {
-      next = best(nonce, deadline);
-      if (next == null) {
-        roundFailed(now);
-        return null;
-      }
-      if (!next.hasRoomForAcquire(terms.key())) {
-        machine.acquiresAwaitingRoom.add(acquire);
-        return null;
-      }
-      machine.rotation.advancePast(next.endpoint);
+    boolean rotates = named == null || !mayAsk(named);
+    Connection first = rotates ? best() : named;
+    if (first == null) {
+      redirect = null;
+      roundFailed(now);
+      return null;
     }
-    asked.add(next);
-    return next;
+    Connection next = call.fit(first).isGood() ? first : beside(first, now);
+    if (next == null) {
+      return null;
+    }
+    if (rotates && call instanceof Acquire) {
+      machine.rotation.advancePast(first.endpoint);
+    }
+    use(first);
+    return use(next);
   }
 
-  /** How well a connection suits an acquire, best first. */
-  private enum Fit {
-    FREE,
-    BEHIND_SHORTER_WAIT,
-    BEHIND_LONGER_WAIT,
-    NEEDS_NEW_NONCE,
-    FULL
+  /** Notes that the call asks this connection now. */
+  Connection use(Connection connection) {
+    redirect = null;
+    hasAsked = true;
+    if (!asked.contains(connection)) {
+      asked.add(connection);
+    }
+    return connection;
   }
 
-  private @Nullable Connection best(Nonce nonce, long deadline) {
+  /** Whether a redirect, or the rotation for the first request, leads to another address. */
+  boolean leadsAwayFrom(Connection connection) {
+    Connection next = hasAsked ? named() : best();
+    return next != null
+        && mayAsk(next)
+        && !next.endpoint.address.equals(connection.endpoint.address)
+        && (hasAsked || call.fit(next).isGood());
+  }
+
+  private @Nullable Connection named() {
+    return redirect == null ? null : redirect.usable();
+  }
+
+  private @Nullable Connection best() {
     Connection best = null;
     Fit bestFit = Fit.FULL;
     for (Connection connection : machine.rotation.usable()) {
       if (bestFit == Fit.FREE || (best != null && connection.endpoint.isSpare())) {
         break;
       }
-      Fit fit = fit(connection, nonce, deadline);
-      if (mayAsk(connection, nonce) && (best == null || fit.compareTo(bestFit) < 0)) {
+      Fit fit = call.fit(connection);
+      if (mayAsk(connection) && (best == null || fit.compareTo(bestFit) < 0)) {
         best = connection;
         bestFit = fit;
       }
@@ -99,56 +125,82 @@ final class Search {
     return best;
   }
 
-  private Fit fit(Connection connection, Nonce nonce, long deadline) {
-    if (!connection.hasRoomForAcquire(terms.key())) {
-      return Fit.FULL;
+  /** Looks for a better connection to the same address, and may open one: SPEC.md 13.16. */
+  private @Nullable Connection beside(Connection first, long now) {
+    Pool pool = first.endpoint.pool;
+    Connection best = first;
+    Fit bestFit = call.fit(first);
+    int unsuited = 0;
+    for (Endpoint endpoint : pool.endpoints) {
+      Connection connection = endpoint.usable();
+      if (connection == null || !connection.hasRoomToWait()) {
+        continue;
+      }
+      Fit fit = mayAsk(connection) ? call.fit(connection) : Fit.FULL;
+      if (fit.isGood()) {
+        return connection;
+      }
+      if (fit != Fit.NEEDS_NEW_NONCE) {
+        unsuited++;
+      }
+      if (fit.compareTo(bestFit) < 0) {
+        best = connection;
+        bestFit = fit;
+      }
     }
-    Request last = connection.lastAcquire(terms.key());
-    if (last == null) {
-      return Fit.FREE;
+    boolean wanted = unsuited < MAX_UNSUITED && (bestFit == Fit.FULL || call.isBehindOwnKey());
+    Connection dial = wanted ? pool.dialFurther(now) : null;
+    if (dial != null) {
+      call.waitIn(dial.backlog);
+    } else if (bestFit != Fit.FULL) {
+      return best;
+    } else if (!call.isBehindOwnKey()) {
+      noRoom(pool, now);
     }
-    if (nonce.clashesWith(last)) {
-      return Fit.NEEDS_NEW_NONCE;
-    }
-    return last.latestDeadline > deadline ? Fit.BEHIND_LONGER_WAIT : Fit.BEHIND_SHORTER_WAIT;
+    return null;
   }
 
-  private boolean mayAsk(Connection connection, Nonce nonce) {
-    // The acquire keeps its nonce while a silent server may still grant it.
-    return !asked.contains(connection)
-        && isCapable(connection)
-        && (nonce.stranded.isEmpty() || !nonce.clashesWith(connection.lastAcquire(terms.key())));
+  private void noRoom(Pool pool, long now) {
+    seen.put(pool.address, ("all connections are full; " + pool.failure()).strip());
+    if (keepTrying(true, false, now)) {
+      call.waitIn(machine.awaitingConnection);
+    } else {
+      String message = call + ": no connection has room for it " + this;
+      call.giveUp(new NoConnectionException(message, call.mayHaveHappened()), now);
+    }
   }
 
-  private boolean isCapable(Connection connection) {
-    return terms.share() == 1 || connection.supports("share");
+  private boolean mayAsk(Connection connection) {
+    return !asked.contains(connection) && call.mayUse(connection);
   }
 
   /** Every live connection was asked in vain. */
   private void roundFailed(long now) {
-    boolean connected = false;
+    Connection incapable = null;
     boolean capable = false;
     boolean dialling = false;
     for (Endpoint endpoint : machine.rotation.endpoints) {
       Connection live = endpoint.live();
-      if (live != null) {
-        connected = true;
-        capable |= isCapable(live);
+      if (live != null && call.missingProfile(live) == null) {
+        capable = true;
+      } else if (live != null) {
+        incapable = live;
       } else if (!endpoint.wasDialledSince(dialsBeforeRound)) {
         endpoint.demand(now);
         dialling = true;
       }
     }
-    if (connected && !capable && !dialling) {
-      failUnsupported(now);
+    boolean connected = capable || incapable != null;
+    if (incapable != null && !capable && !dialling) {
+      failUnsupported(incapable, now);
     } else if (keepTrying(connected, dialling, now)) {
-      machine.awaitingConnection.add(acquire);
+      call.waitIn(machine.awaitingConnection);
     } else if (connected) {
-      String message = acquire + ": no server is active " + this;
-      acquire.giveUp(new NoActiveException(message, acquire.mayHaveHappened()), now);
+      String message = call + ": no server is active " + this;
+      call.giveUp(new NoActiveException(message, call.mayHaveHappened()), now);
     } else {
-      String message = acquire + ": no server could be reached " + this;
-      acquire.giveUp(new NoConnectionException(message, acquire.mayHaveHappened()), now);
+      String message = call + ": no server could be reached " + this;
+      call.giveUp(new NoConnectionException(message, call.mayHaveHappened()), now);
     }
   }
 
@@ -164,19 +216,19 @@ final class Search {
       pause.set(nextRound);
       return true;
     }
-    return dialling && now <= Math.max(limit, startedAt + RETRY_FOR);
+    return dialling;
   }
 
-  private void failUnsupported(long now) {
-    String message = acquire + ": the servers do not support shared locks: upgrade them";
-    acquire.giveUp(new UnsupportedException(message, acquire.mayHaveHappened()), now);
+  private void failUnsupported(Connection connection, long now) {
+    String message = call + ": the servers do not support shared locks: upgrade them";
+    call.giveUp(new UnsupportedException(message, call.mayHaveHappened()), now);
   }
 
   private void nextRound(long now) {
     resetRound();
     rounds++;
-    if (machine.awaitingConnection.remove(acquire)) {
-      acquire.proceed(now);
+    if (machine.awaitingConnection.remove(call)) {
+      call.proceed(now);
     }
   }
 
@@ -185,6 +237,12 @@ final class Search {
     redirect = null;
     pause.stop();
     dialsBeforeRound = machine.rotation.dialsEnded;
+  }
+
+  /** Has the call ask this connection again. */
+  void restartAt(Connection connection) {
+    resetRound();
+    redirect = connection.endpoint;
   }
 
   void redirected(Request request, Answer answer, long now) {
@@ -207,7 +265,7 @@ final class Search {
   private void failed(Request request, String reason, long now) {
     seen.put(request.connection.endpoint.address, reason);
     if (now > request.sentAt + MAX_HOLD) {
-      // The request stood in a queue, so the acquire gets the full time for this failover.
+      // The request stood in a queue, so the call gets the full time for this failover.
       startedAt = now;
       declined = false;
       rounds = 0;

@@ -11,6 +11,11 @@ import org.jspecify.annotations.Nullable;
  * @param name the bytes of the name in the hello
  * @param onlyListed whether to refuse redirects to other addresses
  * @param retryFor how long an acquire looks for an active server; null for the rule of SPEC.md 13.7
+ * @param connectTimeout the time for TCP, TLS and the hello of one IP address
  */
 public record Settings(
-    List<Address> addresses, String name, boolean onlyListed, @Nullable Duration retryFor) {}
+    List<Address> addresses,
+    String name,
+    boolean onlyListed,
+    @Nullable Duration retryFor,
+    Duration connectTimeout) {}

@@ -7,7 +7,9 @@ import java.nio.channels.SelectionKey;
 import java.nio.channels.Selector;
 import java.util.HashMap;
 import java.util.Map;
+import java.util.concurrent.ExecutionException;
 import java.util.concurrent.Future;
+import org.jspecify.annotations.Nullable;
 
 /** The sockets behind the machine's connections. The driver's lock guards them. */
 final class Sockets {
@@ -34,17 +36,23 @@ final class Sockets {
     }
     while (!machine.dials.isEmpty()) {
       Connection connection = machine.dials.remove();
-      dials.put(connection, driver.workers().submit(() -> dial(connection)));
+      Route route = connection.route;
+      dials.put(connection, driver.workers().submit(() -> dial(connection, route)));
     }
   }
 
   /** Runs on a worker, without the lock. */
-  private void dial(Connection connection) {
+  private void dial(Connection connection, @Nullable Route route) {
     try {
-      String secret = dialer.secretFor(connection.endpoint);
-      Transport transport = dialer.open(connection.endpoint.address);
-      driver.execute(now -> register(connection, transport, secret, now));
-    } catch (IOException | RuntimeException | Error e) {
+      Endpoint endpoint = connection.endpoint;
+      if (route == null) {
+        Route found = dialer.prepare(endpoint.pool, driver.workers());
+        driver.execute(now -> endpoint.connect(connection, found, now));
+      } else {
+        Transport transport = dialer.open(endpoint.address, route);
+        driver.execute(now -> register(connection, transport, route.secret(), now));
+      }
+    } catch (IOException | ExecutionException | InterruptedException | RuntimeException | Error e) {
       driver.execute(now -> connection.fail(describe(e), now));
     }
   }
@@ -121,11 +129,15 @@ final class Sockets {
   void close() {
     dials.values().forEach(dial -> dial.cancel(true));
     dials.clear();
+    dialer.close();
     transports.values().forEach(Transport::close);
     transports.clear();
   }
 
   private static String describe(Throwable e) {
+    if (e instanceof ExecutionException) {
+      return describe(e.getCause());
+    }
     if (e instanceof UnknownHostException) {
       return "unknown host";
     }

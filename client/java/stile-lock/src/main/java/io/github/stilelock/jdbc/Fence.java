@@ -41,6 +41,7 @@ public final class Fence {
    * @param row the values that identify one row, by column
    * @param changes the new values, by column
    * @throws StaleTokenException if no row was updated; roll the transaction back then
+   * @throws SQLException also if the driver gives no row count, as with {@code SET NOCOUNT ON}
    * @throws IllegalArgumentException if {@code row} is empty, or a name is not an SQL identifier
    */
   public static void update(
@@ -68,7 +69,13 @@ public final class Fence {
       for (int i = 0; i < values.size(); i++) {
         statement.setObject(i + 1, values.get(i));
       }
-      if (statement.executeUpdate() == 0) {
+      int count = statement.executeUpdate();
+      if (count < 0) {
+        throw new SQLException(
+            "the driver did not report whether %s %s was updated: roll back, and turn row counts on"
+                .formatted(table, row));
+      }
+      if (count == 0) {
         throw new StaleTokenException(
             table + " " + row + " has a token above " + lock.token() + ", or does not exist");
       }

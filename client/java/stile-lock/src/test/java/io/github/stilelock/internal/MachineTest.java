@@ -1,6 +1,7 @@
 package io.github.stilelock.internal;
 
 import static io.github.stilelock.internal.Timers.SECOND;
+import static io.github.stilelock.internal.World.failure;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.LeaseLostException;
@@ -9,7 +10,6 @@ import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
 import java.lang.ref.WeakReference;
 import java.util.List;
-import java.util.concurrent.CompletableFuture;
 import java.util.stream.IntStream;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.params.ParameterizedTest;
@@ -43,10 +43,6 @@ class MachineTest {
     var keep = new Keep(world.machine, grant, millis, purpose);
     grant.keep(keep, world.now);
     return keep;
-  }
-
-  private static Throwable failure(CompletableFuture<?> result) {
-    return result.handle((value, error) -> error).getNow(null);
   }
 
   private static boolean isUnserved(Acquire acquire) {
@@ -220,6 +216,7 @@ class MachineTest {
     first.answer("A", "T door");
     second.ignore("A");
     Acquire taken = acquire("door", Wire.NO_QUEUE);
+    world.run(10);
     Acquire unanswered = acquire("door", Wire.NO_QUEUE);
     world.run(200);
     assertThat(isUnserved(taken)).isFalse();
@@ -304,6 +301,7 @@ class MachineTest {
   @Test
   void acquireWithoutRoomDoesNotClaimThatItsKeyIsTaken() {
     world.servers.forEach(server -> server.ignore("A"));
+    world.lookupMillis = 1000;
     acquireMany();
     Acquire acquire = acquire("free", Wire.NO_QUEUE);
     world.run(200);

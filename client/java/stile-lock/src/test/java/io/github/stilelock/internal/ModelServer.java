@@ -23,7 +23,6 @@ final class ModelServer {
   private final List<Waiter> unanswered = new ArrayList<>();
   private final Set<String> spent = new HashSet<>();
   private Holder holder;
-  private long tokens;
 
   ModelServer(World world, String key) {
     this.world = world;
@@ -105,7 +104,7 @@ final class ModelServer {
     var blocked = new HashSet<Connection>();
     for (Waiter waiter : List.copyOf(unanswered)) {
       if (holder == null && waiter.answer == null) {
-        hold(waiter.nonce, Long.toString(++tokens), waiter.lease);
+        hold(waiter.nonce, Long.toString(++world.tokens), waiter.lease);
         waiter.answer = "A " + key + " " + holder.token();
       }
       if (waiter.answer == null) {

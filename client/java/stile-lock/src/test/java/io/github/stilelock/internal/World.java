@@ -4,7 +4,10 @@ import static io.github.stilelock.internal.Timers.MILLISECOND;
 import static io.github.stilelock.internal.Timers.NEVER;
 import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
+import java.net.InetAddress;
+import java.net.InetSocketAddress;
 import java.nio.ByteBuffer;
+import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashMap;
@@ -16,6 +19,8 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.BiConsumer;
 import java.util.function.Consumer;
+import java.util.function.ToLongFunction;
+import java.util.stream.IntStream;
 
 /** A machine with scripted servers, in virtual time. Its methods take milliseconds. */
 final class World {
@@ -25,18 +30,31 @@ final class World {
   final Machine machine;
   long now;
   long latencyMillis = 1;
+  long lookupMillis;
+
+  /** How many IP addresses each name has. */
+  int ips = 1;
+
+  /** How much longer the requests of a connection take. */
+  ToLongFunction<Connection> lagMillis = connection -> 0;
+
   private final Queue<Event> events =
       new PriorityQueue<>(Comparator.comparingLong(Event::at).thenComparingLong(Event::order));
   private long order;
-  private long tokens = 100;
+  long tokens = 100;
 
   /** Creates three servers, and connects the client to the first {@code listed} of them. */
   World(int listed) {
+    this(listed, 1000);
+  }
+
+  World(int listed, long connectMillis) {
     for (int i = 1; i <= 3; i++) {
       servers.add(new Server(Address.parse("10.0.0." + i + ":5625")));
     }
     var addresses = servers.stream().limit(listed).map(server -> server.address).toList();
-    machine = new Machine(new Settings(addresses, "test", false, null), "n", new Random(1), now);
+    var settings = new Settings(addresses, "test", false, null, Duration.ofMillis(connectMillis));
+    machine = new Machine(settings, "n", new Random(1), now);
     run(10);
   }
 
@@ -50,6 +68,10 @@ final class World {
     Release release = grant.newRelease();
     grant.release(release, now);
     return release.result;
+  }
+
+  static Throwable failure(CompletableFuture<?> result) {
+    return result.handle((value, error) -> error).getNow(null);
   }
 
   void later(long millis, Runnable action) {
@@ -82,15 +104,28 @@ final class World {
   private void applyEffects() {
     drain(machine.completions, Runnable::run);
     drain(machine.resets, connection -> serverOf(connection).connections.remove(connection));
-    drain(
-        machine.dials,
-        connection -> later(latencyMillis, () -> serverOf(connection).accept(connection)));
+    drain(machine.dials, this::dial);
     drain(machine.writes, this::write);
+  }
+
+  private void dial(Connection connection) {
+    if (connection.route != null) {
+      later(latencyMillis, () -> serverOf(connection).accept(connection));
+      return;
+    }
+    var route = new Route(IntStream.rangeClosed(1, ips).mapToObj(World::ip).toList(), "", null);
+    later(lookupMillis, () -> connection.endpoint.connect(connection, route, now));
+  }
+
+  private static InetAddress ip(int number) {
+    return new InetSocketAddress("10.9.9." + number, 0).getAddress();
   }
 
   private void write(Connection connection) {
     for (String line : new String(connection.takeOutput(), ISO_8859_1).split("\n")) {
-      later(latencyMillis, () -> serverOf(connection).read(connection, line));
+      later(
+          latencyMillis + lagMillis.applyAsLong(connection),
+          () -> serverOf(connection).read(connection, line));
     }
   }
 
@@ -100,7 +135,7 @@ final class World {
     }
   }
 
-  private Server serverOf(Connection connection) {
+  Server serverOf(Connection connection) {
     return servers.stream()
         .filter(server -> server.address.equals(connection.endpoint.address))
         .findAny()

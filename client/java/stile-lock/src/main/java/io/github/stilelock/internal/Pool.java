@@ -1,0 +1,74 @@
+package io.github.stilelock.internal;
+
+import java.lang.System.Logger.Level;
+import java.util.ArrayList;
+import java.util.List;
+import org.jspecify.annotations.Nullable;
+
+/** The endpoints of one address: those in the rotation, and further ones (SPEC.md 13.16). */
+final class Pool {
+  final Address address;
+
+  /** Whether the user gave the address, as opposed to a redirect. */
+  final boolean listed;
+
+  final List<Endpoint> endpoints = new ArrayList<>();
+  private final Machine machine;
+  private String lastWarning = "";
+  private String failure = "";
+  private int failures;
+  private long backoffUntil;
+
+  Pool(Machine machine, Address address, boolean listed) {
+    this.machine = machine;
+    this.address = address;
+    this.listed = listed;
+  }
+
+  Endpoint add(boolean further) {
+    var endpoint = new Endpoint(machine, this, further);
+    endpoints.add(endpoint);
+    return endpoint;
+  }
+
+  /** Returns a further connection that is being opened, or null just after one has failed. */
+  @Nullable Connection dialFurther(long now) {
+    if (now < backoffUntil) {
+      return null;
+    }
+    for (Endpoint endpoint : endpoints) {
+      Connection dial = endpoint.further ? endpoint.dialling() : null;
+      // After a failure, one dial at a time shows whether the server takes connections again.
+      if (dial != null && (failures > 0 || dial.backlog.size() < Connection.MAX_WAITING)) {
+        return dial;
+      }
+    }
+    Endpoint endpoint = add(true);
+    endpoint.demand(now);
+    return endpoint.dialling();
+  }
+
+  void connected() {
+    failures = 0;
+    backoffUntil = 0;
+    lastWarning = "";
+  }
+
+  void furtherFailed(String reason, long now) {
+    failure = "cannot open a further connection: " + reason;
+    backoffUntil = now + Backoff.after(failures++);
+    warn(failure);
+  }
+
+  String failure() {
+    return failure;
+  }
+
+  /** Logs a warning unless it repeats the last one for this address. */
+  void warn(String warning) {
+    if (!warning.equals(lastWarning)) {
+      lastWarning = warning;
+      machine.log(Level.WARNING, address + ": " + warning);
+    }
+  }
+}

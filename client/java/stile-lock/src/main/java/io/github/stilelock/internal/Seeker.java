@@ -1,0 +1,96 @@
+package io.github.stilelock.internal;
+
+import io.github.stilelock.ClientClosedException;
+import io.github.stilelock.RefusedException;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import org.jspecify.annotations.Nullable;
+
+/** A call that looks for the active server, and may wait there: SPEC.md 13.7 and 13.16. */
+public abstract class Seeker<T> extends Call<T> {
+  static final int MAX_WAITING = 100_000;
+
+  /** How well a connection suits a call, best first. */
+  enum Fit {
+    FREE,
+    BEHIND_SHORTER_WAIT,
+    BEHIND_LONGER_WAIT,
+    NEEDS_NEW_NONCE,
+    FULL;
+
+    boolean isGood() {
+      return this == FREE || this == BEHIND_SHORTER_WAIT;
+    }
+  }
+
+  final Search search;
+  private boolean counted;
+
+  Seeker(Machine machine) {
+    super(machine);
+    this.search = new Search(machine, this);
+  }
+
+  public final CompletableFuture<T> result() {
+    return result;
+  }
+
+  final void start(long now) {
+    if (machine.isClosed()) {
+      clientClosed(now);
+    } else if (machine.seekers >= MAX_WAITING) {
+      String message = this + ": this client has reached its limit of 100,000 waiting calls";
+      fail(new RefusedException(message, false, "limit"));
+    } else {
+      counted = true;
+      machine.seekers++;
+      machine.calls.add(this);
+      search.start(now);
+      begin(now);
+    }
+  }
+
+  void begin(long now) {
+    proceed(now);
+  }
+
+  abstract boolean mayHaveHappened();
+
+  /** Returns a profile that the call needs and the server lacks, or null. */
+  abstract @Nullable String missingProfile(Connection connection);
+
+  Fit fit(Connection connection) {
+    return connection.hasRoomToWait() ? Fit.FREE : Fit.FULL;
+  }
+
+  boolean mayUse(Connection connection) {
+    return missingProfile(connection) == null;
+  }
+
+  /** Whether an earlier call for the same key has a request out. */
+  boolean isBehindOwnKey() {
+    return false;
+  }
+
+  /** The caller no longer wants the result. */
+  void abandon(long now) {
+    giveUp(new CancellationException(), now);
+  }
+
+  void giveUp(RuntimeException error, long now) {
+    fail(error);
+  }
+
+  @Override
+  final void clientClosed(long now) {
+    giveUp(new ClientClosedException(this + ": the client is closed", mayHaveHappened()), now);
+  }
+
+  @Override
+  void stopTimers() {
+    search.stop();
+    if (counted) {
+      machine.seekers--;
+    }
+  }
+}

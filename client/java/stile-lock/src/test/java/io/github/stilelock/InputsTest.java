@@ -1,0 +1,70 @@
+package io.github.stilelock;
+
+import static java.nio.charset.StandardCharsets.ISO_8859_1;
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import com.google.gson.JsonElement;
+import com.google.gson.JsonObject;
+import com.google.gson.JsonParser;
+import java.io.IOException;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.HexFormat;
+import java.util.List;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
+
+/** The rules for keys, secret files and names that all clients share. */
+class InputsTest {
+  static List<JsonObject> vectors(String file) throws IOException {
+    var list = JsonParser.parseString(Files.readString(Path.of("../../..", file))).getAsJsonArray();
+    assertThat(list).isNotEmpty();
+    return list.asList().stream().map(JsonElement::getAsJsonObject).toList();
+  }
+
+  @Test
+  void keys() throws IOException {
+    for (JsonObject vector : vectors("protocol/testdata/vectors/keys.json")) {
+      assertThat(Stile.keyOf(vector.get("text").getAsString()))
+          .isEqualTo(vector.get("key").getAsString());
+    }
+    assertThat(Stile.keyOf("a\ud800")).isEqualTo("a%3F");
+    assertThatThrownBy(() -> LockOptions.defaults().terms("orders/Acme Ltd"))
+        .hasMessageContaining("Stile.keyOf");
+  }
+
+  @Test
+  void secretFiles(@TempDir Path directory) throws IOException {
+    Path file = directory.resolve("file");
+    for (JsonObject vector : vectors("server/config/testdata/secrets.json")) {
+      Files.write(
+          file,
+          vector.has("hex")
+              ? HexFormat.of().parseHex(vector.get("hex").getAsString())
+              : vector.get("file").getAsString().getBytes(UTF_8));
+      if (vector.has("error")) {
+        assertThatThrownBy(() -> Stile.builder("a:1").secretFile(file))
+            .hasMessageContainingAll(file.toString(), vector.get("error").getAsString())
+            .hasMessageNotContaining("sesame");
+      } else {
+        assertThat(SecretFile.read(file).getBytes(ISO_8859_1))
+            .isEqualTo(vector.getAsJsonArray("secrets").get(0).getAsString().getBytes(UTF_8));
+      }
+    }
+    assertThatThrownBy(() -> SecretFile.read(Path.of("/dev/zero"))).hasMessageContaining("64 KiB");
+  }
+
+  @Test
+  void defaultName() {
+    assertThat(DefaultName.of("com.acme.Billing --in a.jar", "web1", 7))
+        .isEqualTo("Billing@web1:7");
+    assertThat(DefaultName.of("/opt/shop-1.2.jar x", "web1", 7)).isEqualTo("shop-1.2@web1:7");
+    assertThat(DefaultName.of("app/app.Hello", "w 1", 7)).isEqualTo("Hello@w_1:7");
+    assertThat(DefaultName.of("", "", 7)).isEqualTo("java@unknown:7");
+    assertThat(DefaultName.of("App", "h".repeat(99), 7)).hasSize(64).matches("App@h+:7");
+    assertThat(DefaultName.of("p".repeat(99), "web1", 7)).hasSize(64).matches("p+@:7");
+    assertThat(DefaultName.VALUE).matches("\\S+@\\S+:" + ProcessHandle.current().pid());
+  }
+}
