@@ -21,7 +21,7 @@ final class Futures {
     }
   }
 
-  static <T> T getUninterruptibly(CompletableFuture<T> future) {
+  static <T extends @Nullable Object> T getUninterruptibly(CompletableFuture<T> future) {
     try {
       return future.join();
     } catch (CompletionException e) {

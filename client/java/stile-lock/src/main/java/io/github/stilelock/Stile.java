@@ -5,6 +5,7 @@ import static java.util.Objects.requireNonNull;
 import io.github.stilelock.internal.Acquire;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Seeker;
 import io.github.stilelock.internal.Terms;
 import io.github.stilelock.internal.Wire;
 import java.lang.System.Logger.Level;
@@ -19,6 +20,7 @@ import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -39,20 +41,22 @@ import org.jspecify.annotations.Nullable;
  * <p>Locks are fair and <b>not reentrant</b>: a holder that acquires its key again waits for
  * itself. Only {@link #asLock} is reentrant.
  *
- * <p>Copies of a process must not share a client: create a new one after restoring a snapshot, as
- * with CRaC or SnapStart (SPEC.md 9.8).
+ * <p>Copies of a process must not share a client: create a {@linkplain #newClient new one} after
+ * restoring a snapshot, as with CRaC or SnapStart (SPEC.md 9.8).
  */
 public final class Stile implements AutoCloseable {
   /** Covers the difference between the clocks and the start times of machines. */
   private static final Duration ONCE_WAIT = Duration.ofSeconds(5);
 
+  private final Supplier<Driver> drivers;
   private final Driver driver;
   private final CountDownLatch closed = new CountDownLatch(1);
   private final ThreadLocal<Map<String, LockView.Hold>> holds =
       ThreadLocal.withInitial(HashMap::new);
 
-  Stile(Driver driver) {
-    this.driver = driver;
+  Stile(Supplier<Driver> drivers) {
+    this.drivers = drivers;
+    this.driver = drivers.get();
   }
 
   /**
@@ -109,9 +113,12 @@ public final class Stile implements AutoCloseable {
 
   private StileLock acquire(String key, Terms terms) throws InterruptedException {
     checkInterrupt();
-    Acquire call = driver.acquire(terms);
+    return new StileLock(driver, await(driver.acquire(terms)), key, terms.share());
+  }
+
+  private <T> T await(Seeker<T> call) throws InterruptedException {
     try {
-      return new StileLock(driver, Futures.get(call.result()), key, terms.share());
+      return Futures.get(call.result());
     } catch (InterruptedException e) {
       driver.abandon(call);
       throw e;
@@ -205,6 +212,28 @@ public final class Stile implements AutoCloseable {
     return Optional.empty();
   }
 
+  /** Calls {@link #resume(String, long, LockOptions)} with the default options. */
+  public StileLock resume(String key, long token) throws InterruptedException {
+    return resume(key, token, LockOptions.defaults());
+  }
+
+  /**
+   * Takes over a lock that was {@linkplain StileLock#detach detached}, here or in another process,
+   * and gives it the lease of the options. Their share must be that of the grant; their wait is
+   * ignored.
+   *
+   * @throws LeaseLostException if the key is not held with this token
+   * @throws StileException as {@link #acquire(String, LockOptions)} does
+   */
+  public StileLock resume(String key, long token, LockOptions options) throws InterruptedException {
+    Terms terms = options.terms(key);
+    if (token == 0) {
+      throw new IllegalArgumentException("token is 0: no grant has that token");
+    }
+    checkInterrupt();
+    return new StileLock(driver, await(driver.resume(terms, token)), key, terms.share());
+  }
+
   /** Calls {@link #callLocked(String, LockOptions, LockedCallable)} with the default options. */
   public <T extends @Nullable Object, E extends Exception> T callLocked(
       String key, LockedCallable<T, E> work) throws E, InterruptedException {
@@ -296,7 +325,7 @@ public final class Stile implements AutoCloseable {
           && !lock.wasLost()) {
         throw wrapped;
       }
-      if (closed.getCount() > 0) {
+      if (!isClosed()) {
         driver.logger().log(Level.WARNING, "leadership ended: " + lock, e);
       }
     }
@@ -409,10 +438,23 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
+   * Creates another client with the same settings, as {@link #connect} does. This one may be
+   * closed.
+   */
+  public Stile newClient() {
+    return new Stile(drivers);
+  }
+
+  /** Returns whether {@link #close} was called. */
+  public boolean isClosed() {
+    return closed.getCount() == 0;
+  }
+
+  /**
    * Ends all calls with a {@link ClientClosedException}, and closes the connections. Releases under
-   * way get one second, and so do {@linkplain #lead leaders} to stop and resign. Other locks that
-   * are still held are not released, since their work may be running: they count as lost, and their
-   * leases run out.
+   * way get one second, and so do {@linkplain #lead leaders} to stop and resign, and the holders of
+   * {@linkplain #asLock views} to unlock. Other locks that are still held are not released, since
+   * their work may be running: they count as lost, and their leases run out.
    */
   @Override
   public void close() {

@@ -185,6 +185,8 @@ public final class StileBuilder {
             retryFor,
             connectTimeout);
     System.Logger log = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
-    return new Stile(Driver.start(settings, new Dialer(secret, tls), log));
+    var secrets = secret; // The builder may change afterwards.
+    var contexts = tls;
+    return new Stile(() -> Driver.start(settings, new Dialer(secrets, contexts), log));
   }
 }

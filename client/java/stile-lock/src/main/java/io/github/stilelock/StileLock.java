@@ -185,6 +185,22 @@ public final class StileLock implements AutoCloseable {
     }
   }
 
+  /**
+   * Stops the renewal and gives up this object without a release, so that any client can
+   * {@linkplain Stile#resume resume} the lock within its lease. Closing it afterwards does nothing.
+   *
+   * @return the token, which {@code resume} needs with the key
+   * @throws LeaseLostException if the lock was lost
+   * @throws IllegalStateException if it was released or detached before
+   */
+  public long detach() {
+    if (released.getAndSet(true)) {
+      throw new IllegalStateException(grant + " was released or detached before");
+    }
+    Futures.getUninterruptibly(driver.detach(grant));
+    return token();
+  }
+
   private CompletableFuture<@Nullable Void> startRelease() {
     return released.getAndSet(true)
         ? CompletableFuture.completedFuture(null)

@@ -142,4 +142,26 @@ class StileLockTest extends WithServer {
     assertThatThrownBy(() -> locks.runLocked("door", work)).isSameAs(own);
     assertThat(own.getSuppressed()).singleElement().isInstanceOf(LeaseLostException.class);
   }
+
+  @Test
+  void detachedLockIsResumedByAnotherClient() throws Exception {
+    long token = locks.callLocked("door", StileLock::detach);
+    locks.close();
+    try (Stile other = locks.newClient()) {
+      StileLock lock = other.resume("door", token, DEFAULTS.withLease(HOUR));
+      assertThat(lock.token()).isEqualTo(token);
+      assertThat(lock.expiresIn()).isGreaterThan(Duration.ofMinutes(55));
+      assertThatThrownBy(() -> other.resume("door", token)).hasMessageContaining("detach it");
+      lock.release();
+      assertThat(node.isHeld("door")).isFalse();
+      assertThatThrownBy(() -> other.resume("door", token)).isInstanceOf(LeaseLostException.class);
+    }
+  }
+
+  @Test
+  void lostLockCannotBeDetached() throws Exception {
+    StileLock lock = locks.acquire("door");
+    lose(lock);
+    assertThatThrownBy(lock::detach).isInstanceOf(LeaseLostException.class);
+  }
 }

@@ -27,6 +27,7 @@ public final class Acquire extends Seeker<Grant> {
   /** The grant that is being confirmed, or that the caller has received. */
   private @Nullable Grant grant;
 
+  private boolean hasSent;
   private boolean answerLost;
   private @Nullable Release cancel;
   private int restarts;
@@ -152,8 +153,13 @@ public final class Acquire extends Seeker<Grant> {
         timeOut(true, now); // A wait of 0 would have no limit.
         return;
       }
-      waitMillis = Wire.ceilMillis(deadline - now);
+      // The first request has the caller's limit as it is (SPEC.md 13.6), also after a barrier.
+      long left = Wire.ceilMillis(deadline - now);
+      if (hasSent || (waitMillis - left) * MILLISECOND > ANSWER_GRACE / 2) {
+        waitMillis = left;
+      }
     }
+    hasSent = true;
     Request last = connection.lastAcquire(terms.key());
     String proof = connection.supports("resume") ? nonceFor(connection, last, now) : "";
     String line = Wire.acquire(terms.key(), waitMillis, terms.leaseMillis(), proof, terms.share());

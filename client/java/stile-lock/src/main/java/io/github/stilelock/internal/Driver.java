@@ -127,6 +127,18 @@ public final class Driver {
     return acquire;
   }
 
+  public Seeker<Grant> resume(Terms terms, long token) {
+    var resume = new Resume(machine, terms, Long.toUnsignedString(token));
+    execute(resume::start);
+    return resume;
+  }
+
+  public CompletableFuture<@Nullable Void> detach(Grant grant) {
+    var result = new CompletableFuture<@Nullable Void>();
+    execute(now -> grant.detach(result, now));
+    return result;
+  }
+
   public void abandon(Seeker<?> call) {
     execute(call::abandon);
   }

@@ -190,7 +190,7 @@ public final class Grant {
     end();
   }
 
-  /** The grant of a leader stays, so that the closing client waits for its release. */
+  /** The grant of a leader or a thread stays, so that the closing client waits for its release. */
   void clientClosed(long now) {
     renews = false;
     keeps.removeIf(Keep::isDone);
@@ -199,7 +199,7 @@ public final class Grant {
       return;
     }
     announceLoss("the client was closed");
-    if (!terms.leads()) {
+    if (!terms.leads() && owner == null) {
       end();
     }
   }
@@ -263,8 +263,7 @@ public final class Grant {
   void kept(Keep keep, Request request, long millis, long now) {
     if (keep.purpose == Keep.Purpose.FINAL) {
       keep.succeed(null);
-      released = true;
-      end();
+      forget();
       return;
     }
     if (checkLease(now) && !keep.isDone()) {
@@ -309,13 +308,29 @@ public final class Grant {
   /** Ends the renewal and releases the lock. The caller does not wait for a lock that is lost. */
   void release(Release release, long now) {
     if (checkLease(now) && endReason == null) {
-      released = true;
-      end();
+      forget();
       release.start(connection, leaseEnd, now);
     } else {
       release.fail(notHeld(false));
       releaseInBackground(now);
     }
+  }
+
+  /** Leaves the lock to another client: SPEC.md 13.22. */
+  void detach(CompletableFuture<@Nullable Void> result, long now) {
+    if (checkLease(now) && endReason == null) {
+      forget();
+      machine.completions.add(() -> result.complete(null));
+    } else {
+      machine.completions.add(() -> result.completeExceptionally(notHeld(false)));
+      releaseInBackground(now);
+    }
+  }
+
+  /** Ends the grant here, and sends nothing more for it. */
+  void forget() {
+    released = true;
+    end();
   }
 
   void releaseInBackground(long now) {

@@ -1,6 +1,7 @@
 package io.github.stilelock.internal;
 
 import static io.github.stilelock.internal.Timers.SECOND;
+import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
@@ -220,7 +221,12 @@ final class Search {
   }
 
   private void failUnsupported(Connection connection, long now) {
-    String message = call + ": the servers do not support shared locks: upgrade them";
+    failUnsupported(requireNonNull(call.missingProfile(connection)), now);
+  }
+
+  void failUnsupported(String profile, long now) {
+    String feature = profile.equals("share") ? "shared locks" : "the profile \"" + profile + "\"";
+    String message = call + ": the servers do not support " + feature + ": upgrade them";
     call.giveUp(new UnsupportedException(message, call.mayHaveHappened()), now);
   }
 

@@ -141,7 +141,7 @@ class OrderAndRoomTest {
     connect(addresses);
     IntStream.range(0, 100).forEach(i -> acquire("door", 100_000 - 100 * i));
     world.run(5000);
-    assertThat(active.received("A")).hasSize(100);
+    assertThat(active.received("A")).hasSize(100).anyMatch(line -> line.startsWith("A door 99.8 "));
     assertThat(active.connections).hasSize(8);
   }
 

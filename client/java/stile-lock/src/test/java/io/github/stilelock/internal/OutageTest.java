@@ -4,6 +4,7 @@ import static io.github.stilelock.internal.Timers.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.UndeliveredException;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 /** Renewals, releases and dials while servers fail: SPEC.md 13.2, 13.4, 13.12 and 13.18. */
@@ -140,5 +141,27 @@ class OutageTest {
     assertThat(grant.isInDanger(world.now)).isFalse();
     world.run(20);
     assertThat(grant.isInDanger(world.now)).isTrue();
+  }
+
+  @Test
+  void nothingIsSentForADetachedLock() {
+    Grant grant = hold(9000, true);
+    grant.detach(new CompletableFuture<>(), world.now);
+    restart();
+    world.run(60_000);
+    assertThat(first.received("KRC")).isEmpty();
+    assertThat(grant.lost()).isNotDone();
+  }
+
+  @Test
+  void closingClientWaitsForAThreadToUnlock() {
+    Grant grant = hold(9000, true);
+    grant.renewWhileAlive(Thread.currentThread());
+    world.machine.close(world.now);
+    world.run(500);
+    assertThat(world.machine.isDrained()).isFalse();
+    world.release(grant);
+    world.run(10);
+    assertThat(first.received("R")).hasSize(1);
   }
 }
