@@ -36,7 +36,8 @@
     <dependency>
       <groupId>net.javacrumbs.shedlock</groupId>
       <artifactId>shedlock-test-support</artifactId>
-      <version>${shedlock.version}</version>
+      <!-- These tests run with any version of shedlock-core. -->
+      <version>6.6.1</version>
       <scope>test</scope>
     </dependency>
   </dependencies>

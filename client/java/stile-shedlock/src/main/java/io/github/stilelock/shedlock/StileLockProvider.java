@@ -11,11 +11,15 @@ import io.github.stilelock.StileLock;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.TimeoutException;
 import net.javacrumbs.shedlock.core.AbstractSimpleLock;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
 import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.support.KeepAliveLockProvider;
 import net.javacrumbs.shedlock.support.LockException;
 
 /**
@@ -26,12 +30,16 @@ import net.javacrumbs.shedlock.support.LockException;
  * this program ends.
  *
  * <p>A task is skipped only if its lock is taken. During a failover the provider waits up to 10
- * seconds; if no server is available, it throws a {@link LockException}.
+ * seconds; if no server is available, it throws a {@link LockException}. So does an extension,
+ * except that of a {@link KeepAliveLockProvider}, which goes on in the background.
+ *
+ * <p>A task that ends after the client was closed, as in a shutdown, is still unlocked.
  */
 public final class StileLockProvider implements ExtensibleLockProvider {
   private static final System.Logger LOGGER = System.getLogger(StileLockProvider.class.getName());
   private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(10);
   private static final Duration RETRY_WAIT = Duration.ofMillis(250);
+  private static final Duration KEEP_ALIVE_TIMEOUT = Duration.ofSeconds(1);
 
   private final Stile client;
   private final String keyPrefix;
@@ -95,14 +103,28 @@ public final class StileLockProvider implements ExtensibleLockProvider {
             .formatted(task.getName(), task.getLockAtMostFor(), lock.lease()));
   }
 
-  private static LockException failure(String verb, LockConfiguration task, Exception cause) {
-    if (cause instanceof InterruptedException) {
-      Thread.currentThread().interrupt();
-    }
+  private static LockException failure(String verb, LockConfiguration task, Throwable cause) {
+    restoreInterrupt(cause);
     return new LockException("cannot " + verb + " \"" + task.getName() + "\"", cause);
   }
 
-  private static final class TaskLock extends AbstractSimpleLock {
+  private static void restoreInterrupt(Throwable cause) {
+    if (cause instanceof InterruptedException) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /**
+   * ShedLock's keep-alive holds up the unlock while it extends, and stops for good after one
+   * failure. So it must get neither a long wait nor an exception while the lease lasts.
+   */
+  private static boolean isCalledByKeepAlive() {
+    String name = KeepAliveLockProvider.class.getName();
+    return StackWalker.getInstance()
+        .walk(frames -> frames.anyMatch(frame -> frame.getClassName().startsWith(name)));
+  }
+
+  private final class TaskLock extends AbstractSimpleLock {
     private final StileLock lock;
 
     TaskLock(StileLock lock, LockConfiguration task) {
@@ -115,8 +137,9 @@ public final class StileLockProvider implements ExtensibleLockProvider {
       Duration rest =
           Duration.between(ClockProvider.now(), lockConfiguration.getLockAtLeastUntil());
       try {
-        lock.releaseAfter(rest.isNegative() ? Duration.ZERO : rest);
-      } catch (StileException e) {
+        releaseAfter(rest.isNegative() ? Duration.ZERO : rest);
+      } catch (StileException | InterruptedException e) {
+        restoreInterrupt(e);
         // ShedLock unlocks in a finally block, where an exception would hide that of the task.
         LOGGER.log(
             Level.WARNING,
@@ -124,15 +147,43 @@ public final class StileLockProvider implements ExtensibleLockProvider {
       }
     }
 
+    private void releaseAfter(Duration rest) throws InterruptedException {
+      try {
+        lock.releaseAfter(rest);
+      } catch (StileException e) {
+        if (!client.isClosed()) {
+          throw e;
+        }
+        boolean interrupted = Thread.interrupted(); // A shutdown may have interrupted the task.
+        try (Stile late = client.newClient()) {
+          var options = LockOptions.defaults().withLease(rest.plus(FAILOVER_TIMEOUT));
+          late.resume(lock.key(), lock.token(), options).releaseAfter(rest);
+        } finally {
+          if (interrupted) {
+            Thread.currentThread().interrupt();
+          }
+        }
+      }
+    }
+
     @Override
     protected Optional<SimpleLock> doExtend(LockConfiguration task) {
       long start = System.nanoTime();
+      boolean keepAlive = isCalledByKeepAlive();
       try {
-        lock.keep(task.getLockAtMostFor());
-      } catch (LeaseLostException e) {
-        return Optional.empty();
-      } catch (StileException | InterruptedException e) {
-        throw failure("extend", task, e);
+        Duration timeout = keepAlive ? KEEP_ALIVE_TIMEOUT : FAILOVER_TIMEOUT;
+        lock.keepAsync(task.getLockAtMostFor()).get(timeout.toMillis(), TimeUnit.MILLISECONDS);
+      } catch (ExecutionException e) {
+        if (e.getCause() instanceof LeaseLostException) {
+          return Optional.empty();
+        }
+        throw failure("extend", task, e.getCause());
+      } catch (TimeoutException | InterruptedException e) {
+        if (!keepAlive || e instanceof InterruptedException) {
+          throw failure("extend", task, e);
+        }
+        LOGGER.log(Level.WARNING, "no server has extended \"" + task.getName() + "\" yet");
+        return Optional.of(new TaskLock(lock, task));
       }
       if (isCutShort(lock, task, start)) {
         throw tooLong(lock, task);

@@ -7,7 +7,13 @@ import static org.awaitility.Awaitility.await;
 import io.github.stilelock.Stile;
 import io.github.stilelock.testing.Node;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ScheduledFuture;
+import java.util.concurrent.ScheduledThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
 import net.javacrumbs.shedlock.core.SimpleLock;
+import net.javacrumbs.shedlock.support.KeepAliveLockProvider;
 import net.javacrumbs.shedlock.support.LockException;
 import net.javacrumbs.shedlock.test.support.AbstractExtensibleLockProviderIntegrationTest;
 import org.junit.jupiter.api.AutoClose;
@@ -89,5 +95,38 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     node.kill();
     assertThatThrownBy(() -> getLockProvider().lock(lockConfig("job")))
         .isInstanceOf(LockException.class);
+  }
+
+  @Test
+  void taskThatOutlivesTheClientIsUnlocked() {
+    Duration hour = Duration.ofHours(1);
+    var brief = getLockProvider().lock(lockConfig("brief", hour, Duration.ZERO)).orElseThrow();
+    var spaced = getLockProvider().lock(lockConfig("spaced", hour, hour)).orElseThrow();
+    client.close();
+    Thread.currentThread().interrupt();
+    brief.unlock();
+    assertThat(Thread.interrupted()).isTrue();
+    spaced.unlock();
+    assertUnlocked("brief");
+    assertLocked("spaced");
+  }
+
+  @Test
+  void keepAliveNeitherBlocksNorStopsInAnOutage() {
+    var extension = new AtomicReference<Runnable>();
+    var manual =
+        new ScheduledThreadPoolExecutor(0) {
+          @Override
+          public ScheduledFuture<?> scheduleAtFixedRate(
+              Runnable task, long delay, long period, TimeUnit unit) {
+            extension.set(task);
+            return null;
+          }
+        };
+    new KeepAliveLockProvider(getLockProvider(), manual)
+        .lock(lockConfig("job", Duration.ofHours(1), Duration.ZERO))
+        .orElseThrow();
+    node.kill();
+    assertThat(CompletableFuture.runAsync(extension.get())).succeedsWithin(Duration.ofSeconds(9));
   }
 }
