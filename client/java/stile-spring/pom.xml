@@ -12,12 +12,16 @@
   <name>Stile for Spring</name>
   <description>A LockRegistry for Spring Integration, and auto-configuration for Spring Boot.</description>
 
+  <properties>
+    <spring-boot.version>4.2.0</spring-boot.version>
+  </properties>
+
   <dependencyManagement>
     <dependencies>
       <dependency>
         <groupId>org.springframework.boot</groupId>
         <artifactId>spring-boot-dependencies</artifactId>
-        <version>4.2.0</version>
+        <version>${spring-boot.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>

@@ -5,31 +5,45 @@ import io.github.stilelock.Stile;
 import io.github.stilelock.StileBuilder;
 import java.io.File;
 import java.time.Duration;
+import java.util.List;
 import java.util.Optional;
+import java.util.concurrent.Executor;
 import java.util.concurrent.atomic.AtomicReference;
 import java.util.function.Supplier;
 import javax.net.ssl.SSLContext;
 import org.springframework.beans.factory.ObjectProvider;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.ssl.SslBundles;
+import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Primary;
+import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.core.env.Environment;
 import org.springframework.integration.support.locks.LockRegistry;
+import org.springframework.scheduling.TaskScheduler;
 import org.springframework.util.Assert;
 
 /**
  * Provides a {@link Stile} client from the {@link StileProperties}, and a {@link StileLockRegistry}
- * if Spring Integration is present. The application's own beans replace them.
+ * and a {@link CompatibleLockRegistry} if Spring Integration is present. The application's own
+ * beans replace them, and {@code stile.enabled=false} leaves them out.
  */
 @AutoConfiguration
+@ConditionalOnProperty(name = "stile.enabled", matchIfMissing = true)
 @EnableConfigurationProperties(StileProperties.class)
 public final class StileAutoConfiguration {
   @Bean
   @ConditionalOnMissingBean
-  Stile stile(StileProperties properties, ObjectProvider<SslBundles> sslBundles) {
+  Stile stile(
+      StileProperties properties, ObjectProvider<SslBundles> sslBundles, Environment environment) {
+    checkUnit(environment, "stile.connect-timeout");
     // A default of localhost would give each machine locks of its own.
     Assert.state(
         !properties.addresses().isEmpty(), "set stile.addresses to host:port of each lock server");
@@ -39,6 +53,7 @@ public final class StileAutoConfiguration {
     Optional.ofNullable(properties.secret()).ifPresent(builder::secret);
     Optional.ofNullable(properties.secretFile()).map(File::toPath).ifPresent(builder::secretFile);
     Optional.ofNullable(properties.retryFor()).ifPresent(builder::retryFor);
+    Optional.ofNullable(properties.connectTimeout()).ifPresent(builder::connectTimeout);
     if (properties.sslBundle() != null) {
       builder.tls(reloading(sslBundles.getObject(), properties.sslBundle()));
     } else if (properties.tls()) {
@@ -53,16 +68,52 @@ public final class StileAutoConfiguration {
     return context::get;
   }
 
+  /** Spring reads a bare number as milliseconds. Whoever writes a small one means seconds. */
+  private static void checkUnit(Environment environment, String property) {
+    String text = Binder.get(environment).bind(property, String.class).orElse("").strip();
+    Assert.state(
+        !text.matches("\\+?\\d{1,3}"),
+        () -> "%s=%s means milliseconds: write %2$ss or %2$sms".formatted(property, text));
+  }
+
+  /** Tasks that finish during a graceful shutdown need the client, whatever the order of beans. */
+  @Bean
+  static ApplicationListener<ContextClosedEvent> stileClosesAfterExecutors(
+      ConfigurableListableBeanFactory beans) {
+    return event -> {
+      for (String client : beans.getBeanNamesForType(Stile.class, false, false)) {
+        for (Class<?> type : List.of(Executor.class, TaskScheduler.class)) {
+          for (String executor : beans.getBeanNamesForType(type, false, false)) {
+            beans.registerDependentBean(client, executor);
+          }
+        }
+      }
+    };
+  }
+
   @Configuration(proxyBeanMethods = false)
   @ConditionalOnClass(LockRegistry.class)
+  @ConditionalOnMissingBean(LockRegistry.class)
   static class RegistryConfiguration {
-    @Bean
-    @ConditionalOnMissingBean(LockRegistry.class)
-    StileLockRegistry stileLockRegistry(Stile client, StileProperties properties) {
+    private final String keyPrefix;
+    private final LockOptions options;
+
+    RegistryConfiguration(StileProperties properties, Environment environment) {
+      checkUnit(environment, "stile.registry.lease");
       Duration lease = properties.registry().lease();
-      var options =
-          lease == null ? LockOptions.defaults() : LockOptions.defaults().withLease(lease);
-      return new StileLockRegistry(client, properties.registry().keyPrefix(), options);
+      options = lease == null ? LockOptions.defaults() : LockOptions.defaults().withLease(lease);
+      keyPrefix = properties.registry().keyPrefix();
+    }
+
+    @Bean
+    @Primary
+    StileLockRegistry stileLockRegistry(Stile client) {
+      return new StileLockRegistry(client, keyPrefix, options);
+    }
+
+    @Bean
+    CompatibleLockRegistry stileCompatibleLockRegistry(Stile client) {
+      return new CompatibleLockRegistry(client, keyPrefix, options);
     }
   }
 }

@@ -5,6 +5,7 @@ import java.time.Duration;
 import java.util.List;
 import org.jspecify.annotations.Nullable;
 import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.ConstructorBinding;
 import org.springframework.boot.context.properties.bind.DefaultValue;
 
 /**
@@ -19,6 +20,8 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param retryFor How long an acquire keeps trying while no server is available.
  * @param onlyListed Whether to refuse redirects to other addresses.
  * @param registry Settings of the LockRegistry.
+ * @param connectTimeout How long TCP, TLS and the hello may take at one IP address.
+ * @param enabled Whether to provide the client and the registries.
  */
 @ConfigurationProperties(prefix = "stile", ignoreUnknownFields = false)
 public record StileProperties(
@@ -30,12 +33,40 @@ public record StileProperties(
     @Nullable String sslBundle,
     @Nullable Duration retryFor,
     boolean onlyListed,
-    @DefaultValue Registry registry) {
+    @DefaultValue Registry registry,
+    @Nullable Duration connectTimeout,
+    @DefaultValue("true") boolean enabled) {
   /** Checks the properties. */
+  @ConstructorBinding
   public StileProperties {
     if (secret != null && secretFile != null) {
       throw new IllegalArgumentException("set only one of stile.secret and stile.secret-file");
     }
+  }
+
+  /** Creates enabled properties with the default connect timeout. */
+  public StileProperties(
+      List<String> addresses,
+      @Nullable String name,
+      @Nullable String secret,
+      @Nullable File secretFile,
+      boolean tls,
+      @Nullable String sslBundle,
+      @Nullable Duration retryFor,
+      boolean onlyListed,
+      Registry registry) {
+    this(
+        addresses,
+        name,
+        secret,
+        secretFile,
+        tls,
+        sslBundle,
+        retryFor,
+        onlyListed,
+        registry,
+        null,
+        true);
   }
 
   /** Returns a description without the secret. */

@@ -11,6 +11,8 @@ import io.github.stilelock.testing.TestCertificate;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 import org.springframework.boot.SpringApplication;
@@ -18,8 +20,12 @@ import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.dao.CannotAcquireLockException;
 import org.springframework.integration.support.locks.DefaultLockRegistry;
+import org.springframework.integration.support.locks.ExpirableLockRegistry;
 import org.springframework.integration.support.locks.LockRegistry;
+import org.springframework.integration.support.locks.RenewableLockRegistry;
+import org.springframework.scheduling.concurrent.ThreadPoolTaskScheduler;
 
 class StileAutoConfigurationTest {
   private final ApplicationContextRunner unconfigured =
@@ -99,5 +105,69 @@ class StileAutoConfigurationTest {
                 assertThat(context)
                     .hasSingleBean(Stile.class)
                     .doesNotHaveBean("stileLockRegistry"));
+  }
+
+  @Test
+  void canBeTurnedOff() {
+    unconfigured
+        .withPropertyValues("stile.enabled=false")
+        .run(context -> assertThat(context).doesNotHaveBean(Stile.class));
+    runner
+        .withPropertyValues(
+            "stile.enabled=true", "stile.connect-timeout=2s", "stile.registry.lease=30000")
+        .run(context -> assertThat(context).hasSingleBean(Stile.class));
+  }
+
+  @Test
+  void leaseWithoutAUnitIsRefused() {
+    runner
+        .withPropertyValues("stile.registry.lease=30")
+        .run(context -> assertThat(context).getFailure().hasStackTraceContaining("write 30s"));
+  }
+
+  @Test
+  void secretFileFollowsTheRuleOfTheServers(@TempDir Path directory) throws Exception {
+    Path file = Files.writeString(directory.resolve("secret"), "\ufeffopen-sesame\n");
+    runner
+        .withPropertyValues("stile.secret-file=" + file)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("byte order mark"));
+  }
+
+  @SuppressWarnings("rawtypes")
+  record RawUser(
+      LockRegistry plain, ExpirableLockRegistry expirable, RenewableLockRegistry renewable) {}
+
+  @Test
+  void registriesAreInjectedByTheirInterfaces() {
+    runner
+        .withBean(RawUser.class)
+        .run(
+            context -> {
+              RawUser user = context.getBean(RawUser.class);
+              assertThat(user.plain()).isInstanceOf(StileLockRegistry.class);
+              assertThat(user.expirable()).isSameAs(user.renewable());
+              assertThatThrownBy(user.expirable().obtain("door")::lock)
+                  .isInstanceOf(CannotAcquireLockException.class);
+            });
+  }
+
+  @Test
+  void clientOutlivesASchedulerThatWasDeclaredFirst() {
+    var client = new AtomicReference<Stile>();
+    var closedFirst = new CompletableFuture<Boolean>();
+    @SuppressWarnings("serial")
+    var scheduler =
+        new ThreadPoolTaskScheduler() {
+          @Override
+          public void destroy() {
+            closedFirst.complete(client.get().isClosed());
+            super.destroy();
+          }
+        };
+    runner
+        .withBean(ThreadPoolTaskScheduler.class, () -> scheduler)
+        .run(context -> client.set(context.getBean(Stile.class)));
+    assertThat(closedFirst).isCompletedWithValue(false);
+    assertThat(client.get().isClosed()).isTrue();
   }
 }

@@ -4,11 +4,19 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
+import io.github.stilelock.LockOptions;
 import io.github.stilelock.Stile;
+import io.github.stilelock.StileLock;
 import io.github.stilelock.testing.Node;
 import java.time.Duration;
+import java.util.ConcurrentModificationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
+import org.springframework.dao.CannotAcquireLockException;
+import org.springframework.integration.leader.Context;
+import org.springframework.integration.leader.DefaultCandidate;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
 class StileLockRegistryTest {
@@ -46,5 +54,45 @@ class StileLockRegistryTest {
       first.destroy();
       second.destroy();
     }
+  }
+
+  @Test
+  void leaderStepsDownBeforeItsLeaseEnds() {
+    var options = LockOptions.defaults().withLease(Duration.ofSeconds(4));
+    var brief = new StileLockRegistry(client, "", options);
+    var term = new CompletableFuture<StileLock>();
+    var lost = new AtomicBoolean();
+    var initiator =
+        new LockRegistryLeaderInitiator(
+            brief,
+            new DefaultCandidate() {
+              @Override
+              public void onGranted(Context context) {
+                term.complete(brief.obtain("leader").current());
+              }
+            });
+    initiator.setHeartBeatMillis(50);
+    initiator.start();
+    term.join().onLost(() -> lost.set(true));
+    node.kill();
+    await().atMost(Duration.ofSeconds(30)).until(() -> !initiator.getContext().isLeader());
+    await().during(Duration.ofMillis(200)).until(() -> !lost.get());
+    initiator.destroy();
+  }
+
+  @Test
+  void compatibleLocksHaveSpringsExceptions() throws Exception {
+    var compatible = new CompatibleLockRegistry(client);
+    CompatibleLock lock = compatible.obtain("door");
+    assertThat(lock).isEqualTo(compatible.obtain("door")).isNotEqualTo(compatible.obtain("gate"));
+    assertThatThrownBy(() -> compatible.renewLock("door"))
+        .isInstanceOf(IllegalMonitorStateException.class);
+    lock.lock();
+    compatible.renewLock("door");
+    node.breakLock("door", lock.current().token());
+    assertThatThrownBy(() -> compatible.renewLock("door"))
+        .isInstanceOf(IllegalStateException.class);
+    assertThatThrownBy(lock::tryLock).isInstanceOf(CannotAcquireLockException.class);
+    assertThatThrownBy(lock::unlock).isInstanceOf(ConcurrentModificationException.class);
   }
 }
