@@ -24,11 +24,16 @@ KINDS = {
 }
 
 
+class JobFailed(Exception):
+    pass
+
+
 class Testee:
     def __init__(self) -> None:
         self.client: stile.AsyncClient
         self.calls: dict[int, asyncio.Task[None]] = {}
         self.locks: dict[int, stile.AsyncLock] = {}
+        self.sets: dict[int, stile.AsyncLockSet] = {}
         self.watchers: set[asyncio.Task[None]] = set()
 
     def say(self, **line: object) -> None:
@@ -37,6 +42,8 @@ class Testee:
 
     async def carry_out(self, request: dict[str, Any]) -> dict[str, object]:
         lease = request.get("lease_ms", 0) / 1000 or None
+        wait_ms = request.get("wait_ms", 0)
+        wait = {0: None, -1: 0.0}.get(wait_ms, wait_ms / 1000)
         match request["do"]:
             case "dial":
                 retry_for = request["retry_for_ms"] / 1000 if "retry_for_ms" in request else None
@@ -48,15 +55,47 @@ class Testee:
                 )
                 return {"ok": True}
             case "acquire":
-                wait = {0: None, -1: 0.0}.get(request["wait_ms"], request["wait_ms"] / 1000)
                 renew = request.get("renew", False)
-                share = request.get("share", 1)
+                share, value = request.get("share", 1), bytes.fromhex(request.get("value", ""))
                 lock = await self.client.acquire(
-                    request["key"], wait=wait, lease=lease, renew=renew, share=share or 1, shared=share == 0
+                    request["key"],
+                    wait=wait,
+                    lease=lease,
+                    renew=renew,
+                    share=share or 1,
+                    shared=share == 0,
+                    value=value,
                 )
                 self.locks[request["id"]] = lock
                 self.watchers.add(asyncio.create_task(self.watch(request["id"], lock.lost)))
                 return {"ok": True, "token": str(lock.token), "expires_in_ms": left(lock)}
+            case "acquire_all":
+                locks = self.sets[request["id"]] = await self.client.acquire_all(
+                    request["keys"], wait=wait, lease=lease
+                )
+                self.watchers.add(asyncio.create_task(self.watch(request["id"], locks.lost)))
+                return {"ok": True, "tokens": {key: str(token) for key, token in locks.tokens.items()}}
+            case "release" if request["lock"] in self.sets:
+                await self.sets[request["lock"]].release()
+                return {"ok": True}
+            case "holder":
+                return {"ok": True, **tell(await self.client.holder(request["key"]))}
+            case "watch":
+                seen = []
+                async for holder in self.client.watch(request["key"]):
+                    seen.append(tell(holder))
+                    if len(seen) == request["count"]:
+                        return {"ok": True, "seen": seen}
+                return {"error": "closed", "outcome": "no"}
+            case "once":
+
+                async def work(lock: stile.AsyncLock) -> None:
+                    if request.get("fail"):
+                        raise JobFailed
+
+                period = request["period_ms"] / 1000
+                result = await self.client.run_once(request["key"], period, work, wait=wait, lease=lease)
+                return {"ok": True, "result": result.status} | ({"by": result.by} if result.by else {})
             case "cancel":
                 self.calls[request["call"]].cancel()
                 return {"ok": True}
@@ -115,18 +154,33 @@ class Testee:
             line["outcome"] = "maybe" if error.may_have_happened else "no"
             if isinstance(error, stile.Refused):
                 line["code"] = error.code
+        except JobFailed:
+            line = {"error": "other", "outcome": "no", "text": "the job failed"}
         except ValueError as error:
             line = {"error": "bad_argument", "outcome": "no", "text": str(error)}
         self.say(id=request["id"], **line)
 
     async def run(self) -> None:
-        profiles = ["core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "fork", "block", "forget"]
+        profiles = ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits"]
+        profiles += ["fork", "block", "forget"]
         self.say(stile_testee=1, client="stile-python", version=version("stile-lock"), profiles=profiles)
         reader = asyncio.StreamReader(limit=1 << 20)
         await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
         while line := await reader.readline():
             request = json.loads(line)
             self.calls[request["id"]] = asyncio.create_task(self.reply(request))
+
+
+def tell(holder: stile.Holder | None) -> dict[str, object]:
+    if holder is None:
+        return {"held": False}
+    told = {
+        "held": True,
+        "token": str(holder.token),
+        "holders": holder.holders,
+        "expires_in_ms": holder.expires_in * 1000,
+    }
+    return told | ({"value": holder.value.hex()} if holder.value else {})
 
 
 def left(lock: stile.AsyncLock) -> float:

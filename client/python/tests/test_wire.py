@@ -1,6 +1,7 @@
 """The codec against the vectors that hold for every language."""
 
 import json
+import random
 from pathlib import Path
 from typing import Any
 
@@ -21,12 +22,27 @@ def field(vector: dict[str, Any], name: str) -> bytes:
     return str(vector.get(name, "")).encode()
 
 
-@pytest.mark.parametrize("vector", [v for v in load("requests.json") if "request" in v.values[0]])
+def value_lines(kind: str) -> Any:
+    vectors = json.loads((VECTORS / "value-lines.json").read_text())[kind]
+    lines = [v["line"] if kind == "answers" else v.get("shortest", v["line"]) for v in vectors]
+    return [
+        pytest.param({k: v[k] for k in v if k != "shortest"} | {"hex": f"{line}\n".encode().hex()}, id=line[:40])
+        for v, line in zip(vectors, lines, strict=True)
+    ]
+
+
+@pytest.mark.parametrize(
+    "vector", [v for v in load("requests.json") + value_lines("requests") if "request" in v.values[0]]
+)
 def test_request(vector: dict[str, Any]) -> None:
     r = vector["request"]
     key = field(r, "key")
     sent = {
-        "A": lambda: wire.acquire(key, r["wait_ms"], r["lease_ms"], field(r, "nonce"), r.get("share", 1)),
+        "A": lambda: wire.acquire(
+            key, r["wait_ms"], r["lease_ms"], field(r, "nonce"), r.get("share", 1), field(r, "value")
+        ),
+        "W": lambda: wire.who(key, int(r["token"]), r["wait_ms"]),
+        "F": lambda: wire.finish(key, int(r["token"]), r["lease_ms"], field(r, "value")),
         "R": lambda: wire.release(key, int(r["token"])),
         "K": lambda: wire.keep(key, int(r["token"]), r["lease_ms"]),
         "C": lambda: wire.cancel(key, field(r, "nonce")),
@@ -36,7 +52,7 @@ def test_request(vector: dict[str, Any]) -> None:
     assert sent.hex() == r.get("shortest", vector.get("shortest", vector))["hex"]
 
 
-@pytest.mark.parametrize("vector", load("answers.json"))
+@pytest.mark.parametrize("vector", load("answers.json") + value_lines("answers"))
 def test_answer(vector: dict[str, Any]) -> None:
     lines = wire.Lines().feed(bytes.fromhex(vector["hex"]))
     got = wire.parse_answer(lines[0]) if lines else None
@@ -46,10 +62,11 @@ def test_answer(vector: dict[str, Any]) -> None:
         return
     assert got is not None
     assert got.op == want["op"].encode()
-    assert got.request == (want["for"] or "?").encode()
+    assert got.request == (want.get("for", want["op"]) or "?").encode()
     assert got.key == (field(want, "key") or b"?")
     assert got.token == int(want.get("token", 0))
     assert got.lease_ms == want.get("lease_ms", 0)
+    assert (got.holders, got.value) == (want.get("holders", 0), field(want, "value"))
     assert got.nonce == field(want, "nonce")
     assert got.address == field(want, "addr")
     assert got.profiles == [p.encode() for p in want.get("profiles", [])]
@@ -73,6 +90,26 @@ def test_lines(vector: dict[str, Any]) -> None:
 def test_seconds(vector: dict[str, Any]) -> None:
     assert wire.format_ms(vector["ms"]).decode() == vector["shortest"]
     assert wire.parse_ms(vector["shortest"].encode()) == vector["ms"]
+
+
+@pytest.mark.parametrize("vector", load("values.json"))
+def test_values(vector: dict[str, Any]) -> None:
+    value = bytes.fromhex(vector["hex"])
+    assert b"=" + wire.escape(value) == field(vector, "wire")
+    answer = wire.parse_answer(b"W door 7 30 1 " + field(vector, "wire"))
+    assert answer
+    assert answer.value == value
+
+
+def test_random_values_come_back_and_random_fields_raise_nothing() -> None:
+    rng = random.Random(1)
+    for _ in range(2000):
+        value = bytes(rng.choices(b"~~ =>?`a\0\n\x7f\xff", k=rng.choice([1, 2, 5, 255])))
+        answer = wire.parse_answer(b"W door 7 30 1 =" + wire.escape(value))
+        assert answer
+        assert answer.value == value
+        answer = wire.parse_answer(b"W door 7 30 1 =" + value)
+        assert answer is None or value.startswith(wire.escape(answer.value))
 
 
 def test_codes() -> None:

@@ -30,7 +30,7 @@ class Server:
         self.up = True
         self.accepts = True  # else a dial hangs
         self.silent = False
-        self.profiles = "core,keep,ping,hello,resume,share"
+        self.profiles = "core,keep,ping,hello,resume,share,value"
         self.on: dict[str, Answer] = {}
         self.received: list[str] = []  # without hellos and pings
         self.times: list[float] = []
@@ -82,6 +82,7 @@ class World:
         self.lookup_takes = 0.0
         self.delay: Callable[[Conn], float] = lambda conn: WAY  # of requests
         self.most_owed = 0
+        self.delivers_late = False  # a request may arrive after its connection has ended
         self._peers: dict[Conn, Server] = {}
         self.machine = Machine(
             [Address(a) for a in addresses],
@@ -163,7 +164,7 @@ class World:
     def _arrive(self, conn: Conn, lines: list[str]) -> None:
         server = self._peers[conn]
         for line in lines:
-            if conn in server.conns and not server.silent:
+            if (conn in server.conns or (self.delivers_late and server.up)) and not server.silent:
                 server.asking = conn
                 answer = server.answer(line)
                 if answer:

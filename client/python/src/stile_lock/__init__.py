@@ -8,8 +8,9 @@ with locks.lock("orders/42", wait=5) as lock:
 """
 
 from . import fence
-from ._aio import AsyncClient, AsyncLock
-from ._client import Client, Lock
+from ._aio import AsyncClient, AsyncLock, AsyncLockSet
+from ._base import Detached
+from ._client import Client, Lock, LockSet
 from ._errors import (
     Closed,
     LeaseLost,
@@ -22,19 +23,26 @@ from ._errors import (
     Undelivered,
     Unsupported,
 )
+from ._holder import Holder
 from ._keys import key_of
+from ._once import OnceResult
 
 __all__ = [
     "AsyncClient",
     "AsyncLock",
+    "AsyncLockSet",
     "Client",
     "Closed",
+    "Detached",
+    "Holder",
     "LeaseLost",
     "Lock",
+    "LockSet",
     "NoActive",
     "NoConnection",
     "NotGranted",
     "NotHeld",
+    "OnceResult",
     "Refused",
     "StileError",
     "Undelivered",

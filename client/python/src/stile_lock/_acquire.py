@@ -58,13 +58,15 @@ class Acquire(Routed):
         on_lost: Callable[[], None] | None = None,
         share: int = 1,
         leads: bool = False,
+        value: bytes = b"",
     ) -> None:
         """The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's
         default; a share of 0 allows any number of holders.
         """
-        super().__init__(machine, key, PLAIN if share == 1 else PLAIN | {b"share"}, notify)
+        needs = PLAIN if share == 1 else PLAIN | {b"share"}
+        super().__init__(machine, key, needs | {b"value"} if value else needs, notify)
         self.wait_ms, self.lease_ms, self.renews = wait_ms, lease_ms, renews
-        self.share, self._leads = share, leads
+        self.share, self._leads, self._value = share, leads, value
         self.grant: Grant | None = None
         self._on_lost = on_lost
         self._deadline = NEVER
@@ -218,7 +220,7 @@ class Acquire(Routed):
                 self._fresh_nonce()
             self._nonce = self._nonce or self.machine.nonce()
         nonce = self._nonce if conn.resumes else b""
-        line = wire.acquire(self.key, wait_ms, self.lease_ms, nonce, self.share)
+        line = wire.acquire(self.key, wait_ms, self.lease_ms, nonce, self.share, self._value)
         self._request = request = conn.send(b"A", self.key, line, self, now, nonce=nonce)
         request.chain = last.chain if last else object()
         request.deadline = self._deadline
@@ -252,6 +254,8 @@ class Acquire(Routed):
             # A server has read an older request of this call after this one (SPEC.md 13.10).
             self._note(request.conn, "answered superseded")
             self._move_on(request, now)
+        elif answer.code == "bad-request" and self._value:  # a node that has just started may have listed too much
+            self._lacks(frozenset([b"value"]), now)
         elif answer.code == "spent":
             self._start_over(request.conn, refused(answer, self._name), now)
         else:

@@ -7,37 +7,47 @@ import contextlib
 import inspect
 import logging
 import threading
-from collections.abc import Awaitable, Callable
+import time
+from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
+from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Self, TypeVar, cast
+from typing import Any, Generic, Self, TypeVar, cast
 
 from ._acquire import Acquire
 from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
     BaseClient,
+    BaseHold,
     BaseLock,
+    BaseLockSet,
     LeadPauses,
-    Period,
     Seconds,
     lease_to_ms,
     log_term,
     stalled,
     to_key,
-    to_ms,
+    to_keys,
     to_share,
+    to_token,
+    to_value,
     wait_to_ms,
 )
 from ._call import Call, Pause
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
+from ._holder import Change, Holder, Look, Resume
 from ._loss import Loss
+from ._once import OnceResult
 from ._runtime import monotonic
+from ._script import AcquireAll
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
+T = TypeVar("T")
+H = TypeVar("H", bound="AsyncHold")
 
 
 async def run(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
@@ -70,26 +80,27 @@ class Waiter:
             timer.cancel()
 
 
-async def perform(driver: Driver, call: Call, within: float | None = None) -> None:
-    """Starts a call, waits for its end, and raises its error."""
+async def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
+    """Starts a call, waits for its end, and returns the result or raises its error."""
     waiter = Waiter()
     call.notify = waiter.notify
     try:
         driver.post(lambda machine, now: machine.begin(call, now))
         if not await waiter.wait(within):
             raise stalled(within or 0)
+        if not call.error:
+            return result()
     except BaseException:  # or a cancellation
         driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
         raise
-    if call.error:
-        raise call.error
+    raise call.error
 
 
-class AsyncLock(BaseLock):
-    """A lock that this program holds. In `async with lock:` the block is cancelled when the lock is lost."""
-
-    def __init__(self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes, loss: Loss) -> None:
-        super().__init__(client, driver, grant, key)
+class AsyncHold(BaseHold):
+    def __init__(
+        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Loss
+    ) -> None:
+        super().__init__(client, driver, grants, keys)
         self._loss = loss
 
     @property
@@ -98,27 +109,6 @@ class AsyncLock(BaseLock):
         if self._driver.inherited:
             self._loss.lost = True
         return self._loss.event()
-
-    async def keep(self, lease: Seconds | None = None) -> None:
-        """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
-
-        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
-        """
-        await self._keep(lease_to_ms(lease), self._grant.begin)
-
-    async def _keep(self, ms: int, begin: Callable[[Keep, float], None]) -> None:
-        waiter = Waiter()
-        keep = self._begin_keep(ms, begin, waiter.notify)
-        await waiter.wait()
-        if keep.error:
-            raise keep.error
-
-    async def _leave(self, lease: float) -> None:
-        """Sets a final lease and gives up the handle. The key stays held even if the program exits."""
-        try:
-            await self._keep(to_ms(lease, "lease"), self._grant.leave)
-        finally:
-            self._released = True
 
     async def release(self) -> None:
         """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
@@ -133,17 +123,15 @@ class AsyncLock(BaseLock):
         if self._released:
             return
         waiter = Waiter()
-        delivery = self._begin_release(waiter.notify)
-        if not await waiter.wait(within):
-            log.warning("no server has confirmed the release of %r yet; retrying in the background", self.key)
-        elif delivery.error:
-            raise delivery.error
+        deliveries = self._begin_release(waiter.notify)
+        self._end_release(deliveries, await waiter.wait(within))
 
     async def __aenter__(self) -> Self:
         self._enter()
         if not self._loss.enter():  # a leader is notified while it still holds the lock
+            error = self._lost_error()
             self._release_later()
-            raise self._lost_error()
+            raise error
         return self
 
     async def __aexit__(
@@ -151,6 +139,7 @@ class AsyncLock(BaseLock):
     ) -> None:
         may_await = not isinstance(error, GeneratorExit) or self._loss.may_await()
         only_ours = self._loss.leave()
+        loss = self._lost_error() if only_ours and isinstance(error, asyncio.CancelledError) else None
         if error is None:
             await self._release(RELEASE_WAIT)
             return
@@ -164,19 +153,41 @@ class AsyncLock(BaseLock):
         except StileError as lost:
             if not only_ours:
                 log.warning("release failed after the block raised an error: %s", lost)
-        if only_ours and isinstance(error, asyncio.CancelledError):
-            raise self._lost_error() from error
+        if loss:
+            raise loss from error
 
 
-class AsyncBlock(contextlib.AsyncContextDecorator):
+class AsyncLock(AsyncHold, BaseLock):
+    """A lock that this program holds. In `async with lock:` the block is cancelled when the lock is lost."""
+
+    async def keep(self, lease: Seconds | None = None) -> None:
+        """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
+
+        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
+        """
+        await self._keep(Keep(self._grant, lease_to_ms(lease), None))
+
+    async def _keep(self, keep: Keep, last: bool = False) -> None:
+        waiter = Waiter()
+        self._begin_keep(keep, last, waiter.notify)
+        await waiter.wait()
+        if keep.error:
+            raise keep.error
+
+
+class AsyncLockSet(AsyncHold, BaseLockSet):
+    """The locks of several keys, used like one. It is lost when any of them is, and one release frees all."""
+
+
+class AsyncBlock(contextlib.AsyncContextDecorator, Generic[H]):
     """The context manager and decorator that AsyncClient.lock returns."""
 
-    def __init__(self, acquire: Callable[[], Awaitable[AsyncLock]]) -> None:
+    def __init__(self, acquire: Callable[[], Awaitable[H]]) -> None:
         self._acquire = acquire
         self._in_use = threading.Lock()
-        self._lock: AsyncLock | None = None
+        self._lock: H | None = None
 
-    def _recreate_cm(self) -> AsyncBlock:
+    def _recreate_cm(self) -> AsyncBlock[H]:
         return AsyncBlock(self._acquire)
 
     def __call__(self, func: F) -> F:
@@ -184,7 +195,7 @@ class AsyncBlock(contextlib.AsyncContextDecorator):
             raise TypeError(f"{func.__name__} is not a coroutine function: use Client, or `async with` inside of it")
         return cast(F, super().__call__(func))
 
-    async def __aenter__(self) -> AsyncLock:
+    async def __aenter__(self) -> H:
         if not self._in_use.acquire(False):
             raise RuntimeError("another block is using this result of lock(): call lock() for each block")
         try:
@@ -218,7 +229,8 @@ class AsyncClient(BaseClient):
         lease: Seconds | None = None,
         share: int = 1,
         shared: bool = False,
-    ) -> AsyncBlock:
+        value: str | bytes = "",
+    ) -> AsyncBlock[AsyncLock]:
         """For `async with`, or as a decorator: acquires the lock, renews it while the block runs, and releases it.
 
             async with locks.lock("orders/42", wait=5) as lock:
@@ -227,7 +239,7 @@ class AsyncClient(BaseClient):
         The arguments are those of acquire. Entering raises what acquire raises. When the lock is lost, the block is
         cancelled, and LeaseLost raised.
         """
-        return AsyncBlock(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared))
+        return AsyncBlock(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value))
 
     async def acquire(
         self,
@@ -238,12 +250,13 @@ class AsyncClient(BaseClient):
         renew: bool = True,
         share: int = 1,
         shared: bool = False,
+        value: str | bytes = "",
     ) -> AsyncLock:
         """Waits for the lock and returns it. See Client.acquire for the arguments and errors.
 
         Cancelling the task ends the wait and leaves no lock behind.
         """
-        return await self._acquire(key, wait, lease, renew, to_share(share, shared))
+        return await self._acquire(key, wait, lease, renew, to_share(share, shared), value)
 
     async def _acquire(
         self,
@@ -252,34 +265,113 @@ class AsyncClient(BaseClient):
         lease: Seconds | None,
         renew: bool,
         share: int,
+        value: str | bytes,
         leads: bool = False,
     ) -> AsyncLock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
         driver, loss = self._drive(), Loss()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads)
-        await perform(driver, call, self._backstop(wait_ms))
-        assert call.grant
-        return AsyncLock(self, driver, call.grant, key, loss)
+        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads, to_value(value))
+        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss), self._backstop(wait_ms))
+
+    def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> AsyncLock:
+        assert grant
+        return AsyncLock(self, driver, (grant,), (key,), loss)
 
     async def _pause(self, seconds: float) -> None:
         """Returns after that time, or when the client is closed."""
         with contextlib.suppress(Closed):
             driver = self._drive()
-            await perform(driver, Pause(driver.machine, seconds, None))
+            await perform(driver, Pause(driver.machine, seconds, None), lambda: None)
 
     async def try_lock(
-        self, key: str | bytes, *, lease: Seconds | None = None, share: int = 1, shared: bool = False
+        self,
+        key: str | bytes,
+        *,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
     ) -> AsyncLock | None:
         """Returns the lock, or None if it is taken. Release it, or use it in a block.
 
         Raises the errors of acquire, and NotGranted if a connected server did not answer within 200 ms.
         """
         try:
-            return await self.acquire(key, wait=0, lease=lease, share=share, shared=shared)
+            return await self.acquire(key, wait=0, lease=lease, share=share, shared=shared, value=value)
         except NotGranted as error:
             if error.unserved:
                 raise
             return None
+
+    def lock_all(
+        self,
+        keys: Iterable[str | bytes],
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> AsyncBlock[AsyncLockSet]:
+        """Is lock for several keys: see acquire_all."""
+        listed = list(to_keys(keys).values())
+        return AsyncBlock(
+            lambda: self.acquire_all(listed, wait=wait, lease=lease, share=share, shared=shared, value=value)
+        )
+
+    async def acquire_all(
+        self,
+        keys: Iterable[str | bytes],
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> AsyncLockSet:
+        """Acquires 1 to 1,000 keys, all or none, within one wait. See Client.acquire_all."""
+        named, wait_ms, lease_ms = to_keys(keys), wait_to_ms(wait), lease_to_ms(lease)
+        driver, loss = self._drive(), Loss()
+        call = AcquireAll(
+            driver.machine, named, wait_ms, lease_ms, to_share(share, shared), to_value(value), loss.notify
+        )
+        return await perform(
+            driver,
+            call,
+            lambda: AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
+            self._backstop(wait_ms, len(named)),
+        )
+
+    async def resume(
+        self, key: str | bytes, token: int, *, lease: Seconds | None = None, shared: bool = False
+    ) -> AsyncLock:
+        """Takes over a lock that was detached, and renews it. See Client.resume."""
+        driver, loss = self._drive(), Loss()
+        call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
+        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
+
+    async def holder(self, key: str | bytes) -> Holder | None:
+        """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
+
+        Raises Unsupported if the servers have no values, NoConnection, NoActive, Refused or Closed.
+        """
+        driver = self._drive()
+        call = Look(driver.machine, to_key(key))
+        return await perform(driver, call, lambda: call.holder)
+
+    def watch(self, key: str | bytes) -> AsyncGenerator[Holder | None, None]:
+        """For `async for`: yields the holder of the key, or None, and then each change. See Client.watch."""
+        return self._watch(to_key(key))
+
+    async def _watch(self, key: bytes) -> AsyncGenerator[Holder | None, None]:
+        token = None
+        with contextlib.suppress(Closed):
+            while True:
+                driver = self._drive()
+                call = Change(driver.machine, key, token)
+                await perform(driver, call, lambda: None)
+                token = call.token
+                yield call.holder
 
     async def lead(
         self,
@@ -288,6 +380,7 @@ class AsyncClient(BaseClient):
         *,
         lease: Seconds | None = None,
         share: int = 1,
+        value: str | bytes = "",
     ) -> None:
         """Runs work(lock) whenever this client is the leader, until the task is cancelled or the client is closed.
 
@@ -297,7 +390,7 @@ class AsyncClient(BaseClient):
         while not self._closed:
             began = None
             try:
-                async with await self._acquire(key, None, lease, True, permits, leads=True) as lock:
+                async with await self._acquire(key, None, lease, True, permits, value, leads=True) as lock:
                     began = monotonic()
                     if not self._closed:
                         await run(work, lock)
@@ -311,32 +404,40 @@ class AsyncClient(BaseClient):
     async def once(
         self,
         key: str | bytes,
-        period: Seconds,
+        period: Seconds | str,
         work: Callable[[AsyncLock], Awaitable[object]],
         *,
         wait: Seconds | None = ONCE_WAIT,
         lease: Seconds | None = None,
         share: int = 1,
+        zone: str | tzinfo | None = None,
     ) -> bool:
-        """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.once."""
-        asked = Period(period, wait, self._settings.retry_for)
-        while True:
-            try:
-                lock = await self.acquire(key, wait=asked.wait, lease=lease, share=share)
-                break
-            except NotGranted as error:
-                if not error.unserved:
-                    return False
-                if not asked.may_retry():
-                    raise
-        async with lock:
-            if asked.probe:
-                began = monotonic()
-                asked.check(await self.acquire(asked.probe, lease=asked.lease, renew=False), began)
-            await run(work, lock)
-            if left := asked.left():
-                await lock._leave(left)
-        return True
+        """Runs work(lock) on one machine per period, and returns whether it ran here. See run_once."""
+        return bool(await self.run_once(key, period, work, wait=wait, lease=lease, share=share, zone=zone))
+
+    async def run_once(
+        self,
+        key: str | bytes,
+        period: Seconds | str,
+        work: Callable[[AsyncLock], Awaitable[object]],
+        *,
+        wait: Seconds | None = ONCE_WAIT,
+        lease: Seconds | None = None,
+        share: int = 1,
+        zone: str | tzinfo | None = None,
+    ) -> OnceResult:
+        """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.run_once."""
+        driver, loss = self._drive(), Loss()
+        claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
+        lock = await perform(
+            driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
+        )
+        if lock:
+            async with lock:
+                await run(work, lock)
+                if last := claim.finish(time.time(), monotonic()):
+                    await lock._keep(last, last=True)
+        return claim.result
 
     async def close(self) -> None:
         """Closes the connections and fails pending calls with Closed.

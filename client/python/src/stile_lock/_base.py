@@ -4,24 +4,28 @@ from __future__ import annotations
 
 import atexit
 import functools
+import itertools
 import logging
+import math
 import os
-import secrets
 import ssl
 import sys
 import threading
+import time
 import weakref
-from collections.abc import Callable, Iterable
-from datetime import timedelta
-from typing import NoReturn
+import zoneinfo
+from collections.abc import Callable, Iterable, Sequence
+from datetime import timedelta, tzinfo
+from typing import NamedTuple, NoReturn
 
 from . import _wire as wire
+from ._acquire import ANSWER_GRACE
 from ._address import Address
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._errors import Closed, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
-from ._held import GUARANTEED_LEASE, Delivery, Grant, Keep
-from ._route import RETRY_FOR
+from ._held import Delivery, Grant, Keep
+from ._once import DAYS, Claim
 from ._runtime import monotonic
 from ._settings import Secret, Settings
 
@@ -31,6 +35,7 @@ log = logging.getLogger("stile_lock")
 RELEASE_WAIT = 1.0  # how long the end of a block waits for the server to confirm the release
 BACKSTOP = 10.0  # how long after its limit a caller still waits for the I/O thread
 LEAD_PAUSE_MIN, LEAD_PAUSE_MAX = 0.1, 30.0
+MAX_KEYS = 1000
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
 
 Seconds = float | timedelta
@@ -86,6 +91,50 @@ def to_key(key: str | bytes) -> bytes:
     return data
 
 
+def to_keys(keys: Iterable[str | bytes]) -> dict[bytes, str | bytes]:
+    """Returns each key as the caller wrote it, in the order in which they are acquired."""
+    if isinstance(keys, (str, bytes)):
+        raise TypeError(f"keys is {keys!r}: it must be a list of keys")
+    named = {to_key(key): key for key in keys}
+    if not 1 <= len(named) <= MAX_KEYS:
+        raise ValueError(f"{len(named)} keys were given: it must be 1 to {MAX_KEYS}")
+    return dict(sorted(named.items()))
+
+
+def to_value(value: str | bytes) -> bytes:
+    data = value.encode() if isinstance(value, str) else value
+    if not isinstance(data, bytes):
+        raise TypeError(f"the value is {value!r}: it must be str or bytes")
+    if len(data) > wire.MAX_VALUE:
+        raise ValueError(f"the value has {len(data)} bytes: it may have {wire.MAX_VALUE} at most")
+    return data
+
+
+def to_token(token: int) -> int:
+    if type(token) is not int:
+        raise TypeError(f"the token is {token!r}: it must be an int")
+    if not 0 < token < 1 << 64:
+        raise ValueError(f"{token} is not a token: pass the one that detach() returned")
+    return token
+
+
+def to_period(period: Seconds | str, zone: str | tzinfo | None) -> tuple[float | str, tzinfo | None]:
+    if not isinstance(period, str):
+        if zone is not None:
+            raise ValueError("zone needs the period 'day', 'week' or 'month': a duration is the same in every zone")
+        if not (ms := to_ms(period, "period")):
+            raise ValueError("period is 0: it must be a millisecond or more")
+        return ms / 1000, None
+    if period not in DAYS:
+        raise ValueError(f"period is {period!r}: it must be a duration, 'day', 'week' or 'month'")
+    if zone is None or isinstance(zone, tzinfo):
+        return period, zone
+    try:
+        return period, zoneinfo.ZoneInfo(zone)
+    except (zoneinfo.ZoneInfoNotFoundError, OSError, ValueError):
+        raise ValueError(f"zone is {zone!r}: give a name like 'Europe/Madrid'; on Windows, install tzdata") from None
+
+
 def stalled(within: float) -> NotGranted:
     text = f"no result after {within:g} seconds: the client's thread does not run"
     return NotGranted(text, may_have_happened=True, unserved=True)
@@ -104,41 +153,6 @@ class LeadPauses:
         pause = min(self._next, RECONNECT_EVERY if began is None else LEAD_PAUSE_MAX)
         self._next = pause * 2
         return pause
-
-
-class Period:
-    """The period of one call of once."""
-
-    def __init__(self, period: Seconds, wait: Seconds | None, retry_for: float | None) -> None:
-        self._ms = to_ms(period, "period")
-        if self._ms == 0:
-            raise ValueError("period is 0: it must be a millisecond or more")
-        self._began = monotonic()
-        half = max(1, self._ms // 2)
-        self.wait = min(half, half if wait is None else to_ms(wait, "wait")) / 1000
-        self.lease = self._ms / 1000
-        self._retry_for = min(RETRY_FOR if retry_for is None else retry_for, self.lease / 2 - self.wait)
-        # Acquiring this key reveals the servers' longest lease. With the caller's key, a crash would leave that held.
-        self.probe = None if self.lease <= GUARANTEED_LEASE else f"once/{secrets.token_urlsafe(12)}"
-
-    def may_retry(self) -> bool:
-        """The wait is for other machines. It must not cut short the search for a server."""
-        return monotonic() < self._began + self._retry_for
-
-    def left(self) -> float:
-        """Returns the remaining seconds, or 0 if they are too few for a lease."""
-        left = self._began + self.lease - monotonic()
-        return left if left >= 0.001 else 0.0
-
-    def check(self, probe: BaseLock, asked: float) -> None:
-        """Raises ValueError if the server shortened the lease of the probe, which was requested at `asked`."""
-        probe._release_later()
-        longest = probe._grant.lease
-        if longest + monotonic() - asked < self.lease - 0.001:
-            raise ValueError(
-                f"period is {self.lease:g} s, but the servers let a key be held for {longest:g} s at most: "
-                "raise their --max-lease"
-            )
 
 
 def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
@@ -230,9 +244,27 @@ class BaseClient:
             self._driver = None
             driver.abandon()
 
-    def _backstop(self, wait_ms: int) -> float | None:
+    def _backstop(self, wait_ms: int, keys: int = 1) -> float | None:
         """Returns when a caller stops waiting, even if the I/O thread never tells it to."""
-        return max(0, wait_ms) / 1000 + self._settings.connect_timeout + BACKSTOP if wait_ms else None
+        if wait_ms == 0:
+            return None
+        return max(0, wait_ms) / 1000 + keys * ANSWER_GRACE + self._settings.connect_timeout + BACKSTOP
+
+    def _claim(
+        self,
+        driver: Driver,
+        key: str | bytes,
+        period: Seconds | str,
+        zone: str | tzinfo | None,
+        wait: Seconds | None,
+        lease: Seconds | None,
+        share: int,
+        on_lost: Callable[[], None],
+    ) -> Claim:
+        within = math.inf if wait is None else to_ms(wait, "wait") / 1000
+        every, place = to_period(period, zone)
+        lease_ms, permits, offset = lease_to_ms(lease), to_share(share, False), time.time() - monotonic()
+        return Claim(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
 
     def _stop(self) -> Driver | None:
         with self._mutex():
@@ -272,38 +304,44 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(after_in_child=_after_fork)
 
 
-class BaseLock:
-    def __init__(self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes) -> None:
+class BaseHold:
+    """What one lock and a set of locks have in common."""
+
+    def __init__(
+        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes]
+    ) -> None:
         self._client = client  # keeps the client from being garbage-collected
-        self._driver, self._grant = driver, grant
-        self.key = key
-        self.token = grant.token
-        """The fencing token: greater than that of every earlier grant (SPEC.md 8)."""
-        self.shared = grant.shared
+        self._driver, self._grants, self._keys = driver, grants, keys
+        self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
-        self._released = self._entered = False
+        self._released = self._entered = self._detached = False
+
+    @property
+    def _name(self) -> str:
+        return f"lock {self._keys[0]!r}" + (f" and {len(self._keys) - 1} more" if len(self._keys) > 1 else "")
 
     @property
     def expires(self) -> float:
         """When the lease ends, by time.monotonic(). It is never later than the server's own end."""
-        return self._grant.expires
+        return min(grant.expires for grant in self._grants)
 
     @property
     def held(self) -> bool:
         """Whether the lock is held: neither released nor lost."""
-        return self._grant.held and monotonic() < self._grant.expires and not self._driver.inherited
+        return not self._detached and all(map(self._holds, self._grants))
+
+    def _holds(self, grant: Grant) -> bool:
+        return grant.held and monotonic() < grant.expires and not self._driver.inherited
 
     def _lost_error(self) -> LeaseLost:
-        why = (
-            "it belongs to the parent process"
-            if self._driver.inherited
-            else self._grant.why or "its lease is about to end"
-        )
-        return LeaseLost(f"lock {self.key!r} was lost: {why}")
+        pairs = list(zip(self._keys, self._grants, strict=True))
+        key, grant = next((pair for pair in pairs if not self._holds(pair[1])), pairs[0])
+        why = "it belongs to the parent process" if self._driver.inherited else grant.why or "its lease is about to end"
+        return LeaseLost(f"lock {key!r} was lost: {why}")
 
     def _check_held(self) -> None:
         if self._released:
-            raise NotHeld(f"lock {self.key!r} was released: acquire it again")
+            raise NotHeld(f"{self._name} was released: acquire it again")
         if not self.held:
             raise self._lost_error()
 
@@ -311,37 +349,97 @@ class BaseLock:
         """Refuses a block that would run, or continue, without the lock."""
         self._check_held()
         if self._entered:
-            raise RuntimeError(f"lock {self.key!r} is already used by another block, which will release it")
+            raise RuntimeError(f"{self._name} is already used by another block, which will release it")
         self._entered = True
 
-    def _begin_keep(self, ms: int, begin: Callable[[Keep, float], None], notify: Callable[[], None]) -> Keep:
-        """Sends a renewal, or raises. notify is called when it has ended."""
-        self._check_held()
-        keep = Keep(self._grant, ms, notify)
-        self._driver.post(lambda machine, now: begin(keep, now))
-        return keep
-
-    def _begin_release(self, notify: Callable[[], None]) -> Delivery:
-        """Sends the release, or raises. notify is called when it has ended."""
+    def _begin_release(self, notify: Callable[[], None]) -> list[Delivery]:
+        """Sends the releases, or raises. notify is called when all have ended."""
         self._released = True
         if not self.held:
+            error = self._lost_error()
             self._release_later()
-            raise self._lost_error()
-        delivery = self._grant.delivery(notify)
-        self._driver.post(lambda machine, now: self._grant.release(delivery, now))
-        return delivery
+            raise error
+        grants, ended = self._grants, itertools.count(1)
+
+        def count() -> None:
+            if next(ended) == len(grants):
+                notify()
+
+        def release(machine: object, now: float) -> None:
+            for grant, delivery in zip(grants, deliveries, strict=True):
+                grant.release(delivery, now)
+
+        deliveries = [grant.delivery(count) for grant in grants]
+        self._driver.post(release)
+        return deliveries
+
+    def _end_release(self, deliveries: list[Delivery], in_time: bool) -> None:
+        """Raises the first error of the releases, with the others as its notes."""
+        if not in_time:
+            log.warning("no server has confirmed the release of %s yet; retrying in the background", self._name)
+        if errors := [delivery.error for delivery in deliveries if delivery.error]:
+            for other in errors[1:]:
+                errors[0].add_note(str(other))
+            raise errors[0]
 
     def _release_later(self) -> None:
+        def release(machine: object, now: float) -> None:
+            for grant in grants:
+                grant.release(grant.delivery(), now)
+
+        grants = self._grants
         if not self._driver.inherited:
-            self._driver.post(lambda machine, now: self._grant.release(self._grant.delivery(), now))
+            self._driver.post(release)
 
     def __del__(self) -> None:
-        grant = getattr(self, "_grant", None)
-        if grant:
+        for grant in getattr(self, "_grants", ()):
             grant.dropped = True
 
     def __reduce__(self) -> NoReturn:
-        raise TypeError("a lock can't be pickled: pass its key and token instead")
+        raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")
+
+
+class Detached(NamedTuple):
+    """What resume needs."""
+
+    key: str | bytes
+    token: int
+
+
+class BaseLockSet(BaseHold):
+    @property
+    def tokens(self) -> dict[str | bytes, int]:
+        """The fencing token of each key."""
+        return {key: grant.token for key, grant in zip(self._keys, self._grants, strict=True)}
+
+    def __repr__(self) -> str:
+        return f"<{type(self).__name__} {self.tokens} {'held' if self.held else 'not held'}>"
+
+
+class BaseLock(BaseHold):
+    def __init__(
+        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes]
+    ) -> None:
+        super().__init__(client, driver, grants, keys)
+        self._grant, self.key = grants[0], keys[0]
+        self.token = self._grant.token
+        """The fencing token: greater than that of every earlier grant (SPEC.md 8)."""
+
+    def detach(self) -> Detached:
+        """Gives the lock up without a release, so that another process can resume it before its lease ends.
+
+        The client stops renewing it. The end of its block and close() do nothing to it. Raises NotHeld or LeaseLost.
+        """
+        self._check_held()
+        self._released = self._detached = True
+        self._driver.post(lambda machine, now: self._grant.detach())
+        return Detached(self.key, self.token)
+
+    def _begin_keep(self, keep: Keep, last: bool, notify: Callable[[], None]) -> None:
+        """Sends a renewal, or raises. After the last one the key stays held, even if the program exits."""
+        self._check_held()
+        keep.notify, self._released = notify, self._released or last
+        self._driver.post(lambda machine, now: (self._grant.leave if last else self._grant.begin)(keep, now))
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.key!r} token={self.token} {'held' if self.held else 'not held'}>"

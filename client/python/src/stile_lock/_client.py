@@ -6,36 +6,46 @@ import contextlib
 import inspect
 import logging
 import threading
-from collections.abc import Callable
+import time
+from collections.abc import Callable, Generator, Iterable, Sequence
+from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Self, TypeVar
+from typing import Any, Generic, Self, TypeVar
 
 from ._acquire import Acquire
 from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
     BaseClient,
+    BaseHold,
     BaseLock,
+    BaseLockSet,
     LeadPauses,
-    Period,
     Seconds,
     lease_to_ms,
     log_term,
     stalled,
     to_key,
-    to_ms,
+    to_keys,
     to_share,
+    to_token,
+    to_value,
     wait_to_ms,
 )
 from ._call import Call, Pause
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
+from ._holder import Change, Holder, Look, Resume
+from ._once import OnceResult
 from ._runtime import Waiter, for_this_thread, monotonic
+from ._script import AcquireAll
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Any])
+T = TypeVar("T")
+H = TypeVar("H", bound="Hold")
 
 
 def check_synchronous(func: Callable[..., object]) -> None:
@@ -43,19 +53,20 @@ def check_synchronous(func: Callable[..., object]) -> None:
         raise TypeError(f"{func!r} would run after the release: use AsyncClient, or `with` inside the function")
 
 
-def perform(driver: Driver, call: Call, within: float | None = None) -> None:
-    """Starts a call, waits for its end, and raises its error."""
+def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
+    """Starts a call, waits for its end, and returns the result or raises its error."""
     waiter = Waiter()
     call.notify = waiter.notify
     try:
         driver.post(lambda machine, now: machine.begin(call, now))
         if not waiter.wait(within):
             raise stalled(within or 0)
+        if not call.error:
+            return result()
     except BaseException:  # or an interrupt
         driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
         raise
-    if call.error:
-        raise call.error
+    raise call.error
 
 
 def run(work: Callable[[Lock], object], lock: Lock) -> None:
@@ -86,11 +97,11 @@ class Loss:
         return self._events[0]
 
 
-class Lock(BaseLock):
-    """A lock that this program holds. Any thread may use it. Leaving `with lock:` releases it."""
-
-    def __init__(self, client: BaseClient, driver: Driver, grant: Grant, key: str | bytes, loss: Loss) -> None:
-        super().__init__(client, driver, grant, key)
+class Hold(BaseHold):
+    def __init__(
+        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Loss
+    ) -> None:
+        super().__init__(client, driver, grants, keys)
         self._loss = loss
 
     @property
@@ -100,27 +111,6 @@ class Lock(BaseLock):
             self._loss = Loss()  # a thread of the parent may have held the old event's mutex
             self._loss.notify()
         return self._loss.event()
-
-    def keep(self, lease: Seconds | None = None) -> None:
-        """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
-
-        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
-        """
-        self._keep(lease_to_ms(lease), self._grant.begin)
-
-    def _keep(self, ms: int, begin: Callable[[Keep, float], None]) -> None:
-        waiter = Waiter()
-        keep = self._begin_keep(ms, begin, waiter.notify)
-        waiter.wait()
-        if keep.error:
-            raise keep.error
-
-    def _leave(self, lease: float) -> None:
-        """Sets a final lease and gives up the handle. The key stays held even if the program exits."""
-        try:
-            self._keep(to_ms(lease, "lease"), self._grant.leave)
-        finally:
-            self._released = True
 
     def release(self) -> None:
         """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
@@ -135,11 +125,8 @@ class Lock(BaseLock):
         if self._released:
             return
         waiter = Waiter()
-        delivery = self._begin_release(waiter.notify)
-        if not waiter.wait(within):
-            log.warning("no server has confirmed the release of %r yet; retrying in the background", self.key)
-        elif delivery.error:
-            raise delivery.error
+        deliveries = self._begin_release(waiter.notify)
+        self._end_release(deliveries, waiter.wait(within))
 
     def __enter__(self) -> Self:
         self._enter()
@@ -156,22 +143,44 @@ class Lock(BaseLock):
             log.warning("release failed after the block raised an error: %s", lost)
 
 
-class Block(contextlib.ContextDecorator):
+class Lock(Hold, BaseLock):
+    """A lock that this program holds. Any thread may use it. Leaving `with lock:` releases it."""
+
+    def keep(self, lease: Seconds | None = None) -> None:
+        """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
+
+        Raises LeaseLost, NotHeld after a release, Unsupported, Refused or Closed.
+        """
+        self._keep(Keep(self._grant, lease_to_ms(lease), None))
+
+    def _keep(self, keep: Keep, last: bool = False) -> None:
+        waiter = Waiter()
+        self._begin_keep(keep, last, waiter.notify)
+        waiter.wait()
+        if keep.error:
+            raise keep.error
+
+
+class LockSet(Hold, BaseLockSet):
+    """The locks of several keys, used like one. It is lost when any of them is, and one release frees all."""
+
+
+class Block(contextlib.ContextDecorator, Generic[H]):
     """The context manager and decorator that Client.lock returns."""
 
-    def __init__(self, acquire: Callable[[], Lock]) -> None:
+    def __init__(self, acquire: Callable[[], H]) -> None:
         self._acquire = acquire
         self._in_use = threading.Lock()
-        self._lock: Lock | None = None
+        self._lock: H | None = None
 
-    def _recreate_cm(self) -> Block:
+    def _recreate_cm(self) -> Block[H]:
         return Block(self._acquire)
 
     def __call__(self, func: F) -> F:
         check_synchronous(func)
         return super().__call__(func)
 
-    def __enter__(self) -> Lock:
+    def __enter__(self) -> H:
         if not self._in_use.acquire(False):
             raise RuntimeError("another block is using this result of lock(): call lock() for each block")
         try:
@@ -205,7 +214,8 @@ class Client(BaseClient):
         lease: Seconds | None = None,
         share: int = 1,
         shared: bool = False,
-    ) -> Block:
+        value: str | bytes = "",
+    ) -> Block[Lock]:
         """For `with`, or as a decorator: acquires the lock, renews its lease while the block runs, and releases it.
 
             with locks.lock("orders/42", wait=5) as lock:
@@ -214,7 +224,7 @@ class Client(BaseClient):
         The arguments are those of acquire. Entering raises what acquire raises. Leaving raises LeaseLost if the lock
         was lost meanwhile, unless the block raised an error itself.
         """
-        return Block(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared))
+        return Block(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value))
 
     def acquire(
         self,
@@ -225,6 +235,7 @@ class Client(BaseClient):
         renew: bool = True,
         share: int = 1,
         shared: bool = False,
+        value: str | bytes = "",
     ) -> Lock:
         """Waits for the lock and returns it. You must release it (SPEC.md 13.6).
 
@@ -237,14 +248,15 @@ class Client(BaseClient):
             renew: False lets the lease expire unless you call keep().
             share: The number of permits of a semaphore, 1 to 9999. If clients disagree, the smallest number counts.
             shared: True takes a read lock. A plain acquire is the write lock; later readers queue behind it.
+            value: Up to 255 bytes that holder() and watch() tell to anybody, such as this program's address.
 
         Raises:
             NotGranted: The wait timed out.
             NoConnection, NoActive: No server is reachable, or none is active. See retry_for of the client.
-            Unsupported: The servers don't support shares.
+            Unsupported: The servers don't support shares, or values.
             Refused, Closed: A server refused the request, or the client was closed.
         """
-        return self._acquire(key, wait, lease, renew, to_share(share, shared))
+        return self._acquire(key, wait, lease, renew, to_share(share, shared), value)
 
     def _acquire(
         self,
@@ -253,37 +265,130 @@ class Client(BaseClient):
         lease: Seconds | None,
         renew: bool,
         share: int,
+        value: str | bytes,
         leads: bool = False,
     ) -> Lock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
         driver, loss = self._drive(), Loss()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads)
-        perform(driver, call, self._backstop(wait_ms))
-        assert call.grant
-        return Lock(self, driver, call.grant, key, loss)
+        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads, to_value(value))
+        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss), self._backstop(wait_ms))
+
+    def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> Lock:
+        assert grant
+        return Lock(self, driver, (grant,), (key,), loss)
 
     def _pause(self, seconds: float) -> None:
         """Returns after that time, or when the client is closed."""
         with contextlib.suppress(Closed):
             driver = self._drive()
-            perform(driver, Pause(driver.machine, seconds, None))
+            perform(driver, Pause(driver.machine, seconds, None), lambda: None)
 
     def try_lock(
-        self, key: str | bytes, *, lease: Seconds | None = None, share: int = 1, shared: bool = False
+        self,
+        key: str | bytes,
+        *,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
     ) -> Lock | None:
         """Returns the lock, or None if it is taken. Release it, or use it in a block.
 
         Raises the errors of acquire, and NotGranted if a connected server did not answer within 200 ms.
         """
         try:
-            return self.acquire(key, wait=0, lease=lease, share=share, shared=shared)
+            return self.acquire(key, wait=0, lease=lease, share=share, shared=shared, value=value)
         except NotGranted as error:
             if error.unserved:
                 raise
             return None
 
+    def lock_all(
+        self,
+        keys: Iterable[str | bytes],
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> Block[LockSet]:
+        """Is lock for several keys: see acquire_all."""
+        listed = list(to_keys(keys).values())
+        return Block(lambda: self.acquire_all(listed, wait=wait, lease=lease, share=share, shared=shared, value=value))
+
+    def acquire_all(
+        self,
+        keys: Iterable[str | bytes],
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> LockSet:
+        """Acquires 1 to 1,000 keys, all or none, within one wait. You must release them (SPEC.md 13.21).
+
+        Every Stile client takes them in the same order, so two such calls can't deadlock. Raises the errors of acquire,
+        and LeaseLost if a key is lost while it waits for another.
+        """
+        named, wait_ms, lease_ms = to_keys(keys), wait_to_ms(wait), lease_to_ms(lease)
+        driver, loss = self._drive(), Loss()
+        call = AcquireAll(
+            driver.machine, named, wait_ms, lease_ms, to_share(share, shared), to_value(value), loss.notify
+        )
+        return perform(
+            driver,
+            call,
+            lambda: LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
+            self._backstop(wait_ms, len(named)),
+        )
+
+    def resume(self, key: str | bytes, token: int, *, lease: Seconds | None = None, shared: bool = False) -> Lock:
+        """Takes over a lock that was detached, and renews it. You must release it (SPEC.md 13.22).
+
+        Ask for no longer a lease than it had: a renewal of its last owner may still be on its way. shared only sets
+        lock.shared. Raises NotHeld if the lock is gone, and the errors of acquire.
+        """
+        driver, loss = self._drive(), Loss()
+        call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
+        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
+
+    def holder(self, key: str | bytes) -> Holder | None:
+        """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
+
+        Raises Unsupported if the servers have no values, NoConnection, NoActive, Refused or Closed.
+        """
+        driver = self._drive()
+        call = Look(driver.machine, to_key(key))
+        return perform(driver, call, lambda: call.holder)
+
+    def watch(self, key: str | bytes) -> Generator[Holder | None, None, None]:
+        """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
+
+        It goes on through outages, and ends when the client is closed. Raises Unsupported if the servers have no
+        values, and NoConnection if they refuse the secret.
+        """
+        return self._watch(to_key(key))
+
+    def _watch(self, key: bytes) -> Generator[Holder | None, None, None]:
+        token = None
+        with contextlib.suppress(Closed):
+            while True:
+                driver = self._drive()
+                call = Change(driver.machine, key, token)
+                perform(driver, call, lambda: None)
+                token = call.token
+                yield call.holder
+
     def lead(
-        self, key: str | bytes, work: Callable[[Lock], object], *, lease: Seconds | None = None, share: int = 1
+        self,
+        key: str | bytes,
+        work: Callable[[Lock], object],
+        *,
+        lease: Seconds | None = None,
+        share: int = 1,
+        value: str | bytes = "",
     ) -> None:
         """Runs work(lock) whenever this client is the leader, until the client is closed. lock.token is the term.
 
@@ -293,21 +398,23 @@ class Client(BaseClient):
         When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 
-        Raises ValueError or TypeError for invalid arguments, and Unsupported if the servers don't support shares.
+        Raises ValueError or TypeError for invalid arguments, and Unsupported if the servers lack shares or values.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())
         try:
-            self._lead(key, work, lease, to_share(share, False))
+            self._lead(key, work, lease, to_share(share, False), value)
         finally:
             self._leaders.remove(threading.get_ident())
 
-    def _lead(self, key: str | bytes, work: Callable[[Lock], object], lease: Seconds | None, permits: int) -> None:
+    def _lead(
+        self, key: str | bytes, work: Callable[[Lock], object], lease: Seconds | None, permits: int, value: str | bytes
+    ) -> None:
         pauses = LeadPauses()
         while not self._closed:
             began = None
             try:
-                with self._acquire(key, None, lease, True, permits, leads=True) as lock:
+                with self._acquire(key, None, lease, True, permits, value, leads=True) as lock:
                     began = monotonic()
                     if not self._closed:
                         run(work, lock)
@@ -321,45 +428,54 @@ class Client(BaseClient):
     def once(
         self,
         key: str | bytes,
-        period: Seconds,
+        period: Seconds | str,
         work: Callable[[Lock], object],
         *,
         wait: Seconds | None = ONCE_WAIT,
         lease: Seconds | None = None,
         share: int = 1,
+        zone: str | tzinfo | None = None,
     ) -> bool:
-        """Runs work(lock) on one machine per period, and returns whether it ran here.
+        """Runs work(lock) on one machine per period, and returns whether it ran here. See run_once."""
+        return bool(self.run_once(key, period, work, wait=wait, lease=lease, share=share, zone=zone))
 
-        The key stays held until the period ends, even if this program exits. The period starts with the call. If the
-        work fails, the next caller runs it. If its machine dies, the key is free when the lease ends.
+    def run_once(
+        self,
+        key: str | bytes,
+        period: Seconds | str,
+        work: Callable[[Lock], object],
+        *,
+        wait: Seconds | None = ONCE_WAIT,
+        lease: Seconds | None = None,
+        share: int = 1,
+        zone: str | tzinfo | None = None,
+    ) -> OnceResult:
+        """Runs work(lock) on one machine per period, and tells whether it ran, was skipped, or the key is busy.
 
-        A call that finds the key held waits for `wait` (5 seconds by default, half the period at most).
-        An outage of the servers extends the period, so 23 hours is the safer period for a daily job.
+        After the work a record stays on the key until the period ends (SPEC.md 13.23). If the work fails, the next
+        caller runs it. If its machine dies, the key is free when the lease ends. The machines' clocks must agree within
+        5 seconds. Without quorum mode the work can run twice after a restart of all servers, a failover or a partition.
 
-        The work can run twice after a restart of all servers, a failover or a partition. Use the token if it must not.
+        Args:
+            period: A duration, counted from the call; or "day", "week" (from Monday) or "month".
+            wait: How long to wait while another machine runs the work: half of the rest of the period at most.
+            share: How many machines run the work. With more than one, and with servers that have no values, there is no
+                record: the key just stays held, the others are told "busy", and an outage extends the period.
+            zone: The time zone of a day, week or month. The default is this machine's.
 
         Raises the errors of acquire and of work, and ValueError if the period exceeds the servers' --max-lease
         (24 hours by default). LeaseLost means that another machine may repeat the work.
         """
         check_synchronous(work)
-        asked = Period(period, wait, self._settings.retry_for)
-        while True:
-            try:
-                lock = self.acquire(key, wait=asked.wait, lease=lease, share=share)
-                break
-            except NotGranted as error:
-                if not error.unserved:
-                    return False
-                if not asked.may_retry():
-                    raise
-        with lock:
-            if asked.probe:
-                began = monotonic()
-                asked.check(self.acquire(asked.probe, lease=asked.lease, renew=False), began)
-            run(work, lock)
-            if left := asked.left():
-                lock._leave(left)
-        return True
+        driver, loss = self._drive(), Loss()
+        claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
+        lock = perform(driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None)
+        if lock:
+            with lock:
+                run(work, lock)
+                if last := claim.finish(time.time(), monotonic()):
+                    lock._keep(last, last=True)
+        return claim.result
 
     def close(self) -> None:
         """Closes the connections and fails pending calls with Closed.

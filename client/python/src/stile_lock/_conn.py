@@ -16,6 +16,8 @@ PING_AFTER = 1.0  # without a byte, while anything is unanswered
 SILENT_AFTER = 0.2  # after that ping
 RESET_AFTER = 2.0  # after that ping
 PING_IDLE = 15.0
+GREET_AFTER = 3.0  # a node may list more profiles later (SPEC.md 13.20)
+SECRET_REFUSED = "hello refused: unauthorized"
 
 # A server may close a connection with more than 1,024 unanswered requests (SPEC.md 3.6). Those that may wait stop
 # earlier, so that there is room for the releases that they wait for.
@@ -119,6 +121,7 @@ class Conn:
         self.heard = False
         self.silent = False
         self._ping: Request | None = None
+        self._hello, self.greeted = b"", NEVER  # its line, and when it was last answered
         self._check_at = now + PING_IDLE
         self._check = machine.timers.at(self._check_at, self._on_check)
 
@@ -151,7 +154,7 @@ class Conn:
         if op != b"P":
             self.used = now
         if op != b"P" and (len(self.unanswered) > MAX_UNANSWERED or self._held_others or self._held_keeps):
-            (self._held_keeps if op == b"K" else self._held_others).append(line)
+            (self._held_keeps if op in b"KF" else self._held_others).append(line)
             self._fill()
         else:
             self.out += line
@@ -159,6 +162,16 @@ class Conn:
         if self._check_at > now + PING_AFTER:
             self._check_again(now + PING_AFTER)
         return request
+
+    def greet(self, line: bytes, now: float) -> None:
+        self._hello, self.greeted = line, NEVER
+        self.send(b"H", b"1", line, Hello(), now)
+
+    def may_learn(self, now: float) -> bool:
+        """Says hello again if the profiles are old. Returns whether there is an answer to wait for."""
+        if self.usable and now > self.greeted + GREET_AFTER:
+            self.greet(self._hello, now)
+        return self.usable and self.greeted == NEVER
 
     def _fill(self) -> None:
         for lines, limit in ((self._held_keeps, MAX_WITH_KEEPS), (self._held_others, MAX_UNANSWERED)):
@@ -202,7 +215,7 @@ class Conn:
             return
         request = queue[0]
         if (
-            (answer.op in (b"R", b"K") and answer.token != request.token)
+            (answer.op in (b"R", b"K", b"F") and answer.token != request.token)
             or (answer.op == b"C" and answer.nonce != request.nonce)
             or (
                 answer.op == b"A"
@@ -290,17 +303,23 @@ class Conn:
 
 
 class Hello(Owner):
-    """The first request of a connection."""
+    """The first request of a connection. A later one that fails changes nothing."""
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         conn = request.conn
+        conn.greeted = now
         if answer.op == b"H":
             conn.keeps, conn.resumes = b"keep" in answer.profiles, b"resume" in answer.profiles
             conn.profiles = frozenset(answer.profiles)
-        elif answer.op != b"E":
+        if conn.live:
+            conn.machine.wake(now)
+            return
+        if answer.op == b"M":
             conn.reset("the server sent a redirect in answer to a hello", now)
             return
-        elif answer.code != "unknown-op":  # unknown-op means that the server has only the profile core
+        if (
+            answer.op == b"E" and answer.code != "unknown-op"
+        ):  # unknown-op means that the server has only the profile core
             conn.reset(f"hello refused: {answer.code} {answer.text}".rstrip(), now)
             return
         conn.live = True

@@ -100,8 +100,8 @@ class Grant:
 
     def verify(self, conn: Conn, now: float) -> None:
         """Asks whether the lock is still held, if conn replaces its lost connection (SPEC.md 13.18)."""
-        handed_out = self._timer is not None
-        if handed_out and self.conn.dead and self.conn.address == conn.address and not (self.keeps or self.dropped):
+        handed_out, busy = self._timer is not None, self.keeps or self.dropped or self.released
+        if handed_out and self.conn.dead and self.conn.address == conn.address and not busy:
             self.conn = conn
             self.begin(Keep(self, self.asked_ms, None, None if self.renews else self.expires), now)
 
@@ -142,7 +142,6 @@ class Grant:
         if not self.held:
             return
         if keep.last and keep.error is None:
-            self.released = True  # so that the late answer to an older keep is no reason to release it
             self._over("it is held until its lease ends")
             return
         if keep.error is None:
@@ -158,7 +157,14 @@ class Grant:
     def leave(self, keep: Keep, now: float) -> None:
         """Renews the lease a last time and then lets it expire."""
         self.renews, keep.last = False, True
+        self.released = True  # so that the late answer to an older keep is no reason to release it
         self.begin(keep, now)
+
+    def detach(self) -> None:
+        """Forgets the lock without a word to the server or the holder (SPEC.md 13.22)."""
+        self.released = True
+        if self.held:
+            self._over("it was detached")
 
     def delivery(self, notify: Callable[[], None] | None = None) -> Delivery:
         return Delivery(self.machine, b"R", self.key, self.token, b"", self.conn, notify)
@@ -331,6 +337,7 @@ class Keep(Call):
     """One renewal: it is sent over any connection until it is answered, or the lease ends."""
 
     machine: GrantHost
+    op, needs, what = b"K", b"keep", "renewals"
 
     def __init__(
         self, grant: Grant, lease_ms: int, notify: Callable[[], None] | None, until: float | None = None
@@ -343,7 +350,7 @@ class Keep(Call):
         self._request: Request | None = None
         self.sent = -NEVER
         self._answer_lost = False
-        self._turns = Turns(grant.machine.pool, b"keep")
+        self._turns = Turns(grant.machine.pool, self.needs)
         self._timer: Timer | None = None
 
     @property
@@ -384,11 +391,15 @@ class Keep(Call):
             return
         if self._request:
             self._forget()  # the one on the silent connection may still be read
+        self.sent = now
+        self._send(conn, now)
+
+    def _send(self, conn: Conn, now: float) -> None:
+        grant = self.grant
         if self.until:
             self.lease_ms = max(1, int((self.until - now) * 1000))
         line = wire.keep(grant.key, grant.token, self.lease_ms)
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
-        self.sent = now
         # The server may read it at any time from now on, and it may shorten the lease.
         least = min(self.lease_ms / 1000, max(grant.lease, GUARANTEED_LEASE))
         if now + least < grant.expires:
@@ -401,11 +412,11 @@ class Keep(Call):
         return conn
 
     def _unsupported(self) -> None:
-        text = f"keep {wire.show(self.grant.key)}: the server doesn't support renewals"
+        text = f"keep {wire.show(self.grant.key)}: the server doesn't support {self.what}"
         self.end(Unsupported(text, may_have_happened=self.unsure))
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
-        if answer.op == b"K":
+        if answer.op == self.op:
             self._kept(request, answer.lease_ms / 1000, now)
             return
         if request is not self._request:
@@ -451,3 +462,26 @@ class Keep(Call):
             self._forget()
             self._request = None
             self.step(now)
+
+
+class Finish(Keep):
+    """Turns the grant into a record that lasts until a given time (SPEC.md 4.8)."""
+
+    op, needs, what = b"F", b"value", "records"
+
+    def __init__(self, grant: Grant, until: float, record: bytes) -> None:
+        super().__init__(grant, 0, None)
+        self._ends, self._record = until, record
+
+    def _choose(self, now: float) -> Conn | None:
+        conns = [conn for _, conn in self.machine.pool.rotation() if self.needs not in conn.profiles]
+        learning = [conn for conn in conns if conn.may_learn(now)]
+        return self._turns.choose(self.grant.conn, now) if learning else super()._choose(now)
+
+    def _send(self, conn: Conn, now: float) -> None:
+        grant = self.grant
+        line = wire.finish(grant.key, grant.token, max(1, wire.milliseconds(self._ends - now)), self._record)
+        self._request = conn.send(self.op, grant.key, line, self, now, grant.token)
+
+    def _kept(self, request: Request, lease: float, now: float) -> None:
+        self.end(None)

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from . import _wire as wire
 from ._address import Address
 from ._call import Call
-from ._conn import Conn, Hello
+from ._conn import Conn
 from ._endpoint import CONNECT_TIMEOUT, Endpoint
 from ._errors import Closed
 from ._further import Queue
@@ -89,7 +89,7 @@ class Machine:
             return None
         conn = endpoint.conn = Conn(self, endpoint, peer, secure, now)
         secret = endpoint.secret if endpoint.listed or secure else b""  # never in clear text after a redirect
-        conn.send(b"H", b"1", wire.hello(self.name, secret), Hello(), now)
+        conn.greet(wire.hello(self.name, secret), now)
         return conn
 
     def when_ready(self, run: Callable[[float], None], now: float) -> None:

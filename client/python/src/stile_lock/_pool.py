@@ -6,7 +6,7 @@ import logging
 from collections.abc import Iterable, Iterator
 
 from ._address import Address
-from ._conn import Conn
+from ._conn import SECRET_REFUSED, Conn
 from ._endpoint import Endpoint, EndpointHost
 from ._further import Annex
 
@@ -29,6 +29,9 @@ class Pool:
         """Lists the state of each address, for an error message."""
         all_of_them = {e.address.text: e.reason() for e in self.endpoints} | own
         return "; ".join(f"{address}: {reason}" for address, reason in all_of_them.items())
+
+    def refuses_secret(self) -> bool:
+        return any(SECRET_REFUSED in endpoint.why for endpoint in self.endpoints)
 
     # The rotation
 

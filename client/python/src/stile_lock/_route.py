@@ -153,6 +153,10 @@ class Routed(Call):
 
     def _unsupported(self, conns: list[Conn], now: float) -> None:
         """Fails, since the servers of conns lack a profile. A plain lock is no substitute for a share."""
+        learning = [conn for conn in conns if conn.may_learn(now)] if b"value" in self._needs else []
+        if learning:
+            self._wait_in(self.machine.waiting_for_connection)
+            return
         self._lacks(frozenset().union(*(self._needs - conn.profiles for conn in conns)), now)
 
     def _lacks(self, profiles: frozenset[bytes], now: float) -> None:

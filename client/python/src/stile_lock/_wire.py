@@ -10,6 +10,7 @@ import re
 MAX_LINE = 1024
 MAX_MS = 999_999_999_999
 MAX_SHARE = 9999
+MAX_VALUE = 255
 NO_QUEUE = -1
 
 # The codes that say that a request changed nothing. Any other, also an unknown one, may have had an effect.
@@ -26,8 +27,9 @@ _FIELDS = re.compile(_BYTE + rb"+(?: " + _BYTE + rb"+)*\Z")
 _KEY = re.compile(_BYTE + rb"{1,255}\Z")
 _NAME = re.compile(_BYTE + rb"{1,64}\Z")
 _NONCE = re.compile(rb"[A-Za-z0-9_-]{1,32}\Z")
-# A grant, a keep or a release: op, key, token, and the field that may be a lease. Later fields are ignored.
-_WITH_TOKEN = re.compile(rb"([AKR]) (%b{1,255}) ([1-9][0-9]{0,19})(?: (%b+))?(?: %b+)*\Z" % (_BYTE, _BYTE, _BYTE))
+# An answer about a grant: op, key, token, the field that may be a lease, and later fields.
+_WITH_TOKEN = re.compile(rb"([AKRFW]) (%b{1,255}) ([1-9][0-9]{0,19})(?: (%b+))?((?: %b+)*)\Z" % (_BYTE, _BYTE, _BYTE))
+_HOLDERS = re.compile(rb" ([1-9][0-9]{0,8})(?: =((?:[^ ~]|~[>-`]){1,255})(?: .+)?| [^=].*)?\Z")
 _SECONDS = re.compile(rb"(0|[1-9][0-9]{0,8})(?:\.([0-9]{1,3}))?\Z")
 _PORT = re.compile(rb"(?:0|[1-9][0-9]{0,4})\Z")
 
@@ -86,13 +88,29 @@ def parse_ms(field: bytes) -> int | None:
     return int(match[1]) * 1000 + int((match[2] or b"0").ljust(3, b"0"))
 
 
-def acquire(key: bytes, wait_ms: int, lease_ms: int, nonce: bytes, share: int = 1) -> bytes:
+def acquire(key: bytes, wait_ms: int, lease_ms: int, nonce: bytes, share: int = 1, value: bytes = b"") -> bytes:
     """nonce is empty for a server without the profile "resume". share is how many may hold the key; 0: any number."""
     wait = b"-1" if wait_ms == NO_QUEUE else format_ms(wait_ms)
     line = b"A %b %b %b" % (key, wait, format_ms(lease_ms))
     if nonce:
         line += b" " + nonce
-    return line + (b"\n" if share == 1 else b" /%d\n" % share)
+    if share != 1:
+        line += b" /%d" % share
+    return line + (b" =%b\n" % escape(value) if value else b"\n")
+
+
+def escape(value: bytes) -> bytes:
+    return re.sub(rb"[\x00-\x20~\x7f]", lambda match: b"~%c" % (match[0][0] ^ 0x40), value)
+
+
+def who(key: bytes, token: int, wait_ms: int) -> bytes:
+    if wait_ms == NO_QUEUE:
+        return b"W %b %d -1\n" % (key, token) if token else b"W %b\n" % key
+    return b"W %b %d %b\n" % (key, token, format_ms(wait_ms))
+
+
+def finish(key: bytes, token: int, lease_ms: int, value: bytes) -> bytes:
+    return b"F %b %d %b =%b\n" % (key, token, format_ms(lease_ms), escape(value))
 
 
 def release(key: bytes, token: int) -> bytes:
@@ -143,7 +161,20 @@ class Lines:
 class Answer:
     """One line from a server. Fields that its op does not have keep their defaults."""
 
-    __slots__ = ("address", "code", "key", "lease_ms", "nonce", "op", "profiles", "request", "text", "token")
+    __slots__ = (
+        "address",
+        "code",
+        "holders",
+        "key",
+        "lease_ms",
+        "nonce",
+        "op",
+        "profiles",
+        "request",
+        "text",
+        "token",
+        "value",
+    )
 
     def __init__(self, op: bytes, request: bytes, key: bytes) -> None:
         self.op = op
@@ -151,6 +182,8 @@ class Answer:
         self.key = key  # b"?" if the server could not tell
         self.token = 0
         self.lease_ms = 0
+        self.holders = 0
+        self.value = b""
         self.nonce = b""
         self.address = b""
         self.profiles: list[bytes] = []
@@ -165,12 +198,17 @@ def _is_op(field: bytes) -> bool:
 def parse_answer(line: bytes) -> Answer | None:
     """Returns None for a malformed line."""
     if match := _WITH_TOKEN.match(line):
-        op, key, token, lease = match.groups(b"")
+        op, key, token, lease, rest = match.groups(b"")
         lease_ms = 0 if op == b"R" else parse_ms(lease)
         if lease_ms is None or key == b"?":
             return None
         answer = Answer(op, op, key)
         answer.token, answer.lease_ms = int(token), lease_ms
+        if op == b"W":
+            if not (match := _HOLDERS.match(rest)):
+                return None
+            answer.holders = int(match[1])
+            answer.value = re.sub(rb"~(.)", lambda escaped: b"%c" % (escaped[1][0] ^ 0x40), match[2] or b"")
         return answer if answer.token < 1 << 64 else None
     return _parse_rare(line)
 

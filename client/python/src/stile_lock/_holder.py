@@ -1,0 +1,149 @@
+"""Calls about a grant that another client got: who holds a key, and taking a lock over (SPEC.md 13.20, 13.22)."""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from . import _wire as wire
+from ._call import Pause, refused
+from ._conn import Conn, Request
+from ._errors import NoActive, NoConnection, NotHeld, Refused, StileError
+from ._held import Grant
+from ._route import NOT_SERVING, Routed
+from ._script import Script, ScriptHost, Steps
+
+WATCH_WAIT_MS = 30_000  # so that a request whose watcher has left ends
+WATCH_PAUSE_MIN, WATCH_PAUSE_MAX = 0.05, 1.0
+
+
+@dataclass(frozen=True)
+class Holder:
+    """Who held a key a moment ago; of several holders, the oldest."""
+
+    token: int
+    value: bytes
+    """What the holder passed as value, or b"" for none."""
+    expires_in: float
+    """The seconds that were left of its lease."""
+    holders: int
+
+    @property
+    def text(self) -> str:
+        """The value as UTF-8."""
+        return self.value.decode()
+
+
+class Ask(Routed):
+    """A request that may be sent again freely."""
+
+    machine: ScriptHost
+
+    def __init__(self, machine: ScriptHost, key: bytes, needs: bytes, line: bytes, token: int = 0) -> None:
+        super().__init__(machine, key, frozenset([needs]), None)
+        self._text, self._token = line, token
+
+    def _send(self, conn: Conn, now: float) -> None:
+        self._asking(conn)
+        self._request = conn.send(self._text[:1], self.key, self._text, self, now, self._token)
+
+    def _served(self, request: Request, answer: wire.Answer, now: float) -> StileError | None:
+        raise NotImplementedError
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if request is not self._request:
+            return
+        self._request = None
+        if answer.op == request.op or answer.code == "not-held":
+            self._finish(self._served(request, answer, now), now)
+        elif answer.op == b"M" or answer.code in NOT_SERVING:
+            self._not_served(request, answer, now)
+        elif answer.code == "unknown-op":
+            self._lacks(self._needs, now)
+        else:
+            self._fail(refused(answer, self._name), now)
+
+    def dropped(self, request: Request, reason: str, now: float) -> None:
+        if request is self._request:
+            self._note(request.conn, reason)
+            self._move_on(request, now)
+
+    def silent(self, request: Request, now: float) -> None:
+        self.dropped(request, "silent", now)
+
+
+class Look(Ask):
+    """Asks who holds a key: at once, or when the holder is another than the token known, where 0 is none."""
+
+    verb = "holder"
+
+    def __init__(self, machine: ScriptHost, key: bytes, known: int | None = None) -> None:
+        line = wire.who(key, 0, wire.NO_QUEUE) if known is None else wire.who(key, known, WATCH_WAIT_MS)
+        super().__init__(machine, key, b"value", line)
+        self.holder: Holder | None = None
+
+    def _served(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if answer.token:
+            self.holder = Holder(answer.token, answer.value, answer.lease_ms / 1000, answer.holders)
+
+
+class Change(Script):
+    """Waits for a holder other than the token known, through outages of any length."""
+
+    def __init__(self, machine: ScriptHost, key: bytes, known: int | None) -> None:
+        super().__init__(machine)
+        self._key, self.token = key, known
+        self.holder: Holder | None = None
+
+    def _run(self) -> Steps:
+        known, pause = self.token, WATCH_PAUSE_MIN
+        while self.token == known:
+            look = Look(self.machine, self._key, known)
+            try:
+                yield look
+            except (NoConnection, NoActive, Refused) as error:
+                if not self._may_pass(error):
+                    raise
+                if pause == WATCH_PAUSE_MIN:
+                    self.machine.log(logging.WARNING, "a watch is interrupted, and goes on: %s", error)
+                yield Pause(self.machine, pause, None)
+                pause = min(2 * pause, WATCH_PAUSE_MAX)
+            else:
+                self.holder, self.token = look.holder, look.holder.token if look.holder else 0
+                pause = WATCH_PAUSE_MIN
+
+    def _may_pass(self, error: StileError) -> bool:
+        if isinstance(error, Refused):
+            return error.code in ("queue-full", "limit")
+        return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()
+
+
+class Resume(Ask):
+    """Takes a grant over with a keep."""
+
+    verb = "resume"
+
+    def __init__(
+        self, machine: ScriptHost, key: bytes, token: int, lease_ms: int, shared: bool, on_lost: Callable[[], None]
+    ) -> None:
+        super().__init__(machine, key, b"keep", wire.keep(key, token, lease_ms), token)
+        self._lease_ms, self._shared, self._on_lost = lease_ms, shared, on_lost
+        self.grant: Grant | None = None
+
+    def _served(self, request: Request, answer: wire.Answer, now: float) -> StileError | None:
+        if answer.code or now >= request.sent + answer.lease_ms / 1000:
+            return NotHeld(f"{self._name}: the token {self._token} does not hold the key")
+        if self._token in self.machine.grants:
+            return NotHeld(f"{self._name}: this client has that lock already: detach it first")
+        grant = Grant(self.machine, request.conn, self.key, self._token, self._lease_ms, answer.lease_ms, self._shared)
+        grant.renews, grant.on_lost = True, self._on_lost
+        grant.renewed(request.sent, grant.lease, now)
+        self.grant = grant
+        return None
+
+    def give_up(self, kind: type[StileError], text: str, now: float) -> None:
+        """Leaves the lock as it is, for another try."""
+        super().give_up(kind, text, now)
+        if self.grant:
+            self.grant.detach()

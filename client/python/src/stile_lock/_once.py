@@ -1,0 +1,191 @@
+"""Which call of once runs the job of a period (SPEC.md 13.23). Times of the wall clock are seconds since 1970."""
+
+from __future__ import annotations
+
+import contextlib
+import math
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime, timedelta, tzinfo
+from typing import Literal
+
+from . import _wire as wire
+from ._acquire import Acquire
+from ._call import Pause
+from ._errors import LeaseLost, NotGranted, Undelivered, Unsupported
+from ._held import GUARANTEED_LEASE, Delivery, Finish, Keep
+from ._holder import Holder, Look
+from ._route import RETRY_FOR
+from ._script import Script, ScriptHost, Steps
+
+DAYS = {"day": 1, "week": 7, "month": 31}
+CLOCKS_DIFFER = 5.0
+LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
+AFTER_TRY = 0.02  # a free key may be reserved for a moment
+
+_TIME = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z", re.ASCII)
+
+
+@dataclass(frozen=True)
+class OnceResult:
+    """What became of a call of run_once. It is true if the work ran here."""
+
+    status: Literal["ran", "skipped", "busy"]
+    """skipped: a record says that the period is done. busy: the key is held, and there is no such record."""
+    by: str | None = None
+    """If skipped: the name of the client that did the work, when it was done, and the end of its period."""
+    at: datetime | None = None
+    until: datetime | None = None
+
+    def __bool__(self) -> bool:
+        return self.status == "ran"
+
+
+def read_record(value: bytes) -> OnceResult | None:
+    kind, *fields = value.decode("utf-8", "replace").split(" ")
+    named = {name: text for name, _, text in (field.partition("=") for field in fields)}
+    at, until = named.get("at", ""), named.get("until", "")
+    if kind == "once" and "by" in named and _TIME.fullmatch(at) and _TIME.fullmatch(until):
+        with contextlib.suppress(ValueError):
+            return OnceResult("skipped", named["by"], datetime.fromisoformat(at), datetime.fromisoformat(until))
+    return None
+
+
+def write_record(until: float, at: float, by: bytes) -> bytes:
+    times = (datetime.fromtimestamp(t, UTC).isoformat(timespec="milliseconds")[:23].encode() for t in (until, at))
+    return b"once until=%bZ at=%bZ by=%b" % (*times, by)
+
+
+def period_end(period: float | str, zone: tzinfo | None, wall: float) -> float:
+    """Returns the end of the period of a call. A call shortly before midnight is the next day's, which came early."""
+    if not isinstance(period, str):
+        return math.ceil((wall + period) * 1000) / 1000
+    today = datetime.fromtimestamp(wall + CLOCKS_DIFFER, zone).date()
+    if period == "month":
+        end = (today.replace(day=1) + timedelta(days=31)).replace(day=1)
+    else:
+        end = today + timedelta(days=1 if period == "day" else 7 - today.weekday())
+    return datetime(end.year, end.month, end.day, tzinfo=zone).timestamp()
+
+
+class Claim(Script):
+    """Ends with the lock of the key, or with the reason why the work does not run here."""
+
+    def __init__(
+        self,
+        machine: ScriptHost,
+        key: bytes,
+        period: float | str,
+        zone: tzinfo | None,
+        wait: float,
+        lease_ms: int,
+        share: int,
+        offset: float,
+        on_lost: Callable[[], None] | None,
+    ) -> None:
+        """offset is the wall clock minus the machine's clock."""
+        super().__init__(machine)
+        self._key, self._period, self._zone, self._wait = key, period, zone, wait
+        self._lease_ms, self._share, self._offset, self._on_lost = lease_ms, share, offset, on_lost
+        self._records = share == 1  # a record would stop the other holders of a share
+        self._until = 0.0
+        self.result = OnceResult("busy")
+
+    @property
+    def _wall(self) -> float:
+        return self._now + self._offset
+
+    def _run(self) -> Steps:
+        began = self._now
+        self._until = period_end(self._period, self._zone, self._wall)
+        half = (self._until - self._wall) / 2
+        wait = min(self._wait, half)
+        try:
+            if self._records:
+                yield from self._by_record(wait)
+        except Unsupported:
+            self._records = False
+        if not self._records:
+            retry_for = RETRY_FOR if self.machine.retry_for is None else self.machine.retry_for
+            yield from self._by_lease(wait, began + min(retry_for, half - wait))
+        if self.grants:
+            if self._wall >= self._until:
+                self._until = period_end(self._period, self._zone, self._wall)
+            yield from self._check_maximum()
+            self.result = OnceResult("ran")
+
+    def _acquire(self, wait: float) -> Steps:
+        wait_ms = max(wire.milliseconds(wait), 0) or wire.NO_QUEUE
+        return self._hold(
+            Acquire(self.machine, self._key, wait_ms, self._lease_ms, True, None, self._on_lost, self._share)
+        )
+
+    def _by_record(self, wait: float) -> Steps:
+        ends = self._now + wait
+        horizon = self._wall + (CLOCKS_DIFFER if isinstance(self._period, str) else wait)
+        refusals = 0
+        while not self.grants:
+            over, look = self._now >= ends, Look(self.machine, self._key)
+            yield look
+            if look.holder and (record := read_record(look.holder.value)) is not None and record.until:
+                if record.until.timestamp() > horizon:
+                    self.result = record
+                    return
+                yield from self._remove(look.holder, record.until.timestamp())
+            elif look.holder and over:
+                return
+            else:
+                try:
+                    yield from self._acquire(min(ends - self._now, LOOK_EVERY))
+                except NotGranted:
+                    if over:
+                        refusals += 1
+                        if refusals * AFTER_TRY > RETRY_FOR:
+                            raise
+                        yield Pause(self.machine, AFTER_TRY, None)
+
+    def _remove(self, record: Holder, until: float) -> Steps:
+        """Ends the record of an earlier period on time. An outage may have added to its lease."""
+        yield Pause(self.machine, until - self._wall, None)
+        with contextlib.suppress(LeaseLost, Undelivered):  # the next look tells what is left
+            yield Delivery(self.machine, b"R", self._key, record.token, b"", None)
+
+    def _by_lease(self, wait: float, retry_until: float) -> Steps:
+        """The wait is for other machines. It must not cut short the search for a server."""
+        while not self.grants:
+            try:
+                yield from self._acquire(wait)
+            except NotGranted as error:
+                if not error.unserved:
+                    return
+                if self._now >= retry_until:
+                    raise
+
+    def _check_maximum(self) -> Steps:
+        """Acquiring a key reveals the servers' longest lease. With the job's key, a crash would leave that held."""
+        needed = self._until - self._wall
+        if needed <= GUARANTEED_LEASE:
+            return
+        needed = min(needed, DAYS[self._period] * 86_400 if isinstance(self._period, str) else self._period)
+        asked, key, ms = self._now, self._key[:251] + b"#max", wire.milliseconds(needed)
+        try:
+            yield (probe := Acquire(self.machine, key, 0, ms, share=0))
+        except Unsupported:
+            yield (probe := Acquire(self.machine, key, 0, ms))
+        assert probe.grant
+        probe.grant.release(probe.grant.delivery(), self._now)
+        if probe.grant.lease + self._now - asked < needed - 0.001:
+            raise ValueError(
+                f"the period needs a lease of {needed:.0f} s, but the servers let a key be held for "
+                f"{probe.grant.lease:.0f} s at most: raise their --max-lease"
+            )
+
+    def finish(self, wall: float, now: float) -> Keep | None:
+        """Returns the last request for the lock after the work has succeeded, or None if the period is over."""
+        left = self._until - wall
+        if left < 0.001:
+            return None
+        if not self._records:
+            return Keep(self.grants[0], wire.milliseconds(left), None)
+        return Finish(self.grants[0], now + left, write_record(self._until, wall, self.machine.name))

@@ -1,0 +1,170 @@
+"""once decides by its record (SPEC.md 13.23)."""
+
+from __future__ import annotations
+
+import functools
+import json
+import random
+import time
+import zoneinfo
+from collections import Counter
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from typing import Any
+
+import pytest
+from table import Table
+from world import World
+
+import stile_lock as stile
+from stile_lock._once import Claim, period_end, read_record, write_record
+
+VECTORS = Path(__file__).parents[3] / "protocol" / "testdata" / "vectors"
+DAY = 86_400
+OFFSET = 20_000.0 * DAY  # of the wall clock
+
+
+@pytest.mark.parametrize("vector", json.loads((VECTORS / "periods.json").read_text()))
+def test_calendar_periods(vector: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    now, until = (datetime.fromisoformat(vector[name]).timestamp() for name in ("now", "until"))
+    assert period_end(vector["every"], zoneinfo.ZoneInfo(vector["zone"]), now) == until
+    try:
+        monkeypatch.setenv("TZ", vector["zone"])
+        time.tzset()
+        assert period_end(vector["every"], None, now) == until
+    finally:
+        monkeypatch.undo()
+        time.tzset()
+
+
+def test_records() -> None:
+    text = b"once until=2026-12-27T00:00:00.000Z at=2026-12-26T03:00:07.250Z by=backup@host:17"
+    until, at = datetime(2026, 12, 27, tzinfo=UTC), datetime(2026, 12, 26, 3, 0, 7, 250_000, tzinfo=UTC)
+    assert write_record(until.timestamp(), at.timestamp(), b"backup@host:17") == text
+    assert read_record(text + b" later=1 x") == stile.OnceResult("skipped", "backup@host:17", at, until)
+    for other in (b"", b"10.0.0.7:80", text.replace(b"12-27", b"13-27"), text.replace(b".000", b"")):
+        assert read_record(other) is None
+    rng = random.Random(1)
+    for _ in range(2000):
+        changed = bytearray(text)
+        changed[rng.randrange(len(text))] = rng.choice(b"0123456789 =Z\xff")
+        record = read_record(bytes(changed))
+        assert record is None or (record.until and record.until.tzinfo)
+
+
+def claim(world: World, period: float | str, wait: float = 5, skew: float = 0) -> Claim:
+    call = Claim(world.machine, b"job", period, UTC, wait, 30_000, 1, OFFSET + skew, None)
+    world.machine.begin(call, world.now)
+    return call
+
+
+def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Three callers a day, with clocks that differ. Outages are shorter than a lease, and add to that of a record."""
+    monkeypatch.setattr("stile_lock._conn.PING_IDLE", 1e9)
+    world, rng = World("s1:1", "s2:1", retry_for=600), random.Random(1)
+    table, servers = Table(world), list(world.servers.values())
+    successes: Counter[int] = Counter()
+    claims: list[Claim] = []
+
+    def call(day: int, may_fail: bool) -> None:
+        def work() -> None:
+            if own.grants:
+                world.later(rng.choice([0.01, 3, 10.5]), done)
+
+        def done() -> None:
+            if may_fail and rng.random() < 0.3:
+                world.release(own.grants[0])
+                return
+            successes[day] += 1
+            last = own.finish(world.now + OFFSET + skew, world.now)
+            assert last
+            last.notify = lambda: None
+            own.grants[0].leave(last, world.now)
+
+        skew = rng.uniform(-2, 2)
+        claims.append(own := claim(world, "day", rng.choice([0, 5, 60]), skew))
+        own.notify = work
+
+    def fault() -> None:
+        kind, lasts = rng.randrange(4), rng.uniform(0.1, 4)
+        for server in servers if kind else [rng.choice(servers)]:
+            if kind == 0:
+                server.silent = True  # what is sent meanwhile is lost
+            elif kind == 1:
+                server.goes_down()
+            elif kind == 2:
+                server.on.update({op: f"E {op} KEY no-active" for op in "RKCWF"})
+            else:
+                delays[server.conns[0] if server.conns else None] = lasts
+        world.later(lasts, heal)
+
+    def heal() -> None:
+        for server in servers:
+            if server.silent or any(conn in delays for conn in server.conns):
+                server.hangs_up()
+            server.up, server.silent = True, False
+            table.serve(server)
+        delays.clear()
+
+    delays: dict[object, float] = {}
+    world.delay = lambda conn: delays.get(conn, 0.001)
+    world.delivers_late = True
+    days = range(1, 2001)
+    for day in days:
+        world.run(day * DAY - 3 - world.now - 1000)
+        if record := table.holders.get("job"):
+            table.set_lease("job", record.ends - world.now + rng.choice([0, 3600]))
+        world.run(1000)
+        for _ in range(2):
+            world.later(rng.uniform(0, 12), functools.partial(call, day, True))
+        world.later(rng.uniform(0, 15), fault)
+        world.later(200, functools.partial(call, day, False))
+    world.run(1000)
+    assert successes == dict.fromkeys(days, 1)
+    assert not [c.error for c in claims if c.error or not c.done]
+    assert {c.result.status for c in claims} == {"ran", "skipped", "busy"}
+
+
+def test_no_server_is_never_a_reason_to_skip() -> None:
+    world = World("s1:1")
+    world.servers["s1:1"].on.update(W="E W KEY no-active", A="T KEY")
+    call = claim(world, 3600)
+    world.ends(call, 11)
+    assert isinstance(call.error, stile.NoActive)
+
+
+@pytest.mark.parametrize("lacks", ["in its hello", "in its answer"])
+def test_without_values_the_key_stays_held(lacks: str) -> None:
+    world = World("s1:1")
+    Table(world)
+    server = world.servers["s1:1"]
+    server.on["W"] = "E W KEY unknown-op"
+    if lacks == "in its hello":
+        server.profiles = "core,keep,resume"
+    first = claim(world, 3600)
+    world.run(1)
+    last = first.finish(world.now + OFFSET, world.now)
+    assert last
+    first.grants[0].leave(last, world.now)
+    second = claim(world, 3600)
+    world.run(6)
+    assert (first.result.status, second.result.status) == ("ran", "busy")
+    assert [round(float(line.split()[3])) for line in server.received if line[0] == "K"] == [3599]
+    assert {line.split()[1] for line in server.received} == {"job", "job#max"}
+
+
+def test_with_a_real_server(stile_node: str) -> None:
+    def work(lock: stile.Lock) -> None:
+        assert other.run_once("job", 3600, work, wait=0).status == "busy"
+
+    with stile.Client(stile_node, name="first", retry_for=60) as locks, stile.Client(stile_node, retry_for=60) as other:
+        assert locks.run_once("job", 3600, work).status == "ran"
+        result = other.run_once("job", 3600, work)
+        assert (result.status, result.by, bool(result)) == ("skipped", "first", False)
+        assert result.at
+        assert result.until
+        assert timedelta(minutes=58) < result.until - result.at <= timedelta(hours=1)
+        assert locks.once("daily", "day", lambda lock: None, zone="Europe/Madrid")
+        for period, zone in (("year", None), ("day", "Nowhere/Town"), (3600, "UTC")):
+            with pytest.raises(ValueError, match=r"period|zone"):
+                locks.once("job", period, work, zone=zone)
