@@ -1,10 +1,11 @@
 /**
  * Builds, checks and tests the client. Then it does what a user does: installs the package into an empty project, and runs what
- * the README begins with against a real server, whose path is in the variable STILED.
+ * the README begins with against a real server, whose path is in the variable STILED. The project
+ * test/runners tries it as CommonJS, and under Jest and vitest.
  */
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { createInterface } from "node:readline";
@@ -22,8 +23,10 @@ if (!process.env.STILED) {
 }
 const stiled = resolve(process.env.STILED);
 process.env.STILED = stiled; // the tests may run elsewhere
-if (readFileSync("package-lock.json", "utf8").includes('"resolved"')) {
-	throw new Error("package-lock.json names a registry: run `npm install --omit-lockfile-registry-resolved`");
+for (const file of ["package-lock.json", "test/runners/package-lock.json"]) {
+	if (readFileSync(file, "utf8").includes('"resolved"')) {
+		throw new Error(`${file} names a registry: run \`npm install --omit-lockfile-registry-resolved\``);
+	}
 }
 
 run("npm run lint");
@@ -34,7 +37,7 @@ const project = mkdtempSync(join(tmpdir(), "stile-lock-"));
 let server;
 try {
 	run(`npm pack --silent --pack-destination ${project}`);
-	run(`npx attw --profile esm-only ${project}/*.tgz`);
+	run(`npx attw ${project}/*.tgz`);
 
 	const modules = resolve("node_modules");
 	const [, readme] = /```ts\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
@@ -56,6 +59,10 @@ try {
 	run("npm install --offline --no-audit --no-fund *.tgz", project);
 	run(join(modules, ".bin", "tsc"), project);
 	run("node readme.js", project);
+
+	run("npm ci --prefer-offline --ignore-scripts --no-audit --no-fund", "test/runners");
+	cpSync(join(project, "node_modules/stile-lock"), "test/runners/node_modules/stile-lock", { recursive: true });
+	run("npm test", "test/runners");
 } finally {
 	if (server?.exitCode === null) {
 		server.kill();

@@ -1,41 +1,47 @@
-/** One acquire, from the call to its end: SPEC.md 13.6, 13.7, 13.10, and the start of the lease in 13.11. */
+/** One acquire, from the call to its end: SPEC.md 13.6, 13.10, 13.17, and the start of the lease in 13.11. */
 
-import type { Conn, Owner, Place, Request } from "./conn.js";
-import { type Endpoint, PAUSE_MAX, pauseAfter } from "./endpoint.js";
-import { NoActiveError, NoConnectionError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
-import { Call, Delivery, Grant, type HeldHost, type Notify, refused } from "./held.js";
-import { MAX_ACQUIRES, MAX_SAME_KEY } from "./pool.js";
+import type { Conn, Place, Request } from "./conn.js";
+import { NotGrantedError, type StileError } from "./errors.js";
+import { Delivery, Grant, type Notify, refused } from "./held.js";
+import { type Caller, Order } from "./order.js";
+import { ANSWER_GRACE, HELD_BY_SERVER, Search, type SearchHost } from "./search.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
-const ANSWER_GRACE = 200; // time for an answer to arrive after the wait has ended
-export const RETRY_FOR = 10_000; // how long to retry while servers answer but none is active
-const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
 const MAX_RESTARTS = 10;
 
 /** What an acquire needs of the machine. */
-export interface AcquireHost extends HeldHost {
-	readonly acquires: Set<Acquire>;
-	readonly waitingForConnection: Set<Acquire>;
-	readonly waitingForCapacity: Set<Acquire>;
-	readonly retryForMs: number | undefined;
-	readonly dialsEnded: number;
+export interface AcquireHost extends SearchHost {
+	readonly orders: Map<string, Order>;
+	/** When the event loop last came back from being blocked. */
+	readonly unblockedAt: number;
+	calls: number;
 	nonce(): string;
 	knows(token: string): boolean;
 }
+
+// How well a connection suits an acquire, by the last request for its key there.
+const CLASHES = 1;
+const HOLDS_BACK = 2; // an earlier request with a longer wait would delay the answer (SPEC.md 3.3)
+const SUITS = 3;
 
 const placeOf = ({ chain, order }: Request): Place => ({ chain, order });
 
 /**
  * One call of acquire, which may take several requests. Its states: a request is pending (`request`), a keep is confirming a
- * late grant (`unconfirmed`), it waits for a connection or for capacity, or it is done.
+ * late grant (`unconfirmed`), it waits for a connection or for an earlier call, or it is done.
  */
-export class Acquire extends Call<AcquireHost> implements Owner {
+export class Acquire extends Search<AcquireHost> implements Caller {
 	grant: Grant | undefined;
+	readonly number = ++this.machine.calls;
 
 	private deadline = Number.POSITIVE_INFINITY;
 	private readonly limit = new Timer(this.machine.timers, (now) => this.onLimit(now));
-	private request: Request | undefined;
+	private isExtended = false;
+	private readonly order: Order;
+	/** The call's place in `order.unsent`. */
+	private readonly turn: Timer;
+	private wasSent = false;
 	private unconfirmed: Grant | undefined;
 	/** Requests with the same nonce that are pending on connections that fell silent. The first grant counts. */
 	private readonly asked = new Set<Request>();
@@ -48,17 +54,6 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 	private dangling = false;
 	private cancelled = false;
 	private restarts = 0;
-
-	// A round asks every live connection once.
-	private readonly tried = new Set<Conn>();
-	private target: Endpoint | undefined; // where a redirect leads
-	private rounds = 0;
-	private roundDials = 0; // Machine.dialsEnded at the start of the round
-	private readonly again = new Timer(this.machine.timers, (now) => this.nextRound(now));
-	private unservedSince = 0; // the start of the call, or when it last left a server's queue
-	private declined = false; // since then a server has answered that it is not active
-	private reasons: Map<string, string> | undefined;
-	private answerLost = false;
 
 	/**
 	 * The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's default; a share
@@ -73,114 +68,143 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		private readonly share = 1,
 	) {
 		super(machine, notify);
+		this.order = machine.orders.get(key) ?? new Order(key);
+		this.turn = new Timer(this.order.unsent, (now) => this.step(now));
 	}
 
 	get triesOnce(): boolean {
 		return this.waitMs === wire.NO_QUEUE;
 	}
 
-	get mayHaveHappened(): boolean {
-		return this.answerLost || this.request !== undefined;
-	}
-
-	start(now: number): void {
-		if (this.done) {
-			return;
-		}
-		this.unservedSince = now;
-		this.roundDials = this.machine.dialsEnded;
+	override start(now: number): void {
+		this.machine.orders.set(this.key, this.order);
+		this.order.calls++;
 		if (this.waitMs) {
 			this.deadline = now + Math.max(0, this.waitMs);
-			this.limit.set(this.triesOnce ? now + ANSWER_GRACE : this.deadline);
+			if (!this.triesOnce) {
+				this.limit.set(this.deadline);
+			}
 		}
-		this.route(now);
+		super.start(now);
+	}
+
+	/** Starts the 200 ms of an acquire that tries once. */
+	startClock(now: number): void {
+		if (!this.done) {
+			this.limit.set(now + ANSWER_GRACE);
+		}
 	}
 
 	// Routing
 
-	/** Sends the acquire to the next connection, waits for one, or fails. */
 	route(now: number): void {
+		this.turn.set(this.number);
+		this.order.advance(now);
+	}
+
+	/** Runs while this is the oldest call for its key without a request out. */
+	private step(now: number): void {
+		this.stopWaiting();
+		if (this.machine.closed || this.returnsToSilent() || this.stopsAtTarget(now)) {
+			return;
+		}
+		const earlier = this.order.before(this);
+		if (earlier.some(({ conn }) => !conn.isUsable)) {
+			this.machine.waitingForConnection.add(this); // a request without a nonce stays on a silent connection
+			return;
+		}
+		const lead = earlier[0] && this.mayRepeat(earlier[0].conn) ? earlier[0] : undefined;
+		const chosen = lead ? this.beside(lead) : this.pick();
+		if (!chosen) {
+			this.retryOrFail(now);
+			return;
+		}
+		if (this.awaitsBarriers(earlier, chosen, now)) {
+			return;
+		}
+		if (chosen !== lead?.conn && chosen !== this.target?.conn) {
+			this.machine.pool.passCursor(chosen);
+		}
+		const conn = chosen.hasRoom ? chosen : this.machine.pool.withRoom(chosen.endpoint.address, (c) => this.mayRepeat(c));
+		if (conn) {
+			this.tried.add(chosen);
+			this.send(conn, now);
+		} else {
+			this.waitForRoom(chosen, now);
+		}
+	}
+
+	/** Waits on a silent connection again if that has recovered: the acquire is still queued there. */
+	private returnsToSilent(): boolean {
 		for (const request of this.asked) {
 			if (request.conn.isUsable) {
-				// The silent connection has recovered, and the acquire is still queued there.
 				this.asked.delete(request);
 				this.request = request;
-				return;
+				this.turn.stop();
+				return true;
 			}
 		}
-		const target = this.target?.conn;
-		this.target = undefined;
-		if (target?.isUsable && !this.supports(target)) {
-			this.failWithoutShares(now);
-			return;
-		}
-		if (target?.isUsable && this.mayAsk(target) && this.hasRoom(target)) {
-			this.send(target, now);
-			return;
-		}
-		const { best, isFull } = this.pick();
-		if (best) {
-			this.machine.pool.passCursor(best);
-			this.send(best, now);
-		} else if (isFull) {
-			this.machine.waitingForCapacity.add(this);
-		} else {
-			this.retryOrFail(now);
-		}
+		return false;
 	}
 
-	/** Returns the next connection of this round, and whether one was skipped because it is full. */
-	private pick(): { best: Conn | undefined; isFull: boolean } {
-		let best: Conn | undefined;
-		let bestFit = 0;
-		let isFull = false;
-		for (const conn of this.machine.pool.rotation()) {
-			if (!this.mayAsk(conn)) {
-				continue;
-			}
-			if (conn.endpoint.spare && best) {
-				break;
-			}
-			if (!this.hasRoom(conn)) {
-				isFull = true;
-				continue;
-			}
-			const last = conn.acquires(this.key).at(-1);
-			if (!last) {
-				return { best: conn, isFull };
-			}
-			// An earlier request with a longer wait would delay the answer (SPEC.md 3.3).
-			const fit = this.clashes(last) ? 1 : last.latest > this.deadline ? 2 : 3;
-			if (fit > bestFit) {
-				best = conn;
-				bestFit = fit;
+	/** Chooses the connection when no earlier call for the key has a request out. */
+	private pick(): Conn | undefined {
+		const next = this.next();
+		return next && next !== this.target?.conn ? this.improve(next) : next;
+	}
+
+	/** Chooses between following the request of the youngest earlier call, and leaving its connection (SPEC.md 13.17). */
+	private beside({ conn, barrier }: Request): Conn {
+		if (barrier === "impossible") {
+			return conn;
+		}
+		const next = this.wasSent && !this.target ? undefined : this.next();
+		const leaves = next && next.endpoint.address.id !== conn.endpoint.address.id;
+		return leaves && (!this.wasSent || next === this.target?.conn) ? next : this.improve(conn);
+	}
+
+	/** Returns a connection of the rotation that suits better, or else the same. */
+	private improve(conn: Conn): Conn {
+		let best = conn;
+		for (const other of this.fit(conn) < SUITS ? this.machine.pool.rotation() : []) {
+			if (!other.endpoint.spare && other.hasRoom && this.mayAsk(other) && this.fit(other) > this.fit(best)) {
+				best = other;
 			}
 		}
-		return { best, isFull };
+		return best;
 	}
 
-	hasRoom(conn: Conn): boolean {
-		const count = conn.unanswered.size;
-		return count < MAX_SAME_KEY || (count < MAX_ACQUIRES && conn.acquires(this.key).length === 0);
+	private fit(conn: Conn): number {
+		const last = conn.acquires(this.key).at(-1);
+		return !last ? SUITS : this.clashes(last) ? CLASHES : last.latest > this.deadline ? HOLDS_BACK : SUITS;
 	}
 
-	/**
-	 * Excludes connections that were tried in this round, and those that would need a new nonce while a silent server may still
-	 * grant the old one.
-	 */
-	private mayAsk(conn: Conn): boolean {
-		const last = this.asked.size > 0 ? conn.acquires(this.key).at(-1) : undefined;
-		return !this.tried.has(conn) && this.supports(conn) && !(last && this.clashes(last));
+	/** Whether earlier requests, which this one would not be sent behind, may not have reached the queue yet. */
+	private awaitsBarriers(earlier: readonly Request[], chosen: Conn, now: number): boolean {
+		let awaits = false;
+		for (const request of earlier) {
+			if (request.barrier !== "passed" && !(request.conn === chosen && chosen.hasRoom)) {
+				awaits = true;
+				if (request.barrier === "none") {
+					this.order.sendBarrier(request, this.machine.nonce(), now);
+				}
+			}
+		}
+		return awaits;
 	}
 
-	/** Whether the server supports the request. A plain lock is no substitute for a share. */
-	private supports(conn: Conn): boolean {
-		return this.share === 1 || conn.shares;
+	protected override mayAsk(conn: Conn): boolean {
+		return super.mayAsk(conn) && this.mayRepeat(conn);
 	}
 
-	private failWithoutShares(now: number): void {
-		const text = "the servers don't support shares: upgrade them";
-		this.fail(new UnsupportedError(`${this.name}: ${text}`, this.answerLost), now);
+	/** Also excludes a connection that would need a new nonce while a silent server may still grant the old one. */
+	private mayRepeat(conn: Conn): boolean {
+		return !this.lacks(conn) && !(this.asked.size > 0 && this.fit(conn) === CLASHES);
+	}
+
+	/** A plain lock is no substitute for a share. */
+	protected lacks(conn: Conn): string {
+		return this.share !== 1 && !conn.shares ? "share" : "";
 	}
 
 	/**
@@ -195,59 +219,6 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		return this.known && !isBehind;
 	}
 
-	/**
-	 * Schedules another round after every live connection has failed, and dials the other addresses. Without a live connection,
-	 * the acquire fails when all dials have failed.
-	 */
-	private retryOrFail(now: number): void {
-		const { machine } = this;
-		let isConnected = false;
-		let isDialling = false;
-		let isAble = false;
-		for (const endpoint of machine.pool.endpoints) {
-			if (endpoint.conn?.live) {
-				isConnected = true;
-				isAble ||= this.supports(endpoint.conn);
-			} else if (endpoint.ended <= this.roundDials) {
-				endpoint.demand(now);
-				isDialling = true;
-			}
-		}
-		if (isConnected && !isDialling && !isAble) {
-			this.failWithoutShares(now);
-			return;
-		}
-		const pause = isConnected && isDialling ? PAUSE_MAX : pauseAfter(this.rounds);
-		if (this.again.at > now + pause) {
-			const goesOn = isConnected || (machine.retryForMs !== undefined && !isDialling);
-			const limit = this.unservedSince + (machine.retryForMs ?? RETRY_FOR);
-			if (goesOn && now + pause <= limit) {
-				this.again.set(now + pause);
-			} else if (!isDialling || now > Math.max(limit, this.unservedSince + RETRY_FOR)) {
-				const text = isConnected ? "no server is active" : "no server could be reached";
-				const Kind = isConnected ? NoActiveError : NoConnectionError;
-				this.fail(new Kind(`${this.name}: ${text} (${machine.pool.reasons(this.reasons)})`, this.answerLost), now);
-				return;
-			}
-		}
-		machine.waitingForConnection.add(this);
-	}
-
-	private nextRound(now: number): void {
-		this.newRound();
-		this.rounds++;
-		if (this.machine.waitingForConnection.delete(this)) {
-			this.route(now);
-		}
-	}
-
-	private newRound(): void {
-		this.tried.clear();
-		this.target = undefined;
-		this.again.stop();
-		this.roundDials = this.machine.dialsEnded;
-	}
-
 	private send(conn: Conn, now: number): void {
 		let { waitMs } = this;
 		if (waitMs > 0) {
@@ -257,7 +228,10 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 				return;
 			}
 		}
-		this.tried.add(conn);
+		this.target = undefined;
+		this.wasSent = true;
+		this.turn.stop();
+		this.order.conns.add(conn);
 		const last = conn.acquires(this.key).at(-1);
 		if (conn.resumes) {
 			if (last && this.clashes(last)) {
@@ -271,6 +245,7 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		const nonce = conn.resumes ? this.nonce : "";
 		const request = conn.send("A", this.key, wire.acquire(this.key, waitMs, this.leaseMs, nonce, this.share), this, now);
 		request.nonce = nonce;
+		request.barrier = conn.resumes ? "none" : "impossible";
 		request.chain = last?.chain ?? {};
 		request.latest = Math.max(this.deadline, last?.latest ?? 0);
 		request.movedFrom = !last || last.movedFrom?.chain === this.movedFrom?.chain ? this.movedFrom : undefined;
@@ -290,11 +265,13 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 			if (this.request) {
 				this.asked.add(this.request);
 			}
-			this.leaveQueues();
+			this.stopWaiting();
+			this.turn.stop();
 		}
 		this.request = undefined;
 		if (answer.op === "A") {
 			this.granted(request, answer, now);
+			this.order.advance(now);
 		} else if (answer.op === "T") {
 			if (request.nonce) {
 				this.answerLost = false; // the nonce is spent
@@ -303,20 +280,15 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 			// A node that is not active also answers T when the wait ends.
 			this.timeOut(this.declined && now <= request.sent + HELD_BY_SERVER, now);
 		} else if (answer.op === "M") {
-			this.queueEnded(request, now);
 			this.moved(request, answer, now);
 		} else if (answer.code === "superseded" && this.dangling) {
 			// A server has read an older request of this call after this one (SPEC.md 13.10).
 			this.note(request.conn, "answered superseded");
 			this.moveOn(request, now);
+			this.route(now);
 		} else if (answer.code === "spent") {
 			this.restart(request.conn, refused(answer, this.name, this.answerLost), now);
-		} else if (["no-active", "stopping", "limit"].includes(answer.code)) {
-			this.queueEnded(request, now);
-			this.declined = true;
-			this.note(request.conn, `answered ${answer.code}`);
-			this.route(now);
-		} else {
+		} else if (!this.passedOn(request, answer, now)) {
 			const error = refused(answer, this.name, this.answerLost);
 			this.dangling ||= error.mayHaveHappened && request.nonce !== "";
 			this.fail(error, now);
@@ -339,26 +311,10 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		new Delivery(this.machine, "R", this.key, token, conn, undefined).start(now);
 	}
 
-	private leaveQueues(): void {
-		this.machine.waitingForConnection.delete(this);
-		this.machine.waitingForCapacity.delete(this);
-	}
-
-	/** Restarts the retry period if the request had waited in a server's queue (SPEC.md 13.7). */
-	private queueEnded(request: Request, now: number): void {
-		if (now > request.sent + HELD_BY_SERVER) {
-			this.unservedSince = now;
-			this.declined = false;
-			this.rounds = 0;
-		}
-	}
-
 	private moved(request: Request, answer: wire.Answer, now: number): void {
 		this.known ||= this.nonce !== ""; // a node that hands off the role also passes on its queue
 		this.movedFrom = request.op === "A" ? placeOf(request) : undefined;
-		this.target = this.machine.pool.follow(request.conn, answer.address, now);
-		this.note(request.conn, `redirects to ${wire.show(answer.address)}`);
-		this.route(now);
+		this.passedOn(request, answer, now);
 	}
 
 	private dropNonce(): void {
@@ -372,9 +328,9 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		this.dropNonce();
 		if (++this.restarts > MAX_RESTARTS) {
 			this.fail(error, now);
-		} else if (conn.live) {
-			this.send(conn, now);
 		} else {
+			this.tried.delete(conn);
+			this.target = { conn };
 			this.route(now);
 		}
 	}
@@ -396,17 +352,12 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		}
 	}
 
-	private moveOn(request: Request, now: number): void {
-		this.request = undefined;
-		this.answerLost = true;
+	protected override moveOn(request: Request, now: number): void {
 		this.known ||= request.nonce !== "";
 		this.movedFrom = placeOf(request);
 		this.dangling ||= request.nonce !== "";
-		this.queueEnded(request, now);
-		if (now > request.sent + PAUSE_MAX) {
-			this.newRound(); // the answers of the other servers are outdated
-		}
-		this.route(now);
+		super.moveOn(request, now);
+		this.turn.set(this.number);
 	}
 
 	// The grant
@@ -420,7 +371,7 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		// A repeated grant reports only the rest of its lease.
 		const isShort = 2 * left < Math.max(answer.leaseMs, this.known ? this.leaseMs : 0);
 		if (left > 0 && !(isShort && conn.keeps)) {
-			this.handOut(grant);
+			this.handOut(grant, now);
 		} else if (conn.keeps) {
 			this.unconfirmed = grant;
 			const line = wire.keep(this.key, grant.token, this.leaseMs);
@@ -449,7 +400,7 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 			grant.lease(request.sent, answer.leaseMs);
 		}
 		if ((answer.op === "K" || answer.code === "unknown-op") && now < grant.expires) {
-			this.handOut(grant);
+			this.handOut(grant, now);
 		} else if (answer.op === "M" && this.nonce) {
 			// Asking again with the same nonce gives the same token.
 			this.machine.grants.delete(grant.token);
@@ -479,7 +430,8 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 		} else {
 			this.releaseGrant(grant.token, request.conn, now);
 		}
-		this.route(now);
+		this.turn.set(this.number);
+		this.machine.waitingForConnection.add(this);
 	}
 
 	private takeUnconfirmed(): Grant | undefined {
@@ -492,13 +444,20 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 
 	// The end
 
-	private handOut(grant: Grant): void {
+	private handOut(grant: Grant, now: number): void {
 		this.grant = grant;
-		this.finish(undefined);
+		this.finish(undefined, now);
 	}
 
 	/** Ends the wait. A pending answer gets a little more time to arrive. */
 	private onLimit(now: number): void {
+		const extended = this.machine.unblockedAt + ANSWER_GRACE;
+		if (now < extended && (this.request || this.triesOnce) && !this.isExtended) {
+			// The request may have left only when the event loop came back. Only once, so that the call ends.
+			this.isExtended = true;
+			this.limit.set(extended);
+			return;
+		}
 		if (this.request && now < this.deadline + ANSWER_GRACE) {
 			this.limit.set(this.deadline + ANSWER_GRACE);
 			return;
@@ -512,55 +471,39 @@ export class Acquire extends Call<AcquireHost> implements Owner {
 				return;
 			}
 		}
-		const { machine } = this;
-		const isUnserved = machine.waitingForCapacity.has(this)
-			? machine.pool.rotation().every((conn) => conn.acquires(this.key).length === 0)
-			: machine.waitingForConnection.has(this);
-		this.timeOut(isUnserved, now);
+		this.timeOut(!this.request && !this.order.before(this).some(({ conn }) => conn.isUsable), now);
 	}
 
 	private timeOut(isUnserved: boolean, now: number): void {
-		const text = isUnserved
-			? `no server granted or refused it in time (${this.machine.pool.reasons(this.reasons)})`
-			: "not granted in time";
+		const text = isUnserved ? `no server granted or refused it in time (${this.reasons})` : "not granted in time";
 		this.fail(new NotGrantedError(`${this.name}: ${text}`, this.mayHaveHappened, isUnserved), now);
 	}
 
-	/** Cancels the acquire. A grant that arrives later is released. */
-	giveUp(error: StileError, now: number): void {
-		if (!this.done) {
-			this.fail(error, now);
-		}
-	}
-
 	/** Fails the acquire, and cancels or releases what a server may still have of it. */
-	private fail(error: StileError, now: number): void {
+	protected override fail(error: StileError, now: number): void {
 		const { request, unconfirmed } = this;
 		this.dangling ||= request !== undefined && request.nonce !== "";
-		this.finish(error);
 		if (unconfirmed) {
 			this.releaseGrant(unconfirmed.token, unconfirmed.conn, now);
 		} else if (this.dangling && this.nonce) {
 			this.cancelled = true;
 			new Delivery(this.machine, "C", this.key, this.nonce, request?.conn, undefined).start(now);
 		}
+		this.finish(error, now);
 	}
 
-	private finish(error: StileError | undefined): void {
-		this.leaveQueues();
-		this.request = this.unconfirmed = undefined;
+	protected override finish(error: StileError | undefined, now: number): void {
+		this.unconfirmed = undefined;
 		this.limit.stop();
-		this.again.stop();
-		this.machine.acquires.delete(this);
-		this.end(error);
+		this.turn.stop();
+		super.finish(error, now);
+		if (--this.order.calls === 0) {
+			this.machine.orders.delete(this.key);
+		}
+		this.order.advance(now);
 	}
 
-	private get name(): string {
+	protected get name(): string {
 		return `acquire of "${wire.show(this.key)}"`;
-	}
-
-	private note(conn: Conn, what: string): void {
-		this.reasons ??= new Map();
-		this.reasons.set(conn.endpoint.address.text, what);
 	}
 }

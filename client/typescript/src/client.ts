@@ -1,10 +1,12 @@
 import { randomBytes } from "node:crypto";
-import { setTimeout as sleep } from "node:timers/promises";
 import { debuglog } from "node:util";
-import { Acquire, RETRY_FOR } from "./acquire.js";
+import { Acquire } from "./acquire.js";
 import { Address } from "./address.js";
-import { checkSecret, Driver, type Log } from "./driver.js";
+import { monotonic, sleep } from "./clock.js";
+import { Driver, type Log } from "./driver.js";
+import { CONNECT_TIMEOUT } from "./endpoint.js";
 import { ClosedError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
+import { messageOf, onAbort } from "./foreign.js";
 import { GUARANTEED_LEASE } from "./held.js";
 import { ended, Lock, within } from "./lock.js";
 import {
@@ -13,6 +15,7 @@ import {
 	CONNECT_OPTIONS,
 	type ConnectOptions,
 	checkOptions,
+	defaultName,
 	type LeadOptions,
 	type OnceOptions,
 	type TryOptions,
@@ -22,6 +25,8 @@ import {
 	toShare,
 	toTls,
 } from "./options.js";
+import { RETRY_FOR } from "./search.js";
+import { checkSecret, isFileUrl } from "./secret.js";
 import * as wire from "./wire.js";
 
 const LEAD_PAUSE_MIN = 100;
@@ -80,18 +85,22 @@ export class Client implements AsyncDisposable {
 		if (parsed.length === 0) {
 			throw new TypeError("no address was given: it must be one or more host:port, separated by commas");
 		}
-		const name = wire.encode(options.name ?? "stile-node");
+		const name = wire.encode(options.name ?? defaultName());
 		if (name === undefined || !wire.isName(name)) {
 			throw new TypeError(`"${options.name}" is not a valid name: it is 1 to 64 bytes without spaces and control characters`);
 		}
-		if (options.secret !== undefined && typeof options.secret !== "function" && !(options.secret instanceof URL)) {
+		if (options.secret !== undefined && typeof options.secret !== "function" && !isFileUrl(options.secret)) {
 			checkSecret(options.secret);
+		}
+		if (options.connectTimeoutMs === 0) {
+			throw new RangeError("connectTimeoutMs is 0: leave it out for the default of 1 second");
 		}
 		const settings = {
 			addresses: parsed,
 			name,
 			onlyListed: options.onlyListed ?? false,
 			retryForMs: options.retryForMs === undefined ? undefined : toMs(options.retryForMs, "retryForMs"),
+			connectTimeoutMs: toMs(options.connectTimeoutMs ?? CONNECT_TIMEOUT, "connectTimeoutMs"),
 			nonces: randomBytes(12).toString("base64url"),
 			random: Math.random,
 		};
@@ -122,7 +131,7 @@ export class Client implements AsyncDisposable {
 		signal?.throwIfAborted();
 		return await ended((resolve, reject) => {
 			const onEnd = (error: StileError | undefined) => {
-				signal?.removeEventListener("abort", abort);
+				unlisten();
 				if (call.grant) {
 					resolve(new Lock(this.#driver, call.grant, key, share !== 1, renew, leads));
 				} else {
@@ -131,7 +140,7 @@ export class Client implements AsyncDisposable {
 			};
 			const call = new Acquire(this.#driver.machine, bytes, wait, lease, onEnd, share);
 			const abort = () => this.#driver.act((_, now) => call.giveUp(new ClosedError("the caller gave up"), now));
-			signal?.addEventListener("abort", abort);
+			const unlisten = onAbort(signal, abort);
 			this.#driver.act((machine, now) => machine.begin(call, now));
 		});
 	}
@@ -154,7 +163,7 @@ export class Client implements AsyncDisposable {
 				if (error instanceof NotGrantedError && !error.unserved) {
 					return null;
 				}
-				if (!(error instanceof NotGrantedError) || performance.now() >= retryUntil) {
+				if (!(error instanceof NotGrantedError) || monotonic() >= retryUntil) {
 					throw error;
 				}
 			}
@@ -192,7 +201,7 @@ export class Client implements AsyncDisposable {
 			let began: number | undefined;
 			try {
 				const lock = await this.#acquire(key, options, true);
-				began = performance.now();
+				began = monotonic();
 				// The term is registered before the work starts, which may call close().
 				const term = Promise.resolve().then(() => lock.run(work, stop));
 				this.#terms.add(term);
@@ -204,11 +213,11 @@ export class Client implements AsyncDisposable {
 				}
 				if (!stop.aborted) {
 					const what = began === undefined ? "cannot lead" : "the term has ended";
-					this.#driver.log("warn", `lead "${key}": ${what}: ${error instanceof Error ? error.message : String(error)}`);
+					this.#driver.log("warn", `lead "${key}": ${what}: ${messageOf(error)}`);
 				}
 			}
-			const pause = pauses.after(began === undefined ? undefined : performance.now() - began);
-			await sleep(pause, undefined, { signal: stop }).catch(() => {});
+			const pause = pauses.after(began === undefined ? undefined : monotonic() - began);
+			await sleep(pause, stop);
 		}
 		signal?.throwIfAborted();
 	}
@@ -228,7 +237,7 @@ export class Client implements AsyncDisposable {
 	 * (24 hours by default). LeaseLostError means that another machine may repeat the work
 	 */
 	async once(key: string, periodMs: number, work: (lock: Lock) => unknown, options: OnceOptions = {}): Promise<boolean> {
-		const began = performance.now();
+		const began = monotonic();
 		const period = toMs(periodMs, "periodMs");
 		if (period === 0) {
 			throw new RangeError("periodMs is 0: it must be 1 or more");
@@ -243,7 +252,7 @@ export class Client implements AsyncDisposable {
 		await lock.run(async () => {
 			await this.#checkLongest(period);
 			await work(lock);
-			const left = Math.floor(began + period - performance.now());
+			const left = Math.floor(began + period - monotonic());
 			if (left > 0) {
 				await lock.leave(left);
 			}
@@ -259,9 +268,9 @@ export class Client implements AsyncDisposable {
 		if (period <= GUARANTEED_LEASE) {
 			return;
 		}
-		const asked = performance.now();
+		const asked = monotonic();
 		const probe = await this.acquire(`once/${randomBytes(12).toString("base64url")}`, { leaseMs: period, renew: false });
-		const longest = probe.expiresInMs + performance.now() - asked;
+		const longest = probe.expiresInMs + monotonic() - asked;
 		void probe.release();
 		if (longest < period - 1) {
 			const most = `the servers let a key be held for ${Math.round(longest / 1000)} s at most`;

@@ -8,6 +8,12 @@ const SILENT_AFTER = 200; // after that ping
 const RESET_AFTER = 2000; // after that ping
 const PING_IDLE = 15_000;
 
+// A server may close a connection with more than 1,024 unanswered requests. Those that wait stop earlier, so that there is
+// room for the releases that they wait for.
+export const MAX_WAITING = 900;
+const MAX_WITH_RELEASES = 1000;
+const MAX_WITH_KEEPS = 1020; // a flood of releases or cancels must not delay a renewal
+
 export type Level = "debug" | "info" | "warn";
 
 /** What a connection needs of the machine. */
@@ -25,6 +31,7 @@ export interface ConnHost {
 /** What a connection needs of the endpoint that dialled it. */
 export interface Home {
 	readonly address: Address;
+	readonly listed: boolean;
 	readonly spare: boolean;
 	serves(now: number): void;
 	lost(conn: Conn, reason: string, wasLive: boolean, now: number): void;
@@ -59,6 +66,8 @@ export class Request {
 	 * key came from another chain.
 	 */
 	movedFrom: Place | undefined;
+	/** The state of the barrier behind an acquire (SPEC.md 13.17). */
+	barrier: "none" | "sent" | "passed" | "impossible" = "none";
 
 	constructor(
 		readonly conn: Conn,
@@ -88,6 +97,10 @@ export class Conn {
 	// Answers carry no number: each belongs to the oldest request with its op and key.
 	private queues = new Map<string, Request[]>();
 	private readonly lines = new wire.Lines();
+	// Lines that wait for a place. Their requests count as unanswered.
+	private readonly unsentKeeps: string[] = [];
+	private readonly unsentReleases: string[] = []; // and cancels
+	private usedAt: number;
 	private orders = 0;
 	private readAt: number;
 	private busySince: number;
@@ -100,13 +113,23 @@ export class Conn {
 		readonly peer: Address | undefined,
 		now: number,
 	) {
-		this.readAt = this.busySince = now;
+		this.readAt = this.busySince = this.usedAt = now;
 		this.check = new Timer(machine.timers, (now) => this.onCheck(now));
 		this.check.set(now + PING_IDLE);
 	}
 
 	get isUsable(): boolean {
 		return this.live && !this.silent;
+	}
+
+	/** Whether there is a place for a request that may wait. */
+	get hasRoom(): boolean {
+		return this.unanswered.size < MAX_WAITING;
+	}
+
+	/** When the last request other than a ping was answered; undefined while one is unanswered. */
+	get idleSince(): number | undefined {
+		return this.unanswered.size > (this.ping ? 1 : 0) ? undefined : this.usedAt;
 	}
 
 	send(op: string, key: string, line: string, owner: Owner | undefined, now: number): Request {
@@ -121,14 +144,33 @@ export class Conn {
 		} else {
 			this.queues.set(op + key, [request]);
 		}
-		if (this.out === "") {
-			this.machine.writes.push(this);
+		if (this.unanswered.size <= MAX_WAITING || op === "P" || op === "H") {
+			this.writeUnsent();
+			this.write(line);
+		} else {
+			(op === "R" || op === "C" ? this.unsentReleases : this.unsentKeeps).push(line);
+			this.writeUnsent();
 		}
-		this.out += line;
 		if (this.check.at > now + PING_AFTER) {
 			this.check.set(now + PING_AFTER);
 		}
 		return request;
+	}
+
+	private write(lines: string): void {
+		if (this.out === "" && lines !== "") {
+			this.machine.writes.push(this);
+		}
+		this.out += lines;
+	}
+
+	private writeUnsent(): void {
+		const { unsentKeeps: keeps, unsentReleases: releases } = this;
+		if (keeps.length + releases.length > 0) {
+			const written = () => this.unanswered.size - keeps.length - releases.length;
+			this.write(keeps.splice(0, MAX_WITH_KEEPS - written()).join(""));
+			this.write(releases.splice(0, MAX_WITH_RELEASES - written()).join(""));
+		}
 	}
 
 	/** See Machine.copyTables. */
@@ -165,7 +207,9 @@ export class Conn {
 		}
 		if (this.lines.tooLong) {
 			this.reset("the server sent a line of more than 1,024 bytes", now);
+			return;
 		}
+		this.writeUnsent();
 		this.machine.fill(now);
 	}
 
@@ -195,6 +239,8 @@ export class Conn {
 		this.answeredSent = Math.max(this.answeredSent, request.sent);
 		if (request === this.ping) {
 			this.ping = undefined; // even unknown-op shows that the server is alive
+		} else {
+			this.usedAt = now;
 		}
 		request.owner?.answered(request, answer, now);
 		return "";
@@ -225,7 +271,6 @@ export class Conn {
 			request.owner?.dropped(request, reason, now);
 		}
 		this.machine.wake(now);
-		this.machine.fill(now);
 	}
 
 	/** Pings a quiet server, then marks it silent, then resets the connection. */
@@ -242,6 +287,7 @@ export class Conn {
 				for (const request of [...this.unanswered]) {
 					request.owner?.silent?.(request, now);
 				}
+				this.machine.wake(now);
 			}
 		}
 		this.check.set(this.due());

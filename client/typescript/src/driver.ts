@@ -1,20 +1,22 @@
 /** The machine's sockets and clock. */
+import { promises as dns } from "node:dns";
 import { once } from "node:events";
-import { readFile } from "node:fs/promises";
-import net from "node:net";
-import tls from "node:tls";
+import * as net from "node:net";
+import * as tls from "node:tls";
 import { Address } from "./address.js";
+import { clearInterval, clearTimeout, monotonic, nextTick, setImmediate, setInterval, setTimeout } from "./clock.js";
 import type { Conn, Level } from "./conn.js";
-import type { Endpoint } from "./endpoint.js";
+import type { Dial, Endpoint, Target } from "./endpoint.js";
+import { messageOf } from "./foreign.js";
 import { Machine, type Settings } from "./machine.js";
-import * as wire from "./wire.js";
+import { checkSecret, readSecret, type Secret } from "./secret.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
+const PREPARE_WITHIN = 30_000; // for the lookup of a name, and for the secret
 const LONGEST_SLEEP = 3_600_000;
 
-export type Secret = string | URL | (() => string | Promise<string>);
 export type Log = (level: Level, message: string) => void;
 
 /** The sockets of a connection. Without TLS they are the same. */
@@ -29,6 +31,8 @@ export class Driver {
 	readonly working = new Set<object>();
 	private readonly links = new Map<Conn, Link>();
 	private readonly dialling = new Map<Endpoint, Link>();
+	/** The lookups, by name, and the reading of the secret that are under way. Dials share them. */
+	private readonly pending = new Map<string, Promise<unknown>>();
 	private timer: NodeJS.Timeout | undefined;
 	private wakesAt = Number.POSITIVE_INFINITY;
 	private flushes = false;
@@ -45,13 +49,13 @@ export class Driver {
 		private readonly tls: tls.ConnectionOptions | undefined,
 		private readonly logger: Log,
 	) {
-		this.machine = new Machine(settings, performance.now());
+		this.machine = new Machine(settings, monotonic());
 		this.settle();
 	}
 
 	/** Feeds an input to the machine. Leases expire first, because the event loop may have been blocked. */
 	act<T>(what: (machine: Machine, now: number) => T): T {
-		const now = performance.now();
+		const now = monotonic();
 		this.machine.leases.run(now);
 		const result = what(this.machine, now);
 		this.settle();
@@ -95,8 +99,10 @@ export class Driver {
 	/** Applies the machine's effects. */
 	settle(): void {
 		const { machine } = this;
-		for (let tell = machine.callbacks.shift(); tell; tell = machine.callbacks.shift()) {
-			tell();
+		while (machine.callbacks.length > 0) {
+			for (const tell of machine.callbacks.splice(0)) {
+				tell();
+			}
 		}
 		if (machine.logs.length + machine.resets.length + machine.dials.length > 0) {
 			this.settleRare();
@@ -104,7 +110,13 @@ export class Driver {
 		if (machine.writes.length > 0 && !this.flushes) {
 			// Everything that this turn of the event loop sends goes out together.
 			this.flushes = true;
-			process.nextTick(() => this.flush());
+			const since = monotonic();
+			nextTick(() => {
+				this.flush();
+				if (monotonic() > since + BLOCKED) {
+					this.act((machine, now) => machine.wasBlocked(now));
+				}
+			});
 		}
 		if ((machine.isBusy || this.working.size > 0) !== this.isAlive) {
 			this.isAlive = !this.isAlive;
@@ -125,8 +137,8 @@ export class Driver {
 			reset(this.links.get(conn));
 			this.links.delete(conn);
 		}
-		for (const { endpoint, attempt } of machine.dials.splice(0)) {
-			void this.dial(endpoint, attempt);
+		for (const dial of machine.dials.splice(0)) {
+			this.dial(dial);
 		}
 	}
 
@@ -147,7 +159,7 @@ export class Driver {
 		if (next < this.wakesAt && !this.isClosed) {
 			clearTimeout(this.timer);
 			this.wakesAt = next;
-			const wait = Math.min(Math.max(0, next - performance.now()), LONGEST_SLEEP);
+			const wait = Math.min(Math.max(0, next - monotonic()), LONGEST_SLEEP);
 			this.timer = setTimeout(() => this.wake(), wait).unref();
 		}
 	}
@@ -170,19 +182,62 @@ export class Driver {
 
 	// Dials
 
-	private async dial(endpoint: Endpoint, attempt: number): Promise<void> {
+	private dial({ endpoint, attempt, target }: Dial): void {
+		if (attempt !== endpoint.attempt || this.isClosed) {
+			return;
+		}
+		const { host } = endpoint.address;
+		// Never send the secret in clear text to an address from a redirect.
+		const secret = endpoint.listed || this.tls ? this.secret : undefined;
+		if (target) {
+			void this.connect(endpoint, attempt, target);
+			return;
+		}
+		endpoint.prepare();
+		const ips = net.isIP(host) ? [host] : this.share(`the lookup of ${host}`, () => lookUp(host));
+		const bytes = !secret
+			? ""
+			: typeof secret === "string"
+				? checkSecret(secret)
+				: this.share("reading the secret", () => readSecret(secret));
+		Promise.all([ips, bytes]).then(
+			([ips, secret]) =>
+				this.act((_, now) =>
+					endpoint.prepared(
+						attempt,
+						ips.map((ip) => ({ ip, secret })),
+						now,
+					),
+				),
+			(error) => this.act((_, now) => endpoint.failed(attempt, messageOf(error), now)),
+		);
+	}
+
+	/** Starts a task, unless one with this name is under way. */
+	private share<T>(name: string, task: () => Promise<T>): Promise<T> {
+		let result = this.pending.get(name) as Promise<T> | undefined;
+		if (!result) {
+			result = new Promise<T>((resolve, reject) => {
+				const timer = setTimeout(() => reject(new Error(`${name} took more than 30 seconds`)), PREPARE_WITHIN).unref();
+				// The user's function must not run inside `connect`, or while effects are applied.
+				void Promise.resolve()
+					.then(task)
+					.then(resolve, reject)
+					.then(() => clearTimeout(timer));
+			}).finally(() => this.pending.delete(name));
+			this.pending.set(name, result);
+		}
+		return result;
+	}
+
+	private async connect(endpoint: Endpoint, attempt: number, { ip, secret }: Target): Promise<void> {
 		let conn: Conn | undefined;
-		const fail = ({ message }: Error) =>
-			this.act((_, now) => (conn ? conn.fail(message, now) : endpoint.failed(attempt, message, now)));
+		const fail = (error: unknown) =>
+			this.act((_, now) => (conn ? conn.fail(messageOf(error), now) : endpoint.failed(attempt, messageOf(error), now)));
 		const received = (bytes: string) => this.act((_, now) => conn?.received(bytes, now));
 		try {
-			// Never send the secret in clear text to an address from a redirect.
-			const secret = endpoint.listed || this.tls ? await readSecret(this.secret) : "";
-			if (attempt !== endpoint.attempt || this.isClosed) {
-				return;
-			}
-			const link = await this.open(endpoint, received, fail);
-			conn = this.machine.dialled(endpoint, attempt, peerOf(link.socket), secret, performance.now());
+			const link = await this.open(endpoint, ip, received, fail);
+			conn = this.machine.dialled(endpoint, attempt, peerOf(link.socket), secret, monotonic());
 			if (conn) {
 				this.links.set(conn, link);
 				this.settle();
@@ -190,14 +245,19 @@ export class Driver {
 				reset(link);
 			}
 		} catch (error) {
-			fail(error instanceof Error ? error : new Error(String(error)));
+			fail(error);
 		}
 	}
 
 	/** Connects, and completes the TLS handshake. The endpoint's next dial aborts one that hangs. */
-	private async open(endpoint: Endpoint, received: (bytes: string) => void, fail: (error: Error) => void): Promise<Link> {
+	private async open(
+		endpoint: Endpoint,
+		ip: string,
+		received: (bytes: string) => void,
+		fail: (error: Error) => void,
+	): Promise<Link> {
 		const { host, port } = endpoint.address;
-		const plain = net.connect({ host, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
+		const plain = net.connect({ host: ip, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
 		const link = { plain, socket: plain };
 		reset(this.dialling.get(endpoint));
 		this.dialling.set(endpoint, link);
@@ -212,6 +272,10 @@ export class Driver {
 		link.socket.on("data", (data) => received(data.toString("latin1")));
 		return link;
 	}
+}
+
+async function lookUp(host: string): Promise<string[]> {
+	return [...new Set((await dns.lookup(host, { all: true })).map(({ address }) => address))];
 }
 
 /** Returns socket options that bypass the stream, which allocates a buffer for each read. */
@@ -245,25 +309,4 @@ function end(link: Link): Promise<void> {
 		});
 		link.socket.end();
 	});
-}
-
-/** Reads the secret for each new connection, so that it can be rotated. */
-async function readSecret(secret: Secret | undefined): Promise<string> {
-	if (secret === undefined) {
-		return "";
-	}
-	if (typeof secret === "string") {
-		return checkSecret(secret);
-	}
-	const text = secret instanceof URL ? await readFile(secret, "utf8") : await secret();
-	return checkSecret(text.split("\n", 1)[0]?.trim());
-}
-
-/** Returns the secret's bytes, or throws a TypeError. */
-export function checkSecret(secret: unknown): string {
-	const bytes = typeof secret === "string" ? wire.encode(secret) : undefined;
-	if (bytes === undefined || !wire.isSecret(bytes)) {
-		throw new TypeError("the secret must be a string of 1 to 255 bytes without spaces and control characters");
-	}
-	return bytes;
 }

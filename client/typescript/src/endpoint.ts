@@ -4,22 +4,36 @@ import type { Conn, ConnHost, Home } from "./conn.js";
 import { Timer } from "./timers.js";
 
 export const RECONNECT_EVERY = 3000; // between tries to connect in the background
-export const DIAL_ON_DEMAND = 1000;
+export const CONNECT_TIMEOUT = 1000;
 export const PAUSE_MAX = 250;
 const KEEP_UNLISTED = 30_000;
 
 /** Returns the backoff after this many consecutive failures (SPEC.md 13.7). */
 export const pauseAfter = (failures: number): number => Math.min(5 * 2 ** failures, PAUSE_MAX);
 
-/** What an endpoint needs of the machine. */
-export interface EndpointHost extends Pick<ConnHost, "timers" | "log" | "wake"> {
-	readonly dials: { endpoint: Endpoint; attempt: number }[];
-	dialsEnded: number;
-	random(): number;
-	connected(now: number): void;
+/** One IP address of an endpoint, and the secret to give there. */
+export interface Target {
+	readonly ip: string;
+	readonly secret: string;
 }
 
-/** An address in the rotation, with at most one connection. */
+/** Without a target, the driver first looks up the name and reads the secret. */
+export interface Dial {
+	readonly endpoint: Endpoint;
+	readonly attempt: number;
+	readonly target?: Target | undefined;
+}
+
+/** What an endpoint needs of the machine. */
+export interface EndpointHost extends Pick<ConnHost, "timers" | "log" | "wake"> {
+	readonly dials: Dial[];
+	readonly connectTimeoutMs: number;
+	dialsEnded: number;
+	random(): number;
+	connected(endpoint: Endpoint, wasUnreachable: boolean, now: number): void;
+}
+
+/** An address with at most one connection. */
 export class Endpoint implements Home {
 	conn: Conn | undefined; // also while its hello is unanswered
 	spare = false; // the server redirected, so it is tried last
@@ -29,47 +43,87 @@ export class Endpoint implements Home {
 	warning = "";
 	/** Machine.dialsEnded at the end of the last dial. */
 	ended = 0;
+	/** The dials that have failed in a row. */
+	failures = 0;
 	private why = "no connection yet";
 	private extended = 0; // the last attempt that got more time
-	private failures = 0;
 	private isRemoved = false;
 	private startedAt = 0;
 	private restUntil = 0;
+	private within = 0; // the time that this dial has for each IP address
+	private prepares = false;
+	/** The IP addresses that this dial has not given up yet, and why it gave up the others. */
+	private targets: Target[] = [];
+	private reasons: string[] = [];
+	private goodIp = "";
 	/** Times a dial out, or starts one after its backoff. */
 	private readonly limit: Timer;
 	private readonly beat: Timer;
 	/** Removes an unlisted address that has not served for 30 seconds. */
 	private readonly retire: Timer;
 
+	/** Only an endpoint of the rotation has `remove`, and is dialled in the background. */
 	constructor(
 		private readonly machine: EndpointHost,
 		readonly address: Address,
 		readonly listed: boolean,
-		remove: (endpoint: Endpoint, now: number) => void,
+		private readonly remove: ((endpoint: Endpoint, now: number) => void) | undefined,
 	) {
 		this.limit = new Timer(machine.timers, (now) => this.onLimit(now));
-		this.beat = new Timer(machine.timers, (now) => this.dial(RECONNECT_EVERY, now));
-		this.retire = new Timer(machine.timers, (now) => remove(this, now));
+		this.beat = new Timer(machine.timers, (now) => this.dialInBackground(now));
+		this.retire = new Timer(machine.timers, (now) => remove?.(this, now));
 	}
 
-	/** Starts a connection attempt. */
-	dial(within: number, now: number): void {
+	get isFurther(): boolean {
+		return !this.remove;
+	}
+
+	dialInBackground(now: number): void {
+		this.dial(Math.max(RECONNECT_EVERY, this.machine.connectTimeoutMs), now);
+	}
+
+	private dial(within: number, now: number): void {
 		this.beat.stop();
 		this.dialling = true;
 		this.startedAt = now;
-		this.limit.set(now + within);
-		this.machine.dials.push({ endpoint: this, attempt: ++this.attempt });
+		this.within = within;
+		this.targets = [];
+		this.reasons = [];
+		this.connect(now);
 	}
 
-	/** Dials now, with a timeout of one second, because a call needs the connection. */
+	private connect(now: number): void {
+		this.prepares = false;
+		this.limit.set(now + this.within);
+		this.machine.dials.push({ endpoint: this, attempt: ++this.attempt, target: this.targets[0] });
+	}
+
+	/** Stops the clock of the dial while the driver looks up the name or reads the secret (SPEC.md 13.2). */
+	prepare(): void {
+		this.prepares = true;
+		this.limit.stop();
+	}
+
+	/** Connects to each IP address in turn, first to the one that worked last. */
+	prepared(attempt: number, targets: Target[], now: number): void {
+		if (attempt === this.attempt) {
+			this.targets = targets.toSorted((a, b) => Number(b.ip === this.goodIp) - Number(a.ip === this.goodIp));
+			this.connect(now);
+		}
+	}
+
+	/** Dials now, with the shorter timeout, because a call needs the connection. */
 	demand(now: number): void {
 		if (this.conn?.live) {
 			return;
 		}
+		this.within = this.machine.connectTimeoutMs;
 		if (this.dialling) {
-			this.limit.set(Math.min(this.limit.at, now + DIAL_ON_DEMAND));
+			if (!this.prepares) {
+				this.limit.set(Math.min(this.limit.at, now + this.within));
+			}
 		} else if (this.restUntil <= now) {
-			this.dial(DIAL_ON_DEMAND, now);
+			this.dial(this.within, now);
 		} else {
 			this.dialling = true;
 			this.attempt++;
@@ -78,17 +132,17 @@ export class Endpoint implements Home {
 		}
 	}
 
-	/** Gives a dial another second after the event loop was blocked. Only once, so that every dial ends. */
+	/** Gives a dial its time again after the event loop was blocked. Only once, so that every dial ends. */
 	extendDial(now: number): void {
-		if (this.dialling && this.startedAt <= now && this.extended !== this.attempt) {
+		if (this.dialling && !this.prepares && this.startedAt <= now && this.extended !== this.attempt) {
 			this.extended = this.attempt;
-			this.limit.set(Math.max(this.limit.at, now + DIAL_ON_DEMAND));
+			this.limit.set(Math.max(this.limit.at, now + this.machine.connectTimeoutMs));
 		}
 	}
 
 	private onLimit(now: number): void {
 		if (this.startedAt > now) {
-			this.dial(DIAL_ON_DEMAND, now);
+			this.dial(this.machine.connectTimeoutMs, now);
 		} else if (this.conn) {
 			this.conn.fail("connected, but no answer to the hello in time", now);
 		} else {
@@ -108,11 +162,13 @@ export class Endpoint implements Home {
 
 	/** Puts a connection whose hello was answered into the rotation. */
 	serves(now: number): void {
+		const wasUnreachable = this.failures > 0;
 		this.endDial();
+		this.goodIp = this.targets[0]?.ip ?? "";
 		this.spare = false;
 		this.failures = 0;
 		this.retire.stop();
-		this.machine.connected(now);
+		this.machine.connected(this, wasUnreachable, now);
 	}
 
 	lost(conn: Conn, reason: string, wasLive: boolean, now: number): void {
@@ -120,7 +176,7 @@ export class Endpoint implements Home {
 			return;
 		}
 		this.conn = undefined;
-		if (wasLive) {
+		if (wasLive && !(this.isFurther && conn.idleSince !== undefined)) {
 			this.machine.log("info", `${this.address.text}: connection lost: ${reason}`);
 		}
 		this.down(reason, conn.heard ? now : this.startedAt, now);
@@ -130,17 +186,23 @@ export class Endpoint implements Home {
 	private down(reason: string, since: number, now: number): void {
 		this.why = reason;
 		if (this.dialling) {
+			this.reasons.push(`${this.targets.shift()?.ip}: ${reason}`);
+			if (this.targets.length > 0 && !this.isRemoved) {
+				this.connect(now);
+				return;
+			}
+			this.why = this.reasons.length > 1 ? this.reasons.join(", ") : reason;
 			this.endDial();
 			this.restUntil = now + pauseAfter(this.failures++);
 		}
-		if (!this.isRemoved) {
+		if (!this.isRemoved && !this.isFurther) {
 			this.scheduleRemoval(now);
 			this.beat.set(Math.max(now, since + RECONNECT_EVERY * (0.9 + 0.2 * this.machine.random())));
 		}
 	}
 
 	private endDial(): void {
-		this.dialling = false;
+		this.dialling = this.prepares = false;
 		this.limit.stop();
 		this.ended = ++this.machine.dialsEnded;
 	}

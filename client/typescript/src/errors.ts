@@ -1,3 +1,5 @@
+import { brand } from "./foreign.js";
+
 /** The base of all errors that concern a server. */
 export class StileError extends Error {
 	/**
@@ -84,6 +86,14 @@ export class UnsupportedError extends StileError {
 	}
 }
 
+/** 100,000 calls of this client are waiting already. */
+export class TooManyCallsError extends StileError {
+	declare name: "TooManyCallsError";
+	static {
+		TooManyCallsError.prototype.name = "TooManyCallsError";
+	}
+}
+
 /** The client was closed. */
 export class ClosedError extends StileError {
 	declare name: "ClosedError";
@@ -91,3 +101,16 @@ export class ClosedError extends StileError {
 		ClosedError.prototype.name = "ClosedError";
 	}
 }
+
+brand({
+	StileError,
+	NotGrantedError,
+	LeaseLostError,
+	NoConnectionError,
+	NoActiveError,
+	UndeliveredError,
+	RefusedError,
+	UnsupportedError,
+	TooManyCallsError,
+	ClosedError,
+});

@@ -6,6 +6,7 @@
  *     ALTER TABLE doc ADD fence BIGINT NOT NULL DEFAULT 0;
  */
 import { inspect } from "node:util";
+import { brand } from "./foreign.js";
 
 /** No row was changed: a holder with a greater token has written it, or there is no such row. */
 export class StaleTokenError extends Error {
@@ -14,6 +15,8 @@ export class StaleTokenError extends Error {
 		StaleTokenError.prototype.name = "StaleTokenError";
 	}
 }
+
+brand({ StaleTokenError });
 
 /** Values by the names of their columns. */
 export type Columns = Readonly<Record<string, unknown>>;
@@ -41,7 +44,7 @@ export interface SqliteDatabase {
  * If the new values depend on the old ones, call it without changes before you read. Otherwise the previous holder can still
  * write between your read and your update. Names are quoted, so their case matters.
  *
- * @throws StaleTokenError; roll the transaction back
+ * @throws StaleTokenError, or TypeError if the driver does not tell how many rows changed; roll the transaction back
  */
 export function update(
 	client: PgClient,
@@ -78,7 +81,13 @@ export function update(
 	const values = [...Object.values(changes), ...(shared ? [] : [token]), ...Object.values(row), token];
 	const set = [...equals(changes), shared ? "fence = fence" : "fence = ?"];
 	const sql = `UPDATE ${quoted(table, quote)} SET ${set.join(", ")} WHERE ${equals(row).join(" AND ")} AND fence <= ?`;
-	const check = (count: number | bigint | null) => {
+	const check = (count: unknown) => {
+		if (!((typeof count === "number" || typeof count === "bigint") && count >= 0)) {
+			const advice = "pass a client of pg or a database of better-sqlite3";
+			throw new TypeError(
+				`${table} ${inspect(row)}: the number of changed rows is ${inspect(count)}, so the update is not confirmed: ${advice}`,
+			);
+		}
 		if (!count) {
 			throw new StaleTokenError(`${table} ${inspect(row)} was written with a token above ${token}, or does not exist`);
 		}

@@ -1,9 +1,9 @@
 /** A granted lock: its lease, its renewal and its release (SPEC.md 13.11, 13.12). */
 
 import type { Conn, Level, Owner, Request } from "./conn.js";
-import { type Endpoint, pauseAfter } from "./endpoint.js";
+import { pauseAfter, RECONNECT_EVERY } from "./endpoint.js";
 import { LeaseLostError, RefusedError, type StileError, UndeliveredError, UnsupportedError } from "./errors.js";
-import { MAX_WITH_KEEPS, type Pool } from "./pool.js";
+import { type Pool, Turns } from "./pool.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -29,6 +29,7 @@ export interface HeldHost {
 	readonly callbacks: (() => void)[];
 	readonly grants: Map<string, Grant>;
 	readonly deliveries: Set<Delivery>;
+	readonly owed: Set<Delivery>;
 	readonly keeps: Set<Keep>;
 	readonly closed: boolean;
 	log(level: Level, message: string): void;
@@ -136,6 +137,10 @@ export class Grant {
 		if (this.check(now) && now >= this.notice) {
 			this.notifyLost();
 		}
+		this.renew(now);
+	}
+
+	private renew(now: number): void {
 		if (this.held && this.renews && this.keeps.length === 0) {
 			if (this.handle && !this.handle.deref()) {
 				this.renews = false;
@@ -145,6 +150,17 @@ export class Grant {
 			}
 		}
 		this.watch();
+	}
+
+	/** Asks whether the server still has the lock, because it may have restarted (SPEC.md 13.18). */
+	verify(now: number): void {
+		if (this.renews) {
+			this.renew(now);
+		} else if (this.onLost && this.keeps.length === 0) {
+			const keep = new Keep(this, 0, undefined);
+			keep.onlyVerifies = true;
+			this.keep(keep, now);
+		}
 	}
 
 	/** Ends an expired lease, and returns whether the lock is still held. */
@@ -203,9 +219,9 @@ export class Grant {
 	}
 
 	/** A server has renewed the lease. Returns false if that came too late. */
-	kept(request: Request, leaseMs: number, now: number): boolean {
+	kept(request: Request, leaseMs: number, onlyVerifies: boolean, now: number): boolean {
 		if (this.check(now)) {
-			this.leaseMs = leaseMs;
+			this.leaseMs = onlyVerifies ? this.leaseMs : leaseMs;
 			this.conn = request.conn;
 			this.lease(request.sent, Math.min(leaseMs, this.least));
 			if (this.check(now)) {
@@ -232,7 +248,7 @@ export class Grant {
 		}
 		if (keep.error && !keep.notify) {
 			// No caller waits for a background renewal, so its error is logged.
-			this.renews = !(keep.error instanceof UnsupportedError);
+			this.renews &&= !(keep.error instanceof UnsupportedError);
 			this.pauseUntil = now + RESEND;
 			this.machine.log("warn", `${this.name} cannot be renewed: ${keep.error.message}`);
 		}
@@ -258,6 +274,7 @@ export class Grant {
  * A release, or the cancel of a nonce.
  *
  * While no live connection owes its answer, it is resent every 200 ms for 5 s; sooner if another server is available.
+ * After that a release is still owed, and is resent every 3 s until the lease ends.
  */
 export class Delivery extends Call implements Owner {
 	private ends = 0;
@@ -266,8 +283,7 @@ export class Delivery extends Call implements Owner {
 	private pending = 0;
 	private retries = 0;
 	private last: Conn | undefined;
-	private avoid: Conn | undefined;
-	private target: Endpoint | undefined;
+	private readonly turns = new Turns(this.machine.pool);
 	private needsConnection = false; // resend as soon as a connection is live
 	private readonly timer = new Timer(this.machine.timers, (now) => this.onTimer(now));
 
@@ -298,6 +314,7 @@ export class Delivery extends Call implements Owner {
 	override end(error?: StileError): boolean {
 		this.timer.stop();
 		this.machine.deliveries.delete(this);
+		this.machine.owed.delete(this);
 		return super.end(error);
 	}
 
@@ -306,9 +323,13 @@ export class Delivery extends Call implements Owner {
 	}
 
 	private onTimer(now: number): void {
-		if (now >= this.ends) {
+		if (this.done) {
+			this.remind(now);
+		} else if (now >= this.ends) {
 			const why = `not confirmed within 5 seconds (${this.machine.pool.reasons()})`;
 			this.end(new UndeliveredError(`${this.name}: ${why}`, true));
+			this.machine.owed.add(this);
+			this.rest(now);
 		} else if (this.isUndelivered) {
 			this.write(now);
 		} else {
@@ -317,7 +338,26 @@ export class Delivery extends Call implements Owner {
 	}
 
 	private again(pause: number, now: number): void {
-		this.timer.set(Math.min(now + pause, this.ends));
+		this.timer.set(this.done ? now + pause : Math.min(now + pause, this.ends));
+	}
+
+	/** Sends a release that is still owed, if a connection is live. */
+	remind(now: number): void {
+		this.retries = 0;
+		if (this.rest(now) && this.isUndelivered && this.machine.pool.rotation().length > 0) {
+			this.write(now);
+			this.rest(now);
+		}
+	}
+
+	/** Schedules the next reminder. Returns false if the release is owed no longer. */
+	private rest(now: number): boolean {
+		if (now >= this.expires || this.machine.closed) {
+			this.end();
+			return false;
+		}
+		this.again(RECONNECT_EVERY, now);
+		return true;
 	}
 
 	connected(now: number): void {
@@ -328,19 +368,14 @@ export class Delivery extends Call implements Owner {
 
 	private write(now: number): void {
 		this.again(RESEND, now);
-		const suits = (conn: Conn) => this.op === "R" || conn.resumes;
-		const target = this.target?.conn;
-		const conn = target?.isUsable && suits(target) ? target : this.machine.pool.pick(this.origin, this.avoid, suits);
-		this.target = undefined;
+		const conn = this.turns.next(this.origin, (conn) => this.op === "R" || conn.resumes, now);
 		this.needsConnection = !conn;
 		if (!conn) {
-			this.machine.pool.demandAll(now);
 			return;
 		}
 		this.copies++;
 		this.pending++;
 		this.last = conn;
-		this.avoid = undefined;
 		const line = this.op === "R" ? wire.release(this.key, this.proof) : wire.cancel(this.key, this.proof);
 		const request = conn.send(this.op, this.key, line, this, now);
 		request.token = request.nonce = this.proof;
@@ -349,24 +384,34 @@ export class Delivery extends Call implements Owner {
 	answered(request: Request, answer: wire.Answer, now: number): void {
 		this.pending--;
 		if (this.done) {
-			return;
-		}
-		if (answer.op === this.op) {
+			this.answeredLate(request, answer, now);
+		} else if (answer.op === this.op) {
 			this.end();
 		} else if (answer.op === "M") {
 			this.copies--; // this copy had no effect
-			this.avoid = request.conn;
-			this.target = this.machine.pool.follow(request.conn, answer.address, now);
-			this.needsConnection = this.target !== undefined && !this.target.conn?.live;
+			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.needsConnection = this.turns.target !== undefined && !this.turns.target.conn?.live;
 			this.soon(now);
 		} else if (answer.code === "not-held" && this.op === "R") {
 			this.notHeld(now);
 		} else if (RETRYABLE.has(answer.code)) {
 			this.copies--;
-			this.avoid = request.conn;
 			this.soon(now);
 		} else {
 			this.end(refused(answer, this.name, this.copies > 1));
+		}
+	}
+
+	private answeredLate(request: Request, answer: wire.Answer, now: number): void {
+		if (answer.op === "M" && this.machine.owed.has(this)) {
+			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
+			// One redirect is followed at once. Nodes that name each other must not cause a flood.
+			if (this.retries++ === 0 && this.turns.target?.conn?.isUsable && this.rest(now)) {
+				this.write(now);
+				this.rest(now);
+			}
+		} else if (!RETRYABLE.has(answer.code)) {
+			this.end();
 		}
 	}
 
@@ -393,12 +438,13 @@ export class Delivery extends Call implements Owner {
 export class Keep extends Call implements Owner {
 	/** The handle is given up after this keep. */
 	isLast = false;
-	private readonly leaseMs: number;
+	/** It asks for what is left of the lease, so that the lock gains no time. */
+	onlyVerifies = false;
+	private leaseMs: number;
 	private request: Request | undefined;
 	private answerLost = false;
 	private sent = Number.NEGATIVE_INFINITY;
-	private avoid: Conn | undefined;
-	private target: Endpoint | undefined;
+	private readonly turns = new Turns(this.machine.pool);
 	private readonly timer = new Timer(this.machine.timers, (now) => this.step(now));
 
 	/** leaseMs 0 renews the lease as it is. */
@@ -450,26 +496,24 @@ export class Keep extends Call implements Owner {
 			return;
 		}
 		const suits = (conn: Conn) => conn.keeps;
-		const target = this.target?.conn;
-		const conn =
-			target?.isUsable && target.keeps ? target : this.machine.pool.pick(this.grant.conn, this.avoid, suits, MAX_WITH_KEEPS);
+		const conn = this.turns.next(this.grant.conn, suits, now);
 		if (!conn) {
 			const usable = this.machine.pool.rotation();
 			if (usable.length > 0 && !usable.some(suits)) {
 				this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`, this.isUnsure));
-			} else {
-				this.machine.pool.demandAll(now);
 			}
 			return;
 		}
 		if (this.request) {
 			this.grant.keepUnanswered(this.leaseMs); // the one on the silent connection may still be read
 		}
+		if (this.onlyVerifies) {
+			this.leaseMs = Math.max(1, Math.floor(this.grant.expires - now));
+		}
 		const line = wire.keep(this.grant.key, this.grant.token, this.leaseMs);
 		this.request = conn.send("K", this.grant.key, line, this, now);
 		this.request.token = this.grant.token;
 		this.sent = now;
-		this.avoid = this.target = undefined;
 		this.grant.keepSent(this.leaseMs, now);
 	}
 
@@ -479,19 +523,17 @@ export class Keep extends Call implements Owner {
 			this.request = undefined;
 		}
 		if (answer.op === "K") {
-			if (this.grant.kept(request, answer.leaseMs, now)) {
+			if (this.grant.kept(request, answer.leaseMs, this.onlyVerifies, now)) {
 				this.finish(now);
 			}
 		} else if (!isLatest || this.done) {
 			return; // a later one decides
 		} else if (answer.op === "M") {
-			this.avoid = request.conn;
-			this.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
 			this.step(now);
 		} else if (answer.code === "not-held") {
 			this.grant.lose("the server no longer has it");
 		} else if (RETRYABLE.has(answer.code)) {
-			this.avoid = request.conn;
 			this.step(now);
 		} else if (answer.code === "unknown-op") {
 			this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`));

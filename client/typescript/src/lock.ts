@@ -1,6 +1,8 @@
 /** The handle of a lock that this program holds. */
+import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
+import { isError, messageOf } from "./foreign.js";
 import { type Grant, Keep } from "./held.js";
 import { toLease } from "./options.js";
 
@@ -76,7 +78,7 @@ export class Lock implements AsyncDisposable {
 
 	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
 	get expiresInMs(): number {
-		return this.#grant.held ? Math.max(0, this.#grant.expires - performance.now()) : 0;
+		return this.#grant.held ? Math.max(0, this.#grant.expires - monotonic()) : 0;
 	}
 
 	/**
@@ -173,7 +175,7 @@ export class Lock implements AsyncDisposable {
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
 		await within(RELEASE_WAIT, this.release()).catch((error: unknown) => {
-			this.#driver.log("warn", error instanceof Error ? error.message : String(error));
+			this.#driver.log("warn", messageOf(error));
 		});
 	}
 }
@@ -200,4 +202,4 @@ export function within(ms: number, promise: Promise<unknown>): Promise<unknown> 
 
 /** Whether work ended because its lock was lost. */
 const isLoss = (error: unknown, { signal }: Lock): boolean =>
-	signal.aborted && (error === signal.reason || (error instanceof Error && error.name === "AbortError"));
+	signal.aborted && (error === signal.reason || (isError(error) && error.name === "AbortError"));

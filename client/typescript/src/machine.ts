@@ -5,16 +5,19 @@
  * Its inputs are calls, received bytes and the time. Its effects collect in `dials`, `writes`, `resets`, `callbacks` and
  * `logs`, which the driver drains after each input. The driver calls `tick` when the next timer is due.
  */
-import type { Acquire, AcquireHost } from "./acquire.js";
+import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
 import { Conn, type ConnHost, hello, type Level } from "./conn.js";
-import { DIAL_ON_DEMAND, type Endpoint, type EndpointHost } from "./endpoint.js";
-import { ClosedError, type StileError } from "./errors.js";
+import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
+import { ClosedError, type StileError, TooManyCallsError } from "./errors.js";
 import type { Delivery, Grant, Keep } from "./held.js";
+import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
+import type { Search } from "./search.js";
 import { Timer, Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
+const MAX_CALLS = 100_000;
 const PAST_GRANTS = 1024;
 
 export interface Settings {
@@ -23,6 +26,8 @@ export interface Settings {
 	onlyListed: boolean;
 	/** How long a call retries while no server is active; undefined for the rule of SPEC.md 13.7. */
 	retryForMs: number | undefined;
+	/** For TCP, TLS and the hello at one IP address. */
+	connectTimeoutMs: number;
 	/** The beginning of all nonces: 16 random characters. */
 	nonces: string;
 	/** Between 0 and 1. */
@@ -31,7 +36,7 @@ export interface Settings {
 
 export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	// Effects, for the driver.
-	readonly dials: { endpoint: Endpoint; attempt: number }[] = [];
+	readonly dials: Dial[] = [];
 	readonly writes: Conn[] = []; // connections with bytes in `out`
 	readonly resets: Conn[] = [];
 	readonly callbacks: (() => void)[] = []; // a call has ended, or a lock is lost
@@ -43,14 +48,18 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	readonly pool: Pool;
 	readonly random: () => number;
 	readonly retryForMs: number | undefined;
+	readonly connectTimeoutMs: number;
 	closed = false;
+	unblockedAt = Number.NEGATIVE_INFINITY;
+	calls = 0;
 	words = 0;
 	dialsEnded = 0;
 
-	acquires = new Set<Acquire>();
-	readonly waitingForConnection = new Set<Acquire>();
-	readonly waitingForCapacity = new Set<Acquire>();
+	searches = new Set<Search>();
+	orders = new Map<string, Order>(); // by key
+	readonly waitingForConnection = new Set<Search>();
 	deliveries = new Set<Delivery>();
+	readonly owed = new Set<Delivery>(); // releases whose callers have had their error
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
 	grants = new Map<string, Grant>(); // held locks, by token
 
@@ -69,8 +78,9 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	) {
 		this.random = settings.random;
 		this.retryForMs = settings.retryForMs;
+		this.connectTimeoutMs = settings.connectTimeoutMs;
 		this.pool = new Pool(this, settings.addresses, settings.onlyListed, now);
-		this.getReady.set(now + DIAL_ON_DEMAND);
+		this.getReady.set(now + this.connectTimeoutMs);
 	}
 
 	log(level: Level, message: string): void {
@@ -87,19 +97,20 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		this.timers.run(now);
 	}
 
-	/** A handshake can't progress while the event loop is blocked, so that time is not held against the server. */
+	/** No handshake and no request can progress while the event loop is blocked, so that time is not held against the server. */
 	wasBlocked(now: number): void {
-		for (const endpoint of this.pool.endpoints) {
+		this.unblockedAt = now;
+		for (const endpoint of [this.pool, ...this.pool.furthers.values()].flatMap(({ endpoints }) => endpoints)) {
 			endpoint.extendDial(now);
 		}
 		if (!this.ready) {
-			this.getReady.set(now + DIAL_ON_DEMAND);
+			this.getReady.set(now + this.connectTimeoutMs);
 		}
 	}
 
 	/** Whether a call or a release is pending. */
 	get isBusy(): boolean {
-		return this.acquires.size > 0 || this.deliveries.size > 0 || this.keeps.size > 0;
+		return this.searches.size > 0 || this.deliveries.size > 0 || this.keeps.size > 0;
 	}
 
 	/** Registers a new connection and sends the hello, unless the dial has timed out. */
@@ -116,12 +127,12 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		this.getReady.stop();
 		this.ready = true;
 		for (const acquire of this.early.splice(0)) {
-			acquire.start(now);
+			acquire.startClock(now);
 		}
 	}
 
 	/** A connection is live. */
-	connected(now: number): void {
+	connected(endpoint: Endpoint, wasUnreachable: boolean, now: number): void {
 		if (!this.ready) {
 			this.onReady(now);
 		}
@@ -129,30 +140,34 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		for (const delivery of [...this.deliveries]) {
 			delivery.connected(now);
 		}
+		if (endpoint.isFurther) {
+			return;
+		}
+		for (const delivery of wasUnreachable ? [...this.owed] : []) {
+			delivery.remind(now);
+		}
+		for (const grant of endpoint.conn?.keeps ? [...this.grants.values()] : []) {
+			if (grant.conn.dead && grant.conn.endpoint.address.id === endpoint.address.id) {
+				grant.verify(now);
+			}
+		}
 	}
 
-	/** Resumes the acquires that wait for a connection. */
+	/** Resumes the calls that wait for a connection. */
 	wake(now: number): void {
 		if (!this.ready && this.pool.endpoints.every((endpoint) => endpoint.ended)) {
 			this.onReady(now);
 		}
-		for (const acquire of [...this.waitingForConnection]) {
-			if (this.waitingForConnection.delete(acquire)) {
-				acquire.route(now);
+		for (const search of [...this.waitingForConnection]) {
+			if (this.waitingForConnection.delete(search)) {
+				search.route(now);
 			}
 		}
+		this.fill(now);
 	}
 
-	/** Resumes the acquires that wait for capacity. */
 	fill(now: number): void {
-		for (let n = this.waitingForCapacity.size; n > 0; n--) {
-			const [first] = this.waitingForCapacity;
-			if (!first || !this.pool.endpoints.some(({ conn }) => conn?.isUsable && first.hasRoom(conn))) {
-				return;
-			}
-			this.waitingForCapacity.delete(first);
-			first.route(now);
-		}
+		this.pool.fill(now);
 	}
 
 	nonce(): string {
@@ -180,10 +195,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	 * where each discarded table keeps finished calls alive. Under load, a third of the time went to collecting them.
 	 */
 	private copyTables(): void {
-		if (this.acquires.size + this.deliveries.size + this.grants.size > PAST_GRANTS) {
+		if (this.searches.size + this.deliveries.size + this.grants.size > PAST_GRANTS) {
 			return; // large tables are rarely rehashed, and slow to copy
 		}
-		this.acquires = new Set(this.acquires);
+		this.searches = new Set(this.searches);
+		this.orders = new Map(this.orders);
 		this.deliveries = new Set(this.deliveries);
 		this.grants = new Map(this.grants);
 		for (const { conn } of this.pool.endpoints) {
@@ -191,16 +207,23 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		}
 	}
 
-	begin(acquire: Acquire, now: number): void {
+	begin(search: Search, now: number): void {
 		if (this.closed) {
-			acquire.end(new ClosedError("the client is closed"));
+			search.end(new ClosedError("the client is closed"));
 			return;
 		}
-		this.acquires.add(acquire);
-		if (acquire.triesOnce && !this.ready) {
-			this.early.push(acquire);
-		} else {
-			acquire.start(now);
+		if (this.searches.size >= MAX_CALLS) {
+			search.end(new TooManyCallsError("100,000 calls are waiting, which is the limit of one client: start fewer at once"));
+			return;
+		}
+		this.searches.add(search);
+		search.start(now);
+		if (search instanceof Acquire && search.triesOnce) {
+			if (this.ready) {
+				search.startClock(now);
+			} else {
+				this.early.push(search);
+			}
 		}
 	}
 
@@ -215,8 +238,8 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	close(now: number): void {
 		this.closed = true;
 		const closed: StileError = new ClosedError("the client was closed", true);
-		for (const acquire of [...this.acquires]) {
-			acquire.giveUp(new ClosedError("the client was closed", acquire.mayHaveHappened), now);
+		for (const search of [...this.searches]) {
+			search.giveUp(new ClosedError("the client was closed", search.mayHaveHappened), now);
 		}
 		for (const keep of [...this.keeps]) {
 			keep.end(closed);

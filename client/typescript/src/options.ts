@@ -1,25 +1,33 @@
 /** The options of the client and of its calls, and their validation. */
+import { hostname } from "node:os";
+import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { inspect } from "node:util";
-import type { Log, Secret } from "./driver.js";
+import type { Log } from "./driver.js";
+import type { Secret } from "./secret.js";
 import * as wire from "./wire.js";
 
 /** The options of `connect`. */
 export interface ConnectOptions {
 	/**
-	 * The secret, the URL of a file whose first line it is, or a function that returns it. The last two are read for each new
+	 * The secret, the URL of a secret file as the servers read it, or a function that returns it. The last two are read for each new
 	 * connection. Without `tls` the secret is sent in clear text.
 	 */
 	secret?: Secret | undefined;
 	/** True for the certificate authorities that Node knows, or options for `tls.connect` such as `ca`, `cert` and `key`. */
 	tls?: boolean | ConnectionOptions | undefined;
-	/** How the client appears in the servers' logs. */
+	/** How the client appears in the servers' logs. The default is program@host:pid. */
 	name?: string | undefined;
 	/**
 	 * How long an acquire retries, within its wait, while no server is active. By default it retries for 10 seconds during a
 	 * failover, and fails at once if no server is reachable (SPEC.md 13.7).
 	 */
 	retryForMs?: number | undefined;
+	/**
+	 * The time for TCP, TLS and the hello at one IP address, 1 second by default. The lookup of a name and the secret are outside
+	 * it, and have 30 seconds.
+	 */
+	connectTimeoutMs?: number | undefined;
 	/** Refuses redirects to servers that are not among the addresses. */
 	onlyListed?: boolean | undefined;
 	/** Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. */
@@ -51,7 +59,7 @@ export interface AcquireOptions extends TryOptions {
 export type LeadOptions = LeaseOptions & Pick<AcquireOptions, "signal">;
 export type OnceOptions = LeadOptions & Pick<AcquireOptions, "waitMs">;
 
-export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "onlyListed", "log"];
+export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "log"];
 export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared"];
 
 /** Catches the typos of JavaScript callers: `{ wait: 100 }` would wait without limit. */
@@ -64,6 +72,23 @@ export function checkOptions(options: object, known: readonly string[]): void {
 			throw new TypeError(`unknown option "${name}": use ${known.join(", ")}`);
 		}
 	}
+}
+
+/** Returns program@host:pid, with the host and then the program cut to fit (SPEC.md 13.1). */
+export function defaultName(script = process.argv[1] ?? "", host = hostname(), pid = process.pid): string {
+	const room = 64 - `@:${pid}`.length;
+	const program = cut(
+		parse(script)
+			.name.toWellFormed()
+			.replace(/[\s\p{Cc}]/gu, "_") || "node",
+		room - 1,
+	);
+	return `${program}@${cut(/^[^\s\p{Cc}]+$/u.test(host) ? host : "unknown", room - Buffer.byteLength(program))}:${pid}`;
+}
+
+/** Returns as many whole characters as fit into this many bytes. */
+export function cut(text: string, bytes: number): string {
+	return text.slice(0, new TextEncoder().encodeInto(text, new Uint8Array(bytes)).read);
 }
 
 /** Parses the certificates now, so that `connect` reports a mistake in them. */
@@ -111,7 +136,7 @@ export function toShare({ share = 1, shared = false }: TryOptions): number {
 export function toKey(key: string): string {
 	const bytes = typeof key === "string" ? wire.encode(key) : undefined;
 	if (bytes === undefined || !wire.isKey(bytes)) {
-		const rule = 'a key is 1 to 255 bytes without spaces and control characters, and not "?"';
+		const rule = 'a key is 1 to 255 bytes without spaces and control characters, and not "?"; keyOf makes one of any text';
 		throw new TypeError(`${JSON.stringify(key)} is not a valid key: ${rule}`);
 	}
 	return bytes;

@@ -1,19 +1,15 @@
 /** The client's addresses: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9). */
 import { Address } from "./address.js";
-import type { Conn } from "./conn.js";
-import { Endpoint, type EndpointHost, RECONNECT_EVERY } from "./endpoint.js";
+import { type Conn, MAX_WAITING } from "./conn.js";
+import { Endpoint, type EndpointHost } from "./endpoint.js";
+import { Further } from "./further.js";
 import * as wire from "./wire.js";
 
-// A server may close a connection with more than 1,024 unanswered requests. Acquires stop earlier, so that there is room for
-// the releases that they wait for.
-const MAX_UNANSWERED = 1000;
-export const MAX_WITH_KEEPS = 1020; // a flood of releases or cancels must not delay a renewal
-export const MAX_ACQUIRES = 900;
-export const MAX_SAME_KEY = 800; // the waiters of one key must not keep its holder from a second key
 const MAX_UNLISTED = 16;
 
 export class Pool {
 	readonly endpoints: Endpoint[] = [];
+	readonly furthers = new Map<string, Further>(); // by the id of the address
 	private cursor = 0;
 
 	constructor(
@@ -30,7 +26,7 @@ export class Pool {
 			this.add(address, true);
 		}
 		for (const endpoint of this.endpoints) {
-			endpoint.dial(RECONNECT_EVERY, now);
+			endpoint.dialInBackground(now);
 		}
 	}
 
@@ -58,22 +54,42 @@ export class Pool {
 		this.cursor = (this.endpoints.findIndex((endpoint) => endpoint.conn === conn) + 1) % this.endpoints.length;
 	}
 
-	/**
-	 * Chooses the connection for a release, keep or cancel: the origin of the grant, else the next in the rotation. `avoid` has
-	 * just refused, and is the last resort.
-	 */
-	pick(
-		origin: Conn | undefined,
-		avoid: Conn | undefined,
-		suits: (conn: Conn) => boolean,
-		limit = MAX_UNANSWERED,
-	): Conn | undefined {
-		const isFit = (conn: Conn) => suits(conn) && conn.unanswered.size < limit;
-		if (origin?.isUsable && origin !== avoid && isFit(origin)) {
-			return origin;
+	/** A connection to this address that has room for a request that may wait. */
+	withRoom({ id }: Address, suits: (conn: Conn) => boolean = () => true): Conn | undefined {
+		const fits = (conn: Conn) => conn.hasRoom && conn.isUsable && suits(conn);
+		const own = this.endpoints.find(({ address, conn }) => address.id === id && conn && fits(conn));
+		return own?.conn ?? this.furthers.get(id)?.find(fits);
+	}
+
+	further({ endpoint: { address, listed } }: Conn): Further {
+		const further = this.furthers.get(address.id) ?? new Further(this.machine, address, listed);
+		this.furthers.set(address.id, further);
+		return further;
+	}
+
+	/** Opens a further connection, unless one is being opened; more at once if this many calls need them. */
+	widen({ id }: Address, calls: number, now: number): void {
+		const further = this.furthers.get(id);
+		if (further && !further.isDialling) {
+			const open = [...this.furthers.values()].reduce((sum, { size }) => sum + size, this.endpoints.length);
+			for (let n = Math.max(1, Math.ceil(calls / MAX_WAITING) - open); n > 0; n--) {
+				further.open(now);
+			}
 		}
-		const found = this.rotation().filter(isFit);
-		return found.find((conn) => conn !== avoid) ?? found[0];
+	}
+
+	/** Resumes the calls that wait for a place, as far as there are places. Without a dial to wait for, all go on. */
+	fill(now: number): void {
+		for (const further of this.furthers.values()) {
+			let left = further.waiting.size; // a call may come back
+			for (const waiter of further.waiting) {
+				if (left-- === 0 || (further.isDialling && !this.withRoom(further.address))) {
+					break;
+				}
+				further.waiting.delete(waiter);
+				waiter.route(now);
+			}
+		}
 	}
 
 	demandAll(now: number): void {
@@ -84,11 +100,14 @@ export class Pool {
 
 	/** Finds the endpoint that a redirect names, undefined if it is refused. Its sender becomes a spare. */
 	follow(conn: Conn, bytes: string, now: number): Endpoint | undefined {
-		const sender = this.endpoints.find((endpoint) => endpoint.conn === conn);
-		if (sender) {
-			sender.spare = true;
-			sender.scheduleRemoval(now);
+		// A further connection speaks for its address.
+		const own = this.endpoints.filter((endpoint) => endpoint.conn === conn);
+		const senders = own.length > 0 ? own : this.endpoints.filter(({ address }) => address.id === conn.endpoint.address.id);
+		for (const endpoint of senders) {
+			endpoint.spare = true;
+			endpoint.scheduleRemoval(now);
 		}
+		const [sender] = senders;
 		const found = this.named(conn, Buffer.from(bytes, "latin1").toString());
 		if (typeof found === "string") {
 			const warning = `${conn.endpoint.address.text}: redirect to ${wire.show(bytes)} refused: ${found}`;
@@ -143,11 +162,44 @@ export class Pool {
 		}
 		this.cursor %= this.endpoints.length;
 		endpoint.removed(now);
+		if (this.furthers.get(endpoint.address.id)?.size === 0) {
+			this.furthers.delete(endpoint.address.id);
+		}
 	}
 
 	/** Lists the state of each address, for an error message. */
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
 		return [...new Map([...all, ...own])].map(([address, reason]) => `${address}: ${reason}`).join("; ");
+	}
+}
+
+/** Chooses the connections for one release, keep or cancel, so that every node gets its turn (SPEC.md 13.4). */
+export class Turns {
+	/** Where a redirect leads. */
+	target: Endpoint | undefined;
+	private last: Conn | undefined;
+	private failed: Set<Conn> | undefined; // in the order of their last failures
+
+	constructor(private readonly pool: Pool) {}
+
+	/** Begins with the origin of the grant. A connection is asked for again only if the last one has failed. */
+	next(origin: Conn | undefined, suits: (conn: Conn) => boolean, now: number): Conn | undefined {
+		if (this.last) {
+			this.failed ??= new Set();
+			this.failed.delete(this.last);
+			this.failed.add(this.last);
+		}
+		const fits = (conn: Conn) => conn.isUsable && suits(conn);
+		const isNew = (conn: Conn) => fits(conn) && !this.failed?.has(conn);
+		const target = this.target?.conn;
+		this.target = undefined;
+		this.last = target && fits(target) ? target : origin && isNew(origin) ? origin : this.pool.rotation().find(isNew);
+		if (!this.last) {
+			this.pool.demandAll(now);
+			this.failed = new Set([...(this.failed ?? [])].filter(({ dead }) => !dead));
+			this.last = [...this.failed].find(fits);
+		}
+		return this.last;
 	}
 }

@@ -1,5 +1,6 @@
 /** A small lock server in memory, for the tests of programs that use locks. */
-import net from "node:net";
+import * as net from "node:net";
+import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import { LockTable } from "./table.js";
 import * as wire from "./wire.js";
 
@@ -32,7 +33,7 @@ export class TestServer implements AsyncDisposable {
 	 * of the lease.
 	 */
 	breakLock(key: string): boolean {
-		const wasHeld = this.#table.breakLock(wire.encode(key) ?? "", performance.now());
+		const wasHeld = this.#table.breakLock(wire.encode(key) ?? "", monotonic());
 		this.#settle();
 		return wasHeld;
 	}
@@ -57,13 +58,13 @@ export class TestServer implements AsyncDisposable {
 		socket.on("error", () => {});
 		socket.on("data", (data) => {
 			for (const line of lines.feed(data.toString("latin1"))) {
-				this.#table.received(socket, line, performance.now());
+				this.#table.received(socket, line, monotonic());
 			}
 			this.#settle();
 		});
 		socket.on("close", () => {
 			this.#sockets.delete(socket);
-			this.#table.dropped(socket, performance.now());
+			this.#table.dropped(socket, monotonic());
 			this.#settle();
 		});
 	}
@@ -75,9 +76,9 @@ export class TestServer implements AsyncDisposable {
 		clearTimeout(this.#timer);
 		const next = this.#table.next();
 		if (Number.isFinite(next)) {
-			const wait = Math.min(Math.max(1, next - performance.now()), 3_600_000);
+			const wait = Math.min(Math.max(1, next - monotonic()), 3_600_000);
 			this.#timer = setTimeout(() => {
-				this.#table.tick(performance.now());
+				this.#table.tick(monotonic());
 				this.#settle();
 			}, wait).unref();
 		}

@@ -30,6 +30,10 @@ export class Timers {
 		return this.heap.length;
 	}
 
+	get first(): Timer | undefined {
+		return this.heap[0];
+	}
+
 	next(): number {
 		return this.heap[0]?.at ?? Number.POSITIVE_INFINITY;
 	}

@@ -118,3 +118,27 @@ test("several clients hold a key by their shares, and a writer waits for all rea
 		await rm(folder, { recursive: true, force: true, maxRetries: 5 });
 	}
 });
+
+test("4,000 nested transfers at once complete, each account's in the order of the calls", { skip }, async () => {
+	const address = await freeAddress();
+	const folder = await mkdtemp(join(tmpdir(), "stile-"));
+	const node = spawn(stiled, ["--listen", address, "--admin=off", "--state-dir", folder], { stdio: "ignore" });
+	await listens(address);
+	const locks = connect(address, { log: () => {}, connectTimeoutMs: 30_000 });
+	try {
+		const last = new Map<number, number>();
+		const transfers = Array.from({ length: 4000 }, (_, i) => {
+			const from = i % 499;
+			return locks.lock(`accounts/${from}`, async () => {
+				assert.ok((last.get(from) ?? -1) < i);
+				last.set(from, i);
+				await locks.lock(`accounts/${from + 1 + (i % (499 - from))}`, () => {});
+			});
+		});
+		await Promise.all(transfers);
+	} finally {
+		await locks.close();
+		node.kill("SIGKILL");
+		await rm(folder, { recursive: true, force: true, maxRetries: 5 });
+	}
+});

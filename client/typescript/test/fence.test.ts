@@ -49,3 +49,11 @@ test("the types are those of pg and better-sqlite3", () => {
 	];
 	assert.equal(typed.length, 3);
 });
+
+test("an update counts only if the driver says that a row has changed", async () => {
+	for (const count of [-1, null, undefined, Number.NaN, "0", Promise.resolve(1)] as never[]) {
+		const database = { prepare: () => ({ run: () => ({ changes: count }) }) };
+		assert.throws(() => update(database, "doc", { id: 7 }, {}, TOKEN), /not confirmed/);
+		await assert.rejects(update({ query: async () => ({ rowCount: count }) }, "doc", { id: 7 }, {}, TOKEN), /not confirmed/);
+	}
+});

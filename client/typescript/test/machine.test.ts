@@ -319,7 +319,7 @@ test("a nonce is not repeated behind a younger acquire of its key", () => {
 
 test("a nonce is kept while a silent server may still grant it, after a redirect too", () => {
 	const world = new World(3, {}, (a, b) => {
-		a.script = (line) => (line.startsWith("H") ? "H 1 10.0.0.1:1 keep,resume" : undefined);
+		a.script = (line) => (line.startsWith("H") ? "H 1 10.0.0.1:1 keep,resume" : line.startsWith("C") ? line : undefined);
 		b.script = but("A", silent);
 	});
 	world.server(3).script = but("A", (line) => `M A ${line.split(" ")[1]} 10.0.0.2:5625`);
@@ -327,7 +327,7 @@ test("a nonce is kept while a silent server may still grant it, after a redirect
 	world.acquire("door"); // the younger one, at server 2
 	world.run(2500);
 	assert.ok(world.seen("A").some((line) => line.startsWith("3")));
-	assert.deepEqual(world.seen("C"), []);
+	assert.deepEqual(world.seen("C"), ["1: C door nonce-2"], "only the barrier");
 });
 
 test("a caller that gives up leaves nothing behind", () => {
@@ -370,12 +370,9 @@ test("10,000 cancelled acquires leave nothing in the machine", () => {
 			call.giveUp(new errors.ClosedError("gone"), world.now);
 		}
 	});
-	world.run(1500);
-	const { acquires, deliveries, waitingForConnection, waitingForCapacity, isBusy, timers } = world.machine;
-	assert.deepEqual(
-		[acquires.size, deliveries.size, waitingForConnection.size, waitingForCapacity.size, isBusy],
-		[0, 0, 0, 0, false],
-	);
+	world.run(12_000); // the further connections are closed
+	const { searches, deliveries, waitingForConnection, orders, isBusy, timers } = world.machine;
+	assert.deepEqual([searches.size, deliveries.size, waitingForConnection.size, orders.size, isBusy], [0, 0, 0, 0, false]);
 	assert.equal(timers.size, idle.timers.size);
 });
 
@@ -741,6 +738,13 @@ test("the waiters of one key leave room for other keys", () => {
 
 test("an acquire without room does not call a free key taken", () => {
 	const world = crowded((i) => `key${i}`);
+	for (const server of world.servers) {
+		server.dials = "vanished";
+		server.script = but("A", silent);
+	}
+	for (let i = 2100; i < 3600; i++) {
+		world.acquire(`key${i}`); // fills the further connections too
+	}
 	const free = world.acquire("free", { wait: -1 });
 	const taken = world.acquire("key0", { wait: -1 });
 	world.run(300);

@@ -94,6 +94,7 @@ export class World {
 				name: "test",
 				onlyListed: false,
 				retryForMs: undefined,
+				connectTimeoutMs: 1000,
 				nonces: "nonce-",
 				random: () => 0.5,
 				...settings,
@@ -120,7 +121,8 @@ export class World {
 	}
 
 	later(run: () => void, after = this.way): void {
-		this.events.push({ at: this.now + after, run });
+		const at = this.now + after;
+		this.events.splice(this.events.findLastIndex((event) => event.at <= at) + 1, 0, { at, run });
 	}
 
 	act(what: () => void): void {
@@ -133,7 +135,6 @@ export class World {
 	run(ms: number): void {
 		const end = this.now + ms;
 		for (;;) {
-			this.events.sort((a, b) => a.at - b.at);
 			const event = this.events[0];
 			const next = Math.max(this.now, Math.min(event?.at ?? Number.POSITIVE_INFINITY, this.machine.next()));
 			if (next > end) {

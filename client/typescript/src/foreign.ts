@@ -1,0 +1,48 @@
+/** Objects that the package doesn't own: the user's signals, and errors of another realm or another copy of the package. */
+import { types } from "node:util";
+
+/** Under Jest, the errors of Node's own modules are not instances of the test's `Error`. */
+export const isError = (value: unknown): value is Error => value instanceof Error || types.isNativeError(value);
+
+export const messageOf = (error: unknown): string => (isError(error) ? error.message : String(error));
+
+/** Lets `instanceof` recognize these classes in a program that loads the package both as ESM and as CommonJS. */
+export function brand(classes: Record<string, { prototype: object }>): void {
+	for (const [name, branded] of Object.entries(classes)) {
+		const mark = Symbol.for(`stile-lock.${name}`);
+		Object.defineProperty(branded.prototype, mark, { value: true });
+		Object.defineProperty(branded, Symbol.hasInstance, {
+			value(this: unknown, value: unknown): boolean {
+				// A user's subclass inherits this function.
+				return this === branded ? mark in Object(value) : Function.prototype[Symbol.hasInstance].call(this, value);
+			},
+		});
+	}
+}
+
+const listeners = new WeakMap<AbortSignal, Set<() => void>>();
+
+/** The youngest goes first, so that no call is sent only because the one before it has just given up. */
+function tell(this: AbortSignal): void {
+	for (const listener of [...(listeners.get(this) ?? [])].reverse()) {
+		listener();
+	}
+}
+
+/** Listens until the returned function is called. Calls share one listener on a signal, as Node warns of more than ten. */
+export function onAbort(signal: AbortSignal | undefined, listener: () => void): () => void {
+	if (!signal) {
+		return () => {};
+	}
+	const all = listeners.get(signal) ?? new Set();
+	if (all.size === 0) {
+		listeners.set(signal, all);
+		signal.addEventListener("abort", tell);
+	}
+	all.add(listener);
+	return () => {
+		if (all.delete(listener) && all.size === 0) {
+			signal.removeEventListener("abort", tell);
+		}
+	};
+}

@@ -1,0 +1,61 @@
+/** The secret, from a string, a file or a function. Errors never quote it. */
+import { createReadStream } from "node:fs";
+import { messageOf } from "./foreign.js";
+import * as wire from "./wire.js";
+
+const MAX_FILE = 65_536;
+
+export type Secret = string | URL | (() => string | Promise<string>);
+
+/** Also accepts a URL of another realm. */
+export const isFileUrl = (secret: unknown): secret is URL => (secret as Partial<URL> | null)?.protocol === "file:";
+
+/** Returns the secret's bytes, or throws a TypeError. */
+export function checkSecret(secret: unknown): string {
+	const bytes = typeof secret === "string" ? wire.encode(secret) : undefined;
+	if (bytes === undefined || !wire.isSecret(bytes)) {
+		throw new TypeError("the secret must be a string of 1 to 255 bytes without spaces and control characters");
+	}
+	return bytes;
+}
+
+/** Reads the secret for a new connection, so that it can be rotated. */
+export async function readSecret(secret: Exclude<Secret, string>): Promise<string> {
+	if (typeof secret === "function") {
+		return checkSecret((await secret()).split("\n", 1)[0]?.trim());
+	}
+	try {
+		// `end` is inclusive, so one byte beyond the limit is read.
+		const chunks = await createReadStream(secret, { encoding: "latin1", end: MAX_FILE }).toArray();
+		return parseSecretFile(chunks.join(""));
+	} catch (cause) {
+		throw new Error(`the secret file ${secret.href}: ${messageOf(cause)}`, { cause });
+	}
+}
+
+/** Applies the rule of the servers. Of two lines, which a rotation needs there, the first is the client's. */
+export function parseSecretFile(bytes: string): string {
+	if (bytes.length > MAX_FILE) {
+		throw new Error("it has more than 64 KiB: give the right file");
+	}
+	if (/^(\xff\xfe|\xfe\xff)/.test(bytes) && bytes.includes("\0")) {
+		throw new Error("it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one");
+	}
+	const lines = bytes.split("\n").map((line) => /[^ \t\r](.*[^ \t\r])?/s.exec(line)?.[0] ?? "");
+	for (const [i, line] of lines.entries()) {
+		if (line.startsWith("\xef\xbb\xbf")) {
+			throw new Error(`line ${i + 1} begins with a byte order mark: save it as UTF-8 without one`);
+		}
+		if (line && !wire.isSecret(line)) {
+			const fault = line.length > 255 ? `${line.length} bytes` : "a space or a control character in it";
+			throw new Error(`line ${i + 1} has ${fault}: a secret is 1 to 255 bytes without spaces and control characters`);
+		}
+	}
+	const secrets = lines.filter((line) => line);
+	if (!secrets[0] || secrets.length > 2) {
+		throw new Error(
+			`${secrets[0] ? `it has ${secrets.length} lines` : "it is empty"}: it must have one secret, or two during a rotation`,
+		);
+	}
+	return secrets[0];
+}
