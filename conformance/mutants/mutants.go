@@ -10,6 +10,7 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -321,7 +322,7 @@ func (x *Matrix) judge(t *testing.T, m *Mutant, tags string, alone bool) (j judg
 	run, err := runSuite(t, config, func() (suite.Half, error) {
 		half, err := x.Open(m)
 		if err == nil && !alone {
-			half.FS, err = relaxed(half.FS)
+			half.FS, err = relaxed(half.FS, tags)
 		}
 		return half, err
 	})
@@ -362,9 +363,13 @@ func runSuite(t *testing.T, config suite.Config, open func() (suite.Half, error)
 	return run, err
 }
 
+// scenarioID matches the first tag of a scenario.
+var scenarioID = regexp.MustCompile(`^@[A-Z]-\d`)
+
 // relaxed returns the feature files without @timed, so no scenario is repeated. A
-// mutant fails on a busy machine too.
-func relaxed(files fs.FS) (fs.FS, error) {
+// mutant fails on a busy machine too. If tags, which come from Tags, choose scenarios,
+// the others are cut out: parsing them for each mutant would take longer than the run.
+func relaxed(files fs.FS, tags string) (fs.FS, error) {
 	out := fstest.MapFS{}
 	names, err := fs.Glob(files, "*.feature")
 	if err != nil {
@@ -375,7 +380,20 @@ func relaxed(files fs.FS) (fs.FS, error) {
 		if err != nil {
 			return nil, err
 		}
-		out[n] = &fstest.MapFile{Data: bytes.ReplaceAll(text, []byte(" @timed"), nil)}
+		var kept []byte
+		keep := true
+		for line := range bytes.Lines(text) {
+			switch word, _, _ := bytes.Cut(bytes.TrimSpace(line), []byte(" ")); {
+			case scenarioID.Match(word):
+				keep = tags == "" || strings.Contains(","+tags+",", ","+string(word)+",")
+			case string(word) == "Rule:":
+				keep = true
+			}
+			if keep {
+				kept = append(kept, line...)
+			}
+		}
+		out[n] = &fstest.MapFile{Data: bytes.ReplaceAll(kept, []byte(" @timed"), nil)}
 	}
 	return out, nil
 }

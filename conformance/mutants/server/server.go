@@ -124,7 +124,7 @@ type request struct {
 	c      *conn
 	op     protocol.Op
 	key    string
-	value  string // escaped
+	value  string        // escaped
 	answer func() []byte // nil until it has ended; called when its turn comes
 }
 
@@ -134,9 +134,9 @@ type conn struct {
 	in      *bufio.Reader
 	queue   map[string][]*request // by op and key, the oldest first
 	gone    bool                  // dropped, by either side
-	out     chan []byte
-	written chan struct{} // closed when all that is due was written
-	granted []*grant      // for bugs: what it was told of
+	out     chan *[]byte          // pointers, as clearing the buffer is most of the cost of a connection
+	written chan struct{}         // closed when all that is due was written
+	granted []*grant              // for bugs: what it was told of
 
 	unanswered int
 	trusted    bool // it has given the secret
@@ -199,7 +199,7 @@ func (s *Server) accept(nc net.Conn) {
 	case bugBlocksOnWrites:
 		nc.(tcp.Conn).SetWriteBuffer(1 << 14)
 	}
-	c := &conn{s: s, nc: nc, queue: map[string][]*request{}, out: make(chan []byte, 1<<14), written: make(chan struct{})}
+	c := &conn{s: s, nc: nc, queue: map[string][]*request{}, out: make(chan *[]byte, 1<<14), written: make(chan struct{})}
 	c.in = bufio.NewReaderSize(counted{c}, most)
 	s.mu.Lock()
 	full := s.Connections > 0 && len(s.conns) >= s.Connections
@@ -266,9 +266,10 @@ func (s *Server) after(d time.Duration, do func()) *time.Timer {
 	})
 }
 
-func (c *conn) write(out <-chan []byte) {
+func (c *conn) write(out <-chan *[]byte) {
 	defer close(c.written)
-	for line := range out {
+	for next := range out {
+		line := *next
 		c.nc.SetWriteDeadline(time.Now().Add(5 * time.Second))
 		for len(line) > 0 {
 			n := len(line)
@@ -804,7 +805,7 @@ func (c *conn) say(line []byte) {
 		return
 	}
 	select {
-	case c.out <- line:
+	case c.out <- &line:
 	default:
 		c.nc.Close()
 	}
