@@ -13,9 +13,9 @@ cd "$(dirname "$0")/.."
 # disturbs conformance/cluster most, so the packages after it are those that only wait.
 slow=(
   ./conformance/cluster ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron
-  ./conformance/mutants/cluster ./conformance/cmd/... ./server/e2e ./client/examples/... ./server/deploy/...
-  ./tools/browser ./tools/bench/cmd/... ./tools/bench/workload
-  ./tools/cmd/stile/shelldoc ./tools/cmd/stilevet ./tools/vet/...
+  ./conformance/mutants/cluster ./conformance/cmd/... ./tools/browser ./server/e2e ./tools/vet/...
+  ./tools/cmd/stilevet ./client/examples/... ./server/deploy/... ./tools/bench/cmd/... ./tools/bench/workload
+  ./tools/cmd/stile/shelldoc
 )
 # Its verdicts depend on time, so make test-all runs it apart from the others.
 certify=./conformance/certify
@@ -51,7 +51,9 @@ end() {
 trap end EXIT
 
 case $tier in slow | all | "$certify")
-  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/... ./tools/cmd/stile ./tools/cmd/stilevet
+  go build -o "$TEST_PROGRAMS/" ./server/cmd/stiled ./conformance/cmd/... ./tools/cmd/stile
+  # With the commit in the binary, go vet would analyze the standard library again after each commit.
+  [ "$tier" = "$certify" ] || go build -buildvcs=false -o "$TEST_PROGRAMS/" ./tools/cmd/stilevet
   # server/e2e and conformance/cluster want a node that is built as they are, and look for it under these flags.
   for flags in -race '-tags invariants'; do
     # shellcheck disable=SC2086 # one or two words
