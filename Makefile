@@ -29,7 +29,7 @@
 #
 #   make race         the Go tests under the race detector, without the invariants and the simulator's seeds
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
-#   make mutants      every scenario against every wrong server and client, on real TCP; rewrites their fails.txt
+#   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make snapshot     build a release without publishing it, into dist/
 #   make snapshot-test   build it and test it: contents, programs, installs, a second build
@@ -40,6 +40,7 @@
 #   make bench        benchmarks of the codec, the lock table and the client
 #   make bench-compare     Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
 #   make failover-report   the outage for each kind of failure
+#   make clients-tables    the clients' tables in the manual: certificates and speed
 #   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
 
 GO       ?= go
@@ -77,7 +78,7 @@ CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify 
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Without -trimpath, Go compiles everything again in each new directory.
-test test-all test-slow test-seeds race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+test test-alloc test-all test-slow test-seeds race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # What --version says. A checkout without git builds too.
 COMMIT  := $(shell git rev-parse --short=12 HEAD 2>/dev/null)
@@ -90,13 +91,13 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 	-X main.commit=$(COMMIT) $(if $(VERSION),-X main.release=$(VERSION))
 
 .DEFAULT_GOAL := build
-.PHONY: build demo spec fence-demo run test test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
+.PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras snapshot snapshot-test image image-release release release-version release-tag release-check \
 	lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
+PROGRAMS = ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet ./conformance/cmd/stile-conformance
 build:
-	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet \
-	  ./conformance/cmd/stile-conformance
+	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
 demo: build
 	$(GO) run ./tools/cmd/stile-demo -stiled bin/stiled
@@ -165,18 +166,22 @@ clients-tables:
 	$(PYTHON) client/tables.py
 
 mutants:
-	@set -e; mkdir -p bin; for half in server client cluster; do \
-	  (cd conformance && $(GO) test -count=1 -timeout 60m ./mutants/$$half -args -matrix -rewrite -table ../../../bin/mutants-$$half.md); \
-	done
+	@mkdir -p bin; failed=; for half in server client cluster; do \
+	  (cd conformance && $(GO) test -count=1 -timeout 60m ./mutants/$$half -args -matrix -rewrite -table ../../../bin/mutants-$$half.md) || \
+	    failed="$$failed $$half"; \
+	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
 test:
 	@# Most of these tests allocate much and keep little, so collecting less often saves time.
 	GOGC=400 tools/test.sh quick -tags invariants -skip Alloc -p 3
-	@# The tag invariants allocates, so these tests run without it.
-	@tools/test.sh "$$(grep -rl 'func Test.*Alloc' --include='*_test.go' $(MODULES) | sed 's#\(.*\)/.*#./\1#' | sort -u)" -run Alloc
-	@$(MAKE) --no-print-directory demo
+	@# The demo mostly waits, and needs only the node.
+	@$(MAKE) $(call JOBS,2) demo test-alloc PROGRAMS=./server/cmd/stiled
 	@echo '*** LEFT TO make test-all: the Go packages that tools/test.sh lists as slow, more seeds of the simulator, the'
 	@echo '*** certificates, the clients in other languages, and the checks of format, lint, API and installs.'
+
+# The tag invariants allocates, so these tests run without it.
+test-alloc:
+	@tools/test.sh "$$(grep -rl 'func Test.*Alloc' --include='*_test.go' $(MODULES) | sed 's#\(.*\)/.*#./\1#' | sort -u)" -run Alloc
 
 # In the first and the last step, tests that depend on time run beside work that only computes, and yields to them.
 # CI=true makes a test fail, not skip, if a program is missing.
