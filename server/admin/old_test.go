@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
-	"os/exec"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -90,36 +90,32 @@ func TestReleasedQueries(t *testing.T) {
 	families := gather(t, full())
 	selector := regexp.MustCompile(`(?:by \(([\w, ]+)\) \((?:\w+\()?)?(stile_\w+)(?:\{([^}]*)\})?`)
 	matcher := regexp.MustCompile(`(\w+)(=~|!=|=)\\?"([^"\\]*)`)
-	for _, file := range []string{
-		"37bce33:deploy/prometheus/alerts.yaml", "37bce33:deploy/grafana/stile.json",
-		"aa8c2a8:server/deploy/prometheus/alerts.yaml", "aa8c2a8:server/deploy/grafana/stile.json",
-	} {
-		text, err := exec.CommandContext(t.Context(), "git", "show", file).Output()
-		if err != nil {
-			t.Fatalf("git show %s: %v; in a shallow clone, run git fetch --unshallow", file, err)
+	const file = "testdata/released-selectors.txt"
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	selectors := selector.FindAllStringSubmatch(string(text), -1)
+	if len(selectors) < 65 {
+		t.Errorf("%s has only %d selectors", file, len(selectors))
+	}
+	for _, s := range selectors {
+		family := families[strings.TrimSuffix(s[2], "_bucket")]
+		need := func(label, value string) {
+			if !slices.Contains([]string{"", "job", "instance", "le"}, label) && !slices.ContainsFunc(family.GetMetric(), func(m *dto.Metric) bool {
+				return slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return l.GetName() == label && (value == "" || l.GetValue() == value) })
+			}) {
+				t.Errorf("%s: %s has no label %s %s", file, s[2], label, value)
+			}
 		}
-		selectors := selector.FindAllStringSubmatch(string(text), -1)
-		if len(selectors) < 25 {
-			t.Errorf("%s has only %d selectors", file, len(selectors))
+		if family == nil {
+			t.Errorf("%s: there is no metric %s", file, s[2])
 		}
-		for _, s := range selectors {
-			family := families[strings.TrimSuffix(s[2], "_bucket")]
-			need := func(label, value string) {
-				if !slices.Contains([]string{"", "job", "instance", "le"}, label) && !slices.ContainsFunc(family.GetMetric(), func(m *dto.Metric) bool {
-					return slices.ContainsFunc(m.Label, func(l *dto.LabelPair) bool { return l.GetName() == label && (value == "" || l.GetValue() == value) })
-				}) {
-					t.Errorf("%s: %s has no label %s %s", file, s[2], label, value)
-				}
-			}
-			if family == nil {
-				t.Errorf("%s: there is no metric %s", file, s[2])
-			}
-			for label := range strings.SplitSeq(s[1], ", ") {
-				need(label, "")
-			}
-			for _, m := range matcher.FindAllStringSubmatch(s[3], -1) {
-				need(m[1], map[string]string{"=": m[3]}[m[2]])
-			}
+		for label := range strings.SplitSeq(s[1], ", ") {
+			need(label, "")
+		}
+		for _, m := range matcher.FindAllStringSubmatch(s[3], -1) {
+			need(m[1], map[string]string{"=": m[3]}[m[2]])
 		}
 	}
 }
