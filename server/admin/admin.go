@@ -18,6 +18,7 @@ import (
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/httplimit"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
@@ -102,7 +103,7 @@ func New(cfg Config) *Server {
 func (s *Server) Serve(l net.Listener, tlsConfig *tls.Config) error {
 	s.loopback = onLoopback(l.Addr())
 	s.http.Handler = s.handler()
-	s.http.ConnState = (&limit{max: maxConnections, idle: map[net.Conn]time.Time{}}).state
+	s.http.ConnState = httplimit.New(maxConnections)
 	if s.cfg.ProxyProtocol {
 		l = proxyproto.Skip(l)
 	}

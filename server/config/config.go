@@ -36,6 +36,7 @@ type Config struct {
 	Listen    string `default:"127.0.0.1:5625" placeholder:"HOST:PORT" help:"Address for clients and peers (${default}). Port 0 means any free port."`
 	Advertise string `placeholder:"HOST:PORT" help:"Address at which clients reach this node, if it differs from --listen."`
 	Admin     string `default:"127.0.0.1:5626" placeholder:"HOST:PORT" help:"Address of the admin HTTP server (${default}): a status page at /, and /healthz, /readyz, /active, /status, /keys, /metrics, /overview, /break, /handoff. off disables it."`
+	HTTP      string `name:"http" placeholder:"HOST:PORT" help:"Address at which this node serves locks over HTTP, with the secret and the TLS of --listen. Default: none."`
 	StateDir  string `default:"stile-state" placeholder:"DIR" help:"Directory for the epoch, which keeps fencing tokens rising across restarts, and for the locks with --replication quorum (${default}). Each node needs its own."`
 
 	DefaultLease  time.Duration `default:"30s" help:"Lease of an acquire that requests 0 (${default})."`
@@ -240,6 +241,12 @@ func (c *Config) check() error {
 			return err
 		}
 	}
+	var web host
+	if c.HTTP != "" {
+		if web, err = address("--http", c.HTTP); err != nil {
+			return err
+		}
+	}
 	if c.Advertise != "" {
 		host, port, err := net.SplitHostPort(c.Advertise)
 		if err != nil || !protocol.ValidAddr([]byte(c.Advertise)) || port == "0" {
@@ -317,16 +324,28 @@ func (c *Config) check() error {
 		}
 		c.Warnings = append(c.Warnings, "INSECURE: the admin server at "+c.Admin+" is reachable from other machines and needs no secret: everybody who reaches it sees all keys and clients")
 	}
-	if !listen.loopback && c.Secrets == nil && c.TLSClientCA == "" {
-		if !c.Insecure {
-			return fmt.Errorf("--listen %s is reachable from other machines, and clients need neither a secret nor a certificate: give --secret-file or --tls-client-ca, or --insecure if the network is private", c.Listen)
-		}
-		c.Warnings = append(c.Warnings, "INSECURE: "+c.Listen+" is reachable from other machines, and clients need no secret and no certificate")
+	if err := c.checkProtected("--listen", c.Listen, listen); err != nil {
+		return err
+	}
+	if err := c.checkProtected("--http", c.HTTP, web); err != nil {
+		return err
 	}
 	if err := c.checkCluster(listen); err != nil {
 		return err
 	}
 	return c.openTLS()
+}
+
+// checkProtected refuses an address at which everybody could take locks. addr is empty if there is none.
+func (c *Config) checkProtected(flag, addr string, h host) error {
+	if addr == "" || h.loopback || c.Secrets != nil || c.TLSClientCA != "" {
+		return nil
+	}
+	if !c.Insecure {
+		return fmt.Errorf("%s %s is reachable from other machines, and clients need neither a secret nor a certificate: give --secret-file or --tls-client-ca, or --insecure if the network is private", flag, addr)
+	}
+	c.Warnings = append(c.Warnings, "INSECURE: "+addr+" is reachable from other machines, and clients need no secret and no certificate")
+	return nil
 }
 
 // host is the host of an address to listen on.

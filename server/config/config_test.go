@@ -97,6 +97,7 @@ var settings = map[string][3]struct {
 	"listen":                      {{"127.0.0.1:1", "127.0.0.1:1"}, {"127.0.0.2:0", "127.0.0.2:0"}, {"[::1]:3", "[::1]:3"}},
 	"advertise":                   {{"a:1", "a:1"}, {"b.example:2", "b.example:2"}, {"[2001:db8::1]:3", "[2001:db8::1]:3"}},
 	"admin":                       {{"127.0.0.1:1", "127.0.0.1:1"}, {"off", ""}, {"localhost:3", "localhost:3"}},
+	"http":                        {{"127.0.0.1:1", "127.0.0.1:1"}, {"[::1]:5627", "[::1]:5627"}, {"localhost:0", "localhost:0"}},
 	"state-dir":                   {{"/a", "/a"}, {"/b c", "/b c"}, {"/d/", "/d"}},
 	"default-lease":               {{"1ms", time.Millisecond}, {"1m30s", 90 * time.Second}, {"24h", 24 * time.Hour}},
 	"max-lease":                   {{"1m", time.Minute}, {"2h", 2 * time.Hour}, {"277777h46m39.999s", protocol.MaxSeconds}},

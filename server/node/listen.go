@@ -111,7 +111,7 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
 		transport.Tune(nc)
 		c.raw, _ = tcp.SyscallConn()
 	}
-	if n.tls != nil {
+	if _, inMemory := nc.(pipe); n.tls != nil && !inMemory {
 		c.tls = tls.Server(nc, n.tls)
 		c.nc = c.tls
 	}

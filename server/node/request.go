@@ -3,6 +3,7 @@ package node
 import (
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -258,15 +259,21 @@ func (c *conn) checkSecret() (ok, goOn bool) {
 	if n.cfg.Secrets.Has(r.Secret) {
 		return true, true
 	}
-	barred, begins := n.addrs.wrongSecret(c.addr, r.Secret, time.Now())
-	if begins {
-		n.barred.Log(n.cfg.Log, slog.LevelWarn, "address barred",
-			slog.String("address", c.addr.String()), slog.Duration("for", secrets.CountedFor))
-	}
+	barred := n.wrongSecret(c.addr, r.Secret)
 	c.wrong++
 	c.logUnauthorized("wrong secret")
 	refuse("wrong secret")
 	return false, c.wrong < maxWrongSecrets && !barred
+}
+
+// wrongSecret counts a wrong secret, and reports whether its address is barred.
+func (n *Node) wrongSecret(addr netip.Addr, secret []byte) bool {
+	barred, begins := n.addrs.wrongSecret(addr, secret, time.Now())
+	if begins {
+		n.barred.Log(n.cfg.Log, slog.LevelWarn, "address barred",
+			slog.String("address", addr.String()), slog.Duration("for", secrets.CountedFor))
+	}
+	return barred
 }
 
 // logUnauthorized logs a client without the secret. The client's name is left out: it

@@ -3,6 +3,7 @@ package transport
 import (
 	"bufio"
 	"context"
+	"crypto/tls"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -276,6 +277,25 @@ func staggeredDial(ctx context.Context, pause time.Duration, attempt func(contex
 			return first.nc, first.err
 		}
 	}
+}
+
+// DialAsClient connects to another node's port as a client would, with this node's certificate.
+func (m *Mesh) DialAsClient(ctx context.Context, addr string) (net.Conn, error) {
+	nc, err := m.dialTCP(ctx, addr)
+	if err != nil {
+		return nil, err
+	}
+	Tune(nc)
+	if m.cfg.TLS == nil {
+		return nc, nil
+	}
+	host, _, _ := net.SplitHostPort(addr) // the dial has checked it
+	over := tls.Client(nc, m.cfg.TLS(host))
+	if err := over.HandshakeContext(ctx); err != nil {
+		reset(nc)
+		return nil, err
+	}
+	return over, nil
 }
 
 // dialTCP connects to an address, from LocalIP if the address is a loopback one.

@@ -153,6 +153,13 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		}
 		started = starting(adminListener.(*net.TCPListener), https)
 	}
+	var web net.Listener
+	if cfg.HTTP != "" {
+		if web, err = net.Listen("tcp", cfg.HTTP); err != nil {
+			return fmt.Errorf("can't listen on --http %s: %w; give a free address of this machine", cfg.HTTP, err)
+		}
+		defer web.Close()
+	}
 	fitDescriptors(cfg)
 	n, err := start(cfg, store, l, log)
 	started()
@@ -164,7 +171,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 	if cfg.Advertise != "" {
 		addr = cfg.Advertise
 	}
-	failed := make(chan error, 3)
+	failed := make(chan error, 4)
 	go func() { failed <- n.Node().Serve(l) }()
 	go func() { failed <- <-n.Failed() }()
 	attrs := []any{
@@ -203,6 +210,11 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		srv := admin.New(ac)
 		defer srv.Close()
 		go func() { failed <- srv.Serve(adminListener, https) }()
+	}
+	stopHTTP := func(context.Context) error { return nil }
+	if web != nil {
+		attrs = append(attrs, slog.String("http", web.Addr().String()))
+		stopHTTP = serveHTTP(cfg, n, web, log, failed)
 	}
 	if len(cfg.Environment) > 0 {
 		log.Info("settings from the environment", slog.String("variables", strings.Join(cfg.Environment, " ")))
@@ -253,7 +265,8 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 	}()
 	stop, cancelStop := context.WithTimeout(context.Background(), cfg.StopTimeout)
 	defer cancelStop()
-	if err := n.Shutdown(stop); err != nil {
+	// Requests over HTTP come second: during the handoff they follow the role like any client.
+	if err := errors.Join(n.Shutdown(stop), stopHTTP(stop)); err != nil {
 		log.Warn("connections closed at --stop-timeout before all replies were delivered",
 			slog.Duration("stop_timeout", cfg.StopTimeout))
 	}

@@ -7,15 +7,24 @@ import (
 
 // Skip returns a listener whose connections drop the header, if they begin with one. Their remote
 // address stays that of the proxy.
-func Skip(l net.Listener) net.Listener { return skipper{l} }
+func Skip(l net.Listener) net.Listener { return skipper{l, false} }
 
-type skipper struct{ net.Listener }
+// Follow is like Skip, but after the first Read the remote address is that of the proxy's client.
+func Follow(l net.Listener) net.Listener { return skipper{l, true} }
+
+type skipper struct {
+	net.Listener
+	follows bool
+}
 
 func (s skipper) Accept() (net.Conn, error) {
 	nc, err := s.Listener.Accept()
 	if tcp, ok := nc.(*net.TCPConn); ok && err == nil {
 		p := &Conn{TCPConn: tcp}
-		return &skipping{Conn: tcp, proxied: p, header: sync.OnceValue(p.ReadHeader)}, nil
+		if s.follows {
+			nc = p
+		}
+		return &skipping{Conn: nc, proxied: p, header: sync.OnceValue(p.ReadHeader)}, nil
 	}
 	return nc, err
 }

@@ -1,4 +1,5 @@
-package admin
+// Package httplimit limits the connections of an HTTP server.
+package httplimit
 
 import (
 	"net"
@@ -17,6 +18,11 @@ type limit struct {
 	idle map[net.Conn]time.Time // of all connections, since when; zero while a request is served
 }
 
+// New returns the ConnState hook for a server with at most so many connections.
+func New(most int) func(net.Conn, http.ConnState) {
+	return (&limit{max: most, idle: map[net.Conn]time.Time{}}).state
+}
+
 // state is the ConnState hook of the HTTP server.
 func (l *limit) state(nc net.Conn, s http.ConnState) {
 	l.mu.Lock()
@@ -31,7 +37,7 @@ func (l *limit) state(nc net.Conn, s http.ConnState) {
 				}
 			}
 			delete(l.idle, idlest)
-			go idlest.Close() // over TLS, it may wait for the client
+			go func() { _ = idlest.Close() }() // over TLS, it may wait for the client
 			if idlest == nc {
 				return
 			}

@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"crypto/tls"
+	"log/slog"
+	"net"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/httplocks"
+	"github.com/stile-lock/stile/server/internal/proxyproto"
+)
+
+// serveHTTP serves locks over HTTP until stop is called. Its error goes to failed.
+func serveHTTP(cfg *config.Config, n *running, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
+	srv := httplocks.New(httplocks.Config{Node: n.Gateway(), MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), Log: log})
+	if cfg.ProxyProtocol {
+		l = proxyproto.Follow(l)
+	}
+	var secure *tls.Config
+	if cfg.TLS != nil {
+		secure = cfg.TLS.Server()
+	}
+	go func() { failed <- srv.Serve(l, secure) }()
+	return srv.Shutdown
+}
+
+// ownNames reports whether the machine, the settings or the certificate have a host name.
+func ownNames(cfg *config.Config) func(host string) bool {
+	machine, _ := os.Hostname()
+	names := []string{strings.ToLower(machine)}
+	addrs := []string{cfg.HTTP, cfg.Listen, cfg.Advertise}
+	for _, p := range cfg.PeerList {
+		addrs = append(addrs, p.Addr)
+	}
+	for _, addr := range addrs {
+		host, _, _ := net.SplitHostPort(addr)
+		names = append(names, strings.ToLower(strings.TrimSuffix(host, ".")))
+	}
+	return func(host string) bool {
+		return host != "" && slices.Contains(names, host) || cfg.TLS != nil && cfg.TLS.Leaf().VerifyHostname(host) == nil
+	}
+}

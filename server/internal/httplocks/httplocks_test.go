@@ -1,0 +1,409 @@
+package httplocks_test
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"log/slog"
+	"net"
+	"net/http"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/httplocks"
+	"github.com/stile-lock/stile/server/internal/secrets"
+	"github.com/stile-lock/stile/server/node"
+)
+
+// world is an HTTP server in memory. Whatever its route says, one real node has the locks.
+type world struct {
+	t       *testing.T
+	node    *node.Node
+	server  *httplocks.Server
+	accepts chan net.Conn
+	secret  string
+
+	mu      sync.Mutex
+	active  string
+	changed chan struct{}
+	opened  int
+}
+
+func run(t *testing.T, f func(w *world), flags ...string) {
+	cfg, err := config.Parse(append(flags, "--advertise=node:1"), io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	cfg.Secrets = secrets.NewSet()
+	synctest.Test(t, func(t *testing.T) {
+		var token atomic.Uint64
+		w := &world{t: t, accepts: make(chan net.Conn), changed: make(chan struct{})}
+		w.node = node.New(node.Config{Config: cfg, Tokens: func() (uint64, bool) { return token.Add(1), true }})
+		w.server = httplocks.New(httplocks.Config{
+			Node: w, MaxConnections: 100, Named: func(host string) bool { return host == "lock1" }, Log: slog.New(slog.DiscardHandler),
+		})
+		go func() { _ = w.server.Serve(w, nil) }()
+		f(w)
+		if w.server != nil {
+			w.stop()
+		}
+	})
+}
+
+func (w *world) stop() {
+	if err := errors.Join(w.server.Shutdown(context.Background()), w.node.Shutdown(context.Background())); err != nil {
+		w.t.Error(err)
+	}
+	w.server = nil
+}
+
+func (w *world) Accept() (net.Conn, error) {
+	if nc, ok := <-w.accepts; ok {
+		return nc, nil
+	}
+	return nil, net.ErrClosed
+}
+func (w *world) Close() error   { close(w.accepts); return nil }
+func (w *world) Addr() net.Addr { return &net.TCPAddr{} }
+
+func (w *world) Route() (string, bool, <-chan struct{}) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.active, true, w.changed
+}
+
+func (w *world) route(active string) {
+	w.mu.Lock()
+	close(w.changed)
+	w.active, w.changed = active, make(chan struct{})
+	w.mu.Unlock()
+}
+
+func (w *world) Local() (net.Conn, protocol.Code) {
+	ours, theirs := net.Pipe()
+	if !w.node.ServeConn(theirs) {
+		return nil, protocol.CodeLimit
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.opened++
+	return ours, 0
+}
+
+// Dial knows three nodes: one is dead, one passes requests on but only the answer to the hello
+// comes back, and any other works.
+func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
+	if addr == "dead:1" {
+		return nil, errors.New("connection refused")
+	}
+	nc, _ := w.Local()
+	if addr != "mute:1" {
+		return nc, nil
+	}
+	ours, theirs := net.Pipe()
+	go func() { _, _ = io.Copy(nc, theirs); _ = nc.Close() }()
+	go func() {
+		in := bufio.NewReader(nc)
+		hello, _ := in.ReadBytes('\n')
+		_, _ = theirs.Write(hello)
+		_, _ = io.Copy(io.Discard, in)
+	}()
+	return ours, nil
+}
+
+func (w *world) Enter(net.Addr) (func(), bool)                      { return func() {}, true }
+func (w *world) NeedsSecret() bool                                  { return w.secret != "" }
+func (w *world) Authorize(_ net.Addr, got string) (ok, barred bool) { return got == w.secret, false }
+func (w *world) Refused(protocol.Code)                              {}
+
+// pending is a request on a connection of its own.
+type pending struct {
+	w        *world
+	nc       net.Conn
+	request  string
+	response chan string
+}
+
+// send sends "METHOD TARGET", header lines, and after an empty line a body.
+func (w *world) send(request string) *pending {
+	head, body, _ := strings.Cut(request, "\n\n")
+	lines := strings.Split(head, "\n")
+	lines[0] += " HTTP/1.1"
+	if !strings.Contains(head, "Host:") {
+		lines = append(lines, "Host: 127.0.0.1:5627")
+	}
+	if !strings.Contains(head, "Content-Length:") {
+		lines = append(lines, fmt.Sprint("Content-Length: ", len(body)))
+	}
+	return w.sendRaw(request, strings.Join(lines, "\r\n")+"\r\n\r\n"+body)
+}
+
+func (w *world) sendRaw(name, text string) *pending {
+	ours, theirs := net.Pipe()
+	w.accepts <- theirs
+	p := &pending{w, ours, name, make(chan string, 1)}
+	go func() { _, _ = io.WriteString(ours, text) }()
+	go func() {
+		defer p.hangUp()
+		r, err := http.ReadResponse(bufio.NewReader(ours), nil)
+		if err != nil {
+			p.response <- "closed"
+			return
+		}
+		body, _ := io.ReadAll(r.Body)
+		p.response <- fmt.Sprintf("%d %s retry=%s %s", r.StatusCode, r.Header.Get("Content-Type"), r.Header.Get("Retry-After"), body)
+	}()
+	synctest.Wait()
+	return p
+}
+
+func (p *pending) hangUp() { _ = p.nc.Close() }
+
+// want waits for the response, and returns how long that took.
+func (p *pending) want(parts ...string) time.Duration {
+	p.w.t.Helper()
+	began, got := time.Now(), <-p.response
+	for i, part := range parts {
+		if !strings.Contains(got, part) || i == 0 && !strings.HasPrefix(got, part) {
+			p.w.t.Errorf("%.200s\n got %s\nwant %s", p.request, got, part)
+		}
+	}
+	synctest.Wait()
+	return time.Since(began)
+}
+
+func (w *world) wantTable(held, waiting int) {
+	w.t.Helper()
+	synctest.Wait()
+	if s := w.node.Status(); s.Held != held || s.Waiting != waiting {
+		w.t.Errorf("%d keys are held and %d requests wait, want %d and %d", s.Held, s.Waiting, held, waiting)
+	}
+}
+
+func TestALock(t *testing.T) {
+	run(t, func(w *world) {
+		w.send("GET /v1/locks/door").want("200 application/json", `{"holder":null}`)
+		watcher := w.send("GET /v1/locks/door?after=0&wait=60")
+		w.send("POST /v1/locks/door?lease=2.5&value=two+%3Cwords%3E").want("200 application/json", `{"token":"1","lease":2.5}`)
+		const holder = `"holder":{"token":"1","lease":2.5,"holders":1,"value":"two \u003cwords\u003e"}`
+		watcher.want("200", holder)
+		w.send("POST /v1/locks/door").want("409 application/problem+json", `"status":409,"code":"timeout"`, holder)
+		if took := w.send("POST /v1/locks/door?wait=0.30000000000000004").want("409"); took != 300*time.Millisecond {
+			t.Errorf("the wait took %v", took)
+		}
+		waiter := w.send("POST /v1/locks/door\nContent-Type: application/json\n\n" + `{"wait": 60, "value": "é\n"}`)
+		w.send("PUT /v1/locks/door\nContent-Type: application/x-www-form-urlencoded\n\ntoken=1&lease=20").want("200", `{"token":"1","lease":20}`)
+		time.Sleep(15 * time.Second) // longer than a request may take to arrive
+		w.send("DELETE /v1/locks/door?token=1").want("200", `{"token":"1"}`)
+		waiter.want("200", `{"token":"2","lease":30}`)
+		w.send("GET /v1/locks/door?after=2&wait=1").want("200", `"token":"2","lease":29,"holders":1,"value":"é\n"`)
+		w.send("DELETE /v1/locks/door?token=1").want("410", `"code":"not-held"`)
+		w.send("PUT /v1/locks/door?token=1").want("410", `"code":"not-held"`)
+		for _, status := range []string{"200", "200", "409"} {
+			w.send("POST /v1/locks/permits?share=2&value=%FF").want(status)
+		}
+		w.send("GET /v1/locks/permits").want("200", `"holders":2,"value_hex":"ff"`)
+	})
+}
+
+func TestKeysAreNotCleaned(t *testing.T) {
+	run(t, func(w *world) {
+		for path, key := range map[string]string{"a/b": "a/b", "a//b": "a//b", "a/../b": "a/../b", "/a/": "/a/", "%ff%3F%2F+": "\xff?/+", ".": "."} {
+			w.send("POST /v1/locks/" + path).want("200")
+			if _, held := w.node.Key([]byte(key), 0); !held {
+				t.Errorf("%s has not locked %q", path, key)
+			}
+		}
+	})
+}
+
+func TestRefusals(t *testing.T) {
+	const post, asJSON = "POST /v1/locks/k", "\nContent-Type: application/json\n\n"
+	run(t, func(w *world) {
+		for request, want := range map[string][]string{
+			"POST /v1/locks/":                              {"400", "bad-key"},
+			"POST /v1/locks/a%20b":                         {"400", "bad-key", "without spaces"},
+			"POST /v1/locks/a%0AR+b+1":                     {"400", "bad-key"},
+			post + strings.Repeat("k", 255):                {"400", "bad-key"},
+			post + "?leese=5":                              {"400", "bad-request", "leese", "wait, lease, share, value"},
+			post + "?token=5":                              {"400", "token"},
+			post + "?wait=5s":                              {"400", "seconds"},
+			post + "?wait=-1":                              {"400", "seconds"},
+			post + "?wait=":                                {"400", "seconds"},
+			post + "?wait=NaN":                             {"400", "seconds"},
+			post + "?lease=0":                              {"400", "0.001"},
+			post + "?lease=1e400":                          {"400", "0.001"},
+			post + "?share=1.5":                            {"400", "9999"},
+			post + "?share=10000":                          {"400", "9999"},
+			post + "?wait=1&wait=2":                        {"400", "2 times"},
+			post + "?wait=1;lease=2":                       {"400", "query"},
+			post + "?value=" + strings.Repeat("v", 256):    {"400", "255 bytes"},
+			post + "?wait=1" + asJSON + `{"wait":1}`:       {"400", "2 times"},
+			post + asJSON + `{"wait":1,"wait":2}`:          {"400", "2 times"},
+			post + asJSON + `{"wait":"1"}`:                 {"400", "number"},
+			post + asJSON + `{"wait":null}`:                {"400", "number"},
+			post + asJSON + `{"wait":1} {}`:                {"400", "JSON object"},
+			post + asJSON + `[1]`:                          {"400", "JSON object"},
+			post + asJSON + strings.Repeat(" ", 5000):      {"413", "4096"},
+			post + "\nContent-Type: text/plain\n\nwait=1":  {"400", "text/plain"},
+			post + "\nIdempotency-Key: ":                   {"400", "Idempotency-Key"},
+			post + "\nOrigin: https://example.com":         {"403", "other origins"},
+			post + "\nOrigin: null":                        {"403", "other origins"},
+			post + "\nOrigin: http://127.0.0.1:8080":       {"403", "other origins"},
+			post + "\nHost: example.com:5627":              {"403", "example.com"},
+			post + "\nX: " + strings.Repeat("x", 30_000):   {"431"},
+			"GET /v1/locks/k\nSec-Fetch-Site: cross-site":  {"403"},
+			"GET /v1/locks/k?wait=5":                       {"400", "needs after"},
+			"PUT /v1/locks/k":                              {"400", "token is missing"},
+			"PUT /v1/locks/k?token=0":                      {"400", "digits"},
+			"PUT /v1/locks/k?token=18446744073709551616":   {"400", "digits"},
+			"DELETE /v1/locks/k" + asJSON + `{"token": 1}`: {"400", "rounded"},
+			"PATCH /v1/locks/k":                            {"405", "POST to acquire"},
+			"GET /v2/locks/k":                              {"404", "/v1/locks/KEY"},
+		} {
+			// net/http ends the body of its 431 by closing the connection, half a second later.
+			if took := w.send(request).want(want...); took > 0 && want[0] != "431" {
+				t.Errorf("%.80s: the refusal took %v", request, took)
+			}
+		}
+		w.wantTable(0, 0)
+		for _, host := range []string{"localhost:5627", "[::1]:5627", "10.0.0.7", "LOCK1.:5627\nOrigin: http://lock1.:5627"} {
+			w.send("GET /v1/locks/k\nHost: " + host).want("200")
+		}
+		w.send("GET /v1/openapi.json").want("200 application/json", `"openapi"`)
+	})
+}
+
+func TestSlowRequests(t *testing.T) {
+	run(t, func(w *world) {
+		header := w.sendRaw("half a header", "POST /v1/locks/k HTTP/1.1\r\nHo")
+		body := w.send("POST /v1/locks/k\nContent-Length: 100\n\nwait")
+		if took := body.want("408") + header.want(""); took != 5*time.Second {
+			t.Errorf("they were given up after %v", took)
+		}
+		w.wantTable(0, 0)
+	})
+}
+
+func TestSecret(t *testing.T) {
+	run(t, func(w *world) {
+		w.secret = "sesame"
+		w.send("POST /v1/locks/k").want("401", "Authorization: Bearer")
+		w.send("POST /v1/locks/k\nAuthorization: Basic sesame").want("401", "Authorization: Bearer")
+		w.send("GET /v1/locks/k\nAuthorization: Bearer other").want("401", "wrong")
+		w.send("POST /v1/locks/k\nAuthorization: Bearer sesame\nOrigin: https://example.com").want("403")
+		w.wantTable(0, 0)
+		w.send("POST /v1/locks/k\nAuthorization: bearer sesame\nHost: locks.example.com").want("200")
+	})
+}
+
+func TestIdempotencyKey(t *testing.T) {
+	const ann, bob = "POST /v1/locks/k?wait=60\nIdempotency-Key: ann", "POST /v1/locks/k?wait=60\nIdempotency-Key: 8e03978e-40d5-43e8-bc93-6894a57f9324"
+	run(t, func(w *world) {
+		w.send(ann).want("200", `"token":"1"`)
+		first, later := w.send(bob), w.send("POST /v1/locks/k?wait=60")
+		first.hangUp()
+		time.Sleep(500 * time.Millisecond)
+		second := w.send(bob)
+		third := w.send(strings.Replace(bob, "Key: ", `Key: "`, 1) + `"`)
+		second.want("409", "superseded")
+		w.send(ann).want("200", `{"token":"1","lease":29.5}`)
+		w.send("DELETE /v1/locks/k?token=1").want("200")
+		third.want("200", `"token":"2"`)
+		w.send(ann).want("409", `"code":"spent"`, `"holder":{"token":"2"`)
+		later.hangUp()
+		time.Sleep(100 * time.Millisecond)
+		w.wantTable(1, 0)
+	})
+}
+
+func TestACallerBetweenTwoTries(t *testing.T) {
+	const bob = "POST /v1/locks/k?wait=60\nIdempotency-Key: bob"
+	for pause, first := range map[time.Duration]string{900 * time.Millisecond: "bob", 1100 * time.Millisecond: "cid"} {
+		run(t, func(w *world) {
+			w.send("POST /v1/locks/k").want("200")
+			gone := w.send(bob)
+			tries := map[string]*pending{"cid": w.send("POST /v1/locks/k?wait=60")}
+			gone.hangUp()
+			time.Sleep(pause)
+			w.send("DELETE /v1/locks/k?token=1").want("200")
+			tries["bob"] = w.send(bob)
+			tries[first].want("200", `"token":"2"`)
+		})
+	}
+}
+
+// The grant is made, but its answer never reaches this node.
+func TestHangingUpLeavesNoLock(t *testing.T) {
+	run(t, func(w *world) {
+		w.route("mute:1")
+		unnamed, named := w.send("POST /v1/locks/a"), w.send("POST /v1/locks/b\nIdempotency-Key: n")
+		w.wantTable(2, 0)
+		unnamed.hangUp()
+		named.hangUp()
+		time.Sleep(100 * time.Millisecond)
+		w.wantTable(1, 0)
+		w.route("other:1")
+		w.send("POST /v1/locks/b\nIdempotency-Key: n").want("200", `"token":"2"`)
+	})
+}
+
+func TestFailover(t *testing.T) {
+	run(t, func(w *world) {
+		w.send("POST /v1/locks/k?lease=600").want("200")
+		w.route("mute:1")
+		first := w.send("POST /v1/locks/k?wait=100")
+		second := w.send("POST /v1/locks/k?wait=30")
+		watcher := w.send("GET /v1/locks/k?after=1&wait=100")
+		time.Sleep(20 * time.Second)
+		w.route("dead:1")
+		time.Sleep(500 * time.Millisecond)
+		w.route("")
+		time.Sleep(500 * time.Millisecond)
+		w.send("DELETE /v1/locks/k?token=1").want("200")
+		first.want("200", `"token":"2"`)
+		watcher.want("200", `"token":"2"`)
+		if took := second.want("409"); took != 9*time.Second {
+			t.Errorf("the wait ended %v after the failover, want 9s", took)
+		}
+		w.route("dead:1")
+		if took := w.send("PUT /v1/locks/k?token=2").want("503", "retry=1", "no-active"); took > 2100*time.Millisecond {
+			t.Errorf("the refusal took %v", took)
+		}
+	})
+}
+
+func TestLimits(t *testing.T) {
+	run(t, func(w *world) {
+		w.send("POST /v1/locks/k").want("200")
+		w.send("POST /v1/locks/other").want("429", "retry=1", "no-room")
+		waiter := w.send("POST /v1/locks/k?wait=60")
+		w.send("POST /v1/locks/k?wait=60").want("429", "queue-full")
+		watcher := w.send("GET /v1/locks/k?after=1&wait=60")
+		w.send("GET /v1/locks/k").want("429", `"code":"limit"`)
+		w.stop()
+		waiter.want("503", "retry=1", "stopping")
+		watcher.want("503", "stopping")
+	}, "--max-held=1", "--max-waiters-per-key=1", "--max-connections=2")
+}
+
+func TestConnectionsAreReusedAndClosed(t *testing.T) {
+	run(t, func(w *world) {
+		for range 10 {
+			w.send("GET /v1/locks/k").want("200")
+		}
+		time.Sleep(10 * time.Second)
+		synctest.Wait()
+		if open := w.node.Status().Connections; w.opened != 1 || open != 0 {
+			t.Errorf("%d connections were opened, and %d are left", w.opened, open)
+		}
+	})
+}

@@ -1,0 +1,76 @@
+package node
+
+import (
+	"context"
+	"log/slog"
+	"net"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/httplocks"
+)
+
+// gateway is the node as the HTTP server for locks uses it.
+type gateway struct {
+	*Node
+	dial func(ctx context.Context, addr string) (net.Conn, error)
+}
+
+// Gateway returns the node for the HTTP server for locks.
+func (rt *Runtime) Gateway() httplocks.Node { return gateway{rt.node, rt.mesh.DialAsClient} }
+
+func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
+	sh := g.shards[shardCount-1] // which gets a new mode last
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	if sh.modeChanged == nil {
+		sh.modeChanged = make(chan struct{})
+	}
+	_, active = sh.serving()
+	return active, !sh.admission.Holds(), sh.modeChanged
+}
+
+// pipe is the node's end of a connection in memory, which needs no TLS.
+type pipe struct{ net.Conn }
+
+// LocalAddr is for the answer to a hello.
+func (pipe) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)} }
+
+// RemoteAddr is what operators see of a holder.
+func (pipe) RemoteAddr() net.Addr { return &net.UnixAddr{Name: "this node"} }
+
+func (g gateway) Local() (net.Conn, protocol.Code) {
+	ours, theirs := net.Pipe()
+	g.mu.Lock() // Shutdown takes it before it waits for the connections
+	defer g.mu.Unlock()
+	switch {
+	case g.stopping.Load():
+		return nil, protocol.CodeStopping
+	case !g.ServeConn(pipe{ours}):
+		g.rejected.Add(1)
+		return nil, protocol.CodeLimit
+	}
+	return theirs, 0
+}
+
+func (g gateway) Dial(ctx context.Context, addr string) (net.Conn, error) { return g.dial(ctx, addr) }
+
+func (g gateway) Enter(client net.Addr) (leave func(), ok bool) {
+	addr := sourceOf(client)
+	return func() { g.addrs.leave(addr) }, g.addrs.enter(addr)
+}
+
+func (g gateway) NeedsSecret() bool { return len(g.cfg.Secrets.All()) > 0 }
+
+func (g gateway) Authorize(client net.Addr, secret string) (ok, barred bool) {
+	reason := "no secret given"
+	if secret != "" {
+		if g.cfg.Secrets.Has([]byte(secret)) {
+			return true, false
+		}
+		reason, barred = "wrong secret", g.wrongSecret(sourceOf(client), []byte(secret))
+	}
+	g.unauthorized.Log(g.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", reason), slog.String("remote", client.String()))
+	return false, barred
+}
+
+func (g gateway) Refused(code protocol.Code) { g.refused[code].Add(1) }
