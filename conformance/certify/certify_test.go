@@ -53,10 +53,7 @@ func program(t *testing.T, pkg string) string {
 // stopped at the end of the test.
 func serve(t *testing.T, command func(addr string) *exec.Cmd) string {
 	t.Helper()
-	addr, err := ports.Addr("127.0.0.1")
-	if err != nil {
-		t.Fatal(err)
-	}
+	addr := freeAddr(t)
 	cmd := command(addr)
 	p := rig.Spawn(t, cmd)
 	t.Cleanup(func() {
@@ -200,11 +197,12 @@ func TestCertify(t *testing.T) {
 		if err := os.WriteFile(secret, []byte("open-sesame\n"), 0o600); err != nil {
 			t.Fatal(err)
 		}
+		web := freeAddr(t)
 		addr := serve(t, func(addr string) *exec.Cmd {
-			return exec.Command(stiled, "--listen", addr, "--admin=off", "--state-dir", t.TempDir(), "--secret-file", secret,
+			return exec.Command(stiled, "--listen", addr, "--http", web, "--admin=off", "--state-dir", t.TempDir(), "--secret-file", secret,
 				"--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
 		})
-		certify(t, suite, "stiled", append(node, "secret", "limits"), "server", "--addr", addr, "--software", version, "--secret-file", secret,
+		certify(t, suite, "stiled", append(node, "http", "secret", "limits"), "server", "--addr", addr, "--http", web, "--software", version, "--secret-file", secret,
 			"--limits", "connections=200,waiters-per-key=1500,unanswered=2000,default-lease=30,max-lease=86400")
 	})
 	t.Run("node over TLS", func(t *testing.T) {
@@ -212,12 +210,13 @@ func TestCertify(t *testing.T) {
 		ca := testca.New(t, "ours")
 		cert, key := ca.Issue("node", []string{"127.0.0.1"}, nil)
 		mine, mineKey := ca.Issue("suite", nil, nil)
+		web := freeAddr(t)
 		addr := serve(t, func(addr string) *exec.Cmd {
-			return exec.Command(stiled, "--listen", addr, "--admin=off", "--state-dir", t.TempDir(),
+			return exec.Command(stiled, "--listen", addr, "--http", web, "--admin=off", "--state-dir", t.TempDir(),
 				"--tls-cert", cert, "--tls-key", key, "--tls-client-ca", ca.File,
 				"--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
 		})
-		certify(t, suite, "stiled-tls", append(node, "limits"), "server", "--addr", addr, "--software", version,
+		certify(t, suite, "stiled-tls", append(node, "http", "limits"), "server", "--addr", addr, "--http", web, "--software", version,
 			"--tls-ca", ca.File, "--tls-cert", mine, "--tls-key", mineKey,
 			"--limits", "connections=200,waiters-per-key=1500,unanswered=2000,default-lease=30,max-lease=86400")
 	})
@@ -249,4 +248,13 @@ func TestCertify(t *testing.T) {
 		})
 		certify(t, suite, "server-python", all, "server", "--addr", addr, "--software", "examples/server.py")
 	})
+}
+
+func freeAddr(t *testing.T) string {
+	t.Helper()
+	addr, err := ports.Addr("127.0.0.1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	return addr
 }

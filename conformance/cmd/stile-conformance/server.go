@@ -31,6 +31,7 @@ type serverCommand struct {
 	TLSName    string         `name:"tls-name" placeholder:"HOST" help:"Name that the server's certificate must have; implies --tls. Default: that of --addr."`
 	TLSCert    string         `name:"tls-cert" type:"existingfile" placeholder:"FILE" help:"Certificate (PEM) to show to the server; implies --tls."`
 	TLSKey     string         `name:"tls-key" type:"existingfile" placeholder:"FILE" help:"The private key (PEM) of --tls-cert."`
+	HTTP       string         `name:"http" placeholder:"HOST:PORT" help:"The server's address for locks over HTTP, to certify the profile http."`
 	Limits     map[string]int `mapsep:"," placeholder:"NAME=N,…" help:"Limits of the server to test, which disturbs its other clients: ${limits}."`
 	common     `embed:""`
 }
@@ -61,7 +62,7 @@ func (*serverCommand) Help() string {
 const example = "stiled --listen {listen} --advertise {advertise} --peers {peers} --state-dir {state_dir} --admin=off"
 
 func (c *serverCommand) Run(ctx context.Context) error {
-	o := server.Options{Addr: c.Addr, Limits: c.Limits}
+	o := server.Options{Addr: c.Addr, Limits: c.Limits, HTTP: c.HTTP}
 	for name, n := range c.Limits {
 		if server.LimitNames[name] == "" {
 			return fmt.Errorf("--limits: there is no %q; there are %s", name, limitsHelp())
@@ -125,6 +126,9 @@ func (c *serverCommand) tls() (*tls.Config, error) {
 func (c *serverCommand) launch(ctx context.Context, secret string) error {
 	if c.wantsTLS() || len(c.Limits) > 0 {
 		return errors.New("--tls… and --limits apply to one server: use them with --addr, not with --launch")
+	}
+	if c.HTTP != "" {
+		return errors.New("--http applies to one server: use it with --addr, not with --launch")
 	}
 	if err := rig.Supported(); err != nil {
 		return fmt.Errorf("--launch: %w", err)

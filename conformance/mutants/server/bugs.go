@@ -27,7 +27,7 @@ var (
 // Different lists correct servers that differ from the reference node. They fail
 // only @should scenarios.
 var Different = []Mutant{
-	{Name: "plain"},
+	{Name: "plain", On: withHTTP},
 	// Its queues are short, and its tokens are above 2^63.
 	{Name: "core",
 		On:    Config{Core: true, Default: 2 * time.Second, Unanswered: 1024, Waiters: 100, Gaps: true, Pieces: true, GrantFirst: true},

@@ -32,6 +32,9 @@ func open(c Config) (suite.Half, error) {
 		return suite.Half{}, err
 	}
 	o := steps.Options{Addr: s.Addr(), Secret: c.Secret}
+	if c.HTTP {
+		o.HTTP = s.webLn.Addr().String()
+	}
 	if c.Connections > 0 {
 		o.Limits = map[string]int{
 			"connections": c.Connections, "unanswered": c.Unanswered, "waiters-per-key": c.Waiters,

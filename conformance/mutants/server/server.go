@@ -10,6 +10,7 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
+	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -31,6 +32,7 @@ type Config struct {
 	Bug string
 
 	Core             bool // no profile but core
+	HTTP             bool // it has the profile http
 	Secret           string
 	Default, Longest time.Duration // leases; 5 s and 60 s if 0
 	Connections      int           // each of these limits is none if 0
@@ -52,6 +54,9 @@ type Server struct {
 	Config
 	bug string
 	ln  net.Listener
+
+	web   *http.Server
+	webLn net.Listener
 
 	mu      durable.Mutex
 	token   uint64
@@ -186,7 +191,10 @@ func Start(c Config) (*Server, error) {
 			s.accept(nc)
 		}
 	}()
-	return s, nil
+	if s.HTTP {
+		err = s.listenHTTP()
+	}
+	return s, err
 }
 
 func (s *Server) accept(nc net.Conn) {
@@ -248,6 +256,10 @@ func (s *Server) Addr() string { return s.ln.Addr().String() }
 
 func (s *Server) Close() {
 	s.ln.Close()
+	if s.web != nil {
+		s.web.Close()
+		s.webLn.Close() // Serve may not have begun
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true

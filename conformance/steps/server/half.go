@@ -30,6 +30,8 @@ type Options struct {
 	TLS    *tls.Config // nil: none
 	// Limits are the server's limits to test, by their names in LimitNames.
 	Limits map[string]int
+	// HTTP is the address at which the server has locks over HTTP, with the same TLS; "" if it has none.
+	HTTP string
 }
 
 // LimitNames are the limits that a server may have (SPEC.md 15) and that the
@@ -113,7 +115,7 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 	switch {
 	case a.Op == 'H':
 		for _, p := range strings.Split(string(a.Profiles), ",") {
-			if p == "-" || p == "cluster" || p == "quorum" || !slices.Contains(suite.Profiles, p) {
+			if p == "-" || p == "cluster" || p == "quorum" || p == "http" || !slices.Contains(suite.Profiles, p) {
 				continue
 			}
 			found.Profiles = append(found.Profiles, p)
@@ -133,6 +135,10 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 		if found.Note, err = t.elsewhere(ctx, addr, nc.RemoteAddr()); err != nil {
 			return found, err
 		}
+	}
+	if t.HTTP != "" {
+		found.Has["http"] = true
+		found.Judged = append(found.Judged, "http")
 	}
 	if t.Secret != "" {
 		found.Has["secret"] = true
@@ -157,7 +163,7 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 
 func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s := &scenario{
-		w: w, t: t, conns: map[string]*client{},
+		w: w, t: t, conns: map[string]*client{}, web: map[string]*webRequest{},
 		asks: map[place]ask{}, grants: map[place]grant{}, freed: map[string]time.Duration{},
 	}
 	sc.Before(func(ctx context.Context, _ *godog.Scenario) (context.Context, error) {
@@ -173,7 +179,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 // granted and not released, and cancels every acquire that had a nonce. All
 // other connections are closed by now, and read to their end.
 func (s *scenario) releaseAll(ctx context.Context) {
-	var todo []string
+	todo := s.webGrants
 	held := map[string]bool{}
 	for _, e := range s.w.Transcript() {
 		f := strings.Split(strings.TrimSuffix(e.Text, "\r"), " ")

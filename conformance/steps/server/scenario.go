@@ -15,6 +15,9 @@ type scenario struct {
 	t     *target
 	conns map[string]*client
 
+	web       map[string]*webRequest
+	webGrants []string // their releases
+
 	asks   map[place]ask            // the newest acquire (or keep) of a key on a connection
 	grants map[place]grant          // the newest grant
 	freed  map[string]time.Duration // the earliest moment at which a key can have fallen free

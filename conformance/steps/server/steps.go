@@ -23,6 +23,8 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 		sc.Step(suite.Expression(strings.ReplaceAll(expression, "WHO", `([A-Z][a-z]+)`)), f)
 	}
 
+	s.webSteps(step)
+
 	// What clients do.
 	step(`^WHO (holds|waits for) (\S+?)(?: for at most ([\d.]+) s)?(?: with a lease of ([\d.]+) s)?(?: under the nonce (\S+))?$`, s.acquire)
 	step(`^WHO sends "(.*)"$`, func(c, line string) error { return s.send(c, line) })
