@@ -151,6 +151,7 @@ nfpms:
       - {src: bin/extras/doc/glossary.md, dst: /usr/share/doc/stile/glossary.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/go-client.md, dst: /usr/share/doc/stile/go-client.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/guarantees.md, dst: /usr/share/doc/stile/guarantees.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/http.md, dst: /usr/share/doc/stile/http.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/install.md, dst: /usr/share/doc/stile/install.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/monitoring.md, dst: /usr/share/doc/stile/monitoring.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/patterns.md, dst: /usr/share/doc/stile/patterns.md, type: doc, packager: rpm, file_info: *installed}

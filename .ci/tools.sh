@@ -60,6 +60,8 @@ tool_apidiff() {
 
 tool_griffe() { cached "tools/griffe-2.4.1-$(digest <(python3 -V))" from_pypi griffe==2.4.1; }
 
+tool_schemathesis() { cached "tools/schemathesis-4.32.5-$(digest <(python3 -V))" from_pypi schemathesis==4.32.5; }
+
 from_npm() {
   need npm
   npm install --silent --ignore-scripts --prefix . "$1"

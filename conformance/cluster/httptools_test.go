@@ -1,0 +1,139 @@
+package cluster
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+// program returns the path of a program that .ci/install installs.
+func program(t *testing.T, name string) string {
+	t.Helper()
+	cache := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
+	for _, file := range []string{filepath.Join(cache, "stile", "bin", name), name, "/usr/sbin/" + name} {
+		if path, err := exec.LookPath(file); err == nil {
+			return path
+		}
+	}
+	end := t.Skipf
+	if os.Getenv("CI") == "true" {
+		end = t.Fatalf
+	}
+	end("%s is missing. To install it: make test-deps", name)
+	return ""
+}
+
+// printed runs a program in an empty directory, and returns what it has printed.
+func printed(t *testing.T, path string, args ...string) string {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	defer cancel()
+	cmd := exec.CommandContext(ctx, path, args...)
+	cmd.Dir, cmd.Env = t.TempDir(), append(rig.Environ(), "no_proxy=*", "NO_PROXY=*")
+	out, err := cmd.CombinedOutput()
+	if err != nil {
+		t.Errorf("%s: %v\n%s", path, err, out)
+	}
+	return string(out)
+}
+
+const nginxSettings = `daemon off; master_process off; pid nginx.pid; error_log stderr notice;
+events {}
+http {
+  access_log off;
+  client_body_temp_path body; proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;
+  upstream stile { %s }
+  server {
+    listen %s;
+    location / {
+      proxy_pass http://stile;
+      proxy_set_header Host $host;
+      proxy_read_timeout 2s;
+    }
+  }
+}
+`
+
+// nginx ends each wait after 2 s, and sends the next try to another node.
+func TestHTTPBehindNginx(t *testing.T) {
+	t.Parallel()
+	nginx, dir, addr := program(t, "nginx"), t.TempDir(), freeAddr(t, "127.0.0.1")
+	c := newCluster(t, 3, false)
+	w := c.startWeb(nil)
+	servers := ""
+	for _, url := range w.urls {
+		servers += fmt.Sprintf("server %s max_fails=0; ", strings.TrimPrefix(url, "http://"))
+	}
+	ok(t, os.WriteFile(filepath.Join(dir, "nginx.conf"), fmt.Appendf(nil, nginxSettings, servers, addr), 0o600))
+	rig.Spawn(t, exec.Command(nginx, "-p", dir, "-c", "nginx.conf", "-e", "stderr"))
+	w.urls = []string{"http://" + addr}
+	failures := queueTwelve(t, c, w, func() {
+		time.Sleep(2500 * time.Millisecond)
+		c.Node(1).Kill()
+	}, func() bool { return c.attached(2) == 12 })
+	if slices.Min(failures[:]) == 0 {
+		t.Errorf("nginx has not ended every request: %v", failures)
+	}
+}
+
+// The recipes of the manual run at the same time, for the same key. Each needs longer than its lease.
+func TestHTTPExamples(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile("../../docs/http.md")
+	ok(t, err)
+	c := newCluster(t, 3, false)
+	url := c.startWeb(nil).urls[1]
+	const steps = `^step 1 with token (\d+)\nstep 2 with token \d+\nstep 3 with token \d+\nstep 4 with token \d+\n$`
+	var running sync.WaitGroup
+	for _, language := range []string{"sh", "php", "ruby"} {
+		found := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)
+		if found == nil || strings.Count(string(found[1]), "\n") >= 60 {
+			t.Fatalf("the page has no example in %s of under 60 lines", language)
+		}
+		file, path := filepath.Join(t.TempDir(), "example"), program(t, language)
+		ok(t, os.WriteFile(file, bytes.ReplaceAll(found[1], []byte("http://127.0.0.1:5627"), []byte(url)), 0o600))
+		example := func(want string) {
+			if got := printed(t, path, file); !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("the example in %s prints\n%s", language, got)
+			}
+		}
+		if language == "sh" {
+			program(t, "curl")
+			example(`^{"holder":{"token":"\d+",.*"value":"ann"}}\n{"token":"\d+","lease":30}\n{"token":"\d+"}\n$`)
+		} else {
+			running.Go(func() { example(steps) })
+		}
+	}
+	running.Wait()
+	if held := c.status(1).Held; held != 0 {
+		t.Errorf("%d keys are still held", held)
+	}
+}
+
+// Schemathesis makes valid and invalid requests from the document, and checks the responses against it.
+func TestHTTPKeepsToItsOpenAPIDocument(t *testing.T) {
+	t.Parallel()
+	schemathesis, secret := program(t, "schemathesis"), filepath.Join(t.TempDir(), "secret")
+	ok(t, os.WriteFile(secret, []byte("sesame\n"), 0o600))
+	addr := freeAddr(t, "127.0.0.1")
+	rig.Serve(t, rig.Command(stiled, t.TempDir(), "--http", addr, "--secret-file", secret))
+	settings, err := filepath.Abs("testdata/schemathesis.toml")
+	ok(t, err)
+	out := printed(t, schemathesis, "--config-file", settings, "--no-color", "run", "http://"+addr+"/v1/openapi.json",
+		"--header", "Authorization: Bearer sesame")
+	if !strings.Contains(out, "Tested: 4") {
+		t.Errorf("not all four operations were tested:\n%s", out)
+	}
+}
