@@ -24,6 +24,8 @@ var appendOnly = []string{
 	"no-active",
 	"stopping",
 	"no-room",
+	"forbidden",
+	"over-quota",
 }
 
 func TestRegistryOnlyGrows(t *testing.T) {

@@ -29,6 +29,10 @@ const (
 	CodeStopping
 	// CodeNoRoom: The node has no room for another lock: too many are held for its limit, its memory or its disk. Releases and renewals go on.
 	CodeNoRoom
+	// CodeForbidden: The client's account has no right to do this with this key.
+	CodeForbidden
+	// CodeOverQuota: The client's account holds or waits for as much as it may; the text names the limit. Releases and renewals go on.
+	CodeOverQuota
 
 	codeEnd
 )
@@ -47,6 +51,8 @@ var registry = [codeEnd]codeInfo{
 	CodeNoActive:     {name: "no-active", noEffect: true, retry: true, meaning: "No node that could serve the request is known at the moment."},
 	CodeStopping:     {name: "stopping", noEffect: true, retry: true, meaning: "The node is shutting down and has nobody to hand over to."},
 	CodeNoRoom:       {name: "no-room", noEffect: true, retry: true, meaning: "The node has no room for another lock: too many are held for its limit, its memory or its disk. Releases and renewals go on."},
+	CodeForbidden:    {name: "forbidden", noEffect: true, retry: false, meaning: "The client's account has no right to do this with this key."},
+	CodeOverQuota:    {name: "over-quota", noEffect: true, retry: true, meaning: "The client's account holds or waits for as much as it may; the text names the limit. Releases and renewals go on."},
 }
 
 func codeOf(name string) Code {
@@ -77,6 +83,10 @@ func codeOf(name string) Code {
 		return CodeStopping
 	case "no-room":
 		return CodeNoRoom
+	case "forbidden":
+		return CodeForbidden
+	case "over-quota":
+		return CodeOverQuota
 	}
 	return CodeUnknown
 }
