@@ -14,7 +14,7 @@ require (
 	github.com/creack/pty v1.1.24
 	github.com/stile-lock/stile/client v0.1.0
 	github.com/stile-lock/stile/conformance v0.1.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261226010701-461e003a88ed
+	github.com/stile-lock/stile/protocol v0.0.0-20261226014312-749ce17d7d56
 	go.etcd.io/etcd/client/v3 v3.6.16
 	go.uber.org/zap v1.28.0
 	golang.org/x/sys v0.50.0

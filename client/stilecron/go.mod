@@ -7,7 +7,7 @@ require (
 	github.com/google/uuid v1.6.0
 	github.com/stile-lock/stile/client v0.1.0
 	github.com/stile-lock/stile/conformance v0.1.0
-	github.com/stile-lock/stile/protocol v0.0.0-20261226010701-461e003a88ed
+	github.com/stile-lock/stile/protocol v0.0.0-20261226014312-749ce17d7d56
 )
 
 require (
