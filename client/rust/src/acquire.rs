@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use crate::key::validate_key;
 use crate::machine::Options;
 use crate::shared::Call;
 use crate::{Client, Error, ErrorKind, Lock, Result, wire};
@@ -26,7 +27,8 @@ use crate::{Client, Error, ErrorKind, Lock, Result, wire};
 /// [`ErrorKind::NotGranted`] or [`ErrorKind::Unanswered`] when the wait is over.
 /// [`ErrorKind::NoConnection`] or [`ErrorKind::NoActive`] if no server serves.
 /// [`ErrorKind::InvalidInput`] for a bad key or option. [`ErrorKind::LeaseLost`] if the lock was
-/// granted and lost while nobody polled the future. After any error you don't hold the lock.
+/// granted and lost while nobody polled the future. [`ErrorKind::TooManyCalls`] if 100,000 calls
+/// of this client wait already. After any error you don't hold the lock.
 ///
 /// # Cancel safety
 ///
@@ -129,11 +131,7 @@ impl Acquire {
     }
 
     fn validate(&self) -> Result<()> {
-        if !wire::is_key(self.key.as_bytes()) {
-            return Err(Error::invalid(
-                "a key must be 1 to 255 bytes without spaces or control characters, and not \"?\"",
-            ));
-        }
+        validate_key(&self.key)?;
         if self.options.holders.is_some_and(|permits| !(1..=wire::MAX_SHARE).contains(&permits)) {
             return Err(Error::invalid("a share must have 1 to 9999 permits"));
         }

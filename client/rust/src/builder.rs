@@ -1,16 +1,17 @@
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
-use std::{fmt, fs, io};
+use std::time::{Duration, Instant};
+use std::{env, fmt, io, process};
 
-use crate::Client;
+use crate::acquire::validate_duration;
 use crate::address::Address;
 use crate::driver::Driver;
 use crate::error::{Error, ErrorKind, Result};
 use crate::machine::{Machine, Settings};
+use crate::secret::Secret;
 use crate::shared::Shared;
-use crate::transport::{Dial, Secret, Tcp};
-use crate::wire;
+use crate::transport::{Dial, Tcp};
+use crate::{Client, wire};
 
 /// The options of a [`Client`]. [`Client::builder`] creates it.
 ///
@@ -30,7 +31,8 @@ pub struct Builder {
     name: String,
     only_listed: bool,
     retry_for: Option<Duration>,
-    dedicated_thread: bool,
+    connect_timeout: Duration,
+    dedicated_thread: Option<bool>,
     tcp: Tcp,
 }
 
@@ -38,15 +40,17 @@ impl Builder {
     pub(crate) fn new(addresses: &str) -> Self {
         Self {
             addresses: addresses.into(),
-            name: "stile-rust".into(),
+            name: default_name(),
             only_listed: false,
             retry_for: None,
-            dedicated_thread: false,
+            connect_timeout: Duration::from_secs(1),
+            dedicated_thread: None,
             tcp: Tcp::default(),
         }
     }
 
     /// Sets the name of the client in the servers' logs and pages: 1 to 64 bytes without spaces.
+    /// The default is `program@host:pid`.
     pub fn name(mut self, name: impl Into<String>) -> Self {
         self.name = name.into();
         self
@@ -59,17 +63,15 @@ impl Builder {
         self
     }
 
-    /// Reads the [secret](Self::secret) from the first line of a file, again for each connection.
-    pub fn secret_file(self, path: impl Into<PathBuf>) -> Self {
-        let path = path.into();
-        self.secret_with(move || match fs::read_to_string(&path) {
-            Ok(text) => Ok(text.lines().next().unwrap_or_default().trim().into()),
-            Err(error) => Err(io::Error::other(format!("{}: {error}", path.display()))),
-        })
+    /// Reads the [secret](Self::secret) from a file, again for each connection. Blank lines don't
+    /// count. Of two lines, as the servers have them during a rotation, the client sends the first.
+    pub fn secret_file(mut self, path: impl Into<PathBuf>) -> Self {
+        self.tcp.secret = Some(Secret::File(path.into()));
+        self
     }
 
-    /// Calls `load` for the [secret](Self::secret) of each connection. The function may block, but
-    /// a waiting call gives a new connection only one second in all.
+    /// Calls `load` for the [secret](Self::secret) of new connections. The function may block for
+    /// 30 seconds. Connections that open at the same time share one call.
     pub fn secret_with(
         mut self,
         load: impl Fn() -> io::Result<String> + Send + Sync + 'static,
@@ -110,19 +112,30 @@ impl Builder {
         self
     }
 
+    /// Sets the time for TCP, TLS and the hello at each IP address. The default is a second.
+    ///
+    /// The lookup of a name and the loading of the secret are outside it, and have 30 seconds each.
+    pub fn connect_timeout(mut self, timeout: Duration) -> Self {
+        self.connect_timeout = timeout;
+        self
+    }
+
     /// Refuses redirects to servers that are not among the addresses. The default is `false`.
     pub fn only_listed(mut self, only_listed: bool) -> Self {
         self.only_listed = only_listed;
         self
     }
 
-    /// Does the I/O on a thread of its own instead of in a task on the current Tokio runtime.
+    /// Chooses where the client does its I/O. By default it has a thread of its own, so it renews
+    /// leases while your code blocks the runtime or pauses its clock, and it outlives the runtime.
     ///
-    /// The client then renews leases even while your code blocks the runtime, and it outlives the
-    /// runtime. Each call pays for two thread switches, and dropping the last client or lock waits
-    /// up to a second for pending releases. Outside a Tokio runtime the client always has a thread.
+    /// With `true`, dropping the last client or lock also waits up to a second for pending releases.
+    ///
+    /// With `false` the client is a task on the current Tokio runtime, if there is one. That saves
+    /// two thread switches per call. But code that blocks any worker can delay the task, and a delay
+    /// of two thirds of a lease loses the lock (one third for a leader).
     pub fn dedicated_thread(mut self, dedicated_thread: bool) -> Self {
-        self.dedicated_thread = dedicated_thread;
+        self.dedicated_thread = Some(dedicated_thread);
         self
     }
 
@@ -130,26 +143,34 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidInput`] for a malformed address, name or secret.
+    /// [`ErrorKind::InvalidInput`] for a malformed address, name or secret, or a timeout of zero.
     pub async fn connect(self) -> Result<Client> {
         if let Some(Secret::Fixed(secret)) = &self.tcp.secret {
-            Secret::validate(secret)?;
+            Secret::validate(secret.as_bytes())?;
         }
         let mut random = [0; 16];
         getrandom::getrandom(&mut random).map_err(cannot_start)?;
-        self.connect_with(self.tcp.clone(), random).await
+        self.connect_with(self.tcp.for_client(), random).await
     }
 
     pub(crate) async fn connect_with(&self, dialer: impl Dial, random: [u8; 16]) -> Result<Client> {
-        let shared = Shared::new(Machine::new(self.settings(random)?));
+        let runtime = tokio::runtime::Handle::try_current().ok();
+        let may_block = runtime.is_none() || self.dedicated_thread == Some(true);
+        let runtime = runtime.filter(|_| self.dedicated_thread == Some(false));
+        let clock = if runtime.is_some() {
+            || tokio::time::Instant::now().into_std()
+        } else {
+            Instant::now
+        };
+        let shared = Shared::new(Machine::new(self.settings(random)?), clock);
         let connected = shared.call(Machine::connect);
         let driver = Driver::new(Arc::clone(&shared), dialer);
-        let thread = match tokio::runtime::Handle::try_current() {
-            Ok(runtime) if !self.dedicated_thread => {
+        let thread = match runtime {
+            Some(runtime) => {
                 runtime.spawn(driver.run());
                 None
             }
-            _ => Some(driver.spawn_thread().map_err(cannot_start)?),
+            None => Some(driver.spawn_thread().map_err(cannot_start)?).filter(|_| may_block),
         };
         let client = Client::new(shared, thread);
         connected.await?;
@@ -157,6 +178,7 @@ impl Builder {
     }
 
     fn settings(&self, random: [u8; 16]) -> Result<Settings> {
+        validate_duration("connect timeout", self.connect_timeout)?;
         let name = self.name.clone();
         if !wire::is_field(name.as_bytes(), wire::MAX_NAME) {
             let rule = "expected 1 to 64 bytes without spaces or control characters";
@@ -173,6 +195,7 @@ impl Builder {
             name,
             only_listed: self.only_listed,
             retry_for: self.retry_for,
+            connect_timeout: self.connect_timeout,
             random,
         })
     }
@@ -186,6 +209,23 @@ impl fmt::Debug for Builder {
             .field("name", &self.name)
             .finish_non_exhaustive()
     }
+}
+
+fn default_name() -> String {
+    let path = PathBuf::from(env::args_os().next().unwrap_or_default());
+    let program = path.file_name().unwrap_or_default().to_string_lossy();
+    name_of(&program, &hostname::get().unwrap_or_default().to_string_lossy(), process::id())
+}
+
+/// Returns `program@host:pid`. To make it fit, cuts the host first (SPEC.md 13.1).
+pub(crate) fn name_of(program: &str, host: &str, pid: u32) -> String {
+    let cut = |text: &str, room: usize| {
+        let text = if text.is_empty() { "unknown" } else { text };
+        text[..text.floor_char_boundary(room)].replace(|c| c <= ' ' || c == '\x7f', "_")
+    };
+    let room = wire::MAX_NAME - format!("@:{pid}").len();
+    let program = cut(program, room);
+    format!("{program}@{}:{pid}", cut(host, room - program.len()))
 }
 
 fn parse_address(text: &str) -> Result<Address> {

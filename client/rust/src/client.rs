@@ -3,7 +3,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
-use crate::machine::DELIVER_FOR;
+use crate::machine::{DELIVER_FOR, Time};
 use crate::shared::{Call, Shared};
 use crate::{Acquire, Builder, Result};
 
@@ -15,22 +15,24 @@ const CLOSE_GRACE: Duration = Duration::from_secs(1);
 /// Create one client for the program and clone it: clones are cheap and share the connections.
 /// The connections close when all clones and all their [locks](crate::Lock) are dropped.
 ///
-/// Create a new client after a `fork`, or after the machine was restored from a snapshot. Two
-/// copies of one client could be granted the same lock (SPEC.md 9.8).
+/// Create a new client after a `fork`, which closes the child's copy, or after the machine was
+/// restored from a snapshot. Two copies of one client could be granted the same lock (SPEC.md 9.8).
 #[derive(Clone)]
 pub struct Client(Arc<Inner>);
 
 struct Inner {
     shared: Arc<Shared>,
+    /// The driver's thread, if the end of the client waits for it.
     thread: Option<JoinHandle<()>>,
 }
 
 impl Client {
     /// Connects to all servers of one cluster, given as `host:port` and separated by commas.
     ///
-    /// Returns when the first server is connected, after a second at the latest. Servers that are
-    /// down or refuse the client are no error here: the client keeps trying in the background, and
-    /// an acquire reports the problem of each.
+    /// Returns when the first server is connected, after the
+    /// [`connect_timeout`](Builder::connect_timeout) at the latest. Servers that are down or refuse
+    /// the client are no error here: the client keeps trying in the background, and an acquire
+    /// reports the problem of each.
     ///
     /// # Errors
     ///
@@ -45,11 +47,13 @@ impl Client {
     }
 
     /// Prepares to acquire `key`: 1 to 255 bytes without spaces or control characters.
+    /// [`key_of`](crate::key_of) makes a key from any text.
     ///
     /// Await the result to get a [`Lock`](crate::Lock), or finish it with
     /// [`if_free`](Acquire::if_free), [`run`](Acquire::run), [`lead`](Acquire::lead) or
     /// [`once`](Acquire::once). Locks are not reentrant: a holder that acquires its key again
-    /// waits like any other client.
+    /// waits like any other client. The calls of one client for one key are granted in the order
+    /// of their first polls.
     #[doc(alias = "lock")]
     pub fn acquire(&self, key: impl AsRef<str>) -> Acquire {
         Acquire::new(self.clone(), key.as_ref())
@@ -77,6 +81,10 @@ impl Client {
         &self.0.shared
     }
 
+    pub(crate) fn now(&self) -> Time {
+        self.shared().now()
+    }
+
     /// Sleeps on the driver's timer, so the caller needs no runtime. Fails when the client closes.
     pub(crate) fn sleep(&self, duration: Duration) -> Call {
         self.shared().call(|machine, call| machine.sleep(call, duration))
@@ -96,6 +104,7 @@ impl Drop for Inner {
         // The process may exit next, which would kill the thread before it sends the releases.
         if let Some(driver) = self.thread.take()
             && driver.thread().id() != thread::current().id()
+            && self.shared.lock().pid == std::process::id()
         {
             _ = driver.join();
         }

@@ -9,18 +9,21 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::time::Sleep;
+use tokio::time::{Instant, Sleep};
 
 use crate::machine::{ConnId, Effect, Machine};
 use crate::shared::{Shared, State};
-use crate::transport::{Connection, Dial, Dialling, Stream};
+use crate::transport::{Dial, Dialling, Preparing, Stream};
 
 const READ_BUFFER: usize = 16 * 1024;
+/// The machine may have no deadline at all, which no `Instant` can express.
+const MAX_SLEEP: Duration = Duration::from_secs(60);
 
 pub(crate) struct Link {
     id: ConnId,
     stream: Box<dyn Stream>,
     unsent: Vec<u8>,
+    driver: Waker,
 }
 
 impl Link {
@@ -43,10 +46,20 @@ impl Link {
         }
     }
 
-    /// Writes as much as the socket takes without waiting.
-    pub fn write_now(&mut self, machine: &mut Machine) {
-        machine.take_output(self.id, &mut self.unsent);
-        _ = self.poll_write(&mut Context::from_waker(Waker::noop()));
+    /// Moves the machine's output to the links.
+    pub fn fill(links: &mut [Self], machine: &mut Machine) {
+        for (id, output) in machine.outputs() {
+            if let Some(link) = links.iter_mut().find(|link| link.id == id) {
+                link.unsent.append(output);
+            }
+        }
+    }
+
+    /// Writes as much as the socket takes without waiting. The driver writes the rest.
+    pub fn write_now(&mut self) {
+        if !self.unsent.is_empty() {
+            _ = self.poll_write(&mut Context::from_waker(&self.driver.clone()));
+        }
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -63,8 +76,8 @@ impl Link {
 pub(crate) struct Driver {
     shared: Arc<Shared>,
     dialer: Box<dyn Dial>,
+    preparations: Vec<(ConnId, Preparing)>,
     dials: Vec<(ConnId, Dialling)>,
-    links: Vec<Link>,
     buffer: Vec<u8>,
     effects: Vec<Effect>,
     to_wake: Vec<Waker>,
@@ -75,8 +88,8 @@ impl Driver {
         Self {
             shared,
             dialer: Box::new(dialer),
+            preparations: Vec::new(),
             dials: Vec::new(),
-            links: Vec::new(),
             buffer: vec![0; READ_BUFFER],
             effects: Vec::new(),
             to_wake: Vec::new(),
@@ -109,6 +122,7 @@ impl Driver {
         self.poll_dials(cx);
         self.poll_reads(cx);
 
+        let mut links = shared.links();
         let mut state = shared.lock_now();
         if timer_fired {
             state.machine.tick();
@@ -116,11 +130,11 @@ impl Driver {
         if state.machine.may_stop() {
             return Poll::Ready(());
         }
-        self.take_outputs(&mut state);
+        self.take_outputs(&mut links, &mut state);
         state.driver.get_or_insert_with(|| cx.waker().clone());
-        state.driver_due = state.machine.next_deadline();
-        let deadline = shared.epoch + state.driver_due;
-        drop(state);
+        state.driver_due = state.machine.next_deadline().min(shared.now() + MAX_SLEEP);
+        let deadline = Instant::from_std(shared.epoch + state.driver_due);
+        drop((state, links));
 
         // A timer that fires too early costs less than moving it with every call.
         if timer_fired || deadline < timer.deadline() {
@@ -138,22 +152,31 @@ impl Driver {
     }
 
     fn poll_dials(&mut self, cx: &mut Context<'_>) {
-        self.dials.retain_mut(|&mut (id, ref mut dial)| {
-            let Poll::Ready(result) = dial.as_mut().poll(cx) else { return true };
+        self.preparations.retain_mut(|&mut (id, ref mut preparation)| {
+            let Poll::Ready(result) = preparation.as_mut().poll(cx) else { return true };
             let machine = &mut self.shared.lock_now().machine;
             match result {
-                Ok(Connection { stream, peer, secret }) => {
-                    machine.dialled(id, peer, secret.as_deref());
-                    self.links.push(Link { id, stream, unsent: Vec::new() });
-                }
+                Ok(plan) => machine.prepared(id, plan),
                 Err(error) => machine.disconnected(id, &error.to_string()),
+            }
+            false
+        });
+        self.dials.retain_mut(|&mut (id, ref mut dial)| {
+            let Poll::Ready(result) = dial.as_mut().poll(cx) else { return true };
+            match result {
+                Ok(stream) => {
+                    let driver = cx.waker().clone();
+                    self.shared.links().push(Link { id, stream, unsent: Vec::new(), driver });
+                    self.shared.lock_now().machine.dialled(id);
+                }
+                Err(error) => self.shared.lock_now().machine.disconnected(id, &error.to_string()),
             }
             false
         });
     }
 
     fn poll_reads(&mut self, cx: &mut Context<'_>) {
-        for link in &mut self.links {
+        for link in self.shared.links().iter_mut() {
             if let Poll::Ready(error) = link.poll_read(cx, &mut self.buffer, &self.shared) {
                 self.shared.lock_now().machine.disconnected(link.id, &error.to_string());
             }
@@ -161,17 +184,15 @@ impl Driver {
     }
 
     fn poll_writes(&mut self, cx: &mut Context<'_>) {
-        for link in &mut self.links {
+        for link in self.shared.links().iter_mut() {
             if let Poll::Ready(Err(error)) = link.poll_write(cx) {
                 self.shared.input(|machine| machine.disconnected(link.id, &error.to_string()));
             }
         }
     }
 
-    fn take_outputs(&mut self, State { machine, callers, .. }: &mut State) {
-        for link in &mut self.links {
-            machine.take_output(link.id, &mut link.unsent);
-        }
+    fn take_outputs(&mut self, links: &mut [Link], State { machine, callers, .. }: &mut State) {
+        Link::fill(links, machine);
         self.effects.append(&mut machine.effects);
         self.to_wake.extend(machine.finished.drain(..).filter_map(|call| callers.remove(&call)));
     }
@@ -179,13 +200,18 @@ impl Driver {
     fn apply_effects(&mut self, cx: &Context<'_>) {
         for effect in self.effects.drain(..) {
             match effect {
-                Effect::Dial { conn, address, listed } => {
-                    self.dials.push((conn, self.dialer.dial(address, listed)));
+                Effect::Prepare { conn, address, listed } => {
+                    self.preparations.push((conn, self.dialer.prepare(address, listed)));
+                    cx.waker().wake_by_ref();
+                }
+                Effect::Dial { conn, address, peer } => {
+                    self.dials.push((conn, self.dialer.dial(address, peer)));
                     cx.waker().wake_by_ref();
                 }
                 Effect::Reset(conn) => {
+                    self.preparations.retain(|(id, _)| *id != conn);
                     self.dials.retain(|(id, _)| *id != conn);
-                    for link in self.links.extract_if(.., |link| link.id == conn) {
+                    for link in self.shared.links().extract_if(.., |link| link.id == conn) {
                         link.stream.discard_unsent();
                     }
                 }
@@ -200,24 +226,24 @@ impl Driver {
 impl Drop for Driver {
     fn drop(&mut self) {
         let shared = Arc::clone(&self.shared);
+        let mut links = shared.links();
         let mut state = shared.lock_now();
         let was_closed = state.machine.is_closed();
         state.machine.stop();
-        self.take_outputs(&mut state);
-        for link in &mut self.links {
-            link.write_now(&mut state.machine);
-        }
-        if !was_closed {
-            state.orphans.append(&mut self.links);
-        }
+        self.take_outputs(&mut links, &mut state);
         drop(state);
+        links.iter_mut().for_each(Link::write_now);
+        drop(links);
 
         let cx = &mut Context::from_waker(Waker::noop());
         if !thread::panicking() {
             self.apply_effects(cx); // The panic may have come from the logger.
         }
-        for mut link in self.links.drain(..) {
-            _ = Pin::new(&mut link.stream).poll_shutdown(cx);
+        // A runtime drops its tasks in any order, so guards may still have releases to send.
+        if was_closed {
+            for mut link in shared.links().drain(..) {
+                _ = Pin::new(&mut link.stream).poll_shutdown(cx);
+            }
         }
         self.to_wake.drain(..).for_each(Waker::wake);
         _ = shared.stopped.set(());

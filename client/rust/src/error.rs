@@ -37,12 +37,14 @@ pub enum ErrorKind {
     Undelivered,
     /// The servers lack a feature that the call needs, such as shares.
     Unsupported,
-    /// The client was closed, or its runtime has shut down.
+    /// The client was closed, its runtime has shut down, or it belongs to the parent of a `fork`.
     Closed,
     /// A key, an address or an option is invalid.
     InvalidInput,
     /// The operating system could not provide a thread or random bytes.
     System,
+    /// The client has 100,000 waiting calls already.
+    TooManyCalls,
 }
 
 impl Error {

@@ -72,7 +72,7 @@ impl Lock {
         let shared = self.client.shared();
         let machine = &mut shared.lock_now().machine;
         machine.check(self.id).ok()?;
-        Some(shared.epoch.into_std() + machine.grant(self.id).expires)
+        Some(shared.epoch + machine.grant(self.id).expires)
     }
 
     /// Waits until the lock is not held any more, and returns the reason.
@@ -157,7 +157,7 @@ impl Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         if !self.released {
-            self.client.shared().input(|machine| machine.release(self.id, None));
+            self.client.shared().last_input(|machine| machine.release(self.id, None));
         }
     }
 }

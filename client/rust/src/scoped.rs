@@ -6,8 +6,6 @@ use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
-use tokio::time::Instant;
-
 use crate::acquire::validate_duration;
 use crate::machine::{DELIVER_FOR, LEAST_MAX_LEASE, Options};
 use crate::{Acquire, Error, ErrorKind, Lock, Result};
@@ -91,11 +89,11 @@ impl Acquire {
         loop {
             match self.clone().await {
                 Ok(term) => {
-                    let (began, work) = (Instant::now(), work.clone());
+                    let (began, work) = (self.client.now(), work.clone());
                     if let Ok(Err(error)) = unless(term.lost(), async { work(&term).await }).await {
                         log::warn!(target: "stile_lock", "leader of {:?} failed: {error}", self.key);
                     }
-                    if began.elapsed() > MAX_LEAD_PAUSE {
+                    if self.client.now() - began > MAX_LEAD_PAUSE {
                         pause = MIN_LEAD_PAUSE;
                     }
                 }
@@ -157,11 +155,11 @@ impl Acquire {
                 .into());
         }
         self.options.scoped = true;
-        let called = Instant::now();
+        let called = self.client.now();
         let Some(lock) = self.if_free_within(period / 2).await? else { return Ok(None) };
         unless(lock.lost(), check_max_lease(&lock, period)).await??;
         let result = unless(lock.lost(), async { work(&lock).await }).await?;
-        let rest = period.saturating_sub(called.elapsed());
+        let rest = period.saturating_sub(lock.client.now() - called);
         if result.is_err() || rest.is_zero() {
             return release_after(result, lock).await.map(Some);
         }
@@ -177,11 +175,11 @@ impl Acquire {
     async fn if_free_within(self, limit: Duration) -> Result<Option<Lock>> {
         let wait = self.options.wait.unwrap_or(ONCE_WAIT).min(limit);
         let retry_for = self.client.shared().lock().machine.retry_for();
-        let give_up = Instant::now() + retry_for.min(limit - wait);
+        let give_up = self.client.now() + retry_for.min(limit - wait);
         loop {
             match self.clone().wait(wait).if_free().await {
-                Err(error) if error.kind() == ErrorKind::Unanswered && Instant::now() < give_up => {
-                }
+                Err(error)
+                    if error.kind() == ErrorKind::Unanswered && self.client.now() < give_up => {}
                 result => return result,
             }
         }
@@ -216,11 +214,11 @@ async fn check_max_lease(lock: &Lock, period: Duration) -> Result<()> {
     if period <= LEAST_MAX_LEASE {
         return Ok(());
     }
-    let asked = Instant::now();
+    let asked = lock.client.now();
     let longest =
         lock.client.acquire(format!("once/{}", lock.token())).lease(period).await?.lease();
     // A grant reports what is left of its lease, rounded down.
-    if longest + asked.elapsed() + Duration::from_millis(1) >= period {
+    if longest + (lock.client.now() - asked) + Duration::from_millis(1) >= period {
         return Ok(());
     }
     let problem = format!("the period is {period:?}, but the servers' --max-lease is {longest:?}");

@@ -1,11 +1,12 @@
 //! The machine behind a mutex, where callers and the driver meet.
 
 use std::pin::Pin;
+use std::process;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
+use std::time::Instant;
 
 use tokio::sync::SetOnce;
-use tokio::time::Instant;
 
 use crate::driver::Link;
 use crate::error::Result;
@@ -16,6 +17,10 @@ pub(crate) struct Shared {
     pub epoch: Instant,
     /// Is set when the driver has closed its connections.
     pub stopped: SetOnce<()>,
+    /// The driver's clock. The caller's runtime may have another one, which a test has paused.
+    clock: fn() -> Instant,
+    /// Is locked before `state`.
+    links: Mutex<Vec<Link>>,
     state: Mutex<State>,
 }
 
@@ -26,21 +31,34 @@ pub(crate) struct State {
     pub driver: Option<Waker>,
     /// The driver wakes up by itself at this time, or earlier.
     pub driver_due: Time,
-    /// The connections of a driver whose runtime is shutting down. The runtime drops its tasks in
-    /// any order, so guards may still have releases to send.
-    pub orphans: Vec<Link>,
+    /// The process in which the driver runs.
+    pub pid: u32,
 }
 
 impl Shared {
-    pub fn new(machine: Machine) -> Arc<Self> {
+    pub fn new(machine: Machine, clock: fn() -> Instant) -> Arc<Self> {
         let state = Mutex::new(State {
             machine,
             callers: IdMap::default(),
             driver: None,
             driver_due: Time::ZERO,
-            orphans: Vec::new(),
+            pid: process::id(),
         });
-        Arc::new(Self { epoch: Instant::now(), stopped: SetOnce::new(), state })
+        Arc::new(Self {
+            epoch: clock(),
+            stopped: SetOnce::new(),
+            clock,
+            links: Mutex::default(),
+            state,
+        })
+    }
+
+    pub fn now(&self) -> Time {
+        (self.clock)() - self.epoch
+    }
+
+    pub fn links(&self) -> MutexGuard<'_, Vec<Link>> {
+        self.links.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub fn lock(&self) -> MutexGuard<'_, State> {
@@ -51,18 +69,20 @@ impl Shared {
     /// Locks the state and tells the machine the time.
     pub fn lock_now(&self) -> MutexGuard<'_, State> {
         let mut state = self.lock();
-        state.machine.set_time(self.epoch.elapsed());
+        state.machine.set_time(self.now());
         state
     }
 
     /// Gives the machine an input, and wakes the driver if that gives it work.
     pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
         let mut state = self.lock_now();
-        let State { machine, driver, driver_due, orphans, .. } = &mut *state;
-        let output = input(machine);
-        for link in orphans {
-            link.write_now(machine);
+        let State { machine, driver, driver_due, pid, .. } = &mut *state;
+        if *pid != process::id() {
+            // No driver would end a call here, and the connections are the parent's (SPEC.md 9.8).
+            machine.forked();
+            _ = self.stopped.set(());
         }
+        let output = input(machine);
         // Tokio queues a woken task on the current worker, where blocking work would hold it up.
         let driver =
             driver.take_if(|_| machine.has_work() || machine.next_deadline() < *driver_due);
@@ -71,6 +91,20 @@ impl Shared {
             driver.wake();
         }
         output
+    }
+
+    /// Gives the machine the input of a destructor, and writes the release or the cancel on this
+    /// thread. The process may exit next, and the driver's runtime may be gone already.
+    pub fn last_input(&self, input: impl FnOnce(&mut Machine)) {
+        let has_output = self.input(|machine| {
+            input(machine);
+            machine.has_output()
+        });
+        if has_output {
+            let mut links = self.links();
+            Link::fill(&mut links, &mut self.lock().machine);
+            links.iter_mut().for_each(Link::write_now);
+        }
     }
 
     pub fn call(self: &Arc<Self>, start: impl FnOnce(&mut Machine, Id)) -> Call {
@@ -114,7 +148,7 @@ impl Drop for Call {
     fn drop(&mut self) {
         if !self.done {
             let _waker = self.shared.lock().callers.remove(&self.id);
-            self.shared.input(|machine| machine.abandon(self.id));
+            self.shared.last_input(|machine| machine.abandon(self.id));
         }
     }
 }

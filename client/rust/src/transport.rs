@@ -1,15 +1,24 @@
-//! Opens connections: TCP, TLS and the secret.
+//! Opens connections: the secret, the lookup, TCP and TLS (SPEC.md 13.2).
 
+use std::collections::HashMap;
 use std::io;
+use std::net::{SocketAddr, ToSocketAddrs};
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
+use tokio::sync::OnceCell;
+use tokio::task::spawn_blocking;
+use tokio::time::timeout;
 
 use crate::address::Address;
-use crate::error::{Error, Result};
-use crate::wire;
+use crate::machine::Plan;
+use crate::secret::Secret;
+
+/// The limit for a lookup, and for loading the secret.
+const PREPARE_FOR: Duration = Duration::from_secs(30);
 
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {
     /// Makes the close a reset, so that no unsent request arrives later (SPEC.md 11.3).
@@ -30,41 +39,43 @@ impl Stream for tokio_rustls::client::TlsStream<TcpStream> {
     }
 }
 
-pub(crate) struct Connection {
-    pub stream: Box<dyn Stream>,
-    pub peer: Address,
-    /// The secret that the hello may carry.
-    pub secret: Option<String>,
-}
-
-pub(crate) type Dialling = Pin<Box<dyn Future<Output = io::Result<Connection>> + Send>>;
+pub(crate) type Preparing = Pin<Box<dyn Future<Output = io::Result<Plan>> + Send>>;
+pub(crate) type Dialling = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
 
 /// The source of connections. Tests replace the network here.
 pub(crate) trait Dial: Send + 'static {
-    fn dial(&self, address: Address, listed: bool) -> Dialling;
+    fn prepare(&self, address: Address, listed: bool) -> Preparing;
+    /// Connects to `peer`, which is one of the IP addresses of `address`.
+    fn dial(&self, address: Address, peer: SocketAddr) -> Dialling;
 }
 
-#[derive(Clone)]
-pub(crate) enum Secret {
-    Fixed(String),
-    Loaded(Arc<dyn Fn() -> io::Result<String> + Send + Sync>),
-}
+/// Blocking functions that are under way, by name. Dials that need the same one share its result.
+#[derive(Default)]
+struct Jobs<T>(Mutex<HashMap<String, Weak<Job<T>>>>);
 
-impl Secret {
-    pub fn validate(secret: &str) -> Result<()> {
-        if wire::is_field(secret.as_bytes(), wire::MAX_SECRET) {
-            return Ok(());
-        }
-        Err(Error::invalid("a secret must be 1 to 255 bytes without spaces or control characters"))
+type Job<T> = OnceCell<Result<T, String>>;
+
+impl<T: Clone + Send + 'static> Jobs<T> {
+    async fn run(
+        &self,
+        name: &str,
+        work: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> io::Result<T> {
+        let run = async || match timeout(PREPARE_FOR, spawn_blocking(work)).await {
+            Ok(Ok(result)) => result.map_err(|error| error.to_string()),
+            Ok(Err(panic)) => Err(panic.to_string()),
+            Err(_) => Err("no result within 30 seconds".into()),
+        };
+        let result = self.join(name).get_or_init(run).await.clone();
+        result.map_err(|problem| io::Error::other(format!("cannot {name}: {problem}")))
     }
 
-    async fn load(self) -> io::Result<String> {
-        let secret = match self {
-            Self::Fixed(secret) => secret,
-            Self::Loaded(load) => tokio::task::spawn_blocking(move || load()).await??,
-        };
-        Self::validate(&secret).map_err(io::Error::other)?;
-        Ok(secret)
+    fn join(&self, name: &str) -> Arc<Job<T>> {
+        let mut jobs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        jobs.retain(|_, job| job.upgrade().is_some_and(|job| !job.initialized()));
+        let job = jobs.get(name).and_then(Weak::upgrade).unwrap_or_default();
+        jobs.insert(name.into(), Arc::downgrade(&job));
+        job
     }
 }
 
@@ -73,32 +84,56 @@ pub(crate) struct Tcp {
     pub secret: Option<Secret>,
     #[cfg(feature = "tls")]
     pub tls: Option<tokio_rustls::TlsConnector>,
+    secrets: Arc<Jobs<Vec<u8>>>,
+    lookups: Arc<Jobs<Vec<SocketAddr>>>,
 }
 
 impl Tcp {
-    async fn connect(self, address: Address, listed: bool) -> io::Result<Connection> {
-        let unreadable = |error| io::Error::other(format!("cannot load the secret: {error}"));
-        let secret = match self.secret {
-            Some(secret) => Some(secret.load().await.map_err(unreadable)?),
+    /// Returns a copy for a new client, which shares no jobs with the builder's other clients.
+    pub fn for_client(&self) -> Self {
+        Self { secrets: Arc::default(), lookups: Arc::default(), ..self.clone() }
+    }
+
+    async fn plan(self, Address { host, port }: Address, listed: bool) -> io::Result<Plan> {
+        #[cfg(feature = "tls")]
+        let listed = listed || self.tls.is_some();
+        // Without TLS, a redirect could lead the secret to anybody (SPEC.md 13.9).
+        let secret = match self.secret.filter(|_| listed) {
+            Some(secret) => Some(self.secrets.run("load the secret", || secret.load()).await?),
             None => None,
         };
-        let stream = TcpStream::connect((address.host.as_str(), address.port)).await?;
+        let peers = match host.parse() {
+            Ok(ip) => vec![SocketAddr::new(ip, port)],
+            Err(_) => {
+                let name = format!("look up {}:{port}", host.escape_debug());
+                self.lookups
+                    .run(&name, move || Ok((host, port).to_socket_addrs()?.collect()))
+                    .await?
+            }
+        };
+        Ok(Plan { peers, secret })
+    }
+
+    #[cfg_attr(not(feature = "tls"), expect(unused_variables))]
+    async fn connect(self, address: Address, peer: SocketAddr) -> io::Result<Box<dyn Stream>> {
+        let stream = TcpStream::connect(peer).await?;
         stream.set_nodelay(true)?;
-        let peer = stream.peer_addr()?.into();
         #[cfg(feature = "tls")]
         if let Some(tls) = self.tls {
             let name = address.host.try_into().map_err(io::Error::other)?;
             let failed = |error| io::Error::other(format!("TLS handshake failed: {error}"));
-            let stream = Box::new(tls.connect(name, stream).await.map_err(failed)?);
-            return Ok(Connection { stream, peer, secret });
+            return Ok(Box::new(tls.connect(name, stream).await.map_err(failed)?));
         }
-        // Without TLS, a redirect could lead the secret to anybody (SPEC.md 13.9).
-        Ok(Connection { stream: Box::new(stream), peer, secret: secret.filter(|_| listed) })
+        Ok(Box::new(stream))
     }
 }
 
 impl Dial for Tcp {
-    fn dial(&self, address: Address, listed: bool) -> Dialling {
-        Box::pin(self.clone().connect(address, listed))
+    fn prepare(&self, address: Address, listed: bool) -> Preparing {
+        Box::pin(self.clone().plan(address, listed))
+    }
+
+    fn dial(&self, address: Address, peer: SocketAddr) -> Dialling {
+        Box::pin(self.clone().connect(address, peer))
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::address::Address;
 
 const MAX_LINE: usize = 1024;
-const MAX_KEY: usize = 255;
+pub(crate) const MAX_KEY: usize = 255;
 const MAX_NONCE: usize = 32;
 pub(crate) const MAX_NAME: usize = 64;
 pub(crate) const MAX_SECRET: usize = 255;
@@ -95,6 +95,10 @@ impl Command {
             Self::Ping => b'P',
             Self::Hello => b'H',
         }
+    }
+
+    pub fn may_wait(&self) -> bool {
+        matches!(self, Self::Acquire { .. })
     }
 
     /// Appends the line. `fields` are the key and, in a hello, the name and the secret.

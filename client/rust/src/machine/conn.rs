@@ -1,12 +1,17 @@
 //! One connection: its unanswered requests and its health (SPEC.md 3.2 and 13.3).
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::{NEVER, Owner, Time};
 use crate::address::Address;
-use crate::wire::{Answer, Command, Lines, Profiles, Reply};
+use crate::wire::{Answer, Command, Lines, Nonce, Profiles, Reply};
+
+/// A server may close a connection that has more than 1,024 unanswered requests.
+const MAX_PENDING: usize = 1000;
+/// Requests that may wait leave room for the releases that they wait for.
+pub(super) const MAX_WAITING: usize = 900;
 
 const PING_WHEN_BUSY: Duration = Duration::from_secs(1);
 const PING_WHEN_IDLE: Duration = Duration::from_secs(15);
@@ -14,7 +19,7 @@ const SILENT_AFTER_PING: Duration = Duration::from_millis(200);
 const RESET_AFTER_PING: Duration = Duration::from_secs(2);
 
 /// Names one dial, and the connection that results from it.
-#[derive(Clone, Copy, PartialEq, Eq)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct ConnId(pub(super) u64);
 
 /// Names a request by its position among all requests of a connection.
@@ -29,7 +34,7 @@ pub(super) struct Position {
 /// A request that was sent and is not answered yet.
 #[derive(Clone)]
 pub(super) struct Request {
-    /// `None` for a hello or a ping.
+    /// `None` for a hello, a ping or a barrier.
     pub owner: Option<Owner>,
     pub key: Arc<str>,
     pub command: Command,
@@ -44,6 +49,10 @@ pub(super) struct Request {
 impl Request {
     pub fn has_nonce(&self) -> bool {
         matches!(self.command, Command::Acquire { nonce: Some(_), .. })
+    }
+
+    pub fn is_barrier(&self) -> bool {
+        self.owner.is_none() && matches!(self.command, Command::Cancel(_))
     }
 
     fn is_echoed_by(&self, reply: &Reply<'_>) -> bool {
@@ -65,19 +74,24 @@ pub(super) struct Conn {
     pub profiles: Profiles,
     pub input: Lines,
     pub output: Vec<u8>,
-    /// Oldest first. The length is bounded and most answers are for the front, so it has no index.
-    pub pending: VecDeque<Request>,
     /// When the latest request was sent that has an answer. Later grants began after it.
     pub last_answered: Time,
     pub read_at: Option<Time>,
     pub pinged_at: Option<Time>,
+    /// When a request other than a ping was last answered.
+    used_at: Time,
+    /// The requests of each key, oldest first.
+    pending: HashMap<Arc<str>, VecDeque<Request>>,
+    unanswered: usize,
+    /// How many of the unanswered requests may wait at the server.
+    waiting: usize,
     busy_since: Time,
     requests: u64,
 }
 
 impl Conn {
     /// Starts a connection with its hello.
-    pub fn new(id: ConnId, peer: Address, name: &str, secret: Option<&str>, now: Time) -> Self {
+    pub fn new(id: ConnId, peer: Address, name: &str, secret: Option<&[u8]>, now: Time) -> Self {
         let mut conn = Self {
             id,
             peer,
@@ -86,14 +100,17 @@ impl Conn {
             profiles: Profiles::default(),
             input: Lines::default(),
             output: Vec::new(),
-            pending: VecDeque::new(),
             last_answered: now,
             read_at: None,
             pinged_at: None,
+            used_at: now,
+            pending: HashMap::new(),
+            unanswered: 0,
+            waiting: 0,
             busy_since: now,
             requests: 0,
         };
-        let fields: Vec<_> = ["1", name].into_iter().chain(secret).map(str::as_bytes).collect();
+        let fields: Vec<_> = ["1", name].map(str::as_bytes).into_iter().chain(secret).collect();
         Command::Hello.encode(&fields, &mut conn.output);
         conn.track(None, "1".into(), Command::Hello, now);
         conn
@@ -101,6 +118,21 @@ impl Conn {
 
     pub fn is_usable(&self) -> bool {
         self.live && !self.silent
+    }
+
+    /// Whether a request that is answered at once finds a place.
+    pub fn has_room(&self) -> bool {
+        self.unanswered < MAX_PENDING
+    }
+
+    /// Whether all places are taken by requests that may wait for ever (SPEC.md 13.16).
+    pub fn is_full(&self) -> bool {
+        self.waiting >= MAX_WAITING
+    }
+
+    /// Returns since when the connection has carried nothing but pings.
+    pub fn idle_since(&self) -> Time {
+        if self.unanswered > self.pinged_at.iter().len() { NEVER } else { self.used_at }
     }
 
     pub fn send(
@@ -112,6 +144,13 @@ impl Conn {
     ) -> &mut Request {
         command.encode(&[key.as_bytes()], &mut self.output);
         self.track(Some(owner), Arc::clone(key), command, now)
+    }
+
+    /// Sends a cancel of an unused nonce, whose answer proves that the key's earlier requests have
+    /// taken effect (SPEC.md 13.17).
+    pub fn barrier(&mut self, key: &Arc<str>, nonce: Nonce, now: Time) {
+        Command::Cancel(nonce).encode(&[key.as_bytes()], &mut self.output);
+        self.track(None, Arc::clone(key), Command::Cancel(nonce), now);
     }
 
     pub fn ping(&mut self, now: Time) {
@@ -128,12 +167,15 @@ impl Conn {
         command: Command,
         now: Time,
     ) -> &mut Request {
-        let older = self.pending.len();
-        if older == 0 {
+        if self.unanswered == 0 {
             self.busy_since = now;
         }
         self.requests += 1;
-        self.pending.push_back(Request {
+        self.unanswered += 1;
+        self.waiting += usize::from(command.may_wait());
+        let requests = self.pending.entry(Arc::clone(&key)).or_default();
+        let older = requests.len();
+        requests.push_back(Request {
             owner,
             key,
             command,
@@ -142,12 +184,23 @@ impl Conn {
             answered_by: NEVER,
             moved_from: None,
         });
-        &mut self.pending[older]
+        &mut requests[older]
     }
 
-    /// Returns the unanswered acquires of a key, oldest first.
+    /// Returns all unanswered requests, oldest first.
+    pub fn pending(&self) -> Vec<Request> {
+        let mut requests: Vec<_> = self.pending.values().flatten().cloned().collect();
+        requests.sort_unstable_by_key(|request| request.position.index);
+        requests
+    }
+
+    /// Returns the unanswered requests of a key, oldest first.
+    pub fn requests(&self, key: &str) -> impl DoubleEndedIterator<Item = &Request> {
+        self.pending.get(key).into_iter().flatten()
+    }
+
     pub fn acquires(&self, key: &str) -> impl DoubleEndedIterator<Item = &Request> {
-        self.pending.iter().filter(move |r| r.command.op() == b'A' && *r.key == *key)
+        self.requests(key).filter(|request| request.command.op() == b'A')
     }
 
     /// Removes the request that an answer belongs to, unless the answer is out of step.
@@ -155,18 +208,25 @@ impl Conn {
         &mut self,
         answer: &Answer<'_>,
         is_plausible: impl Fn(&Request) -> bool,
+        now: Time,
     ) -> Option<Request> {
-        let matches = |r: &Request| r.command.op() == answer.op && r.key.as_bytes() == answer.key;
-        let index = self.pending.iter().position(matches)?;
-        let oldest = &self.pending[index];
-        if !oldest.is_echoed_by(&answer.reply) || !is_plausible(oldest) {
+        let requests = self.pending.get_mut(str::from_utf8(answer.key).ok()?)?;
+        let index = requests.iter().position(|request| request.command.op() == answer.op)?;
+        if !requests[index].is_echoed_by(&answer.reply) || !is_plausible(&requests[index]) {
             return None;
         }
-        self.last_answered = self.last_answered.max(oldest.sent);
-        if let Command::Ping = oldest.command {
-            self.pinged_at = None;
+        let request = requests.remove(index)?;
+        if requests.is_empty() {
+            self.pending.remove(&request.key);
         }
-        self.pending.remove(index)
+        self.unanswered -= 1;
+        self.waiting -= usize::from(request.command.may_wait());
+        self.last_answered = self.last_answered.max(request.sent);
+        match request.command {
+            Command::Ping => self.pinged_at = None,
+            _ => self.used_at = now,
+        }
+        Some(request)
     }
 
     /// Returns when the connection needs a ping, counts as silent, or is reset.

@@ -1,7 +1,6 @@
 //! A release or a cancel on its way (SPEC.md 13.12).
 
 use std::collections::BTreeMap;
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,8 +13,11 @@ use crate::wire::{Command, Profiles, Refusal, Reply};
 
 pub(super) const RESEND_EVERY: Duration = Duration::from_millis(200);
 pub(crate) const DELIVER_FOR: Duration = Duration::from_secs(5);
+const RESEND_OWED_EVERY: Duration = Duration::from_secs(3);
 
 pub(super) struct Delivery {
+    /// The connection of the latest copy, or the one whose capacity the next copy waits for.
+    pub conn: Option<ConnId>,
     id: Id,
     key: Arc<str>,
     command: Command,
@@ -30,6 +32,8 @@ pub(super) struct Delivery {
     /// The number of copies that may have had an effect.
     copies: u32,
     quick_retries: u32,
+    /// The caller has got its error, but the lease still lasts.
+    is_owed: bool,
     done: bool,
 }
 
@@ -38,7 +42,8 @@ impl Machine {
     pub(super) fn deliver(&mut self, key: &Arc<str>, command: Command, origin: Option<ConnId>) {
         if self.now < self.stop_at {
             let id = Id(self.next_number());
-            self.start(Delivery::new(id, key, command, origin, Time::ZERO, self.now));
+            let delivery = Delivery::new(id, key, command, origin, Time::ZERO, self);
+            self.start(delivery);
         }
     }
 
@@ -65,44 +70,65 @@ impl Delivery {
         command: Command,
         origin: Option<ConnId>,
         expires: Time,
-        now: Time,
+        m: &mut Machine,
     ) -> Self {
+        m.order.delivery_began(key, id, matches!(command, Command::Release { .. }));
         Self {
+            conn: None,
             id,
             key: Arc::clone(key),
             command,
             origin,
             route: Route::default(),
             expires,
-            deadline: now + DELIVER_FOR,
-            resend_at: now,
+            deadline: m.now + DELIVER_FOR,
+            resend_at: m.now,
             pending: None,
             copies: 0,
             quick_retries: 0,
+            is_owed: false,
             done: false,
         }
     }
 
+    pub fn is_owed(&self) -> bool {
+        self.is_owed
+    }
+
     /// Sends a copy, unless a usable connection still owes the answer to the last one.
     fn send(&mut self, m: &mut Machine) {
-        self.resend_at = m.now + RESEND_EVERY;
+        self.resend_at = m.now + if self.is_owed { RESEND_OWED_EVERY } else { RESEND_EVERY };
         if self.pending.is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
             return;
         }
         m.stop_waiting(self.owner());
         let is_release = self.is_release();
         let supports = |profiles: Profiles| is_release || profiles.resume;
-        match m.pool.pick(self.origin, mem::take(&mut self.route), supports) {
-            Ok(conn) => {
-                let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, m.now);
-                self.pending = Some(request.position);
-                self.copies += 1;
+        match m.pool.pick(self.origin, &mut self.route, supports, m.now) {
+            Ok(conn) => self.send_on(conn, m),
+            Err(Unavailable::Busy(conn)) => {
+                self.conn = Some(conn);
+                m.awaiting_capacity.insert(self.owner());
             }
-            Err(Unavailable::Full) => _ = m.awaiting_capacity.insert(self.owner()),
+            Err(_) if self.is_owed => {}
             Err(_) => {
                 m.pool.demand_all(m.now);
                 m.awaiting_connection.insert(self.owner());
             }
+        }
+    }
+
+    fn send_on(&mut self, conn: ConnId, m: &mut Machine) {
+        let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, m.now);
+        (self.conn, self.pending) = (Some(conn), Some(request.position));
+        self.copies += 1;
+    }
+
+    /// Sees to it that a release is ahead of the acquire that `conn` gets next (SPEC.md 3.4).
+    pub fn precede(&mut self, conn: ConnId, m: &mut Machine) {
+        if self.is_release() && self.pending.is_none_or(|copy| copy.conn != conn) {
+            m.stop_waiting(self.owner());
+            self.send_on(conn, m);
         }
     }
 
@@ -115,10 +141,19 @@ impl Delivery {
         match reply {
             Reply::Moved(address) => {
                 self.route.redirect = m.follow(conn, address);
-                m.awaiting_connection.insert(self.owner());
-                self.declined(conn, m.now);
+                self.copies -= 1;
+                let target = m.pool.usable_at(address);
+                if !self.is_owed {
+                    m.awaiting_connection.insert(self.owner());
+                    self.retry_soon(m.now);
+                } else if target.is_some_and(|target| !self.route.asked.contains(&target.id)) {
+                    self.resend_at = m.now;
+                }
             }
-            Reply::Refused(refusal) if refusal.is_unavailable() => self.declined(conn, m.now),
+            Reply::Refused(refusal) if refusal.is_unavailable() => {
+                self.copies -= 1;
+                self.retry_soon(m.now);
+            }
             // While the lease lasts, this means that an earlier copy has released the lock.
             Reply::Refused(Refusal { code: b"not-held", .. })
                 if was_repeated && m.now < self.expires =>
@@ -136,25 +171,35 @@ impl Delivery {
         }
     }
 
-    fn declined(&mut self, conn: ConnId, now: Time) {
-        self.copies -= 1;
-        self.route.avoid = Some(conn);
-        self.retry_soon(now);
-    }
-
     fn retry_soon(&mut self, now: Time) {
-        self.resend_at = now + backoff(self.quick_retries).min(RESEND_EVERY);
-        self.quick_retries += 1;
+        if !self.is_owed {
+            self.resend_at = now + backoff(self.quick_retries).min(RESEND_EVERY);
+            self.quick_retries += 1;
+        }
     }
 
     fn time_out(&mut self, m: &mut Machine) {
         let servers = m.pool.describe(&BTreeMap::new());
         let message = format!("no server confirmed it within 5 seconds ({servers})");
-        self.finish(Err(Error::new(ErrorKind::Undelivered, message).uncertain_if(true)), m);
+        let error = Error::new(ErrorKind::Undelivered, message).uncertain_if(true);
+        if m.now >= self.expires {
+            return self.finish(Err(error), m);
+        }
+        self.report(Err(error), m);
+        m.stop_waiting(self.owner());
+        self.is_owed = true;
+        (self.deadline, self.resend_at) = (self.expires, m.now + RESEND_OWED_EVERY);
     }
 
     fn finish(&mut self, result: Result<()>, m: &mut Machine) {
         self.done = true;
+        m.order.delivery_ended(&self.key, self.id, self.is_release());
+        if !self.is_owed {
+            self.report(result, m);
+        }
+    }
+
+    fn report(&self, result: Result<()>, m: &mut Machine) {
         match result.map_err(|error| error.context("release", &self.key)) {
             // The caller dropped a lock that it held, so only the log can report the failure.
             Err(error) if self.expires > Time::ZERO && !m.calls.contains_key(&self.id) => {
@@ -183,7 +228,7 @@ impl Operation for Delivery {
                 self.answered(request.position.conn, reply, m);
             }
             Event::Dropped(request, address) => {
-                let mut others = m.pool.endpoints.iter().filter(|e| e.address != *address);
+                let mut others = m.pool.regular().filter(|e| e.address != *address);
                 if self.pending == Some(request.position) && others.any(|e| e.usable().is_some()) {
                     self.retry_soon(m.now);
                 }

@@ -1,5 +1,6 @@
-//! An address, its connection, and when to dial it (SPEC.md 13.2 and 13.7).
+//! An address, its connection, and when to dial it (SPEC.md 13.2, 13.7 and 13.16).
 
+use std::net::SocketAddr;
 use std::time::Duration;
 
 use super::conn::{Conn, ConnId};
@@ -8,14 +9,42 @@ use crate::address::Address;
 
 const RECONNECT_EVERY: Duration = Duration::from_secs(3);
 const RETIRE_AFTER: Duration = Duration::from_secs(30);
-pub(super) const DIAL_ON_DEMAND: Duration = Duration::from_secs(1);
+const RETIRE_FURTHER_AFTER: Duration = Duration::from_secs(10);
 
-/// An attempt to connect. It lasts until the hello is answered.
-#[derive(Clone, Copy)]
+/// What a dial needs: the IP addresses of the server, and the secret that the hello may carry.
+#[derive(Default)]
+pub(crate) struct Plan {
+    pub peers: Vec<SocketAddr>,
+    pub secret: Option<Vec<u8>>,
+}
+
+/// An attempt to connect. It lasts until a hello is answered, or each IP address has failed.
 pub(super) struct Dial {
+    /// Changes with the IP address.
     pub id: ConnId,
+    /// Is [`NEVER`] until the plan is there.
     pub deadline: Time,
-    started: Time,
+    pub started: Time,
+    pub plan: Plan,
+    /// Why the first IP addresses of the plan have failed.
+    pub problems: Vec<String>,
+}
+
+impl Dial {
+    /// Returns the IP address whose turn it is.
+    pub fn peer(&self) -> Option<SocketAddr> {
+        self.plan.peers.get(self.problems.len()).copied()
+    }
+
+    /// Returns the reason for each IP address, given that of the last.
+    pub fn describe(&self, last: &str) -> String {
+        if self.problems.is_empty() {
+            return last.into();
+        }
+        let problems = self.problems.iter().map(String::as_str).chain([last]);
+        let problems = self.plan.peers.iter().zip(problems);
+        problems.map(|(peer, why)| format!("{why} at {}", peer.ip())).collect::<Vec<_>>().join(", ")
+    }
 }
 
 pub(super) struct Endpoint {
@@ -24,41 +53,59 @@ pub(super) struct Endpoint {
     pub listed: bool,
     /// The server has redirected, so calls ask it last (SPEC.md 13.5).
     pub spare: bool,
+    /// The connection exists only while others to its address are full.
+    pub further: bool,
     pub conn: Option<Conn>,
     pub dial: Option<Dial>,
     pub dial_at: Time,
-    pub retire_at: Time,
+    /// When the last live connection was lost.
+    pub lost_at: Option<Time>,
+    /// The IP address that was connected last. It is dialled first.
+    pub last_peer: Option<SocketAddr>,
+    pub failed_dials: u32,
     /// The pool's count of failures when a dial last failed here.
     pub last_failure: u64,
     /// The redirect that was refused last. It is logged once, not with every request.
     pub refused_redirect: Option<Address>,
-    dial_timeout: Duration,
+    retire_at: Time,
+    connect_timeout: Duration,
+    /// A call waits for the next or the current dial.
+    demanded: bool,
     backoff_until: Time,
-    failed_dials: u32,
     problem: String,
 }
 
 impl Endpoint {
-    pub fn new(address: Address, listed: bool) -> Self {
+    pub fn new(address: Address, listed: bool, connect_timeout: Duration) -> Self {
         Self {
             address,
             listed,
             spare: false,
+            further: false,
             conn: None,
             dial: None,
             dial_at: Time::ZERO,
+            lost_at: None,
+            last_peer: None,
             retire_at: NEVER,
             last_failure: 0,
             refused_redirect: None,
-            dial_timeout: RECONNECT_EVERY,
+            connect_timeout,
+            demanded: false,
             backoff_until: Time::ZERO,
             failed_dials: 0,
             problem: "still connecting".into(),
         }
     }
 
+    /// Returns an endpoint for a further connection to the same server.
+    pub fn sibling(&self) -> Self {
+        let sibling = Self::new(self.address.clone(), self.listed, self.connect_timeout);
+        Self { further: true, demanded: true, last_peer: self.last_peer, ..sibling }
+    }
+
     pub fn id(&self) -> Option<ConnId> {
-        self.conn.as_ref().map(|conn| conn.id).or(self.dial.map(|dial| dial.id))
+        self.conn.as_ref().map(|conn| conn.id).or(self.dial.as_ref().map(|dial| dial.id))
     }
 
     pub fn live(&self) -> Option<&Conn> {
@@ -69,29 +116,54 @@ impl Endpoint {
         self.conn.as_ref().filter(|conn| conn.is_usable())
     }
 
+    /// Whether a dial is under way or planned.
+    pub fn is_coming(&self) -> bool {
+        self.dial.is_some() || self.dial_at != NEVER
+    }
+
+    /// Returns when the endpoint is dropped.
+    pub fn retire_at(&self) -> Time {
+        match self.live() {
+            Some(conn) if self.further => conn.idle_since().saturating_add(RETIRE_FURTHER_AFTER),
+            None if self.further && self.is_coming() => NEVER,
+            _ => self.retire_at,
+        }
+    }
+
     pub fn due(&self) -> Time {
-        let dial = self.dial.map_or(self.dial_at, |dial| dial.deadline);
-        self.conn.as_ref().map_or(NEVER, Conn::due).min(dial).min(self.retire_at)
+        let dial = self.dial.as_ref().map_or(self.dial_at, |dial| dial.deadline);
+        self.live().map_or(NEVER, Conn::due).min(dial).min(self.retire_at())
     }
 
     /// Asks for a connection as soon as the backoff allows, because a call waits for one.
     pub fn demand(&mut self, now: Time) {
-        if let Some(dial) = &mut self.dial {
-            dial.deadline = dial.deadline.min(now + DIAL_ON_DEMAND);
-        } else if self.conn.is_none() {
-            self.dial_at = self.dial_at.min(self.backoff_until);
-            self.dial_timeout = DIAL_ON_DEMAND;
+        self.demanded = self.live().is_none();
+        match &mut self.dial {
+            Some(dial) if dial.deadline == NEVER => {}
+            Some(dial) => dial.deadline = dial.deadline.min(now + self.connect_timeout),
+            None if self.demanded => self.dial_at = self.dial_at.min(self.backoff_until),
+            None => {}
         }
     }
 
     pub fn start_dial(&mut self, id: ConnId, now: Time) {
-        self.dial = Some(Dial { id, started: now, deadline: now + self.dial_timeout });
+        let (plan, problems) = Default::default();
+        self.dial = Some(Dial { id, deadline: NEVER, started: now, plan, problems });
         self.dial_at = NEVER;
-        self.dial_timeout = RECONNECT_EVERY;
+    }
+
+    /// Starts the time of the IP address whose turn it is, and returns that.
+    pub fn dial_peer(&mut self, id: ConnId, now: Time) -> Option<SocketAddr> {
+        let dial = self.dial.as_mut()?;
+        let least = if self.demanded { Duration::ZERO } else { RECONNECT_EVERY };
+        (dial.id, dial.deadline) = (id, now + self.connect_timeout.max(least));
+        self.conn = None;
+        dial.peer()
     }
 
     pub fn connected(&mut self) {
-        self.dial = None;
+        self.last_peer = self.dial.take().and_then(|dial| dial.peer());
+        self.demanded = false;
         self.failed_dials = 0;
         self.promote();
     }
@@ -102,13 +174,22 @@ impl Endpoint {
         if let Some(dial) = self.dial.take() {
             self.backoff_until = now + backoff(self.failed_dials);
             self.failed_dials = self.failed_dials.saturating_add(1);
+            self.problem = dial.describe(problem);
             if self.conn.as_ref().is_none_or(|conn| conn.read_at.is_none()) {
                 since = dial.started;
             }
+        } else {
+            self.lost_at = Some(now);
+            self.problem = problem.into();
         }
+        self.demanded = false;
         self.dial_at = since + RECONNECT_EVERY.mul_f64(jitter);
-        self.problem = problem.into();
         self.demote(now);
+        if self.further {
+            // The endpoint stays for a while, to tell calls why its dial has failed.
+            self.dial_at = NEVER;
+            self.retire_at = now + RETIRE_FURTHER_AFTER;
+        }
         self.conn.take()
     }
 

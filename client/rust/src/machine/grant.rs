@@ -1,13 +1,13 @@
 //! A lock after its grant: the lease and its renewal (SPEC.md 13.11).
 
 use std::collections::VecDeque;
-use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
 use super::conn::{ConnId, Position, Request};
 use super::delivery::{Delivery, RESEND_EVERY};
 use super::pool::{Route, Unavailable};
+use super::timers::backoff;
 use super::{Event, Id, IdMap, Machine, NEVER, Operation, Options, Owner, Time, released};
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Refusal, Reply};
@@ -40,11 +40,22 @@ struct Keep {
     /// `None` for an automatic renewal.
     call: Option<Id>,
     lease: Option<Duration>,
+    /// The keep only asks whether the lock is still held, so it asks for what is left.
+    is_check: bool,
     route: Route,
     /// The copies without an answer, oldest first.
     unanswered: Vec<Position>,
     not_before: Time,
     retry_at: Time,
+    declines: u32,
+}
+
+impl Keep {
+    /// Lets the next node have its turn soon, so that a short lease lasts for all of them.
+    fn declined(&mut self, now: Time) {
+        self.not_before = self.not_before.min(now + backoff(self.declines));
+        self.declines = self.declines.saturating_add(1);
+    }
 }
 
 pub(crate) struct Grant {
@@ -59,6 +70,8 @@ pub(crate) struct Grant {
     /// The shortest lease among keeps that got no answer. A server may still read such a keep.
     shortest_unanswered: Duration,
     renew_not_before: Time,
+    /// When a server has last said that the lock is held.
+    confirmed_at: Time,
     watchers: Vec<Id>,
     lost: Option<Error>,
     detached: bool,
@@ -66,7 +79,7 @@ pub(crate) struct Grant {
 }
 
 impl Grant {
-    pub(super) fn new(id: Id, key: Arc<str>, options: Options, lease: Lease) -> Self {
+    pub(super) fn new(id: Id, key: Arc<str>, options: Options, lease: Lease, now: Time) -> Self {
         Self {
             lease,
             expires: lease.end(),
@@ -76,6 +89,7 @@ impl Grant {
             keeps: VecDeque::new(),
             shortest_unanswered: Duration::MAX,
             renew_not_before: Time::ZERO,
+            confirmed_at: now,
             watchers: Vec::new(),
             lost: None,
             detached: false,
@@ -158,7 +172,8 @@ impl Grant {
         let (command, origin) =
             (Command::Release { token: self.lease.token }, Some(self.lease.conn));
         if held.is_ok() {
-            m.start(Delivery::new(call, &self.key, command, origin, self.expires, m.now));
+            let delivery = Delivery::new(call, &self.key, command, origin, self.expires, m);
+            m.start(delivery);
         } else {
             // The server may hold the lock a little longer, but the caller does not wait for that.
             m.deliver(&self.key, command, origin);
@@ -177,6 +192,16 @@ impl Grant {
         self.keep(call, lease, m);
     }
 
+    /// Asks whether the lock has outlasted the loss of a connection (SPEC.md 13.18).
+    pub(super) fn verify(&mut self, lost_at: Time, m: &mut Machine) {
+        let is_doubtful = self.confirmed_at <= lost_at && self.keeps.is_empty() && !self.detached;
+        if is_doubtful && self.check(m).is_ok() {
+            let (lease, is_check) = (self.options.lease, !self.options.renew);
+            self.keeps.push_back(Keep { lease, is_check, ..Keep::default() });
+            self.send_keep(m);
+        }
+    }
+
     /// Sends the first keep if it needs a copy now, and plans the next attempt.
     fn send_keep(&mut self, m: &mut Machine) {
         let owner = self.owner();
@@ -189,8 +214,13 @@ impl Grant {
             keep.retry_at = keep.not_before;
             return;
         }
-        match m.pool.pick(Some(self.lease.conn), mem::take(&mut keep.route), |p| p.keep) {
+        match m.pool.pick(Some(self.lease.conn), &mut keep.route, |p| p.keep, m.now) {
             Ok(conn) => {
+                if keep.is_check {
+                    // The wire rounds up, and has no lease below a millisecond.
+                    let left = self.expires.saturating_sub(m.now).as_millis().max(1);
+                    keep.lease = Some(Duration::from_millis(left as u64));
+                }
                 let command = Command::Keep { token: self.lease.token, lease: keep.lease };
                 let request = m.pool.open(conn).send(owner, &self.key, command, m.now);
                 keep.unanswered.push(request.position);
@@ -201,7 +231,7 @@ impl Grant {
                 self.expires = self.expires.min(m.now + at_least);
             }
             Err(Unavailable::Unsupported) => self.finish_keep(Err(unsupported()), m),
-            Err(Unavailable::Full) => _ = m.awaiting_capacity.insert(owner),
+            Err(Unavailable::Busy(_)) => _ = m.awaiting_capacity.insert(owner),
             Err(Unavailable::Disconnected) => {
                 m.pool.demand_all(m.now);
                 m.awaiting_connection.insert(owner);
@@ -218,16 +248,23 @@ impl Grant {
         let conn = request.position.conn;
         match *reply {
             Reply::Kept { token, lease } => {
-                self.options.lease = keep.lease;
-                self.lease = Lease { token, conn, length: lease, start: request.sent };
-                self.expires = request.sent + lease.min(self.shortest_unanswered);
+                let end = request.sent + lease.min(self.shortest_unanswered);
+                self.confirmed_at = m.now;
+                if keep.is_check {
+                    (self.lease.conn, self.expires) = (conn, self.expires.min(end));
+                } else {
+                    self.options.lease = keep.lease;
+                    self.lease = Lease { token, conn, length: lease, start: request.sent };
+                    self.expires = end;
+                }
                 if self.check(m).is_ok() {
                     self.finish_keep(Ok(()), m);
                 }
             }
             _ if index < keep.unanswered.len() => {} // A later copy decides.
             Reply::Moved(ref address) => {
-                keep.route = Route { redirect: m.follow(conn, address), avoid: Some(conn) };
+                keep.route.redirect = m.follow(conn, address);
+                keep.declined(m.now);
             }
             Reply::Refused(Refusal { code: b"not-held", .. }) => {
                 keep.unanswered.clear();
@@ -239,7 +276,7 @@ impl Grant {
             Reply::Refused(refusal) if !refusal.is_unavailable() => {
                 self.finish_keep(Err(Error::refused(refusal)), m);
             }
-            _ => keep.route.avoid = Some(conn),
+            _ => keep.declined(m.now),
         }
     }
 

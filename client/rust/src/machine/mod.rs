@@ -14,10 +14,12 @@ mod grant;
 mod id;
 mod network;
 mod operation;
+mod order;
 mod pool;
 mod timers;
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -26,26 +28,37 @@ pub(crate) use self::acquire::Options;
 pub(crate) use self::conn::ConnId;
 pub(crate) use self::delivery::DELIVER_FOR;
 use self::delivery::Delivery;
+pub(crate) use self::endpoint::Plan;
 use self::grant::Grant;
 pub(crate) use self::grant::LEAST_MAX_LEASE;
 pub(crate) use self::id::{Id, IdMap};
 use self::operation::{Event, Operation, Owner};
+use self::order::Order;
 use self::pool::Pool;
 use self::timers::Timers;
 pub(crate) use self::timers::{NEVER, Time};
 use crate::address::Address;
 use crate::error::{Error, ErrorKind, Result};
+use crate::wire::Nonce;
 
 const DEFAULT_RETRY_FOR: Duration = Duration::from_secs(10);
 /// How many tokens of ended grants are remembered, in case a server sends one again.
 const PAST_TOKENS: usize = 1024;
+/// How many calls may wait at a time (SPEC.md 13.16).
+const MAX_CALLS: usize = 100_000;
 
 /// Work for the driver.
 pub(crate) enum Effect {
-    Dial {
+    /// Make the [`Plan`] of a dial.
+    Prepare {
         conn: ConnId,
         address: Address,
         listed: bool,
+    },
+    Dial {
+        conn: ConnId,
+        address: Address,
+        peer: SocketAddr,
     },
     /// Abort the dial, or close the connection and discard its unsent bytes (SPEC.md 11.3).
     Reset(ConnId),
@@ -57,6 +70,7 @@ pub(crate) struct Settings {
     pub name: String,
     pub only_listed: bool,
     pub retry_for: Option<Duration>,
+    pub connect_timeout: Duration,
     /// The source of nonces and jitter.
     pub random: [u8; 16],
 }
@@ -78,7 +92,11 @@ pub(crate) struct Machine {
     deliveries: IdMap<Delivery>,
     sleeps: IdMap<Time>,
     awaiting_connection: BTreeSet<Owner>,
+    /// These wait for answers that come at once.
     awaiting_capacity: BTreeSet<Owner>,
+    /// These wait for a further connection.
+    awaiting_further: BTreeSet<Owner>,
+    order: Order,
     /// The call that waits for the first connection.
     connecting: Option<Id>,
     /// The tokens of current and recent grants. None is handed out twice (SPEC.md 13.13).
@@ -86,6 +104,7 @@ pub(crate) struct Machine {
     past_tokens: VecDeque<u64>,
     /// Once the client is closed: until when releases may go on.
     stop_at: Time,
+    is_forked: bool,
 }
 
 impl Machine {
@@ -95,7 +114,7 @@ impl Machine {
             finished: Vec::new(),
             now: Time::ZERO,
             counter: 0,
-            pool: Pool::new(&settings.addresses, settings.only_listed),
+            pool: Pool::new(&settings),
             timers: Timers::default(),
             calls: IdMap::default(),
             acquires: IdMap::default(),
@@ -104,10 +123,13 @@ impl Machine {
             sleeps: IdMap::default(),
             awaiting_connection: BTreeSet::new(),
             awaiting_capacity: BTreeSet::new(),
+            awaiting_further: BTreeSet::new(),
+            order: Order::default(),
             connecting: None,
             tokens: HashSet::new(),
             past_tokens: VecDeque::new(),
             stop_at: NEVER,
+            is_forked: false,
             settings,
         }
     }
@@ -120,7 +142,10 @@ impl Machine {
     /// Registers a call and starts it, unless the client is closed.
     pub fn call(&mut self, start: impl FnOnce(&mut Self, Id)) -> Id {
         let call = Id(self.next_number());
-        if self.is_closed() {
+        if self.is_forked {
+            let problem = "the client belongs to the parent process: create a new one after a fork";
+            self.calls.insert(call, Some(Err(Error::new(ErrorKind::Closed, problem))));
+        } else if self.is_closed() {
             self.calls.insert(call, Some(Err(Error::closed())));
         } else {
             self.calls.insert(call, None);
@@ -141,12 +166,13 @@ impl Machine {
         self.end_sleep(call);
         self.update(call, Acquire::abort);
         self.release(call, None);
+        self.resume_ready();
     }
 
-    /// Finishes when a server is connected, when all dials have failed, or after a second.
+    /// Finishes when a server is connected, when all dials have failed, or after the timeout.
     pub fn connect(&mut self, call: Id) {
         self.connecting = Some(call);
-        self.sleep(call, endpoint::DIAL_ON_DEMAND);
+        self.sleep(call, self.settings.connect_timeout);
     }
 
     pub fn sleep(&mut self, call: Id, duration: Duration) {
@@ -163,6 +189,11 @@ impl Machine {
     }
 
     pub fn acquire(&mut self, call: Id, key: Arc<str>, options: Options) {
+        if self.acquires.len() >= MAX_CALLS {
+            let problem = "100,000 calls of this client wait already: make fewer at a time";
+            let error = Error::new(ErrorKind::TooManyCalls, problem).context("acquire", &key);
+            return self.finish(call, Err(error));
+        }
         self.start(Acquire::new(call, key, options, self));
     }
 
@@ -231,7 +262,10 @@ impl Machine {
 
     /// Whether the driver has nothing more to do.
     pub fn may_stop(&self) -> bool {
-        let is_idle = || self.deliveries.is_empty() && !self.grants.values().any(Grant::is_scoped);
+        let is_idle = || {
+            self.deliveries.values().all(Delivery::is_owed)
+                && !self.grants.values().any(Grant::is_scoped)
+        };
         self.is_closed() && (self.now >= self.stop_at || is_idle())
     }
 
@@ -241,6 +275,13 @@ impl Machine {
         for id in sorted_ids(&self.calls) {
             self.finish(id, Err(Error::closed().uncertain_if(true)));
         }
+    }
+
+    /// Closes the copy of the client in a child process. It sends nothing.
+    pub fn forked(&mut self) {
+        self.is_forked = true;
+        self.stop();
+        self.pool.endpoints.clear();
     }
 
     /// Gives a call its result, unless it has one or its caller is gone.
@@ -266,6 +307,11 @@ impl Machine {
         self.counter
     }
 
+    fn new_nonce(&mut self) -> Nonce {
+        let counter = self.next_number();
+        Nonce::new(&self.settings.random, counter)
+    }
+
     fn log(&mut self, level: log::Level, message: String) {
         self.effects.push(Effect::Log(level, message));
     }
@@ -275,6 +321,8 @@ impl Machine {
     pub fn footprint(&self) -> usize {
         let operations = self.acquires.len() + self.grants.len() + self.deliveries.len();
         let waiting = self.awaiting_connection.len() + self.awaiting_capacity.len();
+        let waiting =
+            waiting + self.awaiting_further.len() + self.order.keys.len() + self.order.unsent;
         let timers = self.sleeps.len() + self.timers.due(NEVER).len();
         let tokens = self.tokens.len().saturating_sub(self.past_tokens.len());
         self.calls.len() + operations + waiting + timers + tokens

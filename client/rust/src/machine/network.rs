@@ -6,8 +6,8 @@ use std::mem;
 use log::Level;
 
 use super::conn::{Conn, ConnId, Request};
-use super::endpoint::Endpoint;
-use super::{Effect, Event, Machine, Owner, Time};
+use super::endpoint::{Endpoint, Plan};
+use super::{Effect, Event, Grant, Machine, Owner, Time, sorted_ids};
 use crate::address::Address;
 use crate::wire::{Answer, Command, Profiles, Refusal, Reply};
 
@@ -18,10 +18,14 @@ impl Machine {
         endpoints.fold(self.timers.next().min(self.stop_at), Time::min)
     }
 
-    /// Whether the driver has something to do before the next deadline.
-    pub fn has_work(&self) -> bool {
+    pub fn has_output(&self) -> bool {
         let mut conns = self.pool.endpoints.iter().filter_map(|endpoint| endpoint.conn.as_ref());
         conns.any(|conn| !conn.output.is_empty())
+    }
+
+    /// Whether the driver has something to do before the next deadline.
+    pub fn has_work(&self) -> bool {
+        self.has_output()
             || !self.effects.is_empty()
             || !self.finished.is_empty()
             || self.is_closed()
@@ -32,10 +36,11 @@ impl Machine {
         for index in 0..self.pool.endpoints.len() {
             self.check_endpoint(index);
         }
-        self.pool.endpoints.retain(|e| e.retire_at > self.now || e.id().is_some());
+        self.pool.endpoints.retain(|e| e.retire_at() > self.now || e.id().is_some());
         for owner in self.timers.due(self.now) {
             self.notify(owner, Event::Timer);
         }
+        self.resume_awaiting_places();
         for index in 0..self.pool.endpoints.len() {
             if self.pool.endpoints[index].dial_at <= self.now {
                 self.dial(index);
@@ -48,20 +53,39 @@ impl Machine {
         let endpoint = &mut self.pool.endpoints[index];
         endpoint.start_dial(conn, self.now);
         let address = endpoint.address.clone();
-        self.effects.push(Effect::Dial { conn, address, listed: endpoint.listed });
+        self.effects.push(Effect::Prepare { conn, address, listed: endpoint.listed });
+    }
+
+    pub fn prepared(&mut self, id: ConnId, mut plan: Plan) {
+        if let Some(Endpoint { dial: Some(dial), last_peer, .. }) = self.pool.endpoint(id) {
+            plan.peers.sort_by_key(|&peer| Some(peer) != *last_peer);
+            dial.plan = plan;
+            self.dial_peer(id);
+        }
+    }
+
+    /// Connects to the next IP address of a dial. The new id keeps late events of the last apart.
+    fn dial_peer(&mut self, id: ConnId) {
+        let conn = ConnId(self.next_number());
+        let Some(endpoint) = self.pool.endpoint(id) else { return };
+        let address = endpoint.address.clone();
+        match endpoint.dial_peer(conn, self.now) {
+            Some(peer) => self.effects.push(Effect::Dial { conn, address, peer }),
+            None => self.disconnected(conn, "the name has no IP address"),
+        }
     }
 
     fn check_endpoint(&mut self, index: usize) {
         let now = self.now;
         let endpoint = &mut self.pool.endpoints[index];
         let Some(id) = endpoint.id().filter(|_| endpoint.due() <= now) else { return };
-        if endpoint.retire_at <= now {
-            return self.disconnected(id, "not used for 30 seconds");
+        if endpoint.retire_at() <= now {
+            return self.disconnected(id, "not used any more");
         }
         let Some(conn) = &mut endpoint.conn else {
             return self.disconnected(id, "timed out while connecting");
         };
-        if endpoint.dial.is_some_and(|dial| dial.deadline <= now) {
+        if endpoint.dial.as_ref().is_some_and(|dial| dial.deadline <= now) {
             self.disconnected(id, "connected, but the server did not answer the hello in time");
         } else if conn.pinged_at.is_none() {
             conn.ping(now);
@@ -69,27 +93,28 @@ impl Machine {
             self.disconnected(id, "the server did not answer a ping for 2 seconds");
         } else {
             conn.silent = true;
-            for request in conn.pending.clone() {
+            for request in conn.pending() {
                 if let Some(owner) = request.owner {
                     self.notify(owner, Event::Silent(&request));
                 }
             }
-            self.resume_awaiting_capacity();
         }
     }
 
     /// Takes over a new connection and says hello.
-    pub fn dialled(&mut self, id: ConnId, peer: Address, secret: Option<&str>) {
-        if let Some(endpoint) = self.pool.endpoint(id) {
-            endpoint.conn = Some(Conn::new(id, peer, &self.settings.name, secret, self.now));
+    pub fn dialled(&mut self, id: ConnId) {
+        if let Some(Endpoint { dial: Some(dial), conn, .. }) = self.pool.endpoint(id)
+            && let Some(peer) = dial.peer()
+        {
+            let secret = dial.plan.secret.as_deref();
+            *conn = Some(Conn::new(id, peer.into(), &self.settings.name, secret, self.now));
         }
     }
 
-    /// Moves the bytes that a connection has to send to the end of `out`.
-    pub fn take_output(&mut self, id: ConnId, out: &mut Vec<u8>) {
-        if let Some(conn) = self.pool.conn(id) {
-            out.append(&mut conn.output);
-        }
+    /// Returns the connections that have bytes to send, for the driver to take.
+    pub fn outputs(&mut self) -> impl Iterator<Item = (ConnId, &mut Vec<u8>)> {
+        let conns = self.pool.endpoints.iter_mut().filter_map(|endpoint| endpoint.conn.as_mut());
+        conns.filter(|conn| !conn.output.is_empty()).map(|conn| (conn.id, &mut conn.output))
     }
 
     /// Ends a dial or a connection. Its requests move on, oldest first.
@@ -98,27 +123,37 @@ impl Machine {
         self.pool.failures += 1;
         let failures = self.pool.failures;
         let Some(endpoint) = self.pool.endpoint(id) else { return };
+        if let Some(dial) = &mut endpoint.dial
+            && dial.problems.len() + 1 < dial.plan.peers.len()
+        {
+            dial.problems.push(reason.into());
+            self.effects.push(Effect::Reset(id));
+            return self.dial_peer(id);
+        }
         let (level, what) = if endpoint.dial.is_some() {
             endpoint.last_failure = failures;
             (Level::Debug, "cannot connect")
+        } else if endpoint.retire_at() <= self.now {
+            (Level::Debug, "connection closed")
         } else {
             (Level::Info, "connection lost")
         };
         let conn = endpoint.disconnect(reason, jitter, self.now);
         let address = endpoint.address.clone();
-        self.log(level, format!("{address}: {what}: {reason}"));
+        let message = format!("{address}: {what}: {}", endpoint.state());
+        self.log(level, message);
         self.effects.push(Effect::Reset(id));
-        for request in conn.into_iter().flat_map(|conn| conn.pending) {
+        for request in conn.into_iter().flat_map(|conn| conn.pending()) {
             if let Some(owner) = request.owner {
                 self.notify(owner, Event::Dropped(&request, &address));
             }
         }
-        if self.pool.endpoints.iter().all(|endpoint| endpoint.last_failure > 0) {
+        if self.pool.regular().all(|endpoint| endpoint.last_failure > 0) {
             self.finish_connecting();
         }
         // An acquire may have to fail now. The other operations retry on their timers.
         self.resume_awaiting_connection(|owner| matches!(owner, Owner::Acquire(_)));
-        self.resume_awaiting_capacity();
+        self.resume_awaiting_places();
     }
 
     /// Returns a factor between 0.9 and 1.1, so that clients don't reconnect all at once.
@@ -146,7 +181,7 @@ impl Machine {
             self.log(Level::Warn, message);
             self.disconnected(id, &reason);
         }
-        self.resume_awaiting_capacity();
+        self.resume_awaiting_places();
     }
 
     /// Fails with the reason if the connection is out of step (SPEC.md 13.13).
@@ -174,7 +209,7 @@ impl Machine {
             }
             _ => true,
         };
-        let Some(request) = self.pool.open(id).take(answer, is_plausible) else {
+        let Some(request) = self.pool.open(id).take(answer, is_plausible, self.now) else {
             return Err(match reply {
                 Reply::Refused(refusal) => format!("the server answered {refusal}"),
                 _ => "the server sent an answer that matches no request".into(),
@@ -182,6 +217,10 @@ impl Machine {
         };
         if let Command::Hello = request.command {
             return self.welcomed(id, reply);
+        }
+        if request.is_barrier() {
+            let is_served = matches!(reply, Reply::Cancelled(_));
+            self.order.barrier_answered(&request.key, request.position, is_served);
         }
         if let Some(owner) = request.owner
             && !self.notify(owner, Event::Answered(&request, reply))
@@ -200,11 +239,24 @@ impl Machine {
             _ => return Err("the server redirected a hello".into()),
         };
         conn.live = true;
-        if let Some(endpoint) = self.pool.endpoint(id) {
-            endpoint.connected();
+        let can_keep = conn.profiles.keep;
+        let endpoint = self.pool.endpoint(id).expect("an open connection has an endpoint");
+        let (was_down, lost_at) = (endpoint.failed_dials > 0, endpoint.lost_at.take());
+        endpoint.connected();
+        if endpoint.further {
+            return Ok(());
         }
         self.finish_connecting();
+        if was_down {
+            let owed = self.deliveries.iter().filter(|(_, delivery)| delivery.is_owed());
+            self.awaiting_connection.extend(owed.map(|(&id, _)| Owner::Delivery(id)));
+        }
         self.resume_awaiting_connection(|_| true);
+        if let Some(lost_at) = lost_at.filter(|_| can_keep) {
+            for id in sorted_ids(&self.grants) {
+                self.update(id, |grant: &mut Grant, machine| grant.verify(lost_at, machine));
+            }
+        }
         Ok(())
     }
 

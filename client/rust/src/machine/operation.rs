@@ -1,5 +1,7 @@
 //! How the machine stores operations and passes events to them.
 
+use std::collections::BTreeSet;
+
 use super::conn::Request;
 use super::{Acquire, Delivery, Grant, Id, IdMap, Machine, NEVER, Time};
 use crate::address::Address;
@@ -93,7 +95,9 @@ impl Machine {
 
     /// Returns whether the owner was waiting for a connection or for capacity.
     pub(super) fn stop_waiting(&mut self, owner: Owner) -> bool {
-        self.awaiting_connection.remove(&owner) | self.awaiting_capacity.remove(&owner)
+        self.awaiting_connection.remove(&owner)
+            | self.awaiting_capacity.remove(&owner)
+            | self.awaiting_further.remove(&owner)
     }
 
     pub(super) fn resume_awaiting_connection(&mut self, select: impl Fn(&Owner) -> bool) {
@@ -104,13 +108,28 @@ impl Machine {
         }
     }
 
-    /// Resumes operations in order, until one finds the connections full again.
-    pub(super) fn resume_awaiting_capacity(&mut self) {
-        while let Some(owner) = self.awaiting_capacity.pop_first() {
+    /// Resumes the operations that may find a place after a change of the connections.
+    pub(super) fn resume_awaiting_places(&mut self) {
+        self.resume_in_order(|machine| &mut machine.awaiting_capacity);
+        self.resume_in_order(|machine| &mut machine.awaiting_further);
+        self.resume_ready();
+    }
+
+    /// Resumes operations until one has to wait for the same thing again.
+    fn resume_in_order(&mut self, waiting: impl Fn(&mut Self) -> &mut BTreeSet<Owner>) {
+        while let Some(owner) = waiting(self).pop_first() {
             self.notify(owner, Event::Resume);
-            if self.awaiting_capacity.contains(&owner) {
+            if waiting(self).contains(&owner) {
                 break;
             }
+        }
+    }
+
+    /// Resumes the acquires that have waited for earlier calls of their keys.
+    pub(super) fn resume_ready(&mut self) {
+        while let Some(id) = self.order.ready.pop_first() {
+            self.stop_waiting(Owner::Acquire(id));
+            self.notify(Owner::Acquire(id), Event::Resume);
         }
     }
 }

@@ -1,15 +1,13 @@
-//! All endpoints: the rotation and redirects (SPEC.md 13.1, 13.4, 13.8 and 13.9).
+//! All endpoints: the rotation and redirects (SPEC.md 13.1, 13.4, 13.8, 13.9 and 13.16).
 
 use std::collections::BTreeMap;
 
-use super::Time;
 use super::conn::{Conn, ConnId};
 use super::endpoint::Endpoint;
+use super::{Settings, Time};
 use crate::address::Address;
 use crate::wire::Profiles;
 
-/// A server may close a connection that has more than 1,024 unanswered requests.
-const MAX_PENDING: usize = 1000;
 const MAX_UNLISTED: usize = 16;
 
 /// The reason why no connection can take a request.
@@ -17,15 +15,16 @@ const MAX_UNLISTED: usize = 16;
 pub(super) enum Unavailable {
     Disconnected,
     Unsupported,
-    Full,
+    /// This connection is the one to ask, once it has answered some requests.
+    Busy(ConnId),
 }
 
 /// The preferences for the next copy of a release, a cancel or a keep.
 #[derive(Default)]
 pub(super) struct Route {
     pub redirect: Option<Address>,
-    /// This connection has just declined. It is the last choice.
-    pub avoid: Option<ConnId>,
+    /// These connections have had their turn.
+    pub asked: Vec<ConnId>,
 }
 
 pub(super) struct Pool {
@@ -34,21 +33,64 @@ pub(super) struct Pool {
     pub failures: u64,
     cursor: usize,
     only_listed: bool,
+    connect_timeout: Time,
 }
 
 impl Pool {
-    pub fn new(addresses: &[Address], only_listed: bool) -> Self {
+    pub fn new(settings: &Settings) -> Self {
+        let Settings { ref addresses, only_listed, connect_timeout, .. } = *settings;
         let mut endpoints: Vec<Endpoint> = Vec::new();
         for address in addresses {
             if endpoints.iter().all(|endpoint| endpoint.address != *address) {
-                endpoints.push(Endpoint::new(address.clone(), true));
+                endpoints.push(Endpoint::new(address.clone(), true, connect_timeout));
             }
         }
         if let [only] = &endpoints[..] {
             // A call needs somewhere to go when one connection ends.
-            endpoints.push(Endpoint::new(only.address.clone(), true));
+            endpoints.push(Endpoint::new(only.address.clone(), true, connect_timeout));
         }
-        Self { endpoints, failures: 0, cursor: 0, only_listed }
+        Self { endpoints, failures: 0, cursor: 0, only_listed, connect_timeout }
+    }
+
+    /// Returns the endpoints except the further ones.
+    pub fn regular(&self) -> impl Iterator<Item = &Endpoint> {
+        self.endpoints.iter().filter(|endpoint| !endpoint.further)
+    }
+
+    pub fn regular_mut(&mut self) -> impl Iterator<Item = &mut Endpoint> {
+        self.endpoints.iter_mut().filter(|endpoint| !endpoint.further)
+    }
+
+    /// Returns the endpoints that have the address of a connection, its own included.
+    pub fn siblings(&self, id: ConnId) -> impl Iterator<Item = &Endpoint> {
+        let own = self.endpoints.iter().find(|endpoint| endpoint.id() == Some(id));
+        self.endpoints.iter().filter(move |e| own.is_some_and(|own| own.address == e.address))
+    }
+
+    /// Sees to it that `wanted` further connections to the server of `id` are on their way. Fails
+    /// with the reason if the last has failed after the count of failures was `since`.
+    pub fn extend(
+        &mut self,
+        id: ConnId,
+        wanted: usize,
+        since: u64,
+        now: Time,
+    ) -> Result<(), String> {
+        let further = || self.siblings(id).filter(|endpoint| endpoint.further);
+        let coming = further().filter(|endpoint| endpoint.is_coming()).count();
+        if let Some(failed) = further().find(|e| e.failed_dials > 0 && e.last_failure > since) {
+            let reason = || format!("{}: {}", failed.address, failed.state());
+            return if coming > 0 { Ok(()) } else { Err(reason()) };
+        }
+        for _ in coming..wanted {
+            let new = self.endpoint(id).expect("an open connection has an endpoint").sibling();
+            let is_down = |e: &&mut Endpoint| e.further && e.id().is_none() && !e.is_coming();
+            match self.endpoints.iter_mut().filter(is_down).find(|e| e.address == new.address) {
+                Some(down) => down.demand(now),
+                None => self.endpoints.push(new),
+            }
+        }
+        Ok(())
     }
 
     pub fn endpoint(&mut self, id: ConnId) -> Option<&mut Endpoint> {
@@ -69,45 +111,54 @@ impl Pool {
     }
 
     pub fn usable_at(&self, address: &Address) -> Option<&Conn> {
-        self.endpoints.iter().filter(|e| e.address == *address).find_map(Endpoint::usable)
+        self.regular().filter(|e| e.address == *address).find_map(Endpoint::usable)
     }
 
     /// Returns the usable connections from the cursor on: either the spares or the others.
     pub fn rotation(&self, spares: bool) -> impl Iterator<Item = &Conn> {
         let (before, after) = self.endpoints.split_at(self.cursor.min(self.endpoints.len()));
-        after.iter().chain(before).filter(move |e| e.spare == spares).filter_map(Endpoint::usable)
+        let chosen = after.iter().chain(before).filter(move |e| !e.further && e.spare == spares);
+        chosen.filter_map(Endpoint::usable)
     }
 
     pub fn move_cursor_past(&mut self, id: ConnId) {
         self.cursor = self.endpoints.iter().take_while(|e| e.id() != Some(id)).count() + 1;
     }
 
-    /// Picks the connection for a request that is no acquire. `origin` has granted the lock.
+    /// Picks the connection for a request that is no acquire. `origin` has granted the lock. Each
+    /// connection gets its turn before any gets a second one.
     pub fn pick(
-        &self,
+        &mut self,
         origin: Option<ConnId>,
-        route: Route,
+        route: &mut Route,
         supports: impl Fn(Profiles) -> bool,
+        now: Time,
     ) -> Result<ConnId, Unavailable> {
-        let redirect = route.redirect.and_then(|address| self.usable_at(&address));
+        let redirect = route.redirect.as_ref().and_then(|address| self.usable_at(address));
         let preferred = redirect.into_iter().chain(origin.and_then(|id| self.usable(id)));
-        let mut outcome = Err(Unavailable::Disconnected);
-        for conn in preferred.chain(self.rotation(false)).chain(self.rotation(true)) {
-            if !supports(conn.profiles) {
-                outcome = outcome.or(Err(Unavailable::Unsupported));
-            } else if conn.pending.len() >= MAX_PENDING {
-                return Err(Unavailable::Full);
-            } else if route.avoid == Some(conn.id) {
-                outcome = Ok(conn.id);
-            } else {
-                return Ok(conn.id);
+        let mut conns = preferred.chain(self.rotation(false)).chain(self.rotation(true)).peekable();
+        let is_connected = conns.peek().is_some();
+        let next = conns.find(|conn| supports(conn.profiles) && !route.asked.contains(&conn.id));
+        drop(conns);
+        match next {
+            Some(conn) if !conn.has_room() => Err(Unavailable::Busy(conn.id)),
+            Some(conn) => {
+                route.redirect = None;
+                route.asked.push(conn.id);
+                Ok(conn.id)
             }
+            None if !route.asked.is_empty() => {
+                route.asked.clear();
+                self.demand_all(now);
+                self.pick(origin, route, supports, now)
+            }
+            None if is_connected => Err(Unavailable::Unsupported),
+            None => Err(Unavailable::Disconnected),
         }
-        outcome
     }
 
     pub fn demand_all(&mut self, now: Time) {
-        for endpoint in &mut self.endpoints {
+        for endpoint in self.regular_mut() {
             endpoint.demand(now);
         }
     }
@@ -126,16 +177,16 @@ impl Pool {
         if to.is_loopback() && !peer.is_loopback() {
             return Err("it is a loopback address of another machine");
         }
-        if self.endpoints.iter().all(|endpoint| endpoint.address != *to) {
+        if self.regular().all(|endpoint| endpoint.address != *to) {
             if self.only_listed {
                 return Err("it is not among the listed addresses");
             }
-            if self.endpoints.iter().filter(|endpoint| !endpoint.listed).count() >= MAX_UNLISTED {
+            if self.regular().filter(|endpoint| !endpoint.listed).count() >= MAX_UNLISTED {
                 return Err("too many unlisted addresses are in use");
             }
-            self.endpoints.push(Endpoint::new(to.clone(), false));
+            self.endpoints.push(Endpoint::new(to.clone(), false, self.connect_timeout));
         }
-        for endpoint in self.endpoints.iter_mut().filter(|endpoint| endpoint.address == *to) {
+        for endpoint in self.regular_mut().filter(|endpoint| endpoint.address == *to) {
             endpoint.promote();
             endpoint.demand(now);
         }
@@ -145,7 +196,7 @@ impl Pool {
     /// Lists the state of each address for an error message. `notes` are a call's own findings.
     pub fn describe(&self, notes: &BTreeMap<Address, String>) -> String {
         let mut states = BTreeMap::new();
-        for endpoint in &self.endpoints {
+        for endpoint in self.regular() {
             let note = endpoint.live().and(notes.get(&endpoint.address));
             states.insert(&endpoint.address, note.map_or(endpoint.state(), String::as_str));
         }

@@ -163,6 +163,7 @@ async fn release_that_is_never_polled_releases() {
 #[tokio::test(start_paused = true)]
 async fn ten_thousand_dropped_waiters_leave_the_queue() {
     let (cluster, client) = Cluster::start().await;
+    cluster.state().max_conns = Some(1); // The model of the server is slow with long queues.
     let holder = client.acquire("door").await.unwrap();
     let waiters: JoinSet<_> = (0..10_000).map(|_| client.acquire("door").into_future()).collect();
     sleep(ms(100)).await;

@@ -2,17 +2,19 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::ms;
 use super::table::Table;
+use super::{HOUR, ms};
 use crate::address::Address;
-use crate::transport::{Connection, Dial, Dialling, Stream};
+use crate::machine::Plan;
+use crate::transport::{Dial, Dialling, Preparing, Stream};
 use crate::{Builder, Client};
 
 /// The servers, which tests name by their ports.
@@ -29,12 +31,25 @@ pub struct State {
     pub active: Option<u16>,
     /// Servers that refuse connections.
     pub down: Vec<u16>,
+    /// Servers that reach no majority.
+    pub cut_off: Vec<u16>,
+    /// How many connections each server accepts, if that is limited.
+    pub max_conns: Option<usize>,
+    /// Profiles that the servers don't list.
+    pub lacks: Vec<&'static str>,
+    /// How long the lookup of a name takes.
+    pub lookup: Duration,
+    /// IP addresses that each name has before the right one. They drop all packets.
+    pub dead_ips: u8,
+    /// The longest time that a request takes. Each connection has a time of its own.
+    pub skew: u64,
     /// How long an answer takes.
     pub latency: Duration,
     /// All requests that the active server has read.
     pub requests: Vec<String>,
     paused_until: BTreeMap<u16, Instant>,
     conns: BTreeMap<usize, Conn>,
+    changed: Arc<Notify>,
     last_conn: usize,
     clients: u8,
 }
@@ -43,13 +58,20 @@ impl State {
     fn read(&mut self, conn: usize, line: String) {
         let Some(&Conn { server, .. }) = self.conns.get(&conn) else { return };
         let fields: Vec<_> = line.split(' ').collect();
+        let conns = self.conns.range(..=conn).filter(|(_, conn)| conn.server == server).count();
         let answer = match (fields[0], fields[1], self.active) {
-            ("H", ..) => format!("H 1 server:{server} keep,resume"),
+            ("H", ..) if self.max_conns.is_some_and(|most| conns > most) => "E ? ? limit".into(),
+            ("H", ..) => {
+                let profiles = ["keep", "resume"].into_iter().filter(|p| !self.lacks.contains(p));
+                format!("H 1 server:{server} {}", profiles.collect::<Vec<_>>().join(","))
+            }
             ("P", ..) => line,
+            (op, key, _) if self.cut_off.contains(&server) => format!("E {op} {key} no-active"),
             (op, key, None) => format!("E {op} {key} no-active"),
             (op, key, Some(active)) if active != server => format!("M {op} {key} server:{active}"),
             _ => {
                 self.table.request(conn, &fields);
+                self.changed.notify_one();
                 self.requests.push(line);
                 return self.flush();
             }
@@ -67,6 +89,7 @@ impl State {
     fn disconnect(&mut self, select: impl Fn(usize, &Conn) -> bool) {
         for (id, _) in self.conns.extract_if(.., |&id, conn| select(id, conn)) {
             self.table.disconnect(id);
+            self.changed.notify_one();
         }
     }
 }
@@ -87,7 +110,7 @@ impl Cluster {
     pub async fn connect(&self, builder: Builder) -> Client {
         self.state().clients += 1;
         let random = [self.state().clients; 16];
-        builder.connect_with(self.clone(), random).await.unwrap()
+        builder.dedicated_thread(false).connect_with(self.clone(), random).await.unwrap()
     }
 
     pub fn state(&self) -> MutexGuard<'_, State> {
@@ -140,7 +163,10 @@ impl Cluster {
     }
 
     async fn run_timers(self) {
+        let changed = Arc::clone(&self.state().changed);
         while Arc::strong_count(&self.0) > 1 {
+            let due = self.state().table.due().unwrap_or(Instant::now() + HOUR);
+            _ = timeout_at(due - ms(20), changed.notified()).await;
             sleep(ms(20)).await;
             self.state().table.tick();
             self.state().flush();
@@ -160,9 +186,19 @@ impl Cluster {
         let id = self.state().last_conn;
         self.state().conns.insert(id, Conn { server, answers });
         let (reader, mut writer) = tokio::io::split(stream);
-        let read = async {
+        let (arrivals, mut arriving) = mpsc::unbounded_channel();
+        let receive = async move {
             let mut lines = BufReader::new(reader).lines();
-            while let Ok(Some(line)) = lines.next_line().await {
+            while let Ok(Some(line)) = lines.next_line().await
+                && arrivals.send((Instant::now(), line)).is_ok()
+            {}
+        };
+        let read = async {
+            while let Some((sent, line)) = arriving.recv().await {
+                let delay = id as u64 * 7 % (self.state().skew + 1);
+                if delay > 0 {
+                    sleep_until(sent + ms(delay)).await;
+                }
                 self.running(server).await;
                 self.state().read(id, line);
             }
@@ -176,22 +212,36 @@ impl Cluster {
                 }
             }
         };
-        tokio::select! { biased; () = write => {}, () = read => {} }
+        tokio::select! { biased; () = write => {}, _ = async { tokio::join!(receive, read) } => {} }
         self.state().disconnect(|conn, _| conn == id);
     }
 }
 
 impl Dial for Cluster {
-    fn dial(&self, peer: Address, _listed: bool) -> Dialling {
+    fn prepare(&self, address: Address, _listed: bool) -> Preparing {
+        let State { lookup, dead_ips, .. } = *self.state();
+        let peers = (0..=dead_ips).rev().map(|ip| ([10, 0, 0, ip], address.port).into()).collect();
+        Box::pin(async move {
+            if !lookup.is_zero() {
+                sleep(lookup).await;
+            }
+            Ok(Plan { peers, secret: None })
+        })
+    }
+
+    fn dial(&self, _: Address, peer: SocketAddr) -> Dialling {
         let cluster = self.clone();
         Box::pin(async move {
-            if cluster.state().down.contains(&peer.port) {
+            if peer != ([10, 0, 0, 0], peer.port()).into() {
+                std::future::pending::<()>().await;
+            }
+            if cluster.state().down.contains(&peer.port()) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
             // The buffer is small, so that lines are cut and writes have to wait.
             let (client, server) = tokio::io::duplex(100);
-            tokio::spawn(cluster.serve(peer.port, server));
-            Ok(Connection { stream: Box::new(client), peer, secret: None })
+            tokio::spawn(cluster.serve(peer.port(), server));
+            Ok(Box::new(client) as Box<dyn Stream>)
         })
     }
 }

@@ -101,3 +101,57 @@ async fn release_is_retried_for_five_seconds() {
     sleep(ms(400)).await;
     assert_eq!(cluster.holder("gate"), None);
 }
+
+#[tokio::test(start_paused = true)]
+async fn renewal_and_release_reach_the_majority() {
+    let (cluster, _) = Cluster::start().await;
+    let five = Client::builder("server:1,server:2,server:3,server:4,server:5");
+    for down in [vec![], vec![3, 4, 5]] {
+        (cluster.state().active, cluster.state().cut_off) = (Some(1), vec![]);
+        cluster.state().down = down;
+        let client = cluster.connect(five.clone()).await;
+        let door = client.acquire("door").lease(ms(600)).await.unwrap();
+        let gate = client.acquire("gate").await.unwrap();
+        (cluster.state().active, cluster.state().cut_off) = (Some(5), vec![1, 2]);
+        cluster.state().down.clear();
+        sleep(ms(1000)).await;
+        door.release().await.unwrap();
+        gate.release().await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn undelivered_release_stays_owed_until_the_lease_ends() {
+    for (is_killed, outage, ops) in [(true, 9000, "AR"), (false, 9000, "AR"), (true, 31_000, "A")] {
+        let (cluster, client) = Cluster::start().await;
+        let lock = client.acquire("door").await.unwrap();
+        cluster.state().active = None;
+        if is_killed {
+            cluster.kill_all();
+        }
+        assert_eq!(kind(takes(5000, lock.release()).await), ErrorKind::Undelivered);
+        sleep(ms(outage - 5000)).await;
+        (cluster.state().active, cluster.state().down) = (Some(3), vec![]);
+        sleep(ms(3400)).await;
+        assert_eq!((cluster.holder("door"), &*cluster.ops()), (None, ops));
+        cluster.assert_clean(&client).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn held_locks_are_checked_when_a_connection_is_back() {
+    let (cluster, _) = Cluster::start().await;
+    let client = cluster.connect(Client::builder("server:1")).await;
+    let lock = async |key, renew| client.acquire(key).auto_renew(renew).await.unwrap();
+    let forgotten = [lock("a", true).await, lock("b", false).await];
+    let kept = lock("c", false).await;
+    let expires = kept.expires().unwrap();
+    cluster.reset(1);
+    forgotten.iter().for_each(|lock| cluster.state().table.break_lock(lock.key()));
+    sleep(ms(3400)).await;
+    assert!(!forgotten[0].is_held() && !forgotten[1].is_held());
+    assert!(expires - kept.expires().unwrap() < ms(2) && kept.expires() <= Some(expires));
+    assert_eq!((&*cluster.ops(), kept.lease()), ("AAAKKK", ms(30_000)));
+    sleep(ms(26_610)).await;
+    assert_eq!(cluster.holder("c"), None);
+}

@@ -113,9 +113,23 @@ async fn more_locks_than_a_connection_takes_requests() {
     let locks = takes(0, (0..2500).map(acquire).collect::<JoinSet<_>>().join_all()).await;
     sleep(ms(700)).await;
     assert!(locks.iter().all(|lock| lock.as_ref().unwrap().is_held()));
-    assert_eq!(cluster.connections(), 3);
 
     drop(locks);
     sleep(ms(20)).await;
     assert!(cluster.state().table.is_empty());
+    sleep(ms(10_100)).await;
+    assert_eq!(cluster.connections(), 3);
+}
+
+#[tokio::test(start_paused = true)]
+async fn child_of_a_fork_fails_at_once_and_leaves_the_locks_alone() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").await.unwrap();
+    client.shared().lock().pid += 1;
+    let error = takes(0, client.acquire("gate")).await.unwrap_err();
+    assert!(error.to_string().contains("after a fork"), "{error}");
+    assert!(!lock.is_held());
+    drop(lock);
+    sleep(ms(100)).await;
+    assert_eq!(cluster.ops(), "A");
 }

@@ -2,9 +2,11 @@
 
 mod cancellation;
 mod cluster;
+mod connecting;
 mod failover;
 mod faults;
 mod leases;
+mod order;
 mod scoped;
 mod table;
 mod vectors;

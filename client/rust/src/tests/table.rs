@@ -40,6 +40,7 @@ struct Key {
 pub struct Table {
     keys: BTreeMap<String, Key>,
     last_token: u64,
+    last_nonce: u64,
     /// Lines to send, each with its connection.
     pub answers: Vec<(usize, String)>,
 }
@@ -56,6 +57,7 @@ impl Table {
 
     pub fn break_lock(&mut self, key: &str) {
         self.keys.get_mut(key).unwrap().end_grant_if(|_| true);
+        self.tick();
     }
 
     pub fn redirect_waiters(&mut self, server: u16) {
@@ -77,6 +79,10 @@ impl Table {
         let key = self.keys.entry(name.into()).or_default();
         match *fields {
             ["A", _, wait, lease, nonce] => key.acquire(conn, wait, parse_lease(lease), nonce),
+            ["A", _, wait, lease] => {
+                self.last_nonce += 1;
+                key.acquire(conn, wait, parse_lease(lease), &self.last_nonce.to_string());
+            }
             ["C", _, nonce] => {
                 key.end_grant_if(|holder| holder.nonce == nonce);
                 key.end_wait(nonce, Outcome::TimedOut);
@@ -97,6 +103,13 @@ impl Table {
         }
         key.advance(&mut self.last_token);
         key.answer(name, &mut self.answers);
+    }
+
+    /// Returns when the next lease or wait ends.
+    pub fn due(&self) -> Option<Instant> {
+        let leases = self.keys.values().filter_map(|key| key.holder.as_ref()).map(|h| h.until);
+        let waiters = self.keys.values().flat_map(|key| &key.waiters);
+        leases.chain(waiters.filter_map(|waiter| waiter.limit)).min()
     }
 
     pub fn tick(&mut self) {

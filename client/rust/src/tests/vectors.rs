@@ -9,7 +9,11 @@ use crate::address::Address;
 use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 
 fn vectors(name: &str) -> Vec<Value> {
-    let json = std::fs::read(format!("../../protocol/testdata/vectors/{name}.json")).unwrap();
+    list(&format!("protocol/testdata/vectors/{name}.json"))
+}
+
+fn list(path: &str) -> Vec<Value> {
+    let json = std::fs::read(format!("../../{path}")).unwrap();
     let vectors: Vec<Value> = serde_json::from_slice(&json).unwrap();
     assert!(!vectors.is_empty());
     vectors
@@ -140,4 +144,28 @@ fn spellings_of_an_address() {
         ["127.0.0.9:7", "[::1]:7", "x.localhost.:7"].map(parse).iter().all(Address::is_loopback)
     );
     assert!(!parse("localhost.example:7").is_loopback());
+}
+
+#[test]
+fn keys() {
+    for vector in vectors("keys") {
+        assert_eq!(crate::key_of(vector["text"].as_str().unwrap()), vector["key"]);
+    }
+    assert!(crate::key::validate_key("a b").unwrap_err().to_string().contains("key_of"));
+}
+
+#[test]
+fn secret_files() {
+    for vector in list("server/config/testdata/secrets.json") {
+        match crate::secret::parse(&field(&vector, "file").unwrap_or_else(|| unhex(&vector["hex"])))
+        {
+            Ok(secret) => assert_eq!(vector["secrets"][0], str::from_utf8(secret).unwrap()),
+            Err(error) => {
+                assert!(error.contains(vector["error"].as_str().unwrap()), "{error}");
+                assert!(!error.contains("sesame"));
+            }
+        }
+    }
+    let endless = crate::secret::Secret::File("/dev/zero".into()).load().unwrap_err();
+    assert_eq!(endless.to_string(), "/dev/zero: it has more than 64 KiB: give the right file");
 }

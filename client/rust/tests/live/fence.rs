@@ -56,6 +56,12 @@ async fn postgres_refuses_stale_holders() -> Result<(), Box<dyn Error>> {
     write(&shares[0], "earlier share").await?;
     assert!(matches!(write(&old, "stale").await, Err(fence::Error::Stale(_))));
 
+    // Each of two statements in one pipeline gets its own count.
+    let pipelined = tokio::join!(write(&old, "stale"), write(&shares[0], "earlier share"));
+    assert!(matches!(pipelined, (Err(fence::Error::Stale(_)), Ok(()))));
+    db.batch_execute("CREATE RULE frozen AS ON UPDATE TO doc DO INSTEAD NOTHING").await?;
+    assert!(matches!(write(&new, "swallowed").await, Err(fence::Error::Stale(_))));
+
     let every_row = fence::update(&db, &new, "doc", &[], &[("id", &7)]).await;
     assert!(matches!(every_row, Err(fence::Error::NoCondition)));
 

@@ -12,6 +12,15 @@ fn single_threaded() -> Runtime {
     runtime::Builder::new_current_thread().enable_all().build().unwrap()
 }
 
+fn setups(node: &Node) -> [(Runtime, Builder); 3] {
+    let task = node.builder().dedicated_thread(false);
+    [
+        (single_threaded(), node.builder()),
+        (single_threaded(), task.clone()),
+        (Runtime::new().unwrap(), task),
+    ]
+}
+
 fn lock_on(runtime: &Runtime, builder: Builder) -> Lock {
     runtime.block_on(async { builder.connect().await?.acquire("door").lease(HOUR).await }).unwrap()
 }
@@ -27,8 +36,8 @@ fn any_thread_may_drop_the_guard() {
 #[test]
 fn guard_dropped_at_the_end_of_main_is_released() {
     let node = Node::start();
-    for runtime in [single_threaded(), Runtime::new().unwrap()] {
-        drop(lock_on(&runtime, node.builder()));
+    for (runtime, builder) in setups(&node) {
+        drop(lock_on(&runtime, builder));
         drop(runtime);
         node.assert_released("door");
     }
@@ -37,8 +46,8 @@ fn guard_dropped_at_the_end_of_main_is_released() {
 #[test]
 fn guards_of_spawned_tasks_are_released_at_shutdown() {
     let node = Node::start();
-    for runtime in [single_threaded(), Runtime::new().unwrap()] {
-        let locks = runtime.block_on(node.builder().connect()).unwrap();
+    for (runtime, builder) in setups(&node) {
+        let locks = runtime.block_on(builder.connect()).unwrap();
         let keys: Vec<_> = (0..16).map(|i| format!("door/{i}")).collect();
         for key in &keys {
             let lock = runtime.block_on(locks.acquire(key).lease(HOUR).into_future()).unwrap();
@@ -52,16 +61,16 @@ fn guards_of_spawned_tasks_are_released_at_shutdown() {
 #[test]
 fn guard_that_outlives_its_runtime_is_lost() {
     let node = Node::start();
-    let lock = lock_on(&single_threaded(), node.builder());
+    let lock = lock_on(&single_threaded(), node.builder().dedicated_thread(false));
     assert!(!lock.is_held());
     assert_eq!(lock.blocking_keep(HOUR).unwrap_err().kind(), ErrorKind::Closed);
     drop(lock);
 }
 
 #[test]
-fn dedicated_thread_renews_while_the_runtime_stands_still() {
+fn client_renews_while_the_runtime_stands_still() {
     let (node, runtime) = (Node::start(), single_threaded());
-    let lock = lock_on(&runtime, node.builder().dedicated_thread(true));
+    let lock = lock_on(&runtime, node.builder());
     lock.blocking_keep(std::time::Duration::from_secs(12)).unwrap();
     let first_end = lock.expires();
     while lock.expires() == first_end {
@@ -69,4 +78,15 @@ fn dedicated_thread_renews_while_the_runtime_stands_still() {
     }
     drop(runtime);
     lock.blocking_release().unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn paused_clock_of_the_runtime_ends_no_lease() -> stile_lock::Result<()> {
+    let node = Node::start();
+    let locks = node.builder().connect().await?;
+    let work = async |lock: &Lock| {
+        tokio::time::sleep(HOUR * 24).await;
+        lock.keep(HOUR).await
+    };
+    locks.acquire("door").lease(HOUR).run(work).await
 }

@@ -1,10 +1,13 @@
-use std::fs;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
+use std::{fs, thread};
 
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use rustls::{ClientConfig, RootCertStore, crypto::ring};
 use stile_lock::{Client, blocking};
 
-use crate::support::{Dir, Node, run};
+use crate::support::{Dir, Node, PATIENCE, run};
 
 /// Checks the outcome of an acquire. On a busy machine some attempts may time out instead.
 #[track_caller]
@@ -54,4 +57,21 @@ fn tls_checks_the_name_of_the_server() {
         assert_outcome(&builder.connect_blocking().unwrap(), outcome);
     }
     assert_outcome(&blocking::Client::connect(&node.address).unwrap(), "TLS");
+}
+
+#[test]
+fn slow_secret_is_awaited_and_shared() {
+    let (node, calls) = (Node::start(), Arc::new(AtomicU32::new(0)));
+    let counter = Arc::clone(&calls);
+    let builder = node.builder().connect_timeout(PATIENCE).secret_with(move || {
+        counter.fetch_add(1, Ordering::Relaxed);
+        thread::sleep(Duration::from_millis(1500));
+        Ok("sesame".into())
+    });
+    drop(builder.clone().connect_blocking().unwrap().acquire("door").lock().unwrap());
+    assert_eq!(calls.load(Ordering::Relaxed), 1);
+    assert_outcome(
+        &builder.connect_timeout(Duration::from_secs(1)).connect_blocking().unwrap(),
+        "Ok(Lock",
+    );
 }

@@ -9,7 +9,9 @@ use std::time::Duration;
 
 use self::route::Round;
 use super::conn::{ConnId, Position, Request};
+use super::endpoint::Endpoint;
 use super::grant::{Grant, Lease};
+use super::order::Place;
 use super::timers::MAX_BACKOFF;
 use super::{Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
 use crate::address::Address;
@@ -43,7 +45,7 @@ impl Options {
 
 #[derive(Clone, Copy)]
 enum State {
-    /// The acquire waits for a connection or for capacity.
+    /// The acquire waits for a connection, for capacity, or for an earlier call of its key.
     Waiting,
     Asking(Position),
     /// The grant came late, so a keep confirms it before the caller gets it.
@@ -70,6 +72,11 @@ pub(super) struct Acquire {
     options: Options,
     deadline: Time,
     state: State,
+    /// The state as the order of the key's calls knows it.
+    place: Place,
+    has_asked: bool,
+    /// The acquire waits to leave the connection on which an earlier call waits for the key.
+    is_passing: bool,
     attempt: Attempt,
     restarts: u32,
     round: Round,
@@ -90,6 +97,9 @@ impl Acquire {
             options,
             deadline: options.wait.map_or(NEVER, |wait| m.now + wait),
             state: State::Waiting,
+            place: Place::Gone,
+            has_asked: false,
+            is_passing: false,
             attempt: Attempt::default(),
             restarts: 0,
             round: Round::new(m),
@@ -155,7 +165,7 @@ impl Acquire {
             // A server has read an older copy of the request after this one.
             self.move_on(request, m);
         } else if refusal.is_unavailable() {
-            self.left_server(request, m.now);
+            self.left_server(request, m);
             self.declined = true;
             self.note(conn, format!("answered {refusal}"), m);
             self.route(m);
@@ -166,7 +176,7 @@ impl Acquire {
     }
 
     fn moved(&mut self, request: &Request, address: &Address, m: &mut Machine) {
-        self.left_server(request, m.now);
+        self.left_server(request, m);
         // A server that hands off its role hands off its queues, too.
         self.attempt.known = self.attempt.nonce.is_some();
         self.round.redirect = m.follow(request.position.conn, address);
@@ -186,15 +196,22 @@ impl Acquire {
         if m.now > request.sent + MAX_BACKOFF {
             self.round = Round::new(m); // The answers of the other servers are out of date.
         }
-        self.left_server(request, m.now);
+        self.left_server(request, m);
         self.route(m);
     }
 
-    fn left_server(&mut self, request: &Request, now: Time) {
-        self.round.tried.push(request.position.conn);
+    fn left_server(&mut self, request: &Request, m: &mut Machine) {
+        let conn = request.position.conn;
+        let mut left = vec![conn];
+        if m.pool.endpoint(conn).is_some_and(|endpoint| endpoint.further) {
+            // A further connection speaks for its server.
+            left.extend(m.pool.siblings(conn).filter_map(Endpoint::id));
+        }
+        left.retain(|conn| !self.round.tried.contains(conn));
+        self.round.tried.append(&mut left);
         // A call that stood in a queue gets the full time to find another server.
-        if now > request.sent + MAX_HELD {
-            self.unserved_since = now;
+        if m.now > request.sent + MAX_HELD {
+            self.unserved_since = m.now;
             self.declined = false;
             self.rounds = 0;
         }
@@ -263,7 +280,7 @@ impl Acquire {
             return self.discard_and_restart(lease, m);
         }
         self.state = State::Done;
-        m.start(Grant::new(self.id, Arc::clone(&self.key), self.options, lease));
+        m.start(Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m.now));
         m.finish(self.id, Ok(()));
     }
 
@@ -277,7 +294,9 @@ impl Acquire {
     }
 
     fn limit_passed(&mut self, m: &mut Machine) {
-        let State::Asking(position) = self.state else { return self.time_out(false, m) };
+        let State::Asking(position) = self.state else {
+            return self.time_out(self.is_passing && !self.declined, m);
+        };
         // An active server holds the answer back while an older call waits for the same key.
         let is_held_back = m.pool.open(position.conn).acquires(&self.key).any(|older| {
             older.position.index < position.index
@@ -299,6 +318,18 @@ impl Acquire {
 
     pub fn abort(&mut self, m: &mut Machine) {
         self.fail(Error::closed(), m);
+        self.report_place(m);
+    }
+
+    fn report_place(&mut self, m: &mut Machine) {
+        let place = match self.state {
+            State::Waiting => Place::Unsent,
+            State::Asking(position) => Place::Sent(position),
+            State::Confirming(..) | State::Done => Place::Gone,
+        };
+        if place != self.place {
+            m.order.moved(&self.key, self.id, mem::replace(&mut self.place, place), place);
+        }
     }
 
     /// Ends the call without a lock, and leaves nothing behind at the servers.
@@ -338,6 +369,7 @@ impl Operation for Acquire {
 
     fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
         match event {
+            Event::Resume if self.pending().is_some() => {}
             Event::Resume => self.route(m),
             Event::Timer if m.now >= self.limit() => self.limit_passed(m),
             Event::Timer => self.next_round(m),
@@ -356,6 +388,7 @@ impl Operation for Acquire {
                 }
             }
         }
+        self.report_place(m);
     }
 
     fn due(&self) -> Time {

@@ -1,20 +1,22 @@
-//! Which connection an acquire asks next (SPEC.md 9.9 and 13.7).
+//! Which connection an acquire asks next (SPEC.md 9.9, 13.7, 13.16 and 13.17).
 
 use std::time::Duration;
 
-use super::{Acquire, Attempt, State};
+use super::{ANSWER_GRACE, Acquire, Attempt, State};
 use crate::address::Address;
 use crate::error::{Error, ErrorKind};
-use crate::machine::conn::{Conn, ConnId, Request};
+use crate::machine::conn::{Conn, ConnId, MAX_WAITING, Request};
+use crate::machine::delivery::Delivery;
 use crate::machine::endpoint::Endpoint;
+use crate::machine::order::Calls;
 use crate::machine::timers::{MAX_BACKOFF, backoff};
 use crate::machine::{DEFAULT_RETRY_FOR, Machine, NEVER, Operation, Time};
 use crate::wire::{Command, Nonce};
 
-/// Acquires leave room on a connection for the releases that they wait for.
-const MAX_PENDING: usize = 900;
-/// The waiters of one key must not keep its holder from a second key.
-const MAX_SAME_KEY: usize = 800;
+/// How many further connections to one address are dialled at a time.
+const MAX_DIALS: usize = 16;
+/// With so many connections to an address, a short wait gets no further one to pass a long wait.
+const MAX_TO_PASS: usize = 8;
 
 /// A round asks each live connection once.
 pub(super) struct Round {
@@ -43,63 +45,183 @@ enum Fit {
     Full,
 }
 
+enum Choice {
+    Ask {
+        conn: ConnId,
+        by_rotation: bool,
+    },
+    /// A further connection beside this one, which is the fallback unless it is full.
+    Extend(ConnId, Fit),
+}
+
 impl Acquire {
     /// Asks the next connection, waits for one, or fails.
     pub(super) fn route(&mut self, m: &mut Machine) {
+        self.is_passing = false;
         let hedged = &mut self.attempt.hedged;
         if let Some(index) = hedged.iter().position(|old| m.pool.usable(old.conn).is_some()) {
             // A silent server speaks again, and the acquire has kept its place there.
             self.state = State::Asking(hedged.remove(index));
             return;
         }
-        if let Some(target) = self.round.redirect.take().and_then(|to| m.pool.usable_at(&to)) {
-            if !self.is_supported_by(target) {
-                return self.fail(shares_unsupported(), m);
-            }
-            if self.fit(target).is_some_and(|fit| fit < Fit::Full) {
-                return self.send(target.id, m);
-            }
+        if self.calls(m).is_some_and(|calls| calls.holds_back(self.id)) {
+            return;
         }
-        match self.best(m.pool.rotation(false)).or_else(|| self.best(m.pool.rotation(true))) {
-            Some((Fit::Full, _)) => {
-                if !self.round.tried.is_empty() {
-                    self.round.ends = self.round.ends.min(m.now + MAX_BACKOFF);
-                }
-                m.awaiting_capacity.insert(self.owner());
-            }
-            Some((_, conn)) => {
-                m.pool.move_cursor_past(conn);
-                self.send(conn, m);
-            }
+        if self.redirect(m).is_some_and(|target| !self.is_supported_by(target)) {
+            return self.fail(shares_unsupported(), m);
+        }
+        match self.choose(m) {
+            Some(Choice::Ask { conn, by_rotation }) => self.ask(conn, by_rotation, m),
+            Some(Choice::Extend(conn, fit)) => self.extend(conn, fit, m),
             None => self.round_exhausted(m),
         }
     }
 
-    fn best<'a>(&self, conns: impl Iterator<Item = &'a Conn>) -> Option<(Fit, ConnId)> {
-        let mut fits = conns.filter_map(|conn| Some((self.fit(conn)?, conn.id)));
+    fn calls<'a>(&self, m: &'a Machine) -> Option<&'a Calls> {
+        m.order.keys.get(&self.key)
+    }
+
+    fn redirect<'a>(&self, m: &'a Machine) -> Option<&'a Conn> {
+        m.pool.usable_at(self.round.redirect.as_ref()?)
+    }
+
+    fn choose(&self, m: &Machine) -> Option<Choice> {
+        let calls = self.calls(m);
+        let usable = |id| m.pool.usable(id).filter(|conn| self.is_supported_by(conn));
+        let is_untried = |conn: &&Conn| self.may_ask(conn);
+        // The earlier call sets the pace, so following it never becomes a hot loop.
+        let ahead = calls.and_then(|calls| usable(calls.ahead_of(self.id)?));
+        let ahead =
+            ahead.filter(|conn| is_untried(conn) || self.fit(conn) <= Fit::BehindShorterWait);
+        let delivery = calls.and_then(|calls| usable(m.deliveries.get(&calls.delivery()?)?.conn?));
+        let given = self.redirect(m).filter(is_untried).or(match ahead {
+            Some(_) => ahead.filter(|_| self.has_asked),
+            None => delivery.filter(is_untried),
+        });
+        let rotated = || {
+            [false, true].into_iter().find_map(|spares| {
+                let mut conns = m.pool.rotation(spares).filter(is_untried);
+                if ahead.is_some() { conns.next() } else { self.best(conns).map(|(_, conn)| conn) }
+            })
+        };
+        let (mut conn, mut by_rotation) = (given.or_else(rotated).or(ahead)?, given.is_none());
+        let must_follow = ahead.is_some_and(|ahead| !self.can_send_barrier(ahead, m));
+        if let Some(ahead) = ahead
+            && (must_follow || m.pool.siblings(conn.id).any(|e| e.id() == Some(ahead.id)))
+        {
+            (conn, by_rotation) = (ahead, false);
+        }
+        let fit = self.fit(conn);
+        if fit <= Fit::BehindShorterWait || (must_follow && fit < Fit::Full) {
+            return Some(Choice::Ask { conn: conn.id, by_rotation });
+        }
+        Some(self.beside(conn, m))
+    }
+
+    /// Looks for a better connection to the same server.
+    fn beside(&self, conn: &Conn, m: &Machine) -> Choice {
+        let siblings = || m.pool.siblings(conn.id);
+        let others = siblings().filter_map(|endpoint| {
+            let other = endpoint.usable().filter(|other| self.is_supported_by(other))?;
+            (endpoint.further || self.may_ask(other)).then_some(other)
+        });
+        match self.best([conn].into_iter().chain(others)).expect("one connection is given") {
+            (Fit::Full, _) => Choice::Extend(conn.id, Fit::Full),
+            (fit @ Fit::BehindLongerWait, best) if siblings().count() < MAX_TO_PASS => {
+                Choice::Extend(best.id, fit)
+            }
+            (_, best) => Choice::Ask { conn: best.id, by_rotation: false },
+        }
+    }
+
+    fn ask(&mut self, conn: ConnId, by_rotation: bool, m: &mut Machine) {
+        if self.waits_for_earlier_calls(Some(conn), m) {
+            return;
+        }
+        if !m.pool.open(conn).has_room() {
+            m.awaiting_capacity.insert(self.owner());
+            return;
+        }
+        if by_rotation {
+            m.pool.move_cursor_past(conn);
+        }
+        // A release of this client must not lose the race against its next acquire.
+        let calls = self.calls(m).filter(|calls| calls.ahead_of(self.id).is_none());
+        if let Some(id) = calls.and_then(Calls::delivery) {
+            m.update(id, |delivery: &mut Delivery, m| delivery.precede(conn, m));
+        }
+        self.round.redirect = None;
+        self.send(conn, m);
+    }
+
+    fn extend(&mut self, conn: ConnId, fit: Fit, m: &mut Machine) {
+        if self.waits_for_earlier_calls(None, m) {
+            return;
+        }
+        self.is_passing = fit == Fit::BehindLongerWait;
+        let wanted = m.order.unsent.div_ceil(MAX_WAITING).clamp(1, MAX_DIALS);
+        if let Err(reason) = m.pool.extend(conn, wanted, self.round.failures, m.now) {
+            if fit < Fit::Full {
+                return self.ask(conn, false, m);
+            }
+            if !self.plan_next_round(true, false, m) {
+                let problem =
+                    format!("all connections are full, and no further one opens ({reason})");
+                return self.fail(Error::new(ErrorKind::NoConnection, problem), m);
+            }
+        }
+        m.awaiting_further.insert(self.owner());
+    }
+
+    /// Returns whether a request on `target` could overtake an earlier call. Sends a barrier then.
+    fn waits_for_earlier_calls(&mut self, target: Option<ConnId>, m: &mut Machine) -> bool {
+        let Some(id) = self.calls(m).and_then(|calls| calls.overtaken(self.id, target)) else {
+            return false;
+        };
+        let conn = m.pool.usable(id);
+        self.is_passing = conn.is_some();
+        match conn {
+            None => _ = m.awaiting_connection.insert(self.owner()),
+            Some(conn) if !self.can_send_barrier(conn, m) => {}
+            Some(conn) if conn.requests(&self.key).rev().any(Request::is_barrier) => {}
+            Some(conn) if !conn.has_room() => _ = m.awaiting_capacity.insert(self.owner()),
+            Some(_) => {
+                let nonce = m.new_nonce();
+                m.pool.open(id).barrier(&self.key, nonce, m.now);
+            }
+        }
+        true
+    }
+
+    fn can_send_barrier(&self, conn: &Conn, m: &Machine) -> bool {
+        conn.profiles.resume && self.calls(m).is_none_or(|calls| calls.declined != Some(conn.id))
+    }
+
+    fn best<'a>(&self, conns: impl Iterator<Item = &'a Conn>) -> Option<(Fit, &'a Conn)> {
+        let mut fits = conns.map(|conn| (self.fit(conn), conn));
         match fits.next()? {
             first @ (Fit::Free, _) => Some(first),
             first => std::iter::once(first).chain(fits).min_by_key(|&(fit, _)| fit),
         }
     }
 
-    /// Returns `None` if the acquire must not use the connection in this round.
-    fn fit(&self, conn: &Conn) -> Option<Fit> {
-        if self.round.tried.contains(&conn.id) || !self.is_supported_by(conn) {
-            return None;
-        }
-        if conn.pending.len() >= MAX_PENDING {
-            return Some(Fit::Full);
+    fn may_ask(&self, conn: &Conn) -> bool {
+        !self.round.tried.contains(&conn.id) && self.is_supported_by(conn)
+    }
+
+    fn fit(&self, conn: &Conn) -> Fit {
+        if conn.is_full() {
+            return Fit::Full;
         }
         match conn.acquires(&self.key).next_back() {
-            None => Some(Fit::Free),
-            Some(_) if conn.pending.len() >= MAX_SAME_KEY => Some(Fit::Full),
+            None => Fit::Free,
             // The acquire keeps its nonce while a silent server may still grant it.
-            Some(last) if self.could_deadlock_behind(last) => {
-                self.attempt.hedged.is_empty().then_some(Fit::NeedsNewNonce)
+            Some(last) if self.could_deadlock_behind(last) && !self.attempt.hedged.is_empty() => {
+                Fit::Full
             }
-            Some(last) if last.answered_by > self.deadline => Some(Fit::BehindLongerWait),
-            Some(_) => Some(Fit::BehindShorterWait),
+            Some(last) if last.answered_by > self.deadline => Fit::BehindLongerWait,
+            Some(last) if self.could_deadlock_behind(last) => Fit::NeedsNewNonce,
+            Some(_) => Fit::BehindShorterWait,
         }
     }
 
@@ -121,13 +243,13 @@ impl Acquire {
     /// Dials the addresses that are down, and plans the next round or fails.
     fn round_exhausted(&mut self, m: &mut Machine) {
         let mut is_dialling = false;
-        for endpoint in &mut m.pool.endpoints {
+        for endpoint in m.pool.regular_mut() {
             if endpoint.live().is_none() && endpoint.last_failure <= self.round.failures {
                 endpoint.demand(m.now);
                 is_dialling = true;
             }
         }
-        let live = || m.pool.endpoints.iter().filter_map(Endpoint::live);
+        let live = || m.pool.regular().filter_map(Endpoint::live);
         let is_connected = live().next().is_some();
         if is_connected && !is_dialling && !live().any(|conn| self.is_supported_by(conn)) {
             self.fail(shares_unsupported(), m);
@@ -153,7 +275,11 @@ impl Acquire {
             self.round.ends = m.now + pause;
             return true;
         }
-        is_dialling && unserved_for <= retry_for.max(DEFAULT_RETRY_FOR)
+        // Without any connection, a dial that began in time is awaited, however slow its lookup is.
+        let limit = self.unserved_since.saturating_add(retry_for.max(DEFAULT_RETRY_FOR));
+        let mut dials = m.pool.regular().filter_map(|endpoint| endpoint.dial.as_ref());
+        is_dialling
+            && (m.now <= limit || (!is_connected && dials.any(|dial| dial.started <= limit)))
     }
 
     pub(super) fn next_round(&mut self, m: &mut Machine) {
@@ -169,6 +295,10 @@ impl Acquire {
         if wait == Some(Duration::ZERO) && wait != self.options.wait {
             return self.time_out(false, m);
         }
+        // A barrier or a dial may delay the first request a little. It still has the caller's limit.
+        let is_prompt = !self.has_asked && m.now <= self.unserved_since + ANSWER_GRACE / 2;
+        let wait = if is_prompt { self.options.wait } else { wait };
+        self.has_asked = true;
         let conn = m.pool.open(id);
         let last = conn.acquires(&self.key).next_back().cloned();
         let nonce = conn.profiles.resume.then(|| self.nonce_behind(last.as_ref(), m));
@@ -195,10 +325,7 @@ impl Acquire {
             m.deliver(&self.key, Command::Cancel(nonce), Some(last.position.conn));
             self.attempt = Attempt::default();
         }
-        *self.attempt.nonce.get_or_insert_with(|| {
-            let counter = m.next_number();
-            Nonce::new(&m.settings.random, counter)
-        })
+        *self.attempt.nonce.get_or_insert_with(|| m.new_nonce())
     }
 }
 
