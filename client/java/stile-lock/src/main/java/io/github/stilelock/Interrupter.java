@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.locks.ReentrantLock;
 import org.jspecify.annotations.Nullable;
 
@@ -41,8 +42,14 @@ final class Interrupter implements AutoCloseable {
     }
   }
 
-  boolean hasFired() {
-    return fired;
+  /** Returns the exception if someone else caused it, and otherwise throws the loss. */
+  InterruptedException explain(InterruptedException e, CompletableFuture<String> loss) {
+    if (!fired) {
+      return e;
+    }
+    var lost = new LeaseLostException(loss.join(), false);
+    lost.initCause(e);
+    throw lost;
   }
 
   /** Clears the interrupt if it came from here. */

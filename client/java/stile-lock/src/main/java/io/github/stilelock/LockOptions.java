@@ -1,5 +1,7 @@
 package io.github.stilelock;
 
+import static java.nio.charset.StandardCharsets.UTF_8;
+
 import io.github.stilelock.internal.Terms;
 import io.github.stilelock.internal.Wire;
 import java.time.Duration;
@@ -17,14 +19,16 @@ import org.jspecify.annotations.Nullable;
  * range cause an {@link IllegalArgumentException}.
  */
 public final class LockOptions {
-  private static final LockOptions DEFAULTS = new LockOptions(Wire.NO_LIMIT, 0, 1, true);
+  private static final LockOptions DEFAULTS = new LockOptions(Wire.NO_LIMIT, 0, 1, true, "");
 
   private final long waitMillis;
   private final long leaseMillis;
   private final int share;
   private final boolean renews;
+  private final String value;
 
-  private LockOptions(long waitMillis, long leaseMillis, int share, boolean renews) {
+  private LockOptions(long waitMillis, long leaseMillis, int share, boolean renews, String value) {
+    this.value = value;
     this.waitMillis = waitMillis;
     this.leaseMillis = leaseMillis;
     this.share = share;
@@ -39,7 +43,7 @@ public final class LockOptions {
   /** Returns a copy that waits in the queue for at most this long. Zero tries once. */
   public LockOptions withWait(Duration wait) {
     long millis = Wire.millis("wait", wait);
-    return new LockOptions(millis == 0 ? Wire.NO_QUEUE : millis, leaseMillis, share, renews);
+    return new LockOptions(millis == 0 ? Wire.NO_QUEUE : millis, leaseMillis, share, renews, value);
   }
 
   /**
@@ -48,7 +52,7 @@ public final class LockOptions {
    * seconds, and grant at most 24 hours (SPEC.md 7).
    */
   public LockOptions withLease(Duration lease) {
-    return new LockOptions(waitMillis, Wire.positiveMillis("lease", lease), share, renews);
+    return new LockOptions(waitMillis, Wire.positiveMillis("lease", lease), share, renews, value);
   }
 
   /**
@@ -62,7 +66,7 @@ public final class LockOptions {
       throw new IllegalArgumentException(
           "share is " + holders + ": it must be from 1 to " + Wire.MAX_SHARE);
     }
-    return new LockOptions(waitMillis, leaseMillis, holders, renews);
+    return new LockOptions(waitMillis, leaseMillis, holders, renews, value);
   }
 
   /**
@@ -71,16 +75,37 @@ public final class LockOptions {
    * #withShare}.
    */
   public LockOptions shared() {
-    return new LockOptions(waitMillis, leaseMillis, 0, renews);
+    return new LockOptions(waitMillis, leaseMillis, 0, renews, value);
   }
 
   /** Returns a copy whose lease runs out unless you call {@link StileLock#keep}. */
   public LockOptions withoutRenewal() {
-    return new LockOptions(waitMillis, leaseMillis, share, false);
+    return new LockOptions(waitMillis, leaseMillis, share, false, value);
+  }
+
+  /** Like {@link #withValue(byte[])}, with the UTF-8 of a text. */
+  public LockOptions withValue(String value) {
+    return withValue(value.getBytes(UTF_8));
+  }
+
+  /**
+   * Returns a copy whose grant carries up to 255 bytes, such as this program's address, for {@link
+   * Stile#holder} and {@link Stile#watch} to tell. Every client and operator can read them.
+   */
+  public LockOptions withValue(byte[] value) {
+    return new LockOptions(waitMillis, leaseMillis, share, renews, Wire.value(value));
+  }
+
+  boolean renews() {
+    return renews;
+  }
+
+  Terms renewedTerms(String key) {
+    return new Terms(Wire.key(key), waitMillis, leaseMillis, share, true, false, value);
   }
 
   LockOptions withoutWaitLimit() {
-    return new LockOptions(Wire.NO_LIMIT, leaseMillis, share, renews);
+    return new LockOptions(Wire.NO_LIMIT, leaseMillis, share, renews, value);
   }
 
   Duration waitOr(Duration fallback) {
@@ -99,11 +124,11 @@ public final class LockOptions {
   }
 
   Terms terms(String key) {
-    return new Terms(Wire.key(key), waitMillis, leaseMillis, share, renews, false);
+    return new Terms(Wire.key(key), waitMillis, leaseMillis, share, renews, false, value);
   }
 
   Terms leaderTerms(String key) {
-    return new Terms(Wire.key(key), Wire.NO_LIMIT, leaseMillis, share, renews, true);
+    return new Terms(Wire.key(key), Wire.NO_LIMIT, leaseMillis, share, renews, true, value);
   }
 
   @Override
@@ -112,12 +137,13 @@ public final class LockOptions {
         && waitMillis == that.waitMillis
         && leaseMillis == that.leaseMillis
         && share == that.share
-        && renews == that.renews;
+        && renews == that.renews
+        && value.equals(that.value);
   }
 
   @Override
   public int hashCode() {
-    return Objects.hash(waitMillis, leaseMillis, share, renews);
+    return Objects.hash(waitMillis, leaseMillis, share, renews, value);
   }
 
   @Override

@@ -5,17 +5,18 @@ import static java.util.Objects.requireNonNull;
 import io.github.stilelock.internal.Acquire;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Once;
 import io.github.stilelock.internal.Seeker;
 import io.github.stilelock.internal.Terms;
 import io.github.stilelock.internal.Wire;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.util.Collections;
+import java.time.Instant;
+import java.util.Collection;
 import java.util.HashMap;
-import java.util.List;
 import java.util.Map;
 import java.util.Optional;
-import java.util.UUID;
+import java.util.TreeMap;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
@@ -45,8 +46,7 @@ import org.jspecify.annotations.Nullable;
  * restoring a snapshot, as with CRaC or SnapStart (SPEC.md 9.8).
  */
 public final class Stile implements AutoCloseable {
-  /** Covers the difference between the clocks and the start times of machines. */
-  private static final Duration ONCE_WAIT = Duration.ofSeconds(5);
+  private static final int MAX_KEYS = 1000;
 
   private final Supplier<Driver> drivers;
   private final Driver driver;
@@ -322,7 +322,7 @@ public final class Stile implements AutoCloseable {
     } catch (Exception e) {
       if (e.getCause() instanceof InterruptedException wrapped
           && !(e instanceof LeaseLostException)
-          && !lock.wasLost()) {
+          && !lock.lost().isDone()) {
         throw wrapped;
       }
       if (!isClosed()) {
@@ -341,83 +341,175 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Runs work on one machine per period, however many call this with the same key.
-   *
-   * <p>The work runs as in {@link #callLocked}. If it succeeds, the key stays held until the period
-   * is over, counted from this call, even if this program ends. If it throws or its machine dies,
-   * the next caller tries. A caller that finds the key held waits 5 seconds, or the wait in the
-   * options, but at most half the period.
-   *
-   * <p>Time without an active server extends the period. For a job that starts every 24 hours, 23
-   * hours is therefore the safer period.
-   *
-   * <p>Servers that lose their locks, as when all restart, let the work run again. Work that must
-   * never happen twice needs the fencing token.
+   * Like {@link #runOnce(String, Every, LockOptions, LockedRunnable)}, with a period that is
+   * counted from this call. For a job that starts every 24 hours, {@link Every#day} is the better
+   * period.
    *
    * @return whether the work ran here
-   * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
-   *     default 24 hours; the work has not run then
-   * @throws StileException as {@link #callLocked} does; another machine may then repeat the work
    */
   public <E extends Exception> boolean once(
       String key, Duration period, LockOptions options, LockedRunnable<E> work)
       throws E, InterruptedException {
+    return runOnce(key, Every.of(period), options, work) instanceof OnceResult.Ran;
+  }
+
+  /**
+   * Calls {@link #runOnce(String, Every, LockOptions, LockedRunnable)} with the default options.
+   */
+  public <E extends Exception> OnceResult runOnce(String key, Every every, LockedRunnable<E> work)
+      throws E, InterruptedException {
+    return runOnce(key, every, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Runs work on one machine per period, however many call this with the same key. The machines'
+   * clocks must agree within 5 seconds (SPEC.md 13.23).
+   *
+   * <p>The work runs as in {@link #callLocked}. If it succeeds, the key stays held until the period
+   * is over, with a record of who did it. If it throws or its machine dies, the next caller tries.
+   * A caller that finds the work running waits 5 seconds, or the wait in the options, but at most
+   * half of what is left of the period.
+   *
+   * <p>With servers that lack records, or with permits, a caller cannot tell done from running, and
+   * gets {@link OnceResult.Busy} for both. Time without an active server then extends the period.
+   *
+   * <p>Servers that lose their locks, as when all restart, let the work run again. Work that must
+   * never happen twice needs the fencing token.
+   *
+   * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
+   *     default 24 hours; the work has not run then
+   * @throws StileException as {@link #callLocked} does; another machine may then repeat the work
+   */
+  public <E extends Exception> OnceResult runOnce(
+      String key, Every every, LockOptions options, LockedRunnable<E> work)
+      throws E, InterruptedException {
     requireNonNull(work, "work");
-    long start = driver.now();
-    Wire.positiveMillis("period", period);
     options.checkLimitsHolders("once");
-    Optional<StileLock> acquired = acquireForOnce(key, options, period.dividedBy(2));
-    if (acquired.isEmpty()) {
-      return false;
+    Once once = driver.once(options.terms(key), every.period, new RealTime());
+    checkInterrupt();
+    OnceResult notHere = once.claim();
+    if (notHere != null) {
+      return notHere;
     }
-    acquired
-        .get()
+    new StileLock(driver, once.grant(), key, options.share())
         .<E>runAndClose(
             lock -> {
-              checkServersCanHoldFor(period);
+              once.checkMaximum();
               lock.checkHeldBeforeWork();
               work.run(lock);
-              Duration rest = period.minus(since(start));
-              if (!rest.isNegative()) {
-                lock.releaseAfter(rest);
-              }
+              lock.finish(once);
             });
-    return true;
+    return new OnceResult.Ran();
   }
 
-  /** The wait is for other machines. It must not cut short the search for a server. */
-  private Optional<StileLock> acquireForOnce(String key, LockOptions options, Duration limit)
+  private final class RealTime implements Once.Host {
+    @Override
+    public Instant now() {
+      return Instant.now();
+    }
+
+    @Override
+    public void sleep(Duration duration) throws InterruptedException {
+      pause(duration);
+    }
+
+    @Override
+    public <T extends @Nullable Object> T await(CompletableFuture<T> future)
+        throws InterruptedException {
+      return Futures.get(future);
+    }
+  }
+
+  void pause(Duration duration) throws InterruptedException {
+    if (closed.await(duration.toNanos(), TimeUnit.NANOSECONDS)) {
+      throw new ClientClosedException("the client is closed", false);
+    }
+  }
+
+  /**
+   * Returns who holds a key, or an empty result if it is free. That was true a moment ago, and is
+   * no substitute for holding the lock.
+   *
+   * @throws UnsupportedException if the servers are too old
+   * @throws StileException as {@link #acquire(String, LockOptions)} does
+   */
+  public Optional<Holder> holder(String key) throws InterruptedException {
+    return holder(key, null);
+  }
+
+  Optional<Holder> holder(String key, @Nullable Long otherThan) throws InterruptedException {
+    checkInterrupt();
+    return await(driver.who(Wire.key(key), otherThan)).map(Holder::new);
+  }
+
+  /** Returns a watch that tells the holder of a key, and then each change. */
+  public Watch watch(String key) {
+    Wire.key(key);
+    return new Watch(this, driver.logger(), key);
+  }
+
+  /**
+   * Acquires 1 to 1,000 keys, all or none. The wait in the options is for all of them. Clients of
+   * all languages take the keys in one order, so such calls cannot deadlock (SPEC.md 13.21).
+   *
+   * @throws LeaseLostException if one lock is lost while the call waits for another
+   * @throws StileException as {@link #acquire(String, LockOptions)} does
+   */
+  public LockGroup acquireAll(Collection<String> keys, LockOptions options)
       throws InterruptedException {
+    var byBytes = new TreeMap<String, String>();
+    keys.forEach(key -> byBytes.put(Wire.key(key), key));
+    if (byBytes.isEmpty() || byBytes.size() > MAX_KEYS) {
+      throw new IllegalArgumentException(byBytes.size() + " keys: give 1 to " + MAX_KEYS);
+    }
     long start = driver.now();
-    Duration wait = Collections.min(List.of(options.waitOr(ONCE_WAIT), limit));
-    Duration retryFor = Collections.min(List.of(driver.retryFor(), limit.minus(wait)));
-    while (true) {
-      try {
-        return tryAcquire(key, options.withWait(wait));
-      } catch (NotGrantedException unserved) {
-        if (since(start).compareTo(retryFor) >= 0) {
-          throw unserved;
+    var group = new LockGroup();
+    try {
+      for (String key : byBytes.values()) {
+        Terms terms = options.renewedTerms(key);
+        if (terms.waitMillis() > 0 && !group.locks().isEmpty()) {
+          long left = terms.waitMillis() - since(start).toMillis();
+          if (left <= 0) {
+            throw new NotGrantedException(
+                "the wait ended before all keys were asked for", false, true);
+          }
+          terms = terms.withWait(left);
         }
+        group.add(new StileLock(driver, acquireUnless(group.lost, terms), key, terms.share()));
+      }
+    } catch (InterruptedException | RuntimeException e) {
+      try (group) {
+        throw e;
       }
     }
+    if (!options.renews()) {
+      group.locks().values().forEach(StileLock::stopRenewing);
+    }
+    return group;
   }
 
-  /** Asks with a key of its own, so that a crash right now does not block the job for a period. */
-  private void checkServersCanHoldFor(Duration period) throws InterruptedException {
-    if (period.toMillis() <= Wire.GUARANTEED_LEASE_MILLIS) {
-      return;
+  private Grant acquireUnless(CompletableFuture<String> lost, Terms terms)
+      throws InterruptedException {
+    checkInterrupt();
+    Acquire call = driver.acquire(terms);
+    try {
+      Futures.get(CompletableFuture.anyOf(call.result(), lost));
+      if (lost.isDone()) {
+        throw new LeaseLostException(lost.join(), false);
+      }
+      return call.result().join();
+    } catch (InterruptedException | LeaseLostException e) {
+      driver.abandon(call);
+      throw e;
     }
-    long start = driver.now();
-    StileLock probe =
-        acquire(
-            "once/" + UUID.randomUUID(),
-            LockOptions.defaults().withLease(period).withWait(driver.retryFor().plus(ONCE_WAIT)));
-    probe.releaseAsync();
-    if (probe.lease().plus(since(start)).plusMillis(1).compareTo(period) < 0) {
-      throw new IllegalArgumentException(
-          "period is %s, but the servers grant at most %s: raise their --max-lease"
-              .formatted(period, probe.lease()));
-    }
+  }
+
+  /** Like {@link #callLocked(String, LockOptions, LockedCallable)}, with {@link #acquireAll}. */
+  public <T extends @Nullable Object, E extends Exception> T callAllLocked(
+      Collection<String> keys, LockOptions options, LockGroup.Work<T, E> work)
+      throws E, InterruptedException {
+    requireNonNull(work, "work");
+    return acquireAll(keys, options).callAndClose(work);
   }
 
   private Duration since(long start) {

@@ -4,12 +4,16 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.Once;
 import io.github.stilelock.internal.Wire;
 import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
+import java.util.Collections;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -154,13 +158,20 @@ public final class StileLock implements AutoCloseable {
    */
   public void releaseAfter(Duration delay) {
     long millis = Wire.millis("delay", delay);
-    if (released.getAndSet(true)) {
-      return;
-    }
-    var confirmation = millis == 0 ? driver.release(grant) : driver.releaseAfter(grant, millis);
-    if (!Futures.awaitUninterruptibly(confirmation, RELEASE_TIMEOUT)) {
+    end(
+        () -> millis == 0 ? driver.release(grant) : driver.releaseAfter(grant, millis),
+        RELEASE_TIMEOUT);
+  }
+
+  void finish(Once once) {
+    end(once::finish, Collections.max(List.of(RELEASE_TIMEOUT, driver.retryFor())));
+  }
+
+  private void end(Supplier<CompletableFuture<@Nullable Void>> call, Duration timeout) {
+    if (!released.getAndSet(true) && !Futures.awaitUninterruptibly(call.get(), timeout)) {
       throw new UndeliveredException(
-          "release of " + grant + ": no server confirmed it within 5 seconds");
+          "release of %s: no server confirmed it within %d seconds"
+              .formatted(grant, timeout.toSeconds()));
     }
   }
 
@@ -173,8 +184,13 @@ public final class StileLock implements AutoCloseable {
    */
   @Override
   public void close() {
-    var confirmation = startRelease();
-    if (!Futures.awaitUninterruptibly(confirmation, CLOSE_TIMEOUT)) {
+    awaitClose(startRelease());
+  }
+
+  /** Returns whether the confirmation came in time. A later error is logged. */
+  boolean awaitClose(CompletableFuture<@Nullable Void> confirmation) {
+    boolean confirmed = Futures.awaitUninterruptibly(confirmation, CLOSE_TIMEOUT);
+    if (!confirmed) {
       confirmation.whenCompleteAsync(
           (result, error) -> {
             if (error != null) {
@@ -183,6 +199,7 @@ public final class StileLock implements AutoCloseable {
           },
           driver.workers());
     }
+    return confirmed;
   }
 
   /**
@@ -201,7 +218,7 @@ public final class StileLock implements AutoCloseable {
     return token();
   }
 
-  private CompletableFuture<@Nullable Void> startRelease() {
+  CompletableFuture<@Nullable Void> startRelease() {
     return released.getAndSet(true)
         ? CompletableFuture.completedFuture(null)
         : driver.release(grant);
@@ -221,8 +238,12 @@ public final class StileLock implements AutoCloseable {
     return grant.isInDanger(driver.now());
   }
 
-  boolean wasLost() {
-    return grant.lost().isDone();
+  void stopRenewing() {
+    driver.stopRenewing(grant);
+  }
+
+  CompletableFuture<String> lost() {
+    return grant.lost();
   }
 
   /** Runs work that is interrupted if the lock is lost, and then closes the lock. */
@@ -235,12 +256,7 @@ public final class StileLock implements AutoCloseable {
       onLost(interrupter::interrupt);
       return work.call(this);
     } catch (InterruptedException e) {
-      if (!interrupter.hasFired()) {
-        throw e;
-      }
-      var lost = new LeaseLostException(grant.lost().join(), false);
-      lost.initCause(e);
-      throw lost;
+      throw interrupter.explain(e, lost());
     }
   }
 

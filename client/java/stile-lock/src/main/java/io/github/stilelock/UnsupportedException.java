@@ -1,6 +1,8 @@
 package io.github.stilelock;
 
-/** The server lacks a profile that the call needs, such as shared locks (SPEC.md 10.1). */
+/**
+ * The server lacks a profile that the call needs, such as shared locks or values (SPEC.md 10.1).
+ */
 public final class UnsupportedException extends StileException {
   private static final long serialVersionUID = 1L;
 

@@ -57,6 +57,7 @@ class ConnectTest {
     try (Node node = Node.start("--secret-file=" + right);
         Stile locks = Stile.builder(node.address()).secretFile(ours).connect()) {
       awaitFailure(locks, "unauthorized");
+      assertThatThrownBy(locks.watch("door")::next).isInstanceOf(RefusedException.class);
       Files.writeString(ours, "open-sesame\r\n");
       await()
           .atMost(PATIENCE)

@@ -11,12 +11,15 @@ import com.google.gson.JsonParser;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Instant;
+import java.time.ZoneId;
 import java.util.HexFormat;
 import java.util.List;
+import java.util.Map;
 import org.junit.jupiter.api.Test;
 import org.junit.jupiter.api.io.TempDir;
 
-/** The rules for keys, secret files and names that all clients share. */
+/** The rules for keys, secret files, names and periods that all clients share. */
 class InputsTest {
   static List<JsonObject> vectors(String file) throws IOException {
     var list = JsonParser.parseString(Files.readString(Path.of("../../..", file))).getAsJsonArray();
@@ -66,5 +69,18 @@ class InputsTest {
     assertThat(DefaultName.of("App", "h".repeat(99), 7)).hasSize(64).matches("App@h+:7");
     assertThat(DefaultName.of("p".repeat(99), "web1", 7)).hasSize(64).matches("p+@:7");
     assertThat(DefaultName.VALUE).matches("\\S+@\\S+:" + ProcessHandle.current().pid());
+  }
+
+  @Test
+  void periods() throws IOException {
+    for (JsonObject vector : vectors("protocol/testdata/vectors/periods.json")) {
+      ZoneId zone = ZoneId.of(vector.get("zone").getAsString());
+      Every every =
+          Map.of("day", Every.day(zone), "week", Every.week(zone), "month", Every.month(zone))
+              .get(vector.get("every").getAsString());
+      assertThat(every.period.until(Instant.parse(vector.get("now").getAsString())))
+          .as(vector.toString())
+          .isEqualTo(vector.get("until").getAsString());
+    }
   }
 }

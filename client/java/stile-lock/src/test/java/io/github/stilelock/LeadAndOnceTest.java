@@ -5,6 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import java.time.Duration;
+import java.time.Instant;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.Stream;
@@ -101,5 +102,31 @@ class LeadAndOnceTest extends WithServer {
         .hasMessageContaining("--max-lease");
     assertThat(runs).isEmpty();
     awaitFree("job");
+  }
+
+  @Test
+  void runOnceTellsRanSkippedAndBusyApart() throws Exception {
+    var every = Every.of(HOUR);
+    var now = DEFAULTS.withWait(Duration.ZERO);
+    Instant start = Instant.now().minusMillis(1);
+    LockedRunnable<Exception> work =
+        lock ->
+            assertThat(locks.runOnce("job", every, now, runs::add))
+                .isEqualTo(new OnceResult.Busy());
+    assertThat(locks.runOnce("job", every, work)).isEqualTo(new OnceResult.Ran());
+    var skipped = (OnceResult.Skipped) locks.runOnce("job", every, runs::add);
+    assertThat(skipped.by()).isEqualTo(DefaultName.VALUE);
+    assertThat(skipped.at()).isBetween(start, Instant.now());
+    assertThat(skipped.until()).isBetween(start.plus(HOUR), Instant.now().plus(HOUR));
+    assertThat(runs).isEmpty();
+  }
+
+  @Test
+  void onceWithPermitsRunsOnceForEach() throws Exception {
+    var two = DEFAULTS.withShare(2).withWait(Duration.ofMillis(200));
+    for (int i = 0; i < 3; i++) {
+      locks.once("job", HOUR, two, runs::add);
+    }
+    assertThat(runs).hasSize(2);
   }
 }

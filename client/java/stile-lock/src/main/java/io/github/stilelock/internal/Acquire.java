@@ -131,6 +131,9 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   @Nullable String missingProfile(Connection connection) {
+    if (!terms.value().isEmpty() && !connection.supports("value")) {
+      return "value";
+    }
     return terms.share() == 1 || connection.supports("share") ? null : "share";
   }
 
@@ -162,7 +165,9 @@ public final class Acquire extends Seeker<Grant> {
     hasSent = true;
     Request last = connection.lastAcquire(terms.key());
     String proof = connection.supports("resume") ? nonceFor(connection, last, now) : "";
-    String line = Wire.acquire(terms.key(), waitMillis, terms.leaseMillis(), proof, terms.share());
+    String line =
+        Wire.acquire(
+            terms.key(), waitMillis, terms.leaseMillis(), proof, terms.share(), terms.value());
     pending = connection.send(line, terms.key(), proof, this, now);
     pending.latestDeadline = last == null ? deadline : Math.max(deadline, last.latestDeadline);
     pending.movedFrom = nonce.movedFrom;
@@ -248,6 +253,10 @@ public final class Acquire extends Seeker<Grant> {
     if (answer.isError("superseded") && nonce.unsettled) {
       // A server has read an older request of this call after this one (SPEC.md 13.10).
       moveOn(request, "answered superseded", now);
+      return;
+    }
+    if (answer.isError("bad-request") && !terms.value().isEmpty()) {
+      search.failUnsupported("value", now);
       return;
     }
     RefusedException error = answer.toException(toString(), answerLost);

@@ -11,11 +11,13 @@ import org.jspecify.annotations.Nullable;
  * @param op the op of the answer
  * @param requestOp the op of the request, or '?' if the server could not tell
  * @param key the key of the request, or "?"
- * @param value the token (A, R, K), nonce (C), address (H, M) or code (E)
- * @param leaseMillis the lease (A, K)
- * @param text the profiles (H) or the explanation (E)
+ * @param value the token (A, R, K, W, F), nonce (C), address (H, M) or code (E)
+ * @param leaseMillis the lease (A, K, W, F)
+ * @param text the profiles (H), the explanation (E) or the holder's value (W)
+ * @param holders the number of holders (W)
  */
-record Answer(char op, char requestOp, String key, String value, long leaseMillis, String text) {
+record Answer(
+    char op, char requestOp, String key, String value, long leaseMillis, String text, int holders) {
   private static final String MAX_TOKEN = Long.toUnsignedString(-1);
   private static final Set<String> NO_EFFECT =
       Set.of(
@@ -31,6 +33,10 @@ record Answer(char op, char requestOp, String key, String value, long leaseMilli
           "version",
           "no-active",
           "stopping");
+
+  Answer(char op, char requestOp, String key, String value, long leaseMillis, String text) {
+    this(op, requestOp, key, value, leaseMillis, text, 0);
+  }
 
   boolean isError(String code) {
     return op == 'E' && value.equals(code);
@@ -69,12 +75,15 @@ record Answer(char op, char requestOp, String key, String value, long leaseMilli
     if (!isOp(fields[0]) || !Wire.isKey(field(fields, 1))) {
       return null;
     }
+    if (fields[0].equals("W")) {
+      return parseHolder(fields);
+    }
     return parseResult(line.charAt(0), fields[1], field(fields, 2), field(fields, 3));
   }
 
   private static @Nullable Answer parseResult(char op, String key, String value, String last) {
     return switch (op) {
-      case 'A', 'K' -> {
+      case 'A', 'K', 'F' -> {
         long lease = parseMillis(last);
         yield isToken(value) && lease >= 0 ? new Answer(op, op, key, value, lease, "") : null;
       }
@@ -88,6 +97,15 @@ record Answer(char op, char requestOp, String key, String value, long leaseMilli
               : null;
       default -> null;
     };
+  }
+
+  private static @Nullable Answer parseHolder(String[] fields) {
+    long lease = parseMillis(field(fields, 3));
+    int holders = Wire.isNumber(field(fields, 4), 9) ? Integer.parseInt(fields[4]) : 0;
+    String value = field(fields, 5).startsWith("=") ? Wire.parseValue(fields[5]) : "";
+    return isToken(field(fields, 2)) && lease >= 0 && holders > 0 && value != null
+        ? new Answer('W', 'W', fields[1], fields[2], lease, value, holders)
+        : null;
   }
 
   private static @Nullable Answer parseRedirect(String[] fields) {

@@ -20,6 +20,8 @@ final class Connection {
   private static final long PING_WHEN_IDLE = 15 * SECOND;
   private static final long SILENT_AFTER_PING = 200 * MILLISECOND;
   private static final long RESET_AFTER_PING = 2 * SECOND;
+  private static final long PROFILES_FRESH_FOR = 3 * SECOND;
+  static final String HELLO_REFUSED = "hello refused: ";
 
   // A server may close a connection with more than 1,024 unanswered requests. Acquires stop
   // earlier, to leave room for the releases that they wait for.
@@ -59,6 +61,8 @@ final class Connection {
   private long readAt = -1;
   private long busySince;
   private long usedAt;
+  private String hello = "";
+  private long greetedAt;
   private long lastAnsweredSentAt;
 
   Connection(Machine machine, Endpoint endpoint) {
@@ -121,18 +125,35 @@ final class Connection {
   void established(Address peer, String secret, long now) {
     this.peer = peer;
     state = State.GREETING;
-    send(Wire.hello(machine.settings.name(), secret), "1", "", this::greeted, now);
+    hello = Wire.hello(machine.settings.name(), secret);
+    greet(now);
   }
 
-  private void greeted(Request hello, Answer answer, long now) {
+  private void greet(long now) {
+    greetedAt = Timers.NEVER;
+    send(hello, "1", "", this::greeted, now);
+  }
+
+  /** Asks for the profiles again unless they are fresh. Returns whether an answer is due. */
+  boolean refreshProfiles(long now) {
+    if (now - PROFILES_FRESH_FOR > greetedAt) {
+      greet(now);
+    }
+    return greetedAt == Timers.NEVER;
+  }
+
+  private void greeted(Request request, Answer answer, long now) {
     if (answer.op() == 'H') {
       profiles = List.of(answer.text().split(","));
     } else if (!answer.isError("unknown-op")) {
-      fail("hello refused: " + answer.explanation(), now);
+      fail(HELLO_REFUSED + answer.explanation(), now);
       return;
     }
-    state = State.LIVE;
-    endpoint.connected(this, now);
+    greetedAt = now;
+    if (state == State.GREETING) {
+      state = State.LIVE;
+      endpoint.connected(this, now);
+    }
     machine.connectionsChanged(now);
   }
 
@@ -216,7 +237,7 @@ final class Connection {
 
   private boolean matches(Request request, Answer answer) {
     return switch (answer.op()) {
-      case 'R', 'K', 'C' -> answer.value().equals(request.proof);
+      case 'R', 'K', 'F', 'C' -> answer.value().equals(request.proof);
       case 'A' -> !machine.knowsToken(answer.value()) || request.owner.hasMovedOn(request);
       default -> true;
     };

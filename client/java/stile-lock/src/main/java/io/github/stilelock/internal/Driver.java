@@ -11,7 +11,6 @@ import java.security.SecureRandom;
 import java.time.Duration;
 import java.util.Base64;
 import java.util.List;
-import java.util.Objects;
 import java.util.Queue;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
@@ -117,14 +116,28 @@ public final class Driver {
 
   /** Returns how long a call looks for an active server. */
   public Duration retryFor() {
-    return Objects.requireNonNullElse(
-        machine.settings.retryFor(), Duration.ofNanos(Search.RETRY_FOR));
+    return machine.settings.retryForOrDefault();
   }
 
   public Acquire acquire(Terms terms) {
     var acquire = new Acquire(machine, terms);
     execute(acquire::start);
     return acquire;
+  }
+
+  /** With a token, or 0 for none, the call waits until the holder is another. */
+  public Who who(String key, @Nullable Long token) {
+    var who = new Who(machine, key, token == null ? null : Long.toUnsignedString(token));
+    execute(who::start);
+    return who;
+  }
+
+  public Once once(Terms terms, Period period, Once.Host host) {
+    return new Once(machine, this::execute, host, terms, period);
+  }
+
+  public void stopRenewing(Grant grant) {
+    execute(grant::stopRenewing);
   }
 
   public Seeker<Grant> resume(Terms terms, long token) {

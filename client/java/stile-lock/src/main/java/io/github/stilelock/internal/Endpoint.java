@@ -149,7 +149,7 @@ final class Endpoint {
     }
     failure = dialling && !failedIps.isEmpty() ? failedIps + route + ": " + reason : reason;
     if (further) {
-      if (dialling) {
+      if (dialling || retirement.at() != Timers.NEVER) { // Otherwise it was closed as idle.
         pool.furtherFailed(failure, now);
       }
       dialTimeout.stop();
@@ -219,6 +219,10 @@ final class Endpoint {
     } else {
       connection.fail("the further connection is idle", now);
     }
+  }
+
+  boolean isUnauthorized() {
+    return live() == null && failure.contains(Connection.HELLO_REFUSED + "unauthorized");
   }
 
   String status() {

@@ -15,7 +15,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
 
   private record Failure(int turn, boolean redirected) {}
 
-  private final String profile;
+  final String profile;
   private final Map<Address, Failure> failures = new HashMap<>();
   private int turns;
   private @Nullable Endpoint redirect;

@@ -249,6 +249,18 @@ public final class Grant {
     return over.send(Wire.keep(terms.key(), token, millis), terms.key(), token, owner, now);
   }
 
+  /** From now on a release could remove the record: SPEC.md 13.23. */
+  Request sendRecord(Connection over, long millis, Keep keep, long now) {
+    released = true;
+    return over.send(
+        Wire.finish(terms.key(), token, millis, keep.record), terms.key(), token, keep, now);
+  }
+
+  void stopRenewing(long now) {
+    renews = false;
+    schedule();
+  }
+
   /** A server may read the keep at any time from now on, and it may shorten the lease. */
   void keepSent(long millis, long now) {
     long certain = Math.min(millis, Math.max(leaseMillis, Wire.GUARANTEED_LEASE_MILLIS));
@@ -286,6 +298,9 @@ public final class Grant {
   void keepFailed(Keep keep, StileException error, long now) {
     keeps.remove(keep);
     keep.fail(error);
+    if (!keep.record.isEmpty()) {
+      forget();
+    }
     if (keep.purpose == Keep.Purpose.AUTOMATIC) {
       renews &= !(error instanceof UnsupportedException);
       renewNotBefore = now + FollowUp.RESEND_EVERY;

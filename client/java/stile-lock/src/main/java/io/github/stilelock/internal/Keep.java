@@ -18,6 +18,10 @@ final class Keep extends FollowUp {
   }
 
   final Purpose purpose;
+
+  /** The value with which a final keep turns the grant into a record (SPEC.md 4.8), or "". */
+  final String record;
+
   private final Grant grant;
   private long leaseMillis;
   private final Timers.Timer timer;
@@ -26,7 +30,12 @@ final class Keep extends FollowUp {
   private long notBefore;
 
   Keep(Machine machine, Grant grant, long leaseMillis, Purpose purpose) {
-    super(machine, "keep");
+    this(machine, grant, leaseMillis, purpose, "");
+  }
+
+  Keep(Machine machine, Grant grant, long leaseMillis, Purpose purpose, String record) {
+    super(machine, record.isEmpty() ? "keep" : "value");
+    this.record = record;
     this.grant = grant;
     this.leaseMillis = leaseMillis;
     this.purpose = purpose;
@@ -58,11 +67,11 @@ final class Keep extends FollowUp {
   private boolean noServerRenews() {
     List<Connection> usable = machine.rotation.usable();
     for (Connection connection : usable) {
-      if (connection.supports("keep")) {
+      if (connection.supports(profile)) {
         return false;
       }
     }
-    return !usable.isEmpty() && !grant.connection().supports("keep");
+    return !usable.isEmpty() && !grant.connection().supports(profile);
   }
 
   private void send(Connection connection, long now) {
@@ -72,7 +81,10 @@ final class Keep extends FollowUp {
     if (purpose == Purpose.CHECK) {
       leaseMillis = grant.millisLeft(now);
     }
-    pending = grant.sendKeep(connection, leaseMillis, this, now);
+    pending =
+        record.isEmpty()
+            ? grant.sendKeep(connection, leaseMillis, this, now)
+            : grant.sendRecord(connection, leaseMillis, this, now);
     notBefore = now + RESEND_EVERY;
     if (purpose != Purpose.FINAL) {
       grant.keepSent(leaseMillis, now);
@@ -91,7 +103,7 @@ final class Keep extends FollowUp {
     if (latest) {
       pending = null;
     }
-    if (answer.op() == 'K') {
+    if (answer.op() == 'K' || answer.op() == 'F') {
       grant.kept(this, request, answer.leaseMillis(), now);
     } else if (latest && !isDone()) {
       notKept(request, answer, now);
@@ -112,7 +124,8 @@ final class Keep extends FollowUp {
   }
 
   private UnsupportedException unsupported() {
-    return new UnsupportedException(this + ": the server does not renew leases", mayHaveHappened());
+    String lacks = record.isEmpty() ? "renew leases" : "keep records";
+    return new UnsupportedException(this + ": the server does not " + lacks, mayHaveHappened());
   }
 
   @Override
@@ -142,6 +155,6 @@ final class Keep extends FollowUp {
 
   @Override
   public String toString() {
-    return "renewal of " + grant;
+    return (record.isEmpty() ? "renewal of " : "record of ") + grant;
   }
 }

@@ -55,7 +55,7 @@ final class Pool {
   }
 
   void furtherFailed(String reason, long now) {
-    failure = "cannot open a further connection: " + reason;
+    failure = "a further connection failed: " + reason;
     backoffUntil = now + Backoff.after(failures++);
     warn(failure);
   }

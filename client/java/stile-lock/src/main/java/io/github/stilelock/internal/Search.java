@@ -5,6 +5,7 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
+import io.github.stilelock.RefusedException;
 import io.github.stilelock.UnsupportedException;
 import io.github.stilelock.internal.Seeker.Fit;
 import java.time.Duration;
@@ -65,8 +66,11 @@ final class Search {
   @Nullable Connection next(long now) {
     Connection named = named();
     if (named != null && call.missingProfile(named) != null) {
-      redirect = null;
-      failUnsupported(named, now);
+      if (mayGainProfile(named, now)) {
+        call.waitIn(machine.awaitingConnection);
+      } else {
+        failUnsupported(named, now);
+      }
       return null;
     }
     boolean rotates = named == null || !mayAsk(named);
@@ -186,6 +190,7 @@ final class Search {
         capable = true;
       } else if (live != null) {
         incapable = live;
+        dialling |= mayGainProfile(live, now);
       } else if (!endpoint.wasDialledSince(dialsBeforeRound)) {
         endpoint.demand(now);
         dialling = true;
@@ -199,6 +204,10 @@ final class Search {
     } else if (connected) {
       String message = call + ": no server is active " + this;
       call.giveUp(new NoActiveException(message, call.mayHaveHappened()), now);
+    } else if (call instanceof Who
+        && machine.rotation.endpoints.stream().anyMatch(Endpoint::isUnauthorized)) {
+      // A watch outlasts servers that cannot be reached, but must not hide a wrong secret.
+      call.giveUp(new RefusedException(call + ": refused " + this, false, "unauthorized"), now);
     } else {
       String message = call + ": no server could be reached " + this;
       call.giveUp(new NoConnectionException(message, call.mayHaveHappened()), now);
@@ -218,6 +227,11 @@ final class Search {
       return true;
     }
     return dialling;
+  }
+
+  /** A cluster may begin to list the profile "value" while a connection is open: SPEC.md 13.20. */
+  private boolean mayGainProfile(Connection connection, long now) {
+    return "value".equals(call.missingProfile(connection)) && connection.refreshProfiles(now);
   }
 
   private void failUnsupported(Connection connection, long now) {

@@ -18,4 +18,8 @@ public record Settings(
     String name,
     boolean onlyListed,
     @Nullable Duration retryFor,
-    Duration connectTimeout) {}
+    Duration connectTimeout) {
+  Duration retryForOrDefault() {
+    return retryFor != null ? retryFor : Duration.ofNanos(Search.RETRY_FOR);
+  }
+}

@@ -10,6 +10,21 @@ package io.github.stilelock.internal;
  * @param renews whether the client renews the lease
  * @param leads whether the holder hears of a loss before the lease ends, so that it can stop in
  *     time
+ * @param value the bytes of the value, or ""
  */
 public record Terms(
-    String key, long waitMillis, long leaseMillis, int share, boolean renews, boolean leads) {}
+    String key,
+    long waitMillis,
+    long leaseMillis,
+    int share,
+    boolean renews,
+    boolean leads,
+    String value) {
+  Terms(String key, long waitMillis, long leaseMillis, int share, boolean renews, boolean leads) {
+    this(key, waitMillis, leaseMillis, share, renews, leads, "");
+  }
+
+  public Terms withWait(long millis) {
+    return new Terms(key, millis, leaseMillis, share, renews, leads, value);
+  }
+}

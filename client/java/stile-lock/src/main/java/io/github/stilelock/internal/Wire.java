@@ -7,6 +7,7 @@ import static java.util.Objects.requireNonNull;
 
 import java.time.Duration;
 import java.util.HexFormat;
+import org.jspecify.annotations.Nullable;
 
 /**
  * The fields and requests of the protocol: SPEC.md 2 and 4.
@@ -23,6 +24,7 @@ public final class Wire {
   /** Every server grants leases of at least this length: SPEC.md 7.1. */
   public static final long GUARANTEED_LEASE_MILLIS = 60_000;
 
+  private static final int MAX_VALUE = 255;
   private static final int MAX_NAME = 64;
   private static final int MAX_SECRET = 255;
   private static final Duration MAX_DURATION = Duration.ofMillis(999_999_999_999L);
@@ -51,6 +53,39 @@ public final class Wire {
   /** Checks a secret and returns its bytes. */
   public static String secret(String text) {
     return field("secret", text, MAX_SECRET);
+  }
+
+  /** Checks a value and returns its bytes. */
+  public static String value(byte[] value) {
+    if (value.length > MAX_VALUE) {
+      throw new IllegalArgumentException(
+          "the value has " + value.length + " bytes: it may have " + MAX_VALUE);
+    }
+    return new String(value, ISO_8859_1);
+  }
+
+  /** Returns the field of a value, or "" for none: SPEC.md 2.9. */
+  static String valueField(String bytes) {
+    var field = new StringBuilder(bytes.isEmpty() ? "" : "=");
+    for (char c : bytes.toCharArray()) {
+      if (c <= ' ' || c == 0x7f || c == '~') {
+        field.append('~').append((char) (c ^ 0x40));
+      } else {
+        field.append(c);
+      }
+    }
+    return field.toString();
+  }
+
+  /** Returns the bytes in a value's field, or null if it is malformed. */
+  static @Nullable String parseValue(String field) {
+    var value = new StringBuilder();
+    for (int i = 1; i < field.length(); i++) {
+      char c = field.charAt(i);
+      value.append(c == '~' && ++i < field.length() ? (char) (field.charAt(i) ^ 0x40) : c);
+    }
+    String bytes = value.toString();
+    return bytes.length() <= MAX_VALUE && valueField(bytes).equals(field) ? bytes : null;
   }
 
   private static String field(String what, String text, int maxLength) {
@@ -160,10 +195,11 @@ public final class Wire {
     return text.toString();
   }
 
-  static String acquire(String key, long waitMillis, long leaseMillis, String nonce, int share) {
-    String wait = waitMillis == NO_QUEUE ? "-1" : seconds(waitMillis);
-    String extras = optional(nonce) + (share == 1 ? "" : " /" + share);
-    return "A " + key + " " + wait + " " + seconds(leaseMillis) + extras + "\n";
+  static String acquire(
+      String key, long waitMillis, long leaseMillis, String nonce, int share, String value) {
+    String extras =
+        optional(nonce) + (share == 1 ? "" : " /" + share) + optional(valueField(value));
+    return "A " + key + " " + limit(waitMillis) + " " + seconds(leaseMillis) + extras + "\n";
   }
 
   static String release(String key, String token) {
@@ -172,6 +208,22 @@ public final class Wire {
 
   static String keep(String key, String token, long leaseMillis) {
     return "K " + key + " " + token + " " + seconds(leaseMillis) + "\n";
+  }
+
+  static String finish(String key, String token, long leaseMillis, String value) {
+    return "F " + key + " " + token + " " + seconds(leaseMillis) + " " + valueField(value) + "\n";
+  }
+
+  static String who(String key) {
+    return "W " + key + "\n";
+  }
+
+  static String who(String key, String token, long waitMillis) {
+    return "W " + key + " " + token + " " + limit(waitMillis) + "\n";
+  }
+
+  private static String limit(long waitMillis) {
+    return waitMillis == NO_QUEUE ? "-1" : seconds(waitMillis);
   }
 
   static String cancel(String key, String nonce) {

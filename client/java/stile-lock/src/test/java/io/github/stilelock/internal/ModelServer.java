@@ -16,7 +16,7 @@ final class ModelServer {
     String answer;
   }
 
-  private record Holder(String nonce, String token, long until) {}
+  private record Holder(String nonce, String token, long until, String record) {}
 
   private final World world;
   private final String key;
@@ -34,6 +34,14 @@ final class ModelServer {
     return holder == null || world.now >= holder.until() ? null : holder.token();
   }
 
+  /** Adds to the lease, as an outage does: SPEC.md 12.4. */
+  void extend(long millis) {
+    if (token() != null) {
+      String lease = Wire.seconds((holder.until() - world.now) / MILLISECOND + millis);
+      hold(holder.nonce(), holder.token(), lease, holder.record());
+    }
+  }
+
   void receive(Connection connection, String line) {
     settle();
     String[] fields = line.split(" ");
@@ -42,8 +50,16 @@ final class ModelServer {
     } else if (fields[0].equals("C")) {
       end(fields[2]);
       world.say(connection, line);
-    } else if (fields[2].equals(token())) {
-      hold(holder.nonce(), holder.token(), fields[0].equals("K") ? fields[3] : "0");
+    } else if (fields[0].equals("W")) {
+      String held =
+          holder == null ? null : withLease("W " + key + " " + token()) + " 1 " + holder.record();
+      world.say(connection, held == null ? "E W " + key + " not-held" : held.strip());
+    } else if (fields[0].equals("F") && fields[2].equals(token())) {
+      spent.add(holder.nonce());
+      hold("", holder.token(), fields[3], fields[4]);
+      world.say(connection, line);
+    } else if (fields[2].equals(token()) && (fields[0].equals("R") || holder.record().isEmpty())) {
+      hold(holder.nonce(), holder.token(), fields[0].equals("K") ? fields[3] : "0", "");
       world.say(connection, line);
     } else {
       world.say(connection, "E " + fields[0] + " " + key + " not-held");
@@ -90,8 +106,8 @@ final class ModelServer {
     }
   }
 
-  private void hold(String nonce, String token, String lease) {
-    holder = new Holder(nonce, token, world.now + millis(lease) * MILLISECOND);
+  private void hold(String nonce, String token, String lease, String record) {
+    holder = new Holder(nonce, token, world.now + millis(lease) * MILLISECOND, record);
     world.later(millis(lease), this::settle);
   }
 
@@ -104,7 +120,7 @@ final class ModelServer {
     var blocked = new HashSet<Connection>();
     for (Waiter waiter : List.copyOf(unanswered)) {
       if (holder == null && waiter.answer == null) {
-        hold(waiter.nonce, Long.toString(++world.tokens), waiter.lease);
+        hold(waiter.nonce, Long.toString(++world.tokens), waiter.lease, "");
         waiter.answer = "A " + key + " " + holder.token();
       }
       if (waiter.answer == null) {

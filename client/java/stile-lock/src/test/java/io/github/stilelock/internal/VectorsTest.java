@@ -47,6 +47,46 @@ class VectorsTest {
   }
 
   @Test
+  void values() throws IOException {
+    assertThat(load("values"))
+        .isNotEmpty()
+        .allMatch(vector -> Wire.valueField(bytes(vector)).equals(field(vector, "wire")))
+        .allMatch(vector -> bytes(vector).equals(Wire.parseValue(field(vector, "wire"))));
+  }
+
+  @Test
+  void valueLines() throws IOException {
+    JsonObject all = read("value-lines").getAsJsonObject();
+    assertThat(objects(all.get("requests")).filter(vector -> vector.has("request")))
+        .isNotEmpty()
+        .allSatisfy(
+            vector ->
+                assertThat(line(vector.getAsJsonObject("request")))
+                    .isEqualTo(field(vector, vector.has("shortest") ? "shortest" : "line") + "\n"));
+    assertThat(objects(all.get("answers")))
+        .isNotEmpty()
+        .allSatisfy(
+            vector ->
+                assertThat(Answer.parse(field(vector, "line")))
+                    .isEqualTo(
+                        vector.get("answer") instanceof JsonObject answer
+                            ? withValue(answer)
+                            : null));
+  }
+
+  private static Answer withValue(JsonObject answer) {
+    char op = field(answer, "op").charAt(0);
+    return new Answer(
+        op,
+        op,
+        field(answer, "key"),
+        field(answer, "token"),
+        number(answer, "lease_ms"),
+        field(answer, "value"),
+        (int) number(answer, "holders"));
+  }
+
+  @Test
   void codes() throws IOException {
     assertThat(load("codes"))
         .isNotEmpty()
@@ -88,20 +128,34 @@ class VectorsTest {
 
   private static void checkRequest(JsonObject vector) {
     JsonObject request = vector.getAsJsonObject("request");
+    assertThat(line(request))
+        .isEqualTo(bytes(request.has("shortest") ? request.get("shortest") : vector));
+  }
+
+  private static String line(JsonObject request) {
     String key = field(request, "key");
     long lease = number(request, "lease_ms");
     int share = request.has("share") ? request.get("share").getAsInt() : 1;
-    String line =
-        switch (field(request, "op")) {
-          case "A" ->
-              Wire.acquire(key, number(request, "wait_ms"), lease, field(request, "nonce"), share);
-          case "R" -> Wire.release(key, field(request, "token"));
-          case "K" -> Wire.keep(key, field(request, "token"), lease);
-          case "C" -> Wire.cancel(key, field(request, "nonce"));
-          case "P" -> Wire.ping(key);
-          default -> Wire.hello(field(request, "name"), field(request, "secret"));
-        };
-    assertThat(line).isEqualTo(bytes(request.has("shortest") ? request.get("shortest") : vector));
+    return switch (field(request, "op")) {
+      case "A" ->
+          Wire.acquire(
+              key,
+              number(request, "wait_ms"),
+              lease,
+              field(request, "nonce"),
+              share,
+              field(request, "value"));
+      case "F" -> Wire.finish(key, field(request, "token"), lease, field(request, "value"));
+      case "W" ->
+          !field(request, "token").equals("0") || number(request, "wait_ms") != Wire.NO_QUEUE
+              ? Wire.who(key, field(request, "token"), number(request, "wait_ms"))
+              : Wire.who(key);
+      case "R" -> Wire.release(key, field(request, "token"));
+      case "K" -> Wire.keep(key, field(request, "token"), lease);
+      case "C" -> Wire.cancel(key, field(request, "nonce"));
+      case "P" -> Wire.ping(key);
+      default -> Wire.hello(field(request, "name"), field(request, "secret"));
+    };
   }
 
   private static void checkLines(JsonObject vector) {
@@ -122,9 +176,16 @@ class VectorsTest {
   }
 
   private static Stream<JsonObject> load(String name) throws IOException {
-    String json = Files.readString(Path.of("../../../protocol/testdata/vectors", name + ".json"));
-    return JsonParser.parseString(json).getAsJsonArray().asList().stream()
-        .map(JsonElement::getAsJsonObject);
+    return objects(read(name));
+  }
+
+  private static JsonElement read(String name) throws IOException {
+    return JsonParser.parseString(
+        Files.readString(Path.of("../../../protocol/testdata/vectors", name + ".json")));
+  }
+
+  private static Stream<JsonObject> objects(JsonElement list) {
+    return list.getAsJsonArray().asList().stream().map(JsonElement::getAsJsonObject);
   }
 
   private static Stream<DynamicTest> tests(Stream<JsonObject> vectors, Consumer<JsonObject> check) {

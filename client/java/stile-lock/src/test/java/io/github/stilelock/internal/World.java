@@ -209,7 +209,7 @@ final class World {
     private void serve(Connection connection, String line) {
       String[] fields = line.split(" ");
       switch (fields[0]) {
-        case "H" -> say(connection, "H 1 " + address + " keep,ping,hello,resume,share");
+        case "H" -> say(connection, "H 1 " + address + " keep,ping,hello,resume,share,value");
         case "A" -> say(connection, "A " + fields[1] + " " + ++tokens + " " + fields[3]);
         default -> say(connection, line);
       }

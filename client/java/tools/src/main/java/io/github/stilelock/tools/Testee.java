@@ -2,15 +2,20 @@ package io.github.stilelock.tools;
 
 import static java.nio.charset.StandardCharsets.UTF_8;
 
+import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
 import io.github.stilelock.ClientClosedException;
+import io.github.stilelock.Every;
+import io.github.stilelock.Holder;
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.LockGroup;
 import io.github.stilelock.LockOptions;
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.OnceResult;
 import io.github.stilelock.RefusedException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileBuilder;
@@ -18,11 +23,14 @@ import io.github.stilelock.StileException;
 import io.github.stilelock.StileLock;
 import io.github.stilelock.UndeliveredException;
 import io.github.stilelock.UnsupportedException;
+import io.github.stilelock.Watch;
 import java.io.BufferedReader;
 import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.time.Duration;
+import java.util.HexFormat;
+import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.StringJoiner;
@@ -33,7 +41,7 @@ public final class Testee {
   private static final String HANDSHAKE =
       """
       {"stile_testee":1,"client":"stile-java","version":"VERSION","profiles":\
-      ["core","keep","ping","hello","resume","share","secret","limits","block","forget"]}""";
+      ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget"]}""";
   private static final Map<Class<?>, String> ERRORS =
       Map.of(
           NotGrantedException.class, "timeout",
@@ -49,6 +57,7 @@ public final class Testee {
 
   private final PrintStream out = new PrintStream(System.out, true, UTF_8);
   private final Map<Long, StileLock> locks = new ConcurrentHashMap<>();
+  private final Map<Long, LockGroup> groups = new ConcurrentHashMap<>();
   private final Map<Long, Thread> callers = new ConcurrentHashMap<>();
   private volatile Stile client;
 
@@ -103,7 +112,11 @@ public final class Testee {
     switch (command) {
       case "dial" -> client = dial(request);
       case "acquire" -> describe(acquire(request), reply);
-      case "release" -> lock(request).release();
+      case "acquire_all" -> acquireAll(request);
+      case "holder" -> describe(client.holder(key(request)), reply);
+      case "watch" -> reply.add("seen", watch(request));
+      case "once" -> once(request, reply);
+      case "release" -> release(request);
       case "keep" -> describe(keep(lock(request), number(request, "lease_ms")), reply);
       case "lock" -> describe(lock(request), reply);
       case "cancel" ->
@@ -138,12 +151,69 @@ public final class Testee {
 
   private StileLock acquire(JsonObject request) throws InterruptedException {
     long id = number(request, "id");
-    StileLock lock =
-        client.acquire(
-            request.has("key") ? request.get("key").getAsString() : "", options(request));
+    StileLock lock = client.acquire(key(request), options(request));
     locks.put(id, lock);
     lock.onLost(() -> out.println("{\"event\":\"lost\",\"lock\":" + id + "}"));
     return lock;
+  }
+
+  private void acquireAll(JsonObject request) throws InterruptedException {
+    var keys = request.getAsJsonArray("keys").asList().stream().map(JsonElement::getAsString);
+    groups.put(number(request, "id"), client.acquireAll(keys.toList(), options(request)));
+  }
+
+  private void release(JsonObject request) throws InterruptedException {
+    LockGroup group = groups.get(number(request, "lock"));
+    if (group != null) {
+      group.release();
+    } else {
+      lock(request).release();
+    }
+  }
+
+  private JsonArray watch(JsonObject request) throws InterruptedException {
+    Watch watch = client.watch(key(request));
+    var seen = new JsonArray();
+    while (seen.size() < number(request, "count")) {
+      var holder = new JsonObject();
+      describe(watch.next(), holder);
+      seen.add(holder);
+    }
+    return seen;
+  }
+
+  private void once(JsonObject request, JsonObject reply) throws IOException, InterruptedException {
+    OnceResult result =
+        client.runOnce(
+            key(request),
+            Every.of(Duration.ofMillis(number(request, "period_ms"))),
+            options(request),
+            lock -> {
+              if (flag(request, "fail")) {
+                throw new IOException("the job failed");
+              }
+            });
+    reply.addProperty("result", result.getClass().getSimpleName().toLowerCase(Locale.ROOT));
+    if (result instanceof OnceResult.Skipped skipped) {
+      reply.addProperty("by", skipped.by());
+    }
+  }
+
+  private static String key(JsonObject request) {
+    return request.has("key") ? request.get("key").getAsString() : "";
+  }
+
+  private static void describe(Optional<Holder> found, JsonObject reply) {
+    reply.addProperty("held", found.isPresent());
+    found.ifPresent(
+        holder -> {
+          reply.addProperty("token", Long.toUnsignedString(holder.token()));
+          reply.addProperty("holders", holder.holders());
+          reply.addProperty("expires_in_ms", holder.expiresIn().toMillis());
+          if (holder.valueBytes().length > 0) {
+            reply.addProperty("value", HexFormat.of().formatHex(holder.valueBytes()));
+          }
+        });
   }
 
   private static LockOptions options(JsonObject request) {
@@ -159,6 +229,9 @@ public final class Testee {
     if (request.has("share")) {
       int share = request.get("share").getAsInt();
       options = share == 0 ? options.shared() : options.withShare(share);
+    }
+    if (request.has("value")) {
+      options = options.withValue(HexFormat.of().parseHex(request.get("value").getAsString()));
     }
     return flag(request, "renew") ? options : options.withoutRenewal();
   }

@@ -1,0 +1,109 @@
+package io.github.stilelock;
+
+import static java.util.Objects.requireNonNull;
+
+import java.util.Collections;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
+import org.jspecify.annotations.Nullable;
+
+/** The locks of several keys. {@link Stile#acquireAll} returns it. Close it to release them all. */
+public final class LockGroup implements AutoCloseable {
+  /** Work that runs under several locks. */
+  @FunctionalInterface
+  public interface Work<T extends @Nullable Object, E extends Exception> {
+    /** Does the work, and returns its result. */
+    T call(LockGroup locks) throws E, InterruptedException;
+  }
+
+  private final Map<String, StileLock> locks = new LinkedHashMap<>();
+
+  /** Completes with a message when the first lock is lost. */
+  final CompletableFuture<String> lost = new CompletableFuture<>();
+
+  LockGroup() {}
+
+  void add(StileLock lock) {
+    locks.put(lock.key(), lock);
+    lock.lost().thenAccept(lost::complete);
+  }
+
+  /** Returns the lock of each key, which has its token. */
+  public Map<String, StileLock> locks() {
+    return Collections.unmodifiableMap(locks);
+  }
+
+  /** Returns whether all locks are held. */
+  public boolean isHeld() {
+    return locks.values().stream().allMatch(StileLock::isHeld);
+  }
+
+  /** Like {@link StileLock#onLost}. The action runs once, when the first lock is lost. */
+  public void onLost(Runnable action) {
+    requireNonNull(action, "action");
+    var ran = new AtomicBoolean();
+    for (StileLock lock : locks.values()) {
+      lock.onLost(
+          () -> {
+            if (!ran.getAndSet(true)) {
+              action.run();
+            }
+          });
+    }
+  }
+
+  /** Like {@link StileLock#release}, for all locks. Later errors are suppressed in the first. */
+  public void release() throws InterruptedException {
+    Futures.get(startRelease());
+  }
+
+  /** Like {@link StileLock#close}, for all locks. Later errors are suppressed in the first. */
+  @Override
+  public void close() {
+    CompletableFuture<@Nullable Void> confirmation = startRelease();
+    if (!locks.isEmpty()
+        && !locks.values().iterator().next().awaitClose(confirmation)
+        && lost.isDone()) {
+      throw new LeaseLostException(lost.join(), false);
+    }
+  }
+
+  private CompletableFuture<@Nullable Void> startRelease() {
+    CompletableFuture<@Nullable Throwable> error = CompletableFuture.completedFuture(null);
+    for (StileLock lock : locks.values()) {
+      error = error.thenCombine(lock.startRelease().handle((none, e) -> e), LockGroup::suppress);
+    }
+    return error.thenCompose(
+        e ->
+            e == null
+                ? CompletableFuture.completedFuture(null)
+                : CompletableFuture.failedFuture(e));
+  }
+
+  private static @Nullable Throwable suppress(@Nullable Throwable first, @Nullable Throwable next) {
+    if (first != null && next != null) {
+      first.addSuppressed(next);
+    }
+    return first == null ? next : first;
+  }
+
+  <T extends @Nullable Object, E extends Exception> T callAndClose(Work<T, E> work)
+      throws E, InterruptedException {
+    var interrupter = new Interrupter();
+    try (this;
+        interrupter) {
+      locks.values().forEach(StileLock::checkHeldBeforeWork);
+      onLost(interrupter::interrupt);
+      return work.call(this);
+    } catch (InterruptedException e) {
+      throw interrupter.explain(e, lost);
+    }
+  }
+
+  @Override
+  public String toString() {
+    return "LockGroup" + locks.values();
+  }
+}

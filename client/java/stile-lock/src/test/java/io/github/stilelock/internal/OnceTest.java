@@ -1,0 +1,181 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.MILLISECOND;
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.OnceResult;
+import io.github.stilelock.StileException;
+import java.time.Duration;
+import java.time.Instant;
+import java.time.temporal.ChronoUnit;
+import java.util.HashMap;
+import java.util.Map;
+import java.util.Random;
+import java.util.concurrent.CompletableFuture;
+import org.junit.jupiter.api.Test;
+
+/** SPEC.md 13.23, in virtual time. */
+class OnceTest implements Once.Host {
+  private static final Period MINUTE =
+      new Period() {
+        @Override
+        public Instant until(Instant called) {
+          return called.plus(SKEW).truncatedTo(ChronoUnit.MINUTES).plusSeconds(60);
+        }
+
+        @Override
+        public Instant horizon(Instant called, Duration wait) {
+          return called.plus(SKEW);
+        }
+
+        @Override
+        public Duration longest() {
+          return Duration.ofMinutes(1);
+        }
+      };
+
+  private final World world = new World(1);
+  private final World.Server server = world.servers.get(0);
+  private final ModelServer table = new ModelServer(world, "job");
+  private final Random random = new Random(1);
+  private final Map<Instant, Integer> successes = new HashMap<>();
+  private final Map<String, Integer> outcomes = new HashMap<>();
+
+  @Override
+  public Instant now() {
+    return Instant.EPOCH.plusNanos(world.now);
+  }
+
+  @Override
+  public void sleep(Duration duration) {
+    world.run(Wire.ceilMillis(duration.toNanos()));
+  }
+
+  @Override
+  public <T> T await(CompletableFuture<T> future) {
+    for (int step = 1; !future.isDone(); step = Math.min(2 * step, 100)) {
+      world.run(step);
+    }
+    if (World.failure(future) instanceof RuntimeException e) {
+      throw e;
+    }
+    return future.join();
+  }
+
+  private Once once() {
+    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
+    return new Once(world.machine, command -> command.accept(world.now), this, terms, MINUTE);
+  }
+
+  @Test
+  void exactlyOneSuccessInEachPeriod() throws InterruptedException {
+    server.on("ARKCWF", this::receive);
+    for (int minute = 1; minute <= 3000; minute++) {
+      world.run(
+          Math.max(0, minute * 60_000L - 4000 + random.nextInt(8000) - world.now / MILLISECOND));
+      Instant until = MINUTE.until(now());
+      call(true);
+      call(true);
+      while (!successes.containsKey(until)) {
+        call(false);
+      }
+      assertThat(successes).containsEntry(until, 1);
+    }
+    assertThat(successes).hasSize(3000);
+    assertThat(outcomes).containsOnlyKeys("Ran", "Skipped", "Busy", "error");
+    assertThat(outcomes.values()).allMatch(count -> count > 50);
+  }
+
+  /** Loses requests and answers, and delivers copies much later. */
+  private void receive(Connection connection, String line) {
+    int fate = random.nextInt(30);
+    if (fate != 0) {
+      table.receive(connection, line);
+    }
+    if (fate < 2) {
+      connection.fail("connection reset", world.now);
+      if (!line.startsWith("A")) {
+        world.later(random.nextInt(70_000), () -> table.receive(connection, line));
+      }
+    }
+  }
+
+  private void perhapsRestart() {
+    if (!server.down && random.nextInt(8) == 0) {
+      int millis = random.nextInt(3000);
+      server.crash();
+      table.extend(5L * millis);
+      world.later(millis, () -> server.down = false);
+    }
+  }
+
+  private void call(boolean troubled) throws InterruptedException {
+    Instant until = MINUTE.until(now());
+    Once once = once();
+    if (troubled) {
+      perhapsRestart();
+    }
+    try {
+      OnceResult result = once.claim();
+      if (result instanceof OnceResult.Skipped skipped) {
+        assertThat(successes).containsKey(until);
+        assertThat(skipped.until()).isEqualTo(until);
+      } else if (result == null) {
+        work(once, until, troubled);
+      }
+      outcomes.merge(result == null ? "Ran" : result.getClass().getSimpleName(), 1, Integer::sum);
+    } catch (StileException e) {
+      outcomes.merge("error", 1, Integer::sum);
+      world.run(200);
+    }
+  }
+
+  private void work(Once once, Instant until, boolean troubled) throws InterruptedException {
+    if (troubled && random.nextInt(6) == 0) {
+      call(false); // Another machine asks meanwhile.
+      world.run(2000); // By now a renewal is under way.
+    }
+    if (troubled) {
+      perhapsRestart();
+    }
+    if (troubled && random.nextInt(4) == 0) {
+      await(world.release(once.grant()));
+    } else {
+      successes.merge(until, 1, Integer::sum);
+      await(once.finish());
+    }
+  }
+
+  @Test
+  void oldServersKeepTheKeyInstead() throws InterruptedException {
+    server.answer("W", "E W job unknown-op");
+    Once once = once();
+    assertThat(once.claim()).isNull();
+    await(once.finish());
+    assertThat(server.received("KRF")).singleElement().asString().startsWith("K job 101 59.");
+
+    server.answer("A", "T job");
+    assertThat(once().claim()).isEqualTo(new OnceResult.Busy());
+    server.ignore("A");
+    assertThatThrownBy(once()::claim).isInstanceOf(NotGrantedException.class);
+  }
+
+  @Test
+  void nothingFollowsARecordThatIsNeverConfirmed() throws InterruptedException {
+    server.answer("W", "E W job not-held");
+    server.ignore("F");
+    Once once = once();
+    once.claim();
+    var recorded = once.finish();
+    world.run(30_000);
+    world.release(once.grant());
+    world.run(30_000);
+    assertThat(recorded).isCompletedExceptionally();
+    assertThat(server.received("KRF"))
+        .singleElement()
+        .asString()
+        .matches("F job 101 59.\\d+ =once~`until=1970-01-01T00:01:00.000Z~`at=\\S{24}~`by=test");
+  }
+}
