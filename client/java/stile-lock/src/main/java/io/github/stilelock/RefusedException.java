@@ -1,7 +1,8 @@
 package io.github.stilelock;
 
 /** A server refused the request, or the client has too many waiting calls (code {@code limit}). */
-public final class RefusedException extends StileException {
+public sealed class RefusedException extends StileException
+    permits ForbiddenException, OverQuotaException {
   private static final long serialVersionUID = 1L;
 
   private final String code;

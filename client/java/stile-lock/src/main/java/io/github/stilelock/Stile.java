@@ -289,7 +289,8 @@ public final class Stile implements AutoCloseable {
    * coincides with the interrupt for a lost lock.
    *
    * @throws InterruptedException if someone else interrupts the thread; the lock is released
-   * @throws UnsupportedException if the servers cannot grant the requested share
+   * @throws UnsupportedException if the servers cannot grant the requested share or value
+   * @throws ForbiddenException if the client's account may not hold the key
    */
   public void lead(String key, LockOptions options, LockedRunnable<Exception> work)
       throws InterruptedException {
@@ -303,7 +304,7 @@ public final class Stile implements AutoCloseable {
         pause = backoff.millisAfterTerm(serveTerm(acquire(key, terms), work));
       } catch (ClientClosedException e) {
         return;
-      } catch (UnsupportedException e) {
+      } catch (UnsupportedException | ForbiddenException e) {
         throw e;
       } catch (StileException e) {
         driver.logger().log(Level.WARNING, "cannot lead: " + e.getMessage());

@@ -47,7 +47,8 @@ public final class Watch {
         }
         warned = false;
       } catch (NoConnectionException | NoActiveException | RefusedException e) {
-        if (e instanceof RefusedException refused && !refused.code().matches("queue-full|limit")) {
+        if (e instanceof RefusedException refused
+            && !refused.code().matches("queue-full|over-quota|limit")) {
           throw e;
         }
         if (!warned) {

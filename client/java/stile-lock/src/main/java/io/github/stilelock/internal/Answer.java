@@ -1,5 +1,7 @@
 package io.github.stilelock.internal;
 
+import io.github.stilelock.ForbiddenException;
+import io.github.stilelock.OverQuotaException;
 import io.github.stilelock.RefusedException;
 import java.util.List;
 import java.util.Set;
@@ -52,10 +54,14 @@ record Answer(
   }
 
   RefusedException toException(String call, boolean mayHaveHappened) {
-    return new RefusedException(
-        call + ": refused: " + explanation(),
-        mayHaveHappened || !NO_EFFECT.contains(value),
-        Wire.show(value));
+    String message = call + ": refused: " + explanation();
+    return switch (value) {
+      case "forbidden" -> new ForbiddenException(message, mayHaveHappened);
+      case "over-quota" -> new OverQuotaException(message, mayHaveHappened);
+      default ->
+          new RefusedException(
+              message, mayHaveHappened || !NO_EFFECT.contains(value), Wire.show(value));
+    };
   }
 
   /** Returns null if the line is malformed. */

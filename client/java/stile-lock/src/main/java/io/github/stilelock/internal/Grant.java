@@ -4,6 +4,7 @@ import static io.github.stilelock.internal.Timers.MILLISECOND;
 import static io.github.stilelock.internal.Timers.NEVER;
 import static io.github.stilelock.internal.Timers.SECOND;
 
+import io.github.stilelock.ForbiddenException;
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.StileException;
 import io.github.stilelock.UnsupportedException;
@@ -17,6 +18,7 @@ import org.jspecify.annotations.Nullable;
 /** A granted lock and its lease: SPEC.md 13.11. Any thread may call the public methods. */
 public final class Grant {
   private static final long MAX_LEADER_NOTICE = 10 * SECOND;
+  private static final long RETRY_FORBIDDEN = 3 * SECOND;
 
   final String token;
   private final Machine machine;
@@ -303,7 +305,8 @@ public final class Grant {
     }
     if (keep.purpose == Keep.Purpose.AUTOMATIC) {
       renews &= !(error instanceof UnsupportedException);
-      renewNotBefore = now + FollowUp.RESEND_EVERY;
+      renewNotBefore =
+          now + (error instanceof ForbiddenException ? RETRY_FORBIDDEN : FollowUp.RESEND_EVERY);
       machine.log(Level.WARNING, error.getMessage());
     }
     startNextKeep(now);

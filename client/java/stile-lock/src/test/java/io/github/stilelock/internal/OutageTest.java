@@ -3,6 +3,8 @@ package io.github.stilelock.internal;
 import static io.github.stilelock.internal.Timers.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.stilelock.NoConnectionException;
+import io.github.stilelock.OverQuotaException;
 import io.github.stilelock.UndeliveredException;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
@@ -163,5 +165,31 @@ class OutageTest {
     world.release(grant);
     world.run(10);
     assertThat(first.received("R")).hasSize(1);
+  }
+
+  @Test
+  void refusalsOfAnAccountHaveTheirOwnExceptions() {
+    Grant grant = hold(30_000, true);
+    first.answer("K", "E K door forbidden account shop");
+    first.answer("A", "E A door over-quota account shop holds 10 locks");
+    Acquire refused = acquire(30_000, true);
+    world.run(30_000);
+    assertThat(World.failure(refused.result))
+        .isInstanceOf(OverQuotaException.class)
+        .hasMessageContainingAll("door", "holds 10 locks");
+    assertThat(first.received("K")).hasSize(7);
+    assertThat(grant.lost()).isDone();
+  }
+
+  @Test
+  void limitAfterTheHelloReachesTheCaller() {
+    first.crash();
+    first.recover();
+    first.answer("H", "H 1 10.0.0.1:5625 -\nE ? ? limit account shop has 5 connections");
+    Acquire acquire = acquire(30_000, true);
+    world.run(1000);
+    assertThat(World.failure(acquire.result))
+        .isInstanceOf(NoConnectionException.class)
+        .hasMessageContaining("has 5 connections");
   }
 }

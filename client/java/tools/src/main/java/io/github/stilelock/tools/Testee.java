@@ -260,7 +260,11 @@ public final class Testee {
         error instanceof StileException e
             ? e.mayHaveHappened()
             : !(error instanceof IllegalArgumentException);
-    reply.addProperty("error", ERRORS.getOrDefault(error.getClass(), "other"));
+    reply.addProperty(
+        "error",
+        ERRORS.getOrDefault(
+            error instanceof RefusedException ? RefusedException.class : error.getClass(),
+            "other"));
     reply.addProperty("outcome", maybe ? "maybe" : "no");
     reply.addProperty("text", error.toString());
     if (error instanceof RefusedException refused) {
