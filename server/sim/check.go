@@ -27,6 +27,7 @@ type checks struct {
 
 	ages     ages
 	promises promises
+	values   values
 	agreed   agreed
 
 	disturbed []disturbance
@@ -78,6 +79,7 @@ func (s *Sim) initChecks() {
 	s.holds = make(map[string][]*hold)
 	s.ages.init()
 	s.initPromises()
+	s.values = values{of: make(map[uint64]string), records: make(map[uint64]answer)}
 	s.agreed = agreed{votes: make(map[uint64]vote), ended: make(map[string]Time)}
 	s.byEpoch = make(map[replication.Epoch][]*term)
 	s.cuts = make([]int, s.plan.nodes*s.plan.nodes)
@@ -397,6 +399,7 @@ func (s *Sim) termOf(p *process) uint64 {
 // checkReleased is called when an answer goes out.
 func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 	s.noteEnd(h)
+	s.checkRecord(p, h.r, &h.a)
 	if s.plan.quorum && h.a.ofTable() && h.a.term > 0 {
 		s.checkAgreed(p, h.r, &h.a)
 	}
@@ -405,7 +408,7 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 			return // made before the node stepped down
 		}
 		switch h.a.kind {
-		case protocol.OpRelease, protocol.OpKeep, protocol.OpCancel:
+		case protocol.OpRelease, protocol.OpKeep, protocol.OpCancel, protocol.OpFinish, protocol.OpWho:
 			s.fail("n%d answers #%d, and is not active", p.n.id, h.r.id)
 		case protocol.OpAcquire:
 			// A grant of its term whose answer had to wait for earlier ones.
@@ -416,7 +419,7 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 		}
 		return
 	}
-	if h.a.kind == protocol.OpAcquire || h.a.kind == protocol.OpKeep {
+	if h.a.kind == protocol.OpAcquire || h.a.kind == protocol.OpKeep || h.a.kind == protocol.OpFinish {
 		s.longest = max(s.longest, h.a.lease)
 	}
 	if !s.plan.sync || h.a.kind == protocol.OpError || h.a.kind == protocol.OpMoved {
@@ -463,6 +466,9 @@ func (s *Sim) checkChanges(p *process, sh *shard, changes []locktable.Change) {
 	r := p.term
 	for i := range changes {
 		c := &changes[i]
+		if c.Record && !sh.admission.Shard.Standby() {
+			continue // a finish, which makes no grant
+		}
 		p.view.change(p, c)
 		switch c.Kind {
 		case locktable.GrantMade:
@@ -476,6 +482,7 @@ func (s *Sim) checkChanges(p *process, sh *shard, changes []locktable.Change) {
 				break
 			}
 			s.count("grants made")
+			s.values.of[c.Token] = c.Value
 			s.checkGrant(p, r, string(c.Key), c.Token, c.Share, string(c.Nonce.Bytes()))
 		case locktable.RequestFinished:
 			r.spent[string(c.Nonce.Bytes())] = s.now

@@ -25,12 +25,14 @@ type client struct {
 	paused  bool
 	backlog []func()
 
-	core   bool // it knows no nonces
-	nonces int
-	calls  []*call
-	frees  []*free
-	next   Time // when the next call begins
-	most   int  // calls at once
+	core    bool // it knows no nonces
+	nonces  int
+	seen    answer // the last holder that it was told of
+	seenKey string
+	calls   []*call
+	frees   []*free
+	next    Time // when the next call begins
+	most    int  // calls at once
 }
 
 type callState int
@@ -45,14 +47,14 @@ const (
 
 // call is one acquire of the program's, and what it does with the lock.
 type call struct {
-	c           *client
-	key, nonce  string
-	share       uint16 // how many may hold the key together; 0 for a lock
-	wait, lease time.Duration
-	begun       Time
-	patience    Time // until when it waits
-	state       callState
-	probe       bool
+	c                 *client
+	key, nonce, value string
+	share             uint16 // how many may hold the key together; 0 for a lock
+	wait, lease       time.Duration
+	begun             Time
+	patience          Time // until when it waits
+	state             callState
+	probe             bool
 
 	open      []*request // acquires that are not answered
 	redirects int
@@ -97,7 +99,7 @@ type hold struct {
 	released   Time   // when the release was sent, 0: it was not
 }
 
-// free is a lock being released.
+// free is a lock being released, or finished.
 type free struct {
 	key    string
 	token  uint64
@@ -106,6 +108,7 @@ type free struct {
 	next   Time
 	copies int   // that may have taken effect
 	hold   *hold // nil: the grant came too late
+	finish *call // nil: it is a release
 	done   bool
 }
 
@@ -199,6 +202,9 @@ func (c *client) act() {
 		return
 	}
 	c.next = s.now + s.between(0, 600*time.Millisecond)
+	if s.plan.values && s.chance(0.4) {
+		c.watch()
+	}
 	key := s.drawKey()
 	for _, k := range c.calls {
 		if k.key == key && !s.plan.sameKeys {
@@ -255,6 +261,9 @@ func (c *client) begin(key string) *call {
 		k.style = dead
 	default:
 		k.style = sleeper
+	}
+	if s.plan.values && s.chance(0.5) {
+		k.value = fmt.Sprintf("v%d", s.rng.Uint32())
 	}
 	k.twice = k.nonce != "" && s.chance(0.15)
 	if s.chance(0.2) {
@@ -318,7 +327,7 @@ func (c *client) actCall(k *call) {
 		if k.asked && k.nonce == "" && !k.probe {
 			s.count("acquires sent again without a nonce")
 		}
-		r := &request{op: protocol.OpAcquire, key: k.key, nonce: k.nonce, share: k.share, wait: left, lease: k.lease, call: k}
+		r := &request{op: protocol.OpAcquire, key: k.key, nonce: k.nonce, value: k.value, share: k.share, wait: left, lease: k.lease, call: k}
 		k.open = append(k.open, r)
 		k.asked = true
 		k.retryAt = s.now + 100*time.Millisecond
@@ -365,7 +374,9 @@ func (c *client) actHold(k *call) {
 	}
 	if k.state == holding && s.now >= k.holdEnd {
 		s.write(k)
-		if k.style != dead {
+		if s.plan.values && k.style <= keeper && !k.probe && s.chance(0.15) {
+			c.finish(k)
+		} else if k.style != dead {
 			c.release(k.key, k.token, k.by, k.hold)
 			k.hold.over, k.hold.released = true, s.now
 		}
@@ -420,7 +431,11 @@ func (c *client) actFree(f *free) {
 	if x := c.session(f.at); x != nil {
 		f.next = s.now + 200*time.Millisecond
 		f.copies++
-		x.send(&request{op: protocol.OpRelease, key: f.key, token: f.token})
+		r := &request{op: protocol.OpRelease, key: f.key, token: f.token}
+		if f.finish != nil {
+			r.op, r.lease, r.value = protocol.OpFinish, f.finish.lease, recordOf(f.token) // so it never shortens the lease
+		}
+		x.send(r)
 	}
 }
 
@@ -447,15 +462,22 @@ func (c *client) answered(r *request, a answer) {
 			s.fail("n%d redirects to itself", r.session.n.id)
 		}
 	}
+	if r.late {
+		return
+	}
 	switch r.op {
+	case protocol.OpWho:
+		c.sighted(r, &a)
 	case protocol.OpAcquire:
 		k := r.call
 		k.open = slices.DeleteFunc(k.open, func(o *request) bool { return o == r })
 		c.answeredAcquire(k, r, a)
-	case protocol.OpRelease:
+	case protocol.OpRelease, protocol.OpFinish:
 		for _, f := range c.frees {
 			if f.key == r.key && f.token == r.token {
-				if a.code == protocol.CodeNotHeld && f.copies == 1 && f.hold != nil {
+				if f.finish != nil {
+					c.finished(f, r, &a)
+				} else if a.code == protocol.CodeNotHeld && f.copies == 1 && f.hold != nil {
 					s.checkLease(f.hold, &a)
 				}
 				if f.done = f.done || a.ofTable(); !f.done {

@@ -16,6 +16,7 @@
 //   - faults.go, quorumfaults.go: what goes wrong
 //   - check.go, order.go, ages.go: what must hold all the time
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
+//   - value.go: clients that watch and finish, and what must hold for values and records
 //   - partition.go: what must hold without a quorum where nothing fails but links
 //   - settle.go: what must hold in the end
 //   - mutant.go: rules broken on purpose, to prove that the checks notice

@@ -439,6 +439,16 @@ func (s *Sim) faultFlap() {
 	}
 }
 
+// cutOff cuts a node from all nodes and clients.
+func (s *Sim) cutOff(n *node, d Time) {
+	for h := range s.net.hosts {
+		if h != n.id {
+			s.cut(h, n.id, d)
+			s.cut(n.id, h, d)
+		}
+	}
+}
+
 // faultHostDown is a machine without power: it does not even refuse connections.
 func (s *Sim) faultHostDown() {
 	n := s.victim()
@@ -447,12 +457,7 @@ func (s *Sim) faultHostDown() {
 	}
 	d := s.anyTime()
 	s.logf("the host of n%d is down for %v", n.id, d)
-	for h := range s.net.hosts {
-		if h != n.id {
-			s.cut(h, n.id, d)
-			s.cut(n.id, h, d)
-		}
-	}
+	s.cutOff(n, d)
 	n.proc.end("the power is off", func() bool { return true })
 	n.disk.files.Crash(s.rng)
 	s.restart(n, d+s.between(0, 200*time.Millisecond))

@@ -50,11 +50,17 @@ const (
 	doubleAnswers mutant = "double-answers"
 	// A semaphore has one permit more than its clients allow.
 	extraPermit mutant = "extra-permit"
+	// Values are lost on their way to the standbys.
+	valuesLost mutant = "values-lost"
+	// A keep sets the lease of a record.
+	recordShortened mutant = "record-shortened"
 
 	// Answers don't wait for a majority.
 	eagerAnswers mutant = "eager-answers"
 	// A timeout doesn't wait until the node has proved that it is still active.
 	staleTimeout mutant = "stale-timeout"
+	// The answer to a watch has no barrier.
+	staleWatch mutant = "stale-watch"
 	// The log is never synced.
 	nothingSynced mutant = "nothing-synced"
 	// A vote is not synced.
@@ -89,11 +95,12 @@ var within = []mutant{giverResumes, stoppingSuccessor, wokenPromotes, endedRetur
 var mutants = map[mutant]string{
 	tokenReuse: "priority", earlyEpoch: "priority", noWitness: "priority", priorityAlone: "priority", neverEmpty: "priority",
 	standbyGrants: "priority", orderLost: "priority", agesLost: "priority", bufferedGuard: "priority", pauseUnnoticed: "priority",
-	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", extraPermit: "",
+	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", valuesLost: "priority",
+	extraPermit: "", recordShortened: "",
 	giverResumes: "priority", stoppingSuccessor: "priority", wokenPromotes: "priority", endedReturns: "priority", incompatibleAreGone: "priority",
 	eagerKeep: "sync", eagerGrant: "sync", droppedForGood: "sync",
 	eagerAnswers: "quorum", staleTimeout: "quorum", nothingSynced: "quorum", voteNotSynced: "quorum", keepsIdentity: "quorum",
-	trustsItsLog: "quorum", hastyFounding: "quorum",
+	trustsItsLog: "quorum", hastyFounding: "quorum", staleWatch: "quorum",
 }
 
 // Mutants returns the names of all.
@@ -111,7 +118,7 @@ func (s *Sim) breaks(m mutant) bool { return s.opt.Mutant == string(m) }
 // twist changes what travels from one node to another.
 func (s *Sim) twist(payload []byte) []byte {
 	switch mutant(s.opt.Mutant) {
-	case orderLost, agesLost, grantsLost:
+	case orderLost, agesLost, grantsLost, valuesLost:
 		if replication.IsFrame(payload) {
 			return s.twistFrame(payload)
 		}
@@ -172,6 +179,8 @@ func (s *Sim) twistFrame(payload []byte) []byte {
 				c.Arrival = math.MaxInt32 - c.Arrival
 			case s.breaks(agesLost) && c.Kind == locktable.WaiterQueued:
 				c.Age = 0
+			case s.breaks(valuesLost) && !c.Record:
+				c.Value = ""
 			case s.breaks(grantsLost) && c.Kind == locktable.GrantMade && s.chance(0.05):
 				rec = replication.Record{Kind: replication.TableChange, Change: locktable.Change{Kind: locktable.TokenSeen, Token: c.Token}}
 			}

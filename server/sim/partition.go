@@ -99,13 +99,30 @@ func (s *Sim) checkPromises(p *process) {
 	s.count("tables checked after a partition")
 	for line := range strings.Lines(string(p.digest())) {
 		parts := strings.Split(strings.TrimSpace(line), " < ")
-		key, grants, _ := strings.Cut(parts[0], " ") // token, nonce and share of each; or free
-		fields := slices.DeleteFunc(strings.Fields(grants), func(f string) bool { return f[0] == '/' })
-		for ; len(fields) >= 2; fields = fields[2:] {
-			s.checkEnded(p, key, fields[0], fields[1])
+		key, grants := grantsIn(parts[0])
+		for _, g := range grants {
+			s.checkEnded(p, key, g.token, g.nonce)
 		}
 		s.checkQueue(p, key, parts[1:])
 	}
+}
+
+// listed is a grant in a digest.
+type listed struct{ token, nonce, value string }
+
+// grantsIn reads the part of a digest's line before the waiters.
+func grantsIn(text string) (key string, grants []listed) {
+	fields := strings.Fields(text)
+	for i := 1; i < len(fields); i++ {
+		switch f := fields[i]; {
+		case f[0] == '=':
+			grants[len(grants)-1].value = strings.Trim(f, `="`)
+		case f[0] >= '0' && f[0] <= '9':
+			grants = append(grants, listed{token: f, nonce: fields[i+1]})
+			i++
+		}
+	}
+	return fields[0], grants
 }
 
 // checkEnded fails if a key is held though its client has ended the grant.

@@ -18,6 +18,7 @@ type plan struct {
 	startupTimeout time.Duration
 	keepLog        int  // bytes of the stream
 	upgrading      bool // nodes begin with the oldest cluster version, and may restart with the newest
+	values         bool // clients give values, watch keys and leave records
 	scripted       bool // a test says what happens, and its tables may be too large to compare after each change
 
 	// In quorum mode.
@@ -64,6 +65,7 @@ func (s *Sim) draw() {
 	}
 	p.nodes = cmp.Or(s.opt.Nodes, p.nodes)
 	p.startupTimeout, p.upgrading = time.Second, s.chance(0.3)
+	p.values = !p.upgrading
 	p.clients = 5 + s.rng.IntN(6)
 	p.keys = 3 + s.rng.IntN(4)
 	p.sameKeys = s.chance(0.25)

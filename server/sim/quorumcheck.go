@@ -23,17 +23,17 @@ type vote struct{ term, to uint64 }
 // checkAgreed is called when an answer about the table leaves.
 func (s *Sim) checkAgreed(p *process, r *request, a *answer) {
 	if a.term < r.term {
-		s.fail("n%d answers %c from an outdated table: a later leader had answered before #%d was sent", p.n.id, a.kind, r.id)
+		s.fail("n%d answers %c with %c from an outdated table: a later leader had answered before #%d was sent", p.n.id, r.op, a.kind, r.id)
 	}
 	s.agreed.term = max(s.agreed.term, a.term)
 	switch a.kind {
 	case protocol.OpRelease:
 		s.agreed.ended[tokenName(r.token)] = a.made
 	case protocol.OpCancel:
-		if _, again := s.agreed.ended[r.nonce]; !again {
+		if _, again := s.agreed.ended[r.nonce]; !again && !r.late {
 			s.agreed.ended[r.nonce] = a.made
 		}
-	case protocol.OpAcquire, protocol.OpKeep:
+	case protocol.OpAcquire, protocol.OpKeep, protocol.OpFinish, protocol.OpWho:
 		if a.ends == a.made {
 			break // the grant has ended while its answer waited for its turn (SPEC.md 3.3)
 		}

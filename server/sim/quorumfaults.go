@@ -5,11 +5,13 @@ import (
 	"slices"
 	"time"
 
+	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/quorum/wal"
 )
 
 // quorumFaults are the further kinds of faults in quorum mode. Unlike the others they may let time pass.
 var quorumFaults = []fault{
+	{"depose", (*Sim).faultDepose},
 	{"hung-disk", (*Sim).faultHungDisk},
 	{"large-frames", (*Sim).faultLargeFrames},
 	{"backup", (*Sim).faultBackup},
@@ -85,6 +87,32 @@ func (s *Sim) wipe(n *node) {
 	s.restart(n, s.anyTime())
 	if s.chance(0.3) {
 		s.isolate(n)
+	}
+}
+
+// faultDepose cuts the active node off from everybody, so that its table may stand still. When another
+// node is active, both are asked for a held key in ways that change nothing, the old one last.
+func (s *Sim) faultDepose() {
+	old := s.active()
+	if old == nil {
+		return
+	}
+	try := func(n *node) {
+		if n.proc != nil {
+			n.ask(request{op: protocol.OpWho, key: "held", wait: protocol.NoQueue})
+			n.ask(request{op: protocol.OpAcquire, key: "held", wait: protocol.NoQueue, lease: 2 * failureTimeout})
+		}
+		s.run(10*s.plan.latency + 5*time.Millisecond)
+	}
+	try(old)
+	d := 2*failureTimeout + s.anyTime()/2
+	s.cutOff(old, d)
+	for end := s.now + d; s.now < end; s.run(5 * time.Millisecond) {
+		if i := slices.IndexFunc(s.nodes, func(n *node) bool { return n != old && n.proc != nil && n.proc.active() }); i >= 0 {
+			try(s.nodes[i])
+			try(old)
+			return
+		}
 	}
 }
 

@@ -15,7 +15,7 @@ type session struct {
 	p  *process // from the acceptance on
 	id locktable.Session
 
-	up, down *pipe // nil: the client is a test, which looks at the answers in its requests
+	up, down *pipe // nil: see ask
 
 	// At the client.
 	clientOpen bool
@@ -40,6 +40,8 @@ type request struct {
 	key     string
 	token   uint64
 	nonce   string
+	value   string // which needs no escapes
+	late    bool   // a keep or cancel that comes after the finish
 	share   uint16
 	wait    time.Duration
 	lease   time.Duration
@@ -56,6 +58,8 @@ type answer struct {
 	kind       protocol.Op
 	token      uint64
 	lease      time.Duration
+	value      string
+	holders    int
 	addr       string
 	code       protocol.Code
 	term       uint64 // in which it was made, 0: none
@@ -129,7 +133,7 @@ func (x *session) send(r *request) {
 	x.number(r)
 	x.unanswered = append(x.unanswered, r)
 	if s.log.on {
-		s.logf("c%d > n%d: #%d %c %s token %d nonce %q wait %v lease %v share %d", x.c.id, x.n.id, r.id, r.op, r.key, r.token, r.nonce, r.wait, r.lease, r.share)
+		s.logf("c%d > n%d: #%d %c %s token %d nonce %q wait %v lease %v share %d %s", x.c.id, x.n.id, r.id, r.op, r.key, r.token, r.nonce, r.wait, r.lease, r.share, r.value)
 	}
 	x.up.send(func() {
 		if x.p == nil || !x.nodeOpen || x.p.dead {
@@ -142,6 +146,18 @@ func (x *session) send(r *request) {
 			}
 		})
 	})
+}
+
+// ask gives the node a request at once, on a connection of its own without a network.
+func (n *node) ask(r request) *request {
+	p := n.proc
+	x := &session{c: &client{s: n.s}, n: n, p: p, nodeOpen: true}
+	x.number(&r)
+	p.deliver(func() {
+		p.accept(x)
+		p.read(x, &r)
+	})
+	return &r
 }
 
 // read is called with each line that comes.
@@ -157,7 +173,7 @@ func (p *process) work(x *session) {
 	for len(x.queue) > 0 {
 		r := x.queue[0]
 		until := r.taken + holdFor
-		if r.wait > 0 {
+		if r.wait > 0 && r.op == protocol.OpAcquire {
 			until = min(until, r.taken+r.wait)
 		}
 		if r.op != protocol.OpPing && p.shardOf(r.key).admission.Holds() && p.s.now < until {
@@ -196,7 +212,13 @@ func (p *process) handle(x *session, r *request) {
 	if r.wait > 0 {
 		left -= p.s.now - r.taken
 	}
-	if r.wait > 0 && left <= 0 {
+	if r.op == protocol.OpWho {
+		ok := sh.admission.Watch(now, &locktable.Watch{Session: x.id, Tag: r.id, Key: []byte(r.key), Token: r.token, Wait: r.wait, MayWait: true})
+		sh.Settle()
+		if !ok {
+			p.reply(r, answer{kind: protocol.OpMoved, addr: p.redirect}, sh, locktable.Place{}, false)
+		}
+	} else if r.wait > 0 && left <= 0 {
 		sh.admission.Shard.TimeOut(now, x.id, r.id, []byte(r.key))
 		sh.Settle()
 	} else if r.op == protocol.OpAcquire {
@@ -206,16 +228,18 @@ func (p *process) handle(x *session, r *request) {
 		}
 		ok := sh.admission.Acquire(now, &locktable.Acquire{
 			Session: x.id, Tag: r.id, Key: []byte(r.key), Wait: left, Lease: r.lease,
-			Nonce: locktable.MakeNonce([]byte(r.nonce)), Share: share, MayQueue: true,
+			Nonce: locktable.MakeNonce([]byte(r.nonce)), Share: share, Value: r.value, MayQueue: true,
 		})
 		sh.Settle()
 		if !ok {
 			p.reply(r, answer{kind: protocol.OpMoved, addr: p.redirect}, sh, locktable.Place{}, false)
 		}
 	} else {
-		lease, code, ok := sh.admission.Change(now, x.id, &protocol.Request{
-			Op: r.op, Key: []byte(r.key), Token: r.token, Lease: r.lease, Nonce: []byte(r.nonce),
-		})
+		line := protocol.Request{Op: r.op, Key: []byte(r.key), Token: r.token, Lease: r.lease, Nonce: []byte(r.nonce), Value: []byte(r.value)}
+		if p.s.breaks(recordShortened) && r.late && r.op == protocol.OpKeep {
+			line.Op, line.Value = protocol.OpFinish, []byte(recordOf(r.token))
+		}
+		lease, code, ok := sh.admission.Change(now, x.id, &line)
 		sh.Settle()
 		a := answer{kind: r.op, token: r.token, lease: lease}
 		if !ok {
@@ -262,7 +286,7 @@ func (x *session) inOrder(r *request) {
 func (x *session) answer(r *request, a answer) {
 	s := x.c.s
 	if s.log.on {
-		s.logf("n%d > c%d: #%d %c %s %c token %d lease %v %s %s", x.n.id, x.c.id, r.id, r.op, r.key, a.kind, a.token, a.lease, a.addr, codeName(a.code))
+		s.logf("n%d > c%d: #%d %c %s %c token %d lease %v %s %s%s", x.n.id, x.c.id, r.id, r.op, r.key, a.kind, a.token, a.lease, a.addr, codeName(a.code), a.value)
 	}
 	if s.breaks(doubleAnswers) && x.p.mode == contract.Redirect && r.op != protocol.OpPing && r.taken < s.now {
 		s.opt.Mutant = "" // once

@@ -53,6 +53,7 @@ func TestSimulation(t *testing.T) {
 		"answers: superseded", "answers: spent", "answers: no-active", "answers: stopping",
 		"stale writes refused", "tables compared", "locks broken",
 		"ages checked", "ages checked that are from an earlier term",
+		"values checked after a promotion or merge", "keeps of a record refused",
 	)
 }
 
@@ -66,6 +67,7 @@ func TestSimulationOfQuorum(t *testing.T) {
 		"disks replaced", "disks restored", "ends of logs lost", "disk: a write of the log failed", "crashes after a vote",
 		"sessions reset for lack of a majority", "grants undone whose answer was held", "tokens run out: next epoch wanted",
 		"shares checked in quorum mode", "acquires cancelled", "turns checked", "locks broken",
+		"values checked after a promotion or merge", "keeps of a record refused", "holders seen by a watcher",
 	)
 }
 
@@ -154,7 +156,8 @@ var focus = map[mutant]Options{
 	stoppingSuccessor:   {Faults: []string{"stop", "rolling"}},
 	incompatibleAreGone: {Faults: []string{"incompatible"}},
 	endedReturns:        {Partitions: true},
-	staleTimeout:        {Faults: []string{"isolate"}, Nodes: 3},
+	staleTimeout:        {Faults: []string{"depose"}, Nodes: 3},
+	staleWatch:          {Faults: []string{"depose"}, Nodes: 3},
 	keepsIdentity:       {Faults: []string{"disk-loss", "isolate"}, Nodes: 3},
 	hastyFounding:       {Faults: []string{"disk-loss", "isolate"}, Nodes: 3},
 	trustsItsLog:        {Faults: []string{"lost-end"}, Nodes: 3},
@@ -162,11 +165,13 @@ var focus = map[mutant]Options{
 
 const lostLock = "has too many holders|before the end of its lease"
 
-// harm is what the rules of quorum mode prevent. Their mutants must cause that, and not just any failure.
+// harm is what some rules prevent. Their mutants must cause that, and not just any failure.
 var harm = map[mutant]string{
 	eagerAnswers: lostLock, nothingSynced: lostLock, keepsIdentity: lostLock, hastyFounding: lostLock, trustsItsLog: lostLock,
-	voteNotSynced: "has forgotten its vote",
-	staleTimeout:  "answers T from an outdated table",
+	voteNotSynced:   "has forgotten its vote",
+	staleTimeout:    "answers A with T from an outdated table",
+	staleWatch:      "answers W with . from an outdated table",
+	recordShortened: "which is a record",
 }
 
 // TestSimulationNotices breaks one rule after the other. Each must be noticed. It is not

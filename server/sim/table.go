@@ -188,6 +188,7 @@ func (p *process) SetMode(mode contract.Mode, active string) {
 	p.release()
 	if mode == contract.Serve && p.promoted > 0 {
 		p.s.checkPromises(p)
+		p.s.checkValues(p)
 		p.view.promoted(p)
 		p.view.since, p.promoted = p.promoted, 0
 	}
@@ -306,7 +307,8 @@ func (sh *shard) Settle() {
 		}
 		last := len(sh.undo) - 1
 		if last < 0 {
-			break
+			sh.sightings()
+			return
 		}
 		u := sh.undo[last]
 		sh.undo = sh.undo[:last]
@@ -320,6 +322,9 @@ func (sh *shard) effect(e *locktable.Effect) {
 	p.s.checkEffect(p, e)
 	c := p.sessions[e.Session]
 	first := e.Kind == locktable.Granted && !e.Repeat
+	if e.Kind == locktable.Granted {
+		p.s.checkValue(p, e.Token, p.s.requests[e.Tag].value)
+	}
 	if c == nil || !c.nodeOpen {
 		if first {
 			sh.undo = append(sh.undo, undoGrant{e.Session, slices.Clone(e.Key), e.Token, e.Place})
@@ -337,6 +342,25 @@ func (sh *shard) effect(e *locktable.Effect) {
 		a.kind, a.addr = protocol.OpMoved, p.redirect
 	}
 	p.reply(r, a, sh, e.Place, first)
+}
+
+// sightings answers watchers, after a barrier of their own.
+func (sh *shard) sightings() {
+	p := sh.p
+	for i, v := range sh.admission.Shard.Sightings() {
+		a := answer{kind: protocol.OpError, code: v.Code}
+		switch v.Kind {
+		case locktable.Seen:
+			a = answer{kind: protocol.OpWho, token: v.Token, lease: v.Lease, value: v.Value, holders: v.Holders}
+			p.s.checkValue(p, v.Token, v.Value)
+		case locktable.Moved:
+			a = answer{kind: protocol.OpMoved, addr: p.redirect}
+		}
+		if i == 0 {
+			sh.changed = p.s.breaks(staleWatch)
+		}
+		p.reply(p.s.requests[v.Tag], a, sh, locktable.Place{}, false)
+	}
 }
 
 // arm sets the timer of the shard.

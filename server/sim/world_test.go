@@ -224,18 +224,6 @@ func (w *world) roles(active int) {
 	}
 }
 
-// ask gives the node a request at once, on a connection of its own.
-func (n *node) ask(r request) *request {
-	p := n.proc
-	x := &session{c: &client{s: n.s}, n: n, p: p, nodeOpen: true}
-	x.number(&r)
-	p.deliver(func() {
-		p.accept(x)
-		p.read(x, &r)
-	})
-	return &r
-}
-
 // acquire asks for a key for 30 s. It returns the token, 0 if there is none yet.
 func (n *node) acquire(key, nonce string) uint64 {
 	if n.proc.mode != contract.Serve {
