@@ -10,24 +10,30 @@
 //   - node.go: settings, start and stop
 //   - listen.go: accepting connections, their limits, closing idle ones
 //   - conn.go: reading a connection, and closing it
-//   - request.go: what each op does
+//   - request.go, watch.go: what each op does
 //   - shard.go: the shards of the lock table: their locks, timers and effects
 //   - outbound.go: writing answers, and undoing grants that were not sent
-//   - commit.go: answers that wait for the standbys, in sync mode
+//   - commit.go, turns.go: answers that wait for other nodes, and how many may
+//   - room.go: when new locks are refused for lack of room
 //   - secure.go, proxy.go, addresses.go: TLS, the PROXY protocol, limits per address
-//   - inspect.go, oldest.go, counts.go: what operators ask for
+//   - inspect.go, listing.go, top.go, oldest.go, counts.go: what operators ask for
+//   - clock_*.go, errno_*.go, sockopt_*.go, trywrite*.go: what differs between systems
 //
 // [Runtime] runs the node's membership in its cluster. One goroutine, the loop, calls
-// package cluster; all others post to it. The loop also sends the heartbeats, and takes
-// the lock of every shard when the role changes: so a node whose loop or lock table hangs
-// loses its role.
+// the member of package cluster or quorum; all others post to it. The loop also sends the
+// heartbeats, and takes the lock of every shard when the role changes: so a node whose loop or
+// lock table hangs loses its role.
 //
 //   - runtime.go: the loop, and what is posted to it
-//   - environment.go: what package cluster does through the runtime, and to the lock table
-//   - quorum.go: the same for package quorum, and its log on the disk
+//   - environment.go: what a member does through the runtime, and to the lock table
+//   - quorum.go: what only a member of package quorum does
+//   - quorumlog.go, logfiles.go, logwriter.go: its log on the disk: opening, moving, writing
+//   - handoff.go: the handoff that an operator asks for
+//   - version.go: the cluster version, and what it gates
 //   - history.go: the last events
 //
-// Locks are taken in this order: that of oldest; of one shard, never two; of the replication
-// log or of an outbound; and under that of an outbound, Node.awaitingMu. The clock's lock may be
-// taken under any of them. No system call that can block is made under these locks.
+// Locks are taken in this order: that of oldest, of keyIndex, or of a stream in package cluster; of
+// one shard, never two; of the replication log or of an outbound; and under that of an outbound,
+// Node.awaitingMu. The clock's lock may be taken under any of them. No system call that can block
+// is made under these locks.
 package node

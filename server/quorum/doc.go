@@ -6,6 +6,7 @@
 // A [Member] takes the place of that of package cluster, which decides by priority alone. The
 // consensus itself is that of go.etcd.io/raft, which the comments call the engine. This package adds
 //
+//   - member.go: the state of a node, and how it drives the engine
 //   - links.go: which peers can be reached
 //   - election.go: when to become a candidate, step down, or hand the role off, so that the order
 //     of the list of peers decides
@@ -20,6 +21,7 @@
 //   - guests.go: nodes that are being added or removed
 //   - stall.go, progress.go: disks that hang, and changes that don't commit
 //   - message.go, status.go: messages between nodes; what operators see
+//   - old.go: names of an earlier release
 //
 // Like cluster it is pure: it does no I/O, reads no clock and starts no goroutine.
 //

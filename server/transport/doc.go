@@ -11,6 +11,7 @@
 //   - handshake.go: the handshake below
 //   - version.go: which versions two nodes speak
 //   - frames.go: frames on a connection
+//   - errno_*.go, sockopt_*.go: what differs between systems
 //
 // # The handshake
 //
