@@ -319,6 +319,9 @@ func (m *Member) step() {
 	m.reconfigure()
 	m.recordClock()
 	m.agreeOnVersion()
+	if m.taking.failed && m.table.serves() {
+		m.takeEpoch() // WantEpoch comes again only after many more grants
+	}
 	for {
 		m.elect()
 		m.catchUp()

@@ -103,3 +103,17 @@ func TestPauseIsNoStall(t *testing.T) {
 		t.Errorf("mode %v after the pause", n.proc.mode)
 	}
 }
+
+// An idle active node tries again to store its next epoch, and so stops reporting its disk.
+func TestEpochIsTakenAgain(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	n := w.nodes[0]
+	n.disk.badUntil = w.now + heartbeat
+	n.proc.member.WantEpoch(n.proc.clock())
+	if w.run(heartbeat); !n.status().CannotPersist {
+		t.Error("the node does not report its disk")
+	}
+	if w.run(2 * time.Second); n.status().CannotPersist || w.serving() != n {
+		t.Errorf("the disk works again: %+v", n.status())
+	}
+}
