@@ -109,7 +109,7 @@ func checkHost(host string) error {
 			return fmt.Errorf("has the host %q, in which something is missing beside a dot", host)
 		}
 		if strings.ContainsFunc(label, func(r rune) bool {
-			return !(r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || r == '-' || r == '_')
+			return (r < 'a' || r > 'z') && (r < 'A' || r > 'Z') && (r < '0' || r > '9') && r != '-' && r != '_'
 		}) {
 			return fmt.Errorf("has the host %q: want letters a to z, digits, dots, '-' and '_' (a name with others in its xn-- form)", host)
 		}
