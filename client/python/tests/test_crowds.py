@@ -141,7 +141,7 @@ def test_the_order_holds_across_full_connections() -> None:
 @pytest.mark.parametrize("size", [1, 3])
 @pytest.mark.parametrize("wait", [0, 0.1])
 def test_a_short_wait_beside_a_long_one_gets_its_ordinary_answer(size: int, wait: float) -> None:
-    world, _, _ = cluster(size)
+    world, _, active = cluster(size)
     world.run(0.1)
     world.hold()
     world.acquire()
@@ -149,6 +149,7 @@ def test_a_short_wait_beside_a_long_one_gets_its_ordinary_answer(size: int, wait
     call = world.acquire(wait=wait)
     assert world.ends(call, 1) < wait + 0.02
     assert isinstance(call.error, errors.NotGranted)
+    assert any(line.startswith(f"A door {wait or -1} ") for line in active.received), "the barrier costs no wait"
     assert not call.error.unserved
     assert not call.error.may_have_happened
 

@@ -17,6 +17,7 @@ from ._timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
 SAME_LIMIT = 0.05  # an answer may be held back for so long
+QUICK_BARRIER = 0.1  # it is not taken off the wait in the first request
 MAX_RESTARTS = 10
 MAX_SPREAD = 8  # further connections for the calls of one key whose limits differ
 CLASHES, DELAYS = 1, 2  # ranks of a connection, below GOOD
@@ -71,6 +72,7 @@ class Acquire(Routed):
         self._on_lost = on_lost
         self._deadline = NEVER
         self._limit: Timer | None = None
+        self._has_asked = False
         self._roams = True  # it has neither asked nor waited, so the rotation chooses its address
 
         self._unconfirmed: Grant | None = None
@@ -206,12 +208,14 @@ class Acquire(Routed):
 
     def _send(self, conn: Conn, now: float) -> None:
         wait_ms = self.wait_ms
-        if wait_ms > 0:
+        first = self._place.before and not self._has_asked
+        if wait_ms > 0 and not (first and now < min(self._unserved_since + QUICK_BARRIER, self._deadline)):
             wait_ms = wire.milliseconds(self._deadline - now)
             if wait_ms <= 0:  # 0 would be no limit
                 self._time_out(now, unserved=True)
                 return
         self._asking(conn)
+        self._has_asked = True
         self._roams, self._refused = False, self._refused or conn is self._place.refused_at
         last = conn.last_acquire(self.key)
         if conn.resumes:
