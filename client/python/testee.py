@@ -18,6 +18,8 @@ KINDS = {
     stile.NoConnection: "no_connection",
     stile.NoActive: "no_active",
     stile.Refused: "refused",
+    stile.Forbidden: "refused",
+    stile.OverQuota: "refused",
     stile.Undelivered: "undelivered",
     stile.Unsupported: "unsupported",
     stile.Closed: "closed",

@@ -23,7 +23,7 @@ from ._acquire import ANSWER_GRACE
 from ._address import Address
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
-from ._errors import Closed, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
+from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
 from ._held import Delivery, Grant, Keep
 from ._once import DAYS, Claim
 from ._runtime import monotonic
@@ -157,7 +157,7 @@ class LeadPauses:
 
 def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
     """Logs why a term ended or could not begin. Raises an error that no later attempt can avoid."""
-    if began is None and isinstance(error, (TypeError, ValueError, Unsupported)):
+    if began is None and isinstance(error, (TypeError, ValueError, Unsupported, Forbidden)):
         raise error
     ours = isinstance(error, StileError)
     what = "cannot lead" if began is None else "the term has ended"

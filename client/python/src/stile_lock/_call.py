@@ -7,7 +7,7 @@ from typing import Protocol
 
 from . import _wire as wire
 from ._conn import Owner
-from ._errors import Refused, StileError
+from ._errors import Forbidden, OverQuota, Refused, StileError
 from ._pool import Pool
 from ._timers import Timers
 
@@ -65,7 +65,8 @@ class Pause(Call):
 
 
 def refused(answer: wire.Answer, what: str) -> StileError:
-    return Refused(
+    kind = {"forbidden": Forbidden, "over-quota": OverQuota}.get(answer.code, Refused)
+    return kind(
         f"{what}: the server answered {answer.code} {answer.text!r}" if answer.text else f"{what}: {answer.code}",
         answer.code,
         may_have_happened=answer.code not in wire.NO_EFFECT,

@@ -367,7 +367,7 @@ class Client(BaseClient):
         """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
 
         It goes on through outages, and ends when the client is closed. Raises Unsupported if the servers have no
-        values, and NoConnection if they refuse the secret.
+        values, NoConnection if they refuse the secret, and Forbidden.
         """
         return self._watch(to_key(key))
 
@@ -398,7 +398,8 @@ class Client(BaseClient):
         When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 
-        Raises ValueError or TypeError for invalid arguments, and Unsupported if the servers lack shares or values.
+        Raises ValueError or TypeError for invalid arguments, Unsupported if the servers lack shares or values, and
+        Forbidden.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())

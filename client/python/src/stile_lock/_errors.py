@@ -54,6 +54,14 @@ class Refused(StileError):
         self.code = code  # has a default because unpickling passes only the message
 
 
+class Forbidden(Refused):
+    """The client's account has no right to do this with this key."""
+
+
+class OverQuota(Refused):
+    """The client's account holds or waits for as much as it may. A later try may succeed."""
+
+
 class Unsupported(StileError):
     """The server does not support this feature."""
 

@@ -11,7 +11,7 @@ from . import _wire as wire
 from ._call import Call, CallHost, refused
 from ._conn import Conn, Request
 from ._endpoint import RECONNECT_EVERY, retry_pause
-from ._errors import Closed, LeaseLost, Undelivered, Unsupported
+from ._errors import Closed, Forbidden, LeaseLost, Undelivered, Unsupported
 from ._pool import Turns
 from ._timers import NEVER, Timer
 
@@ -148,7 +148,7 @@ class Grant:
             self.asked_ms = self.asked_ms if keep.until else keep.lease_ms
         elif keep.notify is None:  # a renewal, for which no caller waits
             self.renews = self.renews and not isinstance(keep.error, Unsupported)
-            self._pause_until = keep.sent + RESEND
+            self._pause_until = keep.sent + (RECONNECT_EVERY if isinstance(keep.error, Forbidden) else RESEND)
             self.machine.log(logging.WARNING, "cannot renew %s: %s", wire.show(self.key), keep.error)
         if self.keeps:
             self.machine.timers.at(keep.sent, self.keeps[0].step)

@@ -115,7 +115,7 @@ class Change(Script):
 
     def _may_pass(self, error: StileError) -> bool:
         if isinstance(error, Refused):
-            return error.code in ("queue-full", "limit")
+            return error.code in ("queue-full", "limit", "over-quota")
         return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()
 
 

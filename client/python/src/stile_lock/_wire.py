@@ -17,6 +17,7 @@ NO_QUEUE = -1
 NO_EFFECT = frozenset(
     (
         "bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping no-room"
+        " forbidden over-quota"
     ).split()
 )
 
