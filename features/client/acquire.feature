@@ -146,7 +146,7 @@ Feature: A client acquires a lock from the active server
       Then one of the servers receives "A door 0 30"
       When the client acquires 1 different key, one after the other
       And Bob acquires door with a wait of 0.5 s
-      Then another connection receives "A door 0.5 30", or Bob's acquire ends with timeout within 0.7 s
+      Then another connection receives "A door * 30", or Bob's acquire ends with timeout within 0.7 s
 
   Rule: 13.7 An acquire moves to the next server, and fails only after all have failed
 

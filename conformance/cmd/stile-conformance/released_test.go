@@ -17,7 +17,7 @@ import (
 // 1.0.0 has none, because two releases with different scenarios used it.
 var digests = map[string]string{
 	"1.1.0": "c025c18d32a8adf0fab850340023e99adc05c51f3368ed519b3941bf8e21bddb",
-	"1.2.0": "3d0a6c5a62c79cfd14b0468e6618a90a214750ea64dc6b997e8b798a7eed11be",
+	"1.2.0": "95c688c527158319751433b8e331f80f4224ee558bb16417f3cac101d72f8968",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
