@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// acquire is one call, from its start to its end. This file has what the caller sees of
-// it; attempt.go has its requests, and route.go the search for a server. It is in
-// exactly one of these states:
+// acquire is one call, from its start to its end; also one that asks a question.
+// This file has what the caller sees of it; attempt.go has its requests, and route.go
+// the search for a server. It is in exactly one of these states:
 //
 //   - sent: req is pending on a connection;
 //   - confirming: granted, and a K is on its way first (lease.go);
@@ -58,7 +58,9 @@ const (
 // at first, below 0 for no limit.
 func (c *Client) begin(a *acquire, now time.Time) (limit time.Duration) {
 	c.active.push(a)
-	c.joinOrder(a)
+	if a.question == nil {
+		c.joinOrder(a)
+	}
 	a.unserved, a.dials = now, c.dials
 	switch {
 	case a.wait < 0:
@@ -77,6 +79,9 @@ func (c *Client) begin(a *acquire, now time.Time) (limit time.Duration) {
 func (a *acquire) left(now time.Time) (wait time.Duration, ok bool) {
 	if a.wait <= 0 {
 		return a.wait, true
+	}
+	if now.Equal(a.wholeAt) {
+		return roundUp(a.wait), true
 	}
 	left := a.deadline.Sub(now)
 	return roundUp(left), left > 0
@@ -213,7 +218,9 @@ func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
 		a.err = e
 	}
 	c.active.remove(a)
-	c.leaveOrder(a)
+	if a.question == nil {
+		c.leaveOrder(a)
+	}
 	if c.late != nil {
 		c.late.acquires = append(c.late.acquires, a)
 		return

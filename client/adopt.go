@@ -8,11 +8,24 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
+// Detach passes the lock on: this client stops renewing it and forgets it, without a
+// release. Another one takes it over by [Client.Adopt], with the key and the token
+// that Detach returns, before the lease ends. The lock's context ends with
+// [ErrDetached], and [Lock.Release] and the end of [Client.Do] then do nothing.
+// Detach does not tell whether the lock was still held; Adopt does.
+func (l *Lock) Detach() (key string, token uint64) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	l.end(ErrDetached)
+	return l.key, l.token
+}
+
 // Adopt takes a grant over of which only key and token are known, such as one
 // that another process was given, and returns its lock: it is a [Lock.Keep]
 // by that process's successor. The lease ends after lease from now; 0 asks
 // for the server's default, and the server may grant less. The token is all
-// that a server asks for. Nothing tells the process that had the grant before.
+// that a server asks for. Nothing tells the process that had the grant before:
+// that one should [Lock.Detach] it, or its own keeps may shorten the lease.
 //
 // The errors: [ErrNotHeld] when the server knows no such grant (any more),
 // [ErrUndelivered] when no server answered within five seconds,

@@ -17,6 +17,10 @@ type attempts struct {
 
 	identity
 
+	// wholeAt is when a quick barrier was answered. A first request that is sent then has
+	// the caller's whole wait.
+	wholeAt time.Time
+
 	anews int  // starts with a fresh nonce, without a grant that can be used
 	lost  bool // a request was written and its answer lost: it may have happened
 }
@@ -49,6 +53,10 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 		a.tried.add(own.id)
 	}
 	a.state, a.target, a.crowded = acquireSent, nil, false
+	if a.question != nil {
+		a.sendQuestion(n, now)
+		return
+	}
 	r := c.free.request()
 	r.op, r.key, r.owner, r.deadline = opA, a.key, a, a.deadline
 	if n.resume {
@@ -61,6 +69,9 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 		r.nonce, r.from, r.fromOrder = a.nonce, a.from, a.fromOrder
 	}
 	n.out = protocol.AppendAcquire(n.out, []byte(a.key), wait, a.lease, r.nonce.bytes(), a.share)
+	if a.value != "" {
+		n.out = append(protocol.AppendEscaped(append(n.out[:len(n.out)-1], " ="...), a.value), '\n')
+	}
 	n.sent(r, now)
 	if r.chain = r.queue.head.chain; r.chain == 0 {
 		c.chains++
@@ -139,6 +150,9 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 	switch ans.Op {
 	case opA:
 		a.granted(r, ans, now)
+	case opW:
+		a.question.holder = holderOf(ans)
+		a.finish(nil, nil, Happened)
 	case protocol.OpTimeout:
 		if !r.nonce.none() {
 			a.dangling, a.lost = false, false // the nonce is spent, wherever it was seen
@@ -202,6 +216,14 @@ func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 		a.moveOn(r, now)
 		return
 	}
+	if a.needsValue() && (ans.Code == protocol.CodeUnknownOp || ans.Code == protocol.CodeBadRequest) {
+		a.finish(nil, errNoValues, a.outcome()) // a node that has just started may list too much
+		return
+	}
+	if a.question != nil && ans.Code == protocol.CodeNotHeld {
+		a.finish(nil, nil, Happened)
+		return
+	}
 	switch ans.Code {
 	case protocol.CodeNoActive, protocol.CodeStopping:
 		a.unanswered(r, now)
@@ -254,7 +276,7 @@ func (a *acquire) dropped(r *request, reason error, now time.Time) {
 // askElsewhere is called when the connection of r fell silent. The same nonce
 // may be sent twice, so the acquire moves on, and r counts still.
 func (a *acquire) askElsewhere(r *request, now time.Time) {
-	if r != a.req || a.state != acquireSent || r.nonce.none() {
+	if r != a.req || a.state != acquireSent || r.nonce.none() && a.question == nil {
 		return
 	}
 	a.note(r.conn.endpoint, "silent")

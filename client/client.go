@@ -27,6 +27,7 @@ const (
 	anewsTop     = 10
 	unlistedKeep = 30 * time.Second // after an unlisted address ceased to serve
 	furtherKeep  = 10 * time.Second // after the last answer on a further connection
+	helloFresh   = 3 * time.Second  // for so long a list of profiles is believed
 	leastMaximum = 60 * time.Second // every server's maximum lease is at least this
 
 	closeFlush = 250 * time.Millisecond // for the last lines of a Close
@@ -172,8 +173,8 @@ func (c *Client) markReady() {
 
 // Acquire waits until the caller holds key and returns the lock. It does not
 // renew the lease unless [Renewed] is among the options; [Client.Do] always does.
-// See also [Wait], [Lease], [Share] and [Shared]; ctx ends the call at once. Keys
-// are any 1 to 255 bytes, each above 0x20 and not 0x7F, except the single byte
+// See also [Wait], [Lease], [Share], [Shared] and [Value]; ctx ends the call at once.
+// Keys are any 1 to 255 bytes, each above 0x20 and not 0x7F, except the single byte
 // "?"; they are compared byte by byte, and [KeyOf] makes one from any text. The
 // calls of one client for a key are granted in the order in which they were made.
 //
@@ -204,24 +205,7 @@ func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOpti
 }
 
 func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, error) {
-	a, err := c.call(ctx, key, p)
-	if err != nil {
-		return nil, err
-	}
-	lock, err := a.lock, a.err
-	c.calls.putAcquire(a)
-	if err != nil {
-		return nil, err
-	}
-	if p.renew {
-		go lock.Renew(c.ctx)
-	}
-	return lock, nil
-}
-
-// call returns the finished call, or an error if it did not begin.
-func (c *Client) call(ctx context.Context, key string, p params) (*acquire, error) {
-	refuse := func(err error) (*acquire, error) {
+	refuse := func(err error) (*Lock, error) {
 		return nil, &Error{Op: "acquire", Key: key, Outcome: DidNotHappen, Err: err}
 	}
 	if !protocol.ValidKey([]byte(key)) {
@@ -275,7 +259,15 @@ func (c *Client) call(ctx context.Context, key string, p params) (*acquire, erro
 		if limit >= 0 {
 			a.timer.Stop()
 		}
-		return a, nil
+		lock, err := a.lock, a.err
+		c.calls.putAcquire(a)
+		if err != nil {
+			return nil, err
+		}
+		if p.renew {
+			go lock.Renew(c.ctx)
+		}
+		return lock, nil
 	}
 }
 

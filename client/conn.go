@@ -24,11 +24,14 @@ type conn struct {
 	peerOK,
 	secure bool
 
-	live                bool // its hello was answered: it may serve
-	wasLive             bool
-	dead                bool // given up
-	closing             bool // the client is closing: half-close once all is written
-	keep, resume, share bool // profiles of the peer
+	live                       bool // its hello was answered: it may serve
+	wasLive                    bool
+	dead                       bool // given up
+	closing                    bool // the client is closing: half-close once all is written
+	keep, resume, share, value bool // profiles of the peer
+
+	secret   string    // for a later hello
+	welcomed time.Time // when the last hello was answered; zero while one is pending
 
 	pend   pending
 	out    []byte        // lines that the flusher has not taken yet
@@ -60,14 +63,28 @@ func (s *endpoint) start(nc net.Conn, secret string, now time.Time) *conn {
 	c.wg.Add(1)
 	go n.flush()
 
-	if !s.listed && !n.secure {
-		secret = ""
+	if s.listed || n.secure {
+		n.secret = secret
 	}
-	n.out = protocol.AppendHello(n.out, []byte(c.cfg.name), []byte(secret))
-	r := c.free.request()
+	n.sayHello(now)
+	return n
+}
+
+func (n *conn) sayHello(now time.Time) {
+	n.welcomed = time.Time{}
+	n.out = protocol.AppendHello(n.out, []byte(n.c.cfg.name), []byte(n.secret))
+	r := n.c.free.request()
 	r.op, r.key, r.owner = opH, protocol.Version, (*hello)(n)
 	n.sent(r, now)
-	return n
+}
+
+// mayLearnValue asks a peer again that did not list the profile value, which a cluster gains
+// during an upgrade (SPEC.md 13.20). It reports whether the answer is pending.
+func (n *conn) mayLearnValue(now time.Time) bool {
+	if !n.value && !n.welcomed.IsZero() && now.Sub(n.welcomed) > helloFresh {
+		n.sayHello(now)
+	}
+	return n.welcomed.IsZero()
 }
 
 // usable reports whether new requests may go to the connection.
@@ -247,7 +264,7 @@ func (n *conn) answer(a *protocol.Answer, now time.Time) {
 		return
 	}
 	switch a.Op {
-	case opR, opK:
+	case opR, opK, opF:
 		if a.Token != r.token {
 			n.violation("an answer with another token")
 			return
@@ -321,7 +338,7 @@ func reset(nc net.Conn) {
 	nc.Close()
 }
 
-// hello is the owner of a connection's first request.
+// hello is the owner of a connection's first request, and of a later H.
 type hello conn
 
 func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
@@ -329,6 +346,7 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 	switch {
 	case a.Op == opH:
 		n.keep, n.resume, n.share = a.HasProfile("keep"), a.HasProfile("resume"), a.HasProfile("share")
+		n.value = a.HasProfile("value")
 	case a.Op == protocol.OpError && a.Code == protocol.CodeUnknownOp:
 		// a peer that speaks core only
 	case a.Op == protocol.OpError:
@@ -338,6 +356,10 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 		return
 	default:
 		n.violation("a redirect in answer to a hello")
+		return
+	}
+	if n.welcomed = now; n.live {
+		n.c.wake(now)
 		return
 	}
 	n.live, n.wasLive = true, true

@@ -30,9 +30,8 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 // hold calls fn with the lease renewed, and end when fn has returned or
 // panicked. The context of end does not end with ctx.
 func (l *Lock) hold(ctx context.Context, fn func(ctx context.Context, lock *Lock) error, end func(ctx context.Context) error) (err error) {
-	held := l.Context()
-	inner, cancel := context.WithCancelCause(ctx)
-	stop := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
+	inner, stop := withEndOf(ctx, l.Context())
+	defer stop()
 	renewing, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
 	renewed := make(chan struct{})
 	go func() {
@@ -42,18 +41,19 @@ func (l *Lock) hold(ctx context.Context, fn func(ctx context.Context, lock *Lock
 	defer func() {
 		stopRenewing()
 		<-renewed
-		stop()
-		ended := end(context.WithoutCancel(ctx))
-		cancel(ErrReleased)
-		switch {
-		case ended == nil:
-		case err == nil:
-			err = ended
-		default:
-			err = errors.Join(err, ended)
-		}
+		err = joined(err, end(context.WithoutCancel(ctx)))
 	}()
 	return fn(inner, l)
+}
+
+// withEndOf returns a context that also ends when held does, with its cause.
+func withEndOf(ctx, held context.Context) (_ context.Context, stop func()) {
+	ctx, cancel := context.WithCancelCause(ctx)
+	unlink := context.AfterFunc(held, func() { cancel(context.Cause(held)) })
+	return ctx, func() {
+		unlink()
+		cancel(ErrReleased)
+	}
 }
 
 // Renew keeps the lease, from the first third of it on, until ctx ends or the
@@ -100,9 +100,13 @@ func (l *Lock) Renew(ctx context.Context) {
 			return
 		default:
 			l.c.cfg.log.Warn("stile: cannot renew the lease", "key", l.key, "reason", err)
-			timer.Reset(resendEvery)
+			if timer.Reset(resendEvery); errors.Is(err, ErrForbidden) {
+				timer.Reset(beatEvery) // until an operator changes the account
+			}
 			select {
 			case <-timer.C:
+			case <-held:
+				return
 			case <-ctx.Done():
 				return
 			}

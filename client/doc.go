@@ -48,10 +48,16 @@
 //
 // # One of many machines
 //
-// A lock lets machines work one at a time, but each of them works. [Client.Once]
-// lets one of them do a job in each period, as from the cron of all. With
+// A lock lets machines work one at a time, but each of them works. [Client.OncePer]
+// lets one of them do a job in each [Period], as from the cron of all. With
 // [Client.Lead] one is the leader and works for as long as it lives; then the
-// next one leads.
+// next one leads. [Client.Holder] and [Client.Watch] tell who holds a key, with the
+// [Value] that it gave, such as the leader's address.
+//
+// # Several keys, several processes
+//
+// [Client.DoAll] and [Client.AcquireAll] take several keys without the risk of a
+// deadlock. [Lock.Detach] and [Client.Adopt] pass a lock to another process.
 //
 // # Secrets and TLS
 //

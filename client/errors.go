@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,6 +30,9 @@ var (
 	// ErrReleased is the cause of a lock's context after its release.
 	ErrReleased = errors.New("released")
 
+	// ErrDetached is the cause of a lock's context after [Lock.Detach].
+	ErrDetached = errors.New("detached")
+
 	// ErrNoConnection: no server could be reached. The message lists every
 	// address with its reason.
 	ErrNoConnection = errors.New("no connection to any server")
@@ -40,6 +44,14 @@ var (
 	// ErrUndelivered: no server confirmed the release within five seconds.
 	// It may have happened; if not, the lease ends the lock.
 	ErrUndelivered = errors.New("not confirmed by any server within 5 seconds")
+
+	// ErrForbidden matches the [*ServerError] for a key or a request that the client's
+	// account may not use.
+	ErrForbidden = errors.New("forbidden for this account")
+
+	// ErrOverQuota matches the [*ServerError] for an account that is at one of its limits.
+	// A later try may succeed.
+	ErrOverQuota = errors.New("over the account's quota")
 
 	// ErrClosed: the client was closed.
 	ErrClosed = errors.New("client is closed")
@@ -106,7 +118,8 @@ func OutcomeOf(err error) Outcome {
 
 // Error is the error that methods of [Client] and [Lock] return.
 type Error struct {
-	// Op is what was tried: "dial", "acquire", "release", "keep".
+	// Op is what was tried: "dial", "acquire", "release", "keep", "holder",
+	// "lead", "once".
 	Op string
 
 	// Key is the key it was tried on, if any.
@@ -195,6 +208,11 @@ func (e *ServerError) Error() string {
 	return "server answered " + shown(e.Name) + ": " + shown(e.Text)
 }
 
+// Is matches [ErrForbidden] and [ErrOverQuota] to their codes.
+func (e *ServerError) Is(target error) bool {
+	return target == ErrForbidden && e.Code == protocol.CodeForbidden || target == ErrOverQuota && e.Code == protocol.CodeOverQuota
+}
+
 // shownTop is how many bytes of a server's text an error shows.
 const shownTop = 256
 
@@ -230,6 +248,20 @@ func outcomeOfCode(c protocol.Code) Outcome {
 		return DidNotHappen
 	}
 	return MayHaveHappened
+}
+
+// lasting reports whether no later try can mend err.
+func lasting(err error) bool {
+	return errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) ||
+		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported)
+}
+
+// joined leaves an error as it is if the other is nil.
+func joined(a, b error) error {
+	if a == nil || b == nil {
+		return cmp.Or(a, b)
+	}
+	return errors.Join(a, b)
 }
 
 func contextError(ctx context.Context) error {

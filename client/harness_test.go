@@ -99,6 +99,7 @@ type request4 struct {
 	token       uint64
 	nonce       string
 	share       uint16
+	value       string // escaped
 	text        string
 }
 
@@ -128,6 +129,7 @@ func (w *world) server(addr string, handle func(c *sconn, r request4), set ...fu
 	return s
 }
 
+func values(s *server)   { s.profiles = allProfiles + ",value" }
 func core(s *server)     { s.profiles = "" }
 func mutePing(s *server) { s.mutePing = true }
 
@@ -199,7 +201,7 @@ func (s *server) serve(c *sconn) {
 				s.w.t.Errorf("%s: the client sent %q: %v", s.addr, text, code)
 				return
 			}
-			got := request4{r.Op, string(r.Key), r.Wait, r.Lease, r.Token, string(r.Nonce), r.Share, string(text)}
+			got := request4{r.Op, string(r.Key), r.Wait, r.Lease, r.Token, string(r.Nonce), r.Share, string(r.Value), string(text)}
 			s.mu.Lock()
 			s.lines = append(s.lines, line{s.w.ms(), c.no, got.text})
 			handle, mutePing := s.handle, s.mutePing
@@ -347,4 +349,10 @@ func (w *world) must(c *Client, key string, opts ...AcquireOption) *Lock {
 		w.t.Fatalf("Acquire(%q): %v", key, err)
 	}
 	return l
+}
+
+// timedOutUnserved reports whether an acquire's wait ended without any server having queued it.
+func timedOutUnserved(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Unserved
 }

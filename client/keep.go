@@ -16,8 +16,12 @@ type keep struct {
 	lease  time.Duration
 	check  bool  // it only asks whether the lock is held: the lease is what is left
 	failed idSet // connections that have not served it in this round
-	req    *request
-	sent   time.Time // the last copy: the next comes 200 ms later or more
+	// With a record, which is escaped, it is an F for the time that is left until then.
+	record []byte
+	until  time.Time
+
+	req  *request
+	sent time.Time // the last copy: the next comes 200 ms later or more
 
 	target *endpoint
 	dials  int
@@ -135,8 +139,8 @@ func (k *keep) step(now time.Time) time.Duration {
 	}
 	if l.check(now); l.state != lockHeld {
 		err := l.cause
-		if err == ErrReleased {
-			err = fmt.Errorf("%w: %w", ErrNotHeld, ErrReleased)
+		if err == ErrReleased || err == ErrDetached {
+			err = fmt.Errorf("%w: %w", ErrNotHeld, err)
 		}
 		k.finish(err, k.unsure())
 		return -1
@@ -163,12 +167,17 @@ func (k *keep) step(now time.Time) time.Duration {
 	}
 	r := c.free.request()
 	r.op, r.key, r.token, r.owner = opK, l.key, l.token, k
-	n.out = protocol.AppendKeep(n.out, []byte(l.key), l.token, k.lease)
+	if k.record != nil {
+		r.op = opF
+		n.out = protocol.AppendFinish(n.out, []byte(l.key), l.token, max(roundUp(k.until.Sub(now)), time.Millisecond), k.record)
+	} else {
+		n.out = protocol.AppendKeep(n.out, []byte(l.key), l.token, k.lease)
+	}
 	n.sent(r, now)
 	k.req, k.sent = r, now
 	// The server may read it at any time from now on. Its maximum is not
 	// known, but is at least what it granted before, and a minute.
-	if l.adopting || k.check {
+	if l.adopting || k.check || k.record != nil {
 		return left // nothing is known of the lease that this could cut, or it cuts nothing
 	}
 	if soonest := now.Add(min(k.lease, max(l.lease, leastMaximum))); soonest.Before(l.expires) {
@@ -181,8 +190,17 @@ func (k *keep) step(now time.Time) time.Duration {
 // choose finds a connection, or asks for one.
 func (k *keep) choose(now time.Time) *conn {
 	l, c := k.lock, k.lock.c
+	can := keepPeer
+	if k.record != nil {
+		can = valuePeer
+		for _, s := range c.endpoints {
+			if s.conn.usable() {
+				s.conn.mayLearnValue(now)
+			}
+		}
+	}
 	if s := k.target; s != nil && !s.removed {
-		if s.conn.usable() && s.conn.keep {
+		if s.conn.usable() && can(s.conn) {
 			k.target = nil
 			return s.conn
 		}
@@ -191,10 +209,10 @@ func (k *keep) choose(now time.Time) *conn {
 		}
 	}
 	k.target = nil
-	if n := c.pickInTurn(l.origin, &k.failed, keepPeer, now); n != nil {
+	if n := c.pickInTurn(l.origin, &k.failed, can, now); n != nil {
 		return n
 	}
-	if c.pickOther(nil, nil, anyPeer) != nil {
+	if k.record == nil && c.pickOther(nil, nil, anyPeer) != nil {
 		k.finish(fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported), k.unsure())
 		return nil
 	}
@@ -245,11 +263,13 @@ func (k *keep) again() {
 
 func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 	l, c := k.lock, k.lock.c
-	if r != k.req && a.Op != opK {
+	if r != k.req && a.Op != r.op {
 		return // the later one decides
 	}
 	k.req = nil
 	switch {
+	case a.Op == opF:
+		k.finish(nil, Happened)
 	case a.Op == opK:
 		k.good(r, a, now)
 	case a.Op == protocol.OpMoved:

@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"time"
 )
@@ -31,13 +30,12 @@ const (
 // the [Logger].
 //
 // Lead returns the context's error, or one that no later try can mend:
-// [ErrClosed], [ErrBadKey], [ErrInvalid], or [errors.ErrUnsupported] for an
-// option that the servers don't know. Among the options, [Wait] has no effect.
+// [ErrClosed], [ErrBadKey], [ErrInvalid], [ErrForbidden], or
+// [errors.ErrUnsupported] for an option that the servers don't know. Among the
+// options, [Wait] has no effect.
 //
-// The protocol has no request that tells who leads, since the answer could be
-// wrong by the time it is read. A leader that others have to find writes its
-// address, with its token, to where they look for it. For people,
-// `stile keys` shows the holder.
+// A leader that others have to find gives its address as [Value]; they follow it
+// with [Client.Watch].
 func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Context, term *Lock) error, opts ...AcquireOption) error {
 	opts = slices.Concat(opts, []AcquireOption{Wait(0)})
 	for pause := leadPauseMin; ; pause *= 2 {
@@ -56,7 +54,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 		switch {
 		case ctx.Err() != nil:
 			return &Error{Op: "lead", Key: key, Outcome: DidNotHappen, Err: contextError(ctx)}
-		case began.IsZero() && (errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) || errors.Is(err, errors.ErrUnsupported)):
+		case began.IsZero() && lasting(err):
 			return err
 		case began.IsZero():
 			longest = beatEvery // as often as the client tries to connect
@@ -65,11 +63,16 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 		}
 		pause = min(pause, longest)
 		c.cfg.log.Warn("stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
-		case <-c.ctx.Done():
-		}
+		c.pause(ctx, pause)
+	}
+}
+
+// pause sleeps for d, or until ctx ends or the client is closed.
+func (c *Client) pause(ctx context.Context, d time.Duration) {
+	select {
+	case <-time.After(d):
+	case <-ctx.Done():
+	case <-c.ctx.Done():
 	}
 }
 

@@ -40,6 +40,7 @@ const (
 	lockHeld lockState = iota
 	lockLost
 	lockReleased
+	lockDetached
 )
 
 // Key returns the key.
@@ -75,7 +76,7 @@ func (l *Lock) Expires() time.Time {
 // Context returns a context that ends when the lock is not held any more: at
 // the end of the lease, at once when a server says that it is not held, with
 // Release, and with [Client.Close]. [context.Cause] tells which:
-// [ErrLeaseLost], [ErrReleased] or [ErrClosed].
+// [ErrLeaseLost], [ErrReleased], [ErrDetached] or [ErrClosed].
 func (l *Lock) Context() context.Context {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
@@ -123,8 +124,11 @@ func (l *Lock) end(cause error) {
 		return
 	}
 	l.state, l.cause = lockLost, cause
-	if cause == ErrReleased {
+	switch cause {
+	case ErrReleased:
 		l.state = lockReleased
+	case ErrDetached:
+		l.state = lockDetached
 	}
 	l.leave()
 	if l.timer != nil {
@@ -176,8 +180,20 @@ func (l *Lock) giveBack(now time.Time) {
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error {
+	if d := l.startRelease(); d != nil {
+		return d.wait(ctx)
+	}
+	return nil
+}
+
+// startRelease returns the release, or nil for a lock that was detached.
+func (l *Lock) startRelease() *delivery {
 	c := l.c
 	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l.state == lockDetached {
+		return nil
+	}
 	d := &l.rel
 	if d.c == nil {
 		now := time.Now()
@@ -191,8 +207,7 @@ func (l *Lock) Release(ctx context.Context) error {
 			c.due.add(d, now)
 		}
 	}
-	c.mu.Unlock()
-	return d.wait(ctx)
+	return d
 }
 
 // wait returns what has become of the release.

@@ -3,6 +3,7 @@ package client
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 )
@@ -23,8 +24,9 @@ type node struct {
 }
 
 type nodeKey struct {
-	holders []*nodeWaiter
-	queue   []*nodeWaiter
+	holders  []*nodeWaiter
+	queue    []*nodeWaiter
+	watchers []func()
 }
 
 // holder returns the holder with the token, nil if there is none.
@@ -53,6 +55,8 @@ type nodeWaiter struct {
 	nonce    string
 	lease    time.Duration
 	share    uint16
+	value    string
+	record   bool
 	endpoint *nodeSlot
 
 	token uint64
@@ -100,14 +104,20 @@ func (d *node) handle(c *sconn, r request4) {
 	switch r.op {
 	case opA:
 		d.acquire(c, k, r)
-	case opR, opK:
+	case opW:
+		d.who(c, k, r)
+	case opR, opK, opF:
 		h := k.holder(r.token)
 		switch {
-		case h == nil || !time.Now().Before(h.until):
+		case h == nil || !time.Now().Before(h.until) || h.record && r.op == opK:
 			c.send("E %v %s not-held", r.op, r.key)
 		case r.op == opR:
 			c.send("R %s %d", r.key, r.token)
 			d.free(k, h)
+		case r.op == opF:
+			h.record, h.value, h.lease = true, r.value, min(r.lease, d.granted(r.lease)*13/12)
+			d.run(k, h)
+			c.send("F %s %d %s", r.key, r.token, leaseText(h.lease))
 		default:
 			h.lease = d.granted(r.lease)
 			d.run(k, h)
@@ -119,7 +129,7 @@ func (d *node) handle(c *sconn, r request4) {
 		d.spent[id] = true
 		delete(d.nonces, id)
 		switch {
-		case w == nil:
+		case w == nil || w.record:
 		case w.token != 0:
 			d.free(k, w)
 		default:
@@ -155,7 +165,7 @@ func (d *node) acquire(c *sconn, k *nodeKey, r request4) {
 			return
 		}
 	}
-	w := &nodeWaiter{conn: c, key: r.key, nonce: r.nonce, lease: r.lease, share: r.share, endpoint: endpoint}
+	w := &nodeWaiter{conn: c, key: r.key, nonce: r.nonce, lease: r.lease, share: r.share, value: r.value, endpoint: endpoint}
 	if r.nonce != "" {
 		d.nonces[id] = w
 	}
@@ -170,6 +180,40 @@ func (d *node) acquire(c *sconn, k *nodeKey, r request4) {
 		return
 	}
 	d.limit(k, w, r.wait)
+}
+
+// who answers at once, or at the next event of the key, which need not be a change.
+func (d *node) who(c *sconn, k *nodeKey, r request4) {
+	k.watchers = append(k.watchers, func() {
+		if len(k.holders) == 0 {
+			c.send("E W %s not-held", r.key)
+			return
+		}
+		h := k.holders[0]
+		c.send("%s", strings.TrimSuffix(fmt.Sprintf("W %s %d %s %d =%s", r.key, h.token, leaseOrZero(time.Until(h.until).Truncate(time.Millisecond)), len(k.holders), h.value), " ="))
+	})
+	if same := len(k.holders) == 0 && r.token == 0 || len(k.holders) > 0 && r.token == k.holders[0].token; r.wait < 0 || !same {
+		k.tell()
+	}
+}
+
+func (k *nodeKey) tell() {
+	for _, answer := range k.watchers {
+		answer()
+	}
+	k.watchers = nil
+}
+
+// extend adds the time of an outage to every lease.
+func (d *node) extend(by time.Duration) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, k := range d.keys {
+		for _, h := range k.holders {
+			h.lease = time.Until(h.until) + by
+			d.run(k, h)
+		}
+	}
 }
 
 func leaseOrZero(d time.Duration) string {
@@ -264,6 +308,7 @@ func (d *node) free(k *nodeKey, w *nodeWaiter) {
 
 // next grants the key to the first attached waiters, as many as fit.
 func (d *node) next(k *nodeKey) {
+	defer k.tell()
 	for {
 		at := slices.IndexFunc(k.queue, func(w *nodeWaiter) bool { return w.conn != nil })
 		if at < 0 || !k.fits(k.queue[at]) {

@@ -6,112 +6,231 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
+
+	"github.com/stile-lock/stile/protocol"
 )
 
 // onceWait is how long Once waits for a key that is held. It covers what the
 // clocks and the starts of machines differ by.
 const onceWait = 5 * time.Second
 
-// Once calls fn on one machine per period, however many call Once with the
-// same key: a cron job that every machine starts runs on one of them. ran
-// tells whether fn was called here. If it is false and err is nil, another
-// machine has done the work in this period, or is doing it now.
+// OnceResult tells what [Client.OncePer] did. Without an error, exactly one of Ran,
+// Skipped and Busy is set.
+type OnceResult struct {
+	// Ran: fn was called here.
+	Ran bool
+	// Skipped: the job is recorded as done in this period, by the client whose [Name]
+	// is By, at At. The period ends at Until.
+	Skipped   bool
+	By        string
+	At, Until time.Time
+	// Busy: the key is held without such a record. Another machine runs the job now,
+	// or it has run with a client or with servers that keep no records.
+	Busy bool
+}
+
+// Once is [Client.OncePer] with a period of [Every]. If ran is false and err is nil,
+// another machine has done the work in this period, or is doing it now.
+func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
+	result, err := c.OncePer(ctx, key, Every(period), fn, opts...)
+	return result.Ran, err
+}
+
+// OncePer calls fn on one machine per period, however many call it with the same
+// key: a cron job that every machine starts runs on one of them.
 //
 // fn runs with the key held and its lease renewed, as in [Client.Do]. When it
-// succeeds, the key stays held until the period is over, also when this program
-// ends before: the lease lasts that long. When fn fails, panics, or its machine
-// dies, the key is free at once or at the end of the lease, and the next that
-// calls Once tries.
+// succeeds, the servers keep a record on the key until the period is over, also when
+// this program ends before. When fn fails, panics, or its machine dies, the key is
+// free at once or at the end of the lease, and the next that calls tries. The
+// record has times of the wall clock, so the machines' clocks must agree within 5
+// seconds.
 //
-// The period counts from the call. A call that finds the key held waits for it
-// for 5 seconds, so that a job that starts every 24 hours is not refused
-// because it starts a little earlier than the day before. With [Wait] it waits
-// longer, and runs fn if the first machine fails meanwhile. The wait is never
-// longer than half the period.
-//
-// A time in which no server was active extends the period, as it does every
-// lease. So for a job that starts every 24 hours, 23 hours is the safer period.
+// A call that finds the key held waits for it for 5 seconds, so that a job that
+// starts every 24 hours is not skipped because it starts a little earlier than the
+// day before. With [Wait] it waits longer, and runs fn if the first machine fails
+// meanwhile. The wait is never longer than half of what is left of the period.
 //
 // The servers limit how long a key can be held: by default to 24 hours, see
-// --max-lease. A longer period is refused with [ErrInvalid], and fn isn't
-// called.
+// --max-lease. A longer period is refused with [ErrInvalid], and fn isn't called.
+// To find that out, the client briefly acquires key + "#max" as a reader.
 //
-// Once can't promise that fn runs only once. If all servers restart at the same
-// time they forget who held what, and the next call runs fn again. So does one
-// that comes after a failover that lost the last changes, on the other side of
-// a network partition (unless the servers need a quorum), or after the lease of
-// a machine that was paused in the middle of fn. What must not happen twice
-// needs the token: have whatever fn writes to refuse a lower one, and keep there
-// what is done.
+// With servers in quorum mode fn succeeds once per period, unless its machine dies or
+// loses the lock before the record is made. Other servers forget the record if all of
+// them restart at the same time, may lose it in a failover, and don't have it on the
+// other side of a network partition. What must not happen twice needs the token: have
+// whatever fn writes to refuse a lower one, and keep there what is done.
 //
-// The errors are those of [Client.Do]. If ran is true and fn returned nil, an
-// error means that the work is done, and that another machine may repeat it
-// within the period.
-func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
+// Servers without the profile "value" keep no record. The key then stays held for the
+// rest of the period, which a time without an active server extends.
+//
+// The errors are those of [Client.Do]. If fn ran and returned nil, an error means
+// that the work is done, and that another machine may repeat it within the period.
+func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
 	called := time.Now()
-	err = checkDuration("the period", period)
-	if period == 0 {
+	o := once{c: c, key: key, until: period.End(called), exact: true}
+	o.params = newParams(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
+	if err = checkDuration("the period", period.every); period == (Period{}) {
 		err = fmt.Errorf("%w: the period is 0, it must be a millisecond or more", ErrInvalid)
+	} else if err == nil {
+		err = o.check()
 	}
 	if err != nil {
-		return false, &Error{Op: "once", Key: key, Outcome: DidNotHappen, Err: err}
+		return result, &Error{Op: "once", Key: key, Outcome: DidNotHappen, Err: err}
 	}
-	period = period.Truncate(time.Millisecond)
-	opts = slices.Concat([]AcquireOption{Wait(onceWait)}, opts)
-	wait := newParams(opts).wait
-	if wait == 0 || wait > period/2 {
-		wait = max(period/2, time.Millisecond)
+	if half := o.until.Sub(called) / 2; o.wait == 0 || o.wait > half {
+		o.wait = half
 	}
-	p := newParams(opts)
-	p.wait, p.renew = wait, false
-	l, err := c.acquire(ctx, key, p)
-	// The wait is for other machines. It must not cut short the search for a server.
-	for timedOutUnserved(err) && time.Since(called) < min(c.cfg.retryFor, period/2-wait) {
-		l, err = c.acquire(ctx, key, p)
+	o.renew, o.waitEnds = false, called.Add(max(o.wait, 0))
+	if o.horizon = o.waitEnds; period.days > 0 {
+		o.horizon = called.Add(clocksAgree)
 	}
-	if errors.Is(err, ErrTimeout) && !timedOutUnserved(err) {
-		return false, nil
+	l, result, err := o.decide(ctx)
+	if l == nil {
+		return result, err
 	}
-	if err != nil {
-		return false, err
+	if now := time.Now(); !now.Before(o.until) {
+		o.until = period.End(now)
 	}
 	done := false
 	err = l.hold(ctx, func(ctx context.Context, l *Lock) error {
-		if err := c.checkLongest(ctx, key, period); err != nil {
+		if err := c.checkLongest(ctx, key, period.needs(time.Until(o.until))); err != nil {
 			return err
 		}
-		ran = true
+		result.Ran = true
 		err := fn(ctx, l)
 		done = err == nil
 		return err
 	}, func(ctx context.Context) error {
-		left := period - time.Since(called)
+		left := time.Until(o.until)
 		if !done || left < time.Millisecond {
 			return l.Release(ctx)
 		}
-		ctx, cancel := context.WithTimeout(ctx, resendFor)
+		ctx, cancel := context.WithTimeout(ctx, max(c.cfg.retryFor, resendFor))
 		defer cancel()
-		return l.Keep(ctx, left)
+		if !o.exact {
+			return l.Keep(ctx, left)
+		}
+		return l.record(ctx, o.until)
 	})
-	return ran, err
+	return result, err
 }
 
-// timedOutUnserved reports whether an acquire's wait ended without any server having queued it.
-func timedOutUnserved(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && e.Unserved
+// once is one call of OncePer (SPEC.md 13.23).
+type once struct {
+	c   *Client
+	key string
+	params
+	until    time.Time // the end of its period
+	horizon  time.Time // a record that ends later is of its period
+	waitEnds time.Time
+	exact    bool // the servers keep records
+}
+
+// decide returns the lock if the job is to run here, or else why not.
+func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
+	for unserved := false; ; {
+		over := time.Until(o.waitEnds) < time.Millisecond
+		if o.exact {
+			result, err := o.look(ctx)
+			if o.exact = !errors.Is(err, errors.ErrUnsupported); o.exact && err != nil {
+				return nil, OnceResult{}, err
+			}
+			if result.Skipped || result.Busy && over {
+				return nil, result, nil
+			}
+		}
+		switch o.wait = time.Until(o.waitEnds); {
+		case o.wait < time.Millisecond && unserved:
+			o.wait = onceWait // the 200 ms of a try were too short
+		case o.wait < time.Millisecond:
+			o.wait = protocol.NoQueue
+		case o.exact:
+			o.wait = min(o.wait, onceWait)
+		}
+		l, err := o.c.acquire(ctx, o.key, o.params)
+		e, _ := errors.AsType[*Error](err)
+		if e == nil || e.Err != ErrTimeout {
+			return l, OnceResult{}, err
+		}
+		switch unserved = e.Unserved; {
+		case o.exact:
+		case unserved && time.Since(o.waitEnds) >= o.c.cfg.retryFor:
+			return nil, OnceResult{}, err
+		case !unserved && (o.wait < 0 || o.wait > heldTop && len(e.Addrs) == 0 && !time.Now().Before(o.waitEnds)):
+			// Any other T may be that of a node that only holds requests (SPEC.md 12.3).
+			return nil, OnceResult{Busy: true}, nil
+		}
+	}
+}
+
+// look tells whether the key has the record of this period, or another holder. It removes
+// the record of an earlier period, whose lease an outage may have extended.
+func (o *once) look(ctx context.Context) (OnceResult, error) {
+	for {
+		h, err := o.c.Holder(ctx, o.key)
+		if h == nil {
+			return OnceResult{}, err
+		}
+		record, ok := parseRecord(h.Value)
+		if !ok {
+			return OnceResult{Busy: true}, nil
+		}
+		if record.Until.After(o.horizon) {
+			return record, nil
+		}
+		o.c.pause(ctx, time.Until(record.Until))
+		if ctx.Err() != nil {
+			continue // Holder reports it
+		}
+		if err := o.c.Release(ctx, o.key, h.Token); err != nil && !errors.Is(err, ErrNotHeld) && !errors.Is(err, ErrUndelivered) {
+			return OnceResult{}, err
+		}
+	}
+}
+
+const recordTime = "2006-01-02T15:04:05.000Z"
+
+func parseRecord(value string) (OnceResult, bool) {
+	text, ok := strings.CutPrefix(value, "once ")
+	fields := map[string]string{}
+	for field := range strings.SplitSeq(text, " ") {
+		name, is, _ := strings.Cut(field, "=")
+		fields[name] = is
+	}
+	until, err := time.Parse(recordTime, fields["until"])
+	at, _ := time.Parse(recordTime, fields["at"])
+	return OnceResult{Skipped: true, By: fields["by"], At: at, Until: until}, ok && err == nil
+}
+
+// record turns the grant into a record. The F is sent for a copy of the lock that nobody
+// else has, so that no release and no keep can follow it.
+func (l *Lock) record(ctx context.Context, until time.Time) error {
+	c, now := l.c, time.Now()
+	c.mu.Lock()
+	l.check(now)
+	final := &Lock{c: c, key: l.key, token: l.token, origin: l.origin, expires: l.expires, state: l.state, cause: l.cause}
+	l.end(ErrDetached)
+	c.mu.Unlock()
+	value := fmt.Sprintf("once until=%s at=%s by=%s", until.UTC().Format(recordTime), now.UTC().Format(recordTime), c.cfg.name)
+	return final.send(ctx, &keep{record: protocol.AppendEscaped(nil, value), until: until})
 }
 
 // checkLongest refuses a period that is longer than the servers' longest lease.
-// Their answer to an acquire tells it. That is one of a key of its own: a
-// program that died right after it must not leave the caller's key held.
+// Their answer to an acquire tells it. That is a reader's, of another key: a
+// program that died right after it must not be in anybody's way.
 func (c *Client) checkLongest(ctx context.Context, key string, period time.Duration) error {
 	if period <= leastMaximum {
 		return nil
 	}
-	began := time.Now()
-	l, err := c.Acquire(ctx, "once/"+rand.Text(), Lease(period))
+	beside := func(suffix string) string { return key[:min(len(key), protocol.MaxKey-len(suffix))] + suffix }
+	began, wait := time.Now(), Wait(max(c.cfg.retryFor, onceWait))
+	l, err := c.Acquire(ctx, beside("#max"), wait, Lease(period), Shared())
+	if errors.Is(err, errors.ErrUnsupported) {
+		l, err = c.Acquire(ctx, beside("#max"+rand.Text()), wait, Lease(period))
+	}
 	if err != nil {
 		return err
 	}

@@ -145,15 +145,15 @@ func TestOnceLeases(t *testing.T) {
 			var got []string
 			for _, l := range s.seen("ARK")[begun:] {
 				f := strings.Fields(l.text)
-				if strings.HasPrefix(f[1], "once/") {
-					f[1], f[2] = "once/…", "…"
+				if f[0] == "R" {
+					f[2] = "…"
 				}
 				got = append(got, strings.Join(f[:min(4, len(f))], " "))
 			}
 			keep := fmt.Sprintf("K k %d ", lock.Token())
 			want := []string{"A k 5 0", keep + "55"}
 			if period > time.Minute {
-				want = []string{"A k 5 0", "A once/… … 360000", "R once/… …", keep + "359995"}
+				want = []string{"A k 5 0", "A k#max 10 360000", "R k#max …", keep + "359995"}
 			}
 			if d := cmp.Diff(want, got); d != "" {
 				t.Errorf("%v: %s", period, d)

@@ -207,8 +207,9 @@ func jitter(d time.Duration) time.Duration {
 
 // AcquireOption changes one acquire.
 type AcquireOption struct {
-	kind acquireOption
-	d    time.Duration
+	kind  acquireOption
+	d     time.Duration
+	value string
 }
 
 type acquireOption uint8
@@ -219,13 +220,14 @@ const (
 	optShare // d is the number
 	optShared
 	optRenewed
+	optValue
 )
 
 // Wait limits how long the acquire waits for the key: d is rounded up to
 // whole milliseconds; 0, the default, is no limit but that of the context;
 // anything below 0 does not wait at all, like [Client.TryAcquire]. Between 0
 // and a millisecond it is refused: Wait(5) is 5 nanoseconds.
-func Wait(d time.Duration) AcquireOption { return AcquireOption{optWait, d} }
+func Wait(d time.Duration) AcquireOption { return AcquireOption{kind: optWait, d: d} }
 
 // Lease asks for a lease of d, in whole milliseconds and at least one: Lease(30)
 // is 30 nanoseconds, and refused. When it ends without a
@@ -233,7 +235,7 @@ func Wait(d time.Duration) AcquireOption { return AcquireOption{optWait, d} }
 // line. 0, the default, asks for the server's own default; the server may
 // grant less than was asked, never more. Choose several times the longest
 // pause you expect from the holder, and short enough to wait out its death.
-func Lease(d time.Duration) AcquireOption { return AcquireOption{optLease, d} }
+func Lease(d time.Duration) AcquireOption { return AcquireOption{kind: optLease, d: d} }
 
 // Share lets up to n clients hold the key at the same time, this one included,
 // as with the permits of a semaphore: n is 1 to 9999, and 1 is a lock. All of
@@ -249,7 +251,7 @@ func Lease(d time.Duration) AcquireOption { return AcquireOption{optLease, d} }
 //
 // Servers without the profile "share" grant none: the error is
 // [errors.ErrUnsupported], and nothing was taken.
-func Share(n int) AcquireOption { return AcquireOption{optShare, time.Duration(n)} }
+func Share(n int) AcquireOption { return AcquireOption{kind: optShare, d: time.Duration(n)} }
 
 // Shared lets any number of clients hold the key at the same time, as readers.
 // An acquire without it is the writer then: it waits until all readers have
@@ -262,10 +264,20 @@ func Shared() AcquireOption { return AcquireOption{kind: optShared} }
 // [Client.Do], [Client.Lead] and [Client.Once] renew without this option.
 func Renewed() AcquireOption { return AcquireOption{kind: optRenewed} }
 
+// Value is kept with the grant, for [Client.Holder], [Client.Watch] and operators to
+// read: the holder's address, for instance. It has up to 255 bytes of any kind, and
+// is no place for a secret. "" is none.
+//
+// Servers without the profile "value" keep none: the error is
+// [errors.ErrUnsupported], and nothing was taken.
+func Value(value string) AcquireOption { return AcquireOption{kind: optValue, value: value} }
+
 // params is what the options of an acquire say.
 type params struct {
 	wait, lease time.Duration
 	share       uint16 // as in [protocol.Request]
+	value       string
+	question    *question // not nil: it asks who holds the key, and takes nothing
 	renew       bool
 	invalid     error
 }
@@ -277,6 +289,10 @@ func newParams(opts []AcquireOption) (p params) {
 			p.wait = o.d
 		case optLease:
 			p.lease = o.d
+		case optValue:
+			if p.value = o.value; len(o.value) > protocol.MaxValue {
+				p.invalid = fmt.Errorf("%w: the value has %d bytes, it can have at most %d", ErrInvalid, len(o.value), protocol.MaxValue)
+			}
 		case optRenewed:
 			p.renew = true
 		case optShared:

@@ -117,6 +117,9 @@ func (b *barrier) answered(r *request, ans *protocol.Answer, now time.Time) {
 	if p, _ := a.ahead(); p != nil && p.conn == r.conn && p.order < r.order {
 		p.reached, p.barrierFailed = ans.Op == opC, ans.Op != opC
 	}
+	if a.nonce.none() && a.wait > 0 && now.Before(a.deadline) && a.wait-a.deadline.Sub(now) < answerWay/2 {
+		a.wholeAt = now
+	}
 	a.c.nudge(a, now)
 }
 

@@ -119,6 +119,29 @@ func TestTryBesideALongWait(t *testing.T) {
 	})
 }
 
+func TestQuickBarrierLeavesTheWholeWait(t *testing.T) {
+	for takes, want := range map[time.Duration]string{5 * time.Millisecond: "A k 0.5 ", 150 * time.Millisecond: "A k 0.35 "} {
+		virtual(t, func(w *world) {
+			s := w.server("n0:5625", func(c *sconn, r request4) {
+				if r.op == opC {
+					time.Sleep(takes)
+					obliging(c, r)
+				}
+			})
+			c := w.client("n0:5625")
+			go func() { _, _ = c.Acquire(bg, "k") }()
+			synctest.Wait()
+			_, err := c.Acquire(bg, "k", Wait(500*time.Millisecond))
+			wantErr(t, err, ErrTimeout, MayHaveHappened)
+			w.wantMs("the call ended", 700)
+			if got := s.seen("A"); !strings.HasPrefix(got[1].text, want) {
+				t.Errorf("%v; want %q", got, want)
+			}
+			time.Sleep(time.Second)
+		})
+	}
+}
+
 func TestNestedLocksUnderABurst(t *testing.T) {
 	for _, addrs := range []string{"n0:5625", "n1:5625,n0:5625"} {
 		virtual(t, func(w *world) {

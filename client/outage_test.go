@@ -149,7 +149,7 @@ func TestSlowLookupAndSecret(t *testing.T) {
 		w.wantMs("the short wait ended", 2000)
 		w.must(c, "k")
 		w.wantMs("granted", 24000)
-		if asked.Load() != 1 {
+		if synctest.Wait(); asked.Load() != 1 {
 			t.Errorf("two connections asked for the secret %d times", asked.Load())
 		}
 	})

@@ -13,6 +13,8 @@ const (
 	opC = protocol.OpCancel
 	opP = protocol.OpPing
 	opH = protocol.OpHello
+	opW = protocol.OpWho
+	opF = protocol.OpFinish
 )
 
 // request is one line that was sent and not yet answered.
@@ -71,8 +73,8 @@ type owner interface {
 // pending holds the unanswered requests of a connection. Answers for the same op and key
 // come in the order of the requests.
 type pending struct {
-	// acquires has a queue for each key, since an acquire may wait for long.
-	acquires map[string]*pendingQueue
+	// acquires and watches have a queue for each key, since these may wait for long.
+	acquires, watches map[string]*pendingQueue
 	// others has all other requests. Servers answer them at once, so an answer nearly
 	// always belongs to the head.
 	others pendingQueue
@@ -107,8 +109,8 @@ func (p *pending) oldest(op protocol.Op, key []byte) *request {
 	if r := p.first; r != nil && r.op == op && r.key == string(key) {
 		return r
 	}
-	if op == opA {
-		if q := p.acquires[string(key)]; q != nil {
+	if op == opA || op == opW {
+		if q := (*p.queues(op))[string(key)]; q != nil {
 			return q.head
 		}
 		return nil
@@ -133,7 +135,7 @@ func (p *pending) push(r *request) {
 	p.last = r
 
 	q := &p.others
-	if r.op == opA {
+	if r.op == opA || r.op == opW {
 		q = p.queueFor(r)
 	}
 	if q.head == nil {
@@ -144,9 +146,17 @@ func (p *pending) push(r *request) {
 	q.tail, r.queue = r, q
 }
 
-// queueFor returns the queue that an acquire joins, and notes its limit and origin there.
+func (p *pending) queues(op protocol.Op) *map[string]*pendingQueue {
+	if op == opW {
+		return &p.watches
+	}
+	return &p.acquires
+}
+
+// queueFor returns the queue that an A or a W joins, and notes its limit and origin there.
 func (p *pending) queueFor(r *request) *pendingQueue {
-	q := p.acquires[r.key]
+	queues := p.queues(r.op)
+	q := (*queues)[r.key]
 	if q == nil {
 		if q = p.free; q != nil {
 			p.free = q.next
@@ -154,10 +164,10 @@ func (p *pending) queueFor(r *request) *pendingQueue {
 			q = new(pendingQueue)
 		}
 		*q = pendingQueue{onlyFrom: r.from}
-		if p.acquires == nil {
-			p.acquires = make(map[string]*pendingQueue)
+		if *queues == nil {
+			*queues = make(map[string]*pendingQueue)
 		}
-		p.acquires[r.key] = q
+		(*queues)[r.key] = q
 	}
 	if q.onlyFrom != r.from {
 		q.onlyFrom = 0
@@ -186,8 +196,8 @@ func (q *pendingQueue) remove(r *request) {
 // pop removes a request that oldest returned.
 func (p *pending) pop(r *request) {
 	q := r.queue
-	if q.remove(r); q.head == nil && r.op == opA {
-		delete(p.acquires, r.key)
+	if q.remove(r); q.head == nil && q != &p.others {
+		delete(*p.queues(r.op), r.key)
 		q.next, p.free = p.free, q
 	}
 	r.behind = nil

@@ -31,7 +31,7 @@ func granting(then func(c *sconn, r request4)) func(c *sconn, r request4) {
 	}
 }
 
-// The server reads R and resets, each time: copies every 200 ms for 5 s.
+// The server reads R and resets, each time: copies every 200 ms for 5 s, and then every 3 s.
 func TestReleaseResent(t *testing.T) {
 	virtual(t, func(w *world) {
 		s := w.server("n0:5625", granting(resetting))
@@ -41,9 +41,9 @@ func TestReleaseResent(t *testing.T) {
 		err := l.Release(bg)
 		wantErr(t, err, ErrUndelivered, MayHaveHappened)
 		w.wantMs("the error came", 6000)
-		time.Sleep(3 * time.Second)
+		time.Sleep(4 * time.Second)
 		got := times(s.seen("R"))
-		if d := cmp.Diff(every(1000, 200, 5800), got); d != "" {
+		if d := cmp.Diff(append(every(1000, 200, 5800), 9000), got); d != "" {
 			t.Error(d)
 		}
 		if err := l.Release(bg); !errors.Is(err, ErrUndelivered) {

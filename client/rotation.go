@@ -18,6 +18,7 @@ func (a *acquire) fit(n *conn) fit {
 		return fitNot
 	}
 	switch q := n.pend.acquires[a.key]; {
+	case a.question != nil:
 	case q != nil && a.clashes(q):
 		return fitClash
 	case q != nil && a.endsBefore(q):
@@ -135,4 +136,5 @@ func (c *Client) pickOther(origin *conn, avoid idSet, can func(n *conn) bool) *c
 
 func anyPeer(*conn) bool      { return true }
 func keepPeer(n *conn) bool   { return n.keep }
+func valuePeer(n *conn) bool  { return n.value }
 func resumePeer(n *conn) bool { return n.resume }

@@ -46,8 +46,8 @@ func (c *Client) route(a *acquire, now time.Time) {
 	var n *conn
 	var full *endpoint
 	if s := a.target; s != nil && s.conn.usable() {
-		if !a.canUse(s.conn) {
-			a.finish(nil, errNoShares, a.outcome())
+		if !a.canUse(s.conn) && !a.mayUseSoon(s.conn, now) {
+			a.finish(nil, a.unsupported(), a.outcome())
 			return
 		}
 		n, _, full = c.pickAt(s, a)
@@ -59,7 +59,7 @@ func (c *Client) route(a *acquire, now time.Time) {
 	switch {
 	case ahead != nil && c.keepOrder(a, ahead.conn, n, isNew || redirected, now):
 	case n != nil:
-		if !redirected {
+		if !redirected && a.question == nil {
 			c.passCursor(n.endpoint.home)
 		}
 		c.sendAcquire(a, n, now)
@@ -73,7 +73,22 @@ func (c *Client) route(a *acquire, now time.Time) {
 }
 
 // canUse reports whether the peer has the profiles that the call needs.
-func (a *acquire) canUse(n *conn) bool { return a.share == 0 || n.share }
+func (a *acquire) canUse(n *conn) bool {
+	return (a.share == 0 || n.share) && (!a.needsValue() || n.value)
+}
+
+func (a *acquire) needsValue() bool { return a.value != "" || a.question != nil }
+
+func (a *acquire) mayUseSoon(n *conn, now time.Time) bool {
+	return a.needsValue() && n.mayLearnValue(now)
+}
+
+func (a *acquire) unsupported() error {
+	if a.needsValue() {
+		return errNoValues
+	}
+	return errNoShares
+}
 
 // unserved is for an acquire that every live connection was asked for in vain.
 // While there is one, all are asked again after a pause; else it ends as soon
@@ -91,8 +106,13 @@ func (c *Client) unserved(a *acquire, now time.Time) {
 			dialling = true
 		}
 	}
+	for _, s := range c.endpoints {
+		if s.conn.usable() && a.mayUseSoon(s.conn, now) {
+			dialling = true
+		}
+	}
 	if connected && !dialling && !able {
-		a.finish(nil, errNoShares, a.outcome())
+		a.finish(nil, a.unsupported(), a.outcome())
 		return
 	}
 	pause := retryPause(a.rounds)
@@ -118,6 +138,8 @@ func (c *Client) unserved(a *acquire, now time.Time) {
 }
 
 var errNoShares = fmt.Errorf("%w: the servers know only locks, not shares: upgrade them", errors.ErrUnsupported)
+
+var errNoValues = fmt.Errorf("%w: the servers keep no values, and don't tell who holds a key: upgrade all of them", errors.ErrUnsupported)
 
 // retryPause is the pause after the nth failure in a row, from 0.
 func retryPause(n int) time.Duration { return min(retryMin<<min(n, 10), retryMax) }

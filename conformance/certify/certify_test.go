@@ -232,7 +232,7 @@ func TestCertify(t *testing.T) {
 	})
 	t.Run("client", func(t *testing.T) {
 		t.Parallel()
-		certify(t, suite, "client-go", append(all, "share", "secret", "limits"), "client", "--testee", testee)
+		certify(t, suite, "client-go", append(all, "share", "value", "secret", "limits"), "client", "--testee", testee)
 	})
 	t.Run("client and cluster in plain words", func(t *testing.T) {
 		t.Parallel()

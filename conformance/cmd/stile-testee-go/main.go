@@ -6,6 +6,7 @@ package main
 import (
 	"bufio"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -33,6 +34,11 @@ type request struct {
 	Share      *int     `json:"share"`
 	Lock       int      `json:"lock"`
 	Call       int      `json:"call"`
+	Value      string   `json:"value"`
+	Keys       []string `json:"keys"`
+	Count      int      `json:"count"`
+	PeriodMS   int64    `json:"period_ms"`
+	Fail       bool     `json:"fail"`
 }
 
 type reply map[string]any
@@ -45,6 +51,7 @@ type testee struct {
 	c     *client.Client
 	calls map[int]context.CancelFunc
 	locks map[int]*client.Lock
+	sets  map[int]*client.Locks
 }
 
 // version is that of this program's module, which is released together with the client.
@@ -58,10 +65,10 @@ func version() string {
 func main() { run(os.Stdin, os.Stdout) }
 
 func run(stdin io.Reader, stdout io.Writer) {
-	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}}
+	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}, sets: map[int]*client.Locks{}}
 	t.write(reply{
 		"stile_testee": 1, "client": "stile-go", "version": version(),
-		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "secret", "limits"},
+		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits"},
 	})
 	in := bufio.NewScanner(stdin)
 	in.Buffer(nil, 1<<20)
@@ -97,11 +104,16 @@ func (t *testee) write(v reply) {
 
 func (t *testee) do(ctx context.Context, r request) reply {
 	t.mu.Lock()
-	c, lock, cancel := t.c, t.locks[r.Lock], t.calls[r.Call]
+	c, lock, set, cancel := t.c, t.locks[r.Lock], t.sets[r.Lock], t.calls[r.Call]
 	t.mu.Unlock()
 	if c == nil && r.Do != "dial" {
 		return reply{"failed": r.Do + ": no dial before"}
 	}
+	value, err := hex.DecodeString(r.Value)
+	if err != nil {
+		return reply{"failed": "value: " + err.Error()}
+	}
+	opts := []client.AcquireOption{client.Wait(ms(r.WaitMS)), client.Lease(ms(r.LeaseMS)), client.Value(string(value))}
 	switch r.Do {
 	case "dial":
 		var opts []client.Option
@@ -123,7 +135,6 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		t.mu.Unlock()
 		return reply{"ok": true}
 	case "acquire":
-		opts := []client.AcquireOption{client.Wait(ms(r.WaitMS)), client.Lease(ms(r.LeaseMS))}
 		if r.Share != nil && *r.Share == 0 {
 			opts = append(opts, client.Shared())
 		} else if r.Share != nil {
@@ -142,6 +153,40 @@ func (t *testee) do(ctx context.Context, r request) reply {
 			}
 		})
 		return reply{"ok": true, "token": strconv.FormatUint(lock.Token(), 10), "expires_in_ms": left(lock)}
+	case "acquire_all":
+		set, err := c.AcquireAll(ctx, r.Keys, opts...)
+		t.mu.Lock()
+		defer t.mu.Unlock()
+		t.sets[r.ID] = set
+		return or(reply{"ok": true}, err)
+	case "holder":
+		h, err := c.Holder(ctx, r.Key)
+		return or(holder(h), err)
+	case "watch":
+		var seen []reply
+		for h, err := range c.Watch(ctx, r.Key) {
+			if seen = append(seen, holder(h)); err != nil || len(seen) == r.Count {
+				return or(reply{"ok": true, "seen": seen}, err)
+			}
+		}
+	case "once":
+		did, err := c.OncePer(ctx, r.Key, client.Every(ms(r.PeriodMS)), func(context.Context, *client.Lock) error {
+			if r.Fail {
+				return errors.New("the job failed")
+			}
+			return nil
+		}, opts...)
+		result := "busy"
+		if did.Ran {
+			result = "ran"
+		} else if did.Skipped {
+			result = "skipped"
+		}
+		return or(reply{"ok": true, "result": result, "by": did.By}, err)
+	case "release":
+		if set != nil {
+			return or(reply{"ok": true}, set.Release(ctx))
+		}
 	case "cancel":
 		if cancel == nil {
 			return reply{"failed": fmt.Sprintf("cancel: no call %d", r.Call)}
@@ -170,6 +215,23 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		return reply{"ok": true, "held": lock.Context().Err() == nil, "expires_in_ms": left(lock)}
 	}
 	return reply{"unsupported": r.Do}
+}
+
+func or(r reply, err error) reply {
+	if err != nil {
+		return failed(err)
+	}
+	return r
+}
+
+func holder(h *client.Holder) reply {
+	if h == nil {
+		return reply{"ok": true, "held": false}
+	}
+	return reply{
+		"ok": true, "held": true, "token": strconv.FormatUint(h.Token, 10), "holders": h.Holders,
+		"expires_in_ms": h.Left.Milliseconds(), "value": hex.EncodeToString([]byte(h.Value)),
+	}
 }
 
 func ms(n int64) time.Duration { return time.Duration(n) * time.Millisecond }

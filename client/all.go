@@ -1,0 +1,127 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+const keysTop = 1000
+
+// Locks are the locks of one [Client.AcquireAll]. Its methods are safe for use by
+// many goroutines.
+type Locks struct {
+	all    []*Lock // ascending by key
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+}
+
+// AcquireAll acquires 1 to 1,000 keys, all or none. It takes them one after the
+// other, ascending by their bytes, as the clients of all languages do: two such
+// calls can't deadlock, in whatever order they name their keys. Duplicates count once.
+//
+// [Wait] is for all keys together; the other options are for each. While the call
+// waits, it renews the keys that it has. Afterwards it does so only with [Renewed].
+//
+// The errors are those of [Client.Acquire], and [ErrLeaseLost] if a key was lost
+// before the last one was granted. After an error all keys are released.
+func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireOption) (*Locks, error) {
+	p := newParams(opts)
+	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
+	if len(keys) == 0 || len(keys) > keysTop {
+		return nil, &Error{Op: "acquire", Outcome: DidNotHappen, Err: fmt.Errorf("%w: %d keys: it takes 1 to %d", ErrInvalid, len(keys), keysTop)}
+	}
+	for _, key := range keys {
+		if !protocol.ValidKey([]byte(key)) {
+			return nil, &Error{Op: "acquire", Key: key, Outcome: DidNotHappen, Err: ErrBadKey}
+		}
+	}
+	ls := new(Locks)
+	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
+	waiting, stop := withEndOf(ctx, ls.ctx)
+	defer stop()
+	var err error
+	for deadline := time.Now().Add(p.wait); err == nil && len(ls.all) < len(keys); {
+		var l *Lock
+		if l, err = c.acquire(waiting, keys[len(ls.all)], p); err != nil {
+			break
+		}
+		ls.all = append(ls.all, l)
+		context.AfterFunc(l.Context(), func() { ls.cancel(context.Cause(l.Context())) })
+		if !p.renew && len(ls.all) < len(keys) {
+			go l.Renew(waiting)
+		}
+		if p.wait > 0 {
+			if p.wait = time.Until(deadline); p.wait < time.Millisecond {
+				p.wait = protocol.NoQueue
+			}
+		}
+	}
+	for _, l := range ls.all {
+		if cause := context.Cause(l.Context()); cause != nil {
+			err = &Error{Op: "acquire", Key: l.key, Outcome: MayHaveHappened, Err: cause}
+		}
+	}
+	if err != nil {
+		_ = ls.Release(ctx) // what can't be delivered stays owed
+		return nil, err
+	}
+	return ls, nil
+}
+
+// DoAll is [Client.Do] for the keys of an [Client.AcquireAll]. The context that fn
+// gets ends as soon as any of them is lost.
+func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.Context, locks *Locks) error, opts ...AcquireOption) (err error) {
+	ls, err := c.AcquireAll(ctx, keys, append(slices.Clip(opts), Renewed())...)
+	if err != nil {
+		return err
+	}
+	inner, stop := withEndOf(ctx, ls.ctx)
+	defer stop()
+	defer func() { err = joined(err, ls.Release(context.WithoutCancel(ctx))) }()
+	return fn(inner, ls)
+}
+
+// Lock returns the lock of one key, which has its token; nil for a key that is not
+// among them.
+func (ls *Locks) Lock(key string) *Lock {
+	if i := slices.IndexFunc(ls.all, func(l *Lock) bool { return l.key == key }); i >= 0 {
+		return ls.all[i]
+	}
+	return nil
+}
+
+// Context returns a context that ends when that of any lock does, with its cause.
+func (ls *Locks) Context() context.Context { return ls.ctx }
+
+// Expires returns when the first of the leases ends.
+func (ls *Locks) Expires() time.Time {
+	return slices.MinFunc(ls.all, func(a, b *Lock) int { return a.Expires().Compare(b.Expires()) }).Expires()
+}
+
+// Keep is [Lock.Keep] for one lock after the other, until one fails.
+func (ls *Locks) Keep(ctx context.Context, lease time.Duration) error {
+	for _, l := range ls.all {
+		if err := l.Keep(ctx, lease); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Release is [Lock.Release] for all locks at once. It returns their errors, joined.
+func (ls *Locks) Release(ctx context.Context) error {
+	ls.cancel(ErrReleased)
+	for _, l := range ls.all {
+		l.startRelease()
+	}
+	var errs []error
+	for _, l := range ls.all {
+		errs = append(errs, l.Release(ctx))
+	}
+	return errors.Join(errs...)
+}
