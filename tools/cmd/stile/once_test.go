@@ -28,7 +28,7 @@ func TestOnce(t *testing.T) {
 	if b, _ := os.ReadFile(ran); string(b) != "x\n" {
 		t.Errorf("it ran %q", b)
 	}
-	run(t, n.env(), "once", "nightly", "--every", "24h", "--wait", "0s", "-E", "9", "-v", "true").want(t, 9, "nothing to do")
+	run(t, n.env(), "once", "nightly", "--every", "24h", "--wait", "0s", "-E", "9", "-v", "true").want(t, 9, "nothing to do: stile@", "for the period until")
 	// The period ends, and somebody who is early waits for that.
 	run(t, n.env(), "once", "often", "--every", "2s", "true").want(t, 0)
 	run(t, n.env(), "once", "often", "--every", "day", "--zone", "Europe/Madrid", "-c", "echo again").want(t, 0, "again")
@@ -68,7 +68,8 @@ func TestOnceFails(t *testing.T) {
 	run(t, n.env(), "once", "k", "--every", "24h", "--wait", "0s", "-c", "echo again").want(t, 0)
 
 	// A signal ends the wait.
-	waits = begin(t, n.env(), "once", "k", "--every", "24h", "--wait", "1m", "true")
+	run(t, n.env(), "acquire", "busy").want(t, 0)
+	waits = begin(t, n.env(), "once", "busy", "--every", "24h", "--wait", "1m", "true")
 	within(t, 10*time.Second, "one waits", func() bool { _, w, _ := n.count(t); return w == 1 })
 	signalTo(t, waits.cmd.Process.Pid, syscall.SIGTERM)
 	waits.end(t, 5*time.Second).result().want(t, 128+int(syscall.SIGTERM))

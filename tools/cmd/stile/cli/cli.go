@@ -59,6 +59,7 @@ type CLI struct {
 	Acquire acquireCommand `cmd:"" help:"Acquire KEY and print the token. The lock lasts until its release or the end of its lease."`
 	Keep    keepCommand    `cmd:"" help:"Renew the lease of KEY."`
 	Release releaseCommand `cmd:"" help:"Release KEY."`
+	Holder  holderCommand  `cmd:"" help:"Print the token and the value of the holder of KEY."`
 	KeyOf   keyOfCommand   `cmd:"" help:"Print the key for any text, such as a name with spaces or a long URL."`
 
 	Status  statusCommand  `cmd:"" help:"Show each node's role with the reason, and all problems."`
@@ -125,7 +126,7 @@ const description = `The command line of Stile, a lock server: fair (FIFO) locks
 
 STILE_ADDRS names the servers, STILE_ADMIN_ADDRS their admin addresses. Each variable has a flag, which overrides it.
 
-Exit statuses of all commands: 121 the lock was busy, 122 no server, 123 the lock is not held or was lost, 125 any other failure of stile, such as wrong usage or a refused secret or certificate.`
+Exit statuses of all commands: 121 the lock was busy, 122 no server, 123 the lock is not held or was lost, 125 any other failure of stile, such as wrong usage, a refused secret or certificate, a key that the account may not use, or a quota or limit that is reached.`
 
 // New makes the parser of the command line.
 func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
@@ -374,6 +375,11 @@ func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Clien
 		return nil, err
 	}
 	return client.Dial(ctx, a.Addrs, append(opts, credentials)...)
+}
+
+// warnings has the client log its warnings, for a command that waits for servers without end.
+func (a *app) warnings() client.Option {
+	return client.Logger(slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: slog.LevelWarn})))
 }
 
 // admin makes a client of the admin servers.

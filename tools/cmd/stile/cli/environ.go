@@ -31,7 +31,7 @@ var ofKubernetes = regexp.MustCompile(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVIC
 // checkEnviron refuses unknown STILE_… variables, because a typo could send a
 // command to the wrong servers.
 func checkEnviron(app *kong.Application, environ []string) error {
-	mine := []string{"STILE_KEY", "STILE_TOKEN"} // stile lock sets these for its command
+	mine := []string{"STILE_KEY", "STILE_TOKEN", "STILE_TOKENS"} // stile lock sets these for its command
 	for _, n := range append([]*kong.Node{app.Node}, app.Children...) {
 		for _, f := range n.Flags {
 			mine = append(mine, f.Envs...)

@@ -9,7 +9,9 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
+	"strings"
 	"syscall"
 	"time"
 	"unicode/utf8"
@@ -51,6 +53,11 @@ func (s *sharing) option() client.AcquireOption {
 	return client.Share(1)
 }
 
+// valuing has the flag for the value.
+type valuing struct {
+	Value string `placeholder:"TEXT" help:"Keep up to 255 bytes with the lock, such as an address, for stile holder to print. Every client can read them."`
+}
+
 // leasing has the flag for the lease.
 type leasing struct {
 	Lease time.Duration `short:"l" default:"30s" help:"The lease (${default}): when its holder dies, KEY is free this long after the last renewal."`
@@ -72,6 +79,9 @@ func (w *waiting) check() error {
 
 // limit returns the wait for the client; 0 means no limit.
 func (w *waiting) limit() time.Duration {
+	if w.NoWait {
+		return protocol.NoQueue
+	}
 	if w.Wait == nil {
 		return 0
 	}
@@ -87,7 +97,7 @@ func checkLease(d time.Duration) error {
 
 // releaseWithinLease tries to release a lock until its lease ends. After that it
 // returns context.DeadlineExceeded.
-func releaseWithinLease(ctx context.Context, lock *client.Lock) error {
+func releaseWithinLease(ctx context.Context, lock *client.Locks) error {
 	ctx, cancel := context.WithDeadline(ctx, lock.Expires())
 	defer cancel()
 	return lock.Release(ctx)
@@ -96,8 +106,8 @@ func releaseWithinLease(ctx context.Context, lock *client.Lock) error {
 // hintAfter is how long an acquire waits before it prints a hint on a terminal.
 const hintAfter = 3 * time.Second
 
-// acquire acquires the key. A signal cancels it.
-func (a *app) acquire(c *client.Client, key string, w waiting, share client.AcquireOption, lease time.Duration, signals <-chan os.Signal) (*client.Lock, error) {
+// acquire acquires the keys. A signal cancels it.
+func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Duration, signals <-chan os.Signal, opts ...client.AcquireOption) (*client.Locks, error) {
 	ctx, cancel := context.WithCancel(a.ctx)
 	defer cancel()
 	var got os.Signal
@@ -110,19 +120,13 @@ func (a *app) acquire(c *client.Client, key string, w waiting, share client.Acqu
 		case <-granted:
 		}
 	}()
-	var lock *client.Lock
-	var err error
-	if w.NoWait {
-		lock, err = c.TryAcquire(ctx, key, client.Lease(lease), share)
-	} else {
-		hint := time.AfterFunc(hintAfter, func() {
-			if onTerminal(a.Err) {
-				a.warn("still waiting for %q: `stile keys` shows the holder, and `stile status` shows whether a node is active", key)
-			}
-		})
-		lock, err = c.Acquire(ctx, key, client.Wait(w.limit()), client.Lease(lease), share)
-		hint.Stop()
-	}
+	hint := time.AfterFunc(hintAfter, func() {
+		if onTerminal(a.Err) {
+			a.warn("still waiting for %q: `stile keys` shows the holder, and `stile status` shows whether a node is active", strings.Join(keys, " "))
+		}
+	})
+	lock, err := c.AcquireAll(ctx, keys, append(opts, client.Wait(w.limit()), client.Lease(lease))...)
+	hint.Stop()
 	close(granted)
 	<-watched
 	if got != nil {
@@ -132,15 +136,15 @@ func (a *app) acquire(c *client.Client, key string, w waiting, share client.Acqu
 		return nil, &exitError{status: job.Status(got), interrupted: got == os.Interrupt}
 	}
 	var e *client.Error
-	if errors.Is(err, client.ErrTimeout) && !(errors.As(err, &e) && e.Unserved) {
+	if errors.Is(err, client.ErrTimeout) && errors.As(err, &e) && !e.Unserved {
 		how := "at once"
 		if !w.NoWait {
 			how = "within " + w.limit().String()
 		}
-		return nil, failed(ExitNotObtained, "%q was not acquired %s: other clients hold it or wait for it; `stile keys` lists them", key, how)
+		return nil, failed(ExitNotObtained, "%q was not acquired %s: other clients hold it or wait for it; `stile keys` lists them", e.Key, how)
 	}
 	if err == nil {
-		a.warnIfCut(lock, lease)
+		a.warnIfCut(lock.Lock(slices.Max(keys)), lease) // the last one granted
 	}
 	return lock, err
 }
@@ -168,6 +172,7 @@ type acquireCommand struct {
 	waiting
 	sharing
 	leasing
+	valuing
 	JSON bool `help:"Print key, token and the end of the lease as JSON."`
 }
 
@@ -200,11 +205,11 @@ func (k *acquireCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close() // which releases nothing
-	lock, err := a.acquire(c, k.Key, k.waiting, k.sharing.option(), k.Lease, signals)
+	lock, err := a.acquire(c, []string{k.Key}, k.waiting, k.Lease, signals, k.sharing.option(), client.Value(k.Value))
 	if err != nil {
 		return err
 	}
-	g := grantOf(lock)
+	g := grantOf(lock.Lock(k.Key))
 	if k.JSON {
 		err = a.json(g)
 	} else {

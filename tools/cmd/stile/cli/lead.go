@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
 	"os"
 	"syscall"
 
@@ -14,6 +13,7 @@ import (
 
 type leadCommand struct {
 	running
+	valuing
 }
 
 // Help is shown by --help, and in the man page.
@@ -36,7 +36,7 @@ func (k *leadCommand) Run(a *app) error {
 	}
 	signals := newRelay(a.ctx)
 	// It waits for servers, too, and somebody has to see why nobody leads.
-	c, err := a.connect(signals.ctx, client.Logger(slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: slog.LevelWarn}))))
+	c, err := a.connect(signals.ctx, a.warnings())
 	if err != nil {
 		return err
 	}
@@ -46,7 +46,9 @@ func (k *leadCommand) Run(a *app) error {
 	var runErr error
 	ended := false // by a signal, while the command ran
 	err = c.Lead(signals.ctx, k.Key, func(_ context.Context, term *client.Lock) error {
-		if !signals.during(func(signals chan os.Signal) { out, runErr = k.run(a, command, term, 0, signals) }) {
+		if !signals.during(func(signals chan os.Signal) {
+			out, runErr = k.run(a, command, term, []uint64{term.Token()}, 0, signals)
+		}) {
 			return nil
 		}
 		var start *job.StartError
@@ -60,7 +62,7 @@ func (k *leadCommand) Run(a *app) error {
 			signals.end()
 		}
 		return fmt.Errorf("the command has ended with status %d", out.Status)
-	}, client.Lease(k.Lease))
+	}, client.Lease(k.Lease), client.Value(k.Value))
 	switch s := signals.got(); {
 	case signals.ctx.Err() == nil:
 		return err

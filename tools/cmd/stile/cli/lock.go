@@ -34,7 +34,9 @@ type lockCommand struct {
 	waiting
 	sharing
 	running
-	Quiet bool `short:"q" help:"Print nothing if KEY was not acquired, so that cron sends no mail."`
+	valuing
+	Also  []string `sep:"none" placeholder:"KEY" help:"Hold this key, too: all keys or none, with one --wait for all. Give the flag once for each key."`
+	Quiet bool     `short:"q" help:"Print nothing if KEY was not acquired, so that cron sends no mail."`
 
 	MaxHold time.Duration `placeholder:"DURATION" help:"End the command when it has held KEY for this long, like 6h: SIGTERM, and SIGKILL after --grace."`
 
@@ -61,6 +63,10 @@ Several clients can hold KEY at the same time. With --share 3, up to three comma
     stile lock api --share 3 -- ./crawl
     stile lock cache --shared -- ./read
     stile lock cache -- ./rebuild
+
+With --also, stile acquires several keys in the order of their bytes, as all clients do, so two such commands can't deadlock. STILE_TOKENS then has the tokens in the order of the command line, with spaces between them. If any key is lost, the command is ended.
+
+    stile lock accounts/1 --also accounts/2 -- ./transfer
 
 If five machines run stile lock, the command runs five times, one after the other. To run it on one machine only, see stile once and stile lead.
 
@@ -151,13 +157,16 @@ func (k *running) keyIsMissing(line []string) bool {
 }
 
 // run runs the command for at most maxHold; 0 means no limit. The caller renews
-// the lock.
-func (k *running) run(a *app, command job.Command, lock *client.Lock, maxHold time.Duration, signals chan os.Signal) (job.Outcome, error) {
+// the lock. tokens begins with that of KEY.
+func (k *running) run(a *app, command job.Command, lock job.Lease, tokens []uint64, maxHold time.Duration, signals chan os.Signal) (job.Outcome, error) {
 	// An enclosing stile lock may have set these.
 	env := slices.DeleteFunc(os.Environ(), func(kv string) bool {
-		return strings.HasPrefix(kv, "STILE_KEY=") || strings.HasPrefix(kv, "STILE_TOKEN=")
+		return strings.HasPrefix(kv, "STILE_KEY=") || strings.HasPrefix(kv, "STILE_TOKEN=") || strings.HasPrefix(kv, "STILE_TOKENS=")
 	})
-	command.Env = append(env, "STILE_KEY="+k.Key, "STILE_TOKEN="+strconv.FormatUint(lock.Token(), 10))
+	command.Env = append(env, "STILE_KEY="+k.Key, "STILE_TOKEN="+strconv.FormatUint(tokens[0], 10))
+	if len(tokens) > 1 {
+		command.Env = append(command.Env, "STILE_TOKENS="+strings.Trim(fmt.Sprint(tokens), "[]"))
+	}
 	var endAt time.Time
 	if maxHold > 0 {
 		endAt = time.Now().Add(maxHold)
@@ -199,15 +208,16 @@ func (k *lockCommand) Run(a *app) error {
 		return err
 	}
 	defer c.Close()
-	lock, err := a.acquire(c, k.Key, k.waiting, k.sharing.option(), k.Lease, signals)
+	keys := append([]string{k.Key}, k.Also...)
+	lock, err := a.acquire(c, keys, k.waiting, k.Lease, signals, k.sharing.option(), client.Value(k.Value), client.Renewed())
 	if err != nil {
 		return k.withStatus(err)
 	}
-	renewing, stopRenewing := context.WithCancel(a.ctx)
-	defer stopRenewing()
-	go lock.Renew(renewing)
-	out, err := k.run(a, command, lock, k.MaxHold, signals)
-	stopRenewing()
+	var tokens []uint64
+	for _, key := range keys {
+		tokens = append(tokens, lock.Lock(key).Token())
+	}
+	out, err := k.run(a, command, lock, tokens, k.MaxHold, signals)
 
 	ended := !time.Now().Before(lock.Expires())
 	releaseErr := a.release(lock, signals)
@@ -221,9 +231,9 @@ func (k *lockCommand) Run(a *app) error {
 	case err != nil:
 		return err
 	case out.Lost:
-		return failed(k.LostExitCode, "the lock of %q was lost while the command ran: its last work may have been unprotected", k.Key)
+		return failed(k.LostExitCode, "the lock of %q was lost while the command ran: its last work may have been unprotected", strings.Join(keys, " "))
 	case errors.Is(releaseErr, client.ErrNotHeld), ended && releaseErr != nil:
-		text := fmt.Sprintf("the lock of %q was lost before the command ended: its last work may have been unprotected", k.Key)
+		text := fmt.Sprintf("the lock of %q was lost before the command ended: its last work may have been unprotected", strings.Join(keys, " "))
 		if out.Status == 0 {
 			return failed(k.LostExitCode, "%s", text)
 		}
@@ -244,7 +254,7 @@ func (k *lockCommand) Run(a *app) error {
 
 // sayWhyNotRenewed prints the state of each server. It gets them from the error of
 // a keep with a tiny timeout.
-func (a *app) sayWhyNotRenewed(lock *client.Lock) {
+func (a *app) sayWhyNotRenewed(lock job.Lease) {
 	ctx, cancel := context.WithTimeout(a.ctx, time.Millisecond)
 	defer cancel()
 	var e *client.Error
@@ -264,7 +274,7 @@ const (
 
 // release releases the lock after the command has ended. It ignores earlier signals. A new signal limits the release to
 // a second, and another one ends the process.
-func (a *app) release(lock *client.Lock, signals <-chan os.Signal) error {
+func (a *app) release(lock *client.Locks, signals <-chan os.Signal) error {
 	for len(signals) > 0 {
 		<-signals
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
 type onceCommand struct {
@@ -28,11 +29,11 @@ func (*onceCommand) Help() string {
 
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
 
-When the command succeeds, KEY stays held until the period is over, even after stile has exited. When it fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
+When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints it, and so does stile once on a terminal or with -v. The clocks of the machines must agree within 5 seconds. When it fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
 
 --every 24h counts from the start of stile. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default; for --every week they need 168h, for month 744h.
 
-A time in which no server was active extends the period, as it does every lease. So leave some room, or the next run finds KEY still held: start a job with --every day well after midnight, or give --every 23h.
+Servers or a stile of an older release keep no record, only KEY, and a time in which no server was active extends that period. With those, leave some room: start a job with --every day well after midnight, or give --every 23h.
 
 The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and grant KEY on both sides of a network partition. A paused machine may resume while the next one runs. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
@@ -41,60 +42,45 @@ Signals, the lease and leftover processes work as in stile lock.
 Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
 }
 
-// period is how long KEY is to be held from now on, if the command succeeds.
-func (k *onceCommand) period(now time.Time) (time.Duration, error) {
+// period reads --every and --zone.
+func (k *onceCommand) period() (none client.Period, _ error) {
 	d, err := time.ParseDuration(k.Every)
 	switch {
 	case err == nil && d < time.Second:
-		return 0, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)
+		return none, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)
 	case err == nil && k.Zone != "":
-		return 0, failed(ExitFailure, "--zone needs --every day, week or month: %s is the same in every zone", k.Every)
+		return none, failed(ExitFailure, "--zone needs --every day, week or month: %s is the same in every zone", k.Every)
 	case err == nil:
-		return d, nil
+		return client.Every(d), nil
 	}
 	zone := time.Local
 	if k.Zone != "" {
 		if zone, err = time.LoadLocation(k.Zone); err != nil {
-			return 0, failed(ExitFailure, "--zone %s is not a time zone: give a name like Europe/Madrid or UTC", k.Zone)
+			return none, failed(ExitFailure, "--zone %s is not a time zone: give a name like Europe/Madrid or UTC", k.Zone)
 		}
 	} else if tz := strings.TrimPrefix(os.Getenv("TZ"), ":"); !strings.HasPrefix(tz, "/") {
 		// Go takes a TZ that it doesn't understand for UTC.
 		if _, err := time.LoadLocation(tz); err != nil {
-			return 0, failed(ExitFailure, "TZ=%s is not the name of a time zone: give --zone with a name like Europe/Madrid or UTC", tz)
+			return none, failed(ExitFailure, "TZ=%s is not the name of a time zone: give --zone with a name like Europe/Madrid or UTC", tz)
 		}
 	}
-	// A run shortly before midnight is the next day's, which came early.
-	year, month, day := now.Add(aroundMidnight).In(zone).Date()
-	days := 1 // at most: servers may grant no lease for the longer day in autumn
 	switch k.Every {
 	case "day":
-		day++
-	case "week": // which begins on Monday
-		weekday := time.Date(year, month, day, 12, 0, 0, 0, time.UTC).Weekday()
-		day += 7 - (int(weekday)+6)%7
-		days = 7
+		return client.Day(zone), nil
+	case "week":
+		return client.Week(zone), nil
 	case "month":
-		month, day = month+1, 1
-		days = 31
-	default:
-		hint := ""
-		if strings.TrimLeft(k.Every, "0123456789") == "d" {
-			hint = ": days are written as hours, like 168h"
-		}
-		return 0, failed(ExitFailure, "--every %s is not a period: give a duration like 24h, or day, week or month%s", k.Every, hint)
+		return client.Month(zone), nil
 	}
-	end := time.Date(year, month, day, 0, 0, 0, 0, zone)
-	if end.Day() != time.Date(year, month, day, 12, 0, 0, 0, zone).Day() {
-		end = end.Add(time.Hour) // the clocks skip midnight there
+	hint := ""
+	if strings.TrimLeft(k.Every, "0123456789") == "d" {
+		hint = ": days are written as hours, like 168h"
 	}
-	return min(end.Sub(now), time.Duration(days)*24*time.Hour), nil
+	return none, failed(ExitFailure, "--every %s is not a period: give a duration like 24h, or day, week or month%s", k.Every, hint)
 }
 
-// aroundMidnight is what clocks may differ by.
-const aroundMidnight = 5 * time.Second
-
 func (k *onceCommand) Run(a *app) error {
-	period, err := k.period(time.Now())
+	period, err := k.period()
 	if err != nil {
 		return err
 	}
@@ -122,8 +108,10 @@ func (k *onceCommand) Run(a *app) error {
 	var out job.Outcome
 	var runErr error
 	ran := false
-	_, err = c.Once(signals.ctx, k.Key, period, func(ctx context.Context, lock *client.Lock) error {
-		ran = signals.during(func(signals chan os.Signal) { out, runErr = k.run(a, command, lock, k.MaxHold, signals) })
+	result, err := c.OncePer(signals.ctx, k.Key, period, func(ctx context.Context, lock *client.Lock) error {
+		ran = signals.during(func(signals chan os.Signal) {
+			out, runErr = k.run(a, command, lock, []uint64{lock.Token()}, k.MaxHold, signals)
+		})
 		if !ran || runErr != nil || out.Status != 0 || out.Lost || out.TimeUp {
 			return errors.New("the command failed") // so that the next machine tries
 		}
@@ -136,8 +124,12 @@ func (k *onceCommand) Run(a *app) error {
 	case !ran && err != nil:
 		return k.refused(err)
 	case !ran:
-		if a.Verbose || onTerminal(a.Err) {
-			a.warn("nothing to do: another machine has run %q in this period, or runs it now; `stile keys` shows which", k.Key)
+		switch {
+		case !a.Verbose && !onTerminal(a.Err):
+		case result.Skipped:
+			a.warn("nothing to do: %s has run %q at %s, for the period until %s", shown.Text(result.By), k.Key, result.At.Local().Format(time.RFC3339), result.Until.Local().Format(time.RFC3339))
+		default:
+			a.warn("nothing to do: another machine runs %q now, or has run it without a record; `stile keys` shows which", k.Key)
 		}
 		return withStatus(k.ConflictExitCode)
 	case runErr != nil:

@@ -22,9 +22,9 @@ func TestPeriod(t *testing.T) {
 		{"day", "Europe/Madrid", "2026-12-17T03:00:00Z", 20 * time.Hour},
 		{"day", "Europe/Madrid", "2026-12-17T23:30:00Z", 23*time.Hour + 30*time.Minute},
 		{"day", "UTC", "2026-12-17T23:59:00Z", time.Minute},
-		{"day", "UTC", "2026-12-17T23:59:58Z", 24 * time.Hour},           // of the next day
-		{"day", "Europe/Madrid", "2026-03-28T23:00:00Z", 23 * time.Hour}, // the clocks change
-		{"day", "Europe/Madrid", "2026-10-24T22:00:00Z", 24 * time.Hour}, // of 25
+		{"day", "UTC", "2026-12-17T23:59:58Z", 24*time.Hour + 2*time.Second}, // of the next day
+		{"day", "Europe/Madrid", "2026-03-28T23:00:00Z", 23 * time.Hour},     // the clocks change
+		{"day", "Europe/Madrid", "2026-10-24T22:00:00Z", 25 * time.Hour},
 		{"day", "Europe/Madrid", "2026-10-25T02:00:00Z", 21 * time.Hour},
 		{"day", "America/Santiago", "2026-09-06T02:00:00Z", 2 * time.Hour}, // to 1:00, there is no midnight
 		{"day", "America/Santiago", "2026-09-06T04:00:00Z", 23 * time.Hour},
@@ -39,7 +39,8 @@ func TestPeriod(t *testing.T) {
 			t.Fatal(err)
 		}
 		k := onceCommand{Every: test.every, Zone: test.zone}
-		if got, err := k.period(now); err != nil || got != test.want {
+		period, err := k.period()
+		if got := period.End(now).Sub(now); err != nil || got != test.want {
 			t.Errorf("%s in %q from %s: %v, %v; want %v", test.every, test.zone, test.now, got, err, test.want)
 		}
 	}
@@ -53,7 +54,7 @@ func TestPeriod(t *testing.T) {
 		{"day", "Europe/Madird", "Europe/Madrid"},
 	} {
 		k := onceCommand{Every: test.every, Zone: test.zone}
-		if d, err := k.period(time.Now()); err == nil || !strings.Contains(err.Error(), test.say) {
+		if d, err := k.period(); err == nil || !strings.Contains(err.Error(), test.say) {
 			t.Errorf("--every %q --zone %q: %v, %v", test.every, test.zone, d, err)
 		}
 	}
@@ -88,10 +89,10 @@ func TestPeriodTooLong(t *testing.T) {
 func TestZoneOfTheEnvironment(t *testing.T) {
 	for tz, ok := range map[string]bool{"": true, "Asia/Tokyo": true, ":Asia/Tokyo": true, ":/etc/localtime": true, "JST-9": false, "Asia/Tokio": false} {
 		t.Setenv("TZ", tz)
-		if _, err := (&onceCommand{Every: "day"}).period(time.Now()); ok != (err == nil) {
+		if _, err := (&onceCommand{Every: "day"}).period(); ok != (err == nil) {
 			t.Errorf("TZ=%s: %v", tz, err)
 		}
-		if _, err := (&onceCommand{Every: "day", Zone: "UTC"}).period(time.Now()); err != nil {
+		if _, err := (&onceCommand{Every: "day", Zone: "UTC"}).period(); err != nil {
 			t.Errorf("TZ=%s with --zone: %v", tz, err)
 		}
 	}

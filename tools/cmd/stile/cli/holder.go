@@ -1,0 +1,97 @@
+package cli
+
+import (
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+)
+
+type holderCommand struct {
+	Key   string `arg:"" help:"The key."`
+	Watch bool   `help:"Go on, and print a line whenever the holder changes."`
+	JSON  bool   `help:"Print key, token, value, what is left of the lease and the number of holders as JSON."`
+}
+
+// Help is shown by --help, and in the man page.
+func (*holderCommand) Help() string {
+	return `It prints the token of the holder, and its --value if it has one; of several holders, those of the oldest. The token 0 means that KEY is free. A value with control characters is quoted; --json has it exactly.
+
+    stile lead scheduler --value 10.0.0.7:8080 -- ./scheduler
+    stile holder scheduler --watch | while read -r token address; do …; done
+
+The answer was true a moment ago, and is no substitute for holding the lock. --watch waits for the servers however long they are away, and may miss a holder that came and went.
+
+Exit status: 0 if KEY is held, 123 if it is free, 122 no server.`
+}
+
+// holding is the JSON output of holder.
+type holding struct {
+	Key       string  `json:"key"`
+	Held      bool    `json:"held"`
+	Token     uint64  `json:"token,omitempty"`
+	TokenText string  `json:"token_text,omitempty"`
+	Lease     float64 `json:"lease_s,omitempty"` // the remaining lease
+	Holders   int     `json:"holders,omitempty"`
+	Value     string  `json:"value,omitempty"`
+	ValueHex  string  `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
+}
+
+func (k *holderCommand) Run(a *app) error {
+	var opts []client.Option
+	if k.Watch {
+		opts = append(opts, a.warnings())
+	}
+	c, err := a.connect(a.ctx, opts...)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = c.Close() }()
+	if k.Watch {
+		for h, err := range c.Watch(a.ctx, k.Key) {
+			if err == nil {
+				err = k.print(a, h)
+			}
+			if err != nil {
+				return err
+			}
+		}
+	}
+	h, err := c.Holder(a.ctx, k.Key)
+	if err == nil {
+		err = k.print(a, h)
+	}
+	if err == nil && h == nil {
+		return withStatus(ExitLost)
+	}
+	return err
+}
+
+func (k *holderCommand) print(a *app, h *client.Holder) error {
+	out, line := holding{Key: k.Key}, "0"
+	if h != nil {
+		token := strconv.FormatUint(h.Token, 10)
+		out = holding{Key: k.Key, Held: true, Token: h.Token, TokenText: token, Lease: h.Left.Seconds(), Holders: h.Holders, Value: h.Value}
+		if !utf8.ValidString(h.Value) {
+			out.Value, out.ValueHex = "", hex.EncodeToString([]byte(h.Value))
+		}
+		line = strings.TrimSuffix(token+" "+shown.Text(h.Value), " ")
+	}
+	if k.JSON && !k.Watch {
+		return a.json(out)
+	}
+	if k.JSON {
+		text, err := json.Marshal(out)
+		if err != nil {
+			return err
+		}
+		line = string(plain(text))
+	}
+	_, err := fmt.Fprintln(a.Out, line)
+	return err
+}
