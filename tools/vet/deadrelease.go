@@ -43,7 +43,7 @@ func deadRelease(pass *analysis.Pass) (any, error) {
 		report := func(why ast.Node) {
 			pass.ReportRangef(call.Args[0], "this context is cancelled when Release runs, by line %d: Release does not wait for the server's answer", pass.Fset.Position(why.Pos()).Line)
 		}
-		if of, ok := ast.Unparen(call.Args[0]).(*ast.CallExpr); ok && called(info, of) == context && called(info, call) == releases[0] {
+		if of, ok := ast.Unparen(call.Args[0]).(*ast.CallExpr); ok && slices.Contains(contexts, called(info, of)) && slices.Contains(ownReleases, called(info, call)) {
 			if variable(info, of.Fun.(*ast.SelectorExpr).X) == variable(info, call.Fun.(*ast.SelectorExpr).X) {
 				pass.ReportRangef(of, "this context of the lock ends with Release itself, which then does not wait for the server's answer")
 			}

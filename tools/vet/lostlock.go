@@ -164,12 +164,12 @@ func (s *search) remains(cur inspector.Cursor) bool {
 		if !ok {
 			return false
 		}
-		switch to := called(info, by); name {
-		case context:
+		switch to := called(info, by); {
+		case slices.Contains(contexts, name):
 			// A function that gets the lock may report its loss in its result.
 			t, isTuple := info.TypeOf(by).(*types.Tuple)
 			return !strings.HasPrefix(to, "context.") && (isTuple && t.Len() == 0 || types.Identical(info.TypeOf(by), types.Universe.Lookup("error").Type()))
-		case token:
+		case name == token:
 			// Any code with the token can release the lock, except logs and fenced writes.
 			return strings.HasPrefix(to, "log.") || strings.HasPrefix(to, "log/slog.") || compares.MatchString(statement(info, by))
 		}

@@ -50,7 +50,7 @@ func unusedToken(pass *analysis.Pass) (any, error) {
 		}
 		for j, later := range list[i:] {
 			d, ok := later.(*ast.DeferStmt)
-			if !ok || called(pass.TypesInfo, d.Call) != releases[0] {
+			if !ok || !slices.Contains(ownReleases, called(pass.TypesInfo, d.Call)) {
 				continue
 			}
 			if variable(pass.TypesInfo, d.Call.Fun.(*ast.SelectorExpr).X) == variable(pass.TypesInfo, assign.Lhs[0]) {
@@ -92,7 +92,7 @@ func fenced(info *types.Info, fn ast.Node, held []ast.Stmt) (yes bool) {
 		case *ast.CallExpr:
 			name := called(info, n)
 			yes = yes || slices.Contains(guards, name) || name == "client/fence.NewGrant"
-			if sel, ok := n.Fun.(*ast.SelectorExpr); ok && (slices.Contains(uses, name) || name == context) {
+			if sel, ok := n.Fun.(*ast.SelectorExpr); ok && (slices.Contains(uses, name) || slices.Contains(contexts, name)) {
 				harmless[sel.X] = true
 			}
 		case *ast.Ident:

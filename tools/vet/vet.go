@@ -32,12 +32,14 @@ const page = "https://github.com/stile-lock/stile/blob/main/tools/vet/README.md#
 
 // Functions of the client, as called names them.
 var (
-	acquires = []string{"(*client.Client).Acquire", "(*client.Client).TryAcquire", "(*client.Client).Adopt"}
+	acquires = []string{"(*client.Client).Acquire", "(*client.Client).TryAcquire", "(*client.Client).Adopt", "(*client.Client).AcquireAll"}
 	// These call a function while its lock is held.
-	holding  = []string{"(*client.Client).Do", "(*client.Client).Once", "(*client.Client).Lead"}
-	releases = []string{"(*client.Lock).Release", "(*client.Client).Release"}
+	holding = []string{"(*client.Client).Do", "(*client.Client).DoAll", "(*client.Client).Once", "(*client.Client).OncePer", "(*client.Client).Lead"}
+	// These release their receiver.
+	ownReleases = []string{"(*client.Lock).Release", "(*client.Locks).Release"}
+	releases    = append([]string{"(*client.Client).Release"}, ownReleases...)
 	// After these calls the holder must still release the lock.
-	uses = []string{"(*client.Lock).Keep", "(*client.Lock).Renew", "(*client.Lock).Lease", "(*client.Lock).Key"}
+	uses = []string{"(*client.Lock).Keep", "(*client.Lock).Renew", "(*client.Lock).Lease", "(*client.Lock).Key", "(*client.Locks).Keep"}
 	// Guards check a lock's token, and keep nothing of the lock.
 	guards = []string{
 		"client/fence.Validate", "(*client/fence.Guard).Check", "(*client/fence.Guard).Do",
@@ -46,10 +48,9 @@ var (
 	}
 )
 
-const (
-	context = "(*client.Lock).Context"
-	token   = "(*client.Lock).Token"
-)
+var contexts = []string{"(*client.Lock).Context", "(*client.Locks).Context"}
+
+const token = "(*client.Lock).Token"
 
 // called is the full name of the function that a call certainly calls, such as
 // "(*database/sql.DB).Exec"; those of Stile are named from the repository on. It

@@ -1,0 +1,22 @@
+package unusedtoken
+
+import (
+	"context"
+	"database/sql"
+
+	"github.com/stile-lock/stile/client"
+)
+
+func severalUnfenced(ctx context.Context, c *client.Client, db *sql.DB) error {
+	return c.DoAll(ctx, []string{"a", "b"}, func(ctx context.Context, _ *client.Locks) error {
+		_, err := db.ExecContext(ctx, "DELETE FROM orders") // want `this write is not fenced`
+		return err
+	})
+}
+
+func dailyUnfenced(ctx context.Context, c *client.Client, db *sql.DB) (client.OnceResult, error) {
+	return c.OncePer(ctx, "a", client.Day(nil), func(ctx context.Context, _ *client.Lock) error {
+		_, err := db.ExecContext(ctx, "DELETE FROM orders") // want `this write is not fenced`
+		return err
+	})
+}
