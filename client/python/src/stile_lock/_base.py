@@ -421,7 +421,8 @@ class BaseLock(BaseHold):
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes]
     ) -> None:
         super().__init__(client, driver, grants, keys)
-        self._grant, self.key = grants[0], keys[0]
+        self._grant = grants[0]
+        self.key = keys[0]
         self.token = self._grant.token
         """The fencing token: greater than that of every earlier grant (SPEC.md 8)."""
 
