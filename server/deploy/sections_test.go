@@ -13,6 +13,9 @@ var (
 	citations = regexp.MustCompile(`([\w-]+\.md),? (?:sections? )?(\d+(?:\.\d+)*)`)
 	undefined = regexp.MustCompile(`//[^\n]*\(section \d`)
 	pageNames = regexp.MustCompile(`(?:\bdocs/(?:internals/)?)?\b\w[\w-]*\.md\b`)
+	fileEntry = regexp.MustCompile(`(?m)^//   - \w+\.go`)
+	fileNames = regexp.MustCompile(`\w+\.go\b`)
+	variant   = regexp.MustCompile(`_(linux|unix|windows|other)(_test)?\.go$`)
 )
 
 // TestCitedSections checks that the numbered sections exist which Go comments
@@ -59,5 +62,35 @@ func TestCitedPages(t *testing.T) {
 				t.Errorf("%s names %s, which is not there", path, name)
 			}
 		}
+	}
+}
+
+// TestListedFiles checks the package comments that list their files: each is there, and
+// none is missing. The variants of a file for one system need no entry.
+func TestListedFiles(t *testing.T) {
+	texts := sources(t, "*.go")
+	lists := 0
+	for path, text := range texts {
+		comment, _, _ := strings.Cut(text, "\npackage ")
+		if !fileEntry.MatchString(comment) {
+			continue
+		}
+		lists++
+		dir, listed := filepath.Dir(path), map[string]bool{}
+		for _, name := range fileNames.FindAllString(comment, -1) {
+			listed[name] = true
+			if _, ok := texts[filepath.Join(dir, name)]; !ok {
+				t.Errorf("%s lists %s, which is not there", path, name)
+			}
+		}
+		for other := range texts {
+			sameKind := strings.HasSuffix(other, "_test.go") == strings.HasSuffix(path, "_test.go")
+			if name := filepath.Base(other); filepath.Dir(other) == dir && other != path && sameKind && !listed[name] && !variant.MatchString(name) {
+				t.Errorf("%s does not list %s", path, name)
+			}
+		}
+	}
+	if lists < 5 {
+		t.Errorf("only %d lists were found", lists)
 	}
 }

@@ -3,6 +3,7 @@
 //
 //   - harness_test.go: building, starting, stopping; a client by hand
 //   - sys_linux_test.go: what only Linux tells of a process and a socket
+//   - race_test.go, norace_test.go: whether the race detector is on
 //   - restart_test.go: what a start needs, and what outlives a kill
 //   - stop_test.go: signals
 //   - settings_test.go: exit statuses and messages
@@ -10,6 +11,9 @@
 //   - queue_test.go: many waiters, and those who leave
 //   - values_test.go: odd numbers, keys and tokens
 //   - limits_test.go: floods, strangers, and those who do not read
+//   - room_test.go: limits on locks, waiters and memory
+//   - quorum_test.go, disk_test.go: quorum mode, and logs that lose data
+//   - admin_test.go, check_test.go, proxy_test.go: the admin port and its probes
 //   - recipe_test.go: the lines of docs/security.md that make secrets and certificates
 //   - log_test.go: a log that nobody reads
 //   - tls_test.go: certificates and secrets, reloaded on SIGHUP

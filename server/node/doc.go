@@ -16,8 +16,9 @@
 //   - commit.go, turns.go: answers that wait for other nodes, and how many may
 //   - room.go: when new locks are refused for lack of room
 //   - secure.go, proxy.go, addresses.go: TLS, the PROXY protocol, limits per address
+//   - gateway.go: the node as the HTTP server for locks uses it
 //   - inspect.go, listing.go, top.go, oldest.go, counts.go: what operators ask for
-//   - clock_*.go, errno_*.go, sockopt_*.go, trywrite*.go: what differs between systems
+//   - clock_*.go, errno_*.go, sockopt_*.go, trywrite.go: what differs between systems
 //
 // [Runtime] runs the node's membership in its cluster. One goroutine, the loop, calls
 // the member of package cluster or quorum; all others post to it. The loop also sends the
