@@ -133,7 +133,7 @@ func (c *cluster) attached(id int) (n int) {
 	ok(c.t, json.Unmarshal(body, &listing))
 	for _, k := range listing.Keys {
 		for _, w := range k.Waiters {
-			if w.Client == "http" {
+			if strings.HasPrefix(w.Client, "http@") {
 				n++
 			}
 		}

@@ -17,6 +17,7 @@ import (
 	"github.com/stile-lock/stile/server/admin/page"
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/httplimit"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
@@ -41,7 +42,9 @@ type Config struct {
 	// ReadSecrets allow requests that change nothing. Without these and Secrets,
 	// everybody who reaches the port can read.
 	ReadSecrets *secrets.Set
-	Log         *slog.Logger
+	// Accounts have secrets that show and break their own locks; may be nil.
+	Accounts *accounts.Registry
+	Log      *slog.Logger
 
 	// ProxyProtocol allows a header of the PROXY protocol before a connection's requests, as
 	// balancers send it with health checks. The address in it is ignored.
@@ -128,15 +131,16 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /healthz", http.HandlerFunc(s.healthz))
 	mux.Handle("GET /readyz", s.probe((*health).ready))
 	mux.Handle("GET /active", s.probe((*health).active))
-	mux.Handle("GET /status", s.reader(s.status))
-	mux.Handle("GET /keys", s.reader(s.keys))
-	mux.Handle("GET /overview", s.reader(s.overview))
-	mux.Handle("GET /events", s.reader(s.events))
+	mux.Handle("GET /status", s.scoped(s.reader, s.status))
+	mux.Handle("GET /keys", s.scoped(s.reader, s.keys))
+	mux.Handle("GET /overview", s.scoped(s.reader, s.overview))
+	mux.Handle("GET /history", s.scoped(s.reader, s.history))
+	mux.Handle("GET /events", s.unscoped(s.reader, s.events))
 	scrape := promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
-	mux.Handle("GET /metrics", s.reader(scrape.ServeHTTP))
-	mux.Handle("POST /break", s.changer(s.breakLock))
+	mux.Handle("GET /metrics", s.unscoped(s.reader, scrape.ServeHTTP))
+	mux.Handle("POST /break", s.scoped(s.changer, s.breakLock))
 	if s.cfg.HandOff != nil {
-		mux.Handle("POST /handoff", s.changer(s.handOff))
+		mux.Handle("POST /handoff", s.unscoped(s.changer, s.handOff))
 	}
 	page.Mount(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -204,6 +208,7 @@ func (s *Server) snapshot() (snapshot, []string) {
 func (s *Server) scraped() snapshot {
 	snap, _ := s.snapshot()
 	snap.OldestGrant, snap.OldestWaiter = s.cfg.Node.Oldest()
+	snap.Accounts, snap.AuditLines = s.cfg.Node.Accounts(), s.cfg.Node.AuditDropped()
 	if s.cfg.Disk != nil {
 		snap.Disk = s.cfg.Disk()
 	}
@@ -248,16 +253,16 @@ type status struct {
 	Changes  []change  `json:"changes"` // the newest first
 }
 
-func (s *Server) status(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) status(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, status{
-		state:    s.state(),
+		state:    scopeOf(r).state(s.state()),
 		Version:  buildinfo.Version(),
 		Commit:   buildinfo.Commit(),
 		Addr:     s.cfg.Addr,
 		StateDir: s.cfg.StateDir,
 		Started:  s.cfg.Started.UTC(),
 		Now:      instant(time.Now()),
-		Changes:  s.changes(),
+		Changes:  scopeOf(r).changes(s.changes()),
 	})
 }
 

@@ -23,6 +23,11 @@ func keyOf(b []byte) key {
 	return key{Hex: hex.EncodeToString(b)}
 }
 
+func (k key) bytes() []byte {
+	b, _ := hex.DecodeString(k.Hex) // keyOf has made it
+	return append(b, k.Key...)
+}
+
 // instant returns a time as the responses format it.
 func instant(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
 

@@ -59,6 +59,7 @@ type grant struct {
 	Holder client    `json:"holder"`
 	Share  *int      `json:"share,omitempty"` // how many may hold the key together; 0: any number; missing: a lock
 
+	Account  string `json:"account,omitempty"`
 	Value    string `json:"value,omitempty"`
 	ValueHex string `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
 	Record   bool   `json:"record,omitempty"`    // the holder has finished, and left it behind
@@ -68,7 +69,7 @@ func grantOf(g *node.Grant) grant {
 	value := keyOf([]byte(g.Value))
 	return grant{
 		Token: g.Token, Text: g.Token, Since: instant(g.Since), Until: instant(g.Until), Holder: clientOf(g.Holder), Share: shareOf(g.Share),
-		Value: value.Key, ValueHex: value.Hex, Record: g.Record,
+		Account: g.Account, Value: value.Key, ValueHex: value.Hex, Record: g.Record,
 	}
 }
 
@@ -122,6 +123,8 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad-request", err.Error())
 		return
 	}
+	scope := scopeOf(r)
+	q.Only = scope.filter()
 	select {
 	case s.listings <- struct{}{}:
 		defer func() { <-s.listings }()
@@ -132,7 +135,7 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return // the client is gone
 	}
-	st := s.cfg.Node.Status()
+	st := scope.state(state{Status: s.cfg.Node.Status()})
 	p := listing{Node: s.cfg.Addr, Held: st.Held, Waiting: st.Waiting, Keys: entriesOf(keys)}
 	p.Active, _ = s.cfg.Node.Serving()
 	if next != nil {
@@ -150,14 +153,14 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 func (s *Server) find(ctx context.Context, q query) (keys []node.Key, next []byte, err error) {
 	switch {
 	case q.key != nil:
-		if k, ok := s.cfg.Node.Key(q.key, q.Waiters); ok {
+		if k, ok := s.cfg.Node.Key(q.key, q.Waiters); ok && (q.Only == nil || q.Only(q.key)) {
 			keys = append(keys, k)
 		}
 		return keys, nil, nil
 	case q.order == "":
 		return s.cfg.Node.Keys(ctx, q.Query)
 	}
-	busiest, longest, err := s.cfg.Node.Top(ctx, node.TopQuery{Prefix: q.Prefix, Most: q.Limit, Waiters: q.Waiters})
+	busiest, longest, err := s.cfg.Node.Top(ctx, node.TopQuery{Prefix: q.Prefix, Most: q.Limit, Waiters: q.Waiters, Only: q.Only})
 	if q.order == "busiest" {
 		return busiest, nil, err
 	}
@@ -266,17 +269,24 @@ func (s *Server) breakLock(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad-request", err.Error())
 		return
 	}
+	by, scope := r.RemoteAddr, scopeOf(r)
+	if a := scope.account; a != nil {
+		if by = a.Name + "@" + by; !scope.shows(k) || s.heldByAnother(k, token, a.Name) {
+			fail(w, http.StatusForbidden, "forbidden", "account "+a.Name+" can only break its own locks: ask the operators")
+			return
+		}
+	}
 	// The break continues if the client disconnects, so that the log has the result.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), breakTimeout)
 	defer cancel()
-	b, err := s.cfg.Node.Break(ctx, k, token)
+	b, err := s.cfg.Node.BreakBy(ctx, k, token, by)
 	if err == nil || errors.Is(err, node.ErrUncertain) {
 		s.cfg.Log.Warn("a lock was broken by an operator", slog.String("key", string(k)), slog.Uint64("token", token),
 			slog.String("holder", b.Holder.Name), slog.String("holder_address", b.Holder.Addr),
-			slog.Uint64("next_token", b.Next), slog.String("asked_by", r.RemoteAddr))
+			slog.Uint64("next_token", b.Next), slog.String("asked_by", by))
 		s.cfg.History.Add(node.Event{
 			Time: time.Now(), Kind: node.EventBreak, Key: k, Token: token, NextToken: b.Next,
-			Client: b.Holder.Name, Addr: b.Holder.Addr, By: r.RemoteAddr,
+			Client: b.Holder.Name, Addr: b.Holder.Addr, By: by,
 		})
 	}
 	switch {
@@ -300,6 +310,12 @@ func (s *Server) breakLock(w http.ResponseWriter, r *http.Request) {
 	default:
 		fail(w, http.StatusServiceUnavailable, "uncertain", "the lock was broken, but the standbys have not confirmed it: if this node fails now, the old holder may have the lock again; check who holds it")
 	}
+}
+
+// heldByAnother reports whether the grant exists, and is not known to be that of the account.
+func (s *Server) heldByAnother(k []byte, token uint64, account string) bool {
+	held, _ := s.cfg.Node.Key(k, protocol.AnyShare)
+	return slices.ContainsFunc(append(held.Others, held.Grant), func(g node.Grant) bool { return g.Token == token && g.Account != account })
 }
 
 // readBreak parses the body of POST /break.

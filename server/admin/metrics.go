@@ -34,6 +34,8 @@ type snapshot struct {
 	AdminRefused  map[string]uint64 // by reason
 	Certificates  []certs.Expiry
 	FailedReloads int
+	Accounts      []node.AccountUse
+	AuditLines    uint64 // dropped
 
 	// Age of the oldest grant, and the longest time that the first waiter of a
 	// key has waited; 0 if there is none.
@@ -91,6 +93,7 @@ func metricsOf(s *snapshot) []metric {
 	if d := s.Disk; d != nil {
 		logBytes, freeBytes, writes = &d.Bytes, &d.Free, &d.Writes
 	}
+	accounts := metricsOfAccounts(s.Accounts)
 	return []metric{
 		{"stile_build_info", gauge, "version, commit, go", "Always 1; the labels identify the build.", map[string]int{buildinfo.Version() + ", " + buildinfo.Commit() + ", " + runtime.Version(): 1}},
 		{"stile_role", gauge, "role", "1 for the node's current role, 0 for the others: joining, standby, candidate, active.", roles},
@@ -129,6 +132,14 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_wait_seconds", histo, "", "Time from the first request for a key to its grant, across failovers. Immediate grants count, usually as 0.", &s.Counts.Wait},
 		{"stile_hold_seconds", histo, "", "Duration of grants that were made and ended on the same active node.", &s.Counts.Hold},
 		{"stile_next_grant_seconds", histo, "", "Time from the end of a grant (of an expired one: the end of its lease) until the kernel has the reply to the next waiter.", &s.Counts.GrantNext},
+		{"stile_account_held", gauge, "account", "Locks of the account.", accounts.held},
+		{"stile_account_waiting", gauge, "account", "Its waiting requests.", accounts.waiting},
+		{"stile_account_connections", gauge, "account", "Its connections to this node.", accounts.connections},
+		{"stile_account_quota_used_ratio", gauge, "account, quota", "The used part of each of its quotas.", accounts.quotas},
+		{"stile_account_grants_total", counter, "account", "Its grants.", accounts.grants},
+		{"stile_account_wait_seconds_total", counter, "account", "Time that they waited.", accounts.waited},
+		{"stile_account_refusals_total", counter, "account, code", "Its refusals: forbidden, over-quota.", accounts.refusals},
+		{"stile_audit_lines_dropped_total", counter, "", "Lines that the audit log lacks.", s.AuditLines},
 		{"stile_cluster_version", gauge, "", "Cluster version: it rises when all nodes allow a higher one.", s.Cluster.Version},
 		{"stile_max_cluster_version", gauge, "", "Highest cluster version that this node allows.", s.Cluster.Speaks},
 		{"stile_promotions_total", counter, "", "Times the node became active.", s.Cluster.Promotions},

@@ -15,6 +15,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/node"
@@ -41,6 +42,7 @@ func full() snapshot {
 		Epoch:  60, Ready: true, Serving: true,
 		Disk:          &node.LogStatus{Bytes: 1 << 20, Free: 1 << 30},
 		FailedReloads: 2, OldestGrant: time.Hour, OldestWaiter: 90 * time.Second,
+		Accounts:     []node.AccountUse{{Account: &accounts.Account{Name: "billing"}, Rules: &accounts.Rules{MaxHeld: 10}}},
 		AdminRefused: map[string]uint64{"wrong": 3},
 		Certificates: []certs.Expiry{{Which: certs.Node, At: time.Unix(2e9, 0)}, {Which: certs.Authority, At: time.Unix(3e9, 0)}},
 		Cluster: contract.Status{

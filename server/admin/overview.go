@@ -47,7 +47,9 @@ type overviews struct {
 
 // overview is GET /overview.
 func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, http.StatusOK, s.overviews.get(r.Context(), s))
+	o, scope := *s.overviews.get(r.Context(), s), scopeOf(r)
+	o.state, o.Changes, o.Busiest, o.Longest = scope.state(o.state), scope.changes(o.Changes), scope.entries(o.Busiest), scope.entries(o.Longest)
+	writeJSON(w, http.StatusOK, o)
 }
 
 func (o *overviews) get(ctx context.Context, s *Server) *overview {

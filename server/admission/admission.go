@@ -100,10 +100,15 @@ func (c *Controller) Change(now locktable.Time, s locktable.Session, r *protocol
 // Break ends the grant of a key as an operator asks; see [locktable.Shard.Break]. It
 // reports false, and changes nothing, if this node can't change its table.
 func (c *Controller) Break(now locktable.Time, key []byte, token uint64) (holder, next uint64, ok bool) {
+	return c.BreakBy(now, key, token, "")
+}
+
+// BreakBy is Break, and tells who has asked for it.
+func (c *Controller) BreakBy(now locktable.Time, key []byte, token uint64, by string) (holder, next uint64, ok bool) {
 	if c.mode != contract.Serve {
 		return 0, 0, false
 	}
-	holder, next = c.Shard.Break(now, key, token)
+	holder, next = c.Shard.BreakBy(now, key, token, by)
 	return holder, next, true
 }
 

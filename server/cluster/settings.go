@@ -69,7 +69,7 @@ func (m *Member) differences(s *Heartbeat) (all []string) {
 	if m.cfg.Clients != nil {
 		ours := m.cfg.Clients(s.Incarnation)
 		if !slices.ContainsFunc(s.Clients[:], func(d uint64) bool { return d != 0 && slices.Contains(ours[:], d) }) {
-			all = append(all, "clients need another secret or certificate there than here: use the same --secret-file and --tls-client-ca on all nodes, or clients are refused after a failover")
+			all = append(all, "clients need another secret or certificate there than here, or have other accounts: use the same --secret-file, --accounts-file and --tls-client-ca on all nodes, or clients are refused after a failover")
 		}
 	}
 	return all

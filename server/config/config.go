@@ -24,6 +24,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/secrets"
 )
@@ -35,7 +36,7 @@ type Config struct {
 
 	Listen    string `default:"127.0.0.1:5625" placeholder:"HOST:PORT" help:"Address for clients and peers (${default}). Port 0 means any free port."`
 	Advertise string `placeholder:"HOST:PORT" help:"Address at which clients reach this node, if it differs from --listen."`
-	Admin     string `default:"127.0.0.1:5626" placeholder:"HOST:PORT" help:"Address of the admin HTTP server (${default}): a status page at /, and /healthz, /readyz, /active, /status, /keys, /metrics, /overview, /break, /handoff. off disables it."`
+	Admin     string `default:"127.0.0.1:5626" placeholder:"HOST:PORT" help:"Address of the admin HTTP server (${default}): a status page at /, and /healthz, /readyz, /active, /status, /keys, /history, /metrics, /overview, /break, /handoff. off disables it."`
 	HTTP      string `name:"http" placeholder:"HOST:PORT" help:"Address at which this node serves locks over HTTP, with the secret and the TLS of --listen. Default: none."`
 	StateDir  string `default:"stile-state" placeholder:"DIR" help:"Directory for the epoch, which keeps fencing tokens rising across restarts, and for the locks with --replication quorum (${default}). Each node needs its own."`
 
@@ -70,6 +71,10 @@ type Config struct {
 	SecretFile string `placeholder:"FILE" help:"File with the secret that clients must send. A second line is accepted too, for changing the secret."`
 	Insecure   bool   `help:"Allow addresses other than loopback without a secret or certificate: everybody who reaches the port can then take and release locks, and join a cluster."`
 
+	AccountsFile  string   `placeholder:"FILE" help:"YAML file with accounts: each has its own secret or certificate, its prefixes of keys, and its quotas. The secret of --secret-file may still do everything."`
+	AuditLog      string   `placeholder:"FILE" help:"Append ended grants and refused requests to this file, as lines of JSON."`
+	AuditPrefixes []string `placeholder:"PREFIX,…" help:"Write only keys with these prefixes to --audit-log. Default: all."`
+
 	TLSCert          string        `name:"tls-cert" placeholder:"FILE" help:"Certificate of this node with its chain (PEM). Clients and peers must then use TLS 1.2 or later. The node reloads this file, the ones below and secrets when they change, and on SIGHUP."`
 	TLSKey           string        `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert (PEM)."`
 	TLSClientCA      string        `name:"tls-client-ca" placeholder:"FILE" help:"Authorities (PEM) that must have issued the certificates of clients and peers."`
@@ -101,6 +106,8 @@ type Config struct {
 	ReadSecrets *secrets.Set `kong:"-"`
 	// ClusterSecret is what ClusterSecretFile holds.
 	ClusterSecret *secrets.Set `kong:"-"`
+	// Accounts from AccountsFile.
+	Accounts *accounts.Registry `kong:"-"`
 	// TLS is what the TLS files hold; nil: none is spoken.
 	TLS *certs.Certs `kong:"-"`
 	// PeerList is Peers, parsed.
@@ -315,7 +322,7 @@ func (c *Config) check() error {
 	if err := c.readSecrets(); err != nil {
 		return err
 	}
-	if err := c.checkTLS(); err != nil {
+	if err := cmp.Or(c.checkTLS(), c.checkAudit(), c.openAccounts()); err != nil {
 		return err
 	}
 	if c.Admin != "" && !admin.loopback && c.AdminSecrets == nil && c.ReadSecrets == nil {
@@ -338,7 +345,7 @@ func (c *Config) check() error {
 
 // checkProtected refuses an address at which everybody could take locks. addr is empty if there is none.
 func (c *Config) checkProtected(flag, addr string, h host) error {
-	if addr == "" || h.loopback || c.Secrets != nil || c.TLSClientCA != "" {
+	if addr == "" || h.loopback || c.Secrets != nil || c.Accounts != nil || c.TLSClientCA != "" {
 		return nil
 	}
 	if !c.Insecure {

@@ -118,6 +118,9 @@ var settings = map[string][3]struct {
 	"failure-timeout":             {{"30ms", 30 * time.Millisecond}, {"2s", 2 * time.Second}, {"1m", time.Minute}},
 	"startup-timeout":             {{"0s", time.Duration(0)}, {"1ms", time.Millisecond}, {"1m", time.Minute}},
 	"secret-file":                 {}, // has a test of its own
+	"accounts-file":               {}, // see accounts_test.go
+	"audit-log":                   {},
+	"audit-prefixes":              {},
 	"cluster-secret-file":         {}, // and this one too
 	"admin-secret-file":           {}, // and this one
 	"read-secret-file":            {}, // and this one

@@ -158,7 +158,7 @@ func (c *Config) clientHost() string {
 // Reloaded is the result for one setting or group of settings.
 type Reloaded struct {
 	What     string   // the flags
-	Accepted int      // how many secrets are in force
+	Accepted int      // how many secrets or accounts are in force
 	Warnings []string // for the log
 	Err      error    // the file is invalid, and its previous content stays in force
 }
@@ -166,6 +166,7 @@ type Reloaded struct {
 // source is a setting, or a group of settings, whose files can change at runtime.
 type source struct {
 	files  []string
+	more   func() []string // further files that the first ones name; may be nil
 	read   func() Reloaded
 	absent func() bool // there is nothing to read; nil: there always is
 
@@ -202,6 +203,13 @@ func (c *Config) sources() (all []source) {
 	return all
 }
 
+func (s *source) digest() [sha256.Size]byte {
+	if s.more == nil {
+		return digest(s.files)
+	}
+	return digest(slices.Concat(s.files, s.more()))
+}
+
 // digest returns a hash of the files' content. Unlike their times, it detects every kind
 // of change: a write, a rename, or a symbolic link to another file.
 func digest(files []string) (sum [sha256.Size]byte) {
@@ -232,7 +240,7 @@ func (c *Config) ReloadChanged() []Reloaded { return c.reload(false) }
 func (c *Config) reload(all bool) (done []Reloaded) {
 	for i := range c.reloadable {
 		s := &c.reloadable[i]
-		now := digest(s.files)
+		now := s.digest()
 		settled, changed := now == s.seen, now != s.tried
 		s.seen = now
 		if !all && !(settled && (changed || s.failed)) || s.absent != nil && s.absent() {

@@ -117,6 +117,7 @@ func (f yamlFile) validate(app *kong.Application) error {
 					return wrong(entry.Line, "%q takes an address in each line of its list", key)
 				}
 			}
+		case key == "audit-prefixes" && node.Kind == yaml.SequenceNode:
 		case node.Kind != yaml.ScalarNode:
 			return wrong(line, "%q takes a single value", key)
 		}

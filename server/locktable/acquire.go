@@ -25,6 +25,10 @@ type Acquire struct {
 	NoRoom bool
 
 	Value string // of the grant; may be empty
+	Owner *Owner // may be nil
+
+	// Like NoRoom and the opposite of MayQueue, for the owner's account; the code is over-quota.
+	NoQuotaToHold, NoQuotaToWait bool
 
 	held *request // set if Serve repeats a held request
 }
@@ -64,13 +68,15 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
 		p.arrival = s.lastArrival
 	}
 	switch free := lock.fits(a.Share) && !s.waitsBefore(lock, p.arrival); {
+	case !repeated && (free && a.NoQuotaToHold || !free && a.Wait >= 0 && (a.NoQuotaToHold || a.NoQuotaToWait)):
+		s.reply(lock, a, Refused, protocol.CodeOverQuota, 0, false, p)
 	case free && a.NoRoom && !repeated:
 		s.reply(lock, a, Refused, protocol.CodeNoRoom, 0, false, p)
 	case free:
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
 		}
-		if token := s.grant(lock, a.Session, p.lease, a.Share, a.Value, id); token != 0 {
+		if token := s.grant(lock, a.Session, &p, terms{share: a.Share, value: a.Value, owner: a.Owner}, id); token != 0 {
 			s.stats.grant(Immediate, time.Duration(s.now-p.since))
 			s.reply(lock, a, Granted, 0, token, false, p)
 			break
@@ -149,13 +155,25 @@ func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (i
 	return id, false
 }
 
+// terms are what a grant has of its request.
+type terms struct {
+	share  uint16
+	value  string
+	owner  *Owner
+	waited time.Duration
+}
+
 // grant grants the key under a new token. It returns 0 if there is no token left.
-func (s *Shard) grant(lock *lockState, session Session, asked time.Duration, share uint16, value string, id *requestID) (token uint64) {
+func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *requestID) (token uint64) {
 	token, ok := s.cfg.NextToken()
 	if !ok {
 		return 0
 	}
-	s.setGrant(lock, token, session, s.leaseFor(asked), 0, share, value, id)
+	t.waited = time.Duration(s.now - p.since)
+	s.setGrant(lock, token, session, s.leaseFor(p.lease), 0, t, id)
+	if u := s.count(t.owner, 0, 0); u != nil {
+		u.Grants, u.Waited = u.Grants+1, u.Waited+t.waited
+	}
 	return token
 }
 
@@ -209,7 +227,7 @@ func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
 		}
 	case id.isGrantOf(lock) && id.nonce == nonce:
 		if !id.grant.record {
-			s.endGrant(id.grant, Cancelled)
+			s.endGrant(id.grant, Cancelled, nil)
 		}
 	case id.request != nil && id.request.lock == lock && id.nonce == nonce:
 		r := id.request

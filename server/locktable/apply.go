@@ -48,6 +48,7 @@ func (s *Shard) apply(c *Change) {
 			s.extend(g, s.now+withClockDrift(c.Lease))
 		default:
 			for !lock.fits(c.Share) {
+				s.report(lock.oldest(), EndedByMerge, false, nil, 0)
 				s.finishGrant(lock.oldest(), true)
 			}
 			var id *requestID
@@ -55,12 +56,14 @@ func (s *Shard) apply(c *Change) {
 				s.forgetNonce(fp)
 				id = s.newRequestID(fp, &c.Nonce)
 			}
-			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, c.Share, c.Value, id)
+			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, terms{c.Share, c.Value, s.ownerOf(c), c.Waited}, id)
 		}
 		if c.Record {
-			g = lock.grant(c.Token)
-			g.record = true
-			s.setValueOfGrant(g, c.Value)
+			record := lock.grant(c.Token)
+			if s.setValueOfGrant(record, c.Value); g != nil {
+				s.report(g, Released, true, nil, c.Ago)
+			}
+			record.record = true
 		}
 	case GrantKept:
 		if g != nil {
@@ -68,6 +71,11 @@ func (s *Shard) apply(c *Change) {
 		}
 	case GrantEnded:
 		if g != nil {
+			how := c.How
+			if c.Expired && how == Released {
+				how = Expired
+			}
+			s.report(g, how, false, c.Owner, c.Ago)
 			s.finishGrant(g, c.Expired)
 		}
 	case GrantUndone:
@@ -85,12 +93,13 @@ func (s *Shard) apply(c *Change) {
 			p.since = min(p.since, r.place.since)
 			r.place, r.share = p, c.Share
 			s.setValueOfRequest(r, c.Value)
+			s.setOwnerOfRequest(r, s.ownerOf(c))
 			s.waiters.move(r.waitSlot, int64(p.until))
 			r.lock.queue.replicas.move(r.queueSlot, int64(p.arrival))
 			break
 		}
 		s.forgetNonce(fp)
-		s.addReplica(lock, p, c.Share, c.Value, s.newRequestID(fp, &c.Nonce))
+		s.addReplica(lock, p, terms{share: c.Share, value: c.Value, owner: s.ownerOf(c)}, s.newRequestID(fp, &c.Nonce))
 	case WaiterLeft:
 		if id := s.findRequestID(fp); id != nil && id.request != nil {
 			s.forgetNonce(fp)
@@ -121,11 +130,12 @@ func (s *Shard) waitUntil(wait time.Duration) Time {
 
 // addReplica adds a waiter that waits on another node, or did before this node became a
 // standby.
-func (s *Shard) addReplica(lock *lockState, p Place, share uint16, value string, id *requestID) {
+func (s *Shard) addReplica(lock *lockState, p Place, t terms, id *requestID) {
 	r := s.newRequest()
-	r.lock, r.place, r.share = lock, p, share
+	r.lock, r.place, r.share = lock, p, t.share
 	r.setID(id)
-	s.setValueOfRequest(r, value)
+	s.setValueOfRequest(r, t.value)
+	s.setOwnerOfRequest(r, t.owner)
 	r.state, r.replica = detached, true
 	q := s.queueOf(lock)
 	q.detached++

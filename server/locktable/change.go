@@ -8,17 +8,17 @@ type ChangeKind uint8
 // The comments name the fields that are set, besides Key. The numbers are sent to other nodes and
 // stored in quorum mode, so a new kind goes to the end.
 const (
-	// GrantMade: Token, Lease (remaining), Age, Nonce, Share, Value, Record. A waiter with this
+	// GrantMade: Token, Lease (remaining), Age, Nonce, Share, Value, Record, Owner, Waited. A waiter with this
 	// nonce is no longer queued. A grant that exists can become a record by it, never the reverse.
 	GrantMade ChangeKind = iota + 1
 	// GrantKept: Token, Lease (remaining).
 	GrantKept
-	// GrantEnded: Token, Expired. The request of the grant is finished.
+	// GrantEnded: Token, Expired, How, and in Owner who has broken it. The request of the grant is finished.
 	GrantEnded
 	// GrantUndone: Token. The request id of the grant is removed. If the request
 	// returns to the queue, a WaiterQueued follows.
 	GrantUndone
-	// WaiterQueued: Nonce, Arrival, Wait (remaining), Asked, Age, Share, Value. If the waiter is
+	// WaiterQueued: Nonce, Arrival, Wait (remaining), Asked, Age, Share, Value, Owner. If the waiter is
 	// queued already, this updates it; the greater age counts.
 	WaiterQueued
 	// WaiterLeft: Nonce. The request id is removed.
@@ -61,6 +61,14 @@ type Change struct {
 
 	Record bool   // the grant is a record; it has a value then
 	Value  string // may be empty
+
+	// See Shard.ShareOwners. A standby takes Waited only with an Owner.
+	Owner  []byte // for ParseOwner; may be empty
+	Waited time.Duration
+	How    EndKind // if it is not Expired
+
+	// Ago is how old the change is, if a node reads it from its log. It is not sent.
+	Ago time.Duration
 }
 
 // Forever is a wait without a limit.
@@ -104,6 +112,6 @@ func (s *Shard) waiterChange(r *request) Change {
 	return Change{
 		Kind: WaiterQueued, Key: r.lock.key, Nonce: r.id.nonceOrNone(),
 		Wait: wait, Asked: r.place.lease, Arrival: r.place.arrival, Age: time.Duration(s.now - r.place.since), Share: r.share,
-		Value: s.valueOfRequest(r),
+		Value: s.valueOfRequest(r), Owner: s.labelOf(r.owner),
 	}
 }

@@ -12,6 +12,8 @@
 //   - dedup.go: recognizes repeated requests by their nonce
 //   - finished.go: how long finished requests are remembered
 //   - value.go: the values of grants, and records
+//   - owner.go: who has asked for a grant, and what each account uses
+//   - ending.go: tells of grants that have ended
 //   - watch.go: tells who holds a key, and when that changes
 //   - reply.go: replies, and their order
 //   - session.go: what happens when a connection drops

@@ -97,7 +97,7 @@ func (s *Shard) advanceLocks(most int) (more bool) {
 		}
 		g := s.leases.items[0].v
 		lock := g.lock
-		s.endGrant(g, Expired)
+		s.endGrant(g, Expired, nil)
 		s.freeIfUnused(lock)
 	}
 	return false
@@ -132,12 +132,12 @@ func (s *Shard) expireOverdue(lock *lockState) {
 		return
 	}
 	if lock.first.token != 0 && s.isOver(&lock.first) {
-		s.endGrant(&lock.first, Expired)
+		s.endGrant(&lock.first, Expired, nil)
 	}
 	if lock.limit > 0 && lock.queue != nil && s.isOver(s.leases.items[0].v) {
 		for i := 0; i < len(lock.queue.others); {
 			if g := lock.queue.others[i]; s.isOver(g) {
-				s.endGrant(g, Expired)
+				s.endGrant(g, Expired, nil)
 			} else {
 				i++
 			}
@@ -152,8 +152,8 @@ func (s *Shard) expireOverdue(lock *lockState) {
 func (s *Shard) isOver(g *grant) bool { return s.ends(g) <= s.now && s.now >= s.reservedUntil }
 
 // endGrant ends the grant, as when its lease ran out, and grants the key to the next
-// waiters.
-func (s *Shard) endGrant(g *grant, how EndKind) {
+// waiters. by is who has broken it.
+func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	freed, lock := s.now, g.lock
 	if how == Expired {
 		freed = max(s.ends(g), s.reservedUntil)
@@ -164,8 +164,9 @@ func (s *Shard) endGrant(g *grant, how EndKind) {
 	}
 	s.stats.end(counts, time.Duration(s.now-g.since), s.inherited(g) || g.record)
 	if s.cfg.Record {
-		s.changes = append(s.changes, Change{Kind: GrantEnded, Key: lock.key, Token: g.token, Expired: how == Expired})
+		s.changes = append(s.changes, s.ended(lock.key, g.token, how, by))
 	}
+	s.report(g, how, false, by, 0)
 	s.finishGrant(g, how == Expired)
 	if lock.queue == nil {
 		return
@@ -211,8 +212,8 @@ func (s *Shard) extend(g *grant, deadline Time) {
 
 // setGrant adds a holder that fits beside the others. age is how long it has held the key on
 // other nodes; id may be nil.
-func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age time.Duration, share uint16, value string, id *requestID) {
-	g := &lock.first
+func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age time.Duration, t terms, id *requestID) {
+	g, share := &lock.first, t.share
 	if lock.limit == 0 { // the key was free
 		lock.limit = share
 		if len(s.watchers.byKey) > 0 {
@@ -223,17 +224,21 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 	}
 	*g = grant{
 		lock: lock, token: token, holder: session, since: s.now - Time(age), id: id, share: share, term: s.term,
-		deadline: s.now + Time(lease) - s.leaseExtension, updatedAt: second(s.now),
+		deadline: s.now + Time(lease) - s.leaseExtension, updatedAt: second(s.now), owner: t.owner, waited: t.waited,
 	}
 	if id != nil {
 		id.grant, id.request = g, nil
 	}
-	s.setValueOfGrant(g, value)
+	s.setValueOfGrant(g, t.value)
+	s.count(t.owner, 1, 0)
 	s.additions++
 	s.leases.push(int64(g.deadline), token, g)
 	s.highestToken = max(s.highestToken, token)
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Share: share, Value: value})
+		s.changes = append(s.changes, Change{
+			Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Share: share,
+			Value: t.value, Owner: s.labelOf(t.owner), Waited: t.waited,
+		})
 	}
 }
 
@@ -242,6 +247,7 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 func (s *Shard) clearGrant(g *grant) *requestID {
 	s.leases.remove(g.leaseSlot)
 	s.setValueOfGrant(g, "")
+	s.count(g.owner, -1, 0)
 	if len(s.watchers.byKey) > 0 && g.lock.oldest() == g {
 		s.watchers.wake(g.lock.key)
 	}

@@ -21,7 +21,8 @@ type Holder struct {
 	Share uint16 // how many may hold the key together; 0 for a lock
 
 	Value  string
-	Record bool // its holder has finished; see Shard.Finish
+	Owner  *Owner // nil if it is unknown
+	Record bool   // its holder has finished; see Shard.Finish
 }
 
 // Queued describes a waiter to operators.
@@ -48,7 +49,7 @@ func (s *Shard) holding(lock *lockState) Holding {
 }
 
 func (s *Shard) holder(g *grant) Holder {
-	h := Holder{Token: g.token, Session: g.holder, Since: g.since, Until: s.ends(g), Share: g.share, Value: s.valueOfGrant(g), Record: g.record}
+	h := Holder{Token: g.token, Session: g.holder, Since: g.since, Until: s.ends(g), Share: g.share, Value: s.valueOfGrant(g), Record: g.record, Owner: g.owner}
 	if s.standby {
 		h.Session = 0 // the client may be connected to another node
 	}

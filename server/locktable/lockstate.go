@@ -8,7 +8,7 @@ import (
 
 // lockState is the state of a key that is held or waited for. Other keys have none.
 type lockState struct {
-	// The fields that a lookup reads come first. A lockState takes 112 bytes.
+	// The fields that a lookup reads come first. A lockState takes 128 bytes.
 	key        []byte
 	next       *lockState // in the bucket, or in the pool
 	hash       uint32

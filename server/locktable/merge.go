@@ -51,6 +51,8 @@ func mergeWaiters(ours, theirs []Change) (merged []Change) {
 // Merge reports whether a holder loses its lock: both sides had granted the key.
 func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 	s.begin(now)
+	s.merging = true
+	defer func() { s.merging = false }()
 	c := *row
 	switch c.Kind {
 	case FinishedEarlier:
@@ -79,6 +81,9 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 		}
 		if merge(ours, theirs) == ours {
 			if ours.token != c.Token || theirs.ended {
+				if lost {
+					s.reportLost(&c)
+				}
 				return lost
 			}
 			// Leases were prolonged here by the promotion. The standbys don't know
@@ -104,7 +109,7 @@ func (s *Shard) mergeLater(c *Change) {
 	if len(s.toMerge) == 0 {
 		s.mergeStart = s.now
 	}
-	c.Key = bytes.Clone(c.Key)
+	c.Key, c.Owner = bytes.Clone(c.Key), bytes.Clone(c.Owner)
 	c.Age -= time.Duration(s.now - s.mergeStart) // as of mergeStart
 	s.toMerge = append(s.toMerge, *c)
 }
@@ -135,6 +140,8 @@ func (s *Shard) endedByToken(g *grant) bool {
 // of which a holder loses one.
 func (s *Shard) EndMerge(now Time) (lost int) {
 	s.begin(now)
+	s.merging = true
+	defer func() { s.merging = false }()
 	var ended []*grant
 	for _, it := range s.leases.items {
 		if s.endedByToken(it.v) {
@@ -166,7 +173,7 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 // endByMerge ends a grant of this side.
 func (s *Shard) endByMerge(g *grant) {
 	s.stats.Ended[EndedByMerge]++
-	s.applyAndRecord(&Change{Kind: GrantEnded, Key: bytes.Clone(g.lock.key), Token: g.token, Expired: true})
+	s.applyAndRecord(new(s.ended(bytes.Clone(g.lock.key), g.token, EndedByMerge, nil)))
 }
 
 // mergeShares decides between the holders of a key on both sides. In the order of their
@@ -191,7 +198,9 @@ func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 		switch n := len(stay); {
 		case tokens[c.Token], nonces[c.Nonce]: // both sides know it, or granted the same request
 		case n > 0 && n >= int(min(limit, c.Share)):
-			lost = true
+			if lost = true; !slices.ContainsFunc(ours, func(g *grant) bool { return g.token == c.Token }) {
+				s.reportLost(&c)
+			}
 		default:
 			stay, limit = append(stay, c), min(limit, c.Share)
 			tokens[c.Token], nonces[c.Nonce] = true, !c.Nonce.none()

@@ -44,6 +44,7 @@ func (s *Shard) enqueue(lock *lockState, a *Acquire, p Place, id *requestID) {
 	r.place, r.share = p, a.Share
 	r.setID(id)
 	s.setValueOfRequest(r, a.Value)
+	s.setOwnerOfRequest(r, a.Owner)
 	r.state = queued
 	s.queueOf(lock).attached.push(int64(p.arrival), 0, inQueue{r})
 	s.waiters.push(int64(p.until), p.arrival, r)
@@ -82,7 +83,7 @@ func (s *Shard) grantNext(lock *lockState) {
 		}
 		id := r.id
 		r.id = nil
-		if r.token = s.grant(lock, r.session, r.place.lease, r.share, s.valueOfRequest(r), id); r.token == 0 {
+		if r.token = s.grant(lock, r.session, &r.place, terms{share: r.share, value: s.valueOfRequest(r), owner: r.owner}, id); r.token == 0 {
 			if id != nil {
 				s.recordNonce(WaiterLeft, lock, &id.nonce)
 				s.removeRequestID(id)

@@ -4,7 +4,7 @@ import "github.com/stile-lock/stile/protocol/invariants"
 
 // Release ends the grant. It returns false if the key is not held with this token.
 func (s *Shard) Release(now Time, key []byte, token uint64) bool {
-	holder, _ := s.releaseOrBreak(now, key, token, Released)
+	holder, _ := s.releaseOrBreak(now, key, token, Released, nil)
 	return holder == token && token != 0
 }
 
@@ -13,10 +13,15 @@ func (s *Shard) Release(now Time, key []byte, token uint64) bool {
 // `token`. If the key has other holders only, holder is the first of them. next is the last
 // token that the key was granted under instead, 0 if it was not.
 func (s *Shard) Break(now Time, key []byte, token uint64) (holder, next uint64) {
-	return s.releaseOrBreak(now, key, token, Broken)
+	return s.BreakBy(now, key, token, "")
 }
 
-func (s *Shard) releaseOrBreak(now Time, key []byte, token uint64, how EndKind) (holder, next uint64) {
+// BreakBy is Break, and tells who has asked for it.
+func (s *Shard) BreakBy(now Time, key []byte, token uint64, by string) (holder, next uint64) {
+	return s.releaseOrBreak(now, key, token, Broken, []byte(by[:min(len(by), MaxLabel)]))
+}
+
+func (s *Shard) releaseOrBreak(now Time, key []byte, token uint64, how EndKind, by []byte) (holder, next uint64) {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {
@@ -29,7 +34,7 @@ func (s *Shard) releaseOrBreak(now Time, key []byte, token uint64, how EndKind) 
 	if g := lock.grant(token); g != nil {
 		holder = token
 		before := s.highestToken
-		if s.endGrant(g, how); s.highestToken != before {
+		if s.endGrant(g, how, by); s.highestToken != before {
 			next = s.highestToken
 		}
 	} else if g := lock.oldest(); g != nil {
@@ -61,7 +66,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 		return
 	}
 	s.stats.Ended[Undone]++
-	share, value := g.share, s.valueOfGrant(g)
+	share, value, owner := g.share, s.valueOfGrant(g), g.owner
 	id := s.clearGrant(g)
 	if s.cfg.Record {
 		s.changes = append(s.changes, Change{Kind: GrantUndone, Key: lock.key, Token: token})
@@ -72,6 +77,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 			r.lock, r.place, r.share = lock, p, share
 			r.setID(id)
 			s.setValueOfRequest(r, value)
+			s.setOwnerOfRequest(r, owner)
 			s.detach(r)
 			s.recordWaiter(r)
 		} else {

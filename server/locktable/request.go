@@ -20,9 +20,10 @@ type request struct {
 	lock    *lockState
 	place   Place
 	id      *requestID // nil without a nonce
+	owner   *Owner     // may be nil
 	token   uint64     // if ended and Granted
 
-	// Small fields are side by side: a request takes 128 bytes.
+	// Small fields are side by side: a request takes 136 bytes.
 	state  state
 	kind   Kind          // of the reply, if ended
 	code   protocol.Code // if ended and Refused
@@ -75,6 +76,7 @@ func (s *Shard) newRequest() *request {
 // not indexed.
 func (s *Shard) freeRequest(r *request) {
 	s.setValueOfRequest(r, "")
+	s.setOwnerOfRequest(r, nil)
 	if r.id != nil {
 		s.freeRequestID(r.id)
 		r.id = nil // a snapshot may still read the request

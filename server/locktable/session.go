@@ -14,7 +14,7 @@ func (s *Shard) Drop(now Time, session Session) {
 	if invariants.Enabled {
 		defer s.check()
 	}
-	s.watchers.drop(session)
+	s.dropWatchers(session)
 	// All requests leave the queues first, so that nothing below is granted to this
 	// session. The field prev is unused then, and links them.
 	var first, last *request

@@ -45,6 +45,9 @@ type Config struct {
 	// Record makes every call record its changes for the standbys. The caller takes them
 	// with [Shard.Changes], as it takes the effects.
 	Record bool
+
+	// Owner returns the owner in a change of another node. If it is nil, accounts have no numbers.
+	Owner func(label []byte) *Owner
 }
 
 // Shard is one shard of the lock table. Every key always belongs to the same shard. Its
@@ -80,6 +83,13 @@ type Shard struct {
 	requestValues map[*request]string
 	watchers      watchers
 	sightings     []Sighting
+
+	use          []Use // by the number of the account
+	changedUse   []int
+	sharesOwners bool
+	merging      bool // during Merge and EndMerge
+	onEnd        func(*Ending)
+	ending       Ending
 
 	additions    uint64
 	lastArrival  uint64

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"iter"
 	"slices"
+	"time"
 )
 
 // grant is one holder of a key. It is unused if token is 0.
@@ -17,6 +18,8 @@ type grant struct {
 	since    Time       // when it was made, on any node
 	holder   Session    // the last session that got the token in a reply or renewed the lease
 	id       *requestID // nil without a nonce
+	owner    *Owner     // may be nil
+	waited   time.Duration
 
 	leaseSlot int32
 	updatedAt uint32 // when the deadline was last set, in seconds; see second

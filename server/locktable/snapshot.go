@@ -110,7 +110,7 @@ func (s *Shard) grantChange(g *grant, at Time) Change {
 	return Change{
 		Kind: GrantMade, Key: g.lock.key, Token: g.token, Nonce: g.id.nonceOrNone(), Share: g.share,
 		Lease: max(0, time.Duration(s.ends(g)-at)), Age: time.Duration(s.now - g.since),
-		Value: s.valueOfGrant(g), Record: g.record,
+		Value: s.valueOfGrant(g), Record: g.record, Owner: s.labelOf(g.owner), Waited: g.waited,
 	}
 }
 
@@ -137,6 +137,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 	s.sharing, s.requestIDs, s.finished = staged.sharing, staged.requestIDs, staged.finished
 	s.lastArrival, s.highestToken = max(s.lastArrival, staged.lastArrival), staged.highestToken
 	s.additions++
+	s.installUse(staged)
 	values := s.requestValues
 	s.grantValues, s.requestValues = staged.grantValues, staged.requestValues
 	orders := s.replyOrders
@@ -147,6 +148,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 		for r := last; r != nil; r = r.older {
 			r.lock = lock
 			s.setValueOfRequest(r, values[r])
+			s.count(r.owner, 0, 1)
 			q.pendingReplies++
 		}
 		s.replyOrders.Add(last)

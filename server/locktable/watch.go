@@ -20,6 +20,9 @@ type Watch struct {
 
 	// MayWait is false if the node has no room for another watcher.
 	MayWait bool
+
+	Owner         *Owner // may be nil
+	NoQuotaToWait bool   // as in Acquire
 }
 
 // Sighting is the reply to one Watch. Those for the same session and key come in the order of
@@ -43,10 +46,11 @@ type watcher struct {
 	session Session
 	tag     uint64
 	key     string
+	owner   *Owner
 	arrival uint64
 	slot    int32
-	in      *list.List // of watchers.byKey or watchers.due
-	at      *list.Element
+	in      *list.List    // of watchers.byKey or watchers.due
+	at      *list.Element // nil when it has ended
 }
 
 func (w *watcher) setSlot(i int32) { w.slot = i }
@@ -78,8 +82,9 @@ func (ws *watchers) add(w *watcher, until Time) {
 	ws.deadlines.push(int64(until), w.arrival, w)
 }
 
-// takeOldest removes the oldest watcher of the session and key. It returns nil if there is none.
-func (ws *watchers) takeOldest(session Session, key string) *watcher {
+// takeWatcher removes the oldest watcher of the session and key. It returns nil if there is none.
+func (s *Shard) takeWatcher(session Session, key string) *watcher {
+	ws := &s.watchers
 	keys := ws.bySession[session]
 	all := keys[key]
 	if len(all) == 0 {
@@ -96,6 +101,8 @@ func (ws *watchers) takeOldest(session Session, key string) *watcher {
 	if w.in.Remove(w.at); w.in.Len() == 0 && ws.byKey[key] == w.in {
 		delete(ws.byKey, key)
 	}
+	w.at = nil
+	s.count(w.owner, 0, -1)
 	return w
 }
 
@@ -122,9 +129,9 @@ func (ws *watchers) byArrival() (all []*watcher) {
 	return all
 }
 
-func (ws *watchers) drop(session Session) {
-	for key := range ws.bySession[session] { // in any order
-		for ws.takeOldest(session, key) != nil {
+func (s *Shard) dropWatchers(session Session) {
+	for key := range s.watchers.bySession[session] { // in any order
+		for s.takeWatcher(session, key) != nil {
 		}
 	}
 }
@@ -141,24 +148,34 @@ func (s *Shard) Watch(now Time, w Watch) {
 	switch {
 	case w.Wait < 0 || v.Token != w.Token:
 		s.replyToWatch(w.Session, w.Tag, v, v)
+	case w.NoQuotaToWait:
+		s.replyToWatch(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: protocol.CodeOverQuota})
 	case !w.MayWait:
 		s.replyToWatch(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: protocol.CodeQueueFull})
-	case w.Wait == 0:
-		s.watchers.add(&watcher{session: w.Session, tag: w.Tag, key: v.Key}, Never)
 	default:
-		s.watchers.add(&watcher{session: w.Session, tag: w.Tag, key: v.Key}, s.now+Time(w.Wait))
+		until := Never
+		if w.Wait > 0 {
+			until = s.now + Time(w.Wait)
+		}
+		s.watchers.add(&watcher{session: w.Session, tag: w.Tag, key: v.Key, owner: w.Owner}, until)
+		s.count(w.Owner, 0, 1)
 	}
 }
 
 // RefuseWatch replies to a Watch that is malformed or can't be served, in the order of the requests.
 func (s *Shard) RefuseWatch(now Time, session Session, tag uint64, key []byte, code protocol.Code) {
 	s.begin(now)
-	s.replyToWatch(session, tag, s.sight(string(key)), Sighting{Key: string(key), Kind: Refused, Code: code})
+	v := Sighting{Key: string(key), Kind: Refused, Code: code}
+	if code == protocol.CodeForbidden {
+		s.replyToWatch(session, tag, v, v)
+	} else {
+		s.replyToWatch(session, tag, s.sight(v.Key), v)
+	}
 }
 
 // replyToWatch replies to a new request, and before that to the older ones of its session and key.
 func (s *Shard) replyToWatch(session Session, tag uint64, toOlder, v Sighting) {
-	for w := s.watchers.takeOldest(session, v.Key); w != nil; w = s.watchers.takeOldest(session, v.Key) {
+	for w := s.takeWatcher(session, v.Key); w != nil; w = s.takeWatcher(session, v.Key) {
 		s.tell(w.session, w.tag, toOlder)
 	}
 	s.tell(session, tag, v)
@@ -167,7 +184,7 @@ func (s *Shard) replyToWatch(session Session, tag uint64, toOlder, v Sighting) {
 // endWatcher replies to a watcher, and before that to the older ones of its session and key.
 func (s *Shard) endWatcher(last *watcher, v Sighting) {
 	for w := (*watcher)(nil); w != last; {
-		w = s.watchers.takeOldest(last.session, last.key)
+		w = s.takeWatcher(last.session, last.key)
 		s.tell(w.session, w.tag, v)
 	}
 }

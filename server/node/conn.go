@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/transport"
 )
@@ -36,9 +37,10 @@ type conn struct {
 	lines   protocol.Lines
 	req     protocol.Request
 	toFlush toFlush
-	wrong   int  // secrets
-	hasTurn bool // see nextTurn
-	held    bool // a request was held back in lockShard since the last read
+	owner   *locktable.Owner // of its requests; nil before a hello
+	wrong   int              // secrets
+	hasTurn bool             // see nextTurn
+	held    bool             // a request was held back in lockShard since the last read
 
 	// passToCluster has read the first bytes, with this error. They are not handled yet.
 	early    bool
@@ -46,6 +48,9 @@ type conn struct {
 
 	// authorized: no secret is needed, or the client has given it. The reader sets it.
 	authorized atomic.Bool
+
+	account atomic.Pointer[accounts.Account] // nil: it may do everything, if it is authorized
+	toPace  atomic.Int32                     // refusals for its account that pace has not seen
 
 	out      outbound
 	try      tryWrite               // only the writer uses it, see outbound.writing
@@ -104,6 +109,7 @@ func (c *conn) serve() {
 	if c.tls != nil && !c.handshake() {
 		return
 	}
+	c.joinByCertificate()
 	if c.n.cfg.Cluster != nil && c.passToCluster() {
 		return
 	}
@@ -301,12 +307,16 @@ func (c *conn) handleLines(now locktable.Time) bool {
 		if !c.handle(now, line) {
 			return false
 		}
+		if c.toPace.Load() > 0 {
+			now = c.pace(now)
+		}
 	}
 }
 
 // refuse answers the line that is being handled with an error.
 func (c *conn) refuse(op protocol.Op, key []byte, code protocol.Code, text string) {
 	c.n.refused[code].Add(1)
+	c.audit(op, key, code)
 	c.out.close(protocol.AppendError(c.out.open(0), op, key, code, text), &c.toFlush)
 }
 

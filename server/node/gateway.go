@@ -2,10 +2,13 @@ package node
 
 import (
 	"context"
+	"crypto/x509"
 	"log/slog"
 	"net"
+	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/httplocks"
 )
 
@@ -59,18 +62,24 @@ func (g gateway) Enter(client net.Addr) (leave func(), ok bool) {
 	return func() { g.addrs.leave(addr) }, g.addrs.enter(addr)
 }
 
-func (g gateway) NeedsSecret() bool { return len(g.cfg.Secrets.All()) > 0 }
+func (g gateway) NeedsSecret() bool { return g.needsSecret() }
 
-func (g gateway) Authorize(client net.Addr, secret string) (ok, barred bool) {
+func (g gateway) Authorize(client net.Addr, secret string, cert *x509.Certificate) (passOn string, barred bool) {
 	reason := "no secret given"
 	if secret != "" {
-		if g.cfg.Secrets.Has([]byte(secret)) {
-			return true, false
+		if _, ok := g.identify([]byte(secret)); ok {
+			return secret, false
 		}
 		reason, barred = "wrong secret", g.wrongSecret(sourceOf(client), []byte(secret))
+	} else if a := g.cfg.Accounts.ByCertificate(cert); a != nil {
+		return asAccount + a.Name, false
 	}
 	g.unauthorized.Log(g.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", reason), slog.String("remote", client.String()))
-	return false, barred
+	return "", barred
 }
 
-func (g gateway) Refused(code protocol.Code) { g.refused[code].Add(1) }
+func (g gateway) Refused(client net.Addr, key []byte, code protocol.Code) {
+	if g.refused[code].Add(1); g.cfg.Audit.Wants(key) {
+		g.cfg.Audit.Add(key, &audit.Entry{Time: time.Now(), Client: "http", Code: code, Remote: client})
+	}
+}

@@ -28,6 +28,7 @@ type Grant struct {
 	Since, Until time.Time
 	Holder       Client
 	Share        uint16 // how many may hold the key together, as in protocol.Request
+	Account      string // "" if it has none
 	Value        string
 	Record       bool // the holder has finished, and left it behind
 }
@@ -86,6 +87,9 @@ func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {
 	k := Key{Key: key, Holders: h.Holders, Waiting: h.Waiting}
 	for i, h := range holders {
 		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session), Share: h.Share, Value: h.Value, Record: h.Record}
+		if h.Owner != nil {
+			g.Account = h.Owner.Account
+		}
 		if i == 0 {
 			k.Grant = g
 		} else {
@@ -184,12 +188,17 @@ type Broken struct {
 // Break ends the grant with the token, as if its lease had ended. In sync mode it returns when
 // the standbys have that, or with ErrUncertain when ctx ends first or the node loses its role.
 func (n *Node) Break(ctx context.Context, key []byte, token uint64) (b Broken, err error) {
+	return n.BreakBy(ctx, key, token, "")
+}
+
+// BreakBy is Break, and tells the record who has asked for it.
+func (n *Node) BreakBy(ctx context.Context, key []byte, token uint64, by string) (b Broken, err error) {
 	n.waitForLoop()
 	now, sh := n.now(), n.shardOfKey(key)
 	var t toFlush
 	sh.lock(&t)
 	holders := sh.table.Holders(key, math.MaxInt)
-	holder, next, ok := sh.admission.Break(now, key, token)
+	holder, next, ok := sh.admission.BreakBy(now, key, token, by)
 	if !ok {
 		_, b.Active = sh.serving()
 	}

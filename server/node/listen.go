@@ -105,7 +105,7 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
 		opened:  n.now(),
 	}
 	c.out.c = c
-	c.authorized.Store(len(n.cfg.Secrets.All()) == 0)
+	c.authorized.Store(!n.needsSecret())
 	c.lastRead.Store(int64(c.opened))
 	if tcp, ok := nc.(syscall.Conn); ok {
 		transport.Tune(nc)
@@ -128,6 +128,7 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
 	go func() {
 		c.debug("connection opened")
 		c.serve()
+		c.leaveAccount()
 		c.debug("connection closed")
 		if c.out.wasGranted() {
 			client := c.client()

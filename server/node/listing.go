@@ -22,6 +22,8 @@ type Query struct {
 	// MaxWaiters is how many waiters a page may have in all. A page that reaches it ends,
 	// even with fewer keys than Limit.
 	MaxWaiters int
+
+	Only func(key []byte) bool // leaves other keys out; may be nil
 }
 
 // Keys returns a page of the held keys, in bytewise order. next is the After of the next page, nil
@@ -37,6 +39,9 @@ func (n *Node) Keys(ctx context.Context, q Query) (page []Key, next []byte, err 
 	for _, key := range keys {
 		if !strings.HasPrefix(key, prefix) {
 			break
+		}
+		if q.Only != nil && !q.Only([]byte(key)) {
+			continue
 		}
 		k, ok := n.look([]byte(key), q.Waiters, wall)
 		if !ok {

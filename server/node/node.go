@@ -16,6 +16,8 @@ import (
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/locktable"
@@ -51,7 +53,8 @@ type Config struct {
 	// says otherwise.
 	Cluster *Cluster
 
-	Log *slog.Logger // nil: nothing is logged
+	Log   *slog.Logger // nil: nothing is logged
+	Audit *audit.Log   // nil: there is none
 }
 
 // Cluster has the further settings of a member of a cluster. All are required.
@@ -141,7 +144,9 @@ type Node struct {
 
 	tableConfig locktable.Config
 
-	addrs *addresses
+	addrs    *addresses
+	accounts *accounts.Registry // those of the settings, and those that only other nodes have
+	owners   owners
 
 	acceptFailed, badHandshake, barred, badProxy ratelog.Line
 	unauthorized                                 ratelog.Line // once a minute: whole deployments can have an old secret
@@ -205,6 +210,7 @@ func New(cfg Config) *Node {
 		Seed:             rand.Uint64(),
 		NextToken:        cfg.Tokens,
 		Record:           cfg.Cluster != nil,
+		Owner:            n.ownerOf,
 	}
 	for i := range n.shards {
 		n.shards[i] = newShard(n, n.tableConfig)
@@ -215,6 +221,8 @@ func New(cfg Config) *Node {
 	} else {
 		n.version.Store(int32(maxVersion(cfg.Config)))
 	}
+	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
+	n.accounts.OnChange(n.enforceAccounts)
 	go n.sweep()
 	return n
 }

@@ -124,7 +124,8 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 		return o.close(protocol.AppendMoved(o.open(0), protocol.OpAcquire, e.Key, sh.active), sh.toFlush)
 	}
 	sh.counts.refused[e.Code]++
-	text := ""
+	o.c.audit(protocol.OpAcquire, e.Key, e.Code)
+	text := o.c.explain(e.Code, e.Tag)
 	if e.Code == protocol.CodeNoRoom {
 		text = "too many locks are held: see the problems in stile status"
 	}

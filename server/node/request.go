@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/transport"
@@ -107,6 +108,11 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 	}
 	c.lockShard(sh, now, limit)
 	defer sh.unlock()
+	may := c.rights()
+	if may.forbidden {
+		sh.table.Refuse(now, c.session, 0, r.Key, protocol.CodeForbidden)
+		return true
+	}
 	if c.held && r.Wait > 0 { // the time for which it was held counts
 		now = c.n.now()
 		r.Wait = time.Duration(limit - now)
@@ -131,6 +137,8 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 		Value:    value,
 		MayQueue: !full && c.mayQueue(),
 		NoRoom:   full || c.n.atMaxHeld(),
+
+		Owner: c.owner, Tag: may.tag(), NoQuotaToHold: may.noHold, NoQuotaToWait: may.noWait,
 	}) {
 		c.pending.Add(-1)
 		c.redirect(sh)
@@ -143,6 +151,10 @@ func (c *conn) change(now locktable.Time) {
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
 	c.lockShard(sh, now, locktable.Never)
 	defer sh.unlock()
+	if c.rights().forbidden {
+		c.refuse(r.Op, r.Key, protocol.CodeForbidden, c.explain(protocol.CodeForbidden, 0))
+		return
+	}
 	lease, code, ok := sh.admission.Change(now, c.session, r)
 	if !ok {
 		c.redirect(sh)
@@ -157,6 +169,7 @@ func (c *conn) change(now locktable.Time) {
 	switch {
 	case code != 0:
 		sh.counts.refused[code]++
+		c.audit(r.Op, r.Key, code)
 		buf = protocol.AppendError(buf, r.Op, r.Key, code, "")
 	case r.Op == protocol.OpRelease: // the table counts releases
 		buf = protocol.AppendRelease(buf, r.Key, r.Token)
@@ -214,13 +227,16 @@ func (c *conn) lockShard(sh *shard, read, limit locktable.Time) {
 
 // hello checks the secret, if the node asks for one, and answers with the node's name.
 func (c *conn) hello() bool {
-	if len(c.n.cfg.Secrets.All()) > 0 {
-		if ok, goOn := c.checkSecret(); !ok {
-			return goOn
-		}
+	account, ok, goOn := c.checkSecret()
+	if !ok {
+		return goOn
+	}
+	name := string(c.req.Name)
+	if refusal := c.join(account, name); refusal != "" {
+		c.refuse(0, nil, protocol.CodeLimit, refusal)
+		return false
 	}
 	c.authorized.Store(true)
-	name := string(c.req.Name)
 	c.name.Store(&name)
 	node := c.n.cfg.Advertise
 	if node == "" {
@@ -246,24 +262,34 @@ func withoutZone(addr net.Addr) string {
 	return addr.String()
 }
 
-// checkSecret refuses a hello without the secret. goOn is false if the connection must
+// checkSecret returns the account of a hello, or refuses one without the secret. goOn is false if the connection must
 // be closed.
-func (c *conn) checkSecret() (ok, goOn bool) {
+func (c *conn) checkSecret() (account *accounts.Account, ok, goOn bool) {
 	r, n := &c.req, c.n
+	if !n.needsSecret() {
+		return nil, true, true
+	}
 	refuse := func(text string) { c.refuse(r.Op, r.Key, protocol.CodeUnauthorized, text) }
 	if len(r.Secret) == 0 {
+		if account = n.cfg.Accounts.ByCertificate(c.certificate()); account != nil {
+			return account, true, true
+		}
 		c.logUnauthorized("no secret given")
-		refuse("this node asks for a secret: H 1 name secret")
-		return false, c.wrong < maxWrongSecrets
+		if n.cfg.Accounts != nil && c.certificate() != nil {
+			refuse("the certificate names no account, so this node asks for a secret: H 1 name secret")
+		} else {
+			refuse("this node asks for a secret: H 1 name secret")
+		}
+		return nil, false, c.wrong < maxWrongSecrets
 	}
-	if n.cfg.Secrets.Has(r.Secret) {
-		return true, true
+	if account, ok = c.identify(r.Secret); ok {
+		return account, true, true
 	}
 	barred := n.wrongSecret(c.addr, r.Secret)
 	c.wrong++
 	c.logUnauthorized("wrong secret")
 	refuse("wrong secret")
-	return false, c.wrong < maxWrongSecrets && !barred
+	return nil, false, c.wrong < maxWrongSecrets && !barred
 }
 
 // wrongSecret counts a wrong secret, and reports whether its address is barred.

@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"runtime/metrics"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/versions"
 )
 
 // A node refuses new locks while --max-held are held, or its memory or its disk (logwriter.go) has no room
@@ -101,6 +103,12 @@ func (rt *Runtime) roomProblems() (all []string) {
 	}
 	if rt.node.memoryFull.Load() {
 		all = append(all, fmt.Sprintf("the locks fill what the memory limit of %d MiB allows, so new ones are refused: release some, or raise the limit"+holders, rt.cfg.Memory>>20))
+	}
+	if rt.cfg.Accounts != nil && rt.node.expectedVersion() < versions.Values {
+		all = append(all, "quotas count from zero after a failover, as the cluster version is below 3: upgrade and start all nodes")
+	}
+	if problem := rt.cfg.Audit.Problem(); problem != "" {
+		all = append(all, problem)
 	}
 	if rt.writer != nil {
 		all = append(all, rt.writer.problems()...)

@@ -20,6 +20,7 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/peererr"
 	"github.com/stile-lock/stile/server/internal/ratelog"
@@ -40,6 +41,8 @@ type RuntimeConfig struct {
 	Quorum *QuorumLog
 	// Memory is how many bytes the process may use; 0: no limit is known.
 	Memory int64
+	// Audit is the audit log, nil if there is none.
+	Audit *audit.Log
 }
 
 const (
@@ -139,7 +142,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	}
 	rt.mesh = transport.New(tc, rt.linkEvent)
 
-	nc := Config{Config: cfg.Config, Tokens: rt.nextToken, Log: cfg.Log}
+	nc := Config{Config: cfg.Config, Tokens: rt.nextToken, Log: cfg.Log, Audit: cfg.Audit}
 	if !rt.alone {
 		nc.Cluster = &Cluster{
 			Sync: inSync || quorum, Quorum: quorum, HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
@@ -161,8 +164,10 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		SyncTimeout:   cfg.LagTimeout(),
 		Known:         replication.Epoch(cfg.Store.Known()),
 		Version:       cfg.Store.Version(), MaxVersion: tc.MaxVersion,
-		Clients: func(incarnation uint64) [2]uint64 { return clientAuth(cfg.Secrets, rt.mutual(), incarnation) },
-		Clock:   func() uint64 { return uint64(cfg.Store.Second(cfg.Wall())) },
+		Clients: func(incarnation uint64) [2]uint64 {
+			return clientAuth(cfg.Secrets, rt.mutual(), incarnation, cfg.Accounts.Digest()...)
+		},
+		Clock: func() uint64 { return uint64(cfg.Store.Second(cfg.Wall())) },
 		MetClock: func(epoch uint64) {
 			if ahead := cfg.Store.MetClock(epoch, cfg.Wall()); ahead > 0 {
 				cfg.Log.Warn("a peer's clock is ahead: set the clocks of all nodes", slog.Duration("ahead", ahead))
@@ -193,7 +198,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 
 // clientAuth is cluster.Config.Clients. A digest is keyed by a secret and valid for one
 // process only, so it is useless to a node without the secret.
-func clientAuth(secrets *secrets.Set, mutual bool, incarnation uint64) (digests [2]uint64) {
+func clientAuth(secrets *secrets.Set, mutual bool, incarnation uint64, accounts ...byte) (digests [2]uint64) {
 	set := secrets.All()
 	if len(set) == 0 {
 		set = [][]byte{nil}
@@ -201,6 +206,7 @@ func clientAuth(secrets *secrets.Set, mutual bool, incarnation uint64) (digests 
 	for i := range min(len(set), len(digests)) {
 		mac := hmac.New(sha256.New, set[i])
 		fmt.Fprintf(mac, "stile client secret\n%d %t", incarnation, mutual)
+		mac.Write(accounts)
 		digests[i] = binary.LittleEndian.Uint64(mac.Sum(nil))
 	}
 	return digests

@@ -8,6 +8,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/admission"
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -36,10 +37,12 @@ type shard struct {
 	timer *time.Timer
 	armed locktable.Time // when the timer fires; Never: it is not set
 
-	waiting  int // as last added to Node.waiting
-	watching int // likewise
-	grants   int // likewise
+	waiting  int         // as last added to Node.waiting
+	watching int         // likewise
+	grants   int         // likewise
+	use      []published // likewise, by the number of the account
 	counts   counts
+	past     past.Table
 }
 
 // counts are the answers of a shard. They are guarded by its lock, so counting takes no
@@ -81,6 +84,7 @@ func (t *toFlush) kick() {
 func newShard(n *Node, cfg locktable.Config) *shard {
 	sh := &shard{n: n, table: locktable.New(cfg), armed: locktable.Never}
 	sh.admission = admission.New(sh.table)
+	sh.table.OnEnd(sh.noteEnd)
 	sh.timer = time.AfterFunc(time.Hour, sh.advance)
 	sh.timer.Stop()
 	return sh
@@ -138,6 +142,7 @@ func (sh *shard) unlock() {
 		sh.deliverSightings()
 	}
 	sh.publishGrants()
+	sh.publishUse()
 	if next := sh.admission.Next(); next < sh.armed {
 		sh.armed = next
 		sh.timer.Reset(time.Duration(next - sh.n.now()))

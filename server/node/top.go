@@ -16,6 +16,8 @@ type TopQuery struct {
 	Prefix  []byte
 	Most    int // how many busiest and how many longest
 	Waiters int // how many waiters of each key
+
+	Only func(key []byte) bool // as in Query
 }
 
 const (
@@ -31,7 +33,7 @@ const (
 // time. In a large table they are chosen by a scan of some seconds ago, unless there is a prefix.
 func (n *Node) Top(ctx context.Context, q TopQuery) (busiest, longest []Key, err error) {
 	var found ranking
-	if len(q.Prefix) == 0 && q.Most <= sharedTop && n.Status().Held >= largeTable {
+	if len(q.Prefix) == 0 && q.Only == nil && q.Most <= sharedTop && n.Status().Held >= largeTable {
 		found, err = n.top.recent(ctx, n)
 	} else {
 		found, err = n.rank(ctx, q)
@@ -82,7 +84,7 @@ func (n *Node) rank(ctx context.Context, q TopQuery) (r ranking, err error) {
 		return slices.Insert(leads, i, lead{bytes.Clone(key), by})[:min(q.Most, len(leads)+1)]
 	}
 	err = n.eachHolding(ctx, func(h *locktable.Holding) {
-		if !bytes.HasPrefix(h.Key, q.Prefix) {
+		if !bytes.HasPrefix(h.Key, q.Prefix) || q.Only != nil && !q.Only(h.Key) {
 			return
 		}
 		if h.Waiting > 0 {

@@ -116,6 +116,9 @@ func (rt *Runtime) noteVersion() {
 		return
 	}
 	rt.node.version.Store(int32(version))
+	for i := 0; i < shardCount && version >= versions.Values; i++ {
+		rt.node.Table().With(i, (*locktable.Shard).ShareOwners)
+	}
 	if w := rt.writer; w != nil && len(w.risen) == 0 {
 		w.risen <- struct{}{}
 	}

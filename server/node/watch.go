@@ -17,8 +17,11 @@ func (c *conn) watch(now locktable.Time, refusal protocol.Code) bool {
 		sh.table.RefuseWatch(now, c.session, 0, r.Key, refusal)
 	} else {
 		c.lockShard(sh, now, locktable.Never)
-		w := locktable.Watch{Session: c.session, Key: r.Key, Token: r.Token, Wait: r.Wait, MayWait: c.mayWatch()}
-		if !sh.admission.Watch(now, &w) {
+		may := c.rights()
+		w := locktable.Watch{Session: c.session, Key: r.Key, Token: r.Token, Wait: r.Wait, MayWait: c.mayWatch(), Owner: c.owner, NoQuotaToWait: may.noWait}
+		if may.forbidden {
+			sh.table.RefuseWatch(now, c.session, 0, r.Key, protocol.CodeForbidden)
+		} else if !sh.admission.Watch(now, &w) {
 			c.pending.Add(-1)
 			c.redirect(sh)
 		}
@@ -70,7 +73,9 @@ func (o *outbound) tell(sh *shard, v *locktable.Sighting) {
 	default:
 		if v.Code != protocol.CodeNotHeld { // which is an ordinary answer here
 			sh.counts.refused[v.Code]++
+			o.c.audit(protocol.OpWho, key, v.Code)
 		}
-		o.close(protocol.AppendError(o.open(sh.answerPos(v.Code)), protocol.OpWho, key, v.Code, ""), sh.toFlush)
+		text := o.c.explain(v.Code, tagMaxWaiting)
+		o.close(protocol.AppendError(o.open(sh.answerPos(v.Code)), protocol.OpWho, key, v.Code, text), sh.toFlush)
 	}
 }

@@ -59,7 +59,7 @@ func (m *Member) ageOf(e *pb.Entry) time.Duration {
 
 // backdate converts the times in a change that was made `age` ago.
 func backdate(c *locktable.Change, age time.Duration) {
-	c.Age += age
+	c.Age, c.Ago = c.Age+age, age
 	c.Lease = max(0, c.Lease-age)
 	if c.Wait != locktable.Forever {
 		c.Wait = max(0, c.Wait-age)

@@ -281,7 +281,7 @@ func (m *Member) differences(said *heartbeat) (all []string) {
 	if m.cfg.Clients != nil && said.Clients != [2]uint64{} {
 		ours := m.cfg.Clients(said.Incarnation)
 		if !slices.ContainsFunc(said.Clients[:], func(d uint64) bool { return d != 0 && slices.Contains(ours[:], d) }) {
-			all = append(all, "clients need another secret or certificate there than here: use the same --secret-file and --tls-client-ca on all nodes, or clients are refused after a failover")
+			all = append(all, "clients need another secret or certificate there than here, or have other accounts: use the same --secret-file, --accounts-file and --tls-client-ca on all nodes, or clients are refused after a failover")
 		}
 	}
 	return all

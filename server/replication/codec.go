@@ -29,11 +29,13 @@ type Record struct {
 
 // A record is its length in two bytes, its kind in one, and the fields of that kind. The kind is
 // wireEpochTaken, or the locktable.ChangeKind of a change. A change with a value has wireWithValue
-// in its kind, and needs the cluster version versions.Values.
+// in its kind, and one with an owner or a way to end has wireWithOwner. Both need the cluster version
+// versions.Values.
 const (
 	lengthLen      = 2
 	wireEpochTaken = 0x40
 	wireWithValue  = 0x20
+	wireWithOwner  = 0x10
 )
 
 // fields is a set of fields of a locktable.Change. They are encoded in this order.
@@ -51,6 +53,9 @@ const (
 	hasExpired
 	hasValue // like the key
 	hasRecord
+	hasOwner // like the key
+	hasWaited
+	hasHow
 )
 
 const (
@@ -73,10 +78,18 @@ var fieldsOf = [256]fields{
 
 	wireWithValue | locktable.GrantMade:    grantFields | hasValue | hasRecord,
 	wireWithValue | locktable.WaiterQueued: waiterFields | hasValue,
+
+	wireWithOwner | locktable.GrantMade:    grantFields | hasOwner | hasWaited,
+	wireWithOwner | locktable.WaiterQueued: waiterFields | hasOwner,
+	wireWithOwner | locktable.GrantEnded:   hasKey | hasToken | hasExpired | hasOwner | hasHow,
+
+	wireWithOwner | wireWithValue | locktable.GrantMade:    grantFields | hasValue | hasRecord | hasOwner | hasWaited,
+	wireWithOwner | wireWithValue | locktable.WaiterQueued: waiterFields | hasValue | hasOwner,
 }
 
-// MaxRecord is the length of the longest record, a waiter's with a value.
-const MaxRecord = lengthLen + 1 + (1 + protocol.MaxKey) + (1 + protocol.MaxNonce) + 4*binary.MaxVarintLen64 + binary.MaxVarintLen16 + (1 + protocol.MaxValue)
+// MaxRecord is the length of the longest record, a waiter's with a value and an owner.
+const MaxRecord = lengthLen + 1 + (1 + protocol.MaxKey) + (1 + protocol.MaxNonce) + 4*binary.MaxVarintLen64 + binary.MaxVarintLen16 +
+	(1 + protocol.MaxValue) + (1 + locktable.MaxLabel)
 
 var (
 	errTruncated = errors.New("a record or frame is truncated")
@@ -85,6 +98,7 @@ var (
 	errVarint    = errors.New("a number is out of range, or not in its shortest form")
 	errKey       = errors.New("malformed key")
 	errValue     = errors.New("an empty value")
+	errOwner     = errors.New("malformed owner")
 	errNonce     = errors.New("malformed nonce")
 	errToken     = errors.New("a token is out of range: 1 to 2^63-1")
 )
@@ -106,9 +120,12 @@ func appendChange(buf []byte, c *locktable.Change) []byte {
 	if c.Value != "" {
 		kind |= wireWithValue
 	}
+	if len(c.Owner) > 0 || c.How != locktable.Released {
+		kind |= wireWithOwner
+	}
 	f, start := fieldsOf[kind], len(buf)
-	if f == 0 || c.Kind&wireWithValue != 0 || len(c.Key) > protocol.MaxKey || len(c.Value) > protocol.MaxValue {
-		panic("replication: a change of an unknown kind, or with a key or value that is too long")
+	if f == 0 || c.Kind&(wireWithValue|wireWithOwner) != 0 || len(c.Owner) > locktable.MaxLabel || len(c.Key) > protocol.MaxKey || len(c.Value) > protocol.MaxValue {
+		panic("replication: a change of an unknown kind, or with a field that is too long")
 	}
 	buf = append(buf, 0, 0, byte(kind))
 	if f&hasKey != 0 {
@@ -146,6 +163,15 @@ func appendChange(buf []byte, c *locktable.Change) []byte {
 	if f&hasRecord != 0 {
 		buf = appendBool(buf, c.Record)
 	}
+	if f&hasOwner != 0 {
+		buf = appendText(buf, c.Owner)
+	}
+	if f&hasWaited != 0 {
+		buf = appendDuration(buf, c.Waited)
+	}
+	if f&hasHow != 0 {
+		buf = append(buf, byte(c.How))
+	}
 	binary.BigEndian.PutUint16(buf[start:], uint16(len(buf)-start-lengthLen))
 	return buf
 }
@@ -174,7 +200,7 @@ func recordLen(b []byte) int {
 }
 
 // DecodeRecord decodes the record at the beginning of b into r, and returns the bytes after it.
-// The key in r is a part of b. After an error r is empty.
+// The key and the owner in r are a part of b. After an error r is empty.
 //
 // It is strict: bytes that AppendRecord can't have written are an error.
 func DecodeRecord(b []byte, r *Record) (rest []byte, err error) {
@@ -217,7 +243,7 @@ func (d *decoder) require(ok bool, err error) bool {
 func (d *decoder) change(c *locktable.Change) {
 	f := fieldsOf[c.Kind]
 	d.require(f != 0, errKind)
-	c.Kind &^= wireWithValue
+	c.Kind &^= wireWithValue | wireWithOwner
 	if f&hasKey != 0 {
 		c.Key = d.text()
 		d.require(protocol.ValidKey(c.Key), errKey)
@@ -257,6 +283,19 @@ func (d *decoder) change(c *locktable.Change) {
 	}
 	if f&hasRecord != 0 {
 		c.Record = d.number(1) == 1
+	}
+	if f&hasOwner != 0 {
+		if owner := d.text(); len(owner) > 0 {
+			c.Owner = owner
+		}
+		d.require(len(c.Owner) <= locktable.MaxLabel && (len(c.Owner) > 0 || f&hasHow != 0), errOwner)
+	}
+	if f&hasWaited != 0 {
+		c.Waited = d.duration()
+	}
+	if f&hasHow != 0 {
+		c.How = locktable.EndKind(d.number(uint64(locktable.EndedByMerge)))
+		d.require(c.How != locktable.Released, errVarint)
 	}
 }
 

@@ -166,6 +166,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 	if err != nil {
 		return err
 	}
+	defer n.audit.Close(logAtExit)
 	defer n.Close()
 	addr := l.Addr().String()
 	if cfg.Advertise != "" {
@@ -194,7 +195,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		attrs = append(attrs, slog.String("admin", adminListener.Addr().String()))
 		ac := admin.Config{
 			Node: n.Node(), Addr: addr, StateDir: cfg.StateDir, Started: time.Now(), Epoch: n.Epoch, Cluster: n.Status,
-			History: n.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Log: log, DroppedLogLines: lines.Lost,
+			History: n.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Accounts: cfg.Accounts, Log: log, DroppedLogLines: lines.Lost,
 			FailedReloads: n.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus, HandOff: n.HandOff,
 			ProxyProtocol: cfg.ProxyProtocol,
 			Unreachable: func() string {

@@ -12,6 +12,7 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/node"
 )
 
@@ -19,6 +20,7 @@ import (
 type running struct {
 	*node.Runtime
 	history       *node.History
+	audit         *audit.Log                           // nil: there is none
 	failedReloads atomic.Pointer[[]admin.FailedReload] // nil: nothing was reloaded yet
 }
 
@@ -34,6 +36,13 @@ func start(cfg *config.Config, store *fencing.Store, l net.Listener, log *slog.L
 	rc := node.RuntimeConfig{Config: cfg, Addr: l.Addr(), Store: store, Wall: time.Now, Log: log, History: r.history, Memory: limitMemory(log)}
 	if err := node.CheckVersion(cfg, store.Version()); err != nil {
 		return nil, err
+	}
+	if cfg.AuditLog != "" {
+		var err error
+		if r.audit, err = audit.Open(cfg.AuditLog, cfg.AuditPrefixes, log); err != nil {
+			return nil, fmt.Errorf("--audit-log: %w; give a file in a directory that the node can write", err)
+		}
+		rc.Audit = r.audit
 	}
 	if cfg.Replication == "quorum" {
 		var err error

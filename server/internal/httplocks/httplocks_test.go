@@ -3,6 +3,7 @@ package httplocks_test
 import (
 	"bufio"
 	"context"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -119,10 +120,16 @@ func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 	return ours, nil
 }
 
-func (w *world) Enter(net.Addr) (func(), bool)                      { return func() {}, true }
-func (w *world) NeedsSecret() bool                                  { return w.secret != "" }
-func (w *world) Authorize(_ net.Addr, got string) (ok, barred bool) { return got == w.secret, false }
-func (w *world) Refused(protocol.Code)                              {}
+func (w *world) Enter(net.Addr) (func(), bool)           { return func() {}, true }
+func (w *world) NeedsSecret() bool                       { return w.secret != "" }
+func (w *world) Refused(net.Addr, []byte, protocol.Code) {}
+
+func (w *world) Authorize(_ net.Addr, got string, _ *x509.Certificate) (passOn string, barred bool) {
+	if got != w.secret {
+		return "", false
+	}
+	return got, false
+}
 
 // pending is a request on a connection of its own.
 type pending struct {

@@ -40,11 +40,15 @@ type lines struct {
 	idle []*line // the most recently used one last
 }
 
+// caller is what a connection says in its hello.
+type caller struct{ name, secret string }
+
 type line struct {
 	net.Conn
-	in           *bufio.Reader
-	addr, secret string // addr is "" for this node
-	usedAt       time.Time
+	in     *bufio.Reader
+	addr   string // "" for this node
+	caller caller
+	usedAt time.Time
 }
 
 func newLines(node Node) *lines {
@@ -108,19 +112,22 @@ func (l *line) abort() {
 // ask sends a request to the active node, and again after a failover. Every request that this package
 // sends can be repeated. Without a problem the answer is the request's good one, or T.
 // When ctx ends, a request that was sent stays for linger.
-func (ls *lines) ask(ctx context.Context, secret string, r protocol.Request, linger time.Duration) (*protocol.Answer, *problem) {
+func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger time.Duration) (*protocol.Answer, *problem) {
 	until, giveUp := time.Now().Add(r.Wait), time.Time{}
 	for {
 		sent := time.Now()
 		addr, _, _ := ls.node.Route()
-		a, err := ls.try(ctx, addr, secret, &r, linger)
+		a, err := ls.try(ctx, addr, who, &r, linger)
 		// This node refuses only after it has waited for an active one. What supersedes a request just
 		// after a failure is its own earlier try (SPEC.md 13.10).
 		again := err != nil || a.Op == protocol.OpMoved ||
 			addr != "" && (a.Code == protocol.CodeNoActive || a.Code == protocol.CodeStopping) ||
 			a.Code == protocol.CodeSuperseded && time.Now().Before(giveUp)
 		if !again && a.Op == protocol.OpError {
-			return a, problemOf(a.Code, "")
+			if a.Code == protocol.CodeUnauthorized {
+				a.Text = nil // it explains the hello
+			}
+			return a, problemOf(a.Code, string(a.Text))
 		} else if !again {
 			return a, nil
 		}
@@ -145,8 +152,8 @@ func (ls *lines) ask(ctx context.Context, secret string, r protocol.Request, lin
 }
 
 // try sends a request once. The answer is never nil.
-func (ls *lines) try(ctx context.Context, addr, secret string, r *protocol.Request, linger time.Duration) (*protocol.Answer, error) {
-	l, refusal, err := ls.take(ctx, addr, secret)
+func (ls *lines) try(ctx context.Context, addr string, who caller, r *protocol.Request, linger time.Duration) (*protocol.Answer, error) {
+	l, refusal, err := ls.take(ctx, addr, who)
 	if l == nil {
 		return refusal, err
 	}
@@ -180,17 +187,17 @@ func (l *line) exchange(ctx context.Context, r *protocol.Request, linger time.Du
 }
 
 // take returns an idle connection or a new one; or else an error, or the answer that refuses it.
-func (ls *lines) take(ctx context.Context, addr, secret string) (*line, *protocol.Answer, error) {
+func (ls *lines) take(ctx context.Context, addr string, who caller) (*line, *protocol.Answer, error) {
 	ls.mu.Lock()
 	for i, l := range slices.Backward(ls.idle) {
-		if l.addr == addr && l.secret == secret {
+		if l.addr == addr && l.caller == who {
 			ls.idle, l.usedAt = slices.Delete(ls.idle, i, i+1), time.Time{}
 			ls.mu.Unlock()
 			return l, nil, nil
 		}
 	}
 	ls.mu.Unlock()
-	l := &line{addr: addr, secret: secret}
+	l := &line{addr: addr, caller: who}
 	if addr == "" {
 		var refusal protocol.Code
 		if l.Conn, refusal = ls.node.Local(); refusal != 0 {
@@ -208,7 +215,7 @@ func (ls *lines) take(ctx context.Context, addr, secret string) (*line, *protoco
 	ls.mu.Lock()
 	ls.open[l] = true
 	ls.mu.Unlock()
-	a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte("http"), Secret: []byte(secret)}, 0)
+	a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)}, 0)
 	if err != nil || a.Op != protocol.OpHello {
 		ls.put(l, false)
 		return nil, a, err

@@ -30,7 +30,7 @@ type call struct {
 	w      http.ResponseWriter
 	r      *http.Request
 	key    []byte
-	secret string
+	caller caller
 }
 
 type grant struct {
@@ -56,9 +56,9 @@ const repeatWithin = time.Second
 func (c *call) ask(ctx context.Context, r protocol.Request) (*protocol.Answer, *problem) {
 	r.Key = c.key
 	if r.Op == protocol.OpAcquire && c.nonce != nil {
-		return c.lines.ask(ctx, c.secret, r, repeatWithin)
+		return c.lines.ask(ctx, c.caller, r, repeatWithin)
 	}
-	return c.lines.ask(ctx, c.secret, r, 0)
+	return c.lines.ask(ctx, c.caller, r, 0)
 }
 
 func (c *call) respond(v any, p *problem) (delivered bool) {

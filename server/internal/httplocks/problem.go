@@ -38,6 +38,8 @@ var refusals = map[protocol.Code]struct {
 	protocol.CodeSpent:        {http.StatusConflict, "the acquire with this Idempotency-Key is over: use a new one for each acquire"},
 	protocol.CodeSuperseded:   {http.StatusConflict, "a later request with this Idempotency-Key has taken this one's place in the queue"},
 	protocol.CodeQueueFull:    {http.StatusTooManyRequests, "too many requests wait: try again later"},
+	protocol.CodeForbidden:    {http.StatusForbidden, "the account has no right to do this with this key"},
+	protocol.CodeOverQuota:    {http.StatusTooManyRequests, "the account has used up a quota: try again later"},
 	protocol.CodeNoRoom:       {http.StatusTooManyRequests, "too many locks are held: try again later"},
 	protocol.CodeLimit:        {http.StatusTooManyRequests, "the node has too many connections: try again later"},
 	protocol.CodeNoActive:     {http.StatusServiceUnavailable, "this node reaches no active node: try again, at any node"},

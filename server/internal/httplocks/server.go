@@ -12,6 +12,7 @@ package httplocks
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	_ "embed"
 	"errors"
 	"log/slog"
@@ -38,12 +39,13 @@ type Node interface {
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 	// Enter counts a request against the limit of its client's address, until leave is called.
 	Enter(client net.Addr) (leave func(), ok bool)
-	// NeedsSecret reports whether clients must give a secret, and Authorize checks one. After too
-	// many wrong ones the client's address is barred.
+	// NeedsSecret reports whether clients must give a secret, and Authorize checks one, or a certificate
+	// in its place. It returns what to tell the active node, or "". After too many wrong secrets the
+	// client's address is barred.
 	NeedsSecret() bool
-	Authorize(client net.Addr, secret string) (ok, barred bool)
+	Authorize(client net.Addr, secret string, cert *x509.Certificate) (passOn string, barred bool)
 	// Refused counts a request that never became a line.
-	Refused(protocol.Code)
+	Refused(client net.Addr, key []byte, code protocol.Code)
 }
 
 // Config has the settings of a Server. All are required.
@@ -124,46 +126,45 @@ func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	// net/http also reads the body of a request that is refused.
 	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(readFor))
 	client := r.Context().Value(connKey{}).(net.Conn).RemoteAddr()
+	key, isLock := strings.CutPrefix(r.URL.Path, locksPath)
+	refuse := func(p *problem) {
+		s.cfg.Node.Refused(client, []byte(key), p.code)
+		p.write(w)
+	}
 	leave, ok := s.cfg.Node.Enter(client)
 	if !ok {
-		s.refuse(w, problemOf(protocol.CodeLimit, "this address has too many requests under way: try again later"))
+		refuse(problemOf(protocol.CodeLimit, "this address has too many requests under way: try again later"))
 		return
 	}
 	defer leave()
 	if p := s.foreign(r); p != nil {
-		s.refuse(w, p)
+		refuse(p)
 		return
 	}
-	key, isLock := strings.CutPrefix(r.URL.Path, locksPath)
 	m, known := methods[r.Method]
 	switch {
 	case r.URL.Path == openAPIPath && r.Method == http.MethodGet:
 		write(w, http.StatusOK, "application/json", openAPI)
 	case r.URL.Path == openAPIPath:
 		w.Header().Set("Allow", "GET")
-		s.refuse(w, newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use GET"))
+		refuse(newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use GET"))
 	case !isLock:
-		s.refuse(w, newProblem(http.StatusNotFound, protocol.CodeUnknownOp, "locks are at "+locksPath+"KEY, and "+openAPIPath+" describes them"))
+		refuse(newProblem(http.StatusNotFound, protocol.CodeUnknownOp, "locks are at "+locksPath+"KEY, and "+openAPIPath+" describes them"))
 	case !known:
 		w.Header().Set("Allow", "GET, POST, PUT, DELETE")
-		s.refuse(w, newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use POST to acquire, PUT to renew, DELETE to release, or GET to ask who holds the key"))
+		refuse(newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use POST to acquire, PUT to renew, DELETE to release, or GET to ask who holds the key"))
 	default:
-		c := call{Server: s, w: w, r: r, key: []byte(key)}
+		c := call{Server: s, w: w, r: r, key: []byte(key), caller: caller{name: nameOf(client)}}
 		p := c.authorize(client)
 		if p == nil {
 			c.params, p = readParams(w, r, c.key, m.params)
 		}
 		if p != nil {
-			s.refuse(w, p)
+			refuse(p)
 			return
 		}
 		m.do(&c)
 	}
-}
-
-func (s *Server) refuse(w http.ResponseWriter, p *problem) {
-	s.cfg.Node.Refused(p.code)
-	p.write(w)
 }
 
 // foreign refuses what a web page may have sent through its user's browser: from another origin,
@@ -182,6 +183,14 @@ func (s *Server) foreign(r *http.Request) *problem {
 		", which is not this node: use its IP address or its name in --http, or start it with --secret-file and send the secret")
 }
 
+// nameOf is the name under which operators see a client.
+func nameOf(client net.Addr) string {
+	if tcp, ok := client.(*net.TCPAddr); ok {
+		return "http@" + tcp.IP.String()
+	}
+	return "http"
+}
+
 // authorize checks the bearer token, and keeps it for the active node.
 func (c *call) authorize(client net.Addr) *problem {
 	if !c.cfg.Node.NeedsSecret() {
@@ -191,13 +200,17 @@ func (c *call) authorize(client net.Addr) *problem {
 	if secret = strings.TrimSpace(secret); !strings.EqualFold(scheme, "Bearer") {
 		secret = ""
 	}
-	ok, barred := c.cfg.Node.Authorize(client, secret)
+	var cert *x509.Certificate
+	if c.r.TLS != nil && len(c.r.TLS.VerifiedChains) > 0 {
+		cert = c.r.TLS.VerifiedChains[0][0]
+	}
+	passOn, barred := c.cfg.Node.Authorize(client, secret, cert)
 	if barred {
 		c.w.Header().Set("Connection", "close")
 	}
 	switch {
-	case ok:
-		c.secret = secret
+	case passOn != "":
+		c.caller.secret = passOn
 		return nil
 	case secret == "":
 		return problemOf(protocol.CodeUnauthorized, "this node asks for the clients' secret: send the header Authorization: Bearer SECRET")

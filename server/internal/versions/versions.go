@@ -12,7 +12,7 @@ const (
 	// Agreed is the first version that nodes announce and store.
 	Agreed = 2
 
-	// Values is the first version whose grants and waiters may have a value.
+	// Values is the first version whose grants and waiters may have a value and an owner.
 	Values = 3
 
 	// Newest is the highest version that this release can read and write.

@@ -1,0 +1,39 @@
+package admin
+
+import (
+	"bytes"
+	"errors"
+	"net/http"
+	"net/url"
+
+	"github.com/stile-lock/stile/server/internal/audit"
+)
+
+// history is GET /history.
+func (s *Server) history(w http.ResponseWriter, r *http.Request) {
+	var q query
+	values, err := url.ParseQuery(r.URL.RawQuery)
+	for name := range values {
+		switch name {
+		case "key", "key_hex", "prefix", "prefix_hex", "limit":
+		default:
+			err = errors.New("the parameters are key or prefix (or key_hex, prefix_hex), and limit")
+		}
+	}
+	if err == nil {
+		q, err = queryOf(values)
+	}
+	if err != nil {
+		fail(w, http.StatusBadRequest, "bad-request", err.Error())
+		return
+	}
+	scope := scopeOf(r)
+	grants, more := s.cfg.Node.Past(func(key []byte) bool {
+		return bytes.HasPrefix(key, q.Prefix) && (q.key == nil || bytes.Equal(key, q.key)) && scope.shows(key)
+	}, q.Limit)
+	writeJSON(w, http.StatusOK, struct {
+		Node   string       `json:"node"`
+		Grants []audit.Line `json:"grants"`
+		More   bool         `json:"more"`
+	}{s.cfg.Addr, grants, more})
+}

@@ -1,0 +1,175 @@
+// Package accounts has the accounts of a node: who a client is, which keys it may use, and how
+// much (SPEC.md 10.5). file.go reads them.
+package accounts
+
+import (
+	"crypto/sha256"
+	"crypto/x509"
+	"slices"
+	"sort"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+// Rules are the settings of an account. They never change. A limit of 0 is none.
+type Rules struct {
+	keys, watch                         prefixes
+	MaxHeld, MaxWaiting, MaxConnections int64
+	MaxLease                            time.Duration
+}
+
+// prefixes are sorted, and none begins with another.
+type prefixes []string
+
+func newPrefixes(all []string) prefixes {
+	var kept prefixes
+	for _, p := range slices.Sorted(slices.Values(all)) {
+		if len(kept) == 0 || !strings.HasPrefix(p, kept[len(kept)-1]) {
+			kept = append(kept, p)
+		}
+	}
+	return kept
+}
+
+func (ps prefixes) cover(key []byte) bool {
+	i := sort.Search(len(ps), func(i int) bool { return ps[i] > string(key) }) - 1
+	return i >= 0 && len(key) >= len(ps[i]) && string(key[:len(ps[i])]) == ps[i]
+}
+
+// Allows reports whether the account may lock the key, or with watch at least ask who holds it. A
+// removed account has nil rules, which allow nothing.
+func (r *Rules) Allows(key []byte, watch bool) bool {
+	return r != nil && (r.keys.cover(key) || watch && r.watch.cover(key))
+}
+
+// Account is the state of an account. It stays when its rules are replaced or removed.
+type Account struct {
+	Name   string
+	Number int // from 1 on, on this node only
+
+	Held, Waiting, Connections atomic.Int64
+	Forbidden, OverQuota       atomic.Uint64 // refusals
+
+	rules   atomic.Pointer[Rules]
+	pacedTo atomic.Int64
+}
+
+// Rules returns the present rules, nil if the file does not have the account.
+func (a *Account) Rules() *Rules { return a.rules.Load() }
+
+// Refusals cost the node as much as grants. So after a burst, an account gets one for each
+// refusalEvery; no connection waits for more than longestPause at a time.
+const (
+	refusalEvery = 500 * time.Microsecond
+	refusalBurst = 4000 * refusalEvery
+	longestPause = 500 * time.Millisecond
+)
+
+// Pause returns how long a connection of the account is not read after so many refusals.
+func (a *Account) Pause(now time.Duration, refusals int) time.Duration {
+	for {
+		old := a.pacedTo.Load()
+		to := min(max(time.Duration(old), now)+time.Duration(refusals)*refusalEvery, now+refusalBurst+longestPause)
+		if a.pacedTo.CompareAndSwap(old, int64(to)) {
+			return max(0, to-now-refusalBurst)
+		}
+	}
+}
+
+// Registry has the accounts of a node. It is safe for concurrent use. A nil Registry has none.
+type Registry struct {
+	file     atomic.Pointer[File]
+	all      atomic.Pointer[[]*Account] // by number, less one
+	onChange atomic.Pointer[func()]
+
+	mu     sync.Mutex
+	byName map[string]*Account
+}
+
+// NewRegistry returns a registry without accounts.
+func NewRegistry() *Registry {
+	r := &Registry{byName: map[string]*Account{}}
+	r.file.Store(new(File))
+	r.all.Store(new([]*Account))
+	return r
+}
+
+// Named returns the account with the name. One that the file lacks has no rules: other nodes may
+// have granted it keys.
+func (r *Registry) Named(name string) *Account {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	a := r.byName[name]
+	if a == nil {
+		all := r.All()
+		a = &Account{Name: name, Number: len(all) + 1}
+		r.byName[name] = a
+		r.all.Store(new(append(all, a)))
+	}
+	return a
+}
+
+// All returns all accounts that the node has known, in the order of their numbers.
+func (r *Registry) All() []*Account {
+	if r == nil {
+		return nil
+	}
+	return *r.all.Load()
+}
+
+// Replace puts the accounts of a file in force.
+func (r *Registry) Replace(f *File) {
+	for _, name := range f.names {
+		r.Named(name)
+	}
+	for _, a := range r.All() {
+		a.rules.Store(f.rules[a.Name])
+	}
+	r.file.Store(f)
+	if changed := r.onChange.Load(); changed != nil {
+		(*changed)()
+	}
+}
+
+// OnChange has f called after each Replace.
+func (r *Registry) OnChange(f func()) { r.onChange.Store(&f) }
+
+// BySecret returns the account with this secret, or nil. Its time tells nothing about a secret, as
+// only a hash is looked up.
+func (r *Registry) BySecret(secret []byte) *Account {
+	if r == nil {
+		return nil
+	}
+	if name, ok := r.file.Load().secrets[sha256.Sum256(secret)]; ok {
+		return r.Named(name)
+	}
+	return nil
+}
+
+// ByCertificate returns the account that a verified certificate names, or nil. Of several, its
+// alternative names count first.
+func (r *Registry) ByCertificate(cert *x509.Certificate) *Account {
+	if r == nil || cert == nil {
+		return nil
+	}
+	names := slices.Concat(cert.DNSNames, cert.EmailAddresses)
+	for _, uri := range cert.URIs {
+		names = append(names, uri.String())
+	}
+	for _, name := range append(names, cert.Subject.CommonName) {
+		if account, ok := r.file.Load().certificates[name]; ok {
+			return r.Named(account)
+		}
+	}
+	return nil
+}
+
+// Digest is the same on nodes with the same accounts and secrets. It is nil for a nil Registry.
+func (r *Registry) Digest() []byte {
+	if r == nil {
+		return nil
+	}
+	return r.file.Load().digest[:]
+}

@@ -1,0 +1,254 @@
+// Package audit writes ended grants and refused requests to a file, as lines of JSON. Whoever adds
+// a line never waits for the disk: if that is too slow, lines are dropped and counted.
+package audit
+
+import (
+	"bytes"
+	"encoding/hex"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"os"
+	"slices"
+	"sync/atomic"
+	"syscall"
+	"time"
+	"unicode/utf8"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/ratelog"
+)
+
+// Entry is a grant that has ended, or a request that was refused. It has no place for a secret or a nonce.
+type Entry struct {
+	Time            time.Time
+	Account, Client string
+
+	// Of a grant.
+	Token        uint64
+	Value        string
+	Waited, Held time.Duration
+	Ended, By    string
+
+	// Of a refusal.
+	Op     protocol.Op
+	Code   protocol.Code
+	Remote fmt.Stringer
+}
+
+// Line is an Entry in JSON, as the admin server has it too.
+type Line struct {
+	Time     time.Time `json:"time"`
+	Event    string    `json:"event"` // grant, refusal, or dropped
+	Key      string    `json:"key,omitempty"`
+	KeyHex   string    `json:"key_hex,omitempty"` // instead, if it is not valid UTF-8
+	Account  string    `json:"account,omitempty"`
+	Client   string    `json:"client,omitempty"`
+	Token    uint64    `json:"token,omitempty,string"`
+	Value    string    `json:"value,omitempty"`
+	ValueHex string    `json:"value_hex,omitempty"`
+	Waited   *float64  `json:"waited_s,omitempty"`
+	Held     *float64  `json:"held_s,omitempty"`
+	Ended    string    `json:"ended,omitempty"`
+	By       string    `json:"by,omitempty"`
+	Op       string    `json:"op,omitempty"`
+	Code     string    `json:"code,omitempty"`
+	Remote   string    `json:"remote,omitempty"`
+	Lines    uint64    `json:"lines,omitempty"` // that were dropped
+}
+
+func textOrHex(s string) (text, inHex string) {
+	if utf8.ValidString(s) {
+		return s, ""
+	}
+	return "", hex.EncodeToString([]byte(s))
+}
+
+// Line returns the entry for a key.
+func (e *Entry) Line(key []byte) Line {
+	l := Line{Time: e.Time.UTC().Truncate(time.Microsecond), Event: "grant", Account: e.Account, Client: e.Client}
+	l.Key, l.KeyHex = textOrHex(string(key))
+	if e.Code != 0 {
+		if l.Event, l.Op, l.Code = "refusal", e.Op.String(), e.Code.String(); e.Remote != nil {
+			l.Remote = e.Remote.String()
+		}
+		return l
+	}
+	seconds := func(d time.Duration) *float64 { return new(float64(d.Microseconds()) / 1e6) }
+	l.Value, l.ValueHex = textOrHex(e.Value)
+	l.Token, l.Waited, l.Held, l.Ended, l.By = e.Token, seconds(e.Waited), seconds(e.Held), e.Ended, e.By
+	return l
+}
+
+const (
+	// maxQueued is how many lines wait for the disk, and maxBatch how many bytes are written at once.
+	maxQueued = 16 << 10
+	maxBatch  = 256 << 10
+	// problemFor is how long dropped lines are reported.
+	problemFor = 10 * time.Minute
+)
+
+type queued struct {
+	Entry
+	keyLen uint8
+	key    [protocol.MaxKey]byte
+}
+
+// Log is an open audit log. A nil Log wants no lines.
+type Log struct {
+	path     string
+	prefixes []string
+	log      *slog.Logger
+	queue    chan queued
+	quit     chan struct{}
+	done     chan struct{}
+
+	dropped   atomic.Uint64
+	droppedAt atomic.Int64           // in seconds since 1970
+	failure   atomic.Pointer[string] // of the last write
+
+	// Of the writer.
+	file   *os.File
+	torn   bool   // the file ends within a line
+	told   uint64 // how many dropped lines the file tells of
+	logged ratelog.Line
+}
+
+// Open starts a log for the keys with these prefixes, or for all if there are none.
+func Open(path string, prefixes []string, log *slog.Logger) (*Log, error) {
+	l := &Log{path: path, prefixes: prefixes, log: log, queue: make(chan queued, maxQueued), quit: make(chan struct{}), done: make(chan struct{})}
+	if err := l.reopen(); err != nil {
+		return nil, err
+	}
+	go l.run()
+	return l, nil
+}
+
+// Wants reports whether lines about this key are written.
+func (l *Log) Wants(key []byte) bool {
+	return l != nil && (len(l.prefixes) == 0 || slices.ContainsFunc(l.prefixes, func(p string) bool {
+		return len(key) >= len(p) && string(key[:len(p)]) == p
+	}))
+}
+
+// Add queues a line, or drops it.
+func (l *Log) Add(key []byte, e *Entry) {
+	q := queued{Entry: *e}
+	q.keyLen = uint8(copy(q.key[:], key))
+	select {
+	case l.queue <- q:
+	default:
+		l.drop(1)
+	}
+}
+
+func (l *Log) drop(lines int) {
+	l.dropped.Add(uint64(lines))
+	l.droppedAt.Store(time.Now().Unix())
+}
+
+// Dropped is the number of lines that were not written.
+func (l *Log) Dropped() uint64 {
+	if l == nil {
+		return 0
+	}
+	return l.dropped.Load()
+}
+
+// Problem tells of lines that were dropped lately, or is "".
+func (l *Log) Problem() string {
+	if l.Dropped() == 0 || time.Since(time.Unix(l.droppedAt.Load(), 0)) > problemFor {
+		return ""
+	}
+	why := "its disk is too slow: choose fewer keys with --audit-prefixes"
+	if failure := l.failure.Load(); failure != nil {
+		why = *failure
+	}
+	return fmt.Sprintf("the audit log %s lacks %d lines: %s", l.path, l.Dropped(), why)
+}
+
+// Close writes what is queued, for so long at most.
+func (l *Log) Close(within time.Duration) {
+	if l == nil {
+		return
+	}
+	close(l.quit)
+	select {
+	case <-l.done:
+	case <-time.After(within):
+	}
+}
+
+func (l *Log) run() {
+	defer close(l.done)
+	var batch bytes.Buffer
+	enc := json.NewEncoder(&batch)
+	enc.SetEscapeHTML(false)
+	for {
+		var q queued
+		select {
+		case q = <-l.queue:
+		case <-l.quit:
+			if len(l.queue) == 0 {
+				return
+			}
+			continue
+		}
+		batch.Reset()
+		// Neither a Line nor a Buffer can make Encode fail.
+		_ = enc.Encode(q.Line(q.key[:q.keyLen]))
+		for len(l.queue) > 0 && batch.Len() < maxBatch {
+			q = <-l.queue
+			_ = enc.Encode(q.Line(q.key[:q.keyLen]))
+		}
+		l.write(batch.Bytes())
+	}
+}
+
+func (l *Log) write(lines []byte) {
+	err, dropped := l.reopen(), l.dropped.Load()
+	var head []byte
+	if l.torn {
+		head = []byte("\n")
+	}
+	if dropped > l.told {
+		gap, _ := json.Marshal(Line{Time: time.Now().UTC().Truncate(time.Microsecond), Event: "dropped", Lines: dropped - l.told})
+		head = append(append(head, gap...), '\n')
+		l.logged.Log(l.log, slog.LevelWarn, "audit lines dropped", slog.Uint64("dropped", dropped), slog.String("file", l.path))
+	}
+	all, written := append(head, lines...), 0
+	if err == nil {
+		written, err = l.file.Write(all)
+	}
+	if written > 0 {
+		l.torn = all[written-1] != '\n'
+	}
+	if written >= len(head) {
+		l.told = dropped
+	}
+	if err == nil {
+		l.failure.Store(nil)
+		return
+	}
+	l.failure.Store(new(err.Error() + ": check its disk and its rights"))
+	l.drop(bytes.Count(all[max(written, len(head)):], []byte("\n")))
+}
+
+// reopen opens the file, unless the open one still has the name. So logrotate need not send a signal.
+func (l *Log) reopen() error {
+	if l.file != nil {
+		named, err := os.Stat(l.path)
+		open, _ := l.file.Stat()
+		if err == nil && open != nil && os.SameFile(named, open) {
+			return nil
+		}
+		_ = l.file.Close() // all writes have reported their errors
+		l.file, l.torn = nil, false
+	}
+	// A pipe without a reader must not keep the node from starting.
+	file, err := os.OpenFile(l.path, os.O_WRONLY|os.O_APPEND|os.O_CREATE|syscall.O_NONBLOCK, 0o640)
+	if err == nil {
+		l.file = file
+	}
+	return err
+}

@@ -1,0 +1,157 @@
+// Package past remembers the latest grants of the latest keys, in a fixed amount of memory.
+package past
+
+import (
+	"bytes"
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+const (
+	// PerKey is how many grants of a key are remembered. So a busy key pushes out no other one.
+	PerKey = 10
+	// Keys is how many keys a Table has at most. A key can be in one of `ways` places.
+	Keys       = sets * ways
+	sets, ways = 16, 8
+)
+
+// Grant is one that has ended; see locktable.Ending.
+type Grant struct {
+	Token        uint64
+	Owner        *locktable.Owner
+	Value, By    string
+	Waited       time.Duration
+	Since, Until locktable.Time
+	How          locktable.EndKind
+	Finished     bool
+}
+
+// GrantOf returns a copy of what an Ending tells.
+func GrantOf(e *locktable.Ending) Grant {
+	return Grant{e.Token, e.Owner, e.Value, string(e.By), e.Waited, e.Since, e.Until, e.How, e.Finished}
+}
+
+// Table is the past of one shard. The zero value is empty. In the steady state it does not allocate.
+type Table struct {
+	sets [sets]*set
+	adds uint64
+}
+
+type set struct {
+	hashes [ways]uint32
+	kinds  [ways]kind
+	usedAt [ways]uint64 // 0: the place is empty
+	places [ways]place
+}
+
+type place struct {
+	keyLen uint8
+	next   uint8 // in grants, which is a ring
+	key    [protocol.MaxKey]byte
+	grants [PerKey]Grant
+}
+
+// kind groups keys by their account and their beginning, such as orders in orders/42. A new key
+// takes the place of one of the most numerous kind, so that a million orders leave a nightly job alone.
+type kind struct{ account, stem uint32 }
+
+func kindOf(e *locktable.Ending) (k kind) {
+	if e.Owner != nil {
+		k.account = uint32(e.Owner.Number)
+	}
+	for _, c := range e.Key {
+		if c == '/' || c == ':' || '0' <= c && c <= '9' {
+			break
+		}
+		k.stem = k.stem*31 + uint32(c)
+	}
+	return k
+}
+
+// Add remembers a grant.
+func (t *Table) Add(e *locktable.Ending) {
+	hash := e.Hash
+	s := t.sets[hash%sets]
+	if s == nil {
+		s = new(set)
+		t.sets[hash%sets] = s
+	}
+	i := 0
+	for i < ways && (s.hashes[i] != hash || !bytes.Equal(s.places[i].key[:s.places[i].keyLen], e.Key)) {
+		i++
+	}
+	if i == ways {
+		k := kindOf(e)
+		i = s.victim(k)
+		s.hashes[i], s.kinds[i] = hash, k
+		s.places[i].reuse(e.Key)
+	}
+	t.adds++
+	s.usedAt[i] = t.adds
+	p := &s.places[i]
+	// A node in quorum mode may read its log again.
+	if e.Copied && slices.ContainsFunc(p.grants[:], func(g Grant) bool { return g.Token == e.Token && g.How == e.How }) {
+		return
+	}
+	p.grants[p.next] = GrantOf(e)
+	p.next = (p.next + 1) % PerKey
+}
+
+func (p *place) reuse(key []byte) {
+	for i := 0; i < PerKey && p.grants[i].Token != 0; i++ {
+		p.grants[i] = Grant{}
+	}
+	p.keyLen, p.next = uint8(copy(p.key[:], key)), 0
+}
+
+// victim returns an empty place, or else the least recently used one of the account and then the
+// kind with the most keys. The new key counts too.
+func (s *set) victim(newcomer kind) (best int) {
+	most := 0
+	for i, k := range s.kinds {
+		if s.usedAt[i] == 0 {
+			return i
+		}
+		if i > 0 && k == s.kinds[best] { // as in a flood
+			if s.usedAt[i] < s.usedAt[best] {
+				best = i
+			}
+			continue
+		}
+		crowd := likeness(k, newcomer)
+		for _, other := range s.kinds {
+			crowd += likeness(k, other)
+		}
+		if crowd > most || crowd == most && s.usedAt[i] < s.usedAt[best] {
+			best, most = i, crowd
+		}
+	}
+	return best
+}
+
+func likeness(a, b kind) int {
+	switch {
+	case a == b:
+		return 2*ways + 1
+	case a.account == b.account:
+		return 2 * ways
+	}
+	return 0
+}
+
+// Each calls f for the grants of the keys that match.
+func (t *Table) Each(match func(key []byte) bool, f func(key []byte, g *Grant)) {
+	for _, s := range t.sets {
+		for i := 0; s != nil && i < ways; i++ {
+			p := &s.places[i]
+			if key := p.key[:p.keyLen]; len(key) > 0 && match(key) {
+				for j := 0; j < PerKey && p.grants[j].Token != 0; j++ {
+					f(key, &p.grants[j])
+				}
+			}
+		}
+	}
+}

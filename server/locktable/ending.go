@@ -1,0 +1,55 @@
+package locktable
+
+import "time"
+
+// Ending tells of a grant that has ended, or has become a record.
+type Ending struct {
+	Key          []byte
+	Hash         uint32 // of the key, for this shard
+	Token        uint64
+	Owner        *Owner // nil if it is unknown
+	Value        string
+	Waited       time.Duration
+	Since, Until Time
+	How          EndKind
+	Finished     bool   // it has become a record; How has no meaning
+	By           []byte // who has broken it
+
+	// Copied is true on a standby: another node has ended the grant.
+	Copied bool
+}
+
+// OnEnd has f called for each grant that ends, except those that no client was told of. f must
+// not call the shard, nor keep its argument or the bytes in that.
+func (s *Shard) OnEnd(f func(*Ending)) { s.onEnd = f }
+
+// report calls onEnd for a grant that ended `ago`.
+func (s *Shard) report(g *grant, how EndKind, finished bool, by []byte, ago time.Duration) {
+	if s.onEnd == nil || g.record && how != Broken { // a record was reported when it became one
+		return
+	}
+	s.ending = Ending{
+		Key: g.lock.key, Hash: g.lock.hash, Token: g.token, Owner: g.owner, Value: s.valueOfGrant(g), Waited: g.waited,
+		Since: g.since, Until: max(g.since, s.now-Time(ago)), How: how, Finished: finished, By: by, Copied: s.standby && !s.merging,
+	}
+	s.onEnd(&s.ending)
+}
+
+// reportLost calls onEnd for a grant of the other side that a merge does not take over.
+func (s *Shard) reportLost(c *Change) {
+	if s.onEnd != nil {
+		s.onEnd(&Ending{
+			Key: c.Key, Hash: s.hash(c.Key), Token: c.Token, Owner: s.ownerOf(c), Value: c.Value, Waited: c.Waited,
+			Since: s.now - Time(c.Age), Until: s.now, How: EndedByMerge,
+		})
+	}
+}
+
+// ended returns the change that ends a grant.
+func (s *Shard) ended(key []byte, token uint64, how EndKind, by []byte) Change {
+	c := Change{Kind: GrantEnded, Key: key, Token: token, Expired: how == Expired || how == EndedByMerge}
+	if s.sharesOwners && how != Expired {
+		c.How, c.Owner = how, by
+	}
+	return c
+}

@@ -1,0 +1,154 @@
+package locktable
+
+import (
+	"bytes"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// Owner is who has asked for a grant. It never changes, so all requests of a connection share one.
+type Owner struct {
+	Account string // "" if there is none
+	Client  string // the name in its hello
+	Number  int    // of the account on this node; 0 if there is none
+	label   []byte
+}
+
+// MaxLabel is the greatest length of the Owner of a [Change].
+const MaxLabel = 2*protocol.MaxName + 1
+
+// NewOwner returns an owner. Neither name has a space, or more than protocol.MaxName bytes.
+func NewOwner(account string, number int, client string) *Owner {
+	return &Owner{account, client, number, []byte(account + " " + client)}
+}
+
+// ParseOwner returns the names in the Owner of a [Change].
+func ParseOwner(label []byte) (account, client string) {
+	a, c, _ := bytes.Cut(label, []byte(" "))
+	return string(a), string(c)
+}
+
+// ShareOwners makes changes and snapshots tell owners and how grants ended, which older nodes can't read.
+func (s *Shard) ShareOwners() { s.sharesOwners = true }
+
+func (s *Shard) labelOf(o *Owner) []byte {
+	if o == nil || !s.sharesOwners {
+		return nil
+	}
+	return o.label
+}
+
+func (s *Shard) ownerOf(c *Change) *Owner {
+	switch {
+	case len(c.Owner) == 0:
+		return nil
+	case s.cfg.Owner != nil:
+		return s.cfg.Owner(c.Owner)
+	}
+	account, client := ParseOwner(c.Owner)
+	return NewOwner(account, 0, client)
+}
+
+// Use is what an account has in a shard.
+type Use struct {
+	Held    int
+	Waiting int // acquires and watches
+
+	// Since the shard was made, as in Stats.Wait.
+	Grants uint64
+	Waited time.Duration
+
+	changed bool
+}
+
+// count changes the use of the owner's account. It returns nil if there is none.
+func (s *Shard) count(o *Owner, held, waiting int) *Use {
+	if o == nil || o.Number == 0 {
+		return nil
+	}
+	return s.countFor(o.Number, held, waiting)
+}
+
+func (s *Shard) countFor(account, held, waiting int) *Use {
+	if account >= len(s.use) {
+		s.use = append(s.use, make([]Use, account+1-len(s.use))...)
+	}
+	u := &s.use[account]
+	if u.Held, u.Waiting = u.Held+held, u.Waiting+waiting; !u.changed {
+		u.changed, s.changedUse = true, append(s.changedUse, account)
+	}
+	return u
+}
+
+// Uses returns the use of each account by its number. It may be shorter than the greatest one.
+func (s *Shard) Uses() []Use { return s.use }
+
+// ChangedUses returns the numbers of the accounts whose use may have changed since its last call.
+// The slice is valid until the next call of a method.
+func (s *Shard) ChangedUses() []int {
+	out := s.changedUse
+	for _, account := range out {
+		s.use[account].changed = false
+	}
+	s.changedUse = out[:0]
+	return out
+}
+
+// installUse replaces the counts by those of another table, and of the watchers that stay.
+func (s *Shard) installUse(staged *Shard) {
+	for account, u := range s.use {
+		s.countFor(account, -u.Held, -u.Waiting)
+	}
+	for account, u := range staged.use {
+		s.countFor(account, u.Held, u.Waiting)
+	}
+	for _, it := range s.watchers.deadlines.items {
+		s.count(it.v.owner, 0, 1)
+	}
+}
+
+func (s *Shard) setOwnerOfRequest(r *request, o *Owner) {
+	s.count(r.owner, 0, -1)
+	s.count(o, 0, 1)
+	r.owner = o
+}
+
+// EndForbidden refuses the waiting acquires and watches whose owners have lost the right to them.
+func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch bool) bool) {
+	s.begin(now)
+	for _, w := range s.watchers.byArrival() {
+		if w.at != nil && !allowed(w.owner, []byte(w.key), true) {
+			s.endWatcher(w, Sighting{Key: w.key, Kind: Refused, Code: protocol.CodeForbidden})
+		}
+	}
+	for _, r := range s.heldByArrival() {
+		if lock := r.lock; !allowed(r.owner, lock.key, false) {
+			s.heldRequests.remove(r.waitSlot)
+			s.endRequest(r, Refused, protocol.CodeForbidden)
+			s.freeIfUnused(lock)
+		}
+	}
+	var ending []*request
+	var keys [][]byte
+	for _, it := range s.waiters.items {
+		if r := it.v; r.state == queued && !allowed(r.owner, r.lock.key, false) {
+			ending, keys = append(ending, r), append(keys, bytes.Clone(r.lock.key))
+		}
+	}
+	// All leave first, so that none of them is granted below.
+	for _, r := range ending {
+		if id := r.id; id != nil {
+			r.id = nil
+			s.recordNonce(WaiterLeft, r.lock, &id.nonce)
+			s.removeRequestID(id)
+		}
+		s.endWaiter(r, Refused, protocol.CodeForbidden)
+	}
+	for _, key := range keys {
+		if lock := s.peek(key); lock != nil {
+			s.grantNext(lock)
+			s.freeIfUnused(lock)
+		}
+	}
+}

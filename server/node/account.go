@@ -1,0 +1,292 @@
+package node
+
+import (
+	"bytes"
+	"cmp"
+	"crypto/x509"
+	"fmt"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// A connection without an account may do everything. The others are kept to the keys and quotas of
+// theirs (SPEC.md 10.5).
+
+// asAccount and the name of an account stand for a secret in the hello of a node that passes on a
+// request over HTTP, whose client has shown that account's certificate.
+const asAccount = "as:"
+
+func (n *Node) needsSecret() bool { return len(n.cfg.Secrets.All()) > 0 || n.cfg.Accounts != nil }
+
+// identify returns the account of a secret, which is nil for the node's own.
+func (n *Node) identify(secret []byte) (a *accounts.Account, ok bool) {
+	a = n.cfg.Accounts.BySecret(secret)
+	return a, a != nil || n.cfg.Secrets.Has(secret)
+}
+
+// identify is Node.identify, but also takes another node's word.
+func (c *conn) identify(secret []byte) (a *accounts.Account, ok bool) {
+	if a, ok = c.n.identify(secret); ok {
+		return a, true
+	}
+	name, passedOn := bytes.CutPrefix(secret, []byte(asAccount))
+	if !passedOn || !c.isOfANode() {
+		return nil, false
+	}
+	all := c.n.cfg.Accounts.All()
+	if i := slices.IndexFunc(all, func(a *accounts.Account) bool { return a.Name == string(name) && a.Rules() != nil }); i >= 0 {
+		return all[i], true
+	}
+	return nil, false
+}
+
+// isOfANode reports whether this node has opened the connection, or one with the certificate of a peer.
+func (c *conn) isOfANode() bool {
+	_, own := c.base.(pipe)
+	cert := c.certificate()
+	return own || cert != nil && slices.ContainsFunc(c.n.cfg.PeerList, func(p contract.Peer) bool {
+		host, _, _ := net.SplitHostPort(p.Addr)
+		return cert.VerifyHostname(host) == nil
+	})
+}
+
+// certificate returns the client's, if it has shown one that the node has verified.
+func (c *conn) certificate() *x509.Certificate {
+	if c.tls == nil {
+		return nil
+	}
+	if chains := c.tls.ConnectionState().VerifiedChains; len(chains) > 0 {
+		return chains[0][0]
+	}
+	return nil
+}
+
+// joinByCertificate is called after the handshake.
+func (c *conn) joinByCertificate() {
+	if a := c.n.cfg.Accounts.ByCertificate(c.certificate()); a != nil && c.over == "" {
+		c.over = c.join(a, "")
+		c.authorized.Store(c.over == "")
+	}
+}
+
+// connectionCosts is how many refusals a connection over the limit counts for.
+const connectionCosts = 50
+
+// join gives the connection an account, which may be nil, and a name. It returns why not, or "".
+func (c *conn) join(a *accounts.Account, name string) (refusal string) {
+	if old := c.account.Load(); a != old {
+		if a != nil {
+			if open, r := a.Connections.Add(1), a.Rules(); r != nil && r.MaxConnections > 0 && open > r.MaxConnections {
+				a.Connections.Add(-1)
+				a.OverQuota.Add(1)
+				time.Sleep(a.Pause(time.Duration(c.n.now()), connectionCosts))
+				return fmt.Sprintf("account %s has max-connections (%d) open: close some, or ask for more", a.Name, r.MaxConnections)
+			}
+		}
+		c.leaveAccount()
+		c.account.Store(a)
+	}
+	if a == nil {
+		c.owner = locktable.NewOwner("", 0, name)
+	} else {
+		c.owner = locktable.NewOwner(a.Name, a.Number, name)
+	}
+	return ""
+}
+
+func (c *conn) leaveAccount() {
+	if a := c.account.Swap(nil); a != nil {
+		a.Connections.Add(-1)
+	}
+}
+
+// rights is what an account's rules say about a request.
+type rights struct {
+	forbidden      bool
+	noHold, noWait bool // a quota is used up
+}
+
+// rights also cuts the lease of the request. It is called with the lock of the key's shard held: so
+// enforceAccounts finds whatever was let in by earlier rules.
+func (c *conn) rights() rights {
+	a := c.account.Load()
+	if a == nil {
+		return rights{}
+	}
+	r, rules := &c.req, a.Rules()
+	if !rules.Allows(r.Key, r.Op == protocol.OpWho) {
+		return rights{forbidden: true}
+	}
+	if most := rules.MaxLease; most > 0 {
+		if r.Op == protocol.OpFinish {
+			most += most / 12
+		}
+		r.Lease = min(cmp.Or(r.Lease, c.n.cfg.DefaultLease), most.Truncate(time.Millisecond))
+	}
+	return rights{
+		noHold: rules.MaxHeld > 0 && a.Held.Load() >= rules.MaxHeld,
+		noWait: rules.MaxWaiting > 0 && a.Waiting.Load() >= rules.MaxWaiting,
+	}
+}
+
+// The tag of a request tells its refusal which quota was used up.
+const (
+	tagMaxWaiting = iota
+	tagMaxHeld
+)
+
+func (r rights) tag() uint64 {
+	if r.noHold {
+		return tagMaxHeld
+	}
+	return tagMaxWaiting
+}
+
+// explain counts a refusal for the connection's account, and returns its text.
+func (c *conn) explain(code protocol.Code, tag uint64) string {
+	a := c.account.Load()
+	if a == nil || code != protocol.CodeForbidden && code != protocol.CodeOverQuota {
+		return ""
+	}
+	c.toPace.Add(1)
+	r := a.Rules()
+	if code == protocol.CodeForbidden || r == nil {
+		if a.Forbidden.Add(1); r == nil {
+			return "account " + a.Name + " was removed"
+		}
+		return "account " + a.Name + " has no right to do this with this key: see its prefixes in --accounts-file"
+	}
+	if a.OverQuota.Add(1); tag == tagMaxHeld {
+		return fmt.Sprintf("account %s holds max-held (%d) locks: release some, or ask for more", a.Name, r.MaxHeld)
+	}
+	return fmt.Sprintf("account %s has max-waiting (%d) requests waiting: try again later, or ask for more", a.Name, r.MaxWaiting)
+}
+
+// pace holds the reader back if the account is refused very often. It returns the time.
+func (c *conn) pace(now locktable.Time) locktable.Time {
+	refusals, a := int(c.toPace.Swap(0)), c.account.Load()
+	if a == nil {
+		return now
+	}
+	if pause := a.Pause(time.Duration(c.n.now()), refusals); pause > 0 && !c.n.stopping.Load() {
+		c.endTurn()
+		c.toFlush.flush()
+		time.Sleep(pause)
+		c.n.waitForLoop()
+		c.held, now = true, c.n.now()
+		c.lastRead.Store(int64(now))
+	}
+	return now
+}
+
+// publishUse adds the shard's changes to the counts of the accounts. Called with the lock held.
+func (sh *shard) publishUse() {
+	for _, number := range sh.table.ChangedUses() {
+		if number == 0 {
+			continue
+		}
+		if number >= len(sh.use) {
+			sh.use = append(sh.use, make([]published, number+1-len(sh.use))...)
+		}
+		a, now, was := sh.n.accounts.All()[number-1], &sh.table.Uses()[number], &sh.use[number]
+		if now.Held != was.held {
+			a.Held.Add(int64(now.Held - was.held))
+		}
+		if now.Waiting != was.waiting {
+			a.Waiting.Add(int64(now.Waiting - was.waiting))
+		}
+		*was = published{now.Held, now.Waiting}
+	}
+}
+
+type published struct{ held, waiting int }
+
+// enforceAccounts ends the waits that the rules no longer allow, and closes the connections of
+// removed accounts.
+func (n *Node) enforceAccounts() {
+	allowed := func(o *locktable.Owner, key []byte, watch bool) bool {
+		return o == nil || o.Number == 0 || n.accounts.All()[o.Number-1].Rules().Allows(key, watch)
+	}
+	var t toFlush
+	for _, sh := range n.shards {
+		for done := false; !done; {
+			n.waitForLoop()
+			sh.lock(&t)
+			// During a handoff the table must not change.
+			if done = sh.admission.Mode() != contract.Freeze || n.stopping.Load(); sh.admission.Mode() != contract.Freeze {
+				sh.table.EndForbidden(n.now(), allowed)
+			}
+			sh.unlock()
+			if t.flush(); !done {
+				time.Sleep(loopPoll)
+			}
+		}
+	}
+	n.eachConn(func(c *conn) {
+		if a := c.account.Load(); a != nil && a.Rules() == nil {
+			c.shut()
+		}
+	})
+}
+
+// maxOwners is how many owners of replicated grants are kept for their next grants.
+const maxOwners = 16 << 10
+
+// owners keeps a standby from allocating an owner for each grant.
+type owners struct {
+	mu      sync.Mutex
+	byLabel map[string]*locktable.Owner
+}
+
+func (n *Node) ownerOf(label []byte) *locktable.Owner {
+	n.owners.mu.Lock()
+	defer n.owners.mu.Unlock()
+	o := n.owners.byLabel[string(label)]
+	if o == nil {
+		account, client := locktable.ParseOwner(label)
+		number := 0
+		if account != "" {
+			number = n.accounts.Named(account).Number
+		}
+		if n.owners.byLabel == nil || len(n.owners.byLabel) >= maxOwners {
+			n.owners.byLabel = map[string]*locktable.Owner{}
+		}
+		o = locktable.NewOwner(account, number, client)
+		n.owners.byLabel[string(label)] = o
+	}
+	return o
+}
+
+// AccountUse is the state of an account that the file has.
+type AccountUse struct {
+	*accounts.Account
+	Rules  *accounts.Rules
+	Grants uint64 // by this node
+	Waited time.Duration
+}
+
+// Accounts returns the accounts. It takes the lock of one shard after the other.
+func (n *Node) Accounts() []AccountUse {
+	var all []AccountUse
+	for _, a := range n.accounts.All() {
+		all = append(all, AccountUse{Account: a, Rules: a.Rules()})
+	}
+	for _, sh := range n.shards {
+		sh.mu.Lock()
+		for number, u := range sh.table.Uses() {
+			if number > 0 && number <= len(all) {
+				all[number-1].Grants += u.Grants
+				all[number-1].Waited += u.Waited
+			}
+		}
+		sh.mu.Unlock()
+	}
+	return slices.DeleteFunc(all, func(u AccountUse) bool { return u.Rules == nil })
+}
