@@ -197,6 +197,11 @@ func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
 	case acquireBehind:
 		a.leaveBarrier()
 	}
+	for _, r := range a.asked {
+		if lock != nil {
+			r.token = lock.token // the client may have forgotten it when r is answered
+		}
+	}
 	a.abandonAsked()
 	if err != nil && a.dangling && !a.nonce.none() && !c.closed {
 		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin}, time.Now())

@@ -37,7 +37,7 @@ func (a *acquire) ahead() (r *request, ok bool) {
 	switch p := a.older; {
 	case p == nil || p.state == acquireConfirming:
 		return nil, true
-	case p.state != acquireSent || !p.req.conn.usable():
+	case p.state != acquireSent || p.req == nil || !p.req.conn.usable():
 		return nil, false
 	case p.req.reached:
 		return nil, true

@@ -22,7 +22,7 @@ type request struct {
 	conn  *conn
 	op    protocol.Op
 	key   string
-	token uint64 // R, K
+	token uint64 // R, K, F; for an abandoned A, the grant that its call got elsewhere
 	nonce nonce  // A, C
 	sent  time.Time
 	order uint64 // its place in the order of its connection, from 1

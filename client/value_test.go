@@ -190,6 +190,19 @@ func TestDetach(t *testing.T) {
 	})
 }
 
+// A silent server repeats the grant after the client has forgotten it.
+func TestLateGrantOfADetachedLock(t *testing.T) {
+	virtual(t, func(w *world) {
+		c, a, b := pair(w, obliging)
+		_, token := w.must(c, "k").Detach()
+		a.last().send("A k %d 30", token)
+		time.Sleep(time.Second)
+		if got := append(a.seen("RC"), b.seen("RC")...); len(got) > 0 {
+			t.Errorf("after Detach: %v", got)
+		}
+	})
+}
+
 func TestPeriods(t *testing.T) {
 	for _, v := range vectors[struct {
 		Now, Until  time.Time
