@@ -121,7 +121,7 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, wait, lease time
 		if f != nil {
 			for _, l := range held {
 				if !c.f.KeepsSome {
-					l.release(context.Background())
+					_ = l.release(context.Background())
 				}
 			}
 			errors.As(context.Cause(ctx), &f)
@@ -162,7 +162,7 @@ func (c *Client) once(ctx context.Context, key string, period, wait, lease time.
 			return testee.Reply{OK: true, Result: "skipped", By: by}, nil
 		case notRecord == nil && !c.f.RecordIgnored:
 			time.Sleep(time.Until(ends))
-			c.deliver(ctx, &delivery{op: "R", key: key, arg: h.Token})
+			_ = c.deliver(ctx, &delivery{op: "R", key: key, arg: h.Token})
 			continue
 		case *h.Held && over:
 			return testee.Reply{OK: true, Result: "busy"}, nil
@@ -183,12 +183,12 @@ func (c *Client) runJob(ctx context.Context, l *lock, until time.Time, exact, fa
 	left := time.Until(until).Truncate(time.Millisecond)
 	if left > time.Minute && !c.f.MaximumUnchecked {
 		if probe, f := c.acquire(ctx, l.key+"#max", 0, left, new(0), ""); f == nil {
-			probe.release(ctx)
+			_ = probe.release(ctx)
 		}
 	}
 	switch {
 	case fails && !c.f.FailureRecorded:
-		l.release(ctx)
+		_ = l.release(ctx)
 		return fail("other", "yes", "the job failed")
 	case !exact || c.f.KeepForRecord:
 		return l.keep(ctx, left)
@@ -199,7 +199,7 @@ func (c *Client) runJob(ctx context.Context, l *lock, until time.Time, exact, fa
 	value := fmt.Sprintf("once until=%s at=%s by=%s", until.UTC().Format(recordTime), time.Now().UTC().Format(recordTime), plainName)
 	_, f := c.ask(ctx, fmt.Sprintf("F %s %s %s =%s", l.key, l.token, text(left), protocol.AppendEscaped(nil, value)))
 	if f != nil && c.f.RecordReleased {
-		l.release(ctx)
+		_ = l.release(ctx)
 	}
 	return f
 }

@@ -176,12 +176,18 @@ func (s *scenario) unansweredBefore(pattern string) error {
 	return s.w.Expect(list[0] != s.cur, "an unanswered "+pattern+" before "+s.cur.Text, "the later call was sent first")
 }
 
+// leaseOf is the lease in a K or an F; 0 if it is malformed.
+func leaseOf(e *entry) time.Duration {
+	d, _ := time.ParseDuration(e.Field(3) + "s")
+	return d
+}
+
 func (s *scenario) leaseLeft(total string) error {
 	a, err := s.firstA()
 	if err != nil {
 		return err
 	}
-	left, asked := seconds(total)-(s.cur.At-a.At), seconds(s.cur.Field(3))
+	left, asked := seconds(total)-(s.cur.At-a.At), leaseOf(s.cur)
 	return s.w.Expect(asked <= left+suite.Told && asked >= left-suite.Slack, "a keep for the "+span(left)+" that are left", s.cur.Text)
 }
 

@@ -147,5 +147,5 @@ func (s *scenario) isRecord(d string) error {
 	fits := func(left time.Duration) bool { return left >= least && left <= seconds(d)+suite.Way }
 	until, untilErr := time.Parse(form, fields[1])
 	at, atErr := time.Parse(form, fields[2])
-	return s.w.Expect(untilErr == nil && atErr == nil && fits(until.Sub(at)) && fits(seconds(s.cur.Field(3))) && time.Since(at).Abs() < time.Minute, expected, s.cur.Text)
+	return s.w.Expect(untilErr == nil && atErr == nil && fits(until.Sub(at)) && fits(leaseOf(s.cur)) && time.Since(at).Abs() < time.Minute, expected, s.cur.Text)
 }
