@@ -21,6 +21,11 @@ interface Asked {
 	renew?: boolean;
 	share?: number;
 	ms: number;
+	value?: string;
+	keys: string[];
+	count: number;
+	period_ms: number;
+	fail?: boolean;
 }
 
 const KINDS = new Map<unknown, string>([
@@ -39,14 +44,30 @@ const collectGarbage: () => void = runInNewContext("gc");
 
 let client: stile.Client;
 const locks = new Map<number, stile.Lock>();
+const sets = new Map<number, stile.LockSet>();
 const callers = new Map<number, AbortController>();
 
 function say(line: object): void {
 	process.stdout.write(`${JSON.stringify(line)}\n`);
 }
 
+function told(holder: stile.Holder | null): object {
+	if (!holder) {
+		return { held: false };
+	}
+	const { token, holders, expiresInMs, bytes } = holder;
+	return {
+		held: true,
+		token: String(token),
+		holders,
+		expires_in_ms: expiresInMs,
+		value: bytes && Buffer.from(bytes).toString("hex"),
+	};
+}
+
 async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 	const leaseMs = asked.lease_ms || undefined;
+	const waitMs = asked.wait_ms === 0 ? undefined : asked.wait_ms === -1 ? 0 : asked.wait_ms;
 	switch (asked.do) {
 		case "dial":
 			client = stile.connect(asked.addrs, {
@@ -57,12 +78,34 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 			});
 			return { ok: true };
 		case "acquire": {
-			const waitMs = asked.wait_ms === 0 ? undefined : asked.wait_ms === -1 ? 0 : asked.wait_ms;
 			const share = asked.share === 0 ? { shared: true } : { share: asked.share };
-			const lock = await client.acquire(asked.key, { waitMs, leaseMs, signal, renew: asked.renew ?? false, ...share });
+			const value = Buffer.from(asked.value ?? "", "hex");
+			const lock = await client.acquire(asked.key, { waitMs, leaseMs, signal, value, renew: asked.renew ?? false, ...share });
 			locks.set(asked.id, lock);
 			lock.signal.addEventListener("abort", () => say({ event: "lost", lock: asked.id }));
 			return { ok: true, token: String(lock.token), expires_in_ms: lock.expiresInMs };
+		}
+		case "holder":
+			return { ok: true, ...told(await client.holder(asked.key, { signal })) };
+		case "watch": {
+			const seen: object[] = [];
+			for await (const holder of client.watch(asked.key, { signal })) {
+				if (seen.push(told(holder)) === asked.count) {
+					return { ok: true, seen };
+				}
+			}
+			return { error: "closed", outcome: "no" };
+		}
+		case "acquire_all": {
+			const all = await client.acquireAll(asked.keys, { waitMs, leaseMs, signal });
+			sets.set(asked.id, all);
+			all.signal.addEventListener("abort", () => say({ event: "lost", lock: asked.id }));
+			return { ok: true, tokens: Object.fromEntries([...all.tokens].map(([key, token]) => [key, String(token)])) };
+		}
+		case "once": {
+			const job = () => asked.fail && Promise.reject(new Error("the job failed"));
+			const result = await client.runOnce(asked.key, asked.period_ms, job, { waitMs, leaseMs, signal });
+			return { ok: true, result: result.outcome, by: result.outcome === "skipped" ? result.by : undefined };
 		}
 		case "cancel":
 			callers.get(asked.call)?.abort();
@@ -78,6 +121,11 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 			await sleep(10); // what runs now may refer to the lock
 			collectGarbage();
 			return { ok: true };
+	}
+	const all = sets.get(asked.lock);
+	if (all && asked.do === "release") {
+		await all.release();
+		return { ok: true };
 	}
 	const lock = locks.get(asked.lock);
 	if (!lock) {
@@ -111,7 +159,7 @@ async function reply(asked: Asked): Promise<void> {
 			line = { error: "cancelled", outcome: "maybe" };
 		} else if (error instanceof stile.StileError) {
 			const code = error instanceof stile.RefusedError ? { code: error.code } : {};
-			line = { error: KINDS.get(error.constructor), outcome: error.mayHaveHappened ? "maybe" : "no", text, ...code };
+			line = { error: KINDS.get(error.constructor) ?? "other", outcome: error.mayHaveHappened ? "maybe" : "no", text, ...code };
 		} else if (error instanceof TypeError || error instanceof RangeError) {
 			line = { error: "bad_argument", outcome: "no", text };
 		} else {
@@ -127,7 +175,7 @@ say({
 	stile_testee: 1,
 	client: "stile-typescript",
 	version,
-	profiles: ["core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "block", "forget"],
+	profiles: ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "block", "forget"],
 });
 createInterface({ input: process.stdin })
 	.on("line", (line) => void reply(JSON.parse(line)))

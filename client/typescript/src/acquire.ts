@@ -66,6 +66,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		private readonly leaseMs: number,
 		notify: Notify,
 		private readonly share = 1,
+		private readonly value = "",
 	) {
 		super(machine, notify);
 		this.order = machine.orders.get(key) ?? new Order(key);
@@ -183,7 +184,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private awaitsBarriers(earlier: readonly Request[], chosen: Conn, now: number): boolean {
 		let awaits = false;
 		for (const request of earlier) {
-			if (request.barrier !== "passed" && !(request.conn === chosen && chosen.hasRoom)) {
+			const follows = request.conn === chosen && chosen.hasRoom && (!request.probes || request.barrier === "impossible");
+			if (request.barrier !== "passed" && !follows) {
 				awaits = true;
 				if (request.barrier === "none") {
 					this.order.sendBarrier(request, this.machine.nonce(), now);
@@ -204,7 +206,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** A plain lock is no substitute for a share. */
 	protected lacks(conn: Conn): string {
-		return this.share !== 1 && !conn.shares ? "share" : "";
+		return this.share !== 1 && !conn.shares ? "share" : this.value && !conn.values ? "value" : "";
 	}
 
 	/**
@@ -243,9 +245,16 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			}
 		}
 		const nonce = conn.resumes ? this.nonce : "";
-		const request = conn.send("A", this.key, wire.acquire(this.key, waitMs, this.leaseMs, nonce, this.share), this, now);
+		const request = conn.send(
+			"A",
+			this.key,
+			wire.acquire(this.key, waitMs, this.leaseMs, nonce, this.share, this.value),
+			this,
+			now,
+		);
 		request.nonce = nonce;
 		request.barrier = conn.resumes ? "none" : "impossible";
+		request.probes = this.declined && !last;
 		request.chain = last?.chain ?? {};
 		request.latest = Math.max(this.deadline, last?.latest ?? 0);
 		request.movedFrom = !last || last.movedFrom?.chain === this.movedFrom?.chain ? this.movedFrom : undefined;
@@ -288,6 +297,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.route(now);
 		} else if (answer.code === "spent") {
 			this.restart(request.conn, refused(answer, this.name, this.answerLost), now);
+		} else if (answer.code === "bad-request" && this.value) {
+			this.unsupported("value", now); // a node that has just started may list it too early
 		} else if (!this.passedOn(request, answer, now)) {
 			const error = refused(answer, this.name, this.answerLost);
 			this.dangling ||= error.mayHaveHappened && request.nonce !== "";
@@ -471,7 +482,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 				return;
 			}
 		}
-		this.timeOut(!this.request && !this.order.before(this).some(({ conn }) => conn.isUsable), now);
+		const isQueued = ({ conn, barrier }: Request) => conn.isUsable && (barrier === "passed" || !conn.resumes);
+		this.timeOut(!this.request && !this.order.before(this).some(isQueued), now);
 	}
 
 	private timeOut(isUnserved: boolean, now: number): void {

@@ -1,31 +1,47 @@
 import { randomBytes } from "node:crypto";
-import { debuglog } from "node:util";
+import { debuglog, inspect } from "node:util";
 import { Acquire } from "./acquire.js";
 import { Address } from "./address.js";
 import { monotonic, sleep } from "./clock.js";
 import { Driver, type Log } from "./driver.js";
 import { CONNECT_TIMEOUT } from "./endpoint.js";
-import { ClosedError, NotGrantedError, type StileError, UnsupportedError } from "./errors.js";
+import {
+	ClosedError,
+	LeaseLostError,
+	NotGrantedError,
+	RefusedError,
+	StileError,
+	UndeliveredError,
+	UnsupportedError,
+} from "./errors.js";
 import { messageOf, onAbort } from "./foreign.js";
-import { GUARANTEED_LEASE } from "./held.js";
-import { ended, Lock, within } from "./lock.js";
+import { Delivery, Grant, type Notify } from "./held.js";
+import { ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
+import { LockSet } from "./lockset.js";
+import { Job, type OnceResult } from "./once.js";
 import {
 	ACQUIRE_OPTIONS,
 	type AcquireOptions,
+	type AllOptions,
 	CONNECT_OPTIONS,
 	type ConnectOptions,
 	checkOptions,
 	defaultName,
+	type HolderOptions,
 	type LeadOptions,
 	type OnceOptions,
+	type ResumeOptions,
 	type TryOptions,
 	toKey,
 	toLease,
 	toMs,
 	toShare,
 	toTls,
+	toValue,
 } from "./options.js";
-import { RETRY_FOR } from "./search.js";
+import type { CalendarPeriod } from "./period.js";
+import { Query } from "./query.js";
+import { RETRY_FOR, type Search } from "./search.js";
 import { checkSecret, isFileUrl } from "./secret.js";
 import * as wire from "./wire.js";
 
@@ -33,7 +49,8 @@ const LEAD_PAUSE_MIN = 100;
 const LEAD_PAUSE_MAX = 30_000;
 const LEAD_PAUSE_UNSERVED = 3000; // as often as the client tries to connect
 const RESIGN_WITHIN = 5000; // how long close() waits for the work of a leader to end
-const ONCE_WAIT = 5000; // allows for machines that start a job at slightly different times
+const WATCH_WAIT = 30_000; // ends a request that its caller has given up
+const MAX_KEYS = 1000;
 
 const debug = debuglog("stile-lock");
 
@@ -56,6 +73,18 @@ export function connect(addresses: string | readonly string[], options: ConnectO
 	return new Client(addresses, options);
 }
 
+/** Who held a key a moment ago. Of several holders it is the oldest. */
+export interface Holder {
+	token: bigint;
+	/** The holder's value as UTF-8, and as it is; undefined if it has none. */
+	value: string | undefined;
+	bytes: Uint8Array | undefined;
+	/** What was left of its lease. */
+	expiresInMs: number;
+	/** The number of all holders. */
+	holders: number;
+}
+
 /** The backoff before a candidate queues again. It grows while terms are short. */
 export class LeadPauses {
 	private next = LEAD_PAUSE_MIN;
@@ -74,6 +103,7 @@ export class LeadPauses {
 /** The connections to one cluster. `connect` makes it. */
 export class Client implements AsyncDisposable {
 	readonly #driver: Driver;
+	readonly #name: string;
 	readonly #closing = new AbortController();
 	readonly #terms = new Set<Promise<unknown>>();
 
@@ -85,7 +115,8 @@ export class Client implements AsyncDisposable {
 		if (parsed.length === 0) {
 			throw new TypeError("no address was given: it must be one or more host:port, separated by commas");
 		}
-		const name = wire.encode(options.name ?? defaultName());
+		this.#name = options.name ?? defaultName();
+		const name = wire.encode(this.#name);
 		if (name === undefined || !wire.isName(name)) {
 			throw new TypeError(`"${options.name}" is not a valid name: it is 1 to 64 bytes without spaces and control characters`);
 		}
@@ -114,8 +145,8 @@ export class Client implements AsyncDisposable {
 	 *
 	 * @param key 1 to 255 bytes without spaces or control characters
 	 * @throws NotGrantedError if the wait timed out; NoConnectionError or NoActiveError if no server is reachable or active;
-	 * UnsupportedError if the servers don't support shares; RefusedError; ClosedError; the reason of the signal; TypeError or
-	 * RangeError for invalid arguments
+	 * UnsupportedError if the servers don't support shares or values; RefusedError; TooManyCallsError; ClosedError;
+	 * the reason of the signal; TypeError or RangeError for invalid arguments
 	 */
 	async acquire(key: string, options: AcquireOptions = {}): Promise<Lock> {
 		return await this.#acquire(key, options, false);
@@ -128,19 +159,29 @@ export class Client implements AsyncDisposable {
 		const bytes = toKey(key);
 		const wait = waitMs === undefined ? 0 : toMs(waitMs, "waitMs") || wire.NO_QUEUE;
 		const lease = toLease(leaseMs);
+		const value = toValue(options.value);
+		return await this.#call(
+			signal,
+			(notify) => new Acquire(this.#driver.machine, bytes, wait, lease, notify, share, value),
+			({ grant }) => new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads),
+		);
+	}
+
+	/** Runs a call until it ends or the signal is aborted. `take` runs as soon as it has succeeded. */
+	#call<S extends Search, T>(signal: AbortSignal | undefined, make: (notify: Notify) => S, take: (call: S) => T): Promise<T> {
 		signal?.throwIfAborted();
-		return await ended((resolve, reject) => {
-			const onEnd = (error: StileError | undefined) => {
+		return ended((resolve, reject) => {
+			const call = make((error) => {
 				unlisten();
-				if (call.grant) {
-					resolve(new Lock(this.#driver, call.grant, key, share !== 1, renew, leads));
-				} else {
+				if (error) {
 					reject(signal?.aborted ? signal.reason : error);
+				} else {
+					resolve(take(call));
 				}
-			};
-			const call = new Acquire(this.#driver.machine, bytes, wait, lease, onEnd, share);
-			const abort = () => this.#driver.act((_, now) => call.giveUp(new ClosedError("the caller gave up"), now));
-			const unlisten = onAbort(signal, abort);
+			});
+			const unlisten = onAbort(signal, () =>
+				this.#driver.act((_, now) => call.giveUp(new ClosedError("the caller gave up"), now)),
+			);
 			this.#driver.act((machine, now) => machine.begin(call, now));
 		});
 	}
@@ -151,22 +192,13 @@ export class Client implements AsyncDisposable {
 	 * @throws the errors of `acquire`, and NotGrantedError if a connected server did not answer within 200 ms
 	 */
 	async tryAcquire(key: string, options: TryOptions = {}): Promise<Lock | null> {
-		return await this.#acquireUnlessTaken(key, { ...options, waitMs: 0 }, 0);
-	}
-
-	/** Returns null if the key is taken. A wait that no server answered is repeated until `retryUntil`. */
-	async #acquireUnlessTaken(key: string, options: AcquireOptions, retryUntil: number): Promise<Lock | null> {
-		for (;;) {
-			try {
-				return await this.acquire(key, options);
-			} catch (error) {
-				if (error instanceof NotGrantedError && !error.unserved) {
-					return null;
-				}
-				if (!(error instanceof NotGrantedError) || monotonic() >= retryUntil) {
-					throw error;
-				}
+		try {
+			return await this.acquire(key, { ...options, waitMs: 0 });
+		} catch (error) {
+			if (error instanceof NotGrantedError && !error.unserved) {
+				return null;
 			}
+			throw error;
 		}
 	}
 
@@ -182,6 +214,152 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
+	 * Acquires 1 to 1,000 keys, all or none. Every client takes them in the same order, so two such calls can't deadlock.
+	 * `waitMs` is for all of them together (SPEC.md 13.21).
+	 *
+	 * @throws what `acquire` throws, and LeaseLostError if a lock is lost before the last is granted
+	 */
+	async acquireAll(keys: readonly string[], options: AllOptions = {}): Promise<LockSet> {
+		checkOptions(options, ACQUIRE_OPTIONS);
+		const byBytes = new Map(Array.isArray(keys) ? keys.map((key) => [toKey(key), key]) : []);
+		if (byBytes.size === 0 || byBytes.size > MAX_KEYS) {
+			throw new RangeError(`keys is ${inspect(keys, { maxArrayLength: 3 })}: it must be an array of 1 to 1,000 keys`);
+		}
+		const { signal, waitMs } = options;
+		const ends = monotonic() + toMs(waitMs ?? 0, "waitMs");
+		signal?.throwIfAborted();
+		const all = new LockSet();
+		const stop = new AbortController();
+		const listeners = [signal, all.signal].map((source) => onAbort(source, () => stop.abort(source?.reason)));
+		try {
+			let left = waitMs;
+			for (const [, key] of [...byBytes].sort(([a], [b]) => (a < b ? -1 : 1))) {
+				if (waitMs && left === 0) {
+					throw new NotGrantedError(`acquire of "${key}": the wait had ended before its turn`, false, true);
+				}
+				all.add(await this.acquire(key, { ...options, waitMs: left, signal: stop.signal }));
+				left &&= Math.max(0, ends - monotonic());
+			}
+			stop.signal.throwIfAborted();
+			return all;
+		} catch (error) {
+			await within(RELEASE_WAIT, all.release()).catch(() => {});
+			throw error;
+		} finally {
+			for (const unlisten of listeners) {
+				unlisten();
+			}
+		}
+	}
+
+	/** Like `lock`, for the keys of `acquireAll`. */
+	async lockAll<T>(keys: readonly string[], work: (locks: LockSet) => T | Promise<T>, options: AllOptions = {}): Promise<T> {
+		const all = await this.acquireAll(keys, options);
+		return await runAndRelease(this.#driver, all, () => work(all));
+	}
+
+	/**
+	 * Takes over a lock that another process has detached, and gives it a new lease (SPEC.md 13.22).
+	 *
+	 * @throws LeaseLostError if the lock is not held any more, and the errors of `acquire`
+	 */
+	async resume(key: string, token: bigint | string, options: ResumeOptions = {}): Promise<Lock> {
+		checkOptions(options, ["leaseMs", "renew", "signal", "shared"]);
+		const { machine } = this.#driver;
+		const [bytes, digits, leaseMs] = [toKey(key), String(token), toLease(options.leaseMs)];
+		if (!["bigint", "string"].includes(typeof token) || !wire.isToken(digits)) {
+			throw new TypeError(`token is ${inspect(token)}: pass the bigint, or the string that detach returns`);
+		}
+		const lock = await this.#call(
+			options.signal,
+			(notify) => new Query(machine, "K", bytes, digits, wire.keep(bytes, digits, leaseMs), notify),
+			({ result }) => {
+				if (result?.answer.op !== "K") {
+					return new LeaseLostError(`resume of "${key}": the token ${digits} doesn't hold it`);
+				}
+				if (machine.grants.has(digits)) {
+					return new TypeError(`resume of "${key}": this client holds that lock already`);
+				}
+				const grant = new Grant(machine, result.request.conn, bytes, digits, result.answer.leaseMs);
+				grant.lease(result.request.sent, result.answer.leaseMs);
+				return new Lock(this.#driver, grant, key, options.shared ?? false, options.renew ?? true, false);
+			},
+		);
+		if (lock instanceof Lock) {
+			return lock;
+		}
+		throw lock;
+	}
+
+	/**
+	 * Returns who holds the key, or null. That was true a moment ago: it is no substitute for holding the lock.
+	 *
+	 * @throws the errors of `acquire`; UnsupportedError if the servers don't support values
+	 */
+	async holder(key: string, options: HolderOptions = {}): Promise<Holder | null> {
+		checkOptions(options, ["signal"]);
+		return await this.#holder(toKey(key), "", options.signal);
+	}
+
+	/** With a token, waits for another holder than that. */
+	#holder(bytes: string, token: string, signal: AbortSignal | undefined): Promise<Holder | null> {
+		return this.#call(
+			signal,
+			(notify) => new Query(this.#driver.machine, "W", bytes, token, wire.who(bytes, token, WATCH_WAIT), notify),
+			({ result }) => {
+				if (result?.answer.op !== "W") {
+					return null;
+				}
+				const { token, value, leaseMs, holders } = result.answer;
+				const bytes = value ? Buffer.from(value, "latin1") : undefined;
+				return { token: BigInt(token), value: bytes?.toString(), bytes, expiresInMs: leaseMs, holders };
+			},
+		);
+	}
+
+	/**
+	 * Yields the present holder of the key, or null, and then each change. It may miss holders that came and went. It outlasts
+	 * any outage, and ends when the client is closed (SPEC.md 13.20).
+	 *
+	 * @throws the reason of `options.signal`; UnsupportedError; NoConnectionError or RefusedError if the secret is refused
+	 */
+	async *watch(key: string, options: HolderOptions = {}): AsyncGenerator<Holder | null, void> {
+		checkOptions(options, ["signal"]);
+		const { signal } = options;
+		const bytes = toKey(key);
+		const stop = this.#orClosing(signal);
+		let pauses = new LeadPauses();
+		for (let told = ""; !stop.aborted; ) {
+			let holder: Holder | null;
+			try {
+				holder = await this.#holder(bytes, told, stop);
+				pauses = new LeadPauses();
+			} catch (error) {
+				const isRefused = error instanceof RefusedError && error.code !== "queue-full";
+				if (stop.aborted) {
+					break;
+				}
+				if (
+					!(error instanceof StileError) ||
+					error instanceof UnsupportedError ||
+					isRefused ||
+					this.#driver.machine.pool.isUnauthorized
+				) {
+					throw error;
+				}
+				this.#driver.log("warn", `watch "${key}": ${error.message}`);
+				await sleep(pauses.after(undefined), stop);
+				continue;
+			}
+			if (String(holder?.token ?? 0) !== told) {
+				told = String(holder?.token ?? 0);
+				yield holder;
+			}
+		}
+		signal?.throwIfAborted();
+	}
+
+	/**
 	 * Runs `work` whenever this client is the leader, until the client is closed or `options.signal` is aborted. The lock's
 	 * token is the term.
 	 *
@@ -191,12 +369,13 @@ export class Client implements AsyncDisposable {
 	 * When `work` ends, the client releases the lock, logs any error, and queues again after a pause. The pause doubles from 0.1
 	 * to 30 seconds while terms are shorter than 30 seconds.
 	 *
-	 * @throws the reason of `options.signal`; UnsupportedError if the servers don't support shares; TypeError or RangeError
+	 * @throws the reason of `options.signal`; UnsupportedError if the servers don't support shares or values;
+	 * TypeError or RangeError
 	 */
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
 		const { signal } = options;
 		const pauses = new LeadPauses();
-		const stop = AbortSignal.any(signal ? [signal, this.#closing.signal] : [this.#closing.signal]);
+		const stop = this.#orClosing(signal);
 		while (!stop.aborted) {
 			let began: number | undefined;
 			try {
@@ -222,60 +401,67 @@ export class Client implements AsyncDisposable {
 		signal?.throwIfAborted();
 	}
 
+	/** Like `runOnce`, but only returns whether the work ran here. */
+	async once(
+		key: string,
+		periodMs: number | CalendarPeriod,
+		work: (lock: Lock) => unknown,
+		options: OnceOptions = {},
+	): Promise<boolean> {
+		return (await this.runOnce(key, periodMs, work, options)).outcome === "ran";
+	}
+
 	/**
-	 * Runs `work` on one machine per period, and returns whether it ran here. Use it for a cron job in replicas.
+	 * Runs `work` on one machine per period. Use it for a cron job in replicas (SPEC.md 13.23).
 	 *
-	 * The key stays held until the period ends, even if this program exits. The period starts with the call. If the
-	 * work fails, the next caller runs it. If its machine dies, the key is free when the lease ends.
+	 * A period is a number of milliseconds from the call, or a day, week or month. When the work has succeeded, the key keeps a
+	 * record of that until the period ends, and other calls are skipped. If the work fails, the next caller runs it. If its
+	 * machine dies, the key is free when the lease ends. The machines' clocks must agree within 5 seconds.
 	 *
-	 * A call that finds the key held waits for `waitMs` (5 seconds by default, half the period at most) and then gives up.
-	 * An outage of the servers extends the period, so 23 hours is the safer period for a daily job.
+	 * While another machine runs the work, a call waits for `waitMs` (5 seconds by default, half the period at most), and then
+	 * reports "busy". Servers that don't support values keep no record, so "skipped" is reported as "busy" too.
 	 *
-	 * The work can run twice after a restart of all servers, a failover or a partition. Use the token if it must not.
+	 * Outside quorum mode the work can run twice after a restart of all servers, a failover or a partition.
 	 *
 	 * @throws the errors of `acquire` and of `work`, and RangeError if the period exceeds the servers' --max-lease
 	 * (24 hours by default). LeaseLostError means that another machine may repeat the work
 	 */
-	async once(key: string, periodMs: number, work: (lock: Lock) => unknown, options: OnceOptions = {}): Promise<boolean> {
-		const began = monotonic();
-		const period = toMs(periodMs, "periodMs");
-		if (period === 0) {
-			throw new RangeError("periodMs is 0: it must be 1 or more");
-		}
-		const waitMs = Math.min(options.waitMs ?? ONCE_WAIT, Math.ceil(period / 2));
-		// The wait is for other machines. It must not cut short the search for a server.
-		const retryFor = Math.min(this.#driver.machine.retryForMs ?? RETRY_FOR, period / 2 - waitMs);
-		const lock = await this.#acquireUnlessTaken(key, { ...options, waitMs }, began + retryFor);
-		if (!lock) {
-			return false;
-		}
-		await lock.run(async () => {
-			await this.#checkLongest(period);
-			await work(lock);
-			const left = Math.floor(began + period - monotonic());
-			if (left > 0) {
-				await lock.leave(left);
-			}
-		});
-		return true;
+	async runOnce(
+		key: string,
+		period: number | CalendarPeriod,
+		work: (lock: Lock) => unknown,
+		options: OnceOptions = {},
+	): Promise<OnceResult> {
+		checkOptions(options, ACQUIRE_OPTIONS);
+		const { machine } = this.#driver;
+		const { signal } = options;
+		const bytes = toKey(key);
+		// A mistake must show even if the work is skipped.
+		toShare(options);
+		toLease(options.leaseMs);
+		toValue(options.value);
+		const host = {
+			name: this.#name,
+			retryForMs: machine.retryForMs ?? RETRY_FOR,
+			wall: () => Date.now(),
+			monotonic,
+			sleep: (ms: number) => sleep(ms, this.#orClosing(signal)),
+			holder: () => this.holder(key, { signal }),
+			acquire: (key: string, options: AcquireOptions) => this.acquire(key, options),
+			remove: (token: bigint) =>
+				ended<void>((resolve, reject) => {
+					signal?.throwIfAborted(); // the sleep was cut short
+					this.#closing.signal.throwIfAborted();
+					const isFine = (error?: StileError) => !error || error instanceof LeaseLostError || error instanceof UndeliveredError;
+					const notify: Notify = (error) => (isFine(error) ? resolve() : reject(error));
+					this.#driver.act((_, now) => new Delivery(machine, "R", bytes, String(token), undefined, notify).start(now));
+				}),
+		};
+		return await new Job(host, key, period, work, options).run();
 	}
 
-	/**
-	 * Refuses a period that exceeds the servers' longest lease, which an acquire reveals. It uses a random key: with the
-	 * caller's key, a crash would leave that held.
-	 */
-	async #checkLongest(period: number): Promise<void> {
-		if (period <= GUARANTEED_LEASE) {
-			return;
-		}
-		const asked = monotonic();
-		const probe = await this.acquire(`once/${randomBytes(12).toString("base64url")}`, { leaseMs: period, renew: false });
-		const longest = probe.expiresInMs + monotonic() - asked;
-		void probe.release();
-		if (longest < period - 1) {
-			const most = `the servers let a key be held for ${Math.round(longest / 1000)} s at most`;
-			throw new RangeError(`periodMs is ${period}, but ${most}: raise their --max-lease`);
-		}
+	#orClosing(signal: AbortSignal | undefined): AbortSignal {
+		return AbortSignal.any(signal ? [signal, this.#closing.signal] : [this.#closing.signal]);
 	}
 
 	/**

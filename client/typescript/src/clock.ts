@@ -27,7 +27,7 @@ export function sleep(ms: number, signal: AbortSignal): Promise<void> {
 			unlisten();
 			resolve();
 		};
-		const timer = setTimeout(end, signal.aborted ? 0 : Math.min(ms, 2 ** 31 - 1));
+		const timer = setTimeout(end, signal.aborted ? 0 : Math.min(Math.max(0, ms), 2 ** 31 - 1));
 		const unlisten = onAbort(signal, end);
 	});
 }

@@ -7,6 +7,7 @@ const PING_AFTER = 1000; // without a byte, while anything is unanswered
 const SILENT_AFTER = 200; // after that ping
 const RESET_AFTER = 2000; // after that ping
 const PING_IDLE = 15_000;
+const HELLO_AGAIN_AFTER = 3000;
 
 // A server may close a connection with more than 1,024 unanswered requests. Those that wait stop earlier, so that there is
 // room for the releases that they wait for.
@@ -68,6 +69,8 @@ export class Request {
 	movedFrom: Place | undefined;
 	/** The state of the barrier behind an acquire (SPEC.md 13.17). */
 	barrier: "none" | "sent" | "passed" | "impossible" = "none";
+	/** The node may begin to serve just after it has refused this acquire, so a later one waits for a barrier. */
+	probes = false;
 
 	constructor(
 		readonly conn: Conn,
@@ -87,6 +90,7 @@ export class Conn {
 	keeps = false; // the profiles of the server
 	resumes = false;
 	shares = false;
+	values = false;
 	/** The bytes that wait to be written. */
 	out = "";
 	unanswered = new Set<Request>();
@@ -101,6 +105,8 @@ export class Conn {
 	private readonly unsentKeeps: string[] = [];
 	private readonly unsentReleases: string[] = []; // and cancels
 	private usedAt: number;
+	private hello = "";
+	private greetedAt: number | undefined; // when the last hello was answered
 	private orders = 0;
 	private readAt: number;
 	private busySince: number;
@@ -155,6 +161,42 @@ export class Conn {
 			this.check.set(now + PING_AFTER);
 		}
 		return request;
+	}
+
+	greet(hello: string, now: number): void {
+		this.hello = hello;
+		this.greetedAt = undefined;
+		this.send("H", "1", hello, { answered: (_, answer, now) => this.greeted(answer, now), dropped() {} }, now);
+	}
+
+	/** Asks for the profiles again, unless they are recent (SPEC.md 13.20). Returns whether the answer is awaited. */
+	greetAgain(now: number): boolean {
+		if (this.greetedAt !== undefined && now > this.greetedAt + HELLO_AGAIN_AFTER) {
+			this.greet(this.hello, now);
+		}
+		return this.greetedAt === undefined;
+	}
+
+	private greeted(answer: wire.Answer, now: number): void {
+		this.greetedAt = now;
+		if (answer.op === "H") {
+			this.keeps = answer.profiles.includes("keep");
+			this.resumes = answer.profiles.includes("resume");
+			this.shares = answer.profiles.includes("share");
+			this.values = answer.profiles.includes("value");
+		}
+		if (this.live) {
+			this.machine.wake(now); // a refusal leaves the first hello in force
+		} else if (answer.op === "H" || answer.code === "unknown-op") {
+			// unknown-op means that the server has only the profile core.
+			this.live = true;
+			this.endpoint.serves(now);
+		} else {
+			this.reset(
+				answer.op === "E" ? `hello refused: ${wire.reason(answer)}` : "the server answered a hello with a redirect",
+				now,
+			);
+		}
 	}
 
 	private write(lines: string): void {
@@ -224,7 +266,7 @@ export class Conn {
 				: "the server sent an answer that matches no request";
 		}
 		if (
-			((answer.op === "R" || answer.op === "K") && answer.token !== request.token) ||
+			("RKF".includes(answer.op) && answer.token !== request.token) ||
 			(answer.op === "C" && answer.nonce !== request.nonce) ||
 			(answer.op === "A" && this.machine.knows(answer.token) && !request.owner?.asksTwice?.(request))
 		) {
@@ -302,24 +344,3 @@ export class Conn {
 		return this.unanswered.size ? Math.max(this.readAt, this.busySince) + PING_AFTER : this.readAt + PING_IDLE;
 	}
 }
-
-/** Owns the first request of a connection. */
-export const hello: Owner = {
-	answered({ conn }, answer, now) {
-		if (answer.op === "H") {
-			conn.keeps = answer.profiles.includes("keep");
-			conn.resumes = answer.profiles.includes("resume");
-			conn.shares = answer.profiles.includes("share");
-		} else if (answer.op !== "E") {
-			conn.reset("the server answered a hello with a redirect", now);
-			return;
-		} else if (answer.code !== "unknown-op") {
-			// unknown-op means that the server has only the profile core.
-			conn.reset(`hello refused: ${wire.reason(answer)}`, now);
-			return;
-		}
-		conn.live = true;
-		conn.endpoint.serves(now);
-	},
-	dropped() {},
-};

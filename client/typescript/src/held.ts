@@ -204,6 +204,27 @@ export class Grant {
 		this.keep(keep, now);
 	}
 
+	/** Turns the grant into a record, within this time. No release and no keep may follow (SPEC.md 13.23). */
+	finish(keep: Keep, withinMs: number, now: number): void {
+		this.released = true;
+		for (const other of this.keeps.splice(0)) {
+			other.end();
+		}
+		this.expires = Math.min(this.expires, now + withinMs);
+		this.leave(keep, now);
+		this.watch();
+	}
+
+	/** Forgets the lock without a word to the server. Returns false if it is not held. */
+	detach(now: number): boolean {
+		if (!this.check(now)) {
+			return false;
+		}
+		this.released = true;
+		this.over("it was detached");
+		return true;
+	}
+
 	/** A keep was sent: a server may read it at any time from now on, and it may shorten the lease. */
 	keepSent(leaseMs: number, now: number): void {
 		const soonest = now + Math.min(leaseMs, Math.max(this.leaseMs, GUARANTEED_LEASE));
@@ -242,7 +263,7 @@ export class Grant {
 		if (!this.held) {
 			return;
 		}
-		if (keep.isLast && !keep.error) {
+		if (keep.isLast && (!keep.error || this.released)) {
 			this.over("it is held until its lease ends");
 			return;
 		}
@@ -434,7 +455,7 @@ export class Delivery extends Call implements Owner {
 	}
 }
 
-/** One renewal: it is sent over any connection until it is answered, or the lease ends. */
+/** One renewal, or the request that leaves a record: it is sent over any connection until it is answered, or the lease ends. */
 export class Keep extends Call implements Owner {
 	/** The handle is given up after this keep. */
 	isLast = false;
@@ -447,11 +468,14 @@ export class Keep extends Call implements Owner {
 	private readonly turns = new Turns(this.machine.pool);
 	private readonly timer = new Timer(this.machine.timers, (now) => this.step(now));
 
+	private endsAt: number | undefined; // of a record
+
 	/** leaseMs 0 renews the lease as it is. */
 	constructor(
 		private readonly grant: Grant,
 		leaseMs: number,
 		notify: Notify | undefined,
+		private readonly record = "",
 	) {
 		super(grant.machine, notify);
 		this.leaseMs = leaseMs || Math.max(1, grant.leaseMs);
@@ -510,11 +534,17 @@ export class Keep extends Call implements Owner {
 		if (this.onlyVerifies) {
 			this.leaseMs = Math.max(1, Math.floor(this.grant.expires - now));
 		}
-		const line = wire.keep(this.grant.key, this.grant.token, this.leaseMs);
-		this.request = conn.send("K", this.grant.key, line, this, now);
-		this.request.token = this.grant.token;
+		const { key, token } = this.grant;
+		if (this.record) {
+			this.endsAt ??= now + this.leaseMs;
+			const line = wire.finish(key, token, Math.max(1, Math.round(this.endsAt - now)), this.record);
+			this.request = conn.send("F", key, line, this, now);
+		} else {
+			this.request = conn.send("K", key, wire.keep(key, token, this.leaseMs), this, now);
+			this.grant.keepSent(this.leaseMs, now);
+		}
+		this.request.token = token;
 		this.sent = now;
-		this.grant.keepSent(this.leaseMs, now);
 	}
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
@@ -522,7 +552,9 @@ export class Keep extends Call implements Owner {
 		if (isLatest) {
 			this.request = undefined;
 		}
-		if (answer.op === "K") {
+		if (answer.op === "F") {
+			this.finish(now);
+		} else if (answer.op === "K") {
 			if (this.grant.kept(request, answer.leaseMs, this.onlyVerifies, now)) {
 				this.finish(now);
 			}
@@ -536,7 +568,10 @@ export class Keep extends Call implements Owner {
 		} else if (RETRYABLE.has(answer.code)) {
 			this.step(now);
 		} else if (answer.code === "unknown-op") {
-			this.finish(now, new UnsupportedError(`${this.grant.name}: the server doesn't support renewals`));
+			this.finish(
+				now,
+				new UnsupportedError(`${this.grant.name}: the server doesn't support ${this.record ? "records" : "renewals"}`),
+			);
 		} else {
 			this.finish(now, refused(answer, this.grant.name, this.answerLost));
 		}

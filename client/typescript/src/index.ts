@@ -1,5 +1,18 @@
-export { type Client, connect } from "./client.js";
+export { type Client, connect, type Holder } from "./client.js";
 export * from "./errors.js";
 export { keyOf } from "./keys.js";
 export type { Lock } from "./lock.js";
-export type { AcquireOptions, ConnectOptions, LeadOptions, LeaseOptions, OnceOptions, TryOptions } from "./options.js";
+export type { LockSet } from "./lockset.js";
+export type { OnceResult } from "./once.js";
+export type {
+	AcquireOptions,
+	AllOptions,
+	ConnectOptions,
+	HolderOptions,
+	LeadOptions,
+	LeaseOptions,
+	OnceOptions,
+	ResumeOptions,
+	TryOptions,
+} from "./options.js";
+export type { CalendarPeriod } from "./period.js";

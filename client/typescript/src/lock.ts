@@ -4,9 +4,10 @@ import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
 import { isError, messageOf } from "./foreign.js";
 import { type Grant, Keep } from "./held.js";
-import { toLease } from "./options.js";
+import { toLease, toValue } from "./options.js";
+import { RETRY_FOR } from "./search.js";
 
-const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
+export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
 
 /** Signals the loss of a lock. The signal is created on demand: that is slow, and not every caller uses it. */
 class Loss {
@@ -95,16 +96,32 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
-	 * Sets a final lease and gives up the handle. The key stays held even if the program exits.
+	 * Sets a final lease, perhaps with a record, and gives up the handle. The key stays held even if the program exits.
 	 *
 	 * @internal
 	 */
-	async leave(leaseMs: number): Promise<void> {
+	async leave(leaseMs: number, record?: string): Promise<void> {
 		this.#released = Promise.resolve();
 		await ended<void>((resolve, reject) => {
-			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()));
-			this.#driver.act((_, now) => this.#grant.leave(keep, now));
+			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()), toValue(record));
+			this.#driver.act(({ retryForMs = RETRY_FOR }, now) =>
+				record ? this.#grant.finish(keep, Math.max(retryForMs, RELEASE_WAIT), now) : this.#grant.leave(keep, now),
+			);
 		});
+	}
+
+	/**
+	 * Stops the renewal and forgets the lock without a release, so that another process can `resume` it before the lease ends.
+	 * The token is a string, which JSON can carry.
+	 *
+	 * @throws LeaseLostError if the lock is not held
+	 */
+	detach(): { key: string; token: string } {
+		if (this.#released || !this.#driver.act((_, now) => this.#grant.detach(now))) {
+			throw new LeaseLostError(`${this.#grant.name} is not held: ${this.#grant.why || "it was given up"}`);
+		}
+		this.#released = Promise.resolve();
+		return { key: this.key, token: String(this.token) };
 	}
 
 	/**
@@ -129,26 +146,14 @@ export class Lock implements AsyncDisposable {
 	async run<T>(work: (lock: Lock) => T | Promise<T>, stop?: AbortSignal): Promise<T> {
 		const interrupt = () => this.#loss.interrupt(stop?.reason);
 		stop?.addEventListener("abort", interrupt);
-		this.#driver.working.add(this);
-		this.#driver.settle();
-		let result: T;
 		try {
-			stop?.throwIfAborted();
-			if (!this.held) {
-				await this.release(); // throws: the event loop was blocked since the grant
-			}
-			result = await work(this);
-		} catch (error) {
-			// The error may end the process, so the release has to leave first.
-			await within(RELEASE_WAIT, this.release()).catch(() => {});
-			throw isLoss(error, this) ? this.signal.reason : error;
+			return await runAndRelease(this.#driver, this, () => {
+				stop?.throwIfAborted();
+				return work(this);
+			});
 		} finally {
 			stop?.removeEventListener("abort", interrupt);
-			this.#driver.working.delete(this);
-			this.#driver.settle();
 		}
-		await within(RELEASE_WAIT, this.release());
-		return result;
 	}
 
 	/** Lets JSON.stringify log a lock. The token becomes a string, because a JSON number would round it. */
@@ -180,6 +185,30 @@ export class Lock implements AsyncDisposable {
 	}
 }
 
+type Held = Pick<Lock, "held" | "signal" | "release">;
+
+/** The block form, for one lock or several. */
+export async function runAndRelease<T>(driver: Driver, lock: Held, work: () => T | Promise<T>): Promise<T> {
+	driver.working.add(lock);
+	driver.settle();
+	let result: T;
+	try {
+		if (!lock.held) {
+			await lock.release(); // throws: the event loop was blocked since the grant
+		}
+		result = await work();
+	} catch (error) {
+		// The error may end the process, so the release has to leave first.
+		await within(RELEASE_WAIT, lock.release()).catch(() => {});
+		throw isLoss(error, lock) ? lock.signal.reason : error;
+	} finally {
+		driver.working.delete(lock);
+		driver.settle();
+	}
+	await within(RELEASE_WAIT, lock.release());
+	return result;
+}
+
 /** Waits for a call, and gives its error the caller's stack trace. */
 export async function ended<T>(begin: (resolve: (value: T) => void, reject: (error: unknown) => void) => void): Promise<T> {
 	try {
@@ -201,5 +230,5 @@ export function within(ms: number, promise: Promise<unknown>): Promise<unknown> 
 }
 
 /** Whether work ended because its lock was lost. */
-const isLoss = (error: unknown, { signal }: Lock): boolean =>
+const isLoss = (error: unknown, { signal }: Held): boolean =>
 	signal.aborted && (error === signal.reason || (isError(error) && error.name === "AbortError"));

@@ -7,7 +7,7 @@
  */
 import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
-import { Conn, type ConnHost, hello, type Level } from "./conn.js";
+import { Conn, type ConnHost, type Level } from "./conn.js";
 import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
 import { ClosedError, type StileError, TooManyCallsError } from "./errors.js";
 import type { Delivery, Grant, Keep } from "./held.js";
@@ -119,7 +119,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 			return undefined;
 		}
 		endpoint.conn = new Conn(this, endpoint, peer, now);
-		endpoint.conn.send("H", "1", wire.hello(this.settings.name, secret), hello, now);
+		endpoint.conn.greet(wire.hello(this.settings.name, secret), now);
 		return endpoint.conn;
 	}
 

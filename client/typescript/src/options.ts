@@ -2,7 +2,7 @@
 import { hostname } from "node:os";
 import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
-import { inspect } from "node:util";
+import { inspect, types } from "node:util";
 import type { Log } from "./driver.js";
 import type { Secret } from "./secret.js";
 import * as wire from "./wire.js";
@@ -40,6 +40,8 @@ export interface LeaseOptions {
 	leaseMs?: number | undefined;
 	/** The number of permits of a semaphore, 1 to 9999. If clients disagree, the smallest number counts (SPEC.md 6.7). */
 	share?: number | undefined;
+	/** Up to 255 bytes that `holder` and `watch` tell everybody, such as your address. No place for a secret. */
+	value?: string | Uint8Array | undefined;
 }
 
 export interface TryOptions extends LeaseOptions {
@@ -59,8 +61,13 @@ export interface AcquireOptions extends TryOptions {
 export type LeadOptions = LeaseOptions & Pick<AcquireOptions, "signal">;
 export type OnceOptions = LeadOptions & Pick<AcquireOptions, "waitMs">;
 
+export type AllOptions = Omit<AcquireOptions, "renew">;
+export type HolderOptions = Pick<AcquireOptions, "signal">;
+/** `shared` says that the lock is a permit or a read lock. */
+export type ResumeOptions = Pick<AcquireOptions, "leaseMs" | "renew" | "signal" | "shared">;
+
 export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "log"];
-export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared"];
+export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared", "value"];
 
 /** Catches the typos of JavaScript callers: `{ wait: 100 }` would wait without limit. */
 export function checkOptions(options: object, known: readonly string[]): void {
@@ -138,6 +145,23 @@ export function toKey(key: string): string {
 	if (bytes === undefined || !wire.isKey(bytes)) {
 		const rule = 'a key is 1 to 255 bytes without spaces and control characters, and not "?"; keyOf makes one of any text';
 		throw new TypeError(`${JSON.stringify(key)} is not a valid key: ${rule}`);
+	}
+	return bytes;
+}
+
+/** Returns the bytes of a value; an empty one is none. */
+export function toValue(value: LeaseOptions["value"] = ""): string {
+	const bytes =
+		typeof value === "string"
+			? wire.encode(value)
+			: types.isUint8Array(value)
+				? Buffer.from(value).toString("latin1")
+				: undefined;
+	if (bytes === undefined) {
+		throw new TypeError(`value is ${inspect(value)}: it must be a well-formed string or a Uint8Array`);
+	}
+	if (bytes.length > wire.MAX_VALUE) {
+		throw new RangeError(`value has ${bytes.length} bytes: it may have ${wire.MAX_VALUE}`);
 	}
 	return bytes;
 }

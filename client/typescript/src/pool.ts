@@ -167,6 +167,12 @@ export class Pool {
 		}
 	}
 
+	/** Whether servers have refused the secret, and none has accepted it. */
+	get isUnauthorized(): boolean {
+		const refuses = ({ state }: Endpoint) => state.includes("hello refused: unauthorized");
+		return this.endpoints.some(refuses) && !this.endpoints.some(({ conn }) => conn?.live);
+	}
+
 	/** Lists the state of each address, for an error message. */
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));

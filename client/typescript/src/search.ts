@@ -41,7 +41,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	abstract route(now: number): void;
 	abstract answered(request: Request, answer: wire.Answer, now: number): void;
 	abstract dropped(request: Request, reason: string, now: number): void;
-	/** The profile that the call needs and this server lacks, or "". */
+	/** What the call needs and this server lacks, such as "share", or "". */
 	protected abstract lacks(conn: Conn): string;
 
 	get mayHaveHappened(): boolean {
@@ -64,19 +64,23 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		return target && this.mayAsk(target) ? target : this.machine.pool.rotation().find((conn) => this.mayAsk(conn));
 	}
 
-	/** Fails the call if the active node, which a redirect has named, can't serve it. Returns whether it did. */
+	/** Returns true if the active node, which a redirect has named, can't serve the call. It then fails, or waits for a hello. */
 	protected stopsAtTarget(now: number): boolean {
 		const target = this.target?.conn;
 		if (!target?.isUsable || !this.lacks(target)) {
 			return false;
 		}
-		this.unsupported(this.lacks(target), now);
+		if (this.lacks(target) === "value" && target.greetAgain(now)) {
+			this.machine.waitingForConnection.add(this);
+		} else {
+			this.unsupported(this.lacks(target), now);
+		}
 		return true;
 	}
 
 	protected unsupported(profile: string, now: number): void {
 		const text = `the servers don't support ${profile}s: upgrade them`;
-		this.fail(new UnsupportedError(`${this.name}: ${text}`, this.answerLost), now);
+		this.fail(new UnsupportedError(`${this.name}: ${text}`, this.mayHaveHappened), now);
 	}
 
 	/** Waits for a further connection to the address of one that is full. */
@@ -110,6 +114,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 				isConnected = true;
 				lacking = this.lacks(endpoint.conn);
 				isAble ||= !lacking;
+				isDialling = (lacking === "value" && endpoint.conn.greetAgain(now)) || isDialling;
 			} else if (endpoint.ended <= this.roundDials) {
 				endpoint.demand(now);
 				isDialling = true;
@@ -142,7 +147,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 				? "no server is active"
 				: "no server could be reached";
 		const Kind = isConnected && !this.isCrowded ? NoActiveError : NoConnectionError;
-		return new Kind(`${this.name}: ${text} (${this.reasons})`, this.answerLost);
+		return new Kind(`${this.name}: ${text} (${this.reasons})`, this.mayHaveHappened);
 	}
 
 	private nextRound(now: number): void {

@@ -12,6 +12,8 @@ interface Waiter {
 	share: number;
 	/** The key with the nonce, or "". */
 	name: string;
+	/** The field as on the wire, or "". */
+	value: string;
 	/** The answer, also while it has to wait for that of an older request; for a grant, its token. */
 	line: string;
 }
@@ -22,6 +24,15 @@ interface Held {
 	token: string;
 	ends: number;
 	name: string;
+	value: string;
+	isRecord: boolean;
+}
+
+interface Watcher {
+	conn: object;
+	key: string;
+	token: string;
+	limit: number;
 }
 
 /** A lock table without I/O. Any object can stand for a connection. Answers collect in `sent`. */
@@ -29,6 +40,7 @@ export class LockTable {
 	readonly sent: { conn: object; line: string }[] = [];
 	readonly held = new Map<string, Held>(); // by token
 	private waiting: Waiter[] = [];
+	private watchers: Watcher[] = [];
 	private unanswered: Waiter[] = [];
 	/** The nonces, with their keys, of acquires that have ended. */
 	private readonly spent = new Set<string>();
@@ -38,7 +50,10 @@ export class LockTable {
 
 	/** When `tick` is due. */
 	next(): number {
-		return Math.min(...this.waiting.map(({ limit }) => limit), ...[...this.held.values()].map(({ ends }) => ends));
+		return Math.min(
+			...[...this.waiting, ...this.watchers].map(({ limit }) => limit),
+			...[...this.held.values()].map(({ ends }) => ends),
+		);
 	}
 
 	/** Expires waits first, then leases. */
@@ -51,12 +66,37 @@ export class LockTable {
 				this.free(holder, now);
 			}
 		}
+		this.tell(({ limit }) => limit <= now, now);
+	}
+
+	/** Answers the watchers that are due, and those whose key has another holder. */
+	private tell(isDue: (watcher: Watcher) => boolean, now: number): void {
+		this.watchers = this.watchers.filter((watcher) => {
+			const { conn, key, token } = watcher;
+			const all = this.holders(key);
+			const [first] = all;
+			if ((first?.token ?? "0") === token && !isDue(watcher)) {
+				return true;
+			}
+			const held = first && `W ${key} ${first.token} ${wire.formatMs(Math.max(0, Math.floor(first.ends - now)))} ${all.length}`;
+			this.sent.push({ conn, line: held ? `${held}${first.value && " "}${first.value}` : `E W ${key} not-held` });
+			return false;
+		});
+	}
+
+	private watch(conn: object, key: string, [token = "", wait = "-1"]: string[], now: number): void {
+		const limit = wait === "0" ? NEVER : now + Number(wait) * 1000;
+		this.watchers.push({ conn, key, token, limit });
+		// An answer is never held back: the older ones come first (SPEC.md 4.7).
+		const isAnswered = limit <= now || token !== (this.holders(key)[0]?.token ?? "0");
+		this.tell((other) => isAnswered && other.conn === conn && other.key === key, now);
 	}
 
 	/** Cancels the waiting requests of a closed connection. Its locks stay held. */
 	dropped(conn: object, now: number): void {
 		this.waiting = this.waiting.filter((waiter) => waiter.conn !== conn);
 		this.unanswered = this.unanswered.filter((waiter) => waiter.conn !== conn);
+		this.watchers = this.watchers.filter((watcher) => watcher.conn !== conn);
 		for (const { key } of this.waiting) {
 			this.grantNext(key, now);
 		}
@@ -68,6 +108,7 @@ export class LockTable {
 		for (const holder of holders) {
 			this.free(holder, now);
 		}
+		this.tell(() => false, now);
 		return holders.length > 0;
 	}
 
@@ -75,8 +116,8 @@ export class LockTable {
 		return [...this.held.values()].filter((holder) => holder.key === key);
 	}
 
-	private leaseMs(seconds: string | undefined): number {
-		return Math.min(Math.round(Number(seconds) * 1000) || this.defaultLeaseMs, MAX_LEASE);
+	private leaseMs(seconds: string | undefined, most = MAX_LEASE): number {
+		return Math.min(Math.round(Number(seconds) * 1000) || this.defaultLeaseMs, most);
 	}
 
 	/** Carries out a request: one line without its end. */
@@ -84,10 +125,11 @@ export class LockTable {
 		this.tick(now);
 		const [op = "", key = "", ...fields] = line.split(" ");
 		const say = (text: string) => this.sent.push({ conn, line: text });
+		const value = (fields.at(-1)?.startsWith("=") && fields.pop()) || "";
 		const [token = ""] = fields;
 		const grant = this.held.get(token);
 		if (op === "H") {
-			say("H 1 127.0.0.1:5625 keep,ping,hello,resume,share");
+			say("H 1 127.0.0.1:5625 keep,ping,hello,resume,share,value");
 		} else if (op === "P") {
 			say(line);
 		} else if (op === "A") {
@@ -95,22 +137,27 @@ export class LockTable {
 			const waitMs = Math.round(Number(fields[0]) * 1000);
 			const name = fields[2] ? `${key} ${fields[2]}` : "";
 			const limit = waitMs > 0 ? now + waitMs : NEVER;
-			this.acquire({ conn, key, leaseMs: this.leaseMs(fields[1]), share, limit, name, line: "" }, waitMs >= 0, now);
+			this.acquire({ conn, key, leaseMs: this.leaseMs(fields[1]), share, limit, name, value, line: "" }, waitMs >= 0, now);
 		} else if (op === "C") {
 			this.cancel(`${key} ${token}`, now);
 			say(line);
-		} else if (op !== "R" && op !== "K") {
+		} else if (op === "W") {
+			this.watch(conn, key, fields, now);
+		} else if (op !== "R" && op !== "K" && op !== "F") {
 			say(`E ${op} ${key} unknown-op`);
-		} else if (grant?.key !== key) {
+		} else if (grant?.key !== key || (op === "K" && grant.isRecord)) {
 			say(`E ${op} ${key} not-held`);
 		} else if (op === "R") {
 			say(line);
 			this.free(grant, now);
 		} else {
-			const leaseMs = this.leaseMs(fields[1]);
+			const leaseMs = this.leaseMs(fields[1], op === "F" ? (MAX_LEASE / 12) * 13 : MAX_LEASE);
 			grant.ends = now + leaseMs;
-			say(`K ${key} ${token} ${wire.formatMs(leaseMs)}`);
+			grant.isRecord = op === "F";
+			grant.value = value || grant.value;
+			say(`${op} ${key} ${token} ${wire.formatMs(leaseMs)}`);
 		}
+		this.tell(() => false, now);
 	}
 
 	private acquire(waiter: Waiter, queues: boolean, now: number): void {
@@ -141,16 +188,16 @@ export class LockTable {
 		const holder = [...this.held.values()].find((other) => other.name === name);
 		if (waiter) {
 			this.refuse(waiter, now);
-		} else if (holder) {
+		} else if (holder && !holder.isRecord) {
 			this.free(holder, now);
 		}
 		this.spent.add(name);
 	}
 
 	private grant(waiter: Waiter, now: number): void {
-		const { key, leaseMs, share, name } = waiter;
+		const { key, leaseMs, share, name, value } = waiter;
 		const token = String(++this.token);
-		this.held.set(token, { key, share, token, ends: now + leaseMs, name });
+		this.held.set(token, { key, share, token, ends: now + leaseMs, name, value, isRecord: false });
 		this.answer(waiter, token, now);
 	}
 

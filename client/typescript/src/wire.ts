@@ -9,6 +9,7 @@ import { isIPv6 } from "node:net";
 export const MAX_LINE = 1024;
 export const MAX_MS = 999_999_999_999;
 export const MAX_SHARE = 9999;
+export const MAX_VALUE = 255;
 export const NO_QUEUE = -1;
 
 const BYTE = "[\\x21-\\x7e\\x80-\\xff]";
@@ -20,8 +21,11 @@ const ASCII = /^[ -~]*$/;
 const NONCE = /^[A-Za-z0-9_-]{1,32}$/;
 const TOKEN = "[1-9][0-9]{0,19}";
 const SECONDS = "(?:0|[1-9][0-9]{0,8})(?:\\.[0-9]{1,3})?";
-/** A grant, a keep or a release: op, key, token and lease. Later fields are ignored. */
-const WITH_TOKEN = new RegExp(`^([AKR]) (${BYTE}{1,255}) (${TOKEN})(?: (${SECONDS}))?(?: ${BYTE}+)*$`);
+/** A grant, a keep, a record or a release: op, key, token and lease. Later fields are ignored. */
+const WITH_TOKEN = new RegExp(`^([AKFR]) (${BYTE}{1,255}) (${TOKEN})(?: (${SECONDS}))?(?: ${BYTE}+)*$`);
+/** A holder: key, token, lease, number of holders, and perhaps a value. */
+const HOLDER = new RegExp(`^W (${BYTE}{1,255}) (${TOKEN}) (${SECONDS}) ([1-9][0-9]{0,8})(?: (=${BYTE}*))?(?: ${BYTE}+)*$`);
+const VALUE = /^=(?:[^~]|~[>-`]){1,255}$/;
 const PORT = /^(?:0|[1-9][0-9]{0,4})$/;
 const MAX_TOKEN = "18446744073709551615";
 
@@ -34,6 +38,9 @@ export const hadNoEffect = (code: string): boolean => NO_EFFECT.has(code);
 export const isKey = (bytes: string): boolean => bytes !== "?" && KEY.test(bytes);
 export const isName = (bytes: string): boolean => NAME.test(bytes);
 export const isSecret = (bytes: string): boolean => KEY.test(bytes);
+
+export const isToken = (text: string): boolean =>
+	/^[1-9][0-9]{0,19}$/.test(text) && (text.length < MAX_TOKEN.length || text <= MAX_TOKEN);
 
 export function splitAddress(bytes: string): { host: string; port: number } | undefined {
 	const colon = bytes.lastIndexOf(":");
@@ -70,14 +77,24 @@ export function formatMs(ms: number): string {
 	return ms % 1000 === 0 ? String(ms / 1000) : (ms / 1000).toFixed(3).replace(/0+$/, "");
 }
 
+const flip = (byte: string): string => String.fromCharCode(byte.charCodeAt(0) ^ 0x40);
+
+/** The field of a value, with the space before it (SPEC.md 2.9). */
+const valueField = (value: string): string => value && ` =${value.replace(/[^!-}\x80-\xff]/g, (byte) => `~${flip(byte)}`)}`;
+
 /** nonce is empty for a server without the profile "resume". share is how many may hold the key, 0 for any number. */
-export function acquire(key: string, waitMs: number, leaseMs: number, nonce: string, share = 1): string {
+export function acquire(key: string, waitMs: number, leaseMs: number, nonce: string, share = 1, value = ""): string {
 	const wait = waitMs === NO_QUEUE ? "-1" : formatMs(waitMs);
-	return `A ${key} ${wait} ${formatMs(leaseMs)}${nonce && " "}${nonce}${share === 1 ? "" : ` /${share}`}\n`;
+	return `A ${key} ${wait} ${formatMs(leaseMs)}${nonce && " "}${nonce}${share === 1 ? "" : ` /${share}`}${valueField(value)}\n`;
 }
 
 export const release = (key: string, token: string): string => `R ${key} ${token}\n`;
 export const keep = (key: string, token: string, leaseMs: number): string => `K ${key} ${token} ${formatMs(leaseMs)}\n`;
+export const finish = (key: string, token: string, leaseMs: number, value: string): string =>
+	`F ${key} ${token} ${formatMs(leaseMs)}${valueField(value)}\n`;
+/** With a token, "0" for a free key, the answer waits for another holder. */
+export const who = (key: string, token = "", waitMs = 0): string =>
+	`W ${key}${token && ` ${token} ${waitMs === NO_QUEUE ? "-1" : formatMs(waitMs)}`}\n`;
 export const cancel = (key: string, nonce: string): string => `C ${key} ${nonce}\n`;
 export const ping = (word: string): string => `P ${word}\n`;
 export const hello = (name: string, secret: string): string => `H 1 ${name}${secret && " "}${secret}\n`;
@@ -112,6 +129,8 @@ export class Lines {
 export class Answer {
 	token = "";
 	leaseMs = 0;
+	holders = 0;
+	value = "";
 	nonce = "";
 	address = "";
 	profiles: string[] = [];
@@ -135,7 +154,7 @@ export function parseAnswer(line: string): Answer | undefined {
 		return parseRare(line);
 	}
 	const { 1: op = "", 2: key = "", 3: token = "", 4: lease } = match;
-	if (key === "?" || (token.length === MAX_TOKEN.length && token > MAX_TOKEN) || (op !== "R" && !lease)) {
+	if (key === "?" || !isToken(token) || (op !== "R" && !lease)) {
 		return undefined;
 	}
 	const answer = new Answer(op, op, key);
@@ -147,6 +166,9 @@ export function parseAnswer(line: string): Answer | undefined {
 function parseRare(line: string): Answer | undefined {
 	if (line.startsWith("E ")) {
 		return parseError(line);
+	}
+	if (line.startsWith("W ")) {
+		return parseHolder(line);
 	}
 	if (!FIELDS.test(line)) {
 		return undefined;
@@ -181,6 +203,19 @@ function parseRare(line: string): Answer | undefined {
 		default:
 			return undefined;
 	}
+}
+
+function parseHolder(line: string): Answer | undefined {
+	const [, key = "", token = "", lease, holders, value = ""] = HOLDER.exec(line) ?? [];
+	if (!isKey(key) || !isToken(token) || (value && !VALUE.test(value))) {
+		return undefined;
+	}
+	const answer = new Answer("W", "W", key);
+	answer.token = token;
+	answer.leaseMs = Math.round(Number(lease) * 1000);
+	answer.holders = Number(holders);
+	answer.value = value.slice(1).replace(/~(.)/g, (_, byte) => flip(byte));
+	return answer;
 }
 
 function parseError(line: string): Answer | undefined {

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect, LeaseLostError } from "../src/index.js";
+import { type Client, connect, LeaseLostError } from "../src/index.js";
 
 const stiled = process.env.STILED ?? "";
 const skip = stiled === "" && "STILED, the path of stiled, is not set: `npm run check` asks for it";
@@ -119,13 +119,23 @@ test("several clients hold a key by their shares, and a writer waits for all rea
 	}
 });
 
-test("4,000 nested transfers at once complete, each account's in the order of the calls", { skip }, async () => {
+/** Runs a test with a client of one real node. */
+async function withNode(work: (locks: Client) => Promise<void>): Promise<void> {
 	const address = await freeAddress();
 	const folder = await mkdtemp(join(tmpdir(), "stile-"));
 	const node = spawn(stiled, ["--listen", address, "--admin=off", "--state-dir", folder], { stdio: "ignore" });
-	await listens(address);
-	const locks = connect(address, { log: () => {}, connectTimeoutMs: 30_000 });
 	try {
+		await listens(address);
+		await using locks = connect(address, { log: () => {}, name: "me", connectTimeoutMs: 30_000 });
+		await work(locks);
+	} finally {
+		node.kill("SIGKILL");
+		await rm(folder, { recursive: true, force: true, maxRetries: 5 });
+	}
+}
+
+test("4,000 nested transfers at once complete, each account's in the order of the calls", { skip }, async () => {
+	await withNode(async (locks) => {
 		const last = new Map<number, number>();
 		const transfers = Array.from({ length: 4000 }, (_, i) => {
 			const from = i % 499;
@@ -136,9 +146,18 @@ test("4,000 nested transfers at once complete, each account's in the order of th
 			});
 		});
 		await Promise.all(transfers);
-	} finally {
-		await locks.close();
-		node.kill("SIGKILL");
-		await rm(folder, { recursive: true, force: true, maxRetries: 5 });
-	}
+	});
+});
+
+test("a real node carries values, wakes a watcher, and keeps the record of a job", { skip }, async () => {
+	await withNode(async (locks) => {
+		const watch = locks.watch("leader");
+		assert.equal((await watch.next()).value, null);
+		const value = Buffer.from(Array.from({ length: 255 }, (_, i) => i));
+		const [{ value: seen }, lock] = await Promise.all([watch.next(), locks.acquire("leader", { value })]);
+		assert.deepEqual([seen?.token, seen?.bytes], [lock.token, value]);
+		assert.equal(await locks.once("job", 3_600_000, () => {}), true);
+		const second = await locks.runOnce("job", 3_600_000, () => assert.fail("it ran twice"));
+		assert.ok(second.outcome === "skipped" && second.by === "me");
+	});
 });

@@ -3,16 +3,7 @@ import { test } from "node:test";
 import type { Conn } from "../src/conn.js";
 import { ClosedError } from "../src/errors.js";
 import { LockTable } from "../src/table.js";
-import { type Caller, type Server, World } from "./world.js";
-
-/** Numbers that are random, and the same for the same seed. */
-function dice(seed: number): (sides: number) => number {
-	let state = seed;
-	return (sides) => {
-		state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
-		return Math.floor((state / 2 ** 32) * sides);
-	};
-}
+import { type Caller, dice, type Server, World } from "./world.js";
 
 /** Three servers with one table, as if its copies were perfect. One of them serves. */
 class Cluster {

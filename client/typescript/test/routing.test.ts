@@ -83,6 +83,19 @@ test("the order holds while no node is active, and through a failover", () => {
 	assertOrder(world, callers);
 });
 
+test("a node that begins to serve between two requests doesn't change the order of calls that were refused before", () => {
+	const world = new World(1, {}, (one) => {
+		one.script = noActive;
+	});
+	const callers = times(3, () => world.acquire("door"));
+	world.run(100);
+	world.server(1).script = (line, server) => {
+		server.script = line.startsWith("A") ? serve : server.script;
+		return noActive(line, server);
+	};
+	assertOrder(world, callers);
+});
+
 test("the order holds across further connections", () => {
 	const { world } = cluster(1);
 	const callers = times(2000, () => world.acquire("door", { lease: 3_600_000 }));

@@ -17,12 +17,21 @@ export interface Received {
 /** What a server says to a line: undefined for nothing, "reset" to hang up. */
 export type Script = (line: string, server: Server) => string | undefined;
 
+/** Numbers that are random, and the same for the same seed. */
+export function dice(seed: number): (sides: number) => number {
+	let state = seed;
+	return (sides) => {
+		state = (Math.imul(state, 1664525) + 1013904223) >>> 0;
+		return Math.floor((state / 2 ** 32) * sides);
+	};
+}
+
 let tokens = 100;
 
 export const serve: Script = (line) => {
 	const [op, key, , lease] = line.split(" ");
 	return op === "H"
-		? "H 1 10.0.0.9:5625 core,keep,ping,hello,resume,share"
+		? "H 1 10.0.0.9:5625 core,keep,ping,hello,resume,share,value"
 		: op === "A"
 			? `A ${key} ${++tokens} ${lease === "0" ? 30 : lease}`
 			: line;
@@ -131,12 +140,17 @@ export class World {
 		this.settle();
 	}
 
+	/** When the next thing happens. */
+	next(): number {
+		return Math.min(this.events[0]?.at ?? Number.POSITIVE_INFINITY, this.machine.next());
+	}
+
 	/** Lets time pass. */
 	run(ms: number): void {
 		const end = this.now + ms;
 		for (;;) {
 			const event = this.events[0];
-			const next = Math.max(this.now, Math.min(event?.at ?? Number.POSITIVE_INFINITY, this.machine.next()));
+			const next = Math.max(this.now, this.next());
 			if (next > end) {
 				break;
 			}

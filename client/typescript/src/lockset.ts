@@ -1,0 +1,64 @@
+/** Several locks that are taken and released together (SPEC.md 13.21). */
+import { LeaseLostError } from "./errors.js";
+import type { Lock } from "./lock.js";
+
+/** The locks of `acquireAll` or `lockAll`. They are renewed until they are released, as long as you keep this object. */
+export class LockSet implements AsyncDisposable {
+	readonly #locks: Lock[] = [];
+	readonly #tokens = new Map<string, bigint>();
+	readonly #loss = new AbortController();
+	#released: Promise<void> | undefined;
+
+	/** @internal */
+	add(lock: Lock): void {
+		this.#locks.push(lock);
+		this.#tokens.set(lock.key, lock.token);
+		forward(lock.signal, this.#loss);
+	}
+
+	/** The fencing token of each key. */
+	get tokens(): ReadonlyMap<string, bigint> {
+		return this.#tokens;
+	}
+
+	/** Aborted when any of the locks is lost, with a LeaseLostError as the reason. */
+	get signal(): AbortSignal {
+		return this.#loss.signal;
+	}
+
+	/** Whether all of the locks are held. */
+	get held(): boolean {
+		return this.#locks.every((lock) => lock.held);
+	}
+
+	/**
+	 * Releases all locks, even if some fail.
+	 *
+	 * @throws what `Lock.release` throws, a LeaseLostError before any other. Further errors are in its `cause`
+	 */
+	release(): Promise<void> {
+		this.#released ??= Promise.allSettled(this.#locks.map((lock) => lock.release())).then((results) => {
+			const errors: Error[] = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+			const first = errors.find((error) => error instanceof LeaseLostError) ?? errors[0];
+			if (first && errors.length > 1) {
+				first.cause = new AggregateError(errors.filter((error) => error !== first));
+			}
+			return first && Promise.reject(first);
+		});
+		this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
+		return this.#released;
+	}
+
+	/** Releases the locks at the end of `await using`. Like that of a single lock, it never throws. */
+	async [Symbol.asyncDispose](): Promise<void> {
+		await Promise.all(this.#locks.map((lock) => lock[Symbol.asyncDispose]()));
+	}
+}
+
+/** The listener must not refer to the set, or forgotten locks would never be collected. */
+function forward(signal: AbortSignal, to: AbortController): void {
+	if (signal.aborted) {
+		to.abort(signal.reason);
+	}
+	signal.addEventListener("abort", () => to.abort(signal.reason));
+}

@@ -1,0 +1,161 @@
+/** A job that runs on one machine per period (SPEC.md 13.23). */
+import { randomBytes } from "node:crypto";
+import { NotGrantedError, UnsupportedError } from "./errors.js";
+import { GUARANTEED_LEASE } from "./held.js";
+import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
+import { type CalendarPeriod, type Period, periodAt } from "./period.js";
+
+const WAIT = 5000; // allows for machines that start a job at slightly different times
+
+/** What `runOnce` found. */
+export type OnceResult =
+	| { outcome: "ran" }
+	/** The client named `by` finished the job at `at`, for the period that ends at `until`. */
+	| { outcome: "skipped"; by: string; at: Date; until: Date }
+	/** Another machine runs the job now, or the key is held without a record. */
+	| { outcome: "busy" };
+
+/** What a job needs of its lock. */
+export interface JobLock {
+	readonly expiresInMs: number;
+	run(work: () => Promise<void>): Promise<void>;
+	leave(leaseMs: number, record?: string): Promise<void>;
+	release(): Promise<void>;
+}
+
+/** What a job needs of the client and the clocks. */
+export interface JobHost<L extends JobLock> {
+	readonly name: string;
+	readonly retryForMs: number;
+	wall(): number;
+	monotonic(): number;
+	sleep(ms: number): Promise<void>;
+	holder(): Promise<{ token: bigint; value: string | undefined } | null>;
+	acquire(key: string, options: AcquireOptions): Promise<L>;
+	/** Releases a record. */
+	remove(token: bigint): Promise<void>;
+}
+
+export function parseRecord(value = ""): { by: string; at: Date; until: Date } | undefined {
+	const [kind, ...fields] = value.split(" ");
+	const field = (name: string) => fields.find((text) => text.startsWith(`${name}=`))?.slice(name.length + 1) ?? "";
+	const [at, until] = [new Date(field("at")), new Date(field("until"))];
+	const isExact = at.toJSON() === field("at") && until.toJSON() === field("until");
+	return kind === "once" && isExact ? { by: field("by"), at, until } : undefined;
+}
+
+/** One call of `once`. */
+export class Job<L extends JobLock> {
+	private period: Period;
+	private readonly waitMs: number;
+	private readonly horizon: number;
+	private readonly began: number;
+
+	constructor(
+		private readonly host: JobHost<L>,
+		private readonly key: string,
+		private readonly every: number | CalendarPeriod,
+		private readonly work: (lock: L) => unknown,
+		private readonly options: OnceOptions,
+	) {
+		const now = host.wall();
+		this.period = periodAt(every, now);
+		this.waitMs = Math.min(toMs(options.waitMs ?? WAIT, "waitMs"), Math.ceil((this.period.until - now) / 2));
+		this.horizon = this.period.horizon ?? now + this.waitMs;
+		this.began = host.monotonic();
+	}
+
+	async run(): Promise<OnceResult> {
+		const { host } = this;
+		const left = () => this.began + this.waitMs - host.monotonic();
+		// Several holders can't be told by one record.
+		while ((this.options.share ?? 1) === 1) {
+			const isLast = left() <= 0;
+			const holder = await host
+				.holder()
+				.catch((error) => (error instanceof UnsupportedError ? undefined : Promise.reject(error)));
+			if (holder === undefined) {
+				break;
+			}
+			const record = parseRecord(holder?.value);
+			if (record && record.until.getTime() > this.horizon) {
+				return { outcome: "skipped", ...record };
+			}
+			if (holder && record) {
+				await host.sleep(record.until.getTime() - host.wall());
+				await host.remove(holder.token); // an outage may have extended its lease
+			} else if (holder && isLast) {
+				return { outcome: "busy" };
+			} else {
+				const lock = await this.take(Math.max(0, Math.min(left(), WAIT)), this.waitMs + host.retryForMs);
+				if (typeof lock === "object") {
+					return await this.runUnder(lock, true);
+				}
+			}
+		}
+		return await this.runWithoutRecord();
+	}
+
+	/** Takes a held key for a job that is done, or under way. */
+	private async runWithoutRecord(): Promise<OnceResult> {
+		// The wait is for other machines. It must not cut short the search for a server.
+		const retryFor = Math.min(this.host.retryForMs, this.period.leaseMs / 2 - this.waitMs);
+		for (;;) {
+			const lock = await this.take(this.waitMs, retryFor);
+			if (lock !== "unserved") {
+				return lock === "taken" ? { outcome: "busy" } : await this.runUnder(lock, false);
+			}
+		}
+	}
+
+	/** A wait that no server has served is an error once the call is `retryFor` old. */
+	private async take(waitMs: number, retryFor: number): Promise<L | "taken" | "unserved"> {
+		try {
+			return await this.host.acquire(this.key, { ...this.options, waitMs });
+		} catch (error) {
+			if (error instanceof NotGrantedError && (!error.unserved || this.host.monotonic() < this.began + retryFor)) {
+				return error.unserved ? "unserved" : "taken";
+			}
+			throw error;
+		}
+	}
+
+	private async runUnder(lock: L, records: boolean): Promise<OnceResult> {
+		const { host } = this;
+		await lock.run(async () => {
+			if (host.wall() >= this.period.until) {
+				this.period = periodAt(this.every, host.wall());
+			}
+			await this.checkLongest(records);
+			await this.work(lock);
+			const [at, until] = [new Date(host.wall()), new Date(this.period.until)];
+			if (at < until) {
+				const record = `once until=${until.toISOString()} at=${at.toISOString()} by=${host.name}`;
+				await lock.leave(until.getTime() - at.getTime(), records ? record : undefined);
+			}
+		});
+		return { outcome: "ran" };
+	}
+
+	/**
+	 * Refuses a period that exceeds the servers' longest lease, which an acquire reveals. A crash leaves that key held, so it is
+	 * taken as a reader, or else has a random name.
+	 */
+	private async checkLongest(hasShares: boolean): Promise<void> {
+		const { leaseMs } = this.period;
+		if (leaseMs <= GUARANTEED_LEASE) {
+			return;
+		}
+		const suffix = hasShares ? "#max" : `#max-${randomBytes(12).toString("base64url")}`;
+		const asked = this.host.monotonic();
+		const options = { leaseMs, renew: false, shared: hasShares, signal: this.options.signal };
+		const probe = await this.host.acquire(cut(this.key, 255 - suffix.length) + suffix, options);
+		const longest = probe.expiresInMs + this.host.monotonic() - asked;
+		void probe.release();
+		if (longest < leaseMs - 1) {
+			const what = typeof this.every === "number" ? `periodMs is ${leaseMs}` : `the period is a ${this.every.every}`;
+			const most = `the servers let a key be held for ${Math.round(longest / 1000)} s at most`;
+			throw new RangeError(`${what}, but ${most}: raise their --max-lease`);
+		}
+	}
+}

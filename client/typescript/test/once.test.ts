@@ -1,0 +1,237 @@
+/** `once` on the machine, in virtual time: SPEC.md 13.23. */
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { setImmediate as drain } from "node:timers/promises";
+import { Acquire } from "../src/acquire.js";
+import type { Conn } from "../src/conn.js";
+import { StileError } from "../src/errors.js";
+import { Delivery, type Grant, Keep, type Notify } from "../src/held.js";
+import { Job, type JobHost, type JobLock } from "../src/once.js";
+import { periodAt } from "../src/period.js";
+import { Query } from "../src/query.js";
+import { LockTable } from "../src/table.js";
+import * as wire from "../src/wire.js";
+import { dice, World } from "./world.js";
+
+test("calendar periods end as the vectors say", () => {
+	const file = new URL("../../../../protocol/testdata/vectors/periods.json", import.meta.url);
+	for (const { now, zone, every, until } of JSON.parse(readFileSync(file, "utf8"))) {
+		assert.equal(periodAt({ every, zone }, Date.parse(now)).until, Date.parse(until), `${every} at ${now} in ${zone}`);
+	}
+});
+
+const START = Date.UTC(2026, 0, 1);
+const PERIOD = 120_000;
+
+/** A server that keeps its locks through outages, as a quorum does, and whose leases stand still meanwhile. */
+class Faulty {
+	readonly world = new World(1);
+	readonly table = new LockTable(30_000);
+	isTroubled = false;
+	/** Promises were settled, so their code must run before time goes on. */
+	hasNews = false;
+	private stood = 0;
+	private isOut = false;
+
+	constructor(private readonly roll: (sides: number) => number) {
+		const server = this.world.server(1);
+		server.script = () => undefined;
+		server.read = (line, conn) => {
+			const fate = this.isTroubled && /^[AKFWRC]/.test(line) ? roll(14) : -1;
+			if (this.isOut && !/^[HP]/.test(line)) {
+				server.say(`E ${line.split(" ", 2).join(" ")} no-active`, conn);
+			} else if (fate < 0 || fate > 2) {
+				this.read(conn, line);
+			} else {
+				// The request is lost, or its answer, or the request comes late.
+				this.world.later(() => conn.fail("connection reset", this.world.now), 0);
+				if (fate > 0) {
+					this.world.later(() => this.isOut || this.read({}, line), fate === 1 ? 0 : roll(8000));
+				}
+				this.table.dropped(conn, this.now);
+			}
+		};
+	}
+
+	private get now(): number {
+		return this.world.now - this.stood;
+	}
+
+	private read(conn: object, line: string): void {
+		this.table.received(conn, line, this.now);
+		this.send();
+	}
+
+	private send(): void {
+		for (const { conn, line } of this.table.sent.splice(0)) {
+			if (this.world.server(1).conns.includes(conn as Conn)) {
+				this.world.server(1).say(line, conn as Conn);
+			}
+		}
+	}
+
+	outage(ms: number): void {
+		const server = this.world.server(1);
+		for (const conn of server.conns) {
+			this.table.dropped(conn, this.now);
+		}
+		this.isOut = true;
+		server.dials = this.roll(2) ? "refuses" : "accepts";
+		server.reset();
+		this.world.later(() => {
+			this.stood += ms;
+			this.isOut = false;
+			server.dials = "accepts";
+		}, ms);
+	}
+
+	async runUntil(end: number): Promise<void> {
+		const { world, table } = this;
+		while (world.now < end) {
+			if (this.hasNews) {
+				this.hasNews = false;
+				await drain();
+			}
+			const due = this.isOut ? end : table.next() + this.stood;
+			world.run(Math.max(0, Math.min(end, due, world.next()) - world.now));
+			if (!this.isOut) {
+				table.tick(this.now);
+				this.send();
+			}
+		}
+	}
+
+	call(begin: (notify: Notify) => void): Promise<void> {
+		return new Promise((resolve, reject) =>
+			this.world.act(() =>
+				begin((error) => {
+					this.hasNews = true;
+					return error ? reject(error) : resolve();
+				}),
+			),
+		);
+	}
+
+	sleep(ms: number): Promise<void> {
+		return this.call((notify) => this.world.later(() => notify(undefined), Math.max(0, ms)));
+	}
+
+	/** What Client and Lock do, on this clock. */
+	host(name: string, skew: number): JobHost<JobLock> {
+		const { world } = this;
+		const { machine } = world;
+		return {
+			name,
+			retryForMs: 10_000,
+			wall: () => START + world.now + skew,
+			monotonic: () => world.now,
+			sleep: (ms) => this.sleep(ms),
+			remove: (token) =>
+				this.call((notify) => new Delivery(machine, "R", "job", String(token), undefined, notify).start(world.now)).catch(
+					() => {},
+				),
+			holder: async () => {
+				let query: Query | undefined;
+				await this.call((notify) => {
+					query = new Query(machine, "W", "job", "", wire.who("job"), notify);
+					machine.begin(query, world.now);
+				});
+				const answer = query?.result?.answer;
+				return answer?.op === "W" ? { token: BigInt(answer.token), value: answer.value } : null;
+			},
+			acquire: async (key, { waitMs, leaseMs = 30_000, renew = true, shared }) => {
+				let acquire: Acquire | undefined;
+				await this.call((notify) => {
+					const wait = waitMs === undefined ? 0 : Math.ceil(waitMs) || -1;
+					acquire = new Acquire(machine, key, wait, leaseMs, notify, shared ? 0 : 1);
+					machine.begin(acquire, world.now);
+				});
+				return this.lock(acquire?.grant as Grant, renew);
+			},
+		};
+	}
+
+	private lock(grant: Grant, renew: boolean): JobLock {
+		const { world } = this;
+		let isLeft = false;
+		const release = () => this.call((notify) => grant.release(grant.delivery(notify), world.now)).catch(() => {});
+		grant.hold(renew, () => {});
+		return {
+			expiresInMs: grant.expires - world.now,
+			release,
+			run: (work) => work().finally(() => isLeft || release()),
+			leave: (leaseMs, record) => {
+				isLeft = true;
+				return this.call((notify) => grant.finish(new Keep(grant, leaseMs, notify, record), 10_000, world.now));
+			},
+		};
+	}
+}
+
+test("in 2,000 periods with outages, lost and late packets and failing jobs, each period has exactly one success", async () => {
+	const roll = dice(7);
+	const faulty = new Faulty(roll);
+	const { world } = faulty;
+	const seen = new Set<string>();
+	for (let n = 0; n < 2000; n++) {
+		const begins = n * PERIOD + 10_000;
+		const ran: string[] = [];
+		const skippedFor: string[] = [];
+		let pending = 0;
+		// Cron starts each machine by its own clock. The last one comes when the trouble is over, and repeats what has failed.
+		const ask = async (name: string, after: number, isLast = false) => {
+			pending++;
+			const skew = roll(2000) - 1000;
+			await faulty.sleep(after);
+			const work = async () => {
+				await faulty.sleep(roll(8) ? roll(300) : 11_000);
+				if (!isLast && roll(4) === 0) {
+					throw new StileError("disk full");
+				}
+				ran.push(name);
+			};
+			const every = begins + PERIOD - world.now;
+			try {
+				const result = await new Job(faulty.host(name, skew), "job", every, work, {}).run();
+				seen.add(result.outcome);
+				if (result.outcome === "skipped") {
+					skippedFor.push(result.by);
+				}
+			} catch (error) {
+				assert.ok(error instanceof StileError && !isLast, `period ${n}: ${error}`);
+				seen.add(error.name);
+			}
+			pending--;
+		};
+		await faulty.runUntil(begins);
+		faulty.isTroubled = true;
+		const asks = [ask(`a${n}`, 0), ask(`b${n}`, roll(500)), ask(`c${n}`, 90_000, true)];
+		world.later(() => {
+			faulty.isTroubled = false;
+		}, 25_000);
+		if (roll(3) === 0) {
+			// A short outage hits the job, and a long one stretches the record's lease into the next period.
+			const isEarly = roll(2) === 0;
+			world.later(() => faulty.outage(isEarly ? roll(3000) : 15_000), isEarly ? roll(600) : 103_000);
+		}
+		await faulty.runUntil(begins + PERIOD - 1000);
+		assert.equal(pending, 0, `period ${n}`);
+		await Promise.all(asks);
+		assert.equal(ran.length, 1, `period ${n}: ${ran}`);
+		assert.ok(
+			skippedFor.every((by) => by === ran[0]),
+			`period ${n}: skipped for ${skippedFor}`,
+		);
+		const finished = new Set<string>();
+		for (const { line } of world.received.splice(0)) {
+			const [op, , token = ""] = line.split(" ");
+			assert.ok(!((op === "R" || op === "K") && finished.has(token)), `period ${n}: ${line} after F`);
+			finished.add(op === "F" ? token : "");
+		}
+	}
+	assert.ok(
+		["ran", "skipped", "busy", "NoConnectionError"].every((outcome) => seen.has(outcome)),
+		[...seen].join(),
+	);
+});
