@@ -42,6 +42,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	/** The call's place in `order.unsent`. */
 	private readonly turn: Timer;
 	private wasSent = false;
+	private awaitedBarrier = false;
 	private unconfirmed: Grant | undefined;
 	/** Requests with the same nonce that are pending on connections that fell silent. The first grant counts. */
 	private readonly asked = new Set<Request>();
@@ -186,7 +187,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		for (const request of earlier) {
 			const follows = request.conn === chosen && chosen.hasRoom && (!request.probes || request.barrier === "impossible");
 			if (request.barrier !== "passed" && !follows) {
-				awaits = true;
+				awaits = this.awaitedBarrier = true;
 				if (request.barrier === "none") {
 					this.order.sendBarrier(request, this.machine.nonce(), now);
 				}
@@ -223,7 +224,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	private send(conn: Conn, now: number): void {
 		let { waitMs } = this;
-		if (waitMs > 0) {
+		// A quick barrier takes nothing off the caller's limit (SPEC.md 13.6). The answer still has half of its grace.
+		const isWhole = this.awaitedBarrier && !this.wasSent && now < this.deadline - waitMs + Math.min(waitMs, ANSWER_GRACE / 2);
+		if (waitMs > 0 && !isWhole) {
 			waitMs = Math.ceil(Math.round((this.deadline - now) * 1000) / 1000);
 			if (waitMs <= 0) {
 				this.timeOut(true, now); // 0 would be no limit

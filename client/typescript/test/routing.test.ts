@@ -119,6 +119,17 @@ test("a try beside a long wait gets its answer at once, and the calls that follo
 	assert.deepEqual(conns, [0, 0, 0, 1]);
 });
 
+test("a barrier doesn't change the limit that the server gets", () => {
+	const { world } = cluster(1);
+	world.acquire("door");
+	world.acquire("door", { wait: 500 });
+	world.run(50);
+	assert.deepEqual(
+		world.seen("AC").map((line) => line.slice(3).replace(/ nonce.*/, "")),
+		["A door 0 30", "C door", "A door 0.5 30"],
+	);
+});
+
 test("without nonces a call follows, or waits for the earlier calls of its key", () => {
 	const world = new World(1, {}, (one) => {
 		one.script = (line) => (line.startsWith("H") ? "H 1 10.0.0.1:5625 keep" : undefined);
