@@ -159,7 +159,12 @@ async function reply(asked: Asked): Promise<void> {
 			line = { error: "cancelled", outcome: "maybe" };
 		} else if (error instanceof stile.StileError) {
 			const code = error instanceof stile.RefusedError ? { code: error.code } : {};
-			line = { error: KINDS.get(error.constructor) ?? "other", outcome: error.mayHaveHappened ? "maybe" : "no", text, ...code };
+			line = {
+				error: KINDS.get(error instanceof stile.RefusedError ? stile.RefusedError : error.constructor) ?? "other",
+				outcome: error.mayHaveHappened ? "maybe" : "no",
+				text,
+				...code,
+			};
 		} else if (error instanceof TypeError || error instanceof RangeError) {
 			line = { error: "bad_argument", outcome: "no", text };
 		} else {

@@ -7,6 +7,7 @@ import { Driver, type Log } from "./driver.js";
 import { CONNECT_TIMEOUT } from "./endpoint.js";
 import {
 	ClosedError,
+	ForbiddenError,
 	LeaseLostError,
 	NotGrantedError,
 	RefusedError,
@@ -321,7 +322,7 @@ export class Client implements AsyncDisposable {
 	 * Yields the present holder of the key, or null, and then each change. It may miss holders that came and went. It outlasts
 	 * any outage, and ends when the client is closed (SPEC.md 13.20).
 	 *
-	 * @throws the reason of `options.signal`; UnsupportedError; NoConnectionError or RefusedError if the secret is refused
+	 * @throws the reason of `options.signal`; UnsupportedError; ForbiddenError; NoConnectionError if the secret is refused
 	 */
 	async *watch(key: string, options: HolderOptions = {}): AsyncGenerator<Holder | null, void> {
 		checkOptions(options, ["signal"]);
@@ -335,7 +336,7 @@ export class Client implements AsyncDisposable {
 				holder = await this.#holder(bytes, told, stop);
 				pauses = new LeadPauses();
 			} catch (error) {
-				const isRefused = error instanceof RefusedError && error.code !== "queue-full";
+				const isRefused = error instanceof RefusedError && !["queue-full", "over-quota"].includes(error.code);
 				if (stop.aborted) {
 					break;
 				}
@@ -370,7 +371,7 @@ export class Client implements AsyncDisposable {
 	 * to 30 seconds while terms are shorter than 30 seconds.
 	 *
 	 * @throws the reason of `options.signal`; UnsupportedError if the servers don't support shares or values;
-	 * TypeError or RangeError
+	 * ForbiddenError; TypeError or RangeError
 	 */
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
 		const { signal } = options;
@@ -386,7 +387,7 @@ export class Client implements AsyncDisposable {
 				this.#terms.add(term);
 				await term.finally(() => this.#terms.delete(term));
 			} catch (error) {
-				const isFinal = [UnsupportedError, TypeError, RangeError].some((kind) => error instanceof kind);
+				const isFinal = [UnsupportedError, ForbiddenError, TypeError, RangeError].some((kind) => error instanceof kind);
 				if (began === undefined && isFinal) {
 					throw error;
 				}

@@ -78,6 +78,12 @@ export class RefusedError extends StileError {
 	}
 }
 
+/** The client's account has no right to this key (SPEC.md 10.5). Its `name` stays "RefusedError". */
+export class ForbiddenError extends RefusedError {}
+
+/** The client's account holds or waits for as much as it may. A later call can succeed. Its `name` stays "RefusedError". */
+export class OverQuotaError extends RefusedError {}
+
 /** The server does not support this feature. */
 export class UnsupportedError extends StileError {
 	declare name: "UnsupportedError";
@@ -110,6 +116,8 @@ brand({
 	NoActiveError,
 	UndeliveredError,
 	RefusedError,
+	ForbiddenError,
+	OverQuotaError,
 	UnsupportedError,
 	TooManyCallsError,
 	ClosedError,

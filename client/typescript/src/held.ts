@@ -2,7 +2,15 @@
 
 import type { Conn, Level, Owner, Request } from "./conn.js";
 import { pauseAfter, RECONNECT_EVERY } from "./endpoint.js";
-import { LeaseLostError, RefusedError, type StileError, UndeliveredError, UnsupportedError } from "./errors.js";
+import {
+	ForbiddenError,
+	LeaseLostError,
+	OverQuotaError,
+	RefusedError,
+	type StileError,
+	UndeliveredError,
+	UnsupportedError,
+} from "./errors.js";
 import { type Pool, Turns } from "./pool.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
@@ -18,7 +26,8 @@ const RETRYABLE = new Set(["no-active", "stopping", "limit", "queue-full"]);
 export function refused(answer: wire.Answer, what: string, mayHaveHappened: boolean): RefusedError {
 	const text = wire.reason(answer);
 	const code = wire.show(answer.code);
-	return new RefusedError(`${what}: refused: ${text}`, mayHaveHappened || !wire.hadNoEffect(answer.code), code);
+	const Kind = code === "forbidden" ? ForbiddenError : code === "over-quota" ? OverQuotaError : RefusedError;
+	return new Kind(`${what}: refused: ${text}`, mayHaveHappened || !wire.hadNoEffect(answer.code), code);
 }
 
 /** What a held lock and its requests need of the machine. */
@@ -270,7 +279,7 @@ export class Grant {
 		if (keep.error && !keep.notify) {
 			// No caller waits for a background renewal, so its error is logged.
 			this.renews &&= !(keep.error instanceof UnsupportedError);
-			this.pauseUntil = now + RESEND;
+			this.pauseUntil = now + (keep.error instanceof ForbiddenError ? RECONNECT_EVERY : RESEND);
 			this.machine.log("warn", `${this.name} cannot be renewed: ${keep.error.message}`);
 		}
 		this.keeps[0]?.step(now);

@@ -31,7 +31,10 @@ const MAX_TOKEN = "18446744073709551615";
 
 /** The codes that say that a request changed nothing. Any other, also an unknown one, may have had an effect. */
 const NO_EFFECT = new Set(
-	"bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping no-room".split(" "),
+	[
+		"bad-request bad-key unknown-op not-held spent queue-full limit unauthorized version no-active stopping",
+		"no-room forbidden over-quota",
+	].flatMap((codes) => codes.split(" ")),
 );
 
 export const hadNoEffect = (code: string): boolean => NO_EFFECT.has(code);

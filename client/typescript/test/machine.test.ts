@@ -759,3 +759,25 @@ test("a wait that ends before it is sent does not call the key taken", () => {
 	world.server(1).reset();
 	assert.ok(caller.error instanceof errors.NotGrantedError && caller.error.unserved);
 });
+
+test("a forbidden renewal is repeated slowly", () => {
+	const world = new World(1, {}, (one) => {
+		one.script = but("K", () => "E K door forbidden");
+	});
+	const holder = world.acquire("door", { renews: true });
+	world.run(31_000);
+	assert.equal(world.seen("K").length, 7);
+	near(holder.lostAt, 30_010);
+});
+
+test("the error has the text of a server that allows no more connections", () => {
+	for (const hello of ["", "H 1 10.0.0.1:5625 resume\n"]) {
+		const world = new World(1, {}, (one) => {
+			one.script = but("H", () => `${hello}E ? ? limit account shop has 5 connections`);
+		});
+		const caller = world.acquire("door");
+		world.run(11_000);
+		assert.ok(caller.error instanceof errors.NoConnectionError);
+		assert.match(caller.error.message, /account shop has 5 connections/);
+	}
+});

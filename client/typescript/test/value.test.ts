@@ -4,7 +4,16 @@ import { readFileSync } from "node:fs";
 import net from "node:net";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Client, connect, LeaseLostError, NotGrantedError, UnsupportedError } from "../src/index.js";
+import {
+	type Client,
+	connect,
+	ForbiddenError,
+	LeaseLostError,
+	NotGrantedError,
+	OverQuotaError,
+	RefusedError,
+	UnsupportedError,
+} from "../src/index.js";
 import { parseRecord } from "../src/once.js";
 import { Query } from "../src/query.js";
 import { parseSecretFile } from "../src/secret.js";
@@ -258,4 +267,22 @@ test("once tells ran, skipped and busy apart", async () => {
 		world.other.once("job", { every: "day", zone: "Mars/Olympus" }, () => {}),
 		RangeError,
 	);
+});
+
+test("lead and watch go on after over-quota, and end with forbidden", async () => {
+	let asked = 0;
+	using server = await scripted((line) => {
+		const refusal = () => `E ${line.split(" ", 2).join(" ")} ${asked++ % 2 ? "forbidden" : "over-quota"} account shop`;
+		return line.startsWith("H") ? "H 1 a:1 value" : /^[AW]/.test(line) ? refusal() : line;
+	});
+	await using locks = connect(server.address, patient);
+	const is = (Kind: typeof RefusedError) => (error: unknown) =>
+		error instanceof Kind && error instanceof RefusedError && !error.mayHaveHappened && /"k".*account shop/.test(error.message);
+	await assert.rejects(
+		locks.lead("k", () => {}),
+		is(ForbiddenError),
+	);
+	await assert.rejects(locks.watch("k").next(), is(ForbiddenError));
+	assert.equal(asked, 4);
+	await assert.rejects(locks.acquire("k"), is(OverQuotaError));
 });
