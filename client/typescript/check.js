@@ -60,7 +60,7 @@ try {
 	run(join(modules, ".bin", "tsc"), project);
 	run("node readme.js", project);
 
-	run("npm ci --prefer-offline --ignore-scripts --no-audit --no-fund", "test/runners");
+	run("npm install --no-save --prefer-offline --ignore-scripts --no-audit --no-fund", "test/runners");
 	cpSync(join(project, "node_modules/stile-lock"), "test/runners/node_modules/stile-lock", { recursive: true });
 	run("npm test", "test/runners");
 } finally {
