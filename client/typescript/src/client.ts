@@ -274,7 +274,7 @@ export class Client implements AsyncDisposable {
 		const lock = await this.#call(
 			options.signal,
 			(notify) => new Query(machine, "K", bytes, digits, wire.keep(bytes, digits, leaseMs), notify),
-			({ result }) => {
+			({ result, mayHaveHappened }) => {
 				if (result?.answer.op !== "K") {
 					return new LeaseLostError(`resume of "${key}": the token ${digits} doesn't hold it`);
 				}
@@ -283,6 +283,9 @@ export class Client implements AsyncDisposable {
 				}
 				const grant = new Grant(machine, result.request.conn, bytes, digits, result.answer.leaseMs);
 				grant.lease(result.request.sent, result.answer.leaseMs);
+				if (mayHaveHappened) {
+					grant.keepUnanswered(result.answer.leaseMs); // an earlier copy may still arrive
+				}
 				return new Lock(this.#driver, grant, key, options.shared ?? false, options.renew ?? true, false);
 			},
 		);
