@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use std::{io, process, thread};
 
 use serde_json::{Value, json};
-use stile_lock::{Client, Error, ErrorKind, Lock, Result};
+use stile_lock::{Acquire, Client, Error, ErrorKind, Holder, Lock, Locks, Outcome, Result};
 use tokio::sync::mpsc;
 use tokio::task::{AbortHandle, LocalSet, spawn_local};
 
@@ -17,6 +17,7 @@ struct Testee {
     calls: RefCell<HashMap<Value, AbortHandle>>,
     /// Each lock with the task that reports its loss.
     locks: RefCell<HashMap<Value, (Lock, AbortHandle)>>,
+    groups: RefCell<HashMap<Value, Locks>>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -26,7 +27,8 @@ async fn main() {
         "client": "stile-rust",
         "version": env!("CARGO_PKG_VERSION"),
         "profiles": [
-            "core", "keep", "ping", "hello", "resume", "share", "secret", "limits", "block", "forget"
+            "core", "keep", "ping", "hello", "resume", "share", "value", "secret",
+            "limits", "block", "forget"
         ],
     });
     println!("{handshake}");
@@ -62,13 +64,29 @@ impl Testee {
     }
 
     async fn execute(self: Rc<Self>, request: Value) -> Result<Value> {
-        let lock = &request["lock"];
+        let (lock, key) = (&request["lock"], request["key"].as_str().unwrap_or_default());
         match request["do"].as_str().unwrap_or_default() {
             "dial" => _ = self.client.set(dial(&request).await?),
             "acquire" => return self.acquire(&request).await,
             "keep" => return self.keep(lock, millis(&request["lease_ms"])).await,
             "lock" => return Ok(self.state(lock)),
-            "release" => self.take(lock).release().await?,
+            "release" => {
+                let group = self.groups.borrow_mut().remove(lock);
+                match group {
+                    Some(group) => group.release().await?,
+                    None => self.take(lock).release().await?,
+                }
+            }
+            "acquire_all" => self.acquire_all(&request).await?,
+            "holder" => return self.client().holder(key).await.map(describe_holder),
+            "watch" => {
+                let (mut watch, mut seen) = (self.client().watch(key), Vec::new());
+                while request["count"] != seen.len() {
+                    seen.push(describe_holder(watch.next().await?));
+                }
+                return Ok(json!({"ok": true, "seen": seen}));
+            }
+            "once" => return self.once(&request).await,
             "forget" => drop(self.take(lock)),
             "cancel" => self.calls.borrow()[&request["call"]].abort(),
             "close" => self.client().close().await,
@@ -78,17 +96,50 @@ impl Testee {
         Ok(json!({"ok": true}))
     }
 
-    async fn acquire(&self, request: &Value) -> Result<Value> {
-        let key = request["key"].as_str().unwrap_or_default();
-        let mut acquire = self.client().acquire(key).auto_renew(request["renew"] == true);
-        if request["wait_ms"] == -1 {
-            acquire = acquire.wait(Duration::ZERO);
-        } else if let Some(wait) = millis(&request["wait_ms"]) {
+    fn prepare(&self, request: &Value) -> Acquire {
+        let mut acquire = self.client().acquire(request["key"].as_str().unwrap_or_default());
+        if let Some(wait) = wait(request) {
             acquire = acquire.wait(wait);
         }
         if let Some(lease) = millis(&request["lease_ms"]) {
             acquire = acquire.lease(lease);
         }
+        let hex = request["value"].as_str().unwrap_or_default();
+        let byte = |i| u8::from_str_radix(&hex[i..i + 2], 16).expect("the suite sends hexadecimal");
+        acquire.value((0..hex.len()).step_by(2).map(byte).collect::<Vec<_>>())
+    }
+
+    async fn acquire_all(&self, request: &Value) -> Result<()> {
+        let keys = request["keys"].as_array().into_iter().flatten().filter_map(Value::as_str);
+        let mut acquire = self.client().acquire_all(keys);
+        if let Some(wait) = wait(request) {
+            acquire = acquire.wait(wait);
+        }
+        if let Some(lease) = millis(&request["lease_ms"]) {
+            acquire = acquire.lease(lease);
+        }
+        let group = acquire.await?;
+        self.groups.borrow_mut().insert(request["id"].clone(), group);
+        Ok(())
+    }
+
+    async fn once(&self, request: &Value) -> Result<Value> {
+        // `None` is the failure of the job.
+        let job = async |_: &Lock| if request["fail"] == true { Err(None) } else { Ok(()) };
+        let period = millis(&request["period_ms"]).unwrap_or_default();
+        Ok(match self.prepare(request).once_per(period, job).await {
+            Ok(Outcome::Ran(())) => json!({"ok": true, "result": "ran"}),
+            Ok(Outcome::Skipped(record)) => {
+                json!({"ok": true, "result": "skipped", "by": record.by})
+            }
+            Ok(Outcome::Unrecorded((), error)) | Err(Some(error)) => return Err(error),
+            Ok(_) => json!({"ok": true, "result": "busy"}),
+            Err(None) => json!({"error": "other", "outcome": "no", "text": "the job failed"}),
+        })
+    }
+
+    async fn acquire(&self, request: &Value) -> Result<Value> {
+        let acquire = self.prepare(request).auto_renew(request["renew"] == true);
         let lock = match request["share"].as_u64() {
             None => acquire.await?,
             Some(0) => acquire.shared().await?,
@@ -152,6 +203,22 @@ async fn dial(request: &Value) -> Result<Client> {
 fn millis(value: &Value) -> Option<Duration> {
     // A `Duration` has no sign. A negative number wraps, as it would in a careless caller.
     value.as_i64().filter(|&ms| ms != 0).map(|ms| Duration::from_millis(ms.cast_unsigned()))
+}
+
+fn wait(request: &Value) -> Option<Duration> {
+    if request["wait_ms"] == -1 { Some(Duration::ZERO) } else { millis(&request["wait_ms"]) }
+}
+
+fn describe_holder(holder: Option<Holder>) -> Value {
+    let Some(holder) = holder else { return json!({"ok": true, "held": false}) };
+    json!({
+        "ok": true,
+        "held": true,
+        "token": holder.token.to_string(),
+        "holders": holder.holders,
+        "expires_in_ms": holder.lease.as_secs_f64() * 1000.0,
+        "value": holder.value.iter().map(|byte| format!("{byte:02x}")).collect::<String>(),
+    })
 }
 
 fn describe(error: &Error) -> Value {

@@ -6,7 +6,7 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use crate::key::validate_key;
-use crate::machine::Options;
+use crate::machine::{Options, Purpose};
 use crate::shared::Call;
 use crate::{Client, Error, ErrorKind, Lock, Result, wire};
 
@@ -39,6 +39,7 @@ use crate::{Client, Error, ErrorKind, Lock, Result, wire};
 pub struct Acquire<C = Client> {
     pub(crate) client: Client,
     pub(crate) key: Arc<str>,
+    pub(crate) value: Arc<[u8]>,
     pub(crate) options: Options,
     pub(crate) kind: PhantomData<C>,
 }
@@ -52,8 +53,9 @@ impl<C> Acquire<C> {
             renew: true,
             leader: false,
             scoped: false,
+            purpose: Purpose::Lock,
         };
-        Self { client, key: key.into(), options, kind: PhantomData }
+        Self { client, key: key.into(), value: Arc::default(), options, kind: PhantomData }
     }
 
     /// Limits the time in the queue. By default there is no limit. Zero tries once.
@@ -92,6 +94,13 @@ impl<C> Acquire<C> {
         self
     }
 
+    /// Sets what [`Client::holder`] and [`Client::watch`] tell others about this holder, such as its
+    /// address: text or bytes, 255 at most. Every client and every operator can read it.
+    pub fn value(mut self, value: impl AsRef<[u8]>) -> Self {
+        self.value = value.as_ref().into();
+        self
+    }
+
     /// Sets whether the client renews the lease after each third of it. The default is `true`.
     ///
     /// With `false` the lease runs out unless you call [`Lock::keep`].
@@ -124,14 +133,45 @@ impl Acquire {
         }
     }
 
-    fn start(&self) -> Result<Call> {
-        self.validate().map_err(|error| error.context("acquire", &self.key))?;
-        let key = Arc::clone(&self.key);
-        Ok(self.client.shared().call(|machine, call| machine.acquire(call, key, self.options)))
+    /// Takes over a lock that its holder has [detached](Lock::detach), and renews it at once.
+    ///
+    /// `lease` and `auto_renew` apply. For a share, repeat `share` or `shared`, so that the guard
+    /// [knows](Lock::is_shared). The grant keeps its value.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::LeaseLost`] if the key is not held with this token. Otherwise those of
+    /// [`Acquire`] about servers and input.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future releases the lock if a server has confirmed it meanwhile.
+    #[doc(alias = "adopt")]
+    pub async fn resume(mut self, token: u64) -> Result<Lock> {
+        if token == 0 {
+            return Err(Error::invalid("no grant has the token 0").context("resume", &self.key));
+        }
+        (self.options.purpose, self.options.wait) = (Purpose::Resume(token), None);
+        self.value("").await
     }
 
-    fn validate(&self) -> Result<()> {
+    pub(crate) fn start(&self) -> Result<Call> {
+        self.validate().map_err(|error| error.context(self.options.purpose.name(), &self.key))?;
+        let (key, value) = (Arc::clone(&self.key), Arc::clone(&self.value));
+        Ok(self
+            .client
+            .shared()
+            .call(|machine, call| machine.acquire(call, key, value, self.options)))
+    }
+
+    pub(crate) fn validate(&self) -> Result<()> {
         validate_key(&self.key)?;
+        if self.value.len() > wire::MAX_VALUE {
+            let length = self.value.len();
+            return Err(Error::invalid(format!(
+                "the value has {length} bytes: expected 255 at most"
+            )));
+        }
         if self.options.holders.is_some_and(|permits| !(1..=wire::MAX_SHARE).contains(&permits)) {
             return Err(Error::invalid("a share must have 1 to 9999 permits"));
         }

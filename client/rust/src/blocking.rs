@@ -26,7 +26,9 @@ use std::thread::{self, Thread};
 use std::time::Duration;
 
 use crate::scoped::unless;
-use crate::{Acquire, Builder, Error, Lock, Result};
+use crate::{
+    Acquire, AcquireAll, Builder, Error, ErrorKind, Holder, Lock, Locks, Outcome, Period, Result,
+};
 
 /// The blocking form of [`crate::Client`]. For options, see [`Builder::connect_blocking`].
 ///
@@ -44,6 +46,31 @@ impl Client {
     /// `once`.
     pub fn acquire(&self, key: impl AsRef<str>) -> Acquire<Self> {
         Acquire::new(self.0.clone(), key.as_ref())
+    }
+
+    /// Prepares to acquire several keys. Finish with [`lock`](AcquireAll::lock), `if_free` or `run`.
+    pub fn acquire_all(&self, keys: impl IntoIterator<Item: AsRef<str>>) -> AcquireAll<Self> {
+        AcquireAll::new(self.0.clone(), keys)
+    }
+
+    /// The blocking form of [`crate::Client::holder`].
+    pub fn holder(&self, key: impl AsRef<str>) -> Result<Option<Holder>> {
+        block_on(self.0.holder(key))
+    }
+
+    /// The blocking form of [`crate::Client::watch`]. The iterator ends after an error, and when
+    /// the client is closed.
+    pub fn watch<K: AsRef<str>>(
+        &self,
+        key: K,
+    ) -> impl Iterator<Item = Result<Option<Holder>>> + use<K> {
+        let mut watch = Some(self.0.watch(key));
+        std::iter::from_fn(move || match block_on(watch.as_mut()?.next()) {
+            Err(error) => {
+                watch.take().filter(|_| error.kind() != ErrorKind::Closed).map(|_| Err(error))
+            }
+            holder => Some(holder),
+        })
     }
 
     /// The blocking form of [`crate::Client::close`]. It also ends the waits of other threads.
@@ -92,8 +119,52 @@ impl Acquire<Client> {
         block_on(self.into_async().once(period, async |lock| work(lock)))
     }
 
+    /// Runs `work` on one machine per `period`, and tells what became of it.
+    pub fn once_per<T, E: From<Error>>(
+        self,
+        period: impl Into<Period>,
+        work: impl FnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<Outcome<T>, E> {
+        block_on(self.into_async().once_per(period, async |lock| work(lock)))
+    }
+
+    /// Takes over a lock that its holder has [detached](Lock::detach).
+    pub fn resume(self, token: u64) -> Result<Lock> {
+        block_on(self.into_async().resume(token))
+    }
+
     fn into_async(self) -> Acquire {
-        Acquire { client: self.client, key: self.key, options: self.options, kind: PhantomData }
+        let Self { client, key, value, options, .. } = self;
+        Acquire { client, key, value, options, kind: PhantomData }
+    }
+}
+
+/// The final methods for a [`blocking::Client`](Client).
+impl AcquireAll<Client> {
+    /// Waits for the locks and returns them.
+    pub fn lock(self) -> Result<Locks> {
+        block_on(self.into_async())
+    }
+
+    /// Returns the locks, or `None` if others hold one of them.
+    pub fn if_free(self) -> Result<Option<Locks>> {
+        block_on(self.into_async().if_free())
+    }
+
+    /// Acquires the locks, runs `work`, and releases them. Fails if one was lost meanwhile.
+    pub fn run<T, E: From<Error>>(self, work: impl FnOnce(&Locks) -> Result<T, E>) -> Result<T, E> {
+        block_on(self.into_async().run(async |locks| work(locks)))
+    }
+
+    fn into_async(self) -> AcquireAll {
+        AcquireAll { keys: self.keys, each: self.each.into_async() }
+    }
+}
+
+impl Locks {
+    /// The blocking form of [`release`](Self::release).
+    pub fn blocking_release(self) -> Result<()> {
+        block_on(self.release())
     }
 }
 

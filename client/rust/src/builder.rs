@@ -162,7 +162,7 @@ impl Builder {
         } else {
             Instant::now
         };
-        let shared = Shared::new(Machine::new(self.settings(random)?), clock);
+        let shared = Shared::new(Machine::new(self.settings(random)?), clock, dialer.wall_clock());
         let connected = shared.call(Machine::connect);
         let driver = Driver::new(Arc::clone(&shared), dialer);
         let thread = match runtime {

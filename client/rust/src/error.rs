@@ -33,9 +33,9 @@ pub enum ErrorKind {
     NoActive,
     /// A server refused the request. [`Error::code`] says why.
     Refused,
-    /// No server confirmed a release within 5 seconds. The lock ends with its lease at the latest.
+    /// No server confirmed a release or a record in time. The lock ends with its lease at the latest.
     Undelivered,
-    /// The servers lack a feature that the call needs, such as shares.
+    /// The servers lack a feature that the call needs, such as shares or values.
     Unsupported,
     /// The client was closed, its runtime has shut down, or it belongs to the parent of a `fork`.
     Closed,
@@ -54,8 +54,20 @@ impl Error {
     }
 
     /// Returns the code of a [refusal](ErrorKind::Refused), such as `queue-full` (SPEC.md 5.3).
+    /// [`NoConnection`](ErrorKind::NoConnection) has one if a server has refused the hello.
     pub fn code(&self) -> Option<&str> {
         self.code.as_deref()
+    }
+
+    /// Returns whether the client's account has no right to the key (SPEC.md 10.5).
+    pub fn is_forbidden(&self) -> bool {
+        self.code() == Some("forbidden")
+    }
+
+    /// Returns whether the client's account holds or waits for as much as it may. A later call may
+    /// succeed.
+    pub fn is_over_quota(&self) -> bool {
+        self.code() == Some("over-quota")
     }
 
     /// Returns `false` if the request certainly changed nothing at the servers (SPEC.md 13.14).
@@ -89,6 +101,16 @@ impl Error {
     /// Puts the operation and its key before the message.
     pub(crate) fn context(mut self, operation: &str, key: &str) -> Self {
         self.message = format!("{operation} {key:?}: {}", self.message);
+        self
+    }
+
+    pub(crate) fn and(mut self, other: Self) -> Self {
+        self.message += &format!("; {other}");
+        self.uncertain_if(other.may_have_happened)
+    }
+
+    pub(crate) fn with_code(mut self, code: Option<&str>) -> Self {
+        self.code = code.map(Box::from);
         self
     }
 

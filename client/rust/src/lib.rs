@@ -5,13 +5,17 @@
 
 mod acquire;
 mod address;
+mod all;
 mod builder;
 mod client;
 mod driver;
 mod error;
+mod holder;
 mod key;
 mod lock;
 mod machine;
+mod once;
+mod period;
 mod scoped;
 mod secret;
 mod shared;
@@ -27,8 +31,12 @@ pub mod fence;
 mod tests;
 
 pub use crate::acquire::{Acquire, AcquireFuture};
+pub use crate::all::{AcquireAll, Locks};
 pub use crate::builder::Builder;
 pub use crate::client::Client;
 pub use crate::error::{Error, ErrorKind, Result};
+pub use crate::holder::{Holder, Watch};
 pub use crate::key::key_of;
 pub use crate::lock::Lock;
+pub use crate::once::{Outcome, Record};
+pub use crate::period::Period;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use crate::acquire::validate_duration;
 use crate::machine::Id;
+use crate::shared::Call;
 use crate::{Client, Error, Result};
 
 /// A lock that this program holds. The client renews its lease in the background.
@@ -19,7 +20,7 @@ use crate::{Client, Error, Result};
 #[must_use = "dropping the guard releases the lock"]
 pub struct Lock {
     pub(crate) client: Client,
-    id: Id,
+    pub(crate) id: Id,
     key: Arc<str>,
     token: u64,
     shared: bool,
@@ -57,7 +58,7 @@ impl Lock {
     ///
     /// This reads the clock and asks no server, so it is right even after the runtime was blocked.
     pub fn is_held(&self) -> bool {
-        self.client.shared().lock_now().machine.check(self.id).is_ok()
+        self.client.shared().lock_now().machine.check_own(self.id).is_ok()
     }
 
     /// Returns the length of the lease that a server granted last. It may be less than you asked.
@@ -71,7 +72,7 @@ impl Lock {
     pub fn expires(&self) -> Option<Instant> {
         let shared = self.client.shared();
         let machine = &mut shared.lock_now().machine;
-        machine.check(self.id).ok()?;
+        machine.check_own(self.id).ok()?;
         Some(shared.epoch + machine.grant(self.id).expires)
     }
 
@@ -97,16 +98,7 @@ impl Lock {
     ///
     /// Dropping the future has no effect on the lock.
     pub fn lost(&self) -> impl Future<Output = Error> + Send + use<> {
-        let (shared, id) = (Arc::clone(self.client.shared()), self.id);
-        let mut watch = shared.call(|machine, call| machine.watch(call, id));
-        poll_fn(move |cx| {
-            // After a stall, this task may run before the driver has noticed the time.
-            let held = shared.lock_now().machine.check(id);
-            match (Pin::new(&mut watch).poll(cx), held) {
-                (Poll::Ready(Err(error)), _) | (_, Err(error)) => Poll::Ready(error),
-                _ => Poll::Pending,
-            }
-        })
+        any_lost(&self.client, [self.id])
     }
 
     /// Renews the lease, so that it ends `lease` from now. Later renewals use this length, too.
@@ -141,17 +133,54 @@ impl Lock {
     /// The release goes on in the background if the future is dropped, even before its first poll.
     #[doc(alias = "unlock")]
     pub async fn release(mut self) -> Result<()> {
-        let confirmed = self.client.shared().call(|machine, call| {
+        self.start_release().await
+    }
+
+    pub(crate) fn start_release(&mut self) -> Call {
+        self.client.shared().call(|machine, call| {
             self.released = true;
             machine.release(self.id, Some(call));
-        });
-        confirmed.await
+        })
+    }
+
+    /// Gives the lock up without a release, and returns the key and the token with which another
+    /// process can [`resume`](crate::Acquire::resume) it. That must happen before the lease ends.
+    ///
+    /// From now on this client sends nothing for the lock, also when the guard is dropped or `run`
+    /// ends. [`is_held`](Self::is_held) is `false`, but the lock does not count as lost.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`lost`](Self::lost) if the lock is lost already.
+    pub fn detach(&self) -> Result<(String, u64)> {
+        self.client.shared().input(|machine| machine.detach(self.id))?;
+        Ok((self.key().into(), self.token))
     }
 
     /// Leaves the key locked for `lease` from now, even if this program ends earlier.
-    pub(crate) async fn detach(self, lease: Duration) -> Result<()> {
-        self.client.shared().call(|machine, call| machine.detach(call, self.id, lease)).await
+    pub(crate) async fn leave(self, lease: Duration, record: Option<Vec<u8>>) -> Result<()> {
+        self.client.shared().call(|machine, call| machine.leave(call, self.id, lease, record)).await
     }
+}
+
+/// Waits until one of the locks is not held any more.
+pub(crate) fn any_lost<I>(client: &Client, locks: I) -> impl Future<Output = Error> + Send + use<I>
+where
+    I: AsRef<[Id]> + Send,
+{
+    let shared = Arc::clone(client.shared());
+    let mut watch =
+        shared.call(|machine, call| locks.as_ref().iter().for_each(|&id| machine.watch(call, id)));
+    poll_fn(move |cx| {
+        // After a stall, this task may run before the driver has noticed the time.
+        let mut state = shared.lock_now();
+        let held = locks.as_ref().iter().try_for_each(|&id| state.machine.check(id));
+        drop(state);
+        match (Pin::new(&mut watch).poll(cx), held) {
+            (Poll::Ready(Err(error)), _) | (_, Err(error)) => Poll::Ready(error),
+            _ => Poll::Pending,
+        }
+    })
 }
 
 impl Drop for Lock {

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::process;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
-use std::time::Instant;
+use std::time::{Instant, SystemTime};
 
 use tokio::sync::SetOnce;
 
@@ -17,6 +17,7 @@ pub(crate) struct Shared {
     pub epoch: Instant,
     /// Is set when the driver has closed its connections.
     pub stopped: SetOnce<()>,
+    pub wall_clock: fn() -> SystemTime,
     /// The driver's clock. The caller's runtime may have another one, which a test has paused.
     clock: fn() -> Instant,
     /// Is locked before `state`.
@@ -36,7 +37,11 @@ pub(crate) struct State {
 }
 
 impl Shared {
-    pub fn new(machine: Machine, clock: fn() -> Instant) -> Arc<Self> {
+    pub fn new(
+        machine: Machine,
+        clock: fn() -> Instant,
+        wall_clock: fn() -> SystemTime,
+    ) -> Arc<Self> {
         let state = Mutex::new(State {
             machine,
             callers: IdMap::default(),
@@ -47,6 +52,7 @@ impl Shared {
         Arc::new(Self {
             epoch: clock(),
             stopped: SetOnce::new(),
+            wall_clock,
             clock,
             links: Mutex::default(),
             state,

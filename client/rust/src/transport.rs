@@ -5,7 +5,7 @@ use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpStream;
@@ -42,11 +42,15 @@ impl Stream for tokio_rustls::client::TlsStream<TcpStream> {
 pub(crate) type Preparing = Pin<Box<dyn Future<Output = io::Result<Plan>> + Send>>;
 pub(crate) type Dialling = Pin<Box<dyn Future<Output = io::Result<Box<dyn Stream>>> + Send>>;
 
-/// The source of connections. Tests replace the network here.
+/// The source of connections. Tests replace the network and the calendar here.
 pub(crate) trait Dial: Send + 'static {
     fn prepare(&self, address: Address, listed: bool) -> Preparing;
     /// Connects to `peer`, which is one of the IP addresses of `address`.
     fn dial(&self, address: Address, peer: SocketAddr) -> Dialling;
+
+    fn wall_clock(&self) -> fn() -> SystemTime {
+        SystemTime::now
+    }
 }
 
 /// Blocking functions that are under way, by name. Dials that need the same one share its result.

@@ -3,6 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use crate::Holder;
 use crate::address::Address;
 
 const MAX_LINE: usize = 1024;
@@ -10,6 +11,7 @@ pub(crate) const MAX_KEY: usize = 255;
 const MAX_NONCE: usize = 32;
 pub(crate) const MAX_NAME: usize = 64;
 pub(crate) const MAX_SECRET: usize = 255;
+pub(crate) const MAX_VALUE: usize = 255;
 pub(crate) const MAX_SHARE: u16 = 9999;
 pub(crate) const MAX_DURATION: Duration = Duration::from_millis(999_999_999_999);
 
@@ -80,6 +82,16 @@ pub(crate) enum Command {
         token: u64,
         lease: Option<Duration>,
     },
+    Finish {
+        token: u64,
+        lease: Option<Duration>,
+    },
+    /// Asks for the holder: at once, or as soon as it is another than `token`.
+    Who {
+        token: u64,
+        /// As in an acquire.
+        wait: Option<Duration>,
+    },
     Cancel(Nonce),
     Ping,
     Hello,
@@ -91,6 +103,8 @@ impl Command {
             Self::Acquire { .. } => b'A',
             Self::Release { .. } => b'R',
             Self::Keep { .. } => b'K',
+            Self::Finish { .. } => b'F',
+            Self::Who { .. } => b'W',
             Self::Cancel(_) => b'C',
             Self::Ping => b'P',
             Self::Hello => b'H',
@@ -98,21 +112,19 @@ impl Command {
     }
 
     pub fn may_wait(&self) -> bool {
-        matches!(self, Self::Acquire { .. })
+        matches!(self, Self::Acquire { .. } | Self::Who { .. })
     }
 
-    /// Appends the line. `fields` are the key and, in a hello, the name and the secret.
-    pub fn encode(&self, fields: &[&[u8]], out: &mut Vec<u8>) {
+    /// Appends the line. `fields` are the key and, in a hello, the name and the secret. An
+    /// empty value is none.
+    pub fn encode(&self, fields: &[&[u8]], value: &[u8], out: &mut Vec<u8>) {
         out.push(self.op());
         for field in fields {
             push_field(out, field);
         }
         match *self {
             Self::Acquire { wait, lease, nonce, holders } => {
-                match wait {
-                    Some(Duration::ZERO) => push_field(out, b"-1"),
-                    _ => push_seconds(out, wait.unwrap_or_default()),
-                }
+                push_wait(out, wait);
                 push_seconds(out, lease.unwrap_or_default());
                 if let Some(nonce) = nonce {
                     push_field(out, nonce.as_bytes());
@@ -122,14 +134,37 @@ impl Command {
                 }
             }
             Self::Release { token } => push_number(out, b" ", token),
-            Self::Keep { token, lease } => {
+            Self::Who { token: 0, wait: Some(Duration::ZERO) } => {}
+            Self::Who { token, wait } => {
+                push_number(out, b" ", token);
+                push_wait(out, wait);
+            }
+            Self::Keep { token, lease } | Self::Finish { token, lease } => {
                 push_number(out, b" ", token);
                 push_seconds(out, lease.unwrap_or_default());
             }
             Self::Cancel(nonce) => push_field(out, nonce.as_bytes()),
             Self::Ping | Self::Hello => {}
         }
+        if !value.is_empty() {
+            push_field(out, b"=");
+        }
+        for &byte in value {
+            if is_escaped(byte) { out.extend([b'~', byte ^ 0x40]) } else { out.push(byte) }
+        }
         out.push(b'\n');
+    }
+}
+
+/// Whether a value has this byte as `~` and another (SPEC.md 2.9).
+fn is_escaped(byte: u8) -> bool {
+    byte <= b' ' || byte == 0x7f || byte == b'~'
+}
+
+fn push_wait(out: &mut Vec<u8>, wait: Option<Duration>) {
+    match wait {
+        Some(Duration::ZERO) => push_field(out, b"-1"),
+        _ => push_seconds(out, wait.unwrap_or_default()),
     }
 }
 
@@ -200,10 +235,20 @@ pub(crate) struct Answer<'a> {
 }
 
 pub(crate) enum Reply<'a> {
-    Granted { token: u64, lease: Duration },
+    Granted {
+        token: u64,
+        lease: Duration,
+    },
     TimedOut,
-    Released { token: u64 },
-    Kept { token: u64, lease: Duration },
+    Released {
+        token: u64,
+    },
+    /// The answer to a keep or a finish.
+    Kept {
+        token: u64,
+        lease: Duration,
+    },
+    Held(Holder),
     Cancelled(Nonce),
     Pong,
     Welcome(Profiles),
@@ -230,8 +275,16 @@ impl<'a> Answer<'a> {
             b'A' => Reply::Granted { token: parse_token(next()?)?, lease: parse_seconds(next()?)? },
             b'T' => Reply::TimedOut,
             b'R' => Reply::Released { token: parse_token(next()?)? },
-            b'K' => Reply::Kept { token: parse_token(next()?)?, lease: parse_seconds(next()?)? },
+            b'K' | b'F' => {
+                Reply::Kept { token: parse_token(next()?)?, lease: parse_seconds(next()?)? }
+            }
             b'C' => Reply::Cancelled(Nonce::parse(next()?)?),
+            b'W' => Reply::Held(Holder {
+                token: parse_token(next()?)?,
+                lease: parse_seconds(next()?)?,
+                holders: parse_token(next()?).filter(|&count| count < 1_000_000_000)? as u32,
+                value: next().map_or(Some(Vec::new()), parse_value)?,
+            }),
             b'P' => Reply::Pong,
             b'M' => Reply::Moved(Address::parse(next()?)?),
             b'H' if key == b"1" => {
@@ -258,12 +311,18 @@ pub(crate) struct Profiles {
     pub keep: bool,
     pub resume: bool,
     pub share: bool,
+    pub value: bool,
 }
 
 impl Profiles {
     fn parse(field: &[u8]) -> Option<Self> {
         let has = |name: &[u8]| field.split(|&b| b == b',').any(|listed| listed == name);
-        let profiles = Self { keep: has(b"keep"), resume: has(b"resume"), share: has(b"share") };
+        let profiles = Self {
+            keep: has(b"keep"),
+            resume: has(b"resume"),
+            share: has(b"share"),
+            value: has(b"value"),
+        };
         (is_field(field, MAX_LINE) && !has(b"")).then_some(profiles)
     }
 }
@@ -279,6 +338,7 @@ impl Refusal<'_> {
     /// Whether the request certainly changed nothing. Unknown codes don't promise that.
     pub fn had_no_effect(&self) -> bool {
         self.is_unavailable()
+            || matches!(self.code, b"forbidden" | b"over-quota")
             || matches!(self.code, b"bad-request" | b"bad-key" | b"unknown-op" | b"version")
             || matches!(
                 self.code,
@@ -325,6 +385,23 @@ pub(crate) fn parse_number(field: &[u8]) -> Option<u64> {
 
 fn parse_token(field: &[u8]) -> Option<u64> {
     parse_number(field).filter(|&token| token > 0)
+}
+
+/// Returns an empty value for a field of another kind, and `None` for a malformed one.
+fn parse_value(field: &[u8]) -> Option<Vec<u8>> {
+    let mut value = Vec::new();
+    let (&kind, escaped) = field.split_first().filter(|_| is_field(field, MAX_LINE))?;
+    if kind != b'=' {
+        return Some(value);
+    }
+    let mut bytes = escaped.iter();
+    while let Some(&byte) = bytes.next() {
+        value.push(match byte {
+            b'~' => Some(bytes.next()? ^ 0x40).filter(|&byte| is_escaped(byte))?,
+            _ => byte,
+        });
+    }
+    (1..=MAX_VALUE).contains(&value.len()).then_some(value)
 }
 
 fn parse_seconds(field: &[u8]) -> Option<Duration> {

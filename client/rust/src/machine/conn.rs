@@ -13,6 +13,7 @@ const MAX_PENDING: usize = 1000;
 /// Requests that may wait leave room for the releases that they wait for.
 pub(super) const MAX_WAITING: usize = 900;
 
+const GREET_AGAIN_AFTER: Duration = Duration::from_secs(3);
 const PING_WHEN_BUSY: Duration = Duration::from_secs(1);
 const PING_WHEN_IDLE: Duration = Duration::from_secs(15);
 const SILENT_AFTER_PING: Duration = Duration::from_millis(200);
@@ -58,7 +59,10 @@ impl Request {
     fn is_echoed_by(&self, reply: &Reply<'_>) -> bool {
         match (&self.command, reply) {
             (Command::Release { token }, Reply::Released { token: echo })
-            | (Command::Keep { token, .. }, Reply::Kept { token: echo, .. }) => token == echo,
+            | (
+                Command::Keep { token, .. } | Command::Finish { token, .. },
+                Reply::Kept { token: echo, .. },
+            ) => token == echo,
             (Command::Cancel(nonce), Reply::Cancelled(echo)) => nonce == echo,
             _ => true,
         }
@@ -78,6 +82,9 @@ pub(super) struct Conn {
     pub last_answered: Time,
     pub read_at: Option<Time>,
     pub pinged_at: Option<Time>,
+    hello: Vec<u8>,
+    /// When the last hello was answered. Is [`NEVER`] while one is unanswered.
+    greeted_at: Time,
     /// When a request other than a ping was last answered.
     used_at: Time,
     /// The requests of each key, oldest first.
@@ -103,6 +110,8 @@ impl Conn {
             last_answered: now,
             read_at: None,
             pinged_at: None,
+            hello: Vec::new(),
+            greeted_at: NEVER,
             used_at: now,
             pending: HashMap::new(),
             unanswered: 0,
@@ -111,9 +120,24 @@ impl Conn {
             requests: 0,
         };
         let fields: Vec<_> = ["1", name].map(str::as_bytes).into_iter().chain(secret).collect();
-        Command::Hello.encode(&fields, &mut conn.output);
-        conn.track(None, "1".into(), Command::Hello, now);
+        Command::Hello.encode(&fields, b"", &mut conn.hello);
+        conn.greet(now);
         conn
+    }
+
+    fn greet(&mut self, now: Time) {
+        self.output.extend_from_slice(&self.hello);
+        self.track(None, "1".into(), Command::Hello, now);
+        self.greeted_at = NEVER;
+    }
+
+    /// Asks again whether the server has the profile `value`, unless it has just said no (SPEC.md
+    /// 13.20). Returns whether an answer is awaited.
+    pub fn ask_for_value(&mut self, now: Time) -> bool {
+        if !self.profiles.value && now.saturating_sub(self.greeted_at) > GREET_AGAIN_AFTER {
+            self.greet(now);
+        }
+        self.greeted_at == NEVER
     }
 
     pub fn is_usable(&self) -> bool {
@@ -140,22 +164,23 @@ impl Conn {
         owner: Owner,
         key: &Arc<str>,
         command: Command,
+        value: &[u8],
         now: Time,
     ) -> &mut Request {
-        command.encode(&[key.as_bytes()], &mut self.output);
+        command.encode(&[key.as_bytes()], value, &mut self.output);
         self.track(Some(owner), Arc::clone(key), command, now)
     }
 
     /// Sends a cancel of an unused nonce, whose answer proves that the key's earlier requests have
     /// taken effect (SPEC.md 13.17).
     pub fn barrier(&mut self, key: &Arc<str>, nonce: Nonce, now: Time) {
-        Command::Cancel(nonce).encode(&[key.as_bytes()], &mut self.output);
+        Command::Cancel(nonce).encode(&[key.as_bytes()], b"", &mut self.output);
         self.track(None, Arc::clone(key), Command::Cancel(nonce), now);
     }
 
     pub fn ping(&mut self, now: Time) {
         let word = self.requests.to_string();
-        Command::Ping.encode(&[word.as_bytes()], &mut self.output);
+        Command::Ping.encode(&[word.as_bytes()], b"", &mut self.output);
         self.track(None, word.into(), Command::Ping, now);
         self.pinged_at = Some(now);
     }
@@ -224,6 +249,7 @@ impl Conn {
         self.last_answered = self.last_answered.max(request.sent);
         match request.command {
             Command::Ping => self.pinged_at = None,
+            Command::Hello => (self.used_at, self.greeted_at) = (now, now),
             _ => self.used_at = now,
         }
         Some(request)

@@ -47,6 +47,12 @@ impl Machine {
         }
     }
 
+    /// Releases a grant of another client.
+    pub fn release_token(&mut self, call: Id, key: &Arc<str>, token: u64) {
+        let delivery = Delivery::new(call, key, Command::Release { token }, None, Time::ZERO, self);
+        self.start(delivery);
+    }
+
     /// Releases a grant that was never handed out.
     pub(super) fn discard(&mut self, key: &Arc<str>, token: u64, origin: ConnId) {
         self.retire_token(token);
@@ -119,7 +125,7 @@ impl Delivery {
     }
 
     fn send_on(&mut self, conn: ConnId, m: &mut Machine) {
-        let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, m.now);
+        let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, b"", m.now);
         (self.conn, self.pending) = (Some(conn), Some(request.position));
         self.copies += 1;
     }

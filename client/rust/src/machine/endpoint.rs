@@ -63,6 +63,8 @@ pub(super) struct Endpoint {
     /// The IP address that was connected last. It is dialled first.
     pub last_peer: Option<SocketAddr>,
     pub failed_dials: u32,
+    /// The code with which the server has refused the hello of the last dial.
+    pub refusal: Option<String>,
     /// The pool's count of failures when a dial last failed here.
     pub last_failure: u64,
     /// The redirect that was refused last. It is logged once, not with every request.
@@ -85,6 +87,7 @@ impl Endpoint {
             conn: None,
             dial: None,
             dial_at: Time::ZERO,
+            refusal: None,
             lost_at: None,
             last_peer: None,
             retire_at: NEVER,
@@ -149,6 +152,7 @@ impl Endpoint {
     pub fn start_dial(&mut self, id: ConnId, now: Time) {
         let (plan, problems) = Default::default();
         self.dial = Some(Dial { id, deadline: NEVER, started: now, plan, problems });
+        self.refusal = None;
         self.dial_at = NEVER;
     }
 

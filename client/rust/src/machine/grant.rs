@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::conn::{ConnId, Position, Request};
-use super::delivery::{Delivery, RESEND_EVERY};
+use super::delivery::{DELIVER_FOR, Delivery, RESEND_EVERY};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
-use super::{Event, Id, IdMap, Machine, NEVER, Operation, Options, Owner, Time, released};
+use super::{
+    Event, Id, IdMap, Machine, NEVER, Operation, Options, Owner, Time, detached, released,
+};
 use crate::error::{Error, ErrorKind, Result};
-use crate::wire::{Command, Refusal, Reply};
+use crate::wire::{Command, Profiles, Refusal, Reply};
 
 /// Every server allows a lease of this length (SPEC.md 7.1).
 pub(crate) const LEAST_MAX_LEASE: Duration = Duration::from_secs(60);
@@ -34,6 +36,13 @@ impl Lease {
     }
 }
 
+/// What a finish leaves behind (SPEC.md 13.23).
+struct Record {
+    value: Vec<u8>,
+    until: Time,
+    give_up_at: Time,
+}
+
 /// One renewal. It is repeated until a server answers or the lease ends.
 #[derive(Default)]
 struct Keep {
@@ -42,6 +51,8 @@ struct Keep {
     lease: Option<Duration>,
     /// The keep only asks whether the lock is still held, so it asks for what is left.
     is_check: bool,
+    /// The keep is a finish.
+    record: Option<Record>,
     route: Route,
     /// The copies without an answer, oldest first.
     unanswered: Vec<Position>,
@@ -68,13 +79,16 @@ pub(crate) struct Grant {
     /// Only the first is under way.
     keeps: VecDeque<Keep>,
     /// The shortest lease among keeps that got no answer. A server may still read such a keep.
-    shortest_unanswered: Duration,
+    pub(super) shortest_unanswered: Duration,
     renew_not_before: Time,
     /// When a server has last said that the lock is held.
     confirmed_at: Time,
     watchers: Vec<Id>,
     lost: Option<Error>,
-    detached: bool,
+    /// The lock is neither renewed nor released any more.
+    is_left: bool,
+    /// Another process may have taken the lock over, so it can't be lost here either.
+    pub is_detached: bool,
     done: bool,
 }
 
@@ -92,13 +106,14 @@ impl Grant {
             confirmed_at: now,
             watchers: Vec::new(),
             lost: None,
-            detached: false,
+            is_left: false,
+            is_detached: false,
             done: false,
         }
     }
 
     pub(super) fn is_scoped(&self) -> bool {
-        self.options.scoped
+        self.options.scoped && !self.is_detached
     }
 
     fn third_of_lease(&self) -> Duration {
@@ -132,7 +147,7 @@ impl Grant {
     }
 
     pub(super) fn lose(&mut self, reason: Error, m: &mut Machine) {
-        if self.lost.is_none() {
+        if self.lost.is_none() && !self.is_detached {
             let error = reason.context("lock", &self.key);
             if self.options.renew {
                 m.log(log::Level::Warn, error.to_string());
@@ -146,6 +161,10 @@ impl Grant {
         for call in self.watchers.drain(..) {
             m.finish(call, Err(error()));
         }
+        self.fail_keeps(error, m);
+    }
+
+    fn fail_keeps(&mut self, error: impl Fn() -> Error, m: &mut Machine) {
         for keep in self.keeps.drain(..) {
             if let Some(call) = keep.call {
                 m.finish(call, Err(error().uncertain_if(!keep.unanswered.is_empty())));
@@ -163,7 +182,8 @@ impl Grant {
         let held = self.check(m);
         self.done = true;
         m.retire_token(self.lease.token);
-        if self.detached {
+        if self.is_left {
+            call.into_iter().for_each(|call| m.finish(call, Ok(())));
             // The last keep goes on without the guard.
             return self.watchers.drain(..).for_each(|call| m.finish(call, Err(released())));
         }
@@ -186,15 +206,31 @@ impl Grant {
         self.send_keep(m);
     }
 
-    pub(super) fn detach(&mut self, call: Id, lease: Duration, m: &mut Machine) {
-        self.options.renew = false;
-        self.detached = true;
-        self.keep(call, lease, m);
+    pub(super) fn leave(
+        &mut self,
+        call: Id,
+        lease: Duration,
+        record: Option<Vec<u8>>,
+        m: &mut Machine,
+    ) {
+        (self.options.renew, self.is_left) = (false, true);
+        let Some(value) = record else { return self.keep(call, lease, m) };
+        // A late keep can't hurt the record, so the finish need not wait for one.
+        self.fail_keeps(released, m);
+        let give_up_at = m.now.saturating_add(m.retry_for().max(DELIVER_FOR));
+        let record = Some(Record { value, until: m.now + lease, give_up_at });
+        self.keeps.push_back(Keep { call: Some(call), record, ..Keep::default() });
+        self.send_keep(m);
+    }
+
+    pub(super) fn detach(&mut self, m: &mut Machine) {
+        (self.is_left, self.is_detached) = (true, true);
+        self.fail_keeps(detached, m);
     }
 
     /// Asks whether the lock has outlasted the loss of a connection (SPEC.md 13.18).
     pub(super) fn verify(&mut self, lost_at: Time, m: &mut Machine) {
-        let is_doubtful = self.confirmed_at <= lost_at && self.keeps.is_empty() && !self.detached;
+        let is_doubtful = self.confirmed_at <= lost_at && self.keeps.is_empty() && !self.is_left;
         if is_doubtful && self.check(m).is_ok() {
             let (lease, is_check) = (self.options.lease, !self.options.renew);
             self.keeps.push_back(Keep { lease, is_check, ..Keep::default() });
@@ -207,6 +243,15 @@ impl Grant {
         let owner = self.owner();
         let Some(keep) = self.keeps.front_mut() else { return };
         keep.retry_at = m.now + RESEND_EVERY;
+        if let Some(record) = &keep.record {
+            if m.now >= record.give_up_at {
+                let servers = m.pool.describe(&Default::default());
+                let problem = format!("no server confirmed it in time ({servers})");
+                let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
+                return self.finish_keep(Err(error), m);
+            }
+            m.pool.ask_for_value(m.now);
+        }
         if keep.unanswered.last().is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
             return;
         }
@@ -214,15 +259,23 @@ impl Grant {
             keep.retry_at = keep.not_before;
             return;
         }
-        match m.pool.pick(Some(self.lease.conn), &mut keep.route, |p| p.keep, m.now) {
+        let (token, is_finish) = (self.lease.token, keep.record.is_some());
+        let supports = |profiles: Profiles| if is_finish { profiles.value } else { profiles.keep };
+        match m.pool.pick(Some(self.lease.conn), &mut keep.route, supports, m.now) {
             Ok(conn) => {
                 if keep.is_check {
                     // The wire rounds up, and has no lease below a millisecond.
                     let left = self.expires.saturating_sub(m.now).as_millis().max(1);
                     keep.lease = Some(Duration::from_millis(left as u64));
                 }
-                let command = Command::Keep { token: self.lease.token, lease: keep.lease };
-                let request = m.pool.open(conn).send(owner, &self.key, command, m.now);
+                let (command, value) = match &keep.record {
+                    Some(Record { value, until, .. }) => {
+                        let left = until.saturating_sub(m.now).max(Duration::from_millis(1));
+                        (Command::Finish { token, lease: Some(left) }, &value[..])
+                    }
+                    None => (Command::Keep { token, lease: keep.lease }, &[][..]),
+                };
+                let request = m.pool.open(conn).send(owner, &self.key, command, value, m.now);
                 keep.unanswered.push(request.position);
                 keep.not_before = keep.retry_at;
                 // The server may read the keep at any time from now on, and shorten the lease.
@@ -230,9 +283,9 @@ impl Grant {
                 let at_least = asked.min(self.lease.length.max(LEAST_MAX_LEASE));
                 self.expires = self.expires.min(m.now + at_least);
             }
-            Err(Unavailable::Unsupported) => self.finish_keep(Err(unsupported()), m),
+            Err(Unavailable::Unsupported) if !is_finish => self.finish_keep(Err(unsupported()), m),
             Err(Unavailable::Busy(_)) => _ = m.awaiting_capacity.insert(owner),
-            Err(Unavailable::Disconnected) => {
+            Err(_) => {
                 m.pool.demand_all(m.now);
                 m.awaiting_connection.insert(owner);
             }
@@ -247,6 +300,7 @@ impl Grant {
         keep.unanswered.remove(index);
         let conn = request.position.conn;
         match *reply {
+            Reply::Kept { .. } if keep.record.is_some() => self.finish_keep(Ok(()), m),
             Reply::Kept { token, lease } => {
                 let end = request.sent + lease.min(self.shortest_unanswered);
                 self.confirmed_at = m.now;
@@ -270,6 +324,10 @@ impl Grant {
                 keep.unanswered.clear();
                 self.lose(Error::new(ErrorKind::LeaseLost, "lost: the server has ended it"), m);
             }
+            // A node that has just started learns soon that its cluster has records.
+            Reply::Refused(Refusal { code: b"unknown-op", .. }) if keep.record.is_some() => {
+                keep.declined(m.now)
+            }
             Reply::Refused(Refusal { code: b"unknown-op", .. }) => {
                 self.finish_keep(Err(unsupported()), m);
             }
@@ -287,12 +345,15 @@ impl Grant {
             let asked = keep.lease.unwrap_or(self.lease.length);
             self.shortest_unanswered = self.shortest_unanswered.min(asked);
         }
-        let result = result.map_err(|e| e.context("renew", &self.key).uncertain_if(is_uncertain));
+        let operation = if keep.record.is_some() { "record the period of" } else { "renew" };
+        let result = result.map_err(|e| e.context(operation, &self.key).uncertain_if(is_uncertain));
         if let Some(call) = keep.call {
             m.finish(call, result);
         } else if let Err(error) = result {
             self.options.renew &= error.kind() != ErrorKind::Unsupported;
-            self.renew_not_before = m.now + RESEND_EVERY;
+            // Only an operator can give a right back, which takes a while.
+            let pause = if error.is_forbidden() { self.third_of_lease() } else { Duration::ZERO };
+            self.renew_not_before = m.now + pause.max(RESEND_EVERY);
             m.log(log::Level::Warn, error.to_string());
         }
     }
@@ -308,6 +369,9 @@ impl Operation for Grant {
     }
 
     fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
+        if self.is_detached {
+            return;
+        }
         if let (Event::Answered(request, reply), Ok(())) = (event, self.check(m)) {
             self.answered(request, reply, m);
         }
@@ -318,14 +382,14 @@ impl Operation for Grant {
             self.send_keep(m);
         } else if let Event::Answered(request, &Reply::Kept { token, .. }) = event {
             // A lost lock stays lost. But until `expires` its holder may still be stopping.
-            if m.now >= self.expires && !self.detached {
+            if m.now >= self.expires && !self.is_left {
                 m.deliver(&self.key, Command::Release { token }, Some(request.position.conn));
             }
         }
     }
 
     fn due(&self) -> Time {
-        if self.lost.is_some() {
+        if self.lost.is_some() || self.is_detached {
             return NEVER;
         }
         self.keeps.front().map_or(self.renew_at(), |keep| keep.retry_at).min(self.lost_at())

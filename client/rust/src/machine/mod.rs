@@ -24,7 +24,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use self::acquire::Acquire;
-pub(crate) use self::acquire::Options;
+pub(crate) use self::acquire::{Options, Purpose};
 pub(crate) use self::conn::ConnId;
 pub(crate) use self::delivery::DELIVER_FOR;
 use self::delivery::Delivery;
@@ -37,6 +37,7 @@ use self::order::Order;
 use self::pool::Pool;
 use self::timers::Timers;
 pub(crate) use self::timers::{NEVER, Time};
+use crate::Holder;
 use crate::address::Address;
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::Nonce;
@@ -79,6 +80,8 @@ pub(crate) struct Machine {
     pub effects: Vec<Effect>,
     /// Calls that have a result now. The driver wakes their callers.
     pub finished: Vec<Id>,
+    /// The holders that finished calls have found. Their callers take them.
+    pub holders: IdMap<Holder>,
 
     settings: Settings,
     now: Time,
@@ -112,6 +115,7 @@ impl Machine {
         Self {
             effects: Vec::new(),
             finished: Vec::new(),
+            holders: IdMap::default(),
             now: Time::ZERO,
             counter: 0,
             pool: Pool::new(&settings),
@@ -163,6 +167,7 @@ impl Machine {
     /// Ends a call whose caller is gone. An acquire is undone; a release or a keep goes on.
     pub fn abandon(&mut self, call: Id) {
         self.calls.remove(&call);
+        self.holders.remove(&call);
         self.end_sleep(call);
         self.update(call, Acquire::abort);
         self.release(call, None);
@@ -188,13 +193,14 @@ impl Machine {
         }
     }
 
-    pub fn acquire(&mut self, call: Id, key: Arc<str>, options: Options) {
+    pub fn acquire(&mut self, call: Id, key: Arc<str>, value: Arc<[u8]>, options: Options) {
         if self.acquires.len() >= MAX_CALLS {
             let problem = "100,000 calls of this client wait already: make fewer at a time";
-            let error = Error::new(ErrorKind::TooManyCalls, problem).context("acquire", &key);
+            let error =
+                Error::new(ErrorKind::TooManyCalls, problem).context(options.purpose.name(), &key);
             return self.finish(call, Err(error));
         }
-        self.start(Acquire::new(call, key, options, self));
+        self.start(Acquire::new(call, key, value, options, self));
     }
 
     /// Returns the grant of a successful acquire. It exists until [`release`](Self::release).
@@ -207,22 +213,41 @@ impl Machine {
         self.update(grant, Grant::check).unwrap_or_else(|| Err(released()))
     }
 
-    /// Finishes when the lock is not held any more.
+    /// Fails also for a detached lock, which [`check`](Self::check) does not count as lost.
+    pub fn check_own(&mut self, grant: Id) -> Result<()> {
+        self.check(grant)?;
+        if self.grant(grant).is_detached { Err(detached()) } else { Ok(()) }
+    }
+
+    /// Finishes when the lock is not held any more. One call may watch several locks.
     pub fn watch(&mut self, call: Id, grant: Id) {
-        self.update_held(call, grant, |grant, machine| grant.watch(call, machine));
+        match self.check(grant) {
+            Ok(()) => {
+                _ = self.update(grant, |grant: &mut Grant, machine| grant.watch(call, machine))
+            }
+            Err(error) => self.finish(call, Err(error)),
+        }
     }
 
     pub fn keep(&mut self, call: Id, grant: Id, lease: Duration) {
         self.update_held(call, grant, |grant, machine| grant.keep(call, lease, machine));
     }
 
-    /// Sets a last lease. From then on the lock is neither renewed nor released.
-    pub fn detach(&mut self, call: Id, grant: Id, lease: Duration) {
-        self.update_held(call, grant, |grant, machine| grant.detach(call, lease, machine));
+    /// Sets a last lease, perhaps with a record. From then on the lock is neither renewed nor
+    /// released.
+    pub fn leave(&mut self, call: Id, grant: Id, lease: Duration, record: Option<Vec<u8>>) {
+        self.update_held(call, grant, |grant, machine| grant.leave(call, lease, record, machine));
+    }
+
+    /// Sends nothing for the lock from now on (SPEC.md 13.22).
+    pub fn detach(&mut self, grant: Id) -> Result<()> {
+        self.check(grant)?;
+        self.update(grant, Grant::detach);
+        Ok(())
     }
 
     fn update_held(&mut self, call: Id, grant: Id, step: impl FnOnce(&mut Grant, &mut Self)) {
-        match self.check(grant) {
+        match self.check_own(grant) {
             Ok(()) => _ = self.update(grant, step),
             Err(error) => self.finish(call, Err(error)),
         }
@@ -254,6 +279,10 @@ impl Machine {
     /// Returns how long an acquire retries while no server is active.
     pub fn retry_for(&self) -> Duration {
         self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)
+    }
+
+    pub fn name(&self) -> &str {
+        &self.settings.name
     }
 
     pub fn is_closed(&self) -> bool {
@@ -325,12 +354,16 @@ impl Machine {
             waiting + self.awaiting_further.len() + self.order.keys.len() + self.order.unsent;
         let timers = self.sleeps.len() + self.timers.due(NEVER).len();
         let tokens = self.tokens.len().saturating_sub(self.past_tokens.len());
-        self.calls.len() + operations + waiting + timers + tokens
+        self.calls.len() + self.holders.len() + operations + waiting + timers + tokens
     }
 }
 
 fn released() -> Error {
     Error::new(ErrorKind::LeaseLost, "the lock was released")
+}
+
+fn detached() -> Error {
+    Error::new(ErrorKind::LeaseLost, "the lock was detached")
 }
 
 fn sorted_ids<T>(table: &IdMap<T>) -> BTreeSet<Id> {

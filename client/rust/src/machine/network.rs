@@ -234,11 +234,20 @@ impl Machine {
         let conn = self.pool.open(id);
         conn.profiles = match reply {
             Reply::Welcome(profiles) => *profiles,
+            _ if conn.live => conn.profiles, // The earlier hello stays in force (SPEC.md 10.4).
             Reply::Refused(Refusal { code: b"unknown-op", .. }) => Profiles::default(),
-            Reply::Refused(refusal) => return Err(format!("hello refused: {refusal}")),
+            Reply::Refused(refusal) => {
+                if let Some(endpoint) = self.pool.endpoint(id) {
+                    endpoint.refusal = Some(refusal.code.escape_ascii().to_string());
+                }
+                return Err(format!("hello refused: {refusal}"));
+            }
             _ => return Err("the server redirected a hello".into()),
         };
-        conn.live = true;
+        if mem::replace(&mut conn.live, true) {
+            self.resume_awaiting_connection(|_| true);
+            return Ok(());
+        }
         let can_keep = conn.profiles.keep;
         let endpoint = self.pool.endpoint(id).expect("an open connection has an endpoint");
         let (was_down, lost_at) = (endpoint.failed_dials > 0, endpoint.lost_at.take());

@@ -111,6 +111,12 @@ async fn run_leaves_nothing_behind() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn several_keys_leave_nothing_behind() {
+    drop_everywhere(3, async |client| client.acquire_all(["gate", "door"]).await?.release().await)
+        .await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn once_leaves_nothing_behind_after_its_period() {
     drop_everywhere(3, async |client| client.acquire("door").once(ms(4000), work).await.map(drop))
         .await;

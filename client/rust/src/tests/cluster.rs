@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard};
-use std::time::Duration;
+use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
+use std::time::{Duration, SystemTime};
 
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader, DuplexStream};
 use tokio::sync::{Notify, mpsc};
@@ -33,6 +33,9 @@ pub struct State {
     pub down: Vec<u16>,
     /// Servers that reach no majority.
     pub cut_off: Vec<u16>,
+    /// The code and the text with which the servers refuse every request with a key.
+    pub refusal: Option<&'static str>,
+    pub refused: u32,
     /// How many connections each server accepts, if that is limited.
     pub max_conns: Option<usize>,
     /// Profiles that the servers don't list.
@@ -62,11 +65,16 @@ impl State {
         let answer = match (fields[0], fields[1], self.active) {
             ("H", ..) if self.max_conns.is_some_and(|most| conns > most) => "E ? ? limit".into(),
             ("H", ..) => {
-                let profiles = ["keep", "resume"].into_iter().filter(|p| !self.lacks.contains(p));
+                let profiles =
+                    ["keep", "resume", "value"].into_iter().filter(|p| !self.lacks.contains(p));
                 format!("H 1 server:{server} {}", profiles.collect::<Vec<_>>().join(","))
             }
             ("P", ..) => line,
             (op, key, _) if self.cut_off.contains(&server) => format!("E {op} {key} no-active"),
+            (op, key, _) if self.refusal.is_some() => {
+                self.refused += 1;
+                format!("E {op} {key} {}", self.refusal.unwrap_or_default())
+            }
             (op, key, None) => format!("E {op} {key} no-active"),
             (op, key, Some(active)) if active != server => format!("M {op} {key} server:{active}"),
             _ => {
@@ -148,6 +156,14 @@ impl Cluster {
         self.state().disconnect(|_, _| true);
     }
 
+    /// Lets the table read a request, as if it came very late over a connection that is gone.
+    pub fn replay(&self, line: &str) {
+        let mut state = self.state();
+        state.table.request(0, &line.split(' ').collect::<Vec<_>>());
+        state.table.answers.retain(|(conn, _)| *conn != 0);
+        state.flush();
+    }
+
     /// Stops a server from reading and writing for a while.
     pub fn pause(&self, server: u16, duration: Duration) {
         self.state().paused_until.insert(server, Instant::now() + duration);
@@ -217,7 +233,19 @@ impl Cluster {
     }
 }
 
+/// A wall clock that follows the paused one.
+pub fn wall_time() -> SystemTime {
+    static START: LazyLock<(Instant, SystemTime)> =
+        LazyLock::new(|| (std::time::Instant::now().into(), SystemTime::now()));
+    let now = Instant::now();
+    START.1 + (now - START.0) - (START.0 - now)
+}
+
 impl Dial for Cluster {
+    fn wall_clock(&self) -> fn() -> SystemTime {
+        wall_time
+    }
+
     fn prepare(&self, address: Address, _listed: bool) -> Preparing {
         let State { lookup, dead_ips, .. } = *self.state();
         let peers = (0..=dead_ips).rev().map(|ip| ([10, 0, 0, ip], address.port).into()).collect();

@@ -6,17 +6,8 @@ use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
 use super::cluster::Cluster;
-use super::{HOUR, ms};
+use super::{Dice, HOUR, ms};
 use crate::{Client, ErrorKind};
-
-struct Dice(u64);
-
-impl Dice {
-    fn roll(&mut self, sides: u64) -> u64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-        (self.0 >> 33) % sides
-    }
-}
 
 #[tokio::test(start_paused = true)]
 async fn no_holder_is_wrong_and_no_lock_is_left() {

@@ -6,9 +6,11 @@ mod connecting;
 mod failover;
 mod faults;
 mod leases;
+mod once;
 mod order;
 mod scoped;
 mod table;
+mod values;
 mod vectors;
 
 use std::fmt::Debug;
@@ -19,6 +21,15 @@ use tokio::time::{Instant, timeout};
 use crate::{ErrorKind, Result};
 
 const HOUR: Duration = Duration::from_hours(1);
+
+struct Dice(u64);
+
+impl Dice {
+    fn roll(&mut self, sides: u64) -> u64 {
+        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        (self.0 >> 33) % sides
+    }
+}
 
 fn ms(millis: u64) -> Duration {
     Duration::from_millis(millis)

@@ -107,7 +107,10 @@ async fn nested_locks_complete_under_a_burst() {
         let transfer = |i: u32| {
             let (from, to) = (i % 50, 50 + (i + i / 50) % 50);
             let [from, to] = [from, to].map(|account| client.acquire(format!("account/{account}")));
-            async { Result::<_>::Ok(drop((from.await?, to.await?))) }
+            async {
+                let _from = from.await?;
+                to.await.map(drop)
+            }
         };
         let transfers = (0..3000).map(transfer).collect::<JoinSet<_>>().join_all();
         timeout(ms(100_000), transfers).await.unwrap().into_iter().for_each(Result::unwrap);

@@ -7,9 +7,17 @@ use std::future::pending;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, advance, sleep, timeout};
 
-use super::cluster::Cluster;
+use super::cluster::{ADDRESSES, Cluster};
 use super::{kind, ms, takes};
-use crate::{ErrorKind, Lock, Result};
+use crate::{Client, ErrorKind, Lock, Result};
+
+/// Returns servers without records, with which `once` goes by the lease.
+async fn start_old() -> (Cluster, Client) {
+    let (cluster, _) = Cluster::start().await;
+    cluster.state().lacks = vec!["value"];
+    let client = cluster.connect(Client::builder(ADDRESSES)).await;
+    (cluster, client)
+}
 
 async fn token(lock: &Lock) -> Result<u64> {
     Ok(lock.token())
@@ -120,7 +128,7 @@ async fn leader_that_keeps_failing_backs_off() {
 
 #[tokio::test(start_paused = true)]
 async fn once_succeeds_once_per_period() {
-    let (_cluster, client) = Cluster::start().await;
+    let (_cluster, client) = start_old().await;
     let (report, period) = (|| client.acquire("report"), ms(100_000));
     assert_eq!(kind(report().shared().once(period, token).await), ErrorKind::InvalidInput);
     assert!(report().once(period, fail).await.is_err());
@@ -132,7 +140,7 @@ async fn once_succeeds_once_per_period() {
 
 #[tokio::test(start_paused = true)]
 async fn once_looks_for_a_server_beyond_its_wait() {
-    let (cluster, client) = Cluster::start().await;
+    let (cluster, client) = start_old().await;
     cluster.state().active = None;
     let once = tokio::spawn(client.acquire("report").once(ms(60_000), token));
     sleep(ms(8000)).await;
@@ -151,7 +159,7 @@ async fn failed_work_is_released_before_the_call_returns() {
 
 #[tokio::test(start_paused = true)]
 async fn once_returns_without_servers_and_sets_its_period_later() {
-    let (cluster, client) = Cluster::start().await;
+    let (cluster, client) = start_old().await;
     let once = client.acquire("report").once(ms(50_000), async |lock| {
         cluster.kill_all();
         token(lock).await
@@ -181,7 +189,34 @@ async fn work_in_a_spawned_task_may_borrow() {
         let work = async |lock: &Lock| token(lock).await.map(|_| assert_eq!(lock.key(), key));
         client.acquire(key).run(work).await.unwrap();
         client.acquire(key).once(ms(10), work).await.unwrap();
+        client.acquire_all([key]).run(async |locks| work(&locks[0]).await).await.unwrap();
+        client.holder(key).await.unwrap();
+        client.watch(key).next().await.unwrap();
         timeout(ms(50), client.acquire(key).lead(work)).await.unwrap_err();
     });
     task.await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn forbidden_key_ends_lead_and_watch_but_a_quota_does_not() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").await.unwrap();
+    cluster.state().refusal = Some("forbidden the account billing may not lock it");
+    takes(30_000, lock.lost()).await;
+    assert_eq!(cluster.state().refused, 2);
+    let error = takes(0, client.acquire("door").lead(fail)).await.unwrap_err();
+    assert!(
+        error.is_forbidden() && error.kind() == ErrorKind::Refused && !error.may_have_happened()
+    );
+    assert_eq!(
+        error.to_string(),
+        "acquire \"door\": refused: forbidden: the account billing may not lock it"
+    );
+    assert!(takes(0, client.watch("door").next()).await.unwrap_err().is_forbidden());
+
+    cluster.state().refusal = Some("over-quota");
+    assert!(client.acquire("door").await.unwrap_err().is_over_quota());
+    timeout(ms(10_000), client.acquire("door").lead(fail)).await.unwrap_err();
+    timeout(ms(10_000), client.watch("door").next()).await.unwrap_err();
+    assert!(cluster.state().refused < 40);
 }

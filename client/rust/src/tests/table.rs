@@ -1,4 +1,5 @@
-//! A model of a server's lock table: queues, leases, nonces and the order of answers. No shares.
+//! A model of a server's lock table: queues, leases, nonces and the order of answers, values,
+//! records and watchers. No shares.
 
 use std::collections::{BTreeMap, HashSet};
 use std::time::Duration;
@@ -11,6 +12,9 @@ struct Holder {
     nonce: String,
     token: u64,
     until: Instant,
+    /// As on the wire, with the space before it.
+    value: String,
+    is_record: bool,
 }
 
 enum Outcome {
@@ -24,6 +28,7 @@ enum Outcome {
 struct Waiter {
     conn: usize,
     nonce: String,
+    value: String,
     lease: Duration,
     limit: Option<Instant>,
     outcome: Option<Outcome>,
@@ -33,6 +38,8 @@ struct Waiter {
 struct Key {
     holder: Option<Holder>,
     waiters: Vec<Waiter>,
+    /// The connection, the token and the limit of each `W`.
+    watchers: Vec<(usize, u64, Instant)>,
     spent: HashSet<String>,
 }
 
@@ -60,7 +67,19 @@ impl Table {
         self.tick();
     }
 
+    /// Extends all leases, as an outage does.
+    pub fn stretch(&mut self, by: Duration) {
+        self.keys
+            .values_mut()
+            .flat_map(|key| &mut key.holder)
+            .for_each(|holder| holder.until += by);
+    }
+
     pub fn redirect_waiters(&mut self, server: u16) {
+        for (name, key) in &mut self.keys {
+            let moved = |(conn, _, _)| (conn, format!("M W {name} server:{server}"));
+            self.answers.extend(key.watchers.drain(..).map(moved));
+        }
         for waiter in self.keys.values_mut().flat_map(|key| &mut key.waiters) {
             waiter.outcome.get_or_insert(Outcome::Moved(server));
         }
@@ -70,21 +89,37 @@ impl Table {
     pub fn disconnect(&mut self, conn: usize) {
         for key in self.keys.values_mut() {
             key.waiters.retain(|waiter| waiter.conn != conn);
+            key.watchers.retain(|watcher| watcher.0 != conn);
         }
     }
 
     pub fn request(&mut self, conn: usize, fields: &[&str]) {
         let (op, name) = (fields[0], fields[1]);
-        let is_holder = self.holder(name).is_some_and(|token| token.to_string() == fields[2]);
+        let is_holder =
+            self.holder(name).is_some_and(|token| fields.get(2) == Some(&&*token.to_string()));
         let key = self.keys.entry(name.into()).or_default();
+        let (value, fields) = match fields.split_last() {
+            Some((last, rest)) if last.starts_with('=') => (format!(" {last}"), rest),
+            _ => (String::new(), fields),
+        };
         match *fields {
-            ["A", _, wait, lease, nonce] => key.acquire(conn, wait, parse_lease(lease), nonce),
+            ["A", _, wait, lease, nonce] => {
+                key.acquire(conn, wait, parse_lease(lease), nonce, value)
+            }
             ["A", _, wait, lease] => {
                 self.last_nonce += 1;
-                key.acquire(conn, wait, parse_lease(lease), &self.last_nonce.to_string());
+                key.acquire(conn, wait, parse_lease(lease), &self.last_nonce.to_string(), value);
+            }
+            ["W", _] => key.watchers.push((conn, 0, Instant::now())),
+            ["W", _, token, wait] => {
+                key.watchers.push((
+                    conn,
+                    token.parse().unwrap(),
+                    Instant::now() + parse_seconds(wait),
+                ));
             }
             ["C", _, nonce] => {
-                key.end_grant_if(|holder| holder.nonce == nonce);
+                key.end_grant_if(|holder| holder.nonce == nonce && !holder.is_record);
                 key.end_wait(nonce, Outcome::TimedOut);
                 key.spent.insert(nonce.into());
                 self.answers.push((conn, fields.join(" ")));
@@ -93,6 +128,15 @@ impl Table {
             ["R", _, _] => {
                 key.end_grant_if(|_| true);
                 self.answers.push((conn, fields.join(" ")));
+            }
+            ["F", _, _, lease] => {
+                let holder = key.holder.as_mut().unwrap();
+                (holder.value, holder.is_record) = (value, true);
+                holder.until = Instant::now() + parse_lease(lease);
+                self.answers.push((conn, fields.join(" ")));
+            }
+            ["K", ..] if key.holder.as_ref().unwrap().is_record => {
+                self.answers.push((conn, format!("E K {name} not-held")));
             }
             ["K", _, token, lease] => {
                 let lease = parse_lease(lease);
@@ -109,7 +153,8 @@ impl Table {
     pub fn due(&self) -> Option<Instant> {
         let leases = self.keys.values().filter_map(|key| key.holder.as_ref()).map(|h| h.until);
         let waiters = self.keys.values().flat_map(|key| &key.waiters);
-        leases.chain(waiters.filter_map(|waiter| waiter.limit)).min()
+        let watchers = self.keys.values().flat_map(|key| &key.watchers).map(|watcher| watcher.2);
+        leases.chain(watchers).chain(waiters.filter_map(|waiter| waiter.limit)).min()
     }
 
     pub fn tick(&mut self) {
@@ -121,14 +166,14 @@ impl Table {
 }
 
 impl Key {
-    fn acquire(&mut self, conn: usize, wait: &str, lease: Duration, nonce: &str) {
+    fn acquire(&mut self, conn: usize, wait: &str, lease: Duration, nonce: &str, value: String) {
         self.end_wait(nonce, Outcome::Refused("superseded"));
         let outcome = match self.holder.as_ref().filter(|holder| holder.nonce == nonce) {
             Some(&Holder { token, until, .. }) => Some(Outcome::Granted { token, until }),
             None => self.spent.contains(nonce).then_some(Outcome::Refused("spent")),
         };
         let limit = (wait != "0").then(|| Instant::now() + parse_seconds(wait));
-        self.waiters.push(Waiter { conn, nonce: nonce.into(), lease, limit, outcome });
+        self.waiters.push(Waiter { conn, nonce: nonce.into(), value, lease, limit, outcome });
     }
 
     fn end_wait(&mut self, nonce: &str, outcome: Outcome) {
@@ -149,7 +194,8 @@ impl Key {
             if self.holder.is_none() {
                 *last_token += 1;
                 let (token, until) = (*last_token, now + waiter.lease);
-                self.holder = Some(Holder { nonce: waiter.nonce.clone(), token, until });
+                let (nonce, value) = (waiter.nonce.clone(), waiter.value.clone());
+                self.holder = Some(Holder { nonce, token, until, value, is_record: false });
                 waiter.outcome = Some(Outcome::Granted { token, until });
             } else if waiter.limit.is_some_and(|limit| limit <= now) {
                 self.spent.insert(waiter.nonce.clone());
@@ -160,6 +206,15 @@ impl Key {
 
     /// Answers in the order of each connection's requests (SPEC.md 3.3).
     fn answer(&mut self, name: &str, answers: &mut Vec<(usize, String)>) {
+        let (now, token) = (Instant::now(), self.holder.as_ref().map_or(0, |holder| holder.token));
+        let due = self.watchers.iter().filter(|watcher| watcher.1 != token || watcher.2 <= now);
+        let due: Vec<_> = due.map(|watcher| watcher.0).collect();
+        for (conn, ..) in self.watchers.extract_if(.., |watcher| due.contains(&watcher.0)) {
+            let line = self.holder.as_ref().map(|Holder { until, value, .. }| {
+                format!("W {name} {token} {:.3} 1{value}", (*until - now).as_secs_f64())
+            });
+            answers.push((conn, line.unwrap_or(format!("E W {name} not-held"))));
+        }
         let mut blocked = Vec::new();
         self.waiters.retain(|waiter| {
             let line = match waiter.outcome {

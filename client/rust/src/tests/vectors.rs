@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::ms;
+use super::{Dice, ms};
 use crate::address::Address;
 use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 
@@ -42,6 +42,8 @@ fn command(request: &Value) -> Command {
         "A" => Command::Acquire { wait, lease, nonce, holders },
         "R" => Command::Release { token },
         "K" => Command::Keep { token, lease },
+        "F" => Command::Finish { token, lease },
+        "W" => Command::Who { token, wait },
         "C" => Command::Cancel(nonce.unwrap()),
         "P" => Command::Ping,
         _ => Command::Hello,
@@ -55,7 +57,7 @@ fn requests() {
         let fields = ["key", "name", "secret"].map(|name| field(request, name));
         let fields: Vec<_> = fields.iter().filter_map(Option::as_deref).collect();
         let mut line = Vec::new();
-        command(request).encode(&fields, &mut line);
+        command(request).encode(&fields, b"", &mut line);
         assert_eq!(line, unhex(&request.get("shortest").unwrap_or(&vector)["hex"]), "{vector}");
     }
 }
@@ -66,8 +68,12 @@ fn is_reply(reply: Reply<'_>, expected: &Value) -> bool {
     let is_lease = |lease| expected["lease_ms"].as_u64().map(ms) == Some(lease);
     let lists = |name: &str| expected["profiles"].as_array().unwrap().contains(&name.into());
     match (expected["op"].as_str().unwrap(), reply) {
-        ("A", Reply::Granted { token, lease }) | ("K", Reply::Kept { token, lease }) => {
+        ("A", Reply::Granted { token, lease }) | ("K" | "F", Reply::Kept { token, lease }) => {
             is_token(token) && is_lease(lease)
+        }
+        ("W", Reply::Held(holder)) => {
+            let is_rest = expected["holders"] == holder.holders && holder.value == bytes("value");
+            is_token(holder.token) && is_lease(holder.lease) && is_rest
         }
         ("T", Reply::TimedOut) | ("P", Reply::Pong) => true,
         ("R", Reply::Released { token }) => is_token(token),
@@ -120,7 +126,11 @@ fn lines_cut_at_every_position() {
 fn seconds() {
     for vector in vectors("seconds") {
         let mut line = Vec::new();
-        Command::Keep { token: 1, lease: vector["ms"].as_u64().map(ms) }.encode(&[b"k"], &mut line);
+        Command::Keep { token: 1, lease: vector["ms"].as_u64().map(ms) }.encode(
+            &[b"k"],
+            b"",
+            &mut line,
+        );
         assert_eq!(line, format!("K k 1 {}\n", vector["shortest"].as_str().unwrap()).as_bytes());
     }
 }
@@ -168,4 +178,88 @@ fn secret_files() {
     }
     let endless = crate::secret::Secret::File("/dev/zero".into()).load().unwrap_err();
     assert_eq!(endless.to_string(), "/dev/zero: it has more than 64 KiB: give the right file");
+}
+
+fn value_lines() -> Value {
+    let json = std::fs::read("../../protocol/testdata/vectors/value-lines.json").unwrap();
+    serde_json::from_slice(&json).unwrap()
+}
+
+#[test]
+fn lines_with_values() {
+    let vectors = value_lines();
+    for vector in vectors["requests"].as_array().unwrap() {
+        let Some(request) = vector.get("request") else { continue };
+        let [key, value] = ["key", "value"].map(|name| field(request, name).unwrap_or_default());
+        let mut line = Vec::new();
+        command(request).encode(&[&key], &value, &mut line);
+        let expected = field(vector, "shortest").or(field(vector, "line")).unwrap();
+        assert_eq!(line.trim_ascii_end(), expected, "{vector}");
+    }
+    for vector in vectors["answers"].as_array().unwrap() {
+        let line = field(vector, "line").unwrap();
+        let fits = Answer::parse(&line).map(|answer| is_reply(answer.reply, &vector["answer"]));
+        assert_eq!(fits, vector.get("answer").map(|_| true), "{vector}");
+    }
+}
+
+#[test]
+fn values() {
+    for vector in vectors("values") {
+        let (value, wire) = (unhex(&vector["hex"]), field(&vector, "wire").unwrap());
+        let mut line = Vec::new();
+        Command::Ping.encode(&[], &value, &mut line);
+        assert_eq!(line, [b"P ", &wire[..], b"\n"].concat());
+        let line = [b"W k 7 1 1 ", &wire[..]].concat();
+        assert!(
+            matches!(Answer::parse(&line).unwrap().reply, Reply::Held(held) if held.value == value)
+        );
+    }
+}
+
+#[cfg(feature = "calendar")]
+#[test]
+fn periods() {
+    use crate::Period;
+    for vector in vectors("periods") {
+        let time = |name: &str| humantime::parse_rfc3339(vector[name].as_str().unwrap()).unwrap();
+        let period = match vector["every"].as_str().unwrap() {
+            "day" => Period::day,
+            "week" => Period::week,
+            _ => Period::month,
+        };
+        let span = period(vector["zone"].as_str()).span(time("now"), None).unwrap();
+        assert_eq!(span.until, time("until"), "{vector}");
+    }
+    let unknown = Period::day(Some("Mars/Olympus")).span(std::time::SystemTime::now(), None);
+    assert!(unknown.is_err_and(|error| error.to_string().contains("Mars/Olympus")));
+}
+
+/// A fuzzer: the parsers get good input with random changes. `ROUNDS=9000000` tries more.
+#[test]
+fn parsers_survive_damaged_input() {
+    let seeds = [
+        "W door 7 29.5 3 =two~`words later",
+        "once until=2026-12-27T00:00:00.000Z at=2026-12-26T03:00:07.250Z by=backup@host:17",
+        "new\r\n\r\n old \n",
+    ];
+    let (mut dice, mut accepted) = (Dice(1), [0; 3]);
+    for round in 0..std::env::var("ROUNDS").map_or(20_000, |rounds| rounds.parse().unwrap()) {
+        let mut input = Vec::from(seeds[round % 3]);
+        for _ in 0..dice.roll(4) {
+            let at = dice.roll(input.len() as u64) as usize;
+            match dice.roll(3) {
+                0 => _ = input.remove(at),
+                1 => input.insert(at, input[dice.roll(input.len() as u64) as usize]),
+                _ => input[at] = dice.roll(256) as u8,
+            }
+        }
+        accepted[0] += u32::from(Answer::parse(&input).is_some());
+        accepted[1] += u32::from(crate::Record::parse(&input).is_some());
+        if let Ok(secret) = crate::secret::parse(&input) {
+            crate::secret::Secret::validate(secret).unwrap();
+            accepted[2] += 1;
+        }
+    }
+    assert!(!accepted.contains(&0));
 }

@@ -2,9 +2,9 @@ use std::sync::Mutex;
 use std::thread;
 use std::time::Duration;
 
-use stile_lock::{ErrorKind, Lock, Result};
+use stile_lock::{ErrorKind, Lock, Outcome, Period, Result};
 
-use crate::support::{HOUR, Node, PATIENCE};
+use crate::support::{Dir, HOUR, Node, PATIENCE};
 
 #[test]
 fn threads_exclude_each_other() {
@@ -57,4 +57,39 @@ fn close_wakes_a_sleeping_leader() {
     });
     assert!(led.is_ok());
     assert_eq!(reasons, [ErrorKind::Closed]);
+}
+
+#[test]
+fn watch_follows_a_lock_that_is_passed_on() -> Result<()> {
+    let node = Node::start();
+    let (locks, other) = (node.client(), node.client());
+    let mut holders = other.watch("a");
+    assert_eq!(holders.next().unwrap()?, None);
+    let value: Vec<u8> = (0..255).collect();
+    let (key, token) = locks.acquire_all(["b", "a"]).value(&value).run(|both| both[0].detach())?;
+    let holder = holders.next().unwrap()?.unwrap();
+    assert_eq!((holder.token, holder.value), (token, value));
+    node.assert_released("b");
+    other.acquire(key).resume(token)?.blocking_release()?;
+    assert_eq!((holders.next().unwrap()?, locks.holder("a")?), (None, None));
+    other.close();
+    assert!(holders.next().is_none());
+    Ok(())
+}
+
+#[test]
+fn calendar_period_is_recorded_if_the_servers_allow_it() -> Result<()> {
+    let node = Node::start_in(Dir::new(), "--max-lease 744h");
+    let once = |node: &Node| {
+        node.client()
+            .acquire("report")
+            .once_per(Period::month(Some("UTC")), |_| Result::<()>::Ok(()))
+    };
+    assert!(matches!(once(&node)?, Outcome::Ran(())));
+    let Outcome::Skipped(record) = once(&node)? else { panic!("not skipped") };
+    assert!(record.by.starts_with("live-") && record.at < record.until, "{record:?}");
+
+    let too_long = node.client().acquire("rare").once(HOUR * 745, |_| Result::<()>::Ok(()));
+    assert_eq!(too_long.unwrap_err().kind(), ErrorKind::InvalidInput);
+    Ok(())
 }

@@ -1,5 +1,8 @@
 //! One acquire, from the call to its grant or its error (SPEC.md 13.6, 13.10 and 13.11).
+//!
+//! A question for the holder and the resumption of a lock find their server in the same way.
 
+mod query;
 mod route;
 
 use std::collections::BTreeMap;
@@ -7,6 +10,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub(crate) use self::query::Purpose;
 use self::route::Round;
 use super::conn::{ConnId, Position, Request};
 use super::endpoint::Endpoint;
@@ -35,6 +39,7 @@ pub(crate) struct Options {
     pub leader: bool,
     /// The work stops when the lock is lost, so a closing client waits for the release.
     pub scoped: bool,
+    pub purpose: Purpose,
 }
 
 impl Options {
@@ -69,6 +74,7 @@ struct Attempt {
 pub(super) struct Acquire {
     id: Id,
     key: Arc<str>,
+    value: Arc<[u8]>,
     options: Options,
     deadline: Time,
     state: State,
@@ -90,10 +96,11 @@ pub(super) struct Acquire {
 }
 
 impl Acquire {
-    pub fn new(id: Id, key: Arc<str>, options: Options, m: &Machine) -> Self {
+    pub fn new(id: Id, key: Arc<str>, value: Arc<[u8]>, options: Options, m: &Machine) -> Self {
         Self {
             id,
             key,
+            value,
             options,
             deadline: options.wait.map_or(NEVER, |wait| m.now + wait),
             state: State::Waiting,
@@ -141,6 +148,13 @@ impl Acquire {
         }
         match *reply {
             Reply::Granted { token, lease } => self.granted(request, token, lease, m),
+            Reply::Held(_)
+            | Reply::Kept { .. }
+            | Reply::Refused(Refusal { code: b"not-held", .. })
+                if !self.is_lock() =>
+            {
+                self.query_answered(request, reply, m)
+            }
             Reply::Moved(ref address) => {
                 self.attempt.moved_from = Some(request.position);
                 self.moved(request, address, m);
@@ -169,6 +183,9 @@ impl Acquire {
             self.declined = true;
             self.note(conn, format!("answered {refusal}"), m);
             self.route(m);
+        } else if self.needs_value() && matches!(refusal.code, b"unknown-op" | b"bad-request") {
+            // A node that has just started may list more than its cluster can do.
+            self.fail(self.unsupported(), m);
         } else {
             self.attempt.dangling |= !refusal.had_no_effect();
             self.fail(Error::refused(refusal), m);
@@ -233,7 +250,7 @@ impl Acquire {
         let asked = self.options.lease.filter(|_| self.attempt.known).unwrap_or_default();
         if conn.profiles.keep && (left.is_zero() || left < length.max(asked) / 2) {
             let keep = Command::Keep { token, lease: self.options.lease };
-            let position = conn.send(self.owner(), &self.key, keep, m.now).position;
+            let position = conn.send(self.owner(), &self.key, keep, b"", m.now).position;
             self.state = State::Confirming(position, lease);
         } else {
             self.hand_out(lease, m);
@@ -280,7 +297,11 @@ impl Acquire {
             return self.discard_and_restart(lease, m);
         }
         self.state = State::Done;
-        m.start(Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m.now));
+        let mut grant = Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m.now);
+        if self.answer_lost && !self.is_lock() {
+            grant.shortest_unanswered = lease.length;
+        }
+        m.start(grant);
         m.finish(self.id, Ok(()));
     }
 
@@ -327,7 +348,7 @@ impl Acquire {
             State::Asking(position) => Place::Sent(position),
             State::Confirming(..) | State::Done => Place::Gone,
         };
-        if place != self.place {
+        if place != self.place && self.is_lock() {
             m.order.moved(&self.key, self.id, mem::replace(&mut self.place, place), place);
         }
     }
@@ -343,8 +364,9 @@ impl Acquire {
             m.deliver(&self.key, Command::Cancel(nonce), pending.map(|request| request.conn));
         }
         self.state = State::Done;
-        let error = error.uncertain_if(self.answer_lost || pending.is_some());
-        m.finish(self.id, Err(error.context("acquire", &self.key)));
+        let has_effect = !matches!(self.options.purpose, Purpose::Who(_));
+        let error = error.uncertain_if(has_effect && (self.answer_lost || pending.is_some()));
+        m.finish(self.id, Err(error.context(self.options.purpose.name(), &self.key)));
     }
 
     fn unserved(&self, kind: ErrorKind, problem: &str, m: &Machine) -> Error {
@@ -377,6 +399,8 @@ impl Operation for Acquire {
             Event::Silent(request) => {
                 if self.pending() == Some(request.position) && request.has_nonce() {
                     self.attempt.hedged.push(request.position);
+                    self.move_on(request, m);
+                } else if self.pending() == Some(request.position) && !self.is_lock() {
                     self.move_on(request, m);
                 }
             }

@@ -68,7 +68,11 @@ impl Acquire {
             return;
         }
         if self.redirect(m).is_some_and(|target| !self.is_supported_by(target)) {
-            return self.fail(shares_unsupported(), m);
+            if self.needs_value() && m.pool.ask_for_value(m.now) {
+                m.awaiting_connection.insert(self.owner());
+                return;
+            }
+            return self.fail(self.unsupported(), m);
         }
         match self.choose(m) {
             Some(Choice::Ask { conn, by_rotation }) => self.ask(conn, by_rotation, m),
@@ -78,7 +82,7 @@ impl Acquire {
     }
 
     fn calls<'a>(&self, m: &'a Machine) -> Option<&'a Calls> {
-        m.order.keys.get(&self.key)
+        m.order.keys.get(&self.key).filter(|_| self.is_lock())
     }
 
     fn redirect<'a>(&self, m: &'a Machine) -> Option<&'a Conn> {
@@ -142,7 +146,7 @@ impl Acquire {
             m.awaiting_capacity.insert(self.owner());
             return;
         }
-        if by_rotation {
+        if by_rotation && self.is_lock() {
             m.pool.move_cursor_past(conn);
         }
         // A release of this client must not lose the race against its next acquire.
@@ -210,10 +214,10 @@ impl Acquire {
     }
 
     fn fit(&self, conn: &Conn) -> Fit {
-        if conn.is_full() {
+        if conn.is_full() && self.query().is_none_or(|query| query.may_wait()) {
             return Fit::Full;
         }
-        match conn.acquires(&self.key).next_back() {
+        match conn.acquires(&self.key).next_back().filter(|_| self.is_lock()) {
             None => Fit::Free,
             // The acquire keeps its nonce while a silent server may still grant it.
             Some(last) if self.could_deadlock_behind(last) && !self.attempt.hedged.is_empty() => {
@@ -223,10 +227,6 @@ impl Acquire {
             Some(last) if self.could_deadlock_behind(last) => Fit::NeedsNewNonce,
             Some(_) => Fit::BehindShorterWait,
         }
-    }
-
-    fn is_supported_by(&self, conn: &Conn) -> bool {
-        conn.profiles.share || !self.options.is_shared()
     }
 
     /// A server answers the acquires of one key in order. If this nonce holds the lock already,
@@ -242,7 +242,7 @@ impl Acquire {
 
     /// Dials the addresses that are down, and plans the next round or fails.
     fn round_exhausted(&mut self, m: &mut Machine) {
-        let mut is_dialling = false;
+        let mut is_dialling = self.needs_value() && m.pool.ask_for_value(m.now);
         for endpoint in m.pool.regular_mut() {
             if endpoint.live().is_none() && endpoint.last_failure <= self.round.failures {
                 endpoint.demand(m.now);
@@ -251,14 +251,17 @@ impl Acquire {
         }
         let live = || m.pool.regular().filter_map(Endpoint::live);
         let is_connected = live().next().is_some();
-        if is_connected && !is_dialling && !live().any(|conn| self.is_supported_by(conn)) {
-            self.fail(shares_unsupported(), m);
-        } else if self.plan_next_round(is_connected, is_dialling, m) {
+        let is_unsupported = is_connected && !live().any(|conn| self.is_supported_by(conn));
+        if is_unsupported && !is_dialling {
+            self.fail(self.unsupported(), m);
+        } else if is_unsupported || self.plan_next_round(is_connected, is_dialling, m) {
             m.awaiting_connection.insert(self.owner());
         } else if is_connected {
             self.fail(self.unserved(ErrorKind::NoActive, "no server is active", m), m);
         } else {
-            self.fail(self.unserved(ErrorKind::NoConnection, "cannot connect to any server", m), m);
+            let error = self.unserved(ErrorKind::NoConnection, "cannot connect to any server", m);
+            let code = m.pool.regular().find_map(|endpoint| endpoint.refusal.as_deref());
+            self.fail(error.with_code(code), m);
         }
     }
 
@@ -291,6 +294,11 @@ impl Acquire {
     }
 
     pub(super) fn send(&mut self, id: ConnId, m: &mut Machine) {
+        if let Some(query) = self.query() {
+            let request = m.pool.open(id).send(self.owner(), &self.key, query, b"", m.now);
+            self.state = State::Asking(request.position);
+            return;
+        }
         let wait = self.options.wait.map(|_| self.deadline.saturating_sub(m.now));
         if wait == Some(Duration::ZERO) && wait != self.options.wait {
             return self.time_out(false, m);
@@ -304,7 +312,7 @@ impl Acquire {
         let nonce = conn.profiles.resume.then(|| self.nonce_behind(last.as_ref(), m));
         let (lease, holders) = (self.options.lease, self.options.holders);
         let command = Command::Acquire { wait, lease, nonce, holders };
-        let request = m.pool.open(id).send(self.owner(), &self.key, command, m.now);
+        let request = m.pool.open(id).send(self.owner(), &self.key, command, &self.value, m.now);
         request.answered_by = self.deadline;
         request.moved_from = self.attempt.moved_from;
         if let Some(last) = last {
@@ -327,8 +335,4 @@ impl Acquire {
         }
         *self.attempt.nonce.get_or_insert_with(|| m.new_nonce())
     }
-}
-
-fn shares_unsupported() -> Error {
-    Error::new(ErrorKind::Unsupported, "the servers do not support shares: upgrade them")
 }

@@ -1,0 +1,143 @@
+//! Who holds a key (SPEC.md 13.20).
+
+use std::fmt;
+use std::time::Duration;
+
+use crate::machine::Purpose;
+use crate::shared::Call;
+use crate::{Acquire, Client, ErrorKind, Result};
+
+const MIN_PAUSE: Duration = Duration::from_millis(50);
+const MAX_PAUSE: Duration = Duration::from_secs(1);
+
+/// The holder of a key as it was a moment ago. Of several holders it is the oldest.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Holder {
+    /// Its fencing token.
+    pub token: u64,
+    /// The [value](Acquire::value) that it gave. Is empty if it gave none.
+    pub value: Vec<u8>,
+    /// What was left of its lease.
+    pub lease: Duration,
+    /// The number of all holders of the key.
+    pub holders: u32,
+}
+
+impl Holder {
+    /// Returns the value as text, or `None` if it is not UTF-8.
+    pub fn text(&self) -> Option<&str> {
+        str::from_utf8(&self.value).ok()
+    }
+}
+
+impl Client {
+    /// Returns the holder of `key`, or `None` if the key is free.
+    ///
+    /// The answer tells what was true a moment ago. It is no substitute for holding the lock.
+    ///
+    /// # Errors
+    ///
+    /// Those of [`Acquire`] about servers and input. [`ErrorKind::Unsupported`] if the servers are
+    /// too old.
+    pub async fn holder(&self, key: impl AsRef<str>) -> Result<Option<Holder>> {
+        let mut call = self.ask_who(key.as_ref(), None)?;
+        self.holder_of(&mut call).await
+    }
+
+    /// Follows the holder of `key`, such as the leader of an election.
+    ///
+    /// ```no_run
+    /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
+    /// let mut leaders = locks.watch("scheduler");
+    /// loop {
+    ///     match leaders.next().await? {
+    ///         Some(leader) => println!("the leader is at {:?}", leader.text()),
+    ///         None => println!("nobody leads"),
+    ///     }
+    /// }
+    /// # }
+    /// ```
+    pub fn watch(&self, key: impl AsRef<str>) -> Watch {
+        Watch { call: None, client: self.clone(), key: key.as_ref().into(), told: None }
+    }
+
+    fn ask_who(&self, key: &str, unless: Option<u64>) -> Result<Call> {
+        let mut request: Acquire = self.acquire(key);
+        request.options.purpose = Purpose::Who(unless);
+        request.start()
+    }
+
+    async fn holder_of(&self, call: &mut Call) -> Result<Option<Holder>> {
+        (&mut *call).await?;
+        Ok(self.shared().lock().machine.holders.remove(&call.id))
+    }
+}
+
+/// The holders of a key, one after the other. [`Client::watch`] creates it; dropping it ends it.
+#[must_use = "a watch does nothing until you call `next`"]
+pub struct Watch {
+    /// Outlives a dropped `next`, so that a `select!` in a loop leaves no requests behind.
+    call: Option<Call>,
+    client: Client,
+    key: String,
+    /// The token that was told last, where 0 is nobody.
+    told: Option<u64>,
+}
+
+impl Watch {
+    /// Returns the present holder at the first call, and then waits for the next one. `None` means
+    /// that the key is free. Holders that came and went between two calls may be left out.
+    ///
+    /// The call waits through failovers and outages of any length, and logs their errors.
+    ///
+    /// # Errors
+    ///
+    /// [`ErrorKind::Closed`], and those that no retry can fix: a bad key, a wrong secret, servers
+    /// that are too old.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future loses no change.
+    pub async fn next(&mut self) -> Result<Option<Holder>> {
+        let mut pause = MIN_PAUSE;
+        loop {
+            let call = match &mut self.call {
+                Some(call) => call,
+                None => self.call.insert(self.client.ask_who(&self.key, self.told)?),
+            };
+            let result = self.client.holder_of(call).await;
+            self.call = None;
+            let error = match result {
+                Ok(holder) => {
+                    let token = holder.as_ref().map_or(0, |holder| holder.token);
+                    if self.told.replace(token) != Some(token) {
+                        return Ok(holder);
+                    }
+                    continue;
+                }
+                Err(error) => error,
+            };
+            let may_pass = match error.kind() {
+                ErrorKind::NoConnection => error.code() != Some("unauthorized"),
+                ErrorKind::Refused => matches!(error.code(), Some("queue-full" | "over-quota")),
+                // A node that restarts learns only after a moment what its cluster can do.
+                ErrorKind::Unsupported => self.told.is_some(),
+                kind => kind != ErrorKind::Closed,
+            };
+            if !may_pass {
+                return Err(error);
+            }
+            log::warn!(target: "stile_lock", "cannot watch: {error}");
+            // If the client closes meanwhile, the next request reports that.
+            _ = self.client.sleep(pause).await;
+            pause = MAX_PAUSE.min(pause * 2);
+        }
+    }
+}
+
+impl fmt::Debug for Watch {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Watch").field("key", &self.key).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,116 @@
+//! `once` with records. `scoped.rs` has it with servers that lack them.
+
+use std::cell::Cell;
+
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::cluster::{ADDRESSES, Cluster, wall_time};
+use super::{Dice, HOUR, kind, ms, takes};
+use crate::{Client, ErrorKind, Lock, Outcome, Result};
+
+async fn nothing(_: &Lock) -> Result<()> {
+    Ok(())
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_tells_who_ran_and_ends_with_its_period() {
+    let (cluster, other) = Cluster::start().await;
+    let client = cluster.connect(Client::builder(ADDRESSES).name("backup@host:17")).await;
+    let once = |client: &Client| client.acquire("report").once_per(ms(60_000), nothing);
+    let called = wall_time();
+    assert!(matches!(once(&client).await, Ok(Outcome::Ran(()))));
+    client.close().await;
+    assert_eq!(cluster.ops(), "WAF");
+    cluster.state().table.stretch(HOUR);
+    let Ok(Outcome::Skipped(record)) = takes(0, once(&other)).await else { panic!("not skipped") };
+    assert_eq!(record.by, "backup@host:17");
+    assert!((called + ms(60_000)).duration_since(record.until).unwrap() < ms(1));
+    assert!(record.at.duration_since(called).unwrap() < ms(30));
+    sleep(ms(57_000)).await;
+    assert!(matches!(takes(3000, once(&other)).await, Ok(Outcome::Ran(()))));
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_record_skips_the_job() {
+    let (cluster, client) = Cluster::start().await;
+    let once = || client.acquire("report").once_per(ms(60_000), nothing);
+    let _holder = client.acquire("report").await.unwrap();
+    assert!(matches!(takes(5000, once()).await, Ok(Outcome::Busy)));
+    cluster.state().active = None;
+    assert_eq!(kind(once().await), ErrorKind::NoActive);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unconfirmed_record_is_reported_and_never_released() {
+    let (cluster, client) = Cluster::start().await;
+    let once = client.acquire("report").once_per(ms(60_000), async |lock| {
+        cluster.state().active = None;
+        nothing(lock).await
+    });
+    let Ok(Outcome::Unrecorded((), error)) = once.await else { panic!("not reported") };
+    assert!(error.may_have_happened());
+    cluster.state().active = Some(1);
+    sleep(ms(31_000)).await;
+    assert_eq!(cluster.ops(), "WA");
+    cluster.assert_clean(&client).await;
+}
+
+/// `PERIODS=5000 cargo test each_period` tries more.
+#[tokio::test(start_paused = true)]
+async fn each_period_has_one_success_under_faults() {
+    let periods = std::env::var("PERIODS").map_or(400, |periods| periods.parse().unwrap());
+    let (cluster, first) = Cluster::start().await;
+    let second = cluster.connect(Client::builder(ADDRESSES)).await;
+    let (period, start, mut dice) = (ms(60_000), Instant::now(), Dice(1));
+    let (successes, mut stretched) = (Cell::new(0), 0);
+    for number in 0..periods {
+        let begins = start + period * number;
+        let machine = async |client: &Client, mut dice: Dice| {
+            sleep_until(begins + ms(dice.roll(3000))).await;
+            let fails = dice.roll(5) == 0;
+            let work = async |_: &Lock| -> Result<(), Option<crate::Error>> {
+                sleep(ms(dice.roll(1500))).await;
+                successes.set(successes.get() + u32::from(!fails));
+                if fails { Err(None) } else { Ok(()) }
+            };
+            let outcome = client.acquire("report").wait(ms(20_000)).once_per(period, work).await;
+            // Asking again is what a supervisor does after a failure.
+            if !matches!(outcome, Ok(Outcome::Ran(()) | Outcome::Skipped(_))) {
+                let work = async |lock: &Lock| {
+                    nothing(lock).await.map(|()| successes.set(successes.get() + 1))
+                };
+                client.acquire("report").wait(ms(10_000)).once_per(ms(50_000), work).await.unwrap();
+            }
+        };
+        let seeds = [(); 2].map(|()| Dice(dice.roll(1 << 30)));
+        let fault = async {
+            sleep_until(begins + ms(dice.roll(5000))).await;
+            let (server, outage) = (1 + dice.roll(3) as u16, ms(dice.roll(4000)));
+            match dice.roll(5) {
+                0 => cluster.reset(server),
+                1 => cluster.pause(server, outage),
+                2 => cluster.hand_off(server),
+                fault => {
+                    cluster.state().active = None;
+                    (1..=3).filter(|_| fault == 3).for_each(|server| cluster.reset(server));
+                    cluster.state().table.stretch(outage);
+                    sleep(outage).await;
+                    cluster.hand_off(server);
+                }
+            }
+        };
+        let [a, b] = seeds;
+        tokio::join!(machine(&first, a), machine(&second, b), fault);
+        let sent = std::mem::take(&mut cluster.state().requests);
+        for late in sent.iter().filter(|line| line.starts_with(['K', 'C', 'R'])) {
+            cluster.replay(late);
+        }
+        cluster.replay(&format!("K report {} 1", cluster.holder("report").expect("a record")));
+        if dice.roll(4) == 0 {
+            cluster.state().table.stretch(HOUR);
+            stretched += 1;
+        }
+        assert_eq!(successes.get(), number + 1);
+    }
+    assert!(stretched > periods / 8);
+}
