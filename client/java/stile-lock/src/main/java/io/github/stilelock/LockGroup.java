@@ -2,6 +2,7 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
+import io.github.stilelock.internal.Futures;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;

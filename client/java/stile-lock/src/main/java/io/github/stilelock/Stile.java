@@ -4,14 +4,15 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Acquire;
 import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Grant;
 import io.github.stilelock.internal.Once;
+import io.github.stilelock.internal.RealTime;
 import io.github.stilelock.internal.Seeker;
 import io.github.stilelock.internal.Terms;
 import io.github.stilelock.internal.Wire;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.Collection;
 import java.util.HashMap;
 import java.util.Map;
@@ -386,7 +387,7 @@ public final class Stile implements AutoCloseable {
       throws E, InterruptedException {
     requireNonNull(work, "work");
     options.checkLimitsHolders("once");
-    Once once = driver.once(options.terms(key), every.period, new RealTime());
+    Once once = driver.once(options.terms(key), every.period, new RealTime(closed));
     checkInterrupt();
     OnceResult notHere = once.claim();
     if (notHere != null) {
@@ -403,28 +404,8 @@ public final class Stile implements AutoCloseable {
     return new OnceResult.Ran();
   }
 
-  private final class RealTime implements Once.Host {
-    @Override
-    public Instant now() {
-      return Instant.now();
-    }
-
-    @Override
-    public void sleep(Duration duration) throws InterruptedException {
-      pause(duration);
-    }
-
-    @Override
-    public <T extends @Nullable Object> T await(CompletableFuture<T> future)
-        throws InterruptedException {
-      return Futures.get(future);
-    }
-  }
-
   void pause(Duration duration) throws InterruptedException {
-    if (closed.await(duration.toNanos(), TimeUnit.NANOSECONDS)) {
-      throw new ClientClosedException("the client is closed", false);
-    }
+    new RealTime(closed).sleep(duration);
   }
 
   /**

@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Grant;
 import io.github.stilelock.internal.Once;
 import io.github.stilelock.internal.Wire;

@@ -1,4 +1,4 @@
-package io.github.stilelock;
+package io.github.stilelock.internal;
 
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
@@ -9,10 +9,10 @@ import java.util.concurrent.TimeoutException;
 import org.jspecify.annotations.Nullable;
 
 /** Waits for the driver's futures, and throws their exceptions with the caller's stack trace. */
-final class Futures {
+public final class Futures {
   private Futures() {}
 
-  static <T extends @Nullable Object> T get(CompletableFuture<T> future)
+  public static <T extends @Nullable Object> T get(CompletableFuture<T> future)
       throws InterruptedException {
     try {
       return future.get();
@@ -21,7 +21,7 @@ final class Futures {
     }
   }
 
-  static <T extends @Nullable Object> T getUninterruptibly(CompletableFuture<T> future) {
+  public static <T extends @Nullable Object> T getUninterruptibly(CompletableFuture<T> future) {
     try {
       return future.join();
     } catch (CompletionException e) {
@@ -30,7 +30,7 @@ final class Futures {
   }
 
   /** Returns whether the future completed in time. */
-  static boolean awaitUninterruptibly(CompletableFuture<?> future, Duration timeout) {
+  public static boolean awaitUninterruptibly(CompletableFuture<?> future, Duration timeout) {
     long deadline = System.nanoTime() + timeout.toNanos();
     boolean interrupted = false;
     try {

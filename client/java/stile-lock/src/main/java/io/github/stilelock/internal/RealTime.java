@@ -1,0 +1,30 @@
+package io.github.stilelock.internal;
+
+import io.github.stilelock.ClientClosedException;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CountDownLatch;
+import java.util.concurrent.TimeUnit;
+import org.jspecify.annotations.Nullable;
+
+/** The machine's wall clock, and sleeps that end when the client is closed. */
+public record RealTime(CountDownLatch closed) implements Once.Host {
+  @Override
+  public Instant now() {
+    return Instant.now();
+  }
+
+  @Override
+  public void sleep(Duration duration) throws InterruptedException {
+    if (closed.await(duration.toNanos(), TimeUnit.NANOSECONDS)) {
+      throw new ClientClosedException("the client is closed", false);
+    }
+  }
+
+  @Override
+  public <T extends @Nullable Object> T await(CompletableFuture<T> future)
+      throws InterruptedException {
+    return Futures.get(future);
+  }
+}
