@@ -45,6 +45,8 @@ pub(super) struct Request {
     pub answered_by: Time,
     /// For a repeated acquire: its former position, if all before it came from that connection.
     pub moved_from: Option<Position>,
+    /// For an acquire that was granted elsewhere: the token, which its answer may repeat.
+    pub granted: Option<u64>,
 }
 
 impl Request {
@@ -208,6 +210,7 @@ impl Conn {
             sent: now,
             answered_by: NEVER,
             moved_from: None,
+            granted: None,
         });
         &mut requests[older]
     }
@@ -226,6 +229,10 @@ impl Conn {
 
     pub fn acquires(&self, key: &str) -> impl DoubleEndedIterator<Item = &Request> {
         self.requests(key).filter(|request| request.command.op() == b'A')
+    }
+
+    pub fn request_mut(&mut self, key: &str, position: Position) -> Option<&mut Request> {
+        self.pending.get_mut(key)?.iter_mut().find(|request| request.position == position)
     }
 
     /// Removes the request that an answer belongs to, unless the answer is out of step.

@@ -62,6 +62,7 @@ impl Machine {
     /// Releases a grant that nobody waits for, unless it repeats one that the client knows.
     pub(super) fn discard_late(&mut self, request: &Request, reply: &Reply<'_>) {
         if let Reply::Granted { token, .. } = *reply
+            && request.granted != Some(token)
             && self.tokens.insert(token)
         {
             self.discard(&request.key, token, request.position.conn);

@@ -149,3 +149,18 @@ async fn dead_nodes_do_not_hide_that_the_others_are_old() {
     let holder = timeout(ms(2100), client.holder("door")).await.unwrap();
     assert_eq!(kind(holder), ErrorKind::Unsupported);
 }
+
+#[tokio::test(start_paused = true)]
+async fn late_copy_of_a_grant_does_not_end_a_detached_lock() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.pause(1, ms(2500));
+    cluster.state().active = Some(2);
+    let (key, token) = client.acquire("door").await.unwrap().detach().unwrap();
+    // So many grants end that the client forgets the token.
+    let others = (0..1100).map(|i| client.acquire(format!("key/{i}")).into_future());
+    drop(others.collect::<JoinSet<_>>().join_all().await);
+    sleep(ms(100)).await;
+    cluster.state().active = Some(1);
+    sleep(ms(2000)).await;
+    assert_eq!(cluster.holder(&key), Some(token));
+}

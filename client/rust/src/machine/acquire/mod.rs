@@ -297,6 +297,13 @@ impl Acquire {
             return self.discard_and_restart(lease, m);
         }
         self.state = State::Done;
+        // A late answer must not release the grant, even after it was detached or became a record.
+        for &old in &self.attempt.hedged {
+            if let Some(request) = m.pool.conn(old.conn).and_then(|c| c.request_mut(&self.key, old))
+            {
+                request.granted = Some(lease.token);
+            }
+        }
         let mut grant = Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m.now);
         if self.answer_lost && !self.is_lock() {
             grant.shortest_unanswered = lease.length;
