@@ -142,6 +142,7 @@ nfpms:
       # Files marked as documents need their full names.
       - {src: bin/extras/doc/README.md, dst: /usr/share/doc/stile/README.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/CHANGELOG.md, dst: /usr/share/doc/stile/CHANGELOG.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/accounts.md, dst: /usr/share/doc/stile/accounts.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/clients.md, dst: /usr/share/doc/stile/clients.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/cluster.md, dst: /usr/share/doc/stile/cluster.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/command-line.md, dst: /usr/share/doc/stile/command-line.md, type: doc, packager: rpm, file_info: *installed}
