@@ -20,7 +20,7 @@ func (s *Shard) check() {
 		}
 	}
 	s.finished.check(s)
-	s.checkValuesAndWatchers()
+	s.checkExtras()
 	s.keys.All(func(lock *lockState) {
 		if lock.hash != s.hash(lock.key) || s.lookup(lock.key, lock.hash) != lock {
 			s.broken("key %q has a wrong hash", lock.key)
@@ -166,7 +166,8 @@ func (s *Shard) check() {
 	}
 }
 
-func (s *Shard) checkValuesAndWatchers() {
+// checkExtras checks values, accounts and watchers.
+func (s *Shard) checkExtras() {
 	for g := range s.grantValues {
 		if !g.hasValue || g.token == 0 {
 			s.broken("the value of an ended grant was kept")
@@ -175,6 +176,35 @@ func (s *Shard) checkValuesAndWatchers() {
 	for r := range s.requestValues {
 		if !r.hasValue || r.lock == nil {
 			s.broken("the value of an ended request was kept")
+		}
+	}
+	use := make([]Use, len(s.use))
+	add := func(o *Owner, held, waiting int) {
+		if o != nil && o.Number != 0 {
+			use[o.Number].Held, use[o.Number].Waiting = use[o.Number].Held+held, use[o.Number].Waiting+waiting
+		}
+	}
+	for _, it := range s.leases.items {
+		add(it.v.owner, 1, 0)
+	}
+	for _, it := range s.waiters.items {
+		if it.v.state == detached {
+			add(it.v.owner, 0, 1)
+		}
+	}
+	for _, first := range s.sessions {
+		for r := first; ; r = r.next {
+			if add(r.owner, 0, 1); r.next == first {
+				break
+			}
+		}
+	}
+	for _, it := range s.watchers.deadlines.items {
+		add(it.v.owner, 0, 1)
+	}
+	for account, u := range use {
+		if got := s.use[account]; got.Held != u.Held || got.Waiting != u.Waiting {
+			s.broken("account %d holds %d keys and waits for %d, but %+v is counted", account, u.Held, u.Waiting, got)
 		}
 	}
 	listed, ofSessions := 0, 0

@@ -95,6 +95,8 @@ func (c *copies) same(s *Shard, what string) {
 		want, most := c.active.ends(g), c.active.ends(g)+Time(c.active.cfg.MaxLease/1000)
 		if of := s.find(g.lock.key).grant(g.token); (s.ends(of) < want || s.ends(of) > most) && want > c.active.now {
 			c.t.Fatalf("%s: the lease of %q ends at %d, want %d", what, g.lock.key, s.ends(of), want)
+		} else if of.owner != g.owner || of.waited != g.waited {
+			c.t.Fatalf("%s: %q is held by %v after %v, want %v after %v", what, g.lock.key, of.owner, of.waited, g.owner, g.waited)
 		} else if of.since != g.since {
 			c.t.Fatalf("%s: %q is held since %d, want %d", what, g.lock.key, of.since, g.since)
 		}
@@ -104,7 +106,7 @@ func (c *copies) same(s *Shard, what string) {
 		if r.id == nil {
 			continue
 		}
-		if of := s.findRequestID(r.id.fp).request; of.place != r.place && r.place.until > c.active.now {
+		if of := s.findRequestID(r.id.fp).request; of.owner != r.owner || of.place != r.place && r.place.until > c.active.now {
 			c.t.Fatalf("%s: the place of %s is %+v, want %+v", what, r.id.bytes(), of.place, r.place)
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"time"
 
@@ -51,6 +52,8 @@ type granted struct {
 	shardPlace, modelPlace Place
 }
 
+var owners = []*Owner{nil, NewOwner("", 0, "client"), NewOwner("a", 1, "client"), NewOwner("b", 2, "")}
+
 func newRig(t tb, cfg Config, hashMask uint64) *rig {
 	g := &rig{
 		t:        t,
@@ -71,7 +74,11 @@ func newRig(t tb, cfg Config, hashMask uint64) *rig {
 	}
 	cfg.NextToken = source()
 	cfg.Record = true
+	cfg.Owner = func(label []byte) *Owner {
+		return owners[slices.IndexFunc(owners, func(o *Owner) bool { return o != nil && bytes.Equal(o.label, label) })]
+	}
 	g.shard = New(cfg)
+	g.shard.ShareOwners()
 	g.shard.hashMask = hashMask
 	cfg.NextToken = source()
 	g.model = newModel(cfg)
@@ -210,6 +217,7 @@ func (g *rig) acquire(a Acquire, key string) {
 	if a.Tag%3 == 0 {
 		a.Value = fmt.Sprint("value ", a.Tag)
 	}
+	a.Owner = owners[a.Tag%uint64(len(owners))]
 	a.Key = g.key(key)
 	g.observer.acquire(&a)
 	g.model.acquire(g.now, a)

@@ -183,3 +183,29 @@ func TestSizes(t *testing.T) {
 		t.Errorf("a lock takes %d bytes and a request %d, want 128 and 144 at most", lock, r)
 	}
 }
+
+// Whichever side has the greater token, the node that merges tells of the other grant.
+func TestAMergeReportsWhatIsLost(t *testing.T) {
+	for _, share := range []uint16{0, 2} {
+		for _, ourTokens := range []uint64{0, 200} {
+			key, ours, theirs := []byte("k"), valueShard(ourTokens), valueShard(100)
+			var lost []Ending
+			ours.OnEnd(func(e *Ending) { lost = append(lost, *e) })
+			for s, share := range map[*Shard]uint16{ours: 0, theirs: share} {
+				s.ShareOwners()
+				s.Acquire(0, Acquire{Session: 1, Key: key, Share: share, Owner: NewOwner("a", 0, "c")})
+				discard(s)
+				s.Follow(0)
+			}
+			rows, _ := theirs.SnapshotSince(0).Next(0, 100, nil)
+			for i := range rows {
+				ours.Merge(0, &rows[i])
+				discard(ours)
+			}
+			ours.EndMerge(0)
+			if len(lost) != 1 || lost[0].Token != min(ourTokens, 100)+1 || lost[0].How != EndedByMerge || lost[0].Copied || lost[0].Owner.Client != "c" {
+				t.Errorf("share %d, tokens from %d: %+v", share, ourTokens, lost)
+			}
+		}
+	}
+}

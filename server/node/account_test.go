@@ -1,0 +1,213 @@
+package node
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/secrets"
+)
+
+// setAccounts puts a file in force, in which the name of a secret file is the secret.
+func setAccounts(t *testing.T, r *accounts.Registry, text string) {
+	t.Helper()
+	f, err := accounts.Parse([]byte(text), accounts.Sources{
+		Secrets: func(name string) ([][]byte, error) { return [][]byte{[]byte(name)}, nil },
+		Taken:   func([]byte) string { return "" },
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Replace(f)
+	synctest.Wait()
+}
+
+// withAccounts runs a test with a node whose own secret is root.
+func withAccounts(t *testing.T, text string, f func(n *Node, as func(secret string) *talk)) {
+	synctest.Test(t, func(t *testing.T) {
+		r := accounts.NewRegistry()
+		setAccounts(t, r, text)
+		n := aloneNode(t, Config{Config: with(func(c *config.Config) { c.Accounts, c.Secrets = r, secrets.NewSet([]byte("root")) })})
+		f(n, func(secret string) *talk {
+			c := talkTo(t, n)
+			if secret != "" {
+				c.ask("H 1 client-of-" + secret + " " + secret)
+			}
+			return c
+		})
+	})
+}
+
+func (c *talk) ask(line string) string {
+	c.t.Helper()
+	c.say(line)
+	return c.next()
+}
+
+func (c *talk) next() string {
+	c.t.Helper()
+	got, err := c.in.ReadString('\n')
+	if err != nil {
+		return "closed"
+	}
+	synctest.Wait()
+	return strings.TrimSpace(got)
+}
+
+func (c *talk) want(line, begin string) {
+	c.t.Helper()
+	if got := c.ask(line); !strings.HasPrefix(got, begin) {
+		c.t.Errorf("%s: received %q, want %q", line, got, begin)
+	}
+}
+
+func TestEveryRequestWithEveryRight(t *testing.T) {
+	const file = `
+owner:    {secret-file: owner, keys: [a/, k]}
+watcher:  {secret-file: watcher, keys: b/, watch: k}
+stranger: {secret-file: stranger, keys: [key, K]}
+`
+	for request, served := range map[string]string{
+		"A k -1 30": "T k", "A k -1 30 n1": "A k 1", "A k -1 30 /2 =v": "T k", "R k 1": "R k 1", "K k 1 5": "K k 1 5", "C k n1": "C k n1",
+		"F k 1 5 =v": "F k 1 5", "W k": "W k 1", "W k 0 5": "W k 1",
+	} {
+		op := request[:1]
+		watch := map[bool]string{true: served, false: "E " + op + " k forbidden"}[op == "W"]
+		for secret, want := range map[string]string{
+			"root": served, "owner": served, "watcher": watch, "stranger": "E " + op + " k forbidden",
+			"": "E " + op + " k unauthorized", "wrong": "E " + op + " k unauthorized", "as:owner": "E " + op + " k unauthorized",
+		} {
+			withAccounts(t, file, func(n *Node, as func(string) *talk) {
+				c := as(secret)
+				free := ""
+				if want[0] == 'E' {
+					free = c.ask(request)
+				}
+				as("owner").want("A k 0 30 n1", "A k 1 30")
+				held := c.ask(request)
+				if !strings.HasPrefix(held, want) || want[0] == 'E' && held != free {
+					t.Errorf("%s as %q: %q, and for a free key %q; want %q", request, secret, held, free, want)
+				}
+				if k, _ := n.Key([]byte("k"), 0); want[0] == 'E' && (k.Token != 1 || k.Record || k.Until.Sub(k.Since) != 30*time.Second) {
+					t.Errorf("%s as %q has changed the key: %+v", request, secret, k)
+				}
+			})
+		}
+	}
+}
+
+func TestQuotas(t *testing.T) {
+	const file = `
+a: {secret-file: a, keys: k, max-held: 2, max-waiting: 2, max-connections: 2, max-lease: 1m}
+b: {secret-file: b, keys: k}
+`
+	withAccounts(t, file, func(n *Node, as func(string) *talk) {
+		a, b := as("a"), as("b")
+		b.want("A k0 0 3600", "A k0 1 3600")
+		a.want("A k1 0 3600 n1", "A k1 2 60")
+		a.say("A k0 0 0 n2\nW k0 1 0")
+		second := as("a")
+		second.want("A k0 0 0", "E A k0 over-quota account a has max-waiting (2)")
+		second.want("W k0 1 0", "E W k0 over-quota account a has max-waiting (2)")
+		second.want("W k0", "W k0 1")
+		second.want("A k2 0 0", "A k2 3 30")
+		second.want("A k3 0 0", "E A k3 over-quota account a holds max-held (2)")
+		second.want("A k1 0 0 n1", "A k1 2")
+		second.want("K k1 2 3600", "K k1 2 60")
+		second.want("F k2 3 3600 =done", "F k2 3 65")
+		b.want("A k3 0 0", "A k3 4")
+		as("").want("H 1 third a", "E ? ? limit account a has max-connections (2)")
+		second.want("R k1 2", "R k1 2")
+		second.want("A k4 0 0", "A k4 5")
+		if u := n.Accounts()[0]; u.Held.Load() != 2 || u.Waiting.Load() != 2 || u.Grants != 3 || u.OverQuota.Load() != 4 {
+			t.Errorf("held %d, waiting %d, %d grants, %d refusals", u.Held.Load(), u.Waiting.Load(), u.Grants, u.OverQuota.Load())
+		}
+		_ = a.nc.Close()
+		time.Sleep(2 * time.Minute)
+		as("").want("H 1 third a", "H 1")
+		if u := n.Accounts()[0]; u.Held.Load() != 0 || u.Waiting.Load() != 0 {
+			t.Errorf("in the end: held %d, waiting %d", u.Held.Load(), u.Waiting.Load())
+		}
+	})
+}
+
+func TestLosingARight(t *testing.T) {
+	withAccounts(t, "a: {secret-file: a, keys: [k, other]}", func(n *Node, as func(string) *talk) {
+		a, watcher, root := as("a"), as("a"), as("root")
+		a.want("A k 0 30 /0", "A k 1")
+		a.want("A other 0 30", "A other 2")
+		a.say("A k 0 30 n1")
+		watcher.say("W k 1 0")
+		root.say("A k 0 30 /0") // behind the writer
+
+		setAccounts(t, n.accounts, "a: {secret-file: a, keys: other, watch: k}")
+		if got := a.next(); !strings.HasPrefix(got, "E A k forbidden") {
+			t.Errorf("the waiter received %q", got)
+		}
+		root.hear("A k 3 30")
+		a.want("K k 1 30", "E K k forbidden")
+		a.want("K other 2 30", "K other 2")
+		watcher.hearNothing(time.Second)
+
+		setAccounts(t, n.accounts, "{}")
+		if got := watcher.next() + "; " + watcher.next(); got != "E W k forbidden account a was removed; closed" {
+			t.Errorf("the watcher received %q", got)
+		}
+		as("").want("H 1 me a", "E H 1 unauthorized")
+		root.want("W other", "W other 2")
+		time.Sleep(30 * time.Second)
+		root.want("W other", "E W other not-held")
+	})
+}
+
+func TestAFloodOfRefusalsIsPaced(t *testing.T) {
+	withAccounts(t, "a: {secret-file: a, keys: a/}", func(_ *Node, as func(string) *talk) {
+		c, began := as("a"), time.Now()
+		go func() { _, _ = fmt.Fprint(c.nc, strings.Repeat("A b 0 0\n", 6000)) }()
+		for range 6000 {
+			if _, err := c.in.ReadString('\n'); err != nil {
+				t.Fatal(err)
+			}
+		}
+		if took := time.Since(began); took < 990*time.Millisecond || took > time.Second {
+			t.Errorf("6,000 refusals took %v, want a second", took)
+		}
+		time.Sleep(time.Second)
+	})
+}
+
+func TestPast(t *testing.T) {
+	withAccounts(t, "a: {secret-file: a, keys: k}", func(n *Node, as func(string) *talk) {
+		a, root := as("a"), as("root")
+		a.want("A k 0 30 =first", "A k 1")
+		root.say("A k 0 3")
+		time.Sleep(2 * time.Second)
+		a.want("R k 1", "R k 1")
+		root.hear("A k 2 3")
+		time.Sleep(4 * time.Second)
+		a.want("A k 0 30 n1", "A k 3")
+		a.want("C k n1", "C k")
+		a.want("A k 0 30", "A k 4")
+		if _, err := n.BreakBy(t.Context(), []byte("k"), 4, "ann"); err != nil {
+			t.Fatal(err)
+		}
+		a.want("A k 0 30", "A k 5")
+		time.Sleep(time.Second)
+		a.want("F k 5 10 =record", "F k 5")
+		time.Sleep(time.Minute)
+		lines, more := n.Past(func([]byte) bool { return true }, 5)
+		var got []string
+		for _, l := range lines {
+			got = append(got, fmt.Sprintf("%s %d %s/%s %q waited %v held %v %s %s", l.Key, l.Token, l.Account, l.Client, l.Value, *l.Waited, *l.Held, l.Ended, l.By))
+		}
+		want := `k 5 a/client-of-a "record" waited 0 held 1 done |k 4 a/client-of-a "" waited 0 held 0 broken ann|` +
+			`k 3 a/client-of-a "" waited 0 held 0 cancelled |k 2 /client-of-root "" waited 2 held 3 expired |k 1 a/client-of-a "first" waited 0 held 2 released `
+		if strings.Join(got, "|") != want || more {
+			t.Errorf("the past, with more %t:\n%s", more, strings.Join(got, "\n"))
+		}
+	})
+}
