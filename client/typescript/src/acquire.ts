@@ -315,7 +315,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** Releases a late grant, unless it is the lock that the call returned. */
 	private tooLate(request: Request, answer: wire.Answer, now: number): void {
-		if (answer.op === "A" && !this.cancelled && !this.machine.knows(answer.token)) {
+		if (answer.op === "A" && !this.cancelled && answer.token !== this.grant?.token && !this.machine.knows(answer.token)) {
 			this.releaseGrant(answer.token, request.conn, now);
 		}
 	}

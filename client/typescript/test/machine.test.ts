@@ -781,3 +781,17 @@ test("the error has the text of a server that allows no more connections", () =>
 		assert.match(caller.error.message, /account shop has 5 connections/);
 	}
 });
+
+test("a silent server that repeats the grant of a detached lock causes no release", () => {
+	const world = new World(2);
+	world.server(1).script = silent;
+	const { call } = world.acquire("door");
+	world.run(1300);
+	assert.ok(call.grant?.detach(world.now));
+	for (let i = 0; i < 3000; i++) {
+		world.machine.forget(`other-${i}`); // a busy client forgets the token meanwhile
+	}
+	world.server(1).say(`A door ${call.grant?.token} 30`);
+	world.run(10);
+	assert.deepEqual(world.seen("R"), []);
+});
