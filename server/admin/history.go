@@ -27,6 +27,10 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad-request", err.Error())
 		return
 	}
+	if !s.beginListing(r) {
+		return
+	}
+	defer s.endListing()
 	scope := scopeOf(r)
 	grants, more := s.cfg.Node.Past(func(key []byte) bool {
 		return bytes.HasPrefix(key, q.Prefix) && (q.key == nil || bytes.Equal(key, q.key)) && scope.shows(key)

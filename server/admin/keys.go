@@ -125,12 +125,10 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	scope := scopeOf(r)
 	q.Only = scope.filter()
-	select {
-	case s.listings <- struct{}{}:
-		defer func() { <-s.listings }()
-	case <-r.Context().Done():
+	if !s.beginListing(r) {
 		return
 	}
+	defer s.endListing()
 	keys, next, err := s.find(r.Context(), q)
 	if err != nil {
 		return // the client is gone
@@ -148,6 +146,19 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	writeJSON(w, http.StatusOK, p)
 }
+
+// beginListing waits for the turn of a request that may read all keys. It reports false if the
+// client has gone.
+func (s *Server) beginListing(r *http.Request) bool {
+	select {
+	case s.listings <- struct{}{}:
+		return true
+	case <-r.Context().Done():
+		return false
+	}
+}
+
+func (s *Server) endListing() { <-s.listings }
 
 // find returns the keys that match the query, in its order.
 func (s *Server) find(ctx context.Context, q query) (keys []node.Key, next []byte, err error) {

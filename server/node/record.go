@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"cmp"
+	"math"
 	"slices"
 	"time"
 
@@ -67,12 +68,20 @@ func (n *Node) Past(match func(key []byte) bool, most int) (lines []audit.Line, 
 		past.Grant
 	}
 	var all []found
+	earliest := locktable.Time(math.MinInt64) // that may still be among the result
 	for _, sh := range n.shards {
 		sh.mu.Lock()
-		sh.past.Each(match, func(key []byte, g *past.Grant) { all = append(all, found{bytes.Clone(key), *g}) })
+		sh.past.Each(match, func(key []byte, g *past.Grant) {
+			if g.Until >= earliest {
+				all = append(all, found{bytes.Clone(key), *g})
+			}
+		})
 		sh.mu.Unlock()
+		slices.SortFunc(all, func(a, b found) int { return cmp.Or(cmp.Compare(b.Until, a.Until), cmp.Compare(b.Token, a.Token)) })
+		if len(all) > most {
+			all, earliest = all[:most+1], all[most].Until
+		}
 	}
-	slices.SortFunc(all, func(a, b found) int { return cmp.Or(cmp.Compare(b.Until, a.Until), cmp.Compare(b.Token, a.Token)) })
 	wall, lines := n.wall(), []audit.Line{}
 	for _, f := range all[:min(most, len(all))] {
 		e := entryOf(&f.Grant, wall)
