@@ -188,7 +188,7 @@ func TestCertify(t *testing.T) {
 	for language, command := range testees {
 		t.Run("client in "+language, func(t *testing.T) {
 			t.Parallel()
-			certify(t, suite, "client-"+language, append(all, "share", "secret", "limits"), "client", "--testee", command)
+			certify(t, suite, "client-"+language, append(all, "share", "value", "secret", "limits"), "client", "--testee", command)
 		})
 	}
 	t.Run("node", func(t *testing.T) {
