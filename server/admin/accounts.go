@@ -65,7 +65,7 @@ func (s scope) filter() func(key []byte) bool {
 func (s scope) state(st state) state {
 	if a := s.account; a != nil {
 		st.Held, st.Waiting, st.Connections, st.Watching = int(a.Held.Load()), int(a.Waiting.Load()), int(a.Connections.Load()), 0
-		st.Counts, st.Problems = countsOf(new(node.Counts)), []string{}
+		st.Account, st.Counts, st.Problems = a.Name, countsOf(new(node.Counts)), []string{}
 	}
 	return st
 }

@@ -228,6 +228,8 @@ type state struct {
 	// The version at which the cluster works, and the highest one that this node allows.
 	ClusterVersion    int `json:"cluster_version"`
 	MaxClusterVersion int `json:"max_cluster_version"`
+	// Account is set for the secret of one: the numbers are its own, without Counts and Problems.
+	Account string `json:"account,omitempty"`
 	oldState
 }
 
