@@ -112,6 +112,9 @@ type Status struct {
 	// release has none.
 	ClusterVersion    int `json:"cluster_version,omitempty"`
 	MaxClusterVersion int `json:"max_cluster_version,omitempty"`
+
+	// Account is set for the secret of one: the numbers are its own, without Counts and Problems.
+	Account string `json:"account,omitempty"`
 }
 
 // Counts are counters since the node was started.
@@ -258,6 +261,7 @@ type Grant struct {
 	Holder ClientInfo `json:"holder"`
 	Share  *int       `json:"share,omitempty"` // how many may hold the key together; 0: any number; nil: a lock
 
+	Account  string `json:"account,omitempty"`
 	Value    string `json:"value,omitempty"`
 	ValueHex string `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
 	Record   bool   `json:"record,omitempty"`    // the holder has finished, and left it behind

@@ -64,6 +64,7 @@ type CLI struct {
 
 	Status  statusCommand  `cmd:"" help:"Show each node's role with the reason, and all problems."`
 	Keys    keysCommand    `cmd:"" help:"Show held keys, their holders and their waiters."`
+	History historyCommand `cmd:"" help:"Show who held keys lately, and how each grant ended."`
 	Break   breakCommand   `cmd:"" help:"Force-release KEY, whose holder hangs."`
 	Handoff handoffCommand `cmd:"" help:"Make another node active, without stopping one."`
 	Top     topCommand     `cmd:"" help:"Show a live view of nodes and keys."`
@@ -80,7 +81,7 @@ type Globals struct {
 	Addrs    string         `default:"127.0.0.1:5625" env:"STILE_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The servers (${default})."`
 	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long an acquire looks for the active node (30s, which outlasts a restart; 5s for bench)."`
 	Name     string         `env:"STILE_NAME" placeholder:"NAME" group:"Servers" help:"How this client appears to operators: 1 to 64 bytes without spaces (stile@HOST:PID)."`
-	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, break, handoff and top (${default})."`
+	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, history, break, handoff and top (${default})."`
 
 	SecretFile      string `env:"STILE_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret that the servers ask for."`
 	AdminSecretFile string `env:"STILE_ADMIN_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret of the admin servers (default: --secret-file)."`

@@ -183,6 +183,9 @@ func (a *app) showStatus(nodes []adminapi.Answer[adminapi.Status]) {
 	if line := clusterVersion(nodes); line != "" {
 		a.println(normal, line)
 	}
+	if note := adminapi.AccountNote(nodes); note != "" {
+		a.println(normal, note)
+	}
 }
 
 // releaseOf is the node's version, or its commit if it was built without one.
@@ -348,8 +351,12 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 	}
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
 	shares, values := slices.ContainsFunc(keys, isShared), slices.ContainsFunc(keys, hasValue)
+	accounts := slices.ContainsFunc(keys, hasAccount)
 	// optional appends the cells of the columns that only some listings have.
-	optional := func(cells []string, share, value string) []string {
+	optional := func(cells []string, account, share, value string) []string {
+		if accounts {
+			cells = append(cells, account)
+		}
 		if shares {
 			cells = append(cells, share)
 		}
@@ -358,14 +365,14 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 		}
 		return cells
 	}
-	t := newTable(optional(columns, "SHARE", "VALUE")...)
+	t := newTable(optional(columns, "ACCOUNT", "SHARE", "VALUE")...)
 	for _, h := range keys {
 		row := func(key, waiting string, g adminapi.Grant) {
 			cells := []string{
 				key, strconv.FormatUint(g.Token, 10), orDash(g.Holder.Client), addrOf(g.Holder),
 				short(now.Sub(g.Since)), short(g.Until.Sub(now)), waiting,
 			}
-			t.Add(normal, optional(cells, shareOf(g.Share), orDash(g.RawValue()))...)
+			t.Add(normal, optional(cells, orDash(g.Account), shareOf(g.Share), orDash(g.RawValue()))...)
 		}
 		row(shown.Text(string(h.Key)), strconv.Itoa(h.Waiting), h.Grant)
 		for _, g := range h.Others {
@@ -380,7 +387,7 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 				limit = short(w.Until.Sub(now))
 			}
 			cells := []string{"", "waiting", orDash(w.Client), orDash(w.Addr), short(now.Sub(w.Since)), limit, ""}
-			t.Add(normal, optional(cells, shareOf(w.Share), "")...)
+			t.Add(normal, optional(cells, "", shareOf(w.Share), "")...)
 		}
 		if more := h.Waiting - len(h.Waiters); more > 0 && len(h.Waiters) > 0 {
 			t.Add(normal, "", fmt.Sprintf("and %d more", more))
@@ -396,6 +403,10 @@ func isShared(h adminapi.Holding) bool {
 
 func hasValue(h adminapi.Holding) bool {
 	return h.RawValue() != "" || slices.ContainsFunc(h.Others, func(g adminapi.Grant) bool { return g.RawValue() != "" })
+}
+
+func hasAccount(h adminapi.Holding) bool {
+	return h.Account != "" || slices.ContainsFunc(h.Others, func(g adminapi.Grant) bool { return g.Account != "" })
 }
 
 // shareOf shows how many may hold a key together.
@@ -429,7 +440,7 @@ func (*breakCommand) Help() string {
 
 Exit status: 0 if the lock was broken; 1 if it was, but the standbys have not confirmed it; 123 if KEY is not held with this token.
 
-The active node logs the break. It always needs a secret: --admin-secret-file, or --secret-file if the nodes have only that one.`
+The active node logs the break. It always needs a secret: --admin-secret-file, or --secret-file if the nodes have only that one. The secret of an account breaks only its own locks.`
 }
 
 func (k *breakCommand) Run(a *app) error {

@@ -189,6 +189,9 @@ func (m *model) draw() string {
 	add(plain, "")
 	m.drawNodes(add)
 	m.drawProblems(add)
+	if note := adminapi.AccountNote(m.now.nodes); note != "" {
+		add(faint, "%s", note)
+	}
 	add(plain, "")
 	if m.now.page == nil {
 		add(red, "No node returned its keys.")
@@ -235,7 +238,7 @@ func (m *model) drawNodes(add func(style lipgloss.Style, format string, args ...
 		}
 		s := n.Got
 		grants, expired := "-", "-"
-		if r, ok := m.rates[n.Addr]; ok {
+		if r, ok := m.rates[n.Addr]; ok && s.Account == "" {
 			grants, expired = fmt.Sprintf("%.0f", r.grants), fmt.Sprintf("%.1f", r.expired)
 		}
 		style := lipgloss.NewStyle()

@@ -1,0 +1,112 @@
+package adminapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/hex"
+	"errors"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"time"
+)
+
+// EndedGrant is a grant that has ended, or has become a record.
+type EndedGrant struct {
+	Time     time.Time `json:"time"` // of its end
+	Key      string    `json:"key,omitempty"`
+	KeyHex   string    `json:"key_hex,omitempty"` // instead, if it is not valid UTF-8
+	Account  string    `json:"account,omitempty"`
+	Client   string    `json:"client,omitempty"`
+	Token    uint64    `json:"token,string"`
+	Value    string    `json:"value,omitempty"`
+	ValueHex string    `json:"value_hex,omitempty"`
+	Waited   float64   `json:"waited_s"`
+	Held     float64   `json:"held_s"`
+	Ended    string    `json:"ended"`        // how
+	By       string    `json:"by,omitempty"` // who has broken it
+}
+
+// RawKey returns the bytes of the key.
+func (g *EndedGrant) RawKey() string { return raw(g.Key, g.KeyHex) }
+
+// RawValue returns the bytes of the value, "" if there is none.
+func (g *EndedGrant) RawValue() string { return raw(g.Value, g.ValueHex) }
+
+func raw(text, inHex string) string {
+	b, _ := hex.DecodeString(inHex)
+	return text + string(b)
+}
+
+// History is the latest ended grants, the last one first.
+type History struct {
+	Grants []EndedGrant `json:"grants"`
+	More   bool         `json:"more"` // older ones are left out
+}
+
+// HistoryQuery selects ended grants.
+type HistoryQuery struct {
+	Prefix string
+	Exact  bool // Prefix is the whole key
+	Limit  int  // 1 to 10,000
+}
+
+// History requests the history from one server.
+func (c *Client) History(ctx context.Context, addr string, q HistoryQuery) (*History, error) {
+	name := "prefix_hex"
+	if q.Exact {
+		name = "key_hex"
+	}
+	v := url.Values{"limit": {strconv.Itoa(q.Limit)}, name: {hex.EncodeToString([]byte(q.Prefix))}}
+	h := new(History)
+	err := c.do(ctx, http.MethodGet, addr, "/history?"+v.Encode(), nil, h)
+	// Only a node has a status: any other server gets the error about a wrong port.
+	if e, ok := errors.AsType[*Error](err); ok && e.Status == http.StatusNotFound {
+		if _, noStatus := c.Status(ctx, addr); noStatus == nil {
+			e.Code, e.Message = "too-old", "the release of this node keeps no history: upgrade it"
+		}
+	}
+	return h, err
+}
+
+// MergeHistories returns the latest grants that any node remembers, each once.
+func MergeHistories(answers []Answer[History], limit int) History {
+	// A record that is broken later has two entries.
+	type id struct {
+		key   string
+		token uint64
+		done  bool
+	}
+	all, at := History{Grants: []EndedGrant{}}, map[id]int{}
+	for _, a := range answers {
+		if a.Got == nil {
+			continue
+		}
+		all.More = all.More || a.Got.More
+		for _, g := range a.Got.Grants {
+			k := id{g.RawKey(), g.Token, g.Ended == "done"}
+			if i, seen := at[k]; !seen {
+				at[k], all.Grants = len(all.Grants), append(all.Grants, g)
+			} else if g.details() > all.Grants[i].details() {
+				all.Grants[i] = g
+			}
+		}
+	}
+	slices.SortStableFunc(all.Grants, func(a, b EndedGrant) int { return cmp.Or(b.Time.Compare(a.Time), cmp.Compare(b.Token, a.Token)) })
+	if len(all.Grants) > limit {
+		all.Grants, all.More = all.Grants[:limit], true
+	}
+	return all
+}
+
+// details counts what a node knows of a grant. Below cluster version 3, a standby knows no holder,
+// and sees every end as a release or an expiry.
+func (g *EndedGrant) details() (n int) {
+	for _, known := range []bool{g.Client != "", g.Account != "", g.Waited > 0, g.Ended != "released" && g.Ended != "expired"} {
+		if known {
+			n++
+		}
+	}
+	return n
+}

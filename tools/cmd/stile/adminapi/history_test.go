@@ -1,0 +1,50 @@
+package adminapi
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestMergeHistories(t *testing.T) {
+	grant := func(at int64, key string, token uint64, client, ended string) EndedGrant {
+		return EndedGrant{Time: time.Unix(at, 0), Key: key, Token: token, Client: client, Ended: ended}
+	}
+	answers := []Answer[History]{
+		{Got: &History{Grants: []EndedGrant{grant(9, "b", 3, "", "released"), grant(5, "a", 2, "", "released")}}},
+		{Err: errors.New("down")},
+		{Got: &History{Grants: []EndedGrant{grant(7, "c", 2, "cid", "broken"), grant(6, "c", 2, "cid", "done"), grant(4, "a", 2, "ann", "broken")}}},
+		{Got: &History{Grants: []EndedGrant{grant(5, "a", 2, "", "released"), grant(1, "a", 1, "", "expired")}}},
+	}
+	for limit, want := range map[int]string{
+		5: "b 3  released, c 2 cid broken, c 2 cid done, a 2 ann broken, a 1  expired, false",
+		2: "b 3  released, c 2 cid broken, true",
+	} {
+		h, got := MergeHistories(answers, limit), ""
+		for _, g := range h.Grants {
+			got += fmt.Sprintf("%s %d %s %s, ", g.Key, g.Token, g.Client, g.Ended)
+		}
+		if got += fmt.Sprint(h.More); got != want {
+			t.Errorf("limit %d: %s, want %s", limit, got, want)
+		}
+	}
+	if answers[0].Got.More = true; !MergeHistories(answers, 9).More {
+		t.Error("a node has more, and the result does not say so")
+	}
+}
+
+func TestHistoryWithoutTheRoute(t *testing.T) {
+	for route, want := range map[string]string{"/status": "keeps no history: upgrade it", "/other": "is this the admin port"} {
+		mux := http.NewServeMux()
+		mux.HandleFunc(route, func(w http.ResponseWriter, _ *http.Request) { _, _ = w.Write([]byte("{}")) })
+		s := httptest.NewServer(mux)
+		if _, err := new(Client).History(t.Context(), s.URL, HistoryQuery{Limit: 1}); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("a server with %s: %v, want %q", route, err, want)
+		}
+		s.Close()
+	}
+}

@@ -1,0 +1,110 @@
+package cli
+
+import (
+	"context"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+)
+
+type historyCommand struct {
+	Prefix string `arg:"" optional:"" help:"Only keys that begin with this."`
+	Exact  bool   `help:"PREFIX is the whole key."`
+	Limit  int    `default:"50" help:"Maximum number of grants (${default})."`
+	JSON   bool   `help:"Print them as JSON."`
+}
+
+// Help is shown by --help, and in the man page.
+func (*historyCommand) Help() string {
+	return `Lists the grants that have ended, the last one first; stile keys lists those that are still held. Each node remembers the last 10 grants of some thousand keys, until it restarts. So give all nodes in --admin: their answers are merged. stiled --audit-log keeps a lasting record.
+
+HOW is released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other one's grant stayed).
+
+Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused or are too old.`
+}
+
+func (k *historyCommand) Run(a *app) error {
+	if k.Limit < 1 || k.Limit > maxPage {
+		return failed(ExitFailure, "--limit %d is out of range: want 1 to %d", k.Limit, maxPage)
+	}
+	if k.Exact && k.Prefix == "" {
+		return failed(ExitFailure, "--exact needs a key: stile history KEY --exact")
+	}
+	api, err := a.admin()
+	if err != nil {
+		return err
+	}
+	answers := adminapi.All(a.ctx, api, func(ctx context.Context, addr string) (*adminapi.History, error) {
+		return api.History(ctx, addr, adminapi.HistoryQuery{Prefix: k.Prefix, Exact: k.Exact, Limit: k.Limit})
+	})
+	missing := []string{}
+	for _, n := range answers {
+		if n.Err != nil {
+			missing = append(missing, n.Err.Error())
+		}
+	}
+	if len(missing) == len(answers) {
+		return noNode(answers)
+	}
+	h := adminapi.MergeHistories(answers, k.Limit)
+	if k.JSON {
+		err = a.json(struct {
+			adminapi.History
+			Errors []string `json:"errors"`
+		}{h, missing})
+	} else {
+		a.showHistory(h.Grants)
+	}
+	if len(missing) > 0 {
+		a.warn("grants may be missing, as not every node gave its history:\n  %s", strings.Join(missing, "\n  "))
+	}
+	if h.More && !k.JSON {
+		a.warn("there are older grants: give a longer PREFIX or a higher --limit")
+	}
+	return err
+}
+
+func (a *app) showHistory(grants []adminapi.EndedGrant) {
+	if len(grants) == 0 {
+		a.println(normal, "The nodes remember no such grant.")
+		return
+	}
+	accounts := slices.ContainsFunc(grants, func(g adminapi.EndedGrant) bool { return g.Account != "" })
+	values := slices.ContainsFunc(grants, func(g adminapi.EndedGrant) bool { return g.RawValue() != "" })
+	// optional appends the cells of the columns that only some listings have.
+	optional := func(cells []string, account, value string) []string {
+		if accounts {
+			cells = append(cells, account)
+		}
+		if values {
+			cells = append(cells, value)
+		}
+		return cells
+	}
+	t := newTable(optional([]string{"KEY", "TOKEN", "HOLDER", "ENDED AT", "WAITED", "HELD FOR", "HOW"}, "ACCOUNT", "VALUE")...)
+	for _, g := range grants {
+		how := shown.Text(g.Ended)
+		if g.By != "" {
+			how += " by " + shown.Text(g.By)
+		}
+		cells := []string{
+			shown.Text(g.RawKey()), strconv.FormatUint(g.Token, 10), orDash(g.Client),
+			g.Time.Local().Format(time.DateTime), brief(g.Waited), brief(g.Held), how,
+		}
+		t.Add(normal, optional(cells, orDash(g.Account), orDash(g.RawValue()))...)
+	}
+	t.Draw(widthOf(a.Out), 0, a.println)
+}
+
+// brief is short, with milliseconds for the many grants that last less than a second.
+func brief(seconds float64) string {
+	d := time.Duration(seconds * float64(time.Second))
+	if d < time.Second {
+		return d.Round(time.Millisecond).String()
+	}
+	return short(d)
+}
