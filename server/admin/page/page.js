@@ -1,4 +1,4 @@
-// The page requests /overview once a second, and /keys for searches. No request stays
+// The page requests /overview once a second, /keys for searches, and /history. No request stays
 // open: a browser has at most six connections to a server, for all of its tabs.
 //
 // Clients choose keys and names, so both enter the page as text nodes only. The page's
@@ -329,8 +329,11 @@ function draw() {
     set($('connections-name'), last.role === 'active' ? 'connections' : 'connections to this node');
     drawActive(last);
     drawNodes(last);
+    drawAccount(last);
     drawRates(last);
     drawKeys(last);
+    drawHistory();
+    refreshHistory(false);
     drawChanges(last);
     age();
   });
@@ -405,6 +408,13 @@ function drawActive(e) {
   }
 }
 
+// drawAccount says what the secret of an account leaves out.
+function drawAccount(e) {
+  $('account').hidden = !e.account;
+  $('charts').hidden = Boolean(e.account);
+  set($('account'), e.account ? `Keys and numbers are those of account ${e.account}. Rates and problems of the node need the read secret.` : '');
+}
+
 function lagOf(e, n) {
   const c = e.cluster;
   if (n.self) {
@@ -477,7 +487,8 @@ let listing = null;   // AbortController of the running request
 let listedAt = 0, listTook = 0;
 let complaint = '';
 
-const fromOverview = () => order !== 'key' && prefix === '';
+// The overview has the top keys of all accounts together, so it may lack those of one.
+const fromOverview = () => order !== 'key' && prefix === '' && !last?.account;
 
 function keysQuery() {
   const q = new URLSearchParams({ limit: String(perPage), waiters: '10' });
@@ -563,6 +574,7 @@ function makeKey(k) {
   const p = li.parts = {
     key: element('bdi', 'key', ...keyNodes(k)), count: element('span', 'count'), facts: element('span', 'facts'), line: element('span', 'line'),
     token: element('dd', 'mono'), holder: element('dd', 'mono'), since: element('dd'), until: element('dd'),
+    owned: element('dt', '', 'Account'), account: element('dd', 'mono'),
     valued: element('dt', '', 'Value'), value: element('dd', 'mono'),
     sharing: element('dt', '', 'Shared with'), others: element('dd', 'mono'), queue: element('ol', 'queue'), rest: element('p', 'soft'),
   };
@@ -572,7 +584,7 @@ function makeKey(k) {
   const full = element('bdi', 'key', ...keyNodes(k));
   const details = element('details', '', element('summary', '', p.key, p.count, p.facts, p.line),
     element('div', 'detail', full, element('dl', '',
-      element('dt', '', 'Held by'), p.holder, element('dt', '', 'Token'), p.token,
+      element('dt', '', 'Held by'), p.holder, p.owned, p.account, element('dt', '', 'Token'), p.token,
       element('dt', '', 'Since'), p.since, element('dt', '', 'Lease ends'), p.until, p.valued, p.value, p.sharing, p.others), p.queue, p.rest));
   details.addEventListener('toggle', () => { if (details.open) unfold(li, true); });
   li.append(details);
@@ -645,6 +657,8 @@ function drawDetail(li, k, e) {
   };
   const who = (c) => c.client && c.addr ? [...shown(c.client), ' at ', ...shown(c.addr)] : shown(clientText(c));
   replace(p.holder, clientText(k.holder) ? [...who(k.holder), ...(k.holder.gone ? [', disconnected'] : [])] : [nameless(e)]);
+  p.owned.hidden = p.account.hidden = !k.account;
+  set(p.account, k.account ?? '');
   set(p.token, k.token_text);
   set(p.since, clock(k.since));
   set(p.until, clock(k.until));
@@ -652,7 +666,8 @@ function drawDetail(li, k, e) {
   replace(p.value, k.value_hex ? keyNodes({ key_hex: k.value_hex }) : shown(k.value ?? ''));
   const others = k.others ?? [], rest = k.holders - 1 - others.length;
   p.sharing.hidden = p.others.hidden = k.share === undefined;
-  replace(p.others, [`at most ${k.share ? number(k.share - 1) : 'any number'}`, ...others.flatMap((g, i) => [i ? ', ' : ': ', ...shown(clientText(g.holder) || g.token_text)]),
+  replace(p.others, [`at most ${k.share ? number(k.share - 1) : 'any number'}`, ...others.flatMap((g, i) => [i ? ', ' : ': ', ...shown(clientText(g.holder) || g.token_text),
+    ...(g.account && g.account !== k.account ? [` of account ${g.account}`] : [])]),
     ...(rest > 0 ? [`, and ${number(rest)} more`] : [])]);
   const waiters = k.waiters ?? [];
   p.queue.hidden = !waiters.length;
@@ -703,6 +718,8 @@ function again() {
   set($('filter-error'), complaint);
   if (last) drawList(last);
   refresh(true);
+  drawHistory();
+  refreshHistory(true);
 }
 
 let typing = 0;
@@ -718,6 +735,66 @@ $('next').onclick = () => {
   after = a?.next !== undefined ? { after: a.next } : a?.next_hex !== undefined ? { after_hex: a.next_hex } : null;
   again();
 };
+
+// ---- History
+
+const mostEnded = 20;
+let past = null;      // the latest response of /history or its error, with its query
+let recalling = null; // AbortController of the running request
+let recallAt = 0;     // time of the next request
+
+function historyQuery() {
+  const q = new URLSearchParams({ limit: String(mostEnded) });
+  if (prefix) q.set(prefixIsHex ? 'prefix_hex' : 'prefix', prefix);
+  return q.toString();
+}
+
+async function refreshHistory(atOnce) {
+  if (state === 'auth' || hexProblem() || (!atOnce && (recalling || performance.now() < recallAt))) return;
+  recalling?.abort();
+  const mine = recalling = new AbortController();
+  const query = historyQuery(), start = performance.now();
+  const got = { query, grants: [] };
+  try {
+    Object.assign(got, await (await ask('history?' + query, AbortSignal.any([mine.signal, AbortSignal.timeout(30_000)]))).json());
+  } catch (error) {
+    got.error = error instanceof Refused ? error.message : 'the node did not answer';
+  }
+  if (recalling !== mine) return;
+  recalling = null;
+  past = got;
+  // Ask a busy node less often.
+  recallAt = performance.now() + Math.max(refreshEvery, 20 * (performance.now() - start));
+  if (!paused || atOnce) drawHistory();
+}
+
+// brief is duration, with milliseconds for the many grants that last less than a second.
+const brief = (s) => s < 1 ? `${Math.round(s * 1000)} ms` : duration(s);
+
+function makeEnded(g) {
+  const time = element('time', '', clock(g.time));
+  time.dateTime = g.time;
+  const text = (before, nodes) => [before, element('bdi', 'client', ...nodes)];
+  return element('li', g.ended, time, element('bdi', 'key', ...keyNodes(g)), ' ', element('b', '', g.ended.replaceAll('-', ' ')),
+    ...(g.by ? text(' by ', shown(g.by)) : []), element('br'),
+    `held for ${brief(g.held_s)}`, ...(g.client ? text(' by ', shown(g.client)) : []), ...(g.account ? text(', account ', shown(g.account)) : []),
+    `, waited ${brief(g.waited_s)}`, ...text(', token ', [g.token]),
+    ...(g.value || g.value_hex ? text(', value ', keyNodes({ key: g.value, key_hex: g.value_hex })) : []));
+}
+
+function drawHistory() {
+  const current = past?.query === historyQuery() ? past : null;
+  const grants = current?.grants ?? [];
+  // A record that was broken is listed twice.
+  lists($('ended'), grants, (g) => `${g.token} ${g.ended} ${idOf(g)}`, makeEnded, () => {});
+  const such = prefix ? ' with this prefix' : '';
+  let none = `This node remembers no ended grant of a key${such}.`;
+  if (!current) none = hexProblem() ? 'Correct the prefix to search.' : 'Searching…';
+  else if (current.error) none = `No history: ${current.error}.`;
+  set($('history-empty'), none);
+  $('history-empty').hidden = grants.length > 0;
+  set($('history-note'), `ended grants of keys${such}, seen by this node${current?.more ? `: the latest ${mostEnded}; “stile history” shows more` : ''}`);
+}
 
 // ---- Changes
 
