@@ -53,6 +53,8 @@ func TestRefused(t *testing.T) {
 		"M A %s 10.0.0.7:5625": "10.0.0.7:5625",
 		"E A %s queue-full":    "queue-full",
 		"E A %s no-active":     "no-active",
+		"E A %s forbidden":     "no right",
+		"E A %s over-quota":    "as much as it may",
 		"E ? ? limit":          "limit",
 	} {
 		synctest.Test(t, func(t *testing.T) {

@@ -74,7 +74,8 @@ func parseAnswer(line []byte, a *protocol.Answer) error {
 		return nil
 	}
 	switch a.Code {
-	case protocol.CodeQueueFull, protocol.CodeNoRoom, protocol.CodeLimit, protocol.CodeUnauthorized, protocol.CodeNoActive, protocol.CodeStopping:
+	case protocol.CodeQueueFull, protocol.CodeNoRoom, protocol.CodeLimit, protocol.CodeUnauthorized, protocol.CodeNoActive, protocol.CodeStopping,
+		protocol.CodeForbidden, protocol.CodeOverQuota:
 		return fmt.Errorf("%w: %s", ErrRefused, a.Code.Meaning())
 	}
 	return errUnexpected
