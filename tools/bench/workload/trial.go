@@ -17,6 +17,7 @@ type trial struct {
 	ctx     context.Context // ends with the trial, which closes its connections
 	cluster *rig.Cluster
 	node    *rig.Node // the active one
+	failed  int64     // calls and connections of all its loads
 }
 
 // run starts the servers, measures, and kills them.
@@ -56,6 +57,7 @@ func (t *trial) load(d driver, p load.Plan) error {
 		return err
 	}
 	t.rate, t.cpu = res.PairsPerSec, (t.processorTime()-before)/float64(res.AllPairs)
+	t.failed += res.Failed + res.Lost + res.ConnectionsLost
 	switch {
 	case p.HotKeys == 1:
 		t.setLatency(res.HandOver)

@@ -37,6 +37,8 @@ var All = []Workload{
 	{"standbys", "the cost of async and sync replication", standbys},
 	{"quorum", "three nodes in quorum mode, against three members of etcd and against sync mode", quorum},
 	{"snapshot", "latency in quorum mode during a snapshot of a full table", snapshot},
+	{"http", "locks over HTTP in quorum mode, against etcd's gateway", overHTTP},
+	{"neighbour", "latency of one account while another floods the cluster", neighbour},
 }
 
 // Size is how long and how large the workloads are.
@@ -50,18 +52,19 @@ type Size struct {
 	within   time.Duration // in which all of them expire
 	idle     int           // connections
 	waiters  int           // whose memory is measured
+	quotas   quotas
 }
 
 var (
 	// Full is the size that the aims are for.
 	Full = Size{
 		Warmup: time.Second, Duration: 4 * time.Second, rate: 5000, herd: 100_000, releases: 2000,
-		held: 1_000_000, within: time.Second, idle: 10_000, waiters: 500_000,
+		held: 1_000_000, within: time.Second, idle: 10_000, waiters: 500_000, quotas: quotas{100_000, 10_000, 500},
 	}
 	// Smoke is enough to see that everything runs, and that the answers are right.
 	Smoke = Size{
 		Warmup: 50 * time.Millisecond, Duration: 150 * time.Millisecond, rate: 1000, herd: 2000, releases: 100,
-		held: 20_000, within: 200 * time.Millisecond, idle: 200, waiters: 10_000,
+		held: 20_000, within: 200 * time.Millisecond, idle: 200, waiters: 10_000, quotas: quotas{2000, 200, 50},
 	}
 )
 
