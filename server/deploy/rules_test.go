@@ -97,6 +97,21 @@ func TestRulesFire(t *testing.T) {
 		{"StileReloadFailed", "a reload fails", `stile_reload_failed{instance="a"} 0x5 2x5`, "10m", `{instance="a"} 2`},
 		{"StileReloadFailed", "and then succeeds", `stile_reload_failed{instance="a"} 0x2 2x5 0x5`, "10m", ""},
 		{"StileLogLinesDropped", "lines are lost", `stile_log_lines_dropped_total{instance="a"} 0x5 50x5`, "10m", `{instance="a"} 50`},
+		{"StileAuditLinesDropped", "lines are lost", `stile_audit_lines_dropped_total{instance="a"} 0x5 50x5`, "10m", `{instance="a"} 50`},
+		{"StileAuditLinesDropped", "long ago", `stile_audit_lines_dropped_total{instance="a"} 0x5 50x25`, "30m", ""},
+
+		{"StileQuotaNearlyUsedUp", "one alert for all nodes",
+			`stile_account_quota_used_ratio{job="stile", instance="a", account="billing", quota="max-held"} 0.95x10
+			stile_account_quota_used_ratio{job="stile", instance="b", account="billing", quota="max-held"} 0.91x10
+			stile_account_quota_used_ratio{job="stile", instance="a", account="billing", quota="max-waiting"} 0.1x10`, "10m",
+			`{account="billing", job="stile", quota="max-held"} 0.95`},
+		{"StileQuotaNearlyUsedUp", "the copy of a standby does not add to it",
+			`stile_account_quota_used_ratio{job="stile", instance="a", account="billing", quota="max-held"} 0.6x10
+			stile_account_quota_used_ratio{job="stile", instance="b", account="billing", quota="max-held"} 0.6x10`, "10m", ""},
+		{"StileOverQuota", "one is over its quota, another asks for a wrong key",
+			`stile_account_refusals_total{job="stile", instance="a", account="billing", code="over-quota"} 0x5 7x5
+			stile_account_refusals_total{job="stile", instance="a", account="shop", code="over-quota"} 3x10
+			stile_account_refusals_total{job="stile", instance="a", account="shop", code="forbidden"} 0+5x10`, "10m", `{account="billing", job="stile"} 7`},
 	} {
 		t.Run(tt.alert+"/"+tt.name, func(t *testing.T) {
 			i := slices.IndexFunc(all, func(r rule) bool { return r.Alert == tt.alert })

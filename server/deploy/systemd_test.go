@@ -48,8 +48,18 @@ func TestExampleSettings(t *testing.T) {
 	dir := secrets(t)
 	issue(t, dir, names{"node.pem", "node.key", "ca.pem"}, "10.0.0.1")
 	all = strings.ReplaceAll(all, ": /etc/stile/secrets/", ": "+dir+"/")
+	// The file of accounts is the entry in the comment.
+	entry := regexp.MustCompile(`(?m)^#   billing:\n(#     .*\n)+`).FindString(all)
+	if err := os.WriteFile(filepath.Join(dir, "billing"), []byte("secret-of-billing\n"), 0o640); err != nil {
+		t.Fatal(err)
+	}
+	all = strings.Replace(all, "/etc/stile/accounts.yaml", write(strings.ReplaceAll(entry, "#   ", "")), 1)
+	all = strings.Replace(all, "audit-log: /var/log/stile/", "audit-log: "+dir+"/", 1)
 	c = settings(t, []string{"--config", write(all)}, nil, strings.NewReplacer())
 	member(t, c, 0)
+	if c.Accounts.BySecret([]byte("secret-of-billing")) == nil || c.AuditLog != dir+"/audit.jsonl" || len(c.AuditPrefixes) != 1 {
+		t.Errorf("it lacks the account or the audit log: %+v", c)
+	}
 	if c.TLS == nil {
 		t.Error("no TLS is spoken")
 	}
@@ -115,7 +125,7 @@ func TestUnit(t *testing.T) {
 	unit := unit(t)
 	for key, want := range map[string]string{
 		"Type": "notify", "ExecStart": "/usr/bin/stiled --config /etc/stile/stiled.yaml",
-		"ExecReload": "/bin/kill -HUP $MAINPID", "StateDirectory": "stile",
+		"ExecReload": "/bin/kill -HUP $MAINPID", "StateDirectory": "stile", "LogsDirectory": "stile",
 		// systemd restarts the node without limit, unless its settings are wrong.
 		"StartLimitIntervalSec": "0", "Restart": "on-failure", "RestartPreventExitStatus": "2",
 	} {

@@ -154,6 +154,20 @@ groups:
         annotations:
           summary: "{{ $labels.job }} refuses acquires because queues are full"
           runbook: "Too many clients wait. `stile top` shows the longest queues and the holders. If a holder hangs and is surely dead or harmless, force-release its lock with `stile break KEY --token N`. If so many waiting clients are expected, raise --max-waiters-per-key or --max-waiters."
+      - alert: StileQuotaNearlyUsedUp
+        # Standbys count the locks too, and each node counts its own connections.
+        expr: max by (job, account, quota) (stile_account_quota_used_ratio) > 0.9
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Account {{ $labels.account }} of {{ $labels.job }} uses {{ $value | humanizePercentage }} of its {{ $labels.quota }}"
+          runbook: "At 100% the account's new locks, waits or connections are refused; other accounts are not affected. `stile keys` with its prefix shows what it holds and waits for. If its clients leak locks or connections, restart them. If so many are expected, raise the quota in --accounts-file on all nodes, which reload it within 10 s."
+      - alert: StileOverQuota
+        expr: sum by (job, account) (increase(stile_account_refusals_total{code="over-quota"}[10m])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.job }} refuses account {{ $labels.account }}, which has used up a quota"
+          runbook: "The errors of its clients name the quota, and stile_account_quota_used_ratio shows its use. Releases and renewals go on. `stile keys` with its prefix shows what the account holds and waits for. Stop the client that takes too much, or raise the quota in --accounts-file on all nodes, which reload it within 10 s."
       - alert: StileWrongSecrets
         expr: sum by (job, instance) (rate(stile_refusals_total{code="unauthorized"}[5m])) > 1
         for: 5m
@@ -207,6 +221,12 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} dropped {{ $value | humanize }} log lines"
           runbook: "The reader of its standard error is too slow or has stopped: the log collector, a full disk, a paused terminal (Ctrl+S). The node still serves, as `stile status` shows; its log has the number of missing lines at their place. Restart the collector, or free some disk space."
+      - alert: StileAuditLinesDropped
+        expr: increase(stile_audit_lines_dropped_total[10m]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} lacks {{ $value | humanize }} lines"
+          runbook: "The node drops lines before it would delay a lock. `stile status` shows the reason below its tables: free some disk space, fix the rights of the file, or choose fewer keys with --audit-prefixes. The file has the number of missing lines at their place, and `stile history` may still show the grants."
       - alert: StileLockBroken
         expr: increase(stile_grants_ended_total{reason="broken"}[10m]) > 0
         labels: {severity: info}

@@ -38,6 +38,41 @@ state-dir: /var/lib/stile
 #
 #read-secret-file: /etc/stile/secrets/read
 
+# Locks over HTTP, with the secret and the TLS of `listen`.
+#
+#http: 10.0.0.1:5627
+
+# How many requests may wait for a change of a key's holder.
+#
+#max-watchers: 100000
+
+# Accounts for teams, each with its own secret, prefixes of keys and quotas. The node
+# reloads the file like the secrets. An entry:
+#
+#   billing:
+#     secret-file: /etc/stile/secrets/billing
+#     keys: [billing/]
+#     max-held: 100000
+#
+#accounts-file: /etc/stile/accounts.yaml
+
+# A record of ended grants and refused requests, for all keys or for some. The node notices
+# a rotation without a signal. For /etc/logrotate.d/stile:
+#
+#   /var/log/stile/audit.jsonl {
+#     su stile stile
+#     daily
+#     rotate 30
+#     missingok
+#     nocreate
+#     compress
+#     delaycompress
+#   }
+#
+#audit-log: /var/log/stile/audit.jsonl
+#audit-prefixes:
+#  - billing/
+
 # A cluster: the same list on every node, highest priority first, and one more secret,
 # the same on every node. With names in the list, such as lock1:5625, write
 # `listen: :5625` and `advertise: lock1:5625`: Debian's /etc/hosts resolves a host's own
