@@ -17,6 +17,7 @@
 //   - room.go: when new locks are refused for lack of room
 //   - secure.go, proxy.go, addresses.go: TLS, the PROXY protocol, limits per address
 //   - gateway.go: the node as the HTTP server for locks uses it
+//   - account.go, record.go: the rights and quotas of accounts; the history and the audit log
 //   - inspect.go, listing.go, top.go, oldest.go, counts.go: what operators ask for
 //   - clock_*.go, errno_*.go, sockopt_*.go, trywrite.go: what differs between systems
 //
