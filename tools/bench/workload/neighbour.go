@@ -105,7 +105,7 @@ type flood struct {
 // account that holds all it may can't wait either.
 func (f *flood) start() error {
 	const queuers, each = 10, 8 // connections that fill the queue; that ask for more of one kind
-	sessions := make([]*session, queuers+2*each)
+	sessions := make([]*flooder, queuers+2*each)
 	for i := range sessions {
 		var err error
 		if sessions[i], err = f.open(); err != nil {
@@ -132,22 +132,19 @@ func (f *flood) start() error {
 		}
 	}
 	waiters := f.repeat(each, func(i int) (bool, error) {
-		granted, err := sessions[queuers+i].grantedOrRefused(size, func(int) []byte { return hot })
-		if granted > 0 {
+		refused, err := sessions[queuers+i].next(size, func(int) []byte { return hot })
+		if err == nil && !refused {
 			err = fmt.Errorf("%w: a held key is granted", load.ErrWrong)
 		}
-		return true, err
+		return refused, err
 	})
 	keys := f.repeat(each, func(i int) (bool, error) {
-		granted, err := sessions[queuers+each+i].grantedOrRefused(size, func(n int) []byte {
-			return strconv.AppendInt(heldKey(i+1), int64(n), 10)
-		})
-		return granted < size, err
+		return sessions[queuers+each+i].next(size, func(n int) []byte { return strconv.AppendInt(heldKey(i+1), int64(n), 10) })
 	})
 	return cmp.Or(f.await("max-waiting", waiters), f.await("max-held", keys), f.await("max-connections", connections))
 }
 
-func (f *flood) open() (*session, error) {
+func (f *flood) open() (*flooder, error) {
 	c, err := load.Dial(f.ctx, f.addr)
 	if err != nil {
 		return nil, err
@@ -156,7 +153,7 @@ func (f *flood) open() (*session, error) {
 		_ = c.Close()
 		return nil, err
 	}
-	return &session{Conn: c, way: nonces, prefix: rand.Text()[:16]}, nil
+	return &flooder{session: session{Conn: c, way: nonces, prefix: rand.Text()[:16]}}, nil
 }
 
 // repeat calls step again and again in several goroutines. The channel is closed at the first refusal.
@@ -188,21 +185,27 @@ func (f *flood) await(quota string, refused <-chan struct{}) error {
 	}
 }
 
-// grantedOrRefused sends acquires, of which none may wait, and counts the grants.
-func (s *session) grantedOrRefused(count int, key func(serial int) []byte) (granted int, err error) {
-	for range count {
-		s.acquire(key(s.acquires), forever())
-	}
-	for range count {
-		switch a, err := s.Answer(); {
-		case a.Code == protocol.CodeOverQuota:
-		case err != nil:
-			return 0, err
-		case a.Op == protocol.OpAcquire:
-			granted++
-		default:
-			return 0, fmt.Errorf("%w: %q to an acquire", load.ErrWrong, protocol.AppendAnswer(nil, &a))
+// flooder is a connection of the flood.
+type flooder struct {
+	session
+	answers int
+}
+
+// next reads one answer, a grant or over-quota. If none is due, it first sends more acquires.
+// It does not wait for all answers, since a node reads slowly from an account that it refuses often.
+func (s *flooder) next(count int, key func(serial int) []byte) (refused bool, err error) {
+	if s.answers == s.acquires {
+		for range count {
+			s.acquire(key(s.acquires), forever())
 		}
 	}
-	return granted, nil
+	s.answers++
+	a, err := s.Answer()
+	if a.Code == protocol.CodeOverQuota {
+		return true, nil
+	}
+	if err == nil && a.Op != protocol.OpAcquire {
+		err = fmt.Errorf("%w: %q to an acquire", load.ErrWrong, protocol.AppendAnswer(nil, &a))
+	}
+	return false, err
 }
