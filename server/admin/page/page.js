@@ -764,7 +764,7 @@ async function refreshHistory(atOnce) {
   recalling = null;
   past = got;
   // Ask a busy node less often.
-  recallAt = performance.now() + Math.max(refreshEvery, 20 * (performance.now() - start));
+  recallAt = performance.now() + Math.min(Math.max(refreshEvery, 20 * (performance.now() - start)), lastRetry);
   if (!paused || atOnce) drawHistory();
 }
 
