@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"flag"
+	"fmt"
 	"net"
 	"os"
 	"os/exec"
@@ -20,6 +21,7 @@ import (
 	"github.com/stile-lock/stile/conformance/internal/programs"
 	"github.com/stile-lock/stile/conformance/ports"
 	"github.com/stile-lock/stile/conformance/report"
+	"github.com/stile-lock/stile/conformance/steps/server"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -193,17 +195,22 @@ func TestCertify(t *testing.T) {
 	}
 	t.Run("node", func(t *testing.T) {
 		t.Parallel()
-		secret := filepath.Join(t.TempDir(), "secret")
-		if err := os.WriteFile(secret, []byte("open-sesame\n"), 0o600); err != nil {
-			t.Fatal(err)
+		file := func(text string) string {
+			name := filepath.Join(t.TempDir(), "file")
+			if err := os.WriteFile(name, []byte(text+"\n"), 0o600); err != nil {
+				t.Fatal(err)
+			}
+			return name
 		}
+		secret, accountSecret := file("open-sesame"), file("secret-of-the-account")
+		accounts := file(fmt.Sprintf("suite: {secret-file: %q, %s}", accountSecret, server.AccountSettings))
 		web := freeAddr(t)
 		addr := serve(t, func(addr string) *exec.Cmd {
 			return exec.Command(stiled, "--listen", addr, "--http", web, "--admin=off", "--state-dir", t.TempDir(), "--secret-file", secret,
-				"--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
+				"--accounts-file", accounts, "--max-held", "1000", "--max-connections", "200", "--max-waiters-per-key", "1500", "--max-unanswered", "2000")
 		})
-		certify(t, suite, "stiled", append(node, "http", "secret", "limits"), "server", "--addr", addr, "--http", web, "--software", version, "--secret-file", secret,
-			"--limits", "connections=200,waiters-per-key=1500,unanswered=2000,default-lease=30,max-lease=86400")
+		certify(t, suite, "stiled", append(node, "http", "accounts", "secret", "limits"), "server", "--addr", addr, "--http", web, "--software", version, "--secret-file", secret,
+			"--account-secret-file", accountSecret, "--limits", "held=1000,connections=200,waiters-per-key=1500,unanswered=2000,default-lease=30,max-lease=86400")
 	})
 	t.Run("node over TLS", func(t *testing.T) {
 		t.Parallel()

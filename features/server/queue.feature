@@ -184,6 +184,18 @@ Feature: A key is granted in the order of the requests
       Then Bob receives "E A door superseded"
       And Cid has received nothing
 
+    @S-6.4-no-room @limits @must @needs-held @needs-keep @alone
+    Scenario: Beyond the limit of locks a new one is refused, while holders and waiters are served
+      Given Ann holds door
+      And Bob waits for door
+      When Cid asks for as many locks as the server allows, and is refused with no-room
+      And Ann sends "K door {Ann:door} 5"
+      Then Ann has renewed door with a lease of 5 s
+      When Ann releases door
+      Then Bob is granted door
+      When Bob releases door
+      Then door is free
+
   Rule: 6.5 A dropped connection leaves the queues and keeps its locks
 
     @S-6.5-waiter-leaves @core @must @timed

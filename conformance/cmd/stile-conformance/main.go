@@ -18,6 +18,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/steps/cluster"
+	"github.com/stile-lock/stile/conformance/steps/server"
 )
 
 // cli lists the commands. Each command that runs scenarios has its own file and
@@ -47,7 +48,7 @@ func run() int {
 			"Exit code 0: conformant. 1: not conformant. 2: could not judge."),
 		kong.ShortUsageOnError(),
 		kong.Vars{
-			"version": version(), "limits": limitsHelp(),
+			"version": version(), "limits": limitsHelp(), "account": server.AccountSettings,
 			"failover": cluster.FailoverWithin.String(), "start": cluster.StartWithin.String(),
 		},
 		kong.Exit(func(code int) {

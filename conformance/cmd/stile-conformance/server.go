@@ -33,7 +33,10 @@ type serverCommand struct {
 	TLSKey     string         `name:"tls-key" type:"existingfile" placeholder:"FILE" help:"The private key (PEM) of --tls-cert."`
 	HTTP       string         `name:"http" placeholder:"HOST:PORT" help:"The server's address for locks over HTTP, to certify the profile http."`
 	Limits     map[string]int `mapsep:"," placeholder:"NAME=N,…" help:"Limits of the server to test, which disturbs its other clients: ${limits}."`
-	common     `embed:""`
+
+	AccountSecretFile string `type:"existingfile" placeholder:"FILE" help:"File with the secret of an account, to certify the profile accounts. Nobody else may use the account, whose settings must be {${account}}."`
+
+	common `embed:""`
 }
 
 func limitsHelp() string {
@@ -71,23 +74,36 @@ func (c *serverCommand) Run(ctx context.Context) error {
 			return fmt.Errorf("--limits %s=%d: give 1 or more", name, n)
 		}
 	}
-	if c.SecretFile != "" {
-		text, err := os.ReadFile(c.SecretFile)
-		if err != nil {
-			return err
-		}
-		if o.Secret = strings.TrimSpace(string(text)); o.Secret == "" {
-			return fmt.Errorf("--secret-file: %s is empty", c.SecretFile)
-		}
+	if n := c.Limits["held"]; n > server.MaxHeld {
+		return fmt.Errorf("--limits held=%d: the suite can't take so many locks within their lease; start the server with a limit of at most %d", n, server.MaxHeld)
+	}
+	var err error
+	if o.Secret, err = secretIn("--secret-file", c.SecretFile); err != nil {
+		return err
+	}
+	if o.AccountSecret, err = secretIn("--account-secret-file", c.AccountSecretFile); err != nil {
+		return err
 	}
 	if c.Launch != "" {
 		return c.launch(ctx, o.Secret)
 	}
-	var err error
 	if o.TLS, err = c.tls(); err != nil {
 		return err
 	}
 	return c.common.run(ctx, server.Half(o))
+}
+
+// secretIn returns the secret in a file, "" if no file is named.
+func secretIn(flag, file string) (string, error) {
+	if file == "" {
+		return "", nil
+	}
+	text, err := os.ReadFile(file)
+	secret := strings.TrimSpace(string(text))
+	if err == nil && secret == "" {
+		err = fmt.Errorf("%s: %s is empty", flag, file)
+	}
+	return secret, err
 }
 
 func (c *serverCommand) wantsTLS() bool {
@@ -129,6 +145,9 @@ func (c *serverCommand) launch(ctx context.Context, secret string) error {
 	}
 	if c.HTTP != "" {
 		return errors.New("--http applies to one server: use it with --addr, not with --launch")
+	}
+	if c.AccountSecretFile != "" {
+		return errors.New("--account-secret-file applies to one server: use it with --addr, not with --launch")
 	}
 	if err := rig.Supported(); err != nil {
 		return fmt.Errorf("--launch: %w", err)

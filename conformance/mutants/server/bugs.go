@@ -35,7 +35,7 @@ var Different = []Mutant{
 	// It has all profiles, a secret and limits, and does only what is required.
 	{Name: "all",
 		On: Config{
-			Secret: "s", Default: time.Hour, Longest: 24 * time.Hour, Connections: 250, Unanswered: 4096, Waiters: 2500,
+			Secret: "s", Default: time.Hour, Longest: 24 * time.Hour, Connections: 250, Unanswered: 4096, Waiters: 2500, Held: 1000, Account: "a",
 			Remembers: 10 * time.Second, Late: 20 * time.Millisecond, Chatty: true,
 		}},
 }

@@ -31,13 +31,13 @@ func open(c Config) (suite.Half, error) {
 	if err != nil {
 		return suite.Half{}, err
 	}
-	o := steps.Options{Addr: s.Addr(), Secret: c.Secret}
+	o := steps.Options{Addr: s.Addr(), Secret: c.Secret, AccountSecret: c.Account}
 	if c.HTTP {
 		o.HTTP = s.webLn.Addr().String()
 	}
 	if c.Connections > 0 {
 		o.Limits = map[string]int{
-			"connections": c.Connections, "unanswered": c.Unanswered, "waiters-per-key": c.Waiters,
+			"connections": c.Connections, "unanswered": c.Unanswered, "waiters-per-key": c.Waiters, "held": c.Held,
 			"default-lease": int(c.Default / time.Second), "max-lease": int(c.Longest / time.Second),
 		}
 	}

@@ -34,10 +34,12 @@ type Config struct {
 	Core             bool // no profile but core
 	HTTP             bool // it has the profile http
 	Secret           string
+	Account          string        // the secret of the account of accounts.go
 	Default, Longest time.Duration // leases; 5 s and 60 s if 0
 	Connections      int           // each of these limits is none if 0
 	Unanswered       int
 	Waiters          int
+	Held             int
 
 	Remembers  time.Duration // how long a spent nonce is remembered; 0: for ever
 	Late       time.Duration // how late its timers are
@@ -145,6 +147,7 @@ type conn struct {
 
 	unanswered int
 	trusted    bool // it has given the secret
+	account    bool // that of the account
 	wrong      int  // how many wrong ones
 
 	// For bugs.
@@ -573,6 +576,9 @@ func (s *Server) serve(c *conn, line []byte) bool {
 	if r.Op != 'P' && r.Op != 'H' {
 		k = s.key(string(r.Key))
 		s.due(k)
+		if s.forbids(k, req, &r) || s.limits(k, req, &r) {
+			return true
+		}
 	}
 	switch r.Op {
 	case 'A':
@@ -641,7 +647,8 @@ func (s *Server) hello(c *conn, req *request, secret []byte) bool {
 	if s.bug == bugComparesAPrefix && len(secret) > 3 {
 		right = strings.HasPrefix(s.Secret, string(secret[:3]))
 	}
-	if !right {
+	account := s.Account != "" && string(secret) == s.Account
+	if !right && !account {
 		if len(secret) > 0 || s.bug == bugNoneIsWrong {
 			c.wrong++
 		}
@@ -660,7 +667,7 @@ func (s *Server) hello(c *conn, req *request, secret []byte) bool {
 	}
 	// The bug looks at all that has arrived before it does any of it.
 	c.late = s.bug == bugHelloLater && c.in.Buffered() > 0
-	c.trusted, s.trusted = true, true
+	c.trusted, s.trusted, c.account = true, true, account
 	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value"}
 	addr := s.ln.Addr().String()
 	switch {

@@ -32,6 +32,8 @@ type Options struct {
 	Limits map[string]int
 	// HTTP is the address at which the server has locks over HTTP, with the same TLS; "" if it has none.
 	HTTP string
+	// AccountSecret is the secret of an account with AccountSettings; "" if the server has none.
+	AccountSecret string
 }
 
 // LimitNames are the limits that a server may have (SPEC.md 15) and that the
@@ -40,6 +42,7 @@ var LimitNames = map[string]string{
 	"connections":     "connections at once",
 	"unanswered":      "unanswered requests on one connection",
 	"waiters-per-key": "waiting requests for one key",
+	"held":            "locks at once, at most 2000",
 	"default-lease":   "seconds of lease for an acquire that asks for 0",
 	"max-lease":       "seconds of the longest lease; the suite takes one and releases it at once",
 }
@@ -115,7 +118,7 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 	switch {
 	case a.Op == 'H':
 		for _, p := range strings.Split(string(a.Profiles), ",") {
-			if p == "-" || p == "cluster" || p == "quorum" || p == "http" || !slices.Contains(suite.Profiles, p) {
+			if p == "-" || p == "cluster" || p == "quorum" || p == "http" || p == "accounts" || !slices.Contains(suite.Profiles, p) {
 				continue
 			}
 			found.Profiles = append(found.Profiles, p)
@@ -139,6 +142,10 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 	if t.HTTP != "" {
 		found.Has["http"] = true
 		found.Judged = append(found.Judged, "http")
+	}
+	if t.AccountSecret != "" {
+		found.Has["accounts"] = true
+		found.Judged = append(found.Judged, "accounts")
 	}
 	if t.Secret != "" {
 		found.Has["secret"] = true

@@ -24,6 +24,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	}
 
 	s.webSteps(step)
+	s.accountSteps(step)
 
 	// What clients do.
 	step(`^WHO (holds|waits for) (\S+?)(?: for at most ([\d.]+) s)?(?: with a lease of ([\d.]+) s)?(?: under the nonce (\S+))?$`, s.acquire)
@@ -50,6 +51,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	step(`^(\d+) connections are open and say nothing$`, s.openMany)
 	step(`^as many connections are open as the server allows$`, s.openAll)
 	step(`^as many wait for (\S+) as the server allows$`, s.waitAll)
+	step(`^WHO asks for as many locks as the server allows, and is refused with no-room$`, s.fillUp)
 	step(`^([\d.]+) s pass$`, func(d string) error { return s.w.Sleep(suite.Seconds(d)) })
 
 	// What they see.
