@@ -6,7 +6,8 @@ import pytest
 from world import World
 
 from stile_lock import _errors as errors
-from stile_lock._held import Keep
+from stile_lock._held import Finish, Keep
+from stile_lock._machine import PAST_GRANTS
 
 
 def two(**options: float) -> World:
@@ -382,6 +383,27 @@ def test_a_late_grant_of_the_silent_server_is_released(late: str, released: bool
     assert (f"R door {late}" in one.received + other.received) == released
     assert call.grant.held
     assert len(one.conns) == 1, "nothing is out of step"
+
+
+@pytest.mark.parametrize("finished", [False, True])
+def test_the_repeated_grant_of_a_lock_that_was_passed_on_is_not_released(finished: bool) -> None:
+    world = two()
+    one, other = world.servers.values()
+    one.on["A"] = one.on["P"] = None
+    other.on["F"] = "F KEY 101 60"
+    call = world.acquire()
+    world.ends(call, 2)
+    assert call.grant
+    if finished:
+        call.grant.leave(Finish(call.grant, world.now + 60, b"done"), world.now)
+    else:
+        call.grant.detach()
+    world.run(0.1)
+    for token in range(1000, 1000 + PAST_GRANTS):  # a busy client forgets the token meanwhile
+        world.machine.forget(token)
+    one.conns[0].received(b"A door 101 30\n", world.now)
+    world.run(60)
+    assert [line[0] for line in all_received(world)] == list("AAF" if finished else "AA")
 
 
 def test_a_slow_answer_is_no_silence() -> None:

@@ -273,6 +273,8 @@ class Acquire(Routed):
 
     def _too_late(self, request: Request, answer: wire.Answer, now: float) -> None:
         """Releases a late grant, unless it is the lock that the call returned."""
+        if self.grant and answer.token == self.grant.token:
+            return  # the machine may have forgotten it, while it lives on as a record or in another client
         if answer.op == b"A" and not self.machine.closed and not self.machine.knows(answer.token):
             self._release_late(answer.token, request.conn, now)
 
