@@ -207,11 +207,16 @@ public final class Acquire extends Seeker<Grant> {
       }
       stopWaiting();
       decide(request, answer, now);
-    } else if (answer.op() == 'A' && !machine.knowsToken(answer.value()) && !isCancelled(request)) {
+    } else if (answer.op() == 'A' && !isRepeated(answer.value()) && !isCancelled(request)) {
       var unwanted = new Grant(machine, terms, answer.value(), request.connection);
       unwanted.setLease(now, answer.leaseMillis());
       unwanted.releaseInBackground(now);
     }
+  }
+
+  /** The machine may have forgotten a grant that lives on as a record, or in another client. */
+  private boolean isRepeated(String token) {
+    return (grant != null && grant.token.equals(token)) || machine.knowsToken(token);
   }
 
   /** Whether a cancel ends whatever this request was granted. */

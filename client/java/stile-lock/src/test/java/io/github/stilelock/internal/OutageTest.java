@@ -7,6 +7,7 @@ import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.OverQuotaException;
 import io.github.stilelock.UndeliveredException;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
 
 /** Renewals, releases and dials while servers fail: SPEC.md 13.2, 13.4, 13.12 and 13.18. */
@@ -153,6 +154,39 @@ class OutageTest {
     world.run(60_000);
     assertThat(first.received("KRC")).isEmpty();
     assertThat(grant.lost()).isNotDone();
+  }
+
+  @Test
+  void repeatedGrantOfADetachedLockIsNotReleased() {
+    repeatGrantAfter(grant -> grant.detach(new CompletableFuture<>(), world.now));
+  }
+
+  @Test
+  void repeatedGrantOfARecordIsNotReleased() {
+    repeatGrantAfter(
+        grant -> {
+          var finish = new Keep(world.machine, grant, 60_000, Keep.Purpose.FINAL, "done");
+          grant.keep(finish, world.now);
+          world.run(10);
+          assertThat(finish.result).isCompleted();
+        });
+  }
+
+  private void repeatGrantAfter(Consumer<Grant> passOn) {
+    world = new World(2);
+    World.Server silent = world.servers.get(0);
+    silent.ignore("AP");
+    world.servers.get(1).answer("F", "F door 101 60");
+    Acquire acquire = acquire(30_000, true);
+    world.run(1300);
+    assertThat(silent.received("A")).hasSize(1);
+    passOn.accept(acquire.result.getNow(null));
+    for (int i = 0; i < 3000; i++) {
+      world.machine.grantEnded("other-" + i); // A busy client forgets the token meanwhile.
+    }
+    world.say(silent.connections.get(0), "A door 101 30");
+    world.run(60_000);
+    assertThat(world.servers).allSatisfy(server -> assertThat(server.received("KRC")).isEmpty());
   }
 
   @Test
