@@ -127,6 +127,9 @@ export class Job<L extends JobLock> {
 				this.period = periodAt(this.every, host.wall());
 			}
 			await this.checkLongest(records);
+			if (lock.expiresInMs <= 0) {
+				await lock.release(); // throws: the lock was lost during the check
+			}
 			await this.work(lock);
 			const [at, until] = [new Date(host.wall()), new Date(this.period.until)];
 			if (at < until) {

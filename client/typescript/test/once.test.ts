@@ -235,3 +235,26 @@ test("in 2,000 periods with outages, lost and late packets and failing jobs, eac
 		[...seen].join(),
 	);
 });
+
+test("the job does not start if its lock was lost while the servers' maximum was checked", async () => {
+	let [expiresInMs, runs] = [1000, 0];
+	const lost = new Error("lost");
+	const lock: JobLock = {
+		get expiresInMs() {
+			return expiresInMs;
+		},
+		run: (work) => work(),
+		leave: async () => {},
+		release: () => (expiresInMs > 0 ? Promise.resolve() : Promise.reject(lost)),
+	};
+	const host: JobHost<JobLock> = {
+		...new Faulty(() => 0).host("a", 0),
+		holder: async () => null,
+		acquire: async (key) => {
+			expiresInMs = key === "job" ? expiresInMs : 0;
+			return key === "job" ? lock : { ...lock, expiresInMs: PERIOD, release: async () => {} };
+		},
+	};
+	await assert.rejects(new Job(host, "job", PERIOD, () => runs++, {}).run(), lost);
+	assert.equal(runs, 0);
+});
