@@ -63,15 +63,17 @@ func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn 
 // other side of a network partition. What must not happen twice needs the token: have
 // whatever fn writes to refuse a lower one, and keep there what is done.
 //
-// Servers without the profile "value" keep no record. The key then stays held for the
-// rest of the period, which a time without an active server extends.
+// With [Share], fn runs once for each permit. Then, and with servers without the profile
+// "value", there is no record: the key stays held for the rest of the period, which a
+// time without an active server extends.
 //
 // The errors are those of [Client.Do]. If fn ran and returned nil, an error means
 // that the work is done, and that another machine may repeat it within the period.
 func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
 	called := time.Now()
-	o := once{c: c, key: key, until: period.End(called), exact: true}
+	o := once{c: c, key: key, until: period.End(called)}
 	o.params = newParams(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
+	o.exact = o.share == 0 // a record would stop the other holders of a share
 	if err = checkDuration("the period", period.every); period == (Period{}) {
 		err = fmt.Errorf("%w: the period is 0, it must be a millisecond or more", ErrInvalid)
 	} else if err == nil {
@@ -126,7 +128,7 @@ type once struct {
 	until    time.Time // the end of its period
 	horizon  time.Time // a record that ends later is of its period
 	waitEnds time.Time
-	exact    bool // the servers keep records
+	exact    bool // it decides by a record
 }
 
 // decide returns the lock if the job is to run here, or else why not.

@@ -37,6 +37,18 @@ func (w *world) crons(n int, period time.Duration, fn func() error, opts ...Acqu
 	return ran
 }
 
+// A record would keep the other holders of a share from their turn.
+func TestOnceRunsForEachPermit(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.nodeServer("n0:5625", newNode(), values)
+		for i, want := range []int{1, 1, 0} {
+			if n := w.crons(1, time.Minute, func() error { return nil }, Share(2)); n != want {
+				t.Errorf("machine %d ran the job %d times, want %d", i+1, n, want)
+			}
+		}
+	})
+}
+
 // Five machines start a job each day, not always at the same millisecond.
 func TestOncePerPeriod(t *testing.T) {
 	virtual(t, func(w *world) {
