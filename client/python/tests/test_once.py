@@ -150,7 +150,9 @@ def test_without_values_the_key_stays_held(lacks: str) -> None:
     world.run(6)
     assert (first.result.status, second.result.status) == ("ran", "busy")
     assert [round(float(line.split()[3])) for line in server.received if line[0] == "K"] == [3599]
-    assert {line.split()[1] for line in server.received} == {"job", "job#max"}
+    # Without readers a crash would leave the probe in the way of the next machine, so each has its own.
+    probe = f"job#{first.grants[0].token}" if lacks == "in its hello" else "job#max"
+    assert {line.split()[1] for line in server.received} == {"job", probe}
 
 
 def test_with_a_real_server(stile_node: str) -> None:

@@ -171,7 +171,8 @@ class Claim(Script):
         asked, key, ms = self._now, self._key[:251] + b"#max", wire.milliseconds(needed)
         try:
             yield (probe := Acquire(self.machine, key, 0, ms, share=0))
-        except Unsupported:
+        except Unsupported:  # without readers, only a key that nobody uses again is in nobody's way
+            key = b"%b#%d" % (self._key[:234], self.grants[0].token)
             yield (probe := Acquire(self.machine, key, 0, ms))
         assert probe.grant
         probe.grant.release(probe.grant.delivery(), self._now)

@@ -150,9 +150,9 @@ public final class Once {
     }
     Grant probe;
     try {
-      probe = probe(needed, 0);
+      probe = probe("#max", needed, 0);
     } catch (UnsupportedException noReaders) {
-      probe = probe(needed, 1);
+      probe = probe("#" + grant().token, needed, 1); // Nobody uses this key again.
     }
     executor.accept(probe::releaseInBackground);
     if (probe.leaseMillis() + Duration.between(start, host.now()).toMillis() + 2 < needed) {
@@ -162,8 +162,9 @@ public final class Once {
     }
   }
 
-  private Grant probe(long leaseMillis, int share) throws InterruptedException {
-    String key = terms.key().substring(0, Math.min(terms.key().length(), 251)) + "#max";
+  private Grant probe(String suffix, long leaseMillis, int share) throws InterruptedException {
+    String key =
+        terms.key().substring(0, Math.min(terms.key().length(), 255 - suffix.length())) + suffix;
     long wait = machine.settings.retryForOrDefault().plus(WAIT).toMillis();
     return run(new Acquire(machine, new Terms(key, wait, leaseMillis, share, false, false)));
   }

@@ -163,6 +163,21 @@ class OnceTest implements Once.Host {
   }
 
   @Test
+  void withoutReadersEachProbeHasItsOwnKey() throws InterruptedException {
+    server.answer("H", "H 1 10.0.0.1:5625 keep,ping,hello,resume");
+    server.resetConnections();
+    world.run(5000);
+    var terms = new Terms("job", Wire.NO_LIMIT, 20_000, 1, true, false);
+    var hour = new Period.Fixed(Duration.ofHours(1));
+    var once = new Once(world.machine, command -> command.accept(world.now), this, terms, hour);
+    assertThat(once.claim()).isNull();
+    once.checkMaximum();
+    assertThat(server.received("A"))
+        .map(line -> line.split(" ")[1])
+        .containsExactly("job", "job#101");
+  }
+
+  @Test
   void nothingFollowsARecordThatIsNeverConfirmed() throws InterruptedException {
     server.answer("W", "E W job not-held");
     server.ignore("F");
