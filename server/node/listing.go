@@ -120,7 +120,15 @@ func (x *keyIndex) clear() {
 
 func (n *Node) sortedKeys() []string {
 	keys := make([]string, 0, n.Status().Held)
-	_ = n.eachHolding(context.Background(), func(h *locktable.Holding) { keys = append(keys, string(h.Key)) })
+	var block strings.Builder // an allocation for each key would take longer than the sorting
+	_ = n.eachHolding(context.Background(), func(h *locktable.Holding) {
+		if block.Cap()-block.Len() < len(h.Key) {
+			block = strings.Builder{}
+			block.Grow(64 << 10)
+		}
+		block.Write(h.Key)
+		keys = append(keys, block.String()[block.Len()-len(h.Key):])
+	})
 	slices.Sort(keys)
 	return slices.Compact(keys) // a key that was released and granted again may be there twice
 }

@@ -91,3 +91,14 @@ func TestCallersShareTheScansOfALargeTable(t *testing.T) {
 		want("the last scan is too old", "third")
 	})
 }
+
+func BenchmarkSortedKeys(b *testing.B) {
+	n := New(Config{Config: with(), Tokens: counting()})
+	defer func() { _ = n.Shutdown(context.Background()) }()
+	for i := range 300_000 {
+		hold(n, fmt.Sprint("customers/orders/", i))
+	}
+	for b.Loop() {
+		n.sortedKeys()
+	}
+}
