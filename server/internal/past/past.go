@@ -54,7 +54,7 @@ type place struct {
 	grants [PerKey]Grant
 }
 
-// kind groups keys by their account and their beginning, such as orders in orders/42. A new key
+// kind groups keys by their account, their first word, and whether they have a digit. A new key
 // takes the place of one of the most numerous kind, so that a million orders leave a nightly job alone.
 type kind struct{ account, stem uint32 }
 
@@ -62,14 +62,24 @@ func kindOf(e *locktable.Ending) (k kind) {
 	if e.Owner != nil {
 		k.account = uint32(e.Owner.Number)
 	}
-	for _, c := range e.Key {
-		if c == '/' || c == ':' || '0' <= c && c <= '9' {
-			break
+	letters := 0
+	for letters < len(e.Key) && isLetter(e.Key[letters]) {
+		letters++
+	}
+	// Letters before a digit or the end may be the beginning of an id.
+	if letters < len(e.Key) && !isDigit(e.Key[letters]) {
+		for _, c := range e.Key[:letters] {
+			k.stem = k.stem*31 + uint32(c)
 		}
-		k.stem = k.stem*31 + uint32(c)
+	}
+	if k.stem *= 2; slices.ContainsFunc(e.Key[letters:], isDigit) {
+		k.stem++
 	}
 	return k
 }
+
+func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
+func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
 
 // Add remembers a grant.
 func (t *Table) Add(e *locktable.Ending) {

@@ -24,8 +24,11 @@ func TestFloodsLeaveANightlyJobAlone(t *testing.T) {
 		"a busy key":         func(i uint64) *locktable.Ending { return ending("jobs/busy", i, 1) },
 		"many keys":          func(i uint64) *locktable.Ending { return ending(fmt.Sprint("orders/", i), i, 1) },
 		"a few kinds of key": func(i uint64) *locktable.Ending { return ending(fmt.Sprintf("%c:%d", 'a'+i%3, i), i, 1) },
+		"ids":                func(i uint64) *locktable.Ending { return ending(fmt.Sprintf("%x", i*0x9e3779b97f4a7c15), i, 1) },
+		"words with ids":     func(i uint64) *locktable.Ending { return ending(fmt.Sprintf("order-%x", i*0x9e3779b97f4a7c15), i, 1) },
+		"numbered jobs":      func(i uint64) *locktable.Ending { return ending(fmt.Sprint("jobs/", i), i, 1) },
 		"another account": func(i uint64) *locktable.Ending {
-			return ending(fmt.Sprintf("%c%c%c", 'a'+i%26, 'a'+i/26%26, 'a'+i/676%26), i, 2)
+			return ending(fmt.Sprintf("%c%c%c/", 'a'+i%26, 'a'+i/26%26, 'a'+i/676%26), i, 2)
 		},
 	} {
 		var past Table
