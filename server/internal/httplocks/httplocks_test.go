@@ -31,6 +31,7 @@ type world struct {
 	server  *httplocks.Server
 	accepts chan net.Conn
 	secret  string
+	callers byte
 
 	mu      sync.Mutex
 	active  string
@@ -99,11 +100,17 @@ func (w *world) Local() (net.Conn, protocol.Code) {
 	return ours, 0
 }
 
-// Dial knows three nodes: one is dead, one passes requests on but only the answer to the hello
+// Dial knows these nodes: one is dead, one is full, one passes requests on but only the answer to the hello
 // comes back, and any other works.
 func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 	if addr == "dead:1" {
 		return nil, errors.New("connection refused")
+	}
+	if addr == "full:1" {
+		ours, theirs := net.Pipe()
+		go func() { _, _ = io.Copy(io.Discard, theirs) }()
+		go func() { _, _ = io.WriteString(theirs, "E ? ? limit\n") }()
+		return ours, nil
 	}
 	nc, _ := w.Local()
 	if addr != "mute:1" {
@@ -131,6 +138,14 @@ func (w *world) Authorize(_ net.Addr, got string, _ *x509.Certificate) (passOn s
 	return got, false
 }
 
+// from gives each request another address.
+type from struct {
+	net.Conn
+	host byte
+}
+
+func (f from) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(192, 0, 2, f.host)} }
+
 // pending is a request on a connection of its own.
 type pending struct {
 	w        *world
@@ -155,7 +170,8 @@ func (w *world) send(request string) *pending {
 
 func (w *world) sendRaw(name, text string) *pending {
 	ours, theirs := net.Pipe()
-	w.accepts <- theirs
+	w.callers++
+	w.accepts <- from{theirs, w.callers}
 	p := &pending{w, ours, name, make(chan string, 1)}
 	go func() { _, _ = io.WriteString(ours, text) }()
 	go func() {
@@ -363,6 +379,19 @@ func TestHangingUpLeavesNoLock(t *testing.T) {
 	})
 }
 
+func TestARefusedSecondTryLeavesNoLock(t *testing.T) {
+	run(t, func(w *world) {
+		w.route("mute:1")
+		request := w.send("POST /v1/locks/a")
+		w.wantTable(1, 0)
+		w.route("full:1")
+		request.want("429")
+		w.route("")
+		time.Sleep(time.Second)
+		w.wantTable(0, 0)
+	})
+}
+
 func TestFailover(t *testing.T) {
 	run(t, func(w *world) {
 		w.send("POST /v1/locks/k?lease=600").want("200")
@@ -406,6 +435,10 @@ func TestConnectionsAreReusedAndClosed(t *testing.T) {
 	run(t, func(w *world) {
 		for range 10 {
 			w.send("GET /v1/locks/k").want("200")
+		}
+		w.send("POST /v1/locks/k").want("200")
+		if k, _ := w.node.Key([]byte("k"), 0); k.Holder.Name != "http@192.0.2.11" {
+			t.Errorf("the holder is %+v", k.Holder)
 		}
 		time.Sleep(10 * time.Second)
 		synctest.Wait()

@@ -127,7 +127,9 @@ func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger
 			if a.Code == protocol.CodeUnauthorized {
 				a.Text = nil // it explains the hello
 			}
-			return a, problemOf(a.Code, string(a.Text))
+			p := problemOf(a.Code, string(a.Text))
+			p.triedBefore = !giveUp.IsZero()
+			return a, p
 		} else if !again {
 			return a, nil
 		}
@@ -186,18 +188,39 @@ func (l *line) exchange(ctx context.Context, r *protocol.Request, linger time.Du
 	return a, protocol.ParseAnswer(bytes.Clone(text[:len(text)-1]), a)
 }
 
-// take returns an idle connection or a new one; or else an error, or the answer that refuses it.
-func (ls *lines) take(ctx context.Context, addr string, who caller) (*line, *protocol.Answer, error) {
-	ls.mu.Lock()
-	for i, l := range slices.Backward(ls.idle) {
-		if l.addr == addr && l.caller == who {
-			ls.idle, l.usedAt = slices.Delete(ls.idle, i, i+1), time.Time{}
-			ls.mu.Unlock()
-			return l, nil, nil
+// take returns a connection that has said hello for the caller; or else an error, or the answer that
+// refuses it. Callers with one secret share connections, as idle ones count for their account too.
+func (ls *lines) take(ctx context.Context, addr string, who caller) (l *line, refusal *protocol.Answer, err error) {
+	if l = ls.takeIdle(addr, who.secret); l == nil {
+		if l, refusal, err = ls.connect(ctx, addr); l == nil {
+			return nil, refusal, err
 		}
 	}
-	ls.mu.Unlock()
-	l := &line{addr: addr, caller: who}
+	if l.caller != who {
+		a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)}, 0)
+		if err != nil || a.Op != protocol.OpHello {
+			ls.put(l, false)
+			return nil, a, err
+		}
+		l.caller = who
+	}
+	return l, nil, nil
+}
+
+func (ls *lines) takeIdle(addr, secret string) *line {
+	ls.mu.Lock()
+	defer ls.mu.Unlock()
+	for i, l := range slices.Backward(ls.idle) {
+		if l.addr == addr && l.caller.secret == secret {
+			ls.idle, l.usedAt = slices.Delete(ls.idle, i, i+1), time.Time{}
+			return l
+		}
+	}
+	return nil
+}
+
+func (ls *lines) connect(ctx context.Context, addr string) (*line, *protocol.Answer, error) {
+	l := &line{addr: addr}
 	if addr == "" {
 		var refusal protocol.Code
 		if l.Conn, refusal = ls.node.Local(); refusal != 0 {
@@ -215,11 +238,6 @@ func (ls *lines) take(ctx context.Context, addr string, who caller) (*line, *pro
 	ls.mu.Lock()
 	ls.open[l] = true
 	ls.mu.Unlock()
-	a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)}, 0)
-	if err != nil || a.Op != protocol.OpHello {
-		ls.put(l, false)
-		return nil, a, err
-	}
 	return l, nil, nil
 }
 

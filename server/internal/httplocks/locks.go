@@ -101,7 +101,7 @@ func (c *call) acquire() {
 	}
 	c.respond(nil, p)
 	// Nobody else knows this nonce, so nobody could ever ask for the grant or release it.
-	if c.nonce == nil && p.Status == http.StatusServiceUnavailable {
+	if c.nonce == nil && (p.Status == http.StatusServiceUnavailable || p.triedBefore) {
 		c.cancel(nonce)
 	}
 }

@@ -19,7 +19,9 @@ type problem struct {
 	Code   string   `json:"code"`
 	Detail string   `json:"detail"`
 	Holder **holder `json:"holder,omitempty"` // of a 409, if it is known; null: none
-	code   protocol.Code
+
+	code        protocol.Code
+	triedBefore bool // an earlier try may have had an effect
 }
 
 func newProblem(status int, code protocol.Code, detail string) *problem {
