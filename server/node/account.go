@@ -77,7 +77,7 @@ func (c *conn) joinByCertificate() {
 }
 
 // connectionCosts is how many refusals a connection over the limit counts for.
-const connectionCosts = 50
+const connectionCosts = 1000
 
 // join gives the connection an account, which may be nil, and a name. It returns why not, or "".
 func (c *conn) join(a *accounts.Account, name string) (refusal string) {
@@ -86,7 +86,7 @@ func (c *conn) join(a *accounts.Account, name string) (refusal string) {
 			if open, r := a.Connections.Add(1), a.Rules(); r != nil && r.MaxConnections > 0 && open > r.MaxConnections {
 				a.Connections.Add(-1)
 				a.OverQuota.Add(1)
-				time.Sleep(a.Pause(time.Duration(c.n.now()), connectionCosts))
+				c.pause(a, connectionCosts)
 				return fmt.Sprintf("account %s has max-connections (%d) open: close some, or ask for more", a.Name, r.MaxConnections)
 			}
 		}
@@ -169,21 +169,19 @@ func (c *conn) explain(code protocol.Code, tag uint64) string {
 	return fmt.Sprintf("account %s has max-waiting (%d) requests waiting: try again later, or ask for more", a.Name, r.MaxWaiting)
 }
 
-// pace holds the reader back if the account is refused very often. It returns the time.
-func (c *conn) pace(now locktable.Time) locktable.Time {
-	refusals, a := int(c.toPace.Swap(0)), c.account.Load()
+// pause holds the reader back if the account, which may be nil, is refused very often.
+func (c *conn) pause(a *accounts.Account, refusals int) {
 	if a == nil {
-		return now
+		return
 	}
-	if pause := a.Pause(time.Duration(c.n.now()), refusals); pause > 0 && !c.n.stopping.Load() {
+	if pause := a.Pause(time.Duration(c.n.now()), refusals); pause > 0 {
 		c.endTurn()
 		c.toFlush.flush()
-		time.Sleep(pause)
-		c.n.waitForLoop()
-		c.held, now = true, c.n.now()
-		c.lastRead.Store(int64(now))
+		select {
+		case <-time.After(pause):
+		case <-c.n.stopped:
+		}
 	}
-	return now
 }
 
 // publishUse adds the shard's changes to the counts of the accounts. Called with the lock held.
@@ -208,8 +206,8 @@ func (sh *shard) publishUse() {
 
 type published struct{ held, waiting int }
 
-// enforceAccounts ends the waits that the rules no longer allow, and closes the connections of
-// removed accounts.
+// enforceAccounts ends the waits that the rules no longer allow, and closes the connections that
+// would not get their account again.
 func (n *Node) enforceAccounts() {
 	allowed := func(o *locktable.Owner, key []byte, watch bool) bool {
 		return o == nil || o.Number == 0 || n.accounts.All()[o.Number-1].Rules().Allows(key, watch)
@@ -230,10 +228,24 @@ func (n *Node) enforceAccounts() {
 		}
 	}
 	n.eachConn(func(c *conn) {
-		if a := c.account.Load(); a != nil && a.Rules() == nil {
+		if c.authorized.Load() && c.outdated() {
 			c.shut()
 		}
 	})
+}
+
+// outdated reports whether the connection's account was removed, or its secret or certificate now
+// stands for another one. A secret that was merely replaced keeps its connections.
+func (c *conn) outdated() bool {
+	a := c.account.Load()
+	if a != nil && a.Rules() == nil {
+		return true
+	}
+	if secret := c.secret.Load(); secret != nil && len(*secret) > 0 {
+		named := c.n.cfg.Accounts.BySecret(*secret)
+		return named != nil && named != a
+	}
+	return c.n.cfg.Accounts.ByCertificate(c.certificate()) != a
 }
 
 // maxOwners is how many owners of replicated grants are kept for their next grants.

@@ -2,6 +2,7 @@ package node
 
 import (
 	"fmt"
+	"io"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -164,19 +165,45 @@ func TestLosingARight(t *testing.T) {
 	})
 }
 
+func TestASecretMovesToAnAccount(t *testing.T) {
+	withAccounts(t, "a: {secret-file: a, keys: a/}\nb: {secret-file: b, keys: b/}", func(n *Node, as func(string) *talk) {
+		root, a, b := as("root"), as("a"), as("b")
+		setAccounts(t, n.accounts, "a: {secret-file: root, keys: a/}\nb: {secret-file: a, keys: b/}")
+		if got := root.next() + " " + a.next(); got != "closed closed" {
+			t.Errorf("the connections with the old rights: %s", got)
+		}
+		b.want("A b/1 0 1", "A b/1")
+	})
+}
+
+// However many connections flood, a renewal waits for one pause at most.
 func TestAFloodOfRefusalsIsPaced(t *testing.T) {
-	withAccounts(t, "a: {secret-file: a, keys: a/}", func(_ *Node, as func(string) *talk) {
-		c, began := as("a"), time.Now()
-		go func() { _, _ = fmt.Fprint(c.nc, strings.Repeat("A b 0 0\n", 6000)) }()
-		for range 6000 {
-			if _, err := c.in.ReadString('\n'); err != nil {
+	withAccounts(t, "a: {secret-file: a, keys: a/}", func(n *Node, as func(string) *talk) {
+		holder, flood := as("a"), strings.Repeat("A b 0 0\n", 200)
+		holder.want("A a/1 0 30", "A a/1 1")
+		for range 20 {
+			c := as("a")
+			go func() { _, _ = io.Copy(io.Discard, c.in) }()
+			go func() {
+				for err := error(nil); err == nil; _, err = io.WriteString(c.nc, flood) {
+				}
+			}()
+		}
+		time.Sleep(100 * time.Millisecond)
+		if refused := n.Accounts()[0].Forbidden.Load(); refused > 110_000 {
+			t.Errorf("%d refusals in 100 ms", refused)
+		}
+		began := time.Now()
+		go func() { _, _ = io.WriteString(holder.nc, flood+flood+"K a/1 1 30\n") }()
+		for line := ""; !strings.HasPrefix(line, "K a/1"); {
+			var err error
+			if line, err = holder.in.ReadString('\n'); err != nil {
 				t.Fatal(err)
 			}
 		}
-		if took := time.Since(began); took < 990*time.Millisecond || took > time.Second {
-			t.Errorf("6,000 refusals took %v, want a second", took)
+		if took := time.Since(began); took > 2*time.Second {
+			t.Errorf("the renewal took %v", took)
 		}
-		time.Sleep(time.Second)
 	})
 }
 

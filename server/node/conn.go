@@ -50,7 +50,8 @@ type conn struct {
 	authorized atomic.Bool
 
 	account atomic.Pointer[accounts.Account] // nil: it may do everything, if it is authorized
-	toPace  atomic.Int32                     // refusals for its account that pace has not seen
+	toPace  atomic.Int32                     // refusals for its account since the last pause
+	secret  atomic.Pointer[[]byte]           // of its last good hello; nil without accounts
 
 	out      outbound
 	try      tryWrite               // only the writer uses it, see outbound.writing
@@ -271,6 +272,9 @@ func (c *conn) read() (graceful bool) {
 				}
 				return true
 			}
+			if c.toPace.Load() > 0 {
+				c.pause(c.account.Load(), int(c.toPace.Swap(0)))
+			}
 		}
 		switch {
 		case err == nil:
@@ -306,9 +310,6 @@ func (c *conn) handleLines(now locktable.Time) bool {
 		}
 		if !c.handle(now, line) {
 			return false
-		}
-		if c.toPace.Load() > 0 {
-			now = c.pace(now)
 		}
 	}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"log/slog"
 	"net"
 	"net/netip"
@@ -235,6 +236,9 @@ func (c *conn) hello() bool {
 	if refusal := c.join(account, name); refusal != "" {
 		c.refuse(0, nil, protocol.CodeLimit, refusal)
 		return false
+	}
+	if c.n.cfg.Accounts != nil {
+		c.secret.Store(new(bytes.Clone(c.req.Secret)))
 	}
 	c.authorized.Store(true)
 	c.name.Store(&name)

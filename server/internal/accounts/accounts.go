@@ -59,21 +59,23 @@ type Account struct {
 // Rules returns the present rules, nil if the file does not have the account.
 func (a *Account) Rules() *Rules { return a.rules.Load() }
 
-// Refusals cost the node as much as grants. So after a burst, an account gets one for each
-// refusalEvery; no connection waits for more than longestPause at a time.
+// Refusals cost the node as much as grants, and no quota limits them. So each read with refusals is
+// charged to its account, at some times its cost. A pause delays renewals too, so it is shorter than
+// the time after which clients give a connection up (SPEC.md 13.3).
 const (
-	refusalEvery = 500 * time.Microsecond
-	refusalBurst = 4000 * refusalEvery
-	longestPause = 500 * time.Millisecond
+	perRead      = 500 * time.Microsecond
+	perRefusal   = 20 * time.Microsecond
+	burst        = 2 * time.Second
+	longestPause = 2 * time.Second
 )
 
-// Pause returns how long a connection of the account is not read after so many refusals.
+// Pause returns how long a connection of the account is not read after a read with so many refusals.
 func (a *Account) Pause(now time.Duration, refusals int) time.Duration {
 	for {
 		old := a.pacedTo.Load()
-		to := min(max(time.Duration(old), now)+time.Duration(refusals)*refusalEvery, now+refusalBurst+longestPause)
+		to := min(max(time.Duration(old), now)+perRead+time.Duration(refusals)*perRefusal, now+burst+longestPause)
 		if a.pacedTo.CompareAndSwap(old, int64(to)) {
-			return max(0, to-now-refusalBurst)
+			return max(0, to-now-burst)
 		}
 	}
 }

@@ -22,13 +22,13 @@ func TestPrefixes(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	a, now := new(Account), time.Hour
-	if pause := a.Pause(now, 4000); pause != 0 {
+	if pause := a.Pause(now, 99_975); pause != 0 {
 		t.Errorf("a burst pauses for %v", pause)
 	}
 	for range 2000 {
 		now += a.Pause(now, 1)
 	}
-	if now != time.Hour+time.Second {
+	if now != time.Hour+1040*time.Millisecond {
 		t.Errorf("2,000 more refusals took %v", now-time.Hour)
 	}
 	if pause := a.Pause(now, 1e6); pause != longestPause {
