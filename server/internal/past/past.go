@@ -27,11 +27,12 @@ type Grant struct {
 	Since, Until locktable.Time
 	How          locktable.EndKind
 	Finished     bool
+	Copied       bool
 }
 
 // GrantOf returns a copy of what an Ending tells.
 func GrantOf(e *locktable.Ending) Grant {
-	return Grant{e.Token, e.Owner, e.Value, string(e.By), e.Waited, e.Since, e.Until, e.How, e.Finished}
+	return Grant{e.Token, e.Owner, e.Value, string(e.By), e.Waited, e.Since, e.Until, e.How, e.Finished, e.Copied}
 }
 
 // Table is the past of one shard. The zero value is empty. In the steady state it does not allocate.
@@ -47,20 +48,23 @@ type set struct {
 	places [ways]place
 }
 
+// place is a key with its grants. These are a ring that fills from the end, so a key with one
+// grant, as in a flood, touches only neighbouring cache lines.
 type place struct {
-	keyLen uint8
-	next   uint8 // in grants, which is a ring
-	key    [protocol.MaxKey]byte
-	grants [PerKey]Grant
+	grants              [PerKey]Grant
+	count, next, keyLen uint8
+	key                 [protocol.MaxKey]byte
 }
+
+func (p *place) live() []Grant { return p.grants[PerKey-p.count:] }
 
 // kind groups keys by their account, their first word, and whether they have a digit. A new key
 // takes the place of one of the most numerous kind, so that a million orders leave a nightly job alone.
-type kind struct{ account, stem uint32 }
+type kind struct{ account, stem uint16 }
 
 func kindOf(e *locktable.Ending) (k kind) {
 	if e.Owner != nil {
-		k.account = uint32(e.Owner.Number)
+		k.account = uint16(e.Owner.Number)
 	}
 	letters := 0
 	for letters < len(e.Key) && isLetter(e.Key[letters]) {
@@ -69,7 +73,7 @@ func kindOf(e *locktable.Ending) (k kind) {
 	// Letters before a digit or the end may be the beginning of an id.
 	if letters < len(e.Key) && !isDigit(e.Key[letters]) {
 		for _, c := range e.Key[:letters] {
-			k.stem = k.stem*31 + uint32(c)
+			k.stem = k.stem*31 + uint16(c)
 		}
 	}
 	if k.stem *= 2; slices.ContainsFunc(e.Key[letters:], isDigit) {
@@ -103,18 +107,15 @@ func (t *Table) Add(e *locktable.Ending) {
 	s.usedAt[i] = t.adds
 	p := &s.places[i]
 	// A node in quorum mode may read its log again.
-	if e.Copied && slices.ContainsFunc(p.grants[:], func(g Grant) bool { return g.Token == e.Token && g.How == e.How }) {
+	if e.Copied && slices.ContainsFunc(p.live(), func(g Grant) bool { return g.Token == e.Token && g.How == e.How }) {
 		return
 	}
-	p.grants[p.next] = GrantOf(e)
-	p.next = (p.next + 1) % PerKey
+	p.grants[PerKey-1-p.next] = GrantOf(e)
+	p.count, p.next = min(p.count+1, PerKey), (p.next+1)%PerKey
 }
 
 func (p *place) reuse(key []byte) {
-	for i := 0; i < PerKey && p.grants[i].Token != 0; i++ {
-		p.grants[i] = Grant{}
-	}
-	p.keyLen, p.next = uint8(copy(p.key[:], key)), 0
+	p.keyLen, p.count, p.next = uint8(copy(p.key[:], key)), 0, 0
 }
 
 // victim returns an empty place, or else the least recently used one of the account and then the
@@ -158,8 +159,8 @@ func (t *Table) Each(match func(key []byte) bool, f func(key []byte, g *Grant)) 
 		for i := 0; s != nil && i < ways; i++ {
 			p := &s.places[i]
 			if key := p.key[:p.keyLen]; len(key) > 0 && match(key) {
-				for j := 0; j < PerKey && p.grants[j].Token != 0; j++ {
-					f(key, &p.grants[j])
+				for j := range p.live() {
+					f(key, &p.live()[j])
 				}
 			}
 		}
