@@ -73,9 +73,15 @@ func TestQuotasAndHistoryOutliveTheActiveNode(t *testing.T) {
 			if got := fmt.Sprint(history.Grants); got != "[{billing/late billing nightly@host:7  released} {billing/early billing nightly@host:7 v released}]" {
 				t.Errorf("the history is %s", got)
 			}
+			req, _ := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+c.Node(2).Admin+"/break", strings.NewReader(`{"key":"theirs","token":1}`))
+			req.Header.Set("Authorization", "Bearer billing-secret")
+			req.Header.Set("Content-Type", "application/json")
+			resp, err := http.DefaultClient.Do(req)
+			ok(t, err)
+			ok(t, resp.Body.Close())
 			c.stop(3)
 			c.stop(2)
-			for id, want := range map[int]int{2: 2, 3: 0} { // the refusal and the release
+			for id, want := range map[int]int{2: 3, 3: 0} { // two refusals and the release
 				if text, _ := os.ReadFile(audit(id)); strings.Count(string(text), "\n") != want || strings.Contains(string(text), "secret") {
 					t.Errorf("the audit log of node %d:\n%s", id, text)
 				}
@@ -84,6 +90,10 @@ func TestQuotasAndHistoryOutliveTheActiveNode(t *testing.T) {
 				ok(t, c.StartAll())
 				c.settled(1)
 				atQuota(1)
+				_, body = get(t, c.Node(1), "/history?key=billing/early")
+				if !strings.Contains(string(body), `"approximate"`) {
+					t.Errorf("a grant from before the outage is not marked: %s", body)
+				}
 			}
 		})
 	}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net/http"
 	"net/url"
+	"time"
 
 	"github.com/stile-lock/stile/server/internal/audit"
 )
@@ -37,7 +38,8 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 	}, q.Limit)
 	writeJSON(w, http.StatusOK, struct {
 		Node   string       `json:"node"`
+		Since  time.Time    `json:"since"`
 		Grants []audit.Line `json:"grants"`
 		More   bool         `json:"more"`
-	}{s.cfg.Addr, grants, more})
+	}{s.cfg.Addr, s.cfg.Node.Started().UTC().Truncate(time.Second), grants, more})
 }

@@ -9,6 +9,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -283,6 +284,8 @@ func (s *Server) breakLock(w http.ResponseWriter, r *http.Request) {
 	by, scope := r.RemoteAddr, scopeOf(r)
 	if a := scope.account; a != nil {
 		if by = a.Name + "@" + by; !scope.shows(k) || s.heldByAnother(k, token, a.Name) {
+			remote, _ := netip.ParseAddrPort(r.RemoteAddr)
+			s.cfg.Node.NoteForbiddenBreak(k, a.Name, remote)
 			fail(w, http.StatusForbidden, "forbidden", "account "+a.Name+" can only break its own locks: ask the operators")
 			return
 		}

@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -85,9 +86,25 @@ func (n *Node) Past(match func(key []byte) bool, most int) (lines []audit.Line, 
 	wall, lines := n.wall(), []audit.Line{}
 	for _, f := range all[:min(most, len(all))] {
 		e := entryOf(&f.Grant, wall)
-		lines = append(lines, e.Line(f.key))
+		line := e.Line(f.key)
+		line.Approximate = n.sync && f.Copied && f.Until < readsLogUntil
+		lines = append(lines, line)
 	}
 	return lines, len(all) > most
+}
+
+// readsLogUntil is when a node that has started has read the log. The times in that come from a
+// clock that stands still during an outage.
+const readsLogUntil = locktable.Time(5 * time.Second)
+
+// Started is since when the node has seen grants end.
+func (n *Node) Started() time.Time { return n.wall().at(0) }
+
+// NoteForbiddenBreak writes into the audit log that an account has tried to break another's lock.
+func (n *Node) NoteForbiddenBreak(key []byte, account string, remote fmt.Stringer) {
+	if log := n.cfg.Audit; log.Wants(key) {
+		log.Add(key, &audit.Entry{Time: time.Now(), Account: account, Break: true, Code: protocol.CodeForbidden, Remote: remote})
+	}
 }
 
 // AuditDropped is the number of lines that the audit log lacks.

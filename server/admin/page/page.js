@@ -772,7 +772,7 @@ async function refreshHistory(atOnce) {
 const brief = (s) => s < 1 ? `${Math.round(s * 1000)} ms` : duration(s);
 
 function makeEnded(g) {
-  const time = element('time', '', clock(g.time));
+  const time = element('time', '', (g.approximate ? '~' : '') + clock(g.time));
   time.dateTime = g.time;
   const text = (before, nodes) => [before, element('bdi', 'client', ...nodes)];
   return element('li', g.ended, time, element('bdi', 'key', ...keyNodes(g)), ' ', element('b', '', g.ended.replaceAll('-', ' ')),

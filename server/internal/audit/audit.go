@@ -32,6 +32,7 @@ type Entry struct {
 
 	// Of a refusal.
 	Op     protocol.Op
+	Break  bool // instead of Op
 	Code   protocol.Code
 	Remote fmt.Stringer
 }
@@ -55,6 +56,9 @@ type Line struct {
 	Code     string    `json:"code,omitempty"`
 	Remote   string    `json:"remote,omitempty"`
 	Lines    uint64    `json:"lines,omitempty"` // that were dropped
+
+	// Approximate is in the history only: the times may be off by an outage of the cluster.
+	Approximate bool `json:"approximate,omitempty"`
 }
 
 func textOrHex(s string) (text, inHex string) {
@@ -71,6 +75,9 @@ func (e *Entry) Line(key []byte) Line {
 	if e.Code != 0 {
 		if l.Event, l.Op, l.Code = "refusal", e.Op.String(), e.Code.String(); e.Remote != nil {
 			l.Remote = e.Remote.String()
+		}
+		if e.Break {
+			l.Op = "break"
 		}
 		return l
 	}

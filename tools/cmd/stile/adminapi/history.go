@@ -26,6 +26,8 @@ type EndedGrant struct {
 	Held     float64   `json:"held_s"`
 	Ended    string    `json:"ended"`        // how
 	By       string    `json:"by,omitempty"` // who has broken it
+
+	Approximate bool `json:"approximate,omitempty"` // the times may be off by an outage of the cluster
 }
 
 // RawKey returns the bytes of the key.
@@ -41,6 +43,7 @@ func raw(text, inHex string) string {
 
 // History is the latest ended grants, the last one first.
 type History struct {
+	Since  time.Time    `json:"since"` // when the node has started, or the first of several
 	Grants []EndedGrant `json:"grants"`
 	More   bool         `json:"more"` // older ones are left out
 }
@@ -84,6 +87,9 @@ func MergeHistories(answers []Answer[History], limit int) History {
 			continue
 		}
 		all.More = all.More || a.Got.More
+		if all.Since.IsZero() || a.Got.Since.Before(all.Since) {
+			all.Since = a.Got.Since
+		}
 		for _, g := range a.Got.Grants {
 			k := id{g.RawKey(), g.Token, g.Ended == "done"}
 			if i, seen := at[k]; !seen {
@@ -103,7 +109,7 @@ func MergeHistories(answers []Answer[History], limit int) History {
 // details counts what a node knows of a grant. Below cluster version 3, a standby knows no holder,
 // and sees every end as a release or an expiry.
 func (g *EndedGrant) details() (n int) {
-	for _, known := range []bool{g.Client != "", g.Account != "", g.Waited > 0, g.Ended != "released" && g.Ended != "expired"} {
+	for _, known := range []bool{!g.Approximate, g.Client != "", g.Account != "", g.Waited > 0, g.Ended != "released" && g.Ended != "expired"} {
 		if known {
 			n++
 		}

@@ -22,7 +22,7 @@ type historyCommand struct {
 func (*historyCommand) Help() string {
 	return `Lists the grants that have ended, the last one first; stile keys lists those that are still held. Each node remembers the last 10 grants of some thousand keys, until it restarts. So give all nodes in --admin: their answers are merged. stiled --audit-log keeps a lasting record.
 
-HOW is released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other one's grant stayed).
+HOW is released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other one's grant stayed). A time with ~ comes from the log of a node that has restarted, and is late by any time in which no node was active.
 
 Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused or are too old.`
 }
@@ -57,7 +57,7 @@ func (k *historyCommand) Run(a *app) error {
 			Errors []string `json:"errors"`
 		}{h, missing})
 	} else {
-		a.showHistory(h.Grants)
+		a.showHistory(h)
 	}
 	if len(missing) > 0 {
 		a.warn("grants may be missing, as not every node gave its history:\n  %s", strings.Join(missing, "\n  "))
@@ -68,9 +68,11 @@ func (k *historyCommand) Run(a *app) error {
 	return err
 }
 
-func (a *app) showHistory(grants []adminapi.EndedGrant) {
+func (a *app) showHistory(h adminapi.History) {
+	grants := h.Grants
 	if len(grants) == 0 {
-		a.println(normal, "The nodes remember no such grant.")
+		a.println(normal, "The nodes remember no such grant that has ended since "+h.Since.Local().Format(time.DateTime)+".")
+		a.println(normal, "stile keys lists those that are still held.")
 		return
 	}
 	accounts := slices.ContainsFunc(grants, func(g adminapi.EndedGrant) bool { return g.Account != "" })
@@ -91,9 +93,13 @@ func (a *app) showHistory(grants []adminapi.EndedGrant) {
 		if g.By != "" {
 			how += " by " + shown.Text(g.By)
 		}
+		at := g.Time.Local().Format(time.DateTime)
+		if g.Approximate {
+			at = "~" + at
+		}
 		cells := []string{
 			shown.Text(g.RawKey()), strconv.FormatUint(g.Token, 10), orDash(g.Client),
-			g.Time.Local().Format(time.DateTime), brief(g.Waited), brief(g.Held), how,
+			at, brief(g.Waited), brief(g.Held), how,
 		}
 		t.Add(normal, optional(cells, orDash(g.Account), orDash(g.RawValue()))...)
 	}
