@@ -82,16 +82,15 @@ const connectionCosts = 1000
 // join gives the connection an account, which may be nil, and a name. It returns why not, or "".
 func (c *conn) join(a *accounts.Account, name string) (refusal string) {
 	if old := c.account.Load(); a != old {
-		if a != nil {
-			if open, r := a.Connections.Add(1), a.Rules(); r != nil && r.MaxConnections > 0 && open > r.MaxConnections {
-				a.Connections.Add(-1)
-				a.OverQuota.Add(1)
-				c.pause(a, connectionCosts)
-				return fmt.Sprintf("account %s has max-connections (%d) open: close some, or ask for more", a.Name, r.MaxConnections)
+		uncounted := a != nil && c.isOfANode()
+		if a != nil && !uncounted {
+			if refusal = c.countFor(a); refusal != "" {
+				return refusal
 			}
 		}
 		c.leaveAccount()
 		c.account.Store(a)
+		c.uncounted = uncounted
 	}
 	if a == nil {
 		c.owner = locktable.NewOwner("", 0, name)
@@ -101,8 +100,30 @@ func (c *conn) join(a *accounts.Account, name string) (refusal string) {
 	return ""
 }
 
+// countFor counts the connection towards the account's max-connections. It returns why not, or "".
+func (c *conn) countFor(a *accounts.Account) (refusal string) {
+	if open, r := a.Connections.Add(1), a.Rules(); r != nil && r.MaxConnections > 0 && open > r.MaxConnections {
+		a.Connections.Add(-1)
+		a.OverQuota.Add(1)
+		c.pause(a, connectionCosts)
+		return fmt.Sprintf("account %s has max-connections (%d) open: close some, or ask for more", a.Name, r.MaxConnections)
+	}
+	return ""
+}
+
+// countLate counts a connection that carries requests over HTTP at its first acquire or watch, so that
+// releases and renewals pass at max-connections. It reports false if the connection must be closed.
+func (c *conn) countLate() bool {
+	if refusal := c.countFor(c.account.Load()); refusal != "" {
+		c.refuse(0, nil, protocol.CodeLimit, refusal)
+		return false
+	}
+	c.uncounted = false
+	return true
+}
+
 func (c *conn) leaveAccount() {
-	if a := c.account.Swap(nil); a != nil {
+	if a := c.account.Swap(nil); a != nil && !c.uncounted {
 		a.Connections.Add(-1)
 	}
 }

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bufio"
 	"fmt"
 	"io"
 	"strings"
@@ -133,6 +134,39 @@ b: {secret-file: b, keys: k}
 		if u := n.Accounts()[0]; u.Held.Load() != 0 || u.Waiting.Load() != 0 {
 			t.Errorf("in the end: held %d, waiting %d", u.Held.Load(), u.Waiting.Load())
 		}
+	})
+}
+
+func TestHTTPRenewsAndReleasesAtMaxConnections(t *testing.T) {
+	withAccounts(t, "a: {secret-file: a, keys: k, max-connections: 1}", func(n *Node, as func(string) *talk) {
+		overHTTP := func() *talk {
+			nc, _ := gateway{Node: n}.Local()
+			c := &talk{t, nc, bufio.NewReader(nc)}
+			c.want("H 1 http a", "H 1")
+			return c
+		}
+		wantOpen := func(want int64) {
+			t.Helper()
+			synctest.Wait()
+			if open := n.Accounts()[0].Connections.Load(); open != want {
+				t.Errorf("%d connections count, want %d", open, want)
+			}
+		}
+		const full = "E ? ? limit account a has max-connections (1)"
+		a, web := as("a"), overHTTP()
+		a.want("A k 0 30", "A k 1")
+		web.want("K k 1 60", "K k 1 60")
+		web.want("R k 1", "R k 1")
+		overHTTP().want("A k 0 30", full)
+		overHTTP().want("W k 0 5", full)
+		wantOpen(1)
+		_ = a.nc.Close()
+		wantOpen(0)
+		web.want("A k 0 30", "A k 2")
+		web.want("W k", "W k 2")
+		as("").want("H 1 second a", full)
+		_ = web.nc.Close()
+		wantOpen(0)
 	})
 }
 

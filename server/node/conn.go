@@ -53,6 +53,8 @@ type conn struct {
 	toPace  atomic.Int32                     // refusals for its account since the last pause
 	secret  atomic.Pointer[[]byte]           // of its last good hello; nil without accounts
 
+	uncounted bool // not yet one of its account's connections, see countLate. Only the reader uses it.
+
 	out      outbound
 	try      tryWrite               // only the writer uses it, see outbound.writing
 	poll     poll                   // likewise

@@ -52,6 +52,9 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 		c.refuse(r.Op, r.Key, protocol.CodeUnauthorized, "say hello with the secret first: H 1 name secret")
 		return true
 	}
+	if c.uncounted && (r.Op == protocol.OpAcquire || r.Op == protocol.OpWho) && !c.countLate() {
+		return false
+	}
 	if r.Op == protocol.OpWho || len(r.Value) > 0 {
 		code = c.admitValue(now)
 	}
