@@ -254,6 +254,9 @@ func TestRefusals(t *testing.T) {
 		for request, want := range map[string][]string{
 			"POST /v1/locks/":                              {"400", "bad-key"},
 			"POST /v1/locks/a%20b":                         {"400", "bad-key", "without spaces"},
+			"POST /v1/locks/%3F":                           {"400", "bad-key", "question mark", "key-of"},
+			post + asJSON + `{"value":{"a":1}}`:            {"400", `"value must be a JSON string: put it in quotes"`},
+			post + asJSON + `{"value":1}`:                  {"400", `"value must be a JSON string: put it in quotes"`},
 			"POST /v1/locks/a%0AR+b+1":                     {"400", "bad-key"},
 			post + strings.Repeat("k", 255):                {"400", "bad-key"},
 			post + "?leese=5":                              {"400", "bad-request", "leese", "wait, lease, share, value"},
@@ -321,7 +324,7 @@ func TestSecret(t *testing.T) {
 		w.secret = "sesame"
 		w.send("POST /v1/locks/k").want("401", "Authorization: Bearer")
 		w.send("POST /v1/locks/k\nAuthorization: Basic sesame").want("401", "Authorization: Bearer")
-		w.send("GET /v1/locks/k\nAuthorization: Bearer other").want("401", "wrong")
+		w.send("GET /v1/locks/k\nAuthorization: Bearer other").want("401", "wrong", "your account", "--secret-file")
 		w.send("POST /v1/locks/k\nAuthorization: Bearer sesame\nOrigin: https://example.com").want("403")
 		w.wantTable(0, 0)
 		w.send("POST /v1/locks/k\nAuthorization: bearer sesame\nHost: locks.example.com").want("200")
@@ -346,6 +349,22 @@ func TestIdempotencyKey(t *testing.T) {
 		time.Sleep(100 * time.Millisecond)
 		w.wantTable(1, 0)
 	})
+}
+
+func TestAnIdempotencyKeyWithAnotherShare(t *testing.T) {
+	for _, id := range []string{"order-42", "8e03978e-40d5-43e8-bc93-6894a57f9324"} {
+		run(t, func(w *world) {
+			post := func(target string) *pending { return w.send("POST /v1/locks/" + target + "\nIdempotency-Key: " + id) }
+			post("read?share=0").want("200", `{"token":"1"`)
+			post("read?share=0").want("200", `{"token":"1"`)
+			post("read").want("409", "timeout")
+			post("written").want("200", `{"token":"2"`)
+			post("written?share=1").want("200", `{"token":"2"`)
+			post("written?share=0").want("409", "timeout")
+			post("permits?share=3").want("200", `{"token":"3"`)
+			post("permits?share=2").want("200", `{"token":"4"`)
+		})
+	}
 }
 
 func TestACallerBetweenTwoTries(t *testing.T) {

@@ -41,7 +41,8 @@ type params struct {
 func readParams(w http.ResponseWriter, r *http.Request, key []byte, names []string) (params, *problem) {
 	if !protocol.ValidKey(key) {
 		return params{}, problemOf(protocol.CodeBadKey, fmt.Sprintf(
-			"%.300q is no key: want 1 to %d bytes after percent-decoding, without spaces and control characters", key, protocol.MaxKey))
+			"%.300q is no key: want 1 to %d bytes after percent-decoding, without spaces and control characters, and not a single question mark; "+
+				"`stile key-of` makes a key from any text", key, protocol.MaxKey))
 	}
 	body, err := io.ReadAll(http.MaxBytesReader(w, r.Body, maxBody))
 	if errors.As(err, new(*http.MaxBytesError)) {
@@ -52,7 +53,7 @@ func readParams(w http.ResponseWriter, r *http.Request, key []byte, names []stri
 	_ = http.NewResponseController(w).SetReadDeadline(time.Time{}) // or it would end a wait
 	p, err := parseParams(r.URL.RawQuery, r.Header.Get("Content-Type"), body, names)
 	if err == nil && r.Method == http.MethodPost {
-		p.nonce, err = nonceOf(r.Header.Values("Idempotency-Key"))
+		p.nonce, err = nonceOf(r.Header.Values("Idempotency-Key"), p.share)
 	}
 	if err != nil {
 		return params{}, problemOf(protocol.CodeBadRequest, err.Error())
@@ -129,8 +130,10 @@ func addJSON(given url.Values, text []byte) error {
 		number, isNumber := value.(json.Number)
 		word, isText := value.(string)
 		switch wantText := name == "token" || name == "after" || name == "value"; {
+		case wantText && isNumber && name != "value":
+			return fmt.Errorf("%s must be a JSON string, not %.64s; a token as a number may have been rounded", name, number)
 		case wantText && !isText:
-			return fmt.Errorf("%s must be a JSON string, not %.64v; a token as a number may have been rounded", name, value)
+			return fmt.Errorf("%s must be a JSON string: put it in quotes", name)
 		case !isText && !isNumber, !wantText && isText:
 			return fmt.Errorf("%.64q must be a JSON number, if it is a parameter", name)
 		}
@@ -180,8 +183,9 @@ func (p *params) set(name, text string) (want string) {
 }
 
 // nonceOf returns the nonce for the header Idempotency-Key: itself if it is one, else a hash. A
-// UUID is too long for the line protocol.
-func nonceOf(header []string) ([]byte, error) {
+// UUID is too long for the line protocol. Each share has its own nonces, or a writer could be
+// answered with the grant of a reader.
+func nonceOf(header []string, share uint16) ([]byte, error) {
 	if len(header) == 0 {
 		return nil, nil
 	}
@@ -192,7 +196,9 @@ func nonceOf(header []string) ([]byte, error) {
 	if len(header) > 1 || len(key) == 0 || len(key) > maxIdempotencyKey {
 		return nil, fmt.Errorf("want one Idempotency-Key of 1 to %d bytes, such as a random UUID", maxIdempotencyKey)
 	}
-	if protocol.ValidNonce(key) {
+	if share > 1 {
+		key = fmt.Appendf(nil, "%d\n%s", share, key) // no header has a line break
+	} else if protocol.ValidNonce(key) {
 		return key, nil
 	}
 	sum := sha256.Sum256(key)

@@ -14,7 +14,7 @@ func FuzzParams(f *testing.F) {
 	f.Add("wait=0", "application/x-www-form-urlencoded", []byte("share=9999"), "a b")
 	f.Fuzz(func(t *testing.T, query, contentType string, body []byte, idempotencyKey string) {
 		p, err := parseParams(query, contentType, body, methods["POST"].params)
-		nonce, _ := nonceOf([]string{idempotencyKey})
+		nonce, _ := nonceOf([]string{idempotencyKey}, p.share)
 		if err != nil {
 			return
 		}

@@ -215,5 +215,5 @@ func (c *call) authorize(client net.Addr) *problem {
 	case secret == "":
 		return problemOf(protocol.CodeUnauthorized, "this node asks for the clients' secret: send the header Authorization: Bearer SECRET")
 	}
-	return problemOf(protocol.CodeUnauthorized, "the secret is wrong: send the one in the node's --secret-file")
+	return problemOf(protocol.CodeUnauthorized, "the secret is wrong: send that of your account, or without accounts the one in the node's --secret-file")
 }
