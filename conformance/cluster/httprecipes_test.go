@@ -1,0 +1,99 @@
+package cluster
+
+import (
+	"crypto/tls"
+	"encoding/pem"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"sync"
+	"testing"
+)
+
+// recipe returns the manual's example in a language, for a server at url, without its call of with_lock.
+func recipe(t *testing.T, language, url string) string {
+	t.Helper()
+	page, err := os.ReadFile("../../docs/http.md")
+	ok(t, err)
+	found := regexp.MustCompile("(?s)```" + language + "\n(.*?)(\nwith_lock|```)").FindSubmatch(page)
+	if found == nil {
+		t.Fatalf("the page has no example in %s", language)
+	}
+	return strings.ReplaceAll(string(found[1]), "http://127.0.0.1:5627", url)
+}
+
+// The recipes meet a server that refuses, cuts leases, or dies.
+func TestHTTPExamplesInTrouble(t *testing.T) {
+	t.Parallel()
+	const dies, refuses = "dies", "refuses"
+	for _, test := range []struct {
+		name, language string
+		answers        []string // a lease, or one of the above; the last one is repeated
+		before, after  string
+		requests       string
+		prints         string
+	}{
+		{"a refusal", "sh", []string{refuses}, "(\n", ") 2>/dev/null; echo status $?", "^POST $", "status 22\n"},
+		{
+			"a short lease", "php", []string{"60"}, "",
+			`try { with_lock('k', 1, 300, fn () => print 'works'); } catch (RuntimeException $e) { echo $e->getMessage(); }`,
+			"^POST PUT DELETE $", "k: the lease exceeds max-lease",
+		},
+		{
+			"deaths and a short lease", "ruby", []string{dies, "3", "2", dies}, "",
+			`begin
+			  with_lock("k", wait: 1, lease: 300) { begin; sleep 30; rescue => e; puts "swallowed"; end }
+			rescue LockLost
+			  puts "lost"
+			end`,
+			"^POST POST PUT (PUT )+$", "lost\n",
+		},
+	} {
+		t.Run(test.language+" with "+test.name, func(t *testing.T) {
+			t.Parallel()
+			var mu sync.Mutex
+			requests, answers := "", test.answers
+			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+				_, _ = io.Copy(io.Discard, r.Body)
+				mu.Lock()
+				defer mu.Unlock()
+				requests += r.Method + " "
+				switch answers[0] {
+				case dies: // without the end that TLS asks for
+					if nc, _, err := http.NewResponseController(w).Hijack(); err == nil {
+						_ = nc.(*tls.Conn).NetConn().Close()
+					}
+				case refuses:
+					w.WriteHeader(http.StatusConflict)
+				default:
+					_, _ = fmt.Fprintf(w, `{"token":"1","lease":%s}`, answers[0])
+				}
+				answers = answers[min(1, len(answers)-1):]
+			}))
+			defer server.Close()
+			file, before := filepath.Join(t.TempDir(), "example"), test.before
+			if test.language == "ruby" {
+				server.StartTLS()
+				ok(t, os.WriteFile(file+".pem", pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+				before = fmt.Sprintf("ENV['SSL_CERT_FILE'] = %q\n", file+".pem")
+			} else {
+				server.Start()
+			}
+			if test.language == "sh" {
+				program(t, "curl")
+			}
+			ok(t, os.WriteFile(file, []byte(before+recipe(t, test.language, server.URL)+test.after), 0o600))
+			got := printed(t, program(t, test.language), file)
+			mu.Lock()
+			defer mu.Unlock()
+			if got != test.prints || !regexp.MustCompile(test.requests).MatchString(requests) {
+				t.Errorf("it sends %q and prints %q, want %q and %q", requests, got, test.requests, test.prints)
+			}
+		})
+	}
+}
