@@ -243,7 +243,7 @@ func (c *Client) checkLongest(ctx context.Context, key string, period time.Durat
 	// An answer tells what was left of the lease when it was sent.
 	if longest+time.Since(began) < period-time.Millisecond {
 		return &Error{Op: "once", Key: key, Outcome: DidNotHappen,
-			Err: fmt.Errorf("%w: the period is %v, but the servers let a key be held for %v at most: raise their --max-lease", ErrInvalid, period, longest)}
+			Err: fmt.Errorf("%w: the period is %v, but the servers let a key be held for %v at most: raise their --max-lease or the account's max-lease", ErrInvalid, period, longest)}
 	}
 	return nil
 }

@@ -262,7 +262,8 @@ async fn check_max_lease(lock: &Lock, period: Duration) -> Result<()> {
     if longest + (client.now() - asked) + Duration::from_millis(1) >= period {
         return Ok(());
     }
-    let problem =
-        format!("the period is {period:.0?}, but the servers' --max-lease is {longest:?}");
+    let problem = format!(
+        "the period is {period:.0?}, but the servers' --max-lease or the account's is {longest:?}"
+    );
     Err(Error::invalid(problem).context("once", key))
 }

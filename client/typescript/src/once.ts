@@ -158,7 +158,7 @@ export class Job<L extends JobLock> {
 		if (longest < leaseMs - 1) {
 			const what = typeof this.every === "number" ? `periodMs is ${leaseMs}` : `the period is a ${this.every.every}`;
 			const most = `the servers let a key be held for ${Math.round(longest / 1000)} s at most`;
-			throw new RangeError(`${what}, but ${most}: raise their --max-lease`);
+			throw new RangeError(`${what}, but ${most}: raise their --max-lease or the account's max-lease`);
 		}
 	}
 }

@@ -51,7 +51,7 @@ func TestOnceFails(t *testing.T) {
 		{128 + 9, []string{"-c", "kill -9 $$"}, ""},
 		{124, []string{"--max-hold", "50ms", "--", "sleep", "60"}, "--max-hold"},
 		{127, []string{"--", noProgram}, "can't start"},
-		{125, []string{"--every", "week", "--", "true"}, "--max-lease"},
+		{125, []string{"--every", "week", "--", "true"}, "--max-lease or the account's max-lease to 168h"},
 		{125, []string{"--every", "25h", "--", "true"}, "24h0m0s at most"},
 		{125, []string{"--every", "daily", "--", "true"}, "day"},
 		{125, nil, "no command"},
@@ -69,6 +69,7 @@ func TestOnceFails(t *testing.T) {
 
 	// A signal ends the wait.
 	run(t, n.env(), "acquire", "busy").want(t, 0)
+	run(t, n.env(), "once", "busy", "--every", "4s", "--wait", "0s", "-v", "false").want(t, 0, "holds it as a lock")
 	waits = begin(t, n.env(), "once", "busy", "--every", "24h", "--wait", "1m", "true")
 	within(t, 10*time.Second, "one waits", func() bool { _, w, _ := n.count(t); return w == 1 })
 	signalTo(t, waits.cmd.Process.Pid, syscall.SIGTERM)

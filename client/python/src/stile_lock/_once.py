@@ -179,7 +179,7 @@ class Claim(Script):
         if probe.grant.lease + self._now - asked < needed - 0.001:
             raise ValueError(
                 f"the period needs a lease of {needed:.0f} s, but the servers let a key be held for "
-                f"{probe.grant.lease:.0f} s at most: raise their --max-lease"
+                f"{probe.grant.lease:.0f} s at most: raise their --max-lease or the account's max-lease"
             )
 
     def finish(self, wall: float, now: float) -> Keep | None:

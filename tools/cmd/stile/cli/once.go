@@ -29,9 +29,9 @@ func (*onceCommand) Help() string {
 
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
 
-When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints it, and so does stile once on a terminal or with -v. The clocks of the machines must agree within 5 seconds. When it fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
+When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints it, and so does stile once on a terminal or with -v. Any other lock on KEY counts as a running command, which is normal and so not reported to cron: use KEY for nothing else. The clocks of the machines must agree within 5 seconds. When it fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
 
---every 24h counts from the start of stile. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default; for --every week they need 168h, for month 744h.
+--every 24h counts from the start of stile. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease; for --every week they need 168h, for month 744h.
 
 Servers or a stile of an older release keep no record, only KEY, and a time in which no server was active extends that period. With those, leave some room: start a job with --every day well after midnight, or give --every 23h.
 
@@ -129,7 +129,7 @@ func (k *onceCommand) Run(a *app) error {
 		case result.Skipped:
 			a.warn("nothing to do: %s has run %q at %s, for the period until %s", shown.Text(result.By), k.Key, result.At.Local().Format(time.RFC3339), result.Until.Local().Format(time.RFC3339))
 		default:
-			a.warn("nothing to do: another machine runs %q now, or has run it without a record; `stile keys` shows which", k.Key)
+			a.warn("nothing to do: another machine runs %q now, has run it without a record, or holds it as a lock; `stile keys` shows which", k.Key)
 		}
 		return withStatus(k.ConflictExitCode)
 	case runErr != nil:
@@ -150,7 +150,7 @@ func (k *onceCommand) Run(a *app) error {
 // period: with a lease that is just enough for that, the next whole one would fail again.
 func (k *onceCommand) refused(err error) error {
 	longest := map[string]string{"week": "168h", "month": "744h"}[k.Every]
-	if longest == "" || !strings.HasSuffix(err.Error(), "--max-lease") {
+	if longest == "" || !strings.HasSuffix(err.Error(), "max-lease") {
 		return err
 	}
 	return fmt.Errorf("%w to %s", err, longest)

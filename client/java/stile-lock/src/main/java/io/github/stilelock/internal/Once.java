@@ -157,7 +157,8 @@ public final class Once {
     executor.accept(probe::releaseInBackground);
     if (probe.leaseMillis() + Duration.between(start, host.now()).toMillis() + 2 < needed) {
       throw new IllegalArgumentException(
-          "period is %s, but the servers grant at most %s: raise their --max-lease"
+          ("period is %s, but the servers grant at most %s:"
+                  + " raise their --max-lease or the account's max-lease")
               .formatted(period.longest(), Duration.ofMillis(probe.leaseMillis())));
     }
   }

@@ -99,7 +99,8 @@ public final class StileLockProvider implements ExtensibleLockProvider {
 
   private static LockException tooLong(StileLock lock, LockConfiguration task) {
     return new LockException(
-        "lockAtMostFor of \"%s\" is %s, but the servers grant at most %s: raise their --max-lease"
+        ("lockAtMostFor of \"%s\" is %s, but the servers grant at most %s:"
+                + " raise their --max-lease or the account's max-lease")
             .formatted(task.getName(), task.getLockAtMostFor(), lock.lease()));
   }
 
