@@ -126,6 +126,7 @@ def test_the_holder_and_its_value(stile_node: str) -> None:
         with locks.lock("door", value=bytes(range(255))):
             assert (holder := locks.holder("door"))
             assert holder.value == bytes(range(255))
+            assert holder.text == bytes(range(128)).decode() + "\ufffd" * 127
         with pytest.raises(ValueError, match="256 bytes"):
             locks.acquire("door", value="\u00e9" * 128)
 
@@ -197,6 +198,16 @@ def test_a_lock_is_passed_on(stile_node: str) -> None:
         assert locks.holder("door") is None
         with pytest.raises(stile.NotHeld, match="does not hold"):
             locks.resume(*detached)
+
+
+def test_a_token_may_be_a_decimal_string(stile_node: str) -> None:
+    with stile.Client(stile_node, retry_for=60) as locks:
+        key, token = locks.acquire("door").detach()
+        for wrong in ("", "0", "-1", "1.0", "1_0", " 1", "\u0661", str(1 << 64)):
+            with pytest.raises(ValueError, match="not a token"):
+                locks.resume(key, wrong)
+        with locks.resume(key, str(token)) as resumed:
+            assert resumed.token == token
 
 
 def test_with_asyncio(stile_node: str) -> None:

@@ -343,7 +343,7 @@ class AsyncClient(BaseClient):
         )
 
     async def resume(
-        self, key: str | bytes, token: int, *, lease: Seconds | None = None, shared: bool = False
+        self, key: str | bytes, token: int | str, *, lease: Seconds | None = None, shared: bool = False
     ) -> AsyncLock:
         """Takes over a lock that was detached, and renews it. See Client.resume."""
         driver, loss = self._drive(), Loss()

@@ -110,9 +110,13 @@ def to_value(value: str | bytes) -> bytes:
     return data
 
 
-def to_token(token: int) -> int:
+def to_token(token: int | str) -> int:
+    if isinstance(token, str):
+        if not (token.isascii() and token.isdigit()):
+            raise ValueError(f"{token!r} is not a token: it must have decimal digits only")
+        token = int(token)
     if type(token) is not int:
-        raise TypeError(f"the token is {token!r}: it must be an int")
+        raise TypeError(f"the token is {token!r}: it must be an int, or its digits as a str")
     if not 0 < token < 1 << 64:
         raise ValueError(f"{token} is not a token: pass the one that detach() returned")
     return token

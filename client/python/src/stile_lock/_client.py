@@ -344,10 +344,11 @@ class Client(BaseClient):
             self._backstop(wait_ms, len(named)),
         )
 
-    def resume(self, key: str | bytes, token: int, *, lease: Seconds | None = None, shared: bool = False) -> Lock:
+    def resume(self, key: str | bytes, token: int | str, *, lease: Seconds | None = None, shared: bool = False) -> Lock:
         """Takes over a lock that was detached, and renews it. You must release it (SPEC.md 13.22).
 
-        Ask for no longer a lease than it had: a renewal of its last owner may still be on its way. shared only sets
+        Without a lease it gets the servers' default, whatever it had. Ask for no longer a lease than it had: a renewal
+        of its last owner may still be on its way. The token may be a decimal string. shared only sets
         lock.shared. Raises NotHeld if the lock is gone, and the errors of acquire.
         """
         driver, loss = self._drive(), Loss()

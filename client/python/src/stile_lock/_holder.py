@@ -31,8 +31,8 @@ class Holder:
 
     @property
     def text(self) -> str:
-        """The value as UTF-8."""
-        return self.value.decode()
+        """The value as UTF-8, with U+FFFD for what is not valid."""
+        return self.value.decode(errors="replace")
 
 
 class Ask(Routed):
