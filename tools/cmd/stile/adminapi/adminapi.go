@@ -37,7 +37,8 @@ type Client struct {
 	TLS    *tls.Config // nil: HTTPS only for https:// URLs, with the system's authorities
 	// Timeout of a request; 0 means 3 s. The kernel accepts connections for a
 	// stopped process, which then never responds. A break gets three times as long,
-	// as it may wait for standbys.
+	// as it may wait for standbys, and a page of keys ten times, as the node may have
+	// to sort millions.
 	Timeout time.Duration
 
 	once sync.Once
@@ -410,18 +411,41 @@ func (c *Client) Top(ctx context.Context, addr string) (*Page, error) {
 // graceForOthers is how long EnoughPages waits for other nodes after the active one.
 const graceForOthers = 200 * time.Millisecond
 
-// EnoughPages requests keys from every server until all have responded, or the active
-// node has. Requests that are pending then fail.
+// EnoughPages requests the status from every server until all have responded, or the
+// active node has, and then the keys as OnePage does.
 func (c *Client) EnoughPages(ctx context.Context, q Query) []Answer[Page] {
-	ctx, enough := context.WithCancel(ctx)
+	asking, enough := context.WithCancel(ctx)
 	defer enough()
-	return All(ctx, c, func(ctx context.Context, addr string) (*Page, error) {
-		p, err := c.Keys(ctx, addr, q)
-		if err == nil && p.Active {
+	nodes := All(asking, c, func(ctx context.Context, addr string) (*Status, error) {
+		s, err := c.Status(ctx, addr)
+		if err == nil && s.Serves() {
 			time.AfterFunc(graceForOthers, enough)
 		}
-		return p, err
+		return s, err
 	})
+	return OnePage(ctx, nodes, func(ctx context.Context, addr string) (*Page, error) { return c.Keys(ctx, addr, q) })
+}
+
+// OnePage asks the nodes that have given their status, the active one first, until one has
+// answered: a listing costs a node time and memory. The rest have neither Got nor Err.
+func OnePage(ctx context.Context, nodes []Answer[Status], ask func(ctx context.Context, addr string) (*Page, error)) []Answer[Page] {
+	pages := make([]Answer[Page], len(nodes))
+	for i, n := range nodes {
+		pages[i] = Answer[Page]{Addr: n.Addr, Err: n.Err}
+	}
+	for _, serves := range []bool{true, false} {
+		for i, n := range nodes {
+			if n.Got == nil || n.Got.Serves() != serves {
+				continue
+			}
+			p, err := ask(ctx, n.Addr)
+			if pages[i].Err = err; err == nil {
+				pages[i].Got, pages[i].At = p, time.Now()
+				return pages
+			}
+		}
+	}
+	return pages
 }
 
 // Best returns the active node's answer, otherwise any; nil if there is none.
@@ -463,6 +487,8 @@ func (c *Client) do(ctx context.Context, method, addr, path string, body []byte,
 	timeout := cmp.Or(c.Timeout, defaultTimeout)
 	if method == http.MethodPost {
 		timeout *= 3
+	} else if strings.HasPrefix(path, "/keys?") {
+		timeout *= 10
 	}
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()

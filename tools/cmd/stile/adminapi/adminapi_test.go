@@ -9,6 +9,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -150,19 +151,52 @@ func TestEnoughPages(t *testing.T) {
 	defer silent.Close()
 	active := true
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		fmt.Fprintf(w, `{"active": %v, "node": "a", "keys": []}`, active)
+		answerAs(w, active)
 	}))
 	defer s.Close()
 	c := &Client{Addrs: []string{silent.Addr().String(), s.Listener.Addr().String()}, Timeout: time.Hour}
 	began := time.Now()
 	pages := c.EnoughPages(t.Context(), Query{Limit: 1}) // and not after an hour
 	b := Best(pages)
-	if b == nil || !b.Got.Active || pages[0].Err == nil || time.Since(b.At) < graceForOthers/2 || b.At.Before(began) {
+	if b == nil || !b.Got.Active || pages[0].Err == nil || b.At.Sub(began) < graceForOthers/2 {
 		t.Errorf("%+v, %+v", b, pages)
 	}
 	// If only a standby has answered, the client waits for the others.
 	active, c.Timeout = false, 500*time.Millisecond
 	if pages = c.EnoughPages(t.Context(), Query{Limit: 1}); !TimedOut(pages[0].Err) || pages[1].Got == nil {
 		t.Errorf("%+v", pages)
+	}
+}
+
+// answerAs writes what is both a status and a page.
+func answerAs(w io.Writer, active bool) {
+	mode := map[bool]string{true: "serve", false: "redirect"}[active]
+	_, _ = fmt.Fprintf(w, `{"active": %v, "node": "a", "keys": [], "cluster": {"mode": %q}}`, active, mode)
+}
+
+func TestOneNodeListsItsKeysAndMayTakeLong(t *testing.T) {
+	c := &Client{Timeout: time.Second}
+	var listings [3]atomic.Int32
+	var broken atomic.Bool
+	for i := range listings {
+		s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path == "/keys" {
+				if listings[i].Add(1); i == 1 && broken.Load() {
+					w.WriteHeader(http.StatusInternalServerError)
+				} else if i == 1 {
+					time.Sleep(c.Timeout * 11 / 10)
+				}
+			}
+			answerAs(w, i == 1)
+		}))
+		defer s.Close()
+		c.Addrs = append(c.Addrs, s.Listener.Addr().String())
+	}
+	if b := Best(c.EnoughPages(t.Context(), Query{Limit: 1})); b == nil || !b.Got.Active || listings[0].Load()+listings[2].Load() > 0 {
+		t.Errorf("%+v, and the standbys listed %d and %d times", b, listings[0].Load(), listings[2].Load())
+	}
+	broken.Store(true)
+	if b := Best(c.EnoughPages(t.Context(), Query{Limit: 1})); b == nil || b.Got.Active || listings[0].Load()+listings[2].Load() != 1 {
+		t.Errorf("without the active node: %+v", b)
 	}
 }

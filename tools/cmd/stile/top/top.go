@@ -20,7 +20,7 @@ type Options struct {
 	Colour  bool
 }
 
-// timeout of each request. A node that does not answer delays the view of the others.
+// timeout of a request for the status. A node that does not answer delays the view of the others.
 const timeout = time.Second
 
 // Run shows the view until the user quits.
@@ -37,10 +37,8 @@ func Run(ctx context.Context, api *adminapi.Client, o Options) error {
 // poll requests the status of all nodes and the top keys.
 func poll(ctx context.Context, api *adminapi.Client) snapshot {
 	s, began := snapshot{}, time.Now()
-	keys := make(chan *adminapi.Answer[adminapi.Page], 1)
-	go func() { keys <- adminapi.Best(adminapi.All(ctx, api, api.Top)) }()
 	s.nodes = adminapi.All(ctx, api, api.Status)
-	if best := <-keys; best != nil {
+	if best := adminapi.Best(adminapi.OnePage(ctx, s.nodes, api.Top)); best != nil {
 		s.page = best.Got
 	}
 	s.at = time.Now()
