@@ -294,6 +294,10 @@ func (h *Holding) UnmarshalJSON(b []byte) error {
 	if err := json.Unmarshal(b, &j); err != nil {
 		return err
 	}
+	return h.set(&j)
+}
+
+func (h *Holding) set(j *holdingJSON) error {
 	k, err := j.key()
 	// Releases without shares don't report the holders.
 	*h = Holding{k, j.Grant, max(j.Holders, 1), j.Others, j.Waiting, j.Waiters}
@@ -382,8 +386,21 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 	for name, values := range q.after {
 		v[name] = values
 	}
-	p := new(Page)
-	return p, c.do(ctx, http.MethodGet, addr, "/keys?"+v.Encode(), nil, p)
+	var got struct {
+		Page
+		Keys []holdingJSON `json:"keys"` // Holding.UnmarshalJSON would scan each key twice more
+	}
+	p := &got.Page
+	if err := c.do(ctx, http.MethodGet, addr, "/keys?"+v.Encode(), nil, &got); err != nil {
+		return p, err
+	}
+	p.Keys = make([]Holding, len(got.Keys))
+	for i := range got.Keys {
+		if err := p.Keys[i].set(&got.Keys[i]); err != nil {
+			return p, notOfNode(addr, err)
+		}
+	}
+	return p, nil
 }
 
 // MaxTop is the most keys of each kind that Top returns.
@@ -542,9 +559,13 @@ func (c *Client) do(ctx context.Context, method, addr, path string, body []byte,
 		return e
 	}
 	if err := json.Unmarshal(b, to); err != nil {
-		return fmt.Errorf("%s: this is not the response of a node: %w; is it the admin port?", addr, err)
+		return notOfNode(addr, err)
 	}
 	return nil
+}
+
+func notOfNode(addr string, err error) error {
+	return fmt.Errorf("%s: this is not the response of a node: %w; is it the admin port?", addr, err)
 }
 
 // shortError removes the URL and the method from an error of net/http.

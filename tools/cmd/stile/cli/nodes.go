@@ -13,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"charm.land/lipgloss/v2"
 	"golang.org/x/term"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
@@ -393,7 +394,14 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 			t.Add(normal, "", fmt.Sprintf("and %d more", more))
 		}
 	}
-	t.Draw(widthOf(a.Out), 0, a.println)
+	out, colour := bufio.NewWriter(a.Out), a.colour()
+	t.Draw(widthOf(a.Out), 0, func(style lipgloss.Style, text string) {
+		if colour {
+			text = style.Render(text)
+		}
+		_, _ = fmt.Fprintln(out, text)
+	})
+	_ = out.Flush() // a.Out records a failed write
 }
 
 // isShared reports whether a holder or a waiter of the key allows others beside it.

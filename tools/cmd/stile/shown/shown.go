@@ -21,7 +21,14 @@ func Text(s string) string {
 }
 
 // Width is how many columns a text takes.
-func Width(s string) int { return ansi.StringWidth(s) }
+func Width(s string) int {
+	for i := range len(s) {
+		if s[i] < ' ' || s[i] > '~' {
+			return ansi.StringWidth(s)
+		}
+	}
+	return len(s)
+}
 
 const dots = "…"
 
