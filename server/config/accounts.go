@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"path/filepath"
 
-	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/internal/userfile"
@@ -79,8 +78,8 @@ func (c *Config) settingWith(secret []byte) string {
 // checkAudit refuses prefixes that would have no effect.
 func (c *Config) checkAudit() error {
 	for _, prefix := range c.AuditPrefixes {
-		if !protocol.ValidKey([]byte(prefix)) {
-			return fmt.Errorf("--audit-prefixes: no key begins with %q: want prefixes like billing/,jobs/", prefix)
+		if err := accounts.CheckPrefix(prefix, "billing/,reports/"); err != nil {
+			return fmt.Errorf("--audit-prefixes: %w", err)
 		}
 	}
 	if len(c.AuditPrefixes) > 0 && c.AuditLog == "" {

@@ -46,7 +46,7 @@ func TestWrongAccounts(t *testing.T) {
 		billing + "  keys: [more/]\n":                             {"line 4", "already"},
 		billing + "  watch: ['']\n":                               {"line 4", "empty"},
 		billing + "  watch:\n":                                    {"line 4", "empty"},
-		billing + "  watch: [a/*]\n":                              {"line 4", "last character"},
+		billing + "  watch: [a/*]\n":                              {"line 4", "leave out the *"},
 		billing + "  watch: a/, b/\n":                             {"line 4", "brackets"},
 		billing + "  watch: !a/\n":                                {"line 4", "prefix"},
 		billing + "  max-held: 0\n":                               {"line 4", "no limit"},
@@ -96,4 +96,19 @@ func TestAuditPrefixes(t *testing.T) {
 			t.Errorf("%q: %q", args, got)
 		}
 	}
+}
+
+func TestMistypedPrefixes(t *testing.T) {
+	clean(t)
+	write := accountsDir(t)
+	for prefix, want := range map[string]string{
+		"a/*": "not a pattern", "a/*/b": "not a pattern", "a/;b/": "write several as", "“a/”": "quotation marks", "a/'": "quotation marks",
+		"a/\u200b": `"a/\u200b" is no prefix`,
+	} {
+		refused(t, []string{"--accounts-file", write("accounts.yaml", billing+"  watch: ["+prefix+"]\n")}, "line 4", want)
+		refused(t, []string{"--audit-log", "log", "--audit-prefixes", prefix}, "--audit-prefixes", want)
+	}
+	refused(t, []string{"--accounts-file", write("accounts.yaml", billing+"  watch: a/,b/\n")}, "line 4", "[billing/, reports/]")
+	refused(t, []string{"--audit-log", "log", "--audit-prefixes", "[a/,b/]"}, "as billing/,reports/")
+	parse(t, "--accounts-file", write("accounts.yaml", billing+"  watch: [bücher/,o'neil/, 'a:b', '[::1]']\n"))
 }

@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"time"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 
@@ -186,17 +187,33 @@ func prefixesOf(n *yaml.Node) (prefixes, error) {
 	}
 	var all []string
 	for _, p := range list {
-		switch p = resolved(p); {
-		case !isText(p):
+		if p = resolved(p); !isText(p) {
 			return nil, at(p, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
-		case strings.HasSuffix(p.Value, "*"), strings.HasSuffix(p.Value, ","):
-			return nil, at(p, "%.80q is a prefix, so no key that you mean begins with it: leave out its last character", p.Value)
-		case !protocol.ValidKey([]byte(p.Value)):
-			return nil, at(p, "no key begins with %.80q: want up to 255 bytes without spaces, and brackets around several prefixes", p.Value)
+		}
+		if err := CheckPrefix(p.Value, "[billing/, reports/], with the brackets"); err != nil {
+			return nil, at(p, "%w", err)
 		}
 		all = append(all, p.Value)
 	}
 	return newPrefixes(all), nil
+}
+
+// CheckPrefix refuses a prefix that no key has, or that is most likely mistyped. The error shows
+// several as the way to write a list.
+func CheckPrefix(p, several string) error {
+	isQuote := func(r rune) bool { return r == '`' || unicode.Is(unicode.Quotation_Mark, r) }
+	isInvisible := func(r rune) bool { return r == ' ' || !unicode.IsPrint(r) }
+	switch {
+	case strings.Contains(p, "*"):
+		return fmt.Errorf("%.80q is a prefix, not a pattern: leave out the * and what follows it", p)
+	case strings.ContainsAny(p, ",;，；"), strings.HasPrefix(p, "[") && !strings.Contains(p, "]"):
+		return fmt.Errorf("%.80q would be a single prefix, with its punctuation: write several as %s", p, several)
+	case strings.TrimFunc(p, isQuote) != p:
+		return fmt.Errorf("the quotation marks in %.80q would be part of the prefix: leave them out", p)
+	case strings.ContainsFunc(p, isInvisible), !protocol.ValidKey([]byte(p)):
+		return fmt.Errorf("%.80q is no prefix: want 1 to 255 bytes without spaces or invisible characters, and several as %s", p, several)
+	}
+	return nil
 }
 
 func limitOf(text string) (int64, error) {
