@@ -179,6 +179,7 @@ func (s *Server) health() health {
 	if s.cfg.FailedReloads != nil {
 		h.reloads = s.cfg.FailedReloads()
 	}
+	h.accounts = s.cfg.Accounts.Problem()
 	return h
 }
 

@@ -45,6 +45,7 @@ type health struct {
 	usedUp       bool // no fencing token is left
 	certificates []certs.Expiry
 	reloads      []FailedReload
+	accounts     string       // whose secret files are unusable
 	barred       []netip.Addr // addresses that sent too many different wrong secrets
 	unreachable  string       // why peers can't connect to this node; empty: they can
 	dialed       bool         // by nodes of a cluster, and this node has no --peers
@@ -68,6 +69,9 @@ func (h *health) findings() (all []finding) {
 	}
 	for _, r := range h.reloads {
 		all = append(all, finding{problem: r.problem()})
+	}
+	if h.accounts != "" {
+		all = append(all, finding{problem: h.accounts})
 	}
 	if n := len(h.barred); n > 0 {
 		from := h.barred[0].String()

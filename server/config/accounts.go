@@ -41,6 +41,7 @@ func (c *Config) readAccounts() (r Reloaded, files []string) {
 	f, err := accounts.Parse(raw, accounts.Sources{
 		Certificates: c.TLSClientCA != "",
 		Taken:        c.settingWith,
+		Earlier:      c.Accounts,
 		Secrets: func(path string) ([][]byte, error) {
 			if _, err := checkPath("the path", path); err != nil {
 				return nil, err
@@ -53,7 +54,10 @@ func (c *Config) readAccounts() (r Reloaded, files []string) {
 			if files = append(files, path); warning != "" && len(r.Warnings) == 0 { // there may be a thousand
 				r.Warnings = append(r.Warnings, warning)
 			}
-			return set.All(), err
+			if err != nil {
+				return nil, accounts.Unusable{Err: err}
+			}
+			return set.All(), nil
 		},
 	})
 	if err != nil {
@@ -61,6 +65,9 @@ func (c *Config) readAccounts() (r Reloaded, files []string) {
 		return r, files
 	}
 	c.Accounts.Replace(f)
+	if problem := c.Accounts.Problem(); problem != "" {
+		r.Warnings = append(r.Warnings, problem)
+	}
 	r.Accepted = f.Len()
 	return r, files
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 )
@@ -38,7 +39,6 @@ func TestWrongAccounts(t *testing.T) {
 		billing + "---\na:":    {"more than one YAML document"},
 		billing + "search:\n  secret-file: billing\n  keys: s/\n": {"line 5", "search has the same secret as billing"},
 		billing + "search:\n  secret-file: root\n  keys: s/\n":    {"line 5", "--secret-file"},
-		billing + "search:\n  secret-file: nowhere\n  keys: s/\n": {"line 5", "nowhere"},
 		billing + "search:\n  secret-file: ~/search\n":            {"line 5", "~"},
 		billing + "search:\n  keys: s/\n":                         {"line 4", "secret-file or certificate"},
 		billing + "search:\n  secret-file: search\n":              {"line 4", "keys or watch"},
@@ -111,4 +111,42 @@ func TestMistypedPrefixes(t *testing.T) {
 	refused(t, []string{"--accounts-file", write("accounts.yaml", billing+"  watch: a/,b/\n")}, "line 4", "[billing/, reports/]")
 	refused(t, []string{"--audit-log", "log", "--audit-prefixes", "[a/,b/]"}, "as billing/,reports/")
 	parse(t, "--accounts-file", write("accounts.yaml", billing+"  watch: [bücher/,o'neil/, 'a:b', '[::1]']\n"))
+}
+
+func TestUnusableSecretFileAffectsOnlyItsAccount(t *testing.T) {
+	clean(t)
+	write := accountsDir(t)
+	const search, late = "search: {secret-file: search, keys: s/}\n", "late: {secret-file: nowhere, keys: l/}\n"
+	c := parse(t, "--accounts-file", write("accounts.yaml", billing+search+late))
+	owner := func(secret string) string {
+		if a := c.Accounts.BySecret([]byte(secret)); a != nil {
+			return a.Name
+		}
+		return ""
+	}
+	reload := func() {
+		t.Helper()
+		if r := append(c.ReloadChanged(), c.ReloadChanged()...); len(r) != 1 || r[0].Err != nil || strings.Join(r[0].Warnings, "") != c.Accounts.Problem() {
+			t.Fatalf("%+v", r)
+		}
+	}
+	if w := strings.Join(c.Warnings, "\n"); owner("search-secret") != "search" || !strings.Contains(w, "late has no secret") || !strings.Contains(w, "nowhere") {
+		t.Errorf("at the start: %s", w)
+	}
+	write("nowhere", "late-secret")
+	if reload(); owner("late-secret") != "late" || c.Accounts.Problem() != "" {
+		t.Errorf("after the repair: %s", c.Accounts.Problem())
+	}
+	write("accounts.yaml", billing+late)
+	for _, content := range []string{"", "two words"} {
+		path := write("billing", content)
+		reload()
+		if p := c.Accounts.Problem(); owner("billing-secret") != "billing" || owner("search-secret") != "" || !strings.Contains(p, "billing keeps") || !strings.Contains(p, path) {
+			t.Errorf("with %q: %s", content, p)
+		}
+	}
+	write("nowhere", "billing-secret")
+	if reload(); owner("billing-secret") != "late" || !strings.Contains(c.Accounts.Problem(), "billing has no secret") {
+		t.Errorf("after the secret has moved: %s", c.Accounts.Problem())
+	}
 }

@@ -175,3 +175,11 @@ func (r *Registry) Digest() []byte {
 	}
 	return r.file.Load().digest[:]
 }
+
+// Problem names the accounts whose secret files are unusable. It is "" if there are none.
+func (r *Registry) Problem() string {
+	if r == nil {
+		return ""
+	}
+	return r.file.Load().problem
+}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -31,6 +32,8 @@ type File struct {
 	secrets      map[[sha256.Size]byte]string // the account of each secret's hash
 	certificates map[string]string
 	digest       [sha256.Size]byte
+	unusable     map[string]error // why an account's secret file is of no use
+	problem      string
 }
 
 // Len is the number of accounts.
@@ -38,13 +41,21 @@ func (f *File) Len() int { return len(f.names) }
 
 // Sources are what a file refers to.
 type Sources struct {
-	// Secrets reads a secret file.
+	// Secrets reads a secret file. Any error but an Unusable makes the file of accounts wrong.
 	Secrets func(path string) ([][]byte, error)
+	// Earlier is the registry whose secrets stay for accounts with an Unusable file. It may be nil.
+	Earlier *Registry
 	// Taken returns the setting of the node that has this secret already, or "".
 	Taken func(secret []byte) string
 	// Certificates: clients show certificates, which the node verifies.
 	Certificates bool
 }
+
+// Unusable is the error of a secret file that is missing or wrong. Teams write their own, so it
+// affects only its account.
+type Unusable struct{ Err error }
+
+func (u Unusable) Error() string { return u.Err.Error() }
 
 var (
 	validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
@@ -67,7 +78,7 @@ func Parse(raw []byte, from Sources) (*File, error) {
 	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
 		return nil, errors.New("it has more than one YAML document: accounts after a line `---` would be ignored")
 	}
-	f := &File{rules: map[string]*Rules{}, secrets: map[[sha256.Size]byte]string{}, certificates: map[string]string{}}
+	f := &File{rules: map[string]*Rules{}, secrets: map[[sha256.Size]byte]string{}, certificates: map[string]string{}, unusable: map[string]error{}}
 	var lines []string // of the digest
 	err := eachPair(doc.Content[0], "the name of an account, and its settings indented below it", func(name, settings *yaml.Node) error {
 		switch {
@@ -85,6 +96,10 @@ func Parse(raw []byte, from Sources) (*File, error) {
 	if err != nil {
 		return nil, err
 	}
+	if from.Earlier != nil {
+		f.keepSecrets(from.Earlier.file.Load())
+	}
+	f.problem = f.describeUnusable()
 	for hash, name := range f.secrets {
 		lines = append(lines, fmt.Sprintf("%s secret %x", name, hash))
 	}
@@ -226,6 +241,10 @@ func limitOf(text string) (int64, error) {
 
 func (f *File) addSecrets(account, path string, from Sources) error {
 	secrets, err := from.Secrets(path)
+	if errors.As(err, new(Unusable)) {
+		f.unusable[account] = err
+		return nil
+	}
 	if err != nil {
 		return err
 	}
@@ -240,6 +259,41 @@ func (f *File) addSecrets(account, path string, from Sources) error {
 		f.secrets[hash] = account
 	}
 	return nil
+}
+
+// keepSecrets gives accounts with an unusable file their earlier secrets, unless another has them now.
+func (f *File) keepSecrets(earlier *File) {
+	for hash, account := range earlier.secrets {
+		if f.unusable[account] != nil && f.secrets[hash] == "" {
+			f.secrets[hash] = account
+		}
+	}
+}
+
+func (f *File) secretsByAccount() map[string]int {
+	count := map[string]int{}
+	for _, account := range f.secrets {
+		count[account]++
+	}
+	return count
+}
+
+func (f *File) describeUnusable() string {
+	const most = 10 // a missing directory may have a thousand
+	var texts []string
+	count := f.secretsByAccount()
+	for _, account := range slices.Sorted(maps.Keys(f.unusable)) {
+		if len(texts) == most {
+			texts = append(texts, fmt.Sprintf("and the secret files of %d more accounts are unusable", len(f.unusable)-most))
+			break
+		}
+		effect := "has no secret"
+		if count[account] > 0 {
+			effect = "keeps its earlier secrets"
+		}
+		texts = append(texts, fmt.Sprintf("the account %s %s until its secret-file is repaired (%v)", account, effect, f.unusable[account]))
+	}
+	return strings.Join(texts, "; ")
 }
 
 func (f *File) addCertificate(account, name string, from Sources) error {
