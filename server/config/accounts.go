@@ -68,7 +68,7 @@ func (c *Config) readAccounts() (r Reloaded, files []string) {
 	if problem := c.Accounts.Problem(); problem != "" {
 		r.Warnings = append(r.Warnings, problem)
 	}
-	r.Accepted = f.Len()
+	r.Accepted, r.TwoSecrets = f.Secrets()
 	return r, files
 }
 

@@ -157,10 +157,12 @@ func (c *Config) clientHost() string {
 
 // Reloaded is the result for one setting or group of settings.
 type Reloaded struct {
-	What     string   // the flags
-	Accepted int      // how many secrets or accounts are in force
-	Warnings []string // for the log
-	Err      error    // the file is invalid, and its previous content stays in force
+	What       string   // the flags
+	Accepted   int      // how many secrets are in force
+	TwoSecrets []string // the accounts that have two
+	TLS        bool     // the files are certificates, not secrets
+	Warnings   []string // for the log
+	Err        error    // the file is invalid, and its previous content stays in force
 }
 
 // source is a setting, or a group of settings, whose files can change at runtime.
@@ -189,7 +191,7 @@ func (c *Config) sources() (all []source) {
 	if c.TLSCert != "" {
 		files := []string{c.TLSCert, c.TLSKey, c.TLSClientCA, c.TLSCA}
 		all = append(all, source{files: files, read: func() Reloaded {
-			r := Reloaded{What: "--tls-cert and its related files", Err: c.TLS.Reload()}
+			r := Reloaded{What: "--tls-cert and its related files", TLS: true, Err: c.TLS.Reload()}
 			if r.Err == nil {
 				r.Warnings = c.TLS.Warnings()
 			}

@@ -169,3 +169,28 @@ func TestReadSecret(t *testing.T) {
 	reads("new", 200)
 	reads("for-prometheus", 401)
 }
+
+// The log shows a change of an account's secret, and the status an unusable file.
+func TestReloadOfAccounts(t *testing.T) {
+	t.Parallel()
+	secret := secretFile(t, "")
+	accounts := secretFile(t, "billing: {keys: b/, secret-file: '"+secret+"'}")
+	n := start(t, "--accounts-file="+accounts)
+	reload := func(file, content, logged string) {
+		t.Helper()
+		if err := os.WriteFile(file, []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		n.signal(syscall.SIGHUP)
+		n.waitFor(`"setting":"--accounts-file",` + logged)
+	}
+	const problem = "the account billing has no secret"
+	if _, body := ask(t, n.admin, "GET", "/status", "", ""); !strings.Contains(body, problem) {
+		t.Errorf("with an empty file: %s", body)
+	}
+	reload(secret, "new\nold\n", `"accepted":2,"two_secrets":"billing"`)
+	if code, body := ask(t, n.admin, "GET", "/status", "", ""); code != 200 || strings.Contains(body, problem) {
+		t.Errorf("after the repair: %d %s", code, body)
+	}
+	reload(accounts, "{}", `"accepted":0`)
+}

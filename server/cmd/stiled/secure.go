@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"os"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/server/admin"
@@ -62,11 +63,14 @@ func (n *running) report(cfg *config.Config, log *slog.Logger, all []config.Relo
 			continue
 		}
 		attrs := []any{slog.String("setting", r.What)}
-		if r.Accepted > 0 {
+		if !r.TLS {
 			attrs = append(attrs, slog.Int("accepted", r.Accepted))
 		} else {
 			leaf := cfg.TLS.Leaf()
 			attrs = append(attrs, slog.String("serial", leaf.SerialNumber.Text(16)), slog.Time("expires", leaf.NotAfter))
+		}
+		if len(r.TwoSecrets) > 0 {
+			attrs = append(attrs, slog.String("two_secrets", strings.Join(r.TwoSecrets, " ")))
 		}
 		for _, w := range r.Warnings {
 			log.Warn(w)

@@ -39,6 +39,12 @@ type File struct {
 // Len is the number of accounts.
 func (f *File) Len() int { return len(f.names) }
 
+// Secrets returns the number of secrets, and the accounts that have two, as during a change.
+func (f *File) Secrets() (n int, withTwo []string) {
+	count := f.secretsByAccount()
+	return len(f.secrets), slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return count[name] < 2 })
+}
+
 // Sources are what a file refers to.
 type Sources struct {
 	// Secrets reads a secret file. Any error but an Unusable makes the file of accounts wrong.
