@@ -61,7 +61,7 @@ func (c *Config) readAccounts() (r Reloaded, files []string) {
 		},
 	})
 	if err != nil {
-		r.Err = fmt.Errorf("--accounts-file %s: %w", c.AccountsFile, err)
+		r.Err = fmt.Errorf("--accounts-file %s: %w", c.AccountsFile, userfile.ExplainYAML(raw, err))
 		return r, files
 	}
 	c.Accounts.Replace(f)

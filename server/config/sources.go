@@ -51,8 +51,8 @@ func readYAML(r io.Reader) (yamlFile, error) {
 	if err == nil {
 		err = doc.Decode(&f.settings)
 	}
-	if before, _, found := bytes.Cut(raw, []byte("\u00a0")); err != nil && found {
-		err = fmt.Errorf("%w; line %d has a no-break space, which YAML does not take for a space", err, 1+bytes.Count(before, []byte("\n")))
+	if err != nil {
+		err = userfile.ExplainYAML(raw, err)
 	}
 	if addr := bareIPv6.FindSubmatch(raw); err != nil && addr != nil {
 		err = fmt.Errorf("%w; YAML takes brackets for a list, so put the value with %s in quotes", err, addr[1])

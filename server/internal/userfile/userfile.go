@@ -107,3 +107,20 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	}
 	return tls.X509KeyPair(cert, key)
 }
+
+// ExplainYAML adds to the error about a YAML file what an editor does not show: the first line that
+// is indented with a tab or has a no-break space.
+func ExplainYAML(raw []byte, err error) error {
+	for i, line := range strings.Split(string(raw), "\n") {
+		line, _, _ = strings.Cut(line, " #")
+		text := strings.TrimLeft(line, " \t\r")
+		switch {
+		case text == "" || text[0] == '#':
+		case strings.Contains(line[:len(line)-len(text)], "\t"):
+			return fmt.Errorf("%w; line %d is indented with a tab, which YAML does not allow: use spaces", err, i+1)
+		case strings.Contains(text, "\u00a0"):
+			return fmt.Errorf("%w; line %d has a no-break space, which YAML does not take for a space", err, i+1)
+		}
+	}
+	return err
+}
