@@ -22,6 +22,8 @@ type snapshot struct {
 	took  time.Duration
 	nodes []adminapi.Answer[adminapi.Status]
 	page  *adminapi.Page // nil: no node answered
+
+	listing time.Duration // how long the page took, after the nodes had answered
 }
 
 // shortestPause is the least time between two polls.
@@ -129,7 +131,7 @@ func (m *model) take(s *snapshot) {
 			if b.Addr != n.Addr || b.Got == nil || !b.Got.Started.Equal(n.Got.Started) {
 				continue
 			}
-			took := s.at.Sub(m.before.at).Seconds()
+			took := (s.at.Sub(m.before.at) - s.listing + m.before.listing).Seconds()
 			if took <= 0 {
 				continue
 			}

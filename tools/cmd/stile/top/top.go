@@ -38,10 +38,11 @@ func Run(ctx context.Context, api *adminapi.Client, o Options) error {
 func poll(ctx context.Context, api *adminapi.Client) snapshot {
 	s, began := snapshot{}, time.Now()
 	s.nodes = adminapi.All(ctx, api, api.Status)
+	counted := time.Now()
 	if best := adminapi.Best(adminapi.OnePage(ctx, s.nodes, api.Top)); best != nil {
 		s.page = best.Got
 	}
 	s.at = time.Now()
-	s.took = s.at.Sub(began)
+	s.took, s.listing = s.at.Sub(began), s.at.Sub(counted)
 	return s
 }
