@@ -327,10 +327,19 @@ func noServer(text string, e *client.Error) (int, string) {
 			return ExitFailure, text + "\nThe servers refuse this client: give a certificate that they accept with --tls-cert and --tls-key."
 		}
 	}
+	if slices.ContainsFunc(e.Addrs, isAtLimit) {
+		return ExitNoServer, text + "\nA node is at a limit of connections: try again later, close other clients, or have the limit raised."
+	}
 	if slices.ContainsFunc(e.Addrs, isThere) {
 		return ExitNoServer, text + "\n" + waitsHint + "."
 	}
 	return ExitNoServer, text + "\nIs a node running (stiled), and are --addrs or STILE_ADDRS right? If it uses TLS, give --tls or --tls-ca."
+}
+
+// isAtLimit reports whether a server has refused the connection as one too many.
+func isAtLimit(a client.AddrError) bool {
+	var refused *client.ServerError
+	return errors.As(a.Err, &refused) && refused.Code == protocol.CodeLimit
 }
 
 // isThere reports whether a server has accepted this client. A silent one hasn't.

@@ -1,0 +1,40 @@
+//go:build unix
+
+package main
+
+import (
+	"os"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// asAccount starts a node with one account, whose stile lock holds b/k. change replaces its rules.
+func asAccount(t *testing.T, rules string) (env []string, holder *process, change func(rules string)) {
+	t.Helper()
+	secret, file := secretFile(t, "of-billing"), secretFile(t, "")
+	write := func(rules string) {
+		if err := os.WriteFile(file, []byte("billing: {secret-file: '"+secret+"', "+rules+"}"), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	write(rules)
+	n := startNode(t, "--accounts-file", file)
+	env = append(n.env(), "STILE_SECRET_FILE="+secret)
+	holder = begin(t, env, "lock", "b/k", "--lease", "6s", "--grace", "1s", "--", "sh", "-c", "echo runs; exec sleep 60")
+	within(t, 20*time.Second, "the command runs", func() bool { return holder.stdout() != "" })
+	return env, holder, func(rules string) {
+		write(rules)
+		signalTo(t, n.cmd.Process.Pid, syscall.SIGHUP)
+	}
+}
+
+func TestAccountAtMaxConnections(t *testing.T) {
+	t.Parallel()
+	env, _, _ := asAccount(t, "keys: b/, max-connections: 1")
+	r := run(t, env, "keep", "b/k", "--token", "7")
+	if r.want(t, 122, "billing", "at a limit of connections"); strings.Contains(r.stderr, "Is a node running") {
+		t.Error(r.stderr)
+	}
+}
