@@ -37,7 +37,11 @@ func TestRefusalsOfAnAccount(t *testing.T) {
 func TestForbiddenRenewal(t *testing.T) {
 	virtual(t, func(w *world) {
 		s := w.server("n0:5625", granting(answering("forbidden")))
-		<-w.must(w.client("n0:5625"), "k", Renewed()).Context().Done()
+		held := w.must(w.client("n0:5625"), "k", Renewed()).Context()
+		<-held.Done()
+		if cause := context.Cause(held); !errors.Is(cause, ErrLeaseLost) || !errors.Is(cause, ErrForbidden) {
+			t.Errorf("the cause is %v", cause)
+		}
 		if got := s.seen("K"); len(got) != 7 {
 			t.Errorf("keeps: %v", got)
 		}

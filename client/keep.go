@@ -84,7 +84,7 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 	case <-ctx.Done():
 		c.mu.Lock()
 		defer c.mu.Unlock()
-		return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: contextError(ctx), Addrs: c.addrErrors(nil)}
+		return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: l.withRefusal(contextError(ctx)), Addrs: c.addrErrors(nil)}
 	}
 
 	c.mu.Lock()
@@ -114,7 +114,7 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 		c.mu.Lock()
 		now := time.Now()
 		if !k.ended && ctx.Err() != nil {
-			k.finish(contextError(ctx), k.unsure())
+			k.finish(l.withRefusal(contextError(ctx)), k.unsure())
 			addrs = c.addrErrors(nil)
 		}
 		next := k.step(now)
@@ -288,6 +288,9 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 	case a.Code == protocol.CodeNoActive, a.Code == protocol.CodeStopping, a.Code == protocol.CodeLimit, a.Code == protocol.CodeQueueFull:
 		k.failed.add(r.conn.id)
 		k.again()
+	case a.Code == protocol.CodeForbidden:
+		l.forbidden = serverError(a)
+		k.finish(l.forbidden, outcomeOfCode(a.Code))
 	case a.Code == protocol.CodeUnknownOp:
 		k.finish(fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported), k.unsure())
 	default:
@@ -300,6 +303,7 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 // lock stays ended, and nobody would.
 func (k *keep) good(r *request, a *protocol.Answer, now time.Time) {
 	l := k.lock
+	l.forbidden = nil
 	l.check(now)
 	switch {
 	case l.state == lockHeld && k.check:

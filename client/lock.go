@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"time"
 )
 
@@ -29,6 +30,8 @@ type Lock struct {
 	// keepLeast is the shortest lease among keeps whose answer was lost. A
 	// server may still read such a line later than a newer one.
 	keepLeast time.Duration
+	// forbidden is the refusal of a keep, until a later one succeeds.
+	forbidden *ServerError
 	// adopting: no server has told of the lease yet, and expires is only how
 	// long [Client.Adopt] tries.
 	adopting bool
@@ -114,8 +117,16 @@ func (l *Lock) setExpires(at, now time.Time) {
 // check declares the lock lost if its lease has ended.
 func (l *Lock) check(now time.Time) {
 	if l.state == lockHeld && !now.Before(l.expires) {
-		l.end(ErrLeaseLost)
+		l.end(l.withRefusal(ErrLeaseLost))
 	}
+}
+
+// withRefusal adds to err that the account may not renew the lease, if a server has said so.
+func (l *Lock) withRefusal(err error) error {
+	if l.forbidden == nil {
+		return err
+	}
+	return fmt.Errorf("%w; the last renewal was refused: %w", err, l.forbidden)
 }
 
 // end takes note that the lock is not held any more.

@@ -38,3 +38,10 @@ func TestAccountAtMaxConnections(t *testing.T) {
 		t.Error(r.stderr)
 	}
 }
+
+func TestLockSaysThatItsRenewalIsForbidden(t *testing.T) {
+	t.Parallel()
+	_, holder, change := asAccount(t, "keys: b/")
+	change("keys: other/")
+	holder.end(t, 30*time.Second).result().want(t, 123, "could not be renewed", "refused: server answered forbidden")
+}

@@ -252,13 +252,16 @@ func (k *lockCommand) Run(a *app) error {
 	return nil
 }
 
-// sayWhyNotRenewed prints the state of each server. It gets them from the error of
-// a keep with a tiny timeout.
+// sayWhyNotRenewed prints the last refusal, or the state of each server. It gets them
+// from the error of a keep with a tiny timeout.
 func (a *app) sayWhyNotRenewed(lock job.Lease) {
 	ctx, cancel := context.WithTimeout(a.ctx, time.Millisecond)
 	defer cancel()
 	var e *client.Error
-	if err := lock.Keep(ctx, 0); errors.As(err, &e) && len(e.Addrs) > 0 {
+	var refusal *client.ServerError
+	if err := lock.Keep(ctx, 0); errors.As(err, &refusal) {
+		a.warn("the last renewal was refused: %v", refusal)
+	} else if errors.As(err, &e) && len(e.Addrs) > 0 {
 		_, text := noServer(worded(e, "no server renews the lease"), e)
 		a.warn("%s", text)
 	}
