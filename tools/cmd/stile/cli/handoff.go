@@ -4,13 +4,32 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"strconv"
+
+	"github.com/alecthomas/kong"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
 type handoffCommand struct {
-	Node *uint8 `arg:"" optional:"" help:"The id of the node, as stile status shows it. Default: the standby of highest priority."`
+	Node *nodeID `arg:"" optional:"" help:"The id of the node, as stile status --json shows it. Default: the standby of highest priority."`
+}
+
+type nodeID uint8
+
+// Decode implements kong.MapperValue.
+func (id *nodeID) Decode(ctx *kong.DecodeContext) error {
+	t, err := ctx.Scan.PopValue("id")
+	if err != nil {
+		return err
+	}
+	n, err := strconv.ParseUint(t.String(), 0, 8)
+	if err != nil {
+		return fmt.Errorf("%q is not the id of a node: give the number after # in its entry of --peers, or else its position there, from 0; `stile status --json` shows it as cluster.id", t.String())
+	}
+	*id = nodeID(n)
+	return nil
 }
 
 // Help is shown by --help, and in the man page.
@@ -33,7 +52,7 @@ func (h *handoffCommand) Run(a *app) error {
 	}
 	var tried []error
 	for _, addr := range likelyFirst(nodes) {
-		active, err := api.HandOff(a.ctx, addr, h.Node)
+		active, err := api.HandOff(a.ctx, addr, (*uint8)(h.Node))
 		var e *adminapi.Error
 		switch {
 		case err == nil:

@@ -105,3 +105,22 @@ func TestDoubtfulCommandLines(t *testing.T) {
 		}
 	}
 }
+
+func TestHandoffTakesAnID(t *testing.T) {
+	var c CLI
+	parser, err := New(&c)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if _, err := parser.Parse([]string{"handoff"}); err != nil || c.Handoff.Node != nil {
+		t.Errorf("without one: %v, %v", c.Handoff.Node, err)
+	}
+	if _, err := parser.Parse([]string{"handoff", "2"}); err != nil || *c.Handoff.Node != 2 {
+		t.Errorf("%v, %v", c.Handoff.Node, err)
+	}
+	for _, wrong := range []string{"127.0.0.1:5625", "256"} {
+		if _, err := parser.Parse([]string{"handoff", wrong}); err == nil || !strings.Contains(err.Error(), "stile status --json") {
+			t.Errorf("%s: %v", wrong, err)
+		}
+	}
+}
