@@ -37,15 +37,15 @@ func GrantOf(e *locktable.Ending) Grant {
 
 // Table is the past of one shard. The zero value is empty. In the steady state it does not allocate.
 type Table struct {
-	sets [sets]*set
-	adds uint64
+	sets   [sets]set // side by side, so that they stay in the processor's caches
+	places [sets]*[ways]place
+	adds   uint64
 }
 
 type set struct {
 	hashes [ways]uint32
 	kinds  [ways]kind
 	usedAt [ways]uint64 // 0: the place is empty
-	places [ways]place
 }
 
 // place is a key with its grants. These are a ring that fills from the end, so a key with one
@@ -88,24 +88,24 @@ func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
 // Add remembers a grant.
 func (t *Table) Add(e *locktable.Ending) {
 	hash := e.Hash
-	s := t.sets[hash%sets]
-	if s == nil {
-		s = new(set)
-		t.sets[hash%sets] = s
+	s, places := &t.sets[hash%sets], t.places[hash%sets]
+	if places == nil {
+		places = new([ways]place)
+		t.places[hash%sets] = places
 	}
 	i := 0
-	for i < ways && (s.hashes[i] != hash || !bytes.Equal(s.places[i].key[:s.places[i].keyLen], e.Key)) {
+	for i < ways && (s.hashes[i] != hash || !bytes.Equal(places[i].key[:places[i].keyLen], e.Key)) {
 		i++
 	}
 	if i == ways {
 		k := kindOf(e)
 		i = s.victim(k)
 		s.hashes[i], s.kinds[i] = hash, k
-		s.places[i].reuse(e.Key)
+		places[i].reuse(e.Key)
 	}
 	t.adds++
 	s.usedAt[i] = t.adds
-	p := &s.places[i]
+	p := &places[i]
 	// A node in quorum mode may read its log again.
 	if e.Copied && slices.ContainsFunc(p.live(), func(g Grant) bool { return g.Token == e.Token && g.How == e.How }) {
 		return
@@ -155,9 +155,9 @@ func likeness(a, b kind) int {
 
 // Each calls f for the grants of the keys that match.
 func (t *Table) Each(match func(key []byte) bool, f func(key []byte, g *Grant)) {
-	for _, s := range t.sets {
-		for i := 0; s != nil && i < ways; i++ {
-			p := &s.places[i]
+	for _, places := range t.places {
+		for i := 0; places != nil && i < ways; i++ {
+			p := &places[i]
 			if key := p.key[:p.keyLen]; len(key) > 0 && match(key) {
 				for j := range p.live() {
 					f(key, &p.live()[j])
