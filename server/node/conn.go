@@ -37,10 +37,11 @@ type conn struct {
 	lines   protocol.Lines
 	req     protocol.Request
 	toFlush toFlush
-	owner   *locktable.Owner // of its requests; nil before a hello
-	wrong   int              // secrets
-	hasTurn bool             // see nextTurn
-	held    bool             // a request was held back in lockShard since the last read
+	owner   *locktable.Owner  // of its requests; nil before a hello
+	wrong   int               // secrets
+	hasTurn bool              // see nextTurn
+	turnOf  *accounts.Account // whose turn it has
+	held    bool              // a request was held back in lockShard since the last read
 
 	// passToCluster has read the first bytes, with this error. They are not handled yet.
 	early    bool

@@ -15,6 +15,8 @@ const (
 	maxBacklog = 2048
 	// turnLines is how many requests a connection handles in a turn.
 	turnLines = 128
+	// burstBytes of unhandled requests make a connection take turns with the others of its account.
+	burstBytes = 2048
 )
 
 // congested reports whether too many changes are uncommitted.
@@ -27,21 +29,27 @@ func (n *Node) congested() bool {
 // that counts for them.
 func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 	n := c.n
-	if n.cfg.Cluster == nil {
-		return now
-	}
 	c.endTurn()
-	if !n.sync || len(n.turn) == 0 && !n.congested() || first && !c.out.awaitsCommit() {
-		if !first {
-			runtime.Gosched() // heartbeats must not wait for the whole reads of all busy connections
-		}
+	a := c.account.Load()
+	bursts := a != nil && (!first || len(c.lines.Rest()) >= burstBytes)
+	queues := n.sync && (len(n.turn) > 0 || n.congested()) && (!first || c.out.awaitsCommit())
+	if !first && !queues && n.cfg.Cluster != nil {
+		runtime.Gosched() // heartbeats must not wait for the whole reads of all busy connections
+	}
+	if !bursts && !queues {
 		return now
 	}
 	c.toFlush.flush()
-	n.turn <- struct{}{} // a channel serves its senders in order
-	c.hasTurn = true
-	for n.congested() {
-		time.Sleep(loopPoll)
+	if bursts {
+		a.Turn <- struct{}{}
+		c.turnOf = a
+	}
+	if queues {
+		n.turn <- struct{}{} // a channel serves its senders in order
+		c.hasTurn = true
+		for n.congested() {
+			time.Sleep(loopPoll)
+		}
 	}
 	n.waitForLoop()
 	now = n.now()
@@ -53,6 +61,10 @@ func (c *conn) endTurn() {
 	if c.hasTurn {
 		c.hasTurn = false
 		<-c.n.turn
+	}
+	if c.turnOf != nil {
+		<-c.turnOf.Turn
+		c.turnOf = nil
 	}
 }
 

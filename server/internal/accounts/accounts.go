@@ -5,6 +5,7 @@ package accounts
 import (
 	"crypto/sha256"
 	"crypto/x509"
+	"runtime"
 	"slices"
 	"sort"
 	"strings"
@@ -51,6 +52,10 @@ type Account struct {
 
 	Held, Waiting, Connections atomic.Int64
 	Forbidden, OverQuota       atomic.Uint64 // refusals
+
+	// Turn has a value for each of its connections that is handling a burst of requests. It has
+	// room for half of the processors: the others stay free to notice other accounts' requests.
+	Turn chan struct{}
 
 	rules   atomic.Pointer[Rules]
 	pacedTo atomic.Int64
@@ -106,7 +111,7 @@ func (r *Registry) Named(name string) *Account {
 	a := r.byName[name]
 	if a == nil {
 		all := r.All()
-		a = &Account{Name: name, Number: len(all) + 1}
+		a = &Account{Name: name, Number: len(all) + 1, Turn: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
 		r.byName[name] = a
 		r.all.Store(new(append(all, a)))
 	}
