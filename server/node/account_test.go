@@ -244,28 +244,33 @@ func TestAFloodOfRefusalsIsPaced(t *testing.T) {
 func TestBurstsOfAnAccountTakeTurns(t *testing.T) {
 	withAccounts(t, "a: {secret-file: a, keys: a/}\nb: {secret-file: b, keys: b/}", func(n *Node, as func(string) *talk) {
 		const size = 1000
-		burst := func(name string) {
+		burst := func(name, dir string) {
 			c, lines := as(name), ""
 			for i := range size {
-				lines += fmt.Sprintf("A %s/%d 0 60\n", name, i)
+				lines += fmt.Sprintf("A %s/%s/%d 0 60\n", name, dir, i)
 			}
 			go func() { _, _ = io.Copy(io.Discard, c.in) }()
-			go c.say(strings.TrimSpace(lines))
+			go func() { _, _ = io.WriteString(c.nc, lines) }()
 			synctest.Wait()
 		}
 		a, b := n.accounts.Named("a"), n.accounts.Named("b")
 		for range cap(a.Turn) {
 			a.Turn <- struct{}{} // other connections are at it
 		}
-		burst("a")
-		burst("b")
-		if a.Held.Load() >= size || b.Held.Load() != size {
+		as("a").want("P alone", "P")
+		time.Sleep(2 * time.Second)
+		if burst("a", "alone"); a.Held.Load() != size {
+			t.Errorf("an account that is alone holds %d", a.Held.Load())
+		}
+		burst("b", "first")
+		burst("a", "second")
+		if a.Held.Load() >= 2*size || b.Held.Load() != size {
 			t.Errorf("a holds %d, b %d", a.Held.Load(), b.Held.Load())
 		}
 		as("a").want("A a/single 0 60", "A a/single")
 		<-a.Turn
 		synctest.Wait()
-		if a.Held.Load() != size+1 || len(a.Turn) != cap(a.Turn)-1 {
+		if a.Held.Load() != 2*size+1 || len(a.Turn) != cap(a.Turn)-1 {
 			t.Errorf("after its turn a holds %d, and has %d turns", a.Held.Load(), len(a.Turn))
 		}
 	})

@@ -161,6 +161,7 @@ type Node struct {
 	committed  atomic.Uint64                   // the position in the log up to which answers may be sent
 	changes    atomic.Pointer[replication.Log] // that log; nil: this node is not active
 	turn       chan struct{}                   // has a value while a connection has its turn
+	company    company
 	awaitingMu sync.Mutex
 	awaiting   []*conn // with answers that wait for the standbys
 }

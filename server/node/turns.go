@@ -2,8 +2,10 @@ package node
 
 import (
 	"runtime"
+	"sync/atomic"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -31,7 +33,7 @@ func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 	n := c.n
 	c.endTurn()
 	a := c.account.Load()
-	bursts := a != nil && (!first || len(c.lines.Rest()) >= burstBytes)
+	bursts := c.authorized.Load() && n.company.note(a, now) && a != nil && (!first || len(c.lines.Rest()) >= burstBytes)
 	queues := n.sync && (len(n.turn) > 0 || n.congested()) && (!first || c.out.awaitsCommit())
 	if !first && !queues && n.cfg.Cluster != nil {
 		runtime.Gosched() // heartbeats must not wait for the whole reads of all busy connections
@@ -72,4 +74,19 @@ func (o *outbound) awaitsCommit() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.uncommitted) > 0
+}
+
+// company tells whether several accounts use a node. One that is alone may use all processors.
+type company struct {
+	last  atomic.Pointer[accounts.Account]
+	until atomic.Int64
+}
+
+// note notes a request of an account, which may be nil, and reports whether another has made one lately.
+func (c *company) note(a *accounts.Account, now locktable.Time) bool {
+	if c.last.Load() != a {
+		c.last.Store(a)
+		c.until.Store(int64(now) + int64(time.Second))
+	}
+	return int64(now) < c.until.Load()
 }
