@@ -30,6 +30,8 @@ func TestAListingSortsOnce(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
+			n.index.mu.Lock()
+			defer n.index.mu.Unlock()
 			return page, next, &n.index.keys[0]
 		}
 		page, next, first := list("")
