@@ -12,7 +12,7 @@ import (
 // when this node follows that one.
 func (rt *Runtime) HandOff(ctx context.Context, to int) (active uint8, err error) {
 	err = ErrStopped
-	rt.call(func() { active, err = rt.member.HandOff(clock(), to) })
+	rt.call(func() { active, err = rt.member.HandOff(rt.cfg.Clock(), to) })
 	if err != nil {
 		return 0, err
 	}

@@ -238,11 +238,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		return ErrStopped
 	}
 	close(n.stopped)
-	n.mu.Lock()
-	for l := range n.listeners {
-		l.Close()
-	}
-	n.mu.Unlock()
+	n.closeListeners()
 	var t toFlush
 	for _, sh := range n.shards {
 		sh.end(&t)
@@ -269,6 +265,14 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		n.eachConn((*conn).cut)
 		<-closed
 		return ctx.Err()
+	}
+}
+
+func (n *Node) closeListeners() {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for l := range n.listeners {
+		l.Close()
 	}
 }
 

@@ -43,6 +43,11 @@ type RuntimeConfig struct {
 	Memory int64
 	// Audit is the audit log, nil if there is none.
 	Audit *audit.Log
+
+	// Clock and Dial are nil, except for a test on virtual time. Clock is monotonic and above 0,
+	// and Dial connects to a peer.
+	Clock func() time.Duration
+	Dial  func(ctx context.Context, addr string) (net.Conn, error)
 }
 
 const (
@@ -102,6 +107,9 @@ type Runtime struct {
 
 // NewRuntime starts a node. It serves no connection until Node().Serve is called.
 func NewRuntime(cfg RuntimeConfig) *Runtime {
+	if cfg.Clock == nil {
+		cfg.Clock = clock
+	}
 	rt := &Runtime{
 		cfg: cfg, log: cfg.Log, incarnation: rand.Uint64() | incarnationBits,
 		posts: make(chan func(time.Duration), posted), data: make(chan func(time.Duration)),
@@ -130,6 +138,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		Self: rt.self.ID, Incarnation: rt.incarnation,
 		List:   rt.peers.String(),
 		Secret: cfg.ClusterSecret, LocalIP: loopbackOf(cfg.Addr), Host: rt.certifiedHost(),
+		Dial:    cfg.Dial,
 		Next:    rt.next,
 		Hello:   rt.hello,
 		Release: buildinfo.Release(), MaxVersion: maxVersion(cfg.Config),
@@ -148,12 +157,12 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 			Sync: inSync || quorum, Quorum: quorum, HoldFor: min(cfg.FailureTimeout+holdSlack, maxHold),
 			Kick: func() { rt.member.KickAll() },
 			Peer: rt.mesh.Accept, IsPeer: func(line []byte) bool { return cfg.Self >= 0 && transport.IsFirstLine(line) },
-			Clock: clock, PauseLimit: cfg.Heartbeat,
+			Clock: cfg.Clock, PauseLimit: cfg.Heartbeat,
 		}
 	}
 	rt.node = New(nc)
 
-	now := clock()
+	now := cfg.Clock()
 	env := environment{rt.mesh, rt.node.Table(), rt}
 	mc := cluster.Config{
 		Self: rt.self.ID, Peers: rt.peers, Incarnation: rt.incarnation,
@@ -296,7 +305,7 @@ func (rt *Runtime) loop() {
 // the member has noticed the pause. Not every f makes it look at the clock, so the node
 // gets the time of its last look.
 func (rt *Runtime) pass(f func(time.Duration)) {
-	f(clock())
+	f(rt.cfg.Clock())
 	rt.node.Passed(rt.member.LastLook())
 	rt.noteVersion()
 	if rt.member.Role() != rt.role {
@@ -481,6 +490,16 @@ func (rt *Runtime) Shutdown(ctx context.Context) error {
 	err := rt.node.Shutdown(ctx)
 	rt.Close()
 	return err
+}
+
+// Kill ends the node as the end of its process would: clients and peers are told nothing.
+func (rt *Runtime) Kill() {
+	rt.node.closeListeners()
+	rt.node.eachConn((*conn).cut)
+	rt.Close()
+	now, cancel := context.WithCancel(context.Background())
+	cancel()
+	_ = rt.node.Shutdown(now) // it may have to cut what was accepted meanwhile
 }
 
 // Close stops the loop and closes all links at once, without a handoff.

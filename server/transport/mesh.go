@@ -61,6 +61,8 @@ type Config struct {
 	// LocalIP, if valid, is the address to dial loopback peers from: that of a node which
 	// listens on a loopback address itself.
 	LocalIP netip.Addr
+	// Dial, if not nil, connects to peers in place of TCP.
+	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
 	// Next appends a frame of data for a peer to buf. It reports false if there is none now;
 	// then it is called again after a [Mesh.Kick]. One goroutine for each peer calls it.
@@ -192,7 +194,9 @@ var (
 // a connection comes before the first one of its successor.
 func New(cfg Config, event func(Event)) *Mesh {
 	m := &Mesh{cfg: cfg, event: event, writeTimeout: writeTimeout, outs: map[uint8]*out{}, ins: map[uint8]*in{}}
-	m.dial = m.dialTCP
+	if m.dial = cfg.Dial; m.dial == nil {
+		m.dial = m.dialTCP
+	}
 	for i := range m.kicked {
 		m.kicked[i] = make(chan struct{}, 1)
 	}

@@ -1,9 +1,8 @@
-package main
+package service
 
 import (
 	"context"
 	"log/slog"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -12,25 +11,23 @@ import (
 	"github.com/stile-lock/stile/server/config"
 )
 
-// tlsMode returns what TLS requires of clients, for the log.
-func tlsMode(cfg *config.Config) string {
-	switch {
-	case cfg.TLS == nil:
-		return "none"
-	case cfg.TLS.Mutual():
-		return "mutual"
-	}
-	return "server"
-}
-
 // checkFilesEvery is the time between two checks of secret and certificate files. A
 // change takes effect at the second check that sees it.
 const checkFilesEvery = 5 * time.Second
 
+// Reload has the node read its secrets and certificates again, in the background.
+func (s *Service) Reload() {
+	select {
+	case s.reloads <- struct{}{}:
+	default: // one is pending
+	}
+}
+
 // watchFiles reloads changed secrets and certificates until ctx ends, and all of them
-// on SIGHUP. It needs a goroutine of its own: reading a file can block forever, and a
+// on Reload. It needs a goroutine of its own: reading a file can block forever, and a
 // signal to stop must still be handled.
-func (n *running) watchFiles(ctx context.Context, cfg *config.Config, log *slog.Logger, hangups <-chan os.Signal) {
+func (s *Service) watchFiles(ctx context.Context) {
+	cfg, log := s.cfg, s.log
 	tick := time.NewTicker(checkFilesEvery)
 	defer tick.Stop()
 	for {
@@ -38,23 +35,24 @@ func (n *running) watchFiles(ctx context.Context, cfg *config.Config, log *slog.
 		case <-ctx.Done():
 			return
 		case <-tick.C:
-			n.report(cfg, log, cfg.ReloadChanged(), "")
-		case <-hangups:
+			s.report(cfg.ReloadChanged(), "")
+		case <-s.reloads:
 			all := cfg.Reload()
 			if len(all) == 0 {
 				log.Info("SIGHUP: this node has no secrets or certificates to reload")
 			}
-			n.report(cfg, log, all, "SIGHUP: ")
+			s.report(all, "SIGHUP: ")
 		}
 	}
 }
 
 // report logs the result for each reloaded file, and keeps the errors for the status.
-func (n *running) report(cfg *config.Config, log *slog.Logger, all []config.Reloaded, why string) {
+func (s *Service) report(all []config.Reloaded, why string) {
+	cfg, log := s.cfg, s.log
 	if len(all) == 0 {
 		return
 	}
-	failed := slices.Clone(n.lastReload())
+	failed := slices.Clone(s.lastReload())
 	for _, r := range all {
 		failed = slices.DeleteFunc(failed, func(f admin.FailedReload) bool { return f.Setting == r.What })
 		if r.Err != nil {
@@ -81,12 +79,12 @@ func (n *running) report(cfg *config.Config, log *slog.Logger, all []config.Relo
 			log.Info(why+"reloaded", attrs...)
 		}
 	}
-	n.failedReloads.Store(&failed)
+	s.failedReloads.Store(&failed)
 }
 
 // lastReload returns the settings whose files are invalid now.
-func (n *running) lastReload() []admin.FailedReload {
-	if failed := n.failedReloads.Load(); failed != nil {
+func (s *Service) lastReload() []admin.FailedReload {
+	if failed := s.failedReloads.Load(); failed != nil {
 		return *failed
 	}
 	return nil

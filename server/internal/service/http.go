@@ -1,4 +1,4 @@
-package main
+package service
 
 import (
 	"context"
@@ -12,10 +12,11 @@ import (
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/internal/httplocks"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
+	"github.com/stile-lock/stile/server/node"
 )
 
 // serveHTTP serves locks over HTTP until stop is called. Its error goes to failed.
-func serveHTTP(cfg *config.Config, n *running, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
+func serveHTTP(cfg *config.Config, n *node.Runtime, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
 	srv := httplocks.New(httplocks.Config{Node: n.Gateway(), MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), Log: log})
 	if cfg.ProxyProtocol {
 		l = proxyproto.Follow(l)
