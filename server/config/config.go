@@ -152,6 +152,15 @@ func (t Temporary) Unwrap() error { return t.Err }
 
 // Parse reads the settings. What it prints (--help, --version) goes to out.
 func Parse(args []string, out io.Writer) (*Config, error) {
+	return parseWith(args, out, os.Environ(), kong.DefaultEnvars("STILE"))
+}
+
+// ParseFlags is [Parse] without the environment.
+func ParseFlags(args []string, out io.Writer) (*Config, error) {
+	return parseWith(args, out, nil, kong.OptionFunc(func(*kong.Kong) error { return nil }))
+}
+
+func parseWith(args []string, out io.Writer, environ []string, variables kong.Option) (*Config, error) {
 	var c Config
 	var old oldSettings
 	from := sources{found: map[string]found{}}
@@ -159,11 +168,12 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	parser, err := kong.New(&c,
 		kong.Name("stiled"),
 		kong.Description("The node of Stile, a lock server: fair (FIFO) locks with leases and fencing tokens.\n\n"+
-			"Every flag can also be set as STILE_… in the environment (--max-lease is STILE_MAX_LEASE) and in the file given with --config. Flags override the environment, which overrides the file."),
+			"Every flag can also be set as STILE_… in the environment (--max-lease is STILE_MAX_LEASE) and in the file given with --config. Flags override the environment, which overrides the file.\n\n"+
+			"For tests, stiled test-server runs throwaway nodes on free ports: see stiled test-server --help."),
 		kong.Embed(&old),
 		kong.Writers(out, out),
 		kong.Exit(func(int) { done = true }),
-		kong.DefaultEnvars("STILE"),
+		variables,
 		kong.NamedMapper("failback-delay", kong.MapperFunc(readFailback)),
 		kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(readDuration)),
 		kong.KindMapper(reflect.Int, kong.MapperFunc(readNumber)),
@@ -185,7 +195,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 		return nil, blank
 	}
 	if err != nil {
-		if err := checkConfigPath(args); err != nil {
+		if err := checkConfigPath(args, environ); err != nil {
 			return nil, err
 		}
 	}
@@ -199,7 +209,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 		fmt.Fprintln(out, buildinfo.Line("stiled"))
 		return nil, ErrHelp
 	}
-	if err := checkEnviron(parser.Model, os.Environ()); err != nil {
+	if err := checkEnviron(parser.Model, environ); err != nil {
 		return nil, err
 	}
 	if err := old.apply(&c, ctx, &from); err != nil {
@@ -212,7 +222,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 	if c.Check != "" {
 		return &c, nil
 	}
-	if names := slices.Compact(configFiles(args)); len(names) > 1 {
+	if names := slices.Compact(configFiles(args, environ)); len(names) > 1 {
 		last := len(names) - 1
 		c.Warnings = append(c.Warnings, fmt.Sprintf("--config is given %d times: only %s is read, and the settings in %s are ignored; put all settings into one file", len(names), names[last], strings.Join(names[:last], ", ")))
 	}
@@ -229,7 +239,7 @@ func Parse(args []string, out io.Writer) (*Config, error) {
 		return nil, from.explain(err)
 	}
 	counts, warnings := from.environment(parser.Model)
-	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, os.Environ()))
+	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, environ))
 	return &c, nil
 }
 

@@ -77,7 +77,7 @@ func (c *Config) checkPaths(app *kong.Application, placeholder string) error {
 }
 
 // configFiles returns the settings files that were given. The last one is in force.
-func configFiles(args []string) (names []string) {
+func configFiles(args, environ []string) (names []string) {
 	for i, arg := range args {
 		if name, ok := strings.CutPrefix(arg, "--config="); ok {
 			names = append(names, name)
@@ -85,15 +85,17 @@ func configFiles(args []string) (names []string) {
 			names = append(names, arg)
 		}
 	}
-	if name, ok := os.LookupEnv("STILE_CONFIG"); ok && names == nil {
-		return []string{name}
+	for _, kv := range environ {
+		if name, ok := strings.CutPrefix(kv, "STILE_CONFIG="); ok && names == nil {
+			return []string{name}
+		}
 	}
 	return names
 }
 
 // checkConfigPath applies checkPath to the settings file, for which kong expands ~/.
-func checkConfigPath(args []string) error {
-	names := configFiles(args)
+func checkConfigPath(args, environ []string) error {
+	names := configFiles(args, environ)
 	if len(names) == 0 {
 		return nil
 	}

@@ -54,6 +54,9 @@ func main() {
 }
 
 func run(args []string, stdout, stderr io.Writer) int {
+	if len(args) > 0 && args[0] == "test-server" {
+		return testServer(args[1:], os.Stdin, stdout, stderr)
+	}
 	cfg, err := config.Parse(args, stdout)
 	if errors.Is(err, config.ErrHelp) {
 		return exitOK
