@@ -14,7 +14,7 @@ import (
 //   - waiting for a connection, in Client.noConn: for a dial, for one that is
 //     silent, or for the time to ask all servers again;
 //   - waiting for a further connection, in Client.noRoom (further.go);
-//   - waiting behind an earlier call for its key (order.go);
+//   - waiting behind an earlier call for its key (order.go), or its release (follow.go);
 //   - finished: lock or err is set, done has a value.
 //
 // Everything but done and timer is guarded by Client.mu.

@@ -74,6 +74,7 @@ type Client struct {
 	nonces    nonces
 	active    acquireList         // every acquire that is not finished
 	youngest  map[string]*acquire // of each key that has any
+	releases  map[string]*request // the youngest unanswered one of each key
 	noConn    acquireFIFO         // acquires that wait for a connection, oldest first
 	noRoom    acquireFIFO         // acquires that wait for capacity, oldest first
 	due       deliveries          // unfinished releases and cancels, next due first
@@ -144,6 +145,7 @@ func newClient(cfg config, list []address) *Client {
 		cfg:       cfg,
 		nonces:    newNonces(),
 		youngest:  make(map[string]*acquire),
+		releases:  make(map[string]*request),
 		keeps:     make(map[*keep]struct{}),
 		held:      make(map[grantID]*Lock),
 		ready:     make(chan struct{}),

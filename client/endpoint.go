@@ -192,8 +192,8 @@ func (s *endpoint) serves(now time.Time) {
 	s.spare, s.served, s.failures = false, true, 0
 	s.ceased = time.Time{}
 	s.c.markReady()
+	s.c.due.connected(back, now) // first, so that acquires follow the releases
 	s.c.wake(now)
-	s.c.due.connected(back, now)
 	for _, l := range s.c.held {
 		l.recheck()
 	}

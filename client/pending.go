@@ -46,6 +46,11 @@ type request struct {
 	// barrierFailed: the barrier was refused.
 	reached, barrierFailed bool
 
+	// earlier and later (R) are the client's other unanswered releases of the key.
+	// followed: an acquire waits for this one's answer.
+	earlier, later *request
+	followed       bool
+
 	queue      *pendingQueue
 	behind     *request // the next in it
 	prev, next *request // all of the connection, in order

@@ -240,6 +240,7 @@ func (d *delivery) write(now time.Time) {
 	r.op, r.key, r.token, r.nonce, r.owner = d.op, d.key, d.token, d.nonce, d
 	if d.op == opR {
 		n.out = protocol.AppendRelease(n.out, []byte(d.key), d.token)
+		c.releaseSent(r)
 	} else {
 		n.out = protocol.AppendCancel(n.out, []byte(d.key), d.nonce.bytes())
 	}
@@ -271,6 +272,9 @@ func (d *delivery) dial(now time.Time) {
 }
 
 func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
+	if d.op == opR {
+		defer d.c.releaseEnded(r, now) // after the next copy, which a follower then follows
+	}
 	d.owing--
 	if d.done {
 		return // an older copy's answer: the first one counts
@@ -346,6 +350,9 @@ func (d *delivery) soon(now time.Time) {
 // dropped: the next copy keeps the usual pace, unless there is another server to
 // deliver it to.
 func (d *delivery) dropped(r *request, _ error, now time.Time) {
+	if d.op == opR {
+		d.c.releaseEnded(r, now)
+	}
 	if d.owing--; d.done || d.owing > 0 {
 		return
 	}

@@ -43,6 +43,9 @@ func (c *Client) route(a *acquire, now time.Time) {
 		a.state = acquireBehind
 		return
 	}
+	if ahead == nil && c.followRelease(a, now) {
+		return
+	}
 	var n *conn
 	var full *endpoint
 	if s := a.target; s != nil && s.conn.usable() {

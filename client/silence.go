@@ -121,6 +121,8 @@ func (n *conn) askElsewhere(now time.Time) {
 			o.askElsewhere(r, now)
 		case *keep:
 			o.again()
+		case *delivery:
+			n.c.nudgeFollower(r, now)
 		}
 	}
 }
