@@ -80,7 +80,8 @@ type Client struct {
 	due       deliveries          // unfinished releases and cancels, next due first
 	keeps     map[*keep]struct{}
 	held      map[grantID]*Lock
-	sweepAt   int // size of held at which it is swept next
+	pruneAt   int // size of held at which its ended leases are looked for next
+	sweep     sweep
 	past      pastGrants
 	free      freeRequests
 	late      *lateCalls // while a read is dealt with: whom to tell once mu is free
@@ -266,9 +267,6 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 		if err != nil {
 			return nil, err
 		}
-		if p.renew {
-			go lock.Renew(c.ctx)
-		}
 		return lock, nil
 	}
 }
@@ -306,6 +304,9 @@ func (c *Client) shutDown() {
 	}
 	for _, l := range c.held {
 		l.end(ErrClosed)
+	}
+	if c.sweep.timer != nil {
+		c.sweep.timer.Stop()
 	}
 	c.cancel()
 	c.markReady()

@@ -19,7 +19,6 @@ import (
 // as the lease.
 func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) error {
 	p := newParams(opts)
-	p.renew = false // hold does
 	l, err := c.acquire(ctx, key, p)
 	if err != nil {
 		return err
@@ -30,20 +29,26 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 // hold calls fn with the lease renewed, and end when fn has returned or
 // panicked. The context of end does not end with ctx.
 func (l *Lock) hold(ctx context.Context, fn func(ctx context.Context, lock *Lock) error, end func(ctx context.Context) error) (err error) {
-	inner, stop := withEndOf(ctx, l.Context())
-	defer stop()
-	renewing, stopRenewing := context.WithCancel(context.WithoutCancel(ctx))
-	renewed := make(chan struct{})
-	go func() {
-		defer close(renewed)
-		l.Renew(renewing)
-	}()
+	inner, stop := context.WithCancelCause(ctx)
+	l.attach(stop)
 	defer func() {
-		stopRenewing()
-		<-renewed
+		stop(ErrReleased)
+		l.c.mu.Lock()
+		l.stopRenewal()
+		l.c.mu.Unlock()
 		err = joined(err, end(context.WithoutCancel(ctx)))
 	}()
 	return fn(inner, l)
+}
+
+// attach has the lock renewed, and endWork called when it is not held any more.
+func (l *Lock) attach(endWork context.CancelCauseFunc) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	if l.endWork = endWork; l.state != lockHeld {
+		endWork(l.cause)
+	}
+	l.renewLater()
 }
 
 // withEndOf returns a context that also ends when held does, with its cause.
@@ -62,13 +67,18 @@ func withEndOf(ctx, held context.Context) (_ context.Context, stop func()) {
 // does this by itself. Where the server does not speak keep it returns early,
 // and the lease ends when it ends.
 func (l *Lock) Renew(ctx context.Context) {
-	want, held := l.asked, l.Context().Done()
-	timer := time.NewTimer(time.Hour)
-	defer timer.Stop()
 	now := make(chan struct{}, 1)
 	l.c.mu.Lock()
 	l.renewNow = now
 	l.c.mu.Unlock()
+	l.renew(ctx, now)
+}
+
+// renew is Renew, which also renews whenever now has a value.
+func (l *Lock) renew(ctx context.Context, now chan struct{}) {
+	want, held := l.asked, l.Context().Done()
+	timer := time.NewTimer(time.Hour)
+	defer timer.Stop()
 	defer func() {
 		l.c.mu.Lock()
 		defer l.c.mu.Unlock()
@@ -76,12 +86,12 @@ func (l *Lock) Renew(ctx context.Context) {
 			l.renewNow = nil
 		}
 	}()
-	for {
+	for least := time.Duration(0); ; least = time.Millisecond {
 		l.c.mu.Lock()
 		left := l.expires.Sub(time.Now())
 		pause := left - l.lease*2/3
 		l.c.mu.Unlock()
-		timer.Reset(max(pause, time.Millisecond))
+		timer.Reset(max(pause, least))
 		select {
 		case <-timer.C:
 		case <-now:

@@ -52,8 +52,10 @@ func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
 // recheck asks whether a lock is still held whose connection was lost: the server may have
 // restarted (SPEC.md 13.18). Without a context, nobody would hear the answer.
 func (l *Lock) recheck() {
-	switch {
-	case l.origin == nil || !l.origin.dead:
+	if l.origin == nil || !l.origin.dead {
+		return
+	}
+	switch l.startRenewal(); {
 	case l.renewNow != nil:
 		select {
 		case l.renewNow <- struct{}{}:

@@ -45,6 +45,9 @@ func (a *acquire) granted(r *request, ans *protocol.Answer, now time.Time) {
 func (a *acquire) handOut(l *Lock) {
 	a.dangling = false
 	a.lock = l
+	if a.renew {
+		l.renewLater()
+	}
 	a.finish(l, nil, Happened)
 }
 

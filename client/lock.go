@@ -27,6 +27,11 @@ type Lock struct {
 	rel      delivery
 	keepTurn chan struct{} // one keep at a time
 	renewNow chan struct{} // wakes Renew; nil while none runs
+	renewal  *renewal
+	// sweepPlace is its place in Client.sweep, from 1; 0 for none.
+	sweepPlace int
+	// endWork ends the context of the block or the set that the lock belongs to.
+	endWork context.CancelCauseFunc
 	// keepLeast is the shortest lease among keeps whose answer was lost. A
 	// server may still read such a line later than a newer one.
 	keepLeast time.Duration
@@ -109,6 +114,7 @@ func (l *Lock) timeUp() {
 func (l *Lock) setExpires(at, now time.Time) {
 	sooner := at.Before(l.expires)
 	l.expires = at
+	l.startRenewal() // the sweep may come too late now
 	if l.check(now); sooner && l.timer != nil && l.state == lockHeld {
 		l.timer.Reset(at.Sub(now))
 	}
@@ -148,6 +154,12 @@ func (l *Lock) end(cause error) {
 	if l.cancel != nil {
 		l.cancel(cause)
 	}
+	if l.endWork != nil {
+		l.endWork(cause)
+	}
+	if l.leaveSweep(); l.renewal != nil {
+		l.renewal.stop()
+	}
 }
 
 func (l *Lock) id() grantID { return grantID{l.key, l.token} }
@@ -156,12 +168,12 @@ func (l *Lock) id() grantID { return grantID{l.key, l.token} }
 // then it forgets locks that were neither released nor kept.
 func (l *Lock) enter() {
 	c := l.c
-	if len(c.held) >= c.sweepAt {
+	if len(c.held) >= c.pruneAt {
 		now := time.Now()
 		for _, old := range c.held {
 			old.check(now)
 		}
-		c.sweepAt = max(1024, 2*len(c.held))
+		c.pruneAt = max(1024, 2*len(c.held))
 	}
 	c.held[l.id()] = l
 }

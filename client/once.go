@@ -85,7 +85,7 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 	if half := o.until.Sub(called) / 2; o.wait == 0 || o.wait > half {
 		o.wait = half
 	}
-	o.renew, o.waitEnds = false, called.Add(max(o.wait, 0))
+	o.waitEnds = called.Add(max(o.wait, 0))
 	if o.horizon = o.waitEnds; period.days > 0 {
 		o.horizon = called.Add(clocksAgree)
 	}
