@@ -15,6 +15,7 @@ const keysTop = 1000
 // Locks are the locks of one [Client.AcquireAll]. Its methods are safe for use by
 // many goroutines.
 type Locks struct {
+	c      *Client
 	all    []*Lock // ascending by key
 	ctx    context.Context
 	cancel context.CancelCauseFunc
@@ -40,7 +41,7 @@ func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireO
 			return nil, &Error{Op: "acquire", Key: key, Outcome: DidNotHappen, Err: ErrBadKey}
 		}
 	}
-	ls := new(Locks)
+	ls := &Locks{c: c}
 	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
 	waiting, stop := withEndOf(ctx, ls.ctx)
 	defer stop()
@@ -82,7 +83,7 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 	}
 	inner, stop := withEndOf(ctx, ls.ctx)
 	defer stop()
-	defer func() { err = joined(err, ls.Release(context.WithoutCancel(ctx))) }()
+	defer func() { err = joined(err, ls.endBlock()) }()
 	return fn(inner, ls)
 }
 
@@ -116,12 +117,33 @@ func (ls *Locks) Keep(ctx context.Context, lease time.Duration) error {
 // Release is [Lock.Release] for all locks at once. It returns their errors, joined.
 func (ls *Locks) Release(ctx context.Context) error {
 	ls.cancel(ErrReleased)
+	c, now := ls.c, time.Now()
+	c.lockToWrite()
 	for _, l := range ls.all {
-		l.startRelease()
+		l.startRelease(now)
 	}
+	c.unlockAndWrite()
 	var errs []error
 	for _, l := range ls.all {
 		errs = append(errs, l.Release(ctx))
+	}
+	return errors.Join(errs...)
+}
+
+// endBlock is [Lock.endBlock] for all locks at once.
+func (ls *Locks) endBlock() error {
+	ls.cancel(ErrReleased)
+	c, now := ls.c, time.Now()
+	releases := make([]*delivery, len(ls.all))
+	c.lockToWrite()
+	fast := c.cfg.fastRelease && !slices.ContainsFunc(ls.all, func(l *Lock) bool { return !l.mayReleaseFast(now) })
+	for i, l := range ls.all {
+		releases[i] = l.releaseForBlock(fast, now)
+	}
+	c.unlockAndWrite()
+	var errs []error
+	for _, d := range releases {
+		errs = append(errs, d.waitInBlock())
 	}
 	return errors.Join(errs...)
 }

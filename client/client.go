@@ -61,7 +61,7 @@ type Client struct {
 	// there is no order of locks to keep. It guards every field below and
 	// the whole state of endpoints, connections, pending tables, acquires,
 	// deliveries, keeps and locks. Nothing blocks while it is held: lines are
-	// appended to buffers and written by each connection's flusher, and
+	// appended to buffers and written after it is unlocked, and
 	// whoever waits is told through a channel with room for one value.
 	mu sync.Mutex
 
@@ -70,6 +70,7 @@ type Client struct {
 	cursor    int         // index in endpoints where the next acquire starts to look
 	nextID    uint64      // of connections
 	chains    uint64      // the last id given to a request.chain
+	troubles  uint64      // connections that were lost, fell silent or were redirected
 	dials     uint64      // that have ended
 	nonces    nonces
 	active    acquireList         // every acquire that is not finished
@@ -89,7 +90,9 @@ type Client struct {
 	nudged  *acquire // the next for the loop in nudge
 	nudging bool     // that loop runs
 
-	manyCallers bool // the last read ended several calls
+	manyCallers  bool  // the last read ended several calls
+	callerWrites bool  // the caller that has mu offers to write (write.go)
+	callersConn  *conn // and has to
 
 	ready     chan struct{} // closed at the first live connection, or when all first tries have failed
 	readyDone bool
@@ -224,17 +227,17 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	a.key, a.params = key, p
 	a.lease = p.lease.Truncate(time.Millisecond)
 	now := time.Now()
-	c.mu.Lock()
+	c.lockToWrite()
 	if c.closed {
-		c.mu.Unlock()
+		c.unlockAndWrite()
 		return refuse(ErrClosed)
 	}
 	if c.active.len >= callsTop {
-		c.mu.Unlock()
+		c.unlockAndWrite()
 		return refuse(ErrTooManyCalls)
 	}
 	limit := c.begin(a, now)
-	c.mu.Unlock()
+	c.unlockAndWrite()
 
 	var limitReached <-chan time.Time // nil without a limit: a select pays for each channel
 	if limit >= 0 {

@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"runtime"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -33,11 +32,9 @@ type conn struct {
 	secret   string    // for a later hello
 	welcomed time.Time // when the last hello was answered; zero while one is pending
 
-	pend   pending
-	out    []byte        // lines that the flusher has not taken yet
-	wake   chan struct{} // tells the flusher; room for one
-	kicked bool          // and it has not looked yet
-	gone   chan struct{} // closed by fail
+	pend pending
+	output
+	gone chan struct{} // closed by fail
 
 	// answeredSent is the send of the latest request that was answered: what
 	// the server does after reading it happens later than that.
@@ -53,10 +50,11 @@ func (s *endpoint) start(nc net.Conn, secret string, now time.Time) *conn {
 	c.nextID++
 	n := &conn{
 		c: c, endpoint: s, id: c.nextID, nc: nc,
-		wake: make(chan struct{}, 1),
-		gone: make(chan struct{}),
+		output: output{wake: make(chan struct{}, 1)},
+		gone:   make(chan struct{}),
 	}
 	_, n.secure = nc.(*tls.Conn)
+	_, n.tcp = carrier(nc).(*net.TCPConn)
 	n.peer, n.peerOK = peerAddress(nc)
 	n.silence.start(n, now)
 	s.conn = n
@@ -98,53 +96,6 @@ func (n *conn) sent(r *request, now time.Time) {
 	n.kick()
 }
 
-// kick tells the flusher, unless it knows already.
-func (n *conn) kick() {
-	if !n.kicked {
-		n.kicked = true
-		n.wake <- struct{}{}
-	}
-}
-
-// flush writes all of out in one call whenever it is woken. If the client has many callers,
-// it first lets them add their requests. A write that blocks is ended by fail.
-func (n *conn) flush() {
-	defer n.c.wg.Done()
-	var buf []byte
-	for {
-		select {
-		case <-n.wake:
-		case <-n.gone:
-			return
-		}
-		n.c.mu.Lock()
-		for had := 0; n.c.manyCallers && len(n.out) > had; {
-			had = len(n.out)
-			n.c.mu.Unlock()
-			runtime.Gosched()
-			n.c.mu.Lock()
-		}
-		buf, n.out, n.kicked = n.out, buf[:0], false
-		closing := n.closing
-		n.c.mu.Unlock()
-		if len(buf) > 0 {
-			if _, err := n.nc.Write(buf); err != nil {
-				n.c.mu.Lock()
-				n.fail(err)
-				n.c.mu.Unlock()
-				return
-			}
-			if cap(buf) > 64<<10 {
-				buf = nil
-			}
-		}
-		if closing {
-			n.halfClose()
-			return
-		}
-	}
-}
-
 // halfClose ends the output; what the server still has to say is read until
 // it closes too, within closeFlush.
 func (n *conn) halfClose() {
@@ -178,7 +129,7 @@ func (l *lateCalls) tell() {
 		a.done <- struct{}{}
 	}
 	for _, d := range l.deliveries {
-		close(d.notify)
+		d.tell()
 	}
 	clear(l.acquires)
 	clear(l.deliveries)
@@ -329,13 +280,19 @@ func (n *conn) fail(reason error) {
 // reset closes nc without delivering what it still buffers. Under TLS it is
 // the carrying connection that is reset: a farewell could block.
 func reset(nc net.Conn) {
-	if t, ok := nc.(*tls.Conn); ok {
-		nc = t.NetConn()
-	}
+	nc = carrier(nc)
 	if l, ok := nc.(interface{ SetLinger(sec int) error }); ok {
 		l.SetLinger(0)
 	}
 	nc.Close()
+}
+
+// carrier returns the connection under TLS, or nc itself.
+func carrier(nc net.Conn) net.Conn {
+	if t, ok := nc.(*tls.Conn); ok {
+		return t.NetConn()
+	}
+	return nc
 }
 
 // hello is the owner of a connection's first request, and of a later H.

@@ -16,27 +16,26 @@ import (
 // is, joined with the error of the release if that failed. A lease that was
 // lost while fn ran shows as [ErrNotHeld]. The release does not end with
 // ctx. A server that does not speak keep cannot renew: there fn has as long
-// as the lease.
+// as the lease. See also [FastRelease].
 func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) error {
-	p := newParams(opts)
+	return c.do(ctx, key, fn, newParams(opts), c.cfg.fastRelease)
+}
+
+func (c *Client) do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, p params, fast bool) error {
 	l, err := c.acquire(ctx, key, p)
 	if err != nil {
 		return err
 	}
-	return l.hold(ctx, fn, l.Release)
+	return l.hold(ctx, fn, func() error { return l.endBlock(fast) })
 }
 
-// hold calls fn with the lease renewed, and end when fn has returned or
-// panicked. The context of end does not end with ctx.
-func (l *Lock) hold(ctx context.Context, fn func(ctx context.Context, lock *Lock) error, end func(ctx context.Context) error) (err error) {
+// hold calls fn with the lease renewed, and end when fn has returned or panicked.
+func (l *Lock) hold(ctx context.Context, fn func(ctx context.Context, lock *Lock) error, end func() error) (err error) {
 	inner, stop := context.WithCancelCause(ctx)
 	l.attach(stop)
 	defer func() {
 		stop(ErrReleased)
-		l.c.mu.Lock()
-		l.stopRenewal()
-		l.c.mu.Unlock()
-		err = joined(err, end(context.WithoutCancel(ctx)))
+		err = joined(err, end())
 	}()
 	return fn(inner, l)
 }

@@ -215,6 +215,7 @@ func (s *endpoint) lost(n *conn, reason error, now time.Time) {
 		s.beatAt = now.Add(s.c.cfg.jitter(beatEvery))
 	}
 	if n.wasLive && !s.c.closed && !s.removed {
+		s.c.troubles++
 		s.c.cfg.log.Info("stile: connection lost", "addr", s.addr.text, "reason", reason)
 	}
 	switch {

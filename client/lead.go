@@ -2,7 +2,6 @@ package client
 
 import (
 	"context"
-	"slices"
 	"time"
 )
 
@@ -37,10 +36,11 @@ const (
 // A leader that others have to find gives its address as [Value]; they follow it
 // with [Client.Watch].
 func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Context, term *Lock) error, opts ...AcquireOption) error {
-	opts = slices.Concat(opts, []AcquireOption{Wait(0)})
+	p := newParams(opts)
+	p.wait = 0
 	for pause := leadPauseMin; ; pause *= 2 {
 		var began time.Time
-		err := c.Do(ctx, key, func(ctx context.Context, term *Lock) error {
+		err := c.do(ctx, key, func(ctx context.Context, term *Lock) error {
 			if ctx.Err() != nil {
 				return ctx.Err() // it was granted just when ctx ended
 			}
@@ -49,7 +49,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 			defer cancel(nil)
 			go term.endInTime(ctx, cancel)
 			return fn(ctx, term)
-		}, opts...)
+		}, p, false)
 		longest := leadPauseMax
 		switch {
 		case ctx.Err() != nil:

@@ -14,6 +14,8 @@ type Lock struct {
 	token  uint64
 	asked  time.Duration
 	shared bool
+	// troubles is Client.troubles at the grant.
+	troubles uint64
 
 	// Guarded by Client.mu.
 	origin   *conn         // where the grant or its last renewal came from
@@ -203,25 +205,28 @@ func (l *Lock) giveBack(now time.Time) {
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error {
-	if d := l.startRelease(); d != nil {
-		return d.wait(ctx)
+	now := time.Now()
+	l.c.lockToWrite()
+	d := l.startRelease(now)
+	if d != nil && !d.done && d.notify == nil {
+		d.notify = make(chan struct{})
 	}
-	return nil
+	l.c.unlockAndWrite()
+	if d == nil {
+		return nil
+	}
+	return d.wait(ctx)
 }
 
 // startRelease returns the release, or nil for a lock that was detached.
-func (l *Lock) startRelease() *delivery {
+func (l *Lock) startRelease(now time.Time) *delivery {
 	c := l.c
-	c.mu.Lock()
-	defer c.mu.Unlock()
 	if l.state == lockDetached {
 		return nil
 	}
 	d := &l.rel
 	if d.c == nil {
-		now := time.Now()
 		d.c, d.op, d.key, d.token, d.origin, d.lock = c, opR, l.key, l.token, l.origin, l
-		d.notify = make(chan struct{})
 		l.end(ErrReleased)
 		c.past.add(l.key, l.token)
 		if c.closed {
@@ -235,6 +240,9 @@ func (l *Lock) startRelease() *delivery {
 
 // wait returns what has become of the release.
 func (d *delivery) wait(ctx context.Context) error {
+	if d.notify == nil {
+		return d.err // it had ended before anybody waited
+	}
 	select {
 	case <-d.notify:
 		return d.err

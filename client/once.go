@@ -105,12 +105,13 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 		err := fn(ctx, l)
 		done = err == nil
 		return err
-	}, func(ctx context.Context) error {
+	}, func() error {
 		left := time.Until(o.until)
 		if !done || left < time.Millisecond {
-			return l.Release(ctx)
+			return l.endBlock(false)
 		}
-		ctx, cancel := context.WithTimeout(ctx, max(c.cfg.retryFor, resendFor))
+		l.stopRenewal()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(c.cfg.retryFor, resendFor))
 		defer cancel()
 		if !o.exact {
 			return l.Keep(ctx, left)

@@ -13,6 +13,7 @@ const unlistedTop = 16
 // refused one counts as an answer that no active server is known. n is the
 // connection that the redirect came on. It becomes a spare.
 func (c *Client) follow(n *conn, addr []byte, now time.Time) (*endpoint, error) {
+	c.troubles++
 	n.endpoint.home.spare = true
 	n.endpoint.home.ceases(now)
 	s, err := c.redirectEndpoint(n, string(addr))

@@ -42,6 +42,7 @@ type delivery struct {
 	done   bool
 	err    error
 	notify chan struct{} // closed at the end, if anybody waits
+	block  blockWait
 
 	prev, next *delivery
 	listed     bool
@@ -200,6 +201,10 @@ func (q *deliveries) closeAll() {
 		q.owedTimer.Stop()
 	}
 	for d := q.head; d != nil; d = q.head {
+		if d.owing > 0 && d.block.state.Load() == blockAhead {
+			q.remove(d) // its answer is read while the connection closes
+			continue
+		}
 		outcome := MayHaveHappened
 		if d.copies == 0 {
 			outcome = DidNotHappen
@@ -279,9 +284,14 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 	if d.done {
 		return // an older copy's answer: the first one counts
 	}
+	if d.block.fast && d.copies == 1 {
+		d.block.goAhead() // the answer may be read before the write returns
+	}
 	switch {
 	case a.Op == d.op:
 		d.end(nil, Happened)
+	case d.c.closed && (a.Op != protocol.OpError || a.Code != protocol.CodeNotHeld):
+		d.end(ErrClosed, MayHaveHappened)
 	case a.Op == protocol.OpMoved:
 		d.moved(r.conn, a.Addr, now)
 	case a.Op != protocol.OpError:
@@ -356,6 +366,10 @@ func (d *delivery) dropped(r *request, _ error, now time.Time) {
 	if d.owing--; d.done || d.owing > 0 {
 		return
 	}
+	if d.c.closed {
+		d.end(ErrClosed, MayHaveHappened)
+		return
+	}
 	for _, s := range d.c.endpoints {
 		if s.conn.usable() && !s.addr.same(r.conn.endpoint.addr) {
 			d.soon(now)
@@ -369,16 +383,30 @@ func (d *delivery) end(err error, outcome Outcome) {
 	d.c.due.remove(d)
 	if err != nil {
 		d.err = &Error{Op: "release", Key: d.key, Outcome: outcome, Err: err}
-		if errors.Is(err, ErrUndelivered) && d.notify != nil {
+		if errors.Is(err, ErrUndelivered) && (d.notify != nil || d.lock != nil) {
 			d.err.(*Error).Addrs = d.c.addrErrors(nil)
 		}
 	}
-	if d.notify == nil {
+	blocks := d.block.state.CompareAndSwap(blockWaits, blockAnswered)
+	if err != nil && d.block.state.Load() == blockAhead {
+		d.c.cfg.log.Warn("stile: a fast release has failed", "key", d.key, "reason", d.err)
+	}
+	if d.notify == nil && !blocks {
 		return
 	}
 	if late := d.c.late; late != nil {
 		late.deliveries = append(late.deliveries, d)
 		return
 	}
-	close(d.notify)
+	d.tell()
+}
+
+// tell wakes those that wait for the end.
+func (d *delivery) tell() {
+	if d.notify != nil {
+		close(d.notify)
+	}
+	if d.block.state.Load() == blockAnswered {
+		d.block.done.Done()
+	}
 }

@@ -82,6 +82,7 @@ func (s *silence) check(n *conn, now time.Time) {
 		return
 	case silenceElsewhere:
 		s.silent = true
+		n.c.troubles++
 		n.askElsewhere(now)
 	case silencePing:
 		s.ping(n, now)

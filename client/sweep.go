@@ -73,14 +73,15 @@ func (l *Lock) startRenewal() {
 	}()
 }
 
-// stopRenewal returns when no renewal can be sent any more. It unlocks Client.mu while it waits.
+// stopRenewal returns when no renewal can be sent any more. It locks Client.mu itself.
 func (l *Lock) stopRenewal() {
+	l.c.mu.Lock()
 	l.leaveSweep()
-	if r := l.renewal; r != nil {
-		l.c.mu.Unlock()
+	r := l.renewal
+	l.renewal = nil
+	l.c.mu.Unlock()
+	if r != nil {
 		r.stop()
 		<-r.done
-		l.c.mu.Lock()
-		l.renewal = nil
 	}
 }
