@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"slices"
 	"time"
 )
@@ -33,6 +34,7 @@ type acquire struct {
 
 	attempts
 	search
+	tries *tries // not nil while it is one of several tries
 
 	older, younger     *acquire // the unfinished calls for the key
 	next, prev         *acquire // Client.active
@@ -54,24 +56,58 @@ const (
 	acquireFinished
 )
 
-// begin starts an acquire and returns how long its caller's timer is to run
-// at first, below 0 for no limit.
-func (c *Client) begin(a *acquire, now time.Time) (limit time.Duration) {
+func (c *Client) newAcquire(key string, p params) *acquire {
+	a := c.calls.acquire(c)
+	a.key, a.params = key, p
+	a.lease = p.lease.Truncate(time.Millisecond)
+	return a
+}
+
+// begin enters an acquire among the unfinished ones.
+func (c *Client) begin(a *acquire, now time.Time) {
 	c.active.push(a)
 	if a.question == nil {
 		c.joinOrder(a)
 	}
 	a.unserved, a.dials = now, c.dials
-	switch {
-	case a.wait < 0:
-		a.deadline, limit = now, answerWay
-	case a.wait == 0:
-		limit = -1
-	default:
-		a.deadline, limit = now.Add(a.wait), a.wait
+	if a.wait != 0 {
+		a.deadline = now.Add(max(a.wait, 0))
 	}
-	c.route(a, now)
-	return limit
+}
+
+// await is the caller's wait for the end of an acquire that has begun.
+func (a *acquire) await(ctx context.Context) (*Lock, error) {
+	c := a.c
+	var limitReached <-chan time.Time // nil without a limit: a select pays for each channel
+	if a.wait != 0 {
+		limit := time.Until(a.deadline)
+		if a.wait < 0 {
+			limit += answerWay
+		}
+		a.timer.Reset(limit)
+		defer a.timer.Stop()
+		limitReached = a.timer.C
+	}
+	for {
+		select {
+		case <-a.done:
+		case <-ctx.Done():
+			c.mu.Lock()
+			a.giveUp(contextError(ctx))
+			c.mu.Unlock()
+			<-a.done
+		case <-limitReached:
+			c.mu.Lock()
+			more := a.limitReached(time.Now())
+			c.mu.Unlock()
+			if more > 0 {
+				a.timer.Reset(more)
+				continue
+			}
+			<-a.done
+		}
+		return a.lock, a.err
+	}
 }
 
 // left is what is left of the caller's wait, as it is sent to a server. ok is

@@ -21,9 +21,10 @@ type Locks struct {
 	cancel context.CancelCauseFunc
 }
 
-// AcquireAll acquires 1 to 1,000 keys, all or none. It takes them one after the
-// other, ascending by their bytes, as the clients of all languages do: two such
-// calls can't deadlock, in whatever order they name their keys. Duplicates count once.
+// AcquireAll acquires 1 to 1,000 keys, all or none. Keys that are free cost one round trip
+// together. For others it waits one after the other, ascending by their bytes, and holds no later
+// key meanwhile, as the clients of all languages do: two such calls can't deadlock, in whatever
+// order they name their keys. Duplicates count once.
 //
 // [Wait] is for all keys together; the other options are for each. While the call
 // waits, it renews the keys that it has. Afterwards it does so only with [Renewed].
@@ -41,29 +42,31 @@ func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireO
 			return nil, &Error{Op: "acquire", Key: key, Outcome: DidNotHappen, Err: ErrBadKey}
 		}
 	}
-	ls := &Locks{c: c}
+	if err := p.check(); err != nil {
+		return nil, &Error{Op: "acquire", Key: keys[0], Outcome: DidNotHappen, Err: err}
+	}
+	ls := &Locks{c: c, all: make([]*Lock, 0, len(keys))}
 	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
 	waiting, stop := withEndOf(ctx, ls.ctx)
 	defer stop()
-	var err error
-	for deadline := time.Now().Add(p.wait); err == nil && len(ls.all) < len(keys); {
-		var l *Lock
-		if l, err = c.acquire(waiting, keys[len(ls.all)], p); err != nil {
-			break
-		}
-		ls.all = append(ls.all, l)
-		context.AfterFunc(l.Context(), func() { ls.cancel(context.Cause(l.Context())) })
-		if !p.renew && len(ls.all) < len(keys) {
-			go l.Renew(waiting)
-		}
-		if p.wait > 0 {
+	began, renew := time.Now(), p.renew
+	p.renew = false // add does
+	deadline := began.Add(p.wait)
+	asked, err := ls.try(waiting, keys, p, began)
+	for err == nil && len(ls.all) < len(keys) {
+		if p.wait > 0 && asked {
 			if p.wait = time.Until(deadline); p.wait < time.Millisecond {
 				p.wait = protocol.NoQueue
 			}
 		}
+		var l *Lock
+		if l, err = c.acquire(waiting, keys[len(ls.all)], p); err == nil {
+			ls.add(l)
+		}
+		asked = true
 	}
 	for _, l := range ls.all {
-		if cause := context.Cause(l.Context()); cause != nil {
+		if cause := l.ended(); cause != nil {
 			err = &Error{Op: "acquire", Key: l.key, Outcome: MayHaveHappened, Err: cause}
 		}
 	}
@@ -71,7 +74,49 @@ func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireO
 		_ = ls.Release(ctx) // what can't be delivered stays owed
 		return nil, err
 	}
+	for _, l := range ls.all {
+		if !renew {
+			l.stopRenewal()
+			l.Context() // its timer ends the context of the set
+		}
+	}
 	return ls, nil
+}
+
+func (ls *Locks) add(l *Lock) {
+	ls.all = append(ls.all, l)
+	l.attach(ls.cancel)
+}
+
+// try asks for all keys at once, if it can, and adds those before the first that is not granted.
+func (ls *Locks) try(ctx context.Context, keys []string, p params, now time.Time) (asked bool, err error) {
+	c := ls.c
+	if ctx.Err() != nil {
+		return false, nil // the first acquire reports it
+	}
+	t := c.tryAll(keys, p, now)
+	if t == nil {
+		return false, nil
+	}
+	for i, a := range t.all {
+		l, err := a.await(ctx)
+		if err == nil {
+			ls.add(l)
+		}
+		if err != nil || a.tries == nil {
+			c.mu.Lock()
+			t.keepOnly(i+1, time.Now())
+			c.mu.Unlock()
+			if a.mayGetLater(err) {
+				err = nil
+			}
+			return true, err
+		}
+	}
+	for _, a := range t.all {
+		c.calls.putAcquire(a)
+	}
+	return true, nil
 }
 
 // DoAll is [Client.Do] for the keys of an [Client.AcquireAll]. The context that fn

@@ -59,6 +59,9 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 	}
 	r := c.free.request()
 	r.op, r.key, r.owner, r.deadline = opA, a.key, a, a.deadline
+	if a.tries != nil {
+		wait, r.deadline = protocol.NoQueue, now
+	}
 	if n.resume {
 		if a.clashesOn(n) || a.wouldOvertake() {
 			c.cancelNonce(a, n, now)

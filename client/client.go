@@ -223,9 +223,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	if ctx.Err() != nil {
 		return refuse(contextError(ctx))
 	}
-	a := c.calls.acquire(c)
-	a.key, a.params = key, p
-	a.lease = p.lease.Truncate(time.Millisecond)
+	a := c.newAcquire(key, p)
 	now := time.Now()
 	c.lockToWrite()
 	if c.closed {
@@ -236,42 +234,12 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 		c.unlockAndWrite()
 		return refuse(ErrTooManyCalls)
 	}
-	limit := c.begin(a, now)
+	c.begin(a, now)
+	c.route(a, now)
 	c.unlockAndWrite()
-
-	var limitReached <-chan time.Time // nil without a limit: a select pays for each channel
-	if limit >= 0 {
-		a.timer.Reset(limit)
-		limitReached = a.timer.C
-	}
-	for {
-		select {
-		case <-a.done:
-		case <-ctx.Done():
-			c.mu.Lock()
-			a.giveUp(contextError(ctx))
-			c.mu.Unlock()
-			<-a.done
-		case <-limitReached:
-			c.mu.Lock()
-			more := a.limitReached(time.Now())
-			c.mu.Unlock()
-			if more > 0 {
-				a.timer.Reset(more)
-				continue
-			}
-			<-a.done
-		}
-		if limit >= 0 {
-			a.timer.Stop()
-		}
-		lock, err := a.lock, a.err
-		c.calls.putAcquire(a)
-		if err != nil {
-			return nil, err
-		}
-		return lock, nil
-	}
+	lock, err := a.await(ctx)
+	c.calls.putAcquire(a)
+	return lock, err
 }
 
 // Close ends every pending call with [ErrClosed], closes every connection and

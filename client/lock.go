@@ -129,6 +129,14 @@ func (l *Lock) check(now time.Time) {
 	}
 }
 
+// ended returns why the lock is not held any more, or nil. It locks Client.mu itself.
+func (l *Lock) ended() error {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	l.check(time.Now())
+	return l.cause
+}
+
 // withRefusal adds to err that the account may not renew the lease, if a server has said so.
 func (l *Lock) withRefusal(err error) error {
 	if l.forbidden == nil {

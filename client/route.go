@@ -34,6 +34,9 @@ type search struct {
 func (c *Client) route(a *acquire, now time.Time) {
 	isNew := a.state == acquireNew
 	a.state = acquireNew
+	if a.tries != nil && !a.tries.goesOn(a, now) {
+		return
+	}
 	if a.speaksAgain() {
 		c.nudge(a.younger, now)
 		return
