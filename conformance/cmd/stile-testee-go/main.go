@@ -39,6 +39,10 @@ type request struct {
 	Count      int      `json:"count"`
 	PeriodMS   int64    `json:"period_ms"`
 	Fail       bool     `json:"fail"`
+
+	FastRelease bool `json:"fast_release"`
+	Exit        bool `json:"exit"`
+	Again       bool `json:"again"`
 }
 
 type reply map[string]any
@@ -46,12 +50,13 @@ type reply map[string]any
 // testee has the client and, by the id of the request that made them, the
 // calls under way and the locks.
 type testee struct {
-	mu    sync.Mutex
-	out   *json.Encoder
-	c     *client.Client
-	calls map[int]context.CancelFunc
-	locks map[int]*client.Lock
-	sets  map[int]*client.Locks
+	mu     sync.Mutex
+	out    *json.Encoder
+	c      *client.Client
+	calls  map[int]context.CancelFunc
+	locks  map[int]*client.Lock
+	sets   map[int]*client.Locks
+	blocks map[int]chan request // gets the leave
 }
 
 // version is that of this program's module, which is released together with the client.
@@ -65,10 +70,10 @@ func version() string {
 func main() { run(os.Stdin, os.Stdout) }
 
 func run(stdin io.Reader, stdout io.Writer) {
-	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}, sets: map[int]*client.Locks{}}
+	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}, sets: map[int]*client.Locks{}, blocks: map[int]chan request{}}
 	t.write(reply{
 		"stile_testee": 1, "client": "stile-go", "version": version(),
-		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits"},
+		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fast_release"},
 	})
 	in := bufio.NewScanner(stdin)
 	in.Buffer(nil, 1<<20)
@@ -85,9 +90,9 @@ func run(stdin io.Reader, stdout io.Writer) {
 		t.calls[r.ID] = cancel
 		t.mu.Unlock()
 		go func() {
-			answer := t.do(ctx, r)
-			answer["id"] = r.ID
-			t.write(answer)
+			if answer := t.do(ctx, r); answer != nil {
+				t.reply(r, answer)
+			}
 		}()
 	}
 	if t.c != nil { // end of input: finish and exit
@@ -102,6 +107,12 @@ func (t *testee) write(v reply) {
 	t.out.Encode(v)
 }
 
+func (t *testee) reply(r request, answer reply) {
+	answer["id"] = r.ID
+	t.write(answer)
+}
+
+// do carries a command out, and returns its reply; nil if a block writes that.
 func (t *testee) do(ctx context.Context, r request) reply {
 	t.mu.Lock()
 	c, lock, set, cancel := t.c, t.locks[r.Lock], t.sets[r.Lock], t.calls[r.Call]
@@ -114,6 +125,11 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		return reply{"failed": "value: " + err.Error()}
 	}
 	opts := []client.AcquireOption{client.Wait(ms(r.WaitMS)), client.Lease(ms(r.LeaseMS)), client.Value(string(value))}
+	if r.Share != nil && *r.Share == 0 {
+		opts = append(opts, client.Shared())
+	} else if r.Share != nil {
+		opts = append(opts, client.Share(*r.Share))
+	}
 	switch r.Do {
 	case "dial":
 		var opts []client.Option
@@ -122,6 +138,9 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		}
 		if r.OnlyListed {
 			opts = append(opts, client.OnlyListed())
+		}
+		if r.FastRelease {
+			opts = append(opts, client.FastRelease())
 		}
 		if r.Secret != "" {
 			opts = append(opts, client.Secret(r.Secret))
@@ -135,24 +154,11 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		t.mu.Unlock()
 		return reply{"ok": true}
 	case "acquire":
-		if r.Share != nil && *r.Share == 0 {
-			opts = append(opts, client.Shared())
-		} else if r.Share != nil {
-			opts = append(opts, client.Share(*r.Share))
-		}
-		lock, err := c.Acquire(ctx, r.Key, opts...)
-		if err != nil {
-			return failed(err)
-		}
-		t.mu.Lock()
-		t.locks[r.ID] = lock
-		t.mu.Unlock()
-		context.AfterFunc(lock.Context(), func() {
-			if errors.Is(context.Cause(lock.Context()), client.ErrLeaseLost) {
-				t.write(reply{"event": "lost", "lock": r.ID})
-			}
-		})
-		return reply{"ok": true, "token": strconv.FormatUint(lock.Token(), 10), "expires_in_ms": left(lock)}
+		return t.acquire(ctx, c, r, opts...)
+	case "enter":
+		return t.enter(ctx, c, r, opts)
+	case "leave":
+		return t.leave(r)
 	case "acquire_all":
 		set, err := c.AcquireAll(ctx, r.Keys, opts...)
 		t.mu.Lock()
@@ -215,6 +221,27 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		return reply{"ok": true, "held": lock.Context().Err() == nil, "expires_in_ms": left(lock)}
 	}
 	return reply{"unsupported": r.Do}
+}
+
+func (t *testee) acquire(ctx context.Context, c *client.Client, r request, opts ...client.AcquireOption) reply {
+	lock, err := c.Acquire(ctx, r.Key, opts...)
+	if err != nil {
+		return failed(err)
+	}
+	return t.granted(r, lock)
+}
+
+// granted remembers a lock, and reports its loss.
+func (t *testee) granted(r request, lock *client.Lock) reply {
+	t.mu.Lock()
+	t.locks[r.ID] = lock
+	t.mu.Unlock()
+	context.AfterFunc(lock.Context(), func() {
+		if errors.Is(context.Cause(lock.Context()), client.ErrLeaseLost) {
+			t.write(reply{"event": "lost", "lock": r.ID})
+		}
+	})
+	return reply{"ok": true, "token": strconv.FormatUint(lock.Token(), 10), "expires_in_ms": left(lock)}
 }
 
 func or(r reply, err error) reply {

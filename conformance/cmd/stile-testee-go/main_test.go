@@ -35,7 +35,7 @@ func TestUnknownReferences(t *testing.T) {
 		return got
 	}
 	for _, when := range []string{"before", "after"} {
-		for _, do := range []string{"acquire", "release", "keep", "lock", "cancel"} {
+		for _, do := range []string{"acquire", "release", "keep", "lock", "cancel", "leave"} {
 			if do == "acquire" && when == "after" {
 				continue
 			}
