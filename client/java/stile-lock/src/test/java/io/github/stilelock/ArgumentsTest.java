@@ -31,7 +31,18 @@ class ArgumentsTest {
 
   @ParameterizedTest
   @ValueSource(
-      strings = {"", ",", "lock1", "lock1:0", "lock1:65536", "::1:1", "tcp://lock1:1", "a:1 b:1"})
+      strings = {
+        "",
+        ",",
+        "5625",
+        "lock1:",
+        "lock1:0",
+        "lock1:65536",
+        "[::1",
+        "::g",
+        "tcp://lock1:1",
+        "a:1 b:1"
+      })
   void invalidAddress(String addresses) {
     assertThatThrownBy(() -> Stile.builder(addresses))
         .isInstanceOf(IllegalArgumentException.class)

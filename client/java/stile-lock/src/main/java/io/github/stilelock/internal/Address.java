@@ -9,6 +9,7 @@ import org.jspecify.annotations.Nullable;
 /** The address of a server: SPEC.md 2.7. Different spellings of one address are equal. */
 public final class Address {
   private static final int MAX_LENGTH = 261;
+  private static final String DEFAULT_PORT = ":5625";
 
   final String host;
   final int port;
@@ -23,14 +24,27 @@ public final class Address {
     this.canonicalHost = name.endsWith(".") ? name.substring(0, name.length() - 1) : name;
   }
 
-  /** Parses an address that a user gave. */
+  /** Parses an address that a user gave, who may leave out the port. */
   public static Address parse(String text) {
-    Address address = fromWire(Wire.encode(text));
+    Address address = fromWire(Wire.encode(withPort(text)));
     if (address == null || address.port == 0) {
       throw new IllegalArgumentException(
-          "invalid address \"" + text + "\": write host:port or [v6]:port, like 10.0.0.1:5625");
+          "invalid address \""
+              + text
+              + "\": write host, host:port or [v6]:port, like 10.0.0.1:5625");
     }
     return address;
+  }
+
+  private static String withPort(String text) {
+    if (text.startsWith("[")) {
+      return text.endsWith("]") ? text + DEFAULT_PORT : text;
+    }
+    if (text.indexOf(':') != text.lastIndexOf(':')) {
+      return "[" + text + "]" + DEFAULT_PORT;
+    }
+    // A number is a port without its host, although the JDK would take it for an IP address.
+    return text.contains(":") || Wire.isDigits(text, MAX_LENGTH) ? text : text + DEFAULT_PORT;
   }
 
   static Address of(InetSocketAddress peer) {
