@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Acquire;
+import io.github.stilelock.internal.Dialer;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Grant;
@@ -15,14 +16,15 @@ import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Collection;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.TreeMap;
+import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
-import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -49,22 +51,30 @@ import org.jspecify.annotations.Nullable;
 public final class Stile implements AutoCloseable {
   private static final int MAX_KEYS = 1000;
 
-  private final Supplier<Driver> drivers;
+  private final Setup setup;
+  private final @Nullable Hook hook;
   private final Driver driver;
   private final CountDownLatch closed = new CountDownLatch(1);
   private final ThreadLocal<Map<String, LockView.Hold>> holds =
       ThreadLocal.withInitial(HashMap::new);
 
-  Stile(Supplier<Driver> drivers) {
-    this.drivers = drivers;
-    this.driver = drivers.get();
+  Stile(Setup setup) {
+    this.setup = setup;
+    this.hook = setup.onEvent() == null ? null : new Hook(setup.onEvent(), setup.logger());
+    this.driver =
+        Driver.start(
+            setup.settings(),
+            new Dialer(setup.secret(), setup.tls()),
+            setup.logger(),
+            hook == null ? null : hook::reconnected);
   }
 
   /**
    * Creates a client with the default settings, and waits up to 3 seconds for its first connection.
    * Servers that are down are no error: the client keeps dialling them in the background.
    *
-   * @param addresses {@code host:port} of each server, separated by commas
+   * @param addresses {@code host:port} of each server, separated by commas; a host without a port
+   *     means 5625
    * @throws IllegalArgumentException if an address is malformed
    */
   public static Stile connect(String addresses) {
@@ -74,6 +84,36 @@ public final class Stile implements AutoCloseable {
   /** Returns a builder for a client with a secret, TLS or other settings. See {@link #connect}. */
   public static StileBuilder builder(String addresses) {
     return new StileBuilder(addresses);
+  }
+
+  /**
+   * Returns a builder with the settings that the command {@code stile} reads from the environment.
+   * What you then set on the builder wins.
+   *
+   * <ul>
+   *   <li>{@code STILE_ADDRS}: the servers; 127.0.0.1:5625 if it is unset or empty
+   *   <li>{@code STILE_SECRET_FILE}: the file with the secret
+   *   <li>{@code STILE_TLS}: {@code true} for TLS with the JVM's authorities
+   *   <li>{@code STILE_TLS_CA}, {@code STILE_TLS_CERT}, {@code STILE_TLS_KEY}: PEM files, which
+   *       imply TLS
+   *   <li>{@code STILE_NAME}: see {@link StileBuilder#name}
+   *   <li>{@code STILE_RETRY_FOR}, like {@code 1m30s}: see {@link StileBuilder#retryFor}
+   * </ul>
+   *
+   * <p>The files are read again for each connection. While one is invalid, the client logs that and
+   * uses its previous content.
+   *
+   * @throws IllegalArgumentException if a variable is blank or invalid, or its file is; also for
+   *     {@code STILE_SECRET}, and for {@code STILE_ADDR} or {@code STILE_ADDRESS} without {@code
+   *     STILE_ADDRS}. Other variables are ignored.
+   */
+  public static StileBuilder fromEnv() {
+    return fromEnv(System.getenv());
+  }
+
+  /** Like {@link #fromEnv()}, with these variables. */
+  public static StileBuilder fromEnv(Map<String, String> variables) {
+    return Environment.read(variables);
   }
 
   /**
@@ -113,8 +153,33 @@ public final class Stile implements AutoCloseable {
   }
 
   private StileLock acquire(String key, Terms terms) throws InterruptedException {
-    checkInterrupt();
-    return new StileLock(driver, await(driver.acquire(terms)), key, terms.share());
+    long start = startOfWait();
+    try {
+      checkInterrupt();
+      return handOut(await(driver.acquire(terms)), key, terms.share(), start);
+    } catch (InterruptedException | RuntimeException e) {
+      reportFailure(key, start, e);
+      throw e;
+    }
+  }
+
+  /** Only a hook needs the clock. */
+  private long startOfWait() {
+    return hook == null ? 0 : driver.now();
+  }
+
+  private StileLock handOut(Grant grant, String key, int share, long start) {
+    var lock = new StileLock(driver, grant, key, share);
+    if (hook != null) {
+      lock.reportTo(hook, driver.now() - start);
+    }
+    return lock;
+  }
+
+  private void reportFailure(String key, long start, Exception error) {
+    if (hook != null) {
+      hook.failed(key, driver.now() - start, error);
+    }
   }
 
   private <T> T await(Seeker<T> call) throws InterruptedException {
@@ -127,8 +192,15 @@ public final class Stile implements AutoCloseable {
   }
 
   StileLock acquireUninterruptibly(String key, LockOptions options) {
-    Grant grant = Futures.getUninterruptibly(driver.acquire(options.terms(key)).result());
-    return new StileLock(driver, grant, key, options.share());
+    Terms terms = options.terms(key);
+    long start = startOfWait();
+    try {
+      Grant grant = Futures.getUninterruptibly(driver.acquire(terms).result());
+      return handOut(grant, key, terms.share(), start);
+    } catch (RuntimeException e) {
+      reportFailure(key, start, e);
+      throw e;
+    }
   }
 
   static void checkInterrupt() throws InterruptedException {
@@ -145,6 +217,7 @@ public final class Stile implements AutoCloseable {
    * orTimeout} does, leaves the queue. Cancelling a dependent stage does not.
    */
   public CompletableFuture<StileLock> acquireAsync(String key, LockOptions options) {
+    long start = startOfWait();
     Acquire call = driver.acquire(options.terms(key));
     var future = new CompletableFuture<StileLock>();
     future.whenComplete(
@@ -156,9 +229,13 @@ public final class Stile implements AutoCloseable {
     BiConsumer<Grant, @Nullable Throwable> deliver =
         (grant, error) -> {
           if (error != null) {
+            reportFailure(key, start, (Exception) error);
             future.completeExceptionally(error);
-          } else if (!future.complete(new StileLock(driver, grant, key, options.share()))) {
-            driver.abandon(call);
+            return;
+          }
+          StileLock lock = handOut(grant, key, options.share(), start);
+          if (!future.complete(lock)) {
+            lock.startRelease();
           }
         };
     call.result()
@@ -166,6 +243,10 @@ public final class Stile implements AutoCloseable {
             (grant, error) -> {
               if (future.isDone()) {
                 driver.abandon(call);
+                if (hook != null) {
+                  var cancel = new CancellationException("the caller gave up");
+                  hook.failedInBackground(key, driver.now() - start, cancel);
+                }
               } else {
                 driver.workers().execute(() -> deliver.accept(grant, error));
               }
@@ -231,8 +312,14 @@ public final class Stile implements AutoCloseable {
     if (token == 0) {
       throw new IllegalArgumentException("token is 0: no grant has that token");
     }
-    checkInterrupt();
-    return new StileLock(driver, await(driver.resume(terms, token)), key, terms.share());
+    long start = startOfWait();
+    try {
+      checkInterrupt();
+      return handOut(await(driver.resume(terms, token)), key, terms.share(), start);
+    } catch (InterruptedException | RuntimeException e) {
+      reportFailure(key, start, e);
+      throw e;
+    }
   }
 
   /** Calls {@link #callLocked(String, LockOptions, LockedCallable)} with the default options. */
@@ -388,12 +475,23 @@ public final class Stile implements AutoCloseable {
     requireNonNull(work, "work");
     options.checkLimitsHolders("once");
     Once once = driver.once(options.terms(key), every.period, new RealTime(closed));
-    checkInterrupt();
-    OnceResult notHere = once.claim();
+    long start = startOfWait();
+    OnceResult notHere;
+    try {
+      checkInterrupt();
+      notHere = once.claim();
+    } catch (InterruptedException | RuntimeException e) {
+      reportFailure(key, start, e);
+      throw e;
+    }
     if (notHere != null) {
+      if (hook != null) {
+        reportFailure(
+            key, start, new NotGrantedException("not run here: " + notHere, false, false));
+      }
       return notHere;
     }
-    new StileLock(driver, once.grant(), key, options.share())
+    handOut(once.grant(), key, options.share(), start)
         .<E>runAndClose(
             lock -> {
               once.checkMaximum();
@@ -444,10 +542,11 @@ public final class Stile implements AutoCloseable {
     if (byBytes.isEmpty() || byBytes.size() > MAX_KEYS) {
       throw new IllegalArgumentException(byBytes.size() + " keys: give 1 to " + MAX_KEYS);
     }
+    List<String> ordered = List.copyOf(byBytes.values());
     long start = driver.now();
     var group = new LockGroup();
     try {
-      for (String key : byBytes.values()) {
+      for (String key : ordered) {
         Terms terms = options.renewedTerms(key);
         if (terms.waitMillis() > 0 && !group.locks().isEmpty()) {
           long left = terms.waitMillis() - since(start).toMillis();
@@ -462,7 +561,13 @@ public final class Stile implements AutoCloseable {
     } catch (InterruptedException | RuntimeException e) {
       try (group) {
         throw e;
+      } finally {
+        reportFailure(ordered.get(group.locks().size()), start, e);
       }
+    }
+    if (hook != null) {
+      long waited = driver.now() - start;
+      group.locks().values().forEach(lock -> lock.reportTo(hook, waited));
     }
     if (!options.renews()) {
       group.locks().values().forEach(StileLock::stopRenewing);
@@ -516,7 +621,15 @@ public final class Stile implements AutoCloseable {
    * closed.
    */
   public Stile newClient() {
-    return new Stile(drivers);
+    return new Stile(setup);
+  }
+
+  /**
+   * Returns whether the client has a connection to a server that answers. This asks no server, so
+   * it cannot tell whether one of them is active: {@link #holder} does that.
+   */
+  public boolean isConnected() {
+    return driver.isConnected();
   }
 
   /** Returns whether {@link #close} was called. */
@@ -534,5 +647,8 @@ public final class Stile implements AutoCloseable {
   public void close() {
     closed.countDown();
     driver.close();
+    if (hook != null) {
+      hook.close();
+    }
   }
 }

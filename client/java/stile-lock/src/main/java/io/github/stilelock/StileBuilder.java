@@ -3,8 +3,6 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Address;
-import io.github.stilelock.internal.Dialer;
-import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Settings;
 import io.github.stilelock.internal.Wire;
 import java.io.IOException;
@@ -12,16 +10,17 @@ import java.io.UncheckedIOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.security.GeneralSecurityException;
-import java.security.KeyStore;
 import java.security.NoSuchAlgorithmException;
-import java.security.cert.Certificate;
 import java.security.cert.CertificateFactory;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
+import java.util.function.Consumer;
+import java.util.function.Function;
 import java.util.function.Supplier;
+import javax.net.ssl.KeyManager;
 import javax.net.ssl.SSLContext;
-import javax.net.ssl.TrustManagerFactory;
+import javax.net.ssl.TrustManager;
 import org.jspecify.annotations.Nullable;
 
 /** The settings of a client. {@link Stile#builder} creates it. It is not thread-safe. */
@@ -31,8 +30,11 @@ public final class StileBuilder {
   private Duration connectTimeout = Duration.ofSeconds(1);
   private boolean onlyListed;
   private @Nullable Duration retryFor;
-  private @Nullable Supplier<String> secret;
+  private @Nullable Function<System.Logger, String> secret;
   private @Nullable Supplier<SSLContext> tls;
+  private @Nullable Function<System.Logger, TrustManager[]> trust;
+  private @Nullable Function<System.Logger, KeyManager[]> identity;
+  private @Nullable Consumer<StileEvent> onEvent;
   private System.@Nullable Logger logger;
 
   StileBuilder(String addresses) {
@@ -70,7 +72,7 @@ public final class StileBuilder {
    */
   public StileBuilder secret(Supplier<String> secret) {
     requireNonNull(secret, "secret");
-    this.secret = () -> Wire.secret(secret.get());
+    this.secret = log -> Wire.secret(secret.get());
     return this;
   }
 
@@ -84,8 +86,12 @@ public final class StileBuilder {
    */
   public StileBuilder secretFile(Path file) {
     SecretFile.read(file);
-    this.secret = () -> SecretFile.read(file);
+    this.secret = log -> SecretFile.read(file);
     return this;
+  }
+
+  void reloadedSecret(Path file) {
+    secret = new Reloaded<>(() -> SecretFile.read(file), file);
   }
 
   /** Uses TLS with the JVM's default trust store and key store. */
@@ -104,24 +110,39 @@ public final class StileBuilder {
    */
   public StileBuilder tls(Path authorities) {
     try (var pem = Files.newInputStream(authorities)) {
-      KeyStore store = KeyStore.getInstance(KeyStore.getDefaultType());
-      store.load(null, null);
-      for (Certificate authority :
-          CertificateFactory.getInstance("X.509").generateCertificates(pem)) {
-        store.setCertificateEntry("authority-" + store.size(), authority);
-      }
-      if (store.size() == 0) {
+      var certificates = CertificateFactory.getInstance("X.509").generateCertificates(pem);
+      if (certificates.isEmpty()) {
         throw new IllegalArgumentException(authorities + " has no certificate");
       }
-      var trust = TrustManagerFactory.getInstance(TrustManagerFactory.getDefaultAlgorithm());
-      trust.init(store);
-      SSLContext context = SSLContext.getInstance("TLS");
-      context.init(null, trust.getTrustManagers(), null);
-      return tls(context);
+      TrustManager[] managers = Pem.trust(certificates);
+      trust = log -> managers;
+      tls = null;
+      return this;
     } catch (IOException | GeneralSecurityException e) {
       throw new IllegalArgumentException(
           "cannot read certificates from " + authorities + ": " + e, e);
     }
+  }
+
+  void reloadedAuthorities(Path file) {
+    trust = new Reloaded<>(() -> Pem.authorities(file), file);
+    tls = null;
+  }
+
+  /**
+   * Uses TLS with a client certificate from PEM files. They are read again for each connection, and
+   * while they are invalid the previous certificate stays in force. The key is not encrypted, and
+   * is in PKCS #8, PKCS #1 or SEC 1.
+   *
+   * <p>The client trusts the authorities of {@link #tls(Path)}, or else those of the JVM. This call
+   * and the other forms of {@code tls} replace each other.
+   *
+   * @throws IllegalArgumentException if the files cannot be read now, or are no pair
+   */
+  public StileBuilder tlsCertificate(Path certificate, Path key) {
+    identity = new Reloaded<>(() -> Pem.identity(certificate, key), certificate, key);
+    tls = null;
+    return this;
   }
 
   /** Uses TLS with this context, which may have a client certificate. Host names are verified. */
@@ -136,6 +157,8 @@ public final class StileBuilder {
    */
   public StileBuilder tls(Supplier<SSLContext> context) {
     this.tls = requireNonNull(context, "context");
+    trust = null;
+    identity = null;
     return this;
   }
 
@@ -175,6 +198,19 @@ public final class StileBuilder {
     return this;
   }
 
+  /**
+   * Sets the hook for metrics and traces, which gets waits, holds, losses and reconnects. It must
+   * be thread-safe and quick. Its exceptions are logged.
+   *
+   * <p>A wait, and a hold that its holder ends, are reported on the calling thread, so that a span
+   * finds its parent. The wait of {@link Stile#acquireAsync} and all other events are reported on
+   * threads of the client.
+   */
+  public StileBuilder onEvent(Consumer<StileEvent> hook) {
+    this.onEvent = requireNonNull(hook, "hook");
+    return this;
+  }
+
   /** Creates the client, as {@link Stile#connect} does. */
   public Stile connect() {
     var settings =
@@ -186,7 +222,32 @@ public final class StileBuilder {
             connectTimeout);
     System.Logger log = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
     var secrets = secret; // The builder may change afterwards.
-    var contexts = tls;
-    return new Stile(() -> Driver.start(settings, new Dialer(secrets, contexts), log));
+    return new Stile(
+        new Setup(
+            settings,
+            secrets == null ? null : () -> secrets.apply(log),
+            contexts(log),
+            log,
+            onEvent));
+  }
+
+  private @Nullable Supplier<SSLContext> contexts(System.Logger log) {
+    var authorities = trust;
+    var keys = identity;
+    if (authorities == null && keys == null) {
+      return tls;
+    }
+    return () -> {
+      try {
+        SSLContext context = SSLContext.getInstance("TLS");
+        context.init(
+            keys == null ? null : keys.apply(log),
+            authorities == null ? null : authorities.apply(log),
+            null);
+        return context;
+      } catch (GeneralSecurityException e) {
+        throw new IllegalStateException("cannot create an SSLContext: " + e, e);
+      }
+    };
   }
 }

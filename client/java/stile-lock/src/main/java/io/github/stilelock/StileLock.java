@@ -37,12 +37,19 @@ public final class StileLock implements AutoCloseable {
   private final boolean shared;
   private final AtomicBoolean released = new AtomicBoolean();
 
+  /** Set before the program gets the lock, if the client has a hook. */
+  private Hook.@Nullable Hold hold;
+
   StileLock(Driver driver, Grant grant, String key, int share) {
     this.driver = driver;
     this.grant = grant;
     this.key = key;
     this.shared = share != 1;
     grant.renewWhileReachable(new WeakReference<>(this));
+  }
+
+  void reportTo(Hook hook, long waitedNanos) {
+    hold = hook.granted(key, grant, waitedNanos);
   }
 
   /** Returns the key. */
@@ -169,7 +176,7 @@ public final class StileLock implements AutoCloseable {
   }
 
   private void end(Supplier<CompletableFuture<@Nullable Void>> call, Duration timeout) {
-    if (!released.getAndSet(true) && !Futures.awaitUninterruptibly(call.get(), timeout)) {
+    if (!released.getAndSet(true) && !Futures.awaitUninterruptibly(endHold(call), timeout)) {
       throw new UndeliveredException(
           "release of %s: no server confirmed it within %d seconds"
               .formatted(grant, timeout.toSeconds()));
@@ -215,14 +222,19 @@ public final class StileLock implements AutoCloseable {
     if (released.getAndSet(true)) {
       throw new IllegalStateException(grant + " was released or detached before");
     }
-    Futures.getUninterruptibly(driver.detach(grant));
+    Futures.getUninterruptibly(endHold(() -> driver.detach(grant)));
     return token();
   }
 
   CompletableFuture<@Nullable Void> startRelease() {
     return released.getAndSet(true)
         ? CompletableFuture.completedFuture(null)
-        : driver.release(grant);
+        : endHold(() -> driver.release(grant));
+  }
+
+  private CompletableFuture<@Nullable Void> endHold(
+      Supplier<CompletableFuture<@Nullable Void>> call) {
+    return hold == null ? call.get() : hold.end(call, driver.now());
   }
 
   void checkHeldBeforeWork() {

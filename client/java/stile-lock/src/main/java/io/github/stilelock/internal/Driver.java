@@ -22,6 +22,7 @@ import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
 import java.util.function.LongConsumer;
+import java.util.function.ObjLongConsumer;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -32,8 +33,9 @@ import org.jspecify.annotations.Nullable;
  * thread behind it. The futures returned here complete on the I/O thread, and must not reach users.
  */
 public final class Driver {
+  public static final int IDLE_THREAD_SECONDS = 5;
+
   private static final long CLOSE_WITHIN = SECOND;
-  private static final int IDLE_THREAD_SECONDS = 5;
   private static final int MAX_BATCH = 1024;
   private static final int MAX_LOG_BACKLOG = 1000;
 
@@ -61,6 +63,7 @@ public final class Driver {
   private final System.Logger logger;
   private final Selector selector;
   private volatile boolean idle;
+  private volatile boolean connected;
   private volatile boolean stopped;
   private volatile long wakeAt;
 
@@ -78,9 +81,14 @@ public final class Driver {
   }
 
   /** Returns when a server is connected, every address was dialled once, or after 3 seconds. */
-  public static Driver start(Settings settings, Dialer dialer, System.Logger logger) {
+  public static Driver start(
+      Settings settings,
+      Dialer dialer,
+      System.Logger logger,
+      @Nullable ObjLongConsumer<String> onReconnect) {
     try {
       var driver = new Driver(settings, dialer, logger);
+      driver.machine.onReconnect = onReconnect;
       daemon("stile-io", driver::run).start();
       driver.machine.started.join();
       return driver;
@@ -95,7 +103,7 @@ public final class Driver {
     return Base64.getUrlEncoder().encodeToString(bytes);
   }
 
-  private static Thread daemon(String name, Runnable task) {
+  public static Thread daemon(String name, Runnable task) {
     var thread = new Thread(null, task, name, 0, /* inheritThreadLocals= */ false);
     thread.setDaemon(true);
     return thread;
@@ -112,6 +120,10 @@ public final class Driver {
 
   public System.Logger logger() {
     return logger;
+  }
+
+  public boolean isConnected() {
+    return connected && !stopped;
   }
 
   /** Returns how long a call looks for an active server. */
@@ -259,6 +271,7 @@ public final class Driver {
       logWriter.execute(() -> logger.log(entry.level(), entry.message()));
     }
     idle = machine.calls.isEmpty();
+    connected = machine.rotation.isConnected();
     // The alarm is never postponed: one early wakeup costs less than a wakeup for every call.
     long before = wakeAt;
     wakeAt = Math.min(before, Math.min(machine.timers.next(), stopAt));

@@ -11,6 +11,7 @@ import java.util.Queue;
 import java.util.Random;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
+import java.util.function.ObjLongConsumer;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -57,6 +58,9 @@ final class Machine {
 
   /** The grants that are held, by token. */
   final Map<String, Grant> grants = new LinkedHashMap<>();
+
+  /** Gets the address and the outage of a connection that is back, as a completion. */
+  @Nullable ObjLongConsumer<String> onReconnect;
 
   private final Set<String> endedTokens = new LinkedHashSet<>();
   private final String noncePrefix;
@@ -107,6 +111,10 @@ final class Machine {
 
   /** A server is reachable again. The last connection of its endpoint ended at {@code lostAt}. */
   void reconnected(Connection connection, long lostAt, boolean afterFailedDials, long now) {
+    ObjLongConsumer<String> listener = onReconnect;
+    if (listener != null && lostAt >= 0) {
+      completions.add(() -> listener.accept(connection.endpoint.address.toString(), now - lostAt));
+    }
     if (afterFailedDials) {
       List.copyOf(owed).forEach(release -> release.proceed(now));
     }

@@ -51,6 +51,15 @@ final class Rotation {
     return usable;
   }
 
+  boolean isConnected() {
+    for (Endpoint endpoint : endpoints) {
+      if (endpoint.usable() != null) {
+        return true;
+      }
+    }
+    return false;
+  }
+
   /** Whether a server is connected, or every address was dialled once. */
   boolean hasStarted() {
     for (Endpoint endpoint : endpoints) {

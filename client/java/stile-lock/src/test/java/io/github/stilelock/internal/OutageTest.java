@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.OverQuotaException;
 import io.github.stilelock.UndeliveredException;
+import java.util.ArrayList;
 import java.util.concurrent.CompletableFuture;
 import java.util.function.Consumer;
 import org.junit.jupiter.api.Test;
@@ -225,5 +226,19 @@ class OutageTest {
     assertThat(World.failure(acquire.result))
         .isInstanceOf(NoConnectionException.class)
         .hasMessageContaining("has 5 connections");
+  }
+
+  @Test
+  void reconnectIsReportedWithItsOutage() {
+    var outage = new World(2);
+    var reports = new ArrayList<String>();
+    outage.machine.onReconnect =
+        (address, nanos) -> reports.add(address + " " + Math.round(nanos / 3e9) * 3);
+    outage.servers.get(1).crash();
+    outage.run(7500);
+    assertThat(reports).isEmpty();
+    outage.servers.get(1).recover();
+    outage.run(60_000);
+    assertThat(reports).containsExactly("10.0.0.2:5625 9");
   }
 }

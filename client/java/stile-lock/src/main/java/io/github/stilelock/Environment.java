@@ -1,0 +1,142 @@
+package io.github.stilelock;
+
+import java.io.UncheckedIOException;
+import java.math.BigDecimal;
+import java.math.RoundingMode;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.util.List;
+import java.util.Locale;
+import java.util.Map;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import java.util.regex.Matcher;
+import java.util.regex.Pattern;
+
+/** Reads the variables of the command {@code stile}. No error quotes a secret. */
+final class Environment {
+  private static final Pattern DURATION_PART =
+      Pattern.compile("(\\d+\\.?\\d*|\\.\\d+)(ns|[u\u00b5\u03bc]s|ms|s|m|h)");
+
+  private final Map<String, String> variables;
+
+  private Environment(Map<String, String> variables) {
+    this.variables = variables;
+  }
+
+  static StileBuilder read(Map<String, String> variables) {
+    return new Environment(variables).builder();
+  }
+
+  private StileBuilder builder() {
+    refuse("STILE_SECRET", "put the secret into a file, and set STILE_SECRET_FILE to its path");
+    String addresses = addresses();
+    StileBuilder builder = named("STILE_ADDRS", () -> new StileBuilder(addresses));
+    ifSet("STILE_NAME", builder::name);
+    ifSet("STILE_RETRY_FOR", text -> builder.retryFor(duration(text)));
+    ifSet("STILE_SECRET_FILE", file -> builder.reloadedSecret(Path.of(file)));
+    ifSet(
+        "STILE_TLS",
+        text -> {
+          if (isTrue(text)) {
+            builder.tls();
+          }
+        });
+    ifSet("STILE_TLS_CA", file -> builder.reloadedAuthorities(Path.of(file)));
+    if (variables.containsKey("STILE_TLS_CERT") || variables.containsKey("STILE_TLS_KEY")) {
+      String both = "STILE_TLS_CERT and STILE_TLS_KEY";
+      String certificate = variables.getOrDefault("STILE_TLS_CERT", "");
+      String key = variables.getOrDefault("STILE_TLS_KEY", "");
+      if (certificate.isBlank() || key.isBlank()) {
+        throw new IllegalArgumentException(both + " go together: give both a value, or unset both");
+      }
+      named(both, () -> builder.tlsCertificate(Path.of(certificate), Path.of(key)));
+    }
+    return builder;
+  }
+
+  private String addresses() {
+    String addresses = variables.getOrDefault("STILE_ADDRS", "");
+    if (!addresses.isEmpty()) {
+      return addresses;
+    }
+    for (String typo : List.of("STILE_ADDR", "STILE_ADDRESS")) {
+      refuse(typo, "rename it to STILE_ADDRS");
+    }
+    return "127.0.0.1";
+  }
+
+  private void refuse(String name, String advice) {
+    if (variables.containsKey(name)) {
+      throw new IllegalArgumentException(name + " is set, but is no setting: " + advice);
+    }
+  }
+
+  /** A blank value is an error, since a forgotten authority would send the secret in clear text. */
+  private void ifSet(String name, Consumer<String> setting) {
+    String value = variables.get(name);
+    if (value == null) {
+      return;
+    }
+    if (value.isBlank()) {
+      throw new IllegalArgumentException(name + " is set without a value: write one, or unset it");
+    }
+    named(
+        name,
+        () -> {
+          setting.accept(value);
+          return value;
+        });
+  }
+
+  private static <T> T named(String name, Supplier<T> step) {
+    try {
+      return step.get();
+    } catch (IllegalArgumentException | UncheckedIOException e) {
+      throw new IllegalArgumentException(name + ": " + e.getMessage(), e);
+    }
+  }
+
+  private static boolean isTrue(String text) {
+    return switch (text.toLowerCase(Locale.ROOT)) {
+      case "true", "1", "yes" -> true;
+      case "false", "0", "no" -> false;
+      default -> throw new IllegalArgumentException("\"" + text + "\": write true or false");
+    };
+  }
+
+  /** Parses the durations of Go, except for negative ones. */
+  static Duration duration(String text) {
+    if (text.equals("0")) {
+      return Duration.ZERO;
+    }
+    BigDecimal nanos = BigDecimal.ZERO;
+    Matcher part = DURATION_PART.matcher(text);
+    int at = text.startsWith("+") ? 1 : 0;
+    do {
+      if (!part.region(at, text.length()).lookingAt()) {
+        throw new IllegalArgumentException(
+            "\"" + text + "\" is not a duration: give a number with a unit, like 500ms or 1m30s");
+      }
+      nanos = nanos.add(new BigDecimal(part.group(1)).multiply(nanosOf(part.group(2))));
+      at = part.end();
+    } while (at < text.length());
+    try {
+      return Duration.ofNanos(nanos.setScale(0, RoundingMode.DOWN).longValueExact());
+    } catch (ArithmeticException e) {
+      throw new IllegalArgumentException("\"" + text + "\" is too long: give less", e);
+    }
+  }
+
+  private static BigDecimal nanosOf(String unit) {
+    return BigDecimal.valueOf(
+        switch (unit) {
+          case "h" -> 3_600_000_000_000L;
+          case "m" -> 60_000_000_000L;
+          case "s" -> 1_000_000_000L;
+          case "ms" -> 1_000_000L;
+          case "ns" -> 1L;
+          default -> 1_000L;
+        });
+  }
+}

@@ -1,0 +1,131 @@
+package io.github.stilelock;
+
+import io.github.stilelock.StileEvent.Kind;
+import io.github.stilelock.internal.Driver;
+import io.github.stilelock.internal.Grant;
+import java.lang.System.Logger.Level;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.ExecutorService;
+import java.util.concurrent.LinkedBlockingQueue;
+import java.util.concurrent.ThreadPoolExecutor;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
+
+/** Gives the events of one client to the user's function. A client without one has no hook. */
+final class Hook {
+  private final Consumer<StileEvent> listener;
+  private final System.Logger logger;
+
+  /** Has one thread, which keeps events in order and off the I/O thread. */
+  private final ExecutorService background =
+      new ThreadPoolExecutor(
+          0,
+          1,
+          Driver.IDLE_THREAD_SECONDS,
+          TimeUnit.SECONDS,
+          new LinkedBlockingQueue<>(),
+          task -> Driver.daemon("stile-events", task),
+          (task, closedPool) -> task.run());
+
+  Hook(Consumer<StileEvent> listener, System.Logger logger) {
+    this.listener = listener;
+    this.logger = logger;
+  }
+
+  private void emit(StileEvent event) {
+    try {
+      listener.accept(event);
+    } catch (Exception | Error e) {
+      logger.log(Level.WARNING, "the onEvent hook failed at " + event, e);
+    }
+  }
+
+  void failed(String key, long nanos, Exception error) {
+    emit(new StileEvent(Kind.WAIT, key, 0, nanos, error, null));
+  }
+
+  /** Like {@link #failed}, for a caller that may be the I/O thread. */
+  void failedInBackground(String key, long nanos, Exception error) {
+    background.execute(() -> failed(key, nanos, error));
+  }
+
+  Hold granted(String key, Grant grant, long nanos) {
+    var hold = new Hold(key, grant);
+    emit(new StileEvent(Kind.WAIT, key, grant.token(), nanos, null, null));
+    grant.lost().thenAcceptAsync(hold::lost, background);
+    return hold;
+  }
+
+  void reconnected(String address, long nanos) {
+    background.execute(() -> emit(new StileEvent(Kind.RECONNECT, null, 0, nanos, null, address)));
+  }
+
+  /** Waits a second for the last events, so that the program can still export them. */
+  void close() {
+    background.shutdown();
+    try {
+      background.awaitTermination(1, TimeUnit.SECONDS);
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+    }
+  }
+
+  /** The events of one lock. It must not keep the {@link StileLock} reachable. */
+  final class Hold {
+    private final String key;
+    private final Grant grant;
+    private final long since = System.nanoTime();
+    private final AtomicBoolean ended = new AtomicBoolean();
+    private final AtomicBoolean lossTold = new AtomicBoolean();
+
+    private Hold(String key, Grant grant) {
+      this.key = key;
+      this.grant = grant;
+    }
+
+    private void lost(String message) {
+      if (!ended.getAndSet(true)) {
+        tellLoss(new LeaseLostException(message, false));
+        tellEnd();
+      }
+    }
+
+    /** The holder gives up the lock with this call, which starts before the user's function. */
+    CompletableFuture<@Nullable Void> end(
+        Supplier<CompletableFuture<@Nullable Void>> call, long now) {
+      if (ended.getAndSet(true)) {
+        return call.get();
+      }
+      boolean held = grant.remaining(now) > 0;
+      CompletableFuture<@Nullable Void> result = call.get();
+      if (!held) {
+        tellLoss(new LeaseLostException(grant.lost().getNow(grant + " was lost"), false));
+      }
+      tellEnd();
+      result.whenComplete(
+          (none, error) -> {
+            if (error instanceof LeaseLostException loss) {
+              releaseFailed(loss);
+            }
+          });
+      return result;
+    }
+
+    void releaseFailed(Exception error) {
+      background.execute(() -> tellLoss(error));
+    }
+
+    private void tellLoss(Exception error) {
+      if (!lossTold.getAndSet(true)) {
+        emit(new StileEvent(Kind.LOSS, key, grant.token(), 0, error, null));
+      }
+    }
+
+    private void tellEnd() {
+      emit(new StileEvent(Kind.HOLD, key, grant.token(), System.nanoTime() - since, null, null));
+    }
+  }
+}

@@ -1,0 +1,46 @@
+package io.github.stilelock;
+
+import java.io.UncheckedIOException;
+import java.lang.System.Logger.Level;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.util.function.Function;
+import java.util.function.Supplier;
+import java.util.stream.Stream;
+
+/**
+ * Credentials that are read now, and again for each connection, since a program may outlive them.
+ * While a file is invalid, as in the middle of its renewal, the previous value stays in force.
+ */
+final class Reloaded<T> implements Function<System.Logger, T> {
+  private final Supplier<T> reader;
+
+  /** False for a pipe, which can be read only once. */
+  private final boolean reloads;
+
+  private volatile T value;
+  private volatile String lastWarning = "";
+
+  Reloaded(Supplier<T> reader, Path... files) {
+    this.reader = reader;
+    this.reloads = Stream.of(files).allMatch(Files::isRegularFile);
+    this.value = reader.get();
+  }
+
+  @Override
+  public T apply(System.Logger logger) {
+    try {
+      if (reloads) {
+        value = reader.get();
+        lastWarning = "";
+      }
+    } catch (IllegalArgumentException | UncheckedIOException e) {
+      String warning = e.getMessage() + "; the previous credentials stay in force";
+      if (!warning.equals(lastWarning)) {
+        lastWarning = warning;
+        logger.log(Level.WARNING, warning);
+      }
+    }
+    return value;
+  }
+}

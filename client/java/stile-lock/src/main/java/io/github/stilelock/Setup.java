@@ -1,0 +1,15 @@
+package io.github.stilelock;
+
+import io.github.stilelock.internal.Settings;
+import java.util.function.Consumer;
+import java.util.function.Supplier;
+import javax.net.ssl.SSLContext;
+import org.jspecify.annotations.Nullable;
+
+/** What a {@link StileBuilder} had when it connected, for any number of clients. */
+record Setup(
+    Settings settings,
+    @Nullable Supplier<String> secret,
+    @Nullable Supplier<SSLContext> tls,
+    System.Logger logger,
+    @Nullable Consumer<StileEvent> onEvent) {}
