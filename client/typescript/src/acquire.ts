@@ -116,6 +116,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			return;
 		}
 		const lead = earlier[0] && this.mayRepeat(earlier[0].conn) ? earlier[0] : undefined;
+		if (!lead && this.followsRelease(earlier, now)) {
+			return;
+		}
 		const chosen = lead ? this.beside(lead) : this.pick();
 		if (!chosen) {
 			this.retryOrFail(now);
@@ -147,6 +150,32 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			}
 		}
 		return false;
+	}
+
+	/**
+	 * Goes behind the client's unanswered release of the key, or waits for its answer. On another connection the acquire could
+	 * overtake it, and find the key taken (SPEC.md 13.17). Returns false if there is none to follow.
+	 */
+	private followsRelease(earlier: readonly Request[], now: number): boolean {
+		const releases = this.machine.pool.releasesOf(this.key);
+		if (releases.length === 0 || this.target) {
+			return false;
+		}
+		const { conn } = releases.reduce((a, b) => (b.sent >= a.sent ? b : a));
+		// A server with resume soon answers an abandoned acquire, because it was cancelled.
+		if (!this.mayAsk(conn) || this.fit(conn) < (conn.resumes ? HOLDS_BACK : SUITS)) {
+			return false;
+		}
+		if (!conn.hasRoom || (this.triesOnce && releases.length > 1)) {
+			for (const release of releases) {
+				release.isAwaited = true;
+			}
+			this.machine.waitingForConnection.add(this);
+		} else if (!this.awaitsBarriers(earlier, conn, now)) {
+			this.tried.add(conn);
+			this.send(conn, now);
+		}
+		return true;
 	}
 
 	/** Chooses the connection when no earlier call for the key has a request out. */

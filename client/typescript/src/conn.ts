@@ -71,6 +71,8 @@ export class Request {
 	barrier: "none" | "sent" | "passed" | "impossible" = "none";
 	/** The node may begin to serve just after it has refused this acquire, so a later one waits for a barrier. */
 	probes = false;
+	/** An acquire waits for the answer to this release. */
+	isAwaited = false;
 
 	constructor(
 		readonly conn: Conn,
@@ -94,6 +96,8 @@ export class Conn {
 	/** The bytes that wait to be written. */
 	out = "";
 	unanswered = new Set<Request>();
+	/** The last unanswered release of each key. */
+	releases = new Map<string, Request>();
 	/** The send time of the newest answered request. */
 	answeredSent = Number.NEGATIVE_INFINITY;
 	heard = false;
@@ -219,6 +223,7 @@ export class Conn {
 	copyTables(): void {
 		this.unanswered = new Set(this.unanswered);
 		this.queues = new Map(this.queues);
+		this.releases = new Map(this.releases);
 	}
 
 	/** The unanswered acquires of a key, the oldest first. */
@@ -309,6 +314,7 @@ export class Conn {
 		const left = [...this.unanswered];
 		this.unanswered.clear();
 		this.queues.clear();
+		this.releases.clear();
 		for (const request of left) {
 			request.owner?.dropped(request, reason, now);
 		}

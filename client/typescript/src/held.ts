@@ -43,6 +43,7 @@ export interface HeldHost {
 	readonly closed: boolean;
 	log(level: Level, message: string): void;
 	forget(token: string): void;
+	wake(now: number): void;
 }
 
 export type Notify = (error: StileError | undefined) => void;
@@ -307,6 +308,8 @@ export class Grant {
  * After that a release is still owed, and is resent every 3 s until the lease ends.
  */
 export class Delivery extends Call implements Owner {
+	/** Whether the next acquire of the key follows it. */
+	isFollowed: boolean;
 	private ends = 0;
 	private expires = 0;
 	private copies = 0;
@@ -327,6 +330,7 @@ export class Delivery extends Call implements Owner {
 		notify: Notify | undefined,
 	) {
 		super(machine, notify);
+		this.isFollowed = op === "R";
 	}
 
 	private get name(): string {
@@ -409,10 +413,16 @@ export class Delivery extends Call implements Owner {
 		const line = this.op === "R" ? wire.release(this.key, this.proof) : wire.cancel(this.key, this.proof);
 		const request = conn.send(this.op, this.key, line, this, now);
 		request.token = request.nonce = this.proof;
+		if (this.isFollowed) {
+			conn.releases.set(this.key, request);
+		}
 	}
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
 		this.pending--;
+		if (request.conn.releases.get(this.key) === request) {
+			request.conn.releases.delete(this.key);
+		}
 		if (this.done) {
 			this.answeredLate(request, answer, now);
 		} else if (answer.op === this.op) {
@@ -429,6 +439,9 @@ export class Delivery extends Call implements Owner {
 			this.soon(now);
 		} else {
 			this.end(refused(answer, this.name, this.copies > 1));
+		}
+		if (request.isAwaited) {
+			this.machine.wake(now);
 		}
 	}
 

@@ -136,10 +136,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		if (!this.ready) {
 			this.onReady(now);
 		}
-		this.wake(now);
+		// Releases go first, so that the acquires of their keys follow them.
 		for (const delivery of [...this.deliveries]) {
 			delivery.connected(now);
 		}
+		this.wake(now);
 		if (endpoint.isFurther) {
 			return;
 		}

@@ -1,6 +1,6 @@
 /** The client's addresses: rotation and redirects (SPEC.md 13.1, 13.4, 13.5, 13.8, 13.9). */
 import { Address } from "./address.js";
-import { type Conn, MAX_WAITING } from "./conn.js";
+import { type Conn, MAX_WAITING, type Request } from "./conn.js";
 import { Endpoint, type EndpointHost } from "./endpoint.js";
 import { Further } from "./further.js";
 import * as wire from "./wire.js";
@@ -52,6 +52,16 @@ export class Pool {
 	/** The next acquire begins behind this one. */
 	passCursor(conn: Conn): void {
 		this.cursor = (this.endpoints.findIndex((endpoint) => endpoint.conn === conn) + 1) % this.endpoints.length;
+	}
+
+	/** The unanswered releases of a key that an acquire follows, one for each connection (SPEC.md 13.17). */
+	releasesOf(key: string): Request[] {
+		const found: Request[] = [];
+		addReleases(found, this.endpoints, key);
+		for (const { endpoints } of this.furthers.values()) {
+			addReleases(found, endpoints, key);
+		}
+		return found;
 	}
 
 	/** A connection to this address that has room for a request that may wait. */
@@ -177,6 +187,15 @@ export class Pool {
 	reasons(own: ReadonlyMap<string, string> = new Map()): string {
 		const all = new Map(this.endpoints.map((endpoint) => [endpoint.address.text, endpoint.state]));
 		return [...new Map([...all, ...own])].map(([address, reason]) => `${address}: ${reason}`).join("; ");
+	}
+}
+
+function addReleases(found: Request[], endpoints: readonly Endpoint[], key: string): void {
+	for (const { conn, spare } of endpoints) {
+		const release = conn?.releases.get(key);
+		if (release?.conn.isUsable && !spare) {
+			found.push(release);
+		}
 	}
 }
 
