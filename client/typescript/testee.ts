@@ -26,6 +26,9 @@ interface Asked {
 	count: number;
 	period_ms: number;
 	fail?: boolean;
+	fast_release?: boolean;
+	exit?: boolean;
+	again?: boolean;
 }
 
 const KINDS = new Map<unknown, string>([
@@ -45,6 +48,8 @@ const collectGarbage: () => void = runInNewContext("gc");
 let client: stile.Client;
 const locks = new Map<number, stile.Lock>();
 const sets = new Map<number, stile.LockSet>();
+/** Ends a block, and returns the reply to `leave`. */
+const blocks = new Map<number, (leave: Asked) => Promise<object>>();
 const callers = new Map<number, AbortController>();
 
 function say(line: object): void {
@@ -65,6 +70,46 @@ function told(holder: stile.Holder | null): object {
 	};
 }
 
+const tokensOf = (all: stile.LockSet) => Object.fromEntries([...all.tokens].map(([key, token]) => [key, String(token)]));
+
+function granted(id: number, held: stile.Lock | stile.LockSet): object {
+	held.signal.addEventListener("abort", () => say({ event: "lost", lock: id }));
+	if ("tokens" in held) {
+		sets.set(id, held);
+		return { ok: true, tokens: tokensOf(held) };
+	}
+	locks.set(id, held);
+	return { ok: true, token: String(held.token), expires_in_ms: held.expiresInMs };
+}
+
+/** Returns the reply from inside the block. */
+function enter(asked: Asked, options: stile.AllOptions): Promise<object> {
+	return new Promise((entered, failed) => {
+		const work = (held: stile.Lock | stile.LockSet) =>
+			new Promise<Asked>((end) => {
+				blocks.set(asked.id, (leave) => {
+					end(leave);
+					return block;
+				});
+				entered(granted(asked.id, held));
+			});
+		const run = async (): Promise<object> => {
+			const leave = await (asked.keys ? client.lockAll(asked.keys, work, options) : client.lock(asked.key, work, options));
+			if (leave.exit) {
+				process.exit(0);
+			}
+			const again = { waitMs: 0, leaseMs: 30_000 };
+			if (leave.again) {
+				const tries = asked.keys ? client.acquireAll(asked.keys, again) : client.acquire(asked.key, { ...again, renew: false });
+				return granted(leave.id, await tries);
+			}
+			return { ok: true };
+		};
+		const block = run();
+		block.catch(failed);
+	});
+}
+
 async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 	const leaseMs = asked.lease_ms || undefined;
 	const waitMs = asked.wait_ms === 0 ? undefined : asked.wait_ms === -1 ? 0 : asked.wait_ms;
@@ -74,17 +119,21 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 				secret: asked.secret,
 				onlyListed: asked.only_listed,
 				retryForMs: asked.retry_for_ms,
+				fastRelease: asked.fast_release,
 				log: (level, message) => process.stderr.write(`${level}: ${message}\n`),
 			});
 			return { ok: true };
-		case "acquire": {
+		case "acquire":
+		case "enter": {
 			const share = asked.share === 0 ? { shared: true } : { share: asked.share };
 			const value = Buffer.from(asked.value ?? "", "hex");
-			const lock = await client.acquire(asked.key, { waitMs, leaseMs, signal, value, renew: asked.renew ?? false, ...share });
-			locks.set(asked.id, lock);
-			lock.signal.addEventListener("abort", () => say({ event: "lost", lock: asked.id }));
-			return { ok: true, token: String(lock.token), expires_in_ms: lock.expiresInMs };
+			const options = { waitMs, leaseMs, signal, value, ...share };
+			return asked.do === "enter"
+				? await enter(asked, options)
+				: granted(asked.id, await client.acquire(asked.key, { ...options, renew: asked.renew ?? false }));
 		}
+		case "leave":
+			return (await blocks.get(asked.lock)?.(asked)) ?? { failed: `no block of request ${asked.lock}` };
 		case "holder":
 			return { ok: true, ...told(await client.holder(asked.key, { signal })) };
 		case "watch": {
@@ -96,12 +145,8 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 			}
 			return { error: "closed", outcome: "no" };
 		}
-		case "acquire_all": {
-			const all = await client.acquireAll(asked.keys, { waitMs, leaseMs, signal });
-			sets.set(asked.id, all);
-			all.signal.addEventListener("abort", () => say({ event: "lost", lock: asked.id }));
-			return { ok: true, tokens: Object.fromEntries([...all.tokens].map(([key, token]) => [key, String(token)])) };
-		}
+		case "acquire_all":
+			return granted(asked.id, await client.acquireAll(asked.keys, { waitMs, leaseMs, signal }));
 		case "once": {
 			const job = () => asked.fail && Promise.reject(new Error("the job failed"));
 			const result = await client.runOnce(asked.key, asked.period_ms, job, { waitMs, leaseMs, signal });
@@ -180,7 +225,7 @@ say({
 	stile_testee: 1,
 	client: "stile-typescript",
 	version,
-	profiles: ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "block", "forget"],
+	profiles: ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "block", "forget", "fast_release"],
 });
 createInterface({ input: process.stdin })
 	.on("line", (line) => void reply(JSON.parse(line)))

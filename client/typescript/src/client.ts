@@ -17,7 +17,7 @@ import {
 } from "./errors.js";
 import { messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
-import { ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
+import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
 import { LockSet } from "./lockset.js";
 import { Job, type OnceResult } from "./once.js";
 import {
@@ -136,7 +136,7 @@ export class Client implements AsyncDisposable {
 			nonces: randomBytes(12).toString("base64url"),
 			random: Math.random,
 		};
-		this.#driver = new Driver(settings, options.secret, toTls(options.tls), options.log ?? defaultLog);
+		this.#driver = new Driver(settings, options.secret, toTls(options.tls), options.log ?? defaultLog, options.fastRelease ?? false);
 	}
 
 	/**
@@ -211,7 +211,8 @@ export class Client implements AsyncDisposable {
 	 * @throws what `acquire` throws, what `work` throws, and LeaseLostError if the lock was lost while `work` ran
 	 */
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
-		return await (await this.acquire(key, options)).run(work);
+		const lock = await this.acquire(key, options);
+		return await runAndRelease(this.#driver, lock, work, endBlock);
 	}
 
 	/**
@@ -256,7 +257,7 @@ export class Client implements AsyncDisposable {
 	/** Like `lock`, for the keys of `acquireAll`. */
 	async lockAll<T>(keys: readonly string[], work: (locks: LockSet) => T | Promise<T>, options: AllOptions = {}): Promise<T> {
 		const all = await this.acquireAll(keys, options);
-		return await runAndRelease(this.#driver, all, () => work(all));
+		return await runAndRelease(this.#driver, all, work, endBlock);
 	}
 
 	/**

@@ -23,6 +23,7 @@ export interface ConnHost {
 	readonly writes: Conn[];
 	readonly resets: Conn[];
 	words: number;
+	troubles: number;
 	log(level: Level, message: string): void;
 	knows(token: string): boolean;
 	wake(now: number): void;
@@ -289,6 +290,9 @@ export class Conn {
 		} else {
 			this.usedAt = now;
 		}
+		if (answer.op === "M") {
+			this.machine.troubles++;
+		}
 		request.owner?.answered(request, answer, now);
 		return "";
 	}
@@ -305,6 +309,7 @@ export class Conn {
 			return;
 		}
 		const wasLive = this.live;
+		this.machine.troubles += Number(wasLive);
 		this.live = false;
 		this.dead = true;
 		this.check.stop();
@@ -332,6 +337,7 @@ export class Conn {
 				return;
 			} else {
 				this.silent = true;
+				this.machine.troubles++;
 				for (const request of [...this.unanswered]) {
 					request.owner?.silent?.(request, now);
 				}

@@ -36,6 +36,8 @@ export class Driver {
 	private timer: NodeJS.Timeout | undefined;
 	private wakesAt = Number.POSITIVE_INFINITY;
 	private flushes = false;
+	/** Who waits for the next write of a connection. */
+	private readonly writers = new Map<Conn, (() => void)[]>();
 	/** Keeps the process alive during calls. All other timers and sockets are unref'd. */
 	private readonly alive = setInterval(() => {}, LONGEST_SLEEP).unref();
 	private isAlive = false;
@@ -48,6 +50,7 @@ export class Driver {
 		private readonly secret: Secret | undefined,
 		private readonly tls: tls.ConnectionOptions | undefined,
 		private readonly logger: Log,
+		readonly fastRelease: boolean,
 	) {
 		this.machine = new Machine(settings, monotonic());
 		this.settle();
@@ -147,9 +150,22 @@ export class Driver {
 		for (let conn = this.machine.writes.shift(); conn; conn = this.machine.writes.shift()) {
 			const socket = this.links.get(conn)?.socket;
 			if (socket?.writable) {
-				socket.write(conn.out, "latin1");
+				socket.write(conn.out, "latin1", tellWritten(socket, this.writers.get(conn)));
 			}
 			conn.out = "";
+		}
+		if (this.writers.size > 0) {
+			this.writers.clear();
+		}
+	}
+
+	/** Calls back when the kernel has the bytes that are now in `conn.out`; never if the connection fails first. */
+	whenWritten(conn: Conn, written: () => void): void {
+		const writers = this.writers.get(conn);
+		if (writers) {
+			writers.push(written);
+		} else {
+			this.writers.set(conn, [written]);
 		}
 	}
 
@@ -272,6 +288,18 @@ export class Driver {
 		link.socket.on("data", (data) => received(data.toString("latin1")));
 		return link;
 	}
+}
+
+function tellWritten(socket: net.Socket, writers: (() => void)[] | undefined): ((error?: Error | null) => void) | undefined {
+	// Node reports no error for a write that the end of the socket has cut off.
+	return (
+		writers &&
+		((error) => {
+			for (const written of error || socket.destroyed ? [] : writers) {
+				written();
+			}
+		})
+	);
 }
 
 async function lookUp(host: string): Promise<string[]> {

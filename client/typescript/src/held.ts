@@ -18,6 +18,7 @@ import * as wire from "./wire.js";
 const RESEND = 200;
 const DELIVER_FOR = 5000;
 export const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
+const FAST_RELEASE_NEEDS = 1000; // of the lease
 const MAX_NOTICE = 10_000; // the longest warning that a leader gets before its lease ends
 
 // These errors had no effect, and a retry may succeed.
@@ -41,6 +42,7 @@ export interface HeldHost {
 	readonly owed: Set<Delivery>;
 	readonly keeps: Set<Keep>;
 	readonly closed: boolean;
+	readonly troubles: number;
 	log(level: Level, message: string): void;
 	forget(token: string): void;
 	wake(now: number): void;
@@ -90,6 +92,7 @@ export class Grant {
 	// The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
 	private least = Number.POSITIVE_INFINITY;
 	private pauseUntil = 0;
+	private readonly troubles: number; // the machine's at the grant
 	/** The next renewal, or the end of the lease. */
 	private readonly timer: Timer;
 
@@ -101,6 +104,7 @@ export class Grant {
 		public leaseMs: number,
 	) {
 		this.timer = new Timer(machine.leases, (now) => this.onTimer(now));
+		this.troubles = machine.troubles;
 		machine.grants.set(token, this);
 	}
 
@@ -285,6 +289,12 @@ export class Grant {
 		}
 		this.keeps[0]?.step(now);
 		this.watch();
+	}
+
+	/** Whether a release would go straight to `conn`, and its answer can be taken for granted (SPEC.md 13.24). */
+	mayReleaseFast(now: number): boolean {
+		const isCalm = this.troubles === this.machine.troubles && this.conn.isUsable;
+		return this.held && isCalm && this.conn.hasRoom && this.expires - now >= FAST_RELEASE_NEEDS;
 	}
 
 	delivery(notify: Notify | undefined): Delivery {

@@ -139,6 +139,29 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
+	 * Releases the lock at the end of a block. With `fastRelease` it waits only for the write (SPEC.md 13.24).
+	 *
+	 * @internal
+	 */
+	endBlock(): Promise<void> {
+		if (!this.#driver.fastRelease || this.#released || !this.#grant.mayReleaseFast(monotonic())) {
+			return this.release();
+		}
+		return new Promise((resolve, reject) => {
+			let isWritten = false;
+			this.release().then(resolve, (error: StileError) => (isWritten ? this.#failedLate(error) : reject(error)));
+			this.#driver.whenWritten(this.#grant.conn, () => {
+				isWritten = true;
+				resolve();
+			});
+		});
+	}
+
+	#failedLate(error: StileError): void {
+		this.#driver.log("warn", error.message);
+	}
+
+	/**
 	 * Runs work and then releases the lock. `stop` aborts the lock's signal early.
 	 *
 	 * @internal
@@ -147,10 +170,11 @@ export class Lock implements AsyncDisposable {
 		const interrupt = () => this.#loss.interrupt(stop?.reason);
 		stop?.addEventListener("abort", interrupt);
 		try {
-			return await runAndRelease(this.#driver, this, () => {
+			const unlessStopped = () => {
 				stop?.throwIfAborted();
 				return work(this);
-			});
+			};
+			return await runAndRelease(this.#driver, this, unlessStopped, () => this.release());
 		} finally {
 			stop?.removeEventListener("abort", interrupt);
 		}
@@ -179,16 +203,27 @@ export class Lock implements AsyncDisposable {
 	 * error. To detect a lost lock, check `signal` or call `release`.
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
-		await within(RELEASE_WAIT, this.release()).catch((error: unknown) => {
+		await within(RELEASE_WAIT, this.endBlock()).catch((error: unknown) => {
 			this.#driver.log("warn", messageOf(error));
 		});
 	}
 }
 
-type Held = Pick<Lock, "held" | "signal" | "release">;
+type Held = Pick<Lock, "held" | "signal" | "release"> & { endBlock(): Promise<void> };
 
-/** The block form, for one lock or several. */
-export async function runAndRelease<T>(driver: Driver, lock: Held, work: () => T | Promise<T>): Promise<T> {
+export const endBlock = (lock: Held): Promise<void> => lock.endBlock();
+
+/**
+ * The block form, for one lock or several.
+ *
+ * @internal
+ */
+export async function runAndRelease<L extends Held, T>(
+	driver: Driver,
+	lock: L,
+	work: (lock: L) => T | Promise<T>,
+	release: (lock: L) => Promise<void>,
+): Promise<T> {
 	driver.working.add(lock);
 	driver.settle();
 	let result: T;
@@ -196,16 +231,16 @@ export async function runAndRelease<T>(driver: Driver, lock: Held, work: () => T
 		if (!lock.held) {
 			await lock.release(); // throws: the event loop was blocked since the grant
 		}
-		result = await work();
+		result = await work(lock);
 	} catch (error) {
 		// The error may end the process, so the release has to leave first.
-		await within(RELEASE_WAIT, lock.release()).catch(() => {});
+		await within(RELEASE_WAIT, release(lock)).catch(() => {});
 		throw isLoss(error, lock) ? lock.signal.reason : error;
 	} finally {
 		driver.working.delete(lock);
 		driver.settle();
 	}
-	await within(RELEASE_WAIT, lock.release());
+	await within(RELEASE_WAIT, release(lock));
 	return result;
 }
 

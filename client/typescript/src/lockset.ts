@@ -37,21 +37,31 @@ export class LockSet implements AsyncDisposable {
 	 * @throws what `Lock.release` throws, a LeaseLostError before any other. Further errors are in its `cause`
 	 */
 	release(): Promise<void> {
-		this.#released ??= Promise.allSettled(this.#locks.map((lock) => lock.release())).then((results) => {
-			const errors: Error[] = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
-			const first = errors.find((error) => error instanceof LeaseLostError) ?? errors[0];
-			if (first && errors.length > 1) {
-				first.cause = new AggregateError(errors.filter((error) => error !== first));
-			}
-			return first && Promise.reject(first);
-		});
+		this.#released ??= allReleased(this.#locks.map((lock) => lock.release()));
 		this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
 		return this.#released;
+	}
+
+	/** @internal */
+	endBlock(): Promise<void> {
+		return this.#released ?? allReleased(this.#locks.map((lock) => lock.endBlock()));
 	}
 
 	/** Releases the locks at the end of `await using`. Like that of a single lock, it never throws. */
 	async [Symbol.asyncDispose](): Promise<void> {
 		await Promise.all(this.#locks.map((lock) => lock[Symbol.asyncDispose]()));
+	}
+}
+
+async function allReleased(releases: Promise<void>[]): Promise<void> {
+	const results = await Promise.allSettled(releases);
+	const errors: Error[] = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []));
+	const first = errors.find((error) => error instanceof LeaseLostError) ?? errors[0];
+	if (first && errors.length > 1) {
+		first.cause = new AggregateError(errors.filter((error) => error !== first));
+	}
+	if (first) {
+		throw first;
 	}
 }
 

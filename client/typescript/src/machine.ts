@@ -54,6 +54,8 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	calls = 0;
 	words = 0;
 	dialsEnded = 0;
+	/** Counts lost connections, silences and redirects. */
+	troubles = 0;
 
 	searches = new Set<Search>();
 	orders = new Map<string, Order>(); // by key

@@ -30,6 +30,12 @@ export interface ConnectOptions {
 	connectTimeoutMs?: number | undefined;
 	/** Refuses redirects to servers that are not among the addresses. */
 	onlyListed?: boolean | undefined;
+	/**
+	 * The end of `lock`, `lockAll` and `await using` writes the release, but doesn't wait for its answer. A lock then costs one
+	 * round trip. The price: a lock that the server has ended is logged, not thrown, and another client's immediate try may still
+	 * find the key taken. `release()` always waits (SPEC.md 13.24).
+	 */
+	fastRelease?: boolean | undefined;
 	/** Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. */
 	log?: Log | undefined;
 }
@@ -66,7 +72,7 @@ export type HolderOptions = Pick<AcquireOptions, "signal">;
 /** `shared` says that the lock is a permit or a read lock. */
 export type ResumeOptions = Pick<AcquireOptions, "leaseMs" | "renew" | "signal" | "shared">;
 
-export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "log"];
+export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "fastRelease", "log"];
 export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared", "value"];
 
 /** Catches the typos of JavaScript callers: `{ wait: 100 }` would wait without limit. */
