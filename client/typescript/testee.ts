@@ -225,7 +225,20 @@ say({
 	stile_testee: 1,
 	client: "stile-typescript",
 	version,
-	profiles: ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "block", "forget", "fast_release"],
+	profiles: [
+		"core",
+		"keep",
+		"ping",
+		"hello",
+		"resume",
+		"share",
+		"value",
+		"secret",
+		"limits",
+		"block",
+		"forget",
+		"fast_release",
+	],
 });
 createInterface({ input: process.stdin })
 	.on("line", (line) => void reply(JSON.parse(line)))

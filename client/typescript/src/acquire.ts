@@ -1,7 +1,7 @@
 /** One acquire, from the call to its end: SPEC.md 13.6, 13.10, 13.17, and the start of the lease in 13.11. */
 
 import type { Conn, Place, Request } from "./conn.js";
-import { NotGrantedError, type StileError } from "./errors.js";
+import { NoActiveError, NotGrantedError, type StileError } from "./errors.js";
 import { Delivery, Grant, type Notify, refused } from "./held.js";
 import { type Caller, Order } from "./order.js";
 import { ANSWER_GRACE, HELD_BY_SERVER, Search, type SearchHost } from "./search.js";
@@ -33,7 +33,9 @@ const placeOf = ({ chain, order }: Request): Place => ({ chain, order });
  */
 export class Acquire extends Search<AcquireHost> implements Caller {
 	grant: Grant | undefined;
-	readonly number = ++this.machine.calls;
+	number = ++this.machine.calls;
+	/** Set for one of several tries in one write. It is sent once, on this connection, and never moves on. */
+	only: Conn | undefined;
 
 	private deadline = Number.POSITIVE_INFINITY;
 	private readonly limit = new Timer(this.machine.timers, (now) => this.onLimit(now));
@@ -107,6 +109,14 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	/** Runs while this is the oldest call for its key without a request out. */
 	private step(now: number): void {
 		this.stopWaiting();
+		if (this.only) {
+			if (this.wasSent) {
+				this.fail(new NoActiveError(`${this.name}: the server did not serve it`, this.mayHaveHappened), now);
+			} else {
+				this.send(this.only, now);
+			}
+			return;
+		}
 		if (this.machine.closed || this.returnsToSilent() || this.stopsAtTarget(now)) {
 			return;
 		}
@@ -235,7 +245,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	}
 
 	/** A plain lock is no substitute for a share. */
-	protected lacks(conn: Conn): string {
+	lacks(conn: Conn): string {
 		return this.share !== 1 && !conn.shares ? "share" : this.value && !conn.values ? "value" : "";
 	}
 
@@ -531,7 +541,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.releaseGrant(unconfirmed.token, unconfirmed.conn, now);
 		} else if (this.dangling && this.nonce) {
 			this.cancelled = true;
-			new Delivery(this.machine, "C", this.key, this.nonce, request?.conn, undefined).start(now);
+			const cancel = new Delivery(this.machine, "C", this.key, this.nonce, request?.conn, undefined);
+			cancel.isFollowed = this.only !== undefined; // the key may be granted, and the caller asks for it again
+			cancel.start(now);
 		}
 		this.finish(error, now);
 	}

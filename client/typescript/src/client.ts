@@ -32,18 +32,20 @@ import {
 	type LeadOptions,
 	type OnceOptions,
 	type ResumeOptions,
+	type Terms,
 	type TryOptions,
 	toKey,
 	toLease,
 	toMs,
-	toShare,
+	toTerms,
 	toTls,
-	toValue,
+	toWait,
 } from "./options.js";
 import type { CalendarPeriod } from "./period.js";
 import { Query } from "./query.js";
 import { RETRY_FOR, type Search } from "./search.js";
 import { checkSecret, isFileUrl } from "./secret.js";
+import { Tries } from "./tries.js";
 import * as wire from "./wire.js";
 
 const LEAD_PAUSE_MIN = 100;
@@ -136,7 +138,13 @@ export class Client implements AsyncDisposable {
 			nonces: randomBytes(12).toString("base64url"),
 			random: Math.random,
 		};
-		this.#driver = new Driver(settings, options.secret, toTls(options.tls), options.log ?? defaultLog, options.fastRelease ?? false);
+		this.#driver = new Driver(
+			settings,
+			options.secret,
+			toTls(options.tls),
+			options.log ?? defaultLog,
+			options.fastRelease ?? false,
+		);
 	}
 
 	/**
@@ -155,15 +163,26 @@ export class Client implements AsyncDisposable {
 
 	async #acquire(key: string, options: AcquireOptions, leads: boolean): Promise<Lock> {
 		checkOptions(options, ACQUIRE_OPTIONS);
-		const { waitMs, leaseMs, signal, renew = true } = options;
-		const share = toShare(options);
-		const bytes = toKey(key);
-		const wait = waitMs === undefined ? 0 : toMs(waitMs, "waitMs") || wire.NO_QUEUE;
-		const lease = toLease(leaseMs);
-		const value = toValue(options.value);
-		return await this.#call(
+		return await this.#take(key, toKey(key), toWait(options.waitMs), toTerms(options), options, leads);
+	}
+
+	/** `number` is the call's place among the calls for the key, if it has one already. */
+	#take(
+		key: string,
+		bytes: string,
+		wait: number,
+		{ leaseMs, share, value }: Terms,
+		{ signal, renew = true }: AcquireOptions,
+		leads: boolean,
+		number?: number,
+	): Promise<Lock> {
+		return this.#call(
 			signal,
-			(notify) => new Acquire(this.#driver.machine, bytes, wait, lease, notify, share, value),
+			(notify) => {
+				const call = new Acquire(this.#driver.machine, bytes, wait, leaseMs, notify, share, value);
+				call.number = number ?? call.number;
+				return call;
+			},
 			({ grant }) => new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads),
 		);
 	}
@@ -227,31 +246,73 @@ export class Client implements AsyncDisposable {
 		if (byBytes.size === 0 || byBytes.size > MAX_KEYS) {
 			throw new RangeError(`keys is ${inspect(keys, { maxArrayLength: 3 })}: it must be an array of 1 to 1,000 keys`);
 		}
-		const { signal, waitMs } = options;
+		const { signal, waitMs, renew = true } = options as AcquireOptions;
 		const ends = monotonic() + toMs(waitMs ?? 0, "waitMs");
+		const terms = toTerms(options);
 		signal?.throwIfAborted();
+		const sorted = [...byBytes.keys()].sort();
 		const all = new LockSet();
 		const stop = new AbortController();
 		const listeners = [signal, all.signal].map((source) => onAbort(source, () => stop.abort(source?.reason)));
+		const tries = sorted.length > 1 ? new Tries(this.#driver.machine, sorted, terms) : undefined;
+		const yieldTurn = () => this.#driver.act((_, now) => tries?.yieldTurn(now));
+		let givenBack: Promise<void> | undefined;
 		try {
 			let left = waitMs;
-			for (const [, key] of [...byBytes].sort(([a], [b]) => (a < b ? -1 : 1))) {
+			let refusal: StileError | undefined;
+			let number: number | undefined;
+			const decided = tries && this.#start(tries, stop.signal);
+			if (decided) {
+				await decided;
+				givenBack = new Promise((resolve) => {
+					const { grants, error } = this.#driver.act((_, now) => tries.conclude(resolve, now));
+					for (const grant of grants) {
+						all.add(new Lock(this.#driver, grant, byBytes.get(grant.key) as string, terms.share !== 1, renew, false));
+					}
+					refusal = error;
+					number = grants.length === 0 ? tries.number : undefined;
+				});
+				left &&= Math.max(0, ends - monotonic());
+			}
+			for (const bytes of sorted.slice(all.tokens.size)) {
+				const key = byBytes.get(bytes) as string;
+				stop.signal.throwIfAborted();
+				if (left === 0 && refusal instanceof NotGrantedError) {
+					Error.captureStackTrace(refusal);
+					throw refusal;
+				}
 				if (waitMs && left === 0) {
 					throw new NotGrantedError(`acquire of "${key}": the wait had ended before its turn`, false, true);
 				}
-				all.add(await this.acquire(key, { ...options, waitMs: left, signal: stop.signal }));
+				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, false, number);
+				refusal = number = undefined;
+				yieldTurn();
+				all.add(await taking);
 				left &&= Math.max(0, ends - monotonic());
 			}
 			stop.signal.throwIfAborted();
+			yieldTurn();
 			return all;
 		} catch (error) {
-			await within(RELEASE_WAIT, all.release()).catch(() => {});
+			const released = Promise.allSettled([all.release(), givenBack]);
+			yieldTurn();
+			await within(RELEASE_WAIT, released);
 			throw error;
 		} finally {
 			for (const unlisten of listeners) {
 				unlisten();
 			}
 		}
+	}
+
+	/** Sends the tries if that is possible. The promise is resolved when they are decided, or the signal is aborted. */
+	#start(tries: Tries, signal: AbortSignal): Promise<void> | undefined {
+		let isSent = false;
+		const decided = new Promise<void>((resolve) => {
+			isSent = this.#driver.act((_, now) => tries.start(resolve, now));
+			onAbort(signal, resolve); // the signal ends with the call
+		});
+		return isSent ? decided : undefined;
 	}
 
 	/** Like `lock`, for the keys of `acquireAll`. */
@@ -442,9 +503,7 @@ export class Client implements AsyncDisposable {
 		const { signal } = options;
 		const bytes = toKey(key);
 		// A mistake must show even if the work is skipped.
-		toShare(options);
-		toLease(options.leaseMs);
-		toValue(options.value);
+		toTerms(options);
 		const host = {
 			name: this.#name,
 			retryForMs: machine.retryForMs ?? RETRY_FOR,

@@ -146,6 +146,21 @@ export function toShare({ share = 1, shared = false }: TryOptions): number {
 	return shared ? 0 : share;
 }
 
+/** What an acquire asks for, as on the wire. */
+export interface Terms {
+	readonly leaseMs: number;
+	readonly share: number;
+	readonly value: string;
+}
+
+export function toTerms(options: TryOptions): Terms {
+	return { share: toShare(options), leaseMs: toLease(options.leaseMs), value: toValue(options.value) };
+}
+
+/** Returns the wait as on the wire, where 0 is no limit. */
+export const toWait = (waitMs: number | undefined): number =>
+	waitMs === undefined ? 0 : toMs(waitMs, "waitMs") || wire.NO_QUEUE;
+
 export function toKey(key: string): string {
 	const bytes = typeof key === "string" ? wire.encode(key) : undefined;
 	if (bytes === undefined || !wire.isKey(bytes)) {

@@ -1,6 +1,6 @@
 /** The order of one client's acquires of one key (SPEC.md 13.17). */
 import type { Conn, Owner, Request } from "./conn.js";
-import { type Timer, Timers } from "./timers.js";
+import { Timer, Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
 /** The owner of an acquire's requests. */
@@ -35,6 +35,20 @@ export class Order implements Owner {
 			last.run(now);
 		}
 		this.advances = false;
+	}
+
+	/** Holds back the calls after this one, also when it has ended, until the returned function is called. */
+	reserve(number: number, machine: { readonly orders: Map<string, Order> }): (now: number) => void {
+		const gate = new Timer(this.unsent, () => {});
+		gate.set(number + 0.5);
+		this.calls++;
+		return (now) => {
+			gate.stop();
+			if (--this.calls === 0) {
+				machine.orders.delete(this.key);
+			}
+			this.advance(now);
+		};
 	}
 
 	/** For each connection the last request there of an earlier call that still waits. The youngest call's comes first. */
