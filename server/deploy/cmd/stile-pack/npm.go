@@ -1,0 +1,93 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"strings"
+	"time"
+)
+
+type manifest = map[string]any
+
+// npmPackages are one with the programs for each platform, and stile-server, which starts
+// them. It depends on all of them as optional, so npm installs the one that fits.
+func npmPackages(r release) ([]file, error) {
+	var all []file
+	optional := map[string]string{}
+	for _, b := range r.builds {
+		name := "@stile-lock/server-" + b.os + "-" + b.cpu
+		optional[name] = r.version.semver
+		readme := fmt.Appendf(nil, "# %s\n\nThe programs of [Stile](%s) for one platform. Install `stile-server`, which picks it.\n", name, repository)
+		// Yarn would keep the package in a zip file, from which no program can start.
+		own := manifest{"os": []string{b.os}, "cpu": []string{b.cpu}, "preferUnplugged": true}
+		p, err := npmPackage(r, name, own, append([]file{{name: "README.md", text: readme}}, b.programs...))
+		if err != nil {
+			return nil, err
+		}
+		all = append(all, p)
+	}
+
+	files := []file{{name: "README.md", text: r.description}}
+	scripts, err := embedded.ReadDir("npm")
+	if err != nil {
+		return nil, err
+	}
+	for _, script := range scripts {
+		text, err := embedded.ReadFile("npm/" + script.Name())
+		if err != nil {
+			return nil, err
+		}
+		files = append(files, file{script.Name(), text, bytes.HasPrefix(text, []byte("#!"))})
+	}
+	p, err := npmPackage(r, "stile-server", manifest{
+		"main": "index.cjs", "types": "index.d.cts", "engines": manifest{"node": ">=18"},
+		"bin":                  manifest{"stile-server": "stiled.cjs", "stiled": "stiled.cjs", "stile": "stile.cjs"},
+		"optionalDependencies": optional,
+	}, files)
+	return append(all, p), err
+}
+
+// npmPackage has the file name that `npm pack` would give it.
+func npmPackage(r release, name string, own manifest, files []file) (file, error) {
+	m := manifest{
+		"name": name, "version": r.version.semver, "description": summary, "license": "MIT",
+		// Trusted publishing compares this with the repository of the workflow.
+		"repository": manifest{"type": "git", "url": "git+" + repository + ".git"},
+	}
+	maps.Copy(m, own)
+	var about bytes.Buffer
+	encoder := json.NewEncoder(&about)
+	encoder.SetEscapeHTML(false)
+	encoder.SetIndent("", "  ")
+	if err := encoder.Encode(m); err != nil {
+		return file{}, err
+	}
+	text, err := tarred(append([]file{{name: "package.json", text: about.Bytes()}, {name: "LICENSE", text: r.licence}}, files...))
+	return file{name: strings.NewReplacer("@", "", "/", "-").Replace(name) + "-" + r.version.semver + ".tgz", text: text}, err
+}
+
+func tarred(files []file) ([]byte, error) {
+	var out bytes.Buffer
+	compressed := gzip.NewWriter(&out)
+	archive := tar.NewWriter(compressed)
+	for _, f := range files {
+		if err := archive.WriteHeader(&tar.Header{
+			Name: "package/" + f.name, Mode: int64(f.mode()), Size: int64(len(f.text)),
+			ModTime: time.Date(1985, 10, 26, 8, 15, 0, 0, time.UTC), // as npm pack
+		}); err != nil {
+			return nil, err
+		}
+		if _, err := archive.Write(f.text); err != nil {
+			return nil, err
+		}
+	}
+	if err := archive.Close(); err != nil {
+		return nil, err
+	}
+	err := compressed.Close()
+	return out.Bytes(), err
+}

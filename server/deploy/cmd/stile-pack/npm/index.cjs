@@ -1,0 +1,3 @@
+const { programPath } = require("./programs.cjs");
+
+exports.stiledPath = () => programPath("stiled");

@@ -1,0 +1,20 @@
+// Finds the programs, which are in the package for this platform.
+
+/**
+ * @param {"stiled" | "stile"} program
+ * @returns {string}
+ */
+exports.programPath = (program) => {
+	const platform = `${process.platform}-${process.arch}`;
+	const name = `@stile-lock/server-${platform}`;
+	try {
+		return require.resolve(`${name}/${program}${process.platform === "win32" ? ".exe" : ""}`);
+	} catch (cause) {
+		const message = /^(linux|darwin|win32)-(x64|arm64)$/.test(platform)
+			? `stile-server needs its optional dependency ${name}, which is not installed. Run "npm install --include=optional". ` +
+				"If node_modules or the lock file was made on another platform, remove it first."
+			: `stile-server has no programs for ${platform}. Build them with Go: ` +
+				"https://github.com/stile-lock/stile/blob/main/docs/install.md";
+		throw new Error(message, { cause });
+	}
+};

@@ -1,0 +1,36 @@
+// Runs a program as if it were this process: with its arguments, streams, signals and exit status.
+const { spawn } = require("node:child_process");
+const { constants } = require("node:os");
+const { programPath } = require("./programs.cjs");
+
+// On Windows the console sends these to the program too, and kill() would end it at once.
+const windows = process.platform === "win32";
+/** @type {NodeJS.Signals[]} */
+const signals = windows ? ["SIGINT", "SIGBREAK"] : ["SIGHUP", "SIGINT", "SIGQUIT", "SIGTERM", "SIGUSR1", "SIGUSR2", "SIGALRM"];
+
+/** @param {unknown} error */
+function fail(error) {
+	console.error(error instanceof Error ? error.message : error);
+	process.exit(1);
+}
+
+/** @param {"stiled" | "stile"} program */
+exports.run = (program) => {
+	/** @type {import("node:child_process").ChildProcess} */
+	let child;
+	// Before the start, so that no signal ends this process alone.
+	for (const signal of signals) process.on(signal, () => windows || child.kill(signal));
+	try {
+		child = spawn(programPath(program), process.argv.slice(2), { stdio: "inherit" });
+	} catch (error) {
+		return fail(error);
+	}
+	child.on("error", fail);
+	child.on("exit", (status, signal) => {
+		if (signal === null) process.exit(status);
+		// A shell stops a loop only if its command died of the signal. Node ignores some, so set a status too.
+		process.exitCode = 128 + constants.signals[signal];
+		process.removeAllListeners(signal);
+		process.kill(process.pid, signal);
+	});
+};

@@ -1,0 +1,24 @@
+"""Finds the server of Stile, which this package installs as a script."""
+
+import os
+from importlib.metadata import distributions
+from pathlib import Path
+
+__all__ = ["find_stiled"]
+
+
+def find_stiled() -> str:
+    """Return the path of this package's stiled, whatever the PATH has. Raise FileNotFoundError if it is gone."""
+    name = "stiled.exe" if os.name == "nt" else "stiled"
+    site = Path(__file__).absolute().parent.parent
+    # An install with --target puts scripts here, and pip then records a wrong place.
+    places = [site / "bin" / name]
+    for distribution in distributions(name="stile-server", path=[str(site)]):
+        places += [site / file for file in distribution.files or () if file.name == name]
+    for place in places:
+        if place.is_file():
+            return str(place.parent.resolve() / name)
+    raise FileNotFoundError(
+        f"The package stile-server in {site} has lost its {name}. "
+        "Install it again: pip install --force-reinstall stile-server"
+    )
