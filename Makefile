@@ -9,6 +9,7 @@
 #   make demo         see it work, in ten seconds
 #   make spec         what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
 #   make run          a node to try by hand
+#   make packages     this platform's packages for PyPI, npm, Maven and Cargo, into bin/packages/: LANG=python for one
 #   make fmt, make tidy, make generate   correct what make verify finds
 #
 # The parts of test-all. Most need the programs that the first one installs.
@@ -52,8 +53,10 @@ MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 
 # The modules that a release has (docs/internals/releasing.md).
 RELEASED   := protocol features client client/stilecron server conformance tools
-GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) \
-	$(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
+GORELEASER_BIN ?= $(GO) run github.com/goreleaser/goreleaser/v2@v2.15.1
+GORELEASER  = STILE_COMMIT=$(COMMIT) STILE_BUILT=$(BUILT) STILE_EPOCH=$(EPOCH) $(GORELEASER_BIN)
+PACK        = $(GO) run ./server/deploy/cmd/stile-pack
+PACKAGES   ?= bin/packages
 IMAGE      ?= stile
 
 # The languages of `make clients`. LANG selects one only on the command line: in the environment it is the locale.
@@ -92,7 +95,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 
 .DEFAULT_GOAL := build
 .PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
-	bench-smoke bench-compare stiled dist-extras snapshot snapshot-test image image-release release release-version release-tag release-check \
+	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-tag release-check \
 	lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 PROGRAMS = ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet ./conformance/cmd/stile-conformance
@@ -278,8 +281,15 @@ dist-extras: build
 	bin/stile completion fish >bin/extras/completions/fish/stile.fish
 	mkdir bin/extras/man-gz && cd bin/extras/man && for page in *; do gzip -9nc $$page >../man-gz/$$page.gz || exit; done
 
+# With goreleaser's flags, but without goreleaser, which takes minutes to compile.
+packages:
+	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags '-s -w $(LDFLAGS)' \
+	  -o '$(PACKAGES)'/binaries/$$($(GO) env GOOS)-$$($(GO) env GOARCH)/ ./server/cmd/stiled ./tools/cmd/stile
+	MAKEFLAGS= .ci/pack '$(PACKAGES)' $(CLIENTS)
+
 snapshot:
 	$(GORELEASER) release --snapshot --clean
+	MAKEFLAGS= .ci/pack --goreleaser dist/packages
 
 snapshot-test: snapshot
 	cd server/deploy && $(GO) test -count=1 -v -timeout 30m ./snapshot -args -dist ../../../dist
@@ -291,6 +301,7 @@ image:
 VERSIONED = go.work $(MODULES:%=%/go.mod) server/deploy/docker/compose.yaml server/deploy/kubernetes/stile.yaml \
 	server/deploy/kubernetes-quorum/repair.yaml
 release-version:
+	$(PACK) set-version '$(TAG)'
 	sed -i.bak -E 's#(stile-lock/stile(/[a-z/]+ |:))(v[0-9]|latest)[^ }]*#\1$(TAG)#' $(VERSIONED)
 	rm $(VERSIONED:%=%.bak)
 

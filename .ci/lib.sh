@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# What .ci/install, lint, api and installs share. It changes to the root of the checkout.
+# What the scripts of .ci share. It changes to the root of the checkout.
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/.."
 root=$PWD

@@ -45,6 +45,17 @@ from_pypi() {
   python3 -m venv . && bin/pip install -q "$@"
 }
 
+# Enough to build the Python client's wheel.
+tool_hatchling() {
+  local pinned
+  pinned=$(grep '^hatchling==' "$root/client/python/requirements-dev.txt")
+  cached "tools/${pinned/==/-}-$(digest <(python3 -V))" from_pypi "$pinned"
+}
+
+tool_uv() { cached "tools/uv-0.13.15-$(digest <(python3 -V))" from_pypi uv==0.13.15; }
+
+tool_twine() { cached "tools/twine-7.0.0-$(digest <(python3 -V))" from_pypi twine==7.0.0; }
+
 # Biome, tsc, and the packages that the TypeScript client's programs import.
 tool_node() { cached "tools/node-$(digest "$root/client/typescript/package-lock.json")" from_lock_file; }
 

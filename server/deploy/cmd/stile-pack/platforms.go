@@ -35,9 +35,10 @@ func readBuilds(dir string) ([]build, error) {
 	if err != nil {
 		return nil, err
 	}
+	folders = slices.DeleteFunc(folders, func(e os.DirEntry) bool { return e.Type().IsRegular() })
 	known := slices.Sorted(maps.Keys(platforms))
 	if len(folders) == 0 {
-		return nil, fmt.Errorf("%s is empty; it needs a folder for at least one of %v", dir, known)
+		return nil, fmt.Errorf("%s has no folder for any of %v", dir, known)
 	}
 	var builds []build
 	for _, folder := range folders {
