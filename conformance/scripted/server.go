@@ -37,8 +37,8 @@ type Server struct {
 
 // rule is what is done on lines of one op.
 type rule struct {
-	times  int         // how often it is used; 0: for ever
-	only   func() bool // asked each time, if not nil
+	times  int               // how often it is used; 0: for ever
+	only   func(*Entry) bool // asked each time, if not nil
 	action Action
 }
 
@@ -147,6 +147,11 @@ func (s *Server) On(op string, times int, a Action) {
 
 // OnIf is like On, for the lines at which only returns true.
 func (s *Server) OnIf(op string, only func() bool, a Action) {
+	s.OnLine(op, func(*Entry) bool { return only() }, a)
+}
+
+// OnLine is like On, for the lines that only accepts.
+func (s *Server) OnLine(op string, only func(*Entry) bool, a Action) {
 	s.locked(func() { s.rules[op] = append([]*rule{{only: only, action: a}}, s.rules[op]...) })
 }
 
@@ -276,7 +281,7 @@ func (c *Conn) act(line *Entry) {
 	core := s.core && line.Op() != "A" && line.Op() != "R"
 	var action Action
 	for i, r := range s.rules[line.Op()] {
-		if r.only != nil && !r.only() {
+		if r.only != nil && !r.only(line) {
 			continue
 		}
 		action = r.action

@@ -43,6 +43,10 @@ type Request struct {
 	Count    int      `json:"count,omitempty"`
 	PeriodMS int64    `json:"period_ms,omitempty"`
 	Fail     bool     `json:"fail,omitempty"`
+
+	FastRelease bool `json:"fast_release,omitempty"`
+	Exit        bool `json:"exit,omitempty"`
+	Again       bool `json:"again,omitempty"`
 }
 
 // Reply is one line from a testee: a reply, or an event.

@@ -105,11 +105,31 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
       Then Ann is told of 77 of 1, 78 of 1
 
   Rule: 13.21 Several keys are acquired in one order, all or none
+    A client may first try all keys at once. Where the servers refuse each try, the steps pass over these.
+
+    @C-13.21-one-write @value @should
+    Scenario: Free keys take one round trip
+      Given each server leaves each A unanswered
+      And the client is connected to servers 1 and 2
+      When Ann acquires the keys "gate door"
+      Then one of the servers receives "A door -1 30"
+      And the same connection receives "A gate -1 30"
+
+    @C-13.21-nothing-later @value @must
+    Scenario: While the call waits for a key, it holds none that comes after it
+      Given another client holds door
+      And the client is connected to servers 1 and 2
+      When Ann acquires the keys "door gate"
+      Then one of the servers receives "A door 0 30"
+      And the client holds no key
+      When the A of "door" is answered "A door 77 30"
+      Then Ann's acquire succeeds
 
     @C-13.21-order @value @must
-    Scenario: The keys go out one after the other, ascending by their bytes, each once
+    Scenario: Keys that are taken go out one after the other, ascending by their bytes, each once
       In UTF-16 the last two have the opposite order.
       Given each server answers each A with "A KEY NEW LEASE" after 0.1 s
+      And each server refuses each try
       And the client is connected to servers 1 and 2
       When Ann acquires the keys "😀 b ﬀ a B b"
       Then Ann's acquire succeeds
@@ -122,6 +142,7 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
     @C-13.21-one-wait @value @must @timed
     Scenario: The wait is for all keys, and if it ends the others are released
       Given each server leaves each A unanswered
+      And each server refuses each try
       And the client is connected to servers 1 and 2
       When Ann acquires the keys "door gate" with a wait of 9 s
       Then one of the servers receives "A door * 30"
@@ -137,6 +158,7 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
     Scenario: A key is renewed while the call waits for the next, and its loss ends the call
       Given each server leaves each A unanswered
       And each server answers each K with "E K KEY not-held"
+      And each server refuses each try
       And the client is connected to servers 1 and 2
       When Ann acquires the keys "door gate" with a lease of 6 s
       And the A of "door" is answered "A door 77 6"

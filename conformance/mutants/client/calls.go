@@ -25,6 +25,8 @@ type lock struct {
 	tell       func() // called once when it is lost
 	timer      *time.Timer
 	others     []*lock // of the same call
+
+	losses, redirects int // the client's at the grant
 }
 
 func fail(kind, outcome, text string) *failure {
@@ -218,6 +220,8 @@ func (a *acquire) step(ctx context.Context) (*lock, *failure) {
 	cursor, target := c.cursor, a.target
 	if n := a.choose(); n != nil {
 		switch {
+		case ahead == nil && target == nil && a.releasing() != nil:
+			n, c.cursor = a.releasing(), cursor
 		case ahead == nil:
 		case a.follows(ahead, n, target != nil):
 			n, c.cursor = ahead.c, cursor
@@ -565,6 +569,7 @@ func (a *acquire) moved(r *request, addr string) *failure {
 
 // follow is the slot that a redirect leads to, nil if it is refused.
 func (c *Client) follow(n *conn, addr string) *slot {
+	c.redirects++
 	n.s.spare = true
 	n.s.ceases()
 	if c.f.SparesClosed {
@@ -653,6 +658,7 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l.arm()
+	l.losses, l.redirects = c.losses, c.redirects
 	c.locks = append(c.locks, l)
 	return l, nil
 }

@@ -45,6 +45,10 @@ type Client struct {
 	changed chan struct{} // closed and replaced when a connection changes
 	closed  bool
 
+	fast              bool            // the option of 13.24
+	losses, redirects int             // so far
+	written           map[string]bool // releases
+
 	answeredSent time.Time // for a fault
 }
 
@@ -120,7 +124,7 @@ func (a answer) field(n int) string {
 
 // dial makes a client.
 func dial(f Faults, addrs []string, secret string, only bool, retry time.Duration) *Client {
-	c := &Client{f: f, secret: secret, only: only, retry: retry, held: map[string]bool{}, calls: map[string][]*acquire{}, changed: make(chan struct{})}
+	c := &Client{f: f, secret: secret, only: only, retry: retry, held: map[string]bool{}, written: map[string]bool{}, calls: map[string][]*acquire{}, changed: make(chan struct{})}
 	for range 16 {
 		c.prefix += string(rune('a' + rand.IntN(26)))
 	}
@@ -355,6 +359,13 @@ func (n *conn) write() {
 	for line := range n.out {
 		if _, err := n.nc.Write([]byte(line)); err != nil {
 			return
+		}
+		if c := n.s.c; line[0] == 'R' {
+			c.mu.Lock()
+			if c.written[line] = true; c.fast || c.f.AlwaysFast {
+				c.broadcast()
+			}
+			c.mu.Unlock()
 		}
 	}
 }
@@ -597,6 +608,9 @@ func (n *conn) fail(err error) {
 	}
 	s, c := n.s, n.s.c
 	wasLive := n.live
+	if wasLive {
+		c.losses++
+	}
 	n.dead, n.live = true, false
 	if !c.f.ClosesPolitely {
 		n.nc.(tcp.Conn).SetLinger(0)

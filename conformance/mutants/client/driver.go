@@ -41,7 +41,7 @@ func (d *driver) write(v any) {
 }
 
 func (d *driver) run(in io.Reader) {
-	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fork", "block", "forget"}
+	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fast_release", "fork", "block", "forget"}
 	d.write(testee.Hello{Contract: testee.Contract, Client: "plain", Version: "1", Profiles: profiles})
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
@@ -83,12 +83,20 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		}
 		return time.Duration(*n) * time.Millisecond
 	}
+	if r.Do == "enter" { // its blocks are too short for a renewal
+		if r.Do = "acquire"; r.Keys != nil {
+			r.Do = "acquire_all"
+		}
+	}
 	switch r.Do {
 	case "dial":
 		if r.Secret != "" && !d.f.SecretUnchecked && !protocol.ValidSecret([]byte(r.Secret)) {
 			return testee.Reply{Error: "bad_argument", Outcome: "no", Text: "a secret that the wire can't carry"}
 		}
 		c := dial(d.f, r.Addrs, r.Secret, r.OnlyListed, time.Duration(r.RetryForMS)*time.Millisecond)
+		c.mu.Lock()
+		c.fast = r.FastRelease
+		c.mu.Unlock()
 		d.mu.Lock()
 		d.c = c
 		d.mu.Unlock()
@@ -152,7 +160,18 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		delete(d.locks, r.Lock)
 		d.mu.Unlock()
 		return testee.Reply{OK: true}
+	case "leave":
+		f := l.leave(ctx)
+		if r.Exit {
+			c.close()
+		} else if r.Again && f == nil {
+			return d.do(ctx, testee.Request{ID: r.ID, Do: "acquire", Key: &l.key, WaitMS: new(int64(-1)), LeaseMS: new(int64(30_000))})
+		}
+		return either(testee.Reply{OK: true}, f)
 	case "release":
+		if d.f.ExplicitIsFast {
+			return either(testee.Reply{OK: true}, l.leave(ctx))
+		}
 		for _, other := range l.others {
 			other.release(ctx)
 		}

@@ -152,6 +152,7 @@ type Faults struct {
 	QuestionNotMoved bool
 	WatchRepeats     bool // tells of a holder again
 	WatchEnds        bool // when no server can be reached
+	KeepsLaterKeys   bool // while it waits for an earlier one
 	KeysAsUTF16      bool
 	WaitForEach      bool
 	KeepsSome        bool // after a failure
@@ -167,6 +168,19 @@ type Faults struct {
 	MaximumUnchecked bool
 	OnceNeedsValue   bool
 
+	// The profile fast_release: 13.17, 13.24.
+	NeverFast          bool
+	SetsWait           bool
+	AlwaysFast         bool // without the option
+	ExplicitIsFast     bool
+	FastUnwritten      bool // the block ends before the release is written
+	FastOnce           bool // never resends it
+	FastAtTheEnd       bool // of the lease
+	FastAfterALoss     bool
+	FastAfterARedirect bool
+	OvertakesARelease  bool
+	FollowsOnlyIfFast  bool
+
 	// The program: 9.8, 13.1, 13.11.
 	StaysOpen          bool // when it is closed
 	ForkedNonces       bool // a child counts on from its parent's
@@ -180,4 +194,5 @@ type Faults struct {
 	RotatesR  bool // R and K rotate, with their own cursor
 	ExtraDial bool // redials at once when a connection with a waiting acquire is lost
 	NoHello   bool
+	OneByOne  bool // does not try several keys at once
 }

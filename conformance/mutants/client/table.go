@@ -19,8 +19,8 @@ type Mutant struct {
 // Different lists correct clients that differ from the Go client.
 var Different = []Mutant{
 	{Name: "plain"},
-	{Name: "other rotation start, R and K rotated too, an extra dial", Faults: Faults{StartLast: true, RotatesR: true, ExtraDial: true},
-		Fails: []string{"C-13.4-release-goes-home", "C-13.4-keep-goes-home", "C-13.4-cancel-goes-home"}},
+	{Name: "other rotation start, R and K rotated too, an extra dial, keys one by one", Faults: Faults{StartLast: true, RotatesR: true, ExtraDial: true, OneByOne: true},
+		Fails: []string{"C-13.4-release-goes-home", "C-13.4-keep-goes-home", "C-13.4-cancel-goes-home", "C-13.21-one-write"}},
 }
 
 //go:embed fails.txt
@@ -184,4 +184,16 @@ var Mutants = []Mutant{
 	{Name: "record-released", Clause: "13.23", Faults: Faults{RecordReleased: true}, Fails: []string{"C-13.23-sent-again"}},
 	{Name: "maximum-unchecked", Clause: "13.23", Faults: Faults{MaximumUnchecked: true}, Fails: []string{"C-13.23-maximum"}},
 	{Name: "once-needs-value", Clause: "13.23", Faults: Faults{OnceNeedsValue: true}, Fails: []string{"C-13.23-old-servers"}},
+	{Name: "keeps-later-keys", Clause: "13.21", Faults: Faults{KeepsLaterKeys: true}, Fails: []string{"C-13.21-nothing-later"}},
+	{Name: "never-fast", Clause: "13.24", Faults: Faults{NeverFast: true}, Fails: []string{"C-13.24-no-wait"}},
+	{Name: "a-set-waits", Clause: "13.24", Faults: Faults{SetsWait: true}, Fails: []string{"C-13.24-several-keys"}},
+	{Name: "always-fast", Clause: "13.24", Faults: Faults{AlwaysFast: true}, Fails: []string{"C-13.24-only-if-asked"}},
+	{Name: "explicit-release-is-fast", Clause: "13.24", Faults: Faults{ExplicitIsFast: true}, Fails: []string{"C-13.24-explicit"}},
+	{Name: "fast-and-unwritten", Clause: "13.24", Faults: Faults{FastUnwritten: true}, Fails: []string{"C-13.24-exit"}},
+	{Name: "fast-and-once", Clause: "13.24", Faults: Faults{FastOnce: true}, Fails: []string{"C-13.24-sent-again/lost", "C-13.24-sent-again/refused"}},
+	{Name: "fast-at-the-end", Clause: "13.24", Faults: Faults{FastAtTheEnd: true}, Fails: []string{"C-13.24-short-lease"}},
+	{Name: "fast-after-a-loss", Clause: "13.24", Faults: Faults{FastAfterALoss: true}, Fails: []string{"C-13.24-connection-lost"}},
+	{Name: "fast-after-a-redirect", Clause: "13.24", Faults: Faults{FastAfterARedirect: true}, Fails: []string{"C-13.24-redirected"}},
+	{Name: "overtakes-a-release", Clause: "13.17", Faults: Faults{OvertakesARelease: true}, Fails: []string{"C-13.17-after-a-block"}},
+	{Name: "follows-only-if-fast", Clause: "13.17", Faults: Faults{FollowsOnlyIfFast: true}, Fails: []string{"C-13.17-after-a-release"}},
 }

@@ -110,14 +110,19 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, wait, lease time
 	}
 	ctx, lost := context.WithCancelCause(ctx)
 	defer lost(nil)
-	var held []*lock
 	began := time.Now()
-	for _, key := range slices.Compact(keys) {
+	keys = slices.Compact(keys)
+	tried := c.tryAll(ctx, keys, lease)
+	var held []*lock
+	for _, key := range keys {
 		left := wait
 		if wait > 0 && !c.f.WaitForEach {
 			left = max(wait-time.Since(began).Truncate(time.Millisecond), time.Millisecond)
 		}
-		l, f := c.acquire(ctx, key, left, lease, nil, "")
+		l, f := tried[key], (*failure)(nil)
+		if l == nil {
+			l, f = c.acquire(ctx, key, left, lease, nil, "")
+		}
 		if f != nil {
 			for _, l := range held {
 				if !c.f.KeepsSome {
@@ -138,6 +143,33 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, wait, lease time
 	}
 	held[0].others = held[1:]
 	return held[0], nil
+}
+
+// tryAll tries all keys on one connection, and returns the locks before the first key that is not free.
+func (c *Client) tryAll(ctx context.Context, keys []string, lease time.Duration) map[string]*lock {
+	var tries []*acquire
+	c.mu.Lock()
+	if n := c.next(new(int), func(n *conn) bool { return n.resume }); n != nil && !c.f.OneByOne {
+		for _, key := range keys {
+			a := &acquire{c: c, key: key, wait: -1, lease: lease, start: time.Now(), tried: map[*conn]bool{}}
+			_ = a.send(n) // only a share or a wait can fail
+			tries = append(tries, a)
+		}
+	}
+	c.mu.Unlock()
+	locks, gap := map[string]*lock{}, false
+	for _, a := range tries {
+		r := a.asked[0]
+		if !gap && c.wait(time.Now().Add(200*time.Millisecond), ctx.Done(), a.answerReady) {
+			x := <-r.answer
+			if a.asked = nil; x.field(0) == "A" {
+				locks[a.key], _ = a.granted(ctx, r, x)
+			}
+		}
+		gap = locks[a.key] == nil && !c.f.KeepsLaterKeys
+		a.leaveNothing(true)
+	}
+	return locks
 }
 
 const recordTime = "2006-01-02T15:04:05.000Z"

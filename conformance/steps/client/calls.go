@@ -46,9 +46,9 @@ func (s *scenario) registerCalls(sc *godog.ScenarioContext) {
 	step(sc, `all of them have their locks`, s.manyLocks)
 
 	step(sc, who+` has the lock(?: with the token (\d+)| with another token than (\d+)|)`, s.hasLock)
-	step(sc, who+`'s (acquire|release|keep) succeedsWHEN`, s.endsWell)
-	step(sc, who+`'s (acquire|release|keep|question|job) ends with ([a-z_]+(?: or [a-z_]+)*)(?: "([a-z-]+)")?(?: "([a-z-]+)")?WHEN`, s.endsWith)
-	step(sc, who+`'s (acquire|release|keep) has not ended`, s.notEnded)
+	step(sc, who+`'s (acquire|release|keep|block) succeedsWHEN`, s.endsWell)
+	step(sc, who+`'s (acquire|release|keep|question|job|block) ends with ([a-z_]+(?: or [a-z_]+)*)(?: "([a-z-]+)")?(?: "([a-z-]+)")?WHEN`, s.endsWith)
+	step(sc, who+`'s (acquire|release|keep|block) has not ended`, s.notEnded)
 	step(sc, who+` does not get the token (\d+)`, s.doesNotGet)
 	step(sc, who+` is told that the lock is lost, at once`, s.toldLost)
 	step(sc, who+` is told that the lock is lost, no later than ([\d.]+) s after the A was read`, s.toldLostBy)

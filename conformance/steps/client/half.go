@@ -68,6 +68,7 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s.registerCalls(sc)
 	s.registerSeen(sc)
 	s.registerValue(sc)
+	s.registerBlocks(sc)
 }
 
 // nobody records nothing.

@@ -34,6 +34,8 @@ type scenario struct {
 	cur     *entry          // the last of them: "that server", "that connection"
 	prevA   *entry          // the A before it
 	answer  time.Duration   // when "that answer" was sent
+
+	noTries bool // servers refuse each A that does not queue, and the steps pass over those
 }
 
 // caller is a user of the client, with one lock at a time.

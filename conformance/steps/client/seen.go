@@ -110,7 +110,7 @@ func (s *scenario) expect(expected string, m when, pass func(*entry) bool) error
 	var found *entry
 	_, err := s.net.Wait(s.mark+m.most-s.w.Now(), func() bool {
 		for _, e := range s.net.Lines(pass) {
-			if !s.seen[e] {
+			if !s.seen[e] && !s.refusedTry(e) {
 				found = e
 				return true
 			}

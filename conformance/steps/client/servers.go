@@ -169,7 +169,7 @@ func (s *scenario) loseFirst() error {
 func (s *scenario) answered(op, key, template, how string) error {
 	find := func() *entry {
 		list := s.net.Lines(func(e *entry) bool {
-			return e.Op() == op && e.Key() == key && !s.net.Answered(e) && e.Conn.Open()
+			return e.Op() == op && e.Key() == key && !s.net.Answered(e) && e.Conn.Open() && !s.refusedTry(e)
 		})
 		if len(list) == 0 {
 			return nil

@@ -30,6 +30,12 @@ func (s *scenario) registerValue(sc *godog.ScenarioContext) {
 	step(sc, who+` runs (\w+) once per (\d+) s(, and the job fails|)`, s.runsOnce)
 	step(sc, who+` is told of (.+)`, s.isToldOf)
 	step(sc, `the keys were acquired one after the other: "(.+)"`, s.acquiredInTurn)
+	step(sc, `each server refuses each try`, func() error {
+		s.noTries = true
+		return s.each(func(v *scripted.Server) { v.OnLine("A", isTry, scripted.Say("T KEY", 0)) })("each server")
+	})
+	step(sc, `another client holds (\w+)`, s.heldByAnother)
+	step(sc, `the client holds no key`, s.holdsNoKey)
 	step(sc, `it is the record of a period of (\d+) s`, s.isRecord)
 	step(sc, `no server has received a line besides H, P, W, A and F`, func() error { return s.only("H", "P", "W", "A", "F") })
 }
@@ -117,12 +123,39 @@ func (s *scenario) isToldOf(name, want string) error {
 	return s.w.Expect(told(r) == want, expected, "told of "+told(r))
 }
 
+func isTry(e *entry) bool { return e.Kind == scripted.Line && e.Op() == "A" && e.Field(2) == "-1" }
+
+func (s *scenario) refusedTry(e *entry) bool { return s.noTries && isTry(e) }
+
+func (s *scenario) heldByAnother(key string) error {
+	return s.each(func(v *scripted.Server) {
+		v.OnLine("A", func(e *entry) bool { return e.Key() == key }, func(c *scripted.Conn, e *entry) {
+			if isTry(e) {
+				c.Answer(e, "T KEY")
+			}
+		})
+	})("each server")
+}
+
+// holdsNoKey wants a release or a cancel behind each grant.
+func (s *scenario) holdsNoKey() error {
+	if err := s.w.Sleep(suite.AtOnce); err != nil {
+		return err
+	}
+	for _, grant := range s.net.Entries(func(e *entry) bool { return e.Kind == scripted.Answer && e.Field(0) == "A" }) {
+		if len(s.net.Lines(func(e *entry) bool { return e.Key() == grant.Key() && (e.Op() == "R" || e.Op() == "C") })) == 0 {
+			return s.w.Fail("the client to hold no later key while it waits, or two calls can deadlock", "it keeps "+grant.Text)
+		}
+	}
+	return nil
+}
+
 func (s *scenario) acquiredInTurn(keys string) error {
 	var want, got []string
 	for _, key := range strings.Fields(keys) {
 		want = append(want, "asks for "+key, "gets "+key)
 	}
-	for _, e := range s.net.Entries(func(e *entry) bool { return e.Op() == "A" }) {
+	for _, e := range s.net.Entries(func(e *entry) bool { return e.Op() == "A" && e.Field(0) != "T" && !s.refusedTry(e) }) {
 		verb := "gets "
 		if e.Kind == scripted.Line {
 			verb = "asks for "
