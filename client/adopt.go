@@ -44,12 +44,15 @@ func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time
 	l := c.held[grantID{key, token}]
 	mine := l == nil
 	if mine {
-		l = &Lock{c: c, key: key, token: token, asked: lease.Truncate(time.Millisecond), expires: now.Add(resendFor), adopting: true}
+		l = &Lock{c: c, key: key, token: token, asked: lease.Truncate(time.Millisecond), expires: now.Add(resendFor), adopting: true, granted: now}
 		l.enter()
 	}
 	c.mu.Unlock()
 	err := l.Keep(ctx, lease)
 	if err == nil {
+		if mine && c.cfg.onEvent != nil {
+			l.startTrace(ctx)
+		}
 		return l, nil
 	}
 	c.mu.Lock()

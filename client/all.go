@@ -32,7 +32,23 @@ type Locks struct {
 // The errors are those of [Client.Acquire], and [ErrLeaseLost] if a key was lost
 // before the last one was granted. After an error all keys are released.
 func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireOption) (*Locks, error) {
-	p := newParams(opts)
+	if c.cfg.onEvent == nil {
+		return c.acquireAll(ctx, keys, newParams(opts))
+	}
+	began := time.Now()
+	ls, err := c.acquireAll(ctx, keys, newParams(opts))
+	took := time.Since(began)
+	if e, ok := errors.AsType[*Error](err); ok {
+		c.traceWait(ctx, e.Key, nil, err, took)
+		return nil, err
+	}
+	for _, l := range ls.all {
+		c.traceWait(ctx, l.key, l, nil, took)
+	}
+	return ls, nil
+}
+
+func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Locks, error) {
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
 	if len(keys) == 0 || len(keys) > keysTop {
 		return nil, &Error{Op: "acquire", Outcome: DidNotHappen, Err: fmt.Errorf("%w: %d keys: it takes 1 to %d", ErrInvalid, len(keys), keysTop)}

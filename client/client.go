@@ -63,7 +63,7 @@ type Client struct {
 	// deliveries, keeps and locks. Nothing blocks while it is held: lines are
 	// appended to buffers and written after it is unlocked, and
 	// whoever waits is told through a channel with room for one value.
-	mu sync.Mutex
+	mu mutex
 
 	endpoints []*endpoint // the rotation: listed in the caller's order, then unlisted
 	further   []*endpoint // outside the rotation, while its connections are full
@@ -194,7 +194,7 @@ func (c *Client) markReady() {
 // The outcome is [DidNotHappen] when a server said so or nothing was sent, else
 // [MayHaveHappened]: the key may have been taken for a moment.
 func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
-	return c.acquire(ctx, key, newParams(opts))
+	return c.acquireTraced(ctx, key, newParams(opts))
 }
 
 // TryAcquire is an Acquire that does not wait: the caller holds the lock, or
@@ -207,7 +207,7 @@ func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption)
 func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
 	p := newParams(opts)
 	p.wait = protocol.NoQueue
-	return c.acquire(ctx, key, p)
+	return c.acquireTraced(ctx, key, p)
 }
 
 func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, error) {

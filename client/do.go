@@ -22,7 +22,7 @@ func (c *Client) Do(ctx context.Context, key string, fn func(ctx context.Context
 }
 
 func (c *Client) do(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, p params, fast bool) error {
-	l, err := c.acquire(ctx, key, p)
+	l, err := c.acquireTraced(ctx, key, p)
 	if err != nil {
 		return err
 	}

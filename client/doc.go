@@ -64,6 +64,11 @@
 // [Secret] and [TLS] are fixed for the life of the client. [SecretFile] is read,
 // and [Credentials] is asked, at each connection: for programs that outlive a secret or a certificate.
 //
+// # Speed, metrics and tests
+//
+// With [FastRelease] a lock costs one round trip instead of two. [OnEvent] reports waits,
+// holds, losses and reconnects. Package server/stiletest runs the real node in a test.
+//
 // # Errors
 //
 // Every error is an [*Error]. What went wrong is matched with [errors.Is] and

@@ -14,10 +14,11 @@ type endpoint struct {
 	listed bool      // given to Dial; else only a redirect named it
 	home   *endpoint // itself, or the endpoint that it is a further connection of
 
-	conn    *conn  // nil while down; not yet live while its hello is unanswered
-	trying  bool   // a dial or a hello is under way, or about to begin
-	goodIP  string // of its name, the one that worked last
-	lastErr error  // why it is down
+	conn    *conn     // nil while down; not yet live while its hello is unanswered
+	trying  bool      // a dial or a hello is under way, or about to begin
+	goodIP  string    // of its name, the one that worked last
+	lostAt  time.Time // when the last live connection ended
+	lastErr error     // why it is down
 
 	// spare: it answered a redirect. A spare stays connected and serves
 	// again when a redirect names it, when it is reconnected, or when nothing
@@ -187,6 +188,7 @@ func (s *endpoint) serves(now time.Time) {
 		s.closeWhenIdle()
 		return
 	}
+	s.traceReconnect(now)
 	back := s.failures > 0
 	s.lastErr = nil
 	s.spare, s.served, s.failures = false, true, 0
@@ -216,6 +218,7 @@ func (s *endpoint) lost(n *conn, reason error, now time.Time) {
 	}
 	if n.wasLive && !s.c.closed && !s.removed {
 		s.c.troubles++
+		s.lostAt = now
 		s.c.cfg.log.Info("stile: connection lost", "addr", s.addr.text, "reason", reason)
 	}
 	switch {

@@ -23,7 +23,7 @@ func (a *acquire) granted(r *request, ans *protocol.Answer, now time.Time) {
 		from = later(from, n.answeredSent)
 	}
 	l := &Lock{
-		c: a.c, key: a.key, token: ans.Token, origin: n, troubles: a.c.troubles,
+		c: a.c, key: a.key, token: ans.Token, origin: n, troubles: a.c.troubles, granted: now,
 		lease: ans.Lease, asked: a.lease, expires: from.Add(ans.Lease), shared: a.share != 0,
 	}
 	l.enter()

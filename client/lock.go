@@ -16,6 +16,7 @@ type Lock struct {
 	shared bool
 	// troubles is Client.troubles at the grant.
 	troubles uint64
+	granted  time.Time
 
 	// Guarded by Client.mu.
 	origin   *conn         // where the grant or its last renewal came from
@@ -34,6 +35,7 @@ type Lock struct {
 	sweepPlace int
 	// endWork ends the context of the block or the set that the lock belongs to.
 	endWork context.CancelCauseFunc
+	trace   *trace // nil without a hook
 	// keepLeast is the shortest lease among keeps whose answer was lost. A
 	// server may still read such a line later than a newer one.
 	keepLeast time.Duration
@@ -158,6 +160,7 @@ func (l *Lock) end(cause error) {
 		l.state = lockDetached
 	}
 	l.leave()
+	l.traceEnd()
 	if l.timer != nil {
 		l.timer.Stop()
 	}

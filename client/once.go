@@ -114,7 +114,11 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(c.cfg.retryFor, resendFor))
 		defer cancel()
 		if !o.exact {
-			return l.Keep(ctx, left)
+			err := l.Keep(ctx, left)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			l.traceEnd() // the end of this lease is no loss
+			return err
 		}
 		return l.record(ctx, o.until)
 	})
@@ -153,7 +157,7 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 		case o.exact:
 			o.wait = min(o.wait, onceWait)
 		}
-		l, err := o.c.acquire(ctx, o.key, o.params)
+		l, err := o.c.acquireTraced(ctx, o.key, o.params)
 		e, _ := errors.AsType[*Error](err)
 		if e == nil || e.Err != ErrTimeout {
 			return l, OnceResult{}, err
@@ -229,10 +233,10 @@ func (c *Client) checkLongest(ctx context.Context, key string, period time.Durat
 		return nil
 	}
 	beside := func(suffix string) string { return key[:min(len(key), protocol.MaxKey-len(suffix))] + suffix }
-	began, wait := time.Now(), Wait(max(c.cfg.retryFor, onceWait))
-	l, err := c.Acquire(ctx, beside("#max"), wait, Lease(period), Shared())
+	began, wait := time.Now(), max(c.cfg.retryFor, onceWait)
+	l, err := c.acquire(ctx, beside("#max"), params{wait: wait, lease: period, share: protocol.AnyShare})
 	if errors.Is(err, errors.ErrUnsupported) {
-		l, err = c.Acquire(ctx, beside("#max"+rand.Text()), wait, Lease(period))
+		l, err = c.acquire(ctx, beside("#max"+rand.Text()), params{wait: wait, lease: period})
 	}
 	if err != nil {
 		return err

@@ -27,6 +27,7 @@ type config struct {
 	retryFor         time.Duration
 	retryUnreachable bool // for retryFor, too
 	onlyListed       bool
+	onEvent          func(ctx context.Context, e Event)
 	fastRelease      bool
 	dial             func(ctx context.Context, network, addr string) (net.Conn, error)
 	lookUp           func(ctx context.Context, host string) ([]string, error) // nil if dial takes names

@@ -390,6 +390,9 @@ func (d *delivery) end(err error, outcome Outcome) {
 	blocks := d.block.state.CompareAndSwap(blockWaits, blockAnswered)
 	if err != nil && d.block.state.Load() == blockAhead {
 		d.c.cfg.log.Warn("stile: a fast release has failed", "key", d.key, "reason", d.err)
+		d.lock.traceLoss(d.err)
+	} else if d.lock != nil && !d.owed && errors.Is(err, ErrNotHeld) {
+		d.lock.traceLoss(d.err)
 	}
 	if d.notify == nil && !blocks {
 		return

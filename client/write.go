@@ -93,6 +93,8 @@ func (n *conn) flush() {
 func (n *conn) write() {
 	buf, blocks := n.out, n.blocks
 	n.out, n.blocks = n.spareOut[:0], n.spareBlocks[:0]
+	traces := n.c.mu.traces // no hook holds up a write
+	n.c.mu.traces = nil
 	n.c.mu.Unlock()
 	_, err := n.nc.Write(buf)
 	if err == nil {
@@ -106,7 +108,7 @@ func (n *conn) write() {
 		buf = nil
 	}
 	n.c.mu.Lock()
-	n.spareOut, n.spareBlocks = buf, blocks
+	n.c.mu.traces, n.spareOut, n.spareBlocks = traces, buf, blocks
 	if err != nil {
 		n.fail(err)
 	}
