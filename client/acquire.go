@@ -240,7 +240,7 @@ func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
 	}
 	a.abandonAsked()
 	if err != nil && a.dangling && !a.nonce.none() && !c.closed {
-		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin}, time.Now())
+		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin, ofTry: a.tries != nil}, time.Now())
 	}
 	if a.againTimer != nil {
 		a.againTimer.Stop()

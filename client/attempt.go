@@ -160,6 +160,12 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 		if !r.nonce.none() {
 			a.dangling, a.lost = false, false // the nonce is spent, wherever it was seen
 		}
+		if a.tries != nil && (a.wait == 0 || now.Before(a.deadline)) {
+			a.state, a.identity = acquireNew, identity{}
+			a.newRound()
+			a.c.route(a, now) // to join the queue
+			return
+		}
 		if a.refused && now.Sub(r.sent) <= heldTop {
 			// A node that holds a request says T too when the limit passes.
 			a.note(n.endpoint, "answered that the wait is over, but may not have served")

@@ -39,6 +39,8 @@ func (a *acquire) ahead() (r *request, ok bool) {
 		return nil, true
 	case p.state != acquireSent || p.req == nil || !p.req.conn.usable():
 		return nil, false
+	case p.tries != nil && p.tries.all[0] == p && p.wait >= 0:
+		return nil, false // if the try fails, its call asks again
 	case p.req.reached:
 		return nil, true
 	default:

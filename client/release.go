@@ -23,6 +23,7 @@ type delivery struct {
 	token  uint64
 	nonce  nonce
 	origin *conn // where the grant came from or the acquire was sent; may be dead
+	ofTry  bool  // C of a try that is probably granted: acquires follow it like a release
 	lock   *Lock // R of a lock: its own clock tells if a "not held" is good news
 
 	start   time.Time
@@ -218,6 +219,8 @@ func (q *deliveries) closeAll() {
 
 func (d *delivery) undelivered() bool { return d.owing == 0 || d.last.silence.silent }
 
+func (d *delivery) frees() bool { return d.op == opR || d.ofTry }
+
 func (d *delivery) can() func(*conn) bool {
 	if d.op == opC {
 		return resumePeer
@@ -245,9 +248,11 @@ func (d *delivery) write(now time.Time) {
 	r.op, r.key, r.token, r.nonce, r.owner = d.op, d.key, d.token, d.nonce, d
 	if d.op == opR {
 		n.out = protocol.AppendRelease(n.out, []byte(d.key), d.token)
-		c.releaseSent(r)
 	} else {
 		n.out = protocol.AppendCancel(n.out, []byte(d.key), d.nonce.bytes())
+	}
+	if d.frees() {
+		c.releaseSent(r)
 	}
 	d.copies++
 	d.owing++
@@ -277,7 +282,7 @@ func (d *delivery) dial(now time.Time) {
 }
 
 func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
-	if d.op == opR {
+	if d.frees() {
 		defer d.c.releaseEnded(r, now) // after the next copy, which a follower then follows
 	}
 	d.owing--
@@ -360,7 +365,7 @@ func (d *delivery) soon(now time.Time) {
 // dropped: the next copy keeps the usual pace, unless there is another server to
 // deliver it to.
 func (d *delivery) dropped(r *request, _ error, now time.Time) {
-	if d.op == opR {
+	if d.frees() {
 		d.c.releaseEnded(r, now)
 	}
 	if d.owing--; d.done || d.owing > 0 {

@@ -72,7 +72,7 @@ func (c *Client) pickForAll(keys []string, a *acquire) *conn {
 }
 
 // goesOn is called for a try that has to be sent again. If all keys before it are granted, it goes
-// on as an ordinary acquire: with its nonce, as the lost request may have been granted. Else it ends.
+// on as an ordinary acquire, with the nonce of a lost request, which may have been granted. Else it ends.
 func (t *tries) goesOn(a *acquire, now time.Time) bool {
 	i := slices.Index(t.all, a)
 	if slices.ContainsFunc(t.all[:i], func(b *acquire) bool { return b.state != acquireFinished || b.lock == nil }) {
@@ -96,12 +96,6 @@ func (t *tries) keepOnly(n int, now time.Time) {
 
 // mayGetLater reports whether a try that has ended with err leaves its key to an ordinary acquire.
 func (a *acquire) mayGetLater(err error) bool {
-	if a.tries == nil {
-		return false
-	}
-	if errors.Is(err, ErrTimeout) {
-		return a.wait == 0 || time.Now().Before(a.deadline)
-	}
 	_, refused := errors.AsType[*ServerError](err)
-	return refused || errors.Is(err, errNotTried)
+	return a.tries != nil && (refused || errors.Is(err, errNotTried))
 }

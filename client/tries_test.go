@@ -4,6 +4,7 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -98,6 +99,41 @@ func TestKeysGoOneAfterTheOtherWithoutResume(t *testing.T) {
 		check(t, err)
 		if got := brief(s.seen("A")); got != "Aa1 Ab1" {
 			t.Errorf("the server read %s", got)
+		}
+	})
+}
+
+func TestLaterCallDoesNotOvertakeTheTry(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.nodeServer("n0:5625", newNode(), func(s *server) { s.accept = func(c *sconn) { c.Delay(10 * time.Millisecond) } })
+		c := w.client("n0:5625")
+		w.must(w.client("n0:5625"), "a", Lease(time.Second))
+		var first atomic.Bool
+		go func() {
+			_ = c.DoAll(bg, []string{"a", "b"}, func(context.Context, *Locks) error { first.Store(true); return nil })
+		}()
+		synctest.Wait()
+		if w.must(c, "a"); !first.Load() {
+			t.Error("the later call got the key first")
+		}
+	})
+}
+
+func TestAcquireFollowsTheCancelOfATry(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.server("n0:5625", func(c *sconn, r request4) {
+			if r.key == "a" {
+				c.send("T a")
+			}
+		})
+		c := w.client("n0:5625")
+		synctest.Wait()
+		_, err := c.AcquireAll(bg, []string{"a", "b"}, Wait(-1))
+		wantErr(t, err, ErrTimeout, DidNotHappen)
+		go func() { _, _ = c.TryAcquire(bg, "b") }()
+		synctest.Wait()
+		if lines := s.seen("AC"); brief(lines) != "Aa-1 Ab-1 Cb Ab-1" || lines[3].conn != lines[2].conn {
+			t.Errorf("the server read %v", lines)
 		}
 	})
 }
