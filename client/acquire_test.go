@@ -372,7 +372,7 @@ func TestDurationsWithoutAUnit(t *testing.T) {
 }
 
 func TestDialRefusesWhatItCannotUse(t *testing.T) {
-	for _, addrs := range []string{"", " , ", "localhost", "a:b", "a:0", "a:70000", ":5625", "::1:5625", "[::1]", "a:5625,b", "a b:5625"} {
+	for _, addrs := range []string{"", " , ", "5625", "a:", "a:b", "a:0", "a:70000", ":5625", "::1:5625", "[::1", "a:5625,b c", "a b:5625"} {
 		if _, err := Dial(bg, addrs); !errors.Is(err, ErrInvalid) || OutcomeOf(err) != DidNotHappen {
 			t.Errorf("Dial(%q): %v", addrs, err)
 		}

@@ -9,6 +9,8 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
+const defaultPort = "5625"
+
 // address is one server's address, parsed.
 type address struct {
 	text string // as it was given, for dialling and for messages
@@ -35,6 +37,22 @@ func parseAddress(text string) (address, error) {
 	return a, nil
 }
 
+// withPort gives a host without a port the default one.
+func withPort(text string) string {
+	switch ip, err := netip.ParseAddr(text); {
+	case err == nil && ip.Is6():
+		return "[" + text + "]:" + defaultPort
+	case !strings.Contains(text, ":") || strings.HasSuffix(text, "]"):
+		return text + ":" + defaultPort
+	}
+	return text
+}
+
+// looksLikeAPort is true for "5625" and "::1:5625", whose writer did not mean a host.
+func looksLikeAPort(text string) bool {
+	return strings.Trim(text, "0123456789") == "" || strings.HasSuffix(text, ":"+defaultPort)
+}
+
 // parseAddresses reads the comma-separated list that Dial is given. The same
 // address twice counts once.
 func parseAddresses(list string) ([]address, error) {
@@ -42,6 +60,9 @@ func parseAddresses(list string) ([]address, error) {
 	for text := range strings.SplitSeq(list, ",") {
 		if text = strings.TrimSpace(text); text == "" {
 			continue
+		}
+		if full := withPort(text); protocol.ValidAddr([]byte(full)) && !looksLikeAPort(text) {
+			text = full
 		}
 		a, err := parseAddress(text)
 		if err != nil {

@@ -108,7 +108,7 @@ type grantID struct {
 }
 
 // Dial makes a client for the servers at addrs: one or more host:port,
-// separated by commas. It opens all connections in the background and returns
+// separated by commas; a host alone means port 5625. It opens all connections in the background and returns
 // as soon as one of them is live or all have failed, after a second at the
 // latest. That no server answers is no error: the client goes on trying every
 // three seconds, and a call that finds none reports [ErrNoConnection] with

@@ -49,7 +49,7 @@ func TestNonces(t *testing.T) {
 }
 
 func TestAddresses(t *testing.T) {
-	list, err := parseAddresses("b:1, a:2,,A.:2 ,[::1]:3,[0::1]:3,10.0.0.1:4,[::ffff:10.0.0.1]:4")
+	list, err := parseAddresses("b:1, a:2,,A.:2 ,[::1]:3,[0::1]:3,10.0.0.1:4,[::ffff:10.0.0.1]:4,c,c:5625,10.0.0.2,::1,[::2]")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -57,7 +57,7 @@ func TestAddresses(t *testing.T) {
 	for _, a := range list {
 		got = append(got, a.text)
 	}
-	if d := cmp.Diff([]string{"b:1", "a:2", "[::1]:3", "10.0.0.1:4"}, got); d != "" {
+	if d := cmp.Diff([]string{"b:1", "a:2", "[::1]:3", "10.0.0.1:4", "c:5625", "10.0.0.2:5625", "[::1]:5625", "[::2]:5625"}, got); d != "" {
 		t.Error(d)
 	}
 }

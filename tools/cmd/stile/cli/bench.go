@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"io"
+	"net"
 	"os"
 	"os/signal"
 	"strings"
@@ -69,7 +70,11 @@ func (k *benchCommand) driver(a *app) (load.Driver, error) {
 	case cfg != nil:
 		return nil, failed(ExitFailure, "--driver %s speaks no TLS: use --driver client", k.Driver)
 	}
-	return load.Raw{Addr: a.Addrs, Wire: load.Stile{Secret: secret, Nonces: k.Driver == "nonce"}}, nil
+	addr := a.Addrs
+	if _, _, err := net.SplitHostPort(addr); err != nil {
+		addr = net.JoinHostPort(strings.Trim(addr, "[]"), "5625")
+	}
+	return load.Raw{Addr: addr, Wire: load.Stile{Secret: secret, Nonces: k.Driver == "nonce"}}, nil
 }
 
 func (k *benchCommand) write(out io.Writer, res *load.Result) error {
