@@ -117,10 +117,13 @@ type grantID struct {
 // The error is an [*Error] that wraps [ErrInvalid] for an address or an
 // option that cannot be used, or the context's error if ctx ends first.
 func Dial(ctx context.Context, addrs string, opts ...Option) (*Client, error) {
+	return dialWith(ctx, addrs, newConfig(opts))
+}
+
+func dialWith(ctx context.Context, addrs string, cfg config) (*Client, error) {
 	fail := func(err error) (*Client, error) {
 		return nil, &Error{Op: "dial", Outcome: DidNotHappen, Err: err}
 	}
-	cfg := newConfig(opts)
 	if cfg.err != nil {
 		return fail(cfg.err)
 	}

@@ -13,7 +13,7 @@
 // [Client.Do] renews the lease while the function runs, ends its context if the
 // lock is lost, and releases the key. [Client.Acquire] leaves all three to the
 // caller: its lock ends with the lease, unless it was acquired with [Renewed].
-// [KeyOf] makes a key from any text.
+// [KeyOf] makes a key from any text. [DialEnv] takes its settings from the environment.
 //
 // A [Client] is safe for use by many goroutines and is meant to live as long
 // as the program. It keeps one connection to each address in the background

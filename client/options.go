@@ -19,10 +19,12 @@ import (
 
 type config struct {
 	tls              *tls.Config
+	tlsFiles         *tlsFiles // in place of tls
 	secret           string
 	secretFile       string
 	credentials      func(ctx context.Context) (string, *tls.Config, error)
 	name             string
+	named            bool // by an option
 	log              *slog.Logger
 	retryFor         time.Duration
 	retryUnreachable bool // for retryFor, too
@@ -78,7 +80,7 @@ func Credentials(f func(ctx context.Context) (secret string, cfg *tls.Config, er
 // bytes, each above 0x20 and not 0x7F. The default is program@host:pid.
 func Name(name string) Option {
 	return func(c *config) {
-		c.name = name
+		c.name, c.named = name, true
 		if !protocol.ValidName([]byte(name)) {
 			c.err = fmt.Errorf("%w: a name is 1 to 64 bytes, each above 0x20 and not 0x7F: %q", ErrInvalid, name)
 		}
@@ -145,12 +147,15 @@ func Dialer(dial func(ctx context.Context, network, addr string) (net.Conn, erro
 
 // current returns the secret and the TLS settings for a new connection.
 func (c *config) current(ctx context.Context) (secret string, cfg *tls.Config, err error) {
-	if c.credentials == nil && c.secretFile != "" {
-		secret, err = ReadSecretFile(c.secretFile)
-		return secret, c.tls, err
-	}
 	if c.credentials == nil {
-		return c.secret, c.tls, nil
+		secret, cfg = c.secret, c.tls
+		if c.secretFile != "" {
+			secret, err = ReadSecretFile(c.secretFile)
+		}
+		if c.tlsFiles != nil && err == nil {
+			cfg, err = c.tlsFiles.read(c.log)
+		}
+		return secret, cfg, err
 	}
 	secret, cfg, err = c.credentials(ctx)
 	if err == nil && secret != "" && !protocol.ValidSecret([]byte(secret)) {

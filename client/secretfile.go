@@ -30,17 +30,9 @@ func SecretFile(name string) Option {
 // is being changed the file may have two, of which the first counts. The errors
 // begin with the file's name, and never quote the secret.
 func ReadSecretFile(name string) (string, error) {
-	var raw []byte
-	f, err := os.Open(name)
-	if err == nil {
-		raw, err = io.ReadAll(io.LimitReader(f, secretFileTop+1))
-		_ = f.Close()
-	}
-	if e, ok := errors.AsType[*fs.PathError](err); ok {
-		err = e.Err
-	}
+	raw, err := readUpTo(name, secretFileTop+1)
 	if err != nil {
-		return "", fmt.Errorf("%s: %w", name, err)
+		return "", err
 	}
 	secret, err := parseSecrets(raw)
 	if err != nil {
@@ -49,11 +41,27 @@ func ReadSecretFile(name string) (string, error) {
 	return secret, nil
 }
 
+// readUpTo reads a file that may have no end, such as /dev/urandom. Its errors begin with the name.
+func readUpTo(name string, limit int64) (raw []byte, err error) {
+	f, err := os.Open(name)
+	if err == nil {
+		raw, err = io.ReadAll(io.LimitReader(f, limit))
+		_ = f.Close()
+	}
+	if e, ok := errors.AsType[*fs.PathError](err); ok {
+		err = e.Err
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", name, err)
+	}
+	return raw, nil
+}
+
 func parseSecrets(raw []byte) (first string, err error) {
 	switch {
 	case len(raw) > secretFileTop:
 		return "", fmt.Errorf("it has more than %d KiB", secretFileTop>>10)
-	case (bytes.HasPrefix(raw, []byte("\xff\xfe")) || bytes.HasPrefix(raw, []byte("\xfe\xff"))) && bytes.IndexByte(raw, 0) >= 0:
+	case isUTF16(raw):
 		return "", errors.New("it begins with a byte order mark, and is UTF-16: save it as UTF-8 without one")
 	}
 	var set [][]byte

@@ -1,5 +1,5 @@
-// Package userfile reads the files that operators write: settings, secrets and certificates. stile
-// has the same rules, in its own package of this name.
+// Package userfile reads the files that operators write: settings, secrets and certificates. The Go
+// client has the same rules, in secretfile.go and pemfile.go.
 package userfile
 
 import (

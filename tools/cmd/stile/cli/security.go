@@ -4,14 +4,12 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"os"
 	"runtime"
 	"slices"
 	"sync"
 
 	"github.com/stile-lock/stile/client"
-	"github.com/stile-lock/stile/tools/cmd/stile/internal/userfile"
 )
 
 // credentials reloads the secret and the certificates for each connection, because
@@ -92,15 +90,11 @@ func (a *app) tls() (*tls.Config, error) {
 	}
 	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
 	if a.TLSCA != "" {
-		pem, err := userfile.PEM(a.TLSCA)
+		pool, n, err := client.ReadCAFile(a.TLSCA)
 		if err != nil {
-			return nil, failed(ExitFailure, "--tls-ca: %w", err)
+			return nil, failed(ExitFailure, "--tls-ca %w", err)
 		}
-		cfg.RootCAs = x509.NewCertPool()
-		if !cfg.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, failed(ExitFailure, "--tls-ca %s: the file contains no certificate: want PEM, with BEGIN CERTIFICATE", a.TLSCA)
-		}
-		if n := userfile.Malformed(pem); n > 0 {
+		if cfg.RootCAs = pool; n > 0 {
 			if _, again := a.warnedOf.LoadOrStore("--tls-ca "+a.TLSCA, true); !again {
 				a.warn("warning: --tls-ca %s: block %d is malformed, and is ignored: restore or remove it", a.TLSCA, n)
 			}
@@ -111,7 +105,7 @@ func (a *app) tls() (*tls.Config, error) {
 	}
 	if a.TLSCert != "" {
 		a.warnIfReadable("--tls-key", a.TLSKey)
-		pair, err := userfile.KeyPair(a.TLSCert, a.TLSKey)
+		pair, err := client.ReadKeyPair(a.TLSCert, a.TLSKey)
 		if err != nil {
 			return nil, failed(ExitFailure, "--tls-cert %s, --tls-key %s: %w", a.TLSCert, a.TLSKey, err)
 		}

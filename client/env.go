@@ -1,0 +1,155 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"strings"
+	"time"
+)
+
+// DialEnv is [Dial] with the settings of the environment, which the program stile reads as well:
+//
+//	STILE_ADDRS        the addresses; 127.0.0.1:5625 if it is unset or empty
+//	STILE_SECRET_FILE  see [SecretFile]
+//	STILE_TLS          true: TLS with this machine's authorities; the next three imply TLS
+//	STILE_TLS_CA       PEM file with the authorities of the servers
+//	STILE_TLS_CERT     PEM file with this client's certificate
+//	STILE_TLS_KEY      PEM file with its key
+//	STILE_NAME         see [Name]
+//	STILE_RETRY_FOR    see [RetryFor]; a duration like 30s
+//
+// Options win over variables. The files are read again for each connection, so they can change
+// while the program runs.
+//
+// A variable that can't be used gives an error that wraps [ErrInvalid] and names it. That includes
+// an empty one, as a secret must not go out in clear text because a script had no value for
+// STILE_TLS_CA. Other STILE_ variables are ignored, apart from the likely mistakes STILE_SECRET,
+// STILE_ADDR and STILE_ADDRESS.
+func DialEnv(ctx context.Context, opts ...Option) (*Client, error) {
+	cfg := newConfig(opts)
+	addrs, err := cfg.readEnv(os.LookupEnv)
+	cfg.err = cmp.Or(cfg.err, err)
+	return dialWith(ctx, addrs, cfg)
+}
+
+// readEnv sets what the options have left open, and returns the addresses.
+func (c *config) readEnv(lookUp func(name string) (string, bool)) (addrs string, err error) {
+	e := environment{lookUp: lookUp}
+	if addrs, _ = lookUp("STILE_ADDRS"); strings.TrimSpace(addrs) == "" {
+		addrs = "127.0.0.1:" + defaultPort
+		e.refuse("STILE_ADDR", "the addresses belong in STILE_ADDRS")
+		e.refuse("STILE_ADDRESS", "the addresses belong in STILE_ADDRS")
+	}
+	_, err = parseAddresses(addrs)
+	e.check("STILE_ADDRS", err)
+	e.refuse("STILE_SECRET", "put the secret into a file, and name that in STILE_SECRET_FILE")
+	if !c.named {
+		e.apply(c, "STILE_NAME", Name)
+	}
+	if !c.retryUnreachable {
+		e.apply(c, "STILE_RETRY_FOR", retryForText)
+	}
+	if c.credentials == nil && c.secret == "" && c.secretFile == "" {
+		e.apply(c, "STILE_SECRET_FILE", SecretFile)
+	}
+	if c.credentials == nil && c.tls == nil {
+		c.tlsFiles = e.tlsFiles(c.log)
+	}
+	return addrs, e.err
+}
+
+// environment reads variables, and keeps the first error.
+type environment struct {
+	lookUp func(name string) (string, bool)
+	err    error
+}
+
+func (e *environment) check(name string, err error) {
+	if err != nil && e.err == nil {
+		e.err = fmt.Errorf("%w: %s: %s", ErrInvalid, name, strings.TrimPrefix(err.Error(), ErrInvalid.Error()+": "))
+	}
+}
+
+func (e *environment) refuse(name, advice string) {
+	if value, _ := e.lookUp(name); value != "" {
+		e.check(name, errors.New("there is no such setting: "+advice))
+	}
+}
+
+// get returns "" for a variable that is not set.
+func (e *environment) get(name string) string {
+	value, set := e.lookUp(name)
+	if set && strings.TrimSpace(value) == "" {
+		e.check(name, errors.New("it is set without a value: give one, or unset it"))
+		return ""
+	}
+	return value
+}
+
+func (e *environment) apply(c *config, name string, option func(string) Option) {
+	if value := e.get(name); value != "" && c.err == nil {
+		option(value)(c)
+		e.check(name, c.err)
+		c.err = nil
+	}
+}
+
+func retryForText(text string) Option {
+	d, err := time.ParseDuration(text)
+	if err == nil {
+		return RetryFor(d)
+	}
+	return func(c *config) {
+		c.err = fmt.Errorf("%q is not a duration: give a number with a unit, like 500ms, 10s or 1m30s", text)
+	}
+}
+
+// tlsFiles are the TLS settings of the environment.
+type tlsFiles struct{ ca, cert, key string }
+
+// tlsFiles returns nil for no TLS.
+func (e *environment) tlsFiles(log *slog.Logger) *tlsFiles {
+	f := tlsFiles{e.get("STILE_TLS_CA"), e.get("STILE_TLS_CERT"), e.get("STILE_TLS_KEY")}
+	switch on := e.get("STILE_TLS"); strings.ToLower(on) {
+	case "true", "1", "yes":
+	case "false", "0", "no", "":
+		if f == (tlsFiles{}) {
+			return nil
+		}
+	default:
+		e.check("STILE_TLS", fmt.Errorf("%q is neither true nor false: write true, 1, yes, false, 0 or no", on))
+	}
+	if _, err := f.read(log); err != nil && e.err == nil {
+		e.err = fmt.Errorf("%w: %w", ErrInvalid, err)
+	}
+	return &f
+}
+
+func (f *tlsFiles) read(log *slog.Logger) (*tls.Config, error) {
+	cfg := &tls.Config{MinVersion: tls.VersionTLS12}
+	if f.ca != "" {
+		pool, malformed, err := ReadCAFile(f.ca)
+		if err != nil {
+			return nil, fmt.Errorf("STILE_TLS_CA: %w", err)
+		}
+		if cfg.RootCAs = pool; malformed > 0 {
+			log.Warn("stile: a malformed block of STILE_TLS_CA is ignored: restore or remove it", "file", f.ca, "block", malformed)
+		}
+	}
+	if (f.cert == "") != (f.key == "") {
+		return nil, errors.New("STILE_TLS_CERT and STILE_TLS_KEY go together: set both, or neither")
+	}
+	if f.cert != "" {
+		pair, err := ReadKeyPair(f.cert, f.key)
+		if err != nil {
+			return nil, fmt.Errorf("STILE_TLS_CERT %s, STILE_TLS_KEY %s: %w", f.cert, f.key, err)
+		}
+		cfg.Certificates = []tls.Certificate{pair}
+	}
+	return cfg, nil
+}
