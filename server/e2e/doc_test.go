@@ -6,6 +6,7 @@
 //   - race_test.go, norace_test.go: whether the race detector is on
 //   - restart_test.go: what a start needs, and what outlives a kill
 //   - stop_test.go: signals
+//   - testserver_test.go: stiled test-server
 //   - settings_test.go: exit statuses and messages
 //   - time_test.go: leases and waits, never early
 //   - queue_test.go: many waiters, and those who leave
