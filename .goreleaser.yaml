@@ -159,6 +159,7 @@ nfpms:
       - {src: bin/extras/doc/performance.md, dst: /usr/share/doc/stile/performance.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/recovery.md, dst: /usr/share/doc/stile/recovery.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/security.md, dst: /usr/share/doc/stile/security.md, type: doc, packager: rpm, file_info: *installed}
+      - {src: bin/extras/doc/testing.md, dst: /usr/share/doc/stile/testing.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/troubleshooting.md, dst: /usr/share/doc/stile/troubleshooting.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/upgrades.md, dst: /usr/share/doc/stile/upgrades.md, type: doc, packager: rpm, file_info: *installed}
       - {src: bin/extras/doc/SPEC.md, dst: /usr/share/doc/stile/SPEC.md, type: doc, packager: rpm, file_info: *installed}
