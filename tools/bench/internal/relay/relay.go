@@ -1,0 +1,144 @@
+// Package relay gives TCP connections on loopback the round trip of a real link.
+//
+// A relay delays only the answers, by the whole amount. No client or server can tell that from
+// half the amount in each direction, and it takes one timer instead of two.
+package relay
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+	"time"
+)
+
+// Relay forwards connections to one address.
+type Relay struct {
+	Addr     string
+	Requests atomic.Int64 // bytes from the clients
+
+	target string
+	delay  time.Duration
+}
+
+// Start starts a relay, which ends with ctx. It passes the errors of its own to fail.
+func Start(ctx context.Context, target string, delay time.Duration, fail func(error)) (*Relay, error) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	context.AfterFunc(ctx, func() { _ = l.Close() })
+	r := &Relay{Addr: l.Addr().String(), target: target, delay: delay}
+	report := func(err error) {
+		if err != nil && ctx.Err() == nil {
+			fail(err)
+		}
+	}
+	go func() {
+		for {
+			client, err := l.Accept()
+			if err != nil {
+				report(err)
+				return
+			}
+			go func() { report(r.forward(ctx, client.(*net.TCPConn))) }()
+		}
+	}()
+	return r, nil
+}
+
+// forward serves a client until the server ends the connection. If either side fails, the other
+// sees the end of its connection.
+func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	context.AfterFunc(ctx, func() { _ = client.Close() })
+	server, err := new(net.Dialer).DialContext(ctx, "tcp", r.target)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = server.Close() })
+	t, err := newTimer()
+	if err != nil {
+		return err
+	}
+	go func() {
+		eachRead(client, func(data []byte) bool {
+			r.Requests.Add(int64(len(data)))
+			_, err := server.Write(data)
+			return err == nil
+		})
+		_ = server.(*net.TCPConn).CloseWrite()
+	}()
+	return errors.Join(copyLate(ctx, client, server, r.delay, t.sleep), t.close())
+}
+
+// eachRead calls use with what each read returns, until src ends or use returns false.
+func eachRead(src io.Reader, use func([]byte) bool) {
+	buffer := make([]byte, 32<<10)
+	for {
+		if n, err := src.Read(buffer); n > 0 && !use(buffer[:n]) || err != nil {
+			return
+		}
+	}
+}
+
+// copyLate writes each piece of src to dst a delay after its arrival. It goes on reading while it
+// sleeps, so that no piece waits for the delay of another. The error is that of sleep.
+func copyLate(ctx context.Context, dst io.Writer, src io.Reader, delay time.Duration, sleep func(time.Duration) error) error {
+	type piece struct {
+		data []byte
+		due  time.Time
+	}
+	pieces := make(chan piece, 1024)
+	go func() {
+		defer close(pieces)
+		eachRead(src, func(data []byte) bool {
+			select {
+			case pieces <- piece{bytes.Clone(data), time.Now().Add(delay)}:
+				return true
+			case <-ctx.Done():
+				return false
+			}
+		})
+	}()
+	for p := range pieces {
+		if left := time.Until(p.due); left > 0 {
+			if err := sleep(left); err != nil {
+				return err
+			}
+		}
+		if _, err := dst.Write(p.data); err != nil {
+			break
+		}
+	}
+	return nil
+}
+
+// RoundTrip returns the median time that an echo server takes to return a line.
+func RoundTrip(echo string) (time.Duration, error) {
+	c, err := net.Dial("tcp", echo)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = c.Close() }()
+	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
+		return 0, err
+	}
+	line, times := []byte("round trip\n"), make([]time.Duration, 101)
+	for i := range times {
+		start := time.Now()
+		if _, err := c.Write(line); err != nil {
+			return 0, err
+		}
+		if _, err := io.ReadFull(c, line); err != nil {
+			return 0, err
+		}
+		times[i] = time.Since(start)
+	}
+	slices.Sort(times)
+	return times[len(times)/2], nil
+}
