@@ -24,6 +24,7 @@
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
 #   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
 #   make bench-smoke  run every workload briefly, and check each answer
+#   make bench-peers-smoke   the same for bench-peers, after make clients
 #   make release-check   the part of installs that tries the checkout as a release: nothing is published
 #
 # Too long for .ci/run, or in need of docker. GitHub runs them:
@@ -40,6 +41,7 @@
 #
 #   make bench        benchmarks of the codec, the lock table and the client
 #   make bench-compare     Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
+#   make bench-peers       the clients beside Redis, PostgreSQL and etcd, into docs/performance.md: PARTS= (all) BENCH=
 #   make failover-report   the outage for each kind of failure
 #   make clients-tables    the clients' tables in the manual: certificates and speed
 #   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
@@ -163,10 +165,10 @@ client-rust: build
 	cd client/rust && unset MAKEFLAGS && cargo fmt --all --check && cargo clippy -q --all-features --all-targets -- -D warnings && \
 	  RUSTDOCFLAGS='-D warnings' cargo doc -q --all-features --no-deps && cargo test -q --all-features
 
-# Into the manual, from the certificates of `make conformance clients`; and 4 minutes of measuring.
+# Into the manual, from the certificates of `make conformance clients`; and 10 minutes of measuring.
 clients-tables:
-	cd client/rust && cargo build -q --release -p speed
 	$(PYTHON) client/tables.py
+	$(MAKE) bench-peers
 
 mutants:
 	@mkdir -p bin; failed=; for half in server client cluster; do \
@@ -192,6 +194,7 @@ test-all: export CI = true
 test-all: test-deps
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
+	$(MAKE) bench-peers-smoke
 	$(MAKE) $(call JOBS,2) certify-all nice-api nice-test-seeds
 
 nice-%:
@@ -266,6 +269,33 @@ bench-smoke: bin/stile-bench-compare
 
 bench-compare: bin/stile-bench-compare
 	bin/stile-bench-compare --json bin/bench-compare.json $(BENCH)
+
+# A part's name begins with its language.
+SPEED := python typescript java rust
+.PHONY: bench-peers bench-peers-smoke $(SPEED:%=speed-%)
+bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
+	etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && bin/stile-bench-compare --peers --etcd "$$etcd/bin/etcd" \
+	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md $(PARTS) $(BENCH)
+
+# After `make clients`, which builds the other speed programs. It takes the etcd of the PATH.
+bench-peers-smoke: bin/stile-bench-compare
+	cd client/rust && MAKEFLAGS= cargo build -q -p speed --target-dir '$(RUST_TARGET)'
+	cp docs/performance.md bin/
+	bin/stile-bench-compare --peers --smoke --rust '$(RUST_TARGET)/debug/speed' --results bin/bench-peers-smoke \
+	  --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
+
+speed-python:
+	test -x bin/python/bin/python || $(PYTHON) -m venv bin/python
+	bin/python/bin/pip install -q -r client/python/requirements-dev.txt
+
+speed-typescript:
+	cd client/typescript && npm ci --silent --ignore-scripts && npm run --silent build && node_modules/.bin/tsc
+
+speed-java:
+	mvn --quiet --batch-mode -f client/java --projects tools --also-make -DskipTests -Dmaven.javadoc.skip package
+
+speed-rust:
+	cd client/rust && MAKEFLAGS= cargo build -q --release -p speed --target-dir '$(RUST_TARGET)'
 
 # Builds a stripped stiled for GOOS and GOARCH, for the image.
 stiled:

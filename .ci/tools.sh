@@ -105,3 +105,11 @@ from_cargo() {
   cargo install -q --locked --debug --root . --config profile.dev.debug=false \
     --config 'profile.dev.package."*".opt-level=0' "$1"
 }
+
+# For `make bench-peers`. Debian and conda-forge have only 3.4, and `go install` refuses the module's replace directives.
+tool_etcd() { cached tools/etcd-3.6.16 from_go_module etcd go.etcd.io/etcd/server/v3@v3.6.16; }
+
+from_go_module() {
+  export GOWORK=off
+  go mod init tool && go get "$2" && go build -o "bin/$1" "${2%@*}"
+}

@@ -16,7 +16,7 @@ import (
 
 // etcd uses each node's admin address for the traffic between members.
 func (r *round) etcd(members int) server {
-	return server{program: r.Etcd, nodes: members, foreign: true, args: func(c *rig.Cluster, n *rig.Node) []string {
+	return server{program: r.Etcd, nodes: members, foreign: true, active: leaderOfEtcd, args: func(c *rig.Cluster, n *rig.Node) []string {
 		var peers []string
 		for _, peer := range c.Nodes() {
 			peers = append(peers, fmt.Sprintf("%d=http://%s", peer.ID, peer.Admin))
@@ -27,6 +27,22 @@ func (r *round) etcd(members int) server {
 			"--listen-peer-urls", "http://" + n.Admin, "--initial-advertise-peer-urls", "http://" + n.Admin,
 		}
 	}}
+}
+
+func leaderOfEtcd(ctx context.Context, c *rig.Cluster) *rig.Node {
+	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
+	defer cancel()
+	client, err := clientv3.New(clientv3.Config{Endpoints: strings.Split(c.Addrs(), ","), Context: ctx, Logger: zap.NewNop()})
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	for _, n := range c.Nodes() {
+		if status, err := client.Status(ctx, n.Listen); err == nil && status.Leader == status.Header.MemberId {
+			return n
+		}
+	}
+	return nil
 }
 
 // etcdDriver drives etcd's Mutex with one client, and a session for each slot.

@@ -3,7 +3,9 @@ package workload
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"net"
+	"os"
 	"path/filepath"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
@@ -16,11 +18,82 @@ type server struct {
 	args    func(*rig.Cluster, *rig.Node) []string
 	stile   bool
 	foreign bool // of another project
+
+	// Each of these may be nil.
+	prepare func(dir string, c *rig.Cluster) error
+	ready   func(context.Context, *rig.Cluster) bool
+	active  func(context.Context, *rig.Cluster) *rig.Node // returns nil while there is none
+	end     os.Signal                                     // for a server that must not be killed
+}
+
+// start returns when the servers are ready. stop ends them, and removes their files.
+func (s server) start(ctx context.Context) (*rig.Cluster, func(), error) {
+	dir, err := os.MkdirTemp("", "stile-bench-")
+	if err != nil {
+		return nil, nil, err
+	}
+	var c *rig.Cluster
+	c, err = rig.New(rig.Options{Nodes: s.nodes, Dir: dir, Command: func(n *rig.Node) []string {
+		return append([]string{s.program}, s.args(c, n)...)
+	}})
+	if err != nil {
+		os.RemoveAll(dir)
+		return nil, nil, err
+	}
+	stop := func() {
+		if n := c.Node(1); s.end != nil && n.Running() {
+			n.Signal(s.end)
+			n.Wait(rig.Patience)
+		}
+		c.Close()
+		os.RemoveAll(dir)
+	}
+	if err := s.launch(ctx, dir, c); err != nil {
+		stop()
+		return nil, nil, err
+	}
+	return c, stop, nil
+}
+
+func (s server) launch(ctx context.Context, dir string, c *rig.Cluster) (err error) {
+	if s.prepare != nil {
+		if err := s.prepare(dir, c); err != nil {
+			return err
+		}
+	}
+	switch err = c.StartAll(); {
+	case err == nil && s.stile:
+		_, err = c.WaitSettled(1, 2*rig.Patience)
+	case err == nil && s.ready != nil:
+		_, err = rig.Until(2*rig.Patience, "the servers are ready", func() (bool, error) { return s.ready(ctx, c), ctx.Err() })
+	}
+	return err
+}
+
+// activeNode waits until a node serves, and returns it.
+func (s server) activeNode(ctx context.Context, c *rig.Cluster) (n *rig.Node, err error) {
+	if s.active == nil {
+		return c.Node(1), nil
+	}
+	_, err = rig.Until(2*rig.Patience, "a node is active", func() (bool, error) {
+		n = s.active(ctx, c)
+		return n != nil, ctx.Err()
+	})
+	return n, err
+}
+
+func activeOfStile(_ context.Context, c *rig.Cluster) *rig.Node {
+	for _, n := range c.Nodes() {
+		if status, err := n.Status(); err == nil && status.Serves() {
+			return n
+		}
+	}
+	return nil
 }
 
 // stile is a single node, or a cluster.
 func (r *round) stile(nodes int, flags ...string) server {
-	return server{program: r.Stiled, nodes: nodes, stile: true, args: func(c *rig.Cluster, n *rig.Node) []string {
+	return server{program: r.Stiled, nodes: nodes, stile: true, active: activeOfStile, args: func(c *rig.Cluster, n *rig.Node) []string {
 		args := []string{"--listen", n.Listen, "--admin", n.Admin, "--state-dir", n.StateDir(), "--max-connections", "30000"}
 		if nodes > 1 {
 			args = append(args, "--peers", c.Addrs())

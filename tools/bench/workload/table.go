@@ -5,6 +5,7 @@ import (
 	"io"
 	"math"
 	"slices"
+	"strings"
 	"text/tabwriter"
 )
 
@@ -15,6 +16,10 @@ type Table struct {
 	Figures []*Row   `json:"figures"`
 	Values  []*Row   `json:"values"`                 // what the figures are computed from
 	Missing []string `json:"not_measured,omitempty"` // with the reasons
+
+	// Only of [Peers].
+	Versions []string `json:"versions,omitempty"` // of the other servers, the languages and their libraries
+	Doubts   []string `json:"doubts,omitempty"`   // why the figures don't count
 }
 
 // Row is one number over all rounds.
@@ -101,6 +106,9 @@ func (t *Table) Print(out io.Writer) {
 	for _, line := range t.About {
 		fmt.Fprintln(w, line)
 	}
+	if len(t.Versions) > 0 {
+		fmt.Fprintln(w, strings.Join(t.Versions, ", "))
+	}
 	fmt.Fprintf(w, "Rounds: %d. Each line has the median, the range, and the aim for full size on a quiet machine.\n", t.Rounds)
 	for i, row := range t.Figures {
 		if startsName(t.Figures, i) {
@@ -122,6 +130,9 @@ func (t *Table) Print(out io.Writer) {
 	fmt.Fprintln(w)
 	for _, what := range t.Missing {
 		fmt.Fprintln(w, "Not measured:", what)
+	}
+	for _, doubt := range t.Doubts {
+		fmt.Fprintln(w, "These figures don't count:", doubt)
 	}
 }
 

@@ -24,26 +24,12 @@ type trial struct {
 func (t *trial) run(ctx context.Context, s server, measure func(*trial) error) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	dir, err := os.MkdirTemp("", "stile-bench-")
+	cluster, stop, err := s.start(ctx)
 	if err != nil {
 		return err
 	}
-	defer os.RemoveAll(dir)
-	t.cluster, err = rig.New(rig.Options{Nodes: s.nodes, Dir: dir, Command: func(n *rig.Node) []string {
-		return append([]string{s.program}, s.args(t.cluster, n)...)
-	}})
-	if err != nil {
-		return err
-	}
-	defer t.cluster.Close()
-	if err := t.cluster.StartAll(); err != nil {
-		return err
-	}
-	if s.stile {
-		if _, err := t.cluster.WaitSettled(1, 2*rig.Patience); err != nil {
-			return err
-		}
-	}
+	defer stop()
+	t.cluster = cluster
 	t.ctx, t.node = ctx, t.cluster.Node(1)
 	return measure(t)
 }

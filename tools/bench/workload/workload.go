@@ -61,6 +61,8 @@ var (
 		Warmup: time.Second, Duration: 4 * time.Second, rate: 5000, herd: 100_000, releases: 2000,
 		held: 1_000_000, within: time.Second, idle: 10_000, waiters: 500_000, quotas: quotas{100_000, 10_000, 500},
 	}
+	// Turns is the size for [Peers].
+	Turns = Size{Warmup: 100 * time.Millisecond, Duration: 800 * time.Millisecond}
 	// Smoke is enough to see that everything runs, and that the answers are right.
 	Smoke = Size{
 		Warmup: 50 * time.Millisecond, Duration: 150 * time.Millisecond, rate: 1000, herd: 2000, releases: 100,
@@ -74,6 +76,11 @@ type Env struct {
 	Stiled, Echo string // programs; see ServeEcho
 	Redis, Etcd  string // programs; empty to leave them out
 	Progress     io.Writer
+
+	// Only for [Peers].
+	Postgres     string        // the program; if empty, it is looked for
+	Python, Rust string        // the interpreter; the speed program
+	RoundTrip    time.Duration // of the relay
 }
 
 // Measure runs all workloads in each of several rounds. It fails at a wrong answer, or if a
@@ -82,10 +89,12 @@ func (env Env) Measure(ctx context.Context, workloads []Workload, rounds int) (*
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
 	table := &Table{Rounds: rounds}
+	stage := newStage(ctx, fail)
+	defer stage.close()
 	for i := range rounds {
 		for _, w := range workloads {
 			fmt.Fprintf(env.Progress, "round %d of %d: %s\n", i+1, rounds, w.Name)
-			w.measure(&round{Env: env, ctx: ctx, fail: fail, table: table, workload: w.Name, reversed: i%2 == 1})
+			w.measure(&round{Env: env, ctx: ctx, fail: fail, table: table, stage: stage, workload: w.Name, first: i == 0, reversed: i%2 == 1})
 			if err := context.Cause(ctx); err != nil {
 				return nil, err
 			}
@@ -100,7 +109,9 @@ type round struct {
 	ctx      context.Context
 	fail     context.CancelCauseFunc
 	table    *Table
+	stage    *stage
 	workload string
+	first    bool
 	reversed bool
 	queued   []func()
 }

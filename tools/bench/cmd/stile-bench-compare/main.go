@@ -1,15 +1,18 @@
 // Stile-bench-compare measures Stile beside an echo server, Redis and etcd, and prints each
-// figure with its aim. It starts all servers itself, on loopback, and stops them.
+// figure with its aim. With --peers it compares the clients with those of other lock services.
+// It starts all servers itself, on loopback, and stops them.
 package main
 
 import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"os/exec"
 	"os/signal"
+	"regexp"
 	"runtime"
 	"slices"
 	"strings"
@@ -18,6 +21,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/stile-lock/stile/tools/bench/internal/speed"
 	"github.com/stile-lock/stile/tools/bench/workload"
 )
 
@@ -25,7 +29,7 @@ type flags struct {
 	Workload []string `arg:"" optional:"" help:"Workloads to measure (all)."`
 
 	Rounds   int           `default:"5" help:"How often to measure each workload (${default})."`
-	Smoke    bool          `help:"One short round without Redis and etcd. It checks the answers; its figures mean little."`
+	Smoke    bool          `help:"One short round, without Redis and etcd unless with --peers. It checks the answers; its figures mean little."`
 	Duration time.Duration `help:"How long to measure each load (4s)."`
 	Warmup   time.Duration `help:"How long to load before measuring (1s)."`
 	JSON     string        `type:"path" placeholder:"FILE" help:"Also write the figures as JSON."`
@@ -34,6 +38,18 @@ type flags struct {
 	Redis  string `default:"redis-server" placeholder:"FILE" help:"Redis; empty to leave it out (${default})."`
 	Etcd   string `default:"etcd" placeholder:"FILE" help:"etcd; empty to leave it out (${default})."`
 	Echo   string `hidden:"" help:"Be the echo server at this address."`
+
+	Peers     bool          `group:"Peers" help:"Measure the workloads of the second list. Each turn has 100ms of warm-up, and lasts 800ms."`
+	RoundTrip time.Duration `group:"Peers" default:"600us" help:"Round trip of the relay in front of far servers (${default})."`
+	Busy      bool          `group:"Peers" help:"Measure although the machine is busy. The figures are marked."`
+	Results   string        `group:"Peers" placeholder:"DIR" help:"Keep each workload's figures here, as JSON."`
+	Page      string        `group:"Peers" placeholder:"FILE" help:"Write the kept figures into this page, and their chart beside it, if all are there and count."`
+	PageOnly  bool          `group:"Peers" help:"Only write the page."`
+	Doubtful  bool          `group:"Peers" help:"Also write figures that don't count. The page then says so."`
+	Postgres  string        `group:"Peers" placeholder:"FILE" help:"PostgreSQL's server (postgres, or Debian's)."`
+	Python    string        `group:"Peers" default:"bin/python/bin/python" placeholder:"FILE" help:"Python, with redis-py and psycopg (${default})."`
+	Rust      string        `group:"Peers" default:"client/rust/target/release/speed" placeholder:"FILE" help:"Rust's speed program (${default})."`
+	Speed     bool          `hidden:"" help:"Be Go's speed program."`
 }
 
 func main() {
@@ -41,10 +57,18 @@ func main() {
 	for _, w := range workload.All {
 		help += fmt.Sprintf("  %-12s %s\n", w.Name, w.Help)
 	}
+	help += "\nWorkloads of --peers:\n\n"
+	for _, w := range workload.Peers {
+		help += fmt.Sprintf("  %-12s %s\n", w.Name, w.Help)
+	}
 	var f flags
 	k := kong.Parse(&f, kong.Name("stile-bench-compare"), kong.Description(help))
 	if f.Echo != "" {
 		k.FatalIfErrorf(workload.ServeEcho(f.Echo))
+	}
+	if f.Speed {
+		k.FatalIfErrorf(speed.Serve(context.Background(), os.Stdin, os.Stdout))
+		return
 	}
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	defer stop()
@@ -53,14 +77,22 @@ func main() {
 
 func (f *flags) compare(ctx context.Context) error {
 	env := workload.Env{Size: workload.Full, Redis: f.Redis, Etcd: f.Etcd, Progress: os.Stderr}
-	if f.Smoke {
+	list := workload.All
+	switch {
+	case f.Peers && f.Smoke:
+		list, env.Size, f.Rounds = workload.Peers, workload.Size{Warmup: time.Millisecond, Duration: 20 * time.Millisecond}, 1
+	case f.Peers:
+		list, env.Size = workload.Peers, workload.Turns
+	case f.Page != "" || f.PageOnly || f.Results != "":
+		return errors.New("--page, --page-only and --results need --peers")
+	case f.Smoke:
 		env.Size, env.Redis, env.Etcd, f.Rounds = workload.Smoke, "", "", 1
 	}
 	env.Duration, env.Warmup = cmp.Or(f.Duration, env.Duration), cmp.Or(f.Warmup, env.Warmup)
 	if f.Rounds < 1 {
 		return fmt.Errorf("--rounds %d: give 1 or more", f.Rounds)
 	}
-	workloads, err := choose(f.Workload)
+	workloads, err := choose(list, f.Workload)
 	if err != nil {
 		return err
 	}
@@ -69,6 +101,9 @@ func (f *flags) compare(ctx context.Context) error {
 	}
 	if env.Echo, err = os.Executable(); err != nil {
 		return err
+	}
+	if f.Peers {
+		return f.comparePeers(ctx, env, workloads)
 	}
 	table, err := env.Measure(ctx, workloads, f.Rounds)
 	if err != nil {
@@ -79,23 +114,27 @@ func (f *flags) compare(ctx context.Context) error {
 	if f.JSON == "" {
 		return nil
 	}
+	return writeJSON(f.JSON, table)
+}
+
+func writeJSON(file string, table *workload.Table) error {
 	content, err := json.MarshalIndent(table, "", "  ")
 	if err != nil {
 		return err
 	}
-	return os.WriteFile(f.JSON, content, 0o666)
+	return os.WriteFile(file, content, 0o666)
 }
 
-func choose(names []string) (chosen []workload.Workload, err error) {
+func choose(list []workload.Workload, names []string) (chosen []workload.Workload, err error) {
 	if len(names) == 0 {
-		return workload.All, nil
+		return list, nil
 	}
 	for _, name := range names {
-		i := slices.IndexFunc(workload.All, func(w workload.Workload) bool { return w.Name == name })
+		i := slices.IndexFunc(list, func(w workload.Workload) bool { return w.Name == name })
 		if i < 0 {
 			return nil, fmt.Errorf("there is no workload %q: --help lists them", name)
 		}
-		chosen = append(chosen, workload.All[i])
+		chosen = append(chosen, list[i])
 	}
 	return chosen, nil
 }
@@ -103,6 +142,11 @@ func choose(names []string) (chosen []workload.Workload, err error) {
 // about describes the machine, and the versions of the programs that exist.
 func about(ctx context.Context, programs ...string) []string {
 	lines := []string{fmt.Sprintf("%s/%s, %d processors", runtime.GOOS, runtime.GOARCH, runtime.NumCPU())}
+	if info, err := os.ReadFile("/proc/cpuinfo"); err == nil {
+		if model := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(info); model != nil {
+			lines[0] += " (" + string(model[1]) + ")"
+		}
+	}
 	for _, program := range programs {
 		if out, err := exec.CommandContext(ctx, program, "--version").Output(); err == nil {
 			first, _, _ := strings.Cut(string(out), "\n")

@@ -1,0 +1,176 @@
+package workload
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/stile-lock/stile/tools/bench/internal/chart"
+)
+
+// WritePage writes the figures of all [Peers] between the marks of a Markdown page, and their
+// chart beside it. It changes nothing if a figure or a mark is missing.
+func WritePage(file string, tables []*Table) error {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	p := &page{tables: tables}
+	systems, svg := p.systems()
+	picture := strings.TrimSuffix(file, filepath.Ext(file)) + ".svg"
+	systems = "![The table below as bars](" + filepath.Base(picture) + ")\n\n" + systems
+	text := string(content)
+	for _, block := range [][2]string{{"systems", systems}, {"ratios", p.ratios()}, {"about", p.about()}} {
+		begin, end := "<!-- "+block[0]+": written by make bench-peers -->\n", "<!-- end -->"
+		before, rest, _ := strings.Cut(text, begin)
+		_, after, ok := strings.Cut(rest, end)
+		if !ok {
+			return fmt.Errorf("%s lacks the marks %s and %s", file, strings.TrimSpace(begin), end)
+		}
+		text = before + begin + block[1] + end + after
+	}
+	if p.missing != nil {
+		return p.missing
+	}
+	if err := os.WriteFile(picture, []byte(svg), 0o666); err != nil {
+		return err
+	}
+	return os.WriteFile(file, []byte(text), 0o666)
+}
+
+type page struct {
+	tables  []*Table
+	missing error // the first
+}
+
+func (p *page) median(name, variant string) float64 {
+	for _, t := range p.tables {
+		for _, row := range t.Figures {
+			if row.Name == name && row.Variant == variant && len(row.Rounds) > 0 {
+				return row.Median
+			}
+		}
+	}
+	p.missing = cmp.Or(p.missing, fmt.Errorf("the results lack %q (%s): measure its workload again", name, variant))
+	return math.NaN()
+}
+
+func tableRow(cells ...string) string { return "| " + strings.Join(cells, " | ") + " |\n" }
+
+func tableHead(cells ...string) string {
+	return tableRow(cells...) + "|" + strings.Repeat("---|", len(cells)) + "\n"
+}
+
+// rounded has two significant digits, or three from 1,000 on, and commas.
+func rounded(x float64) string {
+	digits := 2
+	if x >= 1000 {
+		digits = 3
+	}
+	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'g', digits, 64), 64)
+	switch {
+	case x < 1:
+		return fmt.Sprintf("%.2f", x)
+	case x < 10:
+		return fmt.Sprintf("%.1f", x)
+	}
+	text := fmt.Sprintf("%.0f", x)
+	for i := len(text) - 3; i > 0; i -= 3 {
+		text = text[:i] + "," + text[i:]
+	}
+	return text
+}
+
+// systems returns the table and the chart of what a user chooses by.
+func (p *page) systems() (table, svg string) {
+	table = tableHead("", "one caller, near", "far", "64 callers, near", "hand-overs, far", "worst wait", "failover")
+	var rows []chart.Row
+	for _, group := range []struct {
+		heading string
+		comparison
+	}{{"In memory", goAlone}, {"Three nodes, on disk", goQuorum}} {
+		for i, s := range append([]side{group.stile, group.stile.fast()}, group.rivals...) {
+			count := func(in situation) chart.Cell {
+				v := p.median(group.rate(in), s.name)
+				return chart.Cell{Value: v, Label: rounded(v)}
+			}
+			ms := func(figure string) chart.Cell {
+				v := p.median(figure, s.name)
+				return chart.Cell{Value: v, Label: rounded(v) + " ms"}
+			}
+			row, last := chart.Row{Name: s.name, Colour: chart.Grey}, chart.Cell{Value: math.NaN()}
+			switch {
+			case i == 0:
+				row.Heading, row.Colour, last = group.heading, chart.Blue, ms(outage)
+			case i == 1:
+				row.Name, row.Colour = "with fast release", chart.Teal
+			case s == viaPostgres:
+				last.Label = "none"
+			default:
+				last = ms(outage)
+			}
+			row.Cells = []chart.Cell{count(far), count(many), count(hotFar), ms(group.worst(hotFar)), last}
+			rows = append(rows, row)
+			cells := []string{row.Name, count(near).Label}
+			for _, c := range row.Cells {
+				cells = append(cells, c.Label)
+			}
+			table += tableRow(cells...)
+		}
+	}
+	return table, chart.SVG("Stile beside Redis, PostgreSQL and etcd", []chart.Column{
+		{Title: "One caller, far", Unit: "pairs a second"},
+		{Title: "64 callers, near", Unit: "pairs a second"},
+		{Title: "One key, far", Unit: "hand-overs a second"},
+		{Title: "Its worst wait", Unit: "less is better"},
+		{Title: "Failover", Unit: "less is better"},
+	}, rows)
+}
+
+var listed = []comparison{goAlone, pythonThreads, pythonTasks, typescript, java, rustTasks, rustThreads, pythonHot, goQuorum, goKeys}
+
+// ratios returns each comparison's ratios to its first rival.
+func (p *page) ratios() string {
+	table := tableHead("client", "against", "near", "far", "64 callers, near")
+	for _, c := range listed {
+		cells := []string{c.client, c.rivals[0].name}
+		for _, choices := range [][]situation{{near, hotNear}, {far, hotFar}, {many}} {
+			text := ""
+			if i := slices.IndexFunc(c.cells, func(in cell) bool { return slices.Contains(choices, in.situation) }); i >= 0 {
+				name := c.ratio(c.cells[i].situation, c.rivals[0])
+				text = rounded(p.median(name, byDefault.name)) + "; " + rounded(p.median(name, withOption.name))
+			}
+			cells = append(cells, text)
+		}
+		table += tableRow(cells...)
+	}
+	return table
+}
+
+// about describes the machine, the relay and the versions.
+func (p *page) about() string {
+	var machines, versions, doubts []string
+	var trips []float64
+	for _, t := range p.tables {
+		machines, versions, doubts = union(machines, t.About[:min(1, len(t.About))]), union(versions, t.Versions), union(doubts, t.Doubts)
+		for _, row := range t.Figures {
+			if row.Name == relayFigure {
+				trips = append(trips, row.Median)
+			}
+		}
+	}
+	text := "Measured on " + strings.Join(machines, " and ")
+	if len(trips) > 0 {
+		text += fmt.Sprintf(", with a relay of %.2f to %.2f ms", slices.Min(trips), slices.Max(trips))
+	}
+	text += ".\n" + strings.Join(versions, ", ") + ".\n"
+	if len(doubts) > 0 {
+		text += "**These figures don't count: " + strings.Join(doubts, ", and ") + ".**\n"
+	}
+	return text
+}

@@ -1,0 +1,112 @@
+package workload
+
+import "time"
+
+// Peers lists the workloads that compare Stile with other lock services, through each one's
+// libraries. They run at the root of the repository.
+var Peers = []Workload{
+	{"go", "Go beside Redis and PostgreSQL: one caller, 64 callers, a contended key", compareAll(goAlone)},
+	{"go-quorum", "the same in quorum mode, beside three members of etcd", compareAll(goQuorum)},
+	{"go-keys", "eight keys in one call against eight calls", compareAll(goKeys)},
+	{"python", "threads and tasks against redis-py", compareAll(pythonThreads, pythonTasks)},
+	{"python-hot", "a contended key against PostgreSQL's advisory locks", compareAll(pythonHot)},
+	{"typescript", "against ioredis", compareAll(typescript)},
+	{"java", "against Redisson", compareAll(java)},
+	{"rust", "async and blocking against the redis crate", compareAll(rustTasks, rustThreads)},
+	{"failover", "from kill -9 to a client's next lock, beside etcd and Redis with Sentinel", watched(failover)},
+}
+
+// comparison is one client of Stile, by default and with fast release, against its rivals.
+type comparison struct {
+	client  string
+	program language
+	style   string
+	stile   side
+	rivals  []side // the aims are for the first
+	cells   []cell
+}
+
+// side is a library with its servers.
+type side struct {
+	name, library string
+	servers       string // a key of services
+	style         string // replaces that of the comparison
+}
+
+// situation is what the callers do.
+type situation struct {
+	name    string
+	callers int
+	far     bool // behind the relay
+	hot     bool // all want one key
+}
+
+// cell is a situation with the least ratios by default and with fast release; 0 is no aim.
+type cell struct {
+	situation
+	byDefault, withOption float64
+}
+
+// language is a speed program.
+type language struct {
+	command func(Env) []string
+	jit     time.Duration // how long each library runs in each situation before the first round
+}
+
+const stileAlone, stileQuorum = "Stile", "Stile, quorum mode"
+
+var (
+	near    = situation{name: "one caller, near", callers: 1}
+	far     = situation{name: "one caller, far", callers: 1, far: true}
+	many    = situation{name: "64 callers, near", callers: 64}
+	hotNear = situation{name: "8 callers on one key, near", callers: 8, hot: true}
+	hotFar  = situation{name: "8 callers on one key, far", callers: 8, hot: true, far: true}
+
+	services = map[string]func(*round) server{
+		"Stile":      func(r *round) server { return r.stile(1) },
+		"quorum":     func(r *round) server { return r.stile(3, "--replication", "quorum") },
+		"Redis":      (*round).redis,
+		"PostgreSQL": (*round).postgres,
+		"etcd":       func(r *round) server { return r.etcd(3) },
+	}
+	viaStile    = side{name: stileAlone, library: "stile", servers: "Stile"}
+	viaQuorum   = side{name: stileQuorum, library: "stile", servers: "quorum"}
+	viaRedis    = redisWith("Redis")
+	viaPostgres = side{name: "PostgreSQL", library: "postgres", servers: "PostgreSQL"}
+	viaEtcd     = side{name: "etcd", library: "etcd", servers: "etcd"}
+
+	inGo     = language{command: func(e Env) []string { return []string{e.Echo, "--speed"} }}
+	inPython = language{command: func(e Env) []string { return []string{e.Python, "client/python/speed.py"} }}
+	inRust   = language{command: func(e Env) []string { return []string{e.Rust} }}
+	inNode   = language{jit: time.Second, command: func(Env) []string { return []string{"node", "client/typescript/build/speed.js"} }}
+	inJava   = language{jit: 4 * time.Second, command: func(Env) []string {
+		const target = "client/java/tools/target/"
+		return []string{"java", "-cp", target + "stile-tools.jar:" + target + "dependency/*", "io.github.stilelock.tools.Speed"}
+	}}
+
+	// 64 callers come first, because they warm a JIT compiler fastest.
+	usualCells  = []cell{{many, 0, 0}, {near, 0, 0}, {far, 0.9, 1.6}}
+	pythonCells = []cell{{many, 0, 0}, {near, 2, 2.5}, {far, 1.1, 1.8}}
+
+	goAlone = comparison{"Go", inGo, "tasks", viaStile, []side{viaRedis, viaPostgres},
+		[]cell{{many, 4, 4.5}, {near, 0, 0}, {far, 0.9, 1.6}, {hotFar, 0, 0}}}
+	goQuorum = comparison{"Go, quorum mode", inGo, "tasks", viaQuorum, []side{viaEtcd},
+		[]cell{{many, 5.2, 8}, {near, 0, 0}, {far, 1.7, 2.5}, {hotFar, 0, 0}}}
+	goKeys = comparison{"Go, eight keys in one call", inGo, "set", viaStile,
+		[]side{{name: "eight calls", library: "stile", servers: "Stile", style: "nested"}}, []cell{{far, 6, 0}}}
+	pythonThreads = comparison{"Python, threads", inPython, "threads", viaStile, []side{redisWith("redis-py")}, pythonCells}
+	pythonTasks   = comparison{"Python, asyncio", inPython, "tasks", viaStile, []side{redisWith("redis-py")}, pythonCells}
+	pythonHot     = comparison{"Python, hand-overs", inPython, "hot", viaStile, []side{viaPostgres}, []cell{{hotNear, 0, 1.3}, {hotFar, 0, 1.3}}}
+	typescript    = comparison{"TypeScript", inNode, "tasks", viaStile, []side{redisWith("ioredis")}, usualCells}
+	java          = comparison{"Java", inJava, "threads", viaStile, []side{redisWith("Redisson")}, usualCells}
+	rustTasks     = comparison{"Rust, async", inRust, "tasks", viaStile, []side{redisWith("redis-rs")}, usualCells}
+	rustThreads   = comparison{"Rust, blocking", inRust, "threads", viaStile, []side{redisWith("redis-rs")}, usualCells}
+)
+
+func redisWith(library string) side { return side{name: library, library: "redis", servers: "Redis"} }
+
+// fast is Stile's side with the option.
+func (s side) fast() side {
+	s.name, s.library = s.name+", "+withOption.name, "stile-fast"
+	return s
+}
