@@ -27,6 +27,8 @@
   </scm>
 
   <modules>
+    <module>stile-server</module>
+    <module>stile-testing</module>
     <module>test-support</module>
     <module>stile-lock</module>
     <module>stile-shedlock</module>
@@ -40,6 +42,8 @@
     <project.build.outputTimestamp>2026-01-01T00:00:00Z</project.build.outputTimestamp>
     <compiler.version>3.16.0</compiler.version>
     <gson.version>2.15.0</gson.version>
+    <junit.version>6.1.3</junit.version>
+    <stiled>${env.STILED}</stiled>
   </properties>
 
   <dependencyManagement>
@@ -47,7 +51,7 @@
       <dependency>
         <groupId>org.junit</groupId>
         <artifactId>junit-bom</artifactId>
-        <version>6.1.3</version>
+        <version>${junit.version}</version>
         <type>pom</type>
         <scope>import</scope>
       </dependency>
@@ -111,6 +115,9 @@
           <redirectTestOutputToFile>true</redirectTestOutputToFile>
           <forkedProcessTimeoutInSeconds>600</forkedProcessTimeoutInSeconds>
           <useModulePath>false</useModulePath>
+          <environmentVariables>
+            <STILED>${stiled}</STILED>
+          </environmentVariables>
           <systemPropertyVariables>
             <junit.jupiter.execution.timeout.default>120 s</junit.jupiter.execution.timeout.default>
           </systemPropertyVariables>
@@ -130,6 +137,10 @@
       <plugin>
         <artifactId>maven-install-plugin</artifactId>
         <version>3.2.0</version>
+      </plugin>
+      <plugin>
+        <artifactId>maven-deploy-plugin</artifactId>
+        <version>3.1.4</version>
       </plugin>
       <plugin>
         <artifactId>maven-source-plugin</artifactId>
@@ -182,6 +193,18 @@
   </build>
 
   <profiles>
+    <!-- The tests run the server of `make build`, unless STILED names another. -->
+    <profile>
+      <id>built-server</id>
+      <activation>
+        <property>
+          <name>!env.STILED</name>
+        </property>
+      </activation>
+      <properties>
+        <stiled>${project.basedir}/../../../bin/stiled</stiled>
+      </properties>
+    </profile>
     <profile>
       <id>release</id>
       <build>

@@ -29,7 +29,7 @@
     </dependency>
     <dependency>
       <groupId>io.github.stile-lock</groupId>
-      <artifactId>stile-test-support</artifactId>
+      <artifactId>stile-testing</artifactId>
       <version>${project.version}</version>
       <scope>test</scope>
     </dependency>

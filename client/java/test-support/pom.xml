@@ -10,10 +10,19 @@
   <artifactId>stile-test-support</artifactId>
 
   <name>Stile test support</name>
-  <description>Starts servers for the tests of the other modules. Not published.</description>
+  <description>Makes certificates for the tests of the other modules. Not published.</description>
 
   <properties>
+    <maven.deploy.skip>true</maven.deploy.skip>
     <maven.javadoc.skip>true</maven.javadoc.skip>
     <maven.source.skip>true</maven.source.skip>
   </properties>
+
+  <dependencies>
+    <dependency>
+      <groupId>io.github.stile-lock</groupId>
+      <artifactId>stile-testing</artifactId>
+      <version>${project.version}</version>
+    </dependency>
+  </dependencies>
 </project>

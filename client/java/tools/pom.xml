@@ -13,6 +13,7 @@
   <description>The testee, the speed comparison, and tests of the built jars. Not published.</description>
 
   <properties>
+    <maven.deploy.skip>true</maven.deploy.skip>
     <maven.javadoc.skip>true</maven.javadoc.skip>
     <maven.source.skip>true</maven.source.skip>
     <!-- Failsafe ignores -DskipTests by itself, and its tests need stiled. -->
@@ -44,7 +45,7 @@
     </dependency>
     <dependency>
       <groupId>io.github.stile-lock</groupId>
-      <artifactId>stile-test-support</artifactId>
+      <artifactId>stile-testing</artifactId>
       <version>${project.version}</version>
       <scope>test</scope>
     </dependency>
@@ -75,6 +76,9 @@
         <artifactId>maven-failsafe-plugin</artifactId>
         <version>3.6.1</version>
         <configuration>
+          <environmentVariables>
+            <STILED>${stiled}</STILED>
+          </environmentVariables>
           <systemPropertyVariables>
             <maven.home>${maven.home}</maven.home>
             <maven.repository>${settings.localRepository}</maven.repository>

@@ -3,7 +3,7 @@ package io.github.stilelock;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -21,8 +21,8 @@ class AccountsTest {
     Files.writeString(directory.resolve("secret"), SECRET);
     Path accounts = directory.resolve("accounts.yaml");
     Files.writeString(accounts, "shop: {secret-file: secret, keys: [shop/], max-held: 2}");
-    try (Node node = Node.start("--accounts-file", accounts.toString());
-        Stile locks = Stile.builder(node.address()).secret(SECRET).retryFor(HOUR).connect()) {
+    try (TestServer node = new TestServer("--accounts-file", accounts.toString());
+        Stile locks = Stile.builder(node.addresses()).secret(SECRET).retryFor(HOUR).connect()) {
       assertThatThrownBy(() -> locks.lead("bank/boss", term -> {}))
           .isInstanceOf(ForbiddenException.class)
           .hasMessageContainingAll("bank/boss", "shop");

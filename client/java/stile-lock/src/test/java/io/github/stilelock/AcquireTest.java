@@ -54,10 +54,10 @@ class AcquireTest extends WithServer {
 
   @Test
   void tryAcquireDoesNotMistakeAnOutageForAHolder() {
-    node.kill();
+    node.kill(0);
     assertThatThrownBy(() -> locks.tryAcquire("door"))
         .isInstanceOf(StileException.class)
-        .hasMessageContaining(node.address());
+        .hasMessageContaining(node.addresses());
   }
 
   @Test

@@ -4,8 +4,8 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.github.stilelock.testing.Node;
 import io.github.stilelock.testing.TestCertificate;
+import io.github.stilelock.testing.TestServer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -25,9 +25,9 @@ class ConnectTest {
   @Test
   void tlsCarriesMoreThanOneRecord() throws Exception {
     var tls = TestCertificate.create(directory);
-    try (Node node = tls.startNode();
+    try (TestServer node = tls.startNode();
         Stile locks =
-            Stile.builder(node.address()).tls(tls.certificate()).retryFor(PATIENCE).connect()) {
+            Stile.builder(node.addresses()).tls(tls.certificate()).retryFor(PATIENCE).connect()) {
       var futures =
           IntStream.range(0, 1000)
               .mapToObj(i -> locks.acquireAsync("k".repeat(250) + i, LockOptions.defaults()))
@@ -39,10 +39,10 @@ class ConnectTest {
   @Test
   void tlsVerifiesTheAuthorityAndTheHost() throws Exception {
     var tls = TestCertificate.create(directory);
-    try (Node node = tls.startNode();
-        Stile distrustful = Stile.builder(node.address()).tls().connect();
+    try (TestServer node = tls.startNode();
+        Stile distrustful = Stile.builder(node.addresses()).tls().connect();
         Stile misnamed =
-            Stile.builder(node.address().replace("127.0.0.1", "localhost"))
+            Stile.builder(node.addresses().replace("127.0.0.1", "localhost"))
                 .tls(tls.certificate())
                 .connect()) {
       awaitFailure(distrustful, "TLS handshake failed");
@@ -54,8 +54,8 @@ class ConnectTest {
   void secretFileIsReadForEachConnection() throws Exception {
     Path right = Files.writeString(directory.resolve("right"), "open-sesame\n");
     Path ours = Files.writeString(directory.resolve("ours"), "outdated\n");
-    try (Node node = Node.start("--secret-file=" + right);
-        Stile locks = Stile.builder(node.address()).secretFile(ours).connect()) {
+    try (TestServer node = new TestServer("--secret-file=" + right);
+        Stile locks = Stile.builder(node.addresses()).secretFile(ours).connect()) {
       awaitFailure(locks, "unauthorized");
       assertThatThrownBy(locks.watch("door")::next).isInstanceOf(RefusedException.class);
       Files.writeString(ours, "open-sesame\r\n");
@@ -87,9 +87,9 @@ class ConnectTest {
           return secret.join();
         };
     Path file = Files.writeString(directory.resolve("secret"), "open-sesame\n");
-    try (Node node = Node.start("--secret-file=" + file);
+    try (TestServer node = new TestServer("--secret-file=" + file);
         Stile locks =
-            Stile.builder(node.address()).secret(vault).connectTimeout(PATIENCE).connect()) {
+            Stile.builder(node.addresses()).secret(vault).connectTimeout(PATIENCE).connect()) {
       var lock = locks.acquireAsync("door", LockOptions.defaults());
       secret.completeOnTimeout("open-sesame", 100, TimeUnit.MILLISECONDS);
       assertThat(lock.get().isHeld()).isTrue();

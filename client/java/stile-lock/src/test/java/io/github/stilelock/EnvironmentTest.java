@@ -6,8 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.internal.Address;
-import io.github.stilelock.testing.Node;
 import io.github.stilelock.testing.TestCertificate;
+import io.github.stilelock.testing.TestServer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -43,7 +43,7 @@ class EnvironmentTest {
       """;
 
   @TempDir static Path files;
-  private static Node node;
+  private static TestServer node;
 
   @BeforeAll
   static void startNode() throws Exception {
@@ -66,7 +66,7 @@ class EnvironmentTest {
   private static Map<String, String> variables(String pair) {
     return new HashMap<>(
         Map.of(
-            "STILE_ADDRS", node.address(),
+            "STILE_ADDRS", node.addresses(),
             "STILE_SECRET_FILE", file("secret"),
             "STILE_TLS", "false",
             "STILE_TLS_CA", file("cert.pem"),
@@ -104,7 +104,7 @@ class EnvironmentTest {
   @Test
   void tlsAloneTrustsOnlyTheJvm() {
     try (Stile locks =
-        Stile.fromEnv(Map.of("STILE_ADDRS", node.address(), "STILE_TLS", "Yes")).connect()) {
+        Stile.fromEnv(Map.of("STILE_ADDRS", node.addresses(), "STILE_TLS", "Yes")).connect()) {
       await()
           .atMost(Duration.ofSeconds(60))
           .untilAsserted(

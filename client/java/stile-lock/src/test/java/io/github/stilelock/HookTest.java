@@ -17,7 +17,7 @@ class HookTest extends WithServer {
 
   @AutoClose
   final Stile observed =
-      Stile.builder(node.address())
+      Stile.builder(node.addresses())
           .retryFor(HOUR)
           .onEvent(
               event -> {
@@ -87,7 +87,7 @@ class HookTest extends WithServer {
     assertThatThrownBy(noticed::close).isInstanceOf(LeaseLostException.class);
     await().until(() -> events.size() == 3);
     StileLock unnoticed = observed.acquire("b");
-    node.breakLock("b", unnoticed.token());
+    node.breakLock("b");
     assertThatThrownBy(unnoticed::release).isInstanceOf(LeaseLostException.class);
     await().until(() -> events.size() == 6);
     observed.acquire("c");
@@ -111,7 +111,7 @@ class HookTest extends WithServer {
   @Test
   void hookThatThrowsIsLoggedAndBreaksNothing() throws Exception {
     var log = new Warnings();
-    StileBuilder builder = Stile.builder(node.address()).retryFor(HOUR).logger(log);
+    StileBuilder builder = Stile.builder(node.addresses()).retryFor(HOUR).logger(log);
     builder.onEvent(
         event -> {
           throw new AssertionError("broken");
@@ -129,7 +129,7 @@ class HookTest extends WithServer {
     await().until(observed::isConnected);
     observed.close();
     assertThat(observed.isConnected()).isFalse();
-    node.kill();
+    node.kill(0);
     await().until(() -> !locks.isConnected());
   }
 }

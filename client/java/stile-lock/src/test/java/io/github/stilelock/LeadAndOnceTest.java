@@ -82,7 +82,7 @@ class LeadAndOnceTest extends WithServer {
 
   @Test
   void onceLooksForAServerForLongerThanItsWait() throws Exception {
-    node.kill();
+    node.kill(0);
     var job =
         Threads.start(() -> locks.once("job", HOUR, DEFAULTS.withWait(Duration.ZERO), runs::add))
             .waiting();

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.assertj.core.api.Assertions.within;
 
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import io.opentelemetry.api.OpenTelemetry;
 import io.opentelemetry.api.common.Attributes;
 import io.opentelemetry.api.trace.Span;
@@ -35,15 +35,15 @@ class OpenTelemetryTest {
     Span parent = SDK.getOpenTelemetry().getTracer("test").spanBuilder("order").startSpan();
     Scope scope = parent.makeCurrent();
     try (scope;
-        Node node = Node.start();
+        TestServer node = new TestServer();
         Stile locks =
-            Stile.builder(node.address()).retryFor(WithServer.HOUR).onEvent(hook).connect()) {
+            Stile.builder(node.addresses()).retryFor(WithServer.HOUR).onEvent(hook).connect()) {
       StileLock lock = locks.acquire("door");
       assertThatThrownBy(() -> locks.acquire("door", Duration.ofMillis(50)))
           .isInstanceOf(NotGrantedException.class);
       Thread.currentThread().interrupt();
       assertThatThrownBy(() -> locks.acquire("door")).isInstanceOf(InterruptedException.class);
-      node.breakLock("door", lock.token());
+      node.breakLock("door");
       assertThatThrownBy(lock::release).isInstanceOf(LeaseLostException.class);
     }
     hook.accept(new StileEvent(StileEvent.Kind.RECONNECT, null, 0, 1, null, "lock1:5625"));

@@ -67,7 +67,7 @@ class StileLockTest extends WithServer {
   @Test
   void closeDoesNotStallOnADeadServer() throws Exception {
     StileLock lock = locks.acquire("door");
-    node.kill();
+    node.kill(0);
     long start = System.nanoTime();
     lock.close();
     assertThat(Duration.ofNanos(System.nanoTime() - start)).isLessThan(Duration.ofSeconds(5));

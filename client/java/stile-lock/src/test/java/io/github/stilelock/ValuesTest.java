@@ -71,7 +71,8 @@ class ValuesTest extends WithServer {
     watch.next();
     var options = DEFAULTS.withLease(Duration.ofSeconds(1)).withoutRenewal();
     var call = Threads.start(() -> locks.acquireAll(List.of("a", "b"), options));
-    node.breakLock("a", watch.next().orElseThrow().token());
+    assertThat(watch.next()).isPresent();
+    node.breakLock("a");
     assertThat(call.failure()).isInstanceOf(LeaseLostException.class);
     blocker.release();
     awaitFree("b");

@@ -3,7 +3,7 @@ package io.github.stilelock;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
 import java.util.concurrent.Callable;
 import org.awaitility.Awaitility;
@@ -19,8 +19,8 @@ abstract class WithServer {
   static final LockOptions DEFAULTS = LockOptions.defaults();
   static final Duration HOUR = Duration.ofHours(1);
 
-  @AutoClose final Node node = Node.start();
-  @AutoClose final Stile locks = Stile.builder(node.address()).retryFor(HOUR).connect();
+  @AutoClose final TestServer node = new TestServer();
+  @AutoClose final Stile locks = Stile.builder(node.addresses()).retryFor(HOUR).connect();
 
   @BeforeAll
   static void bePatient() {
@@ -30,7 +30,7 @@ abstract class WithServer {
 
   /** Takes a lock from its holder, and has the client notice. */
   void lose(StileLock lock) throws Exception {
-    node.breakLock(lock.key(), lock.token());
+    node.breakLock(lock.key());
     Threads.start(() -> assertThatThrownBy(() -> lock.keep(HOUR))).result().join();
   }
 

@@ -5,7 +5,7 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.Stile;
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ScheduledFuture;
@@ -22,8 +22,8 @@ import org.junit.jupiter.api.Test;
 
 /** ShedLock's own tests for providers, and those that are specific to Stile. */
 class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTest {
-  @AutoClose private final Node node = Node.start();
-  @AutoClose private final Stile client = Stile.connect(node.address());
+  @AutoClose private final TestServer node = new TestServer();
+  @AutoClose private final Stile client = Stile.connect(node.addresses());
 
   /** A node ends no lease in its first 250 ms (SPEC.md 12.4), and some tests use leases of 2 ms. */
   @BeforeEach
@@ -92,7 +92,7 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
 
   @Test
   void outageIsAnErrorAndNotASkippedTask() {
-    node.kill();
+    node.kill(0);
     assertThatThrownBy(() -> getLockProvider().lock(lockConfig("job")))
         .isInstanceOf(LockException.class);
   }
@@ -126,7 +126,7 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     new KeepAliveLockProvider(getLockProvider(), manual)
         .lock(lockConfig("job", Duration.ofHours(1), Duration.ZERO))
         .orElseThrow();
-    node.kill();
+    node.kill(0);
     assertThat(CompletableFuture.runAsync(extension.get())).succeedsWithin(Duration.ofSeconds(9));
   }
 }

@@ -3,7 +3,7 @@ package io.github.stilelock.spring;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.LockView;
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
 import java.util.concurrent.locks.Lock;
 import org.junit.jupiter.api.AutoClose;
@@ -15,7 +15,7 @@ import org.springframework.integration.support.locks.LockRegistry;
 
 /** What only Spring Integration 7 has. */
 class DistributedLockTest {
-  @AutoClose private final Node node = Node.start();
+  @AutoClose private final TestServer node = new TestServer();
 
   record User(
       LockRegistry<DistributedLock> distributed,
@@ -27,7 +27,7 @@ class DistributedLockTest {
   void eachTypeIsInjectedAndEachLockHasItsLease() {
     new ApplicationContextRunner()
         .withConfiguration(AutoConfigurations.of(StileAutoConfiguration.class))
-        .withPropertyValues("stile.addresses=" + node.address())
+        .withPropertyValues("stile.addresses=" + node.addresses())
         .withBean(User.class)
         .run(
             context -> {

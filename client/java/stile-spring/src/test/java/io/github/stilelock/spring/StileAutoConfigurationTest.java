@@ -6,8 +6,8 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.github.stilelock.ClientClosedException;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
-import io.github.stilelock.testing.Node;
 import io.github.stilelock.testing.TestCertificate;
+import io.github.stilelock.testing.TestServer;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -42,12 +42,12 @@ class StileAutoConfigurationTest {
     var tls = TestCertificate.create(directory);
     Path secret = Files.writeString(directory.resolve("secret"), "open-sesame\n");
     Stile client;
-    try (Node node =
+    try (TestServer node =
             tls.startNode("--tls-client-ca=" + tls.certificate(), "--secret-file=" + secret);
         var application =
             SpringApplication.run(
                 Application.class,
-                "--stile.addresses=" + node.address(),
+                "--stile.addresses=" + node.addresses(),
                 "--stile.secret-file=" + secret,
                 "--stile.retry-for=60s",
                 "--stile.registry.key-prefix=shop/",

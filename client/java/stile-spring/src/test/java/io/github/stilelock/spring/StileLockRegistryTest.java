@@ -7,7 +7,7 @@ import static org.awaitility.Awaitility.await;
 import io.github.stilelock.LockOptions;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
 import java.util.ConcurrentModificationException;
 import java.util.concurrent.CompletableFuture;
@@ -20,8 +20,8 @@ import org.springframework.integration.leader.DefaultCandidate;
 import org.springframework.integration.support.leader.LockRegistryLeaderInitiator;
 
 class StileLockRegistryTest {
-  @AutoClose private final Node node = Node.start();
-  @AutoClose private final Stile client = Stile.connect(node.address());
+  @AutoClose private final TestServer node = new TestServer();
+  @AutoClose private final Stile client = Stile.connect(node.addresses());
   private final StileLockRegistry registry = new StileLockRegistry(client);
 
   @Test
@@ -74,7 +74,7 @@ class StileLockRegistryTest {
     initiator.setHeartBeatMillis(50);
     initiator.start();
     term.join().onLost(() -> lost.set(true));
-    node.kill();
+    node.kill(0);
     await().atMost(Duration.ofSeconds(30)).until(() -> !initiator.getContext().isLeader());
     await().during(Duration.ofMillis(200)).until(() -> !lost.get());
     initiator.destroy();
@@ -89,7 +89,7 @@ class StileLockRegistryTest {
         .isInstanceOf(IllegalMonitorStateException.class);
     lock.lock();
     compatible.renewLock("door");
-    node.breakLock("door", lock.current().token());
+    node.breakLock("door");
     assertThatThrownBy(() -> compatible.renewLock("door"))
         .isInstanceOf(IllegalStateException.class);
     assertThatThrownBy(lock::tryLock).isInstanceOf(CannotAcquireLockException.class);

@@ -20,8 +20,8 @@ public record TestCertificate(Path certificate, Path key) {
   }
 
   /** Starts a server with this certificate. */
-  public Node startNode(String... flags) {
+  public TestServer startNode(String... flags) {
     var tls = Stream.of("--tls-cert=" + certificate, "--tls-key=" + key);
-    return Node.start(Stream.concat(tls, Stream.of(flags)).toArray(String[]::new));
+    return new TestServer(Stream.concat(tls, Stream.of(flags)).toArray(String[]::new));
   }
 }

@@ -3,7 +3,7 @@ package io.github.stilelock.tools;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
-import io.github.stilelock.testing.Node;
+import io.github.stilelock.testing.TestServer;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
@@ -26,7 +26,7 @@ class InstallIT {
   private static final String QUICK_START = "-XX:TieredStopAtLevel=1";
 
   @TempDir Path project;
-  @AutoClose private final Node node = Node.start();
+  @AutoClose private final TestServer node = new TestServer();
   private final List<Process> processes = new CopyOnWriteArrayList<>();
 
   @AfterEach
@@ -47,7 +47,7 @@ class InstallIT {
     write("src/main/java/module-info.java", "module app { requires io.github.stilelock; }");
     write(
         "src/main/java/app/Hello.java",
-        "package app;" + firstInReadme("java").replace("127.0.0.1:5625", node.address()));
+        "package app;" + firstInReadme("java").replace("127.0.0.1:5625", node.addresses()));
 
     String compile =
         "org.apache.maven.plugins:maven-compiler-plugin:%s:compile"
@@ -66,7 +66,7 @@ class InstallIT {
   @Test
   void leaderExampleHandsOverWhenItIsStopped() throws Exception {
     String[] example = {
-      JAVA, QUICK_START, "-cp", JAR.toString(), ROOT + "/examples/Leader.java", node.address()
+      JAVA, QUICK_START, "-cp", JAR.toString(), ROOT + "/examples/Leader.java", node.addresses()
     };
     Process first = start(example);
     long term = awaitTerm(first);
