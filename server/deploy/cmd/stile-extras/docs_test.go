@@ -103,3 +103,14 @@ func TestRelink(t *testing.T) {
 		t.Error("a link to a file that is nowhere was taken")
 	}
 }
+
+func TestImagesStayImages(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.WriteFile(filepath.Join(dir, "chart.svg"), nil, 0o644); err != nil {
+		t.Fatal(err)
+	}
+	got, err := relink(nil, dir, "page.md", "![speed](chart.svg)", "v1.2.3")
+	if want := "![speed](https://github.com/stile-lock/stile/raw/v1.2.3/chart.svg)"; got != want || err != nil {
+		t.Errorf("got %q (%v), want %q", got, err, want)
+	}
+}
