@@ -57,8 +57,9 @@ type Store struct {
 	version atomic.Int64 // of the cluster
 	took    atomic.Int64 // the last write that succeeded
 
-	mu    sync.Mutex // held by an attempt, also after storeLimit
-	tried Pair       // the highest that may be in the file
+	mu      sync.Mutex // held by an attempt, also after storeLimit
+	tried   Pair       // the highest that may be in the file
+	retired bool
 }
 
 // OpenStore opens the state directory, which it creates if necessary, and locks it against other
@@ -104,6 +105,14 @@ func HasEpoch(dir string) bool {
 
 // Close unlocks the directory.
 func (s *Store) Close() error { return s.lock.Close() }
+
+// Retire waits for a write that is under way, and has later ones fail. A process that opens the directory
+// again must call it before Close, or a late write could replace a newer epoch.
+func (s *Store) Retire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.retired = true
+}
 
 // Known is the highest epoch in the directory when it was opened, 0 if there was none.
 func (s *Store) Known() Pair { return s.found.Pair }
@@ -224,6 +233,10 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 		defer s.mu.Unlock()
 		if ctx.Err() != nil {
 			return // an earlier attempt took all of the time
+		}
+		if s.retired {
+			done <- os.ErrClosed
+			return
 		}
 		if p == (Pair{}) && s.tried == p {
 			done <- nil // there is no epoch yet

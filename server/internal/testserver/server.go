@@ -34,6 +34,7 @@ type Server struct {
 	addrs   []string
 	args    [][]string         // of each node
 	nodes   []*service.Service // nil: it is down
+	stores  []*fencing.Store   // of the nodes that run
 	quorum  bool
 	closed  bool
 }
@@ -59,7 +60,7 @@ func (s *Server) configure(nodes int, flags []string) (err error) {
 	if s.dir, err = os.MkdirTemp("", "stile-test-"); err != nil {
 		return fmt.Errorf("no directory for the test server: %w", err)
 	}
-	s.nodes, s.addrs = make([]*service.Service, nodes), make([]string, nodes)
+	s.nodes, s.stores, s.addrs = make([]*service.Service, nodes), make([]*fencing.Store, nodes), make([]string, nodes)
 	for i := range s.addrs {
 		if s.addrs[i], err = s.network.Reserve(); err != nil {
 			return err
@@ -117,6 +118,10 @@ func (s *Server) launch(which ...int) error {
 		hosts = append(hosts, service.Host{
 			Listener: l, Dial: s.network.Dial,
 			Clock: func() time.Duration { return time.Since(began) + time.Hour },
+			Opened: func(store *fencing.Store) error {
+				s.stores[i] = store
+				return nil
+			},
 		})
 	}
 	for _, i := range which {
@@ -308,6 +313,7 @@ func (s *Server) endRunning(i int, how func(*service.Service)) error {
 
 func (s *Server) end(i int, how func(*service.Service)) {
 	how(s.nodes[i])
+	s.stores[i].Retire()
 	s.nodes[i].Close()
 	s.nodes[i] = nil
 }
