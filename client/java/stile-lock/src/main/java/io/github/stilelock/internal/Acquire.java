@@ -80,10 +80,28 @@ public final class Acquire extends Seeker<Grant> {
       return;
     }
     Request ahead = line().ahead(this);
-    Connection connection = ahead == null ? search.next(now) : behind(ahead, now);
+    Connection connection = ahead == null ? behindRelease(now) : behind(ahead, now);
     if (connection != null) {
       send(connection, now);
     }
+  }
+
+  /** Returns a connection on which the call cannot overtake a release of its key: SPEC.md 13.17. */
+  private @Nullable Connection behindRelease(long now) {
+    for (Release release : machine.releasesOf(terms.key())) {
+      Connection connection = release.carrier();
+      if (connection == null || !search.mayPrefer(connection)) {
+        continue;
+      }
+      if (fit(connection).isGood()) {
+        return search.use(connection);
+      }
+      if (release.precedes(this)) {
+        waitIn(release.followers());
+        return null;
+      }
+    }
+    return search.next(now);
   }
 
   /** Returns a connection on which the call cannot overtake an earlier one: SPEC.md 13.17. */

@@ -19,6 +19,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
   private final Map<Address, Failure> failures = new HashMap<>();
   private int turns;
   private @Nullable Endpoint redirect;
+  private @Nullable Connection queuedAt;
 
   FollowUp(Machine machine, String profile) {
     super(machine);
@@ -28,6 +29,7 @@ abstract class FollowUp extends Call<@Nullable Void> {
   /** Returns the connection for the next request, or null if the call now waits for one. */
   final @Nullable Connection route(@Nullable Connection origin, long now) {
     stopWaiting();
+    queuedAt = null;
     Connection connection = redirect == null ? null : redirect.usable();
     if (!serves(connection)) {
       connection = choose(origin, now);
@@ -38,11 +40,17 @@ abstract class FollowUp extends Call<@Nullable Void> {
       return null;
     }
     if (!connection.hasRoom()) {
+      queuedAt = connection;
       waitIn(connection.backlog);
       return null;
     }
     redirect = null;
     return connection;
+  }
+
+  /** Returns the full connection on which the call waits for room, or null. */
+  final @Nullable Connection queuedAt() {
+    return queuedAt;
   }
 
   /** Returns the connection whose address has not failed the call, or did so longest ago. */

@@ -2,6 +2,7 @@ package io.github.stilelock.internal;
 
 import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
+import java.util.Deque;
 import java.util.HashMap;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
@@ -50,6 +51,9 @@ final class Machine {
   /** The releases that have ended as undelivered, and are still sent: SPEC.md 13.12. */
   final Set<Release> owed = new LinkedHashSet<>();
 
+  /** The releases of grants that are under way or owed, by key, youngest first: SPEC.md 13.17. */
+  final Map<String, Deque<Release>> releases = new HashMap<>();
+
   /** How many acquires were started. */
   long acquires;
 
@@ -81,6 +85,11 @@ final class Machine {
 
   String newNonce() {
     return noncePrefix + ++nonces;
+  }
+
+  Iterable<Release> releasesOf(String key) {
+    Deque<Release> ofKey = releases.get(key);
+    return ofKey == null ? List.of() : ofKey;
   }
 
   /** Whether a call has already received this grant. */

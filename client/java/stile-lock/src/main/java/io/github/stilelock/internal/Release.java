@@ -4,7 +4,12 @@ import static io.github.stilelock.internal.Timers.SECOND;
 
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.UndeliveredException;
+import java.util.ArrayDeque;
+import java.util.Deque;
+import java.util.LinkedHashSet;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import org.jspecify.annotations.Nullable;
 
 /** The release of a grant, or the cancel of a nonce, until a server confirms it: SPEC.md 13.12. */
@@ -24,6 +29,12 @@ final class Release extends FollowUp {
 
   /** How many copies may have had an effect. */
   private int copies;
+
+  /** How many acquires were started before this release. */
+  private long acquiresBefore;
+
+  /** The acquires that wait for the answer, since they cannot follow on the same connection. */
+  private @Nullable Set<Call<?>> followers;
 
   private Release(Machine machine, String profile, String line, String key, String proof) {
     super(machine, profile);
@@ -51,11 +62,56 @@ final class Release extends FollowUp {
     this.leaseEnd = leaseEnd;
     deadline = now + DELIVER_FOR;
     machine.calls.add(this);
+    if (profile.equals("core")) {
+      acquiresBefore = machine.acquires;
+      machine.releases.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).addFirst(this);
+    }
     proceed(now);
+  }
+
+  /** Returns the connection on which an acquire of the key must follow, or null: SPEC.md 13.17. */
+  @Nullable Connection carrier() {
+    Connection connection = pending != null ? pending.connection : queuedAt();
+    return connection != null && connection.isUsable() && !connection.endpoint.isSpare()
+        ? connection
+        : null;
+  }
+
+  boolean precedes(Acquire acquire) {
+    return acquiresBefore < acquire.number();
+  }
+
+  Set<Call<?>> followers() {
+    if (followers == null) {
+      followers = new LinkedHashSet<>();
+    }
+    return followers;
+  }
+
+  /** Lets the acquires that wait for this release look again. */
+  private void changed(long now) {
+    if (isDone() && !machine.owed.contains(this)) {
+      Deque<Release> ofKey = machine.releases.get(key);
+      if (ofKey != null && ofKey.removeLastOccurrence(this) && ofKey.isEmpty()) {
+        machine.releases.remove(key);
+      }
+    }
+    if (followers != null) {
+      for (Call<?> call : List.copyOf(followers)) {
+        if (followers.remove(call)) {
+          call.proceed(now);
+        }
+      }
+    }
   }
 
   @Override
   void proceed(long now) {
+    deliver(now);
+    changed(now);
+  }
+
+  private void deliver(long now) {
     if (isDone()) {
       if (now >= leaseEnd || machine.isClosed()) {
         settle();
@@ -95,6 +151,11 @@ final class Release extends FollowUp {
 
   @Override
   public void answered(Request request, Answer answer, long now) {
+    decide(request, answer, now);
+    changed(now);
+  }
+
+  private void decide(Request request, Answer answer, long now) {
     if (request == pending) {
       pending = null;
     }
@@ -128,6 +189,7 @@ final class Release extends FollowUp {
     }
     pending = null;
     unanswered(request);
+    changed(now);
     if (isDone()) {
       return;
     }
@@ -142,6 +204,7 @@ final class Release extends FollowUp {
   @Override
   public void silent(Request request, long now) {
     unanswered(request);
+    changed(now);
   }
 
   private void retrySoon(long now) {

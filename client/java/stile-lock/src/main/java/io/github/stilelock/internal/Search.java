@@ -101,6 +101,11 @@ final class Search {
     return connection;
   }
 
+  /** Whether the call may ask this connection out of turn. */
+  boolean mayPrefer(Connection connection) {
+    return named() == null && mayAsk(connection);
+  }
+
   /** Whether a redirect, or the rotation for the first request, leads to another address. */
   boolean leadsAwayFrom(Connection connection) {
     Connection next = hasAsked ? named() : best();
