@@ -2,12 +2,15 @@ package io.github.stilelock;
 
 import static java.util.Objects.requireNonNull;
 
+import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
+import java.util.ArrayList;
 import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.LongConsumer;
 import org.jspecify.annotations.Nullable;
 
 /** The locks of several keys. {@link Stile#acquireAll} returns it. Close it to release them all. */
@@ -24,7 +27,11 @@ public final class LockGroup implements AutoCloseable {
   /** Completes with a message when the first lock is lost. */
   final CompletableFuture<String> lost = new CompletableFuture<>();
 
-  LockGroup() {}
+  private final Driver driver;
+
+  LockGroup(Driver driver) {
+    this.driver = driver;
+  }
 
   void add(StileLock lock) {
     locks.put(lock.key(), lock);
@@ -57,13 +64,17 @@ public final class LockGroup implements AutoCloseable {
 
   /** Like {@link StileLock#release}, for all locks. Later errors are suppressed in the first. */
   public void release() throws InterruptedException {
-    Futures.get(startRelease());
+    Futures.get(startRelease(false));
   }
 
   /** Like {@link StileLock#close}, for all locks. Later errors are suppressed in the first. */
   @Override
   public void close() {
-    CompletableFuture<@Nullable Void> confirmation = startRelease();
+    close(true);
+  }
+
+  void close(boolean endOfBlock) {
+    CompletableFuture<@Nullable Void> confirmation = startRelease(endOfBlock);
     if (!locks.isEmpty()
         && !locks.values().iterator().next().awaitClose(confirmation)
         && lost.isDone()) {
@@ -71,11 +82,16 @@ public final class LockGroup implements AutoCloseable {
     }
   }
 
-  private CompletableFuture<@Nullable Void> startRelease() {
+  private CompletableFuture<@Nullable Void> startRelease(boolean endOfBlock) {
+    var commands = new ArrayList<LongConsumer>(); // One step makes one write.
     CompletableFuture<@Nullable Throwable> error = CompletableFuture.completedFuture(null);
     for (StileLock lock : locks.values()) {
-      error = error.thenCombine(lock.startRelease().handle((none, e) -> e), LockGroup::suppress);
+      error =
+          error.thenCombine(
+              lock.startRelease(endOfBlock, commands::add).handle((none, e) -> e),
+              LockGroup::suppress);
     }
+    driver.execute(now -> commands.forEach(command -> command.accept(now)));
     return error.thenCompose(
         e ->
             e == null

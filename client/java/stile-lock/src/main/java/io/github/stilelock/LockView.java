@@ -84,7 +84,8 @@ public final class LockView implements Lock {
   }
 
   /**
-   * Undoes one call that locked. The last one {@linkplain StileLock#close closes} the lock.
+   * Undoes one call that locked. The last one {@linkplain StileLock#close closes} the lock, and
+   * waits for the confirmation even with {@link StileBuilder#fastRelease}.
    *
    * @throws IllegalMonitorStateException if this thread has not locked the key
    */
@@ -95,7 +96,7 @@ public final class LockView implements Lock {
       holds.get().put(key, hold.plus(-1));
     } else {
       holds.get().remove(key);
-      hold.lock().close();
+      hold.lock().awaitClose(hold.lock().startRelease());
     }
   }
 

@@ -12,4 +12,5 @@ record Setup(
     @Nullable Supplier<String> secret,
     @Nullable Supplier<SSLContext> tls,
     System.Logger logger,
-    @Nullable Consumer<StileEvent> onEvent) {}
+    @Nullable Consumer<StileEvent> onEvent,
+    boolean fastRelease) {}

@@ -156,7 +156,7 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     try {
       checkInterrupt();
-      return handOut(await(driver.acquire(terms)), key, terms.share(), start);
+      return handOut(await(driver.acquire(terms)), key, terms.share(), !terms.leads(), start);
     } catch (InterruptedException | RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
@@ -168,8 +168,9 @@ public final class Stile implements AutoCloseable {
     return hook == null ? 0 : driver.now();
   }
 
-  private StileLock handOut(Grant grant, String key, int share, long start) {
-    var lock = new StileLock(driver, grant, key, share);
+  private StileLock handOut(
+      Grant grant, String key, int share, boolean mayReleaseFast, long start) {
+    var lock = new StileLock(driver, grant, key, share, mayReleaseFast && setup.fastRelease());
     if (hook != null) {
       lock.reportTo(hook, driver.now() - start);
     }
@@ -196,7 +197,7 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     try {
       Grant grant = Futures.getUninterruptibly(driver.acquire(terms).result());
-      return handOut(grant, key, terms.share(), start);
+      return handOut(grant, key, terms.share(), true, start);
     } catch (RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
@@ -233,7 +234,7 @@ public final class Stile implements AutoCloseable {
             future.completeExceptionally(error);
             return;
           }
-          StileLock lock = handOut(grant, key, options.share(), start);
+          StileLock lock = handOut(grant, key, options.share(), true, start);
           if (!future.complete(lock)) {
             lock.startRelease();
           }
@@ -315,7 +316,7 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     try {
       checkInterrupt();
-      return handOut(await(driver.resume(terms, token)), key, terms.share(), start);
+      return handOut(await(driver.resume(terms, token)), key, terms.share(), true, start);
     } catch (InterruptedException | RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
@@ -491,7 +492,7 @@ public final class Stile implements AutoCloseable {
       }
       return notHere;
     }
-    handOut(once.grant(), key, options.share(), start)
+    handOut(once.grant(), key, options.share(), false, start)
         .<E>runAndClose(
             lock -> {
               once.checkMaximum();
@@ -544,7 +545,7 @@ public final class Stile implements AutoCloseable {
     }
     List<String> ordered = List.copyOf(byBytes.values());
     long start = driver.now();
-    var group = new LockGroup();
+    var group = new LockGroup(driver);
     try {
       for (String key : ordered) {
         Terms terms = options.renewedTerms(key);
@@ -556,14 +557,18 @@ public final class Stile implements AutoCloseable {
           }
           terms = terms.withWait(left);
         }
-        group.add(new StileLock(driver, acquireUnless(group.lost, terms), key, terms.share()));
+        group.add(
+            new StileLock(
+                driver, acquireUnless(group.lost, terms), key, terms.share(), setup.fastRelease()));
       }
     } catch (InterruptedException | RuntimeException e) {
-      try (group) {
-        throw e;
-      } finally {
-        reportFailure(ordered.get(group.locks().size()), start, e);
+      try {
+        group.close(false);
+      } catch (StileException notReleased) {
+        e.addSuppressed(notReleased);
       }
+      reportFailure(ordered.get(group.locks().size()), start, e);
+      throw e;
     }
     if (hook != null) {
       long waited = driver.now() - start;

@@ -29,6 +29,7 @@ public final class StileBuilder {
   private @Nullable String name;
   private Duration connectTimeout = Duration.ofSeconds(1);
   private boolean onlyListed;
+  private boolean fastRelease;
   private @Nullable Duration retryFor;
   private @Nullable Function<System.Logger, String> secret;
   private @Nullable Supplier<SSLContext> tls;
@@ -191,6 +192,23 @@ public final class StileBuilder {
   }
 
   /**
+   * Sets whether the end of a block waits only until its release is written, and not for the
+   * answer. A lock then costs one round trip instead of two. The default is false.
+   *
+   * <p>This concerns {@link StileLock#close}, {@link LockGroup#close}, {@code runLocked}, {@code
+   * callLocked} and {@code callAllLocked}. They still wait if less than a second of the lease is
+   * left, or if a connection was lost, silent or redirected since the grant (SPEC.md 13.24).
+   *
+   * <p>It has a price. If only the answer tells that the lock was lost, that is logged and given to
+   * the {@linkplain #onEvent hook}, not thrown. And another client that tries the key straight
+   * after the block may find it still held.
+   */
+  public StileBuilder fastRelease(boolean fastRelease) {
+    this.fastRelease = fastRelease;
+    return this;
+  }
+
+  /**
    * Sets the logger for background events. The default is the logger {@code io.github.stilelock}.
    */
   public StileBuilder logger(System.Logger logger) {
@@ -228,7 +246,8 @@ public final class StileBuilder {
             secrets == null ? null : () -> secrets.apply(log),
             contexts(log),
             log,
-            onEvent));
+            onEvent,
+            fastRelease));
   }
 
   private @Nullable Supplier<SSLContext> contexts(System.Logger log) {

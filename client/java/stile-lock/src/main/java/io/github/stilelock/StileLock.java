@@ -14,6 +14,8 @@ import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.atomic.AtomicBoolean;
+import java.util.function.Consumer;
+import java.util.function.LongConsumer;
 import java.util.function.Supplier;
 import org.jspecify.annotations.Nullable;
 
@@ -35,16 +37,18 @@ public final class StileLock implements AutoCloseable {
   private final Grant grant;
   private final String key;
   private final boolean shared;
+  private final boolean fastRelease;
   private final AtomicBoolean released = new AtomicBoolean();
 
   /** Set before the program gets the lock, if the client has a hook. */
   private Hook.@Nullable Hold hold;
 
-  StileLock(Driver driver, Grant grant, String key, int share) {
+  StileLock(Driver driver, Grant grant, String key, int share, boolean fastRelease) {
     this.driver = driver;
     this.grant = grant;
     this.key = key;
     this.shared = share != 1;
+    this.fastRelease = fastRelease;
     grant.renewWhileReachable(new WeakReference<>(this));
   }
 
@@ -185,14 +189,15 @@ public final class StileLock implements AutoCloseable {
 
   /**
    * Releases the lock, even if the thread is interrupted. Waits at most one second for the
-   * confirmation; after that the release goes on in the background.
+   * confirmation; after that the release goes on in the background. With {@link
+   * StileBuilder#fastRelease} it usually waits only until the release is written.
    *
    * @throws LeaseLostException if the lock was lost, so that your work may have overlapped
    *     another's
    */
   @Override
   public void close() {
-    awaitClose(startRelease());
+    awaitClose(startRelease(true, driver::execute));
   }
 
   /** Returns whether the confirmation came in time. A later error is logged. */
@@ -227,9 +232,36 @@ public final class StileLock implements AutoCloseable {
   }
 
   CompletableFuture<@Nullable Void> startRelease() {
-    return released.getAndSet(true)
-        ? CompletableFuture.completedFuture(null)
-        : endHold(() -> driver.release(grant));
+    return startRelease(false, driver::execute);
+  }
+
+  /** Returns what the caller waits for. The executor gets the command for the driver. */
+  CompletableFuture<@Nullable Void> startRelease(
+      boolean endOfBlock, Consumer<LongConsumer> executor) {
+    if (released.getAndSet(true)) {
+      return CompletableFuture.completedFuture(null);
+    }
+    if (!endOfBlock || !fastRelease) {
+      return endHold(() -> driver.release(grant, null, executor));
+    }
+    var blockEnd = new CompletableFuture<@Nullable Void>();
+    endHold(() -> driver.release(grant, blockEnd, executor))
+        .whenComplete(
+            (none, error) -> {
+              if (error == null) {
+                blockEnd.complete(null);
+              } else if (!blockEnd.completeExceptionally(error)) {
+                reportUnawaited((Exception) error);
+              }
+            });
+    return blockEnd;
+  }
+
+  private void reportUnawaited(Exception error) {
+    driver.workers().execute(() -> driver.logger().log(Level.WARNING, error.getMessage()));
+    if (hold != null) {
+      hold.releaseFailed(error);
+    }
   }
 
   private CompletableFuture<@Nullable Void> endHold(

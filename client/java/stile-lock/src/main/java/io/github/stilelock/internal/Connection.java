@@ -6,6 +6,7 @@ import static java.nio.charset.StandardCharsets.ISO_8859_1;
 
 import java.nio.ByteBuffer;
 import java.util.ArrayDeque;
+import java.util.ArrayList;
 import java.util.Deque;
 import java.util.HashMap;
 import java.util.LinkedHashSet;
@@ -46,6 +47,7 @@ final class Connection {
   private final Machine machine;
   private final LineReader input = new LineReader();
   private final StringBuilder output = new StringBuilder();
+  private final List<Release> unwritten = new ArrayList<>();
   private final Set<Request> unanswered = new LinkedHashSet<>();
 
   /** The unanswered requests by op and key. An answer belongs to the oldest. */
@@ -179,6 +181,19 @@ final class Connection {
     return bytes;
   }
 
+  /** Tells the release when the operating system has all that was sent so far. */
+  void awaitWrite(Release release) {
+    unwritten.add(release);
+  }
+
+  /** The operating system has all bytes that {@link #takeOutput} has returned. */
+  void flushed() {
+    if (output.isEmpty() && !unwritten.isEmpty()) {
+      unwritten.forEach(Release::written);
+      unwritten.clear();
+    }
+  }
+
   void received(ByteBuffer bytes, long now) {
     if (state == State.CLOSED) {
       return;
@@ -228,6 +243,9 @@ final class Connection {
       queues.remove(name);
     }
     unanswered.remove(request);
+    if (answer.op() == 'M') {
+      machine.mishaps++;
+    }
     if (request != ping) {
       usedAt = now;
     }
@@ -247,6 +265,9 @@ final class Connection {
   void fail(String reason, long now) {
     if (state == State.CLOSED) {
       return;
+    }
+    if (state == State.LIVE) {
+      machine.mishaps++;
     }
     state = State.CLOSED;
     watchdog.stop();
@@ -284,6 +305,7 @@ final class Connection {
 
   private void fallSilent(long now) {
     silent = true;
+    machine.mishaps++;
     for (Request request : List.copyOf(unanswered)) {
       request.owner.silent(request, now);
     }

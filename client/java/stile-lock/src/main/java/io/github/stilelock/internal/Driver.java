@@ -21,6 +21,7 @@ import java.util.concurrent.SynchronousQueue;
 import java.util.concurrent.ThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.locks.ReentrantLock;
+import java.util.function.Consumer;
 import java.util.function.LongConsumer;
 import java.util.function.ObjLongConsumer;
 import org.jspecify.annotations.Nullable;
@@ -184,8 +185,19 @@ public final class Driver {
   }
 
   public CompletableFuture<@Nullable Void> release(Grant grant) {
+    return release(grant, null, this::execute);
+  }
+
+  /** Completes {@code blockEnd} if the block may end before the answer: SPEC.md 13.24. */
+  public CompletableFuture<@Nullable Void> release(
+      Grant grant,
+      @Nullable CompletableFuture<@Nullable Void> blockEnd,
+      Consumer<LongConsumer> executor) {
     Release release = grant.newRelease();
-    execute(now -> grant.release(release, now));
+    executor.accept(
+        blockEnd == null
+            ? now -> grant.release(release, now)
+            : now -> grant.releaseFast(release, blockEnd, now));
     return release.result;
   }
 
@@ -204,7 +216,7 @@ public final class Driver {
    * Runs a command on the machine. A lone caller does that itself, which saves a thread switch.
    * Otherwise the I/O thread does, and sends the requests of many callers in one write.
    */
-  void execute(LongConsumer command) {
+  public void execute(LongConsumer command) {
     commands.add(command);
     if (stopped) {
       lock.lock();
@@ -270,7 +282,7 @@ public final class Driver {
       Machine.LogEntry entry = machine.logs.remove();
       logWriter.execute(() -> logger.log(entry.level(), entry.message()));
     }
-    idle = machine.calls.isEmpty();
+    idle = machine.calls.size() == machine.unawaited;
     connected = machine.rotation.isConnected();
     // The alarm is never postponed: one early wakeup costs less than a wakeup for every call.
     long before = wakeAt;

@@ -19,10 +19,12 @@ import org.jspecify.annotations.Nullable;
 public final class Grant {
   private static final long MAX_LEADER_NOTICE = 10 * SECOND;
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
+  private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
 
   final String token;
   private final Machine machine;
   private final Terms terms;
+  private final long mishapsAtGrant;
   private final Timers.Timer timer;
   private final CompletableFuture<String> lost = new CompletableFuture<>();
 
@@ -57,6 +59,7 @@ public final class Grant {
     this.token = token;
     this.connection = connection;
     this.renews = terms.renews();
+    this.mishapsAtGrant = machine.mishaps;
     this.timer = machine.timers.create(this::onTimer);
     machine.grants.put(token, this);
   }
@@ -332,6 +335,14 @@ public final class Grant {
       release.fail(notHeld(false));
       releaseInBackground(now);
     }
+  }
+
+  /** Like {@link #release}, for a block that need not wait for the answer: SPEC.md 13.24. */
+  void releaseFast(Release release, CompletableFuture<@Nullable Void> blockEnd, long now) {
+    if (remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
+      release.endBlockWhenWritten(blockEnd, mishapsAtGrant);
+    }
+    release(release, now);
   }
 
   /** Leaves the lock to another client: SPEC.md 13.22. */

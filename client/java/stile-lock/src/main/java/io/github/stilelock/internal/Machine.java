@@ -57,6 +57,12 @@ final class Machine {
   /** How many acquires were started. */
   long acquires;
 
+  /** How often a connection was lost, fell silent or was redirected: SPEC.md 13.24. */
+  long mishaps;
+
+  /** How many of the calls are releases whose block has ended. */
+  int unawaited;
+
   /** How many seekers are under way. */
   int seekers;
 

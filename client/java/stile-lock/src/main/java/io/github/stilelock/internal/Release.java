@@ -10,6 +10,7 @@ import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Set;
+import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
 /** The release of a grant, or the cancel of a nonce, until a server confirms it: SPEC.md 13.12. */
@@ -29,6 +30,12 @@ final class Release extends FollowUp {
 
   /** How many copies may have had an effect. */
   private int copies;
+
+  /** Completes when a block may end without the answer; null if it must wait: SPEC.md 13.24. */
+  private @Nullable CompletableFuture<@Nullable Void> blockEnd;
+
+  private long mishapsAtGrant;
+  private boolean unawaited;
 
   /** How many acquires were started before this release. */
   private long acquiresBefore;
@@ -50,6 +57,22 @@ final class Release extends FollowUp {
 
   static Release ofNonce(Machine machine, String key, String nonce) {
     return new Release(machine, "resume", Wire.cancel(key, nonce), key, nonce);
+  }
+
+  /** Lets a block end once the release is written, unless there is a mishap before that. */
+  void endBlockWhenWritten(CompletableFuture<@Nullable Void> blockEnd, long mishapsAtGrant) {
+    this.blockEnd = blockEnd;
+    this.mishapsAtGrant = mishapsAtGrant;
+  }
+
+  void written() {
+    CompletableFuture<@Nullable Void> block = blockEnd;
+    blockEnd = null;
+    if (block != null && !isDone() && machine.mishaps == mishapsAtGrant) {
+      unawaited = true;
+      machine.unawaited++;
+      machine.completions.add(() -> block.complete(null));
+    }
   }
 
   /** Starts a release that no caller waits for. */
@@ -131,6 +154,9 @@ final class Release extends FollowUp {
     if (connection != null) {
       copies++;
       pending = connection.send(line, key, proof, this, now);
+      if (blockEnd != null) {
+        connection.awaitWrite(this);
+      }
     }
   }
 
@@ -223,6 +249,9 @@ final class Release extends FollowUp {
   @Override
   void stopTimers() {
     timer.stop();
+    if (unawaited) {
+      machine.unawaited--;
+    }
   }
 
   @Override

@@ -89,7 +89,7 @@ final class Sockets {
     Transport transport = transports.get(connection);
     try {
       transport.read(buffer, bytes -> connection.received(bytes, driver.now()));
-      flush(transport);
+      flush(connection, transport);
     } catch (IOException e) {
       connection.fail(describe(e), driver.now());
     }
@@ -99,14 +99,18 @@ final class Sockets {
     Transport transport = transports.get(connection);
     try {
       transport.enqueue(ByteBuffer.wrap(connection.takeOutput()));
-      flush(transport);
+      flush(connection, transport);
     } catch (IOException e) {
       connection.fail(describe(e), driver.now());
     }
   }
 
-  private void flush(Transport transport) throws IOException {
-    int interest = SelectionKey.OP_READ | (transport.flush() ? 0 : SelectionKey.OP_WRITE);
+  private void flush(Connection connection, Transport transport) throws IOException {
+    boolean flushed = transport.flush();
+    if (flushed) {
+      connection.flushed();
+    }
+    int interest = SelectionKey.OP_READ | (flushed ? 0 : SelectionKey.OP_WRITE);
     SelectionKey key = transport.channel.keyFor(selector);
     if (key.interestOps() != interest) {
       key.interestOps(interest);

@@ -32,6 +32,9 @@ final class World {
   long latencyMillis = 1;
   long lookupMillis;
 
+  /** Whether the machine is not told of its writes. */
+  boolean socketsFull;
+
   /** How many IP addresses each name has. */
   int ips = 1;
 
@@ -126,6 +129,9 @@ final class World {
       later(
           latencyMillis + lagMillis.applyAsLong(connection),
           () -> serverOf(connection).read(connection, line));
+    }
+    if (!socketsFull) {
+      connection.flushed();
     }
   }
 

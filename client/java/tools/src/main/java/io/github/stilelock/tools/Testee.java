@@ -30,10 +30,12 @@ import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.time.Duration;
 import java.util.HexFormat;
+import java.util.List;
 import java.util.Locale;
 import java.util.Map;
 import java.util.Optional;
 import java.util.StringJoiner;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
 
 /** Lets {@code stile-conformance client} drive the client: see conformance/TESTEE.md. */
@@ -41,7 +43,8 @@ public final class Testee {
   private static final String HANDSHAKE =
       """
       {"stile_testee":1,"client":"stile-java","version":"VERSION","profiles":\
-      ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget"]}""";
+      ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget",\
+      "fast_release"]}""";
   private static final Map<Class<?>, String> ERRORS =
       Map.of(
           NotGrantedException.class, "timeout",
@@ -59,6 +62,7 @@ public final class Testee {
   private final Map<Long, StileLock> locks = new ConcurrentHashMap<>();
   private final Map<Long, LockGroup> groups = new ConcurrentHashMap<>();
   private final Map<Long, Thread> callers = new ConcurrentHashMap<>();
+  private final Map<Long, CompletableFuture<JsonObject>> leaves = new ConcurrentHashMap<>();
   private volatile Stile client;
 
   private Testee() {}
@@ -94,6 +98,11 @@ public final class Testee {
   private void reply(JsonObject request) {
     var reply = new JsonObject();
     reply.add("id", request.get("id"));
+    if (request.get("do").getAsString().equals("leave")) {
+      // The thread of the block replies.
+      leaves.get(number(request, "lock")).complete(request);
+      return;
+    }
     try {
       carryOut(request, reply);
       reply.addProperty("ok", true);
@@ -113,6 +122,7 @@ public final class Testee {
       case "dial" -> client = dial(request);
       case "acquire" -> describe(acquire(request), reply);
       case "acquire_all" -> acquireAll(request);
+      case "enter" -> enter(request, reply);
       case "holder" -> describe(client.holder(key(request)), reply);
       case "watch" -> reply.add("seen", watch(request));
       case "once" -> once(request, reply);
@@ -139,6 +149,7 @@ public final class Testee {
     StileBuilder builder =
         Stile.builder(addresses.toString())
             .onlyListed(flag(request, "only_listed"))
+            .fastRelease(flag(request, "fast_release"))
             .logger(new PlainLogger());
     if (request.has("secret")) {
       builder.secret(request.get("secret").getAsString());
@@ -150,16 +161,65 @@ public final class Testee {
   }
 
   private StileLock acquire(JsonObject request) throws InterruptedException {
-    long id = number(request, "id");
-    StileLock lock = client.acquire(key(request), options(request));
+    return register(number(request, "id"), client.acquire(key(request), options(request)));
+  }
+
+  private StileLock register(long id, StileLock lock) {
     locks.put(id, lock);
     lock.onLost(() -> out.println("{\"event\":\"lost\",\"lock\":" + id + "}"));
     return lock;
   }
 
   private void acquireAll(JsonObject request) throws InterruptedException {
-    var keys = request.getAsJsonArray("keys").asList().stream().map(JsonElement::getAsString);
-    groups.put(number(request, "id"), client.acquireAll(keys.toList(), options(request)));
+    groups.put(number(request, "id"), client.acquireAll(keys(request), options(request)));
+  }
+
+  private static List<String> keys(JsonObject request) {
+    return request.getAsJsonArray("keys").asList().stream().map(JsonElement::getAsString).toList();
+  }
+
+  private void enter(JsonObject request, JsonObject reply) throws InterruptedException {
+    long id = number(request, "id");
+    request.addProperty("renew", true);
+    var entered = new JsonObject();
+    JsonObject leave;
+    if (request.has("keys")) {
+      leave =
+          client.callAllLocked(keys(request), options(request), all -> stay(id, entered, reply));
+    } else {
+      leave =
+          client.callLocked(
+              key(request),
+              options(request),
+              lock -> {
+                describe(register(id, lock), entered);
+                return stay(id, entered, reply);
+              });
+    }
+    if (flag(leave, "exit")) {
+      Runtime.getRuntime().halt(0);
+    }
+    if (flag(leave, "again")) {
+      var once = LockOptions.defaults().withWait(Duration.ZERO).withLease(Duration.ofSeconds(30));
+      if (request.has("keys")) {
+        groups.put(number(leave, "id"), client.acquireAll(keys(request), once.withoutRenewal()));
+      } else {
+        StileLock again = client.acquire(key(request), once.withoutRenewal());
+        describe(register(number(leave, "id"), again), reply);
+      }
+    }
+  }
+
+  /** Replies from inside a block, and waits for the leave, which then gets the call's own reply. */
+  private JsonObject stay(long id, JsonObject entered, JsonObject reply) {
+    var left = new CompletableFuture<JsonObject>();
+    leaves.put(id, left);
+    entered.addProperty("id", id);
+    entered.addProperty("ok", true);
+    out.println(entered);
+    JsonObject leave = left.join();
+    reply.add("id", leave.get("id"));
+    return leave;
   }
 
   private void release(JsonObject request) throws InterruptedException {
