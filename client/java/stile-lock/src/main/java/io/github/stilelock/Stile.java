@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Acquire;
+import io.github.stilelock.internal.Batch;
 import io.github.stilelock.internal.Dialer;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
@@ -531,7 +532,8 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Acquires 1 to 1,000 keys, all or none. The wait in the options is for all of them. Clients of
-   * all languages take the keys in one order, so such calls cannot deadlock (SPEC.md 13.21).
+   * all languages take the keys in one order, so such calls cannot deadlock (SPEC.md 13.21). Up to
+   * 900 keys that are free cost one round trip.
    *
    * @throws LeaseLostException if one lock is lost while the call waits for another
    * @throws StileException as {@link #acquire(String, LockOptions)} does
@@ -547,19 +549,20 @@ public final class Stile implements AutoCloseable {
     long start = driver.now();
     var group = new LockGroup(driver);
     try {
+      List<Acquire> tried = ordered.size() > 1 ? tryAll(ordered, options) : List.of();
       for (String key : ordered) {
-        Terms terms = options.renewedTerms(key);
-        if (terms.waitMillis() > 0 && !group.locks().isEmpty()) {
-          long left = terms.waitMillis() - since(start).toMillis();
-          if (left <= 0) {
-            throw new NotGrantedException(
-                "the wait ended before all keys were asked for", false, true);
-          }
-          terms = terms.withWait(left);
+        int i = group.locks().size();
+        Grant grant;
+        if (i < tried.size() - 1) {
+          grant = tried.get(i).result().join();
+        } else if (i < tried.size()) {
+          grant = awaitUnless(group.lost, tried.get(i));
+        } else {
+          checkInterrupt();
+          Terms terms = options.renewedTerms(key);
+          grant = awaitUnless(group.lost, driver.acquire(i == 0 ? terms : rest(terms, start)));
         }
-        group.add(
-            new StileLock(
-                driver, acquireUnless(group.lost, terms), key, terms.share(), setup.fastRelease()));
+        group.add(new StileLock(driver, grant, key, options.share(), setup.fastRelease()));
       }
     } catch (InterruptedException | RuntimeException e) {
       try {
@@ -580,10 +583,31 @@ public final class Stile implements AutoCloseable {
     return group;
   }
 
-  private Grant acquireUnless(CompletableFuture<String> lost, Terms terms)
-      throws InterruptedException {
+  private List<Acquire> tryAll(List<String> keys, LockOptions options) throws InterruptedException {
     checkInterrupt();
-    Acquire call = driver.acquire(terms);
+    Batch batch = driver.tryAll(keys.stream().map(options::renewedTerms).toList());
+    try {
+      return Futures.get(batch.result());
+    } catch (InterruptedException e) {
+      driver.abandon(batch);
+      throw e;
+    }
+  }
+
+  /** Returns the terms with what is left of their wait. */
+  private Terms rest(Terms terms, long start) {
+    if (terms.waitMillis() <= 0) {
+      return terms;
+    }
+    long left = terms.waitMillis() - since(start).toMillis();
+    if (left <= 0) {
+      throw new NotGrantedException("the wait ended before all keys were asked for", false, true);
+    }
+    return terms.withWait(left);
+  }
+
+  private Grant awaitUnless(CompletableFuture<String> lost, Acquire call)
+      throws InterruptedException {
     try {
       Futures.get(CompletableFuture.anyOf(call.result(), lost));
       if (lost.isDone()) {

@@ -11,7 +11,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * One acquire, from the call to the start of the lease: SPEC.md 13.6, 13.10 and 13.11.
  *
- * <p>Until it is done, it either has a pending request, or waits in its {@link Line} to send one.
+ * <p>Until it is done, it has a pending request, or waits in its {@link Line} to send one, or is
+ * parked in its {@link Batch}.
  */
 public final class Acquire extends Seeker<Grant> {
   private static final long ANSWER_GRACE = 200 * MILLISECOND;
@@ -31,6 +32,13 @@ public final class Acquire extends Seeker<Grant> {
   private boolean answerLost;
   private @Nullable Release cancel;
   private int restarts;
+
+  /** While this is set, the call sends only its try, and is parked if that is not granted. */
+  private @Nullable Batch batch;
+
+  private @Nullable Request tried;
+  private boolean parked;
+  private boolean handedOut;
 
   Acquire(Machine machine, Terms terms) {
     super(machine);
@@ -58,13 +66,54 @@ public final class Acquire extends Seeker<Grant> {
       deadline = now + terms.waitMillis() * MILLISECOND;
       limit.set(deadline);
     }
-    proceed(now);
+    if (batch == null) {
+      proceed(now);
+    }
+  }
+
+  /** Starts the call with a request that does not queue: SPEC.md 13.21. */
+  void startTry(Batch owner, Connection connection, long now) {
+    batch = owner;
+    start(now);
+    send(search.use(connection), now);
+    tried = pending;
+    if (owner.startsWith(this)) {
+      line().await(this, now); // Later calls for the key must not overtake between try and wait.
+    }
+  }
+
+  boolean isTrying() {
+    return !parked && !isDone();
+  }
+
+  boolean isGranted() {
+    return handedOut;
+  }
+
+  /** From now on the call waits as its terms say. */
+  void leaveBatch(long now) {
+    batch = null;
+    if (parked && !isDone()) {
+      proceed(now);
+    }
+  }
+
+  private void tellBatch(long now) {
+    if (batch != null) {
+      batch.tryEnded(now);
+    }
   }
 
   @Override
   void proceed(long now) {
     pending = null;
-    line().await(this, now);
+    parked = batch != null;
+    if (batch == null || batch.startsWith(this)) {
+      line().await(this, now);
+    } else {
+      line().leave(this, now);
+    }
+    tellBatch(now);
   }
 
   private Line line() {
@@ -73,6 +122,9 @@ public final class Acquire extends Seeker<Grant> {
 
   /** Sends a request if it can. Every earlier call of the key has one out. */
   void ask(long now) {
+    if (batch != null) {
+      return;
+    }
     stopWaiting();
     pending = nonce.takeRevived();
     if (pending != null) {
@@ -168,7 +220,7 @@ public final class Acquire extends Seeker<Grant> {
   }
 
   private void send(Connection connection, long now) {
-    long waitMillis = terms.waitMillis();
+    long waitMillis = batch != null ? Wire.NO_QUEUE : terms.waitMillis();
     if (waitMillis > 0) {
       if (now >= deadline) {
         timeOut(true, now); // A wait of 0 would have no limit.
@@ -264,7 +316,13 @@ public final class Acquire extends Seeker<Grant> {
       answerLost = false;
       nonce.unsettled = !nonce.stranded.isEmpty();
     }
-    timeOut(search.mayHaveBeenHeld(request, now), now);
+    if (request == tried && now < deadline) {
+      nonce = new Nonce();
+      search.restartAt(request.connection);
+      proceed(now);
+    } else {
+      timeOut(search.mayHaveBeenHeld(request, now), now);
+    }
   }
 
   private void refused(Request request, Answer answer, long now) {
@@ -283,7 +341,7 @@ public final class Acquire extends Seeker<Grant> {
       return;
     }
     RefusedException error = answer.toException(toString(), answerLost);
-    if (answer.isError("spent")) {
+    if (answer.isError("spent") || (request == tried && !error.mayHaveHappened())) {
       restart(request.connection, error, now);
     } else {
       nonce.unsettled |= error.mayHaveHappened();
@@ -336,6 +394,7 @@ public final class Acquire extends Seeker<Grant> {
 
   private void granted(Request request, Answer answer, long now) {
     Connection connection = request.connection;
+    parked = false;
     line().leave(this, now);
     grant = new Grant(machine, terms, answer.value(), connection);
     grant.setLease(connection.lastAnsweredSentAt(), answer.leaseMillis());
@@ -362,6 +421,8 @@ public final class Acquire extends Seeker<Grant> {
   private void handOut(Grant confirmed, long now) {
     confirmed.handOut(now);
     succeed(confirmed);
+    handedOut = true;
+    tellBatch(now);
   }
 
   /** Renews a grant that arrived late, before the caller gets it. */
@@ -475,9 +536,13 @@ public final class Acquire extends Seeker<Grant> {
       grant.releaseInBackground(now);
     } else if (!nonce.value.isEmpty() && (nonce.unsettled || connection != null)) {
       cancel = Release.ofNonce(machine, terms.key(), nonce.value);
+      if (tried != null) {
+        cancel.leadAcquires(); // The try may hold a key that the caller asks for next.
+      }
       cancel.start(connection, now);
     }
     line().leave(this, now);
+    tellBatch(now);
   }
 
   @Override

@@ -99,7 +99,11 @@ final class Connection {
   }
 
   boolean hasRoomToWait() {
-    return unanswered.size() < MAX_WAITING;
+    return hasRoomToWait(1);
+  }
+
+  boolean hasRoomToWait(int requests) {
+    return unanswered.size() + requests <= MAX_WAITING;
   }
 
   /** Returns when the connection last served a request other than a ping. */

@@ -138,6 +138,16 @@ public final class Driver {
     return acquire;
   }
 
+  public Batch tryAll(List<Terms> terms) {
+    var batch = new Batch(machine, terms);
+    execute(batch::start);
+    return batch;
+  }
+
+  public void abandon(Batch batch) {
+    execute(batch::abandon);
+  }
+
   /** With a token, or 0 for none, the call waits until the holder is another. */
   public Who who(String key, @Nullable Long token) {
     var who = new Who(machine, key, token == null ? null : Long.toUnsignedString(token));

@@ -51,7 +51,7 @@ final class Machine {
   /** The releases that have ended as undelivered, and are still sent: SPEC.md 13.12. */
   final Set<Release> owed = new LinkedHashSet<>();
 
-  /** The releases of grants that are under way or owed, by key, youngest first: SPEC.md 13.17. */
+  /** The releases that are under way or owed, by key, youngest first: SPEC.md 13.17. */
   final Map<String, Deque<Release>> releases = new HashMap<>();
 
   /** How many acquires were started. */

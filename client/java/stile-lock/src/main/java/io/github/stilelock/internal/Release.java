@@ -86,10 +86,15 @@ final class Release extends FollowUp {
     deadline = now + DELIVER_FOR;
     machine.calls.add(this);
     if (profile.equals("core")) {
-      acquiresBefore = machine.acquires;
-      machine.releases.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).addFirst(this);
+      leadAcquires();
     }
     proceed(now);
+  }
+
+  /** Has later acquires of the key follow this call. */
+  void leadAcquires() {
+    acquiresBefore = machine.acquires;
+    machine.releases.computeIfAbsent(key, unused -> new ArrayDeque<>(1)).addFirst(this);
   }
 
   /** Returns the connection on which an acquire of the key must follow, or null: SPEC.md 13.17. */

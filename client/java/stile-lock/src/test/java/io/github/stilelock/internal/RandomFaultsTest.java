@@ -29,6 +29,7 @@ class RandomFaultsTest {
   private static final class Run {
     private final World world = new World(3);
     private final ModelServer table = new ModelServer(world, "door");
+    private final ModelServer gate = new ModelServer(world, "gate");
     private final List<Acquire> acquires = new ArrayList<>();
     private final Random random;
     private final long leaseMillis;
@@ -51,14 +52,16 @@ class RandomFaultsTest {
         world.run(random.nextInt(random.nextBoolean() ? 30 : 400));
         checkHolders();
       }
-      for (int round = 0; round < 500 && !acquires.isEmpty(); round++) {
+      for (int round = 0; round < 500 && (round < 20 || !acquires.isEmpty()); round++) {
         world.run(1000);
         acquires.stream().filter(Acquire::isDone).toList().forEach(this::finish);
       }
       world.run(6000);
       assertThat(world.machine.calls).isEmpty();
       assertThat(world.machine.grants).isEmpty();
+      assertThat(world.machine.lines).isEmpty();
       assertThat(table.token()).isNull();
+      assertThat(gate.token()).isNull();
       return grants;
     }
 
@@ -88,8 +91,15 @@ class RandomFaultsTest {
         return;
       }
       long wait = pick(List.of(Wire.NO_LIMIT, Wire.NO_QUEUE, 1L + random.nextInt(4000)));
-      acquires.add(
-          world.start(new Terms("door", wait, leaseMillis, 1, random.nextBoolean(), false)));
+      var terms = new Terms("door", wait, leaseMillis, 1, random.nextBoolean(), false);
+      if (random.nextInt(3) > 0) {
+        acquires.add(world.start(terms));
+        return;
+      }
+      var second = new Terms("gate", wait, leaseMillis, 1, true, false);
+      var batch = new Batch(world.machine, List.of(terms, second));
+      batch.result().thenAccept(acquires::addAll);
+      batch.start(world.now);
     }
 
     private void finish(Acquire acquire) {
@@ -107,7 +117,8 @@ class RandomFaultsTest {
       for (Acquire acquire : acquires) {
         Grant grant = grantOf(acquire);
         if (grant != null && grant.remaining(world.now) > 0) {
-          assertThat(grant.token).isEqualTo(table.token());
+          assertThat(grant.token)
+              .isEqualTo((grant.toString().contains("door") ? table : gate).token());
         }
       }
     }
@@ -117,12 +128,13 @@ class RandomFaultsTest {
     }
 
     private void receive(World.Server server, Connection connection, String line) {
+      String key = line.split(" ")[1];
       if (server == active) {
-        table.receive(connection, line);
+        (key.equals("door") ? table : gate).receive(connection, line);
       } else if (random.nextInt(4) == 0) {
-        world.say(connection, "E " + line.charAt(0) + " door no-active");
+        world.say(connection, "E " + line.charAt(0) + " " + key + " no-active");
       } else {
-        world.say(connection, "M " + line.charAt(0) + " door " + active.address);
+        world.say(connection, "M " + line.charAt(0) + " " + key + " " + active.address);
       }
     }
 
