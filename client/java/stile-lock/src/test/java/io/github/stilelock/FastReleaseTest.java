@@ -16,7 +16,7 @@ class FastReleaseTest extends WithServer {
 
   @AutoClose
   final Stile fast =
-      Stile.builder(node.address())
+      Stile.builder(node.addresses())
           .retryFor(HOUR)
           .fastRelease(true)
           .logger(log)
@@ -49,8 +49,8 @@ class FastReleaseTest extends WithServer {
     var options = DEFAULTS.withLease(HOUR);
     StileLock lock = fast.acquire("a", options);
     LockGroup group = fast.acquireAll(List.of("b", "c"), options);
-    node.breakLock("a", lock.token());
-    node.breakLock("c", group.locks().get("c").token());
+    node.breakLock("a");
+    node.breakLock("c");
     lock.close();
     group.close();
     await().until(() -> losses.size() == 2 && log.messages.size() == 2);
@@ -65,11 +65,11 @@ class FastReleaseTest extends WithServer {
     lose(known);
     assertThatThrownBy(known::close).isInstanceOf(LeaseLostException.class);
     StileLock explicit = fast.acquire("b");
-    node.breakLock("b", explicit.token());
+    node.breakLock("b");
     assertThatThrownBy(explicit::release).isInstanceOf(LeaseLostException.class);
     LockView view = fast.asLock("c");
     view.lock();
-    node.breakLock("c", view.current().token());
+    node.breakLock("c");
     assertThatThrownBy(view::unlock).isInstanceOf(LeaseLostException.class);
   }
 
