@@ -10,7 +10,7 @@ import (
 )
 
 // benchServer answers everything well, over TCP on loopback.
-func benchServer(b *testing.B) string {
+func benchServer(b testing.TB) string {
 	lis, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		b.Fatal(err)

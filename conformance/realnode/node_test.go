@@ -19,7 +19,12 @@ import (
 // stiled is the binary under test, built once.
 var stiled string
 
-func TestMain(m *testing.M) { os.Exit(rig.RunTests(m.Run, &stiled)) }
+func TestMain(m *testing.M) {
+	if key := os.Getenv("EXIT_AFTER"); key != "" {
+		exitAfterBlocks(key)
+	}
+	os.Exit(rig.RunTests(m.Run, &stiled))
+}
 
 // node is a stiled process that ends with the test.
 type node struct{ *rig.Single }
