@@ -14,12 +14,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/client/stilecron"
-	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
-
-var stiled string
-
-func TestMain(m *testing.M) { os.Exit(rig.RunTests(m.Run, &stiled)) }
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -29,16 +24,13 @@ func must(t *testing.T, err error) {
 }
 
 // start returns a node and a client of it.
-func start(t *testing.T) (*rig.Node, *client.Client) {
+func start(t *testing.T) (*testServer, *client.Client) {
 	t.Parallel()
-	cluster, err := rig.New(rig.Options{Binary: stiled, Nodes: 1, Dir: t.TempDir()})
-	must(t, err)
-	t.Cleanup(cluster.Close)
-	must(t, cluster.StartAll())
-	locks, err := client.Dial(t.Context(), cluster.Addrs())
+	node := startServer(t)
+	locks, err := client.Dial(t.Context(), node.addr)
 	must(t, err)
 	t.Cleanup(func() { locks.Close() })
-	return cluster.Node(1), locks
+	return node, locks
 }
 
 // eventually waits until f returns want.
@@ -143,7 +135,7 @@ func TestLostLockIsLogged(t *testing.T) {
 
 func TestLockerRidesOutARestart(t *testing.T) {
 	node, locks := start(t)
-	node.Kill()
+	node.do("kill 0")
 	outcome := make(chan error, 1)
 	go func() {
 		_, err := stilecron.NewLocker(locks, "cron/", 2*time.Minute).Lock(t.Context(), "job")
@@ -153,7 +145,7 @@ func TestLockerRidesOutARestart(t *testing.T) {
 	if err == nil || errors.Is(err, stilecron.ErrLocked) {
 		t.Errorf("without a server: got %v, want the client's error", err)
 	}
-	must(t, node.Start())
+	node.do("start 0")
 	must(t, <-outcome)
 }
 
@@ -183,9 +175,9 @@ func TestLeaderStepsDownWithoutAServer(t *testing.T) {
 		t.Errorf("a new elector did not wait for the election: %v", err)
 	}
 	eventually(t, nil, elector.IsLeader)
-	node.Kill()
+	node.do("kill 0")
 	eventually(t, stilecron.ErrNotLeader, elector.IsLeader)
-	must(t, node.Start())
+	node.do("start 0")
 	eventually(t, nil, elector.IsLeader)
 }
 
@@ -206,7 +198,7 @@ func TestUnlockWithAnEndedContext(t *testing.T) {
 
 func TestElectorSaysThatNoServerIsThere(t *testing.T) {
 	node, locks := start(t)
-	node.Kill()
+	node.do("kill 0")
 	elector := stilecron.NewElector(locks, "leader")
 	defer elector.Close()
 	eventually(t, client.ErrNoConnection, elector.IsLeader)
