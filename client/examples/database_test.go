@@ -15,6 +15,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/client/examples/fencetest/servers"
+	"github.com/stile-lock/stile/server/stiletest"
 	"github.com/stile-lock/stile/client/fence/fencesql"
 )
 
@@ -208,11 +209,11 @@ func TestOrdersPausedWhilePacking(t *testing.T) {
 func TestOrdersWhileThingsAreDown(t *testing.T) {
 	t.Parallel()
 	const orders = 40
-	node := startCluster(t)
+	node := stiletest.NewServer(t)
 	db, url := newOrders(t, orders)
 	var programs []*program
 	for range 3 {
-		programs = append(programs, start(t, "orders", "-stile", node.Addrs(), "-db", url("worker"), "-lease", "1s", "-work", "200ms"))
+		programs = append(programs, start(t, "orders", "-stile", node.Addr, "-db", url("worker"), "-lease", "1s", "-work", "200ms"))
 	}
 	more := func(what string, than int64) {
 		t.Helper()
@@ -224,9 +225,9 @@ func TestOrdersWhileThingsAreDown(t *testing.T) {
 		time.Sleep(50 * time.Millisecond)
 	}
 	more("they go on after the database has cut them off", number(t, db, shipments))
-	node.Node(1).Kill()
+	node.Kill(0)
 	time.Sleep(6 * time.Second) // they try for 5 s
-	ok(t, node.Node(1).Start())
+	node.Start(0)
 	more("they go on with the node", number(t, db, shipments))
 	for _, p := range programs {
 		if !p.wait(t) {

@@ -17,9 +17,10 @@ import (
 
 	"github.com/stile-lock/stile/client/examples/fencetest/servers"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/server/stiletest"
 )
 
-// bin is where the node and the recipes are, built once.
+// bin is where the recipes are, built once.
 var bin string
 
 func TestMain(m *testing.M) { os.Exit(run(m)) }
@@ -31,10 +32,6 @@ func run(m *testing.M) int {
 		return 1
 	}
 	defer os.RemoveAll(bin)
-	if _, err := servers.BuildStiled(bin); err != nil {
-		fmt.Fprintln(os.Stderr, err)
-		return 1
-	}
 	if out, err := exec.Command("go", "build", "-o", bin, "./...").CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "building the recipes: %v\n%s", err, out)
 		return 1
@@ -62,24 +59,7 @@ func TestLength(t *testing.T) {
 // startNode starts a node of the test's own and returns its address.
 func startNode(t *testing.T) string {
 	t.Helper()
-	return startCluster(t).Addrs()
-}
-
-// startCluster starts a node that can be stopped.
-func startCluster(t *testing.T) *rig.Cluster {
-	t.Helper()
-	c, err := rig.New(rig.Options{Binary: filepath.Join(bin, "stiled"), Nodes: 1, Dir: t.TempDir()})
-	ok(t, err)
-	t.Cleanup(func() {
-		if t.Failed() {
-			t.Log(c.Logs())
-		}
-		c.Close()
-	})
-	ok(t, c.StartAll())
-	_, err = c.WaitActive(1, rig.Patience)
-	ok(t, err)
-	return c
+	return stiletest.NewServer(t).Addr
 }
 
 // program is a recipe that runs.
