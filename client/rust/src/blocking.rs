@@ -1,7 +1,8 @@
 //! A client for programs without async code.
 //!
-//! One background thread does the I/O and renews the leases. The calls block the current thread,
-//! so don't use them in async code.
+//! One background thread renews the leases and does the I/O, unless a single caller keeps the
+//! client busy: that one reads its answers itself. The calls block the current thread, so don't use
+//! them in async code.
 //!
 //! ```no_run
 //! use std::time::Duration;
@@ -21,11 +22,13 @@ use std::fmt::Display;
 use std::marker::PhantomData;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker};
 use std::thread::{self, Thread};
 use std::time::Duration;
 
 use crate::scoped::unless;
+use crate::turns::Turns;
 use crate::{
     Acquire, AcquireAll, Builder, Error, ErrorKind, Holder, Lock, Locks, Outcome, Period, Result,
 };
@@ -55,7 +58,7 @@ impl Client {
 
     /// The blocking form of [`crate::Client::holder`].
     pub fn holder(&self, key: impl AsRef<str>) -> Result<Option<Holder>> {
-        block_on(self.0.holder(key))
+        block_on(self.0.turns(), self.0.holder(key))
     }
 
     /// The blocking form of [`crate::Client::watch`]. The iterator ends after an error, and when
@@ -65,7 +68,8 @@ impl Client {
         key: K,
     ) -> impl Iterator<Item = Result<Option<Holder>>> + use<K> {
         let mut watch = Some(self.0.watch(key));
-        std::iter::from_fn(move || match block_on(watch.as_mut()?.next()) {
+        let turns = self.0.turns();
+        std::iter::from_fn(move || match block_on(turns.clone(), watch.as_mut()?.next()) {
             Err(error) => {
                 watch.take().filter(|_| error.kind() != ErrorKind::Closed).map(|_| Err(error))
             }
@@ -75,14 +79,15 @@ impl Client {
 
     /// The blocking form of [`crate::Client::close`]. It also ends the waits of other threads.
     pub fn close(&self) {
-        block_on(self.0.close());
+        block_on(self.0.turns(), self.0.close());
     }
 }
 
 impl Builder {
     /// The blocking form of [`connect`](Self::connect).
-    pub fn connect_blocking(self) -> Result<Client> {
-        block_on(self.dedicated_thread(true).connect()).map(Client)
+    pub fn connect_blocking(mut self) -> Result<Client> {
+        self.is_blocking = true;
+        block_on(None, self.dedicated_thread(true).connect()).map(Client)
     }
 }
 
@@ -91,23 +96,23 @@ impl Builder {
 impl Acquire<Client> {
     /// Waits for the lock and returns it.
     pub fn lock(self) -> Result<Lock> {
-        block_on(self.into_async())
+        block_on(self.client.turns(), self.into_async())
     }
 
     /// Returns the lock, or `None` if others hold it.
     pub fn if_free(self) -> Result<Option<Lock>> {
-        block_on(self.into_async().if_free())
+        block_on(self.client.turns(), self.into_async().if_free())
     }
 
     /// Acquires the lock, runs `work`, and releases the lock. Fails if it was lost meanwhile.
     pub fn run<T, E: From<Error>>(self, work: impl FnOnce(&Lock) -> Result<T, E>) -> Result<T, E> {
-        block_on(self.into_async().run(async |lock| work(lock)))
+        block_on(self.client.turns(), self.into_async().run(async |lock| work(lock)))
     }
 
     /// Runs `work` whenever this client is the leader. `work` must return when its lock is lost.
     pub fn lead<E: Display>(self, work: impl FnMut(&Lock) -> Result<(), E>) -> Result<()> {
         let work = RefCell::new(work);
-        block_on(self.into_async().lead(async |term| work.borrow_mut()(term)))
+        block_on(self.client.turns(), self.into_async().lead(async |term| work.borrow_mut()(term)))
     }
 
     /// Runs `work` on one machine per `period`. Returns `None` on the others.
@@ -116,7 +121,7 @@ impl Acquire<Client> {
         period: Duration,
         work: impl FnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Option<T>, E> {
-        block_on(self.into_async().once(period, async |lock| work(lock)))
+        block_on(self.client.turns(), self.into_async().once(period, async |lock| work(lock)))
     }
 
     /// Runs `work` on one machine per `period`, and tells what became of it.
@@ -125,12 +130,12 @@ impl Acquire<Client> {
         period: impl Into<Period>,
         work: impl FnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Outcome<T>, E> {
-        block_on(self.into_async().once_per(period, async |lock| work(lock)))
+        block_on(self.client.turns(), self.into_async().once_per(period, async |lock| work(lock)))
     }
 
     /// Takes over a lock that its holder has [detached](Lock::detach).
     pub fn resume(self, token: u64) -> Result<Lock> {
-        block_on(self.into_async().resume(token))
+        block_on(self.client.turns(), self.into_async().resume(token))
     }
 
     fn into_async(self) -> Acquire {
@@ -143,17 +148,17 @@ impl Acquire<Client> {
 impl AcquireAll<Client> {
     /// Waits for the locks and returns them.
     pub fn lock(self) -> Result<Locks> {
-        block_on(self.into_async())
+        block_on(self.each.client.turns(), self.into_async())
     }
 
     /// Returns the locks, or `None` if others hold one of them.
     pub fn if_free(self) -> Result<Option<Locks>> {
-        block_on(self.into_async().if_free())
+        block_on(self.each.client.turns(), self.into_async().if_free())
     }
 
     /// Acquires the locks, runs `work`, and releases them. Fails if one was lost meanwhile.
     pub fn run<T, E: From<Error>>(self, work: impl FnOnce(&Locks) -> Result<T, E>) -> Result<T, E> {
-        block_on(self.into_async().run(async |locks| work(locks)))
+        block_on(self.each.client.turns(), self.into_async().run(async |locks| work(locks)))
     }
 
     fn into_async(self) -> AcquireAll {
@@ -164,7 +169,7 @@ impl AcquireAll<Client> {
 impl Locks {
     /// The blocking form of [`release`](Self::release).
     pub fn blocking_release(self) -> Result<()> {
-        block_on(self.release())
+        block_on(self[0].client.turns(), self.release())
     }
 }
 
@@ -172,36 +177,52 @@ impl Locks {
 impl Lock {
     /// Sleeps for `duration`, but fails as soon as the lock is [lost](Self::lost).
     pub fn blocking_sleep(&self, duration: Duration) -> Result<()> {
-        block_on(unless(self.lost(), self.client.sleep(duration)))?
+        block_on(self.client.turns(), unless(self.lost(), self.client.sleep(duration)))?
     }
 
     /// The blocking form of [`keep`](Self::keep).
     pub fn blocking_keep(&self, lease: Duration) -> Result<()> {
-        block_on(self.keep(lease))
+        block_on(self.client.turns(), self.keep(lease))
     }
 
     /// The blocking form of [`release`](Self::release).
     pub fn blocking_release(self) -> Result<()> {
-        block_on(self.release())
+        block_on(self.client.turns(), self.release())
     }
 }
 
-struct Unpark(Thread);
+impl crate::Client {
+    pub(crate) fn turns(&self) -> Option<Arc<Turns>> {
+        self.shared().turns.get().cloned()
+    }
+}
+
+struct Unpark {
+    thread: Thread,
+    is_woken: AtomicBool,
+}
 
 impl Wake for Unpark {
     fn wake(self: Arc<Self>) {
-        self.0.unpark();
+        self.is_woken.store(true, Ordering::SeqCst);
+        self.thread.unpark();
     }
 }
 
 /// Unlike Tokio's `block_on`, this one can nest, so `work` may take further locks.
-fn block_on<F: IntoFuture>(future: F) -> F::Output {
-    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+///
+/// The future must wait for nothing but the client that `turns` belongs to.
+pub(crate) fn block_on<F: IntoFuture>(turns: Option<Arc<Turns>>, future: F) -> F::Output {
+    let unpark = Arc::new(Unpark { thread: thread::current(), is_woken: AtomicBool::new(false) });
+    let waker = Waker::from(Arc::clone(&unpark));
     let mut future = pin!(future.into_future());
     loop {
-        match future.as_mut().poll(&mut Context::from_waker(&waker)) {
-            Poll::Ready(output) => return output,
-            Poll::Pending => thread::park(),
+        unpark.is_woken.store(false, Ordering::SeqCst);
+        match (future.as_mut().poll(&mut Context::from_waker(&waker)), &turns) {
+            (Poll::Ready(output), _) => return output,
+            _ if unpark.is_woken.load(Ordering::SeqCst) => {}
+            (Poll::Pending, Some(turns)) => turns.wait(&unpark.is_woken),
+            (Poll::Pending, None) => thread::park(),
         }
     }
 }

@@ -33,6 +33,8 @@ pub struct Builder {
     retry_for: Option<Duration>,
     connect_timeout: Duration,
     dedicated_thread: Option<bool>,
+    #[cfg(feature = "blocking")]
+    pub(crate) is_blocking: bool,
     tcp: Tcp,
 }
 
@@ -45,6 +47,8 @@ impl Builder {
             retry_for: None,
             connect_timeout: Duration::from_secs(1),
             dedicated_thread: None,
+            #[cfg(feature = "blocking")]
+            is_blocking: false,
             tcp: Tcp::default(),
         }
     }
@@ -132,7 +136,7 @@ impl Builder {
     /// With `true`, dropping the last client or lock also waits up to a second for pending releases.
     ///
     /// With `false` the client is a task on the current Tokio runtime, if there is one. That saves
-    /// two thread switches per call. But code that blocks any worker can delay the task, and a delay
+    /// a thread switch per call. But code that blocks any worker can delay the task, and a delay
     /// of two thirds of a lease loses the lock (one third for a leader).
     pub fn dedicated_thread(mut self, dedicated_thread: bool) -> Self {
         self.dedicated_thread = Some(dedicated_thread);
@@ -169,6 +173,12 @@ impl Builder {
             Some(runtime) => {
                 runtime.spawn(driver.run());
                 None
+            }
+            #[cfg(feature = "blocking")]
+            None if self.is_blocking => {
+                let (turns, thread) = crate::turns::Turns::spawn(driver).map_err(cannot_start)?;
+                shared.turns.get_or_init(|| turns);
+                Some(thread)
             }
             None => Some(driver.spawn_thread().map_err(cannot_start)?).filter(|_| may_block),
         };

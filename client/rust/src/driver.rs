@@ -9,6 +9,7 @@ use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep};
 
 use crate::machine::{ConnId, Effect, Machine};
@@ -18,11 +19,15 @@ use crate::transport::{Dial, Dialling, Preparing, Stream};
 const READ_BUFFER: usize = 16 * 1024;
 /// The machine may have no deadline at all, which no `Instant` can express.
 const MAX_SLEEP: Duration = Duration::from_secs(60);
+/// A caller that is alone writes a release and its next acquire without waking the driver.
+const OWN_WRITES: u8 = 2;
 
 pub(crate) struct Link {
     id: ConnId,
     stream: Box<dyn Stream>,
     unsent: Vec<u8>,
+    /// TLS may hold bytes that the kernel has not taken yet.
+    is_flushed: bool,
     driver: Waker,
 }
 
@@ -51,15 +56,23 @@ impl Link {
         for (id, output) in machine.outputs() {
             if let Some(link) = links.iter_mut().find(|link| link.id == id) {
                 link.unsent.append(output);
+                link.is_flushed = false;
             }
         }
     }
 
-    /// Writes as much as the socket takes without waiting. The driver writes the rest.
-    pub fn write_now(&mut self) {
-        if !self.unsent.is_empty() {
-            _ = self.poll_write(&mut Context::from_waker(&self.driver.clone()));
+    /// Writes as much as the socket takes without waiting, and returns whether that was all. The
+    /// driver writes the rest, or reports the error.
+    pub fn write_now(&mut self) -> bool {
+        if !self.is_flushed {
+            let driver = self.driver.clone();
+            // Tokio would refuse the write of a task that has used up its budget.
+            let write = pin!(unconstrained(poll_fn(|cx| self.poll_write(cx))));
+            if !matches!(write.poll(&mut Context::from_waker(&driver)), Poll::Ready(Ok(()))) {
+                driver.wake();
+            }
         }
+        self.is_flushed
     }
 
     fn poll_write(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -69,7 +82,9 @@ impl Link {
                 written => _ = self.unsent.drain(..written),
             }
         }
-        Pin::new(&mut self.stream).poll_flush(cx)
+        ready!(Pin::new(&mut self.stream).poll_flush(cx))?;
+        self.is_flushed = true;
+        Poll::Ready(Ok(()))
     }
 }
 
@@ -80,7 +95,8 @@ pub(crate) struct Driver {
     dials: Vec<(ConnId, Dialling)>,
     buffer: Vec<u8>,
     effects: Vec<Effect>,
-    to_wake: Vec<Waker>,
+    /// The callers whose calls have ended. Whoever polls the driver wakes them.
+    pub to_wake: Vec<Waker>,
 }
 
 impl Driver {
@@ -106,16 +122,20 @@ impl Driver {
 
     pub async fn run(mut self) {
         let mut timer = pin!(tokio::time::sleep(Duration::ZERO));
-        let shared = Arc::clone(&self.shared);
-        poll_fn(|cx| self.poll(cx, &shared, timer.as_mut())).await;
+        poll_fn(|cx| {
+            let poll = self.poll(cx, timer.as_mut());
+            self.wake_callers();
+            poll
+        })
+        .await;
     }
 
-    fn poll(
-        &mut self,
-        cx: &mut Context<'_>,
-        shared: &Shared,
-        mut timer: Pin<&mut Sleep>,
-    ) -> Poll<()> {
+    pub fn wake_callers(&mut self) {
+        self.to_wake.drain(..).for_each(Waker::wake);
+    }
+
+    pub fn poll(&mut self, cx: &mut Context<'_>, mut timer: Pin<&mut Sleep>) -> Poll<()> {
+        let shared = Arc::clone(&self.shared);
         // Input comes before timers, so that after a stall a server that has answered does not
         // look silent.
         let timer_fired = timer.is_elapsed();
@@ -132,19 +152,24 @@ impl Driver {
         }
         self.take_outputs(&mut links, &mut state);
         state.driver.get_or_insert_with(|| cx.waker().clone());
-        state.driver_due = state.machine.next_deadline().min(shared.now() + MAX_SLEEP);
-        let deadline = Instant::from_std(shared.epoch + state.driver_due);
-        drop((state, links));
-
-        // A timer that fires too early costs less than moving it with every call.
-        if timer_fired || deadline < timer.deadline() {
-            timer.as_mut().reset(deadline);
+        let due = state.machine.next_deadline().min(shared.now() + MAX_SLEEP);
+        // A timer that fires too early costs less than moving it, or waking up, with every call.
+        let moves_timer = timer_fired || Instant::from_std(shared.epoch + due) < timer.deadline();
+        if moves_timer {
+            state.driver_due = due;
         }
         // Yielding behind several callers lets their next requests share one write.
-        let yields = self.to_wake.len() > 1;
+        let yields = self.to_wake.iter().any(|caller| !caller.will_wake(&self.to_wake[0]));
+        if !self.to_wake.is_empty() {
+            state.own_writes = if yields { 0 } else { OWN_WRITES };
+        }
+        drop((state, links));
+
+        if moves_timer {
+            timer.as_mut().reset(Instant::from_std(shared.epoch + due));
+        }
         self.apply_effects(cx);
         self.poll_writes(cx);
-        self.to_wake.drain(..).for_each(Waker::wake);
         if timer.poll(cx).is_ready() || yields {
             cx.waker().wake_by_ref();
         }
@@ -166,7 +191,8 @@ impl Driver {
             match result {
                 Ok(stream) => {
                     let driver = cx.waker().clone();
-                    self.shared.links().push(Link { id, stream, unsent: Vec::new(), driver });
+                    let link = Link { id, stream, unsent: Vec::new(), is_flushed: true, driver };
+                    self.shared.links().push(link);
                     self.shared.lock_now().machine.dialled(id);
                 }
                 Err(error) => self.shared.lock_now().machine.disconnected(id, &error.to_string()),
@@ -186,7 +212,8 @@ impl Driver {
     fn poll_writes(&mut self, cx: &mut Context<'_>) {
         for link in self.shared.links().iter_mut() {
             if let Poll::Ready(Err(error)) = link.poll_write(cx) {
-                self.shared.input(|machine| machine.disconnected(link.id, &error.to_string()));
+                self.shared.lock_now().machine.disconnected(link.id, &error.to_string());
+                cx.waker().wake_by_ref();
             }
         }
     }
@@ -232,7 +259,7 @@ impl Drop for Driver {
         state.machine.stop();
         self.take_outputs(&mut links, &mut state);
         drop(state);
-        links.iter_mut().for_each(Link::write_now);
+        links.iter_mut().for_each(|link| _ = link.write_now());
         drop(links);
 
         let cx = &mut Context::from_waker(Waker::noop());
@@ -245,7 +272,7 @@ impl Drop for Driver {
                 _ = Pin::new(&mut link.stream).poll_shutdown(cx);
             }
         }
-        self.to_wake.drain(..).for_each(Waker::wake);
+        self.wake_callers();
         _ = shared.stopped.set(());
     }
 }

@@ -20,6 +20,8 @@ mod scoped;
 mod secret;
 mod shared;
 mod transport;
+#[cfg(feature = "blocking")]
+mod turns;
 mod wire;
 
 #[cfg(feature = "blocking")]

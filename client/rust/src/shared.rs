@@ -18,6 +18,9 @@ pub(crate) struct Shared {
     /// Is set when the driver has closed its connections.
     pub stopped: SetOnce<()>,
     pub wall_clock: fn() -> SystemTime,
+    /// Is set for a blocking client.
+    #[cfg(feature = "blocking")]
+    pub turns: std::sync::OnceLock<Arc<crate::turns::Turns>>,
     /// The driver's clock. The caller's runtime may have another one, which a test has paused.
     clock: fn() -> Instant,
     /// Is locked before `state`.
@@ -32,6 +35,8 @@ pub(crate) struct State {
     pub driver: Option<Waker>,
     /// The driver wakes up by itself at this time, or earlier.
     pub driver_due: Time,
+    /// How many more requests their callers write. The driver writes the others, several at a time.
+    pub own_writes: u8,
     /// The process in which the driver runs.
     pub pid: u32,
 }
@@ -47,12 +52,15 @@ impl Shared {
             callers: IdMap::default(),
             driver: None,
             driver_due: Time::ZERO,
+            own_writes: 0,
             pid: process::id(),
         });
         Arc::new(Self {
             epoch: clock(),
             stopped: SetOnce::new(),
             wall_clock,
+            #[cfg(feature = "blocking")]
+            turns: Default::default(),
             clock,
             links: Mutex::default(),
             state,
@@ -81,44 +89,58 @@ impl Shared {
 
     /// Gives the machine an input, and wakes the driver if that gives it work.
     pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
+        self.apply(false, input).0
+    }
+
+    /// Gives the machine an input, and writes the releases or cancels on this thread. The process
+    /// may exit next, and the driver's runtime may be gone already.
+    ///
+    /// Also returns whether the kernel has taken all output.
+    pub fn last_input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> (T, bool) {
+        self.apply(true, input)
+    }
+
+    fn apply<T>(&self, must_write: bool, input: impl FnOnce(&mut Machine) -> T) -> (T, bool) {
+        let process = process::id();
         let mut state = self.lock_now();
-        let State { machine, driver, driver_due, pid, .. } = &mut *state;
-        if *pid != process::id() {
+        let State { machine, callers, driver, driver_due, own_writes, pid } = &mut *state;
+        if *pid != process {
             // No driver would end a call here, and the connections are the parent's (SPEC.md 9.8).
             machine.forked();
             _ = self.stopped.set(());
         }
+        let finished = machine.finished.len();
         let output = input(machine);
+        // A caller that has not polled yet finds its result without the driver.
+        machine.finished.extract_if(finished.., |call| !callers.contains_key(call)).for_each(drop);
+        let has_output = machine.has_output();
+        let writes = has_output && (must_write || *own_writes > 0);
+        *own_writes = own_writes.saturating_sub(writes.into());
         // Tokio queues a woken task on the current worker, where blocking work would hold it up.
-        let driver =
-            driver.take_if(|_| machine.has_work() || machine.next_deadline() < *driver_due);
+        let driver = driver.take_if(|_| {
+            (has_output && !writes) || machine.has_work() || machine.next_deadline() < *driver_due
+        });
         drop(state);
+        let is_written = if writes { self.write() } else { !has_output };
         if let Some(driver) = driver {
             driver.wake();
         }
-        output
+        (output, is_written)
     }
 
-    /// Gives the machine the input of a destructor, and writes the release or the cancel on this
-    /// thread. The process may exit next, and the driver's runtime may be gone already.
-    pub fn last_input(&self, input: impl FnOnce(&mut Machine)) {
-        let has_output = self.input(|machine| {
-            input(machine);
-            machine.has_output()
-        });
-        if has_output {
-            let mut links = self.links();
-            Link::fill(&mut links, &mut self.lock().machine);
-            links.iter_mut().for_each(Link::write_now);
-        }
+    fn write(&self) -> bool {
+        let mut links = self.links();
+        Link::fill(&mut links, &mut self.lock().machine);
+        links.iter_mut().fold(true, |all, link| link.write_now() & all)
     }
 
     pub fn call(self: &Arc<Self>, start: impl FnOnce(&mut Machine, Id)) -> Call {
-        Call {
-            id: self.input(|machine| machine.call(start)),
-            shared: Arc::clone(self),
-            done: false,
-        }
+        self.adopt(self.input(|machine| machine.call(start)))
+    }
+
+    /// Returns the future of a call that the machine has registered.
+    pub fn adopt(self: &Arc<Self>, id: Id) -> Call {
+        Call { id, shared: Arc::clone(self), done: false }
     }
 }
 
@@ -153,8 +175,16 @@ impl Future for Call {
 impl Drop for Call {
     fn drop(&mut self) {
         if !self.done {
-            let _waker = self.shared.lock().callers.remove(&self.id);
-            self.shared.last_input(|machine| machine.abandon(self.id));
+            let mut state = self.shared.lock();
+            let _waker = state.callers.remove(&self.id);
+            let has_requests = state.machine.has_requests(self.id);
+            if !has_requests {
+                state.machine.forget(self.id);
+            }
+            drop(state);
+            if has_requests {
+                self.shared.last_input(|machine| machine.abandon(self.id));
+            }
         }
     }
 }

@@ -166,12 +166,24 @@ impl Machine {
 
     /// Ends a call whose caller is gone. An acquire is undone; a release or a keep goes on.
     pub fn abandon(&mut self, call: Id) {
-        self.calls.remove(&call);
-        self.holders.remove(&call);
-        self.end_sleep(call);
+        self.forget(call);
         self.update(call, Acquire::abort);
         self.release(call, None);
         self.resume_ready();
+    }
+
+    /// Whether a call has an acquire, a grant or a release under way.
+    pub fn has_requests(&self, call: Id) -> bool {
+        self.acquires.contains_key(&call)
+            || self.grants.contains_key(&call)
+            || self.deliveries.contains_key(&call)
+    }
+
+    /// Drops the result of a call, and sends nothing.
+    pub fn forget(&mut self, call: Id) {
+        self.calls.remove(&call);
+        self.holders.remove(&call);
+        self.end_sleep(call);
     }
 
     /// Finishes when a server is connected, when all dials have failed, or after the timeout.

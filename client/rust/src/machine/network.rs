@@ -23,12 +23,9 @@ impl Machine {
         conns.any(|conn| !conn.output.is_empty())
     }
 
-    /// Whether the driver has something to do before the next deadline.
+    /// Whether the driver has more to do before the next deadline than to write.
     pub fn has_work(&self) -> bool {
-        self.has_output()
-            || !self.effects.is_empty()
-            || !self.finished.is_empty()
-            || self.is_closed()
+        !self.effects.is_empty() || !self.finished.is_empty() || self.is_closed()
     }
 
     /// Runs the timers that are due.

@@ -1,7 +1,8 @@
-use std::sync::Mutex;
+use std::sync::{Barrier, Mutex};
 use std::thread;
 use std::time::Duration;
 
+use stile_lock::blocking::Client;
 use stile_lock::{ErrorKind, Lock, Outcome, Period, Result};
 
 use crate::support::{Dir, HOUR, Node, PATIENCE};
@@ -92,4 +93,60 @@ fn calendar_period_is_recorded_if_the_servers_allow_it() -> Result<()> {
     let too_long = node.client().acquire("rare").once(HOUR * 745, |_| Result::<()>::Ok(()));
     assert_eq!(too_long.unwrap_err().kind(), ErrorKind::InvalidInput);
     Ok(())
+}
+
+#[test]
+fn try_finds_a_key_free_that_was_just_dropped() {
+    let node = Node::start();
+    let locks = node.client();
+    for _ in 0..1000 {
+        // On a busy machine, an attempt may get no answer in its 200 ms.
+        let lock = (0..100).find_map(|_| locks.acquire("door").if_free().ok()).unwrap();
+        drop(lock.expect("the key is free"));
+    }
+}
+
+/// Makes so many calls in a row that this thread runs the driver.
+fn keep_busy(locks: &Client) {
+    (0..50).for_each(|_| locks.acquire("busy").lock().unwrap().blocking_release().unwrap());
+}
+
+#[test]
+fn lease_is_renewed_after_a_busy_caller_stays_away() {
+    let node = Node::start();
+    let locks = node.client();
+    keep_busy(&locks);
+    let lock = locks.acquire("door").lease(Duration::from_secs(6)).lock().unwrap();
+    let first_end = lock.expires();
+    while lock.expires() == first_end {
+        thread::sleep(lock.lease() / 100);
+    }
+    lock.blocking_release().unwrap();
+}
+
+#[test]
+fn busy_caller_that_waits_serves_other_threads_and_ends_with_close() {
+    let node = Node::start();
+    let (locks, other) = (node.client(), node.client());
+    let _held = other.acquire("door").lease(HOUR).lock().unwrap();
+    let barrier = Barrier::new(2);
+    thread::scope(|scope| {
+        let waiter = scope.spawn(|| {
+            keep_busy(&locks);
+            barrier.wait();
+            locks.acquire("door").lock()
+        });
+        barrier.wait();
+        keep_busy(&locks);
+        locks.close();
+        assert_eq!(waiter.join().unwrap().unwrap_err().kind(), ErrorKind::Closed);
+    });
+}
+
+#[test]
+fn blocking_call_works_inside_a_runtime() {
+    let (node, runtime) = (Node::start(), tokio::runtime::Runtime::new().unwrap());
+    let locks = node.client();
+    keep_busy(&locks);
+    runtime.block_on(async { keep_busy(&locks) });
 }

@@ -90,3 +90,21 @@ async fn paused_clock_of_the_runtime_ends_no_lease() -> stile_lock::Result<()> {
     };
     locks.acquire("door").lease(HOUR).run(work).await
 }
+
+#[test]
+fn try_finds_a_key_free_that_was_just_dropped() {
+    let node = Node::start();
+    for (runtime, builder) in setups(&node) {
+        runtime.block_on(async {
+            let (locks, mut answered) = (builder.connect().await.unwrap(), 0);
+            while answered < 1000 {
+                match locks.acquire("door").if_free().await {
+                    // On a busy machine, an attempt may get no answer in its 200 ms.
+                    Err(error) => assert_eq!(error.kind(), ErrorKind::Unanswered),
+                    Ok(lock) => answered += lock.map(|_| 1).expect("the key is free"),
+                }
+            }
+            locks.close().await;
+        });
+    }
+}
