@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use std::{io, process, thread};
 
 use serde_json::{Value, json};
-use stile_lock::{Acquire, Client, Error, ErrorKind, Holder, Lock, Locks, Outcome, Result};
-use tokio::sync::mpsc;
+use stile_lock::{
+    Acquire, AcquireAll, Client, Error, ErrorKind, Holder, Lock, Locks, Outcome, Result,
+};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet, spawn_local};
 
 #[derive(Default)]
@@ -18,6 +20,8 @@ struct Testee {
     /// Each lock with the task that reports its loss.
     locks: RefCell<HashMap<Value, (Lock, AbortHandle)>>,
     groups: RefCell<HashMap<Value, Locks>>,
+    /// The blocks that wait for their `leave`.
+    blocks: RefCell<HashMap<Value, oneshot::Sender<Value>>>,
 }
 
 #[tokio::main(flavor = "current_thread")]
@@ -28,7 +32,7 @@ async fn main() {
         "version": env!("CARGO_PKG_VERSION"),
         "profiles": [
             "core", "keep", "ping", "hello", "resume", "share", "value", "secret",
-            "limits", "block", "forget"
+            "limits", "block", "forget", "fast_release"
         ],
     });
     println!("{handshake}");
@@ -59,8 +63,11 @@ impl Testee {
             Err(error) if error.is_cancelled() => json!({"error": "cancelled", "outcome": "maybe"}),
             Err(panic) => json!({"failed": panic.to_string()}),
         };
-        reply["id"] = id;
-        println!("{reply}");
+        // A block replies to its `enter` and to its `leave` itself.
+        if !reply.is_null() {
+            reply["id"] = id;
+            println!("{reply}");
+        }
     }
 
     async fn execute(self: Rc<Self>, request: Value) -> Result<Value> {
@@ -77,7 +84,16 @@ impl Testee {
                     None => self.take(lock).release().await?,
                 }
             }
-            "acquire_all" => self.acquire_all(&request).await?,
+            "acquire_all" => {
+                let group = self.prepare_all(&request).await?;
+                self.groups.borrow_mut().insert(request["id"].clone(), group);
+            }
+            "enter" => return self.enter(&request).await,
+            "leave" => {
+                let block = self.blocks.borrow_mut().remove(lock).expect("the block exists");
+                block.send(request).expect("the block waits");
+                return Ok(Value::Null);
+            }
             "holder" => return self.client().holder(key).await.map(describe_holder),
             "watch" => {
                 let (mut watch, mut seen) = (self.client().watch(key), Vec::new());
@@ -104,12 +120,17 @@ impl Testee {
         if let Some(lease) = millis(&request["lease_ms"]) {
             acquire = acquire.lease(lease);
         }
+        acquire = match request["share"].as_u64() {
+            None => acquire,
+            Some(0) => acquire.shared(),
+            Some(permits) => acquire.share(permits.try_into().unwrap_or(u16::MAX)),
+        };
         let hex = request["value"].as_str().unwrap_or_default();
         let byte = |i| u8::from_str_radix(&hex[i..i + 2], 16).expect("the suite sends hexadecimal");
         acquire.value((0..hex.len()).step_by(2).map(byte).collect::<Vec<_>>())
     }
 
-    async fn acquire_all(&self, request: &Value) -> Result<()> {
+    fn prepare_all(&self, request: &Value) -> AcquireAll {
         let keys = request["keys"].as_array().into_iter().flatten().filter_map(Value::as_str);
         let mut acquire = self.client().acquire_all(keys);
         if let Some(wait) = wait(request) {
@@ -118,9 +139,49 @@ impl Testee {
         if let Some(lease) = millis(&request["lease_ms"]) {
             acquire = acquire.lease(lease);
         }
-        let group = acquire.await?;
-        self.groups.borrow_mut().insert(request["id"].clone(), group);
-        Ok(())
+        acquire
+    }
+
+    async fn enter(&self, request: &Value) -> Result<Value> {
+        let (sender, mut receiver) = oneshot::channel();
+        let (id, mut leave) = (&request["id"], None);
+        let block = async |lock: &Lock| {
+            self.blocks.borrow_mut().insert(id.clone(), sender);
+            let mut reply = describe_lock(Some(lock));
+            reply["id"] = id.clone();
+            println!("{reply}");
+            leave = (&mut receiver).await.ok();
+            Result::<()>::Ok(())
+        };
+        let result = if request["keys"].is_array() {
+            self.prepare_all(request).run(async |locks| block(&locks[0]).await).await
+        } else {
+            self.prepare(request).run(block).await
+        };
+        let leave = match leave {
+            Some(leave) => leave,
+            // The loss of the lock has ended the block early.
+            None => match receiver.await {
+                Ok(leave) => leave,
+                Err(_) => return result.map(|()| Value::Null),
+            },
+        };
+        if leave["exit"] == true {
+            process::exit(0);
+        }
+        let result = match result {
+            Ok(()) if leave["again"] == true => {
+                let key = request["keys"].get(0).unwrap_or(&request["key"]);
+                let again =
+                    json!({"id": leave["id"], "key": key, "wait_ms": -1, "lease_ms": 30000});
+                self.acquire(&again).await
+            }
+            result => result.map(|()| json!({"ok": true})),
+        };
+        let mut reply = result.unwrap_or_else(|error| describe(&error));
+        reply["id"] = leave["id"].clone();
+        println!("{reply}");
+        Ok(Value::Null)
     }
 
     async fn once(&self, request: &Value) -> Result<Value> {
@@ -139,12 +200,7 @@ impl Testee {
     }
 
     async fn acquire(&self, request: &Value) -> Result<Value> {
-        let acquire = self.prepare(request).auto_renew(request["renew"] == true);
-        let lock = match request["share"].as_u64() {
-            None => acquire.await?,
-            Some(0) => acquire.shared().await?,
-            Some(permits) => acquire.share(permits.try_into().unwrap_or(u16::MAX)).await?,
-        };
+        let lock = self.prepare(request).auto_renew(request["renew"] == true).await?;
         let id = &request["id"];
         let (lost, event) = (lock.lost(), json!({"event": "lost", "lock": id}));
         let watcher = spawn_local(async move {
@@ -165,15 +221,7 @@ impl Testee {
     }
 
     fn state(&self, id: &Value) -> Value {
-        let locks = self.locks.borrow();
-        let lock = locks.get(id).map(|(lock, _)| lock);
-        let left = lock.and_then(Lock::expires).map_or(Duration::ZERO, |at| at - Instant::now());
-        json!({
-            "ok": true,
-            "token": lock.map(|lock| lock.token().to_string()),
-            "held": lock.is_some_and(Lock::is_held),
-            "expires_in_ms": left.as_secs_f64() * 1000.0,
-        })
+        describe_lock(self.locks.borrow().get(id).map(|(lock, _)| lock))
     }
 
     fn take(&self, id: &Value) -> Lock {
@@ -196,6 +244,7 @@ async fn dial(request: &Value) -> Result<Client> {
     if let Some(duration) = millis(&request["retry_for_ms"]) {
         builder = builder.retry_for(duration);
     }
+    builder = builder.fast_release(request["fast_release"] == true);
     builder.only_listed(request["only_listed"] == true).connect().await
 }
 
@@ -207,6 +256,16 @@ fn millis(value: &Value) -> Option<Duration> {
 
 fn wait(request: &Value) -> Option<Duration> {
     if request["wait_ms"] == -1 { Some(Duration::ZERO) } else { millis(&request["wait_ms"]) }
+}
+
+fn describe_lock(lock: Option<&Lock>) -> Value {
+    let left = lock.and_then(Lock::expires).map_or(Duration::ZERO, |at| at - Instant::now());
+    json!({
+        "ok": true,
+        "token": lock.map(|lock| lock.token().to_string()),
+        "held": lock.is_some_and(Lock::is_held),
+        "expires_in_ms": left.as_secs_f64() * 1000.0,
+    })
 }
 
 fn describe_holder(holder: Option<Holder>) -> Value {

@@ -1,13 +1,16 @@
 //! Several keys at once (SPEC.md 13.21).
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
+use std::mem;
 use std::ops::Deref;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::lock::any_lost;
-use crate::scoped::{release_after, unless};
+use crate::release::{self, end_block};
+use crate::scoped::unless;
+use crate::shared::Call;
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Result};
 
 const MAX_KEYS: usize = 1000;
@@ -23,8 +26,9 @@ const MAX_KEYS: usize = 1000;
 /// # }
 /// ```
 ///
-/// The client acquires the keys one after the other, in the same order in all languages, so two
-/// such requests never deadlock. The locks that it has meanwhile are renewed.
+/// Keys that are all free take one round trip. Otherwise the client waits for them one after the
+/// other, in the same order in all languages, so two such requests never deadlock. The locks that it
+/// has meanwhile are renewed.
 ///
 /// # Errors
 ///
@@ -94,10 +98,9 @@ impl AcquireAll {
         work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
     ) -> Result<T, E> {
         self.each.options.scoped = true;
-        let client = self.each.client.clone();
-        let locks = self.await?;
+        let mut locks = self.await?;
         let result = unless(locks.lost(), async { work(&locks).await }).await?;
-        release_after(result, &client, locks.release()).await
+        end_block(result, &mut locks.0).await
     }
 
     async fn acquire(self) -> Result<Locks> {
@@ -108,24 +111,87 @@ impl AcquireAll {
                 "cannot acquire {count} keys: expected 1 to 1,000"
             )));
         }
-        let requests: Vec<_> =
-            keys.into_iter().map(|key| Acquire { key, ..each.clone() }).collect();
-        for request in &requests {
-            request.validate().map_err(|error| error.context("acquire", &request.key))?;
+        let keys: Vec<_> = keys.into_iter().collect();
+        let request = |key: &Arc<str>| Acquire { key: Arc::clone(key), ..each.clone() };
+        for key in &keys {
+            request(key).validate().map_err(|error| error.context("acquire", key))?;
         }
-        let (client, mut locks) = (&each.client, Vec::new());
+        let (client, mut locks) = (&each.client, Locks(Vec::new()));
         let deadline = each.options.wait.map(|wait| client.now() + wait);
         let mut loss = client.shared().call(|_, _| {});
-        for mut request in requests {
-            request.options.wait = deadline.map(|deadline| deadline.saturating_sub(client.now()));
-            let lock = match unless(&mut loss, request.into_future()).await {
+        let mut tries = Tries::start(&keys, &each);
+        for key in &keys {
+            let next = async {
+                if let Some(lock) = tries.next(key).await? {
+                    return Ok(lock);
+                }
+                let mut request = request(key);
+                request.options.wait = deadline.map(|end| end.saturating_sub(client.now()));
+                request.await
+            };
+            let lock = match unless(&mut loss, next).await {
                 Ok(lock) => lock?,
                 Err(loss) => return Err(loss.expect_err("a watch of locks ends with the reason")),
             };
             client.shared().input(|machine| machine.watch(loss.id, lock.id));
-            locks.push(lock);
+            locks.0.push(lock);
         }
-        Ok(Locks(locks))
+        Ok(locks)
+    }
+}
+
+/// The tries of the keys that the call does not have yet. Dropping them gives the keys back.
+struct Tries<'a> {
+    calls: VecDeque<Call>,
+    each: &'a Acquire,
+    /// The machine itself goes on with the first key, so that an error for it is final.
+    is_first: bool,
+}
+
+impl<'a> Tries<'a> {
+    fn start(keys: &[Arc<str>], each: &'a Acquire) -> Self {
+        let shared = each.client.shared();
+        let calls = shared.input(|machine| machine.try_all(keys, &each.value, each.options));
+        Self {
+            calls: calls.into_iter().map(|call| shared.adopt(call)).collect(),
+            each,
+            is_first: true,
+        }
+    }
+
+    /// Returns the lock of the next key, or `None` if the call must ask for it again.
+    async fn next(&mut self, key: &Arc<str>) -> Result<Option<Lock>> {
+        let Acquire { client, options, .. } = self.each;
+        let Some(call) = self.calls.front_mut() else { return Ok(None) };
+        let (id, result) = (call.id, call.await);
+        self.calls.pop_front();
+        let is_first = mem::take(&mut self.is_first);
+        let Err(error) = result else {
+            return Lock::new(client.clone(), id, Arc::clone(key), options.is_shared()).map(Some);
+        };
+        // A call that waits while it holds later keys could deadlock.
+        self.give_back();
+        match error.kind() {
+            _ if is_first => Err(error),
+            ErrorKind::NotGranted if options.wait == Some(Duration::ZERO) => Err(error),
+            ErrorKind::Unanswered => Err(error),
+            _ => Ok(None),
+        }
+    }
+
+    fn give_back(&mut self) {
+        if !self.calls.is_empty() {
+            let shared = self.each.client.shared();
+            shared
+                .last_input(|machine| self.calls.iter().for_each(|call| machine.abandon(call.id)));
+            self.calls.clear();
+        }
+    }
+}
+
+impl Drop for Tries<'_> {
+    fn drop(&mut self) {
+        self.give_back();
     }
 }
 
@@ -165,11 +231,13 @@ impl Locks {
     ///
     /// The error has the kind of the first failure, and the messages of all.
     pub async fn release(mut self) -> Result<()> {
-        let mut errors = Vec::new();
-        for call in self.0.iter_mut().map(Lock::start_release).collect::<Vec<_>>() {
-            errors.extend(call.await.err());
-        }
-        errors.into_iter().reduce(Error::and).map_or(Ok(()), Err)
+        release::confirmed(release::start(&mut self.0)).await
+    }
+}
+
+impl Drop for Locks {
+    fn drop(&mut self) {
+        release::dropped(&mut self.0);
     }
 }
 

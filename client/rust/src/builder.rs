@@ -30,6 +30,7 @@ pub struct Builder {
     addresses: String,
     name: String,
     only_listed: bool,
+    fast_release: bool,
     retry_for: Option<Duration>,
     connect_timeout: Duration,
     dedicated_thread: Option<bool>,
@@ -44,6 +45,7 @@ impl Builder {
             addresses: addresses.into(),
             name: default_name(),
             only_listed: false,
+            fast_release: false,
             retry_for: None,
             connect_timeout: Duration::from_secs(1),
             dedicated_thread: None,
@@ -130,6 +132,21 @@ impl Builder {
         self
     }
 
+    /// Lets `run` return when the kernel has its release, without waiting for the answer. A lock
+    /// then takes one round trip instead of two. The default is `false`.
+    ///
+    /// The price: if a server has ended the lock unnoticed, `run` succeeds and only the log tells.
+    /// And another client's try straight after `run` may still find the key held.
+    ///
+    /// `run` waits after all if less than a second of the lease is left, or if a connection was lost,
+    /// silent or redirected since the grant (SPEC.md 13.24). [`release`](crate::Lock::release),
+    /// `once` and `lead` don't change. With a blocking client, dropping a guard waits up to a second
+    /// if its release can't be written at once.
+    pub fn fast_release(mut self, fast_release: bool) -> Self {
+        self.fast_release = fast_release;
+        self
+    }
+
     /// Chooses where the client does its I/O. By default it has a thread of its own, so it renews
     /// leases while your code blocks the runtime or pauses its clock, and it outlives the runtime.
     ///
@@ -166,7 +183,8 @@ impl Builder {
         } else {
             Instant::now
         };
-        let shared = Shared::new(Machine::new(self.settings(random)?), clock, dialer.wall_clock());
+        let machine = Machine::new(self.settings(random)?);
+        let shared = Shared::new(machine, clock, dialer.wall_clock(), self.fast_release);
         let connected = shared.call(Machine::connect);
         let driver = Driver::new(Arc::clone(&shared), dialer);
         let thread = match runtime {

@@ -16,6 +16,7 @@ mod lock;
 mod machine;
 mod once;
 mod period;
+mod release;
 mod scoped;
 mod secret;
 mod shared;

@@ -6,9 +6,8 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::acquire::validate_duration;
-use crate::machine::Id;
-use crate::shared::Call;
-use crate::{Client, Error, Result};
+use crate::machine::{Id, Machine};
+use crate::{Client, Error, Result, release};
 
 /// A lock that this program holds. The client renews its lease in the background.
 ///
@@ -24,7 +23,7 @@ pub struct Lock {
     key: Arc<str>,
     token: u64,
     shared: bool,
-    released: bool,
+    pub(crate) released: bool,
 }
 
 impl Lock {
@@ -133,14 +132,13 @@ impl Lock {
     /// The release goes on in the background if the future is dropped, even before its first poll.
     #[doc(alias = "unlock")]
     pub async fn release(mut self) -> Result<()> {
-        self.start_release().await
+        let shared = Arc::clone(self.client.shared());
+        shared.call(|machine, call| self.release_as(call, machine)).await
     }
 
-    pub(crate) fn start_release(&mut self) -> Call {
-        self.client.shared().call(|machine, call| {
-            self.released = true;
-            machine.release(self.id, Some(call));
-        })
+    pub(crate) fn release_as(&mut self, call: Id, machine: &mut Machine) {
+        self.released = true;
+        machine.release(self.id, Some(call));
     }
 
     /// Gives the lock up without a release, and returns the key and the token with which another
@@ -185,9 +183,7 @@ where
 
 impl Drop for Lock {
     fn drop(&mut self) {
-        if !self.released {
-            self.client.shared().last_input(|machine| machine.release(self.id, None));
-        }
+        release::dropped(std::slice::from_mut(self));
     }
 }
 

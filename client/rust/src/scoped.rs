@@ -7,6 +7,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use crate::machine::Options;
+use crate::release::end_block;
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Result};
 
 /// How long finished work waits for the confirmation of its release.
@@ -20,7 +21,8 @@ impl Acquire {
     /// Acquires the lock, runs `work`, and releases the lock.
     ///
     /// If the lock is lost, `work` is dropped at its current `.await`. Tasks that it has spawned
-    /// go on. After `work` the call waits at most a second for a server to confirm the release.
+    /// go on. After `work` the call waits at most a second for a server to confirm the release,
+    /// unless the client has [`fast_release`](crate::Builder::fast_release).
     ///
     /// ```no_run
     /// # async fn ship(token: u64) -> std::io::Result<()> { Ok(()) }
@@ -43,10 +45,9 @@ impl Acquire {
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<T, E> {
         self.options.scoped = true;
-        let client = self.client.clone();
-        let lock = self.await?;
+        let mut lock = self.await?;
         let result = unless(lock.lost(), async { work(&lock).await }).await?;
-        release_after(result, &client, lock.release()).await
+        end_block(result, std::slice::from_mut(&mut lock)).await
     }
 
     /// Runs `work` whenever this client is the leader, until the client is closed.

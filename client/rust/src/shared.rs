@@ -18,6 +18,7 @@ pub(crate) struct Shared {
     /// Is set when the driver has closed its connections.
     pub stopped: SetOnce<()>,
     pub wall_clock: fn() -> SystemTime,
+    pub fast_release: bool,
     /// Is set for a blocking client.
     #[cfg(feature = "blocking")]
     pub turns: std::sync::OnceLock<Arc<crate::turns::Turns>>,
@@ -46,6 +47,7 @@ impl Shared {
         machine: Machine,
         clock: fn() -> Instant,
         wall_clock: fn() -> SystemTime,
+        fast_release: bool,
     ) -> Arc<Self> {
         let state = Mutex::new(State {
             machine,
@@ -59,6 +61,7 @@ impl Shared {
             epoch: clock(),
             stopped: SetOnce::new(),
             wall_clock,
+            fast_release,
             #[cfg(feature = "blocking")]
             turns: Default::default(),
             clock,

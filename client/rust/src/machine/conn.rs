@@ -151,6 +151,11 @@ impl Conn {
         self.unanswered < MAX_PENDING
     }
 
+    /// Whether so many acquires find a place.
+    pub fn has_room_for(&self, acquires: usize) -> bool {
+        self.waiting + acquires <= MAX_WAITING && self.unanswered + acquires <= MAX_PENDING
+    }
+
     /// Whether all places are taken by requests that may wait for ever (SPEC.md 13.16).
     pub fn is_full(&self) -> bool {
         self.waiting >= MAX_WAITING

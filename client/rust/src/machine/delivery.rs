@@ -34,6 +34,8 @@ pub(super) struct Delivery {
     quick_retries: u32,
     /// The caller has got its error, but the lease still lasts.
     is_owed: bool,
+    /// The caller gets no error, even if it waits.
+    is_let_go: bool,
     done: bool,
 }
 
@@ -94,12 +96,24 @@ impl Delivery {
             copies: 0,
             quick_retries: 0,
             is_owed: false,
+            is_let_go: false,
             done: false,
         }
     }
 
     pub fn is_owed(&self) -> bool {
         self.is_owed
+    }
+
+    /// Returns the connection that owes the answer to the latest copy.
+    pub fn unanswered_on(&self) -> Option<ConnId> {
+        self.pending.map(|copy| copy.conn)
+    }
+
+    /// Returns whether a copy is on its way.
+    pub fn let_go(&mut self) -> bool {
+        self.is_let_go = true;
+        self.pending.is_some()
     }
 
     /// Sends a copy, unless a usable connection still owes the answer to the last one.
@@ -207,10 +221,12 @@ impl Delivery {
     }
 
     fn report(&self, result: Result<()>, m: &mut Machine) {
+        let is_awaited = !self.is_let_go && m.calls.contains_key(&self.id);
         match result.map_err(|error| error.context("release", &self.key)) {
             // The caller dropped a lock that it held, so only the log can report the failure.
-            Err(error) if self.expires > Time::ZERO && !m.calls.contains_key(&self.id) => {
+            Err(error) if self.expires > Time::ZERO && !is_awaited => {
                 m.log(log::Level::Warn, error.to_string());
+                m.finish(self.id, Ok(()));
             }
             result => m.finish(self.id, result),
         }

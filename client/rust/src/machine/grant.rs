@@ -20,6 +20,9 @@ pub(crate) const LEAST_MAX_LEASE: Duration = Duration::from_secs(60);
 /// The most time that a leader gets to stop before its lease ends.
 const MAX_NOTICE: Duration = Duration::from_secs(10);
 
+/// With less of the lease left, the end of a block waits for the answer to its release.
+const LEAST_SURE_LEASE: Duration = Duration::from_secs(1);
+
 /// A grant as a server has last confirmed it.
 #[derive(Clone, Copy)]
 pub(crate) struct Lease {
@@ -83,6 +86,8 @@ pub(crate) struct Grant {
     renew_not_before: Time,
     /// When a server has last said that the lock is held.
     confirmed_at: Time,
+    /// The machine's count of troubles at the grant.
+    troubles: u64,
     watchers: Vec<Id>,
     lost: Option<Error>,
     /// The lock is neither renewed nor released any more.
@@ -93,7 +98,7 @@ pub(crate) struct Grant {
 }
 
 impl Grant {
-    pub(super) fn new(id: Id, key: Arc<str>, options: Options, lease: Lease, now: Time) -> Self {
+    pub(super) fn new(id: Id, key: Arc<str>, options: Options, lease: Lease, m: &Machine) -> Self {
         Self {
             lease,
             expires: lease.end(),
@@ -103,7 +108,8 @@ impl Grant {
             keeps: VecDeque::new(),
             shortest_unanswered: Duration::MAX,
             renew_not_before: Time::ZERO,
-            confirmed_at: now,
+            confirmed_at: m.now,
+            troubles: m.troubles,
             watchers: Vec::new(),
             lost: None,
             is_left: false,
@@ -114,6 +120,10 @@ impl Grant {
 
     pub(super) fn is_scoped(&self) -> bool {
         self.options.scoped && !self.is_detached
+    }
+
+    pub(super) fn is_sure(&self, m: &Machine) -> bool {
+        self.troubles == m.troubles && self.expires >= m.now + LEAST_SURE_LEASE
     }
 
     fn third_of_lease(&self) -> Duration {

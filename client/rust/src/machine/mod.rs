@@ -82,6 +82,8 @@ pub(crate) struct Machine {
     pub finished: Vec<Id>,
     /// The holders that finished calls have found. Their callers take them.
     pub holders: IdMap<Holder>,
+    /// Counts the connections that were lost, fell silent or redirected.
+    pub troubles: u64,
 
     settings: Settings,
     now: Time,
@@ -116,6 +118,7 @@ impl Machine {
             effects: Vec::new(),
             finished: Vec::new(),
             holders: IdMap::default(),
+            troubles: 0,
             now: Time::ZERO,
             counter: 0,
             pool: Pool::new(&settings),
@@ -267,6 +270,18 @@ impl Machine {
 
     pub fn release(&mut self, grant: Id, call: Option<Id>) {
         self.update(grant, |grant: &mut Grant, machine| grant.release(call, machine));
+    }
+
+    /// Whether nothing suggests that the lock could have ended at the servers (SPEC.md 13.24).
+    pub fn may_skip_answer(&mut self, grant: Id) -> bool {
+        self.check(grant).is_ok() && self.grant(grant).is_sure(self)
+    }
+
+    /// Makes the failure of a release a matter for the log. Returns whether it needs no more than a
+    /// write.
+    pub fn let_go(&mut self, call: Id) -> bool {
+        let is_closed = self.is_closed();
+        self.deliveries.get_mut(&call).map_or(!is_closed, Delivery::let_go)
     }
 
     /// Ends all calls and declares all locks lost. Releases may go on for `grace`.

@@ -90,6 +90,7 @@ impl Machine {
             self.disconnected(id, "the server did not answer a ping for 2 seconds");
         } else {
             conn.silent = true;
+            self.troubles += 1;
             for request in conn.pending() {
                 if let Some(owner) = request.owner {
                     self.notify(owner, Event::Silent(&request));
@@ -133,6 +134,7 @@ impl Machine {
         } else if endpoint.retire_at() <= self.now {
             (Level::Debug, "connection closed")
         } else {
+            self.troubles += 1;
             (Level::Info, "connection lost")
         };
         let conn = endpoint.disconnect(reason, jitter, self.now);
@@ -268,6 +270,7 @@ impl Machine {
 
     /// Returns the target of a redirect, unless the client refuses to follow it.
     pub(super) fn follow(&mut self, from: ConnId, to: &Address) -> Option<Address> {
+        self.troubles += 1;
         let Err(reason) = self.pool.follow(from, to, self.now) else { return Some(to.clone()) };
         let sender = self.pool.endpoint(from)?;
         if sender.refused_redirect.replace(to.clone()).as_ref() != Some(to) {

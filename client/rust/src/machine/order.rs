@@ -56,8 +56,20 @@ impl Calls {
         self.deliveries.last().map(|&(_, id)| id)
     }
 
+    pub fn is_releasing(&self) -> bool {
+        self.deliveries.last().is_some_and(|&(is_release, _)| is_release)
+    }
+
+    pub fn deliveries(&self) -> impl Iterator<Item = Id> {
+        self.deliveries.iter().map(|&(_, id)| id)
+    }
+
+    pub fn has_acquires(&self) -> bool {
+        !self.unsent.is_empty() || !self.sent.is_empty()
+    }
+
     fn is_empty(&self) -> bool {
-        self.unsent.is_empty() && self.sent.is_empty() && self.deliveries.is_empty()
+        !self.has_acquires() && self.deliveries.is_empty()
     }
 }
 
@@ -115,6 +127,7 @@ impl Order {
     pub fn delivery_ended(&mut self, key: &str, id: Id, is_release: bool) {
         let Some(calls) = self.keys.get_mut(key) else { return };
         calls.deliveries.remove(&(is_release, id));
+        self.ready.extend(calls.unsent.first());
         if calls.is_empty() {
             self.keys.remove(key);
         }

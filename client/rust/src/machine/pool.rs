@@ -110,6 +110,12 @@ impl Pool {
         self.endpoints.iter().filter_map(Endpoint::usable).find(|conn| conn.id == id)
     }
 
+    /// Returns a further connection, if it is usable and has not redirected.
+    pub fn further(&self, id: ConnId) -> Option<&Conn> {
+        let further = self.endpoints.iter().filter(|e| e.further && !e.spare);
+        further.filter_map(Endpoint::usable).find(|conn| conn.id == id)
+    }
+
     pub fn usable_at(&self, address: &Address) -> Option<&Conn> {
         self.regular().filter(|e| e.address == *address).find_map(Endpoint::usable)
     }

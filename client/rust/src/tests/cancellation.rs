@@ -112,7 +112,7 @@ async fn run_leaves_nothing_behind() {
 
 #[tokio::test(start_paused = true)]
 async fn several_keys_leave_nothing_behind() {
-    drop_everywhere(3, async |client| client.acquire_all(["gate", "door"]).await?.release().await)
+    drop_everywhere(2, async |client| client.acquire_all(["gate", "door"]).await?.release().await)
         .await;
 }
 

@@ -48,6 +48,14 @@ async fn simulate(seed: u64) -> u64 {
 /// Acquires a key and holds it for a while. Returns whether it was granted.
 async fn call(cluster: Cluster, client: Client, lease: Duration, mut dice: Dice) -> bool {
     let key = format!("key/{}", dice.roll(3));
+    if dice.roll(8) == 0 {
+        let all = client.acquire_all(["key/3", "key/4", &key]).lease(lease);
+        let Ok(locks) = all.wait(ms(dice.roll(3) * 1500)).await else { return false };
+        for lock in locks.iter().filter(|lock| lock.is_held()) {
+            assert_eq!(cluster.holder(lock.key()), Some(lock.token()));
+        }
+        return true;
+    }
     let request = client.acquire(&key).lease(lease).auto_renew(dice.roll(2) == 0);
     let result = match dice.roll(4) {
         0 => Ok(request.await),

@@ -8,6 +8,7 @@ mod faults;
 mod leases;
 mod once;
 mod order;
+mod round_trips;
 mod scoped;
 mod table;
 mod values;

@@ -4,6 +4,7 @@
 
 mod query;
 mod route;
+mod several;
 
 use std::collections::BTreeMap;
 use std::mem;
@@ -12,6 +13,7 @@ use std::time::Duration;
 
 pub(crate) use self::query::Purpose;
 use self::route::Round;
+use self::several::Set;
 use super::conn::{ConnId, Position, Request};
 use super::endpoint::Endpoint;
 use super::grant::{Grant, Lease};
@@ -77,6 +79,8 @@ pub(super) struct Acquire {
     value: Arc<[u8]>,
     options: Options,
     deadline: Time,
+    /// Is set while the acquire is a try for one of several keys.
+    set: Option<Set>,
     state: State,
     /// The state as the order of the key's calls knows it.
     place: Place,
@@ -103,6 +107,7 @@ impl Acquire {
             value,
             options,
             deadline: options.wait.map_or(NEVER, |wait| m.now + wait),
+            set: None,
             state: State::Waiting,
             place: Place::Gone,
             has_asked: false,
@@ -164,6 +169,10 @@ impl Acquire {
                 if request.has_nonce() {
                     self.answer_lost = false; // The timeout has spent the nonce.
                     self.attempt.dangling = !self.attempt.hedged.is_empty();
+                }
+                if self.leave_set(m) && m.now < self.deadline {
+                    self.attempt = Attempt::default();
+                    return self.route(m);
                 }
                 // A server that merely holds requests answers with a timeout, too.
                 self.time_out(!self.declined || m.now > request.sent + MAX_HELD, m);
@@ -304,7 +313,7 @@ impl Acquire {
                 request.granted = Some(lease.token);
             }
         }
-        let mut grant = Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m.now);
+        let mut grant = Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m);
         if self.answer_lost && !self.is_lock() {
             grant.shortest_unanswered = lease.length;
         }
@@ -315,7 +324,7 @@ impl Acquire {
     /// Returns when the call ends by the client's own clock.
     fn limit(&self) -> Time {
         if self.pending().is_some() || self.options.wait == Some(Duration::ZERO) {
-            self.deadline.saturating_add(ANSWER_GRACE)
+            self.set.as_ref().map_or(self.deadline, |set| set.deadline).saturating_add(ANSWER_GRACE)
         } else {
             self.deadline
         }
@@ -352,6 +361,8 @@ impl Acquire {
     fn report_place(&mut self, m: &mut Machine) {
         let place = match self.state {
             State::Waiting => Place::Unsent,
+            // The first try may become the acquire that waits, so later calls stay behind it.
+            State::Asking(_) if self.is_first_try() => Place::Unsent,
             State::Asking(position) => Place::Sent(position),
             State::Confirming(..) | State::Done => Place::Gone,
         };

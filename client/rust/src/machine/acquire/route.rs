@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use super::several::given_back;
 use super::{ANSWER_GRACE, Acquire, Attempt, State};
 use crate::address::Address;
 use crate::error::{Error, ErrorKind};
@@ -57,6 +58,9 @@ enum Choice {
 impl Acquire {
     /// Asks the next connection, waits for one, or fails.
     pub(super) fn route(&mut self, m: &mut Machine) {
+        if self.set.is_some() && !self.leave_set(m) {
+            return self.fail(given_back(), m);
+        }
         self.is_passing = false;
         let hedged = &mut self.attempt.hedged;
         if let Some(index) = hedged.iter().position(|old| m.pool.usable(old.conn).is_some()) {
@@ -74,6 +78,12 @@ impl Acquire {
             }
             return self.fail(self.unsupported(), m);
         }
+        if self.is_behind_release_on_full_connection(m) {
+            // The end of the release resumes the call. The timer covers a server that falls silent.
+            self.round.ends = self.round.ends.min(m.now + MAX_BACKOFF);
+            m.awaiting_connection.insert(self.owner());
+            return;
+        }
         match self.choose(m) {
             Some(Choice::Ask { conn, by_rotation }) => self.ask(conn, by_rotation, m),
             Some(Choice::Extend(conn, fit)) => self.extend(conn, fit, m),
@@ -89,6 +99,17 @@ impl Acquire {
         m.pool.usable_at(self.round.redirect.as_ref()?)
     }
 
+    /// Returns the connection of the key's release or cancel, if an acquire may follow it there.
+    fn delivery<'a>(&self, m: &'a Machine) -> Option<&'a Conn> {
+        let conn = m.deliveries.get(&self.calls(m)?.delivery()?)?.conn?;
+        m.pool.rotation(false).find(|other| other.id == conn).or_else(|| m.pool.further(conn))
+    }
+
+    fn is_behind_release_on_full_connection(&self, m: &Machine) -> bool {
+        self.calls(m).is_some_and(|calls| calls.is_releasing() && calls.ahead_of(self.id).is_none())
+            && self.delivery(m).is_some_and(|conn| conn.is_full() && self.may_ask(conn))
+    }
+
     fn choose(&self, m: &Machine) -> Option<Choice> {
         let calls = self.calls(m);
         let usable = |id| m.pool.usable(id).filter(|conn| self.is_supported_by(conn));
@@ -97,10 +118,9 @@ impl Acquire {
         let ahead = calls.and_then(|calls| usable(calls.ahead_of(self.id)?));
         let ahead =
             ahead.filter(|conn| is_untried(conn) || self.fit(conn) <= Fit::BehindShorterWait);
-        let delivery = calls.and_then(|calls| usable(m.deliveries.get(&calls.delivery()?)?.conn?));
         let given = self.redirect(m).filter(is_untried).or(match ahead {
             Some(_) => ahead.filter(|_| self.has_asked),
-            None => delivery.filter(is_untried),
+            None => self.delivery(m).filter(is_untried),
         });
         let rotated = || {
             [false, true].into_iter().find_map(|spares| {

@@ -1,0 +1,95 @@
+//! The ways in which locks end: by a call, with a block, or with their guard (SPEC.md 13.12, 13.21
+//! and 13.24). The releases of several locks share one write.
+
+use std::sync::Arc;
+
+use crate::machine::{Id, Machine};
+use crate::scoped::release_after;
+use crate::shared::Call;
+use crate::{Error, Lock, Result};
+
+fn register(locks: &mut [Lock], machine: &mut Machine) -> Vec<Id> {
+    locks
+        .iter_mut()
+        .map(|lock| machine.call(|machine, call| lock.release_as(call, machine)))
+        .collect()
+}
+
+/// Starts the releases of at least one lock.
+pub(crate) fn start(locks: &mut [Lock]) -> Vec<Call> {
+    let shared = Arc::clone(locks[0].client.shared());
+    let calls = shared.input(|machine| register(locks, machine));
+    calls.into_iter().map(|call| shared.adopt(call)).collect()
+}
+
+/// Starts and writes the releases. Returns no calls if `may_go` holds for all locks and the kernel
+/// has the releases.
+fn start_fast(locks: &mut [Lock], may_go: fn(&mut Machine, Id) -> bool) -> Vec<Call> {
+    let shared = Arc::clone(locks[0].client.shared());
+    let ((calls, is_sent, troubles), is_written) = shared.last_input(|machine| {
+        let may_go = locks.iter().all(|lock| may_go(machine, lock.id));
+        let calls = register(locks, machine);
+        // This is settled before an answer can come, so that a quick `not-held` is logged, too.
+        let is_sent = may_go && calls.iter().fold(true, |all, &call| machine.let_go(call) & all);
+        (calls, is_sent, machine.troubles)
+    });
+    let mut state = shared.lock();
+    if is_sent && is_written && state.machine.troubles == troubles {
+        calls.into_iter().for_each(|call| state.machine.forget(call));
+        return Vec::new();
+    }
+    calls.into_iter().map(|call| shared.adopt(call)).collect()
+}
+
+/// Waits for all releases. The error has the kind of the first failure, and the messages of all.
+pub(crate) async fn confirmed(calls: Vec<Call>) -> Result<()> {
+    let mut errors = Vec::new();
+    for call in calls {
+        errors.extend(call.await.err());
+    }
+    errors.into_iter().reduce(Error::and).map_or(Ok(()), Err)
+}
+
+/// Releases the locks after the work of `run`. An error of the work wins.
+pub(crate) async fn end_block<T, E: From<Error>>(
+    result: Result<T, E>,
+    locks: &mut [Lock],
+) -> Result<T, E> {
+    let calls = if locks[0].client.shared().fast_release {
+        start_fast(locks, Machine::may_skip_answer)
+    } else {
+        start(locks)
+    };
+    if calls.is_empty() {
+        return result;
+    }
+    release_after(result, &locks[0].client, confirmed(calls)).await
+}
+
+/// Releases the locks of a guard that is dropped, unless that has happened.
+pub(crate) fn dropped(locks: &mut [Lock]) {
+    let Some(lock) = locks.iter().find(|lock| !lock.released) else { return };
+    let shared = Arc::clone(lock.client.shared());
+    // Inside a runtime, this thread may be the one that has to write.
+    #[cfg(feature = "blocking")]
+    if shared.fast_release
+        && let Some(turns) = lock.client.turns()
+        && tokio::runtime::Handle::try_current().is_err()
+    {
+        let calls = start_fast(locks, |_, _| true);
+        if !calls.is_empty() {
+            // The machine logs failures.
+            let wait = release_after(Result::<()>::Ok(()), &locks[0].client, confirmed(calls));
+            _ = crate::blocking::block_on(Some(turns), wait);
+        }
+        if locks.iter().all(|lock| lock.released) {
+            return;
+        }
+    }
+    shared.last_input(|machine| {
+        for lock in locks.iter_mut().filter(|lock| !lock.released) {
+            lock.released = true;
+            machine.release(lock.id, None);
+        }
+    });
+}
