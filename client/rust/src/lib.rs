@@ -29,6 +29,8 @@ mod wire;
 pub mod blocking;
 #[cfg(feature = "postgres")]
 pub mod fence;
+#[cfg(feature = "testing")]
+pub mod testing;
 
 #[cfg(test)]
 mod tests;

@@ -1,16 +1,48 @@
 use std::error::Error;
-use std::fs;
+use std::io::{BufRead, BufReader};
 use std::os::unix::fs::{MetadataExt, chown};
 use std::os::unix::process::CommandExt;
-use std::process::Command;
+use std::process::{Child, Command, Stdio};
+use std::{fs, thread};
 
 use stile_lock::{Lock, fence};
 use tokio::net::UnixStream;
 use tokio_postgres::{Config, NoTls};
 
-use crate::support::{Dir, Node, Server, run};
+use crate::support::{Dir, Node, PATIENCE, run};
 
 const NOBODY: u32 = 65534;
+
+/// A server process, which stops when this is dropped.
+struct Server(Child);
+
+impl Server {
+    /// Waits until the server logs `marker`.
+    fn start(command: &mut Command, marker: &'static str) -> Self {
+        let child = command.stderr(Stdio::piped()).spawn();
+        let mut server = Self(child.unwrap_or_else(|error| panic!("{command:?}: {error}")));
+        let log = BufReader::new(server.0.stderr.take().unwrap());
+        let (sender, ready) = std::sync::mpsc::channel();
+        thread::spawn(move || {
+            for line in log.lines().map_while(Result::ok) {
+                println!("{line}");
+                if line.contains(marker) {
+                    _ = sender.send(());
+                }
+            }
+        });
+        ready.recv_timeout(PATIENCE).expect("the server did not start");
+        server
+    }
+}
+
+impl Drop for Server {
+    fn drop(&mut self) {
+        // Unlike SIGKILL, this lets PostgreSQL stop its children.
+        _ = Command::new("sh").arg("-c").arg(format!("kill -INT {}", self.0.id())).status();
+        _ = self.0.wait();
+    }
+}
 
 /// Starts PostgreSQL with a socket in `dir`.
 fn postgres(dir: &Dir) -> Server {
@@ -28,7 +60,7 @@ fn postgres(dir: &Dir) -> Server {
     };
     run(&mut command("initdb", "-D data -U postgres -A trust --no-sync --no-locale"));
     let mut serve = command("postgres", "-D data -F -p 5432 --listen_addresses= -k");
-    Server::start(serve.arg(&dir.0), "ready to accept connections").0
+    Server::start(serve.arg(&dir.0), "ready to accept connections")
 }
 
 #[tokio::test]

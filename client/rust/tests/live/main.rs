@@ -6,3 +6,4 @@ mod programs;
 mod runtimes;
 mod security;
 mod support;
+mod testing;

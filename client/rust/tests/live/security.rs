@@ -20,7 +20,7 @@ fn assert_outcome(locks: &blocking::Client, expected: &str) {
 fn secret_file_is_read_for_each_connection() {
     let dir = Dir::new();
     fs::write(dir.0.join("secret"), "open-sesame\n").unwrap();
-    let node = Node::start_in(dir, "--secret-file secret");
+    let node = Node::start_in(dir, "--secret-file ./secret");
     let file = node.dir.0.join("client-secret");
     let locks = Client::builder(&node.address).secret_file(&file).connect_blocking().unwrap();
     assert_outcome(&locks, "client-secret: No such file");
@@ -44,7 +44,7 @@ fn tls_checks_the_name_of_the_server() {
         "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -out cert \
          -subj /CN=node -addext subjectAltName=IP:127.0.0.1 -addext basicConstraints=CA:FALSE",
     ));
-    let node = Node::start_in(dir, "--tls-cert cert --tls-key key");
+    let node = Node::start_in(dir, "--tls-cert ./cert --tls-key ./key");
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(node.dir.0.join("cert")).unwrap()).unwrap();
     #[allow(deprecated, reason = "ring compiles much faster than aws-lc-rs")]

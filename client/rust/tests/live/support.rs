@@ -1,12 +1,13 @@
-use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
-use std::process::{self, Child, Command, Stdio};
+use std::process::{self, Command};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
-use std::{env, fs, thread};
+use std::{env, fs};
 
 use stile_lock::blocking::Client;
+use stile_lock::testing::{TestServer, TestServerBuilder};
 
+pub const STILED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../bin/stiled");
 /// The limit for anything that should happen at once.
 pub const PATIENCE: Duration = Duration::from_secs(60);
 /// A lease that does not end during a test.
@@ -45,39 +46,14 @@ pub fn run(command: &mut Command) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A server process, which stops when this is dropped.
-pub struct Server(Child);
-
-impl Server {
-    /// Waits until the server logs `marker`, and also returns the rest of that line.
-    pub fn start(command: &mut Command, marker: &'static str) -> (Self, String) {
-        let child = command.stderr(Stdio::piped()).spawn();
-        let mut server = Self(child.unwrap_or_else(|error| panic!("{command:?}: {error}")));
-        let log = BufReader::new(server.0.stderr.take().unwrap());
-        let (sender, ready) = std::sync::mpsc::channel();
-        thread::spawn(move || {
-            for line in log.lines().map_while(Result::ok) {
-                println!("{line}");
-                if let Some((_, rest)) = line.split_once(marker) {
-                    _ = sender.send(rest.to_owned());
-                }
-            }
-        });
-        (server, ready.recv_timeout(PATIENCE).expect("the server did not start"))
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // Unlike SIGKILL, this lets PostgreSQL stop its children.
-        _ = Command::new("sh").arg("-c").arg(format!("kill -INT {}", self.0.id())).status();
-        _ = self.0.wait();
-    }
+/// Prepares the `stiled` of this repository.
+pub fn test_server() -> TestServerBuilder {
+    TestServer::builder().program(STILED)
 }
 
 pub struct Node {
     pub address: String,
-    _server: Server,
+    pub server: TestServer,
     pub dir: Dir,
 }
 
@@ -86,11 +62,12 @@ impl Node {
         Self::start_in(Dir::new(), "")
     }
 
+    /// Spaces separate the flags. `./` stands for `dir`.
     pub fn start_in(dir: Dir, flags: &str) -> Self {
-        let stiled = concat!(env!("CARGO_MANIFEST_DIR"), "/../../bin/stiled");
-        let args = format!("--listen 127.0.0.1:0 --admin=off --state-dir state {flags}");
-        let (server, rest) = Server::start(&mut dir.command(stiled, &args), " listen=");
-        Self { address: rest.split(' ').next().unwrap().into(), _server: server, dir }
+        let flag =
+            |flag: &str| flag.strip_prefix("./").map_or(flag.into(), |name| dir.0.join(name));
+        let server = test_server().flags(flags.split_whitespace().map(flag)).start().unwrap();
+        Self { address: server.addresses().into(), server, dir }
     }
 
     /// Prepares a client that tolerates a busy machine.
