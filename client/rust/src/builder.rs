@@ -1,3 +1,5 @@
+use std::ffi::OsString;
+use std::net::{Ipv6Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -6,6 +8,7 @@ use std::{env, fmt, io, process};
 use crate::acquire::validate_duration;
 use crate::address::Address;
 use crate::driver::Driver;
+use crate::environment::{self, Environment};
 use crate::error::{Error, ErrorKind, Result};
 use crate::machine::{Machine, Settings};
 use crate::secret::Secret;
@@ -13,7 +16,9 @@ use crate::shared::Shared;
 use crate::transport::{Dial, Tcp};
 use crate::{Client, wire};
 
-/// The options of a [`Client`]. [`Client::builder`] creates it.
+const DEFAULT_PORT: u16 = 5625;
+
+/// The options of a [`Client`]. [`Client::builder`] or [`from_env`](Self::from_env) creates it.
 ///
 /// ```no_run
 /// # async fn example() -> stile_lock::Result<()> {
@@ -28,7 +33,8 @@ use crate::{Client, wire};
 #[must_use = "a builder does nothing until you call `connect`"]
 pub struct Builder {
     addresses: String,
-    name: String,
+    environment: Option<Environment>,
+    name: Option<String>,
     only_listed: bool,
     fast_release: bool,
     retry_for: Option<Duration>,
@@ -43,7 +49,8 @@ impl Builder {
     pub(crate) fn new(addresses: &str) -> Self {
         Self {
             addresses: addresses.into(),
-            name: default_name(),
+            environment: None,
+            name: None,
             only_listed: false,
             fast_release: false,
             retry_for: None,
@@ -55,10 +62,34 @@ impl Builder {
         }
     }
 
+    /// Prepares a client with the settings that the `stile` command reads from the environment.
+    /// Options that you set in code win. [`connect`](Self::connect) reports a wrong variable.
+    ///
+    /// | variable | meaning |
+    /// | --- | --- |
+    /// | `STILE_ADDRS` | the servers, separated by commas. The default is `127.0.0.1:5625` |
+    /// | `STILE_SECRET_FILE` | [`secret_file`](Self::secret_file) |
+    /// | `STILE_NAME` | [`name`](Self::name) |
+    /// | `STILE_RETRY_FOR` | [`retry_for`](Self::retry_for), such as `1m30s` |
+    /// | `STILE_TLS` | `true` for TLS with this machine's authorities. The next three imply it |
+    /// | `STILE_TLS_CA` | a PEM file with the authorities to trust instead |
+    /// | `STILE_TLS_CERT`, `STILE_TLS_KEY` | PEM files with the client's certificate and its key |
+    ///
+    /// TLS needs the feature `tls`, and the process's default provider of `rustls`: call
+    /// `rustls::crypto::aws_lc_rs::default_provider().install_default()` first. Without them a TLS
+    /// variable is an error.
+    pub fn from_env() -> Self {
+        Self::from_variables(env::vars_os())
+    }
+
+    pub(crate) fn from_variables(all: impl IntoIterator<Item = (OsString, OsString)>) -> Self {
+        Self { environment: Some(Environment::new(all)), ..Self::new("") }
+    }
+
     /// Sets the name of the client in the servers' logs and pages: 1 to 64 bytes without spaces.
     /// The default is `program@host:pid`.
     pub fn name(mut self, name: impl Into<String>) -> Self {
-        self.name = name.into();
+        self.name = Some(name.into());
         self
     }
 
@@ -164,14 +195,47 @@ impl Builder {
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::InvalidInput`] for a malformed address, name or secret, or a timeout of zero.
-    pub async fn connect(self) -> Result<Client> {
+    /// [`ErrorKind::InvalidInput`] for a malformed address, name, secret or variable, or a timeout
+    /// of zero.
+    pub async fn connect(mut self) -> Result<Client> {
+        self.apply_environment()?;
         if let Some(Secret::Fixed(secret)) = &self.tcp.secret {
             Secret::validate(secret.as_bytes())?;
         }
         let mut random = [0; 16];
         getrandom::getrandom(&mut random).map_err(cannot_start)?;
         self.connect_with(self.tcp.for_client(), random).await
+    }
+
+    /// Fills in the options that the program has not set.
+    fn apply_environment(&mut self) -> Result<()> {
+        let Some(variables) = self.environment.take() else { return Ok(()) };
+        self.addresses = variables.addresses()?.into();
+        parse_addresses(&self.addresses).map_err(|e| environment::invalid("STILE_ADDRS", e))?;
+        if self.name.is_none()
+            && let Some(name) = variables.text("STILE_NAME")?
+        {
+            validate_name(name).map_err(|error| environment::invalid("STILE_NAME", error))?;
+            self.name = Some(name.into());
+        }
+        if self.retry_for.is_none() {
+            self.retry_for = variables.retry_for()?;
+        }
+        if self.tcp.secret.is_none() {
+            self.tcp.secret = variables.file("STILE_SECRET_FILE")?.map(Secret::File);
+        }
+        #[cfg(feature = "tls")]
+        if self.tcp.tls.is_none()
+            && let Some(name) = variables.tls()?
+        {
+            self.tcp.tls = Some(Arc::new(variables.tls_config(name)?).into());
+        }
+        #[cfg(not(feature = "tls"))]
+        if let Some(name) = variables.tls()? {
+            let advice = "build it with the feature `tls` of stile-lock";
+            return Err(environment::invalid(name, format!("this program has no TLS: {advice}")));
+        }
+        Ok(())
     }
 
     pub(crate) async fn connect_with(&self, dialer: impl Dial, random: [u8; 16]) -> Result<Client> {
@@ -207,19 +271,10 @@ impl Builder {
 
     fn settings(&self, random: [u8; 16]) -> Result<Settings> {
         validate_duration("connect timeout", self.connect_timeout)?;
-        let name = self.name.clone();
-        if !wire::is_field(name.as_bytes(), wire::MAX_NAME) {
-            let rule = "expected 1 to 64 bytes without spaces or control characters";
-            return Err(Error::invalid(format!("invalid client name {name:?}: {rule}")));
-        }
-        let addresses = self
-            .addresses
-            .trim_end_matches([',', ' '])
-            .split(',')
-            .map(parse_address)
-            .collect::<Result<_>>()?;
+        let name = self.name.clone().unwrap_or_else(default_name);
+        validate_name(&name)?;
         Ok(Settings {
-            addresses,
+            addresses: parse_addresses(&self.addresses)?,
             name,
             only_listed: self.only_listed,
             retry_for: self.retry_for,
@@ -256,9 +311,31 @@ pub(crate) fn name_of(program: &str, host: &str, pid: u32) -> String {
     format!("{program}@{}:{pid}", cut(host, room - program.len()))
 }
 
+fn validate_name(name: &str) -> Result<()> {
+    if wire::is_field(name.as_bytes(), wire::MAX_NAME) {
+        return Ok(());
+    }
+    let rule = "expected 1 to 64 bytes without spaces or control characters";
+    Err(Error::invalid(format!("invalid client name {name:?}: {rule}")))
+}
+
+pub(crate) fn parse_addresses(list: &str) -> Result<Vec<Address>> {
+    list.trim_end_matches([',', ' ']).split(',').map(parse_address).collect()
+}
+
 fn parse_address(text: &str) -> Result<Address> {
-    Address::parse(text.trim().as_bytes()).filter(|address| address.port != 0).ok_or_else(|| {
-        Error::invalid(format!("invalid address {text:?}: expected host:port, like lock1:5625"))
+    let host = text.trim();
+    let address = match host.parse::<Ipv6Addr>() {
+        Ok(ip) => Some(SocketAddr::from((ip, DEFAULT_PORT)).into()),
+        // A number is a port without its host.
+        _ if host.bytes().all(|byte| byte.is_ascii_digit()) => None,
+        _ => Address::parse(host.as_bytes())
+            .or_else(|| Address::parse(format!("{host}:{DEFAULT_PORT}").as_bytes())),
+    };
+    address.filter(|address| address.port != 0).ok_or_else(|| {
+        Error::invalid(format!(
+            "invalid address {text:?}: expected host or host:port, like lock1:5625"
+        ))
     })
 }
 

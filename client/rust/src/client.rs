@@ -27,7 +27,8 @@ struct Inner {
 }
 
 impl Client {
-    /// Connects to all servers of one cluster, given as `host:port` and separated by commas.
+    /// Connects to all servers of one cluster, given as `host:port` and separated by commas. A host
+    /// without a port means 5625.
     ///
     /// Returns when the first server is connected, after the
     /// [`connect_timeout`](Builder::connect_timeout) at the latest. Servers that are down or refuse

@@ -9,6 +9,7 @@ mod all;
 mod builder;
 mod client;
 mod driver;
+mod environment;
 mod error;
 mod holder;
 mod key;

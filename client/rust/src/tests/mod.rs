@@ -3,6 +3,7 @@
 mod cancellation;
 mod cluster;
 mod connecting;
+mod environment;
 mod failover;
 mod faults;
 mod leases;

@@ -1,6 +1,7 @@
 //! Tests against real servers. They need `make build` in the repository, OpenSSL and PostgreSQL.
 
 mod blocking;
+mod children;
 mod fence;
 mod programs;
 mod runtimes;

@@ -1,0 +1,165 @@
+//! The settings in the variables that the `stile` command reads.
+
+use std::collections::BTreeMap;
+use std::ffi::{OsStr, OsString};
+use std::fmt::Display;
+use std::fs::File;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use crate::{Error, Result};
+
+/// The `STILE_*` variables. Errors never quote the name of a file, as it may be the secret itself.
+#[derive(Clone)]
+pub(crate) struct Environment(BTreeMap<String, OsString>);
+
+pub(crate) fn invalid(name: &str, problem: impl Display) -> Error {
+    Error::invalid(format!("{name}: {problem}"))
+}
+
+impl Environment {
+    pub fn new(variables: impl IntoIterator<Item = (OsString, OsString)>) -> Self {
+        let named = variables.into_iter().filter_map(|(n, v)| Some((n.into_string().ok()?, v)));
+        Self(named.filter(|(name, _)| name.starts_with("STILE_")).collect())
+    }
+
+    /// A blank value is an error: it is what `"$CA"` gives where `CA` is not set.
+    fn get(&self, name: &str) -> Result<Option<&OsStr>> {
+        match self.0.get(name) {
+            Some(value) if is_blank(value) => {
+                Err(invalid(name, "it is empty: set it, or unset it"))
+            }
+            value => Ok(value.map(OsString::as_os_str)),
+        }
+    }
+
+    pub fn text(&self, name: &str) -> Result<Option<&str>> {
+        self.get(name)?
+            .map(|v| v.to_str().ok_or_else(|| invalid(name, "it is not UTF-8")))
+            .transpose()
+    }
+
+    /// Returns the path of a file that can be opened.
+    pub fn file(&self, name: &str) -> Result<Option<PathBuf>> {
+        let Some(path) = self.get(name)? else { return Ok(None) };
+        match File::open(path) {
+            Ok(_) => Ok(Some(path.into())),
+            Err(error) => {
+                Err(invalid(name, format!("expected the path of a readable file: {error}")))
+            }
+        }
+    }
+
+    pub fn addresses(&self) -> Result<&str> {
+        if self.0.contains_key("STILE_SECRET") {
+            let advice = "put the secret in a file, and name that in STILE_SECRET_FILE";
+            return Err(invalid("STILE_SECRET", format!("there is no such setting: {advice}")));
+        }
+        if self.0.get("STILE_ADDRS").is_some_and(|value| !is_blank(value)) {
+            return self.text("STILE_ADDRS").map(Option::unwrap_or_default);
+        }
+        match ["STILE_ADDR", "STILE_ADDRESS"].into_iter().find(|name| self.0.contains_key(*name)) {
+            Some(name) => Err(invalid(name, "there is no such setting: set STILE_ADDRS")),
+            None => Ok("127.0.0.1"),
+        }
+    }
+
+    pub fn retry_for(&self) -> Result<Option<Duration>> {
+        let Some(text) = self.text("STILE_RETRY_FOR")? else { return Ok(None) };
+        parse_duration(text).map(Some).ok_or_else(|| {
+            let advice = "give a number with a unit, like 500ms, 10s, 1m30s or 1h";
+            invalid("STILE_RETRY_FOR", format!("{text:?} is not a duration: {advice}"))
+        })
+    }
+
+    /// Returns the name of a variable that asks for TLS.
+    pub fn tls(&self) -> Result<Option<&'static str>> {
+        let is_on = match self.text("STILE_TLS")?.map(str::to_ascii_lowercase).as_deref() {
+            Some("true" | "1" | "yes") => true,
+            Some("false" | "0" | "no") | None => false,
+            Some(_) => return Err(invalid("STILE_TLS", "expected true, 1, yes, false, 0 or no")),
+        };
+        let mut files = ["STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY"].into_iter();
+        Ok(files.find(|name| self.0.contains_key(*name)).or(is_on.then_some("STILE_TLS")))
+    }
+
+    /// Makes the configuration that the variable `asking` asks for.
+    #[cfg(feature = "tls")]
+    pub fn tls_config(&self, asking: &str) -> Result<tokio_rustls::rustls::ClientConfig> {
+        use tokio_rustls::rustls::crypto::CryptoProvider;
+        use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
+        use tokio_rustls::rustls::{ClientConfig, RootCertStore};
+
+        let certificates = |name| {
+            let Some(path) = self.file(name)? else { return Ok(None) };
+            let all = CertificateDer::pem_file_iter(path).and_then(Iterator::collect);
+            let all = all.ok().filter(|all: &Vec<_>| !all.is_empty());
+            all.map(Some).ok_or_else(|| invalid(name, "expected a PEM file with BEGIN CERTIFICATE"))
+        };
+        let provider = CryptoProvider::get_default().ok_or_else(|| {
+            let call = "rustls::crypto::aws_lc_rs::default_provider().install_default()";
+            invalid(
+                asking,
+                format!("TLS needs a crypto provider: call {call} at the start of main"),
+            )
+        })?;
+        let mut roots = RootCertStore::empty();
+        let given = certificates("STILE_TLS_CA")?;
+        roots.add_parsable_certificates(
+            given.unwrap_or_else(|| rustls_native_certs::load_native_certs().certs),
+        );
+        if roots.is_empty() {
+            return Err(invalid(asking, "found no authority: give a valid one in STILE_TLS_CA"));
+        }
+        let config = ClientConfig::builder_with_provider(provider.clone())
+            .with_safe_default_protocol_versions()
+            .map_err(|error| invalid(asking, error))?
+            .with_root_certificates(roots);
+        match (certificates("STILE_TLS_CERT")?, self.file("STILE_TLS_KEY")?) {
+            (None, None) => Ok(config.with_no_client_auth()),
+            (Some(chain), Some(key)) => {
+                let key = PrivateKeyDer::from_pem_file(key).map_err(|_| {
+                    invalid("STILE_TLS_KEY", "expected a PEM file with an unencrypted private key")
+                })?;
+                config.with_client_auth_cert(chain, key).map_err(|error| {
+                    invalid("STILE_TLS_KEY", format!("expected the key of STILE_TLS_CERT: {error}"))
+                })
+            }
+            _ => Err(Error::invalid(
+                "STILE_TLS_CERT and STILE_TLS_KEY go together: set both, or neither",
+            )),
+        }
+    }
+}
+
+fn is_blank(value: &OsStr) -> bool {
+    value.as_encoded_bytes().trim_ascii().is_empty()
+}
+
+/// Parses a duration of Go that is not negative, such as `1m30s` or `1.5h`.
+pub(crate) fn parse_duration(text: &str) -> Option<Duration> {
+    let is_number = |c: char| c.is_ascii_digit() || c == '.';
+    let mut rest = text.strip_prefix('+').unwrap_or(text);
+    let mut nanos = 0.0;
+    if rest == "0" {
+        return Some(Duration::ZERO);
+    }
+    loop {
+        let (number, after) = rest.split_at(rest.find(|c| !is_number(c))?);
+        let (unit, after) = after.split_at(after.find(is_number).unwrap_or(after.len()));
+        let unit = match unit {
+            "ns" => 1.0,
+            "us" | "µs" | "μs" => 1e3,
+            "ms" => 1e6,
+            "s" => 1e9,
+            "m" => 60e9,
+            "h" => 3600e9,
+            _ => return None,
+        };
+        nanos += number.parse::<f64>().ok()? * unit;
+        if after.is_empty() {
+            return (nanos < i64::MAX as f64).then(|| Duration::from_nanos(nanos.round() as u64));
+        }
+        rest = after;
+    }
+}
