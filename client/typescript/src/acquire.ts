@@ -499,6 +499,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	private handOut(grant: Grant, now: number): void {
 		this.grant = grant;
+		grant.since = now;
 		this.finish(undefined, now);
 	}
 

@@ -15,6 +15,7 @@ import {
 	UndeliveredError,
 	UnsupportedError,
 } from "./errors.js";
+import { type Emit, guarded } from "./events.js";
 import { messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
@@ -107,6 +108,7 @@ export class LeadPauses {
 export class Client implements AsyncDisposable {
 	readonly #driver: Driver;
 	readonly #name: string;
+	readonly #emit: Emit | undefined;
 	readonly #closing = new AbortController();
 	readonly #terms = new Set<Promise<unknown>>();
 
@@ -129,6 +131,11 @@ export class Client implements AsyncDisposable {
 		if (options.connectTimeoutMs === 0) {
 			throw new RangeError("connectTimeoutMs is 0: leave it out for the default of 1 second");
 		}
+		const { onEvent } = options;
+		if (onEvent !== undefined && typeof onEvent !== "function") {
+			throw new TypeError(`onEvent is ${inspect(onEvent)}: it must be a function`);
+		}
+		this.#emit = onEvent && guarded(onEvent, (message) => this.#driver.log("warn", message));
 		const settings = {
 			addresses: parsed,
 			name,
@@ -137,6 +144,7 @@ export class Client implements AsyncDisposable {
 			connectTimeoutMs: toMs(options.connectTimeoutMs ?? CONNECT_TIMEOUT, "connectTimeoutMs"),
 			nonces: randomBytes(12).toString("base64url"),
 			random: Math.random,
+			emit: this.#emit,
 		};
 		this.#driver = new Driver(
 			settings,
@@ -161,9 +169,23 @@ export class Client implements AsyncDisposable {
 		return await this.#acquire(key, options, false);
 	}
 
-	async #acquire(key: string, options: AcquireOptions, leads: boolean): Promise<Lock> {
+	async #acquire(key: string, options: AcquireOptions, leads: boolean, isReported = true): Promise<Lock> {
 		checkOptions(options, ACQUIRE_OPTIONS);
-		return await this.#take(key, toKey(key), toWait(options.waitMs), toTerms(options), options, leads);
+		const bytes = toKey(key);
+		const wait = toWait(options.waitMs);
+		const terms = toTerms(options);
+		const emit = isReported ? this.#emit : undefined;
+		const began = emit ? monotonic() : 0;
+		try {
+			const lock = await this.#take(key, bytes, wait, terms, options, leads);
+			if (emit) {
+				lock.observe(emit, began);
+			}
+			return lock;
+		} catch (error) {
+			emit?.({ kind: "wait", key, error, durationMs: monotonic() - began });
+			throw error;
+		}
 	}
 
 	/** `number` is the call's place among the calls for the key, if it has one already. */
@@ -247,9 +269,9 @@ export class Client implements AsyncDisposable {
 			throw new RangeError(`keys is ${inspect(keys, { maxArrayLength: 3 })}: it must be an array of 1 to 1,000 keys`);
 		}
 		const { signal, waitMs, renew = true } = options as AcquireOptions;
-		const ends = monotonic() + toMs(waitMs ?? 0, "waitMs");
+		const began = monotonic();
+		const ends = began + toMs(waitMs ?? 0, "waitMs");
 		const terms = toTerms(options);
-		signal?.throwIfAborted();
 		const sorted = [...byBytes.keys()].sort();
 		const all = new LockSet();
 		const stop = new AbortController();
@@ -258,6 +280,7 @@ export class Client implements AsyncDisposable {
 		const yieldTurn = () => this.#driver.act((_, now) => tries?.yieldTurn(now));
 		let givenBack: Promise<void> | undefined;
 		try {
+			signal?.throwIfAborted();
 			let left = waitMs;
 			let refusal: StileError | undefined;
 			let number: number | undefined;
@@ -292,11 +315,16 @@ export class Client implements AsyncDisposable {
 			}
 			stop.signal.throwIfAborted();
 			yieldTurn();
+			if (this.#emit) {
+				all.observe(this.#emit, began);
+			}
 			return all;
 		} catch (error) {
 			const released = Promise.allSettled([all.release(), givenBack]);
 			yieldTurn();
 			await within(RELEASE_WAIT, released);
+			const key = byBytes.get(sorted[Math.min(all.tokens.size, sorted.length - 1)] as string) as string;
+			this.#emit?.({ kind: "wait", key, error, durationMs: monotonic() - began });
 			throw error;
 		} finally {
 			for (const unlisten of listeners) {
@@ -345,6 +373,7 @@ export class Client implements AsyncDisposable {
 				}
 				const grant = new Grant(machine, result.request.conn, bytes, digits, result.answer.leaseMs);
 				grant.lease(result.request.sent, result.answer.leaseMs);
+				grant.since = result.request.sent;
 				if (mayHaveHappened) {
 					grant.keepUnanswered(result.answer.leaseMs); // an earlier copy may still arrive
 				}
@@ -352,6 +381,9 @@ export class Client implements AsyncDisposable {
 			},
 		);
 		if (lock instanceof Lock) {
+			if (this.#emit) {
+				lock.observe(this.#emit);
+			}
 			return lock;
 		}
 		throw lock;
@@ -511,7 +543,8 @@ export class Client implements AsyncDisposable {
 			monotonic,
 			sleep: (ms: number) => sleep(ms, this.#orClosing(signal)),
 			holder: () => this.holder(key, { signal }),
-			acquire: (key: string, options: AcquireOptions) => this.acquire(key, options),
+			// The job's probe of the longest lease has a key of its own, and is not the user's lock.
+			acquire: (which: string, options: AcquireOptions) => this.#acquire(which, options, false, which === key),
 			remove: (token: bigint) =>
 				ended<void>((resolve, reject) => {
 					signal?.throwIfAborted(); // the sleep was cut short

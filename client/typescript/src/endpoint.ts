@@ -31,6 +31,7 @@ export interface EndpointHost extends Pick<ConnHost, "timers" | "log" | "wake"> 
 	dialsEnded: number;
 	random(): number;
 	connected(endpoint: Endpoint, wasUnreachable: boolean, now: number): void;
+	reconnected(address: Address, outageMs: number): void;
 }
 
 /** An address with at most one connection. */
@@ -48,6 +49,7 @@ export class Endpoint implements Home {
 	private why = "no connection yet";
 	private extended = 0; // the last attempt that got more time
 	private isRemoved = false;
+	private lostAt: number | undefined;
 	private startedAt = 0;
 	private restUntil = 0;
 	private within = 0; // the time that this dial has for each IP address
@@ -168,6 +170,10 @@ export class Endpoint implements Home {
 		this.spare = false;
 		this.failures = 0;
 		this.retire.stop();
+		if (this.lostAt !== undefined) {
+			this.machine.reconnected(this.address, now - this.lostAt);
+			this.lostAt = undefined;
+		}
 		this.machine.connected(this, wasUnreachable, now);
 	}
 
@@ -178,6 +184,9 @@ export class Endpoint implements Home {
 		this.conn = undefined;
 		if (wasLive && !(this.isFurther && conn.idleSince !== undefined)) {
 			this.machine.log("info", `${this.address.text}: connection lost: ${reason}`);
+		}
+		if (wasLive && !this.isFurther) {
+			this.lostAt = now;
 		}
 		this.down(reason, conn.heard ? now : this.startedAt, now);
 	}

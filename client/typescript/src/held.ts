@@ -83,6 +83,10 @@ export class Grant {
 	why = "";
 	/** The caller's Lock. The renewal stops when it was garbage-collected. */
 	handle: { deref(): object | undefined } | undefined;
+	/** When the caller got it. */
+	since = 0;
+	/** Called once, when it is no longer held. */
+	onOver: (() => void) | undefined;
 
 	private renews = false;
 	private leads = false;
@@ -187,8 +191,8 @@ export class Grant {
 
 	lose(why: string): void {
 		if (this.held) {
-			this.over(why);
 			this.notifyLost();
+			this.over(why);
 		}
 	}
 
@@ -197,6 +201,9 @@ export class Grant {
 		this.why = why;
 		this.machine.forget(this.token);
 		this.timer.stop();
+		if (this.onOver) {
+			this.machine.callbacks.push(this.onOver);
+		}
 		for (const keep of [...this.keeps]) {
 			keep.end(new LeaseLostError(`${this.name} was lost: ${why}`, keep.isUnsure));
 		}

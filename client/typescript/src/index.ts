@@ -1,5 +1,6 @@
 export { type Client, connect, type Holder } from "./client.js";
 export * from "./errors.js";
+export type { StileEvent } from "./events.js";
 export { keyOf } from "./keys.js";
 export type { Lock } from "./lock.js";
 export type { LockSet } from "./lockset.js";

@@ -2,6 +2,7 @@
 import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
+import { type Emit, Report } from "./events.js";
 import { isError, messageOf } from "./foreign.js";
 import { type Grant, Keep } from "./held.js";
 import { toLease, toValue } from "./options.js";
@@ -12,6 +13,7 @@ export const RELEASE_WAIT = 1000; // how long the end of a block waits for the s
 /** Signals the loss of a lock. The signal is created on demand: that is slow, and not every caller uses it. */
 class Loss {
 	reason: LeaseLostError | undefined;
+	report: Report | undefined;
 	private controller: AbortController | undefined;
 
 	get signal(): AbortSignal {
@@ -33,6 +35,7 @@ class Loss {
 
 	tell(grant: Grant): void {
 		this.reason = new LeaseLostError(`${grant.name} was lost: ${grant.why || "its lease is about to end"}`);
+		this.report?.lost(this.reason);
 		this.controller?.abort(this.reason);
 	}
 }
@@ -62,6 +65,28 @@ export class Lock implements AsyncDisposable {
 		this.#loss = loss;
 		grant.hold(renew, () => loss.tell(grant), leads);
 		grant.handle = new WeakRef(this);
+	}
+
+	/**
+	 * Reports the lock to the hook from now on, and the wait that began at this time.
+	 *
+	 * @internal
+	 */
+	observe(emit: Emit, began?: number): void {
+		const { key, token } = this;
+		if (began !== undefined) {
+			emit({ kind: "wait", key, token, durationMs: monotonic() - began });
+		}
+		const report = new Report(emit, key, token, this.#grant.since);
+		this.#loss.report = report;
+		if (this.#loss.reason) {
+			report.lost(this.#loss.reason);
+		}
+		if (this.#grant.held) {
+			this.#grant.onOver = report.ended.bind(report); // a closure could keep this object from being collected
+		} else {
+			report.ended();
+		}
 	}
 
 	/**
@@ -159,6 +184,7 @@ export class Lock implements AsyncDisposable {
 
 	#failedLate(error: StileError): void {
 		this.#driver.log("warn", error.message);
+		this.#loss.report?.lost(error);
 	}
 
 	/**
@@ -188,7 +214,16 @@ export class Lock implements AsyncDisposable {
 	#release(): Promise<void> {
 		const { held } = this;
 		const released = ended<void>((resolve, reject) => {
-			const delivery = this.#grant.delivery((error) => (error ? reject(error) : resolve()));
+			const delivery = this.#grant.delivery((error) => {
+				if (!error) {
+					resolve();
+					return;
+				}
+				if (error instanceof LeaseLostError) {
+					this.#loss.report?.lost(error);
+				}
+				reject(error);
+			});
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
 		});
 		if (!held) {

@@ -1,5 +1,6 @@
 /** Several locks that are taken and released together (SPEC.md 13.21). */
 import { LeaseLostError } from "./errors.js";
+import type { Emit } from "./events.js";
 import type { Lock } from "./lock.js";
 
 /** The locks of `acquireAll` or `lockAll`. They are renewed until they are released, as long as you keep this object. */
@@ -14,6 +15,13 @@ export class LockSet implements AsyncDisposable {
 		this.#locks.push(lock);
 		this.#tokens.set(lock.key, lock.token);
 		forward(lock.signal, this.#loss);
+	}
+
+	/** @internal */
+	observe(emit: Emit, began: number): void {
+		for (const lock of this.#locks) {
+			lock.observe(emit, began);
+		}
 	}
 
 	/** The fencing token of each key. */

@@ -10,6 +10,7 @@ import type { Address } from "./address.js";
 import { Conn, type ConnHost, type Level } from "./conn.js";
 import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
 import { ClosedError, type StileError, TooManyCallsError } from "./errors.js";
+import type { Emit } from "./events.js";
 import type { Delivery, Grant, Keep } from "./held.js";
 import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
@@ -32,6 +33,7 @@ export interface Settings {
 	nonces: string;
 	/** Between 0 and 1. */
 	random: () => number;
+	emit?: Emit | undefined;
 }
 
 export class Machine implements ConnHost, EndpointHost, AcquireHost {
@@ -153,6 +155,13 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 			if (grant.conn.dead && grant.conn.endpoint.address.id === endpoint.address.id) {
 				grant.verify(now);
 			}
+		}
+	}
+
+	reconnected({ text: address }: Address, durationMs: number): void {
+		const { emit } = this.settings;
+		if (emit) {
+			this.callbacks.push(() => emit({ kind: "reconnect", address, durationMs }));
 		}
 	}
 

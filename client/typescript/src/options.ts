@@ -4,6 +4,7 @@ import { parse } from "node:path";
 import { type ConnectionOptions, createSecureContext } from "node:tls";
 import { inspect, types } from "node:util";
 import type { Log } from "./driver.js";
+import type { StileEvent } from "./events.js";
 import type { Secret } from "./secret.js";
 import * as wire from "./wire.js";
 
@@ -36,6 +37,11 @@ export interface ConnectOptions {
 	 * find the key taken. `release()` always waits (SPEC.md 13.24).
 	 */
 	fastRelease?: boolean | undefined;
+	/**
+	 * Receives waits, holds, losses and reconnects, for metrics and traces. It must be quick; its errors are logged. The events of a
+	 * lock come in the async context of the call that acquired it.
+	 */
+	onEvent?: ((event: StileEvent) => void) | undefined;
 	/** Receives background events. By default warnings become process warnings, and NODE_DEBUG=stile-lock shows the rest. */
 	log?: Log | undefined;
 }
@@ -72,7 +78,7 @@ export type HolderOptions = Pick<AcquireOptions, "signal">;
 /** `shared` says that the lock is a permit or a read lock. */
 export type ResumeOptions = Pick<AcquireOptions, "leaseMs" | "renew" | "signal" | "shared">;
 
-export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "fastRelease", "log"];
+export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "fastRelease", "onEvent", "log"];
 export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared", "value"];
 
 /** Catches the typos of JavaScript callers: `{ wait: 100 }` would wait without limit. */
