@@ -1,8 +1,10 @@
-/** A small lock server in memory, for the tests of programs that use locks. */
+/** Servers for the tests of programs that use locks: a small one in memory, and the real one. */
 import * as net from "node:net";
 import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import { LockTable } from "./table.js";
 import * as wire from "./wire.js";
+
+export { type RealServer, type RealServerOptions, startRealServer } from "./stiled.js";
 
 /** A server in this process. It serves one program's tests, keeps everything in memory, and never fails over. */
 export class TestServer implements AsyncDisposable {

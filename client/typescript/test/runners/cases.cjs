@@ -22,6 +22,18 @@ module.exports = ({ test, expect, fakes, stile, testing }) => {
 			});
 		}));
 
+	test("the real server works under fake timers", async () => {
+		const server = await testing.startRealServer();
+		const locks = stile.connect(server.addresses, { fastRelease: true, connectTimeoutMs: 30_000 });
+		try {
+			expect(await locks.lock("door", () => server.isHeld("door"))).toBe(true);
+			await expect(server.breakLock("gate")).rejects.toThrow(/gate/);
+		} finally {
+			await locks.close();
+			await server.close();
+		}
+	});
+
 	test("an error of Node's own realm keeps its meaning", () =>
 		withClient(async (locks, server) => {
 			const lost = locks.lock("door", async (lock) => {
