@@ -4,6 +4,10 @@
  * A row keeps the greatest token that has written it, in a column of its own:
  *
  *     ALTER TABLE doc ADD fence BIGINT NOT NULL DEFAULT 0;
+ *
+ * MySQL and MariaDB may count only rows that changed, so they need a second column, which changes with every update:
+ *
+ *     ALTER TABLE doc ADD writes BIGINT NOT NULL DEFAULT 0;
  */
 import { inspect } from "node:util";
 import { brand } from "./foreign.js";
@@ -29,6 +33,12 @@ export interface UpdateOptions {
 /** A client or pool of `pg`. */
 export interface PgClient {
 	query(sql: string, values: unknown[]): Promise<{ rowCount: number | null }>;
+}
+
+/** A connection or pool of `mysql2/promise`. */
+export interface MysqlClient {
+	execute(sql: string, values: never): Promise<[unknown, unknown]>;
+	escapeId(name: string): string;
 }
 
 /** A database of `better-sqlite3`. */
@@ -63,7 +73,15 @@ export function update(
 	options?: UpdateOptions,
 ): void;
 export function update(
-	database: PgClient | SqliteDatabase,
+	client: MysqlClient,
+	table: string,
+	row: Columns,
+	changes: Columns,
+	token: bigint,
+	options?: UpdateOptions,
+): Promise<void>;
+export function update(
+	database: PgClient | SqliteDatabase | MysqlClient,
 	table: string,
 	row: Columns,
 	changes: Columns,
@@ -76,14 +94,20 @@ export function update(
 	if (Object.keys(row).length === 0) {
 		throw new TypeError("row is empty: name the columns that identify the row, as in { id: 7 }");
 	}
-	const quote = "prepare" in database ? "`" : '"'; // SQLite reads an unknown "name" as a string
+	const isMysql = "escapeId" in database;
+	if (isMysql && "promise" in database) {
+		throw new TypeError("this client of mysql2 takes callbacks: pass client.promise(), or import mysql2/promise");
+	}
+	const quote = isMysql || "prepare" in database ? "`" : '"'; // SQLite reads an unknown "name" as a string
 	const equals = (columns: Columns) => Object.keys(columns).map((column) => `${quoted(column, quote)} = ?`);
 	const values = [...Object.values(changes), ...(shared ? [] : [token]), ...Object.values(row), token];
-	const set = [...equals(changes), shared ? "fence = fence" : "fence = ?"];
-	const sql = `UPDATE ${quoted(table, quote)} SET ${set.join(", ")} WHERE ${equals(row).join(" AND ")} AND fence <= ?`;
+	const set = [...equals(changes), shared ? "fence = fence" : "fence = ?", ...(isMysql ? ["writes = writes + 1"] : [])];
+	// mysql2 sends a bigint as a string, which MySQL may compare as a double.
+	const fence = isMysql ? "CAST(? AS UNSIGNED)" : "?";
+	const sql = `UPDATE ${quoted(table, quote)} SET ${set.join(", ")} WHERE ${equals(row).join(" AND ")} AND fence <= ${fence}`;
 	const check = (count: unknown) => {
 		if (!((typeof count === "number" || typeof count === "bigint") && count >= 0)) {
-			const advice = "pass a client of pg or a database of better-sqlite3";
+			const advice = "pass a client of pg or mysql2, or a database of better-sqlite3";
 			throw new TypeError(
 				`${table} ${inspect(row)}: the number of changed rows is ${inspect(count)}, so the update is not confirmed: ${advice}`,
 			);
@@ -92,6 +116,11 @@ export function update(
 			throw new StaleTokenError(`${table} ${inspect(row)} was written with a token above ${token}, or does not exist`);
 		}
 	};
+	if (isMysql) {
+		return database
+			.execute(sql, values as never)
+			.then(([result]) => check((result as { affectedRows?: unknown }).affectedRows));
+	}
 	if ("prepare" in database) {
 		return check(database.prepare(sql).run(...values).changes);
 	}

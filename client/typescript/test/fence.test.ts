@@ -1,9 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type BetterSqlite from "better-sqlite3";
+import mysql from "mysql2/promise";
 import sqlite from "node-sqlite3-wasm";
 import type pg from "pg";
 import { type SqliteDatabase, StaleTokenError, update } from "../src/fence.js";
+import { skip as noMariadb, startMariadb } from "./mariadb.js";
 import { skip, startPostgres } from "./postgres.js";
 
 const TOKEN = 2n ** 62n;
@@ -39,6 +41,31 @@ test("the same in PostgreSQL, with quoted names", { skip }, async () => {
 	await assert.rejects(update(pool, "doc", { id: 7 }, { fullText: "stale" }, TOKEN), StaleTokenError);
 	assert.throws(() => update(pool, "doc", { id: 7 }, { 'id" = 1 --': 0 }, TOKEN), /invalid table or column/);
 	assert.deepEqual((await pool.query('SELECT "fullText" FROM doc')).rows, [{ fullText: "new" }]);
+});
+
+test("the same in MariaDB, where tokens that a double can't tell apart differ", { skip: noMariadb }, async () => {
+	await using mariadb = await startMariadb();
+	const pool = mysql.createPool(mariadb.options);
+	const connection = await mysql.createConnection({ ...mariadb.options, flags: ["-FOUND_ROWS"] }); // counts changed rows only
+	const pooled = await pool.getConnection();
+	try {
+		await pool.query("CREATE TABLE doc (id INTEGER, `order` TEXT, fence BIGINT DEFAULT 0, writes BIGINT DEFAULT 0)");
+		for (const [id, client] of [pool, connection, pooled].entries()) {
+			await pool.query("INSERT INTO doc (id) VALUES (?)", [id]);
+			await update(client, "shop.doc", { id }, { order: "it's \\ ?" }, TOKEN + 1n);
+			await update(client, "doc", { id }, {}, TOKEN + 1n);
+			await update(client, "doc", { id }, {}, TOKEN + 9n, { shared: true });
+			await assert.rejects(update(client, "doc", { id }, { order: "stale" }, TOKEN), StaleTokenError);
+			await assert.rejects(update(client, "doc", { id }, {}, TOKEN, { shared: true }), StaleTokenError);
+			await assert.rejects(update(client, "doc", { id: 9 }, {}, TOKEN), StaleTokenError);
+			const [rows] = await pool.query("SELECT `order`, CONCAT(fence) AS fence, writes FROM doc WHERE id = ?", [id]);
+			assert.deepEqual(rows, [{ order: "it's \\ ?", fence: String(TOKEN + 1n), writes: 3 }]);
+		}
+		assert.throws(() => update(pool.pool as never as mysql.Pool, "doc", { id: 0 }, {}, TOKEN), /client\.promise\(\)/);
+	} finally {
+		pooled.release();
+		await Promise.all([pool.end(), connection.end()]);
+	}
 });
 
 test("the types are those of pg and better-sqlite3", () => {
