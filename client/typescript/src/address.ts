@@ -1,5 +1,8 @@
 /** The address of a server. */
+import { isIPv6 } from "node:net";
 import * as wire from "./wire.js";
+
+const DEFAULT_PORT = 5625;
 
 /** host:port or [v6]:port. Different spellings of one address have the same id; names are not resolved. */
 export class Address {
@@ -26,6 +29,22 @@ export class Address {
 		}
 		return new Address(text, parts.host, parts.port);
 	}
+}
+
+/** Parses the addresses that a user gives. Here, unlike in a redirect, the port may be left out. */
+export function parseAddresses(addresses: string | readonly string[]): Address[] {
+	const listed = (typeof addresses === "string" ? addresses.split(",") : (addresses ?? [])).map((address) => address.trim());
+	const parsed = listed.filter((address) => address !== "").map((address) => Address.parse(withPort(address)));
+	if (parsed.length === 0) {
+		throw new TypeError("no address was given: it must be one or more host:port, separated by commas");
+	}
+	return parsed;
+}
+
+function withPort(text: string): string {
+	const host = isIPv6(text) ? `[${text}]` : text;
+	// A number alone is a port that lacks its host.
+	return /^(\[.*\]|[^:/]+)$/.test(host) && !/^\d+$/.test(host) ? `${host}:${DEFAULT_PORT}` : text;
 }
 
 /** Normalizes the spelling of a host, including IPv4-mapped IPv6 addresses. */

@@ -1,10 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { debuglog, inspect } from "node:util";
 import { Acquire } from "./acquire.js";
-import { Address } from "./address.js";
+import { parseAddresses } from "./address.js";
 import { monotonic, sleep } from "./clock.js";
 import { Driver, type Log } from "./driver.js";
 import { CONNECT_TIMEOUT } from "./endpoint.js";
+import { type Environment, readEnvironment } from "./environment.js";
 import {
 	ClosedError,
 	ForbiddenError,
@@ -38,6 +39,7 @@ import {
 	toKey,
 	toLease,
 	toMs,
+	toName,
 	toTerms,
 	toTls,
 	toWait,
@@ -70,11 +72,24 @@ const defaultLog: Log = (level, message) => {
  * Connects to the servers of one cluster in the background. A server that is down is not an error. Create one client per
  * program.
  *
- * @param addresses host:port of each server, as a list or separated by commas
+ * @param addresses host:port of each server, as a list or separated by commas; the default port is 5625
  * @throws TypeError or RangeError if an argument is invalid
  */
 export function connect(addresses: string | readonly string[], options: ConnectOptions = {}): Client {
 	return new Client(addresses, options);
+}
+
+/**
+ * Like `connect`, with the variables of the command `stile`: STILE_ADDRS (127.0.0.1:5625 by default), STILE_SECRET_FILE,
+ * STILE_TLS, STILE_TLS_CA, STILE_TLS_CERT, STILE_TLS_KEY, STILE_NAME and STILE_RETRY_FOR. An option wins over its variables. The
+ * files are read again for each new connection.
+ *
+ * @throws TypeError if a variable or its file is invalid, and the errors of `connect`
+ */
+export function connectFromEnv(options: ConnectOptions = {}): Client {
+	checkOptions(options, CONNECT_OPTIONS);
+	const found = readEnvironment(process.env, options);
+	return new Client(found.addresses, found.options, found.readTls);
 }
 
 /** Who held a key a moment ago. Of several holders it is the oldest. */
@@ -113,18 +128,11 @@ export class Client implements AsyncDisposable {
 	readonly #terms = new Set<Promise<unknown>>();
 
 	/** @internal */
-	constructor(addresses: string | readonly string[], options: ConnectOptions) {
+	constructor(addresses: string | readonly string[], options: ConnectOptions, readTls?: Environment["readTls"]) {
 		checkOptions(options, CONNECT_OPTIONS);
-		const listed = (typeof addresses === "string" ? addresses.split(",") : (addresses ?? [])).map((address) => address.trim());
-		const parsed = listed.filter((address) => address !== "").map((address) => Address.parse(address));
-		if (parsed.length === 0) {
-			throw new TypeError("no address was given: it must be one or more host:port, separated by commas");
-		}
+		const parsed = parseAddresses(addresses);
 		this.#name = options.name ?? defaultName();
-		const name = wire.encode(this.#name);
-		if (name === undefined || !wire.isName(name)) {
-			throw new TypeError(`"${options.name}" is not a valid name: it is 1 to 64 bytes without spaces and control characters`);
-		}
+		const name = toName(this.#name);
 		if (options.secret !== undefined && typeof options.secret !== "function" && !isFileUrl(options.secret)) {
 			checkSecret(options.secret);
 		}
@@ -146,10 +154,11 @@ export class Client implements AsyncDisposable {
 			random: Math.random,
 			emit: this.#emit,
 		};
+		const tls = toTls(options.tls);
 		this.#driver = new Driver(
 			settings,
 			options.secret,
-			toTls(options.tls),
+			tls ? () => tls : readTls,
 			options.log ?? defaultLog,
 			options.fastRelease ?? false,
 		);

@@ -48,7 +48,7 @@ export class Driver {
 	constructor(
 		settings: Settings,
 		private readonly secret: Secret | undefined,
-		private readonly tls: tls.ConnectionOptions | undefined,
+		private readonly tls: (() => tls.ConnectionOptions) | undefined,
 		private readonly logger: Log,
 		readonly fastRelease: boolean,
 	) {
@@ -279,7 +279,7 @@ export class Driver {
 		this.dialling.set(endpoint, link);
 		await once(plain.on("error", fail), "connect");
 		if (this.tls) {
-			link.socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls, socket: plain, host }).unref();
+			link.socket = tls.connect({ servername: net.isIP(host) ? "" : host, ...this.tls(), socket: plain, host }).unref();
 			await once(link.socket.on("error", fail), "secureConnect");
 		}
 		this.dialling.delete(endpoint);

@@ -78,7 +78,17 @@ export type HolderOptions = Pick<AcquireOptions, "signal">;
 /** `shared` says that the lock is a permit or a read lock. */
 export type ResumeOptions = Pick<AcquireOptions, "leaseMs" | "renew" | "signal" | "shared">;
 
-export const CONNECT_OPTIONS = ["secret", "tls", "name", "retryForMs", "connectTimeoutMs", "onlyListed", "fastRelease", "onEvent", "log"];
+export const CONNECT_OPTIONS = [
+	"secret",
+	"tls",
+	"name",
+	"retryForMs",
+	"connectTimeoutMs",
+	"onlyListed",
+	"fastRelease",
+	"onEvent",
+	"log",
+];
 export const ACQUIRE_OPTIONS = ["waitMs", "leaseMs", "signal", "renew", "share", "shared", "value"];
 
 /** Catches the typos of JavaScript callers: `{ wait: 100 }` would wait without limit. */
@@ -103,6 +113,15 @@ export function defaultName(script = process.argv[1] ?? "", host = hostname(), p
 		room - 1,
 	);
 	return `${program}@${cut(/^[^\s\p{Cc}]+$/u.test(host) ? host : "unknown", room - Buffer.byteLength(program))}:${pid}`;
+}
+
+/** Returns the bytes of a client's name. */
+export function toName(name: string): string {
+	const bytes = wire.encode(name);
+	if (bytes === undefined || !wire.isName(bytes)) {
+		throw new TypeError(`"${name}" is not a valid name: it is 1 to 64 bytes without spaces and control characters`);
+	}
+	return bytes;
 }
 
 /** Returns as many whole characters as fit into this many bytes. */

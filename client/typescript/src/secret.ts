@@ -1,5 +1,5 @@
 /** The secret, from a string, a file or a function. Errors never quote it. */
-import { createReadStream } from "node:fs";
+import { closeSync, createReadStream, openSync, readSync } from "node:fs";
 import { messageOf } from "./foreign.js";
 import * as wire from "./wire.js";
 
@@ -31,6 +31,18 @@ export async function readSecret(secret: Exclude<Secret, string>): Promise<strin
 	} catch (cause) {
 		throw new Error(`the secret file ${secret.href}: ${messageOf(cause)}`, { cause });
 	}
+}
+
+/** Throws now what `readSecret` would throw for each connection. */
+export function checkSecretFile(file: URL): URL {
+	const bytes = Buffer.alloc(MAX_FILE + 1);
+	const descriptor = openSync(file, "r");
+	try {
+		parseSecretFile(bytes.toString("latin1", 0, readSync(descriptor, bytes)));
+	} finally {
+		closeSync(descriptor);
+	}
+	return file;
 }
 
 /** Applies the rule of the servers. Of two lines, which a rotation needs there, the first is the client's. */

@@ -325,7 +325,7 @@ test("what can't be sent is refused before anything is sent", async () => {
 	);
 	assert.throws(() => connect(undefined as never), /no address/);
 	assert.throws(() => connect(""), TypeError);
-	assert.throws(() => connect("lock1"), /host:port/);
+	assert.throws(() => connect("lock1:"), /host:port/);
 	assert.throws(() => connect(world.server.address, { secret: "open sesame" }), TypeError);
 	assert.throws(() => connect(world.server.address, { name: "a b" }), TypeError);
 });

@@ -1,0 +1,110 @@
+/** The settings of a client from the variables that the command `stile` reads. Errors never quote a secret. */
+import { X509Certificate } from "node:crypto";
+import { readFileSync } from "node:fs";
+import { type ConnectionOptions, createSecureContext } from "node:tls";
+import { pathToFileURL } from "node:url";
+import { parseAddresses } from "./address.js";
+import { messageOf } from "./foreign.js";
+import { type ConnectOptions, toName } from "./options.js";
+import { checkSecretFile } from "./secret.js";
+import { MAX_MS } from "./wire.js";
+
+type Variables = Readonly<Record<string, string | undefined>>;
+
+export interface Environment {
+	readonly addresses: string;
+	readonly options: ConnectOptions;
+	/** Reads the certificates. It runs for each connection, so that they can be renewed. */
+	readonly readTls: (() => ConnectionOptions) | undefined;
+}
+
+const UNITS: Record<string, number> = { ns: 1e-6, us: 1e-3, µs: 1e-3, μs: 1e-3, ms: 1, s: 1000, m: 60_000, h: 3_600_000 };
+const AMOUNT = /(\d+(?:\.\d*)?|\.\d+)(ns|[uµμ]s|ms|s|m|h)/gy;
+
+/** A variable is not read if `given` has its option. */
+export function readEnvironment(env: Variables, given: ConnectOptions): Environment {
+	if (env.STILE_SECRET !== undefined) {
+		throw new TypeError("STILE_SECRET is not a setting: write the secret to a file, and put its path in STILE_SECRET_FILE");
+	}
+	const listed = env.STILE_ADDRS?.trim();
+	for (const name of ["STILE_ADDR", "STILE_ADDRESS"]) {
+		if (!listed && env[name] !== undefined) {
+			throw new TypeError(`${name} is not a setting: put the servers in STILE_ADDRS`);
+		}
+	}
+	const addresses = listed || "127.0.0.1:5625";
+	read({ STILE_ADDRS: addresses }, "STILE_ADDRS", parseAddresses);
+	const options = {
+		...given,
+		secret: given.secret ?? read(env, "STILE_SECRET_FILE", (path) => checkSecretFile(pathToFileURL(path))),
+		name: given.name ?? read(env, "STILE_NAME", (name) => toName(name) && name),
+		retryForMs: given.retryForMs ?? read(env, "STILE_RETRY_FOR", parseDuration),
+	};
+	return { addresses, options, readTls: given.tls === undefined ? tlsOf({ ...env }) : undefined };
+}
+
+/** An empty variable is an error: without STILE_TLS_CA, for one, the secret would be sent in clear text. */
+function read<T>(env: Variables, name: string, parse: (text: string) => T): T | undefined {
+	const text = env[name];
+	if (text?.trim() === "") {
+		throw new TypeError(`${name} is empty: give it a value, or unset it`);
+	}
+	try {
+		return text === undefined ? undefined : parse(text);
+	} catch (cause) {
+		throw new TypeError(`${name}: ${messageOf(cause)}`, { cause });
+	}
+}
+
+/** Returns the milliseconds of a duration in Go's syntax. */
+export function parseDuration(text: string): number {
+	const unsigned = text.replace(/^\+/, "");
+	const amounts = [...unsigned.matchAll(AMOUNT)];
+	const ms = amounts.reduce((sum, [, number, unit = ""]) => sum + Number(number) * (UNITS[unit] ?? Number.NaN), 0);
+	const isWhole = amounts.length > 0 && amounts.map(([amount]) => amount).join("") === unsigned;
+	if (!((isWhole || unsigned === "0") && ms <= MAX_MS)) {
+		throw new Error(`${JSON.stringify(text)} is not a duration: give a number with a unit, like 500ms, 10s or 1m30s`);
+	}
+	return ms;
+}
+
+function parseBoolean(text: string): boolean {
+	if (!/^(true|1|yes|false|0|no)$/i.test(text)) {
+		throw new Error(`${JSON.stringify(text)} is not valid: give true or false`);
+	}
+	return /^[t1y]/i.test(text);
+}
+
+function tlsOf(env: Variables): (() => ConnectionOptions) | undefined {
+	const readTls = (): ConnectionOptions => {
+		const ca = read(env, "STILE_TLS_CA", readCertificates);
+		const cert = read(env, "STILE_TLS_CERT", readCertificates);
+		if (!cert !== (env.STILE_TLS_KEY === undefined)) {
+			throw new TypeError("STILE_TLS_CERT and STILE_TLS_KEY belong together: set both, or neither");
+		}
+		const key = read(env, "STILE_TLS_KEY", (path) => readKey(path, cert));
+		return { ca, cert, key };
+	};
+	const { ca, cert } = readTls();
+	return read(env, "STILE_TLS", parseBoolean) || ca || cert ? readTls : undefined;
+}
+
+function readCertificates(path: string): string {
+	const pem = readFileSync(path, "utf8");
+	try {
+		new X509Certificate(pem); // Node would ignore a `ca` that has none
+	} catch {
+		throw new Error(`${path} has no certificate: give a PEM file`);
+	}
+	return pem;
+}
+
+function readKey(path: string, cert: string | undefined): string {
+	const key = readFileSync(path, "utf8");
+	try {
+		createSecureContext({ cert, key });
+	} catch (error) {
+		throw new Error(`${path} must be the key of STILE_TLS_CERT, as PEM without a password (${messageOf(error)})`);
+	}
+	return key;
+}
