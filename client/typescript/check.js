@@ -3,12 +3,10 @@
  * the README begins with against a real server, whose path is in the variable STILED. The project
  * test/runners tries it as CommonJS, and under Jest and vitest.
  */
-import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
-import { createInterface } from "node:readline";
 
 function run(command, cwd = import.meta.dirname) {
 	console.log(`\n== ${command}`);
@@ -40,33 +38,32 @@ try {
 	run(`npx attw ${project}/*.tgz`);
 
 	const modules = resolve("node_modules");
-	const [, readme] = /```ts\n(.*?)```/s.exec(readFileSync("README.md", "utf8"));
-	const options = { module: "nodenext", target: "es2022", strict: true, types: ["node"], typeRoots: [join(modules, "@types")] };
+	const blocks = [...readFileSync("README.md", "utf8").matchAll(/```js\n\/\/ (\S+): .*?\n(.*?)```/gs)];
+	const options = {
+		module: "nodenext",
+		target: "es2022",
+		strict: true,
+		checkJs: true,
+		noEmit: true,
+		types: ["node"],
+		typeRoots: [join(modules, "@types")],
+	};
 	writeFileSync(join(project, "package.json"), '{ "type": "module" }');
 	writeFileSync(join(project, "tsconfig.json"), JSON.stringify({ compilerOptions: options }));
 
-	server = spawn(stiled, ["--listen=127.0.0.1:0", "--admin=off", `--state-dir=${project}`], {
-		stdio: ["ignore", "inherit", "pipe"],
-	});
-	let address;
-	for await (const line of createInterface(server.stderr)) {
-		address = / listen=(\S+)/.exec(line)?.[1];
-		if (address) {
-			break;
-		}
+	for (const [, name, code] of blocks) {
+		writeFileSync(join(project, name), code);
 	}
-	writeFileSync(join(project, "readme.ts"), readme.replace("127.0.0.1:5625", address));
 	run("npm install --offline --no-audit --no-fund *.tgz", project);
 	run(join(modules, ".bin", "tsc"), project);
-	run("node readme.js", project);
+	server = await (await import("./dist/testing.js")).startRealServer();
+	process.env.STILE_ADDRS = server.addresses.join();
+	run("node first.mjs && node --test first.test.mjs", project);
 
 	run("npm install --no-save --prefer-offline --ignore-scripts --no-audit --no-fund", "test/runners");
 	cpSync(join(project, "node_modules/stile-lock"), "test/runners/node_modules/stile-lock", { recursive: true });
 	run("npm test", "test/runners");
 } finally {
-	if (server?.exitCode === null) {
-		server.kill();
-		await once(server, "exit");
-	}
+	await server?.close();
 	rmSync(project, { recursive: true });
 }
