@@ -174,3 +174,40 @@ def test_a_try_behind_a_call_that_no_server_serves_does_not_call_the_key_taken()
     world.ends(call, 1)
     assert isinstance(call.error, errors.NotGranted)
     assert call.error.unserved
+
+
+def test_an_acquire_follows_the_unanswered_release_of_its_key() -> None:
+    world = World("s1:1")
+    Table(world)
+    world.run(0.1)
+    grant = world.hold()
+    world.delay = lambda conn: 0.05 if conn is grant.conn else 0.001
+    cursor = world.machine.pool.cursor
+    world.release(grant)
+    call = world.acquire(wait=0)
+    world.run(0.1)
+    assert call.grant
+    assert call.grant.conn is grant.conn
+    assert world.machine.pool.cursor == cursor
+    assert not world.machine.releasing
+
+
+@pytest.mark.parametrize("end", ["answer", "loss"])
+def test_an_acquire_waits_for_the_release_on_a_full_connection(end: str) -> None:
+    world = World("s1:1")
+    server = world.servers["s1:1"]
+    world.run(0.1)
+    grant = world.hold()
+    server.on["R"] = None
+    for number in range(900):
+        grant.conn.send(b"R", b"other%d" % number, b"R other%d 1\n" % number, None, world.now)
+    world.release(grant)
+    call = world.acquire()
+    world.run(0.1)
+    assert server.received[-1] == "R door 101"
+    if end == "answer":
+        world.sends(server, grant.conn, "R door 101")
+    else:
+        grant.conn.fail("in this test", world.now)
+    world.run(0.1)
+    assert call.grant

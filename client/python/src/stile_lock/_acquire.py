@@ -28,8 +28,7 @@ PLAIN: frozenset[bytes] = frozenset()
 class AcquireHost(RouteHost, GrantHost, Protocol):
     """What an acquire needs of the machine."""
 
-    lines: dict[bytes, Line]
-
+    def released_on(self, key: bytes) -> Conn | None: ...
     def when_ready(self, run: Callable[[float], None], now: float) -> None: ...
     def nonce(self) -> bytes: ...
     def knows(self, token: int) -> bool: ...
@@ -121,8 +120,19 @@ class Acquire(Routed):
             self._roams = False
         elif place.before and place.before.request:
             self._follow(place.before.request.conn, now)
-        else:
+        elif not self._follows_release(now):
             super().route(now)
+
+    def _follows_release(self, now: float) -> bool:
+        """On another connection the acquire could overtake the release, and find the key held."""
+        conn = self.machine.released_on(self.key)
+        if conn is None or self._target or not self._may_ask(conn) or self._shuns(conn):
+            return False
+        if conn.has_room:
+            self._send(conn, now)
+        else:
+            self._place.parked = True  # until the release is answered
+        return True
 
     def _follow(self, ahead: Conn, now: float) -> None:
         """Routes a call whose predecessor has its request on the connection ahead."""

@@ -12,6 +12,7 @@ from ._call import Call, CallHost, refused
 from ._conn import Conn, Request
 from ._endpoint import RECONNECT_EVERY, retry_pause
 from ._errors import Closed, Forbidden, LeaseLost, Undelivered, Unsupported
+from ._line import Line
 from ._pool import Turns
 from ._timers import NEVER, Timer
 
@@ -30,6 +31,8 @@ class GrantHost(CallHost, Protocol):
     grants: dict[int, Grant]
     deliveries: dict[Delivery, None]
     keeps: dict[Keep, None]
+    lines: dict[bytes, Line]
+    releasing: dict[bytes, list[Request]]
 
     def forget(self, token: int) -> None: ...
 
@@ -257,12 +260,30 @@ class Delivery(Call):
         self._copies += 1
         self._pending += 1
         self._last = conn
-        conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
+        request = conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
+        if self._op == b"R":
+            self.machine.releasing.setdefault(self._key, []).append(request)
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if not self.done:
+            self._judge(request, answer, now)
+        self._copy_ended(request)
+        if line := self.machine.lines.get(self._key):
+            line.advance(now)  # an acquire may have waited for this answer
+
+    def _copy_ended(self, request: Request) -> None:
         self._pending -= 1
-        if self.done:
-            return
+        if self._op == b"R":
+            requests = self.machine.releasing[self._key]
+            requests.remove(request)
+            if not requests:
+                del self.machine.releasing[self._key]
+
+    def silent(self, request: Request, now: float) -> None:
+        if line := self.machine.lines.get(self._key):
+            self.machine.timers.at(now, line.advance)  # after the older calls of the connection have moved on
+
+    def _judge(self, request: Request, answer: wire.Answer, now: float) -> None:
         if answer.op == self._op:
             self.end(None)
         elif answer.op == b"M":
@@ -292,7 +313,8 @@ class Delivery(Call):
         self.end(LeaseLost(text, may_have_happened=self._copies > 1))
 
     def dropped(self, request: Request, reason: str, now: float) -> None:
-        self._pending -= 1
+        self._copy_ended(request)
+        self.silent(request, now)
         self._turns.failed(request.conn)
         elsewhere = any(e.address != request.conn.address for e, _ in self.machine.pool.rotation())
         if not self.done and self._pending == 0 and elsewhere:

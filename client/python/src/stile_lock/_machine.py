@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterable, Iterator
 from . import _wire as wire
 from ._address import Address
 from ._call import Call
-from ._conn import Conn
+from ._conn import Conn, Request
 from ._endpoint import CONNECT_TIMEOUT, Endpoint
 from ._errors import Closed
 from ._further import Queue
@@ -62,6 +62,7 @@ class Machine:
         self.lines: dict[bytes, Line] = {}
         self.waiting_for_connection = Queue()
         self.deliveries: dict[Delivery, None] = {}
+        self.releasing: dict[bytes, list[Request]] = {}  # the unanswered releases of each key, oldest first
         self.keeps: dict[Keep, None] = {}
 
         # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.
@@ -142,6 +143,14 @@ class Machine:
         self._past[token] = None
         if len(self._past) > PAST_GRANTS:
             self._past.popitem(last=False)
+
+    def released_on(self, key: bytes) -> Conn | None:
+        """Returns the connection on which an acquire follows an unanswered release of its key (SPEC.md 13.17)."""
+        for request in reversed(self.releasing.get(key, ())):
+            conn = request.conn
+            if conn.usable and not any(e.spare and e.address == conn.address for e in self.pool.endpoints):
+                return conn
+        return None
 
     # Calls
 
