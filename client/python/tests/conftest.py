@@ -1,14 +1,13 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Iterator
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 import pytest
 
 if TYPE_CHECKING:
-    from stile_lock.testing import Node
+    from stile_lock.testing import Server
 
 pytest_plugins = ["stile_lock.testing"]
 
@@ -18,9 +17,11 @@ if built.exists():
 
 
 @pytest.fixture
-def node() -> Iterator[Node]:
+def node(stile_test_server: Server) -> Server:
     """A server that a test may stop, pause and start."""
-    from stile_lock.testing import Node  # after pytest has prepared the plugin
+    return stile_test_server
 
-    with Node() as node:
-        yield node
+
+@pytest.fixture
+def stile_node(stile_test_server: Server) -> str:
+    return stile_test_server.addresses

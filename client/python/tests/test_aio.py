@@ -16,7 +16,7 @@ import pytest
 import uvloop
 
 import stile_lock as stile
-from stile_lock.testing import Node
+from stile_lock.testing import Server
 
 Run = Callable[[Callable[[stile.AsyncClient], Awaitable[Any]]], None]
 
@@ -81,9 +81,8 @@ def test_as_a_decorator(run: Run) -> None:
 
 def test_a_lost_lease_cancels_the_block(run: Run) -> None:
     async def test(_: stile.AsyncClient) -> None:
-        with Node() as node:
-            assert node.process
-            async with stile.AsyncClient(node.address) as locks:
+        with Server() as node:
+            async with stile.AsyncClient(node.addresses) as locks:
                 with pytest.raises(stile.LeaseLost):
                     async with locks.lock("aio-lost", lease=3) as lock:
                         node.process.send_signal(signal.SIGSTOP)

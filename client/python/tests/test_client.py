@@ -20,7 +20,7 @@ import pytest
 
 import stile_lock as stile
 from stile_lock._base import LeadPauses
-from stile_lock.testing import Node
+from stile_lock.testing import Server
 
 T = TypeVar("T")
 
@@ -106,25 +106,25 @@ def test_the_error_of_the_block_wins(locks: stile.Client) -> None:
     assert becomes_free(locks, "error")
 
 
-def test_leaving_raises_if_the_lock_was_lost(node: Node, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_leaving_raises_if_the_lock_was_lost(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("stile_lock._client.RELEASE_WAIT", 60.0)
-    with stile.Client(node.address) as locks:
+    with stile.Client(node.addresses) as locks:
         with pytest.raises(stile.LeaseLost), locks.lock("lost", lease=2) as lock:
-            node.process.send_signal(signal.SIGSTOP)  # type: ignore[union-attr]
+            node.process.send_signal(signal.SIGSTOP)
             assert lock.lost.wait(5), "the holder is told"
             assert not lock.held
             started = time.monotonic()
         assert time.monotonic() - started < 30, "nobody waits for a lock that is lost"
-        node.process.send_signal(signal.SIGCONT)  # type: ignore[union-attr]
+        node.process.send_signal(signal.SIGCONT)
 
 
-def test_leaving_does_not_stall_on_a_dead_server(node: Node) -> None:
-    with stile.Client(node.address) as locks:
+def test_leaving_does_not_stall_on_a_dead_server(node: Server) -> None:
+    with stile.Client(node.addresses) as locks:
         with locks.lock("stalled"):
-            node.process.send_signal(signal.SIGSTOP)  # type: ignore[union-attr]
+            node.process.send_signal(signal.SIGSTOP)
             started = time.monotonic()
         assert time.monotonic() - started < 4.5, "a release goes on for 5 s"
-        node.process.send_signal(signal.SIGCONT)  # type: ignore[union-attr]
+        node.process.send_signal(signal.SIGCONT)
         assert becomes_free(locks, "stalled"), "the release went on in the background"
 
 
@@ -338,10 +338,13 @@ def test_secrets(tmp_path: Path, given: str) -> None:
     file = tmp_path / "secret"
     file.write_text("open-sesame\n")
     secret = {"string": "open-sesame", "file": file, "function": lambda: "open-sesame"}[given]
-    with Node("--secret-file", str(file)) as node:
-        with stile.Client(node.address, secret=secret) as locks:  # type: ignore[arg-type]
+    with Server(flags=["--secret-file", str(file)]) as node:
+        with stile.Client(node.addresses, secret=secret) as locks:  # type: ignore[arg-type]
             assert free(locks, "door")
-        with stile.Client(node.address, secret="wrong") as locks, pytest.raises(stile.StileError, match="unauthorized"):
+        with (
+            stile.Client(node.addresses, secret="wrong") as locks,
+            pytest.raises(stile.StileError, match="unauthorized"),
+        ):
             locks.acquire("door")
 
 
@@ -349,7 +352,10 @@ def test_a_secret_that_changes_is_read_again(tmp_path: Path) -> None:
     ours, theirs = tmp_path / "ours", tmp_path / "theirs"
     ours.write_text("old\n")
     theirs.write_text("old\n")
-    with Node("--secret-file", str(theirs)) as node, stile.Client(node.address, secret=ours, retry_for=10) as locks:
+    with (
+        Server(flags=["--secret-file", str(theirs)]) as node,
+        stile.Client(node.addresses, secret=ours, retry_for=10) as locks,
+    ):
         assert free(locks, "door")
         node.stop()
         ours.write_text("new\n")
@@ -358,22 +364,27 @@ def test_a_secret_that_changes_is_read_again(tmp_path: Path) -> None:
         assert locks.acquire("door")
 
 
-def test_tls(tmp_path: Path) -> None:
-    import ssl
-
-    cert, key = tmp_path / "cert", tmp_path / "key"
+def certificate(folder: Path) -> tuple[Path, Path]:
+    cert, key = folder / "cert", folder / "key"
     command = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:prime256v1 -nodes -days 2 -subj /CN=node"
     subprocess.run(
         [*command.split(), "-addext", "subjectAltName=IP:127.0.0.1", "-keyout", str(key), "-out", str(cert)],
         check=True,
         capture_output=True,
     )
-    with Node("--tls-cert", str(cert), "--tls-key", str(key)) as node:
-        with stile.Client(node.address, tls=ssl.create_default_context(cafile=str(cert)), retry_for=60) as locks:
+    return cert, key
+
+
+def test_tls(tmp_path: Path) -> None:
+    import ssl
+
+    cert, key = certificate(tmp_path)
+    with Server(flags=["--tls-cert", str(cert), "--tls-key", str(key)]) as node:
+        with stile.Client(node.addresses, tls=ssl.create_default_context(cafile=str(cert)), retry_for=60) as locks:
             held = [locks.acquire(f"{'k' * 200}{i}") for i in range(100)]
             for lock in held:
                 lock.release()
-        with stile.Client(node.address, tls=True) as locks, pytest.raises(stile.NoConnection, match="certificate"):
+        with stile.Client(node.addresses, tls=True) as locks, pytest.raises(stile.NoConnection, match="certificate"):
             locks.acquire("door")
 
 
@@ -494,12 +505,12 @@ def test_closing_a_leader_releases_its_lock(locks: stile.Client, stile_node: str
     assert becomes_free(locks, "leader")
 
 
-def test_once_looks_for_a_server_for_longer_than_it_waits(node: Node) -> None:
+def test_once_looks_for_a_server_for_longer_than_it_waits(node: Server) -> None:
     node.stop()
     restart = threading.Timer(0.5, node.start)
     restart.start()
     try:
-        with stile.Client(node.address, retry_for=60) as locks:
+        with stile.Client(node.addresses, retry_for=60) as locks:
             assert locks.once("job", 3600, lambda lock: None, wait=0.1)
     finally:
         restart.join()

@@ -2,36 +2,17 @@
 
 from __future__ import annotations
 
-import socket
 import threading
 import time
-from collections.abc import Iterator
-
-import pytest
 
 import stile_lock as stile
-from stile_lock.testing import Node
+from stile_lock.testing import Server
 
 
-@pytest.fixture
-def nodes() -> Iterator[list[Node]]:
-    probes = [socket.create_server(("127.0.0.1", 0)) for _ in range(3)]
-    addresses = [f"127.0.0.1:{probe.getsockname()[1]}" for probe in probes]
-    for probe in probes:
-        probe.close()
-    nodes = [Node("--replication=sync", "--peers", ",".join(addresses), listen=address) for address in addresses]
-    try:
-        for node in nodes:
-            node.start()
-        yield nodes
-    finally:
-        for node in nodes:
-            node.stop()
-
-
-def test_work_goes_on_while_nodes_die(nodes: list[Node]) -> None:
-    """The first node is killed, and later stopped. Tokens rise, no call fails, and a lock that is held stays held."""
-    with stile.Client([node.address for node in nodes], retry_for=60) as locks:
+def test_work_goes_on_while_nodes_die(stile_test_cluster: Server) -> None:
+    """The active node is killed, and the next one stopped. Tokens rise, no call fails, and a held lock stays held."""
+    cluster = stile_test_cluster
+    with stile.Client(cluster.addresses, retry_for=60) as locks:
         held = locks.acquire("cluster-held", lease=60)
         stop = threading.Event()
         tokens: dict[str, list[int]] = {f"cluster{i}": [] for i in range(4)}
@@ -53,16 +34,14 @@ def test_work_goes_on_while_nodes_die(nodes: list[Node]) -> None:
             thread.start()
         for kill in (True, False):
             time.sleep(0.5)
-            assert nodes[0].process
-            if kill:
-                nodes[0].process.kill()
-            nodes[0].stop()
+            active = cluster.active()
+            (cluster.kill if kill else cluster.stop)(active)
             before = {key: len(got) for key, got in tokens.items()}
             end = time.monotonic() + 20
             while any(len(tokens[key]) < count + 5 for key, count in before.items()):
                 assert time.monotonic() < end, (before, tokens, errors)
                 time.sleep(0.01)
-            nodes[0].start()
+            cluster.start(active)
         stop.set()
         for thread in threads:
             thread.join()

@@ -1,9 +1,6 @@
-"""A lock server for tests. In conftest.py:
+"""A real lock server for tests: the class Server, and fixtures that pytest finds by itself.
 
-    pytest_plugins = ["stile_lock.testing"]
-
-Each test that uses the fixture `stile_node` then gets the address of a new server. The program `stiled` must be in the
-PATH, or the environment variable STILED must name it.
+The program `stiled` comes from the variable STILED, from `pip install 'stile-lock[server]'`, or from the PATH.
 """
 
 from __future__ import annotations
@@ -11,33 +8,43 @@ from __future__ import annotations
 import json
 import os
 import re
-import shutil
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
-import pytest
-
 from ._runtime import monotonic
+from ._server import Server as Server
+from ._server import find_stiled
 
 START_WITHIN = 20.0
 STOP_WITHIN = 10.0
 
+# Its input ends when the test's process does, however that happens.
+_GUARD = """
+import os, sys
+os.read(0, 1)
+import shutil, signal
+try:
+    os.kill(int(sys.argv[1]), getattr(signal, "SIGKILL", signal.SIGTERM))
+finally:
+    shutil.rmtree(sys.argv[2], ignore_errors=True)
+"""
+
 
 class Node:
-    """One server, which runs while `with` does. options are flags of stiled."""
+    """One stiled of any release, which runs while `with` does. It gets options as flags, and its STILE_ variables."""
 
     def __init__(self, *options: str, listen: str = "127.0.0.1:0") -> None:
-        program = os.environ.get("STILED") or shutil.which("stiled")
-        if not program:
-            raise FileNotFoundError("no stiled in the PATH: install it, or set STILED to its path")
+        program = find_stiled()
         self._folder = tempfile.TemporaryDirectory(prefix="stile-")
         self._command = [program, "--admin=off", "--log-format=json", "--state-dir", self._folder.name, *options]
         self.address = listen
         self.process: subprocess.Popen[bytes] | None = None
+        self._guard: subprocess.Popen[bytes] | None = None
 
     def start(self) -> None:
         """Starts the server, also again: then on the same address as before."""
@@ -45,6 +52,9 @@ class Node:
         with path.open("wb") as log:
             command = [*self._command, "--listen", self.address]
             self.process = subprocess.Popen(command, stdout=log, stderr=log, env=self._environment())
+        self._end_guard()
+        guard = [sys.executable, "-ISc", _GUARD, str(self.process.pid), self._folder.name]
+        self._guard = subprocess.Popen(guard, stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
         end = monotonic() + START_WITHIN
         while self.process.poll() is None and monotonic() < end:
             for line in path.read_text().splitlines():
@@ -72,6 +82,13 @@ class Node:
             except subprocess.TimeoutExpired:  # a test has paused it
                 self.process.kill()
                 self.process.wait()
+        self._end_guard()
+
+    def _end_guard(self) -> None:
+        guard, self._guard = self._guard, None
+        if guard:
+            guard.kill()
+            guard.communicate()
 
     def __enter__(self) -> Self:
         self.start()
@@ -82,8 +99,26 @@ class Node:
         self._folder.cleanup()
 
 
-@pytest.fixture
-def stile_node() -> Iterator[str]:
-    """The address of a lock server."""
-    with Node() as node:
-        yield node.address
+try:
+    import pytest
+except ImportError:
+    pass  # the classes work without it
+else:
+
+    @pytest.fixture
+    def stile_node() -> Iterator[str]:
+        """The address of a lock server."""
+        with Node() as node:
+            yield node.address
+
+    @pytest.fixture
+    def stile_test_server() -> Iterator[Server]:
+        """A new lock server: a stile_lock.testing.Server."""
+        with Server() as server:
+            yield server
+
+    @pytest.fixture
+    def stile_test_cluster() -> Iterator[Server]:
+        """A new cluster of three nodes: a stile_lock.testing.Server."""
+        with Server(nodes=3) as cluster:
+            yield cluster
