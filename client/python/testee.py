@@ -37,6 +37,7 @@ class Testee:
         self.locks: dict[int, stile.AsyncLock] = {}
         self.sets: dict[int, stile.AsyncLockSet] = {}
         self.watchers: set[asyncio.Task[None]] = set()
+        self.blocks: dict[int, asyncio.Future[dict[str, Any]]] = {}  # each gets the request that leaves it
 
     def say(self, **line: object) -> None:
         sys.stdout.write(json.dumps(line) + "\n")
@@ -54,6 +55,7 @@ class Testee:
                     secret=request.get("secret"),
                     only_listed=request.get("only_listed", False),
                     retry_for=retry_for,
+                    fast_release=request.get("fast_release", False),
                 )
                 return {"ok": True}
             case "acquire":
@@ -71,6 +73,8 @@ class Testee:
                 self.locks[request["id"]] = lock
                 self.watchers.add(asyncio.create_task(self.watch(request["id"], lock.lost)))
                 return {"ok": True, "token": str(lock.token), "expires_in_ms": left(lock)}
+            case "enter":
+                return await self.block(request, wait, lease)
             case "acquire_all":
                 locks = self.sets[request["id"]] = await self.client.acquire_all(
                     request["keys"], wait=wait, lease=lease
@@ -136,6 +140,32 @@ class Testee:
                 return {"ok": True, "held": lock.held, "expires_in_ms": max(0, left(lock))}
         return {"unsupported": request["do"]}
 
+    async def block(self, request: dict[str, Any], wait: float | None, lease: float | None) -> dict[str, object]:
+        """Replies from inside the block. From then on it carries out the request that leaves it."""
+        number, key = request["id"], request.get("key", "")
+        leave = self.blocks[number] = asyncio.get_running_loop().create_future()
+        share, value = request.get("share", 1), bytes.fromhex(request.get("value", ""))
+        options: dict[str, Any] = {"wait": wait, "lease": lease, "share": share or 1, "shared": share == 0}
+        enter, keys = (self.client.lock_all, request["keys"]) if "keys" in request else (self.client.lock, key)
+        entered = False
+        try:
+            async with enter(keys, value=value, **options) as lock:
+                entered = True
+                self.watchers.add(asyncio.create_task(self.watch(number, lock.lost)))
+                if isinstance(lock, stile.AsyncLock):
+                    self.say(id=number, ok=True, token=str(lock.token), expires_in_ms=left(lock))
+                else:
+                    self.say(id=number, ok=True)
+                await asyncio.shield(leave)
+        finally:
+            if entered:
+                request.update(await leave)
+                if request.get("exit"):
+                    os._exit(0)
+        if request.get("again"):
+            return await self.carry_out(request | {"do": "acquire", "wait_ms": -1, "lease_ms": 30_000, "value": ""})
+        return {"ok": True}
+
     async def be_child(self, lock: stile.AsyncLock, key: str) -> None:
         with contextlib.suppress(stile.StileError):
             await lock.release()
@@ -164,13 +194,18 @@ class Testee:
 
     async def run(self) -> None:
         profiles = ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits"]
-        profiles += ["fork", "block", "forget"]
+        profiles += ["fork", "block", "forget", "fast_release"]
         self.say(stile_testee=1, client="stile-python", version=version("stile-lock"), profiles=profiles)
         reader = asyncio.StreamReader(limit=1 << 20)
         await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
         while line := await reader.readline():
             request = json.loads(line)
-            self.calls[request["id"]] = asyncio.create_task(self.reply(request))
+            if request["do"] != "leave":
+                self.calls[request["id"]] = asyncio.create_task(self.reply(request))
+            elif leave := self.blocks.pop(request["lock"], None):
+                leave.set_result(request)
+            else:
+                self.say(id=request["id"], failed=f"no block of request {request['lock']}")
 
 
 def tell(holder: stile.Holder | None) -> dict[str, object]:

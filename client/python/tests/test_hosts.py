@@ -116,8 +116,11 @@ with freezegun.freeze_time("2024-01-01"):
     run(program, stile_node)
 
 
-def test_a_try_is_served_although_another_thread_keeps_the_gil(stile_node: str) -> None:
+def test_a_try_is_served_although_another_thread_keeps_the_gil(
+    stile_node: str, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """The thread of the client is held up between the start of the call and its write."""
+    monkeypatch.setattr("stile_lock._driver.may_poll", lambda: False)
     with stile.Client(stile_node, retry_for=60) as locks:
         locks.acquire("warm").release()
         driver = locks._drive()
@@ -206,7 +209,9 @@ def test_a_loss_reaches_a_block_in_a_generator(stile_node: str, consumer: str) -
     assert isinstance(caught.value.__cause__, asyncio.CancelledError), "the block did not run to its end"
 
 
-def test_a_generator_that_is_closed_waits_for_its_release(stile_node: str) -> None:
+def test_a_generator_that_is_closed_waits_for_its_release(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stile_lock._driver.may_poll", lambda: False)  # so that the machine knows the grant
+
     async def rows(locks: stile.AsyncClient) -> AsyncGenerator[None]:
         async with locks.lock("rows"):
             yield

@@ -25,6 +25,12 @@ CLASHES, DELAYS = 1, 2  # ranks of a connection, below GOOD
 PLAIN: frozenset[bytes] = frozenset()
 
 
+def needs_of(share: int, value: bytes) -> frozenset[bytes]:
+    """Returns the profiles that a server must have for such an acquire."""
+    needs = PLAIN if share == 1 else PLAIN | {b"share"}
+    return needs | {b"value"} if value else needs
+
+
 class AcquireHost(RouteHost, GrantHost, Protocol):
     """What an acquire needs of the machine."""
 
@@ -46,6 +52,8 @@ class Acquire(Routed):
     moves_cursor = True
     _line: Line
     _place: Place
+    _first: Conn | None = None
+    trying = False  # its requests do not queue, whatever its wait
 
     def __init__(
         self,
@@ -63,8 +71,7 @@ class Acquire(Routed):
         """The numbers are as on the wire. A wait of 0 has no limit and -1 tries once; a lease of 0 is the server's
         default; a share of 0 allows any number of holders.
         """
-        needs = PLAIN if share == 1 else PLAIN | {b"share"}
-        super().__init__(machine, key, needs | {b"value"} if value else needs, notify)
+        super().__init__(machine, key, needs_of(share, value), notify)
         self.wait_ms, self.lease_ms, self.renews = wait_ms, lease_ms, renews
         self.share, self._leads, self._value = share, leads, value
         self.grant: Grant | None = None
@@ -88,6 +95,10 @@ class Acquire(Routed):
     def tries_once(self) -> bool:
         return self.wait_ms == wire.NO_QUEUE
 
+    def begin_on(self, conn: Conn, nonce: bytes = b"") -> None:
+        """Chooses the connection of the first request. No other call for the key may be waiting."""
+        self._first, self._nonce = conn, nonce
+
     def _begin(self, now: float) -> None:
         machine = self.machine
         self._line = machine.lines.get(self.key) or machine.lines.setdefault(self.key, Line(self.key, machine.nonce))
@@ -98,7 +109,10 @@ class Acquire(Routed):
                 machine.when_ready(self._limit_try, now)
             else:
                 self._limit = machine.timers.at(self._deadline, self._on_limit)
-        self.route(now)
+        if self._first:
+            self._send(self._first, now)
+        else:
+            self.route(now)
 
     def _limit_try(self, now: float) -> None:
         if not self.done:
@@ -217,7 +231,7 @@ class Acquire(Routed):
         return other_chain is not chain or other_order > order
 
     def _send(self, conn: Conn, now: float) -> None:
-        wait_ms = self.wait_ms
+        wait_ms = wire.NO_QUEUE if self.trying else self.wait_ms
         first = self._place.before and not self._has_asked
         if wait_ms > 0 and not (first and now < min(self._unserved_since + QUICK_BARRIER, self._deadline)):
             wait_ms = wire.milliseconds(self._deadline - now)
@@ -241,6 +255,9 @@ class Acquire(Routed):
         request.latest = max(self._deadline, last.latest) if last else self._deadline
         if self._moved_from and (last is None or (last.moved_from and last.moved_from[0] is self._moved_from[0])):
             request.moved_from = self._moved_from
+        self._sent(request, now)
+
+    def _sent(self, request: Request, now: float) -> None:
         self._line.sent(self._place, request, now)
 
     # Answers
@@ -352,6 +369,7 @@ class Acquire(Routed):
         conn = request.conn
         shared = self.share != 1
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, shared)
+        self.machine.grants[grant.token] = grant
         # The lease began after the last answered request was sent (SPEC.md 13.11).
         grant.set_lease(max(request.sent, conn.answered_sent if not self.tries_once else 0.0), grant.lease)
         left = grant.expires - now

@@ -13,7 +13,6 @@ from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Generic, Self, TypeVar, cast
 
-from ._acquire import Acquire
 from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
@@ -35,9 +34,11 @@ from ._base import (
 )
 from ._call import Call, Pause
 from ._driver import Driver
+from ._ear import ask
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look, Resume
+from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
 from ._runtime import monotonic
@@ -117,14 +118,24 @@ class AsyncHold(BaseHold):
 
         Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
         """
-        await self._release(None)
+        await self._release(None, False)
 
-    async def _release(self, within: float | None) -> None:
+    async def _release(self, within: float | None, fast: bool) -> None:
         if self._released:
             return
-        waiter = Waiter()
-        deliveries = self._begin_release(waiter.notify)
-        self._end_release(deliveries, await waiter.wait(within))
+        attempt = Releasing(self._grants, fast)
+        try:
+            self._begin_release()
+            answer = ask(self._driver, attempt)
+            if attempt.left or (answer and await answer):
+                return
+            waiter = Waiter()
+            self._driver.join(attempt, waiter.notify)
+            in_time = await waiter.wait(within)
+        except BaseException:  # the lock is lost, or a cancellation
+            self._go_on(attempt)
+            raise
+        self._end_release(attempt, in_time)
 
     async def __aenter__(self) -> Self:
         self._enter()
@@ -141,7 +152,7 @@ class AsyncHold(BaseHold):
         only_ours = self._loss.leave()
         loss = self._lost_error() if only_ours and isinstance(error, asyncio.CancelledError) else None
         if error is None:
-            await self._release(RELEASE_WAIT)
+            await self._release(RELEASE_WAIT, self._fast)
             return
         if not may_await:
             if not self._released:
@@ -149,7 +160,7 @@ class AsyncHold(BaseHold):
                 self._release_later()
             return
         try:
-            await self._release(RELEASE_WAIT)
+            await self._release(RELEASE_WAIT, self._fast)
         except StileError as lost:
             if not only_ours:
                 log.warning("release failed after the block raised an error: %s", lost)
@@ -270,8 +281,19 @@ class AsyncClient(BaseClient):
     ) -> AsyncLock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
         driver, loss = self._drive(), Loss()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads, to_value(value))
-        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss), self._backstop(wait_ms))
+        attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value))
+        try:
+            answer = ask(driver, attempt)
+            if not (answer and await answer):
+                waiter, within = Waiter(), self._backstop(wait_ms)
+                driver.join(attempt, waiter.notify)
+                if not await waiter.wait(within):
+                    raise stalled(within or 0)
+            return AsyncLock(self, driver, (attempt.result(),), (key,), loss)
+        except BaseException as error:  # also a cancellation
+            if not attempt.failed_with(error):
+                driver.post(attempt.give_up)
+            raise
 
     def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> AsyncLock:
         assert grant
@@ -391,7 +413,7 @@ class AsyncClient(BaseClient):
             began = None
             try:
                 async with await self._acquire(key, None, lease, True, permits, value, leads=True) as lock:
-                    began = monotonic()
+                    began, lock._fast = monotonic(), False
                     if not self._closed:
                         await run(work, lock)
             except Exception as error:
@@ -433,6 +455,7 @@ class AsyncClient(BaseClient):
             driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
         )
         if lock:
+            lock._fast = False
             async with lock:
                 await run(work, lock)
                 if last := claim.finish(time.time(), monotonic()):

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import atexit
 import functools
-import itertools
 import logging
 import math
 import os
@@ -24,7 +23,8 @@ from ._address import Address
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
-from ._held import Delivery, Grant, Keep
+from ._held import Grant, Keep
+from ._loan import Releasing
 from ._once import DAYS, Claim
 from ._runtime import monotonic
 from ._settings import Secret, Settings
@@ -179,6 +179,7 @@ class BaseClient:
         retry_for: Seconds | None = None,
         only_listed: bool = False,
         connect_timeout: Seconds = CONNECT_TIMEOUT,
+        fast_release: bool = False,
     ) -> None:
         """Connects to the servers of one cluster in the background. A server that is down is not an error.
 
@@ -194,6 +195,9 @@ class BaseClient:
             only_listed: Follow redirects only to the given addresses.
             connect_timeout: Seconds for TCP, TLS and the hello with one IP address. The name lookup and the secret have
                 30 seconds each besides.
+            fast_release: The end of a block writes the release and does not wait for the answer, which saves a round
+                trip. A lock that the server had ended is then logged, not raised, and another client's immediate try
+                may come too early. release() always waits (SPEC.md 13.24).
 
         Raises:
             ValueError, TypeError: An argument is invalid.
@@ -216,6 +220,7 @@ class BaseClient:
         self._settings = Settings(parsed, name.encode() if name else None, secret, context, retry, only_listed, connect)
         if isinstance(secret, str):
             self._settings.read_secret()
+        self._fast_release = fast_release
         self._closed = False
         self._leaders: list[int] = []  # the threads that are inside Client.lead
         self._mutexes: dict[int, threading.Lock] = {}  # by process id: a thread of the parent may hold its one
@@ -311,6 +316,9 @@ if hasattr(os, "register_at_fork"):
 class BaseHold:
     """What one lock and a set of locks have in common."""
 
+    _released = _entered = _detached = False
+    _grants: Sequence[Grant] = ()
+
     def __init__(
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes]
     ) -> None:
@@ -318,7 +326,7 @@ class BaseHold:
         self._driver, self._grants, self._keys = driver, grants, keys
         self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
-        self._released = self._entered = self._detached = False
+        self._fast = client._fast_release
 
     @property
     def _name(self) -> str:
@@ -332,14 +340,15 @@ class BaseHold:
     @property
     def held(self) -> bool:
         """Whether the lock is held: neither released nor lost."""
-        return not self._detached and all(map(self._holds, self._grants))
-
-    def _holds(self, grant: Grant) -> bool:
-        return grant.held and monotonic() < grant.expires and not self._driver.inherited
+        now = monotonic()
+        for grant in self._grants:
+            if not grant.held or grant.released or now >= grant.expires:
+                return False
+        return not (self._detached or self._driver.inherited)
 
     def _lost_error(self) -> LeaseLost:
         pairs = list(zip(self._keys, self._grants, strict=True))
-        key, grant = next((pair for pair in pairs if not self._holds(pair[1])), pairs[0])
+        key, grant = next((pair for pair in pairs if not pair[1].held or monotonic() >= pair[1].expires), pairs[0])
         why = "it belongs to the parent process" if self._driver.inherited else grant.why or "its lease is about to end"
         return LeaseLost(f"lock {key!r} was lost: {why}")
 
@@ -356,47 +365,31 @@ class BaseHold:
             raise RuntimeError(f"{self._name} is already used by another block, which will release it")
         self._entered = True
 
-    def _begin_release(self, notify: Callable[[], None]) -> list[Delivery]:
-        """Sends the releases, or raises. notify is called when all have ended."""
+    def _begin_release(self) -> None:
+        """Raises if the lock is lost."""
         self._released = True
         if not self.held:
-            error = self._lost_error()
-            self._release_later()
-            raise error
-        grants, ended = self._grants, itertools.count(1)
+            raise self._lost_error()
 
-        def count() -> None:
-            if next(ended) == len(grants):
-                notify()
+    def _go_on(self, attempt: Releasing) -> None:
+        """Leaves the release to the I/O thread."""
+        if not self._driver.inherited:
+            self._driver.post(attempt.go_on)
 
-        def release(machine: object, now: float) -> None:
-            for grant, delivery in zip(grants, deliveries, strict=True):
-                grant.release(delivery, now)
-
-        deliveries = [grant.delivery(count) for grant in grants]
-        self._driver.post(release)
-        return deliveries
-
-    def _end_release(self, deliveries: list[Delivery], in_time: bool) -> None:
+    def _end_release(self, attempt: Releasing, in_time: bool) -> None:
         """Raises the first error of the releases, with the others as its notes."""
         if not in_time:
             log.warning("no server has confirmed the release of %s yet; retrying in the background", self._name)
-        if errors := [delivery.error for delivery in deliveries if delivery.error]:
+        if errors := [delivery.error for delivery in attempt.calls if delivery.error and not delivery.left]:
             for other in errors[1:]:
                 errors[0].add_note(str(other))
             raise errors[0]
 
     def _release_later(self) -> None:
-        def release(machine: object, now: float) -> None:
-            for grant in grants:
-                grant.release(grant.delivery(), now)
-
-        grants = self._grants
-        if not self._driver.inherited:
-            self._driver.post(release)
+        self._go_on(Releasing(self._grants, False))
 
     def __del__(self) -> None:
-        for grant in getattr(self, "_grants", ()):
+        for grant in self._grants:
             grant.dropped = True
 
     def __reduce__(self) -> NoReturn:

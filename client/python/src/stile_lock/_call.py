@@ -32,6 +32,11 @@ class Call(Owner):
         self.done = False
         self.error: Exception | None = None
 
+    @property
+    def awaited(self) -> bool:
+        """Whether its caller still has to wait."""
+        return not self.done
+
     def start(self, now: float) -> None:
         raise NotImplementedError
 

@@ -12,7 +12,6 @@ from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Generic, Self, TypeVar
 
-from ._acquire import Acquire
 from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
@@ -37,6 +36,7 @@ from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look, Resume
+from ._loan import Acquiring, Releasing
 from ._once import OnceResult
 from ._runtime import Waiter, for_this_thread, monotonic
 from ._script import AcquireAll
@@ -119,14 +119,24 @@ class Hold(BaseHold):
 
         Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
         """
-        self._release(None)
+        self._release(None, False)
 
-    def _release(self, within: float | None) -> None:
+    def _release(self, within: float | None, fast: bool) -> None:
         if self._released:
             return
-        waiter = Waiter()
-        deliveries = self._begin_release(waiter.notify)
-        self._end_release(deliveries, waiter.wait(within))
+        attempt = Releasing(self._grants, fast)
+        try:
+            self._begin_release()
+            loan = self._driver.loan
+            if loan and loan.send(attempt) and (attempt.left or loan.wait(attempt)):
+                return
+            waiter = Waiter()
+            self._driver.join(attempt, waiter.notify)
+            in_time = waiter.wait(within)
+        except BaseException:  # the lock is lost, or an interrupt
+            self._go_on(attempt)
+            raise
+        self._end_release(attempt, in_time)
 
     def __enter__(self) -> Self:
         self._enter()
@@ -136,7 +146,7 @@ class Hold(BaseHold):
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         try:
-            self._release(RELEASE_WAIT)
+            self._release(RELEASE_WAIT, self._fast)
         except StileError as lost:
             if error is None:
                 raise
@@ -270,8 +280,19 @@ class Client(BaseClient):
     ) -> Lock:
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
         driver, loss = self._drive(), Loss()
-        call = Acquire(driver.machine, data, wait_ms, lease_ms, renew, None, loss.notify, share, leads, to_value(value))
-        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss), self._backstop(wait_ms))
+        attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value))
+        try:
+            loan = driver.loan
+            if not (loan and loan.send(attempt) and loan.wait(attempt)):
+                waiter, within = Waiter(), self._backstop(wait_ms)
+                driver.join(attempt, waiter.notify)
+                if not waiter.wait(within):
+                    raise stalled(within or 0)
+            return Lock(self, driver, (attempt.result(),), (key,), loss)
+        except BaseException as error:  # also an interrupt
+            if not attempt.failed_with(error):
+                driver.post(attempt.give_up)
+            raise
 
     def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> Lock:
         assert grant
@@ -417,7 +438,7 @@ class Client(BaseClient):
             began = None
             try:
                 with self._acquire(key, None, lease, True, permits, value, leads=True) as lock:
-                    began = monotonic()
+                    began, lock._fast = monotonic(), False
                     if not self._closed:
                         run(work, lock)
             except Exception as error:
@@ -473,6 +494,7 @@ class Client(BaseClient):
         claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
         lock = perform(driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None)
         if lock:
+            lock._fast = False
             with lock:
                 run(work, lock)
                 if last := claim.finish(time.time(), monotonic()):

@@ -33,6 +33,7 @@ class ConnHost(Protocol):
     words: Iterator[int]
     writes: dict[Conn, None]
     resets: list[Conn]
+    troubles: int
 
     def log(self, level: int, message: str, *values: object) -> None: ...
     def knows(self, token: int) -> bool: ...
@@ -58,6 +59,9 @@ class Owner:
 
     def silent(self, request: Request, now: float) -> None:
         """The connection of the request fell silent."""
+
+    def written(self, request: Request, now: float) -> None:
+        """The kernel has a request that was in `Conn.unwritten`."""
 
     def asked_elsewhere(self, request: Request) -> bool:
         """Whether the nonce was also sent to another server, so that its grant may arrive twice."""
@@ -109,6 +113,7 @@ class Conn:
         # The lines of keeps and of other requests that wait for a place. Answers that come at once make room for them.
         self._held_keeps: deque[bytes] = deque()
         self._held_others: deque[bytes] = deque()
+        self.unwritten: list[Request] = []  # their owners want to know when the kernel has them
         self.blocked = False  # the driver waits for the socket to become writable
         self._lines = wire.Lines()
         # Answers carry no number: each belongs to the oldest request with its op and key.
@@ -139,6 +144,11 @@ class Conn:
         """Whether a request other than a ping is unanswered."""
         return len(self.unanswered) > (self._ping is not None)
 
+    @property
+    def idle(self) -> bool:
+        """Whether no request and no part of a line is under way."""
+        return self.usable and not (self.unanswered or self._lines.pending)
+
     def send(
         self, op: bytes, key: bytes, line: bytes, owner: Owner | None, now: float, token: int = 0, nonce: bytes = b""
     ) -> Request:
@@ -162,6 +172,14 @@ class Conn:
         if self._check_at > now + PING_AFTER:
             self._check_again(now + PING_AFTER)
         return request
+
+    def flushed(self, now: float) -> None:
+        """The driver has written all of `out`."""
+        if not self._held_others:
+            requests, self.unwritten = self.unwritten, []
+            for request in requests:
+                if request.owner:
+                    request.owner.written(request, now)
 
     def greet(self, line: bytes, now: float) -> None:
         self._hello, self.greeted = line, NEVER
@@ -234,6 +252,8 @@ class Conn:
             self._ping = None  # even unknown-op shows that the server is alive
             return
         self.used = now
+        if answer.op == b"M":
+            self.machine.troubles += 1
         if request.owner:
             request.owner.answered(request, answer, now)
 
@@ -247,6 +267,7 @@ class Conn:
         if self.dead:
             return
         was_live, self.live, self.dead = self.live, False, True
+        self.machine.troubles += was_live
         self.machine.timers.cancel(self._check)
         self.machine.resets.append(self)
         self.machine.writes.pop(self, None)
@@ -294,6 +315,7 @@ class Conn:
 
     def _falls_silent(self, now: float) -> None:
         self.silent = True
+        self.machine.troubles += 1
         for request in list(self.unanswered.values()):  # they try other servers, oldest first
             if request.owner:
                 request.owner.silent(request, now)

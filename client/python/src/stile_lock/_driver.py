@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 import logging
 import os
+import select
 import selectors
 import socket
 import ssl
@@ -18,8 +19,9 @@ from ._address import Address
 from ._conn import Conn
 from ._dial import Dialler, explain, reset
 from ._endpoint import Endpoint
+from ._loan import TERM, Attempt, Loan
 from ._machine import Machine
-from ._runtime import LONGEST_SLEEP, monotonic, start_thread
+from ._runtime import LONGEST_SLEEP, may_poll, monotonic, start_thread
 from ._settings import Settings, default_name
 from ._timers import NEVER
 
@@ -27,7 +29,7 @@ log = logging.getLogger("stile_lock")
 
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
 CLOSE_WITHIN = 0.25  # how long close() waits for the last writes
-FLUSH_WITHIN = 1.0  # how long the end of the program waits for releases
+FLUSH_WITHIN = 1.0  # how long the end of the program waits for releases, and close() for fast ones
 STALL, AFTER_STALL = 0.1, 0.05
 BATCH = 500  # posted actions between two reads
 
@@ -35,10 +37,9 @@ Act = Callable[[Machine, float], object]
 
 
 class Driver:
-    """Runs a machine in an I/O thread. Other threads only post actions.
+    """Runs a machine in an I/O thread. Other threads only post actions, or use the connections that it lends them.
 
-    That costs two thread switches per call. In return, an exception from a signal handler, as on Ctrl+C, can never
-    leave the machine half updated.
+    So an exception from a signal handler, as on Ctrl+C, can never leave the machine half updated.
     """
 
     def __init__(self, settings: Settings) -> None:
@@ -50,10 +51,14 @@ class Driver:
         self._woke = self._timers_rest = monotonic()
         self._rested = False
         self._ident = 0
-        self._close_by = NEVER
+        self._close_by = self._answers_by = NEVER
         self._sockets: dict[Conn, socket.socket] = {}
         self._selector = selectors.DefaultSelector()
         self._waker, self._woken = socket.socketpair()
+        self.loan: Loan | None = None
+        self._lend_from = 0.0
+        self._rung: Attempt | None = None  # its caller was woken from the last loan
+        self._bell = self._waker  # the other direction of the pair wakes that caller
         self._waker.setblocking(False)
         self._woken.setblocking(False)
         self.machine = Machine(
@@ -76,15 +81,28 @@ class Driver:
         """Schedules act(machine, now) on the I/O thread. It is safe in any thread and in signal handlers."""
         self._posted.append(act)
         if self._asleep:
-            self._asleep = False
-            try:  # noqa: SIM105 - suppress() costs as much as the system call
-                self._waker.send(b"\0")
-            except OSError:
-                pass  # the socket is full, which also wakes the thread, or closed
+            self._wake()
         if self._ended:
             self._take_posted()  # the closed machine fails every call
         elif sys.is_finalizing():
             self._stand_in()
+
+    def _wake(self) -> None:
+        try:
+            self._asleep = False
+            self._waker.send(b"\0")
+        except OSError:
+            pass  # the socket is full, which also wakes the thread, or closed
+        except BaseException:  # an interrupt: the next post must not think that the thread was woken
+            self._asleep = True
+            raise
+
+    def join(self, attempt: Attempt, notify: Callable[[], None]) -> None:
+        self.post(lambda machine, now: attempt.join(machine, notify, now))
+
+    def fileno(self) -> int:
+        """Returns the descriptor of the selector."""
+        return self._selector.fileno()
 
     def close(self, wait: bool) -> None:
         """Closes the connections, and waits for that if asked to."""
@@ -119,6 +137,7 @@ class Driver:
         if self._ident == threading.get_ident():
             return
         self._ident, end = threading.get_ident(), monotonic() + FLUSH_WITHIN
+        self._end_loan()
         self.machine.stop_calls(monotonic())
         self.machine.timers.at(end, lambda now: None)
         while self._busy() and monotonic() < end:
@@ -135,6 +154,8 @@ class Driver:
 
     def abandon(self) -> None:
         """Closes a child process's copies of the parent's sockets, without sending anything."""
+        if loan := self.loan:
+            loan.open = False
         for sock in [*self._sockets.values(), *self._dialler.sockets, self._waker, self._woken]:
             fd = sock.detach()
             if fd >= 0:
@@ -162,13 +183,17 @@ class Driver:
 
     def _poll(self) -> None:
         """Reads before it runs the timers, so that a server that answered during a pause does not look silent."""
+        lent = self.loan is not None
+        if self.loan:
+            self._sleep_while_lent(self.loan)
+            self._end_loan()
         began = monotonic()
         if began > self._woke + STALL and not self._rested:
             # Another thread kept the GIL, so a request may have been written only now. Its answer gets a moment.
             self._timers_rest, self._rested = began + AFTER_STALL, True
-        self._asleep = True
-        due = max(self.machine.timers.next(), self._timers_rest)
-        events = self._selector.select(0.0 if self._posted else min(min(due, self._close_by) - began, LONGEST_SLEEP))
+        self._asleep = not lent
+        due = min(max(self.machine.timers.next(), self._timers_rest), self._close_by)
+        events = self._selector.select(0.0 if self._posted or lent else min(due - began, LONGEST_SLEEP))
         self._asleep, self._woke = False, monotonic()
         for key, _ in events:
             if key.data:
@@ -180,7 +205,51 @@ class Driver:
             self.machine.tick(monotonic(), began)
         self._take_posted(BATCH)
 
+    def _lend(self) -> None:
+        if self._posted or not self.machine.idle or self._close_by < NEVER or not may_poll():
+            return
+        now, rung = monotonic(), self._rung
+        if now < self._lend_from or not self._sockets or not all(conn.idle for conn in self._sockets):
+            return
+        if rung:
+            if not rung.joined and now < rung.sent + FLUSH_WITHIN:
+                return  # its caller may not have heard the bell yet
+            self._rung = None
+            with contextlib.suppress(OSError):
+                self._bell.recv(256)
+        loan = Loan(self.machine, self._sockets, self._bell, self._posted, self._wake)
+        if loan.open:
+            self.loan = loan
+
+    def _sleep_while_lent(self, loan: Loan) -> None:
+        """Watches the sockets until the first use of the loan. After that each answer would wake this thread."""
+        due = max(self.machine.timers.next(), self._timers_rest)
+        self._asleep = True
+        if not self._posted and not loan.used:
+            self._selector.select(min(due - monotonic(), LONGEST_SLEEP))
+        if loan.used:
+            due, posts = min(due, monotonic() + TERM), select.poll()
+            posts.register(self._woken, select.POLLIN)
+            while (left := due - monotonic()) > 0:
+                self._asleep = True
+                if self._posted or not posts.poll(1000 * left):
+                    break
+                self._woken.recv(256)
+        self._asleep, self._woke = False, monotonic()
+
+    def _end_loan(self) -> None:
+        loan, self.loan = self.loan, None
+        if loan is None:
+            return
+        if attempt := loan.end(monotonic()):
+            self._rung = attempt
+            with contextlib.suppress(OSError):
+                self._woken.send(b"\0")
+        if loan.crowded:  # several callers at once are faster in batches
+            self._lend_from = monotonic() + TERM
+
     def _shut_down(self) -> None:
+        self._end_loan()
         self.machine.close(monotonic())
         self._ended = True
         self._take_posted()
@@ -206,7 +275,8 @@ class Driver:
         machine = self.machine
         while machine.writes or machine.resets:
             while machine.writes:
-                conn, _ = machine.writes.popitem()
+                conn = next(iter(machine.writes))
+                del machine.writes[conn]
                 self._write(conn)
             while machine.resets:
                 self._reset(machine.resets.pop())
@@ -214,6 +284,7 @@ class Driver:
             self._dialler.prepare(*machine.lookups.pop(0), monotonic())
         while machine.dials and not machine.closed:
             self._dial(*machine.dials.pop(0))
+        self._lend()  # before the callers go on, so that their next call finds the loan
         self._deliver()
 
     def _deliver(self) -> None:
@@ -257,6 +328,8 @@ class Driver:
         except OSError as why:
             conn.fail(explain(why), monotonic())
             return
+        if conn.unwritten and not conn.out:
+            conn.flushed(monotonic())
         if conn.blocked != bool(conn.out):
             conn.blocked = bool(conn.out)
             self._selector.modify(sock, selectors.EVENT_READ | (selectors.EVENT_WRITE if conn.out else 0), conn)
@@ -268,7 +341,7 @@ class Driver:
 
     def _start_close(self, machine: Machine, now: float) -> None:
         if self._close_by == NEVER:
-            self._close_by = now + RESIGN_WITHIN
+            self._close_by, self._answers_by = now + RESIGN_WITHIN, now + FLUSH_WITHIN
             self._resign()
 
     def _resign(self) -> None:
@@ -277,10 +350,14 @@ class Driver:
                 grant.notify_lost()
 
     def _continue_close(self, now: float) -> bool:
-        """Waits for leaders to release their locks, then for the servers to hang up. Returns True when it is done."""
+        """Waits for leaders and fast releases, then for the servers to hang up. Returns True when it is done."""
         machine = self.machine
         if not machine.closed:
             if now < self._close_by and self._leads():
+                return False
+            if now < self._answers_by and any(delivery.left for delivery in machine.deliveries):
+                machine.stop_calls(now)
+                self._apply_effects()
                 return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN

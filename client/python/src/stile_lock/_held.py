@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import logging
-from collections import deque
 from collections.abc import Callable
 from typing import Protocol
 
@@ -20,6 +19,7 @@ RESEND = 0.2
 DELIVER_FOR = 5.0
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
 MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease ends
+FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its answer after all
 
 # These errors had no effect, and a retry may succeed.
 RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
@@ -33,12 +33,25 @@ class GrantHost(CallHost, Protocol):
     keeps: dict[Keep, None]
     lines: dict[bytes, Line]
     releasing: dict[bytes, list[Request]]
+    troubles: int
 
     def forget(self, token: int) -> None: ...
 
 
 class Grant:
     """A lock that this client was granted. expires never lies after the server's own end of the lease."""
+
+    held = True
+    why = ""  # why the lock is no longer held
+    released = False
+    on_lost: Callable[[], None] | None = None  # cleared after its one call
+    renews = False
+    leads = False  # a leader is notified before the lease ends
+    dropped = False  # the handle was garbage-collected; set from any thread
+    # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
+    least = NEVER
+    _begins = expires = _pause_until = 0.0
+    _timer: Timer | None = None
 
     def __init__(
         self, machine: GrantHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, shared: bool = False
@@ -47,20 +60,8 @@ class Grant:
         self.asked_ms = asked_ms  # 0: the server's default
         self.shared = shared  # others may hold the key, too
         self.lease = lease_ms / 1000
-        self._begins = self.expires = 0.0
-        self.held = True
-        self.why = ""  # why the lock is no longer held
-        self.released = False
-        self.on_lost: Callable[[], None] | None = None  # cleared after its one call
-        self.renews = False
-        self.leads = False  # a leader is notified before the lease ends
-        self.dropped = False  # the handle was garbage-collected; set from any thread
-        self.keeps: deque[Keep] = deque()  # the first one is under way
-        # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
-        self.least = NEVER
-        self._timer: Timer | None = None
-        self._pause_until = 0.0
-        machine.grants[token] = self
+        self.keeps: list[Keep] = []  # the first one is under way
+        self._troubles = machine.troubles
 
     def set_lease(self, begins: float, lease: float) -> None:
         """Sets the start and the length of the lease."""
@@ -169,15 +170,19 @@ class Grant:
         if self.held:
             self._over("it was detached")
 
-    def delivery(self, notify: Callable[[], None] | None = None) -> Delivery:
-        return Delivery(self.machine, b"R", self.key, self.token, b"", self.conn, notify)
+    def may_hurry(self, now: float) -> bool:
+        """Whether the end of a block need not wait for the answer to its release (SPEC.md 13.24)."""
+        return self.expires - now >= FAST_LEFT and self._troubles == self.machine.troubles
+
+    def delivery(self) -> Delivery:
+        return Delivery(self.machine, b"R", self.key, self.token, b"", self.conn)
 
     def release(self, delivery: Delivery, now: float) -> None:
         """The renewal ends before the release is sent."""
         self.released = True
         if self.check(now):
             self._over("it was released")
-        delivery.expires = self.expires
+        delivery.grant, delivery.expires = self, self.expires
         delivery.start(now)
 
 
@@ -190,6 +195,9 @@ class Delivery(Call):
 
     machine: GrantHost
     owed = False
+    grant: Grant | None = None
+    fast = False  # its caller may go on when it is written
+    left = False  # its caller has gone on, so an error is logged
 
     def __init__(
         self,
@@ -199,9 +207,8 @@ class Delivery(Call):
         token: int,
         nonce: bytes,
         origin: Conn | None,
-        notify: Callable[[], None] | None = None,
     ) -> None:
-        super().__init__(machine, notify)
+        super().__init__(machine, None)
         self._op, self._key, self._token, self._nonce, self._origin = op, key, token, nonce, origin
         self._line = wire.release(key, token) if op == b"R" else wire.cancel(key, nonce)
         self.expires = 0.0  # the end of the lease, if the caller had the lock
@@ -226,7 +233,20 @@ class Delivery(Call):
             return False
         self.machine.timers.cancel(self._timer)
         self.machine.deliveries.pop(self, None)
+        if error and self.left:
+            self.machine.log(logging.WARNING, "after the end of its block: %s", error)
         return True
+
+    @property
+    def awaited(self) -> bool:
+        return not (self.done or self.left)
+
+    def written(self, request: Request, now: float) -> None:
+        if self.awaited and self.grant and self.grant.may_hurry(now):
+            self.left = True
+            if self.notify:
+                self.machine.callbacks.append(self.notify)
+                self.notify = None
 
     def _undelivered(self) -> bool:
         return self._pending == 0 or (self._last is not None and self._last.silent)
@@ -263,6 +283,8 @@ class Delivery(Call):
         request = conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
         if self._op == b"R":
             self.machine.releasing.setdefault(self._key, []).append(request)
+        if self.fast:
+            conn.unwritten.append(request)
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         if not self.done:

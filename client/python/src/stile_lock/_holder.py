@@ -137,6 +137,7 @@ class Resume(Ask):
         if self._token in self.machine.grants:
             return NotHeld(f"{self._name}: this client has that lock already: detach it first")
         grant = Grant(self.machine, request.conn, self.key, self._token, self._lease_ms, answer.lease_ms, self._shared)
+        self.machine.grants[grant.token] = grant
         grant.renews, grant.on_lost = True, self._on_lost
         grant.renewed(request.sent, grant.lease, now)
         self.grant = grant

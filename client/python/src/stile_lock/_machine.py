@@ -71,10 +71,16 @@ class Machine:
         self.timers.at(now + connect_timeout, self.get_ready)
 
         self.dials_ended = 0
+        self.troubles = 0  # how often a connection was lost, fell silent or was redirected
         self.pool = Pool(self, addresses, only_listed, now)
 
     def log(self, level: int, message: str, *values: object) -> None:
         self.logs.append((level, message, values))
+
+    @property
+    def idle(self) -> bool:
+        """Whether no call, release or renewal is under way."""
+        return not (self.calls or self.deliveries or self.keeps or self.closing)
 
     def tick(self, now: float, until: float | None = None) -> None:
         """Runs the timers that are due, or only those that were due at until."""

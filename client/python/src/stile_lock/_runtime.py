@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import select
 import sys
 import threading
 import time
@@ -21,6 +22,12 @@ def _gevent() -> Any:
     """Returns the module gevent if it has made threads into greenlets."""
     monkey = sys.modules.get("gevent.monkey")
     return sys.modules["gevent"] if monkey and monkey.is_module_patched("threading") else None
+
+
+def may_poll() -> bool:
+    """Whether a caller can wait for a socket itself. Windows has no poll, and a greenlet leaves that to its hub."""
+    patcher = sys.modules.get("eventlet.patcher")
+    return hasattr(select, "poll") and not _gevent() and not (patcher and patcher.is_monkey_patched("thread"))
 
 
 def start_thread(run: Callable[[], None], name: str) -> None:
