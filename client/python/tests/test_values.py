@@ -14,8 +14,8 @@ from world import World
 import stile_lock as stile
 from stile_lock._call import Call
 from stile_lock._holder import Change, Look
-from stile_lock._script import AcquireAll
-from stile_lock.testing import Node
+from stile_lock._several import AcquireAll
+from stile_lock.testing import Server
 
 C = TypeVar("C", bound=Call)
 
@@ -78,7 +78,53 @@ def test_several_keys_go_in_the_order_of_their_bytes_with_one_wait() -> None:
     world.ends(call, 5)
     assert [grant.key.decode() for grant in call.grants if grant.held] == ["a", "b", "\uffff", "\U0001f512"]
     waits = [round(float(line.split()[2])) for line in world.servers["s1:1"].received[1:] if line[0] == "A"]
-    assert waits == [10, 10, 6, 6]
+    assert waits == [-1, -1, -1, -1, 10, 6, 6]
+
+
+def test_free_keys_take_one_round_trip() -> None:
+    world, _ = served("s1:1")
+    cursor = world.machine.pool.cursor
+    call = all_of(world, "a b c d e f g h")
+    assert len(world.machine.writes) == 1
+    world.run(0.0025)
+    assert call.done
+    assert len(call.grants) == 8
+    assert world.machine.pool.cursor == (cursor + 1) % 2
+
+
+@pytest.mark.parametrize("wait_ms", [0, -1])
+def test_keys_after_a_taken_one_are_given_back(wait_ms: int) -> None:
+    world, table = served("s1:1")
+    held = world.hold("b")
+    call = all_of(world, "a b c", wait_ms)
+    later = world.acquire("b")
+    world.run(1)
+    assert sorted(table.holders) == (["b"] if wait_ms else ["a", "b"])
+    world.release(held)
+    world.run(1)
+    assert isinstance(call.error, stile.NotGranted) if wait_ms else len(call.grants) == 3
+    assert later.done == bool(wait_ms), "it stays behind the earlier call"
+
+
+@pytest.mark.parametrize("wait_ms", [0, -1])
+@pytest.mark.parametrize("trouble", ["loss", "redirect", "silence"])
+def test_tries_move_on(trouble: str, wait_ms: int) -> None:
+    world, table = served("s1:1", "s2:1")
+    first = world.servers["s1:1"]
+    call = all_of(world, "a b c", wait_ms)
+    if trouble == "redirect":
+        first.on["A"] = "M A KEY s2:1"
+    world.run(0.0015)
+    if trouble == "loss":
+        first.conns[0].fail("in this test", world.now)
+    if trouble == "silence":
+        first.conns[0].received = lambda data, now: None  # type: ignore[method-assign]
+    world.run(5)
+    fails = trouble == "silence" and wait_ms == -1
+    assert isinstance(call.error, stile.NotGranted) if fails else call.done and not call.error
+    assert {entry.token for entry in table.holders.values()} == {grant.token for grant in call.grants}
+    assert not world.machine.lines
+    assert not world.machine.calls
 
 
 @pytest.mark.parametrize(
@@ -151,8 +197,8 @@ def test_a_watch_follows_the_leader_until_the_client_closes(stile_node: str) -> 
 def test_a_watch_ends_if_the_secret_is_refused(tmp_path: Path) -> None:
     (file := tmp_path / "secret").write_text("sesame")
     with (
-        Node("--secret-file", str(file)) as node,
-        stile.Client(node.address) as locks,
+        Server(flags=["--secret-file", str(file)]) as node,
+        stile.Client(node.addresses) as locks,
         pytest.raises(stile.NoConnection, match="unauthorized"),
     ):
         next(locks.watch("door"))

@@ -42,7 +42,7 @@ from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
 from ._runtime import monotonic
-from ._script import AcquireAll
+from ._several import AcquireAll
 
 log = logging.getLogger("stile_lock")
 

@@ -39,7 +39,7 @@ from ._holder import Change, Holder, Look, Resume
 from ._loan import Acquiring, Releasing
 from ._once import OnceResult
 from ._runtime import Waiter, for_this_thread, monotonic
-from ._script import AcquireAll
+from ._several import AcquireAll
 
 log = logging.getLogger("stile_lock")
 

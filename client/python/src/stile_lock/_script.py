@@ -1,14 +1,13 @@
-"""Calls that consist of other calls, such as the one for several keys (SPEC.md 13.21)."""
+"""Calls that consist of other calls."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Generator, Iterable
+from collections.abc import Callable, Generator
 from typing import Protocol
 
-from . import _wire as wire
 from ._acquire import Acquire, AcquireHost
 from ._call import Call
-from ._errors import LeaseLost, StileError
+from ._errors import StileError
 from ._held import Grant
 
 Steps = Generator[Call, None, None]
@@ -49,7 +48,8 @@ class Script(Call):
             self._fail(error, now)
         else:
             self._current.notify = lambda: self._soon(self.start)
-            self.machine.begin(self._current, now)
+            if self._current not in self.machine.calls:
+                self.machine.begin(self._current, now)
 
     def _soon(self, run: Callable[[float], None]) -> None:
         self.machine.timers.at(0.0, run)
@@ -71,45 +71,3 @@ class Script(Call):
             grant.release(grant.delivery(), now)
         self._current = None
         self.end(error)
-
-
-class AcquireAll(Script):
-    """Acquires keys in the order that all clients use, all or none."""
-
-    def __init__(
-        self,
-        machine: ScriptHost,
-        keys: Iterable[bytes],
-        wait_ms: int,
-        lease_ms: int,
-        share: int,
-        value: bytes,
-        on_lost: Callable[[], None],
-    ) -> None:
-        super().__init__(machine)
-        self._keys, self._wait_ms, self._lease_ms = sorted(set(keys)), wait_ms, lease_ms
-        self._share, self._value, self._on_lost = share, value, on_lost
-
-    def _run(self) -> Steps:
-        deadline, wait_ms = self._now + self._wait_ms / 1000, self._wait_ms
-        for key in self._keys:
-            if wait_ms > 0:
-                wait_ms = max(wire.milliseconds(deadline - self._now), 0) or wire.NO_QUEUE
-            yield from self._hold(
-                Acquire(
-                    self.machine, key, wait_ms, self._lease_ms, True, None, self._lost, self._share, False, self._value
-                )
-            )
-        self._check(self._now)
-
-    def _lost(self) -> None:
-        self._soon(self._check)
-        self._on_lost()
-
-    def _check(self, now: float) -> None:
-        lost = None if self.done else next((grant for grant in self.grants if not grant.check(now)), None)
-        if lost:
-            error = LeaseLost(f"lock {wire.show(lost.key)} was lost before all keys were granted: {lost.why}")
-            if self._current is None:
-                raise error
-            self._fail(error, now)
