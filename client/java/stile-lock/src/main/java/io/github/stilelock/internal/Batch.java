@@ -72,9 +72,8 @@ public final class Batch {
     if (followed != null) {
       return suits(followed) ? followed : null;
     }
-    List<Connection> usable = machine.rotation.usable();
-    for (Connection connection : usable) {
-      if (connection.endpoint.isSpare() == usable.get(0).endpoint.isSpare() && suits(connection)) {
+    for (Connection connection : machine.rotation.usable()) {
+      if (machine.rotation.serves(connection) && suits(connection)) {
         machine.rotation.advancePast(connection.endpoint);
         return connection;
       }

@@ -100,9 +100,7 @@ final class Release extends FollowUp {
   /** Returns the connection on which an acquire of the key must follow, or null: SPEC.md 13.17. */
   @Nullable Connection carrier() {
     Connection connection = pending != null ? pending.connection : queuedAt();
-    return connection != null && connection.isUsable() && !connection.endpoint.isSpare()
-        ? connection
-        : null;
+    return connection != null && machine.rotation.serves(connection) ? connection : null;
   }
 
   boolean precedes(Acquire acquire) {

@@ -51,6 +51,13 @@ final class Rotation {
     return usable;
   }
 
+  /** Whether calls use this connection. A spare serves when no other is live: SPEC.md 13.5. */
+  boolean serves(Connection connection) {
+    return connection.isUsable()
+        && (!connection.endpoint.isSpare()
+            || usable().stream().allMatch(c -> c.endpoint.isSpare()));
+  }
+
   boolean isConnected() {
     for (Endpoint endpoint : endpoints) {
       if (endpoint.usable() != null) {

@@ -49,6 +49,19 @@ class FollowReleaseTest {
   }
 
   @Test
+  void spareIsFollowedOnlyIfThereAreOnlySpares() {
+    first.ignore("R");
+    world.release(grant);
+    grant.connection().endpoint.demote(world.now);
+    acquire("door");
+    assertThat(second.received("A")).hasSize(1);
+    second.connections.get(0).endpoint.demote(world.now);
+    acquire("door");
+    acquire("door");
+    assertThat(second.received("A")).hasSize(1);
+  }
+
+  @Test
   void acquireThatIsDeclinedMovesOn() {
     first.ignore("R");
     first.answer("A", "E A door no-active");
