@@ -2,6 +2,7 @@ package main
 
 import (
 	"archive/zip"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -14,7 +15,7 @@ import (
 // In place of the programs. It shows its arguments and input, or waits for a signal.
 const script = `#!/bin/sh
 case $1 in
-wait) trap 'exit 21' HUP; trap 'exit 22' INT; trap 'exit 23' TERM; echo; for _ in $(seq 600); do sleep 0.1; done ;;
+wait) trap 'exit 21' HUP; trap 'exit 22' INT; trap 'echo stopped; exit 23' TERM; echo; for _ in $(seq 600); do sleep 0.1; done ;;
 die) kill -"$2" $$ ;;
 *) printf '[%s]' "${0##*/}" "$@" "$(cat)"; exit 3 ;;
 esac
@@ -113,6 +114,24 @@ func TestNpmPassesSignals(t *testing.T) {
 		if err := exec.CommandContext(t.Context(), stiled, "die", signal).Run(); err == nil || err.Error() != want {
 			t.Errorf("the program died of SIG%s: %v, want %s", signal, err, want)
 		}
+	}
+}
+
+func TestNpxPassesSIGTERM(t *testing.T) {
+	modules := filepath.Dir(nodeModules(t, true))
+	must(t, os.Mkdir(filepath.Join(modules, ".bin"), 0o755))
+	must(t, os.Symlink("../stile-server/stiled.cjs", filepath.Join(modules, ".bin/stiled")))
+	cmd := exec.CommandContext(t.Context(), "npx", "--offline", "--no", "stiled", "wait")
+	cmd.Dir = filepath.Dir(modules)
+	out, err := cmd.StdoutPipe()
+	must(t, err)
+	must(t, cmd.Start())
+	_, err = out.Read(make([]byte, 1))
+	must(t, err)
+	must(t, cmd.Process.Signal(syscall.SIGTERM))
+	said, _ := io.ReadAll(out)
+	if err := cmd.Wait(); string(said) != "stopped\n" {
+		t.Errorf("npx has ended (%v), and the program said %q", err, said)
 	}
 }
 

@@ -3,6 +3,8 @@ const { spawn } = require("node:child_process");
 const { constants } = require("node:os");
 const { programPath } = require("./programs.cjs");
 
+const parent = process.ppid;
+
 // On Windows the console sends these to the program too, and kill() would end it at once.
 const windows = process.platform === "win32";
 /** @type {NodeJS.Signals[]} */
@@ -12,6 +14,20 @@ const signals = windows ? ["SIGINT", "SIGBREAK"] : ["SIGHUP", "SIGINT", "SIGQUIT
 function fail(error) {
 	console.error(error instanceof Error ? error.message : error);
 	process.exit(1);
+}
+
+/**
+ * npx gives its signals to a shell between it and this process. Debian's shell then dies, and passes nothing on.
+ * @param {import("node:child_process").ChildProcess} child
+ */
+function stopWithNpx(child) {
+	const { npm_lifecycle_event: event, npm_lifecycle_script: script = "" } = process.env;
+	if (event !== "npx" || !/^["']?stile(d|-server)?["']?$/.test(script)) return;
+	const timer = setInterval(() => {
+		if (process.ppid === parent) return;
+		clearInterval(timer);
+		child.kill("SIGTERM");
+	}, 100).unref();
 }
 
 /** @param {"stiled" | "stile"} program */
@@ -25,6 +41,7 @@ exports.run = (program) => {
 	} catch (error) {
 		return fail(error);
 	}
+	stopWithNpx(child);
 	child.on("error", fail);
 	child.on("exit", (status, signal) => {
 		if (signal === null) process.exit(status);
