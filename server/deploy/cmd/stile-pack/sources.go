@@ -25,6 +25,7 @@ var places = []place{
 	{files: "client/typescript/package-lock.json", before: inPackageJSON},
 	{files: "package.json", before: inPackageJSON},
 	{files: "client/python/pyproject.toml", before: `(?m)^version = "`, python: true},
+	{files: "client/python/pyproject.toml", before: `"stile-server==`, python: true},
 	{files: "client/rust/Cargo.toml", before: `name = "stile-lock"\s*version = "`},
 	{files: "client/java/pom.xml", before: inPOM},
 	{files: "client/java/*/pom.xml", before: inPOM},
