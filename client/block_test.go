@@ -2,8 +2,12 @@ package client
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"strings"
+	"sync"
+	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -88,6 +92,65 @@ func TestFastReleaseLogsItsFailure(t *testing.T) {
 			check(t, c.Close())
 			if got := log.String(); !strings.Contains(got, want) || (got == "") != (want == "") {
 				t.Errorf("after %q the log is %q", answer, got)
+			}
+		})
+	}
+}
+
+// Blocks for one key and for several, while connections are cut and fall silent: no block overlaps
+// another, each lock is reported once, and nothing is left behind.
+func TestBlocksUnderFaults(t *testing.T) {
+	for round := range 2 {
+		virtual(t, func(w *world) {
+			d := newNode()
+			s := w.nodeServer("n0:5625", d, func(s *server) { s.accept = func(c *sconn) { c.Delay(rand.N(10 * time.Millisecond)) } })
+			var open, blocks atomic.Int64
+			opts := []Option{OnEvent(func(_ context.Context, e Event) {
+				if e.Kind == EventHold {
+					open.Add(-1)
+				} else if e.Kind == EventWait && e.Err == nil {
+					open.Add(1)
+				}
+			}), FastRelease()}[:1+round%2]
+			var inside [4]atomic.Bool
+			var wg sync.WaitGroup
+			for range 2 {
+				c := w.client("n0:5625", opts...)
+				for range 4 {
+					wg.Go(func() {
+						for w.ms() < 4000 {
+							var keys []string
+							mine := rand.Perm(len(inside))[:1+rand.N(3)]
+							for _, i := range mine {
+								keys = append(keys, fmt.Sprint(i))
+							}
+							_ = c.DoAll(bg, keys, func(context.Context, *Locks) error {
+								blocks.Add(1)
+								for _, i := range mine {
+									if inside[i].Swap(true) {
+										t.Errorf("two blocks have key %d", i)
+									}
+									defer inside[i].Store(false)
+								}
+								time.Sleep(rand.N(20 * time.Millisecond))
+								return nil
+							}, Wait([]time.Duration{-1, 0, 50 * time.Millisecond}[rand.N(3)]), Lease(time.Hour))
+							time.Sleep(rand.N(50 * time.Millisecond))
+						}
+					})
+				}
+			}
+			for w.ms() < 4000 {
+				if time.Sleep(rand.N(time.Second)); rand.N(5) == 0 {
+					s.last().BlackHole(true)
+				} else {
+					s.cut()
+				}
+			}
+			wg.Wait()
+			time.Sleep(20 * time.Second)
+			if held, waiting := d.left(); held != 0 || waiting != 0 || open.Load() != 0 || blocks.Load() == 0 || w.ms() > 60_000 {
+				t.Errorf("%d blocks in %d ms have left %d held, %d waiting, %d without their hold", blocks.Load(), w.ms(), held, waiting, open.Load())
 			}
 		})
 	}
