@@ -15,8 +15,8 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/client/examples/fencetest/servers"
-	"github.com/stile-lock/stile/server/stiletest"
 	"github.com/stile-lock/stile/client/fence/fencesql"
+	"github.com/stile-lock/stile/server/stiletest"
 )
 
 // One PostgreSQL runs for all tests.
