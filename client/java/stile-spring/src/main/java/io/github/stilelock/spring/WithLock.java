@@ -1,0 +1,68 @@
+package io.github.stilelock.spring;
+
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.Stile;
+import java.lang.annotation.Documented;
+import java.lang.annotation.ElementType;
+import java.lang.annotation.Retention;
+import java.lang.annotation.RetentionPolicy;
+import java.lang.annotation.Target;
+
+/**
+ * Runs a method of a bean under a lock, as {@link Stile#callLocked} does.
+ *
+ * <pre>
+ * &#64;WithLock(key = "'orders/' + #id", waitFor = "5s")
+ * &#64;Transactional
+ * public void ship(long id) {
+ *   orders.markShipped(id, CurrentLock.get().token());
+ * }
+ * </pre>
+ *
+ * <p>The lock is taken before the method's transaction begins, and released after its commit or
+ * rollback. A transaction that the <em>caller</em> has open ends after the release, so the first
+ * such call of a method logs a warning: move the annotation to where the transaction begins.
+ *
+ * <p>If the lock is lost, the thread is interrupted and the call throws {@link LeaseLostException},
+ * but the transaction may have committed: only the token keeps a late write out. An interrupt of
+ * the wait throws {@link InterruptedException} if the method declares it; otherwise it throws
+ * {@link java.util.concurrent.CancellationException} and the thread stays interrupted.
+ *
+ * <p>Annotated methods are reentrant: one that the thread calls with a key that it holds through
+ * this annotation shares that lock. As with {@code @Transactional}, <b>a call on {@code this}
+ * bypasses the annotation</b>.
+ *
+ * <p>The bean fails to start if the expression is malformed or names an unknown argument, if the
+ * method is private, static or final, or if it returns a future or a reactive type, whose work
+ * would outlast the lock. An {@code @Async} method may return a completed future: it takes the lock
+ * in its own thread.
+ *
+ * <p>All attributes may contain {@code ${placeholders}}. Without Boot's auto-configuration, as in a
+ * test slice, import {@link WithLockPostProcessor}.
+ */
+@Target(ElementType.METHOD)
+@Retention(RetentionPolicy.RUNTIME)
+@Documented
+public @interface WithLock {
+  /**
+   * Returns a SpEL expression for the key. It may use arguments ({@code #id}, or {@code #p0} for
+   * the first) and beans ({@code @tenants.current()}). The key is {@link Stile#keyOf} of the
+   * result, so any text is valid.
+   *
+   * <p>The result, and each value that {@code +} joins to a text, must be a text, number, boolean,
+   * UUID, enum constant or date. Null, and objects whose text may differ between machines, cause an
+   * {@link IllegalArgumentException}, and the method does not run. The arguments of methods that
+   * the expression calls are not checked.
+   */
+  String key();
+
+  /**
+   * Returns how long to wait before the call throws {@link NotGrantedException}, such as {@code
+   * "5s"}. {@code "0s"} tries once. The default is no limit.
+   */
+  String waitFor() default "";
+
+  /** Returns the lease, such as {@code "10s"}. It is renewed. The default is the servers'. */
+  String lease() default "";
+}

@@ -1,0 +1,121 @@
+package io.github.stilelock.spring;
+
+import static org.springframework.core.annotation.AnnotatedElementUtils.findMergedAnnotation;
+
+import io.github.stilelock.Stile;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.Proxy;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.aopalliance.intercept.MethodInvocation;
+import org.jspecify.annotations.Nullable;
+import org.springframework.aop.framework.AopProxyUtils;
+import org.springframework.aop.framework.autoproxy.AbstractBeanFactoryAwareAdvisingPostProcessor;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.aop.support.DefaultPointcutAdvisor;
+import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.BeanFactoryUtils;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.core.annotation.AnnotationUtils;
+import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+import org.springframework.util.function.SingletonSupplier;
+
+/**
+ * Applies {@link WithLock}, with the context's {@link Stile} bean. Boot registers it; other
+ * contexts {@code @Import} it.
+ */
+@SuppressWarnings("serial")
+public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisingPostProcessor {
+  private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
+  private final Map<Class<?>, Boolean> checked = new ConcurrentHashMap<>();
+  private ConfigurableListableBeanFactory beans;
+  private SingletonSupplier<Stile> client;
+
+  /** Creates the post-processor. */
+  public WithLockPostProcessor() {
+    // The advice goes before that of a transaction, whatever its order. @Async and @Scheduled are
+    // processed later, and so call the advice.
+    setBeforeExistingAdvisors(true);
+    setOrder(LOWEST_PRECEDENCE - 10);
+    setProxyTargetClass(true);
+    advisor =
+        new DefaultPointcutAdvisor(
+            new AnnotationMatchingPointcut(null, WithLock.class, true),
+            (MethodInterceptor) this::invoke);
+  }
+
+  @Override
+  public void setBeanFactory(BeanFactory factory) {
+    super.setBeanFactory(factory);
+    beans = (ConfigurableListableBeanFactory) factory;
+    client = SingletonSupplier.of(() -> beans.getBean(Stile.class));
+  }
+
+  @Override
+  public Object postProcessAfterInitialization(Object bean, String beanName) {
+    check(ClassUtils.getUserClass(AopProxyUtils.ultimateTargetClass(bean)));
+    if (Proxy.isProxyClass(bean.getClass())) {
+      for (Class<?> type : bean.getClass().getInterfaces()) {
+        check(type);
+      }
+    }
+    return super.postProcessAfterInitialization(bean, beanName);
+  }
+
+  private void check(Class<?> type) {
+    if (!checked.containsKey(type)
+        && !Proxy.isProxyClass(type)
+        && AnnotationUtils.isCandidateClass(type, WithLock.class)) {
+      for (Method method :
+          ReflectionUtils.getUniqueDeclaredMethods(type, ReflectionUtils.USER_DECLARED_METHODS)) {
+        WithLock settings = findMergedAnnotation(method, WithLock.class);
+        if (settings != null) {
+          check(type, method, LockedMethod.describe(method, settings));
+        }
+      }
+      checked.put(type, true);
+    }
+  }
+
+  private void check(Class<?> type, Method method, String name) {
+    int modifiers = method.getModifiers();
+    boolean visible =
+        (modifiers & (Modifier.PUBLIC | Modifier.PROTECTED)) != 0
+            || method.getDeclaringClass().getPackageName().equals(type.getPackageName());
+    Assert.state(
+        visible
+            && (modifiers & (Modifier.PRIVATE | Modifier.STATIC | Modifier.FINAL)) == 0
+            && !Modifier.isFinal(type.getModifiers()),
+        name
+            + ": a proxy cannot override the method: make it public and not static, and neither it"
+            + " nor its class final");
+    Assert.state(
+        BeanFactoryUtils.beanNamesForTypeIncludingAncestors(beans, Stile.class, true, false).length
+            > 0,
+        name + ": there is no Stile bean: define one, or remove stile.enabled=false");
+    locked(method);
+  }
+
+  private LockedMethod locked(Method method) {
+    return methods.computeIfAbsent(
+        method, it -> new LockedMethod(it, findMergedAnnotation(it, WithLock.class), beans));
+  }
+
+  private @Nullable Object invoke(MethodInvocation call) throws Throwable {
+    Method method = call.getMethod();
+    if (call.getThis() != null) {
+      Class<?> type = AopProxyUtils.ultimateTargetClass(call.getThis());
+      Method specific = AopUtils.getMostSpecificMethod(method, type);
+      // A repository has the annotation on an interface that its target does not implement.
+      if (!Proxy.isProxyClass(type) && findMergedAnnotation(specific, WithLock.class) != null) {
+        method = specific;
+      }
+    }
+    return locked(method).call(client.obtain(), call);
+  }
+}

@@ -1,0 +1,32 @@
+package io.github.stilelock.spring;
+
+import java.util.List;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.logging.Handler;
+import java.util.logging.LogRecord;
+import java.util.logging.Logger;
+
+/** Collects what the annotation logs. */
+final class Warnings extends Handler implements AutoCloseable {
+  final List<String> lines = new CopyOnWriteArrayList<>();
+  private final Logger logger = Logger.getLogger("io.github.stilelock");
+
+  Warnings() {
+    logger.addHandler(this);
+  }
+
+  @Override
+  public void publish(LogRecord record) {
+    if (record.getMessage().startsWith("@WithLock")) {
+      lines.add(record.getMessage());
+    }
+  }
+
+  @Override
+  public void flush() {}
+
+  @Override
+  public void close() {
+    logger.removeHandler(this);
+  }
+}

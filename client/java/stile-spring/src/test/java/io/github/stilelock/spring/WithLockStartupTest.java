@@ -1,0 +1,206 @@
+package io.github.stilelock.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.github.stilelock.Stile;
+import io.github.stilelock.testing.StileTest;
+import io.github.stilelock.testing.TestServer;
+import java.lang.reflect.Method;
+import java.time.LocalDate;
+import java.util.List;
+import java.util.concurrent.CompletableFuture;
+import java.util.function.Function;
+import org.aopalliance.intercept.MethodInterceptor;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeAll;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.beans.factory.support.DefaultListableBeanFactory;
+import org.springframework.boot.autoconfigure.AutoConfigurations;
+import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import reactor.core.publisher.Mono;
+
+@StileTest
+class WithLockStartupTest {
+  @AutoClose private static Stile client;
+
+  private final ApplicationContextRunner runner =
+      new ApplicationContextRunner()
+          .withUserConfiguration(WithLockPostProcessor.class)
+          .withInitializer(context -> context.getBeanFactory().registerSingleton("stile", client));
+
+  @BeforeAll
+  static void connect(TestServer server) {
+    client = Stile.connect(server.addresses());
+  }
+
+  static class Configurable {
+    @WithLock(key = "${key:#day}", waitFor = "${wait:}", lease = "${lease:}")
+    String run(LocalDate day, List<Integer> ids) {
+      return CurrentLock.get().key();
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '"',
+      textBlock =
+          """
+          'day/' + #day                             | day/2026-01-02
+          (#p0.year + '/' + #a1[0])                 | 2026/3
+          (#ids.?[#this > 3].![intValue()].get(0))  | 4
+          T(String).format('%02d', #ids[0])         | 03
+          (#ids.empty ? 'no' : 'n' + (#ids[0] + 2)) | n5
+          'closed/' + @stile.isClosed()             | closed/false
+          """)
+  void expressionsMakeKeys(String expression, String key) {
+    runner
+        .withPropertyValues("key=" + expression)
+        .withBean(Configurable.class)
+        .run(
+            context ->
+                assertThat(
+                        context
+                            .getBean(Configurable.class)
+                            .run(LocalDate.of(2026, 1, 2), List.of(3, 4)))
+                    .isEqualTo(key));
+  }
+
+  @ParameterizedTest
+  @CsvSource(
+      delimiter = '|',
+      quoteCharacter = '"',
+      textBlock =
+          """
+          key='day/' + #dya   | #dya is not an argument
+          key=#p2             | #p2 is not an argument
+          key=day/{day}       | quote a text
+          key='day/' +        | EL1042E
+          key=${absent}       | absent
+          wait=5              | write 5s
+          wait=soon           | soon
+          lease=0s            | lease
+          """)
+  void wrongSettingsStopTheStart(String property, String reason) {
+    runner
+        .withPropertyValues(property)
+        .withBean(Configurable.class)
+        .run(
+            context ->
+                assertThat(context)
+                    .getFailure()
+                    .hasMessageContainingAll("Configurable.run", reason));
+  }
+
+  @Test
+  void missingParameterNamesAreExplained() throws Exception {
+    Method withoutNames = String.class.getMethod("concat", String.class);
+    var beans = new DefaultListableBeanFactory();
+    assertThatThrownBy(() -> new KeyExpression("#str", withoutNames, beans))
+        .hasMessageContaining("compile with -parameters");
+    assertThat(new KeyExpression("#p0", withoutNames, beans).evaluate(new Object[] {"door"}))
+        .isEqualTo("door");
+  }
+
+  static class PrivateMethod {
+    @WithLock(key = "'k'")
+    private void run() {}
+  }
+
+  static class StaticMethod {
+    @WithLock(key = "'k'")
+    public static void run() {}
+  }
+
+  static class FinalMethod {
+    @WithLock(key = "'k'")
+    public final void run() {}
+  }
+
+  static final class FinalClass {
+    @WithLock(key = "'k'")
+    public void run() {}
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      classes = {PrivateMethod.class, StaticMethod.class, FinalMethod.class, FinalClass.class})
+  void methodThatNoProxyReachesStopsTheStart(Class<?> type) {
+    runner
+        .withBean(type)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("cannot override"));
+  }
+
+  static class ReturnsFuture {
+    @WithLock(key = "'k'")
+    public CompletableFuture<String> run() {
+      return new CompletableFuture<>();
+    }
+  }
+
+  static class ReturnsMono {
+    @WithLock(key = "'k'")
+    public Mono<String> run() {
+      return Mono.never();
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(classes = {ReturnsFuture.class, ReturnsMono.class})
+  void workThatOutlastsTheMethodStopsTheStart(Class<?> type) {
+    runner
+        .withBean(type)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("before its work"));
+  }
+
+  @Test
+  void disabledClientStopsTheStart() {
+    new ApplicationContextRunner()
+        .withConfiguration(
+            AutoConfigurations.of(StileAutoConfiguration.class, WithLockAutoConfiguration.class))
+        .withPropertyValues("stile.enabled=false")
+        .withBean(Configurable.class)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("no Stile bean"));
+  }
+
+  interface Orders {
+    @WithLock(key = "'orders/' + #p0")
+    String ship(long id);
+  }
+
+  static class DefaultOrders implements Orders, Function<String, String> {
+    @Override
+    public String ship(long id) {
+      return CurrentLock.get().key();
+    }
+
+    @Override
+    @WithLock(key = "#name")
+    public String apply(String name) {
+      return CurrentLock.get().key();
+    }
+  }
+
+  @Test
+  void annotationIsFoundOnInterfacesAndBehindBridges() {
+    MethodInterceptor repository = call -> CurrentLock.get().key();
+    runner
+        .withBean("plain", DefaultOrders.class)
+        .withBean(
+            "jdk", Orders.class, () -> (Orders) new ProxyFactory(new DefaultOrders()).getProxy())
+        .withBean("repository", Orders.class, () -> ProxyFactory.getProxy(Orders.class, repository))
+        .run(
+            context -> {
+              assertThat(context.getBeansOfType(Orders.class).values())
+                  .hasSize(3)
+                  .allSatisfy(orders -> assertThat(orders.ship(7)).isEqualTo("orders/7"));
+              Function<String, String> bridged = context.getBean("plain", DefaultOrders.class);
+              assertThat(bridged.apply("door")).isEqualTo("door");
+            });
+  }
+}

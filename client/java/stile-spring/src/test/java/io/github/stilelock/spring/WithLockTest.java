@@ -1,0 +1,236 @@
+package io.github.stilelock.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatThrownBy;
+
+import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.Stile;
+import io.github.stilelock.StileLock;
+import io.github.stilelock.testing.StileTest;
+import io.github.stilelock.testing.TestServer;
+import java.io.IOException;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.Collections;
+import java.util.List;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.Executors;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.AutoClose;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Test;
+import org.springframework.beans.factory.annotation.Autowired;
+import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
+import org.springframework.boot.test.context.SpringBootTest;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
+import org.springframework.core.Ordered;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.scheduling.annotation.Async;
+import org.springframework.scheduling.annotation.EnableAsync;
+import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.annotation.EnableTransactionManagement;
+import org.springframework.transaction.annotation.Transactional;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.transaction.support.TransactionTemplate;
+
+@StileTest
+@SpringBootTest(properties = {"shop.lease=5m", "stile.retry-for=60s"})
+class WithLockTest {
+  private static final DataSource DATABASE =
+      new DriverManagerDataSource("jdbc:h2:mem:shop;DB_CLOSE_DELAY=-1");
+  private static final JdbcTemplate SQL = new JdbcTemplate(DATABASE);
+
+  @Configuration
+  @EnableAutoConfiguration
+  @EnableAsync
+  @EnableTransactionManagement(order = Ordered.HIGHEST_PRECEDENCE)
+  @Import(Shop.class)
+  static class Application {
+    @Bean
+    PlatformTransactionManager transactions() {
+      return new DataSourceTransactionManager(DATABASE);
+    }
+  }
+
+  static class Shop {
+    @WithLock(key = "'orders/' + #id", lease = "${shop.lease}")
+    @Transactional(rollbackFor = Exception.class)
+    public <T> T inTransaction(Object id, Callable<T> work) throws Exception {
+      return work.call();
+    }
+
+    @WithLock(key = "#p0", waitFor = "1s")
+    public StileLock briefly(Object key) {
+      return CurrentLock.get();
+    }
+
+    @Async
+    @WithLock(key = "'report'")
+    public CompletableFuture<Boolean> report() {
+      return CompletableFuture.completedFuture(CurrentLock.get().isHeld());
+    }
+  }
+
+  @Autowired Shop shop;
+  @Autowired Stile client;
+  @Autowired TestServer server;
+  @AutoClose Warnings warnings;
+
+  @BeforeEach
+  void prepare() {
+    warnings = new Warnings(); // Not earlier: Boot's start resets the logging.
+    SQL.execute("DROP TABLE IF EXISTS stock; CREATE TABLE stock AS SELECT 0 AS sold");
+  }
+
+  private static int sold() {
+    return SQL.queryForObject("SELECT sold FROM stock", int.class);
+  }
+
+  private static int sell() {
+    return SQL.update("UPDATE stock SET sold = ?", sold() + 1);
+  }
+
+  /** Notes what the server and another connection see when the transaction has ended. */
+  private void sellAndWatchTheEnd(List<String> seen) {
+    sell();
+    TransactionSynchronizationManager.registerSynchronization(
+        new TransactionSynchronization() {
+          @Override
+          public void afterCompletion(int status) {
+            seen.add(status == STATUS_COMMITTED ? "committed" : "rolled back");
+            seen.add("sold " + CompletableFuture.supplyAsync(WithLockTest::sold).join());
+            seen.add("held " + server.isHeld("orders/7"));
+          }
+        });
+  }
+
+  @Test
+  void releaseFollowsTheCommit() throws Exception {
+    var seen = new ArrayList<String>();
+    shop.inTransaction(7, Executors.callable(() -> sellAndWatchTheEnd(seen)));
+    assertThat(seen).containsExactly("committed", "sold 1", "held true");
+    client.acquire("orders/7", Duration.ofMinutes(1)).release();
+    assertThat(warnings.lines).isEmpty();
+  }
+
+  @Test
+  void releaseFollowsTheRollback() throws Exception {
+    var seen = new ArrayList<String>();
+    var failure = new IOException("out of stock");
+    Callable<Void> work =
+        () -> {
+          sellAndWatchTheEnd(seen);
+          throw failure;
+        };
+    assertThatThrownBy(() -> shop.inTransaction(7, work)).isSameAs(failure);
+    assertThat(seen).containsExactly("rolled back", "sold 0", "held true");
+    client.acquire("orders/7", Duration.ofMinutes(1)).release();
+  }
+
+  @Test
+  void noUpdateIsLost() throws Exception {
+    Callable<Integer> sale = () -> shop.inTransaction(7, WithLockTest::sell);
+    var threads = Executors.newFixedThreadPool(8);
+    threads.invokeAll(Collections.nCopies(80, sale));
+    threads.shutdown();
+    assertThat(sold()).isEqualTo(80);
+  }
+
+  @Test
+  void methodSeesItsLockAndMayReenter() throws Exception {
+    shop.inTransaction(
+        "a b\n",
+        () -> {
+          StileLock lock = CurrentLock.get();
+          assertThat(lock.key()).isEqualTo("orders/a%20b%0A");
+          assertThat(lock.token()).isEqualTo(client.holder(lock.key()).orElseThrow().token());
+          assertThat(lock.lease()).isGreaterThan(Duration.ofMinutes(4));
+          assertThat(shop.briefly("orders/a b\n")).isSameAs(lock);
+          assertThat(warnings.lines).isEmpty();
+          assertThat(shop.inTransaction(8, CurrentLock::get).key()).isEqualTo("orders/8");
+          assertThat(CurrentLock.get()).isSameAs(lock);
+          return assertThat(lock.isHeld()).isTrue();
+        });
+    assertThatThrownBy(CurrentLock::get).hasMessageContaining("not on `this`");
+  }
+
+  @Test
+  void waitEndsAtItsLimitOrAnInterrupt() throws Exception {
+    StileLock blocker = client.acquire("door");
+    assertThatThrownBy(() -> shop.briefly("door")).isInstanceOf(NotGrantedException.class);
+    blocker.release();
+    Thread.currentThread().interrupt();
+    assertThatThrownBy(() -> shop.briefly("door")).isInstanceOf(CancellationException.class);
+    assertThatThrownBy(() -> shop.inTransaction(7, () -> 0))
+        .isInstanceOf(InterruptedException.class);
+  }
+
+  @Test
+  void lossInterruptsTheMethodAndRollsBack() {
+    Callable<Void> work =
+        () -> {
+          sell();
+          server.breakLock("orders/7");
+          CurrentLock.get().keepAsync(Duration.ofMinutes(1));
+          Thread.sleep(100_000);
+          return null;
+        };
+    assertThatThrownBy(() -> shop.inTransaction(7, work)).isInstanceOf(LeaseLostException.class);
+    assertThat(sold()).isZero();
+  }
+
+  @Test
+  void valuesThatMakeNoKeyAreRefused() {
+    assertThatThrownBy(() -> shop.inTransaction(null, WithLockTest::sell))
+        .isInstanceOf(IllegalArgumentException.class)
+        .hasMessageContainingAll("Shop.inTransaction", "'orders/' + #id", "is null");
+    for (Object id : List.of(new Object(), new byte[1], List.of(1))) {
+      assertThatThrownBy(() -> shop.inTransaction(id, WithLockTest::sell))
+          .hasMessageContaining("may differ between machines");
+    }
+    assertThatThrownBy(() -> shop.briefly(null)).hasMessageContaining("is null");
+    assertThatThrownBy(() -> shop.briefly("")).hasMessageContaining("is empty");
+    assertThat(sold()).isZero();
+  }
+
+  @Test
+  void argumentsStayText() throws Exception {
+    assertThat(shop.inTransaction("${shop.lease}#{1+1}", CurrentLock::get).key())
+        .isEqualTo("orders/${shop.lease}#{1+1}");
+  }
+
+  @Test
+  void asyncMethodLocksInItsOwnThread() {
+    assertThat(shop.report().join()).isTrue();
+  }
+
+  @Test
+  void unfinishedResultIsReported() throws Exception {
+    shop.inTransaction(7, CompletableFuture::new);
+    assertThat(warnings.lines).singleElement().asString().contains("unfinished work");
+  }
+
+  @Test
+  void openTransactionIsReportedOnce(@Autowired PlatformTransactionManager transactions) {
+    Runnable twice =
+        () -> {
+          for (int i = 0; i < 2; i++) {
+            assertThat(shop.report().join()).isTrue();
+            assertThat(shop.briefly("gate").key()).isEqualTo("gate");
+          }
+        };
+    new TransactionTemplate(transactions).executeWithoutResult(status -> twice.run());
+    assertThat(warnings.lines)
+        .singleElement()
+        .asString()
+        .contains("Shop.briefly", "open transaction");
+  }
+}
