@@ -3,6 +3,7 @@ package io.github.stilelock.spring;
 import io.github.stilelock.LockOptions;
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileBuilder;
+import io.micrometer.core.instrument.MeterRegistry;
 import java.io.File;
 import java.time.Duration;
 import java.util.List;
@@ -23,6 +24,7 @@ import org.springframework.boot.ssl.SslBundles;
 import org.springframework.context.ApplicationListener;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
+import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Primary;
 import org.springframework.context.event.ContextClosedEvent;
 import org.springframework.core.env.Environment;
@@ -32,23 +34,33 @@ import org.springframework.util.Assert;
 
 /**
  * Provides a {@link Stile} client from the {@link StileProperties}, and a {@link StileLockRegistry}
- * and a {@link CompatibleLockRegistry} if Spring Integration is present. The application's own
- * beans replace them, and {@code stile.enabled=false} leaves them out.
+ * and a {@link CompatibleLockRegistry} if Spring Integration is present. With Micrometer it adds
+ * {@link StileMetrics}, and with Actuator a health indicator. The application's own beans replace
+ * them, and {@code stile.enabled=false} leaves them out.
  */
 @AutoConfiguration
 @ConditionalOnProperty(name = "stile.enabled", matchIfMissing = true)
 @EnableConfigurationProperties(StileProperties.class)
+@Import(HealthConfiguration.class)
 public final class StileAutoConfiguration {
   @Bean
   @ConditionalOnMissingBean
   Stile stile(
-      StileProperties properties, ObjectProvider<SslBundles> sslBundles, Environment environment) {
+      StileProperties properties,
+      ObjectProvider<SslBundles> sslBundles,
+      Environment environment,
+      ObjectProvider<StileEventListener> listeners) {
     checkUnit(environment, "stile.connect-timeout");
     // A default of localhost would give each machine locks of its own.
     Assert.state(
-        !properties.addresses().isEmpty(), "set stile.addresses to host:port of each lock server");
+        !properties.addresses().isEmpty(), "set stile.addresses to the host of each lock server");
     StileBuilder builder =
         Stile.builder(String.join(",", properties.addresses())).onlyListed(properties.onlyListed());
+    builder.fastRelease(properties.fastRelease());
+    listeners
+        .orderedStream()
+        .reduce(StileAutoConfiguration::both)
+        .ifPresent(all -> builder.onEvent(all::onEvent));
     Optional.ofNullable(properties.name()).ifPresent(builder::name);
     Optional.ofNullable(properties.secret()).ifPresent(builder::secret);
     Optional.ofNullable(properties.secretFile()).map(File::toPath).ifPresent(builder::secretFile);
@@ -60,6 +72,16 @@ public final class StileAutoConfiguration {
       builder.tls();
     }
     return builder.connect();
+  }
+
+  private static StileEventListener both(StileEventListener first, StileEventListener second) {
+    return event -> {
+      try {
+        first.onEvent(event);
+      } finally {
+        second.onEvent(event);
+      }
+    };
   }
 
   private static Supplier<SSLContext> reloading(SslBundles bundles, String name) {
@@ -89,6 +111,16 @@ public final class StileAutoConfiguration {
         }
       }
     };
+  }
+
+  @Configuration(proxyBeanMethods = false)
+  @ConditionalOnClass(MeterRegistry.class)
+  static class MetricsConfiguration {
+    @Bean
+    @ConditionalOnMissingBean
+    StileMetrics stileMetrics() {
+      return new StileMetrics();
+    }
   }
 
   @Configuration(proxyBeanMethods = false)

@@ -11,7 +11,7 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
 /**
  * The properties under {@code stile}. An unknown one is an error.
  *
- * @param addresses Host and port of each server. Required.
+ * @param addresses Host of each server, with a port unless it is 5625. Required.
  * @param name Name of this client in the servers' logs.
  * @param secret Secret that the servers ask for.
  * @param secretFile File with the secret, which is read for each new connection.
@@ -22,6 +22,7 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
  * @param registry Settings of the LockRegistry.
  * @param connectTimeout How long TCP, TLS and the hello may take at one IP address.
  * @param enabled Whether to provide the client and the registries.
+ * @param fastRelease Whether the end of a block does not wait for the answer to its release.
  */
 @ConfigurationProperties(prefix = "stile", ignoreUnknownFields = false)
 public record StileProperties(
@@ -35,13 +36,42 @@ public record StileProperties(
     boolean onlyListed,
     @DefaultValue Registry registry,
     @Nullable Duration connectTimeout,
-    @DefaultValue("true") boolean enabled) {
+    @DefaultValue("true") boolean enabled,
+    boolean fastRelease) {
   /** Checks the properties. */
   @ConstructorBinding
   public StileProperties {
     if (secret != null && secretFile != null) {
       throw new IllegalArgumentException("set only one of stile.secret and stile.secret-file");
     }
+  }
+
+  /** Creates properties without fast release. */
+  public StileProperties(
+      List<String> addresses,
+      @Nullable String name,
+      @Nullable String secret,
+      @Nullable File secretFile,
+      boolean tls,
+      @Nullable String sslBundle,
+      @Nullable Duration retryFor,
+      boolean onlyListed,
+      Registry registry,
+      @Nullable Duration connectTimeout,
+      boolean enabled) {
+    this(
+        addresses,
+        name,
+        secret,
+        secretFile,
+        tls,
+        sslBundle,
+        retryFor,
+        onlyListed,
+        registry,
+        connectTimeout,
+        enabled,
+        false);
   }
 
   /** Creates enabled properties with the default connect timeout. */

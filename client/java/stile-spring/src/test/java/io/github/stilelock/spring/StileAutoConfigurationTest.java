@@ -1,6 +1,7 @@
 package io.github.stilelock.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.assertThatCode;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
 
 import io.github.stilelock.ClientClosedException;
@@ -63,6 +64,20 @@ class StileAutoConfigurationTest {
       assertThat(lock.lease()).isGreaterThan(Duration.ofMinutes(4));
     }
     assertThatThrownBy(() -> client.acquire("door")).isInstanceOf(ClientClosedException.class);
+  }
+
+  @Test
+  void fastReleaseDoesNotWaitForTheAnswer() {
+    try (var node = new TestServer()) {
+      unconfigured
+          .withPropertyValues("stile.addresses=" + node.addresses(), "stile.fast-release=true")
+          .run(
+              context -> {
+                StileLock lock = context.getBean(Stile.class).acquire("door");
+                node.breakLock("door");
+                assertThatCode(lock::close).doesNotThrowAnyException();
+              });
+    }
   }
 
   @Test

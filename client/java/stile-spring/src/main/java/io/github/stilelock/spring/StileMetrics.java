@@ -1,0 +1,68 @@
+package io.github.stilelock.spring;
+
+import io.github.stilelock.NotGrantedException;
+import io.github.stilelock.StileEvent;
+import io.micrometer.core.instrument.Counter;
+import io.micrometer.core.instrument.MeterRegistry;
+import io.micrometer.core.instrument.Timer;
+import io.micrometer.core.instrument.binder.MeterBinder;
+import io.micrometer.core.instrument.composite.CompositeMeterRegistry;
+
+/**
+ * Records a client's events with Micrometer: the timers {@code stile.wait.duration} (with the tag
+ * {@code outcome}: {@code granted}, {@code not_granted} or {@code error}) and {@code
+ * stile.hold.duration}, and the counters {@code stile.losses} and {@code stile.reconnects}.
+ *
+ * <p>Boot provides this bean, and Actuator binds it. For a client of your own, call {@code
+ * builder.onEvent(metrics::onEvent)}.
+ */
+public final class StileMetrics implements MeterBinder, StileEventListener {
+  /** The client starts before any registry is bound, and there may be several. */
+  private final CompositeMeterRegistry registries = new CompositeMeterRegistry();
+
+  private final Timer granted = waits("granted");
+  private final Timer notGranted = waits("not_granted");
+  private final Timer failed = waits("error");
+  private final Timer holds =
+      Timer.builder("stile.hold.duration")
+          .description("Time from a grant to the end of the lock")
+          .register(registries);
+  private final Counter losses =
+      Counter.builder("stile.losses").description("Locks that were lost").register(registries);
+  private final Counter reconnects =
+      Counter.builder("stile.reconnects")
+          .description("Lost connections that came back")
+          .register(registries);
+
+  /** Creates meters that record nothing until they are bound. */
+  public StileMetrics() {}
+
+  private Timer waits(String outcome) {
+    return Timer.builder("stile.wait.duration")
+        .description("Duration of a call for a lock")
+        .tag("outcome", outcome)
+        .register(registries);
+  }
+
+  @Override
+  public void bindTo(MeterRegistry registry) {
+    registries.add(registry);
+  }
+
+  @Override
+  public void onEvent(StileEvent event) {
+    switch (event.kind()) {
+      case WAIT -> waitsEndingIn(event).record(event.duration());
+      case HOLD -> holds.record(event.duration());
+      case LOSS -> losses.increment();
+      case RECONNECT -> reconnects.increment();
+    }
+  }
+
+  private Timer waitsEndingIn(StileEvent event) {
+    if (event.error() == null) {
+      return granted;
+    }
+    return event.error() instanceof NotGrantedException ? notGranted : failed;
+  }
+}
