@@ -43,11 +43,12 @@ class InstallIT {
         "settings.xml",
         resource("settings.xml")
             .formatted(Path.of(System.getProperty("maven.repository")).toUri()));
-    write("pom.xml", resource("empty-pom.xml").formatted(firstInReadme("xml")));
+    String client = firstInReadme("xml").strip().lines().findFirst().orElseThrow();
+    write("pom.xml", resource("empty-pom.xml").formatted(client));
     write("src/main/java/module-info.java", "module app { requires io.github.stilelock; }");
     write(
-        "src/main/java/app/Hello.java",
-        "package app;" + firstInReadme("java").replace("127.0.0.1:5625", node.addresses()));
+        "src/main/java/app/First.java",
+        "package app;" + firstInReadme("java"));
 
     String compile =
         "org.apache.maven.plugins:maven-compiler-plugin:%s:compile"
@@ -59,7 +60,7 @@ class InstallIT {
         "--global-settings=settings.xml",
         compile);
 
-    assertThat(run(JAVA, "-p", "target/classes" + File.pathSeparator + JAR, "-m", "app/app.Hello"))
+    assertThat(run(JAVA, "-p", "target/classes" + File.pathSeparator + JAR, "-m", "app/app.First"))
         .containsPattern("token \\d+");
   }
 
@@ -109,6 +110,8 @@ class InstallIT {
   private Process start(String... command) throws IOException {
     var builder = new ProcessBuilder(command).directory(project.toFile()).redirectErrorStream(true);
     builder.environment().put("MAVEN_OPTS", QUICK_START);
+    builder.environment().keySet().removeIf(name -> name.startsWith("STILE_"));
+    builder.environment().put("STILE_ADDRS", node.addresses());
     Process process = builder.start();
     processes.add(process);
     return process;
