@@ -1,88 +1,159 @@
-"""Measures pairs of acquire and release with this client and with redis-py's Lock. Each caller has its own key.
+"""The speed program of Python: this client, redis-py's Lock, and PostgreSQL's advisory locks through psycopg.
 
-    python speed.py 127.0.0.1:5625 127.0.0.1:6379
-
-It prints one JSON object per line, for client/tables.py.
+`make bench-peers` runs it. docs/internals/benchmarks.md describes its input and output.
 """
 
 import asyncio
-import json
-import statistics
+import functools
+import multiprocessing
+import os
+import platform
 import sys
 import threading
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
+from multiprocessing.connection import Connection
 
+import psycopg
 import redis
 import redis.asyncio
 
 import stile_lock as stile
 
-SECONDS = 0.5
+LEASE = 30
+HOLD = 20e-6  # of the hot key: in an empty block two holders would hardly meet
 
-Spans = list[tuple[float, float]]  # the start and the end of each pair
+FORK = multiprocessing.get_context("fork")
+HOLDER = FORK.RawValue("i")  # the process that entered the hot key's block last
+
+Blocks = Callable[[str], AbstractContextManager[object]]
 
 
-def with_threads(callers: int, lock: Callable[[str], AbstractContextManager[object]]) -> Spans:
-    spans: Spans = []
-    ends: list[float] = []
-    ready = threading.Barrier(callers, lambda: ends.append(time.perf_counter() + SECONDS), timeout=30)
+class AdvisoryLock:
+    def __init__(self, cursor: psycopg.Cursor, key: str) -> None:
+        self.cursor, self.key = cursor, key
 
-    def call(key: str) -> None:
-        with lock(key):
-            pass  # the first pair connects
+    def __enter__(self) -> None:
+        self.cursor.execute("select pg_advisory_lock(hashtext(%s))", [self.key], prepare=True)
+
+    def __exit__(self, *_: object) -> None:
+        self.cursor.execute("select pg_advisory_unlock(hashtext(%s))", [self.key], prepare=True)
+
+
+@functools.cache
+def blocks(library: str, address: str) -> Blocks:
+    if library == "redis":
+        theirs = redis.from_url(f"redis://{address}")
+        return lambda key: theirs.lock(key, timeout=LEASE)
+    if library == "postgres":
+        cursor = psycopg.connect(f"postgres://postgres@{address}/postgres?sslmode=disable", autocommit=True).cursor()
+        return lambda key: AdvisoryLock(cursor, key)
+    ours = stile.Client(address, fast_release=library == "stile-fast")
+    return lambda key: ours.lock(key, lease=LEASE)
+
+
+@functools.cache
+def async_blocks(library: str, address: str) -> Callable[[str], AbstractAsyncContextManager[object]]:
+    if library == "redis":
+        theirs = redis.asyncio.from_url(f"redis://{address}")
+        return lambda key: theirs.lock(key, timeout=LEASE)
+    ours = stile.AsyncClient(address, fast_release=library == "stile-fast")
+    return lambda key: ours.lock(key, lease=LEASE)
+
+
+def with_threads(lock: Blocks, callers: int, seconds: float) -> float:
+    starts: list[float] = []
+    ready = threading.Barrier(callers, lambda: starts.append(time.monotonic()), timeout=30)
+
+    def call(key: str) -> int:
         ready.wait()
-        while (start := time.perf_counter()) < ends[0]:
+        count, end = 0, starts[0] + seconds
+        while count == 0 or time.monotonic() < end:
             with lock(key):
-                pass
-            spans.append((start, time.perf_counter()))
+                count += 1
+        return count
 
     with ThreadPoolExecutor(callers) as pool:
-        list(pool.map(call, (f"speed/{i}" for i in range(callers))))
-    return spans
+        return sum(pool.map(call, (f"speed/{i}" for i in range(callers)))) / (time.monotonic() - starts[0])
 
 
-async def with_tasks(callers: int, lock: Callable[[str], AbstractAsyncContextManager[object]]) -> Spans:
-    spans: Spans = []
-    ready = asyncio.Barrier(callers)
+async def with_tasks(library: str, address: str, callers: int, seconds: float) -> float:
+    lock, start = async_blocks(library, address), time.monotonic()
 
-    async def call(key: str) -> None:
-        async with lock(key):
-            pass
-        await ready.wait()
-        end = time.perf_counter() + SECONDS
-        while (start := time.perf_counter()) < end:
+    async def call(key: str) -> int:
+        count, end = 0, start + seconds
+        while count == 0 or time.monotonic() < end:
             async with lock(key):
+                count += 1
+        return count
+
+    return sum(await asyncio.gather(*(call(f"speed/{i}") for i in range(callers)))) / (time.monotonic() - start)
+
+
+def contend(library: str, address: str, end: float) -> tuple[int, float]:
+    """Returns the number of grants of the hot key, and the longest wait."""
+    lock, me = blocks(library, address), os.getpid()
+    count, worst = 0, 0.0
+    while (asked := time.monotonic()) < end or count == 0:
+        with lock("speed/hot"):
+            HOLDER.value, granted = me, time.monotonic()
+            while time.monotonic() < granted + HOLD:
                 pass
-            spans.append((start, time.perf_counter()))
-
-    await asyncio.gather(*(call(f"speed/{i}") for i in range(callers)))
-    return spans
-
-
-def report(style: str, name: str, callers: int, spans: Spans) -> None:
-    rate = len(spans) / (spans[-1][1] - min(spans)[0])
-    median = statistics.median(end - start for start, end in spans) * 1000
-    line = {"style": style, "with": name, "callers": callers, "pairs_per_s": rate, "median_ms": median}
-    sys.stdout.write(json.dumps(line) + "\n")
+            if HOLDER.value != me:
+                sys.exit("two callers held the key at the same time")
+        count, worst = count + 1, max(worst, granted - asked)
+    return count, worst
 
 
-def measure_threads(address: str, url: str) -> None:
-    with stile.Client(address) as ours, redis.from_url(url) as theirs:
-        for n in (1, 64):
-            report("threads", "stile-lock", n, with_threads(n, lambda key: ours.lock(key, lease=30)))
-            report("threads", "redis-py", n, with_threads(n, lambda key: theirs.lock(key, timeout=30)))
+# The callers of the hot key stand for several machines, so each is a process. They stay connected between turns.
+contenders: list[Connection] = []
 
 
-async def measure_tasks(address: str, url: str) -> None:
-    async with stile.AsyncClient(address) as ours, redis.asyncio.from_url(url) as theirs:
-        for n in (1, 64):
-            report("asyncio", "stile-lock", n, await with_tasks(n, lambda key: ours.lock(key, lease=30)))
-            report("asyncio", "redis-py", n, await with_tasks(n, lambda key: theirs.lock(key, timeout=30)))
+def serve_contender(pipe: Connection) -> None:
+    for parents in contenders:
+        parents.close()  # so that the pipes end with the parent
+    while True:
+        try:
+            turn = pipe.recv()
+        except EOFError:
+            return
+        pipe.send(contend(*turn))
+
+
+def with_processes(library: str, address: str, callers: int, seconds: float) -> tuple[float, float]:
+    while len(contenders) < callers:
+        ours, theirs = FORK.Pipe()
+        contenders.append(ours)
+        FORK.Process(target=serve_contender, args=[theirs], daemon=True).start()
+        theirs.close()
+    start = time.monotonic()
+    for pipe in contenders[:callers]:
+        pipe.send((library, address, start + seconds))
+    counts, waits = zip(*(pipe.recv() for pipe in contenders[:callers]), strict=True)
+    return sum(counts) / (time.monotonic() - start), max(waits)
+
+
+def answer(line: str) -> None:
+    sys.stdout.write(line + "\n")
+    sys.stdout.flush()
+
+
+def main() -> None:
+    answer(f"Python {platform.python_version()}, redis-py {redis.__version__}, psycopg {psycopg.__version__}")
+    with asyncio.Runner() as loop:
+        for line in sys.stdin:
+            style, library, address, count, ms = line.split()
+            callers, seconds, worst = int(count), int(ms) / 1000, 0.0
+            if style == "hot":
+                rate, worst = with_processes(library, address, callers, seconds)
+            elif style == "tasks":
+                rate = loop.run(with_tasks(library, address, callers, seconds))
+            else:
+                rate = with_threads(blocks(library, address), callers, seconds)
+            answer(f"{rate} {worst * 1000}")
 
 
 if __name__ == "__main__":
-    measure_threads(sys.argv[1], f"redis://{sys.argv[2]}")
-    asyncio.run(measure_tasks(sys.argv[1], f"redis://{sys.argv[2]}"))
+    main()
