@@ -1,18 +1,15 @@
-//! Measures pairs of acquire and release: this client, and the `redis` crate with the usual script.
+//! The speed program of Rust: this client, and the `redis` crate with the usual script.
 //!
-//!     speed 127.0.0.1:5625 127.0.0.1:6379
-//!
-//! Each caller is a task with a key of its own, on Tokio's default runtime. Each line of the output
-//! is a JSON object for `client/tables.py`.
+//! `make bench-peers` runs it. `docs/internals/benchmarks.md` describes its input and output.
 
+use std::collections::HashMap;
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-use redis::Script;
 use redis::aio::MultiplexedConnection;
-use tokio::task::JoinSet;
+use redis::{Cmd, Script};
+use tokio::runtime::Runtime;
 
-const DURATION: Duration = Duration::from_secs(2);
 const LEASE: Duration = Duration::from_secs(30);
 
 static UNLOCK: LazyLock<Script> = LazyLock::new(|| {
@@ -21,68 +18,136 @@ static UNLOCK: LazyLock<Script> = LazyLock::new(|| {
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>>;
 
+fn set(key: &str, owner: u64) -> Cmd {
+    let mut set = redis::cmd("SET");
+    set.arg(key).arg(owner).arg("NX").arg("EX").arg(LEASE.as_secs());
+    set
+}
+
+/// What tasks share, on Tokio's default runtime.
 #[derive(Clone)]
-enum Locks {
+enum Shared {
     Stile(stile_lock::Client),
     Redis(MultiplexedConnection),
 }
 
-impl Locks {
-    async fn pair(&mut self, key: &str, owner: usize) -> Result<()> {
-        match self {
-            Self::Stile(client) => client.acquire(key).lease(LEASE).await?.release().await?,
-            Self::Redis(conn) => {
-                let mut set = redis::cmd("SET");
-                set.arg(key).arg(owner).arg("NX").arg("EX").arg(LEASE.as_secs());
-                let acquired: bool = set.query_async(conn).await?;
-                let released: bool = UNLOCK.key(key).arg(owner).invoke_async(conn).await?;
-                assert!(acquired && released, "another program holds {key}");
-            }
+impl Shared {
+    async fn open(library: &str, address: &str) -> Result<Self> {
+        if library == "redis" {
+            let redis = redis::Client::open(format!("redis://{address}"))?;
+            return Ok(Self::Redis(redis.get_multiplexed_async_connection().await?));
         }
-        Ok(())
+        Ok(Self::Stile(builder(library, address).connect().await?))
     }
 
-    async fn repeat(mut self, key: String, until: Instant) -> Result<Vec<Duration>> {
-        let mut latencies = Vec::new();
-        loop {
-            let start = Instant::now();
-            if start >= until {
-                return Ok(latencies);
+    async fn repeat(mut self, key: String, until: Instant) -> Result<u64> {
+        let mut count = 0;
+        while count == 0 || Instant::now() < until {
+            match &mut self {
+                Self::Stile(client) => {
+                    let work = async |_: &stile_lock::Lock| Ok::<_, stile_lock::Error>(());
+                    client.acquire(&key).lease(LEASE).run(work).await?;
+                }
+                Self::Redis(conn) => {
+                    let acquired: bool = set(&key, count).query_async(conn).await?;
+                    let released: bool = UNLOCK.key(&key).arg(count).invoke_async(conn).await?;
+                    assert!(acquired && released, "another program holds {key}");
+                }
             }
-            self.pair(&key, latencies.len()).await?;
-            latencies.push(start.elapsed());
+            count += 1;
         }
-    }
-
-    async fn measure(&self, name: &str, callers: usize) -> Result<()> {
-        let until = Instant::now() + DURATION;
-        let tasks = (0..callers).map(|i| self.clone().repeat(format!("speed/{i}"), until));
-        let mut latencies = Vec::new();
-        for result in tasks.collect::<JoinSet<_>>().join_all().await {
-            latencies.extend(result?);
-        }
-        latencies.sort_unstable();
-        let rate = latencies.len() as f64 / DURATION.as_secs_f64();
-        let median = latencies[latencies.len() / 2].as_secs_f64() * 1000.0;
-        println!(
-            r#"{{"with":"{name}","callers":{callers},"pairs_per_s":{rate},"median_ms":{median}}}"#
-        );
-        Ok(())
+        Ok(count)
     }
 }
 
-fn main() -> Result<()> {
-    let [_, stile, redis] = &std::env::args().collect::<Vec<_>>()[..] else {
-        return Err("usage: speed STILE_ADDRESS REDIS_ADDRESS".into());
-    };
-    tokio::runtime::Runtime::new()?.block_on(async {
-        let ours = Locks::Stile(stile_lock::Client::connect(stile).await?);
-        let redis = redis::Client::open(format!("redis://{redis}"))?;
-        let theirs = Locks::Redis(redis.get_multiplexed_async_connection().await?);
-        for callers in [1, 64] {
-            ours.measure("stile-lock", callers).await?;
-            theirs.measure("redis, SET NX and a script", callers).await?;
+/// What a thread uses. The threads share Stile's client; each has a connection to Redis.
+enum Own {
+    Stile(stile_lock::blocking::Client),
+    Redis(redis::Connection),
+}
+
+impl Own {
+    fn open(library: &str, address: &str, other: Option<&Self>) -> Result<Self> {
+        Ok(match other {
+            Some(Self::Stile(client)) => Self::Stile(client.clone()),
+            _ if library == "redis" => {
+                Self::Redis(redis::Client::open(format!("redis://{address}"))?.get_connection()?)
+            }
+            _ => Self::Stile(builder(library, address).connect_blocking()?),
+        })
+    }
+
+    fn repeat(&mut self, key: &str, until: Instant) -> Result<u64> {
+        let mut count = 0;
+        while count == 0 || Instant::now() < until {
+            match self {
+                Self::Stile(client) => {
+                    client.acquire(key).lease(LEASE).run(|_| Ok::<_, stile_lock::Error>(()))?;
+                }
+                Self::Redis(conn) => {
+                    let acquired: bool = set(key, count).query(conn)?;
+                    let released: bool = UNLOCK.key(key).arg(count).invoke(conn)?;
+                    assert!(acquired && released, "another program holds {key}");
+                }
+            }
+            count += 1;
         }
-        Ok(())
+        Ok(count)
+    }
+}
+
+fn builder(library: &str, address: &str) -> stile_lock::Builder {
+    stile_lock::Client::builder(address).fast_release(library == "stile-fast")
+}
+
+fn with_tasks(runtime: &Runtime, shared: &Shared, callers: usize, until: Instant) -> Result<u64> {
+    let spawn = |i| runtime.spawn(shared.clone().repeat(format!("speed/{i}"), until));
+    let tasks: Vec<_> = (0..callers).map(spawn).collect();
+    tasks.into_iter().map(|task| runtime.block_on(task)?).sum()
+}
+
+fn with_threads(callers: &mut [Own], until: Instant) -> Result<u64> {
+    std::thread::scope(|scope| {
+        let threads: Vec<_> = (callers.iter_mut().enumerate())
+            .map(|(i, own)| scope.spawn(move || own.repeat(&format!("speed/{i}"), until)))
+            .collect();
+        threads.into_iter().map(|thread| thread.join().map_err(|_| "a caller panicked")?).sum()
     })
+}
+
+fn redis_version() -> &'static str {
+    let mut lines = include_str!("../../Cargo.lock").lines();
+    lines.find(|line| *line == r#"name = "redis""#);
+    lines.next().and_then(|line| line.split('"').nth(1)).unwrap_or("of an unknown version")
+}
+
+fn main() -> Result<()> {
+    println!("redis-rs {}", redis_version());
+    let runtime = Runtime::new()?;
+    let (mut shared, mut own) = (HashMap::new(), HashMap::<_, Vec<Own>>::new());
+    for line in std::io::stdin().lines() {
+        let line = line?;
+        let [style, library, address, callers, ms] = line.split(' ').collect::<Vec<_>>()[..] else {
+            return Err(format!("the line {line:?} does not have five words").into());
+        };
+        let (name, callers) = (format!("{library} {address}"), callers.parse()?);
+        let duration = Duration::from_millis(ms.parse()?);
+        let start;
+        let count = if style == "tasks" {
+            if !shared.contains_key(&name) {
+                shared.insert(name.clone(), runtime.block_on(Shared::open(library, address))?);
+            }
+            start = Instant::now();
+            with_tasks(&runtime, &shared[&name], callers, start + duration)?
+        } else {
+            let own = own.entry(name).or_default();
+            while own.len() < callers {
+                own.push(Own::open(library, address, own.first())?);
+            }
+            start = Instant::now();
+            with_threads(&mut own[..callers], start + duration)?
+        };
+        println!("{} 0", count as f64 / start.elapsed().as_secs_f64());
+    }
+    Ok(())
 }
