@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use crate::event::Wait;
 use crate::key::validate_key;
 use crate::machine::{Options, Purpose};
 use crate::shared::Call;
@@ -53,6 +54,7 @@ impl<C> Acquire<C> {
             renew: true,
             leader: false,
             scoped: false,
+            observed: true,
             purpose: Purpose::Lock,
         };
         Self { client, key: key.into(), value: Arc::default(), options, kind: PhantomData }
@@ -196,7 +198,7 @@ impl IntoFuture for Acquire {
     type IntoFuture = AcquireFuture;
 
     fn into_future(self) -> AcquireFuture {
-        AcquireFuture { call: None, request: self }
+        AcquireFuture { call: None, wait: None, request: self }
     }
 }
 
@@ -204,14 +206,13 @@ impl IntoFuture for Acquire {
 #[must_use = "futures do nothing unless you `.await` or poll them"]
 pub struct AcquireFuture {
     call: Option<Call>,
+    wait: Option<Wait>,
     request: Acquire,
 }
 
-impl Future for AcquireFuture {
-    type Output = Result<Lock>;
-
-    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
-        let Self { call, request } = self.get_mut();
+impl AcquireFuture {
+    fn poll_lock(&mut self, cx: &mut Context<'_>) -> Poll<Result<Lock>> {
+        let Self { call, request, .. } = self;
         let call = match call {
             Some(call) => call,
             None => call.insert(request.start()?),
@@ -219,6 +220,22 @@ impl Future for AcquireFuture {
         ready!(Pin::new(&mut *call).poll(cx))?;
         let Acquire { client, key, options, .. } = request.clone();
         Poll::Ready(Lock::new(client, call.id, key, options.is_shared()))
+    }
+}
+
+impl Future for AcquireFuture {
+    type Output = Result<Lock>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.get_mut();
+        if this.call.is_none() && this.request.options.observed {
+            this.wait = Wait::begin(this.request.client.shared(), &this.request.key);
+        }
+        let result = ready!(this.poll_lock(cx));
+        if let Some(wait) = this.wait.take() {
+            wait.end(result.as_ref().map(std::slice::from_ref));
+        }
+        Poll::Ready(result)
     }
 }
 

@@ -7,6 +7,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::event::Wait;
 use crate::lock::any_lost;
 use crate::release::{self, end_block};
 use crate::scoped::unless;
@@ -104,7 +105,20 @@ impl AcquireAll {
     }
 
     async fn acquire(self) -> Result<Locks> {
-        let Self { keys, each } = self;
+        let mut wait =
+            self.keys.first().and_then(|key| Wait::begin(self.each.client.shared(), key));
+        let result = self.acquire_each(&mut wait).await;
+        if let Some(wait) = wait {
+            wait.end(result.as_deref());
+        }
+        result
+    }
+
+    async fn acquire_each(self, wait: &mut Option<Wait>) -> Result<Locks> {
+        let Self { keys, mut each } = self;
+        each.options.observed = false;
+        let mut turn_to =
+            |key: &Arc<str>| wait.iter_mut().for_each(|w| w.key = Some(Arc::clone(key)));
         if !(1..=MAX_KEYS).contains(&keys.len()) {
             let count = keys.len();
             return Err(Error::invalid(format!(
@@ -114,6 +128,7 @@ impl AcquireAll {
         let keys: Vec<_> = keys.into_iter().collect();
         let request = |key: &Arc<str>| Acquire { key: Arc::clone(key), ..each.clone() };
         for key in &keys {
+            turn_to(key);
             request(key).validate().map_err(|error| error.context("acquire", key))?;
         }
         let (client, mut locks) = (&each.client, Locks(Vec::new()));
@@ -121,6 +136,7 @@ impl AcquireAll {
         let mut loss = client.shared().call(|_, _| {});
         let mut tries = Tries::start(&keys, &each);
         for key in &keys {
+            turn_to(key);
             let next = async {
                 if let Some(lock) = tries.next(key).await? {
                     return Ok(lock);

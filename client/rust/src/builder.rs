@@ -10,6 +10,7 @@ use crate::address::Address;
 use crate::driver::Driver;
 use crate::environment::{self, Environment};
 use crate::error::{Error, ErrorKind, Result};
+use crate::event::{Event, Hook};
 use crate::machine::{Machine, Settings};
 use crate::secret::Secret;
 use crate::shared::Shared;
@@ -37,6 +38,7 @@ pub struct Builder {
     name: Option<String>,
     only_listed: bool,
     fast_release: bool,
+    hook: Option<Hook>,
     retry_for: Option<Duration>,
     connect_timeout: Duration,
     dedicated_thread: Option<bool>,
@@ -53,6 +55,7 @@ impl Builder {
             name: None,
             only_listed: false,
             fast_release: false,
+            hook: None,
             retry_for: None,
             connect_timeout: Duration::from_secs(1),
             dedicated_thread: None,
@@ -166,7 +169,8 @@ impl Builder {
     /// Lets `run` return when the kernel has its release, without waiting for the answer. A lock
     /// then takes one round trip instead of two. The default is `false`.
     ///
-    /// The price: if a server has ended the lock unnoticed, `run` succeeds and only the log tells.
+    /// The price: if a server has ended the lock unnoticed, `run` succeeds and only the log and the
+    /// [hook](Self::on_event) tell.
     /// And another client's try straight after `run` may still find the key held.
     ///
     /// `run` waits after all if less than a second of the lease is left, or if a connection was lost,
@@ -175,6 +179,17 @@ impl Builder {
     /// if its release can't be written at once.
     pub fn fast_release(mut self, fast_release: bool) -> Self {
         self.fast_release = fast_release;
+        self
+    }
+
+    /// Calls `hook` for each [wait, hold, loss and reconnect](crate::EventKind).
+    /// `examples/telemetry.rs` makes metrics and spans for OpenTelemetry of them.
+    ///
+    /// A wait, and a hold that the program ends, are reported on the caller's thread. The other
+    /// events may come from the thread that renews the leases. So the hook must be quick, and must
+    /// not wait for the client. A panic in it is logged, and has no other effect.
+    pub fn on_event(mut self, hook: impl Fn(&Event) + Send + Sync + 'static) -> Self {
+        self.hook = Some(Arc::new(hook));
         self
     }
 
@@ -248,7 +263,8 @@ impl Builder {
             Instant::now
         };
         let machine = Machine::new(self.settings(random)?);
-        let shared = Shared::new(machine, clock, dialer.wall_clock(), self.fast_release);
+        let (fast_release, hook) = (self.fast_release, self.hook.clone());
+        let shared = Shared::new(machine, clock, dialer.wall_clock(), fast_release, hook);
         let connected = shared.call(Machine::connect);
         let driver = Driver::new(Arc::clone(&shared), dialer);
         let thread = match runtime {
@@ -279,6 +295,7 @@ impl Builder {
             only_listed: self.only_listed,
             retry_for: self.retry_for,
             connect_timeout: self.connect_timeout,
+            has_hook: self.hook.is_some(),
             random,
         })
     }

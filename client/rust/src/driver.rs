@@ -12,6 +12,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep};
 
+use crate::Event;
 use crate::machine::{ConnId, Effect, Machine};
 use crate::shared::{Shared, State};
 use crate::transport::{Dial, Dialling, Preparing, Stream};
@@ -95,6 +96,7 @@ pub(crate) struct Driver {
     dials: Vec<(ConnId, Dialling)>,
     buffer: Vec<u8>,
     effects: Vec<Effect>,
+    events: Vec<Event>,
     /// The callers whose calls have ended. Whoever polls the driver wakes them.
     pub to_wake: Vec<Waker>,
 }
@@ -108,6 +110,7 @@ impl Driver {
             dials: Vec::new(),
             buffer: vec![0; READ_BUFFER],
             effects: Vec::new(),
+            events: Vec::new(),
             to_wake: Vec::new(),
         }
     }
@@ -221,10 +224,12 @@ impl Driver {
     fn take_outputs(&mut self, links: &mut [Link], State { machine, callers, .. }: &mut State) {
         Link::fill(links, machine);
         self.effects.append(&mut machine.effects);
+        self.events.append(&mut machine.events);
         self.to_wake.extend(machine.finished.drain(..).filter_map(|call| callers.remove(&call)));
     }
 
     fn apply_effects(&mut self, cx: &Context<'_>) {
+        self.shared.report(self.events.drain(..));
         for effect in self.effects.drain(..) {
             match effect {
                 Effect::Prepare { conn, address, listed } => {

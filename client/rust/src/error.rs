@@ -45,6 +45,8 @@ pub enum ErrorKind {
     System,
     /// The client has 100,000 waiting calls already.
     TooManyCalls,
+    /// The future of an acquire was dropped. Only an [`Event`](crate::Event) has this error.
+    Cancelled,
 }
 
 impl Error {

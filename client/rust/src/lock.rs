@@ -20,7 +20,7 @@ use crate::{Client, Error, Result, release};
 pub struct Lock {
     pub(crate) client: Client,
     pub(crate) id: Id,
-    key: Arc<str>,
+    pub(crate) key: Arc<str>,
     token: u64,
     shared: bool,
     pub(crate) released: bool,

@@ -249,11 +249,16 @@ async fn check_max_lease(lock: &Lock, period: Duration) -> Result<()> {
     let (client, key) = (&lock.client, lock.key());
     let prefix = &key[..key.floor_char_boundary(wire::MAX_KEY - "#max".len())];
     let asked = client.now();
-    let probe = match client.acquire(format!("{prefix}#max")).lease(period).shared().await {
+    let request = |key: String| {
+        let mut request = client.acquire(key).lease(period);
+        request.options.observed = false;
+        request
+    };
+    let probe = match request(format!("{prefix}#max")).shared().await {
         // Without shares, only a key that nobody uses again is safe.
         Err(error) if error.kind() == ErrorKind::Unsupported => {
             let key = format!("{}#{}", &key[..key.floor_char_boundary(234)], lock.token());
-            client.acquire(key).lease(period).await?
+            request(key).await?
         }
         probe => probe?,
     };

@@ -10,6 +10,7 @@ use tokio::sync::SetOnce;
 
 use crate::driver::Link;
 use crate::error::Result;
+use crate::event::Hook;
 use crate::machine::{Id, IdMap, Machine, Time};
 
 pub(crate) struct Shared {
@@ -19,6 +20,7 @@ pub(crate) struct Shared {
     pub stopped: SetOnce<()>,
     pub wall_clock: fn() -> SystemTime,
     pub fast_release: bool,
+    pub hook: Option<Hook>,
     /// Is set for a blocking client.
     #[cfg(feature = "blocking")]
     pub turns: std::sync::OnceLock<Arc<crate::turns::Turns>>,
@@ -29,7 +31,7 @@ pub(crate) struct Shared {
     state: Mutex<State>,
 }
 
-/// Loggers and wakers are foreign code, so neither is called while this is locked.
+/// Loggers, hooks and wakers are foreign code, so none is called while this is locked.
 pub(crate) struct State {
     pub machine: Machine,
     pub callers: IdMap<Waker>,
@@ -48,6 +50,7 @@ impl Shared {
         clock: fn() -> Instant,
         wall_clock: fn() -> SystemTime,
         fast_release: bool,
+        hook: Option<Hook>,
     ) -> Arc<Self> {
         let state = Mutex::new(State {
             machine,
@@ -62,6 +65,7 @@ impl Shared {
             stopped: SetOnce::new(),
             wall_clock,
             fast_release,
+            hook,
             #[cfg(feature = "blocking")]
             turns: Default::default(),
             clock,
@@ -112,8 +116,10 @@ impl Shared {
             machine.forked();
             _ = self.stopped.set(());
         }
-        let finished = machine.finished.len();
+        let (finished, events) = (machine.finished.len(), machine.events.len());
         let output = input(machine);
+        // The hook gets the events of this input in the caller's context.
+        let events = machine.events.split_off(events);
         // A caller that has not polled yet finds its result without the driver.
         machine.finished.extract_if(finished.., |call| !callers.contains_key(call)).for_each(drop);
         let has_output = machine.has_output();
@@ -124,6 +130,8 @@ impl Shared {
             (has_output && !writes) || machine.has_work() || machine.next_deadline() < *driver_due
         });
         drop(state);
+        // A hold comes before the loss that the answer to its release may reveal.
+        self.report(events);
         let is_written = if writes { self.write() } else { !has_output };
         if let Some(driver) = driver {
             driver.wake();

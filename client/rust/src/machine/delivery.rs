@@ -18,6 +18,8 @@ const RESEND_OWED_EVERY: Duration = Duration::from_secs(3);
 pub(super) struct Delivery {
     /// The connection of the latest copy, or the one whose capacity the next copy waits for.
     pub conn: Option<ConnId>,
+    /// The hook hears of a loss that the release reveals.
+    pub is_observed: bool,
     id: Id,
     key: Arc<str>,
     command: Command,
@@ -84,6 +86,7 @@ impl Delivery {
         m.order.delivery_began(key, id, matches!(command, Command::Release { .. }));
         Self {
             conn: None,
+            is_observed: false,
             id,
             key: Arc::clone(key),
             command,
@@ -222,7 +225,14 @@ impl Delivery {
 
     fn report(&self, result: Result<()>, m: &mut Machine) {
         let is_awaited = !self.is_let_go && m.calls.contains_key(&self.id);
-        match result.map_err(|error| error.context("release", &self.key)) {
+        let result = result.map_err(|error| error.context("release", &self.key));
+        if let (Err(error), Command::Release { token }) = (&result, self.command)
+            && self.is_observed
+            && (!is_awaited || error.kind() == ErrorKind::LeaseLost)
+        {
+            m.events.push(crate::Event::loss(&self.key, token, error));
+        }
+        match result {
             // The caller dropped a lock that it held, so only the log can report the failure.
             Err(error) if self.expires > Time::ZERO && !is_awaited => {
                 m.log(log::Level::Warn, error.to_string());

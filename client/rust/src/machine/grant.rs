@@ -1,6 +1,7 @@
 //! A lock after its grant: the lease and its renewal (SPEC.md 13.11).
 
 use std::collections::VecDeque;
+use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,6 +12,7 @@ use super::timers::backoff;
 use super::{
     Event, Id, IdMap, Machine, NEVER, Operation, Options, Owner, Time, detached, released,
 };
+use crate::EventKind;
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Profiles, Refusal, Reply};
 
@@ -88,6 +90,9 @@ pub(crate) struct Grant {
     confirmed_at: Time,
     /// The machine's count of troubles at the grant.
     troubles: u64,
+    granted_at: Time,
+    /// The hook has heard of the lock, and not yet of its end.
+    is_observed: bool,
     watchers: Vec<Id>,
     lost: Option<Error>,
     /// The lock is neither renewed nor released any more.
@@ -110,6 +115,8 @@ impl Grant {
             renew_not_before: Time::ZERO,
             confirmed_at: m.now,
             troubles: m.troubles,
+            granted_at: m.now,
+            is_observed: false,
             watchers: Vec::new(),
             lost: None,
             is_left: false,
@@ -164,6 +171,24 @@ impl Grant {
             }
             self.fail_calls(|| error.clone(), m);
             self.lost = Some(error);
+            self.report_end(m);
+        }
+    }
+
+    pub(super) fn observe(&mut self, m: &mut Machine) {
+        self.is_observed = true;
+        if self.lost.is_some() {
+            self.report_end(m);
+        }
+    }
+
+    fn report_end(&mut self, m: &mut Machine) {
+        if mem::take(&mut self.is_observed) {
+            let (key, token) = (&self.key, self.lease.token);
+            let loss = self.lost.as_ref().filter(|error| error.kind() != ErrorKind::Closed);
+            m.events.extend(loss.map(|error| crate::Event::loss(key, token, error)));
+            let duration = m.now - self.granted_at;
+            m.events.push(crate::Event::of_lock(EventKind::Hold, key, token, duration));
         }
     }
 
@@ -190,6 +215,8 @@ impl Grant {
 
     pub(super) fn release(&mut self, call: Option<Id>, m: &mut Machine) {
         let held = self.check(m);
+        let was_observed = self.is_observed;
+        self.report_end(m);
         self.done = true;
         m.retire_token(self.lease.token);
         if self.is_left {
@@ -202,7 +229,8 @@ impl Grant {
         let (command, origin) =
             (Command::Release { token: self.lease.token }, Some(self.lease.conn));
         if held.is_ok() {
-            let delivery = Delivery::new(call, &self.key, command, origin, self.expires, m);
+            let mut delivery = Delivery::new(call, &self.key, command, origin, self.expires, m);
+            delivery.is_observed = was_observed;
             m.start(delivery);
         } else {
             // The server may hold the lock a little longer, but the caller does not wait for that.
@@ -235,6 +263,7 @@ impl Grant {
 
     pub(super) fn detach(&mut self, m: &mut Machine) {
         (self.is_left, self.is_detached) = (true, true);
+        self.report_end(m);
         self.fail_keeps(detached, m);
     }
 

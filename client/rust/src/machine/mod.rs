@@ -72,12 +72,15 @@ pub(crate) struct Settings {
     pub only_listed: bool,
     pub retry_for: Option<Duration>,
     pub connect_timeout: Duration,
+    pub has_hook: bool,
     /// The source of nonces and jitter.
     pub random: [u8; 16],
 }
 
 pub(crate) struct Machine {
     pub effects: Vec<Effect>,
+    /// What the hook has not heard yet.
+    pub events: Vec<crate::Event>,
     /// Calls that have a result now. The driver wakes their callers.
     pub finished: Vec<Id>,
     /// The holders that finished calls have found. Their callers take them.
@@ -116,6 +119,7 @@ impl Machine {
     pub fn new(settings: Settings) -> Self {
         Self {
             effects: Vec::new(),
+            events: Vec::new(),
             finished: Vec::new(),
             holders: IdMap::default(),
             troubles: 0,
@@ -221,6 +225,11 @@ impl Machine {
     /// Returns the grant of a successful acquire. It exists until [`release`](Self::release).
     pub fn grant(&self, grant: Id) -> &Grant {
         &self.grants[&grant]
+    }
+
+    /// Lets the hook hear of the end of a lock that the program has got.
+    pub fn observe(&mut self, grant: Id) {
+        self.update(grant, Grant::observe);
     }
 
     /// Checks by the clock that a lock is still held, however late the timers are.

@@ -8,6 +8,7 @@ use log::Level;
 use super::conn::{Conn, ConnId, Request};
 use super::endpoint::{Endpoint, Plan};
 use super::{Effect, Event, Grant, Machine, Owner, Time, sorted_ids};
+use crate::EventKind;
 use crate::address::Address;
 use crate::wire::{Answer, Command, Profiles, Refusal, Reply};
 
@@ -25,7 +26,10 @@ impl Machine {
 
     /// Whether the driver has more to do before the next deadline than to write.
     pub fn has_work(&self) -> bool {
-        !self.effects.is_empty() || !self.finished.is_empty() || self.is_closed()
+        !self.effects.is_empty()
+            || !self.events.is_empty()
+            || !self.finished.is_empty()
+            || self.is_closed()
     }
 
     /// Runs the timers that are due.
@@ -253,6 +257,10 @@ impl Machine {
         endpoint.connected();
         if endpoint.further {
             return Ok(());
+        }
+        if let Some(lost_at) = lost_at.filter(|_| self.settings.has_hook) {
+            let event = crate::Event::new(EventKind::Reconnect, self.now - lost_at);
+            self.events.push(crate::Event { address: Some(endpoint.address.to_string()), ..event });
         }
         self.finish_connecting();
         if was_down {

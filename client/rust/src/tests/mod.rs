@@ -4,6 +4,7 @@ mod cancellation;
 mod cluster;
 mod connecting;
 mod environment;
+mod events;
 mod failover;
 mod faults;
 mod leases;

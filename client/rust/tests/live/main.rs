@@ -7,4 +7,5 @@ mod programs;
 mod runtimes;
 mod security;
 mod support;
+mod telemetry;
 mod testing;

@@ -41,6 +41,8 @@ pub(crate) struct Options {
     pub leader: bool,
     /// The work stops when the lock is lost, so a closing client waits for the release.
     pub scoped: bool,
+    /// The hook hears of the call and its lock.
+    pub observed: bool,
     pub purpose: Purpose,
 }
 
