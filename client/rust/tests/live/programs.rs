@@ -28,16 +28,13 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     let (package, src) = (dir.0.join(PACKAGE), dir.0.join("src"));
     let readme = fs::read_to_string(package.join("README.md")).unwrap();
     let program = readme.split("```").find_map(|block| block.strip_prefix("rust,no_run")).unwrap();
-    fs::write(src.join("main.rs"), program.replace("127.0.0.1:5625", &node.address)).unwrap();
+    fs::write(src.join("main.rs"), program).unwrap();
     fs::create_dir(src.join("bin")).unwrap();
     fs::copy(package.join("examples/orders.rs"), src.join("bin/orders.rs")).unwrap();
     run(&mut cargo("build"));
 
-    let output = run(&mut dir.command(target.join("debug/readme"), ""));
-    assert!(
-        output.contains("holding orders/42") && output.contains("making the report"),
-        "{output}"
-    );
+    let output = run(dir.command(target.join("debug/readme"), "").env("STILE_ADDRS", &node.address));
+    assert!(output.contains("holding orders/42 with token"), "{output}");
 
     let worker = || run(dir.command(target.join("debug/orders"), &node.address).arg("receipts"));
     let outputs =
