@@ -248,10 +248,8 @@ public final class StileLock implements AutoCloseable {
     endHold(() -> driver.release(grant, blockEnd, executor))
         .whenComplete(
             (none, error) -> {
-              if (error == null) {
-                blockEnd.complete(null);
-              } else if (!blockEnd.completeExceptionally(error)) {
-                reportUnawaited((Exception) error);
+              if (error != null) {
+                blockEnd.thenRun(() -> reportUnawaited((Exception) error));
               }
             });
     return blockEnd;

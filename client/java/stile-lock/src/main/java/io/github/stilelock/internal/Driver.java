@@ -198,12 +198,15 @@ public final class Driver {
     return release(grant, null, this::execute);
   }
 
-  /** Completes {@code blockEnd} if the block may end before the answer: SPEC.md 13.24. */
+  /** Completes {@code blockEnd} like the result, or without error before it: SPEC.md 13.24. */
   public CompletableFuture<@Nullable Void> release(
       Grant grant,
       @Nullable CompletableFuture<@Nullable Void> blockEnd,
       Consumer<LongConsumer> executor) {
     Release release = grant.newRelease();
+    if (blockEnd != null) {
+      release.forwardResult(blockEnd);
+    }
     executor.accept(
         blockEnd == null
             ? now -> grant.release(release, now)

@@ -65,6 +65,18 @@ final class Release extends FollowUp {
     this.mishapsAtGrant = mishapsAtGrant;
   }
 
+  /** The completion of {@link #written} may still be on its way in another thread. */
+  void forwardResult(CompletableFuture<@Nullable Void> block) {
+    result.whenComplete(
+        (none, error) -> {
+          if (error == null || unawaited) {
+            block.complete(null);
+          } else {
+            block.completeExceptionally(error);
+          }
+        });
+  }
+
   void written() {
     CompletableFuture<@Nullable Void> block = blockEnd;
     blockEnd = null;

@@ -46,6 +46,23 @@ class FastReleaseTest {
   }
 
   @Test
+  void failureThatOvertakesTheEndOfTheBlockIsNotRaised() {
+    Grant grant = hold("door", 30_000);
+    first.answer("R", "E R door not-held");
+    var blockEnd = new CompletableFuture<Void>();
+    Release release = grant.newRelease();
+    release.forwardResult(blockEnd);
+    grant.releaseFast(release, blockEnd, world.now);
+    world.socketsFull = true;
+    world.run(1);
+    grant.connection().flushed();
+    world.machine.completions.clear(); // The thread that took them has not run them yet.
+    world.run(10);
+    assertThat(release.result).isCompletedExceptionally();
+    assertThat(blockEnd).isCompleted();
+  }
+
+  @Test
   void blockWaitsInTheLastSecondOfTheLease() {
     assertThat(endBlock(hold("door", 1100))).isCompleted();
     assertThat(endBlock(hold("gate", 1000))).isNotDone();
