@@ -25,6 +25,7 @@ from ._errors import (
     Undelivered,
     Unsupported,
 )
+from ._events import Event
 from ._holder import Holder
 from ._keys import key_of
 from ._once import OnceResult
@@ -36,6 +37,7 @@ __all__ = [
     "Client",
     "Closed",
     "Detached",
+    "Event",
     "Forbidden",
     "Holder",
     "LeaseLost",

@@ -282,6 +282,8 @@ class AsyncClient(BaseClient):
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
         driver, loss = self._drive(), Loss()
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value))
+        hook = self._hook
+        began = monotonic() if hook else 0.0
         try:
             answer = ask(driver, attempt)
             if not (answer and await answer):
@@ -289,10 +291,15 @@ class AsyncClient(BaseClient):
                 driver.join(attempt, waiter.notify)
                 if not await waiter.wait(within):
                     raise stalled(within or 0)
-            return AsyncLock(self, driver, (attempt.result(),), (key,), loss)
+            lock = AsyncLock(self, driver, (attempt.result(),), (key,), loss)
+            if hook:
+                lock._report(hook, began)
+            return lock
         except BaseException as error:  # also a cancellation
             if not attempt.failed_with(error):
                 driver.post(attempt.give_up)
+            if hook:
+                hook.failed(key, began, error)
             raise
 
     def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> AsyncLock:
@@ -357,12 +364,21 @@ class AsyncClient(BaseClient):
         call = AcquireAll(
             driver.machine, named, wait_ms, lease_ms, to_share(share, shared), to_value(value), loss.notify
         )
-        return await perform(
-            driver,
-            call,
-            lambda: AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
-            self._backstop(wait_ms, len(named)),
-        )
+        began = monotonic() if self._hook else 0.0
+        try:
+            locks = await perform(
+                driver,
+                call,
+                lambda: AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
+                self._backstop(wait_ms, len(named)),
+            )
+        except BaseException as error:
+            if self._hook:
+                self._hook.failed(named[call.key], began, error)
+            raise
+        if self._hook:
+            locks._report(self._hook, began)
+        return locks
 
     async def resume(
         self, key: str | bytes, token: int | str, *, lease: Seconds | None = None, shared: bool = False
@@ -370,7 +386,10 @@ class AsyncClient(BaseClient):
         """Takes over a lock that was detached, and renews it. See Client.resume."""
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
-        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
+        lock = await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
+        if self._hook:
+            lock._report(self._hook, None)
+        return lock
 
     async def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
@@ -451,9 +470,16 @@ class AsyncClient(BaseClient):
         """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.run_once."""
         driver, loss = self._drive(), Loss()
         claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
-        lock = await perform(
-            driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
-        )
+        began = monotonic() if self._hook else 0.0
+        try:
+            lock = await perform(
+                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
+            )
+        except BaseException as error:
+            if self._hook:
+                self._hook.failed(key, began, error)
+            raise
+        self._claimed(key, began, claim, lock)
         if lock:
             lock._fast = False
             async with lock:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import atexit
 import functools
+import inspect
 import logging
 import math
 import os
@@ -23,6 +24,7 @@ from ._address import Address
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
+from ._events import Event, Hook, Tenure
 from ._held import Grant, Keep
 from ._loan import Releasing
 from ._once import DAYS, Claim
@@ -180,6 +182,7 @@ class BaseClient:
         only_listed: bool = False,
         connect_timeout: Seconds = CONNECT_TIMEOUT,
         fast_release: bool = False,
+        on_event: Callable[[Event], object] | None = None,
     ) -> None:
         """Connects to the servers of one cluster in the background. A server that is down is not an error.
 
@@ -198,6 +201,9 @@ class BaseClient:
             fast_release: The end of a block writes the release and does not wait for the answer, which saves a round
                 trip. A lock that the server had ended is then logged, not raised, and another client's immediate try
                 may come too early. release() always waits (SPEC.md 13.24).
+            on_event: A function that gets each Event, for metrics and traces. A wait, and a hold that its holder ends,
+                come in the caller's thread or task; the others in the client's thread, which also renews leases. So it
+                must be quick, and must not call the client. An error in it is logged.
 
         Raises:
             ValueError, TypeError: An argument is invalid.
@@ -212,6 +218,8 @@ class BaseClient:
             raise TypeError(f"tls is {tls!r}: pass True, or ssl.create_default_context(cafile=...)")
         if not (secret is None or isinstance(secret, (str, os.PathLike)) or callable(secret)):
             raise TypeError(f"the secret is {type(secret).__name__}: it must be a str, a pathlib.Path or a function")
+        if on_event is not None and (not callable(on_event) or inspect.iscoroutinefunction(on_event)):
+            raise TypeError(f"on_event is {on_event!r}: it must be a plain function that takes an Event")
         context = ssl.create_default_context() if tls is True else tls or None
         retry = None if retry_for is None else to_ms(retry_for, "retry_for") / 1000
         connect = to_ms(connect_timeout, "connect_timeout") / 1000
@@ -221,6 +229,7 @@ class BaseClient:
         if isinstance(secret, str):
             self._settings.read_secret()
         self._fast_release = fast_release
+        self._hook = None if on_event is None else Hook(on_event)
         self._closed = False
         self._leaders: list[int] = []  # the threads that are inside Client.lead
         self._mutexes: dict[int, threading.Lock] = {}  # by process id: a thread of the parent may hold its one
@@ -242,7 +251,7 @@ class BaseClient:
                     raise Closed("the client is closed")
                 driver = self._driver
                 if driver is None:
-                    driver = self._driver = Driver(self._settings)
+                    driver = self._driver = Driver(self._settings, self._hook)
                     weakref.finalize(self, driver.retire).atexit = False
         return driver
 
@@ -274,6 +283,12 @@ class BaseClient:
         every, place = to_period(period, zone)
         lease_ms, permits, offset = lease_to_ms(lease), to_share(share, False), time.time() - monotonic()
         return Claim(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
+
+    def _claimed(self, key: str | bytes, began: float, claim: Claim, lock: BaseHold | None) -> None:
+        if self._hook and lock:
+            lock._report(self._hook, began)
+        elif self._hook:
+            self._hook.failed(key, began, NotGranted(f"once {key!r}: {claim.result.status}"))
 
     def _stop(self) -> Driver | None:
         with self._mutex():
@@ -368,8 +383,28 @@ class BaseHold:
     def _begin_release(self) -> None:
         """Raises if the lock is lost."""
         self._released = True
-        if not self.held:
+        held = self.held
+        if self._client._hook:
+            self._report_end()
+        if not held:
             raise self._lost_error()
+
+    def _report(self, hook: Hook, began: float | None) -> None:
+        """Reports the waits, if there were any, and begins the holds."""
+        now = monotonic()
+        for key, grant in zip(self._keys, self._grants, strict=True):
+            if began is not None:
+                hook.emit(Event("wait", key, grant.token, now - began))
+            grant.tenure = Tenure(hook, key, grant.token, now)
+            if not grant.held:  # the I/O thread may have found no tenure
+                grant.tenure.lost(self._lost_error())
+
+    def _report_end(self) -> None:
+        for grant in () if self._driver.inherited else self._grants:
+            if grant.tenure and not (grant.held and monotonic() < grant.expires):
+                grant.tenure.lost(self._lost_error())
+            elif grant.tenure:
+                grant.tenure.ended()
 
     def _go_on(self, attempt: Releasing) -> None:
         """Leaves the release to the I/O thread."""
@@ -430,6 +465,7 @@ class BaseLock(BaseHold):
         """
         self._check_held()
         self._released = self._detached = True
+        self._report_end()
         self._driver.post(lambda machine, now: self._grant.detach())
         return Detached(self.key, self.token)
 
@@ -437,6 +473,8 @@ class BaseLock(BaseHold):
         """Sends a renewal, or raises. After the last one the key stays held, even if the program exits."""
         self._check_held()
         keep.notify, self._released = notify, self._released or last
+        if last:
+            self._report_end()
         self._driver.post(lambda machine, now: (self._grant.leave if last else self._grant.begin)(keep, now))
 
     def __repr__(self) -> str:

@@ -281,6 +281,8 @@ class Client(BaseClient):
         data, wait_ms, lease_ms = to_key(key), wait_to_ms(wait), lease_to_ms(lease)
         driver, loss = self._drive(), Loss()
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value))
+        hook = self._hook
+        began = monotonic() if hook else 0.0
         try:
             loan = driver.loan
             if not (loan and loan.send(attempt) and loan.wait(attempt)):
@@ -288,10 +290,15 @@ class Client(BaseClient):
                 driver.join(attempt, waiter.notify)
                 if not waiter.wait(within):
                     raise stalled(within or 0)
-            return Lock(self, driver, (attempt.result(),), (key,), loss)
+            lock = Lock(self, driver, (attempt.result(),), (key,), loss)
+            if hook:
+                lock._report(hook, began)
+            return lock
         except BaseException as error:  # also an interrupt
             if not attempt.failed_with(error):
                 driver.post(attempt.give_up)
+            if hook:
+                hook.failed(key, began, error)
             raise
 
     def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> Lock:
@@ -358,12 +365,21 @@ class Client(BaseClient):
         call = AcquireAll(
             driver.machine, named, wait_ms, lease_ms, to_share(share, shared), to_value(value), loss.notify
         )
-        return perform(
-            driver,
-            call,
-            lambda: LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
-            self._backstop(wait_ms, len(named)),
-        )
+        began = monotonic() if self._hook else 0.0
+        try:
+            locks = perform(
+                driver,
+                call,
+                lambda: LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
+                self._backstop(wait_ms, len(named)),
+            )
+        except BaseException as error:
+            if self._hook:
+                self._hook.failed(named[call.key], began, error)
+            raise
+        if self._hook:
+            locks._report(self._hook, began)
+        return locks
 
     def resume(self, key: str | bytes, token: int | str, *, lease: Seconds | None = None, shared: bool = False) -> Lock:
         """Takes over a lock that was detached, and renews it. You must release it (SPEC.md 13.22).
@@ -374,7 +390,10 @@ class Client(BaseClient):
         """
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
-        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
+        lock = perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
+        if self._hook:
+            lock._report(self._hook, None)
+        return lock
 
     def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
@@ -492,7 +511,16 @@ class Client(BaseClient):
         check_synchronous(work)
         driver, loss = self._drive(), Loss()
         claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
-        lock = perform(driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None)
+        began = monotonic() if self._hook else 0.0
+        try:
+            lock = perform(
+                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
+            )
+        except BaseException as error:
+            if self._hook:
+                self._hook.failed(key, began, error)
+            raise
+        self._claimed(key, began, claim, lock)
         if lock:
             lock._fast = False
             with lock:

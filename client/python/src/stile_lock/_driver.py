@@ -19,6 +19,7 @@ from ._address import Address
 from ._conn import Conn
 from ._dial import Dialler, explain, reset
 from ._endpoint import Endpoint
+from ._events import Hook
 from ._loan import TERM, Attempt, Loan
 from ._machine import Machine
 from ._runtime import LONGEST_SLEEP, may_poll, monotonic, start_thread
@@ -42,7 +43,7 @@ class Driver:
     So an exception from a signal handler, as on Ctrl+C, can never leave the machine half updated.
     """
 
-    def __init__(self, settings: Settings) -> None:
+    def __init__(self, settings: Settings, hook: Hook | None) -> None:
         self._settings = settings
         self._pid = os.getpid()
         self._posted: deque[Act] = deque()
@@ -69,6 +70,7 @@ class Driver:
             settings.retry_for,
             connect_timeout=settings.connect_timeout,
         )
+        self.machine.hook = hook
         self._dialler = Dialler(settings, self.machine.timers, lambda act: self.post(lambda machine, now: act(now)))
         start_thread(self._run, "stile_lock")
 

@@ -35,6 +35,7 @@ class EndpointHost(Protocol):
     def log(self, level: int, message: str, *values: object) -> None: ...
     def dial_ended(self, now: float) -> None: ...
     def connected_again(self, conn: Conn, after_outage: bool, now: float) -> None: ...
+    def reconnected(self, address: Address, outage: float) -> None: ...
     def wake(self, now: float) -> None: ...
     def remove(self, endpoint: Endpoint, now: float) -> None: ...
 
@@ -66,6 +67,7 @@ class Endpoint:
         self._beat_at = now
         self._ceased: float | None = None  # when an unlisted address stopped serving
         self._retire: Timer | None = None
+        self._lost_at: float | None = None
 
     def start(self, now: float, on_demand: bool = False) -> None:
         """Starts a try: the driver looks the name up, and then each IP address gets its turn."""
@@ -163,6 +165,8 @@ class Endpoint:
     def _opened(self, conn: Conn, now: float) -> None:
         after_outage = self._failures > 0 or now > self._began + RECONNECT_EVERY
         self.spare, self._served, self._failures, self._ceased = False, True, 0, None
+        if self._lost_at is not None:
+            self.machine.reconnected(self.address, now - self._lost_at)
         self.machine.connected_again(conn, after_outage, now)
 
     def lost(self, conn: Conn, reason: str, was_live: bool, now: float) -> None:
@@ -178,6 +182,7 @@ class Endpoint:
         self.schedule_removal(now)
 
     def _closed(self, conn: Conn, now: float) -> None:
+        self._lost_at = now
         if not self.machine.closed:
             self.machine.log(logging.INFO, "%s: connection lost: %s", self.address.text, self.why)
 

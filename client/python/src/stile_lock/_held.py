@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import functools
 import logging
 from collections.abc import Callable
 from typing import Protocol
@@ -11,6 +12,7 @@ from ._call import Call, CallHost, refused
 from ._conn import Conn, Request
 from ._endpoint import RECONNECT_EVERY, retry_pause
 from ._errors import Closed, Forbidden, LeaseLost, Undelivered, Unsupported
+from ._events import Tenure
 from ._line import Line
 from ._pool import Turns
 from ._timers import NEVER, Timer
@@ -45,6 +47,7 @@ class Grant:
     why = ""  # why the lock is no longer held
     released = False
     on_lost: Callable[[], None] | None = None  # cleared after its one call
+    tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
     renews = False
     leads = False  # a leader is notified before the lease ends
     dropped = False  # the handle was garbage-collected; set from any thread
@@ -112,7 +115,7 @@ class Grant:
     def end(self, why: str) -> None:
         """Marks the lock as lost and notifies the holder."""
         if self.held:
-            self._over(why)
+            self._over(why, lost=True)
             self.notify_lost()
 
     def notify_lost(self) -> None:
@@ -120,8 +123,11 @@ class Grant:
         if on_lost:
             self.machine.callbacks.append(on_lost)
 
-    def _over(self, why: str) -> None:
-        self.held, self.why = False, why
+    def _over(self, why: str, lost: bool = False) -> None:
+        self.why, self.held = why, False
+        if tenure := self.tenure:
+            error = LeaseLost(f"lock {wire.show(self.key)} was lost: {why}")
+            self.machine.callbacks.append(functools.partial(tenure.lost, error) if lost else tenure.ended)
         self.machine.forget(self.token)
         self.machine.timers.cancel(self._timer)
         for keep in list(self.keeps):
@@ -229,6 +235,9 @@ class Delivery(Call):
         self._write(now)
 
     def end(self, error: Exception | None) -> bool:
+        tenure = self.grant and self.grant.tenure
+        if tenure and error and not self.done and (self.left or isinstance(error, LeaseLost)):
+            self.machine.callbacks.append(functools.partial(tenure.lost, error))
         if not super().end(error):
             return False
         self.machine.timers.cancel(self._timer)

@@ -6,6 +6,7 @@ Its inputs are calls, received bytes and the time. Its effects collect in `looku
 
 from __future__ import annotations
 
+import functools
 import itertools
 import random
 import secrets
@@ -18,6 +19,7 @@ from ._call import Call
 from ._conn import Conn, Request
 from ._endpoint import CONNECT_TIMEOUT, Endpoint
 from ._errors import Closed
+from ._events import Hook
 from ._further import Queue
 from ._held import Delivery, Grant, Keep
 from ._line import Line
@@ -29,6 +31,8 @@ PAST_GRANTS = 1024
 
 
 class Machine:
+    hook: Hook | None = None
+
     def __init__(
         self,
         addresses: Iterable[Address],
@@ -120,6 +124,10 @@ class Machine:
         if conn.keeps:
             for grant in list(self.grants.values()):
                 grant.verify(conn, now)
+
+    def reconnected(self, address: Address, outage: float) -> None:
+        if self.hook:
+            self.callbacks.append(functools.partial(self.hook.reconnected, address.text, outage))
 
     def dial_ended(self, now: float) -> None:
         if all(e.tried for e in self.pool.endpoints):
