@@ -282,7 +282,7 @@ def test_bad_arguments_are_refused(locks: stile.Client) -> None:
             locks.acquire("door", wait=bad)
     with pytest.raises(ValueError, match="leave it out"):
         locks.acquire("door", lease=0)
-    for addresses in ("", "nowhere", "host:0", "host:port", "a b:1"):
+    for addresses in ("", "5625", "host:0", "host:port", "a b:1"):
         with pytest.raises(ValueError, match="address"):
             stile.Client(addresses)
     with pytest.raises(ValueError, match="secret"):

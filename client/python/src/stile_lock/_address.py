@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import ipaddress
+from collections.abc import Iterable
 
 from . import _wire as wire
+
+DEFAULT_PORT = 5625
 
 
 class Address:
@@ -36,3 +39,19 @@ class Address:
             return self.ip.is_loopback
         host = self.host.lower().removesuffix(".")
         return host == "localhost" or host.endswith(".localhost")
+
+
+def parse_addresses(addresses: str | Iterable[str]) -> tuple[Address, ...]:
+    """Parses what a user gives, where a host may lack its port."""
+    listed = addresses.split(",") if isinstance(addresses, str) else addresses
+    parsed = tuple(Address(_with_port(a.strip())) for a in listed or () if a.strip())
+    if not parsed:
+        raise ValueError("no address was given: it must be one or more host:port, separated by commas")
+    return parsed
+
+
+def _with_port(text: str) -> str:
+    for longer in (f"{text}:{DEFAULT_PORT}", f"[{text}]:{DEFAULT_PORT}"):
+        if not text.isdigit() and wire.valid_address(longer.encode("utf-8", "surrogateescape")):
+            return longer
+    return text

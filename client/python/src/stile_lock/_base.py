@@ -16,13 +16,14 @@ import weakref
 import zoneinfo
 from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta, tzinfo
-from typing import NamedTuple, NoReturn
+from typing import Any, NamedTuple, NoReturn, Self
 
 from . import _wire as wire
 from ._acquire import ANSWER_GRACE
-from ._address import Address
+from ._address import parse_addresses
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
+from ._environment import read_environment
 from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
 from ._events import Event, Hook, Tenure
 from ._held import Grant, Keep
@@ -176,7 +177,7 @@ class BaseClient:
         addresses: str | Iterable[str],
         *,
         secret: Secret | None = None,
-        tls: ssl.SSLContext | bool = False,
+        tls: ssl.SSLContext | Callable[[], ssl.SSLContext] | bool = False,
         name: str | None = None,
         retry_for: Seconds | None = None,
         only_listed: bool = False,
@@ -187,10 +188,11 @@ class BaseClient:
         """Connects to the servers of one cluster in the background. A server that is down is not an error.
 
         Args:
-            addresses: host:port of each server, as a list or separated by commas.
+            addresses: host:port of each server, as a list or separated by commas. The default port is 5625.
             secret: The secret as a str, the pathlib.Path of a secret file, or a function that returns it. The
                 last two are read for each new connection. Without tls the secret is sent in clear text.
-            tls: An SSLContext, or True for the system's certificate authorities.
+            tls: An SSLContext, a function that returns one for each new connection, or True for the system's
+                certificate authorities.
             name: The client's name in the servers' logs and pages. The default is program@host:pid.
             retry_for: Seconds for which an acquire retries, within its wait, while no server is active. By default
                 it retries for 10 seconds during a failover, and fails at once if no server is reachable (SPEC.md
@@ -208,13 +210,10 @@ class BaseClient:
         Raises:
             ValueError, TypeError: An argument is invalid.
         """
-        listed = addresses.split(",") if isinstance(addresses, str) else addresses
-        parsed = tuple(Address(a.strip()) for a in listed or () if a.strip())
-        if not parsed:
-            raise ValueError("no address was given: it must be one or more host:port, separated by commas")
+        parsed = parse_addresses(addresses)
         if name is not None and not wire.valid_name(name.encode()):
             raise ValueError(f"{name!r} is not a valid name: it is 1 to 64 bytes without spaces and control characters")
-        if not isinstance(tls, (ssl.SSLContext, bool)):
+        if not (isinstance(tls, (ssl.SSLContext, bool)) or callable(tls)):
             raise TypeError(f"tls is {tls!r}: pass True, or ssl.create_default_context(cafile=...)")
         if not (secret is None or isinstance(secret, (str, os.PathLike)) or callable(secret)):
             raise TypeError(f"the secret is {type(secret).__name__}: it must be a str, a pathlib.Path or a function")
@@ -237,6 +236,16 @@ class BaseClient:
         _clients.add(self)
         if "uwsgi" not in sys.modules:  # uWSGI forks without care for other threads, so its master had better have none
             self._drive()
+
+    @classmethod
+    def from_env(cls, **options: Any) -> Self:
+        """Makes a client from the variables of the program stile. The constructor's options win over them.
+
+        They are STILE_ADDRS (127.0.0.1:5625 by default), STILE_SECRET_FILE, STILE_NAME, STILE_RETRY_FOR (like 30s),
+        STILE_TLS, and the PEM files STILE_TLS_CA, STILE_TLS_CERT and STILE_TLS_KEY, which imply TLS. The files are read
+        again for each connection. Raises a ValueError that names a variable that can't be used.
+        """
+        return cls(**read_environment(os.environ, options))
 
     def _mutex(self) -> threading.Lock:
         return self._mutexes.setdefault(os.getpid(), threading.Lock())

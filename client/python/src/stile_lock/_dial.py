@@ -100,10 +100,11 @@ class Dialler:
             sock.settimeout(limit)
             sock.connect(where)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            if self._settings.tls:
+            if tls := self._settings.tls:
+                context = tls if isinstance(tls, ssl.SSLContext) else tls()
                 sock.settimeout(max(0.001, end - monotonic()))
                 self.sockets.discard(sock)
-                sock = self._settings.tls.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
+                sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
                 self.sockets.add(sock)
                 sock.do_handshake()
             sock.setblocking(False)

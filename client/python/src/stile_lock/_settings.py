@@ -24,7 +24,7 @@ class Settings:
     addresses: tuple[Address, ...]
     name: bytes | None
     secret: Secret | None
-    tls: ssl.SSLContext | None
+    tls: ssl.SSLContext | Callable[[], ssl.SSLContext] | None
     retry_for: float | None
     only_listed: bool
     connect_timeout: float
@@ -35,17 +35,21 @@ class Settings:
         if secret is None:
             return b""
         if isinstance(secret, os.PathLike):
-            with Path(secret).open("rb") as file:
-                content = file.read(MAX_SECRET_FILE + 1)
-            try:
-                return first_secret(content)
-            except ValueError as why:
-                raise ValueError(f"the secret file {os.fspath(secret)}: {why}") from None
+            return read_secret_file(secret)
         if callable(secret):
             secret = secret().strip()
         if not wire.valid_secret(secret.encode()):
             raise ValueError("a secret is 1 to 255 bytes without spaces and control characters")
         return secret.encode()
+
+
+def read_secret_file(path: os.PathLike[str]) -> bytes:
+    with Path(path).open("rb") as file:
+        content = file.read(MAX_SECRET_FILE + 1)
+    try:
+        return first_secret(content)
+    except ValueError as why:
+        raise ValueError(f"the secret file {os.fspath(path)}: {why}") from None
 
 
 def first_secret(content: bytes) -> bytes:
