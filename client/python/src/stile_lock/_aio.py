@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import contextlib
+import functools
 import inspect
 import logging
 import threading
@@ -13,6 +14,7 @@ from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Generic, Self, TypeVar, cast
 
+from . import _template as template
 from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
@@ -22,6 +24,7 @@ from ._base import (
     BaseLockSet,
     LeadPauses,
     Seconds,
+    check_arguments,
     lease_to_ms,
     log_term,
     stalled,
@@ -49,6 +52,11 @@ log = logging.getLogger("stile_lock")
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
 T = TypeVar("T")
 H = TypeVar("H", bound="AsyncHold")
+
+
+def check_coroutine(func: Callable[..., object]) -> None:
+    if not inspect.iscoroutinefunction(func):
+        raise TypeError(f"{func.__name__} is not a coroutine function: use Client, or `async with` inside of it")
 
 
 async def run(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
@@ -193,8 +201,8 @@ class AsyncLockSet(AsyncHold, BaseLockSet):
 class AsyncBlock(contextlib.AsyncContextDecorator, Generic[H]):
     """The context manager and decorator that AsyncClient.lock returns."""
 
-    def __init__(self, acquire: Callable[[], Awaitable[H]]) -> None:
-        self._acquire = acquire
+    def __init__(self, acquire: Callable[[], Awaitable[H]], keys: Sequence[str | bytes] = ()) -> None:
+        self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
         self._lock: H | None = None
 
@@ -202,9 +210,9 @@ class AsyncBlock(contextlib.AsyncContextDecorator, Generic[H]):
         return AsyncBlock(self._acquire)
 
     def __call__(self, func: F) -> F:
-        if not inspect.iscoroutinefunction(func):
-            raise TypeError(f"{func.__name__} is not a coroutine function: use Client, or `async with` inside of it")
-        return cast(F, super().__call__(func))
+        check_coroutine(func)
+        template.warn_of_fields(self._keys, func)
+        return super().__call__(func)
 
     async def __aenter__(self) -> H:
         if not self._in_use.acquire(False):
@@ -250,7 +258,44 @@ class AsyncClient(BaseClient):
         The arguments are those of acquire. Entering raises what acquire raises. When the lock is lost, the block is
         cancelled, and LeaseLost raised.
         """
-        return AsyncBlock(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value))
+        return AsyncBlock(
+            lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value), (key,)
+        )
+
+    def locked(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> Callable[[F], F]:
+        """A decorator: each call holds the key that this template makes of its arguments. See Client.locked."""
+        template.check_template(key)
+        check_arguments(wait, lease, share, shared, value)
+
+        def decorate(func: F) -> F:
+            check_coroutine(func)
+            keys = template.Template(key, func)
+
+            @functools.wraps(func)
+            async def call(*args: Any, **kwargs: Any) -> Any:
+                block = self.lock(
+                    keys.key(args, kwargs), wait=wait, lease=lease, share=share, shared=shared, value=value
+                )
+                async with block as lock:
+                    with template.holding(lock):
+                        return await func(*args, **kwargs)
+
+            return cast(F, call)
+
+        return decorate
+
+    def current_lock(self) -> AsyncLock:
+        """Returns the lock of the innermost running function that locked() decorates, or raises RuntimeError."""
+        return cast(AsyncLock, template.current(self))
 
     async def acquire(
         self,
@@ -345,7 +390,7 @@ class AsyncClient(BaseClient):
         """Is lock for several keys: see acquire_all."""
         listed = list(to_keys(keys).values())
         return AsyncBlock(
-            lambda: self.acquire_all(listed, wait=wait, lease=lease, share=share, shared=shared, value=value)
+            lambda: self.acquire_all(listed, wait=wait, lease=lease, share=share, shared=shared, value=value), listed
         )
 
     async def acquire_all(

@@ -113,6 +113,13 @@ def to_value(value: str | bytes) -> bytes:
     return data
 
 
+def check_arguments(wait: Seconds | None, lease: Seconds | None, share: int, shared: bool, value: str | bytes) -> None:
+    wait_to_ms(wait)
+    lease_to_ms(lease)
+    to_share(share, shared)
+    to_value(value)
+
+
 def to_token(token: int | str) -> int:
     if isinstance(token, str):
         if not (token.isascii() and token.isdigit()):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import functools
 import inspect
 import logging
 import threading
@@ -10,8 +11,9 @@ import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Generic, Self, TypeVar, cast
 
+from . import _template as template
 from ._base import (
     ONCE_WAIT,
     RELEASE_WAIT,
@@ -21,6 +23,7 @@ from ._base import (
     BaseLockSet,
     LeadPauses,
     Seconds,
+    check_arguments,
     lease_to_ms,
     log_term,
     stalled,
@@ -178,8 +181,8 @@ class LockSet(Hold, BaseLockSet):
 class Block(contextlib.ContextDecorator, Generic[H]):
     """The context manager and decorator that Client.lock returns."""
 
-    def __init__(self, acquire: Callable[[], H]) -> None:
-        self._acquire = acquire
+    def __init__(self, acquire: Callable[[], H], keys: Sequence[str | bytes] = ()) -> None:
+        self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
         self._lock: H | None = None
 
@@ -188,6 +191,7 @@ class Block(contextlib.ContextDecorator, Generic[H]):
 
     def __call__(self, func: F) -> F:
         check_synchronous(func)
+        template.warn_of_fields(self._keys, func)
         return super().__call__(func)
 
     def __enter__(self) -> H:
@@ -234,7 +238,50 @@ class Client(BaseClient):
         The arguments are those of acquire. Entering raises what acquire raises. Leaving raises LeaseLost if the lock
         was lost meanwhile, unless the block raised an error itself.
         """
-        return Block(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value))
+        return Block(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value), (key,))
+
+    def locked(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> Callable[[F], F]:
+        """A decorator: each call of the function holds the key that this template makes of its arguments.
+
+            @locks.locked("order/{id}", wait=5)
+            def ship(id):
+                store.write(id, fence=locks.current_lock().token)
+
+        The fields are those of str.format, such as {order.id}. The key is key_of() of the formatted text, so any value
+        is allowed; calls whose texts are equal share a lock. A mistake in the template raises ValueError at the
+        decoration. A call raises what lock raises.
+        """
+        template.check_template(key)
+        check_arguments(wait, lease, share, shared, value)
+
+        def decorate(func: F) -> F:
+            check_synchronous(func)
+            keys = template.Template(key, func)
+
+            @functools.wraps(func)
+            def call(*args: Any, **kwargs: Any) -> Any:
+                block = self.lock(
+                    keys.key(args, kwargs), wait=wait, lease=lease, share=share, shared=shared, value=value
+                )
+                with block as lock, template.holding(lock):
+                    return func(*args, **kwargs)
+
+            return cast(F, call)
+
+        return decorate
+
+    def current_lock(self) -> Lock:
+        """Returns the lock of the innermost running function that locked() decorates, or raises RuntimeError."""
+        return cast(Lock, template.current(self))
 
     def acquire(
         self,
@@ -343,7 +390,9 @@ class Client(BaseClient):
     ) -> Block[LockSet]:
         """Is lock for several keys: see acquire_all."""
         listed = list(to_keys(keys).values())
-        return Block(lambda: self.acquire_all(listed, wait=wait, lease=lease, share=share, shared=shared, value=value))
+        return Block(
+            lambda: self.acquire_all(listed, wait=wait, lease=lease, share=share, shared=shared, value=value), listed
+        )
 
     def acquire_all(
         self,
