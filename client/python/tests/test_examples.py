@@ -32,14 +32,14 @@ def test_readme_with_only_the_wheel_installed(stile_node: str, tmp_path: Path) -
     subprocess.run([sys.executable, "-Im", "pip", "--python", python, "install", "--no-index", wheel], check=True)
     assert list(tmp_path.glob("lib/*/site-packages/stile_lock/py.typed"))
 
+    environment = os.environ | {"STILE_ADDRS": stile_node}
     blocks = re.findall(r"```python\n(.*?)```", (HERE / "README.md").read_text(), re.DOTALL)
-    out = subprocess.check_output([python, "-Ic", blocks[0].replace("127.0.0.1:5625", stile_node)], text=True)
+    out = subprocess.check_output([python, "-Ic", blocks[0]], env=environment, text=True)
     assert re.fullmatch(r"locked with token \d+\n", out)
-    asynchronous = "".join(
-        "    " + line + "\n" for line in blocks[1].replace("127.0.0.1:5625", stile_node).splitlines()
-    )
+    asynchronous = "".join("    " + line + "\n" for line in blocks[2].splitlines())
     head = "import asyncio, stile_lock as stile\norder = 42\nasync def ship(order, fence): print(order, fence)\n"
-    out, _ = start("-c", f"{head}async def main():\n{asynchronous}\nasyncio.run(main())").communicate(timeout=30)
+    program = f"{head}async def main():\n{asynchronous}\nasyncio.run(main())"
+    out = subprocess.check_output([python, "-Ic", program], env=environment, text=True, timeout=30)
     assert re.fullmatch(r"42 \d+\n", out)
 
 
