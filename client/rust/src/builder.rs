@@ -170,8 +170,8 @@ impl Builder {
     /// then takes one round trip instead of two. The default is `false`.
     ///
     /// The price: if a server has ended the lock unnoticed, `run` succeeds and only the log and the
-    /// [hook](Self::on_event) tell.
-    /// And another client's try straight after `run` may still find the key held.
+    /// [hook](Self::on_event) tell. And another client's try straight after `run` may still find
+    /// the key held.
     ///
     /// `run` waits after all if less than a second of the lease is left, or if a connection was lost,
     /// silent or redirected since the grant (SPEC.md 13.24). [`release`](crate::Lock::release),
@@ -306,7 +306,7 @@ impl fmt::Debug for Builder {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Builder")
             .field("addresses", &self.addresses)
-            .field("name", &self.name)
+            .field("name", &self.name.clone().unwrap_or_else(default_name))
             .finish_non_exhaustive()
     }
 }

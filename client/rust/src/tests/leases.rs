@@ -38,7 +38,7 @@ async fn bad_input_is_never_sent() {
     assert_eq!(cluster.ops(), "");
 
     let builder = || Client::builder(ADDRESSES);
-    let addresses = ["", "lock1", "lock1:0", "::1:1", "http://lock1:1"].map(Client::builder);
+    let addresses = ["", "lock1:", "lock1:0", "::1:5x", "http://lock1:1"].map(Client::builder);
     for builder in addresses.into_iter().chain([builder().name("a b"), builder().secret("a\n")]) {
         assert_eq!(kind(builder.connect().await), ErrorKind::InvalidInput);
     }
