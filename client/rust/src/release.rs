@@ -74,7 +74,7 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
     #[cfg(feature = "blocking")]
     if shared.fast_release
         && let Some(turns) = lock.client.turns()
-        && tokio::runtime::Handle::try_current().is_err()
+        && crate::turns::may_run_driver()
     {
         let calls = start_fast(locks, |_, _| true);
         if !calls.is_empty() {

@@ -46,6 +46,11 @@ impl Engine {
     }
 }
 
+/// Tokio can't run a runtime inside another, nor on a thread that is ending.
+pub(crate) fn may_run_driver() -> bool {
+    Handle::try_current().is_err_and(|error| error.is_missing_context())
+}
+
 pub(crate) struct Turns {
     engine: Mutex<Option<Engine>>,
     thread: OnceLock<Thread>,
@@ -123,9 +128,8 @@ impl Turns {
 
     /// Blocks until a waker has set `is_woken`, or for a shorter time.
     pub fn wait(&self, is_woken: &AtomicBool) {
-        // Tokio can't run one runtime inside another.
         if self.is_lent.load(SeqCst)
-            && Handle::try_current().is_err()
+            && may_run_driver()
             && let Ok(Some(engine)) = self.engine.try_lock().as_deref_mut()
             && engine.driver.is_some()
         {

@@ -1,11 +1,12 @@
+use std::cell::OnceCell;
 use std::sync::{Barrier, Mutex};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use stile_lock::blocking::Client;
 use stile_lock::{ErrorKind, Lock, Outcome, Period, Result};
 
-use crate::support::{Dir, HOUR, Node, PATIENCE};
+use crate::support::{Dir, HOUR, Node, PATIENCE, test_server};
 
 #[test]
 fn threads_exclude_each_other() {
@@ -149,4 +150,53 @@ fn blocking_call_works_inside_a_runtime() {
     let locks = node.client();
     keep_busy(&locks);
     runtime.block_on(async { keep_busy(&locks) });
+}
+
+#[test]
+fn thread_that_ends_may_still_call() {
+    struct AtExit(Client);
+    impl Drop for AtExit {
+        fn drop(&mut self) {
+            keep_busy(&self.0);
+        }
+    }
+    thread_local!(static AT_EXIT: OnceCell<AtExit> = const { OnceCell::new() });
+    let node = Node::start();
+    let locks = node.client();
+    // Tokio's state of the thread is made later, and so destroyed earlier.
+    let work = move || AT_EXIT.with(|slot| keep_busy(&slot.get_or_init(|| AtExit(locks)).0));
+    thread::spawn(work).join().unwrap();
+    assert!(!node.server.is_held("busy").unwrap());
+}
+
+#[test]
+fn busy_caller_rides_out_a_failover() -> Result<()> {
+    let cluster = test_server().nodes(3).start()?;
+    let builder = stile_lock::Client::builder(cluster.addresses()).retry_for(PATIENCE);
+    let locks = builder.fast_release(true).connect_blocking()?;
+    let held = locks.acquire("door").lease(HOUR).lock()?;
+    keep_busy(&locks);
+    thread::scope(|scope| {
+        let (failover, mut last) = (scope.spawn(|| cluster.failover()), 0);
+        while !failover.is_finished() {
+            let token = locks.acquire("busy").wait(PATIENCE).lock()?.token();
+            assert!(token > last);
+            last = token;
+        }
+        failover.join().unwrap()
+    })?;
+    held.blocking_release()
+}
+
+#[test]
+fn fast_drop_waits_while_its_release_cannot_be_written() -> Result<()> {
+    let node = Node::start();
+    let locks = stile_lock::Client::builder(&node.address).fast_release(true).connect_blocking()?;
+    let lock = (0..30).find_map(|_| locks.acquire("door").lease(HOUR).lock().ok()).unwrap();
+    node.server.kill_node(0)?;
+    assert_eq!(locks.holder("door").unwrap_err().kind(), ErrorKind::NoConnection);
+    let start = Instant::now();
+    drop(lock);
+    assert!(start.elapsed() >= Duration::from_secs(1));
+    Ok(())
 }

@@ -33,7 +33,8 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     fs::copy(package.join("examples/orders.rs"), src.join("bin/orders.rs")).unwrap();
     run(&mut cargo("build"));
 
-    let output = run(dir.command(target.join("debug/readme"), "").env("STILE_ADDRS", &node.address));
+    let output =
+        run(dir.command(target.join("debug/readme"), "").env("STILE_ADDRS", &node.address));
     assert!(output.contains("holding orders/42 with token"), "{output}");
 
     let worker = || run(dir.command(target.join("debug/orders"), &node.address).arg("receipts"));
