@@ -261,7 +261,7 @@ export class Client implements AsyncDisposable {
 	 * @throws what `acquire` throws, what `work` throws, and LeaseLostError if the lock was lost while `work` ran
 	 */
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
-		const lock = await this.acquire(key, options);
+		const lock = await this.#acquire(key, options, false);
 		return await runAndRelease(this.#driver, lock, work, endBlock);
 	}
 

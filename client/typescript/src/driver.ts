@@ -10,6 +10,7 @@ import type { Dial, Endpoint, Target } from "./endpoint.js";
 import { messageOf } from "./foreign.js";
 import { Machine, type Settings } from "./machine.js";
 import { checkSecret, readSecret, type Secret } from "./secret.js";
+import { Timer } from "./timers.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
@@ -157,6 +158,24 @@ export class Driver {
 		if (this.writers.size > 0) {
 			this.writers.clear();
 		}
+	}
+
+	/** Waits for a release, for at most `ms`. The machine's timers cost less than Node's, and a release has one running. */
+	within(ms: number, release: Promise<void>): Promise<void> {
+		return new Promise((resolve, reject) => {
+			const timer = new Timer(this.machine.timers, () => resolve());
+			timer.set(monotonic() + ms);
+			release.then(
+				() => {
+					timer.stop();
+					resolve();
+				},
+				(error) => {
+					timer.stop();
+					reject(error);
+				},
+			);
+		});
 	}
 
 	/** Calls back when the kernel has the bytes that are now in `conn.out`; never if the connection fails first. */

@@ -238,7 +238,7 @@ export class Lock implements AsyncDisposable {
 	 * error. To detect a lost lock, check `signal` or call `release`.
 	 */
 	async [Symbol.asyncDispose](): Promise<void> {
-		await within(RELEASE_WAIT, this.endBlock()).catch((error: unknown) => {
+		await this.#driver.within(RELEASE_WAIT, this.endBlock()).catch((error: unknown) => {
 			this.#driver.log("warn", messageOf(error));
 		});
 	}
@@ -269,13 +269,13 @@ export async function runAndRelease<L extends Held, T>(
 		result = await work(lock);
 	} catch (error) {
 		// The error may end the process, so the release has to leave first.
-		await within(RELEASE_WAIT, release(lock)).catch(() => {});
+		await driver.within(RELEASE_WAIT, release(lock)).catch(() => {});
 		throw isLoss(error, lock) ? lock.signal.reason : error;
 	} finally {
 		driver.working.delete(lock);
 		driver.settle();
 	}
-	await within(RELEASE_WAIT, release(lock));
+	await driver.within(RELEASE_WAIT, release(lock));
 	return result;
 }
 
