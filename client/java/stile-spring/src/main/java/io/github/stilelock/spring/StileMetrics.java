@@ -6,7 +6,8 @@ import io.micrometer.core.instrument.Counter;
 import io.micrometer.core.instrument.MeterRegistry;
 import io.micrometer.core.instrument.Timer;
 import io.micrometer.core.instrument.binder.MeterBinder;
-import io.micrometer.core.instrument.composite.CompositeMeterRegistry;
+import java.util.Map;
+import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * Records a client's events with Micrometer: the timers {@code stile.wait.duration} (with the tag
@@ -18,51 +19,63 @@ import io.micrometer.core.instrument.composite.CompositeMeterRegistry;
  */
 public final class StileMetrics implements MeterBinder, StileEventListener {
   /** The client starts before any registry is bound, and there may be several. */
-  private final CompositeMeterRegistry registries = new CompositeMeterRegistry();
+  private final Map<MeterRegistry, Meters> bound = new ConcurrentHashMap<>();
 
-  private final Timer granted = waits("granted");
-  private final Timer notGranted = waits("not_granted");
-  private final Timer failed = waits("error");
-  private final Timer holds =
-      Timer.builder("stile.hold.duration")
-          .description("Time from a grant to the end of the lock")
-          .register(registries);
-  private final Counter losses =
-      Counter.builder("stile.losses").description("Locks that were lost").register(registries);
-  private final Counter reconnects =
-      Counter.builder("stile.reconnects")
-          .description("Lost connections that came back")
-          .register(registries);
-
-  /** Creates meters that record nothing until they are bound. */
+  /** Creates a binder that records nothing until it is bound. */
   public StileMetrics() {}
-
-  private Timer waits(String outcome) {
-    return Timer.builder("stile.wait.duration")
-        .description("Duration of a call for a lock")
-        .tag("outcome", outcome)
-        .register(registries);
-  }
 
   @Override
   public void bindTo(MeterRegistry registry) {
-    registries.add(registry);
+    bound.put(registry, new Meters(registry));
   }
 
   @Override
   public void onEvent(StileEvent event) {
-    switch (event.kind()) {
-      case WAIT -> waitsEndingIn(event).record(event.duration());
-      case HOLD -> holds.record(event.duration());
-      case LOSS -> losses.increment();
-      case RECONNECT -> reconnects.increment();
-    }
+    bound.values().forEach(meters -> meters.record(event));
   }
 
-  private Timer waitsEndingIn(StileEvent event) {
-    if (event.error() == null) {
-      return granted;
+  private record Meters(
+      Timer granted,
+      Timer notGranted,
+      Timer failed,
+      Timer holds,
+      Counter losses,
+      Counter reconnects) {
+    Meters(MeterRegistry registry) {
+      this(
+          waits(registry, "granted"),
+          waits(registry, "not_granted"),
+          waits(registry, "error"),
+          Timer.builder("stile.hold.duration")
+              .description("Time from a grant to the end of the lock")
+              .register(registry),
+          Counter.builder("stile.losses").description("Locks that were lost").register(registry),
+          Counter.builder("stile.reconnects")
+              .description("Lost connections that came back")
+              .register(registry));
     }
-    return event.error() instanceof NotGrantedException ? notGranted : failed;
+
+    private static Timer waits(MeterRegistry registry, String outcome) {
+      return Timer.builder("stile.wait.duration")
+          .description("Duration of a call for a lock")
+          .tag("outcome", outcome)
+          .register(registry);
+    }
+
+    void record(StileEvent event) {
+      switch (event.kind()) {
+        case WAIT -> waitsEndingIn(event).record(event.duration());
+        case HOLD -> holds.record(event.duration());
+        case LOSS -> losses.increment();
+        case RECONNECT -> reconnects.increment();
+      }
+    }
+
+    private Timer waitsEndingIn(StileEvent event) {
+      if (event.error() == null) {
+        return granted;
+      }
+      return event.error() instanceof NotGrantedException ? notGranted : failed;
+    }
   }
 }
