@@ -60,6 +60,6 @@ final class Stiled {
   private static Path cache() {
     Path named = Path.of(System.getenv().getOrDefault("XDG_CACHE_HOME", ""));
     return (named.isAbsolute() ? named : Path.of(System.getProperty("user.home"), ".cache"))
-        .resolve("stile");
+        .resolve("stile-testing");
   }
 }

@@ -28,7 +28,7 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>The program is the one that the variable {@code STILED} names, else the one in the artifact
  * {@code stile-server}, else {@code stiled} in the {@code PATH}. The packaged one is unpacked once,
- * into {@code stile} under {@code $XDG_CACHE_HOME} or {@code ~/.cache}.
+ * into {@code stile-testing} under {@code $XDG_CACHE_HOME} or {@code ~/.cache}.
  *
  * <p>Nodes are numbered from 0. Methods are thread-safe, and throw {@link IllegalStateException}
  * with the server's reason if it refuses.
