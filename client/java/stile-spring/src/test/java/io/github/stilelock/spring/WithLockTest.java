@@ -67,10 +67,13 @@ class WithLockTest {
       return work.call();
     }
 
-    @WithLock(key = "#p0", waitFor = "1s")
-    public StileLock briefly(Object key) {
+    @WithLock(key = "#p0")
+    public StileLock withKey(Object key) {
       return CurrentLock.get();
     }
+
+    @WithLock(key = "'door'", waitFor = "50ms")
+    public void impatient() {}
 
     @Async
     @WithLock(key = "'report'")
@@ -153,7 +156,7 @@ class WithLockTest {
           assertThat(lock.key()).isEqualTo("orders/a%20b%0A");
           assertThat(lock.token()).isEqualTo(client.holder(lock.key()).orElseThrow().token());
           assertThat(lock.lease()).isGreaterThan(Duration.ofMinutes(4));
-          assertThat(shop.briefly("orders/a b\n")).isSameAs(lock);
+          assertThat(shop.withKey("orders/a b\n")).isSameAs(lock);
           assertThat(warnings.lines).isEmpty();
           assertThat(shop.inTransaction(8, CurrentLock::get).key()).isEqualTo("orders/8");
           assertThat(CurrentLock.get()).isSameAs(lock);
@@ -165,10 +168,10 @@ class WithLockTest {
   @Test
   void waitEndsAtItsLimitOrAnInterrupt() throws Exception {
     StileLock blocker = client.acquire("door");
-    assertThatThrownBy(() -> shop.briefly("door")).isInstanceOf(NotGrantedException.class);
+    assertThatThrownBy(shop::impatient).isInstanceOf(NotGrantedException.class);
     blocker.release();
     Thread.currentThread().interrupt();
-    assertThatThrownBy(() -> shop.briefly("door")).isInstanceOf(CancellationException.class);
+    assertThatThrownBy(() -> shop.withKey("door")).isInstanceOf(CancellationException.class);
     assertThatThrownBy(() -> shop.inTransaction(7, () -> 0))
         .isInstanceOf(InterruptedException.class);
   }
@@ -196,8 +199,8 @@ class WithLockTest {
       assertThatThrownBy(() -> shop.inTransaction(id, WithLockTest::sell))
           .hasMessageContaining("may differ between machines");
     }
-    assertThatThrownBy(() -> shop.briefly(null)).hasMessageContaining("is null");
-    assertThatThrownBy(() -> shop.briefly("")).hasMessageContaining("is empty");
+    assertThatThrownBy(() -> shop.withKey(null)).hasMessageContaining("is null");
+    assertThatThrownBy(() -> shop.withKey("")).hasMessageContaining("is empty");
     assertThat(sold()).isZero();
   }
 
@@ -224,13 +227,13 @@ class WithLockTest {
         () -> {
           for (int i = 0; i < 2; i++) {
             assertThat(shop.report().join()).isTrue();
-            assertThat(shop.briefly("gate").key()).isEqualTo("gate");
+            assertThat(shop.withKey("gate").key()).isEqualTo("gate");
           }
         };
     new TransactionTemplate(transactions).executeWithoutResult(status -> twice.run());
     assertThat(warnings.lines)
         .singleElement()
         .asString()
-        .contains("Shop.briefly", "open transaction");
+        .contains("Shop.withKey", "open transaction");
   }
 }
