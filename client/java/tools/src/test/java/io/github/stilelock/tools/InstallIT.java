@@ -46,9 +46,7 @@ class InstallIT {
     String client = firstInReadme("xml").strip().lines().findFirst().orElseThrow();
     write("pom.xml", resource("empty-pom.xml").formatted(client));
     write("src/main/java/module-info.java", "module app { requires io.github.stilelock; }");
-    write(
-        "src/main/java/app/First.java",
-        "package app;" + firstInReadme("java"));
+    write("src/main/java/app/First.java", "package app;" + firstInReadme("java"));
 
     String compile =
         "org.apache.maven.plugins:maven-compiler-plugin:%s:compile"
