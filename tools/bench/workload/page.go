@@ -66,10 +66,10 @@ func tableHead(cells ...string) string {
 	return tableRow(cells...) + "|" + strings.Repeat("---|", len(cells)) + "\n"
 }
 
-// rounded has two significant digits, or three from 1,000 on, and commas.
+// rounded has two significant digits, or three from 100 on, and commas.
 func rounded(x float64) string {
 	digits := 2
-	if x >= 1000 {
+	if x >= 100 {
 		digits = 3
 	}
 	x, _ = strconv.ParseFloat(strconv.FormatFloat(x, 'g', digits, 64), 64)

@@ -86,7 +86,7 @@ func TestDoubts(t *testing.T) {
 }
 
 func TestRounded(t *testing.T) {
-	for x, want := range map[float64]string{0.954: "0.95", 0.996: "1.0", 2: "2.0", 9.96: "10", 287: "290", 999: "1,000", 1112: "1,110", 1234567: "1,230,000"} {
+	for x, want := range map[float64]string{0.954: "0.95", 0.996: "1.0", 2: "2.0", 9.96: "10", 287: "287", 999.6: "1,000", 1112: "1,110", 1234567: "1,230,000"} {
 		if got := rounded(x); got != want {
 			t.Errorf("%v: got %s, want %s", x, got, want)
 		}

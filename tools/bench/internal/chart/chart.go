@@ -30,7 +30,7 @@ const (
 	Grey = "#8b9097"
 )
 
-const names, column, longest, line = 150, 142, 78, 22 // in pixels
+const names, column, longest, line = 156, 142, 78, 22 // in pixels
 
 // SVG returns the chart. It has a background of its own, because the colour scheme of a browser
 // need not be that of the page.
@@ -76,5 +76,5 @@ text { font: 13px system-ui, sans-serif; fill: #1f2328 } .bold { font-weight: 60
 </style>
 <rect class="page" width="100%%" height="100%%" rx="6" fill="#fff"/>
 %[4]s</svg>
-`, names+len(columns)*column, y+16, html.EscapeString(title), body.String())
+`, names+len(columns)*column+14, y+16, html.EscapeString(title), body.String())
 }
