@@ -281,8 +281,8 @@ bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subs
 bench-peers-smoke: bin/stile-bench-compare
 	cd client/rust && MAKEFLAGS= cargo build -q -p speed --target-dir '$(RUST_TARGET)'
 	cp docs/performance.md bin/
-	bin/stile-bench-compare --peers --smoke --rust '$(RUST_TARGET)/debug/speed' --results bin/bench-peers-smoke \
-	  --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
+	JDK_JAVA_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' bin/stile-bench-compare --peers --smoke \
+	  --rust '$(RUST_TARGET)/debug/speed' --results bin/bench-peers-smoke --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
 
 speed-python:
 	test -x bin/python/bin/python || $(PYTHON) -m venv bin/python
