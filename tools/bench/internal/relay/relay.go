@@ -12,6 +12,7 @@ import (
 	"net"
 	"slices"
 	"sync/atomic"
+	"syscall"
 	"time"
 )
 
@@ -50,6 +51,11 @@ func Start(ctx context.Context, target string, delay time.Duration, fail func(er
 	return r, nil
 }
 
+type conn interface {
+	io.ReadWriter
+	syscall.Conn
+}
+
 // forward serves a client until the server ends the connection. If either side fails, the other
 // sees the end of its connection.
 func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
@@ -61,19 +67,24 @@ func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
 		return err
 	}
 	context.AfterFunc(ctx, func() { _ = server.Close() })
+	front, frontErr := direct(client)
+	back, backErr := direct(server.(*net.TCPConn))
+	if err := errors.Join(frontErr, backErr); err != nil {
+		return err
+	}
 	t, err := newTimer()
 	if err != nil {
 		return err
 	}
 	go func() {
-		eachRead(client, func(data []byte) bool {
+		eachRead(front, func(data []byte) bool {
 			r.Requests.Add(int64(len(data)))
-			_, err := server.Write(data)
+			_, err := back.Write(data)
 			return err == nil
 		})
 		_ = server.(*net.TCPConn).CloseWrite()
 	}()
-	return errors.Join(copyLate(ctx, client, server, r.delay, t.sleep), t.close())
+	return errors.Join(copyLate(ctx, front, back, r.delay, t.sleep), t.close())
 }
 
 // eachRead calls use with what each read returns, until src ends or use returns false.

@@ -2,7 +2,12 @@
 
 package relay
 
-import "time"
+import (
+	"io"
+	"time"
+)
+
+func direct(c conn) (io.ReadWriter, error) { return c, nil }
 
 type timer struct{}
 
