@@ -94,6 +94,15 @@ def test_a_task_uses_its_own_loop(by_machine: list[bytes], stile_node: str, fast
         runner.run(main())
 
 
+def test_a_lock_that_is_held_beside_a_busy_caller_is_renewed(stile_node: str) -> None:
+    with stile.Client(stile_node) as locks:
+        lent(locks)
+        with locks.lock("door") as lock:
+            while lock.token not in locks._drive().machine.grants:
+                assert lock.held
+                locks.acquire("gate").release()
+
+
 def test_a_waiting_caller_holds_up_no_other(by_machine: list[bytes], stile_node: str) -> None:
     with stile.Client(stile_node, connect_timeout=60) as locks:
         lent(locks)

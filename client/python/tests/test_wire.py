@@ -112,6 +112,19 @@ def test_random_values_come_back_and_random_fields_raise_nothing() -> None:
         assert answer is None or value.startswith(wire.escape(answer.value))
 
 
+def test_the_short_way_to_a_grant_agrees_with_the_parser() -> None:
+    rng, pieces = random.Random(1), [b"7", b"0", b"9" * 10, b".", b"1", b" ", b"\r", b"x"]
+    agreed = 0
+    for _ in range(20_000):
+        line = b"A door %b %b" % tuple(b"".join(rng.choices(pieces, k=rng.randrange(4))) for _ in range(2))
+        if (match := wire.match_grant(line + b"\n")) and (lease_ms := wire.parse_ms(match[3])):
+            answer = wire.parse_answer(line)
+            assert answer
+            assert (answer.key, answer.token, answer.lease_ms) == (match[1], int(match[2]), lease_ms)
+            agreed += 1
+    assert agreed > 100
+
+
 def test_codes() -> None:
     codes = json.loads((VECTORS / "codes.json").read_text())
     assert {c["code"] for c in codes if c["no_effect"]} == wire.NO_EFFECT

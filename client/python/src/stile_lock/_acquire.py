@@ -134,7 +134,7 @@ class Acquire(Routed):
             self._roams = False
         elif place.before and place.before.request:
             self._follow(place.before.request.conn, now)
-        elif not self._follows_release(now):
+        elif not (self.key in self.machine.releasing and self._follows_release(now)):
             super().route(now)
 
     def _follows_release(self, now: float) -> bool:

@@ -106,11 +106,7 @@ async def perform(driver: Driver, call: Call, result: Callable[[], T], within: f
 
 
 class AsyncHold(BaseHold):
-    def __init__(
-        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Loss
-    ) -> None:
-        super().__init__(client, driver, grants, keys)
-        self._loss = loss
+    _loss: Loss
 
     @property
     def lost(self) -> asyncio.Event:

@@ -68,6 +68,7 @@ def lease_to_ms(lease: Seconds | None) -> int:
     return ms
 
 
+@functools.lru_cache(typed=True)
 def to_share(share: int, shared: bool) -> int:
     """Returns the number of holders as on the wire, where 0 is any number."""
     if type(share) is not int or type(shared) is not bool:
@@ -351,10 +352,10 @@ class BaseHold:
     _grants: Sequence[Grant] = ()
 
     def __init__(
-        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes]
+        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
     ) -> None:
         self._client = client  # keeps the client from being garbage-collected
-        self._driver, self._grants, self._keys = driver, grants, keys
+        self._driver, self._grants, self._keys, self._loss = driver, grants, keys, loss
         self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
@@ -391,7 +392,8 @@ class BaseHold:
 
     def _enter(self) -> None:
         """Refuses a block that would run, or continue, without the lock."""
-        self._check_held()
+        if self._released or not self.held:
+            self._check_held()
         if self._entered:
             raise RuntimeError(f"{self._name} is already used by another block, which will release it")
         self._entered = True
@@ -466,9 +468,9 @@ class BaseLockSet(BaseHold):
 
 class BaseLock(BaseHold):
     def __init__(
-        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes]
+        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
     ) -> None:
-        super().__init__(client, driver, grants, keys)
+        BaseHold.__init__(self, client, driver, grants, keys, loss)
         self._grant = grants[0]
         self.key = keys[0]
         self.token = self._grant.token

@@ -101,11 +101,7 @@ class Loss:
 
 
 class Hold(BaseHold):
-    def __init__(
-        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Loss
-    ) -> None:
-        super().__init__(client, driver, grants, keys)
-        self._loss = loss
+    _loss: Loss
 
     @property
     def lost(self) -> threading.Event:

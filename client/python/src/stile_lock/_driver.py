@@ -208,6 +208,8 @@ class Driver:
         self._take_posted(BATCH)
 
     def _lend(self) -> None:
+        if len(self.machine.routed) > 1:  # several callers at once are faster in batches
+            self._lend_from = self._woke + TERM
         if self._posted or not self.machine.idle or self._close_by < NEVER or not may_poll():
             return
         now, rung = monotonic(), self._rung
@@ -230,13 +232,16 @@ class Driver:
         if not self._posted and not loan.used:
             self._selector.select(min(due - monotonic(), LONGEST_SLEEP))
         if loan.used:
-            due, posts = min(due, monotonic() + TERM), select.poll()
+            posts = select.poll()
             posts.register(self._woken, select.POLLIN)
             while (left := due - monotonic()) > 0:
                 self._asleep = True
-                if self._posted or not posts.poll(1000 * left):
+                if self._posted:
                     break
-                self._woken.recv(256)
+                if posts.poll(1000 * min(left, TERM)):
+                    self._woken.recv(256)
+                elif not loan.is_brisk(monotonic()):
+                    break
         self._asleep, self._woke = False, monotonic()
 
     def _end_loan(self) -> None:
@@ -247,7 +252,7 @@ class Driver:
             self._rung = attempt
             with contextlib.suppress(OSError):
                 self._woken.send(b"\0")
-        if loan.crowded:  # several callers at once are faster in batches
+        if loan.crowded:
             self._lend_from = monotonic() + TERM
 
     def _shut_down(self) -> None:

@@ -28,11 +28,12 @@ from ._held import Delivery, Grant
 from ._machine import Machine
 from ._runtime import monotonic
 
-TERM = 0.05  # from the first use of a loan to its end; so long the I/O thread does not watch the sockets
+TERM = 0.05  # so often the I/O thread looks at a loan that is in use; it does not watch the sockets meanwhile
 PATIENCE = 0.1  # a later grant goes to the machine, which judges what is left of its lease
 LEAST_LEASE_MS = 500  # a shorter lease could need its renewal before the loan ends
 LOOK_AFTER = 0.001  # without a look at the sockets for so long, a caller checks them before it writes
 MAX_RELEASES = 64  # unanswered ones
+MAX_TOKENS = 10_000  # a loan remembers those of its locks
 GRACE, GRACES = 0.025, 10  # how long, and how often, the I/O thread waits for a caller that is in a step
 
 
@@ -75,15 +76,14 @@ class Attempt:
         if not (self.calls or self.done):
             self.link = None
             self.start(machine, now)
-        waiting = [call for call in self.calls if call.awaited]
-        if len(waiting) == 1:
-            waiting[0].notify = notify
-        elif not waiting:
-            machine.callbacks.append(notify)
-        else:
+        if len(self.calls) == 1 and self.calls[0].awaited:
+            self.calls[0].notify = notify
+        elif waiting := [call for call in self.calls if call.awaited]:
             ended = itertools.count(1)
             for call in waiting:
                 call.notify = lambda: notify() if next(ended) == len(waiting) else None
+        else:
+            machine.callbacks.append(notify)
 
 
 class Acquiring(Attempt):
@@ -317,12 +317,10 @@ class Loan:
             if self.awaited is release:
                 self.awaited = None
             return True
-        asked, answer = self.awaited, wire.parse_answer(line[:-1])
-        if not (answer and answer.op == b"A" and isinstance(asked, Acquiring)):
+        asked, match = self.awaited, wire.match_grant(line)
+        if not (match and isinstance(asked, Acquiring) and match[1] == asked.key and asked.link is link):
             return False
-        token, lease_ms = answer.token, answer.lease_ms
-        if answer.key != asked.key or asked.link is not link or len(line) > wire.MAX_LINE:
-            return False
+        token, lease_ms = int(match[2]), wire.parse_ms(match[3]) or 0
         if lease_ms < LEAST_LEASE_MS or now > asked.sent + PATIENCE:
             return False
         if token in self._grants or token in self._released or self.machine.knows(token):
@@ -337,6 +335,14 @@ class Loan:
         return True
 
     # The I/O thread
+
+    def is_brisk(self, now: float) -> bool:
+        """Whether the callers watch the sockets, and nothing has lasted for a term. Then the loan may go on."""
+        awaited = self.awaited
+        times = [self._looked, awaited.sent if awaited else now]
+        times += [release.sent for release in list(self.releases.values())]
+        times += [grant.expires - grant.lease for grant in list(self._grants.values())]
+        return self.open and min(times) > now - TERM and len(self._released) < MAX_TOKENS
 
     def end(self, now: float) -> Attempt | None:
         """Gives everything back to the machine. Returns the attempt whose caller still waits for an answer."""

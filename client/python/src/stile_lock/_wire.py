@@ -30,6 +30,8 @@ _NAME = re.compile(_BYTE + rb"{1,64}\Z")
 _NONCE = re.compile(rb"[A-Za-z0-9_-]{1,32}\Z")
 # An answer about a grant: op, key, token, the field that may be a lease, and later fields.
 _WITH_TOKEN = re.compile(rb"([AKRFW]) (%b{1,255}) ([1-9][0-9]{0,19})(?: (%b+))?((?: %b+)*)\Z" % (_BYTE, _BYTE, _BYTE))
+# The usual grant with its LF, for a caller that leaves all other lines to parse_answer: key, token and lease.
+match_grant = re.compile(rb"A ([^ ]+) ([1-9][0-9]{0,18}) ([0-9.]{1,13})\n").fullmatch
 _HOLDERS = re.compile(rb" ([1-9][0-9]{0,8})(?: =((?:[^ ~]|~[>-`]){1,255})(?: .+)?| [^=].*)?\Z")
 _SECONDS = re.compile(rb"(0|[1-9][0-9]{0,8})(?:\.([0-9]{1,3}))?\Z")
 _PORT = re.compile(rb"(?:0|[1-9][0-9]{0,4})\Z")
