@@ -85,7 +85,7 @@ def parse_switch(text: str) -> bool:
 def parse_duration(text: str) -> float:
     """Returns the seconds of a duration as Go writes it."""
     rest = text.removeprefix("+")
-    if rest != "0" and (not rest or _PART.sub("", rest)):
+    if rest != "0" and not re.fullmatch(f"(?:{_PART.pattern})+", rest):
         raise ValueError(f"{text!r} is not a duration: give a number with a unit, like 500ms, 10s or 1m30s")
     seconds = sum(float(number) * UNITS[unit] for number, unit in _PART.findall(rest))
     if seconds > wire.MAX_MS / 1000:
