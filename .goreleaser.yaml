@@ -1,7 +1,8 @@
 # `make release TAG=vX.Y.Z` publishes a release, and `make snapshot` only builds
 # one. Builds are reproducible, which `make snapshot-test` checks. The Makefile
 # sets STILE_COMMIT, STILE_BUILT and STILE_EPOCH, because goreleaser finds no
-# commit without a remote. See docs/internals/releasing.md.
+# commit without a remote. .ci/pack makes the packages for PyPI, npm and Maven of
+# these programs. See docs/internals/releasing.md.
 version: 2
 project_name: stile
 
@@ -219,3 +220,4 @@ release:
     owner: stile-lock
     name: stile
   prerelease: auto
+  replace_existing_artifacts: true # so that a failed job can run again

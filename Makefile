@@ -97,8 +97,8 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 
 .DEFAULT_GOAL := build
 .PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
-	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-tag release-check \
-	lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
+	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build release-check \
+	publish-pypi publish-npm publish-maven publish-crates lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 PROGRAMS = ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet ./conformance/cmd/stile-conformance
 build:
@@ -322,18 +322,27 @@ snapshot:
 	MAKEFLAGS= .ci/pack --goreleaser dist/packages
 
 snapshot-test: snapshot
+	MAKEFLAGS= .ci/platforms dist/packages
 	cd server/deploy && $(GO) test -count=1 -v -timeout 30m ./snapshot -args -dist ../../../dist
 
 image:
 	docker build -f server/deploy/docker/Dockerfile -t $(IMAGE) .
 
-# The next four targets release TAG, see docs/internals/releasing.md.
+# The next targets release TAG, see docs/internals/releasing.md.
 VERSIONED = go.work $(MODULES:%=%/go.mod) server/deploy/docker/compose.yaml server/deploy/kubernetes/stile.yaml \
 	server/deploy/kubernetes-quorum/repair.yaml
 release-version:
 	$(PACK) set-version '$(TAG)'
 	sed -i.bak -E 's#(stile-lock/stile(/[a-z/]+ |:))(v[0-9]|latest)[^ }]*#\1$(TAG)#' $(VERSIONED)
 	rm $(VERSIONED:%=%.bak)
+
+# Fails unless make release-version has been run and committed, and all tags are on this commit.
+release-verify: release-version
+	@git diff --stat --exit-code HEAD || { echo 'These files lack the version. Commit them, and release the next version.'; exit 1; }
+	@grep -qF '## [$(TAG:v%=%)]' CHANGELOG.md || { echo 'CHANGELOG.md has no section for $(TAG).'; exit 1; }
+	@for tag in $(RELEASED:%=%/$(TAG)) '$(TAG)'; do \
+	  git tag --points-at HEAD | grep -qxF "$$tag" || { echo "The tag $$tag is not on this commit: see make release-tag."; exit 1; }; \
+	done
 
 release-tag:
 	for m in $(RELEASED); do git tag "$$m/$(TAG)" || exit; done
@@ -342,8 +351,17 @@ release-tag:
 	@echo '    git push --atomic origin $(RELEASED:%=%/$(TAG))'
 	@echo '    git push origin $(TAG)'
 
-release:
+# Builds and tries everything, and publishes nothing.
+release-build: release-verify
+	GORELEASER_CURRENT_TAG='$(TAG)' $(GORELEASER) release --clean --skip=publish
+	MAKEFLAGS= .ci/pack --goreleaser dist/packages
+	MAKEFLAGS= .ci/platforms dist/packages
+
+release: release-verify
 	GORELEASER_CURRENT_TAG='$(TAG)' $(GORELEASER) release --clean
+
+publish-pypi publish-npm publish-maven publish-crates:
+	MAKEFLAGS= .ci/publish dist/packages $(@:publish-%=%)
 
 # A tag with a hyphen is a pre-release, such as v1.1.0-rc.1, and must not become `latest`.
 image-release:

@@ -14,8 +14,10 @@ import (
 func makeTargets(t *testing.T) map[string]bool {
 	t.Helper()
 	targets := map[string]bool{}
-	for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z-]*):(?:[^=]|$)`).FindAllStringSubmatch(read(t, "../../Makefile"), -1) {
-		targets[m[1]] = true
+	for _, m := range regexp.MustCompile(`(?m)^([a-z][a-z -]*):(?:[^=]|$)`).FindAllStringSubmatch(read(t, "../../Makefile"), -1) {
+		for _, name := range strings.Fields(m[1]) {
+			targets[name] = true
+		}
 	}
 	if !targets["build"] || !targets["test"] {
 		t.Fatalf("the targets of the Makefile are not understood: %v", targets)
@@ -76,7 +78,8 @@ func TestWorkflows(t *testing.T) {
 			}
 		}
 	}
-	for _, must := range []string{"test", "test-all", "race", "fuzz", "mutants", "sim", "snapshot-test", "release"} {
+	for _, must := range []string{"test", "test-all", "race", "fuzz", "mutants", "sim", "snapshot-test", "release-build", "release",
+		"image-release", "publish-pypi", "publish-npm", "publish-maven", "publish-crates"} {
 		if !called[must] {
 			t.Errorf("no workflow calls make %s", must)
 		}

@@ -593,7 +593,7 @@ func TestReproducible(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		return string(text)
+		return string(text) + packageSums(t, dir)
 	}
 	if diff := cmp.Diff(read(first), read(filepath.Join(again, "dist"))); diff != "" {
 		t.Errorf("-first +again:\n%s", diff)
