@@ -5,7 +5,7 @@ import io.github.stilelock.StileLock;
  * Elects one leader among all processes that run this program. Start several, and stop the one that
  * leads:
  *
- * <pre>java -cp stile-lock-1.0.0.jar Leader.java 127.0.0.1:5625</pre>
+ * <pre>java -cp stile-lock-VERSION.jar Leader.java 127.0.0.1:5625</pre>
  */
 public class Leader {
   public static void main(String[] args) throws InterruptedException {
