@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import java.io.File;
 import java.io.UncheckedIOException;
 import java.math.BigDecimal;
 import java.math.RoundingMode;
@@ -34,7 +35,7 @@ final class Environment {
     StileBuilder builder = named("STILE_ADDRS", () -> new StileBuilder(addresses));
     ifSet("STILE_NAME", builder::name);
     ifSet("STILE_RETRY_FOR", text -> builder.retryFor(duration(text)));
-    ifSet("STILE_SECRET_FILE", file -> builder.reloadedSecret(Path.of(file)));
+    ifSet("STILE_SECRET_FILE", file -> builder.reloadedSecret(readable(file)));
     ifSet(
         "STILE_TLS",
         text -> {
@@ -42,7 +43,7 @@ final class Environment {
             builder.tls();
           }
         });
-    ifSet("STILE_TLS_CA", file -> builder.reloadedAuthorities(Path.of(file)));
+    ifSet("STILE_TLS_CA", file -> builder.reloadedAuthorities(readable(file)));
     if (variables.containsKey("STILE_TLS_CERT") || variables.containsKey("STILE_TLS_KEY")) {
       String both = "STILE_TLS_CERT and STILE_TLS_KEY";
       String certificate = variables.getOrDefault("STILE_TLS_CERT", "");
@@ -50,7 +51,9 @@ final class Environment {
       if (certificate.isBlank() || key.isBlank()) {
         throw new IllegalArgumentException(both + " go together: give both a value, or unset both");
       }
-      named(both, () -> builder.tlsCertificate(Path.of(certificate), Path.of(key)));
+      Path certificateFile = named("STILE_TLS_CERT", () -> readable(certificate));
+      Path keyFile = named("STILE_TLS_KEY", () -> readable(key));
+      named(both, () -> builder.tlsCertificate(certificateFile, keyFile));
     }
     return builder;
   }
@@ -95,6 +98,16 @@ final class Environment {
     } catch (IllegalArgumentException | UncheckedIOException e) {
       throw new IllegalArgumentException(name + ": " + e.getMessage(), e);
     }
+  }
+
+  /** The error leaves the text out, since it may be the secret or the private key itself. */
+  private static Path readable(String text) {
+    var file = new File(text);
+    if (!file.canRead()) {
+      throw new IllegalArgumentException(
+          "cannot read the file, as it is missing or forbidden: give its path, not its content");
+    }
+    return file.toPath();
   }
 
   private static boolean isTrue(String text) {

@@ -3,6 +3,7 @@ package io.github.stilelock;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.assertj.core.util.Throwables.getStackTrace;
 import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.internal.Address;
@@ -156,6 +157,20 @@ class EnvironmentTest {
         .isInstanceOf(IllegalArgumentException.class)
         .hasMessageContainingAll(name, advice)
         .hasMessageNotContaining("sesame");
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"STILE_SECRET_FILE", "STILE_TLS_CA", "STILE_TLS_CERT", "STILE_TLS_KEY"})
+  void contentInPlaceOfAPathIsNotQuoted(String name) throws Exception {
+    String key = Files.readString(files.resolve("ec.key"));
+    for (String content : List.of("open-sesame", key + "open-sesame")) {
+      var variables = variables("ec");
+      variables.put(name, content);
+      assertThatThrownBy(() -> Stile.fromEnv(variables))
+          .isInstanceOf(IllegalArgumentException.class)
+          .hasMessageContainingAll(name, "not its content")
+          .satisfies(e -> assertThat(getStackTrace(e)).doesNotContain("sesame", "BEGIN"));
+    }
   }
 
   @ParameterizedTest
