@@ -143,7 +143,13 @@ impl AcquireAll {
                 }
                 let mut request = request(key);
                 request.options.wait = deadline.map(|end| end.saturating_sub(client.now()));
-                request.await
+                request.await.map_err(|error| match (error.kind(), each.options.wait) {
+                    // The request knows only what was left of the wait.
+                    (ErrorKind::NotGranted, Some(wait)) => Error::not_granted(wait)
+                        .context("acquire", key)
+                        .uncertain_if(error.may_have_happened()),
+                    _ => error,
+                })
             };
             let lock = match unless(&mut loss, next).await {
                 Ok(lock) => lock?,

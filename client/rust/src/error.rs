@@ -1,4 +1,5 @@
 use std::fmt;
+use std::time::Duration;
 
 use crate::wire::Refusal;
 
@@ -86,6 +87,10 @@ impl Error {
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
         Self::new(ErrorKind::InvalidInput, message)
+    }
+
+    pub(crate) fn not_granted(wait: Duration) -> Self {
+        Self::new(ErrorKind::NotGranted, format!("not granted within {wait:?}"))
     }
 
     pub(crate) fn closed() -> Self {

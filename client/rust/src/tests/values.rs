@@ -114,6 +114,16 @@ async fn several_keys_have_one_wait_and_are_all_or_nothing() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn error_for_several_keys_names_the_whole_wait() {
+    let (_cluster, client) = Cluster::start().await;
+    let _brief = client.acquire("a").lease(ms(600)).auto_renew(false).await.unwrap();
+    let _long = client.acquire("b").await.unwrap();
+    let error = client.acquire_all(["a", "b"]).wait(ms(3000)).await.unwrap_err();
+    assert_eq!(error.to_string(), "acquire \"b\": not granted within 3s");
+    assert_eq!((error.kind(), error.may_have_happened()), (ErrorKind::NotGranted, false));
+}
+
+#[tokio::test(start_paused = true)]
 async fn detached_lock_is_resumed_by_another_client() {
     let (cluster, client) = Cluster::start().await;
     let other = cluster.connect(Client::builder(ADDRESSES)).await;

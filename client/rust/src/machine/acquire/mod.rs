@@ -347,8 +347,7 @@ impl Acquire {
 
     fn time_out(&mut self, is_contended: bool, m: &mut Machine) {
         let error = if is_contended {
-            let wait = self.options.wait.unwrap_or_default();
-            Error::new(ErrorKind::NotGranted, format!("not granted within {wait:?}"))
+            Error::not_granted(self.options.wait.unwrap_or_default())
         } else {
             self.unserved(ErrorKind::Unanswered, "no server granted or refused it in time", m)
         };
