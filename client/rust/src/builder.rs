@@ -237,7 +237,7 @@ impl Builder {
             self.retry_for = variables.retry_for()?;
         }
         if self.tcp.secret.is_none() {
-            self.tcp.secret = variables.file("STILE_SECRET_FILE")?.map(Secret::File);
+            self.tcp.secret = variables.secret_file()?.map(Secret::File);
         }
         #[cfg(feature = "tls")]
         if self.tcp.tls.is_none()

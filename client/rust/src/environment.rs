@@ -7,7 +7,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::{Error, Result};
+use crate::{Error, Result, secret};
 
 /// The `STILE_*` variables. Errors never quote the name of a file, as it may be the secret itself.
 #[derive(Clone)]
@@ -48,6 +48,14 @@ impl Environment {
                 Err(invalid(name, format!("expected the path of a readable file: {error}")))
             }
         }
+    }
+
+    /// Returns the path of a file that has a valid secret now.
+    pub fn secret_file(&self) -> Result<Option<PathBuf>> {
+        const NAME: &str = "STILE_SECRET_FILE";
+        let Some(path) = self.file(NAME)? else { return Ok(None) };
+        secret::read(&path).map_err(|error| invalid(NAME, format!("invalid file: {error}")))?;
+        Ok(Some(path))
     }
 
     pub fn addresses(&self) -> Result<&str> {

@@ -38,7 +38,7 @@ impl Secret {
     }
 }
 
-fn read(path: &Path) -> io::Result<Vec<u8>> {
+pub(crate) fn read(path: &Path) -> io::Result<Vec<u8>> {
     let mut file = Vec::new();
     File::open(path)?.take(MAX_FILE as u64 + 1).read_to_end(&mut file)?;
     parse(&file).map(Vec::from).map_err(io::Error::other)

@@ -56,6 +56,8 @@ async fn wrong_variable_is_named_and_a_secret_is_not() {
         ("STILE_ADDRS", "lock1:x", "host:port"),
         ("STILE_SECRET_FILE", "sesame", "path of a readable file"),
         ("STILE_SECRET_FILE", " ", "empty"),
+        ("STILE_SECRET_FILE", concat!(env!("CARGO_MANIFEST_DIR"), "/LICENSE"), "has a space"),
+        ("STILE_SECRET_FILE", env!("CARGO_MANIFEST_DIR"), "file: "),
         ("STILE_NAME", "two words", "without spaces"),
         ("STILE_RETRY_FOR", "10", "with a unit"),
         ("STILE_TLS", "maybe", "expected true"),
