@@ -58,7 +58,11 @@ func TestFollowerWaitsForTheReleaseOnAFullConnection(t *testing.T) {
 			if len(granted) > 0 {
 				t.Fatal("the acquire has overtaken the release")
 			}
-			switch conn := s.conns[s.seen("R")[0].conn-1]; end {
+			no := s.seen("R")[0].conn
+			s.mu.Lock()
+			conn := s.conns[no-1]
+			s.mu.Unlock()
+			switch end {
 			case "answer":
 				conn.send("R k %d", l.token)
 			case "reset":
