@@ -85,7 +85,8 @@ func (l *Lock) renew(ctx context.Context, now chan struct{}) {
 			l.renewNow = nil
 		}
 	}()
-	for least := time.Duration(0); ; least = time.Millisecond {
+	// Never 0: in testing/synctest, timers that are due at once can crash the race detector of Go 1.26.
+	for least := time.Nanosecond; ; least = time.Millisecond {
 		l.c.mu.Lock()
 		left := l.expires.Sub(time.Now())
 		pause := left - l.lease*2/3
