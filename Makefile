@@ -71,10 +71,11 @@ PYTHON  ?= python3
 RUST_TARGET ?= $(CURDIR)/client/rust/target
 
 TESTEE_python     = bin/python/bin/python client/python/testee.py
+TESTEE_python-threads = bin/python/bin/python client/python/testee_threads.py
 TESTEE_typescript = node client/typescript/build/testee.js
 TESTEE_java       = client/java/tools/testee
 TESTEE_rust       = "$(RUST_TARGET)/debug/examples/testee"
-TESTEES = $(foreach c,$(CLIENTS),-testee '$(c)=$(TESTEE_$(c))')
+TESTEES = $(foreach c,$(patsubst python,python python-threads,$(CLIENTS)),-testee '$(c)=$(TESTEE_$(c))')
 
 # A certificate mostly waits, so three run side by side. More would delay each other's timers on two cores.
 CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 3 -certificates ../../bin/conformance

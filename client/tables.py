@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent
-LANGUAGES = ("Go", "Python", "TypeScript", "Java", "Rust")
+LANGUAGES = ("Go", "Python", "Python threads", "TypeScript", "Java", "Rust")
 
 
 def row(*cells: object) -> str:
@@ -22,7 +22,7 @@ def header(*cells: str) -> str:
 def certificates() -> str:
     table = header("client", "scenarios passed", "not applicable")
     for language in LANGUAGES:
-        path = ROOT / f"bin/conformance/client-{language.lower()}.json"
+        path = ROOT / f"bin/conformance/client-{language.lower().replace(' ', '-')}.json"
         if not path.exists():
             sys.exit(f"{path} is missing: run `make conformance clients` first")
         certificate = json.loads(path.read_text())

@@ -31,6 +31,8 @@ class JobFailed(Exception):
 
 
 class Testee:
+    name = "stile-python"
+
     def __init__(self) -> None:
         self.client: stile.AsyncClient
         self.calls: dict[int, asyncio.Task[None]] = {}
@@ -43,6 +45,21 @@ class Testee:
         sys.stdout.write(json.dumps(line) + "\n")
         sys.stdout.flush()
 
+    def dial(self, *args: Any, **options: Any) -> stile.AsyncClient:
+        return stile.AsyncClient(*args, **options)
+
+    def acquired(self, number: int, lock: stile.AsyncLock) -> dict[str, object]:
+        self.locks[number] = lock
+        self.watchers.add(asyncio.create_task(self.watch(number, lock.lost)))
+        return {"ok": True, "token": str(lock.token), "expires_in_ms": left(lock)}
+
+    def entered(self, number: int, lock: Any) -> None:
+        self.watchers.add(asyncio.create_task(self.watch(number, lock.lost)))
+        if hasattr(lock, "token"):
+            self.say(id=number, ok=True, token=str(lock.token), expires_in_ms=left(lock))
+        else:
+            self.say(id=number, ok=True)
+
     async def carry_out(self, request: dict[str, Any]) -> dict[str, object]:
         lease = request.get("lease_ms", 0) / 1000 or None
         wait_ms = request.get("wait_ms", 0)
@@ -50,7 +67,7 @@ class Testee:
         match request["do"]:
             case "dial":
                 retry_for = request["retry_for_ms"] / 1000 if "retry_for_ms" in request else None
-                self.client = stile.AsyncClient(
+                self.client = self.dial(
                     request["addrs"],
                     secret=request.get("secret"),
                     only_listed=request.get("only_listed", False),
@@ -70,9 +87,7 @@ class Testee:
                     shared=share == 0,
                     value=value,
                 )
-                self.locks[request["id"]] = lock
-                self.watchers.add(asyncio.create_task(self.watch(request["id"], lock.lost)))
-                return {"ok": True, "token": str(lock.token), "expires_in_ms": left(lock)}
+                return self.acquired(request["id"], lock)
             case "enter":
                 return await self.block(request, wait, lease)
             case "acquire_all":
@@ -142,20 +157,13 @@ class Testee:
 
     async def block(self, request: dict[str, Any], wait: float | None, lease: float | None) -> dict[str, object]:
         """Replies from inside the block. From then on it carries out the request that leaves it."""
-        number, key = request["id"], request.get("key", "")
+        number = request["id"]
         leave = self.blocks[number] = asyncio.get_running_loop().create_future()
-        share, value = request.get("share", 1), bytes.fromhex(request.get("value", ""))
-        options: dict[str, Any] = {"wait": wait, "lease": lease, "share": share or 1, "shared": share == 0}
-        enter, keys = (self.client.lock_all, request["keys"]) if "keys" in request else (self.client.lock, key)
         entered = False
         try:
-            async with enter(keys, value=value, **options) as lock:
+            async with block_of(self.client, request, wait, lease) as lock:
                 entered = True
-                self.watchers.add(asyncio.create_task(self.watch(number, lock.lost)))
-                if isinstance(lock, stile.AsyncLock):
-                    self.say(id=number, ok=True, token=str(lock.token), expires_in_ms=left(lock))
-                else:
-                    self.say(id=number, ok=True)
+                self.entered(number, lock)
                 await asyncio.shield(leave)
         finally:
             if entered:
@@ -195,7 +203,7 @@ class Testee:
     async def run(self) -> None:
         profiles = ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits"]
         profiles += ["fork", "block", "forget", "fast_release"]
-        self.say(stile_testee=1, client="stile-python", version=version("stile-lock"), profiles=profiles)
+        self.say(stile_testee=1, client=self.name, version=version("stile-lock"), profiles=profiles)
         reader = asyncio.StreamReader(limit=1 << 20)
         await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)
         while line := await reader.readline():
@@ -206,6 +214,12 @@ class Testee:
                 leave.set_result(request)
             else:
                 self.say(id=request["id"], failed=f"no block of request {request['lock']}")
+
+
+def block_of(client: Any, request: dict[str, Any], wait: float | None, lease: float | None) -> Any:
+    share, value = request.get("share", 1), bytes.fromhex(request.get("value", ""))
+    enter, keys = (client.lock_all, request["keys"]) if "keys" in request else (client.lock, request.get("key", ""))
+    return enter(keys, wait=wait, lease=lease, share=share or 1, shared=share == 0, value=value)
 
 
 def tell(holder: stile.Holder | None) -> dict[str, object]:
