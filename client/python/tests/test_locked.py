@@ -80,6 +80,11 @@ def test_an_object_without_a_text_is_refused() -> None:
         Template("o/{order}", ship).key([object()], {})
 
 
+def test_none_is_refused() -> None:
+    with pytest.raises(TypeError, match="a field is None"):
+        Template("o/{order}", ship).key([None], {})
+
+
 def test_mistakes_fail_at_the_decoration() -> None:
     async def coroutine(order: int) -> None: ...
 

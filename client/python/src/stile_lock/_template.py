@@ -55,6 +55,8 @@ class Template(string.Formatter):
         return key_of(self.vformat(self._text, (), arguments.arguments))
 
     def format_field(self, value: Any, format_spec: str) -> str:
+        if value is None:
+            raise TypeError(f"the key {self._text!r}: a field is None, and all such calls would share one lock")
         if isinstance(value, (bytes, bytearray)):
             value = value.decode(errors="backslashreplace")
         text = format(value, format_spec)
