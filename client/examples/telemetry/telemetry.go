@@ -22,7 +22,7 @@ import (
 // each key would be a time series.
 func Hook(meters metric.MeterProvider, tracers trace.TracerProvider) (func(context.Context, client.Event), error) {
 	meter, tracer := meters.Meter("stile"), tracers.Tracer("stile")
-	buckets := metric.WithExplicitBucketBoundaries(0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300)
+	buckets := metric.WithExplicitBucketBoundaries(0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600)
 	waits, err1 := meter.Float64Histogram("stile.wait.duration", metric.WithUnit("s"), buckets)
 	holds, err2 := meter.Float64Histogram("stile.hold.duration", metric.WithUnit("s"), buckets)
 	losses, err3 := meter.Int64Counter("stile.losses")

@@ -14,8 +14,8 @@ use opentelemetry::trace::{Span, Status, Tracer};
 use stile_lock::{ErrorKind, Event, EventKind};
 
 /// The default buckets are meant for milliseconds.
-const SECONDS: [f64; 12] =
-    [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 30.0, 120.0, 600.0];
+const SECONDS: [f64; 13] =
+    [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1.0, 5.0, 10.0, 60.0, 300.0, 3600.0];
 
 pub fn hook<T: Tracer + Send + Sync>(meter: &Meter, tracer: T) -> impl Fn(&Event) + use<T> {
     let [waits, holds] = ["stile.wait.duration", "stile.hold.duration"].map(|name| {

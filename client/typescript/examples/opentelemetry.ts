@@ -6,10 +6,10 @@
 import { metrics, SpanStatusCode, trace } from "@opentelemetry/api";
 import { NotGrantedError, type StileEvent } from "stile-lock";
 
-const SECONDS = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 30, 60, 300, 3600];
+const SECONDS = [0.0005, 0.001, 0.005, 0.01, 0.05, 0.1, 0.5, 1, 5, 10, 60, 300, 3600];
 
 export function openTelemetry(): (event: StileEvent) => void {
-	const [meter, tracer] = [metrics.getMeter("stile-lock"), trace.getTracer("stile-lock")];
+	const [meter, tracer] = [metrics.getMeter("stile"), trace.getTracer("stile")];
 	const histogram = { unit: "s", advice: { explicitBucketBoundaries: SECONDS } };
 	const waits = meter.createHistogram("stile.wait.duration", histogram);
 	const holds = meter.createHistogram("stile.hold.duration", histogram);
