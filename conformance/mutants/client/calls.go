@@ -912,7 +912,7 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 	avoid := map[*conn]bool{}
 	for {
 		c.mu.Lock()
-		if l.lost || l.released {
+		if l.lost || l.released || c.closed {
 			c.mu.Unlock()
 			return fail("not_held", unsure, "")
 		}
