@@ -96,6 +96,25 @@ sys.stdin.read()
     until(lambda: not any(map(listens, addresses)))
 
 
+def test_a_forked_child_does_not_keep_the_server() -> None:
+    process = script("""
+import os, sys
+from stile_lock.testing import Server
+server = Server()
+if os.fork():
+    print(server.addresses, flush=True)
+sys.stdin.read()
+""")
+    assert process.stdout
+    address = process.stdout.readline().strip()
+    assert listens(address)
+    process.kill()
+    try:
+        until(lambda: not listens(address))
+    finally:
+        process.communicate(timeout=60)  # ends the child
+
+
 @pytest.mark.parametrize("conftest", ["", 'pytest_plugins = ["stile_lock.testing"]'])
 def test_pytest_finds_the_fixtures(tmp_path: Path, conftest: str) -> None:
     """It needs the installed wheel."""

@@ -48,6 +48,8 @@ class Server:
         command = [self._program, "test-server", f"--nodes={nodes}", *flags]
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
         """The one process of all nodes. SIGSTOP makes them silent."""
+        if self.process.stdin and hasattr(os, "register_at_fork"):
+            os.register_at_fork(after_in_child=self.process.stdin.close)  # or the nodes would live as long as a child
         self._pid = os.getpid()
         self._mutex = threading.Lock()
         self._lines: queue.Queue[bytes] = queue.Queue()
