@@ -29,6 +29,7 @@ type delivery struct {
 	start   time.Time
 	nextDue time.Time
 	copies  int       // written so far
+	refused int       // of those, how many were answered that they had no effect
 	last    *conn     // where the last one went
 	owing   int       // of those, how many a live connection has yet to answer
 	failed  idSet     // connections that have not served it in this round
@@ -298,31 +299,36 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 	case d.c.closed && (a.Op != protocol.OpError || a.Code != protocol.CodeNotHeld):
 		d.end(ErrClosed, MayHaveHappened)
 	case a.Op == protocol.OpMoved:
+		d.refused++
 		d.moved(r.conn, a.Addr, now)
 	case a.Op != protocol.OpError:
 		panic("client: answer " + a.Op.String() + " to a release or cancel")
 	case a.Code == protocol.CodeNotHeld && d.op == opR:
 		d.notHeld(now)
 	case a.Code == protocol.CodeNoActive, a.Code == protocol.CodeStopping, a.Code == protocol.CodeLimit, a.Code == protocol.CodeQueueFull:
+		d.refused++
 		d.failed.add(r.conn.id)
 		d.soon(now)
 	default:
 		outcome := outcomeOfCode(a.Code)
-		if d.copies > 1 {
+		if d.repeated() {
 			outcome = MayHaveHappened
 		}
 		d.end(serverError(a), outcome)
 	}
 }
 
+// repeated reports whether another copy than the one just answered may have had an effect.
+func (d *delivery) repeated() bool { return d.copies-d.refused > 1 }
+
 // notHeld: to an only copy it means what it says. To one of several it is the
 // echo of an earlier copy, if the lease has not ended by the client's own
 // clock.
 func (d *delivery) notHeld(now time.Time) {
 	switch {
-	case d.copies > 1 && d.lock != nil && now.Before(d.lock.expires):
+	case d.repeated() && d.lock != nil && now.Before(d.lock.expires):
 		d.end(nil, Happened)
-	case d.copies > 1:
+	case d.repeated():
 		d.end(ErrNotHeld, MayHaveHappened)
 	case d.lock != nil && !now.Before(d.lock.expires):
 		d.end(ErrLeaseLost, DidNotHappen)

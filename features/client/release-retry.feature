@@ -75,6 +75,22 @@ Feature: A client sends a release every 200 ms until it is answered
       And another server receives "R door 101"
       And Ann's release succeeds
 
+    @C-13.12-not-held-after-a-refusal @core @must
+    Scenario Outline: not-held is the error "not held" if the first copy had no effect
+      The lock was lost in a failover or a restart, and its holder must learn that.
+      Given 2 servers
+      And the client is connected to server 1
+      And Ann holds door
+      And each server answers each R with "E R KEY not-held"
+      And server 1 answers the next 1 R with "<answer>"
+      When Ann releases the lock
+      Then Ann's release ends with not_held
+
+      Examples:
+        | name      | answer            |
+        | moved     | M R KEY ADDR2     |
+        | no-active | E R KEY no-active |
+
     @C-13.12-not-held-after-the-lease @core @must @timed
     Scenario: not-held to a second copy is the error "not held" when the lease is over
       Given 2 servers

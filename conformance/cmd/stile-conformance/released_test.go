@@ -18,7 +18,7 @@ import (
 var digests = map[string]string{
 	"1.1.0": "c025c18d32a8adf0fab850340023e99adc05c51f3368ed519b3941bf8e21bddb",
 	"1.2.0": "8d068d43d7ff54d39bc8a37672d5a59b0e22ce838731d6bd20ba0da8dbe55e7c",
-	"1.3.0": "aab46f9a922aaf0e15e3c091625a094e118c0ac9033bba61f8ee0f0b90737d75",
+	"1.3.0": "f30ea628d97fb68bc5034f25d05a1ba065a9be55a6b1d6901cb9e2382b2f4b5b",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

@@ -734,7 +734,7 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 	start := time.Now()
 	next := start
 	answers := make(chan answer, 100)
-	owing, copies, hurried := 0, 0, 0
+	owing, copies, refused, hurried := 0, 0, 0, 0
 	soon := func() { // after a refusal
 		if c.f.ReleasePace != 0 {
 			return
@@ -809,6 +809,7 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 			case d.op:
 				return nil
 			case "M":
+				refused++
 				c.refusedBy(avoid, x.from.c)
 				c.mu.Lock()
 				if !c.f.ReleaseNotMoved {
@@ -824,6 +825,9 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 			case "E":
 				switch code := x.field(3); {
 				case code == "not-held" && d.op == "R":
+					if !c.f.RefusedCopiesCount {
+						copies -= refused
+					}
 					good := d.l != nil && copies > 1 && time.Now().Before(d.l.expires)
 					if good && !c.f.CopyNotHeld || c.f.NotHeldIsFine {
 						return nil
@@ -833,6 +837,7 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 					}
 					return fail("not_held", "no", "")
 				case code == "no-active", code == "stopping":
+					refused++
 					c.refusedBy(avoid, x.from.c)
 					soon()
 				case c.f.ReleaseRetriesAnything:

@@ -131,17 +131,18 @@ type Faults struct {
 	ShareUnchecked bool
 
 	// Order and outages: 13.1, 13.4, 13.12, 13.16 to 13.18.
-	NoOrder         bool // each acquire goes by the rotation
-	NoBarrier       bool
-	OvertakesAPause bool
-	NoFurther       bool
-	FurtherForEver  bool
-	AvoidsTheLast   bool // R, K and C avoid only the connection that has just refused
-	NoDialInTurn    bool // R, K and C dial only if no connection is live
-	NothingOwed     bool
-	NoCheck         bool
-	CheckRenews     bool // for the whole lease
-	FixedName       bool
+	NoOrder            bool // each acquire goes by the rotation
+	NoBarrier          bool
+	OvertakesAPause    bool
+	NoFurther          bool
+	FurtherForEver     bool
+	AvoidsTheLast      bool // R, K and C avoid only the connection that has just refused
+	NoDialInTurn       bool // R, K and C dial only if no connection is live
+	RefusedCopiesCount bool // as copies that may have released the lock
+	NothingOwed        bool
+	NoCheck            bool
+	CheckRenews        bool // for the whole lease
+	FixedName          bool
 
 	// The profile value: 2.9, 13.20 to 13.23.
 	ValueRaw         bool // neither escaped nor unescaped

@@ -157,6 +157,7 @@ var Mutants = []Mutant{
 	{Name: "keep-avoids-the-last", Clause: "13.4", Faults: Faults{AvoidsTheLast: true}, Fails: []string{"C-13.4-turn-for-a-keep"}},
 	{Name: "cancel-avoids-the-last", Clause: "13.4", Faults: Faults{AvoidsTheLast: true}, Fails: []string{"C-13.4-turn-for-a-cancel"}},
 	{Name: "no-dial-in-turn", Clause: "13.4", Faults: Faults{NoDialInTurn: true}, Fails: []string{"C-13.4-turn-of-a-dial"}},
+	{Name: "refused-copies-count", Clause: "13.12", Faults: Faults{RefusedCopiesCount: true}, Fails: []string{"C-13.12-not-held-after-a-refusal"}},
 	{Name: "nothing-owed", Clause: "13.12", Faults: Faults{NothingOwed: true}, Fails: []string{"C-13.12-still-owed"}},
 	{Name: "no-check", Clause: "13.18", Faults: Faults{NoCheck: true}, Fails: []string{"C-13.18-checked"}},
 	{Name: "check-renews", Clause: "13.18", Faults: Faults{CheckRenews: true}, Fails: []string{"C-13.18-checked"}},

@@ -219,7 +219,8 @@ class Delivery(Call):
         self._line = wire.release(key, token) if op == b"R" else wire.cancel(key, nonce)
         self.expires = 0.0  # the end of the lease, if the caller had the lock
         self._ends = 0.0
-        self._copies = self._pending = self._retries = 0
+        self._copies = 0  # that may have had an effect
+        self._pending = self._retries = 0
         self._last: Conn | None = None
         self._turns = Turns(machine.pool, b"" if op == b"R" else b"resume")
         self._needs_connection = False  # resend as soon as a connection is live
@@ -318,6 +319,7 @@ class Delivery(Call):
         if answer.op == self._op:
             self.end(None)
         elif answer.op == b"M":
+            self._copies -= 1
             self._turns.redirected(request.conn, answer.address, now)
             self._soon(now)
             target = self._turns.target
@@ -328,6 +330,7 @@ class Delivery(Call):
         elif answer.code == "not-held" and self._op == b"R":
             self._not_held(now)
         elif answer.code in RETRYABLE:
+            self._copies -= 1
             self._turns.failed(request.conn)
             self._soon(now)
         else:
