@@ -85,7 +85,11 @@ func Open(ctx context.Context, p Program, rec Recorder) (*Session, error) {
 			return s, nil
 		}
 	case <-s.ended:
-		err = s.Err()
+		if len(hello) == 0 {
+			err = s.Err()
+		} else if s.Hello, err = parseHello(<-hello); err == nil { // its line came first, and says more
+			return s, nil
+		}
 	case <-timer.C:
 		err = fmt.Errorf("no handshake from the testee within %v%s", startLimit, s.progress())
 	case <-ctx.Done():
