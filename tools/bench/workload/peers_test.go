@@ -122,7 +122,7 @@ func TestWritePage(t *testing.T) {
 		return string(content)
 	}
 	dir, manual := t.TempDir(), read("../../../docs/performance.md")
-	file := filepath.Join(dir, "page.md")
+	file := filepath.Join(dir, "performance.md")
 	if err := os.WriteFile(file, []byte(manual), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -137,7 +137,7 @@ func TestWritePage(t *testing.T) {
 		t.Fatal(err)
 	}
 	for _, want := range []string{
-		"](page.svg)",
+		"](performance.svg)",
 		"| Redis | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms | none |\n",
 		"| Java | Redisson | 1.0; 2.0 | 1.0; 2.0 | 64; 65 |\n",
 		"| Python, hand-overs | PostgreSQL | 8.0; 9.0 | 8.0; 9.0 |  |\n",
@@ -153,7 +153,7 @@ func TestWritePage(t *testing.T) {
 			Width string `xml:"width,attr"`
 		} `xml:"rect"`
 	}
-	if err := xml.Unmarshal([]byte(read(filepath.Join(dir, "page.svg"))), &svg); err != nil {
+	if err := xml.Unmarshal([]byte(read(filepath.Join(dir, "performance.svg"))), &svg); err != nil {
 		t.Fatal(err)
 	}
 	// The background, then five bars a row, but none for three failovers. The first is 1010/4010 of 78.

@@ -109,7 +109,7 @@ func TestImagesStayImages(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "chart.svg"), nil, 0o644); err != nil {
 		t.Fatal(err)
 	}
-	got, err := relink(nil, dir, "page.md", "![speed](chart.svg)", "v1.2.3")
+	got, err := relink(nil, dir, "performance.md", "![speed](chart.svg)", "v1.2.3")
 	if want := "![speed](https://github.com/stile-lock/stile/raw/v1.2.3/chart.svg)"; got != want || err != nil {
 		t.Errorf("got %q (%v), want %q", got, err, want)
 	}

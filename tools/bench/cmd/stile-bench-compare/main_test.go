@@ -110,9 +110,9 @@ func TestFlags(t *testing.T) {
 		{[]string{"--rounds", "0"}, "give 1 or more"},
 		{[]string{"--peers", "herd"}, `there is no workload "herd"`},
 		{[]string{"--peers", "--round-trip", "0s"}, "give a positive time"},
-		{[]string{"--peers", "--page", "x.md"}, "--page needs --results"},
+		{[]string{"--peers", "--page", "performance.md"}, "--page needs --results"},
 		{[]string{"--results", "x"}, "need --peers"},
-		{[]string{"--peers", "--page-only", "--page", "x.md", "--results", "nowhere"}, "not written before these are measured: go (no figures)"},
+		{[]string{"--peers", "--page-only", "--page", "performance.md", "--results", "nowhere"}, "not written before these are measured: go (no figures)"},
 	} {
 		if status, out, log := compare(t, "", c.args...); status != 1 || out != "" || !strings.Contains(log, c.says) {
 			t.Errorf("%q: status %d\n%s%s", c.args, status, out, log)
