@@ -229,3 +229,16 @@ func TestMistakesEndTheTest(t *testing.T) {
 		})
 	}
 }
+
+// A node ends no lease in its first moments (SPEC.md 12.4).
+func TestAKeyThatIsNotHeldIsFree(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		srv := stiletest.NewServer(t)
+		ask := connect(t, srv, 0)
+		tokenOf(t, ask("A door -1 0.002"))
+		for srv.Held("door") {
+			time.Sleep(10 * time.Millisecond)
+		}
+		tokenOf(t, ask("A door -1 60"))
+	})
+}

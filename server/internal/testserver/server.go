@@ -204,8 +204,8 @@ func (s *Server) Held(key string) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	k, held := s.nodes[active].Node().Key([]byte(key), 0)
-	return held && k.Until.After(time.Now()), nil
+	_, held := s.nodes[active].Node().Key([]byte(key), 0)
+	return held, nil
 }
 
 // Break ends the grants of all who hold the key now.
