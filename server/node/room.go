@@ -75,10 +75,11 @@ func (rt *Runtime) watchMemory() {
 		} else {
 			// The table keeps some freed memory for the next locks, so the heap may stay while they are released.
 			s := rt.node.Status()
+			count, few := s.Holders+s.Waiting, int(most/2048) // fewer can't be the cause
 			if fits < 0 {
-				fits = max(s.Holders+s.Waiting, int(most/2048)) // fewer can't be the cause
+				fits = max(count, few)
 			}
-			full = full || s.Holders+s.Waiting >= fits-fits/10
+			full = full && count >= few || count >= fits-fits/10
 		}
 		if rt.node.memoryFull.Swap(full) != full && full {
 			rt.memoryLog.Log(rt.log, slog.LevelWarn, "memory is short: refusing new locks", slog.Int64("limit_mib", rt.cfg.Memory>>20))
