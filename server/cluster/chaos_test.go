@@ -3,14 +3,18 @@ package cluster
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"pgregory.net/rapid"
+
+	"github.com/stile-lock/stile/server/internal/versions"
 )
 
 // TestComesToRest injects random faults and ends them. Then one node must be active, and
-// all others must follow it. With failback it is the node of highest priority.
+// all others must follow it. With failback it is the node of highest priority, unless an
+// operator has chosen another node.
 func TestComesToRest(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		cfg := usual()
@@ -23,6 +27,7 @@ func TestComesToRest(t *testing.T) {
 		w = newWorld(n, cfg, func(format string, args ...any) {
 			t.Fatalf("%s\n%s", fmt.Sprintf(format, args...), w.tail())
 		})
+		w.speak(versions.Newest)
 		for _, n := range w.nodes {
 			n.start(cfg.FailureTimeout)
 		}
@@ -32,8 +37,11 @@ func TestComesToRest(t *testing.T) {
 		w.out.WriteString("---- all is well from here on\n")
 		w.wellAgain()
 		w.tick(20*time.Second, true)
+		if strings.Contains(w.out.String(), "FAIL: ") {
+			t.Fatalf("a node gave up\n%s", w.tail())
+		}
 		active := w.activeNode(t)
-		if cfg.FailbackDelay >= 0 && active.id != 0 {
+		if cfg.FailbackDelay >= 0 && active.id != 0 && !active.m.handoffs.keepsRole {
 			w.tick(3*time.Minute, true) // it may have to wait longer
 			if active = w.activeNode(t); active.id != 0 {
 				t.Fatalf("%d is active, and there is no failback to 0\n%s", active.id, w.tail())
@@ -62,7 +70,7 @@ func TestComesToRest(t *testing.T) {
 func (w *world) fault(t *rapid.T) {
 	a := w.nodes[rapid.IntRange(0, len(w.nodes)-1).Draw(t, "node")]
 	b := w.nodes[rapid.IntRange(0, len(w.nodes)-1).Draw(t, "other")]
-	switch what := rapid.IntRange(0, 19).Draw(t, "fault"); {
+	switch what := rapid.IntRange(0, 21).Draw(t, "fault"); {
 	case what < 7:
 		w.tick(25*time.Millisecond*time.Duration(rapid.IntRange(1, 120).Draw(t, "ticks")), true)
 	case what == 7:
@@ -101,6 +109,9 @@ func (w *world) fault(t *rapid.T) {
 		k := [2]int{a.id, b.id}
 		w.stalled[k] = !w.stalled[k]
 		w.printf("---- stall %d %d %t", a.id, b.id, w.stalled[k])
+	case what > 19 && a.up():
+		w.printf("---- handoff %d %d", a.id, b.id)
+		a.handOff(b)
 	}
 }
 

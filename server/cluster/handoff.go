@@ -107,12 +107,14 @@ type prepared struct {
 func (m *Member) handOff() {
 	h := m.handoffs.current
 	if h == nil {
-		if m.term.unconfirmed || m.split.merging != nil || m.now < m.handoffs.notBefore && !m.stopTimedOut() ||
-			m.epochs.tokens.overtaken && !m.epochs.cannotPersist {
+		if m.term.unconfirmed || m.ownObstacle() != "" || m.now < m.handoffs.notBefore && !m.stopTimedOut() {
 			return
 		}
 		p, why, failback := m.successor()
-		if p == nil || failback && (m.epochs.taking != noPurpose || m.epochForgotten(0)) {
+		if p == nil || m.obstacle(p) != "" {
+			return
+		}
+		if failback && (m.epochs.taking != noPurpose || m.epochForgotten(0)) {
 			return // an epoch that is taken meanwhile would abort it
 		}
 		m.handoffs.lastID++
@@ -125,14 +127,8 @@ func (m *Member) handOff() {
 	}
 	p := m.byID[h.to]
 	switch {
-	case p.reached != live || p.feeding == 0:
-		m.abortHandoff("the successor is unreachable")
-	case p.state.Stopping && !broken.Rule("stopping-successor"):
-		m.abortHandoff("the successor is stopping")
-	case m.epochs.tokens.overtaken && !m.epochs.cannotPersist:
-		m.abortHandoff("another node knows a higher epoch")
-	case m.split.merging != nil:
-		m.abortHandoff("another node is active too")
+	case m.obstacle(p) != "":
+		m.abortHandoff(m.obstacle(p))
 	case !h.prepared && m.now-h.since > m.cfg.FailureTimeout+time.Second:
 		m.abortHandoff("the successor did not prepare in time")
 		m.handoffs.backOff(m.now)
@@ -147,6 +143,29 @@ func (m *Member) handOff() {
 		// lacks a record would need the whole table again.
 		m.sendGo(h, p)
 	}
+}
+
+// obstacle is why a handoff to the peer can neither begin nor go on, empty if it can. One answer serves
+// both questions: otherwise the rules could begin and abort a handoff for ever.
+func (m *Member) obstacle(p *peer) string {
+	switch {
+	case p.reached != live || p.feeding == 0:
+		return "the successor is unreachable"
+	case p.state.Stopping && !broken.Rule("stopping-successor"):
+		return "the successor is stopping"
+	}
+	return m.ownObstacle()
+}
+
+// ownObstacle is the part of obstacle that holds for every successor.
+func (m *Member) ownObstacle() string {
+	switch {
+	case m.epochs.tokens.overtaken && !m.epochs.cannotPersist:
+		return "another node knows a higher epoch"
+	case m.split.merging != nil:
+		return "another node is active too"
+	}
+	return ""
 }
 
 // sendGo sends Go, and with it the role.
@@ -181,6 +200,8 @@ func (m *Member) successor() (p *peer, why string, failback bool) {
 		return m.stopSuccessor(), "it is stopping", false
 	case m.epochs.cannotPersist && (m.epochs.tokens.wantNext || m.epochs.tokens.overtaken):
 		return m.best(m.closeBehind), "it can't store an epoch", false
+	case m.requested() != nil && !m.closeBehind(m.requested()):
+		return nil, "", false // requests would be on hold in vain, and a failback would go against the operator
 	case m.requested() != nil:
 		return m.requested(), "an operator asked for it", false
 	case m.cfg.FailbackDelay >= 0 && !m.handoffs.keepsRole:

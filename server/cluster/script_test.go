@@ -51,6 +51,7 @@ import (
 //	overrun 0 1        1 is too slow for the stream from 0
 //	want-epoch 0       the tokens run out
 //	stop 0
+//	handoff 0 2        an operator asks for it; needs cluster 3 speaks=2
 //	receive 1 from 0 go 1 1000.0/5     a message out of the blue; go, prepare,
 //	                                   offer
 //	status [0 …]
@@ -101,8 +102,13 @@ func cluster(a *arguments) *world {
 		}
 	}
 	_, cfg.Sync = a.take("sync")
+	w := newWorld(n, cfg, a.fatalf)
+	speaks, given := a.take("speaks")
+	if given {
+		w.speak(a.number(speaks))
+	}
 	a.end()
-	return newWorld(n, cfg, a.fatalf)
+	return w
 }
 
 // run carries out one directive.
@@ -238,6 +244,10 @@ func (w *world) run(a *arguments) {
 		a.end()
 		n.m.Stop(w.now)
 		n.endIfLeaving()
+	case "handoff":
+		from, to := a.running(), a.node()
+		a.end()
+		from.handOff(to)
 	case "receive":
 		n := a.running()
 		if a.next() != "from" {

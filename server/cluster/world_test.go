@@ -144,6 +144,22 @@ func (n *node) start(failureTimeout time.Duration) {
 	n.endIfLeaving()
 }
 
+// speak sets the highest cluster version that each node allows.
+func (w *world) speak(version int) {
+	for _, n := range w.nodes {
+		n.speaks = version
+	}
+}
+
+// handOff is an operator's request for a handoff.
+func (n *node) handOff(to *node) {
+	_, err := n.m.HandOff(n.w.now, to.id)
+	if err != nil {
+		n.printf("refuses the handoff: %v", err)
+	}
+	n.endIfLeaving()
+}
+
 // up reports whether the process runs and is not paused.
 func (n *node) up() bool { return n.m != nil && n.w.now >= n.asleep }
 
