@@ -5,6 +5,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -57,6 +58,7 @@ type Member struct {
 	cfg     Config
 	actions actions  // reached through do
 	acted   bool     // since step last applied the rules
+	spun    bool     // the rules did not come to rest, so the process ends
 	replica *replica // nil in tests of the rules alone
 
 	rank  int    // of this node
@@ -313,7 +315,13 @@ func (m *Member) Overrun(now Time, peer uint8, stream uint64) {
 // such as a mode that is set or a table that stands still, may be what another
 // waits for.
 func (m *Member) step() {
-	for m.acted = true; m.acted; {
+	var rounds contract.Rounds
+	for m.acted = true; m.acted && !m.spun; {
+		m.spun = rounds.Exceeded(0)
+		if m.spun {
+			m.actions.Fail(contract.Spinning("the rules of priority failover"))
+			return
+		}
 		m.acted = false
 		m.applyRules()
 		m.actions.Acknowledge(m.epochs.mayAck())

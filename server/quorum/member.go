@@ -85,6 +85,7 @@ type Member struct {
 	tickedAt  Time // of the engine
 	resumedAt Time // the end of the last pause of the process
 	wakeAt    Time // the earliest time for which Wake was called
+	spun      bool // see spins
 
 	raft      *raft.RawNode
 	storage   *raft.MemoryStorage
@@ -322,7 +323,12 @@ func (m *Member) step() {
 	if m.taking.failed && m.table.serves() {
 		m.takeEpoch() // WantEpoch comes again only after many more grants
 	}
+	var rounds contract.Rounds
 	for {
+		// A long log takes many rounds, and each of them applies more of the log.
+		if m.spins(&rounds, m.applied, "the rules of quorum mode") {
+			return
+		}
 		m.elect()
 		m.catchUp()
 		m.lead()
@@ -337,6 +343,17 @@ func (m *Member) step() {
 	m.setMode()
 	m.stop()
 	m.tell()
+}
+
+// spins counts a round of a loop, and ends the process if the loop has long made no progress. From then
+// on it reports true for every loop.
+func (m *Member) spins(rounds *contract.Rounds, progress uint64, loop string) bool {
+	exceeded := rounds.Exceeded(progress)
+	if exceeded && !m.spun {
+		m.spun = true
+		m.env.Fail(contract.Spinning(loop))
+	}
+	return m.spun
 }
 
 // ready does what the engine asks for.

@@ -353,7 +353,11 @@ func (m *Member) propose() {
 		// cost a round trip for each entry.
 		return
 	}
+	var rounds contract.Rounds
 	for t.serves() && m.state == raft.StateLeader && (m.handoff == nil || !m.handoff.sent) {
+		if m.spins(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
+			return
+		}
 		kind, last, pos := byte(entryRecords), uint64(math.MaxUint64), uint64(0)
 		s := m.nextRows()
 		if s != nil {

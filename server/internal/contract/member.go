@@ -5,6 +5,7 @@
 //   - member.go: what the owner of a member calls
 //   - environment.go: what a member calls
 //   - mode.go, status.go: what a member decides, and what operators see of it
+//   - rounds.go: the bound of a member's loops
 //   - peers.go: the list of peers (priority-failover.md 11)
 //
 // Other modules have these names from package cluster.
