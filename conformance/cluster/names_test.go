@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"net/http"
 	"os"
@@ -59,7 +60,7 @@ func output(t *testing.T, program string, args ...string) (int, string) {
 var (
 	helpFlag     = regexp.MustCompile(`(?m)^ {2,6}(-[\w-]+)(?:, (--[\w-]+))?`)
 	helpVariable = regexp.MustCompile(`\bSTILE_[A-Z_]+\b`)
-	helpCommand  = regexp.MustCompile(`(?m)^  ([a-z]+)\b`)
+	helpCommand  = regexp.MustCompile(`(?m)^  ([a-z][a-z-]*)\b`)
 )
 
 // addHelp adds the commands, flags and variables that a program's help lists.
@@ -87,7 +88,7 @@ func TestUpgradeKeepsFlagsAndVariables(t *testing.T) {
 		release.addHelp(t, released(t, lastRelease, program))
 		now.addHelp(t, built(t, program))
 	}
-	for _, name := range []string{"stiled --peers", "stiled $STILE_PEERS", "stile lock -w", "stile lock --wait", "stile-conformance client --testee", "stilevet -lostlock"} {
+	for _, name := range []string{"stiled --peers", "stiled $STILE_PEERS", "stile lock -w", "stile lock --wait", "stile key-of --help", "stile-conformance client --testee", "stilevet -lostlock"} {
 		if !release[name] {
 			t.Fatalf("the help is not understood: it seems to lack %q", name)
 		}
@@ -146,32 +147,45 @@ func (all names) addMetrics(text string) {
 type scene struct {
 	*cluster
 	stile, secret string
+	clientSecret  string
 	token         uint64 // of the key "door"
+	web           *web
 }
 
 func newScene(t *testing.T, node, stile, mode string) scene {
 	t.Helper()
 	secret := filepath.Join(t.TempDir(), "secret")
 	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-admin\n"), 0o600))
-	c := newCluster(t, 2, false, "--replication="+mode, "--admin-secret-file="+secret, "--failure-timeout=5s")
+	accounts := accountsFile(t, "billing: {secret-file: billing, keys: billing/, max-held: 1, max-waiting: 9, max-connections: 9}", "billing", "node")
+	c := newCluster(t, 2, false, "--replication="+mode, "--admin-secret-file="+secret, "--failure-timeout=5s",
+		"--accounts-file="+accounts, "--secret-file="+filepath.Join(filepath.Dir(accounts), "node"))
 	for _, n := range c.Nodes() {
 		n.Binary = node
 	}
-	ok(t, c.StartAll())
-	c.settled(1)
+	w := c.startWeb(nil)
+	w.secret = "node-secret"
+	until(t, "the cluster has values", func() bool { return c.versions(1).Version >= 3 && c.versions(2).Version >= 3 })
 	until(t, "all is well", func() bool { return c.status(2).Ready && len(c.status(1).Problems)+len(c.status(2).Problems) == 0 })
 	conn := c.dial(1)
-	ask(t, conn, "H 1 a-name")
-	_, token, _ := rig.Granted(ask(t, conn, "A door 0 600 holder"))
+	ask(t, conn, "H 1 a-name node-secret")
+	_, token, _ := rig.Granted(ask(t, conn, "A door 0 600 holder =a-value"))
 	for _, line := range []string{"A room 0 600 a /2", "A room 0 600 b /2", "A latin\xe9 0 600", "A room 600 600 c /2\nP 1", "A door 600 600 d\nP 2"} {
 		ask(t, conn, "%s", line)
 	}
-	return scene{c, stile, secret, token}
+	_, record, _ := rig.Granted(ask(t, conn, "A record 0 600"))
+	ask(t, conn, "F record %d 600 =done\xe9", record)
+	conn = c.dial(1)
+	ask(t, conn, "H 1 a-name billing-secret")
+	_, ended, _ := rig.Granted(ask(t, conn, "A billing/ended 0 600 =a-value"))
+	for _, line := range []string{fmt.Sprint("R billing/ended ", ended), "A billing/held 0 600", "A billing/over-quota 0 600", "A forbidden 0 600"} {
+		ask(t, conn, "%s", line)
+	}
+	return scene{c, stile, secret, filepath.Join(filepath.Dir(accounts), "node"), token, w}
 }
 
 func (s scene) run(args ...string) (int, string) {
 	s.t.Helper()
-	return output(s.t, s.stile, append([]string{"--addrs", s.Addrs(), "--admin", s.Node(1).Admin + "," + s.Node(2).Admin, "--admin-secret-file", s.secret}, args...)...)
+	return output(s.t, s.stile, append([]string{"--addrs", s.Addrs(), "--admin", s.Node(1).Admin + "," + s.Node(2).Admin, "--admin-secret-file", s.secret, "--secret-file", s.clientSecret}, args...)...)
 }
 
 // names returns the routes with their statuses, the JSON fields and the metrics.
@@ -181,6 +195,7 @@ func (s scene) names() names {
 		for _, route := range []string{
 			"/", "/healthz", "/readyz", "/active", "/metrics", "/status", "/overview", "/break",
 			"/keys", "/keys?limit=1", "/keys?prefix=ro", "/keys?key=door", "/keys?order=busiest", "/keys?order=longest",
+			"/history", "/history?prefix=billing/", "/history?key=billing/ended", "/history?limit=1", "/handoff",
 		} {
 			from := fmt.Sprintf("node %d: GET %s", n.ID, route)
 			status, body := get(t, n, route)
@@ -201,11 +216,40 @@ func (s scene) names() names {
 	}
 	command("status")
 	command("keys")
+	command("history")
+	command("holder", "door")
 	token := command("acquire", "script").Token.String()
 	command("keep", "script", "--token", token)
 	command("release", "script", "--token", token)
 	command("break", "script", "--yes", "--token", command("acquire", "script").Token.String())
+	s.addLocksOverHTTP(all)
 	return all
+}
+
+// addLocksOverHTTP adds the statuses and the JSON fields of the HTTP port (SPEC.md 18).
+func (s scene) addLocksOverHTTP(all names) {
+	request := func(what, method, target string) (result struct{ Token string }) {
+		r, err := http.NewRequestWithContext(s.t.Context(), method, s.web.urls[0]+"/v1/locks/"+target, nil)
+		ok(s.t, err)
+		r.Header.Set("Authorization", "Bearer "+s.web.secret)
+		resp, err := s.web.client.Do(r)
+		ok(s.t, err)
+		body, err := io.ReadAll(resp.Body)
+		ok(s.t, errors.Join(err, resp.Body.Close()))
+		from := fmt.Sprint(method, " of ", what, " is ", resp.StatusCode)
+		all.addDocument(s.t, from, string(body))
+		ok(s.t, json.Unmarshal(body, &result))
+		return result
+	}
+	token := request("a free key", "POST", "web?wait=1&lease=60&share=2&value=v").Token
+	request("a grant", "PUT", "web?lease=60&token="+token)
+	request("a grant", "DELETE", "web?token="+token)
+	request("an ended grant", "PUT", "web?token="+token)
+	request("an ended grant", "DELETE", "web?token="+token)
+	request("a held key", "POST", "door")
+	request("a held key", "GET", "door?after=0&wait=1")
+	request("a record", "GET", "record")
+	request("an unknown parameter", "GET", "door?unknown=1")
 }
 
 func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
@@ -217,7 +261,11 @@ func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
 			old.names() // causes some, such as the fields of a broken lock
 			release, again := old.names(), old.names()
 			maps.DeleteFunc(release, func(name string, _ bool) bool { return !again[name] }) // of a passing state
-			for _, name := range []string{"node 1: GET /keys .keys[].waiters[].share: float64", `stile_grants_total{kind="queued"}`, "stile break .key: string"} {
+			for _, name := range []string{
+				"node 1: GET /keys .keys[].waiters[].share: float64", `stile_grants_total{kind="queued"}`, "stile break .key: string",
+				"node 1: GET /history .grants[].account: string", `stile_account_refusals_total{code="over-quota"}`,
+				"stile holder .value: string", "POST of a held key is 409 .holder.value: string",
+			} {
 				if !release[name] {
 					t.Fatalf("the answers are not understood: they seem to lack %q in %q", name, names{}.lacks(release))
 				}
@@ -291,6 +339,17 @@ func TestUpgradeKeepsExitStatuses(t *testing.T) {
 				{126, "stile lock free -- " + s.secret},
 				{127, "stile lock free -- no-such-command"},
 				{128 + 9, "stile lock free -- sh -c kill${IFS}-9${IFS}$$"},
+				{0, "stile holder door"},
+				{123, "stile holder nobody"},
+				{122, "stile holder door --retry-for 10ms --addrs " + closed.Listen},
+				{7, "stile once job --every 1h -- sh -c exit${IFS}7"},
+				{0, "stile once job --every 1h -- true"},
+				{0, "stile once job --every 1h -- false"},
+				{9, "stile once job --every 1h --conflict-exit-code 9 -- true"},
+				{127, "stile lead free -- no-such-command"},
+				{0, "stile history"},
+				{122, "stile history --admin " + closed.Admin},
+				{0, "stile key-of text"},
 				{0, fmt.Sprint("stile break door --yes --token ", s.token)},
 				{1, "stile status --admin " + s.Node(1).Admin + "," + closed.Admin},
 				{0, "stiled --version"},

@@ -31,10 +31,23 @@ var stored = []struct {
 	{"aa8c2a8-quorum-three", 3, 268587377658167297, 268587377658167310},
 	{"version2-quorum", 1, 268587352046698497, 268587352046698570},
 	{"version3-quorum", 1, 268587352046698497, 268587352046698570},
+	{"27520dbd-lone", 1, 0, 268818223695134739},
+	{"27520dbd-priority-three", 3, 0, 268818253809451027},
+	{"27520dbd-quorum", 1, 268818287911763969, 268818287911763987},
+	{"27520dbd-quorum-three", 3, 268818318002225153, 268818318002225171},
 }
 
 // storedSince3 is what the directories have in addition from cluster version 3 on.
 var storedSince3 = map[string]string{"valued": "268685397442691073 =two words", "record": "268685397442691074 =done record"}
+
+// storedWithAccounts returns what the directories of 27520dbd have in addition.
+func storedWithAccounts(first uint64) map[string]string {
+	return map[string]string{
+		"valued":        fmt.Sprint(first+14, " =two words"),
+		"record":        fmt.Sprint(first+15, " =done record"),
+		"billing/owned": fmt.Sprint(first+16, " =mine of billing"),
+	}
+}
 
 // storedTable returns the table that each directory of quorum mode has.
 func storedTable(first, last uint64) map[string]string {
@@ -56,10 +69,11 @@ func storedTable(first, last uint64) map[string]string {
 func (c *cluster) table() map[string]string {
 	c.t.Helper()
 	type grant struct {
-		Token  uint64
-		Share  *int
-		Value  string
-		Record bool
+		Token   uint64
+		Share   *int
+		Value   string
+		Record  bool
+		Account string
 	}
 	var listing struct {
 		Keys []struct {
@@ -84,6 +98,9 @@ func (c *cluster) table() map[string]string {
 			}
 			if g.Record {
 				words = append(words, "record")
+			}
+			if g.Account != "" {
+				words = append(words, "of", g.Account)
 			}
 		}
 		if raw, _ := hex.DecodeString(k.Hex); len(raw) > 0 {
@@ -121,6 +138,12 @@ func TestUpgradeStored(t *testing.T) {
 			if s.name == "version3-quorum" {
 				maps.Copy(want, storedSince3)
 			}
+			accounts := strings.HasPrefix(s.name, "27520dbd-quorum")
+			if accounts {
+				maps.Copy(want, storedWithAccounts(s.first))
+				file := accountsFile(t, "billing: {secret-file: billing, keys: billing/}", "billing", "node")
+				flags = append(flags, "--accounts-file", file, "--secret-file", filepath.Join(filepath.Dir(file), "node"))
+			}
 			c := withoutPeers(t, stiled, flags...)
 			if s.nodes > 1 {
 				c = newCluster(t, s.nodes, false, flags...)
@@ -131,6 +154,13 @@ func TestUpgradeStored(t *testing.T) {
 					from = filepath.Join(from, fmt.Sprint(i))
 				}
 				ok(t, os.CopyFS(n.StateDir(), os.DirFS(from)))
+			}
+			dial := func() *rig.Conn {
+				conn := c.dial(1)
+				if accounts {
+					ask(t, conn, "H 1 test node-secret")
+				}
+				return conn
 			}
 			highest := s.last
 			for life := range 2 {
@@ -145,7 +175,7 @@ func TestUpgradeStored(t *testing.T) {
 				if diff := cmp.Diff(want, c.table()); diff != "" {
 					t.Fatalf("start %d: the table (-want +got):\n%s", life+1, diff)
 				}
-				conn := c.dial(1)
+				conn := dial()
 				_, token, _ := rig.Granted(ask(t, conn, "A released 5 60"))
 				if token <= highest {
 					t.Errorf("start %d: token %d after %d", life+1, token, highest)
@@ -157,10 +187,10 @@ func TestUpgradeStored(t *testing.T) {
 				return
 			}
 			// The waiters come back in the wrong order. The answer to a ping shows that the node has read a line.
-			second, first := c.dial(1), c.dial(1)
+			second, first := dial(), dial()
 			ask(t, second, "A queue 0 60 waiter2\nP 1")
 			ask(t, first, "A queue 0 60 waiter1\nP 1")
-			ask(t, c.dial(1), "R queue %d", s.first+12)
+			ask(t, dial(), "R queue %d", s.first+12)
 			if answer, err := first.Read(rig.Patience); !strings.HasPrefix(answer, "A queue ") {
 				t.Errorf("the first waiter got %q, %v", answer, err)
 			}
@@ -168,14 +198,14 @@ func TestUpgradeStored(t *testing.T) {
 	}
 }
 
-// The releases refuse a log that this commit has migrated, also if the epoch file is removed as they
+// The first two releases refuse a log that this commit has migrated, also if the epoch file is removed as they
 // advise. They never see an empty directory.
 func TestUpgradeKeepsReleasesOut(t *testing.T) {
 	t.Parallel()
 	for _, try := range []struct {
 		commit, mode string
 		epoch        bool
-	}{{firstRelease, "async", true}, {lastRelease, "quorum", true}, {lastRelease, "quorum", false}, {lastRelease, "async", false}} {
+	}{{firstRelease, "async", true}, {secondRelease, "quorum", true}, {secondRelease, "quorum", false}, {secondRelease, "async", false}} {
 		dir := t.TempDir()
 		ok(t, os.CopyFS(dir, os.DirFS("testdata/stored/version2-quorum")))
 		if !try.epoch {
@@ -188,10 +218,10 @@ func TestUpgradeKeepsReleasesOut(t *testing.T) {
 	}
 }
 
-// The last release discards the log and begins another one. It knows nothing of this commit's mark.
-func TestUpgradeAfterTheLastReleaseHasDiscardedTheLog(t *testing.T) {
+// The second release discards the log and begins another one. It knows nothing of this commit's mark.
+func TestUpgradeAfterTheSecondReleaseHasDiscardedTheLog(t *testing.T) {
 	t.Parallel()
-	old := released(t, lastRelease, "stiled")
+	old := released(t, secondRelease, "stiled")
 	c := newCluster(t, 1, false, "--replication=quorum")
 	n := c.Node(1)
 	c.start(1, "--max-cluster-version=1")

@@ -4,10 +4,12 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -18,10 +20,14 @@ import (
 
 // The released commits, and the cluster version of this one.
 const (
-	firstRelease = "37bce33"
-	lastRelease  = "aa8c2a8"
-	newest       = 3
+	firstRelease  = "37bce33"
+	secondRelease = "aa8c2a8"
+	lastRelease   = "27520dbd"
+	newest        = 3
 )
+
+// versionOf has the cluster version of each release from which a cluster is upgraded node by node.
+var versionOf = map[string]int{secondRelease: 1, lastRelease: 3}
 
 // released returns the path of a program of a released commit.
 func released(t *testing.T, commit, program string) string {
@@ -46,7 +52,7 @@ func get(t *testing.T, n *rig.Node, path string) (int, []byte) {
 	return resp.StatusCode, body
 }
 
-// versions is what /status says of them. The last release says nothing.
+// versions is what /status says of them. The second release says nothing.
 type versions struct {
 	Version int `json:"cluster_version"`
 	Cluster struct {
@@ -77,7 +83,8 @@ func (c *cluster) replace(id int, program string, flags ...string) {
 }
 
 // atVersion waits until each node of this commit is at the cluster version, and knows its peers.
-func (c *cluster) atVersion(want int) {
+// The other nodes run the release.
+func (c *cluster) atVersion(want int, release string) {
 	c.t.Helper()
 	for _, n := range c.Nodes() {
 		if n.Binary != stiled {
@@ -86,7 +93,7 @@ func (c *cluster) atVersion(want int) {
 		until(c.t, fmt.Sprintf("node %d is at version %d, and names the releases of its peers", n.ID, want), func() bool {
 			v := c.versions(n.ID)
 			for _, p := range v.Cluster.Peers {
-				if old := c.Node(p.ID+1).Binary != stiled; p.Speaks == 0 || p.Release == "" || old && (p.Release != lastRelease || p.Speaks != 1) {
+				if old := c.Node(p.ID+1).Binary != stiled; p.Speaks == 0 || p.Release == "" || old && (p.Release != release || p.Speaks != versionOf[release]) {
 					return false
 				}
 			}
@@ -95,80 +102,103 @@ func (c *cluster) atVersion(want int) {
 	}
 }
 
-// oldCluster starts three nodes of the last release, with a cluster secret. It has a long
+// oldCluster starts three nodes of a release, with a cluster secret. It has a long
 // failure timeout: a failover in async mode may lose a lock, and a busy machine must not cause one.
-func oldCluster(t *testing.T, mode string) *cluster {
+func oldCluster(t *testing.T, release, mode string) *cluster {
 	t.Helper()
 	secret := filepath.Join(t.TempDir(), "secret")
 	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-cluster\n"), 0o600))
 	c := newCluster(t, 3, false, "--replication="+mode, "--cluster-secret-file="+secret, "--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms")
 	for _, n := range c.Nodes() {
-		n.Binary = released(t, lastRelease, "stiled")
+		n.Binary = released(t, release, "stiled")
 	}
 	ok(t, c.StartAll())
 	c.settled(1)
+	if versionOf[release] > 1 {
+		until(t, "the cluster version has risen", func() bool { return c.versions(1).Version == versionOf[release] })
+	}
 	return c
 }
 
-// A cluster of the last release is upgraded under load, one node at a time, with one step back. No
+// A cluster of a release is upgraded under load, one node at a time, with one step back. No
 // call fails, no lock is lost, and the queue keeps its order.
 func TestUpgradeRolling(t *testing.T) {
 	t.Parallel()
-	for _, mode := range []string{"async", "sync", "quorum"} {
-		for _, order := range [][3]int{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} {
-			t.Run(fmt.Sprint(mode, order), func(t *testing.T) {
-				t.Parallel()
-				c := oldCluster(t, mode)
-				old := c.Node(1).Binary
-				held := c.hold(1, 100, time.Hour)
-				share, err := c.client().Acquire(t.Context(), "share", client.Share(2), client.Lease(time.Hour))
-				ok(t, err)
-				line := c.waitFor(1, held[0].key, 3, 10*rig.Patience)
-				l := c.load(func(l *rig.Load) { l.Hold = 20 * time.Millisecond })
-
-				c.replace(order[0], stiled)
-				c.replace(order[1], stiled)
-				c.atVersion(1)
-				c.replace(order[0], old)
-				c.replace(order[2], stiled)
-				c.atVersion(1)
-				c.replace(order[0], stiled)
-				c.atVersion(newest)
-
-				ops := l.Stop()
-				for _, o := range ops {
-					if o.Err != nil {
-						t.Errorf("a failed call: %v", o)
-					}
-				}
-				judge(t, l, ops, true)
-				c.stillHeld(1, held)
-				c.released(1, held)
-				ok(t, share.Release(t.Context()))
-				line.inOrder(t)
-			})
+	for _, release := range slices.Sorted(maps.Keys(versionOf)) {
+		for _, mode := range []string{"async", "sync", "quorum"} {
+			for _, order := range [][3]int{{1, 2, 3}, {2, 3, 1}, {3, 1, 2}} {
+				t.Run(fmt.Sprint(release, "/", mode, order), func(t *testing.T) {
+					t.Parallel()
+					upgradeRolling(t, release, mode, order)
+				})
+			}
 		}
 	}
 }
 
-// One node's setting keeps the way back open. When the version has risen, the last release stays out:
+func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
+	c := oldCluster(t, release, mode)
+	old := c.Node(1).Binary
+	held := c.hold(1, 100, time.Hour)
+	share, err := c.client().Acquire(t.Context(), "share", client.Share(2), client.Lease(time.Hour))
+	ok(t, err)
+	valued := map[string]string{}
+	if versionOf[release] >= 3 {
+		conn := c.dial(1)
+		_, token, _ := rig.Granted(ask(t, conn, "A valued 0 3600 =here"))
+		_, record, _ := rig.Granted(ask(t, conn, "A record 0 3600"))
+		ask(t, conn, "F record %d 3600 =done", record)
+		valued = map[string]string{"valued": fmt.Sprint(token, " =here"), "record": fmt.Sprint(record, " =done record")}
+	}
+	line := c.waitFor(1, held[0].key, 3, 10*rig.Patience)
+	l := c.load(func(l *rig.Load) { l.Hold = 20 * time.Millisecond })
+
+	c.replace(order[0], stiled)
+	c.replace(order[1], stiled)
+	c.atVersion(versionOf[release], release)
+	c.replace(order[0], old)
+	c.replace(order[2], stiled)
+	c.atVersion(versionOf[release], release)
+	c.replace(order[0], stiled)
+	c.atVersion(newest, release)
+
+	ops := l.Stop()
+	for _, o := range ops {
+		if o.Err != nil {
+			t.Errorf("a failed call: %v", o)
+		}
+	}
+	judge(t, l, ops, true)
+	c.stillHeld(1, held)
+	c.released(1, held)
+	ok(t, share.Release(t.Context()))
+	line.inOrder(t)
+	table := c.table()
+	for key, want := range valued {
+		if table[key] != want {
+			t.Errorf("the key %s has %q, want %q", key, table[key], want)
+		}
+	}
+}
+
+// One node's setting keeps the way back open. When the version has risen, the second release stays out:
 // with its directory it refuses to start, and with an empty one it does not serve.
 func TestUpgradeAndBack(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"async", "quorum"} {
 		t.Run(mode, func(t *testing.T) {
 			t.Parallel()
-			c := oldCluster(t, mode)
+			c := oldCluster(t, secondRelease, mode)
 			old, last := c.Node(1).Binary, c.Node(3)
 			held := c.hold(1, 10, time.Hour)
 			c.replace(3, stiled, "--max-cluster-version=1")
 			c.replace(2, stiled)
 			c.replace(1, stiled)
-			c.atVersion(1)
+			c.atVersion(1, secondRelease)
 			c.replace(1, old)
 			c.replace(1, stiled)
 			c.replace(3, stiled)
-			c.atVersion(newest)
+			c.atVersion(newest, secondRelease)
 
 			until(t, "the directory has the version", func() bool {
 				epoch, err := os.ReadFile(filepath.Join(last.StateDir(), "epoch"))
@@ -176,7 +206,7 @@ func TestUpgradeAndBack(t *testing.T) {
 			})
 			c.stop(3)
 			if status, said, err := rig.Run(rig.Patience, old, last.Args()...); status == 0 || err != nil {
-				t.Errorf("the last release ends with status %d, %v:\n%s", status, err, said)
+				t.Errorf("the second release ends with status %d, %v:\n%s", status, err, said)
 			}
 			if status, said, err := rig.Run(rig.Patience, stiled, last.Args("--max-cluster-version=1")...); status != 2 || !strings.Contains(said, "remove that setting") {
 				t.Errorf("with --max-cluster-version: status %d, %v:\n%s", status, err, said)
@@ -190,7 +220,7 @@ func TestUpgradeAndBack(t *testing.T) {
 			})
 			time.Sleep(2 * failureTimeout) // beyond the startup timeout
 			if s := c.status(3); s.Ready || last.Said("this node is active") {
-				t.Errorf("the last release beside a later cluster version: %+v", s)
+				t.Errorf("the second release beside a later cluster version: %+v", s)
 			}
 			c.stillHeld(1, held)
 		})
