@@ -47,11 +47,11 @@ func (s *Shard) Acquire(now Time, a Acquire) {
 	} else if a.Wait < 0 {
 		p.until = s.now
 	}
-	s.acquire(lock, &a, p)
+	s.acquire(lock, &a, a.terms(), p)
 	s.freeIfUnused(lock)
 }
 
-func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
+func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place) {
 	s.mustServe()
 	var fp fingerprint
 	var id *requestID
@@ -67,7 +67,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
 		s.lastArrival++
 		p.arrival = s.lastArrival
 	}
-	switch free := lock.fits(a.Share) && !s.waitsBefore(lock, p.arrival); {
+	switch free := lock.fits(t.share) && !s.waitsBefore(lock, p.arrival); {
 	case !repeated && (free && a.NoQuotaToHold || !free && a.Wait >= 0 && (a.NoQuotaToHold || a.NoQuotaToWait)):
 		s.reply(lock, a, Refused, protocol.CodeOverQuota, 0, false, p)
 	case free && a.NoRoom && !repeated:
@@ -76,7 +76,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
 		}
-		if token := s.grant(lock, a.Session, &p, terms{share: a.Share, value: a.Value, owner: a.Owner}, id); token != 0 {
+		if token := s.grant(lock, a.Session, &p, t, id); token != 0 {
 			s.stats.grant(Immediate, time.Duration(s.now-p.since))
 			s.reply(lock, a, Granted, 0, token, false, p)
 			break
@@ -99,7 +99,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, p Place) {
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
 		}
-		s.enqueue(lock, a, p, id)
+		s.enqueue(lock, a, t, p, id)
 	}
 	if repeated {
 		s.grantNext(lock) // removing the first waiter may unblock the next
@@ -155,24 +155,16 @@ func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (i
 	return id, false
 }
 
-// terms are what a grant has of its request.
-type terms struct {
-	share  uint16
-	value  string
-	owner  *Owner
-	waited time.Duration
-}
-
 // grant grants the key under a new token. It returns 0 if there is no token left.
 func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *requestID) (token uint64) {
 	token, ok := s.cfg.NextToken()
 	if !ok {
 		return 0
 	}
-	t.waited = time.Duration(s.now - p.since)
-	s.setGrant(lock, token, session, s.leaseFor(p.lease), 0, t, id)
+	waited := time.Duration(s.now - p.since)
+	s.setGrant(lock, token, session, s.leaseFor(p.lease), 0, waited, t, id)
 	if u := s.count(t.owner, 0, 0); u != nil {
-		u.Grants, u.Waited = u.Grants+1, u.Waited+t.waited
+		u.Grants, u.Waited = u.Grants+1, u.Waited+waited
 	}
 	return token
 }

@@ -56,7 +56,7 @@ func (s *Shard) apply(c *Change) {
 				s.forgetNonce(fp)
 				id = s.newRequestID(fp, &c.Nonce)
 			}
-			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, terms{c.Share, c.Value, s.ownerOf(c), c.Waited}, id)
+			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, c.Waited, s.termsOfChange(c), id)
 		}
 		if c.Record {
 			record := lock.grant(c.Token)
@@ -91,15 +91,14 @@ func (s *Shard) apply(c *Change) {
 		if id := s.findRequestID(fp); id != nil && id.request != nil {
 			r := id.request
 			p.since = min(p.since, r.place.since)
-			r.place, r.share = p, c.Share
-			s.setValueOfRequest(r, c.Value)
-			s.setOwnerOfRequest(r, s.ownerOf(c))
+			r.place = p
+			s.setTermsOfRequest(r, s.termsOfChange(c))
 			s.waiters.move(r.waitSlot, int64(p.until))
 			r.lock.queue.replicas.move(r.queueSlot, int64(p.arrival))
 			break
 		}
 		s.forgetNonce(fp)
-		s.addReplica(lock, p, terms{share: c.Share, value: c.Value, owner: s.ownerOf(c)}, s.newRequestID(fp, &c.Nonce))
+		s.addReplica(lock, p, s.termsOfChange(c), s.newRequestID(fp, &c.Nonce))
 	case WaiterLeft:
 		if id := s.findRequestID(fp); id != nil && id.request != nil {
 			s.forgetNonce(fp)
@@ -132,10 +131,9 @@ func (s *Shard) waitUntil(wait time.Duration) Time {
 // standby.
 func (s *Shard) addReplica(lock *lockState, p Place, t terms, id *requestID) {
 	r := s.newRequest()
-	r.lock, r.place, r.share = lock, p, t.share
+	r.lock, r.place = lock, p
 	r.setID(id)
-	s.setValueOfRequest(r, t.value)
-	s.setOwnerOfRequest(r, t.owner)
+	s.setTermsOfRequest(r, t)
 	r.state, r.replica = detached, true
 	q := s.queueOf(lock)
 	q.detached++

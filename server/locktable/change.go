@@ -109,9 +109,10 @@ func (s *Shard) waiterChange(r *request) Change {
 	if r.place.until != Never {
 		wait = max(0, time.Duration(r.place.until-s.now))
 	}
-	return Change{
+	c := Change{
 		Kind: WaiterQueued, Key: r.lock.key, Nonce: r.id.nonceOrNone(),
-		Wait: wait, Asked: r.place.lease, Arrival: r.place.arrival, Age: time.Duration(s.now - r.place.since), Share: r.share,
-		Value: s.valueOfRequest(r), Owner: s.labelOf(r.owner),
+		Wait: wait, Asked: r.place.lease, Arrival: r.place.arrival, Age: time.Duration(s.now - r.place.since),
 	}
+	s.setTermsOfChange(&c, s.termsOfRequest(r))
+	return c
 }

@@ -11,6 +11,7 @@
 //   - queue.go: the waiters of a key, and who is next
 //   - dedup.go: recognizes repeated requests by their nonce
 //   - finished.go: how long finished requests are remembered
+//   - terms.go: the share, value and owner that pass from a request to its grant
 //   - value.go: the values of grants, and records
 //   - owner.go: who has asked for a grant, and what each account uses
 //   - ending.go: tells of grants that have ended

@@ -211,8 +211,8 @@ func (s *Shard) extend(g *grant, deadline Time) {
 }
 
 // setGrant adds a holder that fits beside the others. age is how long it has held the key on
-// other nodes; id may be nil.
-func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age time.Duration, t terms, id *requestID) {
+// other nodes, and waited how long it stood in the queue; id may be nil.
+func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age, waited time.Duration, t terms, id *requestID) {
 	g, share := &lock.first, t.share
 	if lock.limit == 0 { // the key was free
 		lock.limit = share
@@ -223,22 +223,19 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 		g, lock.limit = s.addHolder(lock, token), min(lock.limit, share)
 	}
 	*g = grant{
-		lock: lock, token: token, holder: session, since: s.now - Time(age), id: id, share: share, term: s.term,
-		deadline: s.now + Time(lease) - s.leaseExtension, updatedAt: second(s.now), owner: t.owner, waited: t.waited,
+		lock: lock, token: token, holder: session, since: s.now - Time(age), id: id, term: s.term,
+		deadline: s.now + Time(lease) - s.leaseExtension, updatedAt: second(s.now), waited: waited,
 	}
 	if id != nil {
 		id.grant, id.request = g, nil
 	}
-	s.setValueOfGrant(g, t.value)
-	s.count(t.owner, 1, 0)
+	s.setTermsOfGrant(g, t)
 	s.additions++
 	s.leases.push(int64(g.deadline), token, g)
 	s.highestToken = max(s.highestToken, token)
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{
-			Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Share: share,
-			Value: t.value, Owner: s.labelOf(t.owner), Waited: t.waited,
-		})
+		s.changes = append(s.changes, Change{Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Waited: waited})
+		s.setTermsOfChange(&s.changes[len(s.changes)-1], t)
 	}
 }
 

@@ -108,12 +108,6 @@ func (s *Shard) installUse(staged *Shard) {
 	}
 }
 
-func (s *Shard) setOwnerOfRequest(r *request, o *Owner) {
-	s.count(r.owner, 0, -1)
-	s.count(o, 0, 1)
-	r.owner = o
-}
-
 // EndForbidden refuses the waiting acquires and watches whose owners have lost the right to them.
 func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch bool) bool) {
 	s.begin(now)

@@ -36,22 +36,21 @@ func (s *Shard) queueOf(lock *lockState) *queue {
 }
 
 // enqueue makes the acquire wait for the key.
-func (s *Shard) enqueue(lock *lockState, a *Acquire, p Place, id *requestID) {
+func (s *Shard) enqueue(lock *lockState, a *Acquire, t terms, p Place, id *requestID) {
 	r := a.held
 	if r == nil {
 		r = s.addPending(lock, a.Session, a.Tag)
 	}
-	r.place, r.share = p, a.Share
+	r.place = p
 	r.setID(id)
-	s.setValueOfRequest(r, a.Value)
-	s.setOwnerOfRequest(r, a.Owner)
+	s.setTermsOfRequest(r, t)
 	r.state = queued
 	s.queueOf(lock).attached.push(int64(p.arrival), 0, inQueue{r})
 	s.waiters.push(int64(p.until), p.arrival, r)
 	if id != nil {
 		s.recordWaiter(r)
 	}
-	if lock.fits(a.Share) && s.reservedBefore(lock, p.arrival) {
+	if lock.fits(t.share) && s.reservedBefore(lock, p.arrival) {
 		s.reserve(lock)
 	}
 }
@@ -83,7 +82,7 @@ func (s *Shard) grantNext(lock *lockState) {
 		}
 		id := r.id
 		r.id = nil
-		if r.token = s.grant(lock, r.session, &r.place, terms{share: r.share, value: s.valueOfRequest(r), owner: r.owner}, id); r.token == 0 {
+		if r.token = s.grant(lock, r.session, &r.place, s.termsOfRequest(r), id); r.token == 0 {
 			if id != nil {
 				s.recordNonce(WaiterLeft, lock, &id.nonce)
 				s.removeRequestID(id)

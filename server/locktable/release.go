@@ -66,7 +66,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 		return
 	}
 	s.stats.Ended[Undone]++
-	share, value, owner := g.share, s.valueOfGrant(g), g.owner
+	t := s.termsOfGrant(g)
 	id := s.clearGrant(g)
 	if s.cfg.Record {
 		s.changes = append(s.changes, Change{Kind: GrantUndone, Key: lock.key, Token: token})
@@ -74,10 +74,9 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 	if id != nil {
 		if p.until > s.now {
 			r := s.newRequest()
-			r.lock, r.place, r.share = lock, p, share
+			r.lock, r.place = lock, p
 			r.setID(id)
-			s.setValueOfRequest(r, value)
-			s.setOwnerOfRequest(r, owner)
+			s.setTermsOfRequest(r, t)
 			s.detach(r)
 			s.recordWaiter(r)
 		} else {

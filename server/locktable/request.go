@@ -75,8 +75,7 @@ func (s *Shard) newRequest() *request {
 // freeRequest puts the request into the pool, with the id that it still has: one that is
 // not indexed.
 func (s *Shard) freeRequest(r *request) {
-	s.setValueOfRequest(r, "")
-	s.setOwnerOfRequest(r, nil)
+	s.setTermsOfRequest(r, terms{})
 	if r.id != nil {
 		s.freeRequestID(r.id)
 		r.id = nil // a snapshot may still read the request

@@ -107,11 +107,12 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 
 // grantChange returns the row of a grant, with what was left of its lease at that time.
 func (s *Shard) grantChange(g *grant, at Time) Change {
-	return Change{
-		Kind: GrantMade, Key: g.lock.key, Token: g.token, Nonce: g.id.nonceOrNone(), Share: g.share,
+	c := Change{
+		Kind: GrantMade, Key: g.lock.key, Token: g.token, Nonce: g.id.nonceOrNone(), Record: g.record, Waited: g.waited,
 		Lease: max(0, time.Duration(s.ends(g)-at)), Age: time.Duration(s.now - g.since),
-		Value: s.valueOfGrant(g), Record: g.record, Owner: s.labelOf(g.owner), Waited: g.waited,
 	}
+	s.setTermsOfChange(&c, s.termsOfGrant(g))
+	return c
 }
 
 func (n *Snapshot) startFinished() {

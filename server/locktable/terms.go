@@ -1,0 +1,38 @@
+package locktable
+
+// terms are what a client asks for beside the key and the times. They pass as a whole from the request
+// to its waiter, to its grant, to the standbys and back, so that no step can lose a part of them.
+//
+// Waiters and grants store the parts separately, because few of them have a value (see value.go).
+type terms struct {
+	share uint16 // how many may hold the key together; 0 for a lock
+	value string
+	owner *Owner // may be nil
+}
+
+func (a *Acquire) terms() terms { return terms{a.Share, a.Value, a.Owner} }
+
+func (s *Shard) termsOfRequest(r *request) terms { return terms{r.share, s.valueOfRequest(r), r.owner} }
+
+func (s *Shard) termsOfGrant(g *grant) terms { return terms{g.share, s.valueOfGrant(g), g.owner} }
+
+func (s *Shard) termsOfChange(c *Change) terms { return terms{c.Share, c.Value, s.ownerOf(c)} }
+
+// setTermsOfRequest also moves the request to the count of the new owner's account.
+func (s *Shard) setTermsOfRequest(r *request, t terms) {
+	s.count(r.owner, 0, -1)
+	s.count(t.owner, 0, 1)
+	r.share, r.owner = t.share, t.owner
+	s.setValueOfRequest(r, t.value)
+}
+
+// setTermsOfGrant is for a new grant. clearGrant takes it from the count of the owner's account.
+func (s *Shard) setTermsOfGrant(g *grant, t terms) {
+	s.count(t.owner, 1, 0)
+	g.share, g.owner = t.share, t.owner
+	s.setValueOfGrant(g, t.value)
+}
+
+func (s *Shard) setTermsOfChange(c *Change, t terms) {
+	c.Share, c.Value, c.Owner = t.share, t.value, s.labelOf(t.owner)
+}
