@@ -17,25 +17,28 @@ type Acquire struct {
 	Nonce   Nonce
 	Share   uint16 // how many may hold the key together; 0 for a lock
 
-	// MayQueue is false if the node has no room for another waiter: a request that would
-	// have to wait is refused with queue-full.
-	MayQueue bool
-	// NoRoom is true if the node has no room for another holder: a new request that would be
-	// granted at once is refused with no-room. A waiter still gets its turn.
-	NoRoom bool
-
 	Value string // of the grant; may be empty
 	Owner *Owner // may be nil
 
-	// Like NoRoom and the opposite of MayQueue, for the owner's account; the code is over-quota.
+	// Only Shard.Acquire reads these flags. Without MayQueue, a request that would have to wait is
+	// refused with queue-full. With NoRoom, a new request that would be granted at once is refused
+	// with no-room. The other two do the same for the owner's account, with over-quota.
+	MayQueue, NoRoom             bool
 	NoQuotaToHold, NoQuotaToWait bool
 
 	held *request // set if Serve repeats a held request
 }
 
-// Acquire grants, queues or refuses a request. It causes exactly one effect, now or later,
+// Refusals are the codes that refuse a new request, by what the request would do; 0 allows that. They
+// don't apply to a request that repeats an earlier one, as it adds nothing to the table.
+type Refusals struct {
+	Grant protocol.Code // it would be granted at once; a waiter still gets its turn
+	Wait  protocol.Code // it would have to wait
+}
+
+// AcquireUnless grants, queues or refuses a request. It causes exactly one effect, now or later,
 // unless its session is dropped first.
-func (s *Shard) Acquire(now Time, a Acquire) {
+func (s *Shard) AcquireUnless(now Time, a *Acquire, unless Refusals) {
 	s.begin(now)
 	if invariants.Enabled {
 		defer s.check()
@@ -47,11 +50,11 @@ func (s *Shard) Acquire(now Time, a Acquire) {
 	} else if a.Wait < 0 {
 		p.until = s.now
 	}
-	s.acquire(lock, &a, a.terms(), p)
+	s.acquire(lock, a, a.terms(), p, unless)
 	s.freeIfUnused(lock)
 }
 
-func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place) {
+func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Refusals) {
 	s.mustServe()
 	var fp fingerprint
 	var id *requestID
@@ -63,15 +66,15 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place) {
 		}
 	}
 	repeated := id != nil // and had a place in the queue
-	if !repeated {
+	if repeated {
+		unless = Refusals{}
+	} else {
 		s.lastArrival++
 		p.arrival = s.lastArrival
 	}
 	switch free := lock.fits(t.share) && !s.waitsBefore(lock, p.arrival); {
-	case !repeated && (free && a.NoQuotaToHold || !free && a.Wait >= 0 && (a.NoQuotaToHold || a.NoQuotaToWait)):
-		s.reply(lock, a, Refused, protocol.CodeOverQuota, 0, false, p)
-	case free && a.NoRoom && !repeated:
-		s.reply(lock, a, Refused, protocol.CodeNoRoom, 0, false, p)
+	case free && unless.Grant != 0:
+		s.reply(lock, a, Refused, unless.Grant, 0, false, p)
 	case free:
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
@@ -93,7 +96,9 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place) {
 		}
 		s.stats.TimedOut[AtOnce]++
 		s.reply(lock, a, TimedOut, 0, 0, false, p)
-	case !repeated && (!a.MayQueue || lock.queue != nil && lock.queue.attached.len()+lock.queue.detached >= s.cfg.MaxWaitersPerKey):
+	case unless.Wait != 0:
+		s.reply(lock, a, Refused, unless.Wait, 0, false, p)
+	case !repeated && lock.queue != nil && lock.queue.attached.len()+lock.queue.detached >= s.cfg.MaxWaitersPerKey:
 		s.reply(lock, a, Refused, protocol.CodeQueueFull, 0, false, p)
 	default:
 		if !repeated {

@@ -9,7 +9,7 @@ import (
 // Digest appends a text that is equal for a table and an up-to-date copy: a line for each
 // key that is held, or waited for by a client with a nonce. The line has the key, the token
 // and the nonce of each grant, and the waiters with a nonce in order, with the leases they
-// asked for. It has no times and no sessions.
+// asked for; both with their share, value and owner. It has no times and no sessions.
 //
 // Other nodes may have the keys in other shards: compare the sorted lines of a whole node.
 // Nonces are secrets, so this is for tests only.
@@ -39,8 +39,8 @@ func (s *Shard) Digest(buf []byte) []byte {
 			if g.id == nil {
 				buf = append(buf, '-')
 			}
-			buf = appendShare(append(buf, g.id.bytes()...), g.share)
-			if buf = appendValue(buf, s.valueOfGrant(g)); g.record {
+			buf = appendTerms(append(buf, g.id.bytes()...), s.termsOfGrant(g))
+			if g.record {
 				buf = append(buf, " record"...)
 			}
 		}
@@ -54,23 +54,23 @@ func (s *Shard) Digest(buf []byte) []byte {
 		for _, r := range queue {
 			buf = append(append(buf, " < "...), r.id.bytes()...)
 			buf = append(strconv.AppendInt(append(buf, ' '), int64(r.place.lease), 10), "ns"...)
-			buf = appendValue(appendShare(buf, r.share), s.valueOfRequest(r))
+			buf = appendTerms(buf, s.termsOfRequest(r))
 		}
 		buf = append(buf, '\n')
 	}
 	return buf
 }
 
-func appendValue(buf []byte, value string) []byte {
-	if value == "" {
-		return buf
+func appendTerms(buf []byte, t terms) []byte {
+	if t.share != 0 {
+		buf = strconv.AppendUint(append(buf, " /"...), uint64(t.share), 10)
 	}
-	return strconv.AppendQuote(append(buf, " ="...), value)
-}
-
-func appendShare(buf []byte, share uint16) []byte {
-	if share == 0 {
-		return buf
+	if t.value != "" {
+		buf = strconv.AppendQuote(append(buf, " ="...), t.value)
 	}
-	return strconv.AppendUint(append(buf, " /"...), uint64(share), 10)
+	if t.owner != nil {
+		buf = append(append(buf, " @"...), t.owner.Account...)
+		buf = append(append(buf, '/'), t.owner.Client...)
+	}
+	return buf
 }

@@ -25,6 +25,7 @@
 //   - shard.go, lockstate.go, share.go, request.go: the state itself
 //   - list.go, stats.go: what operators see
 //   - heap.go, fingerprint.go: a heap, and hashes of keys and nonces
+//   - old.go: the calls of earlier releases
 //   - check.go, digest.go: invariants and comparisons, for tests
 //
 // SPEC.md of the protocol module says what clients may rely on.

@@ -42,7 +42,7 @@ func (s *Shard) Follow(now Time) {
 		}
 		r.lock.queue.attached.remove(r.queueSlot)
 		if id := r.id; id != nil {
-			s.addReplica(r.lock, r.place, s.termsOfRequest(r), id)
+			s.addReplica(r.lock, r.place, s.termsOfRequest(r).unlessBroken("owner-lost-at-step-down"), id)
 			r.id = s.newUnindexedID(&id.nonce)
 		}
 		r.state = held
@@ -95,12 +95,12 @@ func (s *Shard) Serve(now Time) {
 		lock := r.lock
 		s.heldRequests.remove(r.waitSlot)
 		s.expireOverdue(lock)
-		a := Acquire{Session: r.session, Tag: r.tag, Key: lock.key, Lease: r.place.lease, Nonce: r.id.nonceOrNone(), MayQueue: true, held: r}
+		a := Acquire{Session: r.session, Tag: r.tag, Key: lock.key, Lease: r.place.lease, Nonce: r.id.nonceOrNone(), held: r}
 		if r.id != nil {
 			s.freeRequestID(r.id)
 			r.id = nil
 		}
-		s.acquire(lock, &a, s.termsOfRequest(r), r.place)
+		s.acquire(lock, &a, s.termsOfRequest(r).unlessBroken("owner-lost-on-hold"), r.place, Refusals{})
 		s.freeIfUnused(lock)
 	}
 }

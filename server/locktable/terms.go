@@ -1,5 +1,7 @@
 package locktable
 
+import "github.com/stile-lock/stile/server/internal/broken"
+
 // terms are what a client asks for beside the key and the times. They pass as a whole from the request
 // to its waiter, to its grant, to the standbys and back, so that no step can lose a part of them.
 //
@@ -8,6 +10,14 @@ type terms struct {
 	share uint16 // how many may hold the key together; 0 for a lock
 	value string
 	owner *Owner // may be nil
+}
+
+// unlessBroken returns the terms as they are, except in the simulator's test of this planted bug.
+func (t terms) unlessBroken(rule string) terms {
+	if broken.Rule(rule) {
+		t.owner = nil
+	}
+	return t
 }
 
 func (a *Acquire) terms() terms { return terms{a.Share, a.Value, a.Owner} }

@@ -18,11 +18,10 @@ type Watch struct {
 	Token   uint64        // of the holder that the client knows of; 0: none
 	Wait    time.Duration // for another one; 0: no limit; negative: don't wait
 
-	// MayWait is false if the node has no room for another watcher.
-	MayWait bool
+	Owner *Owner // may be nil
 
-	Owner         *Owner // may be nil
-	NoQuotaToWait bool   // as in Acquire
+	// Only Shard.Watch reads these flags. They are like MayQueue and NoQuotaToWait of Acquire.
+	MayWait, NoQuotaToWait bool
 }
 
 // Sighting is the reply to one Watch. Those for the same session and key come in the order of
@@ -136,9 +135,9 @@ func (s *Shard) dropWatchers(session Session) {
 	}
 }
 
-// Watch tells the holder of a key. It causes exactly one sighting, now or later, unless its
+// WatchUnless tells the holder of a key. It causes exactly one sighting, now or later, unless its
 // session is dropped first.
-func (s *Shard) Watch(now Time, w Watch) {
+func (s *Shard) WatchUnless(now Time, w *Watch, unless Refusals) {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {
@@ -148,10 +147,8 @@ func (s *Shard) Watch(now Time, w Watch) {
 	switch {
 	case w.Wait < 0 || v.Token != w.Token:
 		s.replyToWatch(w.Session, w.Tag, v, v)
-	case w.NoQuotaToWait:
-		s.replyToWatch(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: protocol.CodeOverQuota})
-	case !w.MayWait:
-		s.replyToWatch(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: protocol.CodeQueueFull})
+	case unless.Wait != 0:
+		s.replyToWatch(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: unless.Wait})
 	default:
 		until := Never
 		if w.Wait > 0 {

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/x509"
 	"fmt"
 	"net"
@@ -16,8 +15,8 @@ import (
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// A connection without an account may do everything. The others are kept to the keys and quotas of
-// theirs (SPEC.md 10.5).
+// A connection without an account may do everything. Package admit keeps the others to the keys and
+// quotas of theirs (SPEC.md 10.5).
 
 // asAccount and the name of an account stand for a secret in the hello of a node that passes on a
 // request over HTTP, whose client has shown that account's certificate.
@@ -93,9 +92,9 @@ func (c *conn) join(a *accounts.Account, name string) (refusal string) {
 		c.uncounted = uncounted
 	}
 	if a == nil {
-		c.owner = locktable.NewOwner("", 0, name)
+		c.req.Owner = locktable.NewOwner("", 0, name)
 	} else {
-		c.owner = locktable.NewOwner(a.Name, a.Number, name)
+		c.req.Owner = locktable.NewOwner(a.Name, a.Number, name)
 	}
 	return ""
 }
@@ -128,66 +127,18 @@ func (c *conn) leaveAccount() {
 	}
 }
 
-// rights is what an account's rules say about a request.
-type rights struct {
-	forbidden      bool
-	noHold, noWait bool // a quota is used up
-}
-
-// rights also cuts the lease of the request. It is called with the lock of the key's shard held: so
-// enforceAccounts finds whatever was let in by earlier rules.
-func (c *conn) rights() rights {
-	a := c.account.Load()
-	if a == nil {
-		return rights{}
-	}
-	r, rules := &c.req, a.Rules()
-	if !rules.Allows(r.Key, r.Op == protocol.OpWho) {
-		return rights{forbidden: true}
-	}
-	if most := rules.MaxLease; most > 0 {
-		if r.Op == protocol.OpFinish {
-			most += most / 12
-		}
-		r.Lease = min(cmp.Or(r.Lease, c.n.cfg.DefaultLease), most.Truncate(time.Millisecond))
-	}
-	return rights{
-		noHold: rules.MaxHeld > 0 && a.Held.Load() >= rules.MaxHeld,
-		noWait: rules.MaxWaiting > 0 && a.Waiting.Load() >= rules.MaxWaiting,
-	}
-}
-
-// The tag of a request tells its refusal which quota was used up.
-const (
-	tagMaxWaiting = iota
-	tagMaxHeld
-)
-
-func (r rights) tag() uint64 {
-	if r.noHold {
-		return tagMaxHeld
-	}
-	return tagMaxWaiting
-}
-
-// explain counts a refusal for the connection's account, and returns its text.
+// explain counts a refusal for the connection's account, and returns its text. The tag is that of the answer.
 func (c *conn) explain(code protocol.Code, tag uint64) string {
 	a := c.account.Load()
-	if a == nil || code != protocol.CodeForbidden && code != protocol.CodeOverQuota {
-		return ""
+	switch {
+	case a != nil && code == protocol.CodeForbidden:
+		a.Forbidden.Add(1)
+		c.toPace.Add(1)
+	case a != nil && code == protocol.CodeOverQuota:
+		a.OverQuota.Add(1)
+		c.toPace.Add(1)
 	}
-	c.toPace.Add(1)
-	r := a.Rules()
-	if code == protocol.CodeForbidden || r == nil {
-		if a.Forbidden.Add(1); r == nil {
-			return "account " + a.Name + " was removed"
-		}
-		return "account " + a.Name + " has no right to do this with this key: see its prefixes in --accounts-file"
-	}
-	if a.OverQuota.Add(1); tag == tagMaxHeld {
-		return fmt.Sprintf("account %s holds max-held (%d) locks: release some, or ask for more", a.Name, r.MaxHeld)
-	}
-	return fmt.Sprintf("account %s has max-waiting (%d) requests waiting: try again later, or ask for more", a.Name, r.MaxWaiting)
+	return c.n.admit.Explain(a, code, tag)
 }
 
 // pause holds the reader back if the account, which may be nil, is refused very often.
@@ -195,58 +146,24 @@ func (c *conn) pause(a *accounts.Account, refusals int) {
 	if a == nil {
 		return
 	}
-	if pause := a.Pause(time.Duration(c.n.now()), refusals); pause > 0 {
+	now := c.n.now()
+	pause := a.Pause(time.Duration(now), refusals)
+	if pause > 0 {
 		c.endTurn()
-		c.toFlush.flush()
-		select {
-		case <-time.After(pause):
-		case <-c.n.stopped:
-		}
+		c.wait(now+locktable.Time(pause), c.n.stopped)
 	}
 }
-
-// publishUse adds the shard's changes to the counts of the accounts. Called with the lock held.
-func (sh *shard) publishUse() {
-	for _, number := range sh.table.ChangedUses() {
-		if number == 0 {
-			continue
-		}
-		if number >= len(sh.use) {
-			sh.use = append(sh.use, make([]published, number+1-len(sh.use))...)
-		}
-		a, now, was := sh.n.accounts.All()[number-1], &sh.table.Uses()[number], &sh.use[number]
-		if now.Held != was.held {
-			a.Held.Add(int64(now.Held - was.held))
-		}
-		if now.Waiting != was.waiting {
-			a.Waiting.Add(int64(now.Waiting - was.waiting))
-		}
-		*was = published{now.Held, now.Waiting}
-	}
-}
-
-type published struct{ held, waiting int }
 
 // enforceAccounts ends the waits that the rules no longer allow, and closes the connections that
 // would not get their account again.
 func (n *Node) enforceAccounts() {
-	allowed := func(o *locktable.Owner, key []byte, watch bool) bool {
-		return o == nil || o.Number == 0 || n.accounts.All()[o.Number-1].Rules().Allows(key, watch)
-	}
 	var t toFlush
 	for _, sh := range n.shards {
-		for done := false; !done; {
-			n.waitForLoop()
-			sh.lock(&t)
-			// During a handoff the table must not change.
-			if done = sh.admission.Mode() != contract.Freeze || n.stopping.Load(); sh.admission.Mode() != contract.Freeze {
-				sh.table.EndForbidden(n.now(), allowed)
-			}
-			sh.unlock()
-			if t.flush(); !done {
-				time.Sleep(loopPoll)
-			}
-		}
+		n.waitForLoop()
+		sh.lock(&t)
+		sh.admit.RulesChanged(n.now())
+		sh.unlock()
+		t.flush()
 	}
 	n.eachConn(func(c *conn) {
 		if c.authorized.Load() && c.outdated() {
@@ -283,15 +200,10 @@ func (n *Node) ownerOf(label []byte) *locktable.Owner {
 	defer n.owners.mu.Unlock()
 	o := n.owners.byLabel[string(label)]
 	if o == nil {
-		account, client := locktable.ParseOwner(label)
-		number := 0
-		if account != "" {
-			number = n.accounts.Named(account).Number
-		}
 		if n.owners.byLabel == nil || len(n.owners.byLabel) >= maxOwners {
 			n.owners.byLabel = map[string]*locktable.Owner{}
 		}
-		o = locktable.NewOwner(account, number, client)
+		o = n.admit.OwnerOf(label)
 		n.owners.byLabel[string(label)] = o
 	}
 	return o

@@ -255,7 +255,7 @@ func TestBurstsOfAnAccountTakeTurns(t *testing.T) {
 		}
 		a, b := n.accounts.Named("a"), n.accounts.Named("b")
 		for range cap(a.Turn) {
-			a.Turn <- struct{}{} // other connections are at it
+			<-a.Turn // other connections are at it
 		}
 		as("a").want("P alone", "P")
 		time.Sleep(2 * time.Second)
@@ -268,9 +268,9 @@ func TestBurstsOfAnAccountTakeTurns(t *testing.T) {
 			t.Errorf("a holds %d, b %d", a.Held.Load(), b.Held.Load())
 		}
 		as("a").want("A a/single 0 60", "A a/single")
-		<-a.Turn
+		a.Turn <- struct{}{}
 		synctest.Wait()
-		if a.Held.Load() != 2*size+1 || len(a.Turn) != cap(a.Turn)-1 {
+		if a.Held.Load() != 2*size+1 || len(a.Turn) != 1 {
 			t.Errorf("after its turn a holds %d, and has %d turns", a.Held.Load(), len(a.Turn))
 		}
 	})

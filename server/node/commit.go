@@ -79,6 +79,7 @@ func (n *Node) takeAwaiting() []*conn {
 // Committed sends the answers to changes up to the position.
 func (t Table) Committed(pos uint64) {
 	t.n.committed.Store(pos)
+	t.n.progressed.fire()
 	answered := toFlush{conns: t.n.takeAwaiting()}
 	answered.flush()
 }

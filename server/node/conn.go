@@ -16,6 +16,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/transport"
 )
@@ -35,9 +36,8 @@ type conn struct {
 
 	// Only the reader uses these.
 	lines   protocol.Lines
-	req     protocol.Request
+	req     admit.Request // its Owner stays from one request to the next, and is nil before a hello
 	toFlush toFlush
-	owner   *locktable.Owner  // of its requests; nil before a hello
 	wrong   int               // secrets
 	hasTurn bool              // see nextTurn
 	turnOf  *accounts.Account // whose turn it has

@@ -5,7 +5,7 @@
 // key's shard. The effects are appended to the buffers of the connections that they
 // belong to, still under that lock, which keeps them in order. When the reader has no
 // whole line left, it flushes those buffers and reads on. So an acquire passes conn.go,
-// request.go, package admission, package locktable, shard.go and outbound.go.
+// request.go, package admit, package locktable, shard.go and outbound.go.
 //
 //   - node.go: settings, start and stop
 //   - listen.go: accepting connections, their limits, closing idle ones
@@ -14,10 +14,11 @@
 //   - shard.go: the shards of the lock table: their locks, timers and effects
 //   - outbound.go: writing answers, and undoing grants that were not sent
 //   - commit.go, turns.go: answers that wait for other nodes, and how many may
-//   - room.go: when new locks are refused for lack of room
+//   - wait.go: how a reader waits, for whatever reason
+//   - room.go: watching the memory, and reporting the limits that refuse new locks
 //   - secure.go, proxy.go, addresses.go: TLS, the PROXY protocol, limits per address
 //   - gateway.go: the node as the HTTP server for locks uses it
-//   - account.go, record.go: the rights and quotas of accounts; the history and the audit log
+//   - account.go, record.go: which account a connection has; the history and the audit log
 //   - inspect.go, listing.go, top.go, oldest.go, counts.go: what operators ask for
 //   - clock_*.go, errno_*.go, sockopt_*.go, trywrite.go: what differs between systems
 //

@@ -142,14 +142,12 @@ func (t Table) SetLog(log *replication.Log) {
 		sh.log, sh.pos = log, 1
 		sh.mu.Unlock()
 	}
+	t.n.progressed.fire()
 }
 
 // SetMode changes how requests are answered. When it returns, no request is answered by
 // the earlier mode any more. active is the address that clients are redirected to.
 func (t Table) SetMode(mode cluster.Mode, active string) {
-	if mode == cluster.Serve || mode == cluster.Redirect {
-		t.n.agreeSoon(agreeWithin)
-	}
 	var flush toFlush
 	for _, sh := range t.n.shards {
 		sh.lock(&flush)
@@ -162,12 +160,12 @@ func (t Table) SetMode(mode cluster.Mode, active string) {
 
 // changeMode lets held requests go on (see conn.lockShard). Called with the lock held.
 func (sh *shard) changeMode(mode cluster.Mode) {
-	sh.admission.SetMode(sh.n.now(), mode)
-	if sh.modeChanged != nil {
-		close(sh.modeChanged)
-		sh.modeChanged = nil
-	}
+	sh.admit.SetMode(sh.n.now(), mode, sh.deliver)
+	sh.admissionChanged.fire()
 }
 
 // Passed notes when the cluster's loop last looked at the clock; see waitForLoop.
-func (n *Node) Passed(at time.Duration) { n.loopRan.Store(int64(at)) }
+func (n *Node) Passed(at time.Duration) {
+	n.loopRan.Store(int64(at))
+	n.loopPassed.fire()
+}

@@ -25,11 +25,8 @@ func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 	sh := g.shards[shardCount-1] // which gets a new mode last
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	if sh.modeChanged == nil {
-		sh.modeChanged = make(chan struct{})
-	}
 	_, active = sh.serving()
-	return active, !sh.admission.Holds(), sh.modeChanged
+	return active, !sh.admit.Undecided(), sh.admissionChanged.next()
 }
 
 // pipe is the node's end of a connection in memory, which needs no TLS.

@@ -154,7 +154,7 @@ func (n *Node) Serving() (serves bool, active string) {
 
 // serving is Serving. It is called with the lock held.
 func (sh *shard) serving() (serves bool, active string) {
-	switch sh.admission.Mode() {
+	switch sh.admit.Mode {
 	case cluster.Serve:
 		return true, ""
 	case cluster.Redirect:
@@ -198,11 +198,11 @@ func (n *Node) BreakBy(ctx context.Context, key []byte, token uint64, by string)
 	var t toFlush
 	sh.lock(&t)
 	holders := sh.table.Holders(key, math.MaxInt)
-	holder, next, ok := sh.admission.BreakBy(now, key, token, by)
+	holder, next, ok := sh.admit.Break(now, key, token, by)
 	if !ok {
 		_, b.Active = sh.serving()
 	}
-	redirects := sh.admission.Mode() == cluster.Redirect
+	redirects := sh.admit.Mode == cluster.Redirect
 	sh.deliver()
 	log, pos := sh.log, sh.pos
 	sh.unlock()
@@ -226,11 +226,11 @@ func (n *Node) BreakBy(ctx context.Context, key []byte, token uint64, by string)
 	if !n.sync {
 		return b, nil
 	}
-	for n.committed.Load() < pos {
+	for progressed := n.progressed.next(); n.committed.Load() < pos; progressed = n.progressed.next() {
 		select {
 		case <-ctx.Done():
 			return b, ErrUncertain
-		case <-time.After(loopPoll):
+		case <-progressed:
 		}
 	}
 	// A node that is no longer active counts everything as committed.

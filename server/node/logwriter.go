@@ -132,7 +132,7 @@ func (w *logWriter) measure() error {
 	w.rt.post(func(now time.Duration) {
 		w.member.SetRoom(now, int(min(size+free, math.MaxInt)))
 		// The second test is for rows that are far longer than those before.
-		w.rt.node.diskFull.Store(w.member.Fill() > 1 || free < (size+free)/4)
+		w.rt.node.admit.DiskFull.Store(w.member.Fill() > 1 || free < (size+free)/4)
 	})
 	return nil
 }
@@ -159,7 +159,7 @@ func (w *logWriter) problems() (all []string) {
 	free := w.free.Load()
 	space := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB", free>>20, w.files.state, w.size.Load()>>20)
 	switch {
-	case w.rt.node.diskFull.Load():
+	case w.rt.node.admit.DiskFull.Load():
 		all = append(all, "the disk is too full for new locks, so this node refuses them when it is active: "+space+"; enlarge the volume, or release locks")
 	case w.member.Fill() > warnFill || free < min(lowSpace, w.volume.Load()/2):
 		all = append(all, "the disk is filling up: "+space+"; enlarge the volume before new locks are refused")

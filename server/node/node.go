@@ -17,6 +17,7 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/internal/ratelog"
@@ -120,15 +121,12 @@ type Node struct {
 	refusalSlots chan uint32
 	conns        sync.WaitGroup
 
-	waiting              atomic.Int64 // requests in all shards
-	watching             atomic.Int64 // watchers in all shards
-	grants               atomic.Int64 // in all shards; see shard.publishGrants
-	diskFull, memoryFull atomic.Bool
-	held                 atomic.Int64 // connections whose reader is in lockShard
-	connections          atomic.Int64
-	generation           atomic.Uint64 // of sessions
-	version              atomic.Int32  // of the cluster
-	agreeBy              atomic.Int64  // locktable.Time; see agreeing
+	admit       *admit.Node
+	held        atomic.Int64 // connections whose reader waits in lockShard
+	connections atomic.Int64
+	generation  atomic.Uint64  // of sessions
+	version     atomic.Int32   // of the cluster
+	awaitedAt   locktable.Time // of the loop: when noteAwaited is due
 
 	// Counts of events that are not a shard's.
 	refused   [maxCodes]atomic.Uint64 // by code
@@ -157,10 +155,11 @@ type Node struct {
 
 	// For a member of a cluster.
 	loopRan    atomic.Int64                    // when the cluster's loop last looked at the clock
-	polling    chan struct{}                   // has a value while a goroutine polls loopRan
+	loopPassed signal                          // loopRan has changed
 	committed  atomic.Uint64                   // the position in the log up to which answers may be sent
 	changes    atomic.Pointer[replication.Log] // that log; nil: this node is not active
-	turn       chan struct{}                   // has a value while a connection has its turn
+	progressed signal                          // committed or changes has changed
+	turn       chan struct{}                   // has a value unless a connection has its turn
 	company    company
 	awaitingMu sync.Mutex
 	awaiting   []*conn // with answers that wait for the standbys
@@ -183,7 +182,6 @@ func New(cfg Config) *Node {
 		refusalSlots: make(chan uint32, maxRefusals),
 		stopped:      make(chan struct{}),
 		turn:         make(chan struct{}, 1),
-		polling:      make(chan struct{}, 1),
 		advancing:    make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		listeners:    make(map[net.Listener]struct{}),
 
@@ -199,7 +197,13 @@ func New(cfg Config) *Node {
 	for i := range maxRefusals {
 		n.refusalSlots <- uint32(cfg.MaxConnections + i)
 	}
+	n.turn <- struct{}{}
 	n.committed.Store(math.MaxUint64)
+	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
+	n.admit = admit.New(admit.Config{
+		MaxHeld: cfg.MaxHeld, MaxWaiters: cfg.MaxWaiters, MaxWatchers: cfg.MaxWatchers, MaxConnections: cfg.MaxConnections,
+		DefaultLease: cfg.DefaultLease, MaxVersion: maxVersion(cfg.Config), Shards: shardCount, Accounts: n.accounts,
+	})
 	n.addrs = newAddresses(cmp.Or(cfg.MaxConnectionsPerAddress, (cfg.MaxConnections+1)/2), cfg.MaxWrongSecrets)
 	n.tableConfig = locktable.Config{
 		DefaultLease:     cfg.DefaultLease,
@@ -217,12 +221,11 @@ func New(cfg Config) *Node {
 		n.shards[i] = newShard(n, n.tableConfig)
 	}
 	if cfg.Cluster != nil {
-		n.agreeBy.Store(int64(locktable.Never))
+		n.admit.HoldFor = cfg.Cluster.HoldFor
 		n.Table().SetMode(cluster.Hold, "")
 	} else {
-		n.version.Store(int32(maxVersion(cfg.Config)))
+		n.setVersion(maxVersion(cfg.Config))
 	}
-	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.accounts.OnChange(n.enforceAccounts)
 	go n.sweep()
 	return n
@@ -238,6 +241,8 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		return ErrStopped
 	}
 	close(n.stopped)
+	n.loopPassed.fire()
+	n.progressed.fire()
 	n.closeListeners()
 	var t toFlush
 	for _, sh := range n.shards {

@@ -126,9 +126,6 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 	sh.counts.refused[e.Code]++
 	o.c.audit(protocol.OpAcquire, e.Key, e.Code)
 	text := o.c.explain(e.Code, e.Tag)
-	if e.Code == protocol.CodeNoRoom {
-		text = "too many locks are held: see the problems in stile status"
-	}
 	return o.close(protocol.AppendError(o.open(sh.answerPos(e.Code)), protocol.OpAcquire, e.Key, e.Code, text), sh.toFlush)
 }
 

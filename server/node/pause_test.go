@@ -62,7 +62,7 @@ func TestOnlyTheRolesEndAPause(t *testing.T) {
 }
 
 // Under overload the loop is late as well. Waiting for it must not add to the load.
-func TestOneConnectionPollsForTheLoop(t *testing.T) {
+func TestNobodyPollsForTheLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var polls atomic.Int64
 		n := New(Config{Config: with(), Cluster: &Cluster{Clock: func() time.Duration {
@@ -76,9 +76,9 @@ func TestOneConnectionPollsForTheLoop(t *testing.T) {
 		}
 		synctest.Wait()
 		polls.Store(0)
-		time.Sleep(100 * loopPoll)
-		if got := polls.Load(); got < 99 || got > 100 {
-			t.Errorf("%d polls in 100 intervals", got)
+		time.Sleep(time.Second)
+		if got := polls.Load(); got != 0 {
+			t.Errorf("%d polls in a second", got)
 		}
 		n.Passed(time.Hour)
 		waiting.Wait()

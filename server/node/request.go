@@ -19,7 +19,7 @@ const maxWrongSecrets = 3
 
 // handle does what a line asks for. It reports false if the connection must be closed.
 func (c *conn) handle(now locktable.Time, line []byte) bool {
-	r := &c.req
+	r := &c.req.Request
 	code := protocol.ParseRequest(line, r)
 	switch {
 	case code == protocol.CodeVersion:
@@ -55,19 +55,13 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 	if c.uncounted && (r.Op == protocol.OpAcquire || r.Op == protocol.OpWho) && !c.countLate() {
 		return false
 	}
-	if r.Op == protocol.OpWho || len(r.Value) > 0 {
-		code = c.admitValue(now)
+	switch r.Op {
+	case protocol.OpAcquire:
+		return c.acquire(now, 0)
+	case protocol.OpWho:
+		return c.watch(now, 0)
 	}
-	switch {
-	case r.Op == protocol.OpAcquire:
-		return c.acquire(now, code)
-	case r.Op == protocol.OpWho:
-		return c.watch(now, code)
-	case code != 0:
-		c.refuse(r.Op, r.Key, code, "")
-	default:
-		c.change(now)
-	}
+	c.change(now)
 	return true
 }
 
@@ -106,44 +100,9 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 		sh.unlock()
 		return true
 	}
-	limit := locktable.Never
-	if r.Wait > 0 {
-		limit = now + locktable.Time(r.Wait)
-	}
-	c.lockShard(sh, now, limit)
+	now = c.lockShard(sh, now)
 	defer sh.unlock()
-	may := c.rights()
-	if may.forbidden {
-		sh.table.Refuse(now, c.session, 0, r.Key, protocol.CodeForbidden)
-		return true
-	}
-	if c.held && r.Wait > 0 { // the time for which it was held counts
-		now = c.n.now()
-		r.Wait = time.Duration(limit - now)
-		if r.Wait <= 0 {
-			sh.table.TimeOut(now, c.session, 0, r.Key)
-			return true
-		}
-	}
-	value := ""
-	if len(r.Value) > 0 {
-		var buf [protocol.MaxValue]byte
-		value = string(protocol.AppendUnescaped(buf[:0], r.Value))
-	}
-	full := c.n.diskFull.Load() || c.n.memoryFull.Load()
-	if !sh.admission.Acquire(now, &locktable.Acquire{
-		Session:  c.session,
-		Key:      r.Key,
-		Wait:     r.Wait,
-		Lease:    r.Lease,
-		Nonce:    locktable.MakeNonce(r.Nonce),
-		Share:    r.Share,
-		Value:    value,
-		MayQueue: !full && c.mayQueue(),
-		NoRoom:   full || c.n.atMaxHeld(),
-
-		Owner: c.owner, Tag: may.tag(), NoQuotaToHold: may.noHold, NoQuotaToWait: may.noWait,
-	}) {
+	if !sh.admit.Acquire(now, r) {
 		c.pending.Add(-1)
 		c.redirect(sh)
 	}
@@ -153,20 +112,16 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 // change does a release, keep, cancel or finish, and answers it.
 func (c *conn) change(now locktable.Time) {
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
-	c.lockShard(sh, now, locktable.Never)
+	now = c.lockShard(sh, now)
 	defer sh.unlock()
-	if c.rights().forbidden {
-		c.refuse(r.Op, r.Key, protocol.CodeForbidden, c.explain(protocol.CodeForbidden, 0))
-		return
-	}
-	lease, code, ok := sh.admission.Change(now, c.session, r)
-	if !ok {
+	changed := sh.admit.Change(now, r)
+	if changed.Moved {
 		c.redirect(sh)
 		return
 	}
-	before := sh.pos
+	before, code, lease := sh.pos, changed.Code, changed.Lease
 	sh.deliver() // the answer has to wait for the standbys to have the change
-	if sh.pos == before {
+	if sh.pos == before && tellsOfTable(code) {
 		sh.barrier()
 	}
 	buf := c.out.open(sh.answerPos(code))
@@ -174,7 +129,7 @@ func (c *conn) change(now locktable.Time) {
 	case code != 0:
 		sh.counts.refused[code]++
 		c.audit(r.Op, r.Key, code)
-		buf = protocol.AppendError(buf, r.Op, r.Key, code, "")
+		buf = protocol.AppendError(buf, r.Op, r.Key, code, c.explain(code, changed.Tag))
 	case r.Op == protocol.OpRelease: // the table counts releases
 		buf = protocol.AppendRelease(buf, r.Key, r.Token)
 	case r.Op == protocol.OpKeep:
@@ -198,34 +153,28 @@ func (c *conn) redirect(sh *shard) {
 	c.out.close(protocol.AppendMoved(c.out.open(0), c.req.Op, c.req.Key, sh.active), &c.toFlush)
 }
 
-// lockShard locks the shard for a request that was read at a moment. While the nodes
-// are still finding out which of them is active, it first holds the request back, and
-// with it all later ones of the connection, so that their answers keep their order. It
-// does so for HoldFor at most, and no longer than until the request's own limit.
-func (c *conn) lockShard(sh *shard, read, limit locktable.Time) {
-	sh.lock(&c.toFlush)
-	if !sh.admission.Holds() {
-		return
-	}
-	c.endTurn()
-	n := c.n
-	until := min(limit, read+locktable.Time(n.cfg.Cluster.HoldFor))
-	n.held.Add(1)
-	defer n.held.Add(-1)
-	for now := n.now(); sh.admission.Holds() && now < until; now = n.now() {
-		if sh.modeChanged == nil {
-			sh.modeChanged = make(chan struct{})
-		}
-		changed := sh.modeChanged
-		sh.unlock()
-		c.toFlush.flush() // answers to earlier requests
-		select {
-		case <-changed:
-		case <-time.After(time.Duration(until - now)):
-		}
-		c.held = true
-		n.waitForLoop() // the process may have been paused meanwhile
+// lockShard locks the shard for the request that was read at a moment, and returns the time that counts
+// for it. It first holds the request back for as long as admission says.
+func (c *conn) lockShard(sh *shard, read locktable.Time) (now locktable.Time) {
+	r := &c.req
+	r.Session, r.Read, r.Account, r.Pending = c.session, read, c.account.Load(), int(c.pending.Load())
+	now = read
+	for {
 		sh.lock(&c.toFlush)
+		if c.held {
+			now = c.n.now()
+		}
+		until := sh.admit.HoldUntil(r)
+		if until <= now {
+			return now
+		}
+		changed := sh.admissionChanged.next()
+		sh.unlock()
+		c.endTurn()
+		c.n.held.Add(1)
+		c.wait(until, changed)
+		c.n.held.Add(-1)
+		c.held = true
 	}
 }
 
@@ -255,7 +204,7 @@ func (c *conn) hello() bool {
 	} else if cluster != nil {
 		profiles = ClusterProfiles
 	}
-	profiles = offered(profiles+",value", c.n.expectedVersion(), gated)
+	profiles = offered(profiles+",value", c.n.admit.ExpectedVersion(), gated)
 	c.out.close(protocol.AppendWelcome(c.out.open(0), []byte(node), []byte(profiles)), &c.toFlush)
 	return true
 }

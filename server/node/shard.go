@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/admission"
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
@@ -23,10 +23,10 @@ type shard struct {
 	mu sync.Mutex // guards all below
 	_  [48]byte   // the next shard's lock is on another cache line
 
-	table       *locktable.Shard
-	admission   *admission.Controller // of table
-	modeChanged chan struct{}         // closed when the mode changes; nil: no request waits for that
-	active      []byte                // the address that clients are redirected to
+	table            *locktable.Shard
+	admit            *admit.Shard // of table
+	admissionChanged signal       // the mode or the cluster version
+	active           []byte       // the address that clients are redirected to
 
 	log *replication.Log // of the changes; nil: they are not replicated
 	pos uint64           // in the log, of this shard's last change
@@ -37,12 +37,8 @@ type shard struct {
 	timer *time.Timer
 	armed locktable.Time // when the timer fires; Never: it is not set
 
-	waiting  int         // as last added to Node.waiting
-	watching int         // likewise
-	grants   int         // likewise
-	use      []published // likewise, by the number of the account
-	counts   counts
-	past     past.Table
+	counts counts
+	past   past.Table
 }
 
 // counts are the answers of a shard. They are guarded by its lock, so counting takes no
@@ -83,7 +79,7 @@ func (t *toFlush) kick() {
 
 func newShard(n *Node, cfg locktable.Config) *shard {
 	sh := &shard{n: n, table: locktable.New(cfg), armed: locktable.Never}
-	sh.admission = admission.New(sh.table)
+	sh.admit = n.admit.NewShard(sh.table)
 	sh.table.OnEnd(sh.noteEnd)
 	sh.timer = time.AfterFunc(time.Hour, sh.advance)
 	sh.timer.Stop()
@@ -101,29 +97,6 @@ func (n *Node) shardOfKey(key []byte) *shard { return n.shards[n.shardOf(locktab
 // now is monotonic: a jump of the wall clock moves no lease.
 func (n *Node) now() locktable.Time { return locktable.Time(time.Since(n.origin)) }
 
-// loopPoll is how often waitForLoop looks at the time of the loop's last run.
-const loopPoll = time.Millisecond
-
-// waitForLoop returns when the cluster's loop has run just now. As a rule it has. If
-// not, the process was paused, and another node may be active since: no request and no
-// timer may use the lock table before the loop has found out.
-func (n *Node) waitForLoop() {
-	if !n.loopIsLate() {
-		return
-	}
-	// An overloaded loop is late too. Thousands of connections that poll would keep it from running.
-	n.polling <- struct{}{}
-	for n.loopIsLate() {
-		time.Sleep(loopPoll)
-	}
-	<-n.polling
-}
-
-func (n *Node) loopIsLate() bool {
-	c := n.cfg.Cluster
-	return c != nil && c.Clock()-time.Duration(n.loopRan.Load()) > c.PauseLimit && !n.stopping.Load()
-}
-
 // lock begins a call of the lock table, and unlock ends it. The caller flushes t
 // afterwards.
 func (sh *shard) lock(t *toFlush) {
@@ -134,16 +107,9 @@ func (sh *shard) lock(t *toFlush) {
 // unlock delivers what the call has caused and sets the timer.
 func (sh *shard) unlock() {
 	sh.deliver()
-	if w := sh.table.Waiting(); w != sh.waiting {
-		sh.n.waiting.Add(int64(w - sh.waiting))
-		sh.waiting = w
-	}
-	if sh.watching > 0 {
-		sh.deliverSightings()
-	}
-	sh.publishGrants()
-	sh.publishUse()
-	if next := sh.admission.Next(); next < sh.armed {
+	sh.deliverSightings()
+	sh.admit.Publish()
+	if next := sh.admit.Next(); next < sh.armed {
 		sh.armed = next
 		sh.timer.Reset(time.Duration(next - sh.n.now()))
 	}
@@ -185,11 +151,15 @@ func (sh *shard) deliver() {
 // answerPos is the position in the log that an answer with the code has to wait for in
 // sync mode: 0 for a refusal that says nothing about the table.
 func (sh *shard) answerPos(code protocol.Code) uint64 {
-	switch code {
-	case 0, protocol.CodeNotHeld, protocol.CodeSpent, protocol.CodeSuperseded:
+	if tellsOfTable(code) {
 		return sh.pos
 	}
 	return 0
+}
+
+// tellsOfTable reports whether an answer with the code, 0 for none, says something about the table.
+func tellsOfTable(code protocol.Code) bool {
+	return code == 0 || code == protocol.CodeNotHeld || code == protocol.CodeSpent || code == protocol.CodeSuperseded
 }
 
 // advance is called by the timer. It ends the leases and waits that are due, and takes
@@ -201,7 +171,7 @@ func (sh *shard) advance() {
 		sh.n.waitForLoop() // only now: the process may have been paused in the line above
 		sh.lock(&t)
 		sh.armed = locktable.Never
-		more = sh.admission.Advance(sh.n.now(), advanceAtOnce)
+		more = sh.admit.Advance(sh.n.now(), advanceAtOnce)
 		sh.unlock()
 		t.flush()
 		<-sh.n.advancing
@@ -214,7 +184,7 @@ func (sh *shard) advance() {
 // end answers waiting and later requests with `stopping`, unless they are redirected.
 func (sh *shard) end(t *toFlush) {
 	sh.lock(t)
-	if sh.admission.Mode() != cluster.Redirect {
+	if sh.admit.Mode != cluster.Redirect {
 		sh.changeMode(cluster.Ending)
 	}
 	sh.unlock()

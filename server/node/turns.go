@@ -34,26 +34,25 @@ func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 	c.endTurn()
 	a := c.account.Load()
 	bursts := c.authorized.Load() && n.company.note(a, now) && a != nil && (!first || len(c.lines.Rest()) >= burstBytes)
-	queues := n.sync && (len(n.turn) > 0 || n.congested()) && (!first || c.out.awaitsCommit())
+	queues := n.sync && (len(n.turn) == 0 || n.congested()) && (!first || c.out.awaitsCommit())
 	if !first && !queues && n.cfg.Cluster != nil {
 		runtime.Gosched() // heartbeats must not wait for the whole reads of all busy connections
 	}
 	if !bursts && !queues {
 		return now
 	}
-	c.toFlush.flush()
+	// A channel serves its receivers in order.
 	if bursts {
-		a.Turn <- struct{}{}
+		c.wait(locktable.Never, a.Turn)
 		c.turnOf = a
 	}
 	if queues {
-		n.turn <- struct{}{} // a channel serves its senders in order
+		c.wait(locktable.Never, n.turn)
 		c.hasTurn = true
-		for n.congested() {
-			time.Sleep(loopPoll)
+		for progressed := n.progressed.next(); n.congested(); progressed = n.progressed.next() {
+			c.wait(locktable.Never, progressed)
 		}
 	}
-	n.waitForLoop()
 	now = n.now()
 	c.lastRead.Store(int64(now))
 	return now
@@ -62,10 +61,10 @@ func (c *conn) nextTurn(now locktable.Time, first bool) locktable.Time {
 func (c *conn) endTurn() {
 	if c.hasTurn {
 		c.hasTurn = false
-		<-c.n.turn
+		c.n.turn <- struct{}{}
 	}
 	if c.turnOf != nil {
-		<-c.turnOf.Turn
+		c.turnOf.Turn <- struct{}{}
 		c.turnOf = nil
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 )
 
 // While nothing commits, floods add a bounded number of changes, and a light client gets in at once. Then the
@@ -40,9 +39,8 @@ func TestFloodsTakeTurns(t *testing.T) {
 			t.Fatalf("the light client has made %d changes", log.Pos()-flooded)
 		}
 		for log.Pos() < floods*each {
-			n.Table().Committed(log.Pos())
 			committed := log.Pos()
-			time.Sleep(2 * loopPoll)
+			n.Table().Committed(committed)
 			synctest.Wait()
 			if ahead := log.Pos() - committed; ahead == 0 || ahead > maxBacklog+floods*turnLines {
 				t.Fatalf("%d changes are uncommitted", ahead)

@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
-	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/transport"
@@ -29,54 +29,6 @@ func offered(profiles string, version int, gated map[string]int) string {
 		}
 	}
 	return strings.Join(kept, ",")
-}
-
-// agreeWithin is how long the nodes may take to agree on the cluster version once one is active.
-const agreeWithin = time.Second
-
-// agreeing reports whether the cluster version may be about to rise: the node has just started,
-// and has met no older one.
-func (n *Node) agreeing() bool {
-	return int(n.version.Load()) < maxVersion(n.cfg.Config) && int64(n.now()) < n.agreeBy.Load()
-}
-
-// agreeSoon notes that the cluster version will be known within this time.
-func (n *Node) agreeSoon(within time.Duration) {
-	by := int64(n.now()) + int64(within)
-	for old := n.agreeBy.Load(); by < old && !n.agreeBy.CompareAndSwap(old, by); {
-		old = n.agreeBy.Load()
-	}
-}
-
-// expectedVersion is the cluster version that a hello counts on. Otherwise the clients of a new
-// cluster would take it for an old one.
-func (n *Node) expectedVersion() int {
-	if n.agreeing() {
-		return maxVersion(n.cfg.Config)
-	}
-	return int(n.version.Load())
-}
-
-// admitValue returns the code that refuses a request of the profile value, 0 if the cluster has
-// that profile. It holds the request back until that is known.
-func (c *conn) admitValue(read locktable.Time) protocol.Code {
-	n := c.n
-	for n.version.Load() < versions.Values {
-		switch {
-		case n.expectedVersion() < versions.Values && c.req.Op == protocol.OpAcquire:
-			return protocol.CodeBadRequest
-		case n.expectedVersion() < versions.Values:
-			return protocol.CodeUnknownOp
-		case n.stopping.Load(), n.now() >= read+locktable.Time(n.cfg.Cluster.HoldFor):
-			return protocol.CodeNoActive
-		}
-		c.endTurn()
-		c.toFlush.flush() // answers to earlier requests
-		time.Sleep(10 * loopPoll)
-		c.held = true
-		n.waitForLoop()
-	}
-	return 0
 }
 
 // maxVersion is the highest cluster version that a node with these settings speaks.
@@ -98,9 +50,7 @@ func CheckVersion(cfg *config.Config, stored int) error {
 func (rt *Runtime) introduce(e transport.Event) {
 	rt.introduced[e.Peer] = introduction{e.Release, e.MaxVersion}
 	rt.member.Introduce(e.Peer, e.MaxVersion)
-	if e.MaxVersion < maxVersion(rt.node.cfg.Config) {
-		rt.node.agreeSoon(0)
-	}
+	rt.node.admit.Introduce(e.Peer, e.MaxVersion)
 }
 
 type introduction struct {
@@ -112,12 +62,11 @@ type introduction struct {
 // directory with it. Only the loop calls it.
 func (rt *Runtime) noteVersion() {
 	version := rt.member.Version()
-	if int(rt.node.version.Load()) == version {
+	risen := int(rt.node.version.Load()) != version
+	rt.node.setVersion(version)
+	rt.noteAwaited()
+	if !risen {
 		return
-	}
-	rt.node.version.Store(int32(version))
-	for i := 0; i < shardCount && version >= versions.Values; i++ {
-		rt.node.Table().With(i, (*locktable.Shard).ShareOwners)
 	}
 	if w := rt.writer; w != nil && len(w.risen) == 0 {
 		w.risen <- struct{}{}
@@ -131,4 +80,58 @@ func (rt *Runtime) noteVersion() {
 			rt.log.Warn("the cluster version can't be stored: it follows with the next epoch", slog.Any("error", err))
 		}
 	}()
+}
+
+// setVersion makes the shards follow the cluster version, and lets the requests go on that wait for it.
+func (n *Node) setVersion(version int) {
+	n.version.Store(int32(version))
+	if !n.admit.SetVersion(version) {
+		return
+	}
+	for _, sh := range n.shards {
+		sh.mu.Lock()
+		sh.admit.NoteVersion()
+		sh.admissionChanged.fire()
+		sh.mu.Unlock()
+	}
+}
+
+// awaitedEvery is how often the node looks for the peers that the cluster version waits for.
+const awaitedEvery = 100 * time.Millisecond
+
+// noteAwaited lets refusals name the nodes that the cluster version waits for.
+func (rt *Runtime) noteAwaited() {
+	n := rt.node
+	if n.admit.AwaitsVersion() && n.now() >= n.awaitedAt {
+		n.awaitedAt = n.now() + locktable.Time(awaitedEvery)
+		n.admit.SetAwaited(rt.awaited())
+	}
+}
+
+// awaited names the peers that this node does not reach. It is "" if there are none.
+func (rt *Runtime) awaited() string {
+	var names []string
+	for _, p := range rt.member.Status().Peers {
+		if !p.Reachable {
+			names = append(names, fmt.Sprintf("node %d (%s)", p.ID, p.Addr))
+		}
+	}
+	return strings.Join(names, " and ")
+}
+
+// versionProblems says what the cluster lacks because of its version. Only the loop calls it.
+func (rt *Runtime) versionProblems() (all []string) {
+	admission := rt.node.admit
+	if rt.cfg.Accounts != nil && admission.ExpectedVersion() < versions.Values {
+		all = append(all, "quotas count from zero after a failover, as the cluster version is below 3: upgrade and start all nodes")
+	}
+	if !admission.AwaitsVersion() || rt.member.Role() != contract.Active {
+		return all
+	}
+	awaited := rt.awaited()
+	if awaited != "" {
+		all = append(all, "values, watches and `once` are refused until all nodes have run at the same time, which raises the cluster version: start "+
+			awaited+", or shorten --peers")
+	}
+	return all
 }

@@ -16,37 +16,19 @@ func (c *conn) watch(now locktable.Time, refusal protocol.Code) bool {
 		sh.lock(&c.toFlush)
 		sh.table.RefuseWatch(now, c.session, 0, r.Key, refusal)
 	} else {
-		c.lockShard(sh, now, locktable.Never)
-		may := c.rights()
-		w := locktable.Watch{Session: c.session, Key: r.Key, Token: r.Token, Wait: r.Wait, MayWait: c.mayWatch(), Owner: c.owner, NoQuotaToWait: may.noWait}
-		if may.forbidden {
-			sh.table.RefuseWatch(now, c.session, 0, r.Key, protocol.CodeForbidden)
-		} else if !sh.admission.Watch(now, &w) {
+		now = c.lockShard(sh, now)
+		if !sh.admit.Watch(now, r) {
 			c.pending.Add(-1)
 			c.redirect(sh)
 		}
 	}
-	sh.deliver()
-	sh.deliverSightings()
 	sh.unlock()
 	return true
-}
-
-// mayWatch reports whether the connection may have a further watcher. The last tenth of the places
-// is for connections that have nothing else pending, so that no client can take them all.
-func (c *conn) mayWatch() bool {
-	n := c.n
-	free := n.cfg.MaxWatchers - int(n.watching.Load())
-	return !n.memoryFull.Load() && (free > n.cfg.MaxWatchers/10 || free > 0 && c.pending.Load() == 1)
 }
 
 // deliverSightings appends the answers to watches to the buffers of their connections. Called with
 // the lock held, after deliver.
 func (sh *shard) deliverSightings() {
-	if w := sh.table.Watching(); w != sh.watching {
-		sh.n.watching.Add(int64(w - sh.watching))
-		sh.watching = w
-	}
 	sightings := sh.table.Sightings()
 	if len(sightings) > 0 {
 		sh.barrier()
@@ -75,7 +57,7 @@ func (o *outbound) tell(sh *shard, v *locktable.Sighting) {
 			sh.counts.refused[v.Code]++
 			o.c.audit(protocol.OpWho, key, v.Code)
 		}
-		text := o.c.explain(v.Code, tagMaxWaiting)
+		text := o.c.explain(v.Code, v.Tag)
 		o.close(protocol.AppendError(o.open(sh.answerPos(v.Code)), protocol.OpWho, key, v.Code, text), sh.toFlush)
 	}
 }

@@ -53,8 +53,8 @@ type Account struct {
 	Held, Waiting, Connections atomic.Int64
 	Forbidden, OverQuota       atomic.Uint64 // refusals
 
-	// Turn has a value for each of its connections that is handling a burst of requests. It has
-	// room for half of the processors: the others stay free to notice other accounts' requests.
+	// A connection of the account takes a value from Turn while it handles a burst of requests. There
+	// are values for half of the processors: the others stay free to notice other accounts' requests.
 	Turn chan struct{}
 
 	rules   atomic.Pointer[Rules]
@@ -112,6 +112,9 @@ func (r *Registry) Named(name string) *Account {
 	if a == nil {
 		all := r.All()
 		a = &Account{Name: name, Number: len(all) + 1, Turn: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2))}
+		for range cap(a.Turn) {
+			a.Turn <- struct{}{}
+		}
 		r.byName[name] = a
 		r.all.Store(new(append(all, a)))
 	}

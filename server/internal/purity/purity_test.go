@@ -26,7 +26,21 @@ var pure = map[string]map[string][]string{
 		"time": {"Duration"},
 
 		"github.com/stile-lock/stile/protocol":                 nil,
-		"github.com/stile-lock/stile/server/internal/contract": {"Mode", "Hold", "Freeze", "Serve", "Redirect", "Refuse", "Ending"},
+		"github.com/stile-lock/stile/server/internal/admit":    nil,
+		"github.com/stile-lock/stile/server/internal/contract": {"Mode", "Serve", "Redirect"},
+		"github.com/stile-lock/stile/server/locktable":         nil,
+	},
+	"internal/admit": {
+		"cmp":         nil,
+		"fmt":         {"Sprintf"},
+		"sync/atomic": nil,
+		"time":        {"Duration", "Millisecond", "Second"},
+
+		"github.com/stile-lock/stile/protocol":                 nil,
+		"github.com/stile-lock/stile/server/internal/accounts": {"Account", "Registry", "Rules"},
+		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
+		"github.com/stile-lock/stile/server/internal/contract": {"MaxPeers", "Mode", "Hold", "Freeze", "Serve", "Redirect", "Refuse", "Ending"},
+		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,
 	},
 	"cluster": {
@@ -83,6 +97,7 @@ var pure = map[string]map[string][]string{
 
 		"github.com/stile-lock/stile/protocol":                  nil,
 		"github.com/stile-lock/stile/protocol/invariants":       nil,
+		"github.com/stile-lock/stile/server/internal/broken":    {"Rule"},
 		"github.com/stile-lock/stile/server/internal/hashtable": nil,
 		"github.com/stile-lock/stile/server/internal/histogram": nil,
 		"github.com/zeebo/xxh3":                                 nil,

@@ -1,0 +1,84 @@
+package admit
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/broken"
+	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// rules returns the rules of the request's account, nil if it has none or that was removed. They are read
+// once for each request, while the caller holds the shard: so RulesChanged finds whatever earlier rules
+// have let in.
+func (r *Request) rules() *accounts.Rules {
+	if r.Account == nil {
+		return nil
+	}
+	return r.Account.Rules()
+}
+
+func (r *Request) atMaxHeld(rules *accounts.Rules) bool {
+	return rules != nil && rules.MaxHeld > 0 && r.Account.Held.Load() >= rules.MaxHeld
+}
+
+func (r *Request) atMaxWaiting(rules *accounts.Rules) bool {
+	return rules != nil && rules.MaxWaiting > 0 && r.Account.Waiting.Load() >= rules.MaxWaiting
+}
+
+// leaseOf returns the lease of a request, cut to the maximum of its account (SPEC.md 10.5).
+func (n *Node) leaseOf(r *Request, rules *accounts.Rules) time.Duration {
+	if rules == nil || rules.MaxLease == 0 {
+		return r.Lease
+	}
+	most := rules.MaxLease
+	if r.Op == protocol.OpFinish {
+		most += most / 12
+	}
+	return min(cmp.Or(r.Lease, n.DefaultLease), most.Truncate(time.Millisecond))
+}
+
+// OwnerOf returns the owner in a change of another node, with the number that its account has on this one.
+func (n *Node) OwnerOf(label []byte) *locktable.Owner {
+	account, client := locktable.ParseOwner(label)
+	if account == "" {
+		return locktable.NewOwner("", 0, client)
+	}
+	return locktable.NewOwner(account, n.Accounts.Named(account).Number, client)
+}
+
+// RulesChanged ends the waits that the rules of the accounts no longer allow. During a handoff the table
+// must not change, so in the mode Freeze that is left to SetMode.
+func (s *Shard) RulesChanged(now locktable.Time) {
+	s.rulesDue = true
+	if s.Mode != contract.Freeze || broken.Rule("reload-during-handoff") {
+		s.endForbidden(now)
+	}
+}
+
+func (s *Shard) endForbidden(now locktable.Time) {
+	s.rulesDue = false
+	s.Table.EndForbidden(now, func(o *locktable.Owner, key []byte, watch bool) bool {
+		return o == nil || o.Number == 0 || s.node.Accounts.All()[o.Number-1].Rules().Allows(key, watch)
+	})
+}
+
+// use is what an account has in a shard.
+type use struct{ held, waiting int }
+
+func (s *Shard) publishUse() {
+	for _, number := range s.Table.ChangedUses() {
+		if number == 0 {
+			continue // no account has it
+		}
+		if number >= len(s.published.use) {
+			s.published.use = append(s.published.use, make([]use, number+1-len(s.published.use))...)
+		}
+		a, is, was := s.node.Accounts.All()[number-1], &s.Table.Uses()[number], &s.published.use[number]
+		publish(&a.Held, &was.held, is.Held, 0)
+		publish(&a.Waiting, &was.waiting, is.Waiting, 0)
+	}
+}

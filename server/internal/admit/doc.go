@@ -1,0 +1,24 @@
+// Package admit decides whether a request is served, held, redirected or refused. The node and the
+// simulator both call it. Like the lock table it is pure: it does no I/O, reads no clock and starts
+// nothing.
+//
+// The rules apply in this order:
+//
+//  1. A request waits at its connection while the node can't know the answer (SPEC.md 12.3).
+//  2. A request that needs a higher cluster version than some node allows is refused (10.1).
+//  3. A request for a key that the client's account may not use is refused (10.5).
+//  4. The node's mode redirects or refuses the request (12.3).
+//  5. A request that needs a cluster version which has not risen yet is refused for now.
+//  6. A request that would add a holder or a waiter is refused at a quota of its account, and at a
+//     limit of the node. Only the lock table knows whether a request would add one, so it gets the
+//     codes for both cases.
+//
+// The files:
+//
+//   - request.go: the order of the rules, for each kind of request
+//   - mode.go: what each mode of the node allows
+//   - version.go: what the cluster version allows
+//   - account.go: the permissions and quotas of accounts
+//   - limits.go: the limits of the node, its memory and its disk
+//   - reason.go: the texts of refusals
+package admit

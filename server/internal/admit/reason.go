@@ -1,0 +1,57 @@
+package admit
+
+import (
+	"fmt"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
+)
+
+// reason tells apart refusals with the same code. The lock table may keep an answer until those to
+// earlier requests are sent, so the reason travels with it, in the highest bits of its tag.
+type reason uint64
+
+const (
+	plain reason = iota
+	accountAtMaxHeld
+	awaitsVersion
+
+	reasonShift = 62
+)
+
+func (why reason) tag(tag uint64) uint64 { return uint64(why)<<reasonShift | tag }
+
+// TagOf returns the tag of a Request from that of its answer.
+func TagOf(answer uint64) uint64 { return answer & (1<<reasonShift - 1) }
+
+// Explain returns the text of a refusal, "" if its code says all. The account may be nil, and the tag is
+// that of the answer.
+func (n *Node) Explain(a *accounts.Account, code protocol.Code, tag uint64) string {
+	why := reason(tag >> reasonShift)
+	switch {
+	case code == protocol.CodeNoRoom:
+		return "too many locks are held: see the problems in stile status"
+	case code == protocol.CodeNoActive && why == awaitsVersion:
+		return n.explainVersion()
+	case a == nil || code != protocol.CodeForbidden && code != protocol.CodeOverQuota:
+		return ""
+	}
+	switch rules := a.Rules(); {
+	case rules == nil:
+		return "account " + a.Name + " was removed"
+	case code == protocol.CodeForbidden:
+		return "account " + a.Name + " has no right to do this with this key: see its prefixes in --accounts-file"
+	case why == accountAtMaxHeld:
+		return fmt.Sprintf("account %s holds max-held (%d) locks: release some, or ask for more", a.Name, rules.MaxHeld)
+	default:
+		return fmt.Sprintf("account %s has max-waiting (%d) requests waiting: try again later, or ask for more", a.Name, rules.MaxWaiting)
+	}
+}
+
+func (n *Node) explainVersion() string {
+	awaited := n.version.awaited.Load()
+	if awaited == nil || *awaited == "" {
+		return "the nodes have not agreed on the cluster version yet: try again"
+	}
+	return "values and watches are offered once all nodes have run at the same time: start " + *awaited
+}

@@ -1,0 +1,192 @@
+package admit
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/broken"
+	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// Request is a well-formed line with a key, and what is known of its connection.
+type Request struct {
+	protocol.Request
+
+	Session locktable.Session
+	Tag     uint64            // below 1<<62; TagOf finds it in the answer
+	Read    locktable.Time    // when the line was read
+	Account *accounts.Account // nil: the client may do everything
+	Owner   *locktable.Owner  // may be nil
+	Pending int               // the connection's acquires and watches without an answer, with this one
+}
+
+// Shard admits requests to one shard of the lock table. Its methods must not be called concurrently.
+// After each call the caller delivers the changes and effects of the table, and then calls Publish.
+type Shard struct {
+	ByMode
+	node *Node
+
+	values    support        // as of the last NoteVersion
+	agreeBy   locktable.Time // see HoldUntil
+	rulesDue  bool           // the rules of the accounts have changed, and the waiters were not checked yet
+	published published
+}
+
+// NewShard returns the admission to a shard of this node, in the mode Serve.
+func (n *Node) NewShard(table *locktable.Shard) *Shard {
+	s := &Shard{ByMode: ByMode{Table: table, Mode: contract.Serve}, node: n}
+	s.NoteVersion()
+	return s
+}
+
+// SetMode is that of ByMode. It first does what had to wait for the end of the mode Freeze.
+func (s *Shard) SetMode(now locktable.Time, mode contract.Mode, deliver func()) {
+	if s.rulesDue && mode != contract.Freeze {
+		s.endForbidden(now)
+		deliver()
+	}
+	if mode == contract.Serve && s.Mode != contract.Serve {
+		s.agreeBy = now + locktable.Time(agreeWithin)
+	}
+	s.ByMode.SetMode(now, mode)
+}
+
+// HoldUntil returns until when the request waits at its connection, and all later lines with it, so that
+// their answers keep their order. A time that has passed means that it is admitted now. The answer may
+// change with each SetMode and NoteVersion.
+func (s *Shard) HoldUntil(r *Request) locktable.Time {
+	if s.Mode == contract.Serve && s.values == offered {
+		return r.Read
+	}
+	until := r.Read + locktable.Time(s.node.HoldFor)
+	if r.Op == protocol.OpAcquire && r.Wait > 0 {
+		until = min(until, r.Read+locktable.Time(r.Wait))
+	}
+	switch values := s.supportOf(r); {
+	case values == lacking:
+	case s.Undecided():
+		return until
+	case values == unknown && s.Mode == contract.Serve:
+		// A node that is down may stay so for hours. Holding every request for it would delay the
+		// renewals behind them.
+		return min(until, s.agreeBy)
+	}
+	return r.Read
+}
+
+// Acquire admits an acquire or refuses it; its answer is an effect of the table. It reports false if the
+// client is to be redirected: then the table has no effect, and no other answer of the session is pending
+// either.
+func (s *Shard) Acquire(now locktable.Time, r *Request) (ok bool) {
+	rules := r.rules()
+	code, wait := s.lasting(r, rules), r.Wait
+	if code != 0 {
+		s.Table.Refuse(now, r.Session, r.Tag, r.Key, code)
+		return true
+	}
+	if wait > 0 { // the time for which it was held counts
+		wait -= time.Duration(now - r.Read)
+		if wait <= 0 {
+			s.Table.TimeOut(now, r.Session, r.Tag, r.Key)
+			return true
+		}
+	}
+	if s.Mode == contract.Redirect {
+		return false
+	}
+	code, why := s.passing(r)
+	if code != 0 {
+		s.Table.Refuse(now, r.Session, why.tag(r.Tag), r.Key, code)
+		return true
+	}
+	unless, why := s.node.refusalsOfAcquire(r, rules)
+	if broken.Rule("returning-waiter-over-quota") && unless.Wait == protocol.CodeOverQuota ||
+		broken.Rule("returning-waiter-at-max-held") && s.node.AtMaxHeld() {
+		s.Table.Refuse(now, r.Session, r.Tag, r.Key, cmp.Or(unless.Grant, unless.Wait))
+		return true
+	}
+	s.Table.AcquireUnless(now, &locktable.Acquire{
+		Session: r.Session, Tag: why.tag(r.Tag), Key: r.Key, Wait: wait, Lease: s.node.leaseOf(r, rules),
+		Nonce: locktable.MakeNonce(r.Nonce), Share: r.Share, Value: unescaped(r.Value), Owner: r.Owner,
+	}, unless)
+	return true
+}
+
+// Watch admits a watch or refuses it; its answer is a sighting of the table. It reports false if the client
+// is to be redirected, as Acquire does.
+func (s *Shard) Watch(now locktable.Time, r *Request) (ok bool) {
+	rules := r.rules()
+	code, why := s.lasting(r, rules), plain
+	if code == 0 && s.Mode == contract.Redirect {
+		return false
+	}
+	if code == 0 {
+		code, why = s.passing(r)
+	}
+	if code != 0 {
+		s.Table.RefuseWatch(now, r.Session, why.tag(r.Tag), r.Key, code)
+		return true
+	}
+	w := locktable.Watch{Session: r.Session, Tag: r.Tag, Key: r.Key, Token: r.Token, Wait: r.Wait, Owner: r.Owner}
+	s.Table.WatchUnless(now, &w, s.node.refusalsOfWatch(r, rules))
+	return true
+}
+
+// Changed is the answer to a release, keep, cancel or finish.
+type Changed struct {
+	Moved bool          // the client is to be redirected
+	Code  protocol.Code // of a refusal
+	Tag   uint64        // for Explain
+	Lease time.Duration // that a keep or finish got
+}
+
+// Change does what a release, keep, cancel or finish asks for. No quota and no limit refuses these.
+func (s *Shard) Change(now locktable.Time, r *Request) Changed {
+	rules := r.rules()
+	code := s.lasting(r, rules)
+	switch {
+	case code != 0:
+		return Changed{Code: code}
+	case s.Mode == contract.Redirect:
+		return Changed{Moved: true}
+	case s.supportOf(r) == unknown:
+		code, why := s.passing(r)
+		return Changed{Code: code, Tag: why.tag(r.Tag)}
+	}
+	r.Lease = s.node.leaseOf(r, rules)
+	lease, code := s.Apply(now, r.Session, &r.Request)
+	return Changed{Code: code, Lease: lease}
+}
+
+// lasting returns the code of a refusal that every node would give, also later. It is 0 if there is none.
+func (s *Shard) lasting(r *Request, rules *accounts.Rules) protocol.Code {
+	switch lacks := s.supportOf(r) == lacking; {
+	case lacks && r.Op == protocol.OpAcquire:
+		return protocol.CodeBadRequest
+	case lacks:
+		return protocol.CodeUnknownOp
+	case r.Account != nil && !rules.Allows(r.Key, r.Op == protocol.OpWho):
+		return protocol.CodeForbidden
+	}
+	return 0
+}
+
+// passing returns the code of a refusal that holds for this node at the moment. It is 0 if there is none.
+func (s *Shard) passing(r *Request) (protocol.Code, reason) {
+	code := s.Refusal()
+	if code == 0 && s.supportOf(r) == unknown {
+		return protocol.CodeNoActive, awaitsVersion
+	}
+	return code, plain
+}
+
+func unescaped(value []byte) string {
+	if len(value) == 0 {
+		return ""
+	}
+	var buf [protocol.MaxValue]byte
+	return string(protocol.AppendUnescaped(buf[:0], value))
+}
