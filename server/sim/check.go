@@ -29,6 +29,7 @@ type checks struct {
 	promises promises
 	values   values
 	agreed   agreed
+	owners   map[string]string // by nonce, as in a digest; "": standbys may not know it
 
 	disturbed []disturbance
 	cuts      []int // open ones, by from*nodes+to
@@ -36,6 +37,7 @@ type checks struct {
 	together  [][]Time // since when two nodes have both been active, 0 if they are not
 	lackSince Time     // since when there has been no full service; see checkService
 
+	mixed  bool // a process of an older release has run
 	probes int
 	digest []byte
 }
@@ -77,6 +79,7 @@ func (s *Sim) initChecks() {
 	s.adopted = make(map[string]Time)
 	s.broken = make(map[uint64]bool)
 	s.holds = make(map[string][]*hold)
+	s.owners = make(map[string]string)
 	s.ages.init()
 	s.initPromises()
 	s.values = values{of: make(map[uint64]string), records: make(map[uint64]answer)}
@@ -179,7 +182,7 @@ func (s *Sim) checkToken(p *process, token uint64) {
 // the node, and those that it can reach, know.
 func (s *Sim) checkEpoch(p *process, e replication.Epoch, start uint32) {
 	first := fencing.Token(e.N, e.Node, start) + 1
-	merges := p.log != nil && p.shards[0].admission.Shard.Standby() // then it takes a higher one before it serves
+	merges := p.log != nil && p.shards[0].admit.Table.Standby() // then it takes a higher one before it serves
 	if !merges && first <= p.highest() || first <= p.lastToken {
 		s.fail("n%d: tokens from %d on, and %d is in its table", p.n.id, first, max(p.highest(), p.lastToken))
 	}
@@ -217,7 +220,7 @@ func (s *Sim) linked(p, q *process) bool {
 
 func (p *process) highest() (token uint64) {
 	for _, sh := range p.shards {
-		token = max(token, sh.admission.Shard.HighestToken())
+		token = max(token, sh.admit.Table.HighestToken())
 	}
 	return token
 }
@@ -466,13 +469,16 @@ func (s *Sim) checkChanges(p *process, sh *shard, changes []locktable.Change) {
 	r := p.term
 	for i := range changes {
 		c := &changes[i]
-		if c.Record && !sh.admission.Shard.Standby() {
+		if !sh.admit.Table.Standby() {
+			s.checkAdmitted(p, c)
+		}
+		if c.Record && !sh.admit.Table.Standby() {
 			continue // a finish, which makes no grant
 		}
 		p.view.change(p, c)
 		switch c.Kind {
 		case locktable.GrantMade:
-			if !slices.Contains(p.fresh, c.Token) {
+			if !p.isFresh(c.Token) {
 				// It was merged from another active node. Holders with a lower token
 				// have lost the key, even if they do not know that yet.
 				s.adopted[string(c.Key)] = s.now
@@ -602,7 +608,12 @@ func (p *process) digest() []byte {
 	s := p.s
 	s.digest = s.digest[:0]
 	for _, sh := range p.shards {
-		s.digest = sh.admission.Shard.Digest(s.digest)
+		s.digest = sh.admit.Table.Digest(s.digest)
+	}
+	if bytes.Contains(s.digest, []byte(unshared)) {
+		for _, account := range append([]string{""}, accountNames...) {
+			s.digest = bytes.ReplaceAll(s.digest, []byte(" @"+account+"/"+unshared), nil)
+		}
 	}
 	return s.digest
 }

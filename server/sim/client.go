@@ -14,7 +14,8 @@ import (
 type client struct {
 	s        *Sim
 	id, host int
-	probe    bool // it only acts in the end
+	probe    bool   // it only acts in the end
+	account  string // "": it has none
 
 	sessions []*session // by node; nil: none
 	second   *session   // another one to some node
@@ -118,6 +119,9 @@ func (s *Sim) newClient(i int, probe bool) *client {
 		sessions: make([]*session, s.plan.nodes), dialedAt: make([]Time, s.plan.nodes),
 		target: s.rng.IntN(s.plan.nodes), most: 1 + s.rng.IntN(2),
 	}
+	if s.plan.accounts && !probe && s.chance(0.8) {
+		c.account = pick(s, accountNames...)
+	}
 	for n := range c.dialedAt {
 		c.dialedAt[n] = -time.Hour
 	}
@@ -202,7 +206,7 @@ func (c *client) act() {
 		return
 	}
 	c.next = s.now + s.between(0, 600*time.Millisecond)
-	if s.plan.values && s.chance(0.4) {
+	if s.chance(0.4) {
 		c.watch()
 	}
 	key := s.drawKey()
@@ -262,7 +266,7 @@ func (c *client) begin(key string) *call {
 	default:
 		k.style = sleeper
 	}
-	if s.plan.values && s.chance(0.5) {
+	if !c.probe && s.chance(0.5) {
 		k.value = fmt.Sprintf("v%d", s.rng.Uint32())
 	}
 	k.twice = k.nonce != "" && s.chance(0.15)
@@ -374,7 +378,7 @@ func (c *client) actHold(k *call) {
 	}
 	if k.state == holding && s.now >= k.holdEnd {
 		s.write(k)
-		if s.plan.values && k.style <= keeper && !k.probe && s.chance(0.15) {
+		if k.style <= keeper && !k.probe && s.chance(0.15) {
 			c.finish(k)
 		} else if k.style != dead {
 			c.release(k.key, k.token, k.by, k.hold)
@@ -575,6 +579,13 @@ func (c *client) answeredAcquire(k *call, r *request, a answer) {
 			s.count("answers: " + codeName(a.code))
 			k.retryAt = s.now + s.between(50*time.Millisecond, 400*time.Millisecond)
 			k.preferred = (r.session.n.id + 1) % s.plan.nodes
+		case protocol.CodeOverQuota, protocol.CodeNoRoom, protocol.CodeQueueFull:
+			k.retryAt = s.now + s.between(50*time.Millisecond, 400*time.Millisecond)
+			if !k.probe && s.chance(0.5) {
+				c.cancel(k)
+			}
+		case protocol.CodeForbidden, protocol.CodeBadRequest:
+			c.cancel(k)
 		default:
 			s.fail("c%d: #%d is answered %s", c.id, r.id, codeName(a.code))
 		}

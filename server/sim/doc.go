@@ -12,9 +12,11 @@
 //   - node.go, disk.go: a node, its processes, and what survives them
 //   - quorum.go: what a process has only in quorum mode
 //   - table.go, session.go: the lock table, and clients as a node sees them
+//   - admission.go, accounts.go: limits, the cluster version, handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, quorumfaults.go: what goes wrong
 //   - check.go, order.go, ages.go: what must hold all the time
+//   - admissioncheck.go: which requests must be refused, which must not, and whose each grant is
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - partition.go: what must hold without a quorum where nothing fails but links

@@ -42,6 +42,9 @@ func init() {
 		{"break", (*Sim).faultBreak},
 		{"incompatible", (*Sim).faultIncompatible},
 		{"firewall", (*Sim).faultFirewall},
+		{"handoff", (*Sim).faultHandoff},
+		{"reload", (*Sim).faultReload},
+		{"full", (*Sim).faultFull},
 	}
 	faults = append(faults, quorumFaults...)
 }
@@ -577,7 +580,7 @@ func (s *Sim) faultBreak() {
 	p := n.proc
 	sh := p.shards[s.rng.IntN(shardCount)]
 	var held []locktable.Holding
-	for l, more := sh.admission.Shard.List(), true; more; {
+	for l, more := sh.admit.Table.List(), true; more; {
 		more = l.Next(1, func(h *locktable.Holding) {
 			h.Key = slices.Clone(h.Key)
 			held = append(held, *h)
@@ -591,7 +594,7 @@ func (s *Sim) faultBreak() {
 		h.Token--
 	}
 	p.deliver(func() {
-		holder, next, ok := sh.admission.Break(p.Now(), h.Key, h.Token)
+		holder, next, ok := sh.admit.Break(p.Now(), h.Key, h.Token, "")
 		if ok && holder == h.Token {
 			s.logf("n%d: %s is broken, %d after %d", n.id, h.Key, next, holder)
 			s.count("locks broken")

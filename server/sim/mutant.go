@@ -87,16 +87,34 @@ const (
 	droppedForGood mutant = "dropped-for-good"
 	// After the startup timeout, a cluster is founded without the nodes that can't be reached.
 	hastyFounding mutant = "hasty-founding"
+	// A node whose disk is full takes new locks.
+	diskFullIgnored mutant = "disk-full-ignored"
+	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
+	returningOverQuota mutant = "returning-waiter-over-quota"
+	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
+	// The owner is lost when a grant is undone, when the node steps down, or when a request on hold is served.
+	ownerLostAtUndo     mutant = "owner-lost-at-undo"
+	ownerLostAtStepDown mutant = "owner-lost-at-step-down"
+	ownerLostOnHold     mutant = "owner-lost-on-hold"
+	// A reload of the accounts changes the table during a handoff.
+	reloadDuringHandoff mutant = "reload-during-handoff"
+	// A node that does not know the cluster version yet refuses values as unsupported.
+	unknownIsNever mutant = "unknown-is-never"
 )
 
-var within = []mutant{giverResumes, stoppingSuccessor, wokenPromotes, endedReturns, incompatibleAreGone, droppedForGood, hastyFounding}
+var within = []mutant{
+	giverResumes, stoppingSuccessor, wokenPromotes, endedReturns, incompatibleAreGone, droppedForGood, hastyFounding,
+	diskFullIgnored, returningOverQuota, returningAtMaxHeld, ownerLostAtUndo, ownerLostAtStepDown, ownerLostOnHold,
+	reloadDuringHandoff, unknownIsNever,
+}
 
 // mutants has all, each with the mode that has its rule.
 var mutants = map[mutant]string{
 	tokenReuse: "priority", earlyEpoch: "priority", noWitness: "priority", priorityAlone: "priority", neverEmpty: "priority",
 	standbyGrants: "priority", orderLost: "priority", agesLost: "priority", bufferedGuard: "priority", pauseUnnoticed: "priority",
 	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", valuesLost: "priority",
-	extraPermit: "", recordShortened: "",
+	extraPermit: "", recordShortened: "", diskFullIgnored: "", returningOverQuota: "", returningAtMaxHeld: "",
+	ownerLostAtUndo: "", ownerLostAtStepDown: "", ownerLostOnHold: "priority", reloadDuringHandoff: "", unknownIsNever: "",
 	giverResumes: "priority", stoppingSuccessor: "priority", wokenPromotes: "priority", endedReturns: "priority", incompatibleAreGone: "priority",
 	eagerKeep: "sync", eagerGrant: "sync", droppedForGood: "sync",
 	eagerAnswers: "quorum", staleTimeout: "quorum", nothingSynced: "quorum", voteNotSynced: "quorum", keepsIdentity: "quorum",
@@ -188,6 +206,16 @@ func (s *Sim) twistFrame(payload []byte) []byte {
 		out = replication.AppendRecord(out, &rec)
 	}
 	return out
+}
+
+// twistRequest changes a request that a node has read.
+func (s *Sim) twistRequest(r *request) {
+	if s.breaks(extraPermit) && r.share == 2 {
+		r.line.Share++
+	}
+	if s.breaks(recordShortened) && r.late && r.op == protocol.OpKeep {
+		r.line.Op, r.line.Value = protocol.OpFinish, []byte(recordOf(r.token))
+	}
 }
 
 // twistBuffered changes what a process finds when it wakes.

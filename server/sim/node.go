@@ -34,6 +34,8 @@ type node struct {
 	restarting   bool
 	incompatible bool // its next process has other settings
 
+	version        int  // of the cluster, as its last process knew it
+	chosen         bool // by an operator for a handoff, so it may keep the role
 	old            bool // its release speaks only the oldest cluster version
 	failureTimeout time.Duration
 	peers          contract.List // nil: all nodes
@@ -62,6 +64,7 @@ type process struct {
 	priority *cluster.Member // the member, without a quorum
 	speaks   int
 	voter
+	admission
 	table
 	tried replication.Epoch // the highest one that was written, or should have been
 
@@ -82,9 +85,11 @@ func (n *node) start() {
 	known := n.disk.epoch
 	s.logf("n%d: process %d starts, epoch on disk %v", n.id, n.starts, known)
 	p.tried = known
-	p.initTable()
 	n.old = n.old && !(s.plan.upgrading && n.starts > 1 && s.chance(0.5))
 	p.speaks = n.speaks()
+	s.mixed = s.mixed || n.old
+	p.initAdmission()
+	p.initTable()
 	cfg := cluster.Config{
 		Self: uint8(n.id), Peers: n.peers, Incarnation: p.incarnation,
 		Heartbeat: heartbeat, FailureTimeout: n.failureTimeout, StartupTimeout: s.plan.startupTimeout, StopTimeout: 10 * time.Second,
@@ -96,12 +101,16 @@ func (n *node) start() {
 	for id := 0; n.peers == nil && id < len(s.nodes); id++ {
 		cfg.Peers = append(cfg.Peers, contract.Peer{ID: uint8(id), Addr: address(id)})
 	}
+	if known != (replication.Epoch{}) {
+		cfg.Version = n.version // the epoch file has it
+	}
 	if s.plan.quorum {
-		p.member = p.newVoter(cfg)
+		p.member = introducing{p.newVoter(cfg), p}
 	} else {
 		p.priority = cluster.New(cfg, p, p, p.clock())
-		p.member = p.priority
+		p.member = introducing{p.priority, p}
 	}
+	p.noteVersion()
 	p.tick()
 }
 
@@ -134,6 +143,7 @@ func (p *process) deliver(f func()) {
 		p.backlog = append(p.backlog, f)
 	default:
 		f()
+		p.noteVersion()
 	}
 }
 
@@ -144,6 +154,7 @@ func (p *process) tick() {
 	p.s.after(heartbeat/4-p.s.between(0, 5*time.Millisecond), p.tick)
 	p.member.Tick(p.clock())
 	p.wantEpoch()
+	p.noteVersion()
 }
 
 func (p *process) wantEpoch() {
@@ -266,6 +277,7 @@ func (p *process) Ban(incarnation uint64) {
 }
 
 func (p *process) Send(peer uint8, payload []byte) {
+	p.s.checkProgress(p)
 	if p.quorum != nil {
 		p.noteVote(payload)
 	}
@@ -327,6 +339,7 @@ func (p *process) TakeEpoch(op uint64, above uint32, fromClock bool) {
 
 func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.count(text)
+	p.s.checkProgress(p)
 	switch text {
 	case "another node is active too: merging its lock table":
 		p.s.disturbMerge()

@@ -87,8 +87,18 @@ func (s *Sim) checkRequest(p *process, r *request) {
 		return
 	}
 	s.ages.first(r)
-	if p.mode == contract.Serve && (r.wait <= 0 || r.taken+r.wait > s.now) {
+	s.noteOwner(r)
+	admitted := !r.situation.forbidden && (r.value == "" || p.sharesOwners())
+	if admitted && p.mode == contract.Serve && (r.wait <= 0 || r.taken+r.wait > s.now) {
 		p.view.take(p, r)
+	}
+}
+
+// refused is called after an acquire was handled. The answer to one that may not wait can come much
+// later, after that to an older request.
+func (v *queueView) refused(r *request) {
+	if r.situation.refusesWait() {
+		v.lines[r.key] = slices.DeleteFunc(v.lines[r.key], func(w *waiter) bool { return w.r == r })
 	}
 }
 
@@ -108,13 +118,13 @@ func (v *queueView) change(p *process, c *locktable.Change) {
 	switch c.Kind {
 	case locktable.GrantMade:
 		if w != nil {
-			if slices.Contains(p.fresh, c.Token) {
+			if p.isFresh(c.Token) {
 				v.checkTurn(p, key, w)
 			}
 			v.remove(key, w)
 		}
 	case locktable.WaiterQueued:
-		if p.shardOf(key).admission.Shard.Standby() {
+		if p.shardOf(key).admit.Table.Standby() {
 			p.s.checkAge(p, c, nil) // from another active node, which may have got it late
 			break
 		}

@@ -108,7 +108,7 @@ func (s *Sim) checkPromises(p *process) {
 }
 
 // listed is a grant in a digest.
-type listed struct{ token, nonce, value string }
+type listed struct{ token, nonce, value, owner string }
 
 // grantsIn reads the part of a digest's line before the waiters.
 func grantsIn(text string) (key string, grants []listed) {
@@ -117,6 +117,8 @@ func grantsIn(text string) (key string, grants []listed) {
 		switch f := fields[i]; {
 		case f[0] == '=':
 			grants[len(grants)-1].value = strings.Trim(f, `="`)
+		case f[0] == '@':
+			grants[len(grants)-1].owner = f
 		case f[0] >= '0' && f[0] <= '9':
 			grants = append(grants, listed{token: f, nonce: fields[i+1]})
 			i++

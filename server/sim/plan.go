@@ -18,8 +18,10 @@ type plan struct {
 	startupTimeout time.Duration
 	keepLog        int  // bytes of the stream
 	upgrading      bool // nodes begin with the oldest cluster version, and may restart with the newest
-	values         bool // clients give values, watch keys and leave records
 	scripted       bool // a test says what happens, and its tables may be too large to compare after each change
+
+	accounts bool // most clients have one, with quotas
+	limits   limits
 
 	// In quorum mode.
 	snapshotAfter int  // bytes of the log
@@ -39,6 +41,7 @@ type plan struct {
 	slowWrites, failedWrites float64
 
 	startSpread Time
+	lateStart   Time    // of one node; 0: none is late
 	chaos       Time    // faults until then
 	gap         Time    // between two of them
 	longCut     Time    // how long a cut lasts at most
@@ -65,7 +68,13 @@ func (s *Sim) draw() {
 	}
 	p.nodes = cmp.Or(s.opt.Nodes, p.nodes)
 	p.startupTimeout, p.upgrading = time.Second, s.chance(0.3)
-	p.values = !p.upgrading
+	p.accounts = s.chance(0.5)
+	if s.chance(0.3) {
+		p.limits = limits{held: pick(s, 0, 2, 3, 4), waiters: pick(s, 0, 2, 4), watchers: pick(s, 0, 1, 2)}
+	}
+	if s.chance(0.1) {
+		p.lateStart = s.between(3*time.Second, 6*time.Second)
+	}
 	p.clients = 5 + s.rng.IntN(6)
 	p.keys = 3 + s.rng.IntN(4)
 	p.sameKeys = s.chance(0.25)
@@ -147,8 +156,8 @@ func (p *plan) String() string {
 	}
 	return fmt.Sprintf("%d nodes, %d clients, %d keys, sync %v, quorum %v, upgrading %v, failback %v, keep %d, latency %v (%.2f later by up to %v), "+
 		"window %d, chunk %d, slow %d B/s, clocks %v apart, few tokens %v, slow writes %.2f, failed writes %.2f, faults until %v every %v (%.1f at once), "+
-		"snapshot after %d, slow log %v, patient %v, lost resets %.1f: %s",
+		"snapshot after %d, slow log %v, patient %v, accounts %v, limits %+v, late start %v, lost resets %.1f: %s",
 		p.nodes, p.clients, p.keys, p.sync, p.quorum, p.upgrading, p.failback, p.keepLog, p.latency, p.late, p.latest,
 		p.window, p.chunk, p.slowBandwidth, p.clockSpread, p.fewTokens, p.slowWrites, p.failedWrites, p.chaos, p.gap, p.hurry,
-		p.snapshotAfter, p.slowLog, p.patient, p.lostResets, strings.Join(kinds, ", "))
+		p.snapshotAfter, p.slowLog, p.patient, p.accounts, p.limits, p.lateStart, p.lostResets, strings.Join(kinds, ", "))
 }

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -47,11 +48,15 @@ type request struct {
 	lease   time.Duration
 	sent    Time
 	taken   Time    // read by the node
-	held    bool    // the connection's reader waits with it
+	held    Time    // until when the connection's reader waits with it; 0: it does not
 	over    bool    // answered, or its session is gone
 	made    bool    // its answer was made
 	answer  *answer // that has left the node
 	term    uint64  // the latest in which an answer had left any node when this was sent
+
+	line      admit.Request // as the node has parsed it
+	situation situation     // when the node handled it
+	rules     *accountsFile // that were in force then
 }
 
 type answer struct {
@@ -163,22 +168,25 @@ func (n *node) ask(r request) *request {
 // read is called with each line that comes.
 func (p *process) read(x *session, r *request) {
 	r.taken = p.s.now
+	r.line = admit.Request{
+		Request: protocol.Request{
+			Op: r.op, Key: []byte(r.key), Token: r.token, Wait: r.wait, Lease: r.lease, Nonce: []byte(r.nonce), Share: r.share, Value: []byte(r.value),
+		},
+		Session: x.id, Tag: r.id, Read: p.Now(), Pending: 1,
+	}
 	x.pending, x.queue = append(x.pending, r), append(x.queue, r)
 	p.work(x)
 }
 
 // work handles the lines that were read. While the node does not know how to answer
-// one, all later lines of the connection wait, as in node.conn.enter.
+// one, all later lines of the connection wait, as in node.conn.lockShard.
 func (p *process) work(x *session) {
 	for len(x.queue) > 0 {
 		r := x.queue[0]
-		until := r.taken + holdFor
-		if r.wait > 0 && r.op == protocol.OpAcquire {
-			until = min(until, r.taken+r.wait)
-		}
-		if r.op != protocol.OpPing && p.shardOf(r.key).admission.Holds() && p.s.now < until {
-			if !r.held {
-				r.held = true
+		until := p.s.now + Time(p.shardOf(r.key).admit.HoldUntil(&r.line)-p.Now())
+		if r.op != protocol.OpPing && p.s.now < until {
+			if r.held != until {
+				r.held = until
 				p.s.count("requests held")
 				p.s.at(until, func() { p.deliver(func() { p.work(x) }) })
 			}
@@ -206,48 +214,36 @@ func (p *process) handle(x *session, r *request) {
 		x.answer(r, answer{kind: protocol.OpPing})
 		return
 	}
-	sh := p.shardOf(r.key)
+	sh, line := p.shardOf(r.key), &r.line
+	line.Account, line.Owner = p.identify(x.c)
+	r.situation, r.rules = p.situationOf(r), p.rules
 	p.s.checkRequest(p, r)
-	left := r.wait
-	if r.wait > 0 {
-		left -= p.s.now - r.taken
+	p.s.twistRequest(r)
+	moved := false
+	switch r.op {
+	case protocol.OpWho:
+		moved = !sh.admit.Watch(now, line)
+		sh.Settle()
+	case protocol.OpAcquire:
+		p.admitting = r
+		moved = !sh.admit.Acquire(now, line)
+		sh.Settle()
+		p.admitting = nil
+		p.view.refused(r)
+	default:
+		changed := sh.admit.Change(now, line)
+		sh.Settle()
+		a := answer{kind: r.op, token: r.token, lease: changed.Lease, code: changed.Code}
+		if a.code != 0 {
+			a.kind = protocol.OpError
+		}
+		moved = changed.Moved
+		if !moved {
+			p.reply(r, a, sh, locktable.Place{}, false)
+		}
 	}
-	if r.op == protocol.OpWho {
-		ok := sh.admission.Watch(now, &locktable.Watch{Session: x.id, Tag: r.id, Key: []byte(r.key), Token: r.token, Wait: r.wait, MayWait: true})
-		sh.Settle()
-		if !ok {
-			p.reply(r, answer{kind: protocol.OpMoved, addr: p.redirect}, sh, locktable.Place{}, false)
-		}
-	} else if r.wait > 0 && left <= 0 {
-		sh.admission.Shard.TimeOut(now, x.id, r.id, []byte(r.key))
-		sh.Settle()
-	} else if r.op == protocol.OpAcquire {
-		share := r.share
-		if p.s.breaks(extraPermit) && share == 2 {
-			share++
-		}
-		ok := sh.admission.Acquire(now, &locktable.Acquire{
-			Session: x.id, Tag: r.id, Key: []byte(r.key), Wait: left, Lease: r.lease,
-			Nonce: locktable.MakeNonce([]byte(r.nonce)), Share: share, Value: r.value, MayQueue: true,
-		})
-		sh.Settle()
-		if !ok {
-			p.reply(r, answer{kind: protocol.OpMoved, addr: p.redirect}, sh, locktable.Place{}, false)
-		}
-	} else {
-		line := protocol.Request{Op: r.op, Key: []byte(r.key), Token: r.token, Lease: r.lease, Nonce: []byte(r.nonce), Value: []byte(r.value)}
-		if p.s.breaks(recordShortened) && r.late && r.op == protocol.OpKeep {
-			line.Op, line.Value = protocol.OpFinish, []byte(recordOf(r.token))
-		}
-		lease, code, ok := sh.admission.Change(now, x.id, &line)
-		sh.Settle()
-		a := answer{kind: r.op, token: r.token, lease: lease}
-		if !ok {
-			a.kind, a.addr = protocol.OpMoved, p.redirect
-		} else if code != 0 {
-			a.kind, a.code = protocol.OpError, code
-		}
-		p.reply(r, a, sh, locktable.Place{}, false)
+	if moved {
+		p.reply(r, answer{kind: protocol.OpMoved, addr: p.redirect}, sh, locktable.Place{}, false)
 	}
 	sh.arm()
 	p.kick()

@@ -140,7 +140,7 @@ func (s *Sim) unrest() (problem string, late bool) {
 			return address(n.id) + " does not redirect to " + address(active.n.id), false
 		}
 	}
-	if active.n != first && s.plan.failback >= 0 {
+	if active.n != first && s.plan.failback >= 0 && !active.n.chosen {
 		return address(first.id) + " is not active", true
 	}
 	return "", false
@@ -193,6 +193,7 @@ func (s *Sim) undrained() string {
 // probeAll acquires every key once more.
 func (s *Sim) probeAll() {
 	s.logf("every key is acquired once more")
+	s.liftLimits()
 	c := s.clients[len(s.clients)-1]
 	s.probes = s.plan.keys
 	for i := range s.plan.keys {
@@ -214,13 +215,13 @@ func (s *Sim) finish() {
 	for _, n := range s.alive() {
 		p := n.proc
 		for _, sh := range p.shards {
-			if w := sh.admission.Shard.Waiting(); w != 0 {
+			if w := sh.admit.Table.Waiting(); w != 0 {
 				s.fail("n%d: %d wait in the end", n.id, w)
 			}
-			if h := sh.admission.Shard.Held(); h != 0 {
+			if h := sh.admit.Table.Held(); h != 0 {
 				s.fail("n%d: %d keys are held in the end:\n%s", n.id, h, p.digest())
 			}
-			if h := sh.admission.Shard.HeldRequests(); h != 0 {
+			if h := sh.admit.Table.HeldRequests(); h != 0 {
 				s.fail("n%d: %d requests are kept in the end", n.id, h)
 			}
 		}

@@ -89,11 +89,13 @@ type Sim struct {
 	now     Time
 	queue   queue
 	events  int
+	actions int // of members within the present event
 	log     journal
 	payload []byte // that a member is reading
 	counts  map[string]int
 
 	plan     plan
+	accounts *accountsFile // the latest; nil: the run has none
 	net      *network
 	nodes    []*node
 	clients  []*client
@@ -171,6 +173,12 @@ func (s *Sim) build() {
 
 // begin starts the nodes, the clients and the checks.
 func (s *Sim) begin() {
+	if s.plan.accounts {
+		s.accounts = s.drawAccounts()
+	}
+	if s.plan.lateStart > 0 {
+		s.restart(s.nodes[s.rng.IntN(len(s.nodes))], s.plan.lateStart)
+	}
 	for _, n := range s.nodes {
 		s.restart(n, s.between(0, s.plan.startSpread))
 	}
@@ -186,12 +194,21 @@ func (s *Sim) step(until Time) bool {
 		return false
 	}
 	e := s.queue.pop()
-	s.now = e.at
+	s.now, s.actions = e.at, 0
 	if s.events++; s.events > 4_000_000 {
 		s.fail("the run does not end")
 	}
 	e.f()
 	return true
+}
+
+// checkProgress is called when a member sends or logs something. A member that does so without end within one
+// event would hang its node, and the run.
+func (s *Sim) checkProgress(p *process) {
+	s.actions++
+	if s.actions > 100_000 {
+		s.fail("n%d is in an endless loop", p.n.id)
+	}
 }
 
 // run lets time pass. No event may call it.

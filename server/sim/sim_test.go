@@ -77,6 +77,12 @@ func TestSimulationOfPartitions(t *testing.T) {
 	simulate(t, Options{Partitions: true}, max(100, *runs/4), 100, "tables checked after a partition")
 }
 
+// inEveryMode is what must happen with and without a quorum.
+var inEveryMode = []string{
+	"answers: forbidden", "answers: over-quota", "answers: no-room", "answers: queue-full", "answers: unsupported",
+	"waiters that return at a limit", "owners checked", "handoffs asked for", "accounts reloaded while the table stands still",
+}
+
 // simulate runs n seeds. If these are enough, what they are for must happen in them.
 func simulate(t *testing.T, o Options, n, enough int, happens ...string) {
 	counts, failures := make(map[string]int), 0
@@ -91,6 +97,9 @@ func simulate(t *testing.T, o Options, n, enough int, happens ...string) {
 		}
 		return failures < 3
 	})
+	if !o.Partitions {
+		happens = append(happens, inEveryMode...)
+	}
 	for _, what := range happens {
 		if !t.Failed() && n >= enough && counts[what] == 0 {
 			t.Errorf("in %d runs it never happens: %s", n, what)
@@ -156,6 +165,10 @@ var focus = map[mutant]Options{
 	stoppingSuccessor:   {Faults: []string{"stop", "rolling"}},
 	incompatibleAreGone: {Faults: []string{"incompatible"}},
 	endedReturns:        {Partitions: true},
+	diskFullIgnored:     {Faults: []string{"full"}, Mode: "priority"},
+	returningAtMaxHeld:  {Faults: []string{"stop", "client-reset"}, Mode: "priority"},
+	ownerLostAtUndo:     {Faults: []string{"client-reset", "hiccup", "slow-link"}, Mode: "sync"},
+	reloadDuringHandoff: {Faults: []string{"reload"}, Mode: "priority"},
 	staleTimeout:        {Faults: []string{"depose"}, Nodes: 3},
 	staleWatch:          {Faults: []string{"depose"}, Nodes: 3},
 	keepsIdentity:       {Faults: []string{"disk-loss", "isolate"}, Nodes: 3},
@@ -163,7 +176,10 @@ var focus = map[mutant]Options{
 	trustsItsLog:        {Faults: []string{"lost-end"}, Nodes: 3},
 }
 
-const lostLock = "has too many holders|before the end of its lease"
+const (
+	lostLock  = "has too many holders|before the end of its lease"
+	lostOwner = "has lost its owner"
+)
 
 // harm is what some rules prevent. Their mutants must cause that, and not just any failure.
 var harm = map[mutant]string{
@@ -172,6 +188,13 @@ var harm = map[mutant]string{
 	staleTimeout:    "answers A with T from an outdated table",
 	staleWatch:      "answers W with . from an outdated table",
 	recordShortened: "which is a record",
+
+	diskFullIgnored:    "which it must refuse",
+	returningOverQuota: "over-quota, and .* had a place already",
+	returningAtMaxHeld: "no-room, and .* had a place already",
+	ownerLostAtUndo:    lostOwner, ownerLostAtStepDown: lostOwner, ownerLostOnHold: lostOwner,
+	reloadDuringHandoff: "changes a table that must stand still",
+	unknownIsNever:      "as unsupported",
 }
 
 // TestSimulationNotices breaks one rule after the other. Each must be noticed. It is not

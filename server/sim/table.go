@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/admission"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
@@ -47,13 +47,13 @@ type table struct {
 }
 
 type shard struct {
-	p         *process
-	id        int
-	admission *admission.Controller
-	armed     locktable.Time
-	undo      []undoGrant
-	pos       uint64 // in the log, of its last change
-	changed   bool   // by the last call
+	p       *process
+	id      int
+	admit   *admit.Shard
+	armed   locktable.Time
+	undo    []undoGrant
+	pos     uint64 // in the log, of its last change
+	changed bool   // by the last call
 }
 
 type undoGrant struct {
@@ -77,7 +77,7 @@ func (p *process) initTable() {
 	p.committed = 1<<64 - 1
 	for i := range p.shards {
 		sh := &shard{p: p, id: i, armed: locktable.Never}
-		sh.admission = admission.New(p.NewShard(i))
+		sh.admit = p.admit.NewShard(p.NewShard(i))
 		p.shards[i] = sh
 	}
 	p.view.init()
@@ -95,12 +95,12 @@ func (p *process) shardOf(key string) *shard {
 
 func (p *process) With(i int, f func(*locktable.Shard)) {
 	sh := p.shards[i]
-	standby := sh.admission.Shard.Standby()
+	standby := sh.admit.Table.Standby()
 	p.within = true
-	f(sh.admission.Shard)
+	f(sh.admit.Table)
 	sh.Settle()
 	p.within = false
-	if p.log != nil && standby && !sh.admission.Shard.Standby() {
+	if p.log != nil && standby && !sh.admit.Table.Standby() {
 		p.promoted = p.s.now
 	}
 	sh.arm()
@@ -111,7 +111,7 @@ func (p *process) NewShard(i int) *locktable.Shard {
 		DefaultLease: defaultLease, MaxLease: 24 * time.Hour,
 		ReattachGrace: time.Second, RememberFinished: rememberFinished, MaxFinished: 1 << 16,
 		MaxWaitersPerKey: 1 << 16, Seed: p.incarnation + uint64(i),
-		NextToken: p.nextToken, Record: true,
+		NextToken: p.nextToken, Record: true, Owner: p.admit.OwnerOf,
 	})
 }
 
@@ -129,12 +129,15 @@ func (p *process) nextToken() (uint64, bool) {
 	return token, ok
 }
 
+// isFresh reports whether the call of the table that is going on has made the token.
+func (p *process) isFresh(token uint64) bool { return slices.Contains(p.fresh, token) }
+
 func (p *process) SetLog(l *replication.Log) {
 	p.log = l
 	for _, sh := range p.shards {
 		sh.pos = 1
 		// In a real node, a request may arrive between any two calls of the table.
-		if l == nil && p.quorum != nil && (p.mode == contract.Serve || !sh.admission.Shard.Standby()) {
+		if l == nil && p.quorum != nil && (p.mode == contract.Serve || !sh.admit.Table.Standby()) {
 			p.s.fail("n%d serves without a log", p.n.id)
 		}
 	}
@@ -201,16 +204,27 @@ func (p *process) SetMode(mode contract.Mode, active string) {
 		}
 	}
 	for _, sh := range p.shards {
-		sh.admission.SetMode(p.Now(), mode)
+		sh.admit.SetMode(p.Now(), mode, sh.Settle)
 		sh.Settle()
 		sh.arm()
 	}
+	p.resumeReaders()
+	p.kick()
+	if mode == contract.Freeze && p.reloadsAtFreeze {
+		p.s.after(0, func() { p.deliver(p.reload) })
+	}
+	if !p.s.plan.scripted {
+		p.s.checkOwners(p)
+	}
+}
+
+// resumeReaders lets the connections go on whose requests are held.
+func (p *process) resumeReaders() {
 	for _, x := range p.sessionList {
 		if len(x.queue) > 0 {
 			p.s.after(0, func() { p.deliver(func() { p.work(x) }) })
 		}
 	}
-	p.kick()
 }
 
 func (p *process) UseTokens(e replication.Epoch, start uint32, ahead bool) {
@@ -257,6 +271,7 @@ func (p *process) reply(r *request, a answer, sh *shard, place locktable.Place, 
 		return
 	}
 	r.session.inOrder(r)
+	p.s.checkRefusal(p, r, a.code)
 	a.term, a.made, a.ends = p.s.termOf(p), p.s.now, p.s.now+a.lease
 	h := heldAnswer{r: r, a: a, shard: sh, place: place, first: first}
 	if p.log != nil && a.ofTable() {
@@ -291,11 +306,16 @@ func (p *process) kick() {
 func (sh *shard) Settle() {
 	p := sh.p
 	for {
-		changes := sh.admission.Shard.Changes()
+		changes := sh.admit.Table.Changes()
 		if sh.changed = p.log != nil && len(changes) > 0; sh.changed {
 			sh.pos = p.log.AppendChanges(changes)
 		}
-		effects := sh.admission.Shard.Effects()
+		effects := sh.admit.Table.Effects()
+		for i := range effects {
+			e := &effects[i]
+			e.Tag = admit.TagOf(e.Tag)
+			p.s.checkPermitted(p, p.s.requests[e.Tag], e.Token)
+		}
 		p.view.ending = effects
 		p.s.checkChanges(p, sh, changes)
 		p.fresh, p.view.ending = p.fresh[:0], nil
@@ -308,12 +328,13 @@ func (sh *shard) Settle() {
 		last := len(sh.undo) - 1
 		if last < 0 {
 			sh.sightings()
+			sh.admit.Publish()
 			return
 		}
 		u := sh.undo[last]
 		sh.undo = sh.undo[:last]
 		p.s.count("grants undone")
-		sh.admission.Shard.Undo(p.Now(), u.session, u.key, u.token, u.place)
+		sh.admit.Table.Undo(p.Now(), u.session, u.key, u.token, u.place)
 	}
 }
 
@@ -347,7 +368,7 @@ func (sh *shard) effect(e *locktable.Effect) {
 // sightings answers watchers, after a barrier of their own.
 func (sh *shard) sightings() {
 	p := sh.p
-	for i, v := range sh.admission.Shard.Sightings() {
+	for i, v := range sh.admit.Table.Sightings() {
 		a := answer{kind: protocol.OpError, code: v.Code}
 		switch v.Kind {
 		case locktable.Seen:
@@ -359,14 +380,14 @@ func (sh *shard) sightings() {
 		if i == 0 {
 			sh.changed = p.s.breaks(staleWatch)
 		}
-		p.reply(p.s.requests[v.Tag], a, sh, locktable.Place{}, false)
+		p.reply(p.s.requests[admit.TagOf(v.Tag)], a, sh, locktable.Place{}, false)
 	}
 }
 
 // arm sets the timer of the shard.
 func (sh *shard) arm() {
 	p := sh.p
-	next := sh.admission.Next()
+	next := sh.admit.Next()
 	if next >= sh.armed {
 		return
 	}
@@ -382,7 +403,7 @@ func (sh *shard) advance(at locktable.Time) {
 	}
 	sh.armed = locktable.Never
 	for more := true; more; {
-		more = sh.admission.Advance(sh.p.Now(), 256)
+		more = sh.admit.Advance(sh.p.Now(), 256)
 		sh.Settle()
 	}
 	sh.p.kick()
@@ -409,16 +430,19 @@ func (p *process) drop(c *session) {
 	}
 	p.held = left
 	for _, sh := range p.shards {
-		sh.admission.Shard.Drop(p.Now(), c.id)
+		sh.admit.Table.Drop(p.Now(), c.id)
 		sh.Settle()
 		sh.arm()
 	}
 	for _, h := range undo {
 		p.s.count("grants undone whose answer was held")
 		p.view.undone(h.r.key, h.r.nonce)
-		h.shard.admission.Shard.Undo(p.Now(), c.id, []byte(h.r.key), h.a.token, h.place)
+		h.shard.admit.Table.Undo(p.Now(), c.id, []byte(h.r.key), h.a.token, h.place)
 		h.shard.Settle()
 		h.shard.arm()
+	}
+	if len(undo) > 0 {
+		p.s.checkOwners(p)
 	}
 	p.kick()
 }

@@ -1,0 +1,121 @@
+package sim
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/admit"
+	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+// admission is what decides about the requests of a process.
+type admission struct {
+	admit           *admit.Node
+	rules           *accountsFile // nil: the run has no accounts
+	reloadsAtFreeze bool
+	noted           int      // the cluster version as the shards know it; 0: they have to be told
+	admitting       *request // the acquire that is being handled
+}
+
+// limits are those of a node. 0 is none.
+type limits struct{ held, waiters, watchers int }
+
+func (p *process) initAdmission() {
+	const plenty = 1 << 30
+	most := p.s.plan.limits
+	p.admit = admit.New(admit.Config{
+		MaxHeld: most.held, MaxWaiters: cmp.Or(most.waiters, plenty), MaxWatchers: cmp.Or(most.watchers, plenty), MaxConnections: 1000,
+		DefaultLease: defaultLease, HoldFor: holdFor, MaxVersion: p.speaks, Shards: shardCount, Accounts: accounts.NewRegistry(),
+	})
+	p.rules = p.s.accounts
+	if p.rules != nil {
+		p.admit.Accounts.Replace(p.rules.parsed)
+	}
+}
+
+// introducing is a member whose process also learns what the peers allow, as a node does.
+type introducing struct {
+	contract.Member
+	p *process
+}
+
+func (m introducing) Introduce(peer uint8, speaks int) {
+	m.Member.Introduce(peer, speaks)
+	m.p.admit.Introduce(peer, speaks)
+	m.p.noted = 0
+}
+
+// noteVersion makes the shards follow the member's cluster version. It is due after each call of the member.
+func (p *process) noteVersion() {
+	version := p.member.Version()
+	if version == p.noted {
+		return
+	}
+	p.noted, p.n.version = version, version
+	if !p.admit.SetVersion(version) {
+		return
+	}
+	for _, sh := range p.shards {
+		sh.admit.NoteVersion()
+	}
+	p.resumeReaders()
+}
+
+func (p *process) sharesOwners() bool { return p.n.version >= versions.Values }
+
+// faultFull fills the disk or the memory of a node for a time.
+func (s *Sim) faultFull() {
+	p := s.victim().proc
+	if p == nil {
+		return
+	}
+	full := pick(s, &p.admit.DiskFull, &p.admit.MemoryFull)
+	full.Store(true)
+	s.after(s.between(200*time.Millisecond, 3*time.Second), func() { full.Store(false) })
+}
+
+// liftLimits lets the last acquires of a run all hold their keys at once.
+func (s *Sim) liftLimits() {
+	s.plan.limits.held = 0
+	for _, n := range s.alive() {
+		n.proc.admit.MaxHeld = 0
+	}
+}
+
+// faultHandoff is `stile handoff`. The successor often goes away for a moment just then.
+func (s *Sim) faultHandoff() {
+	n := s.active()
+	if n == nil {
+		return
+	}
+	p, to := n.proc, pick(s, contract.AnyNode, s.another(n).id)
+	p.deliver(func() {
+		id, err := p.member.HandOff(p.clock(), to)
+		s.logf("n%d: is asked for a handoff to %d: %d, %v", n.id, to, id, err)
+		if err != nil {
+			return
+		}
+		s.count("handoffs asked for")
+		s.shake(n.id)
+		s.nodes[id].chosen = true
+	})
+	if s.chance(0.5) {
+		return
+	}
+	successor := s.another(n)
+	if to != contract.AnyNode {
+		successor = s.nodes[to]
+	}
+	s.later(s.between(0, 6*s.plan.latency), func() {
+		switch {
+		case successor.proc == nil:
+		case s.chance(0.7):
+			successor.proc.pause(s.between(failureTimeout/2, 2*failureTimeout))
+		default:
+			s.crash(successor)
+			s.restart(successor, s.anyTime()/2)
+		}
+	})
+}
