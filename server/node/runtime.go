@@ -149,6 +149,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 	if cfg.TLS != nil {
 		tc.TLS = cfg.TLS.Dial
 	}
+	rt.rememberAddresses(&tc)
 	rt.mesh = transport.New(tc, rt.linkEvent)
 
 	nc := Config{Config: cfg.Config, Tokens: rt.nextToken, Log: cfg.Log, Audit: cfg.Audit}

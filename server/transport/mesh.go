@@ -64,6 +64,12 @@ type Config struct {
 	// Dial, if not nil, connects to peers in place of TCP.
 	Dial func(ctx context.Context, addr string) (net.Conn, error)
 
+	// LastAddresses has, by the host:port of a peer, the IP address at which an earlier process of this
+	// node reached it. That address is dialed while the host name can't be resolved. Reached, if not nil,
+	// is called with each change, by several goroutines. It must not block.
+	LastAddresses map[string]netip.Addr
+	Reached       func(addr string, at netip.Addr)
+
 	// Next appends a frame of data for a peer to buf. It reports false if there is none now;
 	// then it is called again after a [Mesh.Kick]. One goroutine for each peer calls it.
 	Next func(peer uint8, buf []byte) (frame []byte, ok bool)
@@ -79,7 +85,7 @@ type Config struct {
 	MaxVersion int
 	Version    func() int
 
-	// HandshakeTimeout bounds connecting and handshake, together.
+	// HandshakeTimeout bounds connecting and handshake, together. The lookup of a name is not a part of it.
 	HandshakeTimeout time.Duration
 
 	Log *slog.Logger
@@ -155,6 +161,7 @@ type Mesh struct {
 	// Tests replace these.
 	writeTimeout time.Duration
 	dial         func(ctx context.Context, addr string) (net.Conn, error)
+	lookUp       func(ctx context.Context, network, host string) ([]netip.Addr, error)
 
 	life context.Context // ends with Close
 	end  context.CancelCauseFunc
@@ -171,7 +178,8 @@ type Mesh struct {
 	closed     bool
 	outs       map[uint8]*out // the last one to each peer, also after its end
 	ins        map[uint8]*in
-	handshakes []*in // unfinished ones, the oldest first
+	names      map[string]*name // by the host:port of a peer
+	handshakes []*in            // unfinished ones, the oldest first
 
 	banned sync.Map // incarnations
 
@@ -194,6 +202,7 @@ var (
 // a connection comes before the first one of its successor.
 func New(cfg Config, event func(Event)) *Mesh {
 	m := &Mesh{cfg: cfg, event: event, writeTimeout: writeTimeout, outs: map[uint8]*out{}, ins: map[uint8]*in{}}
+	m.names, m.lookUp = map[string]*name{}, net.DefaultResolver.LookupNetIP
 	if m.dial = cfg.Dial; m.dial == nil {
 		m.dial = m.dialTCP
 	}

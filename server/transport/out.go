@@ -37,7 +37,7 @@ type out struct {
 }
 
 // Dial tries once, in the background, to connect to a peer at a host:port. A host name is
-// looked up each time. Dial does nothing if there is a connection to the peer already, or an
+// looked up each time; see findRoute. Dial does nothing if there is a connection to the peer already, or an
 // attempt.
 func (m *Mesh) Dial(peer uint8, addr string) {
 	m.mu.Lock()
@@ -190,11 +190,23 @@ func (o *out) write(nc net.Conn, timeout time.Duration) error {
 // reset the connection to a running node. So it tries again: if the process has ended, the
 // second connection is refused.
 func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err error) {
+	if o.addr == "" {
+		return nil, greeting{}, false, fmt.Errorf("the address of node %d is not known", o.peer)
+	}
+	r, err := m.findRoute(o.life, o.addr)
+	if err != nil {
+		return nil, greeting{}, false, &peererr.Error{ID: o.peer, Err: err}
+	}
 	ctx, cancel := context.WithTimeout(o.life, m.cfg.HandshakeTimeout)
 	defer cancel()
-	nc, theirs, refused, err = m.try(ctx, o)
+	nc, theirs, refused, err = m.try(ctx, o, r)
 	if errors.Is(err, errNoAnswer) {
-		nc, theirs, refused, err = m.try(ctx, o)
+		nc, theirs, refused, err = m.try(ctx, o, r)
+	}
+	if err != nil && r.doubt != nil {
+		// Neither a refusal nor an answer at that address says anything about the peer.
+		err = fmt.Errorf("%w; at its last address, %s: %s", r.doubt, r.addrs[0], peererr.Cause(err))
+		return nil, greeting{}, false, &peererr.Error{ID: o.peer, Err: err}
 	}
 	return nc, theirs, refused, err
 }
@@ -202,12 +214,9 @@ func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err 
 // errNoAnswer is the end of a connection on which the peer sent nothing.
 var errNoAnswer = errors.New("the peer closed the connection without an answer")
 
-func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, theirs greeting, refused bool, err error) {
+func (m *Mesh) try(ctx context.Context, o *out, r route) (nc net.Conn, theirs greeting, refused bool, err error) {
 	addr := o.addr
-	if addr == "" {
-		return nil, greeting{}, false, fmt.Errorf("the address of node %d is not known", o.peer)
-	}
-	nc, err = staggeredDial(ctx, m.cfg.HandshakeTimeout/attempts, func(ctx context.Context) (net.Conn, error) { return m.dial(ctx, addr) })
+	nc, reached, err := m.dialRoute(ctx, r)
 	if err != nil {
 		// A host name can have several addresses. If one of them did not answer in time, the
 		// node may still run.
@@ -240,6 +249,7 @@ func (m *Mesh) try(ctx context.Context, o *out) (nc net.Conn, theirs greeting, r
 		return nil, greeting{}, refused, &peererr.Error{ID: o.peer, Addr: addr, Err: err}
 	}
 	nc.SetDeadline(time.Time{})
+	m.noteAddress(addr, reached)
 	return nc, theirs, false, nil
 }
 
