@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"net"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -37,7 +38,7 @@ func TestColdStart(t *testing.T) {
 	}
 	c.remains(p, time.Now(), 2*failureTimeout)
 	p.Stop()
-	// Where the first node is slow to listen, another one does not wait for it.
+	// If the first node is slow to listen, another one waits only for the startup timeout.
 	if n := c.BecameActive(); n > 2 {
 		t.Errorf("nodes became active %d times", n)
 	}
@@ -46,15 +47,19 @@ func TestColdStart(t *testing.T) {
 	}
 }
 
-// A node without reachable peers serves alone: at once if they refuse connections,
-// and after the startup timeout if they are silent.
+// A node without reachable peers serves alone after the startup timeout, whether they refuse
+// connections or are silent.
 func TestAloneAtStart(t *testing.T) {
 	t.Parallel()
 	t.Run("refused", func(t *testing.T) {
 		c := newCluster(t, 3, false)
+		start := time.Now()
 		c.start(2)
-		if took := c.active(2); took > 2*time.Second {
-			t.Errorf("active after %v", took)
+		if took := c.active(2); took > 2*time.Second || time.Since(start) < 500*time.Millisecond {
+			t.Errorf("active after %v with a startup timeout of 0.5 s", time.Since(start))
+		}
+		if !c.status(2).Ready {
+			t.Error("the first node of a new cluster is not ready, so a supervisor may never start the next one")
 		}
 	})
 	t.Run("silent", func(t *testing.T) {
@@ -68,6 +73,67 @@ func TestAloneAtStart(t *testing.T) {
 		if took < 800*time.Millisecond || took > 800*time.Millisecond+4*failureTimeout {
 			t.Errorf("active after %v with a startup timeout of 0.8 s", took)
 		}
+	})
+}
+
+// probe returns the status code of one of a node's probes.
+func (c *cluster) probe(id int, path string) int {
+	c.t.Helper()
+	resp, err := http.Get("http://" + c.Node(id).Admin + path)
+	ok(c.t, err)
+	ok(c.t, resp.Body.Close())
+	return resp.StatusCode
+}
+
+// restartRefused restarts node 1 behind a network that refuses all its connections. Node 2 is active
+// meanwhile, and has a lock on the key "held".
+func (c *cluster) restartRefused(flags ...string) {
+	c.t.Helper()
+	_, _, granted := rig.Granted(ask(c.t, c.dial(1), "A held -1 60"))
+	if !granted {
+		c.t.Fatal("a free key is not granted")
+	}
+	c.stop(1)
+	c.active(2)
+	c.Net.Refuse(1, 2)
+	c.Net.Refuse(1, 3)
+	c.start(1, flags...)
+}
+
+// returnsWithTheLock heals the network, and checks that node 1 comes back with the lock of restartRefused.
+func (c *cluster) returnsWithTheLock() {
+	c.t.Helper()
+	c.Net.Heal()
+	c.settled(1)
+	until(c.t, "node 1 is ready", func() bool { return c.probe(1, "/readyz") == http.StatusOK })
+	answer := ask(c.t, c.dial(1), "A held -1 60")
+	if answer != "T held" {
+		c.t.Errorf("the held key gets the answer %q", answer)
+	}
+}
+
+// A node that can't dial at its start, as behind a late sidecar, waits for the startup timeout. After
+// that it serves, but a rolling restart must not go on.
+func TestRefusedAtRestart(t *testing.T) {
+	t.Parallel()
+	t.Run("within the startup timeout", func(t *testing.T) {
+		c := startCluster(t, 3, true)
+		c.restartRefused("--startup-timeout=30s")
+		time.Sleep(4 * failureTimeout)
+		if c.Node(1).Said("this node is active") || c.probe(1, "/readyz") == http.StatusOK {
+			t.Errorf("node 1 is active or ready: %+v", c.status(1))
+		}
+		c.returnsWithTheLock()
+	})
+	t.Run("for longer", func(t *testing.T) {
+		c := startCluster(t, 3, true)
+		c.restartRefused()
+		c.active(1)
+		ready, active, problems := c.probe(1, "/readyz"), c.probe(1, "/active"), c.status(1).Problems
+		if ready == http.StatusOK || active != http.StatusOK || !strings.Contains(strings.Join(problems, "\n"), "reached no peer") {
+			t.Errorf("/readyz is %d, /active is %d, and the problems are %q", ready, active, problems)
+		}
+		c.returnsWithTheLock()
 	})
 }
 
@@ -139,6 +205,10 @@ func TestNames(t *testing.T) {
 			if _, err := c.WaitSettled(1, rig.Patience); err != nil {
 				t.Fatalf("%v\n%s", err, c.Logs())
 			}
+			until(t, "node 2 has stored the address of node 1", func() bool {
+				stored, _ := os.ReadFile(filepath.Join(c.Node(2).StateDir(), "peer-addresses"))
+				return strings.Contains(string(stored), c.Node(1).Advertise)
+			})
 			conn, err := rig.Dial(c.Node(2).Listen)
 			ok(t, err)
 			defer conn.Close()

@@ -23,6 +23,8 @@ type finding struct {
 	unready string
 	// problem is what an operator has to fix; empty if the state is temporary.
 	problem string
+	// serves: the node is not ready, but a load balancer is to send it clients.
+	serves bool
 }
 
 // FailedReload is a setting whose changed file is invalid.
@@ -95,6 +97,10 @@ const (
 	noneInSync = "no standby is in sync: recent grants are lost if this node fails"
 )
 
+// isolated is for contract.Status.Isolated. A rolling restart that went on could stop the only node
+// that has the locks.
+const isolated = "active with an empty lock table, and has reached no peer since its start: another node may be active too"
+
 func (h *health) ofCluster() (all []finding) {
 	c := &h.cluster
 	serves, redirects := c.Mode == contract.Serve.String(), c.Mode == contract.Redirect.String()
@@ -116,11 +122,11 @@ func (h *health) ofCluster() (all []finding) {
 		all = append(all, lasting(fmt.Sprintf("standby without a complete copy of the lock table; clients are redirected to node %d", c.Active)))
 	case redirects && c.NoData:
 		none := fmt.Sprintf("standby receives no data from node %d: the latest locks are lost if that node fails", c.Active)
-		all = append(all, finding{none, none + "; see the problems of that node"})
+		all = append(all, finding{unready: none, problem: none + "; see the problems of that node"})
 	case redirects:
 	case c.Mode == contract.Refuse.String():
 		none := c.Role + ": " + c.Reason + "; clients get no-active"
-		all = append(all, finding{none, none})
+		all = append(all, finding{unready: none, problem: none})
 	default:
 		f := lasting(c.Role + ", not serving clients (mode " + c.Mode + ")")
 		if c.Mode == contract.Hold.String() && slices.ContainsFunc(c.Peers, func(p contract.PeerStatus) bool { return p.Incompatible }) {
@@ -128,6 +134,9 @@ func (h *health) ofCluster() (all []finding) {
 			f.problem = f.unready
 		}
 		all = append(all, f)
+	}
+	if c.Isolated {
+		all = append(all, finding{unready: isolated, problem: isolated + "; start another node, or fix the network, name lookups or --peers", serves: true})
 	}
 	if c.CannotPersist {
 		const cannot = "this node can't write its state directory"
@@ -194,6 +203,7 @@ func (h *health) ready(all []finding) (text string, ready bool) {
 
 // active reports whether the node serves clients itself, for load balancers.
 func (h *health) active(all []finding) (text string, active bool) {
+	all = slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.serves })
 	text, ready := h.ready(all)
 	if ready && h.cluster.Mode == contract.Redirect.String() {
 		return "not active: " + strings.TrimPrefix(text, "ok: "), false

@@ -29,6 +29,7 @@ func TestHealth(t *testing.T) {
 		said     string
 		problems []string // a part of each
 		passing  bool
+		serves   bool // although it is not ready
 	}{
 		{name: "stops", health: health{stopping: true}, said: "stopping", passing: true},
 		{name: "active, without a token", view: contract.Status{Mode: "serve"}, health: health{usedUp: true}, said: "not ready: no fencing token is left, because the next epoch can't be saved: every acquire is refused", problems: []string{"no fencing token is left"}},
@@ -40,6 +41,7 @@ func TestHealth(t *testing.T) {
 		{name: "active, can't persist", view: contract.Status{Role: "active", Mode: "serve", CannotPersist: true}, said: "ok: active", problems: []string{"stops serving when its fencing tokens run out"}},
 		{name: "standby, can't persist", view: contract.Status{Role: "standby", Mode: "redirect", Active: 2, Complete: true, CannotPersist: true}, said: "not ready: this node can't write its state directory, so it can't become active", problems: []string{"can't become active: see its log"}},
 		{name: "serving, can't persist", view: contract.Status{Mode: "serve", CannotPersist: true}, said: "ok: active", problems: []string{"can't write its state directory"}},
+		{name: "isolated since its start", view: contract.Status{Mode: "serve", Isolated: true}, said: "not ready: " + isolated, problems: []string{"has reached no peer since its start"}, serves: true},
 		{name: "no majority", view: contract.Status{Role: "standby", Reason: "it reaches no majority", Mode: "refuse"}, said: "not ready: standby: it reaches no majority; clients get no-active", problems: []string{"it reaches no majority"}},
 		{name: "frozen", view: contract.Status{Role: "active", Mode: "freeze"}, said: "not ready: active, not serving clients (mode freeze)", passing: true},
 		{name: "frozen for long", view: contract.Status{Role: "active", Mode: "freeze", Idle: 3*idleFor + time.Second}, said: "not ready: active, not serving clients (mode freeze)", problems: []string{"freeze), for more than 3m"}},
@@ -84,7 +86,7 @@ func TestHealth(t *testing.T) {
 		if said != tc.said || ready != strings.HasPrefix(tc.said, "ok") {
 			t.Errorf("%s: ready %v, %q, want %q", tc.name, ready, said, tc.said)
 		}
-		if said, active := h.active(found); active != (ready && tc.view.Mode != "redirect") || active != strings.HasPrefix(said, "ok") {
+		if said, active := h.active(found); active != (tc.serves || ready && tc.view.Mode != "redirect") || active != strings.HasPrefix(said, "ok") {
 			t.Errorf("%s: active %v, %q", tc.name, active, said)
 		}
 		got := problems(found)

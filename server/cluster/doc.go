@@ -7,7 +7,7 @@
 // A [Member] applies the rules of docs/internals/priority-failover.md. Each
 // section has its file:
 //
-//   - election.go: which node becomes active (priority-failover.md 1)
+//   - election.go, start.go: which node becomes active (priority-failover.md 1)
 //   - failure.go, heartbeat.go: which peers are reachable (priority-failover.md 2)
 //   - pause.go: what a node does after it was paused (priority-failover.md 3)
 //   - epoch.go: which epochs are known, stored and taken (priority-failover.md 4)

@@ -172,7 +172,7 @@ func (m *Member) decide() {
 		switch {
 		case p.mismatch && (p.reached == live && p.state.Role == Active || p.reached == gone && !p.refused):
 			return // it may serve clients, and its tokens could equal this node's
-		case p.reached == undecided:
+		case p.reached == undecided || m.awaitedAtStart(p):
 			m.election.staleAnswers = true
 			if m.incompatiblePeer(p) && !p.out.up && !p.loggedIncompatible {
 				p.loggedIncompatible = true

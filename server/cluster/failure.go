@@ -106,9 +106,13 @@ func (m *Member) reach(p *peer) reach {
 	since, limit := max(p.echo, m.resumedAt, p.began, p.upAt), m.cfg.FailureTimeout
 	if !p.known {
 		// Nothing was heard of it since this node started.
-		limit = m.cfg.StartupTimeout
-		if p.out.up || p.in.up {
+		switch {
+		case p.out.up || p.in.up:
 			limit = 3 * m.cfg.FailureTimeout
+		case m.hasNoTable():
+			limit = m.cfg.StartupTimeout
+		default:
+			limit = min(limit, m.cfg.StartupTimeout) // a long startup timeout must not delay a failover
 		}
 	}
 	if m.now-since > limit {

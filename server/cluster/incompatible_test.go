@@ -50,7 +50,7 @@ func TestIncompatible(t *testing.T) {
 		if has != nil && serves == nil {
 			t.Fatalf("%d has a table, and nobody serves\n%s", has.id, w.tail())
 		}
-		// A node that is alone serves.
+		// A node that is alone serves, after its startup timeout.
 		for _, n := range w.nodes[1:] {
 			if n.m != nil {
 				n.crash()
@@ -59,7 +59,7 @@ func TestIncompatible(t *testing.T) {
 		if w.nodes[0].m == nil {
 			incarnation(w.nodes[0])
 		}
-		w.tick(time.Second, true)
+		w.tick(max(time.Second, w.nodes[0].m.startupEnds-w.now+w.cfg.Heartbeat), true)
 		if w.nodes[0].mode != Serve {
 			t.Fatalf("0 is alone, and does not serve\n%s", w.tail())
 		}

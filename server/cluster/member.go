@@ -72,6 +72,8 @@ type Member struct {
 	version   int  // of the cluster
 	resumedAt Time // end of the last pause; the start counts as one
 
+	startupEnds Time // of the startup timeout, in which pauses don't count
+
 	role Role
 	why  string // the reason for the role
 	term term   // the present one, or the last in which this node was active
@@ -103,7 +105,7 @@ func New(cfg Config, env Environment, table Table, now Time) *Member {
 
 func newMember(cfg Config, a actions, now Time) *Member {
 	m := &Member{
-		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now,
+		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, startupEnds: now + cfg.StartupTimeout,
 		epochs:    epochs{known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N, noneSaved: cfg.Known.N == 0},
 		election:  election{lastActive: now},
 		handoffs:  handoffs{giver: giver{handedTo: -1}, failbackWait: cfg.FailbackDelay},

@@ -16,6 +16,9 @@ func (m *Member) advanceClock(now Time) {
 	if gap <= m.pauseLimit() {
 		return
 	}
+	if m.now-gap < m.startupEnds {
+		m.startupEnds += gap
+	}
 	// Each peer has a full failure timeout from now on to be heard.
 	if !broken.Rule("woken-promotes") {
 		m.resumedAt = m.now

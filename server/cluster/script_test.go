@@ -22,6 +22,7 @@ import (
 // The directives, in which 0 and 1 are nodes, and 0 has the highest priority:
 //
 //	cluster 3 [failure-timeout=1s] [failback=1s] [sync] …   must come first
+//	cluster 3 skip-startup     nodes start as if they had waited for their peers
 //	start 0 1 [lost-disk] [peers=(n0:1,n1:1)] [failure-timeout=1s]  with an
 //	                           empty table
 //	crash 0
@@ -103,6 +104,7 @@ func cluster(a *arguments) *world {
 	}
 	_, cfg.Sync = a.take("sync")
 	w := newWorld(n, cfg, a.fatalf)
+	_, w.skipsStartup = a.take("skip-startup")
 	speaks, given := a.take("speaks")
 	if given {
 		w.speak(a.number(speaks))
@@ -400,7 +402,7 @@ func (n *node) showStatus() {
 		on   bool
 		name string
 	}{
-		{m.term.unconfirmed, "guarded"}, {m.stop.begun, "stopping"}, {m.epochs.cannotPersist, "cannot persist"}, {m.split.merging != nil, "merging"},
+		{m.term.unconfirmed, "guarded"}, {m.Status().Isolated, "isolated"}, {m.stop.begun, "stopping"}, {m.epochs.cannotPersist, "cannot persist"}, {m.split.merging != nil, "merging"},
 		{m.handoffs.current != nil, "handing off"}, {m.handoffs.prepared != nil, "prepared"}, {n.w.now < n.asleep, "paused"},
 	} {
 		if f.on {

@@ -54,6 +54,7 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 	}
 	p.ackedAt = m.now
 	if m.role == Active && a.Position.Term == m.term.epoch && p.acked.Term != m.term.epoch {
+		m.term.isolated = false
 		m.log(slog.LevelInfo, "standby has the lock table", slog.Int("peer", int(p.id)))
 	}
 	p.acked = a.Position

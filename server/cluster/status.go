@@ -20,13 +20,16 @@ func (m *Member) Status() Status {
 	}
 	v.Complete, v.NoData = m.hasActiveTable(), m.receivesNothing()
 	if m.role == Active {
-		v.Active = int(m.cfg.Self)
+		v.Active, v.Isolated = int(m.cfg.Self), m.term.isolated
 	} else if v.Complete {
 		behind := m.lag()
 		v.Lag = &behind
 	}
-	beside := -1
+	beside, oneWay := -1, -1
 	for _, p := range m.peers {
+		if m.awaitedAtStart(p) && m.heardWithTable(p) && p.in.up && !p.out.up {
+			oneWay = int(p.id)
+		}
 		if p.loggedIncompatible && m.incompatiblePeer(p) && m.hasNoTable() {
 			beside = int(p.id)
 		}
@@ -34,6 +37,8 @@ func (m *Member) Status() Status {
 	switch {
 	case beside >= 0 && v.Active < 0:
 		v.Reason = fmt.Sprintf("node %d is there and may be active, but there can be no link with it: see its problem", beside)
+	case oneWay >= 0 && v.Active < 0:
+		v.Reason = fmt.Sprintf("node %d connects to this node and may be active, but this node can't connect to it: see its problem", oneWay)
 	case m.role == Candidate:
 		v.Reason = "it is about to become active"
 	case m.epochs.cannotPersist && m.role != Active && v.Active < 0:

@@ -11,6 +11,7 @@ type term struct {
 	epoch       replication.Epoch    // that it began with
 	forkPoint   replication.Position // that it began from
 	unconfirmed bool                 // another node may have taken over during a pause: see pause.go
+	isolated    bool                 // see startsIsolated; it ends when a standby has the table
 }
 
 // Start is the first log position of a term whose tokens come after start. It
@@ -24,7 +25,7 @@ func Start(term replication.Epoch, start uint32) replication.Position {
 
 func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, why string) {
 	m.counts.promotions++
-	m.role, m.why, m.term = Active, why, term{epoch: e, forkPoint: m.Position()}
+	m.role, m.why, m.term = Active, why, term{epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
 	if m.actions.Diverged() {
 		m.term.forkPoint = replication.Position{}
 	}
@@ -50,6 +51,9 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	}
 	m.log(level, "this node is active", slog.String("reason", why), slog.Uint64("epoch", uint64(e.N)),
 		slog.Uint64("fork_term", uint64(m.term.forkPoint.Term.N)), slog.Uint64("fork_position", m.term.forkPoint.Pos))
+	if m.term.isolated {
+		m.log(slog.LevelWarn, "no peer was reached since the start: this node serves with an empty lock table, and is not ready")
+	}
 	for _, p := range m.peers {
 		if !p.mismatch && m.term.forkPoint.Term.Less(p.state.Position.Term) {
 			m.log(slog.LevelWarn, "an unreachable node had a newer lock table: its latest locks are lost", slog.Int("peer", int(p.id)),

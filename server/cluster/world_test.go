@@ -31,6 +31,8 @@ type world struct {
 	serving string // the ids of the nodes that serve clients
 	out     strings.Builder
 	started uint64 // how many processes
+
+	skipsStartup bool // for scripts that begin with only some of the nodes
 }
 
 // node is one machine with its disk, and its process while it runs.
@@ -140,6 +142,9 @@ func (n *node) start(failureTimeout time.Duration) {
 	cfg.Self, cfg.Incarnation, cfg.Known, cfg.FailureTimeout = uint8(n.id), n.incarnation, n.disk, failureTimeout
 	cfg.Peers, cfg.Version, cfg.MaxVersion = list, n.version, n.speaks
 	n.m = newMember(cfg, n, w.now)
+	if w.skipsStartup {
+		n.m.startupEnds = w.now
+	}
 	n.m.Tick(w.now)
 	n.endIfLeaving()
 }

@@ -59,7 +59,7 @@ func TestSnapshotAndStream(t *testing.T) {
 	w := newWorld(t, 1, 2)
 	a, b := w.nodes[0], w.nodes[1]
 	a.start()
-	w.run(100 * time.Millisecond)
+	w.run(w.plan.startupTimeout + 100*time.Millisecond)
 	for i := range 500 {
 		key := fmt.Sprintf("key-%d", i)
 		token := a.acquire(key, fmt.Sprintf("nonce-%d", i))
@@ -108,7 +108,7 @@ func TestChangesDuringSnapshot(t *testing.T) {
 	w := newWorld(t, 1, 2)
 	a, b := w.nodes[0], w.nodes[1]
 	a.start()
-	w.run(100 * time.Millisecond)
+	w.run(w.plan.startupTimeout + 100*time.Millisecond)
 	long := strings.Repeat("x", 200)
 	tokens := map[string]uint64{}
 	for i := range 3000 {
@@ -594,7 +594,7 @@ func TestOfferOfKnown(t *testing.T) {
 	a, b, c := w.nodes[0], w.nodes[1], w.nodes[2]
 	b.start()
 	c.start()
-	w.run(time.Second)
+	w.run(w.plan.startupTimeout + time.Second)
 	token := b.acquire("k", "n")
 	w.run(100 * time.Millisecond)
 	a.start()

@@ -86,8 +86,8 @@ metadata:
 spec:
   serviceName: stile
   replicas: 3
-  # Start all pods together, because each waits for its peers: see
-  # --startup-timeout.
+  # Start all pods together. Each waits for its peers (see --startup-timeout), and a
+  # restarted pod is not ready before it has reached one of them.
   podManagementPolicy: Parallel
   # Longer than the failback, so that the role has moved before the next pod stops.
   minReadySeconds: 5
@@ -128,8 +128,8 @@ spec:
             - --state-dir=/var/lib/stile
             - --secret-file=/etc/stile/clients
             - --cluster-secret-file=/etc/stile/cluster
-            # When all pods start, their names may not resolve yet. A node without contact
-            # to its peers waits this long before it becomes active.
+            # When a pod starts, names may not resolve yet, and a sidecar may refuse connections.
+            # A node without contact to its peers waits this long before it becomes active.
             - --startup-timeout=30s
             - --log-format=json
             # For the probes, which need no secret, and for monitoring and operators.
