@@ -45,6 +45,7 @@ func init() {
 		{"handoff", (*Sim).faultHandoff},
 		{"reload", (*Sim).faultReload},
 		{"full", (*Sim).faultFull},
+		{"late-network", (*Sim).faultLateNetwork},
 	}
 	faults = append(faults, quorumFaults...)
 }
