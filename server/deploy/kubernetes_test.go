@@ -105,6 +105,9 @@ func checkManifests(t *testing.T, m manifests, secure bool) {
 		if s.Spec.ClusterIP != corev1.ClusterIPNone || !s.Spec.PublishNotReadyAddresses || s.Name != m.set.Spec.ServiceName {
 			t.Errorf("peers are not found by name before they are ready: %+v", s.Spec)
 		}
+		if m.set.Spec.PodManagementPolicy != "Parallel" {
+			t.Error("after a stop of all, the first pod waits for a peer to be ready, and no peer is started before that")
+		}
 		named := map[string]int32{}
 		for _, p := range stiled.Ports {
 			named[p.Name] = p.ContainerPort
