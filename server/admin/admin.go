@@ -61,6 +61,9 @@ type Config struct {
 	// TokensUsedUp reports whether the node has no fencing token left to grant;
 	// nil: it always has.
 	TokensUsedUp func() bool
+	// Alive returns why the node is stuck for good, and Responds why Cluster would not return soon. Neither
+	// blocks for long. nil: the node always responds.
+	Alive, Responds func() error
 	// HandOff passes the active role to a node; nil: there is no such route.
 	HandOff func(ctx context.Context, to int) (active uint8, err error)
 	// Disk returns the state of the log of quorum mode. It or its result may be nil.
@@ -131,16 +134,16 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /healthz", http.HandlerFunc(s.healthz))
 	mux.Handle("GET /readyz", s.probe((*health).ready))
 	mux.Handle("GET /active", s.probe((*health).active))
-	mux.Handle("GET /status", s.scoped(s.reader, s.status))
+	mux.Handle("GET /status", s.scoped(s.reader, s.ifResponds(s.status)))
 	mux.Handle("GET /keys", s.scoped(s.reader, s.keys))
-	mux.Handle("GET /overview", s.scoped(s.reader, s.overview))
+	mux.Handle("GET /overview", s.scoped(s.reader, s.ifResponds(s.overview)))
 	mux.Handle("GET /history", s.scoped(s.reader, s.history))
 	mux.Handle("GET /events", s.unscoped(s.reader, s.events))
 	scrape := promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
-	mux.Handle("GET /metrics", s.unscoped(s.reader, scrape.ServeHTTP))
+	mux.Handle("GET /metrics", s.unscoped(s.reader, s.ifResponds(scrape.ServeHTTP)))
 	mux.Handle("POST /break", s.scoped(s.changer, s.breakLock))
 	if s.cfg.HandOff != nil {
-		mux.Handle("POST /handoff", s.unscoped(s.changer, s.handOff))
+		mux.Handle("POST /handoff", s.unscoped(s.changer, s.ifResponds(s.handOff)))
 	}
 	page.Mount(mux)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -149,11 +152,43 @@ func (s *Server) handler() http.Handler {
 	})
 }
 
-func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) { w.Write([]byte("ok\n")) }
+func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
+	err := errorOf(s.cfg.Alive)
+	if err != nil {
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	w.Write([]byte("ok\n"))
+}
+
+// ifResponds guards a handler that needs the node's main loop. Without the loop, no state is known to be true.
+func (s *Server) ifResponds(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		err := errorOf(s.cfg.Responds)
+		if err != nil {
+			fail(w, http.StatusServiceUnavailable, "unresponsive", err.Error())
+			return
+		}
+		next(w, r)
+	}
+}
+
+// errorOf runs a check that may be nil.
+func errorOf(check func() error) error {
+	if check == nil {
+		return nil
+	}
+	return check()
+}
 
 // probe responds with 200 or 503 and a line with the reason.
 func (s *Server) probe(check func(*health, []finding) (text string, ok bool)) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
+		err := errorOf(s.cfg.Responds)
+		if err != nil {
+			http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
+			return
+		}
 		h := s.health()
 		text, ok := check(&h, h.findings())
 		if !ok {

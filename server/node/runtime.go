@@ -92,8 +92,9 @@ type Runtime struct {
 	failed chan error
 	once   sync.Once
 
-	lastHello []byte      // set when the loop ends
-	dialed    atomic.Bool // a peer has connected to this node
+	lastHello []byte       // set when the loop ends
+	dialed    atomic.Bool  // a peer has connected to this node
+	busySince atomic.Int64 // when the loop's present call began; 0: it waits for work
 	tokens    atomic.Pointer[fencing.Allocator]
 	watch     context.CancelFunc // of the loop: ends the watch of the allocator
 
@@ -306,7 +307,10 @@ func (rt *Runtime) loop() {
 // the member has noticed the pause. Not every f makes it look at the clock, so the node
 // gets the time of its last look.
 func (rt *Runtime) pass(f func(time.Duration)) {
-	f(rt.cfg.Clock())
+	now := rt.cfg.Clock()
+	rt.busySince.Store(int64(now))
+	defer rt.busySince.Store(0)
+	f(now)
 	rt.node.Passed(rt.member.LastLook())
 	rt.noteVersion()
 	if rt.member.Role() != rt.role {

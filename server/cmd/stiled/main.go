@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime/debug"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -116,6 +117,8 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 	// First, so that a signal during the start stops the node.
 	signals := make(chan os.Signal, 2)
 	signal.Notify(signals, syscall.SIGINT, syscall.SIGTERM)
+	var started atomic.Pointer[service.Service]
+	exitWhenOverdue(cfg.StopTimeout, func() bool { return started.Load() != nil && started.Load().Stuck() }, log, lines)
 	term := watchTerminal(log)
 	hangups := make(chan os.Signal, 1)
 	signal.Notify(hangups, syscall.SIGHUP)
@@ -129,6 +132,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 		return err
 	}
 	defer n.Close()
+	started.Store(n)
 	// For systemd, a standby is ready too: it listens and redirects clients.
 	notify(log, daemon.SdNotifyReady)
 	alive, over := context.WithCancel(context.Background())

@@ -161,7 +161,7 @@ spec:
               port: admin
             periodSeconds: 2
             failureThreshold: 2
-          # Alive: the process answers. A node that is not ready must not be
+          # Alive: the node's main loop runs. A node that is not ready must not be
           # killed for it: it may be waiting for the others.
           livenessProbe:
             httpGet:

@@ -155,7 +155,7 @@ func (s *Service) adminConfig(addr string, host Host) admin.Config {
 		History: &s.history, Secrets: cfg.AdminSecrets, ReadSecrets: cfg.ReadSecrets, Accounts: cfg.Accounts,
 		Log: s.log, DroppedLogLines: host.DroppedLogLines,
 		FailedReloads: s.lastReload, TokensUsedUp: n.TokensUsedUp, Disk: n.LogStatus, HandOff: n.HandOff,
-		ProxyProtocol: cfg.ProxyProtocol,
+		ProxyProtocol: cfg.ProxyProtocol, Alive: n.Alive, Responds: n.Responds,
 		Unreachable: func() string {
 			if n.PeerConnected() { // something forwards to --listen
 				return ""
@@ -183,6 +183,11 @@ func (s *Service) Failed() <-chan error { return s.failed }
 func (s *Service) Check() {
 	s.Node().Status()
 	s.Status()
+}
+
+// Stuck reports whether the main loop has been in one call for so long that a stop can't count on it.
+func (s *Service) Stuck() bool {
+	return s.runtime.LoopBusyFor() > max(s.cfg.StopTimeout/2, time.Second)
 }
 
 // Stop hands off the node's role and answers its clients, within --stop-timeout. Close must follow.
