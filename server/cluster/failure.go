@@ -24,6 +24,7 @@ type peer struct {
 	differs             []string  // settings that differ, as logged
 	state               Heartbeat // its latest one
 	mismatch            bool      // its list of peers is incompatible
+	clockAhead          int64     // seconds by which its clock was ahead of this node's in that heartbeat
 	speaks, toldVersion int       // see version.go
 
 	heard     Time // when the last message or data came

@@ -95,6 +95,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 		m.election.forgive(p.id)
 	}
 	p.known, p.state, p.theirBeat = true, *s, s.Beat
+	m.compareClocks(p)
 	if s.Echo <= m.beat && Time(s.Echo) > m.startedAt {
 		p.echo = max(p.echo, min(Time(s.Echo), m.now))
 	}

@@ -74,3 +74,24 @@ func (m *Member) differences(s *Heartbeat) (all []string) {
 	}
 	return all
 }
+
+// compareClocks notes how the clock in the peer's latest heartbeat differs from this node's.
+func (m *Member) compareClocks(p *peer) {
+	p.clockAhead = 0
+	if m.cfg.Clock != nil && p.state.Clock != 0 {
+		p.clockAhead = int64(min(p.state.Clock, 1<<32)) - int64(m.cfg.Clock())
+	}
+}
+
+// clockProblems reports a live peer whose clock differs from this node's. Clocks are sent in whole
+// seconds, and a heartbeat may be late by the failure timeout.
+func (m *Member) clockProblems(p *peer) []string {
+	by, way := time.Duration(p.clockAhead)*time.Second, "ahead of"
+	if by < 0 {
+		by, way = -by, "behind"
+	}
+	if by <= 3*time.Second+m.cfg.FailureTimeout {
+		return nil
+	}
+	return []string{fmt.Sprintf("the clock of node %d is %s this node's clock by %v or more: set the clocks of all nodes (NTP)", p.id, way, by)}
+}

@@ -65,6 +65,7 @@ func (m *Member) Status() Status {
 		if p.reached == live {
 			pv.Role, pv.Epoch = p.state.Role.String(), p.state.Known.String()
 			pv.Differs = p.differs
+			v.Problems = append(v.Problems, m.clockProblems(p)...)
 		}
 		if p.echo > 0 {
 			s := time.Duration(m.now - p.echo).Round(time.Millisecond).Seconds()

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/disk"
+	"github.com/stile-lock/stile/server/internal/epochclock"
 	"github.com/stile-lock/stile/server/internal/versions"
 )
 
@@ -43,7 +44,7 @@ func (p Pair) less(q Pair) bool { return p.N < q.N || p.N == q.N && p.Node < q.N
 type record struct {
 	Pair
 	at    uint32 // when it was stored, by this machine's clock, as an epoch; 0: the clock was not set
-	ahead uint32 // seconds; see Store.lead
+	ahead uint32 // seconds; see package epochclock
 }
 
 // Store keeps the highest known epoch in a state directory.
@@ -51,11 +52,17 @@ type Store struct {
 	dir   string
 	lock  *os.File
 	clock func() time.Time // time.Now, except in tests
+	// uptime is a monotonic clock. Tests replace it.
+	uptime func() time.Duration
 
 	found   record       // in the file when it was opened
-	ahead   atomic.Int64 // seconds; see lead
 	version atomic.Int64 // of the cluster
 	took    atomic.Int64 // the last write that succeeded
+
+	timeMu     sync.Mutex        // guards the next three; never held during a write
+	epochTime  *epochclock.Clock // see withTime
+	peerSecond uint32            // the latest that any peer's clock has shown
+	bootedAt   time.Time         // the clock less uptime, as last seen by ClockWasSet
 
 	mu      sync.Mutex // held by an attempt, also after storeLimit
 	tried   Pair       // the highest that may be in the file
@@ -82,17 +89,13 @@ func OpenStore(dir string) (*Store, error) {
 	if lock.Truncate(0) == nil {
 		fmt.Fprintf(lock, "pid %d", os.Getpid())
 	}
-	s := &Store{dir: dir, lock: lock, clock: time.Now}
+	opened := time.Now()
+	s := &Store{dir: dir, lock: lock, clock: time.Now, uptime: func() time.Duration { return time.Since(opened) }}
 	s.version.Store(versions.Oldest)
 	if s.found, err = s.read(); err != nil {
 		s.Close()
 		return nil, err
 	}
-	ahead := s.found.ahead
-	if s.found.at > 0 && s.found.N > s.found.at+fewSeconds {
-		ahead = max(ahead, s.found.N-s.found.at)
-	}
-	s.ahead.Store(int64(ahead))
 	s.tried = s.found.Pair
 	return s, nil
 }
@@ -134,42 +137,100 @@ func (s *Store) RaiseVersion(version int) bool {
 // Choose is the function Choose for this node.
 //
 // If the directory was restored from an older copy, the clock is above the epochs that were taken
-// since the copy was made. But if the clock was set back as well, nothing tells which those are.
-// Then Choose adds a random distance, so that the same epoch is hardly taken twice.
+// since the copy was made. But if the clock was set back as well, nothing tells which those are,
+// unless a peer's clock does. Then Choose adds a random distance, so that the same token is hardly
+// given twice.
 func (s *Store) Choose(known uint32, clock time.Time) (Choice, error) {
-	if secondOf(clock)+fewSeconds < s.found.at && known <= s.found.N {
-		known = min(known+rand.Uint32N(1<<16), maxEpoch)
+	s.timeMu.Lock()
+	setBack := max(secondOf(clock), s.peerSecond)+fewSeconds < s.found.at
+	s.timeMu.Unlock()
+	if !setBack || known > s.found.N {
+		return s.ChooseAgreed(known, clock)
 	}
-	lead := s.lead()
+	known = max(known, s.Second(clock))
+	if !clock.Before(Origin) {
+		return s.ChooseAgreed(min(known+rand.Uint32N(1<<16), maxEpoch), clock)
+	}
+	// A machine without a battery for its clock begins so at each boot. Its epochs must not run ahead,
+	// so most of the distance is in the sequence.
+	c, err := s.ChooseAgreed(min(known+rand.Uint32N(behindLimit/2), maxEpoch), clock)
+	c.Start = rand.Uint32N(maxSeq / 2)
+	return c, err
+}
+
+// ChooseAgreed is Choose without the random distance, for a node that knows every epoch whose tokens
+// were given, as the leader of a quorum does.
+func (s *Store) ChooseAgreed(known uint32, clock time.Time) (Choice, error) {
+	lead := s.lead(clock)
 	c, err := Choose(known, clock.Add(lead))
 	if lead > behindLimit*time.Second && c.Warning == "" {
-		c.Warning = fmt.Sprintf("epochs are %v ahead of the clock, since the clock of this or another node is or was ahead: keep the state directory, or tokens could fall", lead)
+		c.Warning = fmt.Sprintf("epochs are %v ahead of the clock, since this clock is behind, or that of this or another node is or was ahead: keep the state directory, or tokens could fall", lead.Round(time.Second))
 	}
 	return c, err
 }
 
-// fewSeconds is by how much epochs may be ahead of a correct clock: restarts and promotions in
-// quick succession add a second each.
-const fewSeconds = 3
+// fewSeconds is epochclock.Slack in seconds.
+const fewSeconds = uint32(epochclock.Slack / time.Second)
 
-// lead is by how much epochs are ahead of this machine's clock. That is so if another node's
-// clock is ahead, or if this one was when it took an epoch. New epochs keep that distance.
-func (s *Store) lead() time.Duration { return time.Duration(s.ahead.Load()) * time.Second }
+// withTime calls f with the time that epochs come from. The first call resumes it from the file.
+func (s *Store) withTime(clock time.Time, f func(*epochclock.Clock, epochclock.Reading)) {
+	now := epochclock.Reading{Wall: clock.Sub(Origin), Monotonic: s.uptime()}
+	s.timeMu.Lock()
+	defer s.timeMu.Unlock()
+	if s.epochTime == nil {
+		s.epochTime = new(epochclock.Resume(epochclock.Saved{Epoch: s.found.N, At: s.found.at, Ahead: s.found.ahead}, now))
+	}
+	f(s.epochTime, now)
+}
 
-// Second is the present second as an epoch. Other nodes get it with heartbeats.
-func (s *Store) Second(clock time.Time) uint32 { return secondOf(clock.Add(s.lead())) }
+// lead is by how much epochs are ahead of this machine's clock.
+func (s *Store) lead(clock time.Time) (lead time.Duration) {
+	s.withTime(clock, func(c *epochclock.Clock, now epochclock.Reading) { lead = c.Lead(now) })
+	return lead
+}
+
+// Second is the present second as an epoch, with the lead that epochs have over the clock.
+func (s *Store) Second(clock time.Time) uint32 { return secondOf(clock.Add(s.lead(clock))) }
 
 // MetClock takes the present second of another node. If that node's clock is ahead, this node
 // takes its epochs by that clock from now on, also after a restart. Otherwise tokens would fall
 // if the other node became active, and this one after both had died. MetClock returns by how
 // much the clock is ahead, or 0 if that was known.
-func (s *Store) MetClock(epoch uint64, clock time.Time) time.Duration {
-	ahead := int64(min(epoch, clockLimit)) - int64(secondOf(clock))
-	if ahead <= s.ahead.Load()+fewSeconds {
-		return 0
+func (s *Store) MetClock(epoch uint64, clock time.Time) (ahead time.Duration) {
+	if epoch >= clockLimit {
+		return 0 // that node takes no epochs from its clock either
 	}
-	s.ahead.Store(ahead + 2) // the epoch was rounded down, and the message took a while
-	return s.lead()
+	s.withTime(clock, func(c *epochclock.Clock, now epochclock.Reading) {
+		s.peerSecond = max(s.peerSecond, uint32(epoch))
+		raised := c.Meet(uint32(epoch), now)
+		if raised {
+			ahead = c.Lead(now)
+		}
+	})
+	return ahead
+}
+
+// ClockWasSet reports whether the machine's clock has jumped since the last call. The file should be
+// written again then, because it has the clock.
+func (s *Store) ClockWasSet() bool {
+	bootedAt := s.clock().Round(0).Add(-s.uptime())
+	s.timeMu.Lock()
+	defer s.timeMu.Unlock()
+	before := s.bootedAt
+	s.bootedAt = bootedAt
+	return !before.IsZero() && bootedAt.Sub(before).Abs() > epochclock.Slack
+}
+
+// recordOf returns the content of the file with an epoch. learned: another node has taken that epoch.
+func (s *Store) recordOf(p Pair, learned bool) (r record) {
+	s.withTime(s.clock(), func(c *epochclock.Clock, now epochclock.Reading) {
+		if learned {
+			c.Learn(p.N, now)
+		}
+		saved := c.Save(p.N, now)
+		r = record{p, saved.At, saved.Ahead}
+	})
+	return r
 }
 
 // Wait is how long a node that reaches no other one must wait before it takes its first epoch:
@@ -177,8 +238,8 @@ func (s *Store) MetClock(epoch uint64, clock time.Time) time.Duration {
 // started once more from a copy of its directory, and would take the same epoch. Wait is at most
 // a few seconds, and 0 unless the directory was written just now.
 func (s *Store) Wait(clock time.Time) time.Duration {
-	wait := Origin.Add(time.Duration(s.found.N+1) * time.Second).Sub(clock.Add(s.lead()))
-	if wait > (fewSeconds+1)*time.Second {
+	wait := Origin.Add(time.Duration(s.found.N+1) * time.Second).Sub(clock.Add(s.lead(clock)))
+	if wait > epochclock.Slack+time.Second {
 		return 0 // the clock was set back
 	}
 	return max(wait, 0)
@@ -246,11 +307,12 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 			done <- fmt.Errorf("epoch %d was stored before, or an attempt was made", s.tried.N)
 			return
 		}
+		learned := !taken && s.tried.less(p)
 		if s.tried.less(p) {
 			s.tried = p
 		}
 		began := time.Now()
-		err := s.put(s.tried)
+		err := s.put(s.recordOf(s.tried, learned))
 		if err == nil {
 			s.took.Store(int64(time.Since(began)))
 		}
@@ -275,7 +337,7 @@ func (s *Store) attempt(ctx context.Context, p Pair, taken bool) error {
 	return nil
 }
 
-func (s *Store) put(p Pair) (err error) {
+func (s *Store) put(r record) (err error) {
 	// Each attempt writes a new file. After a failed fsync the kernel may have dropped the data
 	// of a file, and a second fsync of it would succeed all the same.
 	f, err := os.CreateTemp(s.dir, epochFile+".new-*")
@@ -287,7 +349,7 @@ func (s *Store) put(p Pair) (err error) {
 			os.Remove(f.Name())
 		}
 	}()
-	_, err = f.WriteString(encodeEpoch(record{p, secondOf(s.clock()), uint32(s.ahead.Load())}, s.Version()))
+	_, err = f.WriteString(encodeEpoch(r, s.Version()))
 	if err == nil {
 		err = f.Sync()
 	}

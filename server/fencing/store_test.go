@@ -354,6 +354,8 @@ func TestRestoredCopies(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				opened := clock
+				s.uptime = func() time.Duration { return clock.Sub(opened) }
 				clock = clock.Add(s.Wait(clock))
 				s.clock = func() time.Time { return clock }
 				c, err := s.Choose(s.Known().N, clock)

@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
+	"github.com/stile-lock/stile/server/internal/epochclock"
 )
 
 // stateDir makes a state directory. Its removal is repeated, as a runtime that was closed
@@ -119,6 +120,8 @@ func TestClocksThatDiffer(t *testing.T) {
 				last = next
 			}
 			killSecond()
+			// The first node has missed that epoch, which may be a few seconds ahead of the fastest clock.
+			time.Sleep(epochclock.Slack)
 			first, killFirst = start(0)
 			defer killFirst()
 			if next := token(first); next <= last {

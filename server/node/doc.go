@@ -28,6 +28,7 @@
 // lock table hangs loses its role.
 //
 //   - runtime.go: the loop, and what is posted to it
+//   - wallclock.go: the clock that epochs come from
 //   - standstill.go: whether the loop still runs
 //   - environment.go: what a member does through the runtime, and to the lock table
 //   - quorum.go: what only a member of package quorum does

@@ -37,7 +37,7 @@ func (env environment) TakeEpoch(op uint64, above uint32, clock bool) {
 	rt := env.rt
 	self := rt.self.ID
 	go func() {
-		c, err := rt.cfg.Store.Choose(above, rt.cfg.Wall())
+		c, err := rt.chooseEpoch(above)
 		if clock && !c.FromClock {
 			rt.post(func(now time.Duration) { rt.member.TookEpoch(now, op, replication.Epoch{}, 0, nil) })
 			return

@@ -178,14 +178,7 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		Clients: func(incarnation uint64) [2]uint64 {
 			return clientAuth(cfg.Secrets, rt.mutual(), incarnation, cfg.Accounts.Digest()...)
 		},
-		Clock: func() uint64 { return uint64(cfg.Store.Second(cfg.Wall())) },
-		MetClock: func(epoch uint64) {
-			if ahead := cfg.Store.MetClock(epoch, cfg.Wall()); ahead > 0 {
-				cfg.Log.Warn("a peer's clock is ahead: set the clocks of all nodes", slog.Duration("ahead", ahead))
-				// If this fails, the offset is stored with the next epoch.
-				go cfg.Store.Remember(context.Background(), fencing.Pair{})
-			}
-		},
+		Clock: rt.wallSecond, MetClock: rt.metClock,
 	}
 	if rt.alone {
 		mc.Version = mc.MaxVersion
@@ -298,6 +291,7 @@ func (rt *Runtime) loop() {
 			runtime.Gosched() // connections that have requests ready share the next entry of the log
 			rt.pass(func(now time.Duration) { rt.member.Tick(now) })
 		case <-tick.C:
+			rt.watchClock()
 			rt.pass(func(now time.Duration) { rt.member.Tick(now) })
 		}
 	}
@@ -471,6 +465,7 @@ func (rt *Runtime) Status() (s cluster.Status) {
 		s = rt.member.Status()
 		s.Version, s.Speaks = rt.member.Version(), maxVersion(rt.cfg.Config)
 		s.Problems = append(s.Problems, rt.roomProblems()...)
+		s.Problems = append(s.Problems, rt.clockProblems(s.KnownEpoch)...)
 		for i := range s.Peers {
 			p := &s.Peers[i]
 			p.Release, p.Speaks = rt.introduced[p.ID].release, rt.introduced[p.ID].speaks

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/epochclock"
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -12,6 +13,11 @@ import (
 type disk struct {
 	s     *Sim
 	epoch replication.Epoch
+	saved epochclock.Saved // all of that file
+
+	// Of the process that writes the file; see initClock.
+	time    epochclock.Clock
+	reading func() epochclock.Reading
 
 	badUntil  Time // writes fail until then
 	slowUntil Time // and are slow until then
@@ -27,6 +33,7 @@ type disk struct {
 
 type diskWrite struct {
 	epoch   replication.Epoch
+	saved   epochclock.Saved
 	landing bool // the content will be on the disk in the end
 	over    bool
 }
@@ -51,7 +58,7 @@ func (d *disk) write(e replication.Epoch, done func(error)) {
 	end := max(s.now, d.free, d.epochHangs) + took
 	d.free = end
 	fails := s.now < d.badUntil || s.chance(s.plan.failedWrites)
-	w := &diskWrite{epoch: e, landing: !fails || s.chance(0.5)}
+	w := &diskWrite{epoch: e, saved: d.save(e), landing: !fails || s.chance(0.5)}
 	d.pending = append(d.pending, w)
 	s.at(end, func() {
 		if w.over {
@@ -75,7 +82,7 @@ func (d *disk) land(w *diskWrite) {
 	w.over = true
 	d.pending = d.pending[1:]
 	if w.landing {
-		d.epoch = w.epoch
+		d.epoch, d.saved = w.epoch, w.saved
 	}
 }
 
@@ -92,7 +99,7 @@ func (d *disk) crash() {
 // loseDisk empties it. From here on the clock is all that keeps the node above
 // the epochs that it took, so it must have passed the beginning of the latest.
 func (n *node) loseDisk() {
-	n.disk.epoch, n.disk.files = replication.Epoch{}, waltest.New()
+	n.disk.epoch, n.disk.saved, n.disk.files = replication.Epoch{}, epochclock.Saved{}, waltest.New()
 	if behind := time.Duration(n.taken)*time.Second + time.Millisecond - n.s.plan.wall - n.s.now - n.clockOffset; behind > 0 {
 		n.clockOffset += behind
 	}

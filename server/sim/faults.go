@@ -46,6 +46,7 @@ func init() {
 		{"reload", (*Sim).faultReload},
 		{"full", (*Sim).faultFull},
 		{"late-network", (*Sim).faultLateNetwork},
+		{"slow-clock", (*Sim).faultSlowClock},
 	}
 	faults = append(faults, quorumFaults...)
 }

@@ -104,6 +104,7 @@ func (n *node) start() {
 	if known != (replication.Epoch{}) {
 		cfg.Version = n.version // the epoch file has it
 	}
+	p.initClock(&cfg)
 	if s.plan.quorum {
 		p.member = introducing{p.newVoter(cfg), p}
 	} else {
@@ -306,7 +307,7 @@ func (p *process) StoreEpoch(e replication.Epoch) {
 
 func (p *process) TakeEpoch(op uint64, above uint32, fromClock bool) {
 	s := p.s
-	clock := fencing.Origin.Add(s.plan.wall + s.now + p.n.clockOffset)
+	clock := p.epochTime()
 	c, err := fencing.Choose(max(above, p.tried.N), clock)
 	if err != nil {
 		s.fail("no epoch is left: %v", err)

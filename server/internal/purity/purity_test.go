@@ -82,7 +82,8 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/locktable":   nil,
 		"github.com/stile-lock/stile/server/replication": nil,
 	},
-	"internal/versions": {"fmt": {"Sprintf"}},
+	"internal/epochclock": {"time": {"Duration", "Second", "Minute", "Hour"}},
+	"internal/versions":   {"fmt": {"Sprintf"}},
 	"locktable": {
 		"container/list": nil,
 		"bytes":          nil,
