@@ -32,7 +32,7 @@
 //   - standstill.go: whether the loop still runs
 //   - environment.go: what a member does through the runtime, and to the lock table
 //   - quorum.go: what only a member of package quorum does
-//   - quorumlog.go, logfiles.go, logwriter.go: its log on the disk: opening, moving, writing
+//   - quorumlog.go, newlog.go, logfiles.go, logwriter.go: its log on the disk: opening, moving, writing
 //   - peeraddresses.go: the file with the peers' last IP addresses
 //   - handoff.go: the handoff that an operator asks for
 //   - version.go: the cluster version, and what it gates

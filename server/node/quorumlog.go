@@ -65,8 +65,14 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 	if len(peers) == 1 {
 		remedy = "check the disk, run stiled --discard-log and start the node again: that frees all locks"
 	}
-	// A node stores no epoch before its log has an identity.
-	used := HadQuorumLog(cfg.StateDir) && fencing.HasEpoch(cfg.StateDir)
+	if !HadQuorumLog(cfg.StateDir) {
+		err := expectNewLog(cfg.StateDir)
+		if err != nil {
+			return nil, fmt.Errorf("no log can be created in %s: %w; check the disk and its free space", cfg.StateDir, err)
+		}
+	}
+	// A node in quorum mode stores no epoch before its log has an identity.
+	used := fencing.HasEpoch(cfg.StateDir) && !newLogExpected(cfg.StateDir)
 	q, err := readLog(cfg.StateDir, remedy)
 	if err != nil {
 		return nil, err
@@ -95,6 +101,9 @@ func OpenQuorumLog(cfg *config.Config, logger *slog.Logger) (*QuorumLog, error) 
 		err = errors.Join(q.log.Append(0, quorum.AppendID(nil, q.state.ID)), q.files.SyncFile(wal.MarkName))
 	} else if wrong := q.state.Check(peers, self); wrong != nil {
 		err = fmt.Errorf("%w: %w", ErrSettings, wrong)
+	}
+	if err == nil {
+		err = newLogBegun(cfg.StateDir)
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", dir, err), q.log.Close())
@@ -174,15 +183,34 @@ func DiscardQuorumLog(stateDir string) (kept string, err error) {
 		return "", err
 	}
 	for _, dir := range []string{oldDir, newDir} {
-		dir = filepath.Join(stateDir, dir)
-		if entries, err := os.ReadDir(dir); err == nil && len(entries) == 0 { // see HadQuorumLog
-			if _, err := os.MkdirTemp(dir, discarded); err != nil {
-				return "", err
-			}
+		err = markDiscarded(filepath.Join(stateDir, dir))
+		if err != nil {
+			return "", err
 		}
 	}
 	// The mark goes last: until then no node starts with what is left.
-	return kept, errors.Join(os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
+	err = errors.Join(os.RemoveAll(filepath.Join(stateDir, wal.MarkName)), disk.SyncDir(stateDir))
+	if err == nil {
+		// For a first start by an older release. On a full disk, the discard has still succeeded.
+		_ = expectNewLog(stateDir)
+	}
+	return kept, err
+}
+
+// markDiscarded keeps a directory of the log from being empty (see HadQuorumLog). It syncs the directory,
+// or a power cut could bring back the signpost.
+func markDiscarded(dir string) error {
+	entries, unreadable := os.ReadDir(dir)
+	if unreadable != nil {
+		return nil // it is missing, or somebody else's
+	}
+	if len(entries) == 0 {
+		_, err := os.MkdirTemp(dir, discarded)
+		if err != nil {
+			return err
+		}
+	}
+	return disk.SyncDir(dir)
 }
 
 // ForceNewCluster makes a stopped node found a new cluster with its locks when it starts again. It
