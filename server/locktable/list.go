@@ -1,5 +1,7 @@
 package locktable
 
+import "time"
+
 // Holding describes a held key to operators.
 type Holding struct {
 	Key     []byte // valid until the next call of a method
@@ -22,7 +24,8 @@ type Holder struct {
 
 	Value  string
 	Owner  *Owner // nil if it is unknown
-	Record bool   // its holder has finished; see Shard.Finish
+	Waited time.Duration
+	Record bool // its holder has finished; see Shard.Finish
 }
 
 // Queued describes a waiter to operators.
@@ -33,6 +36,7 @@ type Queued struct {
 	Since Time
 	Until Time   // Never without a limit
 	Share uint16 // as in Holder
+	Owner *Owner // nil if it is unknown
 }
 
 func (s *Shard) holding(lock *lockState) Holding {
@@ -49,7 +53,7 @@ func (s *Shard) holding(lock *lockState) Holding {
 }
 
 func (s *Shard) holder(g *grant) Holder {
-	h := Holder{Token: g.token, Session: g.holder, Since: g.since, Until: s.ends(g), Share: g.share, Value: s.valueOfGrant(g), Record: g.record, Owner: g.owner}
+	h := Holder{Token: g.token, Session: g.holder, Since: g.since, Until: s.ends(g), Share: g.share, Value: s.valueOfGrant(g), Record: g.record, Owner: g.owner, Waited: g.waited}
 	if s.standby {
 		h.Session = 0 // the client may be connected to another node
 	}
@@ -129,7 +133,7 @@ func (s *Shard) Look(key []byte, most int) (h Holding, first []Queued, ok bool) 
 		p := next.items[0].v
 		next.remove(0)
 		r := p.of.items[p.i].v.request
-		first = append(first, Queued{Session: r.session, Since: r.place.since, Until: r.place.until, Share: r.share})
+		first = append(first, Queued{Session: r.session, Since: r.place.since, Until: r.place.until, Share: r.share, Owner: r.owner})
 		for child := 4*p.i + 1; child <= 4*p.i+4; child++ {
 			reach(p.of, child)
 		}

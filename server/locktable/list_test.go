@@ -47,7 +47,7 @@ func (g *rig) list(portion, most int) {
 				continue
 			}
 			if waiting++; r.session != 0 && len(waiters) < most {
-				waiters = append(waiters, Queued{Session: r.session, Since: r.since, Until: r.until, Share: r.share})
+				waiters = append(waiters, Queued{Session: r.session, Since: r.since, Until: r.until, Share: r.share, Owner: r.owner})
 			}
 		}
 		if h.Token != holders[0].token || h.Since > g.observer.now || h.Waiting != waiting || h.Holders != len(holders) {
@@ -62,7 +62,7 @@ func (g *rig) list(portion, most int) {
 				g.t.Fatalf("holder %d of %q is %+v, want %+v", i, m.key, got, want)
 			}
 		}
-		if diff := cmp.Diff(waiters, first); diff != "" {
+		if diff := cmp.Diff(waiters, first, cmp.AllowUnexported(Owner{})); diff != "" {
 			g.t.Fatalf("the queue of %q (-model +shard):\n%s", m.key, diff)
 		}
 	}

@@ -27,6 +27,7 @@ type mGrant struct {
 	ends            Time
 	nonce           Nonce
 	share           uint16
+	owner           *Owner
 	holder          Session // the session whose acquire was granted
 	severalSessions bool    // another session knows the token
 }
@@ -37,6 +38,7 @@ type mRequest struct {
 	key     string
 	nonce   Nonce
 	share   uint16
+	owner   *Owner
 	lease   time.Duration
 	arrival uint64
 	since   Time // when the client first asked
@@ -203,7 +205,7 @@ func (m *model) grantTo(r *mRequest) (ok bool) {
 	}
 	m.grants = append(m.grants, &mGrant{
 		key: r.key, token: token, ends: m.now + Time(m.lease(r.lease)),
-		nonce: r.nonce, holder: r.session, share: r.share,
+		nonce: r.nonce, holder: r.session, share: r.share, owner: r.owner,
 	})
 	m.endRequest(r, Effect{
 		Kind: Granted, Token: token,
@@ -264,7 +266,7 @@ func (m *model) acquire(now Time, a Acquire) {
 	m.expireOverdue(key)
 	m.arrival++
 	r := &mRequest{
-		session: a.Session, tag: a.Tag, key: key, nonce: a.Nonce, share: a.Share, lease: a.Lease,
+		session: a.Session, tag: a.Tag, key: key, nonce: a.Nonce, share: a.Share, owner: a.Owner, lease: a.Lease,
 		arrival: m.arrival, since: m.now, until: Never,
 	}
 	switch {
@@ -447,7 +449,7 @@ func (m *model) undoGrant(session Session, key string, token uint64, p Place) {
 		return
 	}
 	m.enqueue(&mRequest{
-		key: key, nonce: g.nonce, share: g.share, lease: p.lease, arrival: p.arrival, since: p.since, until: p.until,
+		key: key, nonce: g.nonce, share: g.share, owner: g.owner, lease: p.lease, arrival: p.arrival, since: p.since, until: p.until,
 		grace: m.now + Time(m.cfg.ReattachGrace),
 	})
 	m.remove(g)

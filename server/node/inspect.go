@@ -41,12 +41,11 @@ type Waiter struct {
 	Share uint16    // as in Grant
 }
 
-// Client is a client of this node. It is zero if the client never connected to this node, or
-// if that was too long ago.
+// Client is a holder or a waiter.
 type Client struct {
-	Name string // from its hello
-	Addr string
-	Gone bool // it has disconnected, but still holds its locks
+	Name string // from the hello before its acquire
+	Addr string // of its latest connection to this node; "" if it had none, or that was too long ago
+	Gone bool   // it has disconnected, but still holds its locks
 }
 
 // lookAtOnce is how many keys are read under one hold of a shard's lock.
@@ -86,7 +85,7 @@ func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {
 	}
 	k := Key{Key: key, Holders: h.Holders, Waiting: h.Waiting}
 	for i, h := range holders {
-		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session), Share: h.Share, Value: h.Value, Record: h.Record}
+		g := Grant{Token: h.Token, Since: wall.at(h.Since), Until: wall.at(h.Until), Holder: n.client(h.Session, h.Owner), Share: h.Share, Value: h.Value, Record: h.Record}
 		if h.Owner != nil {
 			g.Account = h.Owner.Account
 		}
@@ -97,7 +96,7 @@ func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {
 		}
 	}
 	for _, q := range first {
-		w := Waiter{Client: n.client(q.Session), Since: wall.at(q.Since), Share: q.Share}
+		w := Waiter{Client: n.client(q.Session, q.Owner), Since: wall.at(q.Since), Share: q.Share}
 		if q.Until != locktable.Never {
 			w.Until = wall.at(q.Until)
 		}
@@ -114,7 +113,19 @@ func (n *Node) wall() wall { return wall{time.Now().Round(0).Add(-time.Duration(
 
 func (w wall) at(t locktable.Time) time.Time { return w.origin.Add(time.Duration(t)) }
 
-func (n *Node) client(s locktable.Session) Client {
+// client describes a holder or a waiter. The name belongs to the request: the connection may be gone, at another
+// node, or in use for other callers over HTTP. The owner is nil if the request came without a hello, or from
+// another node below cluster version 3.
+func (n *Node) client(s locktable.Session, o *locktable.Owner) Client {
+	client := n.connected(s)
+	if o != nil && o.Client != "" {
+		client.Name = o.Client
+	}
+	return client
+}
+
+// connected describes the connection of a session, as far as it is known.
+func (n *Node) connected(s locktable.Session) Client {
 	if s == 0 {
 		return Client{}
 	}
@@ -220,7 +231,7 @@ func (n *Node) BreakBy(ctx context.Context, key []byte, token uint64, by string)
 	}
 	for _, h := range holders {
 		if h.Token == token {
-			b.Holder = n.client(h.Session)
+			b.Holder = n.client(h.Session, h.Owner)
 		}
 	}
 	if !n.sync {

@@ -253,7 +253,7 @@ func TestKeysAndTop(t *testing.T) {
 }
 
 // A grant outlives its connection, for instance that of a command that took a lock and ended. The
-// holder stays known until another client keeps the lock.
+// name is always that of the acquire, and the connection that of the last client that has kept the lock.
 func TestHolderThatIsGone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := aloneNode(t, Config{})
@@ -276,10 +276,7 @@ func TestHolderThatIsGone(t *testing.T) {
 			}
 			a.say(c.says)
 			a.hear(c.hears)
-			want := Client{Name: c.name, Addr: "pipe"}
-			if c.name == "fails" {
-				want.Name, want.Gone = "keeps", true
-			}
+			want := Client{Name: "acquires", Addr: "pipe", Gone: c.name == "fails"}
 			if got := holder(); got != want {
 				t.Errorf("%s: %+v", c.name, got)
 			}
