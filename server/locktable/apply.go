@@ -48,7 +48,7 @@ func (s *Shard) apply(c *Change) {
 			s.extend(g, s.now+withClockDrift(c.Lease))
 		default:
 			for !lock.fits(c.Share) {
-				s.report(lock.oldest(), EndedByMerge, false, nil, 0)
+				s.reportApplied(lock.oldest(), EndedByMerge, false, nil, c)
 				s.finishGrant(lock.oldest(), true)
 			}
 			var id *requestID
@@ -61,7 +61,7 @@ func (s *Shard) apply(c *Change) {
 		if c.Record {
 			record := lock.grant(c.Token)
 			if s.setValueOfGrant(record, c.Value); g != nil {
-				s.report(g, Released, true, nil, c.Ago)
+				s.reportApplied(g, Released, true, nil, c)
 			}
 			record.record = true
 		}
@@ -75,7 +75,7 @@ func (s *Shard) apply(c *Change) {
 			if c.Expired && how == Released {
 				how = Expired
 			}
-			s.report(g, how, false, c.Owner, c.Ago)
+			s.reportApplied(g, how, false, c.Owner, c)
 			s.finishGrant(g, c.Expired)
 		}
 	case GrantUndone:

@@ -67,8 +67,10 @@ type Change struct {
 	Waited time.Duration
 	How    EndKind // if it is not Expired
 
-	// Ago is how old the change is, if a node reads it from its log. It is not sent.
-	Ago time.Duration
+	// These are set if a node reads the change from its log. They are not sent.
+	Ago      time.Duration // how old the change is
+	Reported bool          // the node reads it again, so OnEnd has told of it before
+	Own      bool          // the node has made it, and lost its role before it was committed
 }
 
 // Forever is a wait without a limit.

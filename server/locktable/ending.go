@@ -15,7 +15,7 @@ type Ending struct {
 	Finished     bool   // it has become a record; How has no meaning
 	By           []byte // who has broken it
 
-	// Copied is true on a standby: another node has ended the grant.
+	// Copied is true if another node has ended the grant.
 	Copied bool
 }
 
@@ -23,14 +23,25 @@ type Ending struct {
 // not call the shard, nor keep its argument or the bytes in that.
 func (s *Shard) OnEnd(f func(*Ending)) { s.onEnd = f }
 
-// report calls onEnd for a grant that ended `ago`.
-func (s *Shard) report(g *grant, how EndKind, finished bool, by []byte, ago time.Duration) {
+// report calls onEnd for a grant that ends here and now.
+func (s *Shard) report(g *grant, how EndKind, finished bool, by []byte) {
+	s.reportAt(g, how, finished, by, s.now, false)
+}
+
+// reportApplied calls onEnd for a grant that ends by a change.
+func (s *Shard) reportApplied(g *grant, how EndKind, finished bool, by []byte, c *Change) {
+	if !c.Reported {
+		s.reportAt(g, how, finished, by, s.now-Time(c.Ago), !s.merging && !c.Own)
+	}
+}
+
+func (s *Shard) reportAt(g *grant, how EndKind, finished bool, by []byte, at Time, copied bool) {
 	if s.onEnd == nil || g.record && how != Broken { // a record was reported when it became one
 		return
 	}
 	s.ending = Ending{
 		Key: g.lock.key, Hash: g.lock.hash, Token: g.token, Owner: g.owner, Value: s.valueOfGrant(g), Waited: g.waited,
-		Since: g.since, Until: max(g.since, s.now-Time(ago)), How: how, Finished: finished, By: by, Copied: s.standby && !s.merging,
+		Since: g.since, Until: max(g.since, at), How: how, Finished: finished, By: by, Copied: copied,
 	}
 	s.onEnd(&s.ending)
 }

@@ -166,7 +166,7 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	if s.cfg.Record {
 		s.changes = append(s.changes, s.ended(lock.key, g.token, how, by))
 	}
-	s.report(g, how, false, by, 0)
+	s.report(g, how, false, by)
 	s.finishGrant(g, how == Expired)
 	if lock.queue == nil {
 		return

@@ -67,7 +67,7 @@ func (s *Shard) Finish(now Time, session Session, key []byte, token uint64, leas
 	lease = min(lease, (s.cfg.MaxLease + s.cfg.MaxLease/12).Truncate(time.Millisecond))
 	s.setDeadline(g, s.now+Time(lease))
 	s.setValueOfGrant(g, value)
-	s.report(g, Released, true, nil, 0)
+	s.report(g, Released, true, nil)
 	g.record = true
 	g.notify(session)
 	if s.cfg.Record {

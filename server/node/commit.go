@@ -80,6 +80,7 @@ func (n *Node) takeAwaiting() []*conn {
 func (t Table) Committed(pos uint64) {
 	t.n.committed.Store(pos)
 	t.n.progressed.fire()
+	t.n.recordCommitted() // first, so that a client finds in the history what it was told
 	answered := toFlush{conns: t.n.takeAwaiting()}
 	answered.flush()
 }

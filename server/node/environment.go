@@ -139,7 +139,8 @@ func (t Table) SetLog(log *replication.Log) {
 	t.n.changes.Store(log)
 	for _, sh := range t.n.shards {
 		sh.mu.Lock()
-		sh.log, sh.pos = log, 1
+		sh.log, sh.pos, sh.refusals = log, 1, nil
+		sh.past.Discard()
 		sh.mu.Unlock()
 	}
 	t.n.progressed.fire()

@@ -20,6 +20,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/histogram"
+	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
@@ -89,7 +90,7 @@ const (
 	maxFinished = 65_536
 
 	// shardCount is a power of two far above the number of cores, so that two busy
-	// connections seldom need the same lock.
+	// connections seldom need the same lock. Node.uncommitted has bits for no more.
 	shardCount = 64
 )
 
@@ -145,6 +146,7 @@ type Node struct {
 	addrs    *addresses
 	accounts *accounts.Registry // those of the settings, and those that only other nodes have
 	owners   owners
+	past     past.Config
 
 	acceptFailed, badHandshake, barred, badProxy ratelog.Line
 	unauthorized                                 ratelog.Line // once a minute: whole deployments can have an old secret
@@ -154,15 +156,16 @@ type Node struct {
 	dialedUntil   atomic.Int64 // locktable.Time until which DialedByPeers is true
 
 	// For a member of a cluster.
-	loopRan    atomic.Int64                    // when the cluster's loop last looked at the clock
-	loopPassed signal                          // loopRan has changed
-	committed  atomic.Uint64                   // the position in the log up to which answers may be sent
-	changes    atomic.Pointer[replication.Log] // that log; nil: this node is not active
-	progressed signal                          // committed or changes has changed
-	turn       chan struct{}                   // has a value unless a connection has its turn
-	company    company
-	awaitingMu sync.Mutex
-	awaiting   []*conn // with answers that wait for the standbys
+	loopRan     atomic.Int64                    // when the cluster's loop last looked at the clock
+	loopPassed  signal                          // loopRan has changed
+	committed   atomic.Uint64                   // the position in the log up to which answers may be sent
+	changes     atomic.Pointer[replication.Log] // that log; nil: this node is not active
+	progressed  signal                          // committed or changes has changed
+	turn        chan struct{}                   // has a value unless a connection has its turn
+	company     company
+	uncommitted atomic.Uint64 // a bit for each shard with events to record at a commit
+	awaitingMu  sync.Mutex
+	awaiting    []*conn // with answers that wait for the standbys
 }
 
 // New returns a node that serves no connection yet.
@@ -198,6 +201,7 @@ func New(cfg Config) *Node {
 		n.refusalSlots <- uint32(cfg.MaxConnections + i)
 	}
 	n.turn <- struct{}{}
+	n.past.Quorum, n.past.Audit = cfg.Cluster != nil && cfg.Cluster.Quorum, n.auditEnd
 	n.committed.Store(math.MaxUint64)
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{
@@ -218,7 +222,7 @@ func New(cfg Config) *Node {
 		Owner:            n.ownerOf,
 	}
 	for i := range n.shards {
-		n.shards[i] = newShard(n, n.tableConfig)
+		n.shards[i] = newShard(n, i)
 	}
 	if cfg.Cluster != nil {
 		n.admit.HoldFor = cfg.Cluster.HoldFor
@@ -259,6 +263,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 		for _, sh := range n.shards {
 			sh.timer.Stop()
 		}
+		n.auditHeld(ctx)
 	}()
 	select {
 	case <-closed:

@@ -123,8 +123,7 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 		sh.counts.redirects++
 		return o.close(protocol.AppendMoved(o.open(0), protocol.OpAcquire, e.Key, sh.active), sh.toFlush)
 	}
-	sh.counts.refused[e.Code]++
-	o.c.audit(protocol.OpAcquire, e.Key, e.Code)
+	sh.refused(o.c, protocol.OpAcquire, e.Key, e.Code)
 	text := o.c.explain(e.Code, e.Tag)
 	return o.close(protocol.AppendError(o.open(sh.answerPos(e.Code)), protocol.OpAcquire, e.Key, e.Code, text), sh.toFlush)
 }

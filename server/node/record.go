@@ -3,8 +3,10 @@ package node
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"fmt"
 	"math"
+	"math/bits"
 	"slices"
 	"time"
 
@@ -15,22 +17,29 @@ import (
 )
 
 // The record of who held what: every node remembers the latest grants, and the node that ends a
-// grant or refuses a request writes that into its audit log.
+// grant or refuses a request writes that into its audit log. In quorum mode both wait for the commit.
 
-// noteEnd is called by the lock table, with the shard's lock held.
-func (sh *shard) noteEnd(e *locktable.Ending) {
-	sh.past.Add(e)
-	if log := sh.n.cfg.Audit; !e.Copied && log.Wants(e.Key) {
-		g := past.GrantOf(e)
-		entry := entryOf(&g, sh.n.wall())
-		log.Add(e.Key, &entry)
+// auditEnd is past.Config.Audit. It is called with the lock of the key's shard held.
+func (n *Node) auditEnd(key []byte, g *past.Grant) {
+	if n.cfg.Audit.Wants(key) {
+		entry := entryOf(g, n.wall())
+		n.cfg.Audit.Add(key, &entry)
+	}
+}
+
+// noteSplit has the node mark what it records while another node may be active too. Only the loop calls it.
+func (rt *Runtime) noteSplit() {
+	mark := &rt.node.past.Uncertain
+	split := rt.priority != nil && rt.priority.MayBeSplit()
+	if mark.Load() != split { // a write would take the flag out of the caches of all processors
+		mark.Store(split)
 	}
 }
 
 func entryOf(g *past.Grant, wall wall) audit.Entry {
 	e := audit.Entry{
 		Time: wall.at(g.Until), Token: g.Token, Value: g.Value, Waited: g.Waited, Held: time.Duration(g.Until - g.Since),
-		Ended: g.How.String(), By: g.By,
+		Ended: g.How.String(), By: g.By, Uncertain: g.Uncertain,
 	}
 	if g.Finished {
 		e.Ended = "done"
@@ -49,15 +58,104 @@ func (c *conn) audit(op protocol.Op, key []byte, code protocol.Code) {
 	if op == protocol.OpHello {
 		key = nil
 	}
-	if log := c.n.cfg.Audit; log.Wants(key) {
-		e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr()}
-		if a := c.account.Load(); a != nil {
-			e.Account = a.Name
+	if c.n.cfg.Audit.Wants(key) {
+		entry := c.entryOf(op, code)
+		c.n.cfg.Audit.Add(key, &entry)
+	}
+}
+
+func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
+	e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr()}
+	e.Uncertain = tellsOfTable(code) && c.n.past.Uncertain.Load()
+	if a := c.account.Load(); a != nil {
+		e.Account = a.Name
+	}
+	if name := c.name.Load(); name != nil {
+		e.Client = *name
+	}
+	return e
+}
+
+// uncommittedRefusal is a line of the audit log that is true if a majority confirms a position in the log.
+type uncommittedRefusal struct {
+	audit.Entry
+	key []byte
+	pos uint64
+}
+
+// refused counts a refusal by the shard, and notes it. Called with the lock held.
+func (sh *shard) refused(c *conn, op protocol.Op, key []byte, code protocol.Code) {
+	sh.counts.refused[code]++
+	awaitsCommit := sh.n.past.Quorum && sh.log != nil && tellsOfTable(code)
+	if awaitsCommit && sh.n.cfg.Audit.Wants(key) {
+		sh.refusals = append(sh.refusals, uncommittedRefusal{c.entryOf(op, code), bytes.Clone(key), sh.pos})
+	} else {
+		c.audit(op, key, code)
+	}
+}
+
+// recordCommitted records the shard's events that are committed by now, and has Table.Committed come back for
+// the others. Called with the lock held.
+func (sh *shard) recordCommitted() {
+	if !sh.past.Waits() && len(sh.refusals) == 0 {
+		return
+	}
+	// In this order, a commit is either seen here, or sees the mark.
+	n := sh.n
+	if n.uncommitted.Load()&sh.bit == 0 {
+		n.uncommitted.Or(sh.bit)
+	}
+	committed := n.committed.Load()
+	sh.past.Committed(committed)
+	for ; len(sh.refusals) > 0 && sh.refusals[0].pos <= committed; sh.refusals = sh.refusals[1:] {
+		n.cfg.Audit.Add(sh.refusals[0].key, &sh.refusals[0].Entry)
+	}
+}
+
+// recordCommitted does that for all shards with events that wait.
+func (n *Node) recordCommitted() {
+	if !n.past.Quorum {
+		return
+	}
+	for marked := n.uncommitted.Swap(0); marked != 0; marked &= marked - 1 {
+		sh := n.shards[bits.TrailingZeros64(marked)]
+		sh.mu.Lock()
+		sh.recordCommitted()
+		sh.mu.Unlock()
+	}
+}
+
+// auditHeld writes a line for each lock of a node that stops, unless another node is active and will write
+// how the lock ends. It waits for the disk until ctx ends.
+func (n *Node) auditHeld(ctx context.Context) {
+	_, active := n.Serving()
+	if n.cfg.Audit == nil || active != "" {
+		return
+	}
+	wall := n.wall()
+	for _, sh := range n.shards {
+		type held struct {
+			key []byte
+			past.Grant
 		}
-		if name := c.name.Load(); name != nil {
-			e.Client = *name
+		var all []held
+		sh.mu.Lock()
+		now, uncommitted := n.now(), n.past.Quorum && sh.pos > n.committed.Load()
+		uncertain := sh.table.Standby() || uncommitted || n.past.Uncertain.Load()
+		sh.table.List().Next(math.MaxInt, func(k *locktable.Holding) {
+			for _, h := range sh.table.Holders(k.Key, k.Holders) {
+				if !h.Record && n.cfg.Audit.Wants(k.Key) { // a record has its line already
+					g := past.Grant{Token: h.Token, Owner: h.Owner, Value: h.Value, Waited: h.Waited, Since: h.Since, Until: now, Uncertain: uncertain}
+					all = append(all, held{bytes.Clone(k.Key), g})
+				}
+			}
+		})
+		sh.mu.Unlock()
+		for i := range all {
+			entry := entryOf(&all[i].Grant, wall)
+			entry.Ended = ""
+			n.cfg.Audit.AddOrWait(ctx, all[i].key, &entry)
 		}
-		log.Add(key, &e)
 	}
 }
 

@@ -127,8 +127,7 @@ func (c *conn) change(now locktable.Time) {
 	buf := c.out.open(sh.answerPos(code))
 	switch {
 	case code != 0:
-		sh.counts.refused[code]++
-		c.audit(r.Op, r.Key, code)
+		sh.refused(c, r.Op, r.Key, code)
 		buf = protocol.AppendError(buf, r.Op, r.Key, code, c.explain(code, changed.Tag))
 	case r.Op == protocol.OpRelease: // the table counts releases
 		buf = protocol.AppendRelease(buf, r.Key, r.Token)

@@ -307,6 +307,7 @@ func (rt *Runtime) pass(f func(time.Duration)) {
 	f(now)
 	rt.node.Passed(rt.member.LastLook())
 	rt.noteVersion()
+	rt.noteSplit()
 	if rt.member.Role() != rt.role {
 		rt.noteRole()
 	}

@@ -37,8 +37,10 @@ type shard struct {
 	timer *time.Timer
 	armed locktable.Time // when the timer fires; Never: it is not set
 
-	counts counts
-	past   past.Table
+	counts   counts
+	past     past.Recorder
+	refusals []uncommittedRefusal
+	bit      uint64 // of this shard in Node.uncommitted
 }
 
 // counts are the answers of a shard. They are guarded by its lock, so counting takes no
@@ -77,10 +79,10 @@ func (t *toFlush) kick() {
 	}
 }
 
-func newShard(n *Node, cfg locktable.Config) *shard {
-	sh := &shard{n: n, table: locktable.New(cfg), armed: locktable.Never}
+func newShard(n *Node, index int) *shard {
+	sh := &shard{n: n, table: locktable.New(n.tableConfig), armed: locktable.Never, bit: 1 << index}
 	sh.admit = n.admit.NewShard(sh.table)
-	sh.table.OnEnd(sh.noteEnd)
+	sh.past.Watch(sh.table, &n.past)
 	sh.timer = time.AfterFunc(time.Hour, sh.advance)
 	sh.timer.Stop()
 	return sh
@@ -109,6 +111,7 @@ func (sh *shard) unlock() {
 	sh.deliver()
 	sh.deliverSightings()
 	sh.admit.Publish()
+	sh.recordCommitted()
 	if next := sh.admit.Next(); next < sh.armed {
 		sh.armed = next
 		sh.timer.Reset(time.Duration(next - sh.n.now()))
@@ -125,6 +128,7 @@ func (sh *shard) deliver() {
 		changes := sh.table.Changes()
 		if len(changes) > 0 && sh.log != nil {
 			sh.pos = sh.log.AppendChanges(changes)
+			sh.past.Logged(changes, sh.pos)
 			sh.toFlush.logGrew = sh.n
 		}
 		effects, at := sh.table.Effects(), sh.table.Now()

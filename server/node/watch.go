@@ -54,8 +54,7 @@ func (o *outbound) tell(sh *shard, v *locktable.Sighting) {
 		o.close(protocol.AppendMoved(o.open(0), protocol.OpWho, key, sh.active), sh.toFlush)
 	default:
 		if v.Code != protocol.CodeNotHeld { // which is an ordinary answer here
-			sh.counts.refused[v.Code]++
-			o.c.audit(protocol.OpWho, key, v.Code)
+			sh.refused(o.c, protocol.OpWho, key, v.Code)
 		}
 		text := o.c.explain(v.Code, v.Tag)
 		o.close(protocol.AppendError(o.open(sh.answerPos(v.Code)), protocol.OpWho, key, v.Code, text), sh.toFlush)

@@ -67,6 +67,11 @@ type table struct {
 	complete bool          // all earlier entries, or a snapshot, are in it
 	clock    time.Duration // in the last committed entry: see clock.go
 
+	// A node that steps down with uncommitted changes reads its log again. The history must get each end
+	// of a grant once, and the audit log those that this node has made.
+	reported    uint64 // the last entry whose changes the table has reported as committed
+	doubtedTerm uint64 // in which this node has made such changes
+
 	// Snapshots within the log.
 	begun  uint64               // the last entryBegin in the table
 	begins *pb.SnapshotMetadata // the position before the last committed entryBegin
@@ -149,6 +154,7 @@ func (t *table) clear() {
 
 // replaced is called when another member's log has replaced that of this one, which lacked too much.
 func (m *Member) replaced(base *pb.SnapshotMetadata) {
+	m.log(slog.LevelDebug, "log replaced by that of the active node", slog.Uint64("index", base.GetIndex()))
 	m.setConf(base.GetConfState())
 	m.table.clear()
 	m.restart()
@@ -206,6 +212,7 @@ func (m *Member) apply(e *pb.Entry) error {
 			return err
 		}
 	}
+	t.reported = max(t.reported, t.at)
 	if kind == entryEnd {
 		t.complete, t.snap = true, nil
 		m.compact()
@@ -234,6 +241,7 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 		case replication.TableChange:
 			c := &rec.Change
 			backdate(c, age)
+			c.Reported, c.Own = e.GetIndex() <= t.reported, e.GetTerm() == t.doubtedTerm
 			hash := uint64(0)
 			if c.Kind != locktable.TokenSeen {
 				hash = c.KeyHash()
@@ -329,6 +337,7 @@ func (m *Member) demote() (lost bool) {
 	t.to.SetLog(nil)
 	lost = !t.settled()
 	if lost {
+		t.doubtedTerm = m.ledTerm
 		t.to.Reset()
 		t.clear()
 		m.restart()
@@ -466,6 +475,7 @@ func (m *Member) release() {
 	}
 	if done > 0 && t.serves() {
 		t.to.Committed(t.sent[done-1].pos)
+		t.reported = max(t.reported, t.sent[done-1].index)
 		t.sent = t.sent[:copy(t.sent, t.sent[done:])]
 	}
 }

@@ -47,7 +47,7 @@ func (m introducing) Introduce(peer uint8, speaks int) {
 	m.p.noted = 0
 }
 
-// noteVersion makes the shards follow the member's cluster version. It is due after each call of the member.
+// noteVersion makes the shards follow the member's cluster version.
 func (p *process) noteVersion() {
 	version := p.member.Version()
 	if version == p.noted {

@@ -9,6 +9,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -28,6 +29,7 @@ type checks struct {
 	ages     ages
 	promises promises
 	values   values
+	history  history
 	agreed   agreed
 	owners   map[string]string // by nonce, as in a digest; "": standbys may not know it
 
@@ -80,6 +82,7 @@ func (s *Sim) initChecks() {
 	s.broken = make(map[uint64]bool)
 	s.holds = make(map[string][]*hold)
 	s.owners = make(map[string]string)
+	s.history = history{audited: make(map[ending]past.Grant), enders: make(map[uint64][]*process)}
 	s.ages.init()
 	s.initPromises()
 	s.values = values{of: make(map[uint64]string), records: make(map[uint64]answer)}
@@ -471,6 +474,7 @@ func (s *Sim) checkChanges(p *process, sh *shard, changes []locktable.Change) {
 		c := &changes[i]
 		if !sh.admit.Table.Standby() {
 			s.checkAdmitted(p, c)
+			s.noteEnder(p, c)
 		}
 		if c.Record && !sh.admit.Table.Standby() {
 			continue // a finish, which makes no grant

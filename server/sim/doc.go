@@ -18,6 +18,7 @@
 //   - check.go, order.go, ages.go: what must hold all the time
 //   - admissioncheck.go: which requests must be refused, which must not, and whose each grant is
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
+//   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - partition.go: what must hold without a quorum where nothing fails but links
 //   - settle.go: what must hold in the end

@@ -100,12 +100,16 @@ const (
 	reloadDuringHandoff mutant = "reload-during-handoff"
 	// A node that does not know the cluster version yet refuses values as unsupported.
 	unknownIsNever mutant = "unknown-is-never"
+	// The history and the audit log get the end of a grant before it is committed.
+	historyBeforeCommit mutant = "history-before-commit"
+	// A node that may have been deposed does not mark what it records.
+	deposedUnmarked mutant = "deposed-unmarked"
 )
 
 var within = []mutant{
 	giverResumes, stoppingSuccessor, wokenPromotes, endedReturns, incompatibleAreGone, droppedForGood, hastyFounding,
 	diskFullIgnored, returningOverQuota, returningAtMaxHeld, ownerLostAtUndo, ownerLostAtStepDown, ownerLostOnHold,
-	reloadDuringHandoff, unknownIsNever,
+	reloadDuringHandoff, unknownIsNever, historyBeforeCommit, deposedUnmarked,
 }
 
 // mutants has all, each with the mode that has its rule.
@@ -115,6 +119,7 @@ var mutants = map[mutant]string{
 	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", valuesLost: "priority",
 	extraPermit: "", recordShortened: "", diskFullIgnored: "", returningOverQuota: "", returningAtMaxHeld: "",
 	ownerLostAtUndo: "", ownerLostAtStepDown: "", ownerLostOnHold: "priority", reloadDuringHandoff: "", unknownIsNever: "",
+	historyBeforeCommit: "quorum", deposedUnmarked: "priority",
 	giverResumes: "priority", stoppingSuccessor: "priority", wokenPromotes: "priority", endedReturns: "priority", incompatibleAreGone: "priority",
 	eagerKeep: "sync", eagerGrant: "sync", droppedForGood: "sync",
 	eagerAnswers: "quorum", staleTimeout: "quorum", nothingSynced: "quorum", voteNotSynced: "quorum", keepsIdentity: "quorum",

@@ -111,7 +111,7 @@ func (n *node) start() {
 		p.priority = cluster.New(cfg, p, p, p.clock())
 		p.member = introducing{p.priority, p}
 	}
-	p.noteVersion()
+	p.passed()
 	p.tick()
 }
 
@@ -144,7 +144,15 @@ func (p *process) deliver(f func()) {
 		p.backlog = append(p.backlog, f)
 	default:
 		f()
-		p.noteVersion()
+		p.passed()
+	}
+}
+
+// passed is due after each call of the member, as in node.Runtime.pass.
+func (p *process) passed() {
+	p.noteVersion()
+	if p.priority != nil {
+		p.past.Uncertain.Store(p.priority.MayBeSplit())
 	}
 }
 
@@ -155,7 +163,7 @@ func (p *process) tick() {
 	p.s.after(heartbeat/4-p.s.between(0, 5*time.Millisecond), p.tick)
 	p.member.Tick(p.clock())
 	p.wantEpoch()
-	p.noteVersion()
+	p.passed()
 }
 
 func (p *process) wantEpoch() {
@@ -344,6 +352,8 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	switch text {
 	case "another node is active too: merging its lock table":
 		p.s.disturbMerge()
+	case "log replaced by that of the active node":
+		p.logReplaced = p.term != nil
 	case "discarded an outdated log":
 		p.s.checkDamaged(p.n, "discards")
 	}

@@ -211,6 +211,7 @@ func (s *Sim) probeAll() {
 
 // finish checks that no locks and waiters are left in the end.
 func (s *Sim) finish() {
+	s.checkHistories()
 	active := s.active()
 	for _, n := range s.alive() {
 		p := n.proc

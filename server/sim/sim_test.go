@@ -53,7 +53,7 @@ func TestSimulation(t *testing.T) {
 		"answers: superseded", "answers: spent", "answers: no-active", "answers: stopping",
 		"stale writes refused", "tables compared", "locks broken",
 		"ages checked", "ages checked that are from an earlier term",
-		"values checked after a promotion or merge", "keeps of a record refused",
+		"values checked after a promotion or merge", "keeps of a record refused", "endings marked as uncertain",
 	)
 }
 
@@ -68,6 +68,7 @@ func TestSimulationOfQuorum(t *testing.T) {
 		"sessions reset for lack of a majority", "grants undone whose answer was held", "tokens run out: next epoch wanted",
 		"shares checked in quorum mode", "acquires cancelled", "turns checked", "locks broken",
 		"values checked after a promotion or merge", "keeps of a record refused", "holders seen by a watcher",
+		"endings audited after a step-down",
 	)
 }
 
@@ -195,6 +196,8 @@ var harm = map[mutant]string{
 	ownerLostAtUndo:    lostOwner, ownerLostAtStepDown: lostOwner, ownerLostOnHold: lostOwner,
 	reloadDuringHandoff: "changes a table that must stand still",
 	unknownIsNever:      "as unsupported",
+	historyBeforeCommit: "two endings",
+	deposedUnmarked:     "as certain",
 }
 
 // TestSimulationNotices breaks one rule after the other. Each must be noticed. It is not

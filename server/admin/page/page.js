@@ -542,7 +542,7 @@ function drawKeys(e) {
 
 const clientText = (c) => c.client || c.addr;
 
-// nameless explains why a holder has no name: names are not replicated.
+// nameless explains why a holder has no name: it said no hello, or the cluster version is below 3.
 function nameless(e) { return e.role === 'active' ? 'unknown until it renews its lease' : 'see the active node’s page'; }
 
 function drawList(e) {
@@ -776,7 +776,7 @@ function makeEnded(g) {
   time.dateTime = g.time;
   const text = (before, nodes) => [before, element('bdi', 'client', ...nodes)];
   return element('li', g.ended, time, element('bdi', 'key', ...keyNodes(g)), ' ', element('b', '', g.ended.replaceAll('-', ' ')),
-    ...(g.by ? text(' by ', shown(g.by)) : []), element('br'),
+    ...(g.by ? text(' by ', shown(g.by)) : []), ...(g.uncertain ? [' (uncertain: two nodes may have been active)'] : []), element('br'),
     `held for ${brief(g.held_s)}`, ...(g.client ? text(' by ', shown(g.client)) : []), ...(g.account ? text(', account ', shown(g.account)) : []),
     `, waited ${brief(g.waited_s)}`, ...text(', token ', [g.token]),
     ...(g.value || g.value_hex ? text(', value ', keyNodes({ key: g.value, key_hex: g.value_hex })) : []));

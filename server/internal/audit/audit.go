@@ -4,6 +4,7 @@ package audit
 
 import (
 	"bytes"
+	"context"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -19,7 +20,8 @@ import (
 	"github.com/stile-lock/stile/server/internal/ratelog"
 )
 
-// Entry is a grant that has ended, or a request that was refused. It has no place for a secret or a nonce.
+// Entry is a grant that has ended or is held while its node stops, or a request that was refused. It has no
+// place for a secret or a nonce.
 type Entry struct {
 	Time            time.Time
 	Account, Client string
@@ -28,7 +30,8 @@ type Entry struct {
 	Token        uint64
 	Value        string
 	Waited, Held time.Duration
-	Ended, By    string
+	Ended, By    string // Ended is "" for a grant that is still held
+	Uncertain    bool
 
 	// Of a refusal.
 	Op     protocol.Op
@@ -40,7 +43,7 @@ type Entry struct {
 // Line is an Entry in JSON, as the admin server has it too.
 type Line struct {
 	Time     time.Time `json:"time"`
-	Event    string    `json:"event"` // grant, refusal, or dropped
+	Event    string    `json:"event"` // grant, held, refusal, or dropped
 	Key      string    `json:"key,omitempty"`
 	KeyHex   string    `json:"key_hex,omitempty"` // instead, if it is not valid UTF-8
 	Account  string    `json:"account,omitempty"`
@@ -57,6 +60,9 @@ type Line struct {
 	Remote   string    `json:"remote,omitempty"`
 	Lines    uint64    `json:"lines,omitempty"` // that were dropped
 
+	// Uncertain: another node may have been active when this one recorded the line, and may tell otherwise.
+	Uncertain bool `json:"uncertain,omitempty"`
+
 	// Approximate is in the history only: the times may be off by an outage of the cluster.
 	Approximate bool `json:"approximate,omitempty"`
 }
@@ -70,7 +76,7 @@ func textOrHex(s string) (text, inHex string) {
 
 // Line returns the entry for a key.
 func (e *Entry) Line(key []byte) Line {
-	l := Line{Time: e.Time.UTC().Truncate(time.Microsecond), Event: "grant", Account: e.Account, Client: e.Client}
+	l := Line{Time: e.Time.UTC().Truncate(time.Microsecond), Event: "grant", Account: e.Account, Client: e.Client, Uncertain: e.Uncertain}
 	l.Key, l.KeyHex = textOrHex(string(key))
 	if e.Code != 0 {
 		if l.Event, l.Op, l.Code = "refusal", e.Op.String(), e.Code.String(); e.Remote != nil {
@@ -84,6 +90,9 @@ func (e *Entry) Line(key []byte) Line {
 	seconds := func(d time.Duration) *float64 { return new(float64(d.Microseconds()) / 1e6) }
 	l.Value, l.ValueHex = textOrHex(e.Value)
 	l.Token, l.Waited, l.Held, l.Ended, l.By = e.Token, seconds(e.Waited), seconds(e.Held), e.Ended, e.By
+	if e.Ended == "" {
+		l.Event = "held"
+	}
 	return l
 }
 
@@ -99,6 +108,12 @@ type queued struct {
 	Entry
 	keyLen uint8
 	key    [protocol.MaxKey]byte
+}
+
+func newQueued(key []byte, e *Entry) queued {
+	q := queued{Entry: *e}
+	q.keyLen = uint8(copy(q.key[:], key))
+	return q
 }
 
 // Log is an open audit log. A nil Log wants no lines.
@@ -140,11 +155,22 @@ func (l *Log) Wants(key []byte) bool {
 
 // Add queues a line, or drops it.
 func (l *Log) Add(key []byte, e *Entry) {
-	q := queued{Entry: *e}
-	q.keyLen = uint8(copy(q.key[:], key))
 	select {
-	case l.queue <- q:
+	case l.queue <- newQueued(key, e):
 	default:
+		l.drop(1)
+	}
+}
+
+// AddOrWait queues a line. While the queue is full it waits for the disk, until ctx ends.
+func (l *Log) AddOrWait(ctx context.Context, key []byte, e *Entry) {
+	if ctx.Err() != nil {
+		l.Add(key, e)
+		return
+	}
+	select {
+	case l.queue <- newQueued(key, e):
+	case <-ctx.Done():
 		l.drop(1)
 	}
 }

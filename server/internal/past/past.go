@@ -1,4 +1,9 @@
-// Package past remembers the latest grants of the latest keys, in a fixed amount of memory.
+// Package past remembers the latest grants of the latest keys, in a fixed amount of memory. Like the
+// lock table it is pure: it does no I/O, reads no clock and starts nothing.
+//
+//   - recorder.go: when the end of a grant counts
+//   - past.go: the memory
+//   - group.go: which key is forgotten for a new one
 package past
 
 import (
@@ -28,11 +33,19 @@ type Grant struct {
 	How          locktable.EndKind
 	Finished     bool
 	Copied       bool
+	Uncertain    bool // see Config.Uncertain
+}
+
+func (g *Grant) account() int {
+	if g.Owner == nil {
+		return 0
+	}
+	return g.Owner.Number
 }
 
 // GrantOf returns a copy of what an Ending tells.
 func GrantOf(e *locktable.Ending) Grant {
-	return Grant{e.Token, e.Owner, e.Value, string(e.By), e.Waited, e.Since, e.Until, e.How, e.Finished, e.Copied}
+	return Grant{e.Token, e.Owner, e.Value, string(e.By), e.Waited, e.Since, e.Until, e.How, e.Finished, e.Copied, false}
 }
 
 // Table is the past of one shard. The zero value is empty. In the steady state it does not allocate.
@@ -44,7 +57,7 @@ type Table struct {
 
 type set struct {
 	hashes [ways]uint32
-	kinds  [ways]kind
+	groups [ways]group
 	usedAt [ways]uint64 // 0: the place is empty
 }
 
@@ -58,99 +71,41 @@ type place struct {
 
 func (p *place) live() []Grant { return p.grants[PerKey-p.count:] }
 
-// kind groups keys by their account, their first word, and whether they have a digit. A new key
-// takes the place of one of the most numerous kind, so that a million orders leave a nightly job alone.
-type kind struct{ account, stem uint16 }
-
-func kindOf(e *locktable.Ending) (k kind) {
-	if e.Owner != nil {
-		k.account = uint16(e.Owner.Number)
-	}
-	letters := 0
-	for letters < len(e.Key) && isLetter(e.Key[letters]) {
-		letters++
-	}
-	// Letters before a digit or the end may be the beginning of an id.
-	if letters < len(e.Key) && !isDigit(e.Key[letters]) {
-		for _, c := range e.Key[:letters] {
-			k.stem = k.stem*31 + uint16(c)
-		}
-	}
-	if k.stem *= 2; slices.ContainsFunc(e.Key[letters:], isDigit) {
-		k.stem++
-	}
-	return k
-}
-
-func isLetter(c byte) bool { return 'a' <= c|0x20 && c|0x20 <= 'z' }
-func isDigit(c byte) bool  { return '0' <= c && c <= '9' }
-
-// Add remembers a grant.
-func (t *Table) Add(e *locktable.Ending) {
-	hash := e.Hash
+// Add remembers a grant of the key with this hash.
+func (t *Table) Add(key []byte, hash uint32, g *Grant) {
 	s, places := &t.sets[hash%sets], t.places[hash%sets]
 	if places == nil {
 		places = new([ways]place)
 		t.places[hash%sets] = places
 	}
 	i := 0
-	for i < ways && (s.hashes[i] != hash || !bytes.Equal(places[i].key[:places[i].keyLen], e.Key)) {
+	for i < ways && (s.hashes[i] != hash || !bytes.Equal(places[i].key[:places[i].keyLen], key)) {
 		i++
 	}
-	if i == ways {
-		k := kindOf(e)
-		i = s.victim(k)
-		s.hashes[i], s.kinds[i] = hash, k
-		places[i].reuse(e.Key)
+	switch {
+	case i == ways:
+		newcomer := groupOf(key, g.account())
+		i = s.victim(newcomer)
+		s.hashes[i], s.groups[i] = hash, newcomer
+		places[i].reuse(key)
+	case g.Copied && places[i].has(g):
+		return // a node that was active beside another one gets its own changes back
+	default:
+		s.groups[i] |= usedAgain
 	}
 	t.adds++
 	s.usedAt[i] = t.adds
 	p := &places[i]
-	// A node in quorum mode may read its log again.
-	if e.Copied && slices.ContainsFunc(p.live(), func(g Grant) bool { return g.Token == e.Token && g.How == e.How }) {
-		return
-	}
-	p.grants[PerKey-1-p.next] = GrantOf(e)
+	p.grants[PerKey-1-p.next] = *g
 	p.count, p.next = min(p.count+1, PerKey), (p.next+1)%PerKey
+}
+
+func (p *place) has(g *Grant) bool {
+	return slices.ContainsFunc(p.live(), func(o Grant) bool { return o.Token == g.Token && o.How == g.How && o.Finished == g.Finished })
 }
 
 func (p *place) reuse(key []byte) {
 	p.keyLen, p.count, p.next = uint8(copy(p.key[:], key)), 0, 0
-}
-
-// victim returns an empty place, or else the least recently used one of the account and then the
-// kind with the most keys. The new key counts too.
-func (s *set) victim(newcomer kind) (best int) {
-	most := 0
-	for i, k := range s.kinds {
-		if s.usedAt[i] == 0 {
-			return i
-		}
-		if i > 0 && k == s.kinds[best] { // as in a flood
-			if s.usedAt[i] < s.usedAt[best] {
-				best = i
-			}
-			continue
-		}
-		crowd := likeness(k, newcomer)
-		for _, other := range s.kinds {
-			crowd += likeness(k, other)
-		}
-		if crowd > most || crowd == most && s.usedAt[i] < s.usedAt[best] {
-			best, most = i, crowd
-		}
-	}
-	return best
-}
-
-func likeness(a, b kind) int {
-	switch {
-	case a == b:
-		return 2*ways + 1
-	case a.account == b.account:
-		return 2 * ways
-	}
-	return 0
 }
 
 // Each calls f for the grants of the keys that match.

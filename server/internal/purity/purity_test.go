@@ -83,7 +83,18 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/replication": nil,
 	},
 	"internal/epochclock": {"time": {"Duration", "Second", "Minute", "Hour"}},
-	"internal/versions":   {"fmt": {"Sprintf"}},
+	"internal/past": {
+		"bytes":       nil,
+		"math/bits":   nil,
+		"slices":      nil,
+		"sync/atomic": nil,
+		"time":        {"Duration"},
+
+		"github.com/stile-lock/stile/protocol":               nil,
+		"github.com/stile-lock/stile/server/internal/broken": {"Rule"},
+		"github.com/stile-lock/stile/server/locktable":       nil,
+	},
+	"internal/versions": {"fmt": {"Sprintf"}},
 	"locktable": {
 		"container/list": nil,
 		"bytes":          nil,

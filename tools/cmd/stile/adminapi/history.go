@@ -28,6 +28,7 @@ type EndedGrant struct {
 	By       string    `json:"by,omitempty"` // who has broken it
 
 	Approximate bool `json:"approximate,omitempty"` // the times may be off by an outage of the cluster
+	Uncertain   bool `json:"uncertain,omitempty"`   // two nodes may have been active, and the other one may tell otherwise
 }
 
 // RawKey returns the bytes of the key.
@@ -94,8 +95,8 @@ func MergeHistories(answers []Answer[History], limit int) History {
 			k := id{g.RawKey(), g.Token, g.Ended == "done"}
 			if i, seen := at[k]; !seen {
 				at[k], all.Grants = len(all.Grants), append(all.Grants, g)
-			} else if g.details() > all.Grants[i].details() {
-				all.Grants[i] = g
+			} else {
+				all.Grants[i] = merged(all.Grants[i], g)
 			}
 		}
 	}
@@ -104,6 +105,16 @@ func MergeHistories(answers []Answer[History], limit int) History {
 		all.Grants, all.More = all.Grants[:limit], true
 	}
 	return all
+}
+
+// merged returns the better of two entries for a grant. It is uncertain if one of them is.
+func merged(a, b EndedGrant) EndedGrant {
+	uncertain := a.Uncertain || b.Uncertain
+	if b.details() > a.details() {
+		a = b
+	}
+	a.Uncertain = uncertain
+	return a
 }
 
 // details counts what a node knows of a grant. Below cluster version 3, a standby knows no holder,

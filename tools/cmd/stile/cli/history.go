@@ -22,7 +22,7 @@ type historyCommand struct {
 func (*historyCommand) Help() string {
 	return `Lists the grants that have ended, the last one first; stile keys lists those that are still held. Each node remembers the last 10 grants of some thousand keys, until it restarts. So give all nodes in --admin: their answers are merged. stiled --audit-log keeps a lasting record.
 
-HOW is released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other one's grant stayed). A time with ~ comes from the log of a node that has restarted, and is late by any time in which no node was active.
+HOW is released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other one's grant stayed). Without a quorum, (uncertain) marks what a node recorded while another one may have been active too. A time with ~ comes from the log of a node that has restarted, and is late by any time in which no node was active.
 
 Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused or are too old.`
 }
@@ -92,6 +92,9 @@ func (a *app) showHistory(h adminapi.History) {
 		how := shown.Text(g.Ended)
 		if g.By != "" {
 			how += " by " + shown.Text(g.By)
+		}
+		if g.Uncertain {
+			how += " (uncertain)"
 		}
 		at := g.Time.Local().Format(time.DateTime)
 		if g.Approximate {

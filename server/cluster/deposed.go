@@ -1,0 +1,22 @@
+package cluster
+
+// MayBeSplit reports whether two nodes may be active at the moment, as far as this node can tell: some
+// peer is silent without having ended, or several nodes say that they are active. What the node records
+// meanwhile may be contradicted by the other side.
+func (m *Member) MayBeSplit() bool {
+	// A peer takes over a failure timeout after the last heartbeat that this node has echoed, which may be
+	// older than the last one that the peer has echoed. Two heartbeats pass between a heartbeat and its echo.
+	recently := max(3*m.cfg.Heartbeat, m.cfg.FailureTimeout/2)
+	mayBeActive := 0
+	if m.role == Active {
+		mayBeActive++
+	}
+	for _, p := range m.peers {
+		heard := p.usable() && m.now-p.echo <= recently
+		ended := p.reached == gone && p.died() && m.now-p.refusedAt <= recently
+		if heard && p.state.Role == Active || !heard && !ended {
+			mayBeActive++
+		}
+	}
+	return mayBeActive > 1
+}

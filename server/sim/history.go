@@ -1,0 +1,101 @@
+package sim
+
+import (
+	"slices"
+
+	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// history is the state of the checks of the history and the audit log.
+type history struct {
+	audited map[ending]past.Grant // the line of each in the audit logs, in quorum mode
+	enders  map[uint64][]*process // by token: those that have ended the grant in their table
+}
+
+// ending names the end of a grant. A record may have a second one, by an operator.
+type ending struct {
+	token    uint64
+	finished bool
+}
+
+// audit takes a line of the audit log.
+func (p *process) audit(key []byte, g *past.Grant) {
+	s := p.s
+	s.logf("n%d: audit: %s as %d is %v, finished %v, uncertain %v", p.n.id, key, g.Token, g.How, g.Finished, g.Uncertain)
+	if !s.plan.quorum {
+		s.checkMarked(p, g)
+		return
+	}
+	s.count("endings audited")
+	if p.log == nil {
+		s.count("endings audited after a step-down")
+	}
+	end := ending{g.Token, g.Finished}
+	if first, again := s.history.audited[end]; again {
+		s.fail("the audit logs have two endings of %d: %v, and %v at n%d", g.Token, first.How, g.How, p.n.id)
+	}
+	s.history.audited[end] = *g
+	if _, known := s.agreed.ended[tokenName(g.Token)]; !known && !g.Finished {
+		s.agreed.ended[tokenName(g.Token)] = s.now // checkAgreed fails if a later answer has the grant
+	}
+}
+
+// checkMarked fails if a node records an ending as certain while a node of a later term serves.
+func (s *Sim) checkMarked(p *process, g *past.Grant) {
+	if g.Uncertain {
+		s.count("endings marked as uncertain")
+		if _, _, calm := s.single(s.now - 2*failureTimeout); calm && s.well() && s.sides() == 1 {
+			s.fail("n%d marks the end of %d as uncertain, and there was no fault", p.n.id, g.Token)
+		}
+		return
+	}
+	for _, n := range s.alive() {
+		q := n.proc
+		deposed := q != p && q.active() && q.term.number > p.term.number
+		// Nobody can tell a process that has ended from one that has started again behind a firewall.
+		hidden := s.now-q.begun < 2*failureTimeout || s.refused[s.way(p.n.id, n.id)] > s.now-2*failureTimeout
+		if deposed && !hidden {
+			s.fail("n%d records the end of %d as certain, and n%d has taken its role", p.n.id, g.Token, n.id)
+		}
+	}
+}
+
+// noteEnder is called with each change of an active node.
+func (s *Sim) noteEnder(p *process, c *locktable.Change) {
+	if c.Kind == locktable.GrantEnded || c.Kind == locktable.GrantUndone || c.Record {
+		s.history.enders[c.Token] = append(s.history.enders[c.Token], p)
+	}
+}
+
+// checkHistories is called in the end. In quorum mode all nodes tell the same of each grant, and the audit logs
+// have each grant that a client knows of, unless the node that ended it could not find out.
+func (s *Sim) checkHistories() {
+	if !s.plan.quorum {
+		return
+	}
+	for _, n := range s.alive() {
+		seen := make(map[ending]bool)
+		for _, sh := range n.proc.shards {
+			sh.past.Each(func([]byte) bool { return true }, func(_ []byte, g *past.Grant) {
+				end := ending{g.Token, g.Finished}
+				line, audited := s.history.audited[end]
+				// Below cluster version 3, a standby sees every end as a release or an expiry.
+				if seen[end] || audited && (line.How == locktable.Expired) != (g.How == locktable.Expired) {
+					s.fail("the history of n%d has two endings of %d: %v, and %v", n.id, g.Token, g.How, line.How)
+				}
+				seen[end] = true
+			})
+		}
+	}
+	for i := range s.plan.keys {
+		for _, h := range s.holds["k"+tokenName(uint64(i))] {
+			_, ended := s.history.audited[ending{h.token, false}]
+			_, finished := s.history.audited[ending{h.token, true}]
+			excused := slices.ContainsFunc(s.history.enders[h.token], func(p *process) bool { return p.dead || p.logReplaced })
+			if !ended && !finished && !excused {
+				s.fail("no audit log has the end of %s as %d", h.key, h.token)
+			}
+		}
+	}
+}
