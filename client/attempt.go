@@ -226,7 +226,7 @@ func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 		return
 	}
 	if a.needsValue() && (ans.Code == protocol.CodeUnknownOp || ans.Code == protocol.CodeBadRequest) {
-		a.finish(nil, errNoValues, a.outcome()) // a node that has just started may list too much
+		a.valueRefused(n, now)
 		return
 	}
 	if a.question != nil && ans.Code == protocol.CodeNotHeld {
@@ -237,7 +237,11 @@ func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 	case protocol.CodeNoActive, protocol.CodeStopping:
 		a.unanswered(r, now)
 		a.refused = true
-		a.note(n.endpoint, "answered "+ans.Code.String())
+		reason := "answered " + ans.Code.String()
+		if len(ans.Text) > 0 {
+			reason += ": " + shown(string(ans.Text)) // it may name a node that the cluster waits for
+		}
+		a.note(n.endpoint, reason)
 		a.c.route(a, now)
 	case protocol.CodeLimit:
 		a.note(n.endpoint, "answered "+ans.Code.String())
@@ -253,6 +257,18 @@ func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 		}
 		a.finish(nil, serverError(ans), outcome)
 	}
+}
+
+// valueRefused moves on from a node that has listed too much, as one that has just started
+// may. The active node may have values all the same (SPEC.md 13.20).
+func (a *acquire) valueRefused(n *conn, now time.Time) {
+	if !n.cluster {
+		a.finish(nil, errNoValues, a.outcome())
+		return
+	}
+	n.value, n.welcomed = false, now
+	a.note(n.endpoint, "has no values")
+	a.c.route(a, now)
 }
 
 // startAnew asks again with a fresh nonce, on the same connection if it

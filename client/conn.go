@@ -28,9 +28,11 @@ type conn struct {
 	dead                       bool // given up
 	closing                    bool // the client is closing: half-close once all is written
 	keep, resume, share, value bool // profiles of the peer
+	cluster                    bool
 
 	secret   string    // for a later hello
-	welcomed time.Time // when the last hello was answered; zero while one is pending
+	welcomed time.Time // when the profiles were last learnt
+	greeting bool      // a hello is unanswered
 
 	pend pending
 	output
@@ -69,7 +71,7 @@ func (s *endpoint) start(nc net.Conn, secret string, now time.Time) *conn {
 }
 
 func (n *conn) sayHello(now time.Time) {
-	n.welcomed = time.Time{}
+	n.greeting = true
 	n.out = protocol.AppendHello(n.out, []byte(n.c.cfg.name), []byte(n.secret))
 	r := n.c.free.request()
 	r.op, r.key, r.owner = opH, protocol.Version, (*hello)(n)
@@ -77,12 +79,17 @@ func (n *conn) sayHello(now time.Time) {
 }
 
 // mayLearnValue asks a peer again that did not list the profile value, which a cluster gains
-// during an upgrade (SPEC.md 13.20). It reports whether the answer is pending.
-func (n *conn) mayLearnValue(now time.Time) bool {
-	if !n.value && !n.welcomed.IsZero() && now.Sub(n.welcomed) > helloFresh {
+// when its version rises (SPEC.md 13.20). It does so if the list is old, or is a cluster's from
+// before since. It reports whether the answer is pending.
+func (n *conn) mayLearnValue(now, since time.Time) bool {
+	stale := now.Sub(n.welcomed) > helloFresh || n.cluster && n.welcomed.Before(since)
+	if n.value || !stale {
+		return false
+	}
+	if !n.greeting {
 		n.sayHello(now)
 	}
-	return n.welcomed.IsZero()
+	return true
 }
 
 // usable reports whether new requests may go to the connection.
@@ -303,7 +310,7 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 	switch {
 	case a.Op == opH:
 		n.keep, n.resume, n.share = a.HasProfile("keep"), a.HasProfile("resume"), a.HasProfile("share")
-		n.value = a.HasProfile("value")
+		n.value, n.cluster = a.HasProfile("value"), a.HasProfile("cluster")
 	case a.Op == protocol.OpError && a.Code == protocol.CodeUnknownOp:
 		// a peer that speaks core only
 	case a.Op == protocol.OpError:
@@ -315,7 +322,8 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 		n.violation("a redirect in answer to a hello")
 		return
 	}
-	if n.welcomed = now; n.live {
+	n.welcomed, n.greeting = now, false
+	if n.live {
 		n.c.wake(now)
 		return
 	}

@@ -253,7 +253,20 @@ func outcomeOfCode(c protocol.Code) Outcome {
 // lasting reports whether no later try can mend err.
 func lasting(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) ||
-		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported)
+		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, errNoValuesYet)
+}
+
+// valuesWarning lets a call that lasts warn only once of a cluster that has no values yet.
+type valuesWarning struct{ given bool }
+
+// repeats reports whether err needs no warning, because it had one.
+func (w *valuesWarning) repeats(err error) bool {
+	if !errors.Is(err, errNoValuesYet) {
+		return false
+	}
+	given := w.given
+	w.given = true
+	return given
 }
 
 // joined leaves an error as it is if the other is nil.

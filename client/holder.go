@@ -41,13 +41,15 @@ func (c *Client) Holder(ctx context.Context, key string) (*Holder, error) {
 //		...
 //	}
 //
-// It goes on through outages of any length, which it reports to the [Logger]. An
-// error is the last thing that it yields: that of the context, [ErrClosed],
-// [ErrBadKey], [ErrForbidden], [errors.ErrUnsupported], or one that a refused
-// secret caused.
+// It goes on through outages of any length, and waits for a cluster that has no
+// values yet. It reports both to the [Logger]. An error is the last thing that it
+// yields: that of the context, [ErrClosed], [ErrBadKey], [ErrForbidden],
+// [errors.ErrUnsupported] from a single server without values, or one that a
+// refused secret caused.
 func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error] {
 	return func(yield func(*Holder, error) bool) {
 		q := question{wait: protocol.NoQueue}
+		var warning valuesWarning
 		for failures := 0; ; {
 			h, err := c.who(ctx, key, &q)
 			if err != nil && (ctx.Err() != nil || lasting(err) || refusesSecret(err)) {
@@ -55,7 +57,9 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 				return
 			}
 			if err != nil {
-				c.cfg.log.Warn("stile: cannot watch, will try again", "key", key, "reason", err)
+				if !warning.repeats(err) {
+					c.cfg.log.Warn("stile: cannot watch, will try again", "key", key, "reason", err)
+				}
 				c.pause(ctx, min(leadPauseMin<<min(failures, 5), beatEvery))
 				failures++
 				continue

@@ -197,7 +197,7 @@ func (k *keep) choose(now time.Time) *conn {
 		can = valuePeer
 		for _, s := range c.endpoints {
 			if s.conn.usable() {
-				s.conn.mayLearnValue(now)
+				s.conn.mayLearnValue(now, time.Time{})
 			}
 		}
 	}

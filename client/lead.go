@@ -34,10 +34,11 @@ const (
 // options, [Wait] has no effect.
 //
 // A leader that others have to find gives its address as [Value]; they follow it
-// with [Client.Watch].
+// with [Client.Watch]. If a cluster has no values yet, Lead waits until it has them.
 func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Context, term *Lock) error, opts ...AcquireOption) error {
 	p := newParams(opts)
 	p.wait = 0
+	var warning valuesWarning
 	for pause := leadPauseMin; ; pause *= 2 {
 		var began time.Time
 		err := c.do(ctx, key, func(ctx context.Context, term *Lock) error {
@@ -62,7 +63,9 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 			pause = leadPauseMin
 		}
 		pause = min(pause, longest)
-		c.cfg.log.Warn("stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
+		if !began.IsZero() || !warning.repeats(err) {
+			c.cfg.log.Warn("stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
+		}
 		c.pause(ctx, pause)
 	}
 }

@@ -86,14 +86,19 @@ func (a *acquire) canUse(n *conn) bool {
 func (a *acquire) needsValue() bool { return a.value != "" || a.question != nil }
 
 func (a *acquire) mayUseSoon(n *conn, now time.Time) bool {
-	return a.needsValue() && n.mayLearnValue(now)
+	return a.needsValue() && n.mayLearnValue(now, a.unserved)
 }
 
 func (a *acquire) unsupported() error {
-	if a.needsValue() {
-		return errNoValues
+	if !a.needsValue() {
+		return errNoShares
 	}
-	return errNoShares
+	for _, s := range a.c.endpoints {
+		if n := s.conn; n != nil && n.cluster && !n.value {
+			return errNoValuesYet
+		}
+	}
+	return errNoValues
 }
 
 // unserved is for an acquire that every live connection was asked for in vain.
@@ -146,6 +151,10 @@ func (c *Client) unserved(a *acquire, now time.Time) {
 var errNoShares = fmt.Errorf("%w: the servers know only locks, not shares: upgrade them", errors.ErrUnsupported)
 
 var errNoValues = fmt.Errorf("%w: the servers keep no values, and don't tell who holds a key: upgrade all of them", errors.ErrUnsupported)
+
+// errNoValuesYet is the refusal that may pass (SPEC.md 13.20).
+var errNoValuesYet = fmt.Errorf("%w: the cluster does not support values yet: "+
+	"a node is down, is starting, runs an older release or has max-cluster-version; see stile status", errors.ErrUnsupported)
 
 // retryPause is the pause after the nth failure in a row, from 0.
 func retryPause(n int) time.Duration { return min(retryMin<<min(n, 10), retryMax) }

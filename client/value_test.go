@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -39,6 +40,7 @@ func TestValueDuringAnUpgrade(t *testing.T) {
 	virtual(t, func(w *world) {
 		var upgraded atomic.Bool
 		s := w.nodeServer("n0:5625", newNode(), func(s *server) {
+			s.profiles = strings.Replace(allProfiles, "cluster,", "", 1) // so the refusal is final
 			s.hello = func(c *sconn, _ string) bool {
 				if upgraded.Load() {
 					c.send("H 1 n0:5625 %s,value", allProfiles)
@@ -61,6 +63,101 @@ func TestValueDuringAnUpgrade(t *testing.T) {
 		w.must(c, "k", Value("v"))
 		w.wantMs("granted", 8000)
 	})
+}
+
+// lateCluster is a node whose cluster gains values when ready is set. Until then its hello lists the
+// further profiles, and it refuses each request with the code.
+func lateCluster(w *world, addr, profiles, code string) (s *server, ready *atomic.Bool) {
+	ready, d := new(atomic.Bool), newNode()
+	s = w.nodeServer(addr, d, func(s *server) {
+		s.hello = func(c *sconn, _ string) bool {
+			if ready.Load() {
+				c.send("H 1 %s %s,value", addr, allProfiles)
+			} else {
+				c.send("H 1 %s %s%s", addr, allProfiles, profiles)
+			}
+			return true
+		}
+	})
+	s.script(func(c *sconn, r request4) {
+		if ready.Load() {
+			d.handle(c, r)
+		} else {
+			c.send("E %s %s %s node 2 is missing", r.op, r.key, code)
+		}
+	})
+	return s, ready
+}
+
+func TestLeadAndWatchWaitForValues(t *testing.T) {
+	for _, try := range []struct{ profiles, code string }{{"", "unknown-op"}, {",value", "unknown-op"}, {",value", "no-active"}} {
+		virtual(t, func(w *world) {
+			s, ready := lateCluster(w, "n0:5625", try.profiles, try.code)
+			var log strings.Builder
+			c := w.client("n0:5625", Logger(slog.New(slog.NewTextHandler(&log, nil))))
+			ctx, cancel := context.WithTimeout(bg, 605*time.Second)
+			defer cancel()
+			var calls sync.WaitGroup
+			calls.Go(func() {
+				_ = c.Lead(ctx, "k", func(ctx context.Context, _ *Lock) error { <-ctx.Done(); return nil }, Value("here"))
+			})
+			var leader string
+			calls.Go(func() {
+				for h := range c.Watch(ctx, "k") {
+					if h != nil {
+						leader = h.Value
+					}
+				}
+			})
+			time.Sleep(10 * time.Minute)
+			lines := len(s.seen("HAW"))
+			ready.Store(true)
+			calls.Wait()
+			check(t, c.Close())
+			if leader != "here" {
+				t.Errorf("%v: the watch has seen the leader %q", try, leader)
+			}
+			if try.code == "no-active" {
+				if !strings.Contains(log.String(), "node 2 is missing") {
+					t.Errorf("the server's reason is not in the log:\n%s", &log)
+				}
+			} else if warnings := strings.Count(log.String(), "values yet"); warnings != 2 || lines > 3*600 {
+				t.Errorf("%v: %d warnings, and %d requests in 10 minutes", try, warnings, lines)
+			}
+		})
+	}
+}
+
+func TestCallSucceedsAsSoonAsTheClusterHasValues(t *testing.T) {
+	for _, profiles := range []string{"", ",value"} {
+		virtual(t, func(w *world) {
+			_, ready := lateCluster(w, "n0:5625", profiles, "bad-request")
+			c := w.client("n0:5625")
+			_, err := c.Acquire(bg, "k", Value("v"))
+			wantErr(t, err, errors.ErrUnsupported, DidNotHappen)
+			if !strings.Contains(err.Error(), "a node is down") {
+				t.Error(err)
+			}
+			ready.Store(true)
+			time.Sleep(time.Millisecond)
+			w.must(c, "k", Value("v"))
+			w.wantMs("granted", 1)
+		})
+	}
+}
+
+func TestNodeThatLagsDoesNotHideValues(t *testing.T) {
+	for _, profiles := range []string{"", ",value"} {
+		virtual(t, func(w *world) {
+			lateCluster(w, "n0:5625", profiles, "bad-request")
+			_, ready := lateCluster(w, "n1:5625", "", "bad-request")
+			c := w.client("n0:5625,n1:5625")
+			time.Sleep(time.Second)
+			ready.Store(true)
+			w.must(c, "k", Value("v"))
+			w.wantMs("granted", 1000)
+		})
+	}
 }
 
 func TestWatch(t *testing.T) {

@@ -1,7 +1,9 @@
 package cluster
 
 import (
+	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"maps"
@@ -11,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -270,5 +273,53 @@ func TestUpgradeBesideFirstRelease(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+// A new cluster of the last release refuses values while one node has not started. A candidate and a
+// watch go on, and work on their old connections when that node is up (SPEC.md 13.20).
+func TestLeadAndWatchWaitForALateNodeOfTheLastRelease(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3, false, "--failure-timeout=3s")
+	for _, n := range c.Nodes() {
+		n.Binary = released(t, lastRelease, "stiled")
+	}
+	c.start(1)
+	c.start(2)
+	c.active(1)
+	locks := c.client()
+	var calls sync.WaitGroup
+	defer calls.Wait()
+	ctx, cancel := context.WithTimeout(t.Context(), 3*rig.Patience)
+	defer cancel()
+	term := func(ctx context.Context, _ *client.Lock) error {
+		<-ctx.Done()
+		return nil
+	}
+	calls.Go(func() {
+		err := locks.Lead(ctx, "scheduler", term, client.Value("here"))
+		if ctx.Err() == nil {
+			t.Errorf("the candidate has ended: %v", err)
+		}
+	})
+	leader := make(chan string, 1)
+	calls.Go(func() {
+		defer close(leader)
+		for h := range locks.Watch(ctx, "scheduler") {
+			if h != nil {
+				leader <- h.Value
+				return
+			}
+		}
+	})
+	until(t, "the cluster refuses values", func() bool {
+		_, err := locks.Holder(ctx, "scheduler")
+		return errors.Is(err, errors.ErrUnsupported)
+	})
+	time.Sleep(time.Second) // so that the two calls are refused too
+	c.start(3)
+	got := <-leader
+	if got != "here" {
+		t.Errorf("the watch has ended with the leader %q", got)
 	}
 }

@@ -25,7 +25,7 @@ func (*holderCommand) Help() string {
     stile lead scheduler --value 10.0.0.7:8080 -- ./scheduler
     stile holder scheduler --watch | while read -r token address; do …; done
 
-The answer was true a moment ago, and is no substitute for holding the lock. --watch waits for the servers however long they are away, and may miss a holder that came and went.
+The answer was true a moment ago, and is no substitute for holding the lock. --watch waits for the servers however long they are away, also for a cluster that has no values yet, and may miss a holder that came and went.
 
 Exit status: 0 if KEY is held, 123 if it is free, 122 no server.`
 }

@@ -22,7 +22,7 @@ func (*leadCommand) Help() string {
 
     stile lead scheduler --lease 10s -- /usr/local/bin/scheduler
 
-A machine whose command has ended joins the queue again, after a pause that grows from 100ms to 30s while its terms are short. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command.
+A machine whose command has ended joins the queue again, after a pause that grows from 100ms to 30s while its terms are short. SIGTERM, SIGINT and SIGQUIT end the command and then stile. Other signals are passed to the command, and end stile only if they end the command. With --value, stile waits for a cluster that has no values yet.
 
 When a leader dies, the next one takes over when the --lease expires. A leader that is cut off from the servers ends its command before that. STILE_TOKEN is greater in each term. The protected resource should refuse a token lower than the highest it has seen, because a paused leader doesn't know that it was replaced. Unless the servers run with --replication quorum, each side of a network partition can have a leader, too.
 
