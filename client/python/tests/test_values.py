@@ -67,6 +67,35 @@ def test_a_call_says_hello_again_before_it_fails_for_lack_of_values(upgraded: bo
     assert server.received == ["W door"] * upgraded
 
 
+@pytest.mark.parametrize("listed", ["", ",value"])
+def test_a_watch_waits_for_a_cluster_without_values_and_warns_once(listed: str) -> None:
+    world = World("s1:1")
+    server = world.servers["s1:1"]
+    server.profiles = "core,cluster,keep,resume" + listed
+    server.on["W"] = "E W KEY unknown-op"
+    change = begin(world, Change(world.machine, b"door", None))
+    world.run(600)
+    assert not change.done
+    assert len([line for line in world.logs if "a node is down" in line]) == 1
+    server.profiles = "core,cluster,keep,resume,value"
+    Table(world)
+    world.ends(change, 1.1)
+    assert (change.error, change.token) == (None, 0)
+
+
+def test_a_call_succeeds_as_soon_as_the_cluster_has_values() -> None:
+    world = World("s1:1")
+    Table(world)
+    server = world.servers["s1:1"]
+    server.profiles = "core,cluster,keep,resume"
+    for lacks in (True, False):
+        world.run(0.1)
+        look = begin(world, Look(world.machine, b"door"))
+        world.ends(look, 0.1)
+        assert isinstance(look.error, stile.Unsupported) if lacks else look.error is None
+        server.profiles += ",value"
+
+
 def all_of(world: World, keys: str, wait_ms: int = 0) -> AcquireAll:
     return begin(world, AcquireAll(world.machine, keys.encode().split(), wait_ms, 3000, 1, b"", lambda: None))
 

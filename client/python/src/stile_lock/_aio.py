@@ -22,11 +22,11 @@ from ._base import (
     BaseHold,
     BaseLock,
     BaseLockSet,
+    LeadLog,
     LeadPauses,
     Seconds,
     check_arguments,
     lease_to_ms,
-    log_term,
     stalled,
     to_key,
     to_keys,
@@ -468,7 +468,7 @@ class AsyncClient(BaseClient):
 
         See Client.lead. Where that sets lock.lost, this also cancels work.
         """
-        permits, pauses = to_share(share, False), LeadPauses()
+        permits, pauses, report = to_share(share, False), LeadPauses(), LeadLog(key)
         while not self._closed:
             began = None
             try:
@@ -478,7 +478,7 @@ class AsyncClient(BaseClient):
                         await run(work, lock)
             except Exception as error:
                 if not (self._closed and isinstance(error, StileError)):
-                    log_term(key, began, error)
+                    report.failed(began, error)
             if self._closed:
                 return
             await self._pause(pauses.after(began))

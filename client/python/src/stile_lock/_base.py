@@ -170,6 +170,22 @@ class LeadPauses:
         return pause
 
 
+class LeadLog:
+    """Tells why a candidate does not lead. A cluster that lacks values is reported once (SPEC.md 13.20)."""
+
+    def __init__(self, key: str | bytes) -> None:
+        self._key, self._awaits_values = key, False
+
+    def failed(self, began: float | None, error: Exception) -> None:
+        """Logs the error. Raises it if no later attempt can avoid it."""
+        awaits_values = began is None and isinstance(error, Unsupported) and error._may_pass
+        if not awaits_values:
+            log_term(self._key, began, error)
+        elif not self._awaits_values:
+            log.warning("lead %r: cannot lead, and keeps trying: %s", self._key, error)
+            self._awaits_values = True
+
+
 def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
     """Logs why a term ended or could not begin. Raises an error that no later attempt can avoid."""
     if began is None and isinstance(error, (TypeError, ValueError, Unsupported, Forbidden)):

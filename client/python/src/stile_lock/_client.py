@@ -21,11 +21,11 @@ from ._base import (
     BaseHold,
     BaseLock,
     BaseLockSet,
+    LeadLog,
     LeadPauses,
     Seconds,
     check_arguments,
     lease_to_ms,
-    log_term,
     stalled,
     to_key,
     to_keys,
@@ -452,8 +452,8 @@ class Client(BaseClient):
     def watch(self, key: str | bytes) -> Generator[Holder | None, None, None]:
         """Yields the holder of the key, or None, and then each change. It may miss holders that came and went.
 
-        It goes on through outages, and ends when the client is closed. Raises Unsupported if the servers have no
-        values, NoConnection if they refuse the secret, and Forbidden.
+        It goes on through outages, waits for a cluster that has no values yet, and ends when the client is closed.
+        Raises Unsupported if a single server has no values, NoConnection if the secret is refused, and Forbidden.
         """
         return self._watch(to_key(key))
 
@@ -484,8 +484,8 @@ class Client(BaseClient):
         When work returns or raises, the client releases the lock, logs any error, and queues again after a pause.
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 
-        Raises ValueError or TypeError for invalid arguments, Unsupported if the servers lack shares or values, and
-        Forbidden.
+        With a value, it waits for a cluster that has no values yet. Raises ValueError or TypeError for invalid
+        arguments, Unsupported if the servers lack shares or a single server lacks values, and Forbidden.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())
@@ -497,7 +497,7 @@ class Client(BaseClient):
     def _lead(
         self, key: str | bytes, work: Callable[[Lock], object], lease: Seconds | None, permits: int, value: str | bytes
     ) -> None:
-        pauses = LeadPauses()
+        pauses, report = LeadPauses(), LeadLog(key)
         while not self._closed:
             began = None
             try:
@@ -507,7 +507,7 @@ class Client(BaseClient):
                         run(work, lock)
             except Exception as error:
                 if not (self._closed and isinstance(error, StileError)):
-                    log_term(key, began, error)
+                    report.failed(began, error)
             if self._closed:
                 return
             self._pause(pauses.after(began))

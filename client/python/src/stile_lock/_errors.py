@@ -65,6 +65,8 @@ class OverQuota(Refused):
 class Unsupported(StileError):
     """The server does not support this feature."""
 
+    _may_pass = False  # a cluster lacks values, and may gain them (SPEC.md 13.20)
+
 
 class Closed(StileError):
     """The client was closed."""

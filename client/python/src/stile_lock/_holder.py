@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from . import _wire as wire
 from ._call import Pause, refused
 from ._conn import Conn, Request
-from ._errors import NoActive, NoConnection, NotHeld, Refused, StileError
+from ._errors import NoActive, NoConnection, NotHeld, Refused, StileError, Unsupported
 from ._held import Grant
 from ._route import NOT_SERVING, Routed
 from ._script import Script, ScriptHost, Steps
@@ -59,6 +59,8 @@ class Ask(Routed):
             self._finish(self._served(request, answer, now), now)
         elif answer.op == b"M" or answer.code in NOT_SERVING:
             self._not_served(request, answer, now)
+        elif answer.code == "unknown-op" and b"value" in self._needs:
+            self._value_refused(request, answer, now)
         elif answer.code == "unknown-op":
             self._lacks(self._needs, now)
         else:
@@ -98,22 +100,27 @@ class Change(Script):
 
     def _run(self) -> Steps:
         known, pause = self.token, WATCH_PAUSE_MIN
+        warned: set[bool] = set()  # of an outage, and of missing values
         while self.token == known:
             look = Look(self.machine, self._key, known)
             try:
                 yield look
-            except (NoConnection, NoActive, Refused) as error:
+            except (NoConnection, NoActive, Refused, Unsupported) as error:
                 if not self._may_pass(error):
                     raise
-                if pause == WATCH_PAUSE_MIN:
+                if isinstance(error, Unsupported) not in warned:
+                    warned.add(isinstance(error, Unsupported))
                     self.machine.log(logging.WARNING, "a watch is interrupted, and goes on: %s", error)
                 yield Pause(self.machine, pause, None)
                 pause = min(2 * pause, WATCH_PAUSE_MAX)
             else:
                 self.holder, self.token = look.holder, look.holder.token if look.holder else 0
                 pause = WATCH_PAUSE_MIN
+                warned.clear()
 
     def _may_pass(self, error: StileError) -> bool:
+        if isinstance(error, Unsupported):
+            return error._may_pass
         if isinstance(error, Refused):
             return error.code in ("queue-full", "limit", "over-quota")
         return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()
