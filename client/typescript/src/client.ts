@@ -46,7 +46,7 @@ import {
 } from "./options.js";
 import type { CalendarPeriod } from "./period.js";
 import { Query } from "./query.js";
-import { RETRY_FOR, type Search } from "./search.js";
+import { awaitsValues, RETRY_FOR, type Search } from "./search.js";
 import { checkSecret, isFileUrl } from "./secret.js";
 import { Tries } from "./tries.js";
 import * as wire from "./wire.js";
@@ -426,7 +426,7 @@ export class Client implements AsyncDisposable {
 
 	/**
 	 * Yields the present holder of the key, or null, and then each change. It may miss holders that came and went. It outlasts
-	 * any outage, and ends when the client is closed (SPEC.md 13.20).
+	 * any outage, waits for a cluster that has no values yet, and ends when the client is closed (SPEC.md 13.20).
 	 *
 	 * @throws the reason of `options.signal`; UnsupportedError; ForbiddenError; NoConnectionError if the secret is refused
 	 */
@@ -436,6 +436,7 @@ export class Client implements AsyncDisposable {
 		const bytes = toKey(key);
 		const stop = this.#orClosing(signal);
 		let pauses = new LeadPauses();
+		let hasWarnedOfValues = false;
 		for (let told = ""; !stop.aborted; ) {
 			let holder: Holder | null;
 			try {
@@ -448,13 +449,16 @@ export class Client implements AsyncDisposable {
 				}
 				if (
 					!(error instanceof StileError) ||
-					error instanceof UnsupportedError ||
+					(error instanceof UnsupportedError && !awaitsValues(error)) ||
 					isRefused ||
 					this.#driver.machine.pool.isUnauthorized
 				) {
 					throw error;
 				}
-				this.#driver.log("warn", `watch "${key}": ${error.message}`);
+				if (!(hasWarnedOfValues && awaitsValues(error))) {
+					this.#driver.log("warn", `watch "${key}": ${error.message}`);
+				}
+				hasWarnedOfValues ||= awaitsValues(error);
 				await sleep(pauses.after(undefined), stop);
 				continue;
 			}
@@ -476,13 +480,16 @@ export class Client implements AsyncDisposable {
 	 * When `work` ends, the client releases the lock, logs any error, and queues again after a pause. The pause doubles from 0.1
 	 * to 30 seconds while terms are shorter than 30 seconds.
 	 *
-	 * @throws the reason of `options.signal`; UnsupportedError if the servers don't support shares or values;
+	 * With a value, it waits for a cluster that has no values yet.
+	 *
+	 * @throws the reason of `options.signal`; UnsupportedError if the servers lack shares, or a single server lacks values;
 	 * ForbiddenError; TypeError or RangeError
 	 */
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
 		const { signal } = options;
 		const pauses = new LeadPauses();
 		const stop = this.#orClosing(signal);
+		let hasWarnedOfValues = false;
 		while (!stop.aborted) {
 			let began: number | undefined;
 			try {
@@ -494,10 +501,13 @@ export class Client implements AsyncDisposable {
 				await term.finally(() => this.#terms.delete(term));
 			} catch (error) {
 				const isFinal = [UnsupportedError, ForbiddenError, TypeError, RangeError].some((kind) => error instanceof kind);
-				if (began === undefined && isFinal) {
+				const mayPass = began === undefined && awaitsValues(error);
+				if (began === undefined && isFinal && !mayPass) {
 					throw error;
 				}
-				if (!stop.aborted) {
+				const isRepeated = mayPass && hasWarnedOfValues;
+				hasWarnedOfValues ||= mayPass;
+				if (!stop.aborted && !isRepeated) {
 					const what = began === undefined ? "cannot lead" : "the term has ended";
 					this.#driver.log("warn", `lead "${key}": ${what}: ${messageOf(error)}`);
 				}

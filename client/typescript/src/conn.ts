@@ -91,6 +91,7 @@ export class Conn {
 	dead = false;
 	silent = false;
 	keeps = false; // the profiles of the server
+	isCluster = false;
 	resumes = false;
 	shares = false;
 	values = false;
@@ -111,7 +112,8 @@ export class Conn {
 	private readonly unsentReleases: string[] = []; // and cancels
 	private usedAt: number;
 	private hello = "";
-	private greetedAt: number | undefined; // when the last hello was answered
+	private greetedAt = Infinity; // when the profiles were last learnt
+	private isGreeting = false; // a hello is unanswered
 	private orders = 0;
 	private readAt: number;
 	private busySince: number;
@@ -170,21 +172,33 @@ export class Conn {
 
 	greet(hello: string, now: number): void {
 		this.hello = hello;
-		this.greetedAt = undefined;
+		this.isGreeting = true;
 		this.send("H", "1", hello, { answered: (_, answer, now) => this.greeted(answer, now), dropped() {} }, now);
 	}
 
-	/** Asks for the profiles again, unless they are recent (SPEC.md 13.20). Returns whether the answer is awaited. */
-	greetAgain(now: number): boolean {
-		if (this.greetedAt !== undefined && now > this.greetedAt + HELLO_AGAIN_AFTER) {
+	/**
+	 * Asks for the profiles again if they are old, or are a cluster's from before `since` (SPEC.md 13.20). Returns whether the
+	 * answer is awaited.
+	 */
+	greetAgain(now: number, since: number): boolean {
+		const isStale = now > this.greetedAt + HELLO_AGAIN_AFTER || (this.isCluster && this.greetedAt < since);
+		if (isStale && !this.isGreeting) {
 			this.greet(this.hello, now);
 		}
-		return this.greetedAt === undefined;
+		return isStale;
+	}
+
+	/** Notes that the server lacks the profile value, although its hello has listed it. */
+	refusedValue(now: number): void {
+		this.values = false;
+		this.greetedAt = now;
 	}
 
 	private greeted(answer: wire.Answer, now: number): void {
 		this.greetedAt = now;
+		this.isGreeting = false;
 		if (answer.op === "H") {
+			this.isCluster = answer.profiles.includes("cluster");
 			this.keeps = answer.profiles.includes("keep");
 			this.resumes = answer.profiles.includes("resume");
 			this.shares = answer.profiles.includes("share");

@@ -11,6 +11,16 @@ export const ANSWER_GRACE = 200; // time for an answer to arrive after the wait 
 export const RETRY_FOR = 10_000; // how long to retry while servers answer but none is active
 export const HELD_BY_SERVER = 3000; // a node that is not active holds a request for less than this
 
+const NO_VALUES_YET =
+	"the cluster doesn't support values yet: " +
+	"a node is down, is starting, runs an older release or has max-cluster-version; see stile status";
+const passing = new WeakSet<UnsupportedError>();
+
+/** Whether the error says that a cluster lacks values, which it may gain (SPEC.md 13.20). */
+export function awaitsValues(error: unknown): boolean {
+	return error instanceof UnsupportedError && passing.has(error);
+}
+
 /** What a search needs of the machine. */
 export interface SearchHost extends HeldHost {
 	readonly searches: Set<Search>;
@@ -70,17 +80,33 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		if (!target?.isUsable || !this.lacks(target)) {
 			return false;
 		}
-		if (this.lacks(target) === "value" && target.greetAgain(now)) {
+		if (this.lacks(target) === "value" && target.greetAgain(now, this.unservedSince)) {
 			this.machine.waitingForConnection.add(this);
 		} else {
-			this.unsupported(this.lacks(target), now);
+			this.unsupported(this.lacks(target), now, target.isCluster);
 		}
 		return true;
 	}
 
-	protected unsupported(profile: string, now: number): void {
-		const text = `the servers don't support ${profile}s: upgrade them`;
-		this.fail(new UnsupportedError(`${this.name}: ${text}`, this.mayHaveHappened), now);
+	protected unsupported(profile: string, now: number, isCluster = false): void {
+		const mayPass = isCluster && profile === "value";
+		const text = mayPass ? NO_VALUES_YET : `the servers don't support ${profile}s: upgrade them`;
+		const error = new UnsupportedError(`${this.name}: ${text}`, this.mayHaveHappened);
+		if (mayPass) {
+			passing.add(error);
+		}
+		this.fail(error, now);
+	}
+
+	/** Moves on from a node that has listed too much. The active node may have values (SPEC.md 13.20). */
+	protected valueRefused({ conn }: Request, now: number): void {
+		if (conn.isCluster) {
+			conn.refusedValue(now);
+			this.note(conn, "has no values");
+			this.route(now);
+		} else {
+			this.unsupported("value", now);
+		}
 	}
 
 	/** Waits for a further connection to the address of one that is full. */
@@ -108,20 +134,22 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 		let isConnected = false;
 		let isDialling = false;
 		let isAble = false;
+		let isCluster = false;
 		let lacking = "";
 		for (const endpoint of machine.pool.endpoints) {
 			if (endpoint.conn?.live) {
 				isConnected = true;
 				lacking = this.lacks(endpoint.conn);
 				isAble ||= !lacking;
-				isDialling = (lacking === "value" && endpoint.conn.greetAgain(now)) || isDialling;
+				isCluster ||= endpoint.conn.isCluster;
+				isDialling = (lacking === "value" && endpoint.conn.greetAgain(now, this.unservedSince)) || isDialling;
 			} else if (endpoint.ended <= this.roundDials) {
 				endpoint.demand(now);
 				isDialling = true;
 			}
 		}
 		if (isConnected && !isDialling && !isAble) {
-			this.unsupported(lacking, now);
+			this.unsupported(lacking, now, isCluster);
 			return;
 		}
 		const pause = isConnected && isDialling ? PAUSE_MAX : pauseAfter(this.rounds);
@@ -177,7 +205,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 			this.note(request.conn, `redirects to ${wire.show(answer.address)}`);
 		} else {
 			this.declined = true;
-			this.note(request.conn, `answered ${answer.code}`);
+			this.note(request.conn, `answered ${wire.reason(answer)}`);
 		}
 		this.route(now);
 		return true;

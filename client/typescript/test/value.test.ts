@@ -156,6 +156,37 @@ test("a watch outlasts errors that pass, and ends with those that don't", async 
 	await assert.rejects(stranger.watch("k").next(), /unauthorized/);
 });
 
+for (const listed of ["", ",value"]) {
+	test(`lead and watch wait for values, and warn once, if the servers list cluster${listed}`, async () => {
+		let isReady = false;
+		let hellos = 0;
+		using server = await scripted((line) => {
+			const op = line[0];
+			if (op === "H") {
+				hellos++;
+				return `H 1 a:1 cluster,keep${isReady ? ",value" : listed}`;
+			}
+			const refusal = op === "W" ? "E W k unknown-op" : "E A k bad-request";
+			return op !== "A" && op !== "W" ? line : isReady ? `${op} k 7 30${op === "W" ? " 1" : ""}` : refusal;
+		});
+		const logged: string[] = [];
+		await using locks = connect(server.address, { ...patient, log: (_, message) => void logged.push(message) });
+		const stop = new AbortController();
+		const leading = locks.lead("k", () => stop.abort(new Error("has led")), { value: "here", signal: stop.signal });
+		const led = assert.rejects(leading, /has led/);
+		const told = locks.watch("k").next();
+		await assert.rejects(locks.holder("k"), (error) => error instanceof UnsupportedError && /is down/.test(error.message));
+		while (hellos < 12) {
+			await sleep(10);
+		}
+		isReady = true;
+		assert.equal((await locks.holder("k"))?.token, 7n);
+		assert.equal((await told).value?.token, 7n);
+		await led;
+		assert.equal(logged.filter((message) => message.includes("values yet")).length, 2, logged.join("\n"));
+	});
+}
+
 test("before a call fails for want of values, the client says hello again", () => {
 	for (const isUpgraded of [true, false]) {
 		const world = new World(1, {}, (one) => {
