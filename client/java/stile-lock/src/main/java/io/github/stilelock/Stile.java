@@ -8,6 +8,7 @@ import io.github.stilelock.internal.Dialer;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
 import io.github.stilelock.internal.Grant;
+import io.github.stilelock.internal.NoValuesYet;
 import io.github.stilelock.internal.Once;
 import io.github.stilelock.internal.RealTime;
 import io.github.stilelock.internal.Seeker;
@@ -379,7 +380,8 @@ public final class Stile implements AutoCloseable {
    * coincides with the interrupt for a lost lock.
    *
    * @throws InterruptedException if someone else interrupts the thread; the lock is released
-   * @throws UnsupportedException if the servers cannot grant the requested share or value
+   * @throws UnsupportedException if the servers cannot grant the requested share, or a single
+   *     server has no values. The call waits for a cluster that has no values yet.
    * @throws ForbiddenException if the client's account may not hold the key
    */
   public void lead(String key, LockOptions options, LockedRunnable<Exception> work)
@@ -389,13 +391,21 @@ public final class Stile implements AutoCloseable {
     Terms terms = options.leaderTerms(key);
     var backoff = new LeaderBackoff();
     long pause = 0;
+    boolean warnedOfValues = false;
     while (!closed.await(pause, TimeUnit.MILLISECONDS)) {
       try {
         pause = backoff.millisAfterTerm(serveTerm(acquire(key, terms), work));
       } catch (ClientClosedException e) {
         return;
       } catch (UnsupportedException | ForbiddenException e) {
-        throw e;
+        if (!NoValuesYet.isCauseOf(e)) {
+          throw e;
+        }
+        if (!warnedOfValues) {
+          driver.logger().log(Level.WARNING, "cannot lead, and keeps trying: " + e.getMessage());
+        }
+        warnedOfValues = true;
+        pause = backoff.millisAfterFailedAcquire();
       } catch (StileException e) {
         driver.logger().log(Level.WARNING, "cannot lead: " + e.getMessage());
         pause = backoff.millisAfterFailedAcquire();

@@ -1,5 +1,6 @@
 package io.github.stilelock;
 
+import io.github.stilelock.internal.NoValuesYet;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
@@ -28,15 +29,16 @@ public final class Watch {
   /**
    * Returns the present holder at the first call, and afterwards waits for a change. The result is
    * empty if the key is free. Holders that came and went in between may be missed. The call rides
-   * out failovers and outages of any length.
+   * out failovers and outages of any length, and waits for a cluster that has no values yet.
    *
    * @throws ClientClosedException if the client is closed
-   * @throws UnsupportedException if the servers are too old
+   * @throws UnsupportedException if a single server has no values
    * @throws RefusedException if they refuse for good, as with a wrong secret
    * @throws InterruptedException if the thread is interrupted
    */
   public Optional<Holder> next() throws InterruptedException {
     boolean warned = false;
+    boolean warnedOfValues = false;
     while (true) {
       try {
         Optional<Holder> holder = client.holder(key, told);
@@ -46,6 +48,15 @@ public final class Watch {
           return holder;
         }
         warned = false;
+      } catch (UnsupportedException e) {
+        if (!NoValuesYet.isCauseOf(e)) {
+          throw e;
+        }
+        if (!warnedOfValues) {
+          logger.log(Level.WARNING, "cannot watch, and keeps trying: " + e.getMessage());
+        }
+        warnedOfValues = true;
+        client.pause(PAUSE);
       } catch (NoConnectionException | NoActiveException | RefusedException e) {
         if (e instanceof RefusedException refused
             && !refused.code().matches("queue-full|over-quota|limit")) {

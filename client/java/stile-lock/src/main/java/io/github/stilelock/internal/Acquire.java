@@ -337,7 +337,7 @@ public final class Acquire extends Seeker<Grant> {
       return;
     }
     if (answer.isError("bad-request") && !terms.value().isEmpty()) {
-      search.failUnsupported("value", now);
+      search.valueRefused(request, now);
       return;
     }
     RefusedException error = answer.toException(toString(), answerLost);

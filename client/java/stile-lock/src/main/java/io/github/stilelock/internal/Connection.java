@@ -65,6 +65,7 @@ final class Connection {
   private long usedAt;
   private String hello = "";
   private long greetedAt;
+  private boolean helloPending;
   private long lastAnsweredSentAt;
 
   Connection(Machine machine, Endpoint endpoint) {
@@ -136,16 +137,27 @@ final class Connection {
   }
 
   private void greet(long now) {
-    greetedAt = Timers.NEVER;
+    helloPending = true;
     send(hello, "1", "", this::greeted, now);
   }
 
-  /** Asks for the profiles again unless they are fresh. Returns whether an answer is due. */
-  boolean refreshProfiles(long now) {
-    if (now - PROFILES_FRESH_FOR > greetedAt) {
+  /**
+   * Asks for the profiles again if they are old, or are a cluster's from before {@code since}:
+   * SPEC.md 13.20. Returns whether an answer is due.
+   */
+  boolean refreshProfiles(long now, long since) {
+    boolean old = now - PROFILES_FRESH_FOR > greetedAt;
+    boolean stale = old || (supports("cluster") && greetedAt < since);
+    if (stale && !helloPending) {
       greet(now);
     }
-    return greetedAt == Timers.NEVER;
+    return stale;
+  }
+
+  /** Notes that the server lacks the profile "value", although its hello has listed it. */
+  void refusedValue(long now) {
+    profiles = profiles.stream().filter(profile -> !profile.equals("value")).toList();
+    greetedAt = now;
   }
 
   private void greeted(Request request, Answer answer, long now) {
@@ -156,6 +168,7 @@ final class Connection {
       return;
     }
     greetedAt = now;
+    helloPending = false;
     if (state == State.GREETING) {
       state = State.LIVE;
       endpoint.connected(this, now);

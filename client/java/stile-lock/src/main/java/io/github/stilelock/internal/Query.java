@@ -46,6 +46,8 @@ abstract class Query<T> extends Seeker<T> {
     } else if (answer.isUnavailable()) {
       search.declined(request, answer, now);
       proceed(now);
+    } else if (answer.isError("unknown-op") && profile.equals("value")) {
+      search.valueRefused(request, now);
     } else if (answer.isError("unknown-op")) {
       search.failUnsupported(profile, now);
     } else {

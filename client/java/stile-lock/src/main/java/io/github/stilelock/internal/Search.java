@@ -194,7 +194,7 @@ final class Search {
       if (live != null && call.missingProfile(live) == null) {
         capable = true;
       } else if (live != null) {
-        incapable = live;
+        incapable = incapable != null && incapable.supports("cluster") ? incapable : live;
         dialling |= mayGainProfile(live, now);
       } else if (!endpoint.wasDialledSince(dialsBeforeRound)) {
         endpoint.demand(now);
@@ -236,11 +236,32 @@ final class Search {
 
   /** A cluster may begin to list the profile "value" while a connection is open: SPEC.md 13.20. */
   private boolean mayGainProfile(Connection connection, long now) {
-    return "value".equals(call.missingProfile(connection)) && connection.refreshProfiles(now);
+    return "value".equals(call.missingProfile(connection))
+        && connection.refreshProfiles(now, startedAt);
   }
 
   private void failUnsupported(Connection connection, long now) {
-    failUnsupported(requireNonNull(call.missingProfile(connection)), now);
+    String profile = requireNonNull(call.missingProfile(connection));
+    if (!profile.equals("value") || !connection.supports("cluster")) {
+      failUnsupported(profile, now);
+      return;
+    }
+    var cause = new NoValuesYet();
+    String message = call + ": the cluster does not support values yet: " + cause.getMessage();
+    var error = new UnsupportedException(message, call.mayHaveHappened());
+    error.initCause(cause);
+    call.giveUp(error, now);
+  }
+
+  /** Moves on from a node that has listed too much. The active node may have values. */
+  void valueRefused(Request request, long now) {
+    if (request.connection.supports("cluster")) {
+      request.connection.refusedValue(now);
+      failed(request, "has no values", now);
+      call.proceed(now);
+    } else {
+      failUnsupported("value", now);
+    }
   }
 
   void failUnsupported(String profile, long now) {
@@ -276,7 +297,7 @@ final class Search {
   }
 
   void declined(Request request, Answer answer, long now) {
-    failed(request, "answered " + answer.value(), now);
+    failed(request, "answered " + answer.explanation(), now);
     declined = true;
   }
 
