@@ -16,6 +16,8 @@ pub struct Error {
     message: String,
     code: Option<Box<str>>,
     may_have_happened: bool,
+    /// A cluster lacks values, and may gain them (SPEC.md 13.20).
+    pub(crate) awaits_values: bool,
 }
 
 /// The category of an [`Error`].
@@ -82,7 +84,13 @@ impl Error {
     }
 
     pub(crate) fn new(kind: ErrorKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), code: None, may_have_happened: false }
+        Self {
+            kind,
+            message: message.into(),
+            code: None,
+            may_have_happened: false,
+            awaits_values: false,
+        }
     }
 
     pub(crate) fn invalid(message: impl Into<String>) -> Self {
@@ -91,6 +99,12 @@ impl Error {
 
     pub(crate) fn not_granted(wait: Duration) -> Self {
         Self::new(ErrorKind::NotGranted, format!("not granted within {wait:?}"))
+    }
+
+    pub(crate) fn no_values_yet() -> Self {
+        let message = "the cluster does not support values yet: a node is down, is starting, \
+                       runs an older release or has max-cluster-version; see stile status";
+        Self { awaits_values: true, ..Self::new(ErrorKind::Unsupported, message) }
     }
 
     pub(crate) fn closed() -> Self {
@@ -103,6 +117,7 @@ impl Error {
             message: format!("refused: {refusal}"),
             code: Some(refusal.code.escape_ascii().to_string().into()),
             may_have_happened: !refusal.had_no_effect(),
+            awaits_values: false,
         }
     }
 

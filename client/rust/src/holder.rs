@@ -59,7 +59,13 @@ impl Client {
     /// # }
     /// ```
     pub fn watch(&self, key: impl AsRef<str>) -> Watch {
-        Watch { call: None, client: self.clone(), key: key.as_ref().into(), told: None }
+        Watch {
+            call: None,
+            client: self.clone(),
+            key: key.as_ref().into(),
+            told: None,
+            has_warned_of_values: false,
+        }
     }
 
     fn ask_who(&self, key: &str, unless: Option<u64>) -> Result<Call> {
@@ -83,18 +89,20 @@ pub struct Watch {
     key: String,
     /// The token that was told last, where 0 is nobody.
     told: Option<u64>,
+    has_warned_of_values: bool,
 }
 
 impl Watch {
     /// Returns the present holder at the first call, and then waits for the next one. `None` means
     /// that the key is free. Holders that came and went between two calls may be left out.
     ///
-    /// The call waits through failovers and outages of any length, and logs their errors.
+    /// The call waits through failovers and outages of any length, and logs their errors. It also
+    /// waits for a cluster that has no values yet.
     ///
     /// # Errors
     ///
-    /// [`ErrorKind::Closed`], and those that no retry can fix: a bad key, a wrong secret, servers
-    /// that are too old.
+    /// [`ErrorKind::Closed`], and those that no retry can fix: a bad key, a wrong secret, a
+    /// single server that has no values.
     ///
     /// # Cancel safety
     ///
@@ -122,13 +130,16 @@ impl Watch {
                 ErrorKind::NoConnection => error.code() != Some("unauthorized"),
                 ErrorKind::Refused => matches!(error.code(), Some("queue-full" | "over-quota")),
                 // A node that restarts learns only after a moment what its cluster can do.
-                ErrorKind::Unsupported => self.told.is_some(),
+                ErrorKind::Unsupported => error.awaits_values || self.told.is_some(),
                 kind => kind != ErrorKind::Closed,
             };
             if !may_pass {
                 return Err(error);
             }
-            log::warn!(target: "stile_lock", "cannot watch: {error}");
+            if !(error.awaits_values && self.has_warned_of_values) {
+                log::warn!(target: "stile_lock", "cannot watch: {error}");
+            }
+            self.has_warned_of_values |= error.awaits_values;
             // If the client closes meanwhile, the next request reports that.
             _ = self.client.sleep(pause).await;
             pause = MAX_PAUSE.min(pause * 2);

@@ -73,7 +73,8 @@ impl Acquire {
     /// # Errors
     ///
     /// Only those that no retry can fix: [`ErrorKind::InvalidInput`], [`ErrorKind::Unsupported`],
-    /// and a [forbidden](Error::is_forbidden) key.
+    /// and a [forbidden](Error::is_forbidden) key. With a value, the call waits for a cluster that
+    /// has no values yet.
     ///
     /// # Cancel safety
     ///
@@ -87,6 +88,7 @@ impl Acquire {
         self.options =
             Options { wait: None, renew: true, leader: true, scoped: true, ..self.options };
         let mut pause = MIN_LEAD_PAUSE;
+        let mut has_warned_of_values = false;
         loop {
             match self.clone().await {
                 Ok(term) => {
@@ -100,6 +102,13 @@ impl Acquire {
                 }
                 Err(error) => match error.kind() {
                     ErrorKind::Closed => return Ok(()),
+                    _ if error.awaits_values => {
+                        if !has_warned_of_values {
+                            log::warn!(target: "stile_lock", "cannot lead yet: {error}");
+                        }
+                        has_warned_of_values = true;
+                        pause = pause.min(MAX_LEAD_RETRY);
+                    }
                     ErrorKind::InvalidInput | ErrorKind::Unsupported => return Err(error),
                     _ if error.is_forbidden() => return Err(error),
                     _ => {

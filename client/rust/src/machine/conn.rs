@@ -87,6 +87,7 @@ pub(super) struct Conn {
     hello: Vec<u8>,
     /// When the last hello was answered. Is [`NEVER`] while one is unanswered.
     greeted_at: Time,
+    is_greeting: bool,
     /// When a request other than a ping was last answered.
     used_at: Time,
     /// The requests of each key, oldest first.
@@ -114,6 +115,7 @@ impl Conn {
             pinged_at: None,
             hello: Vec::new(),
             greeted_at: NEVER,
+            is_greeting: false,
             used_at: now,
             pending: HashMap::new(),
             unanswered: 0,
@@ -130,16 +132,24 @@ impl Conn {
     fn greet(&mut self, now: Time) {
         self.output.extend_from_slice(&self.hello);
         self.track(None, "1".into(), Command::Hello, now);
-        self.greeted_at = NEVER;
+        self.is_greeting = true;
     }
 
-    /// Asks again whether the server has the profile `value`, unless it has just said no (SPEC.md
-    /// 13.20). Returns whether an answer is awaited.
-    pub fn ask_for_value(&mut self, now: Time) -> bool {
-        if !self.profiles.value && now.saturating_sub(self.greeted_at) > GREET_AGAIN_AFTER {
+    /// Asks again whether the server has the profile `value`, if its no is old, or is a cluster's
+    /// from before `since` (SPEC.md 13.20). Returns whether an answer is awaited.
+    pub fn ask_for_value(&mut self, now: Time, since: Time) -> bool {
+        let is_old = now.saturating_sub(self.greeted_at) > GREET_AGAIN_AFTER;
+        let is_stale = is_old || (self.profiles.cluster && self.greeted_at < since);
+        let is_awaited = is_stale && !self.profiles.value;
+        if is_awaited && !self.is_greeting {
             self.greet(now);
         }
-        self.greeted_at == NEVER
+        is_awaited
+    }
+
+    /// Notes that the server lacks the profile `value`, although its hello has listed it.
+    pub fn refused_value(&mut self, now: Time) {
+        (self.profiles.value, self.greeted_at) = (false, now);
     }
 
     pub fn is_usable(&self) -> bool {
@@ -261,7 +271,7 @@ impl Conn {
         self.last_answered = self.last_answered.max(request.sent);
         match request.command {
             Command::Ping => self.pinged_at = None,
-            Command::Hello => (self.used_at, self.greeted_at) = (now, now),
+            Command::Hello => (self.used_at, self.greeted_at, self.is_greeting) = (now, now, false),
             _ => self.used_at = now,
         }
         Some(request)

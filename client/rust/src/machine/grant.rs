@@ -289,7 +289,7 @@ impl Grant {
                 let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
                 return self.finish_keep(Err(error), m);
             }
-            m.pool.ask_for_value(m.now);
+            m.pool.ask_for_value(m.now, Time::ZERO);
         }
         if keep.unanswered.last().is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
             return;

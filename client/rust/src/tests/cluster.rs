@@ -40,6 +40,8 @@ pub struct State {
     pub max_conns: Option<usize>,
     /// Profiles that the servers don't list.
     pub lacks: Vec<&'static str>,
+    /// Whether the servers list the profile `cluster`.
+    pub lists_cluster: bool,
     /// How long the lookup of a name takes.
     pub lookup: Duration,
     /// IP addresses that each name has before the right one. They drop all packets.
@@ -67,6 +69,7 @@ impl State {
             ("H", ..) => {
                 let profiles =
                     ["keep", "resume", "value"].into_iter().filter(|p| !self.lacks.contains(p));
+                let profiles = profiles.chain(self.lists_cluster.then_some("cluster"));
                 format!("H 1 server:{server} {}", profiles.collect::<Vec<_>>().join(","))
             }
             ("P", ..) => line,

@@ -5,7 +5,7 @@ use tokio::time::{sleep, timeout};
 
 use super::cluster::{ADDRESSES, Cluster};
 use super::{HOUR, kind, ms, takes};
-use crate::{Client, ErrorKind, Result};
+use crate::{Client, ErrorKind, Lock, Result};
 
 #[tokio::test(start_paused = true)]
 async fn holder_tells_any_value_unchanged() {
@@ -33,6 +33,40 @@ async fn values_begin_to_work_while_the_connections_are_open() {
     (cluster.state().lacks, cluster.state().active) = (vec![], Some(3));
     sleep(ms(3100)).await;
     assert!(takes(0, client.acquire("door").value("v")).await.is_ok());
+}
+
+#[tokio::test(start_paused = true)]
+async fn lead_and_watch_wait_for_a_cluster_that_has_no_values_yet() {
+    for (lacks, refusal) in
+        [(vec!["value"], None), (vec![], Some("unknown-op")), (vec![], Some("no-active"))]
+    {
+        let (cluster, _) = Cluster::start().await;
+        cluster.state().lists_cluster = true;
+        (cluster.state().lacks, cluster.state().refusal) = (lacks, refusal);
+        let client = cluster.connect(Client::builder(ADDRESSES)).await;
+        let work = async |_: &Lock| std::future::pending::<Result<()>>().await;
+        let leader = tokio::spawn(client.acquire("door").value("here").lead(work));
+        let mut watch = client.watch("door");
+        assert!(timeout(ms(600_000), watch.next()).await.is_err(), "the watch has ended");
+        assert!(!leader.is_finished());
+        (cluster.state().lacks, cluster.state().refusal) = (vec![], None);
+        sleep(ms(3100)).await;
+        assert_eq!(watch.next().await.unwrap().unwrap().text(), Some("here"));
+        leader.abort();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn call_succeeds_as_soon_as_the_cluster_has_values() {
+    let (cluster, _) = Cluster::start().await;
+    (cluster.state().lists_cluster, cluster.state().lacks) = (true, vec!["value"]);
+    let client = cluster.connect(Client::builder(ADDRESSES)).await;
+    let error = client.holder("door").await.unwrap_err();
+    assert_eq!(error.kind(), ErrorKind::Unsupported);
+    assert!(error.to_string().contains("a node is down"), "{error}");
+    cluster.state().lacks = vec![];
+    sleep(ms(1)).await;
+    assert_eq!(client.holder("door").await.unwrap(), None);
 }
 
 #[tokio::test(start_paused = true)]

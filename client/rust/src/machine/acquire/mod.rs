@@ -196,7 +196,14 @@ impl Acquire {
             self.route(m);
         } else if self.needs_value() && matches!(refusal.code, b"unknown-op" | b"bad-request") {
             // A node that has just started may list more than its cluster can do.
-            self.fail(self.unsupported(), m);
+            // The active node may have values all the same (SPEC.md 13.20).
+            let node = m.pool.open(conn);
+            if !node.profiles.cluster {
+                return self.fail(self.unsupported(m), m);
+            }
+            node.refused_value(m.now);
+            self.note(conn, format!("answered {refusal}"), m);
+            self.route(m);
         } else {
             self.attempt.dangling |= !refusal.had_no_effect();
             self.fail(Error::refused(refusal), m);

@@ -6,6 +6,7 @@ use super::{Acquire, State};
 use crate::error::{Error, ErrorKind};
 use crate::machine::Machine;
 use crate::machine::conn::{Conn, Request};
+use crate::machine::endpoint::Endpoint;
 use crate::machine::grant::Lease;
 use crate::wire::{Command, Reply};
 
@@ -47,7 +48,11 @@ impl Acquire {
         (profiles.share || !self.options.is_shared()) && (profiles.value || !self.needs_value())
     }
 
-    pub(super) fn unsupported(&self) -> Error {
+    pub(super) fn unsupported(&self, m: &Machine) -> Error {
+        let may_gain_value = |conn: &Conn| conn.profiles.cluster && !conn.profiles.value;
+        if self.needs_value() && m.pool.regular().filter_map(Endpoint::live).any(may_gain_value) {
+            return Error::no_values_yet();
+        }
         let feature = match self.options.purpose {
             Purpose::Resume(_) => "renewals",
             _ if self.needs_value() => "values and holders",

@@ -72,11 +72,11 @@ impl Acquire {
             return;
         }
         if self.redirect(m).is_some_and(|target| !self.is_supported_by(target)) {
-            if self.needs_value() && m.pool.ask_for_value(m.now) {
+            if self.needs_value() && m.pool.ask_for_value(m.now, self.unserved_since) {
                 m.awaiting_connection.insert(self.owner());
                 return;
             }
-            return self.fail(self.unsupported(), m);
+            return self.fail(self.unsupported(m), m);
         }
         if self.is_behind_release_on_full_connection(m) {
             // The end of the release resumes the call. The timer covers a server that falls silent.
@@ -262,7 +262,8 @@ impl Acquire {
 
     /// Dials the addresses that are down, and plans the next round or fails.
     fn round_exhausted(&mut self, m: &mut Machine) {
-        let mut is_dialling = self.needs_value() && m.pool.ask_for_value(m.now);
+        let mut is_dialling =
+            self.needs_value() && m.pool.ask_for_value(m.now, self.unserved_since);
         for endpoint in m.pool.regular_mut() {
             if endpoint.live().is_none() && endpoint.last_failure <= self.round.failures {
                 endpoint.demand(m.now);
@@ -273,7 +274,7 @@ impl Acquire {
         let is_connected = live().next().is_some();
         let is_unsupported = is_connected && !live().any(|conn| self.is_supported_by(conn));
         if is_unsupported && !is_dialling {
-            self.fail(self.unsupported(), m);
+            self.fail(self.unsupported(m), m);
         } else if is_unsupported || self.plan_next_round(is_connected, is_dialling, m) {
             m.awaiting_connection.insert(self.owner());
         } else if is_connected {
