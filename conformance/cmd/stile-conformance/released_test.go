@@ -19,6 +19,7 @@ var digests = map[string]string{
 	"1.1.0": "c025c18d32a8adf0fab850340023e99adc05c51f3368ed519b3941bf8e21bddb",
 	"1.2.0": "8d068d43d7ff54d39bc8a37672d5a59b0e22ce838731d6bd20ba0da8dbe55e7c",
 	"1.3.0": "f30ea628d97fb68bc5034f25d05a1ba065a9be55a6b1d6901cb9e2382b2f4b5b",
+	"1.4.0": "10b46632b7f2b4897bef8aed3fe2f4935cadebe132b733968148747966d8d924",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

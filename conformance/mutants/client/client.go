@@ -81,6 +81,7 @@ type conn struct {
 	share, value bool
 	hello        string
 	welcomed     time.Time
+	cluster      bool
 	pend         map[string][]*request // by op and key
 	order        []*request
 	answeredSent time.Time
@@ -325,7 +326,7 @@ func (n *conn) welcome(a answer) {
 			return false
 		}
 		n.keep, n.resume, n.share = has("keep"), has("resume"), has("share")
-		n.value, n.welcomed = has("value"), a.at
+		n.value, n.cluster, n.welcomed = has("value"), has("cluster"), a.at
 	case a.field(0) != "E" || a.field(3) != "unknown-op":
 		n.fail(errors.New("hello refused"))
 		return

@@ -153,6 +153,8 @@ type Faults struct {
 	QuestionNotMoved bool
 	WatchRepeats     bool // tells of a holder again
 	WatchEnds        bool // when no server can be reached
+	WatchNeedsValue  bool // it ends when a cluster does not list the profile
+	FirstNodeDecides bool // whether the cluster has the profile
 	KeepsLaterKeys   bool // while it waits for an earlier one
 	KeysAsUTF16      bool
 	WaitForEach      bool

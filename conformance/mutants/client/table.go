@@ -170,6 +170,8 @@ var Mutants = []Mutant{
 	{Name: "hello-once", Clause: "13.20", Faults: Faults{HelloOnce: true}, Fails: []string{"C-13.20-hello-again"}},
 	{Name: "question-not-moved", Clause: "13.20", Faults: Faults{QuestionNotMoved: true}, Fails: []string{"C-13.20-redirected"}},
 	{Name: "watch-repeats", Clause: "13.20", Faults: Faults{WatchRepeats: true}, Fails: []string{"C-13.20-watch"}},
+	{Name: "watch-needs-value", Clause: "13.20", Faults: Faults{WatchNeedsValue: true}, Fails: []string{"C-13.20-not-yet"}},
+	{Name: "first-node-decides", Clause: "13.20", Faults: Faults{FirstNodeDecides: true}, Fails: []string{"C-13.20-node-lags"}},
 	{Name: "watch-ends", Clause: "13.20", Faults: Faults{WatchEnds: true}, Fails: []string{"C-13.20-watch-outage"}},
 	{Name: "keys-as-utf-16", Clause: "13.21", Faults: Faults{KeysAsUTF16: true}, Fails: []string{"C-13.21-order"}},
 	{Name: "a-wait-for-each-key", Clause: "13.21", Faults: Faults{WaitForEach: true}, Fails: []string{"C-13.21-one-wait"}},

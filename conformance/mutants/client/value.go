@@ -34,6 +34,13 @@ func (c *Client) hasValue() bool {
 	return !live || c.f.ValueAlways || c.wait(until, nil, has)
 }
 
+// inCluster reports whether a server lists the profile cluster.
+func (c *Client) inCluster() bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.next(new(int), func(n *conn) bool { return n.cluster }) != nil
+}
+
 // ask sends a W or an F until a server has served it.
 func (c *Client) ask(ctx context.Context, line string) (answer, *failure) {
 	fields := strings.Fields(line)
@@ -61,6 +68,8 @@ func (c *Client) ask(ctx context.Context, line string) (answer, *failure) {
 				c.mu.Unlock()
 			case x.field(0) == fields[0] || x.field(3) == "not-held":
 				return x, nil
+			case x.field(3) == "unknown-op" && c.inCluster() && !c.f.FirstNodeDecides:
+				failed++
 			case x.field(0) != "" || fields[0] == "F" && c.f.RecordOnce:
 				return x, &failure{"refused", x.field(3), "maybe", ""}
 			}
@@ -92,6 +101,10 @@ func (c *Client) watch(ctx context.Context, key string, count int) (testee.Reply
 	all, more := testee.Reply{OK: true, Seen: new([]testee.Reply)}, ""
 	for len(*all.Seen) < count {
 		r, f := c.holder(ctx, key, more)
+		if f == errUnsupported && ctx.Err() == nil && c.inCluster() && !c.f.WatchNeedsValue {
+			time.Sleep(250 * time.Millisecond)
+			continue
+		}
 		if f != nil && (f.kind != "no_connection" || ctx.Err() != nil || c.f.WatchEnds) {
 			return all, f
 		}
