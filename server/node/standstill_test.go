@@ -17,7 +17,7 @@ func TestABusyLoopIsAliveAndAStuckOneIsNot(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer store.Close()
+	defer func() { _ = store.Close() }()
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		rt := NewRuntime(RuntimeConfig{
@@ -25,7 +25,7 @@ func TestABusyLoopIsAliveAndAStuckOneIsNot(t *testing.T) {
 			Store: store, Wall: time.Now, Log: slog.New(slog.DiscardHandler), History: new(History),
 			Clock: func() time.Duration { return time.Since(began) + time.Hour },
 		})
-		defer rt.Shutdown(context.Background())
+		defer func() { _ = rt.Shutdown(context.Background()) }()
 		want := func(when string, alive, responds bool) {
 			t.Helper()
 			asked := time.Now()

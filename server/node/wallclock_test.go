@@ -21,7 +21,7 @@ func TestAClockBehindTheEpochsIsAProblem(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			defer store.Close()
+			defer func() { _ = store.Close() }()
 			var slow atomic.Int64
 			rc := RuntimeConfig{
 				Config: cfg, Addr: new(net.TCPAddr), Store: store, Log: slog.New(slog.DiscardHandler), History: new(History),
@@ -34,7 +34,7 @@ func TestAClockBehindTheEpochsIsAProblem(t *testing.T) {
 				t.Fatal(err)
 			}
 			rt := NewRuntime(rc)
-			defer rt.Shutdown(context.Background())
+			defer func() { _ = rt.Shutdown(context.Background()) }()
 			waitFor(t, "an epoch", func() bool { return rt.Epoch() > 0 })
 			for _, by := range []time.Duration{0, time.Hour, 57 * 365 * 24 * time.Hour, 0} {
 				slow.Store(int64(by))
