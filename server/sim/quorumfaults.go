@@ -121,7 +121,8 @@ const longHang = 7500 * time.Millisecond
 
 func (s *Sim) faultHungDisk() {
 	n := s.victim()
-	n.disk.logHangs = s.now + s.between(0, longHang)
+	// A write that hangs already ends no sooner, so the checks must not take the disk for well.
+	n.disk.logHangs = max(n.disk.logHangs, s.now+s.between(0, longHang))
 	n.disk.epochHangs = n.disk.logHangs
 	s.logf("the disk of n%d hangs until %v", n.id, n.disk.logHangs)
 }
