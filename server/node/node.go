@@ -206,7 +206,7 @@ func New(cfg Config) *Node {
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{
 		MaxHeld: cfg.MaxHeld, MaxWaiters: cfg.MaxWaiters, MaxWatchers: cfg.MaxWatchers, MaxConnections: cfg.MaxConnections,
-		DefaultLease: cfg.DefaultLease, MaxVersion: maxVersion(cfg.Config), Shards: shardCount, Accounts: n.accounts,
+		DefaultLease: cfg.DefaultLease, MaxVersion: maxVersion(cfg.Config), AwaitFor: awaitFor, Shards: shardCount, Accounts: n.accounts,
 	})
 	n.addrs = newAddresses(cmp.Or(cfg.MaxConnectionsPerAddress, (cfg.MaxConnections+1)/2), cfg.MaxWrongSecrets)
 	n.tableConfig = locktable.Config{

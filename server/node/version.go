@@ -63,8 +63,8 @@ type introduction struct {
 func (rt *Runtime) noteVersion() {
 	version := rt.member.Version()
 	risen := int(rt.node.version.Load()) != version
+	rt.noteAwaited(version)
 	rt.node.setVersion(version)
-	rt.noteAwaited()
 	if !risen {
 		return
 	}
@@ -96,20 +96,29 @@ func (n *Node) setVersion(version int) {
 	}
 }
 
-// awaitedEvery is how often the node looks for the peers that the cluster version waits for.
-const awaitedEvery = 100 * time.Millisecond
+const (
+	// awaitFor is how long after its start a node asks clients to wait for peers that hold the cluster version
+	// back. `stile` tries a request for longer than that.
+	awaitFor = 25 * time.Second
+	// awaitedEvery is how often the node looks which peers these are.
+	awaitedEvery = 100 * time.Millisecond
+)
 
-// noteAwaited lets refusals name the nodes that the cluster version waits for.
-func (rt *Runtime) noteAwaited() {
+// noteAwaited tells admission which peers the cluster version waits for.
+func (rt *Runtime) noteAwaited(version int) {
 	n := rt.node
-	if n.admit.AwaitsVersion() && n.now() >= n.awaitedAt {
+	if version < versions.Values && n.now() >= n.awaitedAt {
 		n.awaitedAt = n.now() + locktable.Time(awaitedEvery)
-		n.admit.SetAwaited(rt.awaited())
+		n.admit.SetAwaited(rt.awaited(), time.Duration(n.now()))
 	}
 }
 
-// awaited names the peers that this node does not reach. It is "" if there are none.
+// awaited names the peers that keep an active node from offering values, because it does not reach them. It is ""
+// if there are none.
 func (rt *Runtime) awaited() string {
+	if rt.member.Role() != contract.Active || rt.member.Version() >= versions.Values || maxVersion(rt.cfg.Config) < versions.Values {
+		return ""
+	}
 	var names []string
 	for _, p := range rt.member.Status().Peers {
 		if !p.Reachable {
@@ -121,16 +130,12 @@ func (rt *Runtime) awaited() string {
 
 // versionProblems says what the cluster lacks because of its version. Only the loop calls it.
 func (rt *Runtime) versionProblems() (all []string) {
-	admission := rt.node.admit
-	if rt.cfg.Accounts != nil && admission.ExpectedVersion() < versions.Values {
+	if rt.cfg.Accounts != nil && rt.node.admit.ExpectedVersion() < versions.Values {
 		all = append(all, "quotas count from zero after a failover, as the cluster version is below 3: upgrade and start all nodes")
-	}
-	if !admission.AwaitsVersion() || rt.member.Role() != contract.Active {
-		return all
 	}
 	awaited := rt.awaited()
 	if awaited != "" {
-		all = append(all, "values, watches and `once` are refused until all nodes have run at the same time, which raises the cluster version: start "+
+		all = append(all, "values and watches are refused until all nodes run at the same time, which raises the cluster version: start "+
 			awaited+", or shorten --peers")
 	}
 	return all

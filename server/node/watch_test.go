@@ -69,7 +69,7 @@ func TestValuesWaitForTheClusterVersion(t *testing.T) {
 func TestValuesAreRefusedForNowWhileANodeIsLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n, c := awaitingVersion(t)
-		n.admit.SetAwaited("node 2 (c:1)")
+		n.admit.SetAwaited("node 2 (c:1)", 0)
 		const why = " k no-active values and watches are offered once all nodes have run at the same time: start node 2 (c:1)"
 		c.hear("E W" + why)
 		time.Sleep(time.Minute)
@@ -88,6 +88,22 @@ func TestValuesAreRefusedForNowWhileANodeIsLate(t *testing.T) {
 			c.say(request)
 			c.hear(answer + " k other:5625")
 		}
+	})
+}
+
+// `once` works without values, but only if the node says that it has none.
+func TestValuesAreUnsupportedWhileANodeIsOverdue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, c := awaitingVersion(t)
+		n.admit.SetAwaited("node 2 (c:1)", awaitFor)
+		n.setVersion(versions.Agreed)
+		c.hear("E W k unknown-op")
+		c.say("H 1 me")
+		c.hear(withoutValues)
+		n.admit.SetAwaited("", awaitFor)
+		n.setVersion(versions.Agreed)
+		c.say("H 1 me")
+		c.hear(withoutValues + ",value")
 	})
 }
 

@@ -2,6 +2,7 @@ package sim
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/accounts"
@@ -16,8 +17,12 @@ type admission struct {
 	rules           *accountsFile // nil: the run has no accounts
 	reloadsAtFreeze bool
 	noted           int      // the cluster version as the shards know it; 0: they have to be told
+	awaitedAt       Time     // when the process next looks which peers hold the version back
 	admitting       *request // the acquire that is being handled
 }
+
+// awaitFor is short, so that some runs have a node that is overdue.
+const awaitFor = 4 * time.Second
 
 // limits are those of a node. 0 is none.
 type limits struct{ held, waiters, watchers int }
@@ -27,7 +32,7 @@ func (p *process) initAdmission() {
 	most := p.s.plan.limits
 	p.admit = admit.New(admit.Config{
 		MaxHeld: most.held, MaxWaiters: cmp.Or(most.waiters, plenty), MaxWatchers: cmp.Or(most.watchers, plenty), MaxConnections: 1000,
-		DefaultLease: defaultLease, HoldFor: holdFor, MaxVersion: p.speaks, Shards: shardCount, Accounts: accounts.NewRegistry(),
+		DefaultLease: defaultLease, HoldFor: holdFor, AwaitFor: awaitFor, MaxVersion: p.speaks, Shards: shardCount, Accounts: accounts.NewRegistry(),
 	})
 	p.rules = p.s.accounts
 	if p.rules != nil {
@@ -50,6 +55,9 @@ func (m introducing) Introduce(peer uint8, speaks int) {
 // noteVersion makes the shards follow the member's cluster version.
 func (p *process) noteVersion() {
 	version := p.member.Version()
+	if version < versions.Values && p.s.now >= p.awaitedAt {
+		p.noteAwaited()
+	}
 	if version == p.noted {
 		return
 	}
@@ -61,6 +69,20 @@ func (p *process) noteVersion() {
 		sh.admit.NoteVersion()
 	}
 	p.resumeReaders()
+}
+
+// noteAwaited tells admission whether the process is active and misses a peer.
+func (p *process) noteAwaited() {
+	s, awaited := p.s, ""
+	if p.active() && slices.ContainsFunc(p.member.Status().Peers, func(v contract.PeerStatus) bool { return !v.Reachable }) {
+		awaited = "a peer"
+	}
+	if awaited != "" && s.now-p.begun >= awaitFor {
+		s.count("peers overdue")
+		s.mayLackValues = true
+	}
+	p.admit.SetAwaited(awaited, s.now-p.begun)
+	p.awaitedAt, p.noted = s.now+heartbeat/2, 0
 }
 
 func (p *process) sharesOwners() bool { return p.n.version >= versions.Values }

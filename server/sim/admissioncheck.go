@@ -68,7 +68,7 @@ func (s *Sim) checkRefusal(p *process, r *request, code protocol.Code) {
 	case protocol.CodeQueueFull:
 		caused = v.noRoomToWait
 	case protocol.CodeBadRequest, protocol.CodeUnknownOp:
-		if !s.mixed {
+		if !s.mayLackValues {
 			s.fail("n%d answers #%d as unsupported, and all nodes are of this release", p.n.id, r.id)
 		}
 		s.count("answers: unsupported")

@@ -39,9 +39,9 @@ type checks struct {
 	together  [][]Time // since when two nodes have both been active, 0 if they are not
 	lackSince Time     // since when there has been no full service; see checkService
 
-	mixed  bool // a process of an older release has run
-	probes int
-	digest []byte
+	mayLackValues bool // a process of an older release has run, or a peer was overdue
+	probes        int
+	digest        []byte
 }
 
 // term is the time of one active node.

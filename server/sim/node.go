@@ -87,7 +87,7 @@ func (n *node) start() {
 	p.tried = known
 	n.old = n.old && !(s.plan.upgrading && n.starts > 1 && s.chance(0.5))
 	p.speaks = n.speaks()
-	s.mixed = s.mixed || n.old
+	s.mayLackValues = s.mayLackValues || n.old
 	p.initAdmission()
 	p.initTable()
 	cfg := cluster.Config{

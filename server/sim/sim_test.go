@@ -53,7 +53,7 @@ func TestSimulation(t *testing.T) {
 		"answers: superseded", "answers: spent", "answers: no-active", "answers: stopping",
 		"stale writes refused", "tables compared", "locks broken",
 		"ages checked", "ages checked that are from an earlier term",
-		"values checked after a promotion or merge", "keeps of a record refused", "endings marked as uncertain",
+		"values checked after a promotion or merge", "keeps of a record refused", "endings marked as uncertain", "peers overdue",
 	)
 }
 

@@ -18,6 +18,7 @@ type Config struct {
 	DefaultLease                            time.Duration
 
 	HoldFor    time.Duration // how long a request waits at its connection at most
+	AwaitFor   time.Duration // see SetAwaited
 	MaxVersion int           // the highest cluster version that the node allows
 	Shards     int
 	Accounts   *accounts.Registry // those of the settings, and those that only other nodes have

@@ -17,7 +17,7 @@ const (
 	offered support = iota
 	// unknown: the cluster version has not risen yet, and no node is known to hold it back for good.
 	unknown
-	// lacking: a node runs an older release, or has --max-cluster-version.
+	// lacking: a node runs an older release, has --max-cluster-version, or is overdue; see SetAwaited.
 	lacking
 )
 
@@ -27,6 +27,7 @@ const agreeWithin = time.Second
 // clusterVersion is what a node knows of the cluster version. One goroutine changes it, and any may read it.
 type clusterVersion struct {
 	allows   [contract.MaxPeers]int // by peer, as of the last connection to it; 0 if there was none
+	overdue  bool
 	current  atomic.Int32
 	expected atomic.Int32
 	awaited  atomic.Pointer[string]
@@ -45,7 +46,9 @@ func (n *Node) SetVersion(version int) (changed bool) {
 			expected = min(expected, allows)
 		}
 	}
-	expected = max(expected, version)
+	if expected < version || v.overdue {
+		expected = version
+	}
 	if int(v.current.Load()) == version && n.ExpectedVersion() == expected {
 		return false
 	}
@@ -58,11 +61,15 @@ func (n *Node) SetVersion(version int) (changed bool) {
 // a node that this one has not met is older. Otherwise clients would take a new cluster for an old one.
 func (n *Node) ExpectedVersion() int { return int(n.version.expected.Load()) }
 
-// AwaitsVersion reports whether values are refused for now, because the cluster version has not risen yet.
-func (n *Node) AwaitsVersion() bool { return n.support() == unknown }
-
-// SetAwaited names the nodes that the cluster version waits for, for the texts of refusals.
-func (n *Node) SetAwaited(nodes string) { n.version.awaited.Store(&nodes) }
+// SetAwaited names the peers that the cluster version waits for, "" unless this node is active. SetVersion must
+// follow.
+//
+// When this node has run for AwaitFor, these peers are overdue: they may never come. The node then lacks values
+// like an older one, because `once` can do without them, and must not fail for as long as a node is down.
+func (n *Node) SetAwaited(peers string, uptime time.Duration) {
+	n.version.awaited.Store(&peers)
+	n.version.overdue = peers != "" && uptime >= n.AwaitFor
+}
 
 func (n *Node) support() support {
 	switch {
