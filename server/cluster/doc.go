@@ -10,6 +10,7 @@
 //   - election.go, start.go: which node becomes active (priority-failover.md 1)
 //   - failure.go, heartbeat.go: which peers are reachable (priority-failover.md 2)
 //   - pause.go: what a node does after it was paused (priority-failover.md 3)
+//   - deposed.go: whether another node may be active too, for the history
 //   - epoch.go: which epochs are known, stored and taken (priority-failover.md 4)
 //   - mode.go: whether clients are answered (priority-failover.md 5)
 //   - handoff.go, eligibility.go: the handoff of the role, at a stop or to a

@@ -6,6 +6,7 @@
 //   - race_test.go, norace_test.go: whether the race detector is on
 //   - restart_test.go: what a start needs, and what outlives a kill
 //   - stop_test.go: signals
+//   - stuck_test.go: a node whose main loop stands still
 //   - testserver_test.go: stiled test-server
 //   - settings_test.go: exit statuses and messages
 //   - time_test.go: leases and waits, never early

@@ -15,6 +15,7 @@
 //   - admission.go, accounts.go: limits, the cluster version, handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, quorumfaults.go: what goes wrong
+//   - start.go, clock.go: a network that comes up late, and a clock that is slow at the start
 //   - check.go, order.go, ages.go: what must hold all the time
 //   - admissioncheck.go: which requests must be refused, which must not, and whose each grant is
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
