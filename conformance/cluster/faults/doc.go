@@ -1,0 +1,10 @@
+// Package faults is the fault test. It runs clusters of real stiled processes through seeded
+// faults, while callers use every way in. docs/internals/testing.md says how to run it.
+//
+// Package rig supplies the processes and the links between them. The packages in internal are:
+//
+//   - callers: the wire, HTTP, stile, and the clients through their testees
+//   - disk: a file system that loses what was not synced when the power is cut
+//   - names: a DNS server that can fail or be slow
+//   - judge: the checker, which compares what the callers saw with the guarantees
+package faults

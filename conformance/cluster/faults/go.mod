@@ -1,0 +1,25 @@
+// A module of its own, so that users of the module conformance don't need FUSE.
+module github.com/stile-lock/stile/conformance/cluster/faults
+
+go 1.26.0
+
+require (
+	github.com/hanwen/go-fuse/v2 v2.12.1
+	github.com/stile-lock/stile/client v0.1.0
+	github.com/stile-lock/stile/conformance v0.1.0
+	golang.org/x/net v0.61.0
+)
+
+require (
+	github.com/anishathalye/porcupine v1.3.1 // indirect
+	github.com/cucumber/gherkin/go/v42 v42.0.1 // indirect
+	github.com/cucumber/godog v0.16.0 // indirect
+	github.com/cucumber/messages/go/v34 v34.2.1 // indirect
+	github.com/google/uuid v1.6.0 // indirect
+	github.com/hashicorp/go-immutable-radix v1.3.1 // indirect
+	github.com/hashicorp/go-memdb v1.3.5 // indirect
+	github.com/hashicorp/golang-lru v0.5.4 // indirect
+	github.com/spf13/pflag v1.0.10 // indirect
+	github.com/stile-lock/stile/protocol v0.0.0-20261226014312-749ce17d7d56 // indirect
+	golang.org/x/sys v0.49.0 // indirect
+)
