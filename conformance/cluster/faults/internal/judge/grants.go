@@ -1,0 +1,113 @@
+package judge
+
+import (
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/history"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+func (c *checker) checkGrants() {
+	for _, grants := range c.byKey {
+		c.checkHolders(grants)
+		c.checkLateGrants(grants)
+	}
+	for _, g := range c.grants {
+		c.checkRefusal(g)
+	}
+	c.checkTokens()
+	c.checkCalls()
+}
+
+// checkHolders counts the callers that could count on one key at the same time (SPEC.md 12.7).
+func (c *checker) checkHolders(grants []*Grant) {
+	var holders []*Grant
+	for _, g := range grants {
+		if !g.until().After(g.Got) {
+			continue
+		}
+		holders = slices.DeleteFunc(holders, func(h *Grant) bool { return !h.until().After(g.Got) })
+		if len(holders) >= max(g.Permits, 1) {
+			f := about(TooManyHolders, g, g.Got, "%v beside %v", g, holders)
+			for _, h := range holders {
+				f.From = earlier(f.From, h.Asked)
+			}
+			c.find(f, c.losses())
+		}
+		holders = append(holders, g)
+	}
+}
+
+// lateAfter is far more than an answer needs from a node to its caller, if neither stands still.
+const lateAfter = 2 * time.Second
+
+// checkLateGrants looks for a node that passes on a grant which a broken link has delayed. A client
+// notices that by its own count of the lease (SPEC.md 13.11), but a caller over HTTP can't.
+func (c *checker) checkLateGrants(grants []*Grant) {
+	for i, g := range grants {
+		if !g.Uncounted || g.Permits > 0 {
+			continue
+		}
+		next := slices.IndexFunc(grants[:i], func(n *Grant) bool { return n.Token > g.Token })
+		if next >= 0 && g.Got.Sub(grants[next].Got) > lateAfter {
+			c.find(about(LateGrant, g, g.Got, "%v after %v", g, grants[next]), c.losses()|Pause|Stall)
+		}
+	}
+}
+
+// checkRefusal demands that no lease ends early (SPEC.md 7.3).
+func (c *checker) checkRefusal(g *Grant) {
+	if g.Refused.IsZero() || g.Refused.After(g.LeaseEnd.Add(-rounding)) {
+		return
+	}
+	rule := ReleaseRefused
+	if g.ReleaseSent.IsZero() {
+		rule = KeepRefused
+	}
+	f := about(rule, g, g.Refused, "%v is not held at %s, and its lease lasts until %s", g, Clock(g.Refused), Clock(g.LeaseEnd))
+	c.find(f, c.lossesOf(g))
+}
+
+// checkTokens demands that tokens are unique, and rise over all keys (SPEC.md 8.1).
+func (c *checker) checkTokens() {
+	answered := slices.DeleteFunc(slices.Clone(c.grants), func(g *Grant) bool { return g.Token == 0 })
+	for _, call := range rig.Grants(c.Calls) {
+		answered = append(answered, &Grant{Caller: "the load", Key: call.Key, Token: call.Token, Asked: call.Sent, Got: call.At, LeaseEnd: call.At})
+	}
+	slices.SortFunc(answered, func(a, b *Grant) int { return a.Got.Compare(b.Got) })
+	asked := slices.SortedFunc(slices.Values(answered), func(a, b *Grant) int { return a.Asked.Compare(b.Asked) })
+
+	seen := map[uint64]*Grant{}
+	highest := &Grant{}
+	for _, g := range asked {
+		if seen[g.Token] != nil {
+			c.find(about(TokenTwice, g, g.Got, "%v and %v", seen[g.Token], g), 0)
+		}
+		seen[g.Token] = g
+		for len(answered) > 0 && answered[0].Got.Before(g.Asked) {
+			if answered[0].Token > highest.Token {
+				highest = answered[0]
+			}
+			answered = answered[1:]
+		}
+		if highest.Token > g.Token {
+			// Only a second active node can cause this. A restart of all nodes must not.
+			c.find(about(TokenFalls, g, g.Got, "%v after %v", g, highest), c.withoutQuorum(Split|Stall))
+		}
+	}
+}
+
+// searchFor limits the search for a linearization, which takes milliseconds for a good history.
+const searchFor = 2 * time.Minute
+
+// checkCalls applies the model of one strict lock, which only quorum mode follows in every fault.
+func (c *checker) checkCalls() {
+	if c.Mode != Quorum {
+		return
+	}
+	verdict, why := history.Check(c.Calls, searchFor)
+	if verdict != history.Good {
+		c.find(Finding{Rule: NotLinearizable, Text: why}, 0)
+	}
+}

@@ -1,0 +1,123 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// Rule names what a finding shows.
+type Rule string
+
+// The rules that Judge applies to the record.
+const (
+	TooManyHolders  Rule = "a key has too many holders"
+	TokenTwice      Rule = "a token is given twice"
+	TokenFalls      Rule = "a later grant has a lower token"
+	KeepRefused     Rule = "a renewal is refused within the lease"
+	ReleaseRefused  Rule = "the only release is refused within the lease"
+	LateGrant       Rule = "a grant is answered long after the key has passed on"
+	NotLinearizable Rule = "the calls are not those of one lock"
+	WrongLook       Rule = "a caller is told of the wrong holder"
+	WrongValue      Rule = "a grant is shown with another key or value"
+	OnceTwice       Rule = "a job of once runs twice in its period"
+	OnceNever       Rule = "a job of once is skipped, and nobody has run it"
+	EarlyEnding     Rule = "a grant is recorded as ended while it is held"
+	WrongEnding     Rule = "a grant is recorded with the wrong ending"
+	TwoEndings      Rule = "a grant is recorded with two endings"
+	NoEnding        Rule = "the audit logs lack a release"
+	NoHeldLine      Rule = "the audit logs lack a lock that was held at a stop"
+	WrongOwner      Rule = "a grant is shown with the wrong client or account"
+)
+
+// The rules that observers apply, and give to Report.
+const (
+	OddAnswer       Rule = "a call gets an answer that it must not get"
+	OwnLockInTheWay Rule = "a client's try is refused by the lock that it has just released"
+	NewKeySpent     Rule = "an acquire of a key that nobody has used is refused as spent"
+	NewKeyRefused   Rule = "an acquire of a key that nobody has used is refused"
+	NotInHistory    Rule = "the history lacks a release"
+	MinorityServes  Rule = "a node serves without a majority"
+	ReadyAlone      Rule = "a node is ready that has not reached any peer"
+	NoProgress      Rule = "the cluster or a caller does not recover"
+	NodeFailed      Rule = "a node ends, crashes or floods its log"
+)
+
+// Finding is a broken promise.
+type Finding struct {
+	Rule     Rule
+	Caller   string    // if it concerns one
+	From, To time.Time // of the calls that show it
+	Text     string
+
+	// DuringFault tells that a fault or a change of the active node happened meanwhile.
+	DuringFault bool
+	// CallTook is how long the call took that is to blame, for OnceTwice.
+	CallTook time.Duration
+}
+
+func (f Finding) String() string { return fmt.Sprintf("%s: %s", f.Rule, f.Text) }
+
+// Verdict is the result of Judge.
+type Verdict struct {
+	Findings []Finding
+	// Allowed would be findings, but the mode allows them in what happened at the time.
+	Allowed []Finding
+}
+
+// checker has what the rules share.
+type checker struct {
+	*Record
+	Verdict
+	byToken map[uint64]*Grant
+	byKey   map[string][]*Grant // in the order of their answers
+}
+
+// Judge applies all rules. The callers must have ended.
+func (r *Record) Judge() Verdict {
+	c := &checker{Record: r, byToken: map[uint64]*Grant{}, byKey: map[string][]*Grant{}}
+	slices.SortStableFunc(r.grants, func(a, b *Grant) int { return a.Got.Compare(b.Got) })
+	for _, g := range r.grants {
+		c.byKey[g.Key] = append(c.byKey[g.Key], g)
+		if g.Token != 0 {
+			c.byToken[g.Token] = g
+		}
+	}
+	c.checkGrants()
+	c.checkLooks()
+	c.checkOnces()
+	c.checkLines()
+	c.checkOwners()
+	for _, f := range r.reported {
+		c.find(f, c.excusesOfReported(f.Rule))
+	}
+	slices.SortStableFunc(c.Findings, func(a, b Finding) int { return a.To.Compare(b.To) })
+	return c.Verdict
+}
+
+func (c *checker) excusesOfReported(rule Rule) Event {
+	switch rule {
+	case OwnLockInTheWay, NewKeySpent, NewKeyRefused:
+		return c.losses()
+	case NotInHistory:
+		return c.losses() | RoleChange | Stall
+	case MinorityServes, ReadyAlone:
+		return Stall
+	}
+	return 0
+}
+
+// find adds a finding, unless one of the excuses happened in its time.
+func (c *checker) find(f Finding, excuses Event) {
+	f.DuringFault = c.happened(Fault|RoleChange|Stall, f.From, f.To)
+	if c.happened(excuses, f.From, f.To) {
+		c.Allowed = append(c.Allowed, f)
+		return
+	}
+	c.Findings = append(c.Findings, f)
+}
+
+// about makes a finding about a grant, which has shown by the given time.
+func about(rule Rule, g *Grant, shown time.Time, format string, args ...any) Finding {
+	return Finding{Rule: rule, Caller: g.Caller, From: g.Asked, To: shown, Text: fmt.Sprintf(format, args...)}
+}

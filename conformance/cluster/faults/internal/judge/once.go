@@ -1,0 +1,51 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// checkOnces demands that a job runs once in its period (SPEC.md 13.23).
+func (c *checker) checkOnces() {
+	byKey := map[string][]Once{}
+	for _, o := range c.onces {
+		byKey[o.Key] = append(byKey[o.Key], o)
+	}
+	for _, calls := range byKey {
+		for i, o := range calls {
+			for _, other := range calls[:i] {
+				c.checkTwoCalls(other, o)
+			}
+			mayHaveRun := func(other Once) bool {
+				return (other.Result == Ran || other.Result == Failed) && other.Asked.Before(o.Done)
+			}
+			if o.Result == Skipped && !slices.ContainsFunc(calls, mayHaveRun) {
+				c.find(Finding{Rule: OnceNever, Caller: o.Caller, From: o.Asked, To: o.Done, Text: o.String()}, 0)
+			}
+		}
+	}
+}
+
+// checkTwoCalls compares two calls for one key. The times don't tell which job ran first.
+func (c *checker) checkTwoCalls(a, b Once) {
+	bothRan := a.Result == Ran && b.Result == Ran
+	if !bothRan || a.mayPrecede(b) || b.mayPrecede(a) {
+		return
+	}
+	if b.took() > a.took() {
+		a, b = b, a
+	}
+	c.find(Finding{
+		Rule: OnceTwice, Caller: a.Caller, CallTook: a.took(),
+		From: earlier(a.Asked, b.Asked), To: later(a.Done, b.Done), Text: fmt.Sprintf("%v and %v", a, b),
+	}, c.losses())
+}
+
+func (o Once) took() time.Duration { return o.Done.Sub(o.Asked) }
+
+// mayPrecede reports whether the next job could rightly run after this one: because the period was
+// over, or because the lease ended before the record could be delivered.
+func (o Once) mayPrecede(next Once) bool {
+	return next.Done.Sub(o.Asked) > o.Period-rounding || o.took() > o.Lease-rounding
+}
