@@ -23,6 +23,7 @@
 #   make installs     install each client as a user does, and try it with the latest release
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
 #   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
+#   make test-faults  one seed of the fault test, after make clients
 #   make bench-smoke  run every workload briefly, and check each answer
 #   make bench-peers-smoke   the same for bench-peers, after make clients
 #   make release-check   the part of installs that tries the checkout as a release: nothing is published
@@ -33,6 +34,8 @@
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
 #   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
+#   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 2 minutes each;
+#                     CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
 #   make snapshot     build a release without publishing it, into dist/
 #   make snapshot-test   build it and test it: contents, programs, installs, a second build
 #   make image        the container image, with docker: IMAGE= (stile)
@@ -50,6 +53,7 @@ GO       ?= go
 FUZZTIME ?= 60s
 SEED     ?= 0
 RUNS     ?= 2000
+SEEDS    ?= 20
 ROUNDS   ?= 200
 MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 
@@ -80,11 +84,13 @@ TESTEES = $(foreach c,$(patsubst python,python python-threads,$(CLIENTS)),-teste
 # A certificate mostly waits, so three run side by side. More would delay each other's timers on two cores.
 CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 3 -certificates ../../bin/conformance
 
+FAULT_TEST = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/cluster/faults -tags invariants $(TESTEES)
+
 # The flags to make $(1) targets at a time, and print the output of each in one piece. The make of macOS can't.
 JOBS = --no-print-directory --keep-going $(if $(filter output-sync,$(.FEATURES)),--jobs=$(1) --output-sync=target)
 
 # Without -trimpath, Go compiles everything again in each new directory.
-test test-alloc test-all test-slow test-seeds race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+test test-alloc test-all test-slow test-seeds test-faults faults race verify conformance clients: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
 
 # What --version says. A checkout without git builds too.
 COMMIT  := $(shell git rev-parse --short=12 HEAD 2>/dev/null)
@@ -196,6 +202,7 @@ test-all: test-deps
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
 	$(MAKE) bench-peers-smoke
+	$(MAKE) test-faults
 	$(MAKE) $(call JOBS,2) certify-all nice-api nice-test-seeds
 
 nice-%:
@@ -209,6 +216,28 @@ test-slow:
 
 test-seeds:
 	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions|OfQuorum)?$$' -seed 101 -runs 2000
+
+.PHONY: test-faults faults $(CLIENTS:%=testee-%)
+test-faults:
+	$(FAULT_TEST)
+
+# Without the privileges that it needs, it must fail and not skip. A seed has time limits of its own.
+faults: export CI = true
+faults: $(CLIENTS:%=testee-%)
+	$(FAULT_TEST) -timeout 0 -run '^TestFaults$$' -seed $(SEED) -runs $(SEEDS) \
+	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled '$(abspath $(PROGRAM))' -state-dir '$(or $(STATE_DIR),.)'
+
+# These build the testees without the clients' own tests.
+testee-python: speed-python
+	bin/python/bin/pip install -q --no-deps --force-reinstall ./client/python
+
+testee-typescript: speed-typescript
+
+testee-java: speed-java
+	client/java/tools/testee --prepare
+
+testee-rust:
+	cd client/rust && MAKEFLAGS= cargo build -q --all-features --example testee --target-dir '$(RUST_TARGET)'
 
 race:
 	tools/test.sh all -race -skip TestSimulation

@@ -19,13 +19,15 @@ slow=(
 )
 # Its verdicts depend on time, so make test-all runs it apart from the others.
 certify=./conformance/certify
+# It needs the clients of all languages, so make test-all runs it after they are built.
+faults=./conformance/cluster/faults
 
 tested() { go list -f '{{if or .TestGoFiles .XTestGoFiles}}{{.ImportPath}}{{end}}' "$@"; }
 tier=$1
 shift
 case $tier in
 quick)
-  others=$(tested "${slow[@]}" $certify)
+  others=$(tested "${slow[@]}" $certify $faults)
   packages=$(tested ./server/sim work | grep -vxF "$others")
   ;;
 slow) packages=$(tested "${slow[@]}") ;;

@@ -1,92 +1,11 @@
 package cluster
 
 import (
-	"flag"
-	"fmt"
-	"math/rand/v2"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 	"time"
-
-	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
-
-var quorumRounds = flag.Int("quorum-rounds", 7, "faults in TestQuorumFaults")
-
-// With --replication quorum nothing that was answered is lost, and no key has two holders, whatever
-// happens to processes and links: every history must be that of one strict lock.
-func TestQuorumFaults(t *testing.T) {
-	t.Parallel()
-	for _, all := range [][]int{{1, 2, 3}, {1, 2, 3, 4, 5}} {
-		t.Run(fmt.Sprint(len(all), " nodes"), func(t *testing.T) { quorumFaults(t, all) })
-	}
-}
-
-// quorumFaults lets the largest minority of the nodes fail in each round.
-func quorumFaults(t *testing.T, all []int) {
-	c := startCluster(t, len(all), true, "--replication=quorum")
-	held := c.hold(1, 50, time.Hour)
-	l := c.load(func(l *rig.Load) { l.Hold = 50 * time.Millisecond })
-	for round := range *quorumRounds {
-		rand.Shuffle(len(all), func(i, j int) { all[i], all[j] = all[j], all[i] })
-		if active := slices.Index(all, 1); rand.N(2) == 0 {
-			all[0], all[active] = all[active], all[0]
-		}
-		c.quorumFault(round%7, all[:len(all)/2], all[len(all)/2:])
-		c.settled(1)
-		time.Sleep(100 * time.Millisecond)
-	}
-	ops := l.Stop()
-	judge(t, l, ops, true)
-	c.stillHeld(1, held)
-	c.released(1, held)
-}
-
-// quorumFault causes one of seven kinds of fault, and ends it.
-func (c *cluster) quorumFault(kind int, minority, majority []int) {
-	each := func(f func(id int)) {
-		for _, id := range minority {
-			f(id)
-		}
-	}
-	away := rand.N(2 * failureTimeout)
-	switch kind {
-	case 0:
-		each(func(id int) { c.Node(id).Kill() })
-		time.Sleep(away)
-		each(func(id int) { c.start(id) })
-	case 1:
-		each(c.stop)
-		time.Sleep(away)
-		each(func(id int) { c.start(id) })
-	case 2:
-		each(func(id int) { c.Node(id).Pause() })
-		time.Sleep(away)
-		each(func(id int) { c.Node(id).Resume() })
-	case 3:
-		c.Net.Partition(minority, majority)
-		time.Sleep(2*failureTimeout + away)
-		if n := c.serving(); n > 1 {
-			c.t.Errorf("%d nodes serve in a partition", n)
-		}
-		c.Net.Heal()
-	case 4:
-		for _, to := range majority[rand.N(len(majority)):] {
-			each(func(id int) { c.Net.CutOneWay(id, to) })
-		}
-		time.Sleep(2*failureTimeout + away)
-		c.Net.Heal()
-	case 5:
-		for _, n := range c.Nodes() {
-			n.Kill()
-		}
-		ok(c.t, c.StartAll())
-	case 6:
-		each(func(id int) { c.Net.Reset(id, majority[0]) })
-	}
-}
 
 // Clients that wait keep their order when the active node is killed, and when it gets its role back.
 func TestQuorumKeepsTheQueue(t *testing.T) {

@@ -108,6 +108,6 @@ func (c *checker) checkCalls() {
 	}
 	verdict, why := history.Check(c.Calls, searchFor)
 	if verdict != history.Good {
-		c.find(Finding{Rule: NotLinearizable, Text: why}, 0)
+		c.find(Finding{Rule: NotLinearizable, From: c.Calls[0].Call, To: c.Calls[len(c.Calls)-1].Return, Text: why}, 0)
 	}
 }

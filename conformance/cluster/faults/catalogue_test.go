@@ -1,0 +1,282 @@
+//go:build linux
+
+package faults
+
+import (
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/names"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+// faults has each fault by its name. A fault finds a settled cluster, and returns when all nodes run
+// and all links work again.
+var faults = map[string]func(*run){
+	"kill":     (*run).killSome,
+	"kill-all": (*run).killAll,
+	"stop":     (*run).stopSome,
+	"stop-all": (*run).stopAll,
+	"pause":    (*run).pauseSome,
+
+	"partition":       (*run).partition,
+	"one-way-cuts":    (*run).oneWayCuts,
+	"cut-one-link":    (*run).cutOneLink,
+	"cut-off-clients": (*run).cutOffClients,
+	"resets":          (*run).resets,
+
+	"lost-disk":           (*run).lostDisk,
+	"power-cut":           (*run).powerCutSome,
+	"power-cut-all":       (*run).powerCutAll,
+	"power-cut-twice":     (*run).powerCutTwice,
+	"power-cut-lagging":   (*run).powerCutLagging,
+	"handoff":             (*run).handoff,
+	"handoff-pause":       (*run).handoffPause,
+	"handoff-restart":     (*run).handoffRestart,
+	"refused-connections": (*run).refusedConnections,
+	"failing-lookups":     (*run).failingLookups,
+	"slow-lookups":        (*run).slowLookups,
+}
+
+func faultNames() []string { return slices.Sorted(maps.Keys(faults)) }
+
+func (r *run) killSome() {
+	ids := r.minority()
+	r.kill(ids...)
+	time.Sleep(r.away())
+	r.start(ids...)
+}
+
+func (r *run) killAll() {
+	r.kill(r.ids()...)
+	time.Sleep(r.away())
+	r.start(r.ids()...)
+}
+
+func (r *run) stopSome() {
+	ids := r.minority()
+	r.stop(ids...)
+	time.Sleep(r.away())
+	r.start(ids...)
+}
+
+// stopAll stops the active node last, so that it has nobody to hand its locks to.
+func (r *run) stopAll() {
+	began := time.Now()
+	r.stop(append(r.except(r.active), r.active)...)
+	r.happened(judge.Outage|judge.Unreplicated, began, r.ids()...)
+	r.firstCrash = began // an election follows
+	for _, g := range r.canaries {
+		g.HeldAtAStop = true
+	}
+	r.start(r.ids()...)
+}
+
+func (r *run) pauseSome() {
+	r.pause(r.minority(), func() { time.Sleep(failureTimeout/2 + r.away()) })
+}
+
+// partition leaves the clients their links to both sides.
+func (r *run) partition() {
+	ids := r.minority()
+	r.cutLinks(func() {
+		began := time.Now()
+		r.Net.Partition(ids, r.except(ids...))
+		time.Sleep(2*failureTimeout + r.away())
+		for _, id := range r.serving() {
+			if r.Mode == judge.Quorum && slices.Contains(ids, id) {
+				r.record.Report(judge.MinorityServes, "", began, "node %d", id)
+			}
+		}
+	})
+}
+
+func (r *run) oneWayCuts() {
+	ids := r.minority()
+	others := r.except(ids...)
+	r.cutLinks(func() {
+		for _, to := range others[r.random.IntN(len(others)):] {
+			for _, from := range ids {
+				r.Net.CutOneWay(from, to)
+			}
+		}
+		time.Sleep(2*failureTimeout + r.away())
+	})
+}
+
+// cutOneLink outlasts a lease, while the standby goes on passing HTTP requests to the active node.
+func (r *run) cutOneLink() {
+	r.cutLinks(func() {
+		r.Net.Cut(r.active, r.standby())
+		time.Sleep(5 * failureTimeout)
+	})
+}
+
+func (r *run) cutOffClients() {
+	r.Net.Cut(rig.Clients, r.active)
+	time.Sleep(failureTimeout + r.away())
+	r.Net.Heal()
+}
+
+func (r *run) resets() {
+	ids := r.minority()
+	r.cutLinks(func() {
+		for _, other := range append(r.except(ids...), rig.Clients) {
+			for _, id := range ids {
+				r.Net.Reset(id, other)
+			}
+			time.Sleep(r.away() / 8)
+		}
+	})
+}
+
+func (r *run) lostDisk() {
+	id := r.minority()[0]
+	r.kill(id)
+	r.disks[id].Replace()
+	time.Sleep(r.away())
+	r.start(id)
+}
+
+func (r *run) powerCutSome() {
+	ids := r.minority()
+	r.cutPower(ids, afterChanges(r.random.IntN(30), anyChange), failureTimeout/2, r.anyLoss())
+	time.Sleep(r.away())
+	r.Net.Heal()
+	r.start(ids...)
+}
+
+// activeFirst returns all nodes, for a power cut at a moment of the active node's disk.
+func (r *run) activeFirst() []int { return append([]int{r.active}, r.except(r.active)...) }
+
+func (r *run) powerCutAll() {
+	r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(30), anyChange), failureTimeout/2, disk.Everything)
+	r.Net.Heal()
+	r.start(r.ids()...)
+}
+
+// powerCutTwice cuts the power while the log begins a new file, and again while the nodes start.
+func (r *run) powerCutTwice() {
+	within := 5 * time.Second
+	if r.Mode != judge.Quorum {
+		within = 0 // there is no log
+	}
+	r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(12), newFile), within, r.anyLoss())
+	r.Net.Heal()
+	starting := afterChanges(r.random.IntN(12), anyChange)
+	r.disks[r.active].FailBefore(starting) // already now, so that the count has the first change
+	r.launch(r.ids()...)
+	r.cutPower(r.activeFirst(), starting, failureTimeout, r.anyLoss())
+	r.Net.Heal()
+	r.start(r.ids()...)
+}
+
+// powerCutLagging lets a minority fall behind before all nodes lose power. That minority then needs
+// just one more node for a majority, so the latest changes must be on every disk that acknowledged them.
+func (r *run) powerCutLagging() {
+	standbys := r.except(r.active)
+	r.random.Shuffle(len(standbys), func(i, j int) { standbys[i], standbys[j] = standbys[j], standbys[i] })
+	first := standbys[:r.plan.Nodes/2+1]
+	lagging := first[1:]
+	r.cutLinks(func() {
+		r.Net.Partition(lagging, r.except(lagging...))
+		time.Sleep(failureTimeout / 2)
+		r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(30), anyChange), failureTimeout/2, disk.Everything)
+	})
+	r.start(first...)
+	if r.Mode == judge.Quorum {
+		r.until("a majority serves", func() error {
+			if len(r.serving()) == 0 {
+				return errors.New("no node does")
+			}
+			return nil
+		})
+		time.Sleep(failureTimeout / 2)
+	}
+	r.start(r.except(first...)...)
+}
+
+func (r *run) handoff() {
+	for range 3 {
+		// A failback may get in the way, and a busy machine may let a handoff time out.
+		r.until("a handoff succeeds", func() error {
+			r.settle()
+			return r.askHandoff(r.standby())()
+		})
+		time.Sleep(r.away() / 4)
+	}
+}
+
+// handoffPause asks for a handoff to a node that stands still. The handoff may fail.
+func (r *run) handoffPause() {
+	successor := r.standby()
+	var wait func() error
+	r.pause([]int{successor}, func() {
+		wait = r.askHandoff(successor)
+		time.Sleep(failureTimeout + failureTimeout/2)
+	})
+	r.note("  the error of stile handoff: %v", wait())
+}
+
+// handoffRestart asks for a handoff to a node that restarts meanwhile. The handoff may fail.
+func (r *run) handoffRestart() {
+	successor := r.standby()
+	began := r.beginSplit()
+	r.Node(successor).Pause()
+	wait := r.askHandoff(successor)
+	time.Sleep(r.away() / 3)
+	r.kill(successor)
+	r.happened(judge.Pause, began)
+	r.start(successor)
+	r.note("  the error of stile handoff: %v", wait())
+}
+
+// In the next faults a node restarts cleanly, and can't dial its peers for a few seconds. That must
+// cost nothing in any mode. The callers' readers notice if the node serves alone.
+
+func (r *run) hinderedFor() time.Duration { return 2*failureTimeout + r.away()/2 }
+
+// refusedConnections is the start of a node whose sidecar or network policy is late.
+func (r *run) refusedConnections() {
+	id := r.minority()[0]
+	r.stop(id)
+	var rules []string
+	for _, other := range r.except(id) {
+		const rule = "ip saddr %s tcp dport %s %s"
+		rules = append(rules,
+			fmt.Sprintf(rule, nodeIP(id), port(r.Node(other)), refuse),
+			fmt.Sprintf(rule, nodeIP(other), port(r.Node(id)), refuse))
+	}
+	ok(r.t, setFirewall(rules...))
+	began := time.Now()
+	r.start(id)
+	time.Sleep(r.hinderedFor())
+	status, err := r.Node(id).Status()
+	if err == nil && status.Ready {
+		r.record.Report(judge.ReadyAlone, "", began, "node %d has the role %s", id, status.Cluster.Role)
+	}
+	ok(r.t, setFirewall())
+}
+
+func (r *run) failingLookups() {
+	forgets := r.random.IntN(2) == 0
+	r.restartWithLookups(names.Behaviour{Fails: !forgets, Forgets: forgets})
+}
+
+func (r *run) slowLookups() {
+	r.restartWithLookups(names.Behaviour{Delay: failureTimeout + r.away()/2})
+}
+
+func (r *run) restartWithLookups(b names.Behaviour) {
+	id := r.minority()[0]
+	r.stop(id)
+	r.resolvers[id].Behave(b)
+	r.start(id)
+	time.Sleep(r.hinderedFor())
+	r.resolvers[id].Behave(names.Behaviour{})
+}

@@ -1,0 +1,201 @@
+//go:build linux
+
+package faults
+
+import (
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"path/filepath"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+var (
+	firstSeed    = flag.Uint64("seed", 1, "the first seed")
+	runs         = flag.Uint64("runs", 1, "how many seeds to run")
+	onlyClusters = flag.String("clusters", "", "run only these clusters, separated by commas")
+	onlyFaults   = flag.String("faults", "", "cause only these faults, separated by commas")
+	stiledFlag   = flag.String("stiled", "", "the program under test, instead of the one in this checkout")
+	stateDir     = flag.String("state-dir", ".", "the state directory on each node's disk; a node creates any other than the disk's root")
+	keepIn       = flag.String("keep", os.TempDir(), "the directory in which a failed run leaves its logs")
+	testees      = map[string]string{} // the commands, by language
+)
+
+func init() {
+	flag.Func("testee", "LANGUAGE=COMMAND: a further client, with a command for the root of the repository; may be repeated", func(text string) error {
+		language, command, ok := strings.Cut(text, "=")
+		if !ok {
+			return errors.New("want LANGUAGE=COMMAND")
+		}
+		testees[language] = command
+		return nil
+	})
+}
+
+func TestMain(m *testing.M) {
+	flag.Parse()
+	// The clusters mostly wait, so they run side by side also on two cores.
+	parallel := flag.Lookup("test.parallel")
+	if parallel.Value.String() == parallel.DefValue {
+		_ = parallel.Value.Set(fmt.Sprint(len(layouts) + 1)) // a number is valid
+	}
+	m.Run()
+}
+
+// layout is a kind of cluster.
+type layout struct {
+	Name  string
+	Mode  judge.Mode
+	Nodes int
+}
+
+var layouts = []layout{
+	{"quorum", judge.Quorum, 3},
+	{"quorum-5", judge.Quorum, 5},
+	{"sync", judge.Sync, 3},
+	{"async", judge.Async, 3},
+}
+
+// plan is all that decides one run.
+type plan struct {
+	layout
+	Seed     uint64
+	Faults   []string
+	Stiled   string
+	Stile    string
+	Testees  map[string]string
+	Dir      string // for the run's files
+	StateDir string // on each node's disk
+}
+
+// TestFaults takes each kind of cluster through every fault, in an order that the seed decides.
+func TestFaults(t *testing.T) {
+	if isolated() {
+		runIsolated(t)
+		return
+	}
+	t.Parallel()
+	p := newPlan(t)
+	p.Stiled = *stiledFlag
+	if p.Stiled == "" {
+		p.Stiled = build(t, "server/cmd/stiled", builtAsTheTest()...)
+	}
+	p.Faults = choose(t, "fault", *onlyFaults, faultNames())
+	var names []string
+	for _, l := range layouts {
+		names = append(names, l.Name)
+	}
+	names = choose(t, "cluster", *onlyClusters, names)
+	if len(testees) == 0 {
+		t.Log("*** LEFT OUT: the clients in other languages than Go. make faults runs them too.")
+	}
+
+	for seed := *firstSeed; seed < *firstSeed+*runs; seed++ {
+		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			for _, l := range layouts {
+				if !slices.Contains(names, l.Name) {
+					continue
+				}
+				t.Run(l.Name, func(t *testing.T) {
+					t.Parallel()
+					p := p
+					p.layout = l
+					p.Seed = seed
+					runAndReport(t, p)
+				})
+			}
+		})
+	}
+}
+
+func newPlan(t *testing.T) plan {
+	t.Helper()
+	p := plan{StateDir: *stateDir, Stile: build(t, "tools/cmd/stile"), Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
+	for language, command := range testees {
+		p.Testees[language] = "cd ../../.. && exec " + command
+	}
+	return p
+}
+
+// runAndReport runs a plan, and keeps its files if it fails.
+func runAndReport(t *testing.T, p plan) {
+	t.Helper()
+	var err error
+	p.Dir, err = os.MkdirTemp(*keepIn, fmt.Sprintf("stile-faults-%s-%d-", p.Name, p.Seed))
+	ok(t, err)
+	t.Cleanup(func() {
+		if !t.Failed() {
+			ok(t, os.RemoveAll(p.Dir))
+		}
+	})
+	output, passed := isolate(t, p)
+	t.Logf("\n%s", output)
+	if !passed {
+		t.Errorf("seed %d has failed. The logs are in %s. To repeat it:\n\n    %s\n", p.Seed, p.Dir, p.command())
+	}
+}
+
+// command repeats the faults and the callers' choices of a run, though not the machine's timing.
+func (p plan) command() string {
+	command := fmt.Sprintf("make faults SEED=%d SEEDS=1 CLUSTERS=%s", p.Seed, p.Name)
+	if *onlyFaults != "" {
+		command += " FAULTS=" + *onlyFaults
+	}
+	if *stateDir != "." {
+		command += " STATE_DIR=" + *stateDir
+	}
+	if *stiledFlag != "" {
+		command += " PROGRAM=" + *stiledFlag
+	}
+	return command
+}
+
+// choose returns the names in a flag's list, or all if the list is empty.
+func choose(t *testing.T, what, list string, all []string) []string {
+	t.Helper()
+	if list == "" {
+		return all
+	}
+	chosen := strings.Split(list, ",")
+	for _, name := range chosen {
+		if !slices.Contains(all, name) {
+			t.Fatalf("there is no %s %q: choose from %s", what, name, strings.Join(all, ","))
+		}
+	}
+	return chosen
+}
+
+func build(t *testing.T, pkg string, flags ...string) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), filepath.Base(pkg))
+	ok(t, rig.BuildProgram(path, pkg, flags...))
+	return path
+}
+
+// builtAsTheTest returns the flags that give a node the race detector and the tags of this test.
+func builtAsTheTest() (flags []string) {
+	info, _ := debug.ReadBuildInfo()
+	for _, setting := range info.Settings {
+		switch setting.Key {
+		case "-race":
+			flags = append(flags, "-race")
+		case "-tags":
+			flags = append(flags, "-tags", setting.Value)
+		}
+	}
+	return flags
+}
+
+func ok(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}

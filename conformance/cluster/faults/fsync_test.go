@@ -1,0 +1,62 @@
+//go:build linux
+
+package faults
+
+import (
+	"encoding/json"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
+)
+
+// TestFindsABuildWithoutFsync shows that the power cuts bite. The nodes come back as a new and healthy
+// cluster, so only the callers can tell that locks are missing.
+func TestFindsABuildWithoutFsync(t *testing.T) {
+	t.Parallel()
+	p := newPlan(t)
+	p.layout = layouts[0]
+	p.Seed = *firstSeed
+	p.Faults = []string{"power-cut-all"}
+	p.Testees = nil
+	p.Dir = t.TempDir()
+	p.Stiled = build(t, "server/cmd/stiled", append(builtAsTheTest(), "-overlay", withoutFsync(t))...)
+
+	output, passed := isolate(t, p)
+	t.Logf("as it should, the test says of a node without fsync:\n%s", strings.ReplaceAll(output, "--- FAIL", "--- found"))
+	if passed || !strings.Contains(output, findingMark+string(judge.WrongLook)) {
+		t.Error("the test has not noticed that a power cut lost the locks")
+	}
+}
+
+// withoutFsync returns an overlay for go build that takes every call of Sync out of the server.
+func withoutFsync(t *testing.T) string {
+	t.Helper()
+	call := regexp.MustCompile(`([\w.]+)\.Sync\(\)`)
+	server, err := filepath.Abs("../../../server")
+	ok(t, err)
+	dir := t.TempDir()
+	replaced := map[string]string{}
+	ok(t, filepath.WalkDir(server, func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || filepath.Ext(path) != ".go" {
+			return err
+		}
+		source, err := os.ReadFile(path)
+		if err != nil || !call.Match(source) {
+			return err
+		}
+		replaced[path] = filepath.Join(dir, fmt.Sprint(len(replaced), ".go"))
+		return os.WriteFile(replaced[path], call.ReplaceAll(source, []byte("func(any) error { return nil }($1)")), 0o600)
+	}))
+
+	text, err := json.Marshal(map[string]any{"Replace": replaced})
+	ok(t, err)
+	overlay := filepath.Join(dir, "overlay.json")
+	ok(t, os.WriteFile(overlay, text, 0o600))
+	return overlay
+}

@@ -1,0 +1,255 @@
+//go:build linux
+
+package faults
+
+import (
+	"fmt"
+	"hash/fnv"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/client"
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/callers"
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
+)
+
+// run takes one cluster through the faults of a plan. Only the test's goroutine uses it.
+type run struct {
+	plan
+	*cluster
+	t      *testing.T
+	record *judge.Record
+	stalls *stalls
+	began  time.Time
+
+	target *callers.Target
+	wire   *callers.Wire // for the canaries, as is http
+	http   *callers.HTTP
+
+	rounds []*round
+	*round     // the present one
+	active int // the node that was active when the cluster last settled
+}
+
+// round is one fault, from a settled cluster to a settled cluster.
+type round struct {
+	fault    string
+	random   *rand.Rand
+	canaries []*judge.Grant // locks that are held throughout
+
+	from, to   time.Time
+	firstCrash time.Time
+	splits     bool // the fault may leave two nodes active
+}
+
+const loadCaller = "load"
+
+func runPlan(t *testing.T, p plan) {
+	languages := slices.Sorted(maps.Keys(p.Testees))
+	accounts := append([]string{callers.WireCaller, callers.HTTPCaller, callers.CommandCaller, loadCaller}, languages...)
+	r := &run{plan: p, t: t, cluster: newCluster(t, p, accounts), began: time.Now()}
+	r.record = &judge.Record{Mode: p.Mode, Clients: map[string]string{
+		callers.WireCaller: callers.WireCaller, callers.CommandCaller: callers.CommandCaller, callers.HTTPCaller: callers.HTTPSource,
+	}}
+	r.stalls = watchStalls(r.record)
+	r.target = callers.NewTarget(r.targetNodes(), r.record)
+	r.wire = callers.NewWire(r.target)
+	r.http = callers.NewHTTP(r.target)
+
+	// A step that gives up ends this function. What was seen until then is still judged.
+	defer r.report()
+	defer r.followAuditLogs()()
+
+	r.beginRound("start")
+	r.start(r.ids()...)
+	r.settle()
+	lasting := r.holdCanaries(50)
+	crowd, stopCallers := r.startCallers(languages)
+	defer stopCallers()
+	r.waitForCallers(crowd)
+	r.endRound()
+
+	order := slices.Clone(p.Faults)
+	r.random.Shuffle(len(order), func(i, j int) { order[i], order[j] = order[j], order[i] })
+	for _, name := range order {
+		r.cause(name)
+	}
+
+	r.beginRound("end")
+	r.waitForCallers(crowd)
+	r.releaseCanaries(lasting)
+	stopCallers()
+	r.stop(r.ids()...) // which writes the rest of the audit logs
+}
+
+// beginRound gives each fault random numbers of its own, so that it makes the same choices when it runs alone.
+func (r *run) beginRound(fault string) {
+	name := fnv.New64()
+	_, _ = name.Write([]byte(r.Name + " " + fault)) // a hash never fails
+	r.round = &round{fault: fault, random: rand.New(rand.NewPCG(r.Seed, name.Sum64())), from: time.Now()}
+	r.rounds = append(r.rounds, r.round)
+	r.note("%s", fault)
+}
+
+func (r *run) endRound() { r.to = time.Now() }
+
+func (r *run) note(format string, args ...any) {
+	fmt.Printf("%s %s\n", judge.Clock(time.Now()), fmt.Sprintf(format, args...))
+}
+
+// cause runs the round of one fault.
+func (r *run) cause(fault string) {
+	r.beginRound(fault)
+	r.canaries = r.holdCanaries(3)
+	r.settle()
+	began := time.Now()
+	faults[fault](r)
+	r.settle()
+	r.happened(judge.Fault, began)
+	if r.splits {
+		r.happened(judge.Split, began)
+	}
+	r.readHolders()
+	r.releaseCanaries(r.canaries)
+	r.readHistories()
+	time.Sleep(300 * time.Millisecond) // so that the callers also meet a healthy cluster
+	r.endRound()
+}
+
+// happened records an event that has lasted until now.
+func (r *run) happened(event judge.Event, since time.Time, nodes ...int) {
+	r.record.AddWindow(judge.Window{Event: event, From: since, To: time.Now(), Nodes: nodes})
+}
+
+// startCallers returns the running callers, and a function that stops them and may be called again.
+func (r *run) startCallers(languages []string) (*callers.Crowd, func()) {
+	command := &callers.Command{Target: r.target, Program: r.Stile, SecretFile: r.secretPath(callers.CommandCaller)}
+	workers := append(callers.Readers(r.target), callers.NewWire(r.target).Worker(), callers.NewHTTP(r.target).Worker(), command.Worker())
+	for _, language := range languages {
+		library, err := callers.OpenLibrary(r.t.Context(), r.target, language, r.Testees[language])
+		ok(r.t, err)
+		r.t.Cleanup(library.Close)
+		workers = append(workers, library.Workers()...)
+	}
+
+	// The model of package history has no lost grants, so only quorum mode gets the load.
+	load := &rig.Load{
+		Addrs: r.Addrs(), Keys: 2, Prefix: "load/", Hold: 50 * time.Millisecond, Lease: 20 * time.Second,
+		RetryFor: 10 * time.Second, Options: []client.Option{client.Secret(callers.Secret(loadCaller))},
+	}
+	if r.Mode == judge.Quorum {
+		load.Workers = 4
+	}
+	ok(r.t, load.Start())
+	crowd := callers.Start(r.Seed, workers)
+	return crowd, func() {
+		crowd.Stop()
+		r.record.Calls = load.Stop()
+	}
+}
+
+// waitForCallers waits until every activity of every caller has succeeded again.
+func (r *run) waitForCallers(crowd *callers.Crowd) {
+	crowd.RollCall()
+	r.until("every caller succeeds", func() error {
+		missing := crowd.Missing()
+		if len(missing) > 0 {
+			return fmt.Errorf("not %q", missing)
+		}
+		return nil
+	})
+}
+
+const (
+	// patience is how long anything may take that must happen. It is far more than any step needs.
+	patience  = 40 * time.Second
+	pollEvery = 100 * time.Millisecond
+)
+
+// until waits for a condition, and ends the run if it doesn't come about. If a busy machine may be
+// to blame, the wait is repeated.
+func (r *run) until(what string, condition func() error) {
+	r.t.Helper()
+	var err error
+	for range 4 {
+		began := time.Now()
+		err = condition()
+		for err != nil && time.Since(began) < patience {
+			time.Sleep(pollEvery)
+			err = condition()
+		}
+		if err == nil {
+			return
+		}
+		if !r.stalls.since(began) && !overloaded() {
+			r.giveUp(judge.NoProgress, "not within %v: %s: %v", patience, what, err)
+		}
+	}
+	r.t.Fatalf("no verdict: the machine was too busy, four times, to wait until %s: %v", what, err)
+}
+
+// giveUp ends the run with a finding.
+func (r *run) giveUp(rule judge.Rule, format string, args ...any) {
+	r.record.Report(rule, "", time.Now(), format, args...)
+	r.t.FailNow()
+}
+
+// settle waits until one node serves, and all others follow it and have its table.
+func (r *run) settle() {
+	r.t.Helper()
+	r.until("the cluster settles", func() error {
+		r.checkRunning(r.ids()...)
+		serving := r.serving()
+		if len(serving) != 1 {
+			return fmt.Errorf("the nodes %v serve", serving)
+		}
+		r.active = serving[0]
+		_, err := r.WaitSettled(r.active, 0)
+		if err != nil {
+			return err
+		}
+		return r.checkComplete()
+	})
+}
+
+// valuesVersion is the cluster version that has values, watches and the names of holders.
+const valuesVersion = 3
+
+// checkComplete checks what the guarantees of the next round need, beyond rig's idea of a settled cluster.
+func (r *run) checkComplete() error {
+	var status struct {
+		Version int `json:"cluster_version"`
+		Cluster struct {
+			InSync []int `json:"in_sync"`
+		}
+	}
+	err := r.get(r.active, "/status", &status)
+	switch {
+	case err != nil:
+		return err
+	case status.Version < valuesVersion:
+		return fmt.Errorf("the cluster version is %d", status.Version)
+	case r.Mode == judge.Sync && len(status.Cluster.InSync) < r.plan.Nodes-1:
+		return fmt.Errorf("only %v are in sync", status.Cluster.InSync)
+	}
+	return nil
+}
+
+func (r *run) checkRunning(ids ...int) {
+	for _, id := range ids {
+		n := r.Node(id)
+		switch {
+		case n.Running():
+		case n.Said("can't be resolved: it may be on another machine"):
+			// Only a node on loopback has this check, which a busy machine can make time out.
+			r.awaitEnd(id)
+			r.launch(id)
+		default:
+			r.giveUp(judge.NodeFailed, "node %d has ended by itself:\n%s", id, n.Tail(5))
+		}
+	}
+}
