@@ -163,6 +163,9 @@ func NewRuntime(cfg RuntimeConfig) *Runtime {
 		}
 	}
 	rt.node = New(nc)
+	if cfg.Store.Known().N == 0 {
+		rt.node.admit.AwaitFor = awaitInNewCluster
+	}
 
 	now := cfg.Clock()
 	env := environment{rt.mesh, rt.node.Table(), rt}

@@ -98,8 +98,10 @@ func (n *Node) setVersion(version int) {
 
 const (
 	// awaitFor is how long after its start a node asks clients to wait for peers that hold the cluster version
-	// back. `stile` tries a request for longer than that.
-	awaitFor = 25 * time.Second
+	// back. Every client tries a request for longer than that, so `once` goes on working.
+	awaitFor = 5 * time.Second
+	// awaitInNewCluster is the same for a node's first start, when its peers are likely to be on their way.
+	awaitInNewCluster = 25 * time.Second
 	// awaitedEvery is how often the node looks which peers these are.
 	awaitedEvery = 100 * time.Millisecond
 )
