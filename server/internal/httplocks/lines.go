@@ -144,13 +144,21 @@ func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger
 		case errors.Is(context.Cause(ctx), errStopping):
 			return a, problemOf(protocol.CodeStopping, "")
 		case ctx.Err() != nil, time.Now().After(giveUp):
-			return a, problemOf(protocol.CodeNoActive, "")
+			return a, problemOf(protocol.CodeNoActive, reasonOf(a))
 		case r.Wait > 0:
 			if r.Wait = time.Until(until); r.Wait < time.Millisecond {
 				r.Wait = protocol.NoQueue // it may have been granted
 			}
 		}
 	}
+}
+
+// reasonOf returns why the active node could not serve a request for now, "" if it has not said so.
+func reasonOf(a *protocol.Answer) string {
+	if a.Code != protocol.CodeNoActive {
+		return ""
+	}
+	return string(a.Text)
 }
 
 // try sends a request once. The answer is never nil.
