@@ -29,10 +29,9 @@ func (n *Node) auditEnd(key []byte, g *past.Grant) {
 
 // noteSplit has the node mark what it records while another node may be active too. Only the loop calls it.
 func (rt *Runtime) noteSplit() {
-	mark := &rt.node.past.Uncertain
 	split := rt.priority != nil && rt.priority.MayBeSplit()
-	if mark.Load() != split { // a write would take the flag out of the caches of all processors
-		mark.Store(split)
+	if split != rt.node.past.Split() {
+		rt.node.past.NoteSplit(rt.node.now(), split)
 	}
 }
 
@@ -66,7 +65,7 @@ func (c *conn) audit(op protocol.Op, key []byte, code protocol.Code) {
 
 func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
 	e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr()}
-	e.Uncertain = tellsOfTable(code) && c.n.past.Uncertain.Load()
+	e.Uncertain = tellsOfTable(code) && c.n.past.Split()
 	if a := c.account.Load(); a != nil {
 		e.Account = a.Name
 	}
@@ -126,14 +125,21 @@ func (n *Node) recordCommitted() {
 }
 
 // auditHeld writes a line for each lock of a node that stops, unless another node is active and will write
-// how the lock ends. It waits for the disk until ctx ends.
+// how the lock ends. It waits for the disk until ctx ends, and then counts the other locks as dropped.
 func (n *Node) auditHeld(ctx context.Context) {
 	_, active := n.Serving()
 	if n.cfg.Audit == nil || active != "" {
 		return
 	}
-	wall := n.wall()
+	wall, began := n.wall(), n.now()
 	for _, sh := range n.shards {
+		// Slow clients may have used up the time, and a small table needs next to none.
+		if ctx.Err() != nil && n.now()-began > locktable.Time(100*time.Millisecond) {
+			sh.mu.Lock()
+			n.cfg.Audit.Drop(sh.table.Grants())
+			sh.mu.Unlock()
+			continue
+		}
 		type held struct {
 			key []byte
 			past.Grant
@@ -141,7 +147,7 @@ func (n *Node) auditHeld(ctx context.Context) {
 		var all []held
 		sh.mu.Lock()
 		now, uncommitted := n.now(), n.past.Quorum && sh.pos > n.committed.Load()
-		uncertain := sh.table.Standby() || uncommitted || n.past.Uncertain.Load()
+		uncertain := sh.table.Standby() || uncommitted || n.past.Split()
 		sh.table.List().Next(math.MaxInt, func(k *locktable.Holding) {
 			for _, h := range sh.table.Holders(k.Key, k.Holders) {
 				if !h.Record && n.cfg.Audit.Wants(k.Key) { // a record has its line already

@@ -107,7 +107,7 @@ func TestEventsAreMarkedWhileTwoNodesMayBeActive(t *testing.T) {
 		n.Table().SetMode(cluster.Serve, "")
 		c := talkTo(t, n)
 		for i, key := range []string{"a", "b"} {
-			n.past.Uncertain.Store(key == "b")
+			n.past.NoteSplit(n.now(), key == "b")
 			c.say("A " + key + " 0 30")
 			c.hear(fmt.Sprintf("A %s %d 30", key, i+1))
 			release := fmt.Sprintf("R %s %d", key, i+1)
@@ -117,6 +117,26 @@ func TestEventsAreMarkedWhileTwoNodesMayBeActive(t *testing.T) {
 		}
 		expectLines(t, "the audit log", audited(), "grant a released", "grant b released uncertain", "refusal a not-held", "refusal b not-held uncertain")
 		expectLines(t, "the history", historyOf(n), "grant b released uncertain", "grant a released")
+	})
+}
+
+// The other side of a split may have ended a grant that this side lets expire much later.
+func TestALeaseFromBeforeASplitEndsUncertainly(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n, audited := auditedNode(t, activeCluster(false))
+		n.Table().SetMode(cluster.Serve, "")
+		c := talkTo(t, n)
+		c.want("A stale 0 30", "A stale 1")
+		c.want("A renewed 0 30", "A renewed 2")
+		for _, split := range []bool{true, false} {
+			time.Sleep(time.Second)
+			n.past.NoteSplit(n.now(), split)
+		}
+		c.want("A fresh 0 30", "A fresh 3")
+		time.Sleep(2 * time.Second)
+		c.want("K renewed 2 30", "K renewed 2")
+		time.Sleep(time.Minute)
+		expectLines(t, "the audit log", audited(), "grant fresh expired", "grant renewed expired", "grant stale expired uncertain")
 	})
 }
 

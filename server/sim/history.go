@@ -9,7 +9,7 @@ import (
 
 // history is the state of the checks of the history and the audit log.
 type history struct {
-	audited map[ending]past.Grant // the line of each in the audit logs, in quorum mode
+	audited map[ending]past.Grant // the latest line of each in the audit logs
 	enders  map[uint64][]*process // by token: those that have ended the grant in their table
 }
 
@@ -41,11 +41,17 @@ func (p *process) audit(key []byte, g *past.Grant) {
 	}
 }
 
-// checkMarked fails if a node records an ending as certain while a node of a later term serves.
+// checkMarked fails if a node records an ending as certain while a node of a later term serves, or the expiry of a
+// grant that has ended before.
 func (s *Sim) checkMarked(p *process, g *past.Grant) {
+	first, again := s.history.audited[ending{g.Token, g.Finished}]
+	s.history.audited[ending{g.Token, g.Finished}] = *g
+	if again && g.How == locktable.Expired && !g.Uncertain {
+		s.fail("n%d records the end of %d as certain, and an audit log has it as %v", p.n.id, g.Token, first.How)
+	}
 	if g.Uncertain {
 		s.count("endings marked as uncertain")
-		if _, _, calm := s.single(s.now - 2*failureTimeout); calm && s.well() && s.sides() == 1 {
+		if _, _, calm := s.single(s.now - Time(g.Until-g.Since) - 2*failureTimeout); calm && s.well() && s.sides() == 1 {
 			s.fail("n%d marks the end of %d as uncertain, and there was no fault", p.n.id, g.Token)
 		}
 		return

@@ -158,7 +158,7 @@ func (l *Log) Add(key []byte, e *Entry) {
 	select {
 	case l.queue <- newQueued(key, e):
 	default:
-		l.drop(1)
+		l.Drop(1)
 	}
 }
 
@@ -171,11 +171,12 @@ func (l *Log) AddOrWait(ctx context.Context, key []byte, e *Entry) {
 	select {
 	case l.queue <- newQueued(key, e):
 	case <-ctx.Done():
-		l.drop(1)
+		l.Drop(1)
 	}
 }
 
-func (l *Log) drop(lines int) {
+// Drop counts lines that are not written.
+func (l *Log) Drop(lines int) {
 	l.dropped.Add(uint64(lines))
 	l.droppedAt.Store(time.Now().Unix())
 }
@@ -222,10 +223,13 @@ func (l *Log) run() {
 		select {
 		case q = <-l.queue:
 		case <-l.quit:
-			if len(l.queue) == 0 {
-				return
+			if len(l.queue) > 0 {
+				continue
 			}
-			continue
+			if l.dropped.Load() > l.told {
+				l.write(nil)
+			}
+			return
 		}
 		batch.Reset()
 		// Neither a Line nor a Buffer can make Encode fail.
@@ -264,7 +268,7 @@ func (l *Log) write(lines []byte) {
 		return
 	}
 	l.failure.Store(new(err.Error() + ": check its disk and its rights"))
-	l.drop(bytes.Count(all[max(written, len(head)):], []byte("\n")))
+	l.Drop(bytes.Count(all[max(written, len(head)):], []byte("\n")))
 }
 
 // reopen opens the file, unless the open one still has the name. So logrotate need not send a signal.

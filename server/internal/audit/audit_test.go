@@ -109,3 +109,13 @@ func TestADirectoryThatIsGone(t *testing.T) {
 		t.Errorf("the file has %q", content(path))
 	}
 }
+
+func TestTheLastDroppedLinesAreCounted(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "audit.log")
+	l := open(t, path)
+	l.Drop(7)
+	l.Close(time.Minute)
+	if got := content(path); !strings.Contains(got, `"event":"dropped","lines":7`) {
+		t.Errorf("the log has %q", got)
+	}
+}

@@ -7,8 +7,8 @@ import "math/bits"
 // were used more than once, then by their first three directories, and last by their length. A directory is
 // a part of the key that ends in a slash or a colon.
 //
-// So any number of keys that are used once replace each other, and leave a daily job alone, also after its
-// first run.
+// So any number of keys that are used once replace each other. They leave a daily job alone from its second
+// run on, and from its first run if the job has a directory of its own.
 //
 // The fields are in that order, from the highest bits down. A directory is there as a hash, 0 for none.
 type group uint64

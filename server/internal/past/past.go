@@ -33,7 +33,7 @@ type Grant struct {
 	How          locktable.EndKind
 	Finished     bool
 	Copied       bool
-	Uncertain    bool // see Config.Uncertain
+	Uncertain    bool // another node may have been active, and may tell otherwise
 }
 
 func (g *Grant) account() int {

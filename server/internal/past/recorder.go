@@ -11,11 +11,29 @@ import (
 type Config struct {
 	// Quorum: a change of the active node counts only when it is committed.
 	Quorum bool
-	// Uncertain is true while another node may be active too, which can happen only without a quorum.
-	Uncertain atomic.Bool
 	// Audit is called with each grant that this node has ended, once that counts. It must not keep its
 	// arguments.
 	Audit func(key []byte, g *Grant)
+
+	split      atomic.Bool
+	splitUntil atomic.Int64 // when split was last true; 0: never
+}
+
+// NoteSplit reports whether another node may be active too, which can happen only without a quorum.
+func (c *Config) NoteSplit(now locktable.Time, split bool) {
+	if c.split.Load() != split {
+		c.splitUntil.Store(int64(now))
+		c.split.Store(split)
+	}
+}
+
+// Split is what NoteSplit was last told.
+func (c *Config) Split() bool { return c.split.Load() }
+
+// uncertain reports whether another node may tell otherwise of an ending. That includes a lease that was not
+// renewed since a split: the other side may have ended it long ago.
+func (c *Config) uncertain(e *locktable.Ending) bool {
+	return c.Split() || e.How == locktable.Expired && int64(e.Renewed) < c.splitUntil.Load()
 }
 
 // Recorder decides when the end of a grant enters the history and the audit log, for one shard of the lock
@@ -54,7 +72,7 @@ func (r *Recorder) ended(e *locktable.Ending) {
 	switch {
 	case !r.cfg.Quorum:
 		merges := r.shard.Standby() && !e.Copied
-		u.Uncertain = (merges || r.cfg.Uncertain.Load()) && !broken.Rule("deposed-unmarked")
+		u.Uncertain = (merges || r.cfg.uncertain(e)) && !broken.Rule("deposed-unmarked")
 	case !r.shard.Standby() && !broken.Rule("history-before-commit"): // a standby applies only what is committed
 		u.keyFrom, u.keyTo = len(r.keys), len(r.keys)+len(e.Key)
 		r.keys, r.waiting = append(r.keys, e.Key...), append(r.waiting, *u)

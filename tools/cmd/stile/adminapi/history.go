@@ -110,11 +110,25 @@ func MergeHistories(answers []Answer[History], limit int) History {
 // merged returns the better of two entries for a grant. It is uncertain if one of them is.
 func merged(a, b EndedGrant) EndedGrant {
 	uncertain := a.Uncertain || b.Uncertain
-	if b.details() > a.details() {
+	if b.better(&a) {
 		a = b
 	}
 	a.Uncertain = uncertain
 	return a
+}
+
+// better reports whether the entry tells more of a grant than another node's. If two nodes were active, the one
+// that the holder has talked to knows the true ending, and the other one ends its copy later.
+func (g *EndedGrant) better(other *EndedGrant) bool {
+	switch {
+	case g.Ended == "released" && other.Ended == "lost-in-merge":
+		return true
+	case g.Ended == "lost-in-merge" && other.Ended == "released":
+		return false
+	case g.details() != other.details():
+		return g.details() > other.details()
+	}
+	return (g.Uncertain || other.Uncertain) && g.Time.Before(other.Time)
 }
 
 // details counts what a node knows of a grant. Below cluster version 3, a standby knows no holder,

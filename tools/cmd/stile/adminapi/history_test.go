@@ -48,3 +48,16 @@ func TestHistoryWithoutTheRoute(t *testing.T) {
 		s.Close()
 	}
 }
+
+func TestMergeHistoriesOfTwoActiveNodes(t *testing.T) {
+	for late, want := range map[string]string{"lost-in-merge": "released", "expired": "expired"} {
+		first := Answer[History]{Got: &History{Grants: []EndedGrant{{Time: time.Unix(1, 0), Token: 1, Ended: want}}}}
+		second := Answer[History]{Got: &History{Grants: []EndedGrant{{Time: time.Unix(5, 0), Token: 1, Ended: late, Uncertain: true}}}}
+		for _, answers := range [][]Answer[History]{{first, second}, {second, first}} {
+			got := MergeHistories(answers, 9).Grants
+			if len(got) != 1 || got[0].Ended != want || got[0].Time.Unix() != 1 || !got[0].Uncertain {
+				t.Errorf("%s and then %s give %+v", want, late, got)
+			}
+		}
+	}
+}
