@@ -225,7 +225,7 @@ test-faults:
 faults: export CI = true
 faults: $(CLIENTS:%=testee-%)
 	$(FAULT_TEST) -timeout 0 -run '^TestFaults$$' -seed $(SEED) -runs $(SEEDS) \
-	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled '$(abspath $(PROGRAM))' -state-dir '$(or $(STATE_DIR),.)'
+	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled '$(abspath $(PROGRAM))'
 
 # These build the testees without the clients' own tests.
 testee-python: speed-python

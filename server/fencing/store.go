@@ -96,6 +96,9 @@ func OpenStore(dir string) (*Store, error) {
 		s.Close()
 		return nil, err
 	}
+	if s.found.N == 0 {
+		disk.SyncPath(dir) // or a power cut could lose the new directory, with all that is synced in it
+	}
 	s.tried = s.found.Pair
 	return s, nil
 }

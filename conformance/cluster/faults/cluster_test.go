@@ -27,6 +27,8 @@ const (
 	startupTimeout = time.Minute
 	// diskSize is so small that the log begins a new file every few seconds.
 	diskSize = 3 << 20
+	// stateDir is below the root of each disk, so that a node has to create it.
+	stateDir = "lib/state"
 )
 
 // cluster is a rig.Cluster in which each node has a disk, a DNS server, an HTTP port and an audit log.
@@ -95,7 +97,7 @@ func port(n *rig.Node) string { return n.Advertise[strings.LastIndex(n.Advertise
 func (c *cluster) command(p plan, n *rig.Node) []string {
 	const script = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
 	settings := filepath.Join(c.dir, fmt.Sprintf("node%d.resolv.conf", n.ID))
-	args := n.Args("--state-dir", filepath.Join(c.disks[n.ID].Dir(), p.StateDir), "--http", httpAddr(n.ID), "--audit-log", c.auditLog(n.ID))
+	args := n.Args("--state-dir", filepath.Join(c.disks[n.ID].Dir(), stateDir), "--http", httpAddr(n.ID), "--audit-log", c.auditLog(n.ID))
 	return append([]string{"unshare", "--mount", "sh", "-c", script, settings, p.Stiled}, args...)
 }
 

@@ -23,7 +23,6 @@ var (
 	onlyClusters = flag.String("clusters", "", "run only these clusters, separated by commas")
 	onlyFaults   = flag.String("faults", "", "cause only these faults, separated by commas")
 	stiledFlag   = flag.String("stiled", "", "the program under test, instead of the one in this checkout")
-	stateDir     = flag.String("state-dir", ".", "the state directory on each node's disk; a node creates any other than the disk's root")
 	keepIn       = flag.String("keep", os.TempDir(), "the directory in which a failed run leaves its logs")
 	testees      = map[string]string{} // the commands, by language
 )
@@ -66,13 +65,12 @@ var layouts = []layout{
 // plan is all that decides one run.
 type plan struct {
 	layout
-	Seed     uint64
-	Faults   []string
-	Stiled   string
-	Stile    string
-	Testees  map[string]string
-	Dir      string // for the run's files
-	StateDir string // on each node's disk
+	Seed    uint64
+	Faults  []string
+	Stiled  string
+	Stile   string
+	Testees map[string]string
+	Dir     string // for the run's files
 }
 
 // TestFaults takes each kind of cluster through every fault, in an order that the seed decides.
@@ -117,7 +115,7 @@ func TestFaults(t *testing.T) {
 
 func newPlan(t *testing.T) plan {
 	t.Helper()
-	p := plan{StateDir: *stateDir, Stile: build(t, "tools/cmd/stile"), Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
+	p := plan{Stile: build(t, "tools/cmd/stile"), Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
 	for language, command := range testees {
 		p.Testees[language] = "cd ../../.. && exec " + command
 	}
@@ -147,9 +145,6 @@ func (p plan) command() string {
 	command := fmt.Sprintf("make faults SEED=%d SEEDS=1 CLUSTERS=%s", p.Seed, p.Name)
 	if *onlyFaults != "" {
 		command += " FAULTS=" + *onlyFaults
-	}
-	if *stateDir != "." {
-		command += " STATE_DIR=" + *stateDir
 	}
 	if *stiledFlag != "" {
 		command += " PROGRAM=" + *stiledFlag

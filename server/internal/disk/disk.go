@@ -4,6 +4,7 @@ package disk
 import (
 	"io/fs"
 	"os"
+	"path/filepath"
 	"runtime"
 )
 
@@ -13,6 +14,15 @@ func Lock(f *os.File) error { return lock(f) }
 
 // SyncDir writes the entries of a directory to the disk.
 func SyncDir(dir string) error { return syncDir(dir) }
+
+// SyncPath writes the entries that lead to a directory to the disk. It passes over the directories that it can't
+// sync, such as those of other users: this process has created nothing in them.
+func SyncPath(dir string) {
+	dir, _ = filepath.Abs(dir)
+	for parent := filepath.Dir(dir); parent != dir; dir, parent = parent, filepath.Dir(parent) {
+		_ = syncDir(parent)
+	}
+}
 
 // Public reports whether every user can read a regular file. On Windows the mode does not tell,
 // and the result is false.
