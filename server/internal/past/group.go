@@ -1,6 +1,9 @@
 package past
 
-import "math/bits"
+import (
+	"math/bits"
+	"slices"
+)
 
 // group says which keys compete for places in the history. When all places are taken, a new key replaces
 // the least recently used key of the largest group. Keys are grouped by their account, then by whether they
@@ -54,16 +57,16 @@ const allPlaces places = 1<<ways - 1
 
 // victim returns an empty place, or else the one that a new key of the group replaces.
 func (s *set) victim(newcomer group) int {
-	largest := s.matching(allPlaces, newcomer, ^group(0))
-	if largest.count() < ways/2 { // else the new key's group is the largest at each level, as in a flood
-		largest = s.largest(newcomer)
+	if s.usedAt[ways-1] == 0 { // places are taken in their order
+		return slices.Index(s.usedAt[:], 0)
 	}
-	oldest := bits.TrailingZeros8(uint8(largest))
-	for i, at := range s.usedAt {
-		if at == 0 {
-			return i
-		}
-		if largest.has(i) && at < s.usedAt[oldest] {
+	left := s.matching(newcomer, ^group(0))
+	if left.count() < ways/2 { // else the new key's group is the largest at each level, as in a flood
+		left = s.largest(newcomer)
+	}
+	oldest := left.first()
+	for ; left != 0; left &= left - 1 {
+		if i := left.first(); s.usedAt[i] < s.usedAt[oldest] {
 			oldest = i
 		}
 	}
@@ -73,41 +76,48 @@ func (s *set) victim(newcomer group) int {
 // largest returns the places of the largest group, or of several that are equally large. The new key counts
 // too.
 func (s *set) largest(newcomer group) places {
+	differ := group(0)
+	for _, g := range &s.groups {
+		differ |= g ^ newcomer
+	}
 	left, withNewcomer := allPlaces, true
-	for _, level := range levels {
-		most, largest := 0, places(0)
-		for i, g := range s.groups {
-			if !left.has(i) {
-				continue
-			}
-			same := s.matching(left, g, level)
+	for _, level := range &levels {
+		if differ&level == 0 {
+			continue
+		}
+		most, largest, keepsNewcomer := 0, places(0), false
+		for uncounted := left; uncounted != 0; {
+			g := s.groups[uncounted.first()]
+			same, joined := s.matching(g, level)&left, withNewcomer && (g^newcomer)&level == 0
+			uncounted &^= same
 			size := same.count()
-			if withNewcomer && (g^newcomer)&level == 0 {
+			if joined {
 				size++
 			}
 			if size > most {
-				most, largest = size, same
+				most, largest, keepsNewcomer = size, same, joined
 			} else if size == most {
-				largest |= same
+				largest, keepsNewcomer = largest|same, keepsNewcomer || joined
 			}
 		}
 		// Two keys of a directory may meet by chance among keys that have a directory each.
 		if most > 2 {
-			left, withNewcomer = largest, withNewcomer && s.matching(largest, newcomer, level) != 0
+			left, withNewcomer = largest, keepsNewcomer
 		}
 	}
 	return left
 }
 
-// matching returns those of some places whose group is like g in the fields of the mask.
-func (s *set) matching(among places, g, mask group) (same places) {
-	for i, other := range s.groups {
-		if (g^other)&mask == 0 {
-			same |= 1 << i
-		}
+// matching returns the places whose group is like g in the fields of the mask.
+func (s *set) matching(g, mask group) (same places) {
+	for i, other := range &s.groups {
+		// The highest bit of the difference less one is set only if there is no difference. A branch could not
+		// be predicted here.
+		differences := (g ^ other) & mask
+		same |= places((differences-1)&^differences>>63) << i
 	}
-	return same & among
+	return same
 }
 
-func (p places) has(i int) bool { return p&(1<<i) != 0 }
-func (p places) count() int     { return bits.OnesCount8(uint8(p)) }
+func (p places) first() int { return bits.TrailingZeros8(uint8(p)) }
+func (p places) count() int { return bits.OnesCount8(uint8(p)) }
