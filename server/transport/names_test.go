@@ -80,7 +80,7 @@ func TestAPeerIsFoundByItsName(t *testing.T) {
 		resolved []netip.Addr
 		within   time.Duration
 	}{
-		"the lookup takes longer than a dial":      {takes: 5 * time.Second, resolved: []netip.Addr{peerIP}, within: 5 * time.Second},
+		"the lookup takes longer than a dial":      {takes: 4500 * time.Millisecond, resolved: []netip.Addr{peerIP}, within: 4500 * time.Millisecond},
 		"the lookup fails":                         {last: peerIP},
 		"the lookup hangs":                         {last: peerIP, takes: time.Hour, within: 200 * time.Millisecond},
 		"the peer has moved":                       {last: otherIP, resolved: []netip.Addr{peerIP}},
