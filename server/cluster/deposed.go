@@ -1,8 +1,8 @@
 package cluster
 
 // MayBeSplit reports whether two nodes may be active at the moment, as far as this node can tell: some
-// peer is silent without having ended, or several nodes say that they are active. What the node records
-// meanwhile may be contradicted by the other side.
+// peer is silent without having ended, several nodes say that they are active, or this node has reached none
+// since its restart. What the node records meanwhile may be contradicted by the other side.
 func (m *Member) MayBeSplit() bool {
 	// A peer takes over a failure timeout after the last heartbeat that this node has echoed, which may be
 	// older than the last one that the peer has echoed. Two heartbeats pass between a heartbeat and its echo.
@@ -18,5 +18,5 @@ func (m *Member) MayBeSplit() bool {
 			mayBeActive++
 		}
 	}
-	return mayBeActive > 1
+	return mayBeActive > 1 || m.role == Active && m.term.isolated
 }

@@ -11,7 +11,7 @@ type Ending struct {
 	Value        string
 	Waited       time.Duration
 	Since, Until Time
-	Renewed      Time // if How is Expired: when the lease was last set here, early by less than 2 s
+	Renewed      Time // if How is Expired: about when a client last renewed it at this node, or else Since
 	How          EndKind
 	Finished     bool   // it has become a record; How has no meaning
 	By           []byte // who has broken it
@@ -42,9 +42,9 @@ func (s *Shard) reportAt(g *grant, how EndKind, finished bool, by []byte, at Tim
 	}
 	s.ending = Ending{
 		Key: g.lock.key, Hash: g.lock.hash, Token: g.token, Owner: g.owner, Value: s.valueOfGrant(g), Waited: g.waited,
-		Since: g.since, Until: max(g.since, at), How: how, Finished: finished, By: by, Copied: copied,
+		Since: g.since, Renewed: g.since, Until: max(g.since, at), How: how, Finished: finished, By: by, Copied: copied,
 	}
-	if how == Expired {
+	if how == Expired && g.holder != 0 { // else another node has last set the lease
 		s.ending.Renewed = max(g.since, s.now-Time(second(s.now)-g.updatedAt+1)*Time(time.Second))
 	}
 	s.onEnd(&s.ending)

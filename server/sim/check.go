@@ -82,7 +82,7 @@ func (s *Sim) initChecks() {
 	s.broken = make(map[uint64]bool)
 	s.holds = make(map[string][]*hold)
 	s.owners = make(map[string]string)
-	s.history = history{audited: make(map[ending]past.Grant), enders: make(map[uint64][]*process)}
+	s.history = history{audited: make(map[ending]past.Grant), standing: make(map[uint64]*process), enders: make(map[uint64][]*process)}
 	s.ages.init()
 	s.initPromises()
 	s.values = values{of: make(map[uint64]string), records: make(map[uint64]answer)}

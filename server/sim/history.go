@@ -9,8 +9,9 @@ import (
 
 // history is the state of the checks of the history and the audit log.
 type history struct {
-	audited map[ending]past.Grant // the latest line of each in the audit logs
-	enders  map[uint64][]*process // by token: those that have ended the grant in their table
+	audited  map[ending]past.Grant // the line of each in the audit logs, in quorum mode
+	standing map[uint64]*process   // by token, without a quorum: who has audited its end, if nobody has renewed it since
+	enders   map[uint64][]*process // by token: those that have ended the grant in their table
 }
 
 // ending names the end of a grant. A record may have a second one, by an operator.
@@ -44,10 +45,12 @@ func (p *process) audit(key []byte, g *past.Grant) {
 // checkMarked fails if a node records an ending as certain while a node of a later term serves, or the expiry of a
 // grant that has ended before.
 func (s *Sim) checkMarked(p *process, g *past.Grant) {
-	first, again := s.history.audited[ending{g.Token, g.Finished}]
-	s.history.audited[ending{g.Token, g.Finished}] = *g
-	if again && g.How == locktable.Expired && !g.Uncertain {
-		s.fail("n%d records the end of %d as certain, and an audit log has it as %v", p.n.id, g.Token, first.How)
+	// A process that has died may have taken its last changes with it.
+	if first := s.history.standing[g.Token]; first != nil && !first.dead && g.How == locktable.Expired && !g.Uncertain {
+		s.fail("n%d records the expiry of %d as certain, and n%d has recorded its end before", p.n.id, g.Token, first.n.id)
+	}
+	if !g.Finished {
+		s.history.standing[g.Token] = p
 	}
 	if g.Uncertain {
 		s.count("endings marked as uncertain")
@@ -60,7 +63,7 @@ func (s *Sim) checkMarked(p *process, g *past.Grant) {
 		q := n.proc
 		deposed := q != p && q.active() && q.term.number > p.term.number
 		// Nobody can tell a process that has ended from one that has started again behind a firewall.
-		hidden := s.now-q.begun < 2*failureTimeout || s.refused[s.way(p.n.id, n.id)] > s.now-2*failureTimeout
+		hidden := s.now-q.begun < 2*failureTimeout || max(s.refused[s.way(p.n.id, n.id)], s.refused[s.way(n.id, p.n.id)]) > s.now-2*failureTimeout
 		if deposed && !hidden {
 			s.fail("n%d records the end of %d as certain, and n%d has taken its role", p.n.id, g.Token, n.id)
 		}
@@ -69,6 +72,9 @@ func (s *Sim) checkMarked(p *process, g *past.Grant) {
 
 // noteEnder is called with each change of an active node.
 func (s *Sim) noteEnder(p *process, c *locktable.Change) {
+	if c.Kind == locktable.GrantKept {
+		delete(s.history.standing, c.Token)
+	}
 	if c.Kind == locktable.GrantEnded || c.Kind == locktable.GrantUndone || c.Record {
 		s.history.enders[c.Token] = append(s.history.enders[c.Token], p)
 	}

@@ -27,7 +27,9 @@ func (s *Sim) settle() {
 		s.net.blocked[i] = -1 << 30 // cuts that end later change nothing
 	}
 	clear(s.slow)
-	clear(s.refused)
+	for i := range s.refused {
+		s.refused[i] = min(s.refused[i], s.now)
+	}
 	clear(s.lossy)
 	s.plan.slowWrites, s.plan.failedWrites = 0, 0
 	s.plan.late = min(s.plan.late, 0.01)

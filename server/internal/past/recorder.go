@@ -33,7 +33,7 @@ func (c *Config) Split() bool { return c.split.Load() }
 // uncertain reports whether another node may tell otherwise of an ending. That includes a lease that was not
 // renewed since a split: the other side may have ended it long ago.
 func (c *Config) uncertain(e *locktable.Ending) bool {
-	return c.Split() || e.How == locktable.Expired && int64(e.Renewed) < c.splitUntil.Load()
+	return c.Split() || e.How == locktable.Expired && !e.Copied && int64(e.Renewed) < c.splitUntil.Load()
 }
 
 // Recorder decides when the end of a grant enters the history and the audit log, for one shard of the lock
