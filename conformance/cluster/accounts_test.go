@@ -81,8 +81,10 @@ func TestQuotasAndHistoryOutliveTheActiveNode(t *testing.T) {
 			ok(t, resp.Body.Close())
 			c.stop(3)
 			c.stop(2)
-			for id, want := range map[int]int{2: 3, 3: 0} { // two refusals and the release
-				if text, _ := os.ReadFile(audit(id)); strings.Count(string(text), "\n") != want || strings.Contains(string(text), "secret") {
+			for id, want := range map[int][2]int{2: {3, 2}, 3: {0, 0}} { // two refusals and the release; the locks that are held
+				text, _ := os.ReadFile(audit(id))
+				held := strings.Count(string(text), `"event":"held"`)
+				if [2]int{strings.Count(string(text), "\n") - held, held} != want || strings.Contains(string(text), "secret") {
 					t.Errorf("the audit log of node %d:\n%s", id, text)
 				}
 			}

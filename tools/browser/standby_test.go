@@ -8,7 +8,7 @@ import (
 // What the page of a standby shows is that node's own, and says so once; that a
 // peer is lost and comes back, and that the role will go back to it, is said.
 func TestStandby(t *testing.T) {
-	c := startCluster(t, 2, "--failback-delay=manual")
+	c := startCluster(t, 2, "--failback-delay=manual", "--max-cluster-version=2") // which replicates no names
 	const key = "orders/42"
 	acquire(t, connect(t, c, "worker/0"), key)
 	for i := range 5 {
@@ -17,7 +17,7 @@ func TestStandby(t *testing.T) {
 	p := open(t, newBrowser(t), c.Node(2).Admin, view(1280, 900))
 	p.shows("#totals", "waiting 5", "connections to this node")
 	p.shows("#list li:first-child summary", key, "5 waiting", "held for")
-	p.shows("#keys-note", "from this node’s copy; the active node’s page has the names")
+	p.shows("#keys-note", "from this node’s copy; the active node’s page knows more of the clients")
 	if summary := p.text("#list summary"); strings.Contains(summary, "known") || p.text("#list .chip") != "" {
 		t.Errorf("who has no name is named: %s", summary)
 	}
@@ -48,4 +48,16 @@ func TestStandby(t *testing.T) {
 	p.shows("#changes li:first-child", "Node 0, "+addr+", is reachable again")
 	p.shows("#active-reason", "node 0, of higher priority, does not become active again by itself (--failback-delay manual).")
 	p.picture("failback-pending")
+}
+
+func TestAStandbyNamesHoldersAndWaiters(t *testing.T) {
+	c := startCluster(t, 2, "--failback-delay=manual")
+	const key = "orders/42"
+	acquire(t, connect(t, c, "worker/0"), key)
+	enqueue(t, c.Node(1), connect(t, c, "worker/1"), key, 1)
+	p := open(t, newBrowser(t), c.Node(2).Admin, view(1280, 900))
+	p.shows("#list li:first-child summary .line", "worker/0", "worker/1")
+	c.Node(1).Kill()
+	p.shows("#active h2", "Node 1, "+c.Node(2).Advertise+", is active")
+	p.shows("#list li:first-child summary .line", "worker/0", "worker/1")
 }

@@ -562,7 +562,7 @@ function drawList(e) {
   set($('empty'), none);
   $('empty').hidden = !none;
   const what = { busiest: keys.some((k) => !k.waiting) ? 'longest queue first, then held longest' : 'longest queue first', longest: 'held longest first', key: 'in bytewise order' }[order];
-  const copy = e.role === 'active' ? '' : ', from this node’s copy; the active node’s page has the names';
+  const copy = e.role === 'active' ? '' : ', from this node’s copy; the active node’s page knows more of the clients';
   set($('keys-note'), `${what}${keys.length ? `: ${number(keys.length)} of ${number(Math.max(e.held, keys.length))}` : ''}${copy}`);
   $('pages').hidden = order !== 'key' || !(after || current?.next !== undefined || current?.next_hex !== undefined);
   $('first').disabled = !after;
