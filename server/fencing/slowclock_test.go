@@ -29,7 +29,7 @@ func (m *machine) wall() time.Time { return m.now.Add(m.wrongBy) }
 
 func (m *machine) restart(down, wrongBy time.Duration) {
 	if m.Store != nil {
-		m.Close()
+		_ = m.Close()
 	}
 	m.now, m.wrongBy = m.now.Add(down), wrongBy
 	began := m.now
