@@ -42,12 +42,15 @@ func (p *process) initAdmission() {
 
 // introducing is a member whose process also learns what the peers allow, as a node does.
 type introducing struct {
-	contract.Member
+	member
 	p *process
 }
 
+// member gives the embedded field a name of its own: the check of the API renames the types of package contract.
+type member = contract.Member
+
 func (m introducing) Introduce(peer uint8, speaks int) {
-	m.Member.Introduce(peer, speaks)
+	m.member.Introduce(peer, speaks)
 	m.p.admit.Introduce(peer, speaks)
 	m.p.noted = 0
 }
