@@ -72,7 +72,7 @@ type Store struct {
 // OpenStore opens the state directory, which it creates if necessary, and locks it against other
 // processes until Close. Every error names the directory and says what to do.
 func OpenStore(dir string) (*Store, error) {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+	if err := disk.MakeDir(dir); err != nil {
 		return nil, fmt.Errorf("state directory %s can't be created: %w; choose another with --state-dir", dir, err)
 	}
 	lock, err := os.OpenFile(filepath.Join(dir, lockFile), os.O_RDWR|os.O_CREATE, 0o600)
@@ -95,9 +95,6 @@ func OpenStore(dir string) (*Store, error) {
 	if s.found, err = s.read(); err != nil {
 		s.Close()
 		return nil, err
-	}
-	if s.found.N == 0 {
-		disk.SyncPath(dir) // or a power cut could lose the new directory, with all that is synced in it
 	}
 	s.tried = s.found.Pair
 	return s, nil

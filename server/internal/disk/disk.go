@@ -15,13 +15,25 @@ func Lock(f *os.File) error { return lock(f) }
 // SyncDir writes the entries of a directory to the disk.
 func SyncDir(dir string) error { return syncDir(dir) }
 
-// SyncPath writes the entries that lead to a directory to the disk. It passes over the directories that it can't
-// sync, such as those of other users: this process has created nothing in them.
-func SyncPath(dir string) {
-	dir, _ = filepath.Abs(dir)
-	for parent := filepath.Dir(dir); parent != dir; dir, parent = parent, filepath.Dir(parent) {
-		_ = syncDir(parent)
+// MakeDir creates a private directory and its parents, as far as they are missing. It syncs the entries that it has
+// made: otherwise a power cut could lose the directory, with all that was synced in it.
+func MakeDir(dir string) error {
+	var changed []string
+	for missing := filepath.Clean(dir); missing != filepath.Dir(missing); missing = filepath.Dir(missing) {
+		_, err := os.Stat(missing)
+		if err == nil {
+			break
+		}
+		changed = append(changed, filepath.Dir(missing))
 	}
+	err := os.MkdirAll(dir, 0o700)
+	if err != nil {
+		return err
+	}
+	for _, parent := range changed {
+		_ = syncDir(parent) // a process may be allowed to write a directory, and not to open it
+	}
+	return nil
 }
 
 // Public reports whether every user can read a regular file. On Windows the mode does not tell,
