@@ -53,8 +53,7 @@ func (s *secretFile) absent() bool {
 	if !s.optional || len((*s.set).All()) > 0 {
 		return false
 	}
-	_, err := os.Stat(s.name)
-	return errors.Is(err, os.ErrNotExist)
+	return errors.Is(userfile.Load(s.name).Err, os.ErrNotExist)
 }
 
 // readSecretIsOptional reports whether another secret protects the admin port: a Kubernetes Secret
@@ -74,34 +73,44 @@ func (c *Config) secretFiles() []secretFile {
 
 // read puts the lines of the file in force. There is at least one.
 func (s *secretFile) read() (warning string, err error) {
-	info, err := os.Stat(s.name)
+	file := userfile.Load(s.name)
+	set, err := secretsIn(file, s.flag, s.name, s.most)
 	if err != nil {
-		return "", Temporary{fmt.Errorf("%s: %w", s.flag, err)}
-	}
-	if disk.Public(info) {
-		warning = "every user of this machine can read " + s.name + ": chmod 600 it"
-	}
-	raw, err := userfile.Read(s.name)
-	if err != nil {
-		return "", Temporary{fmt.Errorf("%s: %w", s.flag, err)}
-	}
-	set, wrong := userfile.Secrets(raw, s.most)
-	if len(raw) == 0 && info.Mode()&os.ModeNamedPipe != 0 {
-		return "", fmt.Errorf("%s %s is a pipe, which can be read only once: give a file, because the node reloads it", s.flag, s.name)
-	}
-	if wrong != nil {
-		want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters", protocol.MaxSecret)
-		if s.most > 1 {
-			want += ", and optionally a second one, which is accepted too, for changing the secret"
-		}
-		err := fmt.Errorf("%s %s: %s; %s", s.flag, s.name, wrong, want)
-		if len(raw) == 0 {
-			err = Temporary{err} // another program may be writing it
-		}
 		return "", err
 	}
 	(*s.set).Replace(set)
-	return warning, nil
+	return publicWarning(file, s.name), nil
+}
+
+// secretsIn returns the lines of a secret file, at least one. Its errors begin with the setting.
+func secretsIn(file userfile.File, setting, name string, most int) ([][]byte, error) {
+	if file.Err != nil {
+		return nil, Temporary{fmt.Errorf("%s: %w", setting, file.Err)}
+	}
+	if len(file.Raw) == 0 && file.Info.Mode()&os.ModeNamedPipe != 0 {
+		return nil, fmt.Errorf("%s %s is a pipe, which can be read only once: give a file, because the node reloads it", setting, name)
+	}
+	set, wrong := userfile.Secrets(file.Raw, most)
+	if wrong == nil {
+		return set, nil
+	}
+	want := fmt.Sprintf("want one line of 1 to %d bytes without spaces or control characters", protocol.MaxSecret)
+	if most > 1 {
+		want += ", and optionally a second one, which is accepted too, for changing the secret"
+	}
+	err := fmt.Errorf("%s %s: %s; %s", setting, name, wrong, want)
+	if len(file.Raw) == 0 {
+		err = Temporary{err} // another program may be writing it
+	}
+	return nil, err
+}
+
+// publicWarning returns a warning if everybody can read a secret file, or else "".
+func publicWarning(file userfile.File, name string) string {
+	if file.Err != nil || !disk.Public(file.Info) {
+		return ""
+	}
+	return "every user of this machine can read " + name + ": chmod 600 it"
 }
 
 // checkTLS refuses TLS settings that have no effect without others.

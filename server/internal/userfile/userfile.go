@@ -9,35 +9,11 @@ import (
 	"encoding/pem"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 	"regexp"
 	"strings"
 
 	"github.com/stile-lock/stile/protocol"
 )
-
-// maxSize is far more than a bundle of all public authorities has.
-const maxSize = 4 << 20
-
-// ReadAll reads a file that may have no end, such as /dev/urandom.
-func ReadAll(r io.Reader, name string) ([]byte, error) {
-	raw, err := io.ReadAll(io.LimitReader(r, maxSize+1))
-	if len(raw) > maxSize {
-		return nil, fmt.Errorf("%s has more than %d MiB: give the right file", name, maxSize>>20)
-	}
-	return raw, err
-}
-
-// Read is ReadAll for a name.
-func Read(name string) ([]byte, error) {
-	f, err := os.Open(name)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = f.Close() }()
-	return ReadAll(f, name)
-}
 
 const byteOrderMark = "\xef\xbb\xbf"
 
