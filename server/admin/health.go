@@ -47,7 +47,7 @@ type health struct {
 	usedUp       bool // no fencing token is left
 	certificates []certs.Expiry
 	reloads      []FailedReload
-	accounts     string       // whose secret files are unusable
+	accounts     string       // whose secrets or certificates are not in force as written
 	barred       []netip.Addr // addresses that sent too many different wrong secrets
 	unreachable  string       // why peers can't connect to this node; empty: they can
 	dialed       bool         // by nodes of a cluster, and this node has no --peers

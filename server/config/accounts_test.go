@@ -34,28 +34,25 @@ func TestWrongAccounts(t *testing.T) {
 		"":                     {"is empty"},
 		"billing:\n\tkeys: a/": {"line 2 is indented with a tab"},
 		"# a\u00a0b\nbilling:\n\u00a0\u00a0keys: a/": {"line 3 has a no-break space"},
-		"- billing":            {"line 1", "name of an account"},
-		"billing: yes":         {"line 1", "settings of billing"},
-		"my team:\n  keys: a/": {"line 1", "no name"},
-		billing + billing:      {"line 4", "in line 1 already"},
-		billing + "---\na:":    {"more than one YAML document"},
-		billing + "search:\n  secret-file: billing\n  keys: s/\n": {"line 5", "search has the same secret as billing"},
-		billing + "search:\n  secret-file: root\n  keys: s/\n":    {"line 5", "--secret-file"},
-		billing + "search:\n  secret-file: ~/search\n":            {"line 5", "~"},
-		billing + "search:\n  keys: s/\n":                         {"line 4", "secret-file or certificate"},
-		billing + "search:\n  secret-file: search\n":              {"line 4", "keys or watch"},
-		billing + "  max-hold: 5\n":                               {"line 4", "max-hold", "max-held"},
-		billing + "  keys: [more/]\n":                             {"line 4", "already"},
-		billing + "  watch: ['']\n":                               {"line 4", "empty"},
-		billing + "  watch:\n":                                    {"line 4", "empty"},
-		billing + "  watch: [a/*]\n":                              {"line 4", "leave out the *"},
-		billing + "  watch: a/, b/\n":                             {"line 4", "brackets"},
-		billing + "  watch: !a/\n":                                {"line 4", "prefix"},
-		billing + "  max-held: 0\n":                               {"line 4", "no limit"},
-		billing + "  max-held: 1e6\n":                             {"line 4", "whole number"},
-		billing + "  max-held: [1]\n":                             {"line 4", "single value"},
-		billing + "  max-lease: 3600\n":                           {"line 4", "like 1h"},
-		billing + "  certificate: billing\n":                      {"line 4", "--tls-client-ca"},
+		"- billing":                                  {"line 1", "name of an account"},
+		"billing: yes":                               {"line 1", "settings of billing"},
+		"my team:\n  keys: a/":                       {"line 1", "no name"},
+		billing + billing:                            {"line 4", "in line 1 already"},
+		billing + "---\na:":                          {"more than one YAML document"},
+		billing + "search:\n  keys: s/\n":            {"line 4", "secret-file or certificate"},
+		billing + "search:\n  secret-file: search\n": {"line 4", "keys or watch"},
+		billing + "  max-hold: 5\n":                  {"line 4", "max-hold", "max-held"},
+		billing + "  keys: [more/]\n":                {"line 4", "already"},
+		billing + "  watch: ['']\n":                  {"line 4", "empty"},
+		billing + "  watch:\n":                       {"line 4", "empty"},
+		billing + "  watch: [a/*]\n":                 {"line 4", "leave out the *"},
+		billing + "  watch: a/, b/\n":                {"line 4", "brackets"},
+		billing + "  watch: !a/\n":                   {"line 4", "prefix"},
+		billing + "  max-held: 0\n":                  {"line 4", "no limit"},
+		billing + "  max-held: 1e6\n":                {"line 4", "whole number"},
+		billing + "  max-held: [1]\n":                {"line 4", "single value"},
+		billing + "  max-lease: 3600\n":              {"line 4", "like 1h"},
+		billing + "  certificate: billing\n":         {"line 4", "--tls-client-ca"},
 	} {
 		path := write("accounts.yaml", content)
 		refused(t, []string{"--accounts-file", path, "--secret-file", filepath.Join(filepath.Dir(path), "root")}, append(want, path)...)
@@ -148,7 +145,7 @@ func TestUnusableSecretFileAffectsOnlyItsAccount(t *testing.T) {
 		}
 	}
 	write("nowhere", "billing-secret")
-	if reload(); owner("billing-secret") != "late" || !strings.Contains(c.Accounts.Problem(), "billing has no secret") {
-		t.Errorf("after the secret has moved: %s", c.Accounts.Problem())
+	if reload(); owner("billing-secret") != "billing" || owner("late-secret") != "late" || !strings.Contains(c.Accounts.Problem(), "late keeps") {
+		t.Errorf("after the secret was copied: %s", c.Accounts.Problem())
 	}
 }

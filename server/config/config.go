@@ -122,8 +122,9 @@ type Config struct {
 	// unless something forwards to it. Empty: they can.
 	Unreachable string `kong:"-"`
 
-	reloadable  []source
-	syncTimeout time.Duration // see oldSettings; 0: not set
+	reloadable   []source
+	accountFiles *accountFiles // nil without AccountsFile
+	syncTimeout  time.Duration // see oldSettings; 0: not set
 }
 
 // LagTimeout is how long answers wait in sync mode for a standby that lags. It is at most 2 s,

@@ -170,7 +170,7 @@ func TestEverySettingFromEverywhere(t *testing.T) {
 		name := settingOf(field)
 		values, ok := settings[name]
 		switch field.Name {
-		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "syncTimeout":
+		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
 			continue
 		}
 		if !ok {

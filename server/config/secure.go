@@ -13,6 +13,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/certs"
+	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/disk"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/internal/userfile"
@@ -26,7 +27,7 @@ func (c *Config) readSecrets() error {
 			c.Warnings = append(c.Warnings, s.flag+" "+s.name+" does not exist: until it does, admin requests need the admin secret")
 			continue
 		}
-		warning, err := s.read()
+		warning, err := s.read(c.Accounts)
 		if err != nil {
 			return err
 		}
@@ -72,11 +73,17 @@ func (c *Config) secretFiles() []secretFile {
 }
 
 // read puts the lines of the file in force. There is at least one.
-func (s *secretFile) read() (warning string, err error) {
+func (s *secretFile) read(inForce *accounts.Registry) (warning string, err error) {
 	file := userfile.Load(s.name)
 	set, err := secretsIn(file, s.flag, s.name, s.most)
 	if err != nil {
 		return "", err
+	}
+	for _, secret := range set {
+		a := inForce.BySecret(secret)
+		if a != nil { // its clients would get the rights of this setting
+			return "", fmt.Errorf("%s %s has a secret of the account %s: make a new secret", s.flag, s.name, a.Name)
+		}
 	}
 	(*s.set).Replace(set)
 	return publicWarning(file, s.name), nil
@@ -177,7 +184,6 @@ type Reloaded struct {
 // source is a setting, or a group of settings, whose files can change at runtime.
 type source struct {
 	files  []string
-	more   func() []string // further files that the first ones name; may be nil
 	read   func() Reloaded
 	absent func() bool // there is nothing to read; nil: there always is
 
@@ -189,7 +195,7 @@ type source struct {
 func (c *Config) sources() (all []source) {
 	for _, s := range c.secretFiles() {
 		all = append(all, source{files: []string{s.name}, absent: s.absent, read: func() Reloaded {
-			warning, err := s.read()
+			warning, err := s.read(c.Accounts)
 			r := Reloaded{What: s.flag, Accepted: len((*s.set).All()), Err: err}
 			if warning != "" {
 				r.Warnings = []string{warning}
@@ -212,13 +218,6 @@ func (c *Config) sources() (all []source) {
 		all[i].tried = all[i].seen
 	}
 	return all
-}
-
-func (s *source) digest() [sha256.Size]byte {
-	if s.more == nil {
-		return digest(s.files)
-	}
-	return digest(slices.Concat(s.files, s.more()))
 }
 
 // digest returns a hash of the files' content. Unlike their times, it detects every kind
@@ -250,18 +249,29 @@ func (c *Config) ReloadChanged() []Reloaded { return c.reload(false) }
 
 func (c *Config) reload(all bool) (done []Reloaded) {
 	for i := range c.reloadable {
-		s := &c.reloadable[i]
-		now := s.digest()
-		settled, changed := now == s.seen, now != s.tried
-		s.seen = now
-		if !all && !(settled && (changed || s.failed)) || s.absent != nil && s.absent() {
-			continue
-		}
-		s.tried = now
-		r := s.read()
-		if s.failed = r.Err != nil; all || changed || !s.failed {
+		r, report := c.reloadable[i].reload(all)
+		if report {
 			done = append(done, r)
 		}
 	}
+	if c.accountFiles != nil {
+		done = append(done, c.accountFiles.reload(all, done)...)
+	}
 	return done
+}
+
+// reload reads the files if all is set, or if they have changed and then stayed the same. report is
+// false if there is nothing new to say.
+func (s *source) reload(all bool) (r Reloaded, report bool) {
+	now := digest(s.files)
+	settled, changed := now == s.seen, now != s.tried
+	s.seen = now
+	due := all || settled && (changed || s.failed)
+	if !due || s.absent != nil && s.absent() {
+		return r, false
+	}
+	s.tried = now
+	r = s.read()
+	s.failed = r.Err != nil
+	return r, all || changed || !s.failed
 }

@@ -1,5 +1,6 @@
 // Package accounts has the accounts of a node: who a client is, which keys it may use, and how
-// much (SPEC.md 10.5). file.go reads them.
+// much (SPEC.md 10.5). file.go parses the accounts file, and load.go decides which account gets a
+// secret or a certificate.
 package accounts
 
 import (
@@ -169,7 +170,11 @@ func (r *Registry) ByCertificate(cert *x509.Certificate) *Account {
 		names = append(names, uri.String())
 	}
 	for _, name := range append(names, cert.Subject.CommonName) {
-		if account, ok := r.file.Load().certificates[name]; ok {
+		account, listed := r.file.Load().certificates[name]
+		switch {
+		case listed && account == "":
+			return nil // its next name may be that of yet another account
+		case listed:
 			return r.Named(account)
 		}
 	}
@@ -184,10 +189,19 @@ func (r *Registry) Digest() []byte {
 	return r.file.Load().digest[:]
 }
 
-// Problem names the accounts whose secret files are unusable. It is "" if there are none.
+// Problem describes the first accounts whose secrets or certificates are not in force as they are
+// written. It is "" if there are none.
 func (r *Registry) Problem() string {
 	if r == nil {
 		return ""
 	}
 	return r.file.Load().problem
+}
+
+// File returns the accounts that are in force.
+func (r *Registry) File() *File {
+	if r == nil {
+		return new(File)
+	}
+	return r.file.Load()
 }

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"maps"
 	"slices"
 	"strings"
 	"testing"
@@ -36,7 +37,7 @@ func TestPause(t *testing.T) {
 	}
 }
 
-// No file makes an account that may do everything, or that nobody can use.
+// No file makes an account that may do everything, or that nobody can use without a reported problem.
 func FuzzParse(f *testing.F) {
 	f.Add("a:\n  secret-file: s\n  keys: &k [a/, b]\n  max-held: 5\n  max-lease: 1h\nb: {certificate: c, watch: *k}\n")
 	f.Add("a: &a {secret-file: s, keys: *a}")
@@ -49,10 +50,11 @@ func FuzzParse(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if len(file.secrets)+len(file.certificates) < file.Len() {
-			t.Errorf("%+v", file)
-		}
+		usable := slices.Concat(slices.Collect(maps.Values(file.secrets)), slices.Collect(maps.Values(file.certificates)))
 		for name, r := range file.rules {
+			if !slices.Contains(usable, name) && file.ProblemOf(name) == "" {
+				t.Errorf("nobody can use %q, and that is no problem", name)
+			}
 			if r.Allows(nil, true) || strings.Contains(name, " ") {
 				t.Errorf("%q has %+v", name, r)
 			}

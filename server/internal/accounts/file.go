@@ -2,11 +2,9 @@ package accounts
 
 import (
 	"bytes"
-	"crypto/sha256"
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -25,43 +23,28 @@ const (
 	maxPrefixes = 1000 // in one list
 )
 
-// File is the content of a file of accounts, with their secrets. It never changes.
-type File struct {
-	names        []string // in the order of the file
-	rules        map[string]*Rules
-	secrets      map[[sha256.Size]byte]string // the account of each secret's hash
-	certificates map[string]string
-	digest       [sha256.Size]byte
-	unusable     map[string]error // why an account's secret file is of no use
-	problem      string
+// List is what a file of accounts says, without the content of the secret files that it names.
+// It never changes.
+type List struct{ entries []entry }
+
+// entry is one account of a List.
+type entry struct {
+	name                    string
+	secretFile, certificate string // one of them may be ""
+	rules                   *Rules
 }
 
-// Len is the number of accounts.
-func (f *File) Len() int { return len(f.names) }
-
-// Secrets returns the number of secrets, and the accounts that have two, as during a change.
-func (f *File) Secrets() (n int, withTwo []string) {
-	count := f.secretsByAccount()
-	return len(f.secrets), slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return count[name] < 2 })
+// SecretFiles returns the paths of the secret files as they are written, each once.
+func (l *List) SecretFiles() []string {
+	var paths []string
+	for _, e := range l.entries {
+		if e.secretFile != "" {
+			paths = append(paths, e.secretFile)
+		}
+	}
+	slices.Sort(paths)
+	return slices.Compact(paths)
 }
-
-// Sources are what a file refers to.
-type Sources struct {
-	// Secrets reads a secret file. Any error but an Unusable makes the file of accounts wrong.
-	Secrets func(path string) ([][]byte, error)
-	// Earlier is the registry whose secrets stay for accounts with an Unusable file. It may be nil.
-	Earlier *Registry
-	// Taken returns the setting of the node that has this secret already, or "".
-	Taken func(secret []byte) string
-	// Certificates: clients show certificates, which the node verifies.
-	Certificates bool
-}
-
-// Unusable is the error of a secret file that is missing or wrong. Teams write their own, so it
-// affects only its account.
-type Unusable struct{ Err error }
-
-func (u Unusable) Error() string { return u.Err.Error() }
 
 var (
 	validName = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]{0,63}$`)
@@ -72,49 +55,43 @@ func at(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: "+format, append([]any{n.Line}, args...)...)
 }
 
-// Parse reads a file of accounts. Errors name the line.
+// Parse is ParseList and Load in one step.
 func Parse(raw []byte, from Sources) (*File, error) {
-	var doc, more yaml.Node
-	dec := yaml.NewDecoder(bytes.NewReader(raw))
-	if err := dec.Decode(&doc); errors.Is(err, io.EOF) {
-		return nil, errors.New("it is empty: restore it, or write {} for no accounts")
-	} else if err != nil {
-		return nil, err
-	}
-	if err := dec.Decode(&more); !errors.Is(err, io.EOF) {
-		return nil, errors.New("it has more than one YAML document: accounts after a line `---` would be ignored")
-	}
-	f := &File{rules: map[string]*Rules{}, secrets: map[[sha256.Size]byte]string{}, certificates: map[string]string{}, unusable: map[string]error{}}
-	var lines []string // of the digest
-	err := eachPair(doc.Content[0], "the name of an account, and its settings indented below it", func(name, settings *yaml.Node) error {
-		switch {
-		case !validName.MatchString(name.Value):
-			return at(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
-		case len(f.names) == maxAccounts:
-			return at(name, "there are more than %d accounts", maxAccounts)
-		}
-		rules, err := f.addAccount(name, settings, from)
-		if err == nil {
-			lines = append(lines, fmt.Sprintf("%s %v", name.Value, *rules))
-		}
-		return err
-	})
+	l, err := ParseList(raw, from.Certificates)
 	if err != nil {
 		return nil, err
 	}
-	if from.Earlier != nil {
-		f.keepSecrets(from.Earlier.file.Load())
+	return l.Load(from), nil
+}
+
+// ParseList reads a file of accounts. certificates says whether clients show certificates. Errors
+// name the line.
+func ParseList(raw []byte, certificates bool) (*List, error) {
+	var doc, more yaml.Node
+	dec := yaml.NewDecoder(bytes.NewReader(raw))
+	err := dec.Decode(&doc)
+	if errors.Is(err, io.EOF) {
+		return nil, errors.New("it is empty: restore it, or write {} for no accounts")
 	}
-	f.problem = f.describeUnusable()
-	for hash, name := range f.secrets {
-		lines = append(lines, fmt.Sprintf("%s secret %x", name, hash))
+	if err != nil {
+		return nil, err
 	}
-	for certificate, name := range f.certificates {
-		lines = append(lines, fmt.Sprintf("%s certificate %q", name, certificate))
+	err = dec.Decode(&more)
+	if !errors.Is(err, io.EOF) {
+		return nil, errors.New("it has more than one YAML document: accounts after a line `---` would be ignored")
 	}
-	slices.Sort(lines)
-	f.digest = sha256.Sum256([]byte(strings.Join(lines, "\n")))
-	return f, nil
+	p := parser{certificates: certificates}
+	err = eachPair(doc.Content[0], "the name of an account, and its settings indented below it", p.addAccount)
+	if err != nil {
+		return nil, err
+	}
+	return &p.list, nil
+}
+
+// parser has the state of ParseList.
+type parser struct {
+	list         List
+	certificates bool
 }
 
 func resolved(n *yaml.Node) *yaml.Node {
@@ -143,54 +120,67 @@ func eachPair(n *yaml.Node, want string, f func(name, value *yaml.Node) error) e
 	return nil
 }
 
-func (f *File) addAccount(account, settings *yaml.Node, from Sources) (*Rules, error) {
-	r, name, known := new(Rules), account.Value, false
-	err := eachPair(settings, "the settings of "+name+", indented: "+strings.Join(fields, ", "), func(field, n *yaml.Node) (err error) {
-		switch field.Value {
-		case "keys":
-			r.keys, err = prefixesOf(n)
-			return err
-		case "watch":
-			r.watch, err = prefixesOf(n)
-			return err
-		}
-		if !slices.Contains(fields, field.Value) {
-			return at(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
-		}
-		if !isText(n) {
-			return at(field, "%s takes a single value", field.Value)
-		}
-		switch field.Value {
-		case "secret-file":
-			known, err = true, f.addSecrets(name, n.Value, from)
-		case "certificate":
-			known, err = true, f.addCertificate(name, n.Value, from)
-		case "max-held":
-			r.MaxHeld, err = limitOf(n.Value)
-		case "max-waiting":
-			r.MaxWaiting, err = limitOf(n.Value)
-		case "max-connections":
-			r.MaxConnections, err = limitOf(n.Value)
-		case "max-lease":
-			if r.MaxLease, err = time.ParseDuration(n.Value); err != nil || r.MaxLease < time.Minute || r.MaxLease > protocol.MaxSeconds || r.MaxLease%time.Millisecond != 0 {
-				err = fmt.Errorf("want a duration like 1h, at least 1m, not %.80q", n.Value)
-			}
-		}
-		if err != nil {
-			return at(field, "%s: %w", field.Value, err)
-		}
-		return nil
+func (p *parser) addAccount(name, settings *yaml.Node) error {
+	switch {
+	case !validName.MatchString(name.Value):
+		return at(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
+	case len(p.list.entries) == maxAccounts:
+		return at(name, "there are more than %d accounts", maxAccounts)
+	}
+	e := entry{name: name.Value, rules: new(Rules)}
+	err := eachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
+		return p.set(&e, field, value)
 	})
 	switch {
 	case err != nil:
-		return nil, err
-	case !known:
-		return nil, at(account, "nobody could use %s: give it secret-file or certificate", name)
-	case len(r.keys)+len(r.watch) == 0:
-		return nil, at(account, "%s may do nothing: give it keys or watch, or remove it", name)
+		return err
+	case e.secretFile == "" && e.certificate == "":
+		return at(name, "nobody could use %s: give it secret-file or certificate", e.name)
+	case len(e.rules.keys)+len(e.rules.watch) == 0:
+		return at(name, "%s may do nothing: give it keys or watch, or remove it", e.name)
 	}
-	f.names, f.rules[name] = append(f.names, name), r
-	return r, nil
+	p.list.entries = append(p.list.entries, e)
+	return nil
+}
+
+// set puts one setting into the entry.
+func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
+	r := e.rules
+	switch field.Value {
+	case "keys":
+		r.keys, err = prefixesOf(n)
+		return err
+	case "watch":
+		r.watch, err = prefixesOf(n)
+		return err
+	}
+	if !slices.Contains(fields, field.Value) {
+		return at(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
+	}
+	if !isText(n) {
+		return at(field, "%s takes a single value", field.Value)
+	}
+	switch field.Value {
+	case "secret-file":
+		e.secretFile = n.Value
+	case "certificate":
+		e.certificate = n.Value
+		if !p.certificates {
+			err = errors.New("clients show no certificate without --tls-client-ca")
+		}
+	case "max-held":
+		r.MaxHeld, err = limitOf(n.Value)
+	case "max-waiting":
+		r.MaxWaiting, err = limitOf(n.Value)
+	case "max-connections":
+		r.MaxConnections, err = limitOf(n.Value)
+	case "max-lease":
+		r.MaxLease, err = leaseOf(n.Value)
+	}
+	if err != nil {
+		return at(field, "%s: %w", field.Value, err)
+	}
+	return nil
 }
 
 // isText reports whether the node is a value that means what it says.
@@ -245,70 +235,10 @@ func limitOf(text string) (int64, error) {
 	return n, nil
 }
 
-func (f *File) addSecrets(account, path string, from Sources) error {
-	secrets, err := from.Secrets(path)
-	if errors.As(err, new(Unusable)) {
-		f.unusable[account] = err
-		return nil
+func leaseOf(text string) (time.Duration, error) {
+	d, err := time.ParseDuration(text)
+	if err != nil || d < time.Minute || d > protocol.MaxSeconds || d%time.Millisecond != 0 {
+		return 0, fmt.Errorf("want a duration like 1h, at least 1m, not %.80q", text)
 	}
-	if err != nil {
-		return err
-	}
-	for _, secret := range secrets {
-		hash := sha256.Sum256(secret)
-		if other, ok := f.secrets[hash]; ok && other != account {
-			return fmt.Errorf("%s has the same secret as %s: give each account its own", account, other)
-		}
-		if setting := from.Taken(secret); setting != "" {
-			return fmt.Errorf("%s has a secret of %s: give each account its own", account, setting)
-		}
-		f.secrets[hash] = account
-	}
-	return nil
-}
-
-// keepSecrets gives accounts with an unusable file their earlier secrets, unless another has them now.
-func (f *File) keepSecrets(earlier *File) {
-	for hash, account := range earlier.secrets {
-		if f.unusable[account] != nil && f.secrets[hash] == "" {
-			f.secrets[hash] = account
-		}
-	}
-}
-
-func (f *File) secretsByAccount() map[string]int {
-	count := map[string]int{}
-	for _, account := range f.secrets {
-		count[account]++
-	}
-	return count
-}
-
-func (f *File) describeUnusable() string {
-	const most = 10 // a missing directory may have a thousand
-	var texts []string
-	count := f.secretsByAccount()
-	for _, account := range slices.Sorted(maps.Keys(f.unusable)) {
-		if len(texts) == most {
-			texts = append(texts, fmt.Sprintf("and the secret files of %d more accounts are unusable", len(f.unusable)-most))
-			break
-		}
-		effect := "has no secret"
-		if count[account] > 0 {
-			effect = "keeps its earlier secrets"
-		}
-		texts = append(texts, fmt.Sprintf("the account %s %s until its secret-file is repaired (%v)", account, effect, f.unusable[account]))
-	}
-	return strings.Join(texts, "; ")
-}
-
-func (f *File) addCertificate(account, name string, from Sources) error {
-	if !from.Certificates {
-		return errors.New("clients show no certificate without --tls-client-ca")
-	}
-	if other, ok := f.certificates[name]; ok {
-		return fmt.Errorf("%s has the same one as %s: give each account its own", account, other)
-	}
-	f.certificates[name] = account
-	return nil
+	return d, nil
 }
