@@ -44,7 +44,7 @@ func TestWrongAccounts(t *testing.T) {
 		billing + "  max-hold: 5\n":                  {"line 4", "max-hold", "max-held"},
 		billing + "  keys: [more/]\n":                {"line 4", "already"},
 		billing + "  watch: ['']\n":                  {"line 4", "empty"},
-		billing + "  watch:\n":                       {"line 4", "empty"},
+		billing + "  watch: ''\n":                    {"line 4", "empty"},
 		billing + "  watch: [a/*]\n":                 {"line 4", "leave out the *"},
 		billing + "  watch: a/, b/\n":                {"line 4", "brackets"},
 		billing + "  watch: !a/\n":                   {"line 4", "prefix"},

@@ -41,6 +41,8 @@ func TestPause(t *testing.T) {
 func FuzzParse(f *testing.F) {
 	f.Add("a:\n  secret-file: s\n  keys: &k [a/, b]\n  max-held: 5\n  max-lease: 1h\nb: {certificate: c, watch: *k}\n")
 	f.Add("a: &a {secret-file: s, keys: *a}")
+	f.Add(".d: &d {max-held: 5, watch: }\na: &a {<<: *d, secret-file: s, keys: a/}\nb: {<<: [*a, {watch: [w/]}], secret-file: s}\n")
+	f.Add("a: &a {<<: [*a, *a]}\n<<: *a")
 	from := Sources{
 		Secrets: func(path string) ([][]byte, error) { return [][]byte{[]byte(path)}, nil },
 		Taken:   func([]byte) string { return "" }, Certificates: true,

@@ -80,8 +80,8 @@ func ParseList(raw []byte, certificates bool) (*List, error) {
 	if !errors.Is(err, io.EOF) {
 		return nil, errors.New("it has more than one YAML document: accounts after a line `---` would be ignored")
 	}
-	p := parser{certificates: certificates}
-	err = eachPair(doc.Content[0], "the name of an account, and its settings indented below it", p.addAccount)
+	p := parser{certificates: certificates, credentials: map[*yaml.Node]string{}}
+	err = p.eachPair(doc.Content[0], "the name of an account, and its settings indented below it", p.addAccount)
 	if err != nil {
 		return nil, err
 	}
@@ -90,45 +90,25 @@ func ParseList(raw []byte, certificates bool) (*List, error) {
 
 // parser has the state of ParseList.
 type parser struct {
+	walker
 	list         List
 	certificates bool
-}
-
-func resolved(n *yaml.Node) *yaml.Node {
-	if n.Kind == yaml.AliasNode {
-		return n.Alias
-	}
-	return n
-}
-
-// eachPair calls f for the entries of a mapping, whose names must differ.
-func eachPair(n *yaml.Node, want string, f func(name, value *yaml.Node) error) error {
-	if n.Kind != yaml.MappingNode {
-		return at(n, "want %s", want)
-	}
-	seen := map[string]int{}
-	for pair := range slices.Chunk(n.Content, 2) {
-		name := pair[0]
-		if line, twice := seen[name.Value]; twice {
-			return at(name, "%.80q is in line %d already", name.Value, line)
-		}
-		seen[name.Value] = name.Line
-		if err := f(name, resolved(pair[1])); err != nil {
-			return err
-		}
-	}
-	return nil
+	credentials  map[*yaml.Node]string // the account of each secret-file and certificate, by its name's node
 }
 
 func (p *parser) addAccount(name, settings *yaml.Node) error {
 	switch {
+	case strings.HasPrefix(name.Value, ".") && settings.Anchor != "":
+		return nil // a template: it counts where it is merged
+	case strings.HasPrefix(name.Value, "."):
+		return at(name, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name.Value)
 	case !validName.MatchString(name.Value):
 		return at(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
 	case len(p.list.entries) == maxAccounts:
 		return at(name, "there are more than %d accounts", maxAccounts)
 	}
 	e := entry{name: name.Value, rules: new(Rules)}
-	err := eachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
+	err := p.eachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
 		return p.set(&e, field, value)
 	})
 	switch {
@@ -148,10 +128,10 @@ func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
 	r := e.rules
 	switch field.Value {
 	case "keys":
-		r.keys, err = prefixesOf(n)
+		r.keys, err = p.prefixesOf(n)
 		return err
 	case "watch":
-		r.watch, err = prefixesOf(n)
+		r.watch, err = p.prefixesOf(n)
 		return err
 	}
 	if !slices.Contains(fields, field.Value) {
@@ -163,8 +143,10 @@ func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
 	switch field.Value {
 	case "secret-file":
 		e.secretFile = n.Value
+		err = p.claim(e.name, field)
 	case "certificate":
 		e.certificate = n.Value
+		err = p.claim(e.name, field)
 		if !p.certificates {
 			err = errors.New("clients show no certificate without --tls-client-ca")
 		}
@@ -183,28 +165,44 @@ func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
 	return nil
 }
 
+// claim refuses a secret-file or a certificate that an alias has already given to another account.
+func (p *parser) claim(account string, field *yaml.Node) error {
+	other, merged := p.credentials[field]
+	if merged {
+		return fmt.Errorf("both %s and %s would get it from this line: give each account its own, and merge only what they share", other, account)
+	}
+	p.credentials[field] = account
+	return nil
+}
+
 // isText reports whether the node is a value that means what it says.
 func isText(n *yaml.Node) bool {
 	return n.Kind == yaml.ScalarNode && n.Value != "" && n.Tag != "!!null" && n.Style&yaml.TaggedStyle == 0
 }
 
-func prefixesOf(n *yaml.Node) (prefixes, error) {
-	list := n.Content
-	if n.Kind != yaml.SequenceNode {
-		list = []*yaml.Node{n}
+// prefixesOf reads a list, or a single prefix. No value is an empty list, as templates write it.
+func (p *parser) prefixesOf(n *yaml.Node) (prefixes, error) {
+	if n.Kind == yaml.ScalarNode && n.Tag == "!!null" && n.Style&yaml.TaggedStyle == 0 {
+		return nil, nil
 	}
+	list := itemsOf(n)
 	if len(list) > maxPrefixes {
 		return nil, at(n, "a list has at most %d prefixes", maxPrefixes)
 	}
 	var all []string
-	for _, p := range list {
-		if p = resolved(p); !isText(p) {
-			return nil, at(p, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
+	for _, item := range list {
+		prefix, err := p.visit(item)
+		if err != nil {
+			return nil, err
 		}
-		if err := CheckPrefix(p.Value, "[billing/, reports/], with the brackets"); err != nil {
-			return nil, at(p, "%w", err)
+		if !isText(prefix) {
+			return nil, at(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
 		}
-		all = append(all, p.Value)
+		err = CheckPrefix(prefix.Value, "[billing/, reports/], with the brackets")
+		if err != nil {
+			return nil, at(prefix, "%w", err)
+		}
+		all = append(all, prefix.Value)
 	}
 	return newPrefixes(all), nil
 }

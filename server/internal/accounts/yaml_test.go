@@ -1,0 +1,66 @@
+package accounts
+
+import (
+	"bytes"
+	"fmt"
+	"strings"
+	"testing"
+)
+
+func TestMergesAndEmptyLists(t *testing.T) {
+	const templates = ".small: &small {max-held: 1, max-waiting: 2, watch: w/}\n.large: &large {<<: *small, max-held: 9}\n"
+	for written, meant := range map[string]string{
+		"<<: *small":                    "max-held: 1, max-waiting: 2, watch: w/",
+		"max-held: 5, <<: *small":       "max-held: 5, max-waiting: 2, watch: w/",
+		"<<: *small, max-held: 5":       "max-held: 5, max-waiting: 2, watch: w/",
+		"<<: *large":                    "max-held: 9, max-waiting: 2, watch: w/",
+		"<<: [*small, *large]":          "max-held: 1, max-waiting: 2, watch: w/",
+		"<<: [{max-held: 3}, *large]":   "max-held: 3, max-waiting: 2, watch: w/",
+		"<<: *small, watch: ":           "max-held: 1, max-waiting: 2",
+		"<<: *small, watch: []":         "max-held: 1, max-waiting: 2",
+		"<<: [], watch: ~, max-held: 4": "max-held: 4",
+	} {
+		got := load(t, NewRegistry(), templates+"a: {secret-file: x, keys: k/, "+written+"}")
+		want := load(t, NewRegistry(), "a: {secret-file: x, keys: k/, "+meant+"}")
+		if !bytes.Equal(got.digest[:], want.digest[:]) {
+			t.Errorf("%s gives %+v of %q, want %+v", written, got.rules["a"], got.names, want.rules["a"])
+		}
+	}
+	r := NewRegistry()
+	load(t, r, "a: &a {secret-file: x, keys: a/, max-held: 7}\nb: {<<: *a, secret-file: y, keys: b/}")
+	if b := r.BySecret([]byte("y")).Rules(); b.MaxHeld != 7 || b.Allows([]byte("a/1"), true) || r.Problem() != "" {
+		t.Errorf("an account that merges another has %+v; %s", b, r.Problem())
+	}
+}
+
+func TestWrongMerges(t *testing.T) {
+	var doubling, sharing strings.Builder
+	doubling.WriteString(".0: &m0 {max-held: 1, watch: " + strings.Repeat("w", 200) + "}\n")
+	for i := range 12 {
+		fmt.Fprintf(&doubling, ".%d: &m%[1]d {<<: [%s]}\n", i+1, strings.Repeat(fmt.Sprintf("*m%d, ", i), 10))
+	}
+	sharing.WriteString(".list: &list [" + strings.Repeat(strings.Repeat("k", 255)+", ", maxPrefixes) + "]\n")
+	for i := range 100 {
+		fmt.Fprintf(&sharing, "a%d: {secret-file: a, keys: *list}\n", i)
+	}
+	const a = "a: &a {secret-file: x, keys: a/}\n"
+	for text, want := range map[string]string{
+		a + "b: {<<: *a, keys: b/}":          "line 1: secret-file: both a and b",
+		a + "b: *a":                          "line 1: secret-file: both a and b",
+		a + "b: {<<: defaults}":              "line 2: want after << an alias",
+		a + "b: {<<: }":                      "line 2: want after << an alias",
+		a + "b: {<<: *a,\n <<: *a}":          "line 3: << is in line 2 already",
+		a + "b: {'<<': *a}":                  `no setting "<<"`,
+		a + "b: &b {<<: *b}":                 "merge itself",
+		a + ".b: {secret-file: y, keys: b/}": "line 2: \".b\" begins with a dot",
+		".d: &d {max-hold: 1}\na: {<<: *d}":  `line 1: an account has no setting "max-hold"`,
+		"a: {secret-file: x, keys: }":        "may do nothing",
+		doubling.String() + "a: {<<: *m12}":  "more than 16 MiB",
+		sharing.String():                     "more than 16 MiB",
+	} {
+		_, err := ParseList([]byte(text), true)
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.80q: %v, want %q", text, err, want)
+		}
+	}
+}
