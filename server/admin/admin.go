@@ -42,6 +42,10 @@ type Config struct {
 	// ReadSecrets allow requests that change nothing. Without these and Secrets,
 	// everybody who reaches the port can read.
 	ReadSecrets *secrets.Set
+	// ClientSecrets are those of the client port. They count as no secret, and not as a wrong one.
+	ClientSecrets *secrets.Set
+	// RequireSecret turns off the trust in requests over loopback.
+	RequireSecret bool
 	// Accounts have secrets that show and break their own locks; may be nil.
 	Accounts *accounts.Registry
 	Log      *slog.Logger
@@ -95,6 +99,7 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}, listings: make(chan struct{}, maxListings)}
 	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
+		ConnContext:       withConn,
 		ReadHeaderTimeout: 5 * time.Second,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"log/slog"
-	"net"
 	"net/http"
 	"net/netip"
 	"strconv"
@@ -26,21 +25,34 @@ const (
 
 var refusalNames = [refusalKinds]string{"missing", "wrong"}
 
-// reader wraps handlers that change nothing. On loopback they need no secret, unless
-// the request names another host: such a request may come from a web page whose
-// host name was made to resolve to this machine (DNS rebinding).
+// reader wraps handlers that change nothing. A local request needs no secret, but a wrong
+// one is refused everywhere: its sender expects to see no more than that secret shows.
 func (s *Server) reader(h http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		secret := len(s.cfg.Secrets.All())+len(s.cfg.ReadSecrets.All()) > 0
-		switch {
-		case s.loopback && namesLoopback(r.Host), !s.loopback && !secret:
-			h(w, r)
-		case !secret:
-			fail(w, http.StatusForbidden, "forbidden", "the request names the host "+strconv.Quote(r.Host)+", but this server listens on loopback only: use 127.0.0.1 or localhost, or start the node with --admin-secret-file and send the secret")
-		case s.authorized(w, r, true):
+		hasSecret := len(s.cfg.Secrets.All())+len(s.cfg.ReadSecrets.All()) > 0
+		if !hasSecret && s.cfg.Accounts == nil {
+			s.readWithoutSecrets(w, r, h)
+			return
+		}
+		// stile sends the clients' secret if it has no other. That secret is not wrong.
+		given, ok := secretOf(r)
+		anonymous := !ok || s.cfg.ClientSecrets.Has([]byte(given))
+		insecure := !s.loopback && !hasSecret
+		allowed := anonymous && (insecure || s.isLocal(r)) || s.authorized(w, r, true)
+		if allowed {
 			h(w, r)
 		}
 	})
+}
+
+// readWithoutSecrets serves a node that has no secret to ask for. Whoever puts a proxy before
+// it means to publish it, but a web page that names another host is still kept out.
+func (s *Server) readWithoutSecrets(w http.ResponseWriter, r *http.Request, h http.HandlerFunc) {
+	if s.loopback && !namesLoopback(r.Host) {
+		fail(w, http.StatusForbidden, "forbidden", "the request names the host "+strconv.Quote(r.Host)+", but this server listens on loopback only: use 127.0.0.1 or localhost, or start the node with --admin-secret-file and send the secret")
+		return
+	}
+	h(w, r)
 }
 
 // changer wraps handlers that change something. They always need the admin secret.
@@ -92,19 +104,6 @@ func secretOf(r *http.Request) (given string, ok bool) {
 	}
 	scheme, given, ok := strings.Cut(r.Header.Get("Authorization"), " ")
 	return given, ok && strings.EqualFold(scheme, "Bearer")
-}
-
-// namesLoopback reports whether the Host header names this machine.
-func namesLoopback(host string) bool {
-	if h, _, err := net.SplitHostPort(host); err == nil {
-		host = h
-	}
-	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	if strings.EqualFold(host, "localhost") {
-		return true
-	}
-	ip, err := netip.ParseAddr(host)
-	return err == nil && ip.IsLoopback()
 }
 
 // source returns the address that wrong secrets are counted for; the zero value if

@@ -48,7 +48,8 @@ func TestWhoMay(t *testing.T) {
 		{"", true, "[::1]:5626", "", 200, 403},
 		{"", true, "evil.example:5626", "", 403, 403}, // a page of that name, in a browser here
 		{"s3cret", true, "127.0.0.1:5626", "", 200, 401},
-		{"s3cret", true, "127.0.0.1:5626", "wrong", 200, 401},
+		{"s3cret", true, "127.0.0.1:5626", "wrong", 401, 401},
+		{"", true, "127.0.0.1:5626", "unasked", 200, 403},
 		{"s3cret", true, "127.0.0.1:5626", "s3cret", 200, 404},
 		{"s3cret", true, "evil.example:5626", "", 401, 401},
 		{"s3cret", true, "evil.example:5626", "s3cret", 200, 404},

@@ -85,6 +85,8 @@ type Config struct {
 
 	ReadSecretFile string `placeholder:"FILE" help:"File with a read-only secret for Prometheus and dashboards: it allows all admin requests except /break and /handoff. A second line is accepted too. If there is an admin secret, the file may be missing."`
 
+	AdminRequireSecret bool `help:"Ask admin requests over loopback for a secret too, except the probes. Set it if a proxy or a tunnel on this machine leads to --admin, or if the users of this machine may not see all keys."`
+
 	ClusterSecretFile string `placeholder:"FILE" help:"File with the secret by which the nodes of a cluster authenticate each other. All nodes need the same."`
 
 	LogLevel  string `default:"info" enum:"debug,info,warn,error" help:"debug, info, warn or error (${default})."`
@@ -336,7 +338,11 @@ func (c *Config) check() error {
 	if err := cmp.Or(c.checkTLS(), c.checkAudit(), c.openAccounts()); err != nil {
 		return err
 	}
-	if c.Admin != "" && !admin.loopback && c.AdminSecrets == nil && c.ReadSecrets == nil {
+	hasAdminSecret := c.AdminSecrets != nil || c.ReadSecrets != nil
+	if c.Admin != "" && c.AdminRequireSecret && !hasAdminSecret {
+		return errors.New("--admin-require-secret needs a secret to ask for: give --admin-secret-file, --read-secret-file or --secret-file")
+	}
+	if c.Admin != "" && !admin.loopback && !hasAdminSecret {
 		if !c.Insecure {
 			return fmt.Errorf("--admin %s is reachable from other machines, and the admin server would need no secret: give --admin-secret-file, --read-secret-file or --secret-file, use a loopback address, or --insecure if the network is private", c.Admin)
 		}

@@ -123,6 +123,7 @@ var settings = map[string][3]struct {
 	"audit-prefixes":              {},
 	"cluster-secret-file":         {}, // and this one too
 	"admin-secret-file":           {}, // and this one
+	"admin-require-secret":        {}, // needs a secret, see secretfiles_test.go
 	"read-secret-file":            {}, // and this one
 	"tls-cert":                    {}, // and these, see secure_test.go
 	"tls-key":                     {},

@@ -144,3 +144,11 @@ func TestNodeAndAccountWithOneSecret(t *testing.T) {
 		t.Errorf("after the node has got a secret of its own: %s", c.Accounts.Problem())
 	}
 }
+
+func TestAdminRequireSecret(t *testing.T) {
+	clean(t)
+	refused(t, []string{"--admin-require-secret"}, "needs a secret", "--read-secret-file")
+	if !parse(t, "--config", file(t, "admin-require-secret: true"), "--read-secret-file", file(t, "read")).AdminRequireSecret {
+		t.Error("the setting is not read")
+	}
+}

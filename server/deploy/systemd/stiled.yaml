@@ -38,6 +38,10 @@ state-dir: /var/lib/stile
 #
 #read-secret-file: /etc/stile/secrets/read
 
+# If a proxy on this machine publishes `admin`: requests over loopback need a secret too.
+#
+#admin-require-secret: true
+
 # Locks over HTTP, with the secret and the TLS of `listen`.
 #
 #http: 10.0.0.1:5627
