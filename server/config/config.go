@@ -29,8 +29,8 @@ import (
 	"github.com/stile-lock/stile/server/internal/secrets"
 )
 
-// Config has a node's settings, validated by Parse. With Check, DiscardLog or
-// ForceNewCluster, which start no node, they are not validated.
+// Config has a node's settings, validated by Parse. With DiscardLog, ForceNewCluster,
+// or a Check that asks a running node, they are not validated.
 type Config struct {
 	File kong.ConfigFlag `name:"config" placeholder:"FILE" help:"Read settings from this YAML file: one flag name per line, without the dashes."`
 
@@ -95,7 +95,7 @@ type Config struct {
 	DiscardLog      bool `env:"-" xor:"repair" help:"Quorum mode: move the log of this stopped node aside, and exit. The node then starts as a new member, and gets the locks from the others."`
 	ForceNewCluster bool `env:"-" xor:"repair" help:"Quorum mode, when a majority is lost for good: make this stopped node found a new cluster with its locks at its next start, and exit. Changes that it has not received are lost."`
 
-	Check   string `env:"-" default:"" enum:",healthz,readyz,active" placeholder:"healthz|readyz|active" help:"Check the node that runs on this machine with the same --admin and --tls-cert, print the result, and exit with 0 if it succeeds, otherwise 1. healthz: the process responds. readyz: clients are served or redirected. active: this node serves them itself."`
+	Check   string `env:"-" default:"" enum:",config,healthz,readyz,active" placeholder:"config|healthz|readyz|active" help:"Check and exit. config, or no value: validate the settings, secrets, certificates and accounts, print warnings, and exit with 0 if they are valid. It opens no port and writes no file. The other values check the node that runs on this machine with the same --admin and --tls-cert, print the result, and exit with 0 if it succeeds, otherwise 1. healthz: the process responds. readyz: clients are served or redirected. active: this node serves them itself."`
 	Version bool   `env:"-" help:"Print the version and exit."`
 
 	// The secrets from the files above, nil without the file. Reload replaces them.
@@ -164,6 +164,7 @@ func ParseFlags(args []string, out io.Writer) (*Config, error) {
 }
 
 func parseWith(args []string, out io.Writer, environ []string, variables kong.Option) (*Config, error) {
+	args = withCheckValue(args)
 	var c Config
 	var old oldSettings
 	from := sources{found: map[string]found{}}
@@ -222,7 +223,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 		c.Admin = ""
 	}
 	// The result of these commands must not depend on files and names that only a start needs.
-	if c.Check != "" {
+	if c.Check != "" && c.Check != CheckConfig {
 		return &c, nil
 	}
 	if names := slices.Compact(configFiles(args, environ)); len(names) > 1 {
@@ -232,7 +233,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	if err := c.checkPaths(parser.Model, "DIR"); err != nil {
 		return nil, from.explain(err)
 	}
-	if c.DiscardLog || c.ForceNewCluster {
+	if c.Check == "" && (c.DiscardLog || c.ForceNewCluster) {
 		return &c, nil
 	}
 	if err := c.checkPaths(parser.Model, "FILE"); err != nil {
@@ -243,6 +244,9 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	}
 	counts, warnings := from.environment(parser.Model)
 	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, environ))
+	if c.Check == CheckConfig {
+		c.Warnings = append(c.Warnings, c.doubts()...)
+	}
 	return &c, nil
 }
 

@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"runtime"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -125,13 +126,17 @@ func TestUnit(t *testing.T) {
 	unit := unit(t)
 	for key, want := range map[string]string{
 		"Type": "notify", "ExecStart": "/usr/bin/stiled --config /etc/stile/stiled.yaml",
-		"ExecReload": "/bin/kill -HUP $MAINPID", "StateDirectory": "stile", "LogsDirectory": "stile",
+		"StateDirectory": "stile", "LogsDirectory": "stile",
 		// systemd restarts the node without limit, unless its settings are wrong.
 		"StartLimitIntervalSec": "0", "Restart": "on-failure", "RestartPreventExitStatus": "2",
 	} {
 		if len(unit[key]) != 1 || unit[key][0] != want {
 			t.Errorf("%s is %q, want %q", key, unit[key], want)
 		}
+	}
+	reload := []string{unit["ExecStart"][0] + " --check", "/bin/kill -HUP $MAINPID"}
+	if !slices.Equal(unit["ExecReload"], reload) {
+		t.Errorf("ExecReload is %q, want %q", unit["ExecReload"], reload)
 	}
 	// The unit must ask for notifications; server/e2e tests them.
 	if len(unit["WatchdogSec"]) != 1 {

@@ -2,6 +2,7 @@ package e2e
 
 import (
 	"net"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -60,4 +61,45 @@ func TestCheck(t *testing.T) {
 	}
 	check(t, 1, "--admin is off", "--check=readyz", "--admin=off")
 	check(t, 2, "healthz", "--check=health")
+}
+
+// Without a value, --check validates the settings. The ports and the state directory are those of a
+// running node.
+func TestCheckOfTheSettings(t *testing.T) {
+	t.Parallel()
+	n := start(t)
+	const long = "a-secret-that-is-long-enough"
+	ann := "ann: {secret-file: " + secretFile(t, long) + ", keys: [ann/, shared/]}\n"
+	unused := filepath.Join(t.TempDir(), "state")
+	for _, tt := range []struct {
+		accounts string
+		flags    []string
+		status   int
+		text     string
+	}{
+		{ann, nil, 0, "ok: the settings are valid; accounts: 1; warnings: 0"},
+		{ann, []string{"--state-dir=" + unused, "--discard-log"}, 0, "warnings: 0"},
+		{ann + "bob: {secret-file: nowhere, keys: bob/}", nil, 0, "warning: the account bob has no secret"},
+		{ann + "bob: {secret-file: " + secretFile(t, long) + ", keys: bob/}", nil, 0, "it has a secret of the account ann"},
+		{ann + "bob: {secret-file: " + secretFile(t, "changeme") + ", keys: bob/}", nil, 0, "fewer than 16 bytes"},
+		{ann + "bob: {secret-file: " + secretFile(t, long+"2") + ", keys: sh}", nil, 0, `"shared/" of the account ann overlap with "sh"`},
+		{ann, []string{"--secret-file=" + secretFile(t, "changeme")}, 0, "fewer than 16 bytes"},
+		{ann, []string{"--audit-log=" + filepath.Join(unused, "audit")}, 0, "warning: --audit-log"},
+		{ann + "bob: {kees: bob/}", nil, 2, "line 2"},
+		{ann, []string{"--max-lease=1s"}, 2, "--max-lease"},
+		{ann, []string{"--tls-cert=" + unused, "--tls-key=" + unused}, 1, "--tls-cert"},
+	} {
+		args := []string{"--listen=" + n.addr, "--admin=" + n.admin, "--state-dir=" + n.dir, "--check", "--accounts-file=" + secretFile(t, tt.accounts)}
+		cmd := exec.Command(stiled, append(args, tt.flags...)...)
+		cmd.Env = rig.Environ()
+		raw, _ := cmd.CombinedOutput()
+		out := string(raw)
+		if cmd.ProcessState.ExitCode() != tt.status || !strings.Contains(out, tt.text) || strings.Contains(out, long) || strings.Contains(out, "changeme") {
+			t.Errorf("%q with %q: status %d, %q, want %d and %q", tt.accounts, tt.flags, cmd.ProcessState.ExitCode(), out, tt.status, tt.text)
+		}
+	}
+	_, err := os.Stat(unused)
+	if err == nil {
+		t.Error("the check has made a state directory")
+	}
 }

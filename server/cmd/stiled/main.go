@@ -77,13 +77,19 @@ func run(args []string, stdout, stderr io.Writer) int {
 		fmt.Fprintln(stdout, result)
 		return exitOK
 	}
-	switch {
-	case cfg.Check != "":
-		return report(admin.Check(cfg.Admin, cfg.TLSCert != "", cfg.Check))
-	case cfg.DiscardLog, cfg.ForceNewCluster:
+	warn := func() {
 		for _, w := range cfg.Warnings {
 			fmt.Fprintf(stderr, "stiled: warning: %s\n", w)
 		}
+	}
+	switch {
+	case cfg.Check == config.CheckConfig:
+		warn()
+		return report(checked(cfg), nil)
+	case cfg.Check != "":
+		return report(admin.Check(cfg.Admin, cfg.TLSCert != "", cfg.Check))
+	case cfg.DiscardLog, cfg.ForceNewCluster:
+		warn()
 		return report(repair(cfg))
 	}
 	if os.Getenv("GOGC") == "" {

@@ -1,9 +1,10 @@
 # The settings of stiled as a service: flag names without the dashes, see
 # `stiled --help` or stiled(1). Unknown settings are errors.
 #
-# After a change here, restart the node. In a cluster, restart one node at a time, lowest
-# priority first, and wait until it is ready (`systemctl` returns sooner):
+# After a change here, check the file and restart the node. In a cluster, restart one node at
+# a time, lowest priority first, and wait until it is ready (`systemctl` returns sooner):
 #
+#   sudo -u stile stiled --config /etc/stile/stiled.yaml --check
 #   systemctl restart stiled &&
 #     curl -fsS --retry 60 --retry-delay 1 --retry-connrefused http://127.0.0.1:5626/readyz
 #

@@ -132,3 +132,17 @@ func TestDigestIsThatOfEarlierReleases(t *testing.T) {
 		t.Errorf("the digest is %s", got)
 	}
 }
+
+func TestOverlaps(t *testing.T) {
+	f := load(t, NewRegistry(), `
+a: {secret-file: a, keys: [x/, y/], watch: z/}
+b: {secret-file: b, keys: [x/1, x/2, y/, z/]}
+c: {secret-file: c, keys: [x/3, xx/]}`)
+	got := f.Overlaps(10)
+	if len(got) != 2 || !strings.Contains(got[0], `"x/1" of the account b overlap with "x/" of the account a`) || !strings.Contains(got[1], `"x/3" of the account c`) {
+		t.Errorf("%q", got)
+	}
+	if got := f.Overlaps(1); len(got) != 2 || !strings.Contains(got[1], "further") {
+		t.Errorf("at the limit: %q", got)
+	}
+}

@@ -89,7 +89,7 @@ var manual = shelldoc.Page{
 		}},
 		{Title: "SIGNALS", Items: []shelldoc.Item{
 			{Name: "SIGTERM, SIGINT", Text: "Hand the role off, answer all waiting clients, and exit. A second signal, more than 0.1 s later, ends it at once."},
-			{Name: "SIGHUP", Text: "Reload secrets, certificates and authorities at once; without it, the node reloads changed files within 10 s. No client is disconnected. An invalid file is logged, and its previous content stays in force. Other settings are only read at the start. If the node was started in a terminal and that is closed, SIGHUP stops it like SIGTERM; nohup prevents that."},
+			{Name: "SIGHUP", Text: "Reload secrets, certificates, authorities and accounts at once; without it, the node reloads changed files within 10 s. No client is disconnected. An invalid file is logged, and its previous content stays in force. Other settings are only read at the start. If the node was started in a terminal and that is closed, SIGHUP stops it like SIGTERM; nohup prevents that."},
 		}},
 		{Title: "FILES", Items: []shelldoc.Item{
 			{Name: "/etc/stile/stiled.yaml", Text: "Settings of the packaged service, with comments on clusters, TLS and changing secrets."},

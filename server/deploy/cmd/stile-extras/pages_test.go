@@ -21,7 +21,7 @@ func TestPages(t *testing.T) {
 	for line, want := range map[string]string{
 		"stiled --replication ": "async quorum sync",
 		"stiled --log-level = ": "debug error info warn",
-		"stiled --check ":       "active healthz readyz",
+		"stiled --check ":       "active config healthz readyz",
 		"stiled --listen ":      "",
 		"stiled --log-":         "--log-format --log-level",
 	} {
