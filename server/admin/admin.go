@@ -1,5 +1,5 @@
 // Package admin is the HTTP server for operators: health checks, status, metrics
-// and the lock table, and one request that changes something: breaking a lock.
+// and the lock table, and the requests that break a lock, move the active role or close connections.
 package admin
 
 import (
@@ -143,6 +143,9 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /keys", s.scoped(s.reader, s.keys))
 	mux.Handle("GET /overview", s.scoped(s.reader, s.ifResponds(s.overview)))
 	mux.Handle("GET /history", s.scoped(s.reader, s.history))
+	mux.Handle("GET /accounts", s.scoped(s.reader, s.quotas))
+	mux.Handle("GET /old-secrets", s.scoped(s.reader, s.listOldSecrets))
+	mux.Handle("POST /old-secrets/close", s.unscoped(s.changer, s.closeOldSecrets))
 	mux.Handle("GET /events", s.unscoped(s.reader, s.events))
 	scrape := promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 	mux.Handle("GET /metrics", s.unscoped(s.reader, s.ifResponds(scrape.ServeHTTP)))

@@ -60,7 +60,7 @@ func (s *Server) changer(h http.HandlerFunc) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		switch {
 		case len(s.cfg.Secrets.All()) == 0:
-			fail(w, http.StatusForbidden, "forbidden", "breaking a lock or moving the role needs a secret, and this node has none: start it with --admin-secret-file (or --secret-file)")
+			fail(w, http.StatusForbidden, "forbidden", "breaking a lock, moving the role or closing connections needs a secret, and this node has none: start it with --admin-secret-file (or --secret-file)")
 		case s.authorized(w, r, false):
 			h(w, r)
 		}

@@ -122,6 +122,14 @@ func (r *Registry) Named(name string) *Account {
 	return a
 }
 
+// InForce returns the account with the name, or nil if the file lacks it.
+func (r *Registry) InForce(name string) *Account {
+	if r.File().rules[name] == nil {
+		return nil
+	}
+	return r.Named(name)
+}
+
 // All returns all accounts that the node has known, in the order of their numbers.
 func (r *Registry) All() []*Account {
 	if r == nil {

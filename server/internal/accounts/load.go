@@ -31,6 +31,14 @@ func (f *File) Secrets() (n int, withTwo []string) {
 	return len(f.secrets), slices.DeleteFunc(slices.Clone(f.names), func(name string) bool { return len(f.secretsOf[name]) < 2 })
 }
 
+// OwnerOf returns the account with this secret, or "". first is whether the secret is the account's
+// current one: the first line of its file, which clients that read the file send.
+func (f *File) OwnerOf(secret []byte) (account string, first bool) {
+	h := sha256.Sum256(secret)
+	account = f.secrets[h]
+	return account, account != "" && f.secretsOf[account][0] == h
+}
+
 // ProblemOf says why the secrets or the certificate of an account are not in force as they are
 // written, or returns "".
 func (f *File) ProblemOf(account string) string { return f.problems[account] }

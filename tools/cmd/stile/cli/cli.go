@@ -33,7 +33,7 @@ import (
 // use themselves. 124 is as in timeout(1); 126 and 127 are as in a shell.
 const (
 	ExitOK          = 0
-	ExitUnwell      = 1   // status: something is wrong with the cluster
+	ExitUnwell      = 1   // status: something is wrong with the cluster; old-secrets: a node was left out
 	ExitUncertain   = 1   // break: done, but the standbys do not know yet
 	ExitNotObtained = 121 // another client holds the key
 	ExitNoServer    = 122 // no server answered, or none serves
@@ -70,6 +70,9 @@ type CLI struct {
 	Top     topCommand     `cmd:"" help:"Show a live view of nodes and keys."`
 	Bench   benchCommand   `cmd:"" help:"Put load on the servers, check every answer, and measure."`
 
+	Accounts   accountsCommand   `cmd:"" help:"Show the quotas of accounts, and their use."`
+	OldSecrets oldSecretsCommand `cmd:"" help:"Show the connections that use an old secret of an account, or close them."`
+
 	Completion completionCommand `cmd:"" help:"Print the completions for a shell."`
 	Man        manCommand        `cmd:"" help:"Print the man page, as roff."`
 
@@ -81,7 +84,7 @@ type Globals struct {
 	Addrs    string         `default:"127.0.0.1:5625" env:"STILE_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The servers (${default}). A host without a port means 5625."`
 	RetryFor *time.Duration `placeholder:"DURATION" env:"STILE_RETRY_FOR" group:"Servers" help:"How long an acquire looks for the active node (30s, which outlasts a restart; 5s for bench)."`
 	Name     string         `env:"STILE_NAME" placeholder:"NAME" group:"Servers" help:"How this client appears to operators: 1 to 64 bytes without spaces (stile@HOST:PID)."`
-	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, history, break, handoff and top (${default})."`
+	Admin    string         `default:"127.0.0.1:5626" env:"STILE_ADMIN_ADDRS" placeholder:"HOST:PORT,…" group:"Servers" help:"The admin addresses of all nodes, for status, keys, history, break, handoff, top, accounts and old-secrets (${default})."`
 
 	SecretFile      string `env:"STILE_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret that the servers ask for."`
 	AdminSecretFile string `env:"STILE_ADMIN_SECRET_FILE" placeholder:"FILE" group:"Security" help:"File with the secret of the admin servers (default: --secret-file)."`
