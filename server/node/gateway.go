@@ -76,7 +76,8 @@ func (g gateway) Authorize(client net.Addr, secret string, cert *x509.Certificat
 }
 
 func (g gateway) Refused(client net.Addr, key []byte, code protocol.Code) {
-	if g.refused[code].Add(1); g.cfg.Audit.Wants(key) {
-		g.cfg.Audit.Add(key, &audit.Entry{Time: time.Now(), Client: "http", Code: code, Remote: client})
+	g.refused[code].Add(1)
+	if g.cfg.Audit.Wants(key) {
+		g.cfg.Audit.Add(key, &audit.Entry{Time: time.Now(), Client: "http", Code: code, Remote: client, Stranger: true})
 	}
 }

@@ -64,7 +64,7 @@ func (c *conn) audit(op protocol.Op, key []byte, code protocol.Code) {
 }
 
 func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
-	e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr()}
+	e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr(), Stranger: !c.authorized.Load()}
 	e.Uncertain = tellsOfTable(code) && c.n.past.Split()
 	if a := c.account.Load(); a != nil {
 		e.Account = a.Name

@@ -1,5 +1,6 @@
 // Package audit writes ended grants and refused requests to a file, as lines of JSON. Whoever adds
-// a line never waits for the disk: if that is too slow, lines are dropped and counted.
+// a line never waits for the disk: if that is too slow, lines are dropped and counted. refusals.go sums up
+// repeated refusals.
 package audit
 
 import (
@@ -8,6 +9,7 @@ import (
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
+	"hash/maphash"
 	"log/slog"
 	"os"
 	"slices"
@@ -34,10 +36,11 @@ type Entry struct {
 	Uncertain    bool
 
 	// Of a refusal.
-	Op     protocol.Op
-	Break  bool // instead of Op
-	Code   protocol.Code
-	Remote fmt.Stringer
+	Op       protocol.Op
+	Break    bool // instead of Op
+	Code     protocol.Code
+	Remote   fmt.Stringer
+	Stranger bool // the client has not shown a valid secret or certificate
 }
 
 // Line is an Entry in JSON, as the admin server has it too.
@@ -60,6 +63,10 @@ type Line struct {
 	Remote   string    `json:"remote,omitempty"`
 	Lines    uint64    `json:"lines,omitempty"` // that were dropped
 
+	// Of a line that sums up refusals: how many, and the time of the first. The other fields are those of the last.
+	Count uint64    `json:"count,omitempty"`
+	Since time.Time `json:"since,omitzero"`
+
 	// Uncertain: another node may have been active when this one recorded the line, and may tell otherwise.
 	Uncertain bool `json:"uncertain,omitempty"`
 
@@ -74,9 +81,11 @@ func textOrHex(s string) (text, inHex string) {
 	return "", hex.EncodeToString([]byte(s))
 }
 
+func instant(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) }
+
 // Line returns the entry for a key.
 func (e *Entry) Line(key []byte) Line {
-	l := Line{Time: e.Time.UTC().Truncate(time.Microsecond), Event: "grant", Account: e.Account, Client: e.Client, Uncertain: e.Uncertain}
+	l := Line{Time: instant(e.Time), Event: "grant", Account: e.Account, Client: e.Client, Uncertain: e.Uncertain}
 	l.Key, l.KeyHex = textOrHex(string(key))
 	if e.Code != 0 {
 		if l.Event, l.Op, l.Code = "refusal", e.Op.String(), e.Code.String(); e.Remote != nil {
@@ -97,9 +106,14 @@ func (e *Entry) Line(key []byte) Line {
 }
 
 const (
-	// maxQueued is how many lines wait for the disk, and maxBatch how many bytes are written at once.
+	// maxQueued is how many lines of grants wait for the disk, and maxBatch how many bytes are written at once.
 	maxQueued = 16 << 10
 	maxBatch  = 256 << 10
+	// Beyond maxQueued, reserved further places are for accounts that have fewer than fewLines in the queue.
+	reserved = 4 << 10
+	fewLines = 256
+	// maxRefusals is how many refusals wait, in places of their own.
+	maxRefusals = 1 << 10
 	// problemFor is how long dropped lines are reported.
 	problemFor = 10 * time.Minute
 )
@@ -116,6 +130,8 @@ func newQueued(key []byte, e *Entry) queued {
 	return q
 }
 
+func (q *queued) line() Line { return q.Line(q.key[:q.keyLen]) }
+
 // Log is an open audit log. A nil Log wants no lines.
 type Log struct {
 	path     string
@@ -124,6 +140,13 @@ type Log struct {
 	queue    chan queued
 	quit     chan struct{}
 	done     chan struct{}
+
+	// How many lines of the queue are refusals, and how many are grants, by the hash of their account.
+	refusals atomic.Int32
+	grants   [1024]atomic.Int32
+	seed     maphash.Seed
+
+	strangers, clients sums
 
 	dropped   atomic.Uint64
 	droppedAt atomic.Int64           // in seconds since 1970
@@ -138,7 +161,12 @@ type Log struct {
 
 // Open starts a log for the keys with these prefixes, or for all if there are none.
 func Open(path string, prefixes []string, log *slog.Logger) (*Log, error) {
-	l := &Log{path: path, prefixes: prefixes, log: log, queue: make(chan queued, maxQueued), quit: make(chan struct{}), done: make(chan struct{})}
+	l := &Log{
+		path: path, prefixes: prefixes, log: log, seed: maphash.MakeSeed(),
+		queue: make(chan queued, maxQueued+reserved+maxRefusals), quit: make(chan struct{}), done: make(chan struct{}),
+		strangers: sums{budget: forStrangers, byKind: map[kind]*sum{}},
+		clients:   sums{budget: forClients, byKind: map[kind]*sum{}},
+	}
 	if err := l.reopen(); err != nil {
 		return nil, err
 	}
@@ -153,13 +181,41 @@ func (l *Log) Wants(key []byte) bool {
 	}))
 }
 
-// Add queues a line, or drops it.
+// Add queues a line, or drops it. A refusal may be summed up instead.
 func (l *Log) Add(key []byte, e *Entry) {
+	counter := l.counterOf(e)
+	if e.Code != 0 {
+		hasPlace := counter.Load() < maxRefusals && len(l.queue) < maxQueued
+		ownLine := l.sumsOf(e).add(key, e, hasPlace)
+		if !ownLine {
+			return
+		}
+	} else if len(l.queue)-int(l.refusals.Load()) >= maxQueued && counter.Load() >= fewLines {
+		l.Drop(1)
+		return
+	}
+	counter.Add(1)
 	select {
 	case l.queue <- newQueued(key, e):
 	default:
+		counter.Add(-1)
 		l.Drop(1)
 	}
+}
+
+// counterOf returns what counts the entry while it is in the queue.
+func (l *Log) counterOf(e *Entry) *atomic.Int32 {
+	if e.Code != 0 {
+		return &l.refusals
+	}
+	return &l.grants[maphash.String(l.seed, e.Account)%uint64(len(l.grants))]
+}
+
+func (l *Log) sumsOf(e *Entry) *sums {
+	if e.Stranger {
+		return &l.strangers
+	}
+	return &l.clients
 }
 
 // AddOrWait queues a line. While the queue is full it waits for the disk, until ctx ends.
@@ -168,9 +224,11 @@ func (l *Log) AddOrWait(ctx context.Context, key []byte, e *Entry) {
 		l.Add(key, e)
 		return
 	}
+	l.counterOf(e).Add(1)
 	select {
 	case l.queue <- newQueued(key, e):
 	case <-ctx.Done():
+		l.counterOf(e).Add(-1)
 		l.Drop(1)
 	}
 }
@@ -218,27 +276,36 @@ func (l *Log) run() {
 	var batch bytes.Buffer
 	enc := json.NewEncoder(&batch)
 	enc.SetEscapeHTML(false)
-	for {
-		var q queued
+	// Neither a Line nor a Buffer can make Encode fail.
+	take := func(q queued) {
+		l.counterOf(&q.Entry).Add(-1)
+		_ = enc.Encode(q.line())
+	}
+	endPeriod := func() {
+		for _, line := range append(l.clients.endPeriod(), l.strangers.endPeriod()...) {
+			_ = enc.Encode(line)
+		}
+	}
+	tick := time.NewTicker(period)
+	defer tick.Stop()
+	for ends := false; !ends; batch.Reset() {
 		select {
-		case q = <-l.queue:
+		case q := <-l.queue:
+			take(q)
+			for len(l.queue) > 0 && batch.Len() < maxBatch {
+				take(<-l.queue)
+			}
+		case <-tick.C:
+			endPeriod()
 		case <-l.quit:
-			if len(l.queue) > 0 {
-				continue
+			ends = len(l.queue) == 0
+			if ends {
+				endPeriod()
 			}
-			if l.dropped.Load() > l.told {
-				l.write(nil)
-			}
-			return
 		}
-		batch.Reset()
-		// Neither a Line nor a Buffer can make Encode fail.
-		_ = enc.Encode(q.Line(q.key[:q.keyLen]))
-		for len(l.queue) > 0 && batch.Len() < maxBatch {
-			q = <-l.queue
-			_ = enc.Encode(q.Line(q.key[:q.keyLen]))
+		if batch.Len() > 0 || ends && l.dropped.Load() > l.told {
+			l.write(batch.Bytes())
 		}
-		l.write(batch.Bytes())
 	}
 }
 
@@ -249,7 +316,7 @@ func (l *Log) write(lines []byte) {
 		head = []byte("\n")
 	}
 	if dropped > l.told {
-		gap, _ := json.Marshal(Line{Time: time.Now().UTC().Truncate(time.Microsecond), Event: "dropped", Lines: dropped - l.told})
+		gap, _ := json.Marshal(Line{Time: instant(time.Now()), Event: "dropped", Lines: dropped - l.told})
 		head = append(append(head, gap...), '\n')
 		l.logged.Log(l.log, slog.LevelWarn, "audit lines dropped", slog.Uint64("dropped", dropped), slog.String("file", l.path))
 	}
