@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -291,11 +292,22 @@ func (a *acquire) startAnew(n *conn, err error, now time.Time) {
 // moves on by itself, with the same nonce.
 func (a *acquire) dropped(r *request, reason error, now time.Time) {
 	a.note(r.conn.endpoint, reason.Error())
+	a.noteRefusal(r.conn.endpoint, reason)
 	if r != a.req {
 		a.asked = slices.DeleteFunc(a.asked, func(x *request) bool { return x == r })
 		return
 	}
 	a.moveOn(r, now)
+}
+
+// noteRefusal adds the error with which a server has closed the connection, such as limit (SPEC.md 11.5), to
+// the reason that was just noted.
+func (a *acquire) noteRefusal(s *endpoint, reason error) {
+	var refusal *ServerError
+	i := slices.IndexFunc(a.reasons, func(e AddrError) bool { return e.Addr == s.addr.text })
+	if i >= 0 && errors.As(reason, &refusal) {
+		a.reasons[i].Err = reason
+	}
 }
 
 // askElsewhere is called when the connection of r fell silent. The same nonce

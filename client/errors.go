@@ -151,7 +151,8 @@ type AddrError struct {
 
 	// Err is what the last try to connect ended with, if that is the reason:
 	// a [*ServerError] in it is the answer to the hello, as to a wrong secret,
-	// or what the server said before it was asked, as to a client without TLS.
+	// or why the server closed the connection, as to a client without TLS or
+	// to one over a limit of connections.
 	Err error
 }
 

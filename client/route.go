@@ -235,7 +235,7 @@ func (c *Client) unauthorized() bool {
 func (a *search) note(s *endpoint, reason string) {
 	for i := range a.reasons {
 		if a.reasons[i].Addr == s.addr.text {
-			a.reasons[i].Reason = reason
+			a.reasons[i].Reason, a.reasons[i].Err = reason, nil
 			return
 		}
 	}
