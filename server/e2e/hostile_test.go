@@ -414,8 +414,7 @@ func TestFewDescriptors(t *testing.T) {
 	for _, c := range inside {
 		c.inStep()
 	}
-	for range 150 {
-		c := n.dial()
+	for _, c := range n.dialAll(150) {
 		c.want("E ? ? limit")
 		c.closed()
 		c.Close()

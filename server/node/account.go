@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"crypto/x509"
-	"fmt"
 	"net"
 	"slices"
 	"sync"
@@ -69,62 +68,22 @@ func (c *conn) certificate() *x509.Certificate {
 
 // joinByCertificate is called after the handshake.
 func (c *conn) joinByCertificate() {
-	if a := c.n.cfg.Accounts.ByCertificate(c.certificate()); a != nil && c.over == "" {
-		c.over = c.join(a, "")
-		c.authorized.Store(c.over == "")
+	a := c.n.cfg.Accounts.ByCertificate(c.certificate())
+	if a != nil {
+		c.join(a, "")
+		c.authorized.Store(true)
 	}
 }
 
-// connectionCosts is how many refusals a connection over the limit counts for.
-const connectionCosts = 1000
-
-// join gives the connection an account, which may be nil, and a name. It returns why not, or "".
-func (c *conn) join(a *accounts.Account, name string) (refusal string) {
-	if old := c.account.Load(); a != old {
-		uncounted := a != nil && c.isOfANode()
-		if a != nil && !uncounted {
-			if refusal = c.countFor(a); refusal != "" {
-				return refusal
-			}
-		}
-		c.leaveAccount()
-		c.account.Store(a)
-		c.uncounted = uncounted
-	}
+// join gives the connection an account, which may be nil, and a name.
+func (c *conn) join(a *accounts.Account, name string) {
+	c.account.Store(a)
 	if a == nil {
 		c.req.Owner = locktable.NewOwner("", 0, name)
 	} else {
 		c.req.Owner = locktable.NewOwner(a.Name, a.Number, name)
 	}
-	return ""
-}
-
-// countFor counts the connection towards the account's max-connections. It returns why not, or "".
-func (c *conn) countFor(a *accounts.Account) (refusal string) {
-	if open, r := a.Connections.Add(1), a.Rules(); r != nil && r.MaxConnections > 0 && open > r.MaxConnections {
-		a.Connections.Add(-1)
-		a.OverQuota.Add(1)
-		c.pause(a, connectionCosts)
-		return fmt.Sprintf("account %s has max-connections (%d) open: close some, or ask for more", a.Name, r.MaxConnections)
-	}
-	return ""
-}
-
-// countLate counts a connection that carries requests over HTTP at its first acquire or watch, so that
-// releases and renewals pass at max-connections. It reports false if the connection must be closed.
-func (c *conn) countLate() bool {
-	if refusal := c.countFor(c.account.Load()); refusal != "" {
-		c.refuse(0, nil, protocol.CodeLimit, refusal)
-		return false
-	}
-	c.uncounted = false
-	return true
-}
-
-func (c *conn) leaveAccount() {
-	if a := c.account.Swap(nil); a != nil && !c.uncounted {
-		a.Connections.Add(-1)
-	}
+	c.checkLimits()
 }
 
 // explain counts a refusal for the connection's account, and returns its text. The tag is that of the answer.
@@ -139,19 +98,6 @@ func (c *conn) explain(code protocol.Code, tag uint64) string {
 		c.toPace.Add(1)
 	}
 	return c.n.admit.Explain(a, code, tag)
-}
-
-// pause holds the reader back if the account, which may be nil, is refused very often.
-func (c *conn) pause(a *accounts.Account, refusals int) {
-	if a == nil {
-		return
-	}
-	now := c.n.now()
-	pause := a.Pause(time.Duration(now), refusals)
-	if pause > 0 {
-		c.endTurn()
-		c.wait(now+locktable.Time(pause), c.n.stopped)
-	}
 }
 
 // enforceAccounts ends the waits that the rules no longer allow, and closes the connections that

@@ -122,7 +122,7 @@ b: {secret-file: b, keys: k}
 		second.want("K k1 2 3600", "K k1 2 60")
 		second.want("F k2 3 3600 =done", "F k2 3 65")
 		b.want("A k3 0 0", "A k3 4")
-		as("").want("H 1 third a", "E ? ? limit account a has max-connections (2)")
+		as("a").want("A k4 0 0", "E ? ? limit account a has max-connections (2)")
 		second.want("R k1 2", "R k1 2")
 		second.want("A k4 0 0", "A k4 5")
 		if u := n.Accounts()[0]; u.Held.Load() != 2 || u.Waiting.Load() != 2 || u.Grants != 3 || u.OverQuota.Load() != 4 {
@@ -130,7 +130,7 @@ b: {secret-file: b, keys: k}
 		}
 		_ = a.nc.Close()
 		time.Sleep(2 * time.Minute)
-		as("").want("H 1 third a", "H 1")
+		as("a").want("W k4", "E W k4 not-held")
 		if u := n.Accounts()[0]; u.Held.Load() != 0 || u.Waiting.Load() != 0 {
 			t.Errorf("in the end: held %d, waiting %d", u.Held.Load(), u.Waiting.Load())
 		}
@@ -164,7 +164,7 @@ func TestHTTPRenewsAndReleasesAtMaxConnections(t *testing.T) {
 		wantOpen(0)
 		web.want("A k 0 30", "A k 2")
 		web.want("W k", "W k 2")
-		as("").want("H 1 second a", full)
+		as("a").want("W k", full)
 		_ = web.nc.Close()
 		wantOpen(0)
 	})
@@ -224,7 +224,8 @@ func TestAFloodOfRefusalsIsPaced(t *testing.T) {
 			}()
 		}
 		time.Sleep(100 * time.Millisecond)
-		if refused := n.Accounts()[0].Forbidden.Load(); refused > 110_000 {
+		const allowed, chargedLater = 105_000, 20 * (maxPostponed + 200)
+		if refused := n.Accounts()[0].Forbidden.Load(); refused > allowed+chargedLater {
 			t.Errorf("%d refusals in 100 ms", refused)
 		}
 		began := time.Now()

@@ -31,7 +31,6 @@ type conn struct {
 	raw     syscall.RawConn // of base; nil if that is not TCP
 	session locktable.Session
 	addr    netip.Addr // from addressOf
-	over    string     // the limit that the connection exceeds; empty: none
 	opened  locktable.Time
 
 	// Only the reader uses these.
@@ -43,6 +42,18 @@ type conn struct {
 	turnOf  *accounts.Account // whose turn it has
 	held    bool              // a request was held back in lockShard since the last read
 
+	// Likewise; see places.go, restricted.go and pause.go.
+	hasPlace    bool
+	countsFor   *accounts.Account
+	over        string // the limit that the connection exceeds; empty: none
+	restriction restriction
+	stage       stage
+	pause       pause
+	wakeAt      locktable.Time // the deadline of reads; 0: none
+
+	closing atomic.Bool // see shut
+	evicted atomic.Bool // its slot is needed
+
 	// passToCluster has read the first bytes, with this error. They are not handled yet.
 	early    bool
 	earlyErr error
@@ -53,8 +64,6 @@ type conn struct {
 	account atomic.Pointer[accounts.Account] // nil: it may do everything, if it is authorized
 	toPace  atomic.Int32                     // refusals for its account since the last pause
 	secret  atomic.Pointer[[]byte]           // of its last good hello; nil without accounts
-
-	uncounted bool // not yet one of its account's connections, see countLate. Only the reader uses it.
 
 	out      outbound
 	try      tryWrite               // only the writer uses it, see outbound.writing
@@ -114,15 +123,14 @@ func (c *conn) serve() {
 		return
 	}
 	c.joinByCertificate()
+	c.stayFor(afterOpening)
 	if c.n.cfg.Cluster != nil && c.passToCluster() {
 		return
 	}
-	graceful := true
-	if c.over != "" {
-		c.n.rejected.Add(1)
-		c.refuse(0, nil, protocol.CodeLimit, c.over)
-	} else {
-		graceful = c.read()
+	c.reach(ofAClient)
+	graceful := c.read()
+	if graceful && c.over != "" {
+		c.endRestricted()
 	}
 	// The session leaves the lock table before anything can block.
 	c.out.stop(&c.toFlush)
@@ -134,6 +142,7 @@ func (c *conn) serve() {
 	c.toFlush.flush()
 	if graceful {
 		c.out.drain()
+		c.reach(answered)
 		c.linger()
 	}
 	c.base.Close()
@@ -152,7 +161,7 @@ func (c *conn) patience() time.Duration {
 // happens to connections over a limit; a node sends its first line at once.
 func (c *conn) passToCluster() bool {
 	if c.over != "" {
-		c.deadline(time.Now().Add(peerSpeaks))
+		c.deadline(time.Now().Add(afterOpening))
 	}
 	for {
 		got, err := c.nc.Read(c.lines.Free())
@@ -256,37 +265,59 @@ func (c *conn) read() (graceful bool) {
 	for {
 		got, err := 0, c.earlyErr
 		if !c.early {
+			c.setWakeUp()
 			got, err = c.nc.Read(c.lines.Free())
 			c.lines.Fed(got)
 		}
+		goOn := true
 		if got > 0 || c.early {
 			c.early = false
 			c.n.waitForLoop()
 			c.held = false
 			now := c.n.now()
 			c.lastRead.Store(int64(now))
-			goOn := c.handleLines(now)
-			// This comes before the next read, which may find that the client has closed its
-			// sending half: the kernel has the grants then.
-			c.toFlush.flush()
-			if !goOn {
-				if c.n.sync {
-					c.out.drain() // the end of the session would undo grants that wait for other nodes
-				}
-				return true
-			}
-			if c.toPace.Load() > 0 {
-				c.pause(c.account.Load(), int(c.toPace.Swap(0)))
-			}
+			goOn = c.handleLines(now)
 		}
-		switch {
-		case err == nil:
-		case errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded):
-			return true // the client has closed its sending half, or the node closes it: see shut
-		default:
-			return false
+		inputEnded := err != nil && errors.Is(err, io.EOF)
+		timedOut := err != nil && errors.Is(err, os.ErrDeadlineExceeded)
+		pauseEnds := timedOut && !c.closing.Load() && c.pause.until != 0
+		if goOn && (pauseEnds || inputEnded && len(c.pause.postponed) > 0) {
+			goOn = c.endPause()
+		}
+		// This comes before the next read, which may find that the client has closed its
+		// sending half: the kernel has the grants then.
+		c.toFlush.flush()
+		if !goOn {
+			if c.n.sync {
+				c.out.drain() // the end of the session would undo grants that wait for other nodes
+			}
+			return true
+		}
+		if c.toPace.Load() > 0 {
+			c.pace()
+		}
+		if err != nil && !pauseEnds {
+			return inputEnded || timedOut // the client has closed its sending half, or the node closes it
 		}
 	}
+}
+
+// setWakeUp makes the next read end when the pause or the restriction does.
+func (c *conn) setWakeUp() {
+	at := c.pause.until
+	if at == 0 && c.over != "" {
+		at = c.restriction.endsAt
+	}
+	if at == c.wakeAt {
+		return
+	}
+	c.wakeAt = at
+	var deadline time.Time
+	if at != 0 {
+		deadline = c.n.origin.Add(time.Duration(at))
+	}
+	c.nc.SetReadDeadline(deadline)
+	c.shutAgain()
 }
 
 // handleLines handles every whole line that was read. It reports false if the connection
@@ -311,7 +342,13 @@ func (c *conn) handleLines(now locktable.Time) bool {
 		if handled%turnLines == 0 {
 			now = c.nextTurn(now, handled == 0)
 		}
-		if !c.handle(now, line) {
+		var goOn bool
+		if c.pause.until == 0 {
+			goOn = c.handle(now, line)
+		} else {
+			now, goOn = c.handlePaused(now, line)
+		}
+		if !goOn {
 			return false
 		}
 	}
@@ -327,13 +364,21 @@ func (c *conn) refuse(op protocol.Op, key []byte, code protocol.Code, text strin
 // deadline sets one for the exchange before the first line.
 func (c *conn) deadline(d time.Time) {
 	c.nc.SetDeadline(d)
-	if c.n.stopping.Load() {
-		c.shut() // SetDeadline may have undone an earlier one
+	c.shutAgain()
+}
+
+// shutAgain follows each new deadline, which may have undone a shut.
+func (c *conn) shutAgain() {
+	if c.closing.Load() || c.n.stopping.Load() {
+		c.shut()
 	}
 }
 
 // shut has the reader close the connection after all answers are written.
-func (c *conn) shut() { c.nc.SetReadDeadline(time.Unix(1, 0)) }
+func (c *conn) shut() {
+	c.closing.Store(true)
+	c.nc.SetReadDeadline(time.Unix(1, 0))
+}
 
 // linger closes the sending half and reads on for a moment. Closing a connection with
 // unread input would reset it, and the client could lose answers that it has not read yet.
@@ -343,7 +388,9 @@ func (c *conn) linger() {
 		return
 	}
 	c.base.SetReadDeadline(time.Now().Add(c.n.lingerTime()))
-	io.CopyN(io.Discard, c.base, 1<<20)
+	if !c.evicted.Load() {
+		io.CopyN(io.Discard, c.base, 1<<20)
+	}
 }
 
 // cut resets the connection.

@@ -8,7 +8,9 @@
 // request.go, package admit, package locktable, shard.go and outbound.go.
 //
 //   - node.go: settings, start and stop
-//   - listen.go: accepting connections, their limits, closing idle ones
+//   - listen.go: accepting connections, closing idle ones
+//   - places.go, restricted.go: the limits on connections, and what a connection over a limit may do
+//   - pause.go: the pauses for an account that is refused very often
 //   - conn.go: reading a connection, and closing it
 //   - request.go, watch.go: what each op does
 //   - shard.go: the shards of the lock table: their locks, timers and effects
@@ -41,6 +43,6 @@
 //
 // Locks are taken in this order: that of oldest, of keyIndex, or of a stream in package cluster; of
 // one shard, never two; of the replication log or of an outbound; and under that of an outbound,
-// Node.awaitingMu. The clock's lock may be taken under any of them. No system call that can block
+// Node.awaitingMu. The clock's lock may be taken under any of them, and that of restrictedConns under none. No system call that can block
 // is made under these locks.
 package node

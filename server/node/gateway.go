@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"log/slog"
 	"net"
+	"net/netip"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -38,17 +39,23 @@ func (pipe) LocalAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1
 // RemoteAddr is what operators see of a holder.
 func (pipe) RemoteAddr() net.Addr { return &net.UnixAddr{Name: "this node"} }
 
+// localWithin is how long a request over HTTP waits for a slot.
+const localWithin = 2 * time.Second
+
+// Local returns a restricted connection if the node has too many.
 func (g gateway) Local() (net.Conn, protocol.Code) {
-	ours, theirs := net.Pipe()
+	slot, ok := g.takeSlot(time.After(localWithin))
 	g.mu.Lock() // Shutdown takes it before it waits for the connections
 	defer g.mu.Unlock()
 	switch {
 	case g.stopping.Load():
 		return nil, protocol.CodeStopping
-	case !g.ServeConn(pipe{ours}):
+	case !ok:
 		g.rejected.Add(1)
 		return nil, protocol.CodeLimit
 	}
+	ours, theirs := net.Pipe()
+	g.open(pipe{ours}, slot, netip.Addr{})
 	return theirs, 0
 }
 

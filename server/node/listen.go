@@ -19,18 +19,7 @@ const (
 	// file descriptor was left.
 	acceptPause = 100 * time.Millisecond
 
-	// maxRefusals is how many connections over a limit are refused at once. Further ones wait:
-	// another node may have dialed, and would take a connection that is closed without an
-	// answer for the end of this node.
-	maxRefusals = 64
-
 	sweepEvery = 5 * time.Second
-
-	// peerSpeaks is how long a connection over the limit may take to show that another node
-	// has dialed it.
-	peerSpeaks = 250 * time.Millisecond
-
-	tooManyOfAddress = "too many connections from this address"
 )
 
 // Serve accepts connections until the listener is closed. It returns [ErrStopped] if the
@@ -59,49 +48,36 @@ func (n *Node) Serve(l net.Listener) error {
 		if tcp, ok := nc.(*net.TCPConn); ok && n.cfg.ProxyProtocol {
 			nc, addr = &proxied{TCPConn: tcp}, netip.Addr{} // not known yet
 		}
-		over := ""
-		if !n.addrs.enter(addr) {
-			over = tooManyOfAddress
-		} else {
-			select {
-			case slot := <-n.freeSlots:
-				n.open(nc, slot, addr, "")
-				continue
-			default:
-				n.addrs.leave(addr)
-				over = "too many connections"
-			}
-		}
-		select {
-		case slot := <-n.refusalSlots:
-			n.open(nc, slot, netip.Addr{}, over)
-		case <-n.stopped:
+		slot, ok := n.takeSlot(nil)
+		if !ok {
 			nc.Close()
+			continue
 		}
+		n.open(nc, slot, addr)
 	}
 }
 
 // ServeConn serves one connection in the background, as if a listener had accepted it. It
 // reports false if the node has too many connections.
 func (n *Node) ServeConn(nc net.Conn) bool {
-	select {
-	case slot := <-n.freeSlots:
-		n.open(nc, slot, netip.Addr{}, "")
-		return true
-	default:
+	if n.connections.Load() >= int64(n.cfg.MaxConnections) {
 		return false
 	}
+	slot, ok := n.takeSlot(nil)
+	if ok {
+		n.open(nc, slot, netip.Addr{})
+	}
+	return ok
 }
 
-// open serves a connection, or refuses it if it is over a limit.
-func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
+// open serves a connection in a slot.
+func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr) {
 	c := &conn{
 		n:       n,
 		nc:      nc,
 		base:    nc,
 		session: newSession(n.generation.Add(1), slot),
 		addr:    addr,
-		over:    over,
 		opened:  n.now(),
 	}
 	c.out.c = c
@@ -115,12 +91,8 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
 		c.tls = tls.Server(nc, n.tls)
 		c.nc = c.tls
 	}
-	free, count := n.freeSlots, int64(1)
-	if over != "" {
-		free, count = n.refusalSlots, 0
-	}
+	c.checkLimits()
 	n.conns.Add(1)
-	n.connections.Add(count)
 	n.sessions[slot].Store(c)
 	if n.stopping.Load() {
 		c.shut() // Shutdown may have looked at the slot before
@@ -128,7 +100,6 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
 	go func() {
 		c.debug("connection opened")
 		c.serve()
-		c.leaveAccount()
 		c.debug("connection closed")
 		if c.out.wasGranted() {
 			client := c.client()
@@ -136,9 +107,9 @@ func (n *Node) open(nc net.Conn, slot uint32, addr netip.Addr, over string) {
 			n.departed[slot].Store(&departed{c.session, client})
 		}
 		n.sessions[slot].Store(nil)
-		n.connections.Add(-count)
-		n.addrs.leave(c.addr)
-		free <- slot
+		c.restrict("")
+		c.leavePlace()
+		n.freeSlots <- slot
 		n.conns.Done()
 	}()
 }

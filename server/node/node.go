@@ -112,19 +112,18 @@ type Node struct {
 	advancing chan struct{}
 
 	// sessions has the connection in each slot; see newSession.
-	sessions  []atomic.Pointer[conn]
-	departed  []atomic.Pointer[departed] // by slot, the last one there
-	oldest    oldest
-	index     keyIndex
-	top       topScans
-	freeSlots chan uint32
-	// refusalSlots are for connections over a limit.
-	refusalSlots chan uint32
-	conns        sync.WaitGroup
+	sessions   []atomic.Pointer[conn]
+	departed   []atomic.Pointer[departed] // by slot, the last one there
+	oldest     oldest
+	index      keyIndex
+	top        topScans
+	freeSlots  chan uint32
+	restricted restrictedConns
+	conns      sync.WaitGroup
 
 	admit       *admit.Node
-	held        atomic.Int64 // connections whose reader waits in lockShard
-	connections atomic.Int64
+	held        atomic.Int64   // connections whose reader waits in lockShard
+	connections atomic.Int64   // that have a place
 	generation  atomic.Uint64  // of sessions
 	version     atomic.Int32   // of the cluster
 	awaitedAt   locktable.Time // of the loop: when noteAwaited is due
@@ -173,20 +172,20 @@ func New(cfg Config) *Node {
 	cfg.MaxOutbound = cmp.Or(cfg.MaxOutbound, 4<<20)
 	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, 10*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
+	slots := cfg.MaxConnections + extraSlots
 	n := &Node{
 		cfg:       cfg,
 		sync:      cfg.Cluster != nil && cfg.Cluster.Sync,
 		origin:    time.Now(),
 		seed:      rand.Uint64(),
-		sessions:  make([]atomic.Pointer[conn], cfg.MaxConnections+maxRefusals),
-		freeSlots: make(chan uint32, cfg.MaxConnections),
-		departed:  make([]atomic.Pointer[departed], cfg.MaxConnections),
+		sessions:  make([]atomic.Pointer[conn], slots),
+		freeSlots: make(chan uint32, slots),
+		departed:  make([]atomic.Pointer[departed], slots),
 
-		refusalSlots: make(chan uint32, maxRefusals),
-		stopped:      make(chan struct{}),
-		turn:         make(chan struct{}, 1),
-		advancing:    make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
-		listeners:    make(map[net.Listener]struct{}),
+		stopped:   make(chan struct{}),
+		turn:      make(chan struct{}, 1),
+		advancing: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
+		listeners: make(map[net.Listener]struct{}),
 
 		unauthorized:  ratelog.Line{Every: time.Minute},
 		dialedByPeers: ratelog.Line{Every: time.Minute},
@@ -194,11 +193,8 @@ func New(cfg Config) *Node {
 	if cfg.TLS != nil {
 		n.tls = cfg.TLS.Server()
 	}
-	for i := range cfg.MaxConnections {
+	for i := range slots {
 		n.freeSlots <- uint32(i)
-	}
-	for i := range maxRefusals {
-		n.refusalSlots <- uint32(cfg.MaxConnections + i)
 	}
 	n.turn <- struct{}{}
 	n.past.Quorum, n.past.Audit = cfg.Cluster != nil && cfg.Cluster.Quorum, n.auditEnd
@@ -269,7 +265,7 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	case <-closed:
 		return nil
 	case <-ctx.Done():
-		if n.connections.Load() == 0 {
+		if n.connections.Load() == 0 && n.restricted.none() {
 			return nil // both channels were ready, and no connection is left to reset
 		}
 		n.eachConn((*conn).cut)

@@ -27,10 +27,10 @@ func (c *conn) readProxyHeader(p *proxied) bool {
 		c.n.badProxy.Log(c.n.cfg.Log, slog.LevelWarn, "client refused", slog.Any("error", err), slog.String("remote", transport.Remote(p)))
 		return false
 	}
-	if addr := addressOf(p); c.over == "" && c.n.addrs.enter(addr) {
-		c.addr = addr
-	} else if c.over == "" {
-		c.over = tooManyOfAddress
+	addr := addressOf(p)
+	if c.hasPlace && !c.n.addrs.enter(addr) {
+		c.restrict(tooManyOfAddress)
 	}
+	c.addr = addr
 	return true
 }

@@ -21,6 +21,9 @@ const maxWrongSecrets = 3
 func (c *conn) handle(now locktable.Time, line []byte) bool {
 	r := &c.req.Request
 	code := protocol.ParseRequest(line, r)
+	if c.over != "" && !c.mayAsk(code != 0) {
+		return true
+	}
 	switch {
 	case code == protocol.CodeVersion:
 		c.refuse(r.Op, r.Key, code, protocol.Version)
@@ -51,9 +54,6 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 		c.logUnauthorized("no secret given")
 		c.refuse(r.Op, r.Key, protocol.CodeUnauthorized, "say hello with the secret first: H 1 name secret")
 		return true
-	}
-	if c.uncounted && (r.Op == protocol.OpAcquire || r.Op == protocol.OpWho) && !c.countLate() {
-		return false
 	}
 	switch r.Op {
 	case protocol.OpAcquire:
@@ -184,9 +184,9 @@ func (c *conn) hello() bool {
 		return goOn
 	}
 	name := string(c.req.Name)
-	if refusal := c.join(account, name); refusal != "" {
-		c.refuse(0, nil, protocol.CodeLimit, refusal)
-		return false
+	c.join(account, name)
+	if c.name.Load() == nil {
+		c.stayFor(afterHello)
 	}
 	if c.n.cfg.Accounts != nil {
 		c.secret.Store(new(bytes.Clone(c.req.Secret)))

@@ -68,7 +68,7 @@ func (rt *Runtime) roomProblems() (all []string) {
 	if rt.node.admit.Watching() >= rt.cfg.MaxWatchers && rt.cfg.MaxWatchers > 0 {
 		all = append(all, fmt.Sprintf("%d requests wait for a change of the holder, which is --max-watchers, so further ones are refused: raise the limit", rt.cfg.MaxWatchers))
 	}
-	if len(rt.node.freeSlots) == 0 {
+	if rt.node.connections.Load() >= int64(rt.cfg.MaxConnections) {
 		all = append(all, fmt.Sprintf("--max-connections (%d) are open, so further clients are refused: close some, or raise the limit", rt.cfg.MaxConnections))
 	}
 	if rt.node.admit.MemoryFull.Load() {

@@ -113,7 +113,11 @@ func (f *flood) start() error {
 		}
 	}
 	connections := f.repeat(each, func(int) (refused bool, err error) {
-		if _, err = f.open(); errors.Is(err, load.ErrRefused) {
+		s, err := f.open()
+		if err == nil && s.isOverLimit() {
+			return true, s.Close()
+		}
+		if errors.Is(err, load.ErrRefused) { // an older node refuses the hello
 			return true, nil
 		}
 		return false, err
@@ -189,6 +193,13 @@ func (f *flood) await(quota string, refused <-chan struct{}) error {
 type flooder struct {
 	session
 	answers int
+}
+
+// isOverLimit asks for more than a connection over a limit is served (SPEC.md 11.5).
+func (s *flooder) isOverLimit() bool {
+	s.Out = protocol.AppendRequest(s.Out, &protocol.Request{Op: protocol.OpWho, Key: heldKey(0), Wait: protocol.NoQueue})
+	a, _ := s.Answer()
+	return a.Code == protocol.CodeLimit
 }
 
 // next reads one answer, a grant or over-quota. If none is due, it first sends more acquires.

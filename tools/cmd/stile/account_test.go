@@ -33,7 +33,7 @@ func asAccount(t *testing.T, rules string) (env []string, holder *process, chang
 func TestAccountAtMaxConnections(t *testing.T) {
 	t.Parallel()
 	env, _, _ := asAccount(t, "keys: b/, max-connections: 1")
-	r := run(t, env, "keep", "b/k", "--token", "7")
+	r := run(t, env, "lock", "b/other", "--wait", "2s", "--", "true")
 	if r.want(t, 122, "billing", "at a limit of connections"); strings.Contains(r.stderr, "Is a node running") {
 		t.Error(r.stderr)
 	}

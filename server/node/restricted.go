@@ -1,0 +1,200 @@
+package node
+
+import (
+	"container/list"
+	"net/netip"
+	"sync"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// A connection over a limit is restricted: it may renew and release locks, so that no holder loses a lock to a
+// limit. Whatever else it asks for ends it with `limit` (SPEC.md 11.5). It uses a slot that no other connection
+// needs, and gives that up when one does.
+
+// How long a restricted connection stays open after each of these events.
+const (
+	afterOpening = 250 * time.Millisecond // clients and other nodes send their first line at once
+	afterHello   = time.Second
+	afterChange  = 15 * time.Second      // longer than the HTTP server of another node keeps an idle connection
+	afterAcquire = 20 * time.Millisecond // a renewal may be right behind the acquire
+)
+
+// restriction is the part of a connection that only its reader uses while it is restricted.
+type restriction struct {
+	endsAt  locktable.Time
+	changed bool // it has sent a release, keep, cancel or finish
+	ending  bool // it has asked for more, and will be told of the limit
+}
+
+// restrict says which limit the connection exceeds; "" is none.
+func (c *conn) restrict(limit string) {
+	switch {
+	case limit == "" && c.over != "":
+		c.n.restricted.remove(c)
+	case limit != "" && c.over == "":
+		c.restriction = restriction{endsAt: c.n.now() + locktable.Time(afterOpening)}
+	}
+	c.over = limit
+	if limit != "" {
+		c.leavePlace()
+		c.n.restricted.note(c)
+	}
+}
+
+// stayFor sets the end of a restricted connection, unless it is about to be told of its limit.
+func (c *conn) stayFor(d time.Duration) {
+	if c.over != "" && !c.restriction.ending {
+		c.restriction.endsAt = c.n.now() + locktable.Time(d)
+	}
+}
+
+// mayAsk reports whether a restricted connection is served the request that was just parsed. If not, the request
+// has no effect and gets no answer.
+func (c *conn) mayAsk(malformed bool) bool {
+	r, op := &c.restriction, c.req.Op
+	switch {
+	case malformed:
+	case op == protocol.OpHello && !r.ending, op == protocol.OpPing && c.name.Load() != nil:
+		return true
+	case op == protocol.OpCancel && r.ending: // its answer would say that earlier acquires had their effect (SPEC.md 13.17)
+	case c.authorized.Load() && (op == protocol.OpCancel || needsToken(op)):
+		r.changed = true
+		c.stayFor(afterChange)
+		return true
+	}
+	if !r.ending {
+		c.checkLimits()
+	}
+	c.stayFor(afterAcquire)
+	r.ending = c.over != ""
+	return !r.ending
+}
+
+// needsToken reports whether only the holder of a lock sends the op.
+func needsToken(op protocol.Op) bool {
+	return op == protocol.OpRelease || op == protocol.OpKeep || op == protocol.OpFinish
+}
+
+// endRestricted tells a restricted connection of its limit. One that was served all it asked for is closed like an
+// idle one (SPEC.md 11.2), so that its client just opens another.
+func (c *conn) endRestricted() {
+	if c.restriction.ending || !c.restriction.changed {
+		c.countRejection()
+		c.refuse(0, nil, protocol.CodeLimit, c.over)
+	}
+}
+
+// origin is whose a restricted connection is.
+type origin struct {
+	account *accounts.Account
+	addr    netip.Addr // if there is no account
+}
+
+// stage is how far a restricted connection has come.
+type stage uint8
+
+const (
+	// unknown: another node may have dialed, and would take a connection that is closed without an answer for
+	// the end of this node.
+	unknown stage = iota
+	ofAClient
+	answered // it only lingers (SPEC.md 11.4)
+)
+
+type restrictedConn struct {
+	c      *conn
+	origin origin
+	stage  stage
+	since  locktable.Time
+}
+
+// fairShare is how many restricted connections of one origin get afterOpening to renew when slots are short.
+const fairShare = extraSlots / 4
+
+// restrictedConns has the restricted connections of a node.
+type restrictedConns struct {
+	mu       sync.Mutex
+	byAge    list.List // of *restrictedConn, the oldest first
+	byConn   map[*conn]*list.Element
+	byOrigin map[origin]int
+}
+
+// note adds a connection, or brings its origin and stage up to date. Its reader calls it.
+func (s *restrictedConns) note(c *conn) {
+	from := origin{account: c.account.Load()}
+	if from.account == nil {
+		from.addr = c.addr
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if c.evicted.Load() {
+		return
+	}
+	if s.byConn == nil {
+		s.byConn, s.byOrigin = map[*conn]*list.Element{}, map[origin]int{}
+	}
+	if s.byConn[c] == nil {
+		s.byConn[c] = s.byAge.PushBack(&restrictedConn{c: c, origin: from, since: c.n.now()})
+		s.byOrigin[from]++
+	}
+	r := s.byConn[c].Value.(*restrictedConn)
+	s.uncount(r.origin)
+	s.byOrigin[from]++
+	r.origin, r.stage = from, c.stage
+}
+
+func (s *restrictedConns) uncount(from origin) {
+	s.byOrigin[from]--
+	if s.byOrigin[from] == 0 {
+		delete(s.byOrigin, from)
+	}
+}
+
+func (s *restrictedConns) none() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return len(s.byConn) == 0
+}
+
+func (s *restrictedConns) remove(c *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.removeLocked(c)
+}
+
+func (s *restrictedConns) removeLocked(c *conn) {
+	e := s.byConn[c]
+	if e != nil {
+		s.uncount(s.byAge.Remove(e).(*restrictedConn).origin)
+		delete(s.byConn, c)
+	}
+}
+
+// evictOne closes the oldest connection that has had its time, or whose origin has more than its share.
+func (s *restrictedConns) evictOne(now locktable.Time) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for e := s.byAge.Front(); e != nil; e = e.Next() {
+		r := e.Value.(*restrictedConn)
+		hadItsTime := now-r.since >= locktable.Time(afterOpening)
+		if r.stage == answered || r.stage == ofAClient && (hadItsTime || s.byOrigin[r.origin] > fairShare) {
+			s.removeLocked(r.c)
+			r.c.evicted.Store(true)
+			r.c.shut()
+			time.AfterFunc(afterOpening, r.c.cut) // its client may not read
+			return
+		}
+	}
+}
+
+// reach notes the stage of a connection.
+func (c *conn) reach(s stage) {
+	c.stage = s
+	if c.over != "" {
+		c.n.restricted.note(c)
+	}
+}
