@@ -34,6 +34,7 @@ func TestWrongAccounts(t *testing.T) {
 		"":                     {"is empty"},
 		"billing:\n\tkeys: a/": {"line 2 is indented with a tab"},
 		"# a\u00a0b\nbilling:\n\u00a0\u00a0keys: a/": {"line 3 has a no-break space"},
+		"```yaml\n" + billing:                        {"line 1 is the fence"},
 		"- billing":                                  {"line 1", "name of an account"},
 		"billing: yes":                               {"line 1", "settings of billing"},
 		"my team:\n  keys: a/":                       {"line 1", "no name"},

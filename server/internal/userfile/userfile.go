@@ -84,8 +84,8 @@ func KeyPair(certFile, keyFile string) (tls.Certificate, error) {
 	return tls.X509KeyPair(cert, key)
 }
 
-// ExplainYAML adds to the error about a YAML file what an editor does not show: the first line that
-// is indented with a tab or has a no-break space.
+// ExplainYAML adds to the error about a YAML file what the parser does not say: the first line that
+// is indented with a tab, has a no-break space, or was copied along from Markdown.
 func ExplainYAML(raw []byte, err error) error {
 	for i, line := range strings.Split(string(raw), "\n") {
 		line, _, _ = strings.Cut(line, " #")
@@ -94,6 +94,8 @@ func ExplainYAML(raw []byte, err error) error {
 		case text == "" || text[0] == '#':
 		case strings.Contains(line[:len(line)-len(text)], "\t"):
 			return fmt.Errorf("%w; line %d is indented with a tab, which YAML does not allow: use spaces", err, i+1)
+		case strings.HasPrefix(text, "```"):
+			return fmt.Errorf("%w; line %d is the fence of a code block in Markdown: remove it", err, i+1)
 		case strings.Contains(text, "\u00a0"):
 			return fmt.Errorf("%w; line %d has a no-break space, which YAML does not take for a space", err, i+1)
 		}
