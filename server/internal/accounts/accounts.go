@@ -52,6 +52,7 @@ type Account struct {
 	Number int // from 1 on, on this node only
 
 	Held, Waiting, Connections atomic.Int64
+	Deferred                   atomic.Int64  // acquires that wait outside the lock table; see package admit
 	Forbidden, OverQuota       atomic.Uint64 // refusals
 
 	// A connection of the account takes a value from Turn while it handles a burst of requests. There

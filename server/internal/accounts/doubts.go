@@ -17,7 +17,9 @@ func (f *File) Overlaps(most int) []string {
 			claims = append(claims, claim{prefix, name})
 		}
 	}
-	slices.SortFunc(claims, func(a, b claim) int { return cmp.Or(cmp.Compare(a.prefix, b.prefix), cmp.Compare(a.account, b.account)) })
+	slices.SortFunc(claims, func(a, b claim) int {
+		return cmp.Or(cmp.Compare(a.prefix, b.prefix), cmp.Compare(a.account, b.account))
+	})
 	var texts []string
 	var covering []claim // each is a prefix of the next, and of another account
 	named := map[[2]string]bool{}
