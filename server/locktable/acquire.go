@@ -27,6 +27,8 @@ type Acquire struct {
 	NoQuotaToHold, NoQuotaToWait bool
 
 	held *request // set if Serve repeats a held request
+
+	mayDefer, deferred bool // see AcquireOrDefer
 }
 
 // Refusals are the codes that refuse a new request, by what the request would do; 0 allows that. They
@@ -74,7 +76,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Re
 	}
 	switch free := lock.fits(t.share) && !s.waitsBefore(lock, p.arrival); {
 	case free && unless.Grant != 0:
-		s.reply(lock, a, Refused, unless.Grant, 0, false, p)
+		s.refuseAtLimit(lock, a, unless.Grant, p)
 	case free:
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
@@ -97,9 +99,9 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Re
 		s.stats.TimedOut[AtOnce]++
 		s.reply(lock, a, TimedOut, 0, 0, false, p)
 	case unless.Wait != 0:
-		s.reply(lock, a, Refused, unless.Wait, 0, false, p)
+		s.refuseAtLimit(lock, a, unless.Wait, p)
 	case !repeated && lock.queue != nil && lock.queue.attached.len()+lock.queue.detached >= s.cfg.MaxWaitersPerKey:
-		s.reply(lock, a, Refused, protocol.CodeQueueFull, 0, false, p)
+		s.refuseAtLimit(lock, a, protocol.CodeQueueFull, p)
 	default:
 		if !repeated {
 			id = s.newRequestIDFor(a, fp)
@@ -177,26 +179,13 @@ func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *r
 // Refuse replies to a malformed acquire, in the order of the requests. It does nothing
 // else: not even a lease ends that ran out.
 func (s *Shard) Refuse(now Time, session Session, tag uint64, key []byte, code protocol.Code) {
-	s.begin(now)
-	if invariants.Enabled {
-		defer s.check()
-	}
-	lock := s.peekOrCreate(key)
-	s.reply(lock, &Acquire{Session: session, Tag: tag}, Refused, code, 0, false, Place{})
-	s.freeIfUnused(lock)
+	s.Answer(now, &Acquire{Session: session, Tag: tag, Key: key}, Refused, code)
 }
 
 // TimeOut replies to an acquire whose wait ended before the node could process it. Like
 // Refuse, it does nothing else.
 func (s *Shard) TimeOut(now Time, session Session, tag uint64, key []byte) {
-	s.begin(now)
-	if invariants.Enabled {
-		defer s.check()
-	}
-	lock := s.peekOrCreate(key)
-	s.stats.TimedOut[AtLimit]++
-	s.reply(lock, &Acquire{Session: session, Tag: tag}, TimedOut, 0, 0, false, Place{})
-	s.freeIfUnused(lock)
+	s.Answer(now, &Acquire{Session: session, Tag: tag, Key: key}, TimedOut, 0)
 }
 
 // Cancel ends the acquire with this nonce, whether it waits or holds the key, and makes the

@@ -17,6 +17,7 @@
 //   - ending.go: tells of grants that have ended
 //   - watch.go: tells who holds a key, and when that changes
 //   - reply.go: replies, and their order
+//   - behind.go: requests whose reply would wait for an older one
 //   - session.go: what happens when a connection drops
 //   - change.go, apply.go: how changes get to the standbys
 //   - snapshot.go: the whole table, for a new standby

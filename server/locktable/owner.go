@@ -53,7 +53,7 @@ func (s *Shard) ownerOf(c *Change) *Owner {
 // Use is what an account has in a shard.
 type Use struct {
 	Held    int
-	Waiting int // acquires and watches
+	Waiting int // acquires and watches, also those whose reply waits for an older one
 
 	// Since the shard was made, as in Stats.Wait.
 	Grants uint64
@@ -132,12 +132,7 @@ func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch 
 	}
 	// All leave first, so that none of them is granted below.
 	for _, r := range ending {
-		if id := r.id; id != nil {
-			r.id = nil
-			s.recordNonce(WaiterLeft, r.lock, &id.nonce)
-			s.removeRequestID(id)
-		}
-		s.endWaiter(r, Refused, protocol.CodeForbidden)
+		s.refuseWaiter(r, protocol.CodeForbidden)
 	}
 	for _, key := range keys {
 		if lock := s.peek(key); lock != nil {

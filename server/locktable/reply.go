@@ -155,6 +155,7 @@ func (s *Shard) reply(lock *lockState, a *Acquire, kind Kind, code protocol.Code
 			return
 		}
 		r = s.addPending(lock, a.Session, a.Tag)
+		s.setTermsOfRequest(r, terms{owner: a.Owner}) // it takes the memory of a waiter, so it counts as one
 	}
 	r.token, r.repeat, r.place = token, repeat, p
 	s.endRequest(r, kind, code)

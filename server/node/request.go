@@ -96,7 +96,8 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
 	if malformed != 0 {
 		sh.lock(&c.toFlush)
-		sh.table.Refuse(now, c.session, 0, r.Key, malformed)
+		r.Session, r.Account = c.session, c.account.Load()
+		sh.admit.RefuseAcquire(now, r, malformed)
 		sh.unlock()
 		return true
 	}

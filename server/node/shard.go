@@ -108,9 +108,11 @@ func (sh *shard) lock(t *toFlush) {
 
 // unlock delivers what the call has caused and sets the timer.
 func (sh *shard) unlock() {
-	sh.deliver()
-	sh.deliverSightings()
-	sh.admit.Publish()
+	sh.settle()
+	for sh.admit.Due() != nil {
+		sh.admit.Resume(sh.n.now())
+		sh.settle()
+	}
 	sh.recordCommitted()
 	if next := sh.admit.Next(); next < sh.armed {
 		sh.armed = next
@@ -118,6 +120,12 @@ func (sh *shard) unlock() {
 	}
 	sh.toFlush = nil
 	sh.mu.Unlock()
+}
+
+func (sh *shard) settle() {
+	sh.deliver()
+	sh.deliverSightings()
+	sh.admit.Publish()
 }
 
 // deliver appends the changes of the table to the log, and its effects to the buffers
@@ -131,7 +139,7 @@ func (sh *shard) deliver() {
 			sh.past.Logged(changes, sh.pos)
 			sh.toFlush.logGrew = sh.n
 		}
-		effects, at := sh.table.Effects(), sh.table.Now()
+		effects, at := sh.admit.Effects(), sh.table.Now()
 		if len(changes) == 0 && len(effects) > 0 {
 			sh.barrier()
 		}
@@ -197,7 +205,7 @@ func (sh *shard) end(t *toFlush) {
 // drop ends a session: its waiting requests leave the queues.
 func (sh *shard) drop(s locktable.Session, t *toFlush) {
 	sh.lock(t)
-	sh.table.Drop(sh.n.now(), s)
+	sh.admit.Drop(sh.n.now(), s)
 	sh.unlock()
 }
 

@@ -24,6 +24,9 @@ type admission struct {
 // awaitFor is short, so that some runs have a node that is overdue.
 const awaitFor = 4 * time.Second
 
+// maxBehind is small, so that some accounts reach it.
+const maxBehind = 1
+
 // limits are those of a node. 0 is none.
 type limits struct{ held, waiters, watchers int }
 
@@ -31,7 +34,7 @@ func (p *process) initAdmission() {
 	const plenty = 1 << 30
 	most := p.s.plan.limits
 	p.admit = admit.New(admit.Config{
-		MaxHeld: most.held, MaxWaiters: cmp.Or(most.waiters, plenty), MaxWatchers: cmp.Or(most.watchers, plenty), MaxConnections: 1000,
+		MaxHeld: most.held, MaxWaiters: cmp.Or(most.waiters, plenty), MaxWatchers: cmp.Or(most.watchers, plenty), MaxConnections: 1000, MaxBehind: maxBehind,
 		DefaultLease: defaultLease, HoldFor: holdFor, AwaitFor: awaitFor, MaxVersion: p.speaks, Shards: shardCount, Accounts: accounts.NewRegistry(),
 	})
 	p.rules = p.s.accounts
@@ -89,6 +92,35 @@ func (p *process) noteAwaited() {
 }
 
 func (p *process) sharesOwners() bool { return p.n.version >= versions.Values }
+
+// resumeSoon admits the deferred acquires that are due. A real node does so before it unlocks the shard. Here the
+// member may be in the middle of a call, so other events can come first.
+func (sh *shard) resumeSoon() {
+	if sh.resumes || sh.admit.Due() == nil {
+		return
+	}
+	sh.resumes = true
+	sh.p.s.after(0, func() { sh.p.deliver(sh.resume) })
+}
+
+func (sh *shard) resume() {
+	p := sh.p
+	for line := sh.admit.Due(); line != nil; line = sh.admit.Due() {
+		r := p.s.requests[line.Tag]
+		r.situation, r.rules, r.decided = p.situationOf(r), p.rules, p.s.now
+		p.s.checkRequest(p, r)
+		p.admitting = r
+		if sh.admit.Resume(p.Now()) {
+			p.s.count("deferred acquires resumed")
+		}
+		sh.Settle()
+		p.admitting = nil
+		p.view.refused(r)
+	}
+	sh.resumes = false
+	p.kick()
+	sh.arm()
+}
 
 // faultFull fills the disk or the memory of a node for a time.
 func (s *Sim) faultFull() {

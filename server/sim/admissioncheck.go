@@ -15,6 +15,7 @@ type situation struct {
 	returning bool // the table has its nonce, as a waiter's or a holder's
 
 	accountAtMaxHeld, accountAtMaxWaiting bool
+	accountAtMaxBehind                    bool
 	noRoomToHold, noRoomToWait            bool
 }
 
@@ -48,11 +49,25 @@ func (p *process) situationOf(r *request) (v situation) {
 		rules := p.rules.rules[account]
 		v.forbidden = !p.rules.allows(account, r.key, r.op == protocol.OpWho)
 		v.accountAtMaxHeld, v.accountAtMaxWaiting = at(held, rules.maxHeld), at(waiting, rules.maxWaiting)
+		v.accountAtMaxBehind = rules.maxWaiting > 0 && waiting+p.deferredOf(account) >= rules.maxWaiting+maxBehind
 	}
 	if r.op == protocol.OpAcquire && r.nonce != "" && v != (situation{}) {
 		v.returning = bytes.Contains(p.digest(), []byte(" "+r.nonce+" "))
 	}
 	return v
+}
+
+func (p *process) deferredOf(account string) int {
+	return int(p.admit.Accounts.Named(account).Deferred.Load())
+}
+
+// noteBlocking notes that an acquire may end the older ones of its session and key (SPEC.md 6.4).
+func (x *session) noteBlocking(r *request) {
+	for _, older := range x.pending {
+		if r.situation.accountAtMaxBehind && older.op == r.op && older.key == r.key && x.oldest(r.op, r.key) != r {
+			older.blocks = true
+		}
+	}
 }
 
 // checkRefusal fails if a request is refused without a cause.
@@ -62,6 +77,10 @@ func (s *Sim) checkRefusal(p *process, r *request, code protocol.Code) {
 	case protocol.CodeForbidden: // a request may lose its permission while it waits
 		caused = v.forbidden || !p.rules.allows(r.session.c.account, r.key, r.op == protocol.OpWho) || r.rules != p.rules
 	case protocol.CodeOverQuota:
+		if r.blocks {
+			s.count("acquires refused with those behind them")
+			return
+		}
 		caused = v.accountAtMaxWaiting || v.accountAtMaxHeld && r.op == protocol.OpAcquire
 	case protocol.CodeNoRoom:
 		caused = v.noRoomToHold
@@ -79,6 +98,9 @@ func (s *Sim) checkRefusal(p *process, r *request, code protocol.Code) {
 	s.count("answers: " + code.String())
 	if !caused {
 		s.fail("n%d answers #%d with %v without a cause: %+v", p.n.id, r.id, code, v)
+	}
+	if code != protocol.CodeForbidden && r.op == protocol.OpAcquire && r.decided < s.now {
+		s.fail("n%d answers #%d with %v, which it decided %v ago", p.n.id, r.id, code, s.now-r.decided)
 	}
 	if v.returning && code != protocol.CodeForbidden {
 		s.fail("n%d answers #%d with %v, and %s had a place already", p.n.id, r.id, code, r.nonce)

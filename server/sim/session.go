@@ -57,6 +57,8 @@ type request struct {
 	line      admit.Request // as the node has parsed it
 	situation situation     // when the node handled it
 	rules     *accountsFile // that were in force then
+	decided   Time          // when that was
+	blocks    bool          // too many acquires of its account came behind it
 }
 
 type answer struct {
@@ -216,7 +218,7 @@ func (p *process) handle(x *session, r *request) {
 	}
 	sh, line := p.shardOf(r.key), &r.line
 	line.Account, line.Owner = p.identify(x.c)
-	r.situation, r.rules = p.situationOf(r), p.rules
+	r.situation, r.rules, r.decided = p.situationOf(r), p.rules, p.s.now
 	p.s.checkRequest(p, r)
 	p.s.twistRequest(r)
 	moved := false
@@ -226,6 +228,7 @@ func (p *process) handle(x *session, r *request) {
 		sh.Settle()
 	case protocol.OpAcquire:
 		p.admitting = r
+		x.noteBlocking(r)
 		moved = !sh.admit.Acquire(now, line)
 		sh.Settle()
 		p.admitting = nil

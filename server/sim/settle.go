@@ -228,6 +228,11 @@ func (s *Sim) finish() {
 				s.fail("n%d: %d requests are kept in the end", n.id, h)
 			}
 		}
+		for _, account := range accountNames {
+			if p.deferredOf(account) != 0 {
+				s.fail("n%d: acquires of %s are deferred in the end", n.id, account)
+			}
+		}
 		if len(p.held) != 0 {
 			s.fail("n%d: %d answers are held in the end", n.id, len(p.held))
 		}

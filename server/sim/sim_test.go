@@ -81,7 +81,7 @@ func TestSimulationOfPartitions(t *testing.T) {
 // inEveryMode is what must happen with and without a quorum.
 var inEveryMode = []string{
 	"answers: forbidden", "answers: over-quota", "answers: no-room", "answers: queue-full", "answers: unsupported",
-	"waiters that return at a limit", "owners checked", "handoffs asked for", "accounts reloaded while the table stands still",
+	"deferred acquires resumed", "waiters that return at a limit", "owners checked", "handoffs asked for", "accounts reloaded while the table stands still",
 }
 
 // simulate runs n seeds. If these are enough, what they are for must happen in them.

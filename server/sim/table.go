@@ -58,6 +58,7 @@ type shard struct {
 	undo    []undoGrant
 	pos     uint64 // in the log, of its last change
 	changed bool   // by the last call
+	resumes bool   // see resumeSoon
 }
 
 type undoGrant struct {
@@ -321,7 +322,7 @@ func (sh *shard) Settle() {
 			sh.pos = p.log.AppendChanges(changes)
 			sh.past.Logged(changes, sh.pos)
 		}
-		effects := sh.admit.Table.Effects()
+		effects := sh.admit.Effects()
 		for i := range effects {
 			e := &effects[i]
 			e.Tag = admit.TagOf(e.Tag)
@@ -395,9 +396,10 @@ func (sh *shard) sightings() {
 	}
 }
 
-// arm sets the timer of the shard.
+// arm sets the timer of the shard, and has its deferred acquires resumed.
 func (sh *shard) arm() {
 	p := sh.p
+	sh.resumeSoon()
 	next := sh.admit.Next()
 	if next >= sh.armed {
 		return
@@ -441,7 +443,7 @@ func (p *process) drop(c *session) {
 	}
 	p.held = left
 	for _, sh := range p.shards {
-		sh.admit.Table.Drop(p.Now(), c.id)
+		sh.admit.Drop(p.Now(), c.id)
 		sh.Settle()
 		sh.arm()
 	}

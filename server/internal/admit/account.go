@@ -29,6 +29,12 @@ func (r *Request) atMaxWaiting(rules *accounts.Rules) bool {
 	return rules != nil && rules.MaxWaiting > 0 && r.Account.Waiting.Load() >= rules.MaxWaiting
 }
 
+// farOverMaxWaiting reports whether the account has so many more acquires without an answer than may wait.
+func (r *Request) farOverMaxWaiting(by int) bool {
+	rules := r.rules()
+	return rules != nil && rules.MaxWaiting > 0 && r.Account.Waiting.Load()+r.Account.Deferred.Load() > rules.MaxWaiting+int64(by)
+}
+
 // leaseOf returns the lease of a request, cut to the maximum of its account (SPEC.md 10.5).
 func (n *Node) leaseOf(r *Request, rules *accounts.Rules) time.Duration {
 	if rules == nil || rules.MaxLease == 0 {

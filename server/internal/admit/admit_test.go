@@ -71,13 +71,17 @@ func (g *rig) note(kind locktable.Kind, code protocol.Code, tag uint64) {
 }
 
 func (g *rig) deliver() {
-	for _, e := range g.Table.Effects() {
+	for _, e := range g.Effects() {
 		g.note(e.Kind, e.Code, e.Tag)
 	}
 	for _, v := range g.Table.Sightings() {
 		g.note(v.Kind, v.Code, v.Tag)
 	}
 	g.Publish()
+	if g.Due() != nil {
+		g.Resume(g.now)
+		g.deliver()
+	}
 }
 
 func (g *rig) request(session locktable.Session, line string) *Request {

@@ -11,7 +11,7 @@
 //  5. A request that needs a cluster version which has not risen yet is refused for now.
 //  6. A request that would add a holder or a waiter is refused at a quota of its account, and at a
 //     limit of the node. Only the lock table knows whether a request would add one, so it gets the
-//     codes for both cases.
+//     codes for both cases. An acquire is deferred instead if its refusal could not be sent at once (6.4).
 //
 // The files:
 //
@@ -20,5 +20,6 @@
 //   - version.go: what the cluster version allows
 //   - account.go: the permissions and quotas of accounts
 //   - limits.go: the limits of the node, its memory and its disk
+//   - deferred.go: acquires that wait for a place behind an older acquire of their connection
 //   - reason.go: the texts of refusals
 package admit

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"cmp"
 	"sync/atomic"
 	"time"
 
@@ -16,6 +17,9 @@ type Config struct {
 	MaxHeld                                 int // 0: no limit
 	MaxWaiters, MaxWatchers, MaxConnections int
 	DefaultLease                            time.Duration
+
+	// MaxBehind is how many acquires of an account beyond its max-waiting may stay behind older ones. 0: 4,096.
+	MaxBehind int
 
 	HoldFor    time.Duration // how long a request waits at its connection at most
 	AwaitFor   time.Duration // see SetAwaited
@@ -38,6 +42,7 @@ type Node struct {
 
 // New returns the admission of a node that knows the oldest cluster version only.
 func New(cfg Config) *Node {
+	cfg.MaxBehind = cmp.Or(cfg.MaxBehind, 4096)
 	n := &Node{Config: cfg, grantSlack: cfg.MaxHeld / cfg.Shards / 1024}
 	n.SetVersion(versions.Oldest)
 	return n

@@ -24,7 +24,8 @@ type Request struct {
 }
 
 // Shard admits requests to one shard of the lock table. Its methods must not be called concurrently.
-// After each call the caller delivers the changes and effects of the table, and then calls Publish.
+// After each call the caller delivers the changes and effects of the table, and then calls Publish. Then it calls
+// Resume, in the same way, for as long as there is an acquire Due.
 type Shard struct {
 	ByMode
 	node *Node
@@ -33,6 +34,7 @@ type Shard struct {
 	agreeBy   locktable.Time // see HoldUntil
 	rulesDue  bool           // the rules of the accounts have changed, and the waiters were not checked yet
 	published published
+	deferrals deferrals
 }
 
 // NewShard returns the admission to a shard of this node, in the mode Serve.
@@ -52,6 +54,7 @@ func (s *Shard) SetMode(now locktable.Time, mode contract.Mode, deliver func()) 
 		s.agreeBy = now + locktable.Time(agreeWithin)
 	}
 	s.ByMode.SetMode(now, mode)
+	s.deferrals.markAllDue()
 }
 
 // HoldUntil returns until when the request waits at its connection, and all later lines with it, so that
@@ -77,42 +80,80 @@ func (s *Shard) HoldUntil(r *Request) locktable.Time {
 	return r.Read
 }
 
-// Acquire admits an acquire or refuses it; its answer is an effect of the table. It reports false if the
+// Acquire admits an acquire, defers it or refuses it; its answer is an effect of the table. It reports false if the
 // client is to be redirected: then the table has no effect, and no other answer of the session is pending
 // either.
 func (s *Shard) Acquire(now locktable.Time, r *Request) (ok bool) {
+	if len(s.deferrals.byNonce) > 0 && s.lasting(r, r.rules()) == 0 {
+		s.deferrals.settleNonce(r, locktable.Refused, protocol.CodeSuperseded)
+	}
+	result := isDeferred
+	if s.deferrals.backlogOf(r.Session, r.Key) == nil {
+		result = s.acquire(now, r)
+	}
+	if result == isDeferred {
+		s.deferrals.add(r, 0)
+	}
+	s.limitBacklog(now, r)
+	return result != isRedirected
+}
+
+// RefuseAcquire answers a malformed acquire at its turn. Of the protocol's part of the request it reads only the key.
+func (s *Shard) RefuseAcquire(now locktable.Time, r *Request, code protocol.Code) {
+	if s.deferrals.backlogOf(r.Session, r.Key) == nil {
+		s.answer(now, r, plain, locktable.Refused, code)
+	} else {
+		s.deferrals.add(r, code)
+	}
+	s.limitBacklog(now, r)
+}
+
+// outcome is what becomes of an acquire.
+type outcome uint8
+
+const (
+	isInTable outcome = iota
+	isDeferred
+	isRedirected
+)
+
+func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 	rules := r.rules()
 	code, wait := s.lasting(r, rules), r.Wait
 	if code != 0 {
-		s.Table.Refuse(now, r.Session, r.Tag, r.Key, code)
-		return true
+		return s.answer(now, r, plain, locktable.Refused, code)
 	}
-	if wait > 0 { // the time for which it was held counts
+	if wait > 0 { // the time for which it was held or deferred counts
 		wait -= time.Duration(now - r.Read)
 		if wait <= 0 {
-			s.Table.TimeOut(now, r.Session, r.Tag, r.Key)
-			return true
+			return s.answer(now, r, plain, locktable.TimedOut, 0)
 		}
 	}
 	if s.Mode == contract.Redirect {
-		return false
+		return isRedirected
 	}
 	code, why := s.passing(r)
 	if code != 0 {
-		s.Table.Refuse(now, r.Session, why.tag(r.Tag), r.Key, code)
-		return true
+		return s.answer(now, r, why, locktable.Refused, code)
 	}
 	unless, why := s.node.refusalsOfAcquire(r, rules)
 	if broken.Rule("returning-waiter-over-quota") && unless.Wait == protocol.CodeOverQuota ||
 		broken.Rule("returning-waiter-at-max-held") && s.node.AtMaxHeld() {
-		s.Table.Refuse(now, r.Session, r.Tag, r.Key, cmp.Or(unless.Grant, unless.Wait))
-		return true
+		return s.answer(now, r, plain, locktable.Refused, cmp.Or(unless.Grant, unless.Wait))
 	}
-	s.Table.AcquireUnless(now, &locktable.Acquire{
+	deferred := s.Table.AcquireOrDefer(now, &locktable.Acquire{
 		Session: r.Session, Tag: why.tag(r.Tag), Key: r.Key, Wait: wait, Lease: s.node.leaseOf(r, rules),
 		Nonce: locktable.MakeNonce(r.Nonce), Share: r.Share, Value: unescaped(r.Value), Owner: r.Owner,
 	}, unless)
-	return true
+	if deferred {
+		return isDeferred
+	}
+	return isInTable
+}
+
+func (s *Shard) answer(now locktable.Time, r *Request, why reason, kind locktable.Kind, code protocol.Code) outcome {
+	s.Table.Answer(now, &locktable.Acquire{Session: r.Session, Tag: why.tag(r.Tag), Key: r.Key, Owner: r.Owner}, kind, code)
+	return isInTable
 }
 
 // Watch admits a watch or refuses it; its answer is a sighting of the table. It reports false if the client
@@ -158,6 +199,9 @@ func (s *Shard) Change(now locktable.Time, r *Request) Changed {
 	}
 	r.Lease = s.node.leaseOf(r, rules)
 	lease, code := s.Apply(now, r.Session, &r.Request)
+	if r.Op == protocol.OpCancel && code == 0 {
+		s.deferrals.settleNonce(r, locktable.TimedOut, 0)
+	}
 	return Changed{Code: code, Lease: lease}
 }
 

@@ -31,6 +31,8 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/locktable":         nil,
 	},
 	"internal/admit": {
+		"bytes":       {"Clone"},
+		"slices":      {"SortFunc"},
 		"cmp":         nil,
 		"fmt":         {"Sprintf"},
 		"sync/atomic": nil,
