@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"context"
 	"net/http"
 	"slices"
 
@@ -24,7 +23,7 @@ func (s *Server) scoped(guard func(http.HandlerFunc) http.Handler, h http.Handle
 	others := guard(h)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if a := s.accountOf(r); a != nil {
-			h(w, r.WithContext(context.WithValue(r.Context(), scopeKey{}, scope{a})))
+			s.serveAccount(w, r, a, h)
 		} else {
 			others.ServeHTTP(w, r)
 		}

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -92,11 +93,15 @@ type Server struct {
 	listings  chan struct{} // one element for each running listing
 	old       oldRoutes
 	http      *http.Server
+
+	tenants      sync.Map      // of *tenant, by account
+	accountScans chan struct{} // has an element while the listing of an account scans
 }
 
 // New returns a server that does not listen yet.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}, listings: make(chan struct{}, maxListings)}
+	s.accountScans = make(chan struct{}, 1)
 	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
 		ConnContext:       withConn,
@@ -114,7 +119,7 @@ func New(cfg Config) *Server {
 func (s *Server) Serve(l net.Listener, tlsConfig *tls.Config) error {
 	s.loopback = onLoopback(l.Addr())
 	s.http.Handler = s.handler()
-	s.http.ConnState = httplimit.New(maxConnections)
+	s.http.ConnState = httplimit.NewForShortRequests(maxConnections)
 	if s.cfg.ProxyProtocol {
 		l = proxyproto.Skip(l)
 	}

@@ -28,18 +28,16 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad-request", err.Error())
 		return
 	}
-	if !s.beginListing(r) {
-		return
-	}
-	defer s.endListing()
 	scope := scopeOf(r)
-	grants, more := s.cfg.Node.Past(func(key []byte) bool {
+	match := func(key []byte) bool {
 		return bytes.HasPrefix(key, q.Prefix) && (q.key == nil || bytes.Equal(key, q.key)) && scope.shows(key)
-	}, q.Limit)
-	writeJSON(w, http.StatusOK, struct {
+	}
+	page := struct {
 		Node   string       `json:"node"`
 		Since  time.Time    `json:"since"`
 		Grants []audit.Line `json:"grants"`
 		More   bool         `json:"more"`
-	}{s.cfg.Addr, s.cfg.Node.Started().UTC().Truncate(time.Second), grants, more})
+	}{Node: s.cfg.Addr, Since: s.cfg.Node.Started().UTC().Truncate(time.Second)}
+	scan := func() { page.Grants, page.More = s.cfg.Node.Past(match, q.Limit) }
+	s.list(r, scan, func() { writeJSON(w, http.StatusOK, page) })
 }

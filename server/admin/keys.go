@@ -26,7 +26,7 @@ const (
 	maxPageWaiters = 50_000
 	// maxTop limits listings in another order than that of the keys.
 	maxTop = 100
-	// maxListings limits concurrent listings: each may scan the whole table.
+	// maxListings limits concurrent listings of operators: each may scan the whole table.
 	maxListings = 2
 )
 
@@ -126,14 +126,17 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	scope := scopeOf(r)
 	q.Only = scope.filter()
-	if !s.beginListing(r) {
-		return
-	}
-	defer s.endListing()
-	keys, next, err := s.find(r.Context(), q)
-	if err != nil {
-		return // the client is gone
-	}
+	var keys []node.Key
+	var next []byte
+	scan := func() { keys, next, err = s.find(r.Context(), q) }
+	s.list(r, scan, func() {
+		if err == nil { // or else the client is gone
+			s.writeKeys(w, scope, q, keys, next)
+		}
+	})
+}
+
+func (s *Server) writeKeys(w http.ResponseWriter, scope scope, q query, keys []node.Key, next []byte) {
 	st := scope.state(state{Status: s.cfg.Node.Status()})
 	p := listing{Node: s.cfg.Addr, Held: st.Held, Waiting: st.Waiting, Keys: entriesOf(keys)}
 	p.Active, _ = s.cfg.Node.Serving()
@@ -147,19 +150,6 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	writeJSON(w, http.StatusOK, p)
 }
-
-// beginListing waits for the turn of a request that may read all keys. It reports false if the
-// client has gone.
-func (s *Server) beginListing(r *http.Request) bool {
-	select {
-	case s.listings <- struct{}{}:
-		return true
-	case <-r.Context().Done():
-		return false
-	}
-}
-
-func (s *Server) endListing() { <-s.listings }
 
 // find returns the keys that match the query, in its order.
 func (s *Server) find(ctx context.Context, q query) (keys []node.Key, next []byte, err error) {
@@ -295,12 +285,22 @@ func (s *Server) breakLock(w http.ResponseWriter, r *http.Request) {
 	defer cancel()
 	b, err := s.cfg.Node.BreakBy(ctx, k, token, by)
 	if err == nil || errors.Is(err, node.ErrUncertain) {
-		s.cfg.Log.Warn("a lock was broken by an operator", slog.String("key", string(k)), slog.Uint64("token", token),
+		const event = "a lock was broken by an operator"
+		attrs := []slog.Attr{
+			slog.String("key", string(k)), slog.Uint64("token", token),
 			slog.String("holder", b.Holder.Name), slog.String("holder_address", b.Holder.Addr),
-			slog.Uint64("next_token", b.Next), slog.String("asked_by", by))
+			slog.Uint64("next_token", b.Next), slog.String("asked_by", by),
+		}
+		account := ""
+		if scope.account == nil {
+			s.cfg.Log.LogAttrs(ctx, slog.LevelWarn, event, attrs...)
+		} else {
+			account = scope.account.Name
+			s.tenantOf(scope.account).logBreak.Log(s.cfg.Log, slog.LevelWarn, event, attrs...)
+		}
 		s.cfg.History.Add(node.Event{
 			Time: time.Now(), Kind: node.EventBreak, Key: k, Token: token, NextToken: b.Next,
-			Client: b.Holder.Name, Addr: b.Holder.Addr, By: by,
+			Client: b.Holder.Name, Addr: b.Holder.Addr, By: by, Account: account,
 		})
 	}
 	switch {

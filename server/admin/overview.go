@@ -48,15 +48,25 @@ type overviews struct {
 // overview is GET /overview.
 func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	o, scope := *s.overviews.get(r.Context(), s), scopeOf(r)
-	o.state, o.Changes, o.Busiest, o.Longest = scope.state(o.state), scope.changes(o.Changes), scope.entries(o.Busiest), scope.entries(o.Longest)
-	writeJSON(w, http.StatusOK, o)
+	o.state, o.Changes = scope.state(o.state), scope.changes(o.Changes)
+	if scope.account == nil {
+		writeJSON(w, http.StatusOK, o)
+		return
+	}
+	// The top keys of the whole node may all be those of another account.
+	t := &s.tenantOf(scope.account).top
+	scan := func() { t.refresh(r.Context(), s.cfg.Node, scope.filter()) }
+	s.list(r, scan, func() {
+		o.Busiest, o.Longest, o.TopTime = scope.entries(entriesOf(t.busiest)), scope.entries(entriesOf(t.longest)), instant(t.at)
+		writeJSON(w, http.StatusOK, o)
+	})
 }
 
 func (o *overviews) get(ctx context.Context, s *Server) *overview {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.latest == nil || time.Since(o.at) >= overviewTTL {
-		o.top.refresh(ctx, s.cfg.Node)
+		o.top.refresh(ctx, s.cfg.Node, nil)
 		o.latest = s.newOverview(&o.top)
 		o.at = time.Now()
 	}
@@ -77,13 +87,13 @@ type top struct {
 	took             time.Duration
 }
 
-// refresh searches the top keys again, unless that would exceed topShare.
-func (t *top) refresh(ctx context.Context, n *node.Node) {
+// refresh searches the top keys again, unless that would exceed topShare. only may be nil.
+func (t *top) refresh(ctx context.Context, n *node.Node, only func(key []byte) bool) {
 	start := time.Now()
 	if start.Sub(t.at) < topShare*t.took {
 		return
 	}
-	if busiest, longest, err := n.Top(ctx, node.TopQuery{Most: topKeys, Waiters: topWaiters}); err == nil {
+	if busiest, longest, err := n.Top(ctx, node.TopQuery{Most: topKeys, Waiters: topWaiters, Only: only}); err == nil {
 		t.busiest, t.longest = busiest, longest
 	}
 	t.at, t.took = time.Now(), time.Since(start)

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"slices"
 	"sync"
 	"time"
 )
@@ -31,9 +32,10 @@ type Event struct {
 	Token, NextToken uint64
 	Client, Addr     string
 	By               string
+	Account          string // whose secret has broken the lock; "" for that of an operator
 }
 
-// KeptEvents is how many events are kept, the latest ones.
+// KeptEvents is how many events are kept: the latest ones, unless an account has more than its share.
 const KeptEvents = 100
 
 // History has the latest events. The zero value is ready to use.
@@ -47,9 +49,21 @@ func (l *History) Add(e Event) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if len(l.events) == KeptEvents {
-		l.events = append(l.events[:0], l.events[1:]...)
+		i := l.dispensable()
+		l.events = slices.Delete(l.events, i, i+1)
 	}
 	l.events = append(l.events, e)
+}
+
+// dispensable returns the oldest event of the account with the most events. The node's own count like an account's.
+// So an account that breaks many locks can't make the node forget a failover.
+func (l *History) dispensable() int {
+	counts, most := map[string]int{}, 0
+	for i := range l.events {
+		counts[l.events[i].Account]++
+		most = max(most, counts[l.events[i].Account])
+	}
+	return slices.IndexFunc(l.events, func(e Event) bool { return counts[e.Account] == most })
 }
 
 // Last returns the events, the latest first.

@@ -1,0 +1,77 @@
+package admin
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"sync/atomic"
+
+	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/ratelog"
+)
+
+const (
+	// maxRequestsOfAccount is how many requests of one account are served at the same time.
+	maxRequestsOfAccount = 16
+	// loggedBreaks is how many breaks of one account are logged before the rate of the lines is limited.
+	loggedBreaks = 20
+)
+
+// tenant is what the server keeps for an account, so that its requests can't crowd out those of others.
+type tenant struct {
+	requests atomic.Int32
+	listing  chan struct{} // has an element from the begin of a listing until the client has read it
+	top      top           // guarded by listing
+	logBreak ratelog.Line
+}
+
+func (s *Server) tenantOf(a *accounts.Account) *tenant {
+	t, known := s.tenants.Load(a)
+	if !known {
+		t, _ = s.tenants.LoadOrStore(a, &tenant{listing: make(chan struct{}, 1), logBreak: ratelog.Line{Burst: loggedBreaks}})
+	}
+	return t.(*tenant)
+}
+
+// serveAccount serves a request of an account, unless that has too many under way.
+func (s *Server) serveAccount(w http.ResponseWriter, r *http.Request, a *accounts.Account, h http.HandlerFunc) {
+	t := s.tenantOf(a)
+	defer t.requests.Add(-1)
+	if t.requests.Add(1) > maxRequestsOfAccount {
+		w.Header().Set("Retry-After", "1")
+		fail(w, http.StatusTooManyRequests, "limit", fmt.Sprintf("account %s has %d requests under way at this admin port: try again when one has ended", a.Name, maxRequestsOfAccount))
+		return
+	}
+	h(w, r.WithContext(context.WithValue(r.Context(), scopeKey{}, scope{a})))
+}
+
+// list runs a request that may read all keys: first scan, and then respond, unless the client has gone. Operators
+// have turns of their own. Accounts take turns to scan, and one that reads its response slowly delays only itself.
+func (s *Server) list(r *http.Request, scan, respond func()) {
+	a := scopeOf(r).account
+	if a == nil {
+		inTurn(r, s.listings, func() {
+			scan()
+			respond()
+		})
+		return
+	}
+	inTurn(r, s.tenantOf(a).listing, func() {
+		scanned := inTurn(r, s.accountScans, scan)
+		if scanned {
+			respond()
+		}
+	})
+}
+
+// inTurn calls f when the channel has a place. It reports false if the client has gone before.
+func inTurn(r *http.Request, turns chan struct{}, f func()) bool {
+	select {
+	case turns <- struct{}{}:
+	case <-r.Context().Done():
+		return false
+	}
+	defer func() { <-turns }()
+	f()
+	return true
+}
