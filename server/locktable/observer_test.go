@@ -285,6 +285,9 @@ func (o *observer) grant(r *observed, e *Effect) {
 		if e.Token < k.newest && seen && share == 0 {
 			o.t.Fatalf("%v: the key has had token %d", show([]Effect{*e}), k.newest)
 		}
+		if !seen { // the first reply was lost with its session, and a repeat may ask for any share (SPEC.md 6.7)
+			share = protocol.AnyShare
+		}
 		o.checkHolder(r.key, e.Token)
 		k.holders[e.Token] = &observedHolder{o.now + Time(e.Lease), r.nonce, share}
 		o.endHolder(r.key)
