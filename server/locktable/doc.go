@@ -25,6 +25,7 @@
 //   - merge.go: merges the tables of two nodes that were active at the same time
 //   - shard.go, lockstate.go, share.go, request.go: the state itself
 //   - list.go, stats.go: what operators see
+//   - lookup.go: what the HTTP server asks of any node's table
 //   - heap.go, fingerprint.go: a heap, and hashes of keys and nonces
 //   - old.go: the calls of earlier releases
 //   - check.go, digest.go: invariants and comparisons, for tests

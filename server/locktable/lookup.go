@@ -1,0 +1,56 @@
+package locktable
+
+import "slices"
+
+// These calls change nothing, and a standby answers them from its copy.
+
+// Asked returns the value of the acquire with this nonce. live is false unless that acquire waits for
+// the key or holds it.
+func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
+	id := s.findRequestID(fingerprintOf(key, &nonce))
+	switch {
+	case !id.matches(&nonce):
+		return "", false
+	case id.grant != nil:
+		return s.valueOfGrant(id.grant), true
+	}
+	return s.valueOfRequest(id.request), true
+}
+
+// Shares returns the different shares among the first holders and the first waiters of a key. It looks at
+// no more than `most` of each, as a queue can be very long.
+func (s *Shard) Shares(key []byte, most int) (shares []uint16) {
+	lock := s.peek(key)
+	if lock == nil {
+		return nil
+	}
+	add := func(share uint16) {
+		if !slices.Contains(shares, share) {
+			shares = append(shares, share)
+		}
+	}
+	if lock.first.token != 0 {
+		add(lock.first.share)
+	}
+	q := lock.queue
+	if q == nil {
+		return shares
+	}
+	for _, g := range q.others[:min(most, len(q.others))] {
+		add(g.share)
+	}
+	for _, waiters := range []*heap[inQueue]{&q.attached, &q.replicas} {
+		for _, item := range waiters.items[:min(most, waiters.len())] {
+			add(item.v.share)
+		}
+	}
+	return shares
+}
+
+// Ended reports whether the key is certainly not held with this token. A standby can't tell that of a
+// token above all that it has seen: the grant may still be on its way.
+func (s *Shard) Ended(key []byte, token uint64) bool {
+	lock := s.peek(key)
+	held := lock != nil && lock.grant(token) != nil
+	return !held && token <= s.highestToken
+}
