@@ -68,6 +68,8 @@ type Config struct {
 
 	ProxyProtocol bool `help:"Accept the PROXY protocol, version 1 or 2, and take the client address from it. Use it only behind a proxy: whoever reaches the port directly can claim any address."`
 
+	HTTPTrustedProxies []string `name:"http-trusted-proxies" placeholder:"IP[/BITS],…" help:"Proxies in front of --http whose header X-Forwarded-For names the client, for its limits, its name and the logs. Default: none."`
+
 	SecretFile string `placeholder:"FILE" help:"File with the secret that clients must send. A second line is accepted too, for changing the secret."`
 	Insecure   bool   `help:"Allow addresses other than loopback without a secret or certificate: everybody who reaches the port can then take and release locks, and join a cluster."`
 
@@ -114,6 +116,8 @@ type Config struct {
 	TLS *certs.Certs `kong:"-"`
 	// PeerList is Peers, parsed.
 	PeerList contract.List `kong:"-"`
+	// TrustedProxies is HTTPTrustedProxies, parsed.
+	TrustedProxies []netip.Prefix `kong:"-"`
 	// Self is the index of this node in PeerList; -1 without peers.
 	Self int `kong:"-"`
 	// Environment has the names of the variables in effect.
@@ -270,6 +274,9 @@ func (c *Config) check() error {
 		if web, err = address("--http", c.HTTP); err != nil {
 			return err
 		}
+	}
+	if err := c.parseTrustedProxies(); err != nil {
+		return err
 	}
 	if c.Advertise != "" {
 		host, port, err := net.SplitHostPort(c.Advertise)

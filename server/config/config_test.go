@@ -134,6 +134,7 @@ var settings = map[string][3]struct {
 	"max-wrong-secrets":           {{"0", 0}, {"5", 5}, {"1073741824", 1 << 30}},
 	"insecure":                    {{"true", true}, {"false", false}, {"true", true}},
 	"proxy-protocol":              {{"true", true}, {"false", false}, {"true", true}},
+	"http-trusted-proxies":        {{"10.0.0.7", []string{"10.0.0.7"}}, {"::1,10.0.0.0/8", []string{"::1", "10.0.0.0/8"}}, {"fd00::/8", []string{"fd00::/8"}}},
 	"log-level":                   {{"debug", "debug"}, {"warn", "warn"}, {"error", "error"}},
 	"max-connections-per-address": {{"0", 0}, {"20000", 20_000}, {"1048576", 1 << 20}},
 	"log-format":                  {{"json", "json"}, {"text", "text"}, {"json", "json"}},
@@ -141,9 +142,10 @@ var settings = map[string][3]struct {
 
 // needs has flags without which a setting's values are refused.
 var needs = map[string][]string{
-	"replication":     {"--peers=127.0.0.1:5625"},
-	"heartbeat":       {"--failure-timeout=30s"},
-	"failure-timeout": {"--heartbeat=10ms"},
+	"http-trusted-proxies": {"--http=127.0.0.1:5627"},
+	"replication":          {"--peers=127.0.0.1:5625"},
+	"heartbeat":            {"--failure-timeout=30s"},
+	"failure-timeout":      {"--heartbeat=10ms"},
 }
 
 var wordStart = regexp.MustCompile(`[A-Z]`)
@@ -171,7 +173,7 @@ func TestEverySettingFromEverywhere(t *testing.T) {
 		name := settingOf(field)
 		values, ok := settings[name]
 		switch field.Name {
-		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "PeerList", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
+		case "File", "Check", "DiscardLog", "ForceNewCluster", "Version", "Secrets", "AdminSecrets", "ReadSecrets", "ClusterSecret", "TLS", "Accounts", "PeerList", "TrustedProxies", "Self", "Environment", "Warnings", "Unreachable", "reloadable", "accountFiles", "syncTimeout":
 			continue
 		}
 		if !ok {
