@@ -30,7 +30,7 @@ func recipe(t *testing.T, language, url string) string {
 // The recipes meet a server that refuses, cuts leases, or dies.
 func TestHTTPExamplesInTrouble(t *testing.T) {
 	t.Parallel()
-	const dies, refuses = "dies", "refuses"
+	const dies, refuses, waits, spent, gone = "dies", "refuses", "waits", "spent", "gone"
 	for _, test := range []struct {
 		name, language string
 		answers        []string // a lease, or one of the above; the last one is repeated
@@ -43,6 +43,23 @@ func TestHTTPExamplesInTrouble(t *testing.T) {
 			"a short lease", "php", []string{"60"}, "",
 			`try { with_lock('k', 1, 300, fn () => print 'works'); } catch (RuntimeException $e) { echo $e->getMessage(); }`,
 			"^POST PUT DELETE $", "k: the lease exceeds max-lease",
+		},
+		{
+			"a spent key, and a release that is repeated", "php", []string{waits, spent, "60", "60", dies, gone}, "",
+			`echo with_lock('k', 9, 60, fn () => 'works');`, "^POST POST POST PUT DELETE DELETE $", "works",
+		},
+		{
+			"a spent key, and a release that is repeated", "ruby", []string{waits, spent, "60", dies, gone}, "",
+			`print with_lock("k", wait: 9, lease: 60) { "works" }`, "^POST POST POST DELETE DELETE $", "works",
+		},
+		{
+			"work that outlasts the lease", "php", []string{"0.5", "0.5", dies, gone}, "",
+			`try { with_lock('k', 9, 0.5, fn () => usleep(600_000)); } catch (RuntimeException $e) { echo $e->getCode(); }`,
+			"^POST PUT DELETE DELETE $", "410",
+		},
+		{
+			"a grant that has ended on its way", "ruby", []string{"0", gone}, "",
+			`begin; with_lock("k", wait: 9, lease: 60) { print "works" }; rescue LockError; print "lost"; end`, "^POST PUT DELETE $", "lost",
 		},
 		{
 			"deaths and a short lease", "ruby", []string{dies, "3", "2", dies}, "",
@@ -58,20 +75,38 @@ func TestHTTPExamplesInTrouble(t *testing.T) {
 			t.Parallel()
 			var mu sync.Mutex
 			requests, answers := "", test.answers
+			var lastID, lastAnswer string
 			server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				mu.Lock()
 				defer mu.Unlock()
 				requests += r.Method + " "
+				id := r.Header.Get("Idempotency-Key")
+				if r.Method == http.MethodPost && lastID != "" && (id == lastID) == (lastAnswer == spent) {
+					t.Errorf("after the answer %s, the Idempotency-Key %s is followed by %s", lastAnswer, lastID, id)
+				}
+				lastID, lastAnswer = id, answers[0]
 				switch answers[0] {
 				case dies: // without the end that TLS asks for
 					if nc, _, err := http.NewResponseController(w).Hijack(); err == nil {
-						_ = nc.(*tls.Conn).NetConn().Close()
+						if secure, isTLS := nc.(*tls.Conn); isTLS {
+							nc = secure.NetConn()
+						}
+						_ = nc.Close()
 					}
 				case refuses:
 					w.WriteHeader(http.StatusConflict)
+				case waits:
+					w.WriteHeader(http.StatusAccepted)
+					_, _ = io.WriteString(w, `{"wait":4}`)
+				case spent:
+					w.WriteHeader(http.StatusConflict)
+					_, _ = io.WriteString(w, `{"status":409,"code":"spent","detail":"over"}`)
+				case gone:
+					w.WriteHeader(http.StatusGone)
+					_, _ = io.WriteString(w, `{"status":410,"code":"not-held","detail":"gone"}`)
 				default:
-					_, _ = fmt.Fprintf(w, `{"token":"1","lease":%s}`, answers[0])
+					_, _ = fmt.Fprintf(w, `{"token":"1","lease":%[1]s,"safe_for":%[1]s}`, answers[0])
 				}
 				answers = answers[min(1, len(answers)-1):]
 			}))

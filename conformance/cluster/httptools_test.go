@@ -111,10 +111,24 @@ func TestHTTPExamples(t *testing.T) {
 		}
 		if language == "sh" {
 			program(t, "curl")
-			example(`^{"holder":{"token":"\d+",.*"value":"ann"}}\n{"token":"\d+","lease":30}\n{"token":"\d+"}\n$`)
+			const key = `,"key":"orders/42"}\n`
+			example(`^{"holder":{"token":"\d+",.*"value":"ann"}` + key + `{"token":"\d+","lease":30,"safe_for":30[.\d]*` + key + `{"token":"\d+"` + key + `$`)
 		} else {
 			running.Go(func() { example(steps) })
 		}
+	}
+	// Programs have copied the recipes of the last release.
+	oldPage, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(released(t, lastRelease, "stiled"))), "docs", "http.md"))
+	ok(t, err)
+	for _, language := range []string{"php", "ruby"} {
+		old := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(oldPage)[1]
+		file, path := filepath.Join(t.TempDir(), "example"), program(t, language)
+		ok(t, os.WriteFile(file, []byte(strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", "orders/43").Replace(string(old))), 0o600))
+		running.Go(func() {
+			if got := printed(t, path, file); !regexp.MustCompile(steps).MatchString(got) {
+				t.Errorf("the released example in %s prints\n%s", language, got)
+			}
+		})
 	}
 	running.Wait()
 	if held := c.status(1).Held; held != 0 {
@@ -133,7 +147,7 @@ func TestHTTPKeepsToItsOpenAPIDocument(t *testing.T) {
 	ok(t, err)
 	out := printed(t, schemathesis, "--config-file", settings, "--no-color", "run", "http://"+addr+"/v1/openapi.json",
 		"--header", "Authorization: Bearer sesame")
-	if !strings.Contains(out, "Tested: 4") {
-		t.Errorf("not all four operations were tested:\n%s", out)
+	if !strings.Contains(out, "Tested: 10") {
+		t.Errorf("not all ten operations were tested:\n%s", out)
 	}
 }

@@ -32,6 +32,10 @@ type world struct {
 	accepts chan net.Conn
 	secret  string
 	callers byte
+	unready protocol.Code
+	ended   bool // this node knows that a lock has ended
+	crowded bool // each address is at its limit
+	link    link // to the node far:1
 
 	mu      sync.Mutex
 	active  string
@@ -40,7 +44,7 @@ type world struct {
 }
 
 func run(t *testing.T, f func(w *world), flags ...string) {
-	cfg, err := config.Parse(append(flags, "--advertise=node:1"), io.Discard)
+	cfg, err := config.Parse(append(flags, "--advertise=node:1", "--http=127.0.0.1:5627"), io.Discard)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -51,6 +55,7 @@ func run(t *testing.T, f func(w *world), flags ...string) {
 		w.node = node.New(node.Config{Config: cfg, Tokens: func() (uint64, bool) { return token.Add(1), true }})
 		w.server = httplocks.New(httplocks.Config{
 			Node: w, MaxConnections: 100, Named: func(host string) bool { return host == "lock1" }, Log: slog.New(slog.DiscardHandler),
+			TrustedProxies: cfg.TrustedProxies,
 		})
 		go func() { _ = w.server.Serve(w, nil) }()
 		f(w)
@@ -113,6 +118,9 @@ func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 		return ours, nil
 	}
 	nc, _ := w.Local()
+	if addr == "far:1" {
+		return w.link.carry(nc), nil
+	}
 	if addr != "mute:1" {
 		return nc, nil
 	}
@@ -127,7 +135,14 @@ func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 	return ours, nil
 }
 
-func (w *world) Enter(net.Addr) (func(), bool)           { return func() {}, true }
+func (w *world) Unready() protocol.Code { return w.unready }
+
+// The table is that of a standby that lags.
+func (w *world) Asked(_, _ []byte) (string, bool) { return "", false }
+func (w *world) Shares([]byte, int) []uint16      { return nil }
+func (w *world) Ended([]byte, uint64) bool        { return w.ended }
+
+func (w *world) Enter(net.Addr) (func(), bool)           { return func() {}, !w.crowded }
 func (w *world) NeedsSecret() bool                       { return w.secret != "" }
 func (w *world) Refused(net.Addr, []byte, protocol.Code) {}
 
@@ -176,7 +191,7 @@ func (w *world) sendRaw(name, text string) *pending {
 	go func() { _, _ = io.WriteString(ours, text) }()
 	go func() {
 		defer p.hangUp()
-		r, err := http.ReadResponse(bufio.NewReader(ours), nil)
+		r, err := http.ReadResponse(bufio.NewReader(ours), &http.Request{Method: strings.Fields(text)[0]})
 		if err != nil {
 			p.response <- "closed"
 			return
@@ -213,9 +228,9 @@ func (w *world) wantTable(held, waiting int) {
 
 func TestALock(t *testing.T) {
 	run(t, func(w *world) {
-		w.send("GET /v1/locks/door").want("200 application/json", `{"holder":null}`)
+		w.send("GET /v1/locks/door").want("200 application/json", `{"holder":null,"key":"door"}`)
 		watcher := w.send("GET /v1/locks/door?after=0&wait=60")
-		w.send("POST /v1/locks/door?lease=2.5&value=two+%3Cwords%3E").want("200 application/json", `{"token":"1","lease":2.5}`)
+		w.send("POST /v1/locks/door?lease=2.5&value=two+%3Cwords%3E").want("200 application/json", `{"token":"1","lease":2.5,"safe_for":2.5,"key":"door"}`)
 		const holder = `"holder":{"token":"1","lease":2.5,"holders":1,"value":"two \u003cwords\u003e"}`
 		watcher.want("200", holder)
 		w.send("POST /v1/locks/door").want("409 application/problem+json", `"status":409,"code":"timeout"`, holder)
@@ -223,10 +238,10 @@ func TestALock(t *testing.T) {
 			t.Errorf("the wait took %v", took)
 		}
 		waiter := w.send("POST /v1/locks/door\nContent-Type: application/json\n\n" + `{"wait": 60, "value": "é\n"}`)
-		w.send("PUT /v1/locks/door\nContent-Type: application/x-www-form-urlencoded\n\ntoken=1&lease=20").want("200", `{"token":"1","lease":20}`)
+		w.send("PUT /v1/locks/door\nContent-Type: application/x-www-form-urlencoded\n\ntoken=1&lease=20").want("200", `{"token":"1","lease":20,"safe_for":20,"key":"door"}`)
 		time.Sleep(15 * time.Second) // longer than a request may take to arrive
-		w.send("DELETE /v1/locks/door?token=1").want("200", `{"token":"1"}`)
-		waiter.want("200", `{"token":"2","lease":30}`)
+		w.send("DELETE /v1/locks/door?token=1").want("200", `{"token":"1","key":"door"}`)
+		waiter.want("200", `{"token":"2","lease":30,"safe_for":44.985,"key":"door"}`)
 		w.send("GET /v1/locks/door?after=2&wait=1").want("200", `"token":"2","lease":29,"holders":1,"value":"é\n"`)
 		w.send("DELETE /v1/locks/door?token=1").want("410", `"code":"not-held"`)
 		w.send("PUT /v1/locks/door?token=1").want("410", `"code":"not-held"`)
@@ -252,48 +267,60 @@ func TestRefusals(t *testing.T) {
 	const post, asJSON = "POST /v1/locks/k", "\nContent-Type: application/json\n\n"
 	run(t, func(w *world) {
 		for request, want := range map[string][]string{
-			"POST /v1/locks/":                              {"400", "bad-key"},
-			"POST /v1/locks/a%20b":                         {"400", "bad-key", "without spaces"},
-			"POST /v1/locks/%3F":                           {"400", "bad-key", "question mark", "key-of"},
-			post + asJSON + `{"value":{"a":1}}`:            {"400", `"value must be a JSON string: put it in quotes"`},
-			post + asJSON + `{"value":1}`:                  {"400", `"value must be a JSON string: put it in quotes"`},
-			"POST /v1/locks/a%0AR+b+1":                     {"400", "bad-key"},
-			post + strings.Repeat("k", 255):                {"400", "bad-key"},
-			post + "?leese=5":                              {"400", "bad-request", "leese", "wait, lease, share, value"},
-			post + "?token=5":                              {"400", "token"},
-			post + "?wait=5s":                              {"400", "seconds"},
-			post + "?wait=-1":                              {"400", "seconds"},
-			post + "?wait=":                                {"400", "seconds"},
-			post + "?wait=NaN":                             {"400", "seconds"},
-			post + "?lease=0":                              {"400", "0.001"},
-			post + "?lease=1e400":                          {"400", "0.001"},
-			post + "?share=1.5":                            {"400", "9999"},
-			post + "?share=10000":                          {"400", "9999"},
-			post + "?wait=1&wait=2":                        {"400", "2 times"},
-			post + "?wait=1;lease=2":                       {"400", "query"},
-			post + "?value=" + strings.Repeat("v", 256):    {"400", "255 bytes"},
-			post + "?wait=1" + asJSON + `{"wait":1}`:       {"400", "2 times"},
-			post + asJSON + `{"wait":1,"wait":2}`:          {"400", "2 times"},
-			post + asJSON + `{"wait":"1"}`:                 {"400", "number"},
-			post + asJSON + `{"wait":null}`:                {"400", "number"},
-			post + asJSON + `{"wait":1} {}`:                {"400", "JSON object"},
-			post + asJSON + `[1]`:                          {"400", "JSON object"},
-			post + asJSON + strings.Repeat(" ", 5000):      {"413", "4096"},
-			post + "\nContent-Type: text/plain\n\nwait=1":  {"400", "text/plain"},
-			post + "\nIdempotency-Key: ":                   {"400", "Idempotency-Key"},
-			post + "\nOrigin: https://example.com":         {"403", "other origins"},
-			post + "\nOrigin: null":                        {"403", "other origins"},
-			post + "\nOrigin: http://127.0.0.1:8080":       {"403", "other origins"},
-			post + "\nHost: example.com:5627":              {"403", "example.com"},
-			post + "\nX: " + strings.Repeat("x", 30_000):   {"431"},
-			"GET /v1/locks/k\nSec-Fetch-Site: cross-site":  {"403"},
-			"GET /v1/locks/k?wait=5":                       {"400", "needs after"},
-			"PUT /v1/locks/k":                              {"400", "token is missing"},
-			"PUT /v1/locks/k?token=0":                      {"400", "digits"},
-			"PUT /v1/locks/k?token=18446744073709551616":   {"400", "digits"},
-			"DELETE /v1/locks/k" + asJSON + `{"token": 1}`: {"400", "rounded"},
-			"PATCH /v1/locks/k":                            {"405", "POST to acquire"},
-			"GET /v2/locks/k":                              {"404", "/v1/locks/KEY"},
+			"POST /v1/locks/":                             {"400", "bad-key"},
+			"POST /v1/locks/a%20b":                        {"400", "bad-key", "without spaces"},
+			"POST /v1/locks/%3F":                          {"400", "bad-key", "question mark", "key-of"},
+			post + asJSON + `{"value":{"a":1}}`:           {"400", `"value must be a JSON string: put it in quotes"`},
+			post + asJSON + `{"value":1}`:                 {"400", `"value must be a JSON string: put it in quotes"`},
+			"POST /v1/locks/a%0AR+b+1":                    {"400", "bad-key"},
+			post + strings.Repeat("k", 255):               {"400", "bad-key"},
+			post + "?leese=5":                             {"400", "bad-request", "leese", "wait, lease, share, value"},
+			post + "?token=5":                             {"400", "token"},
+			post + "?wait=5s":                             {"400", "seconds"},
+			post + "?wait=-1":                             {"400", "seconds"},
+			post + "?wait=":                               {"400", "seconds"},
+			post + "?wait=NaN":                            {"400", "seconds"},
+			post + "?lease=0":                             {"400", "0.001"},
+			post + "?lease=1e400":                         {"400", "0.001"},
+			post + "?share=1.5":                           {"400", "9999"},
+			post + "?share=10000":                         {"400", "9999"},
+			post + "?wait=1&wait=2":                       {"400", "2 times"},
+			post + "?wait=1;lease=2":                      {"400", "query"},
+			post + "?value=" + strings.Repeat("v", 256):   {"400", "255 bytes"},
+			post + "?wait=1" + asJSON + `{"wait":1}`:      {"400", "2 times"},
+			post + asJSON + `{"wait":1,"wait":2}`:         {"400", "2 times"},
+			post + asJSON + `{"wait":"1"}`:                {"400", "number"},
+			post + asJSON + `{"leese":null}`:              {"400", "no parameter", "leese"},
+			post + asJSON + `{"wait":[]}`:                 {"400", "number"},
+			"POST /v1/locks":                              {"400", "bad-key", "the parameter key"},
+			post + "?key=other":                           {"400", "only in the path", `"key":"k"`},
+			post + "?name=two+words":                      {"400", "without spaces"},
+			post + "?wait=9&poll=5":                       {"400", "needs the header Idempotency-Key"},
+			post + "?wait=9&poll=0.5\nIdempotency-Key: n": {"400", "from 1 to"},
+			post + "\nContent-Type: multipart/form-data; boundary=b\n\n--b\r\n": {"400", "multipart"},
+			post + "\nContent-Type: multipart/form-data\n\nwait=1":              {"400", "multipart"},
+			"DELETE /v1/locks/k\nIdempotency-Key: n":                            {"400", "token is missing"},
+			"DELETE /v1/acquires?key=k":                                         {"400", "Idempotency-Key is missing"},
+			"POST /v1/acquires?key=k":                                           {"405", "DELETE to cancel"},
+			"POST /readyz":                                                      {"405", "use GET"},
+			post + asJSON + `{"wait":1} {}`:                                     {"400", "JSON object"},
+			post + asJSON + `[1]`:                                               {"400", "JSON object"},
+			post + asJSON + strings.Repeat(" ", 5000):                           {"413", "4096"},
+			post + "\nContent-Type: text/plain\n\nwait=1":                       {"415", "text/plain", "application/json"},
+			post + "\nIdempotency-Key: ":                                        {"400", "Idempotency-Key"},
+			post + "\nOrigin: https://example.com":                              {"403", "other origins"},
+			post + "\nOrigin: null":                                             {"403", "other origins"},
+			post + "\nOrigin: http://127.0.0.1:8080":                            {"403", "other origins"},
+			post + "\nHost: example.com:5627":                                   {"403", "example.com"},
+			post + "\nX: " + strings.Repeat("x", 30_000):                        {"431"},
+			"GET /v1/locks/k\nSec-Fetch-Site: cross-site":                       {"403"},
+			"GET /v1/locks/k?wait=5":                                            {"400", "needs after"},
+			"PUT /v1/locks/k":                                                   {"400", "token is missing"},
+			"PUT /v1/locks/k?token=0":                                           {"400", "digits"},
+			"PUT /v1/locks/k?token=18446744073709551616":                        {"400", "digits"},
+			"DELETE /v1/locks/k" + asJSON + `{"token": 1}`:                      {"400", "rounded"},
+			"PATCH /v1/locks/k":                                                 {"405", "POST to acquire"},
+			"GET /v2/locks/k":                                                   {"404", "/v1/locks/KEY"},
 		} {
 			// net/http ends the body of its 431 by closing the connection, half a second later.
 			if took := w.send(request).want(want...); took > 0 && want[0] != "431" {
@@ -341,7 +368,7 @@ func TestIdempotencyKey(t *testing.T) {
 		second := w.send(bob)
 		third := w.send(strings.Replace(bob, "Key: ", `Key: "`, 1) + `"`)
 		second.want("409", "superseded")
-		w.send(ann).want("200", `{"token":"1","lease":29.5}`)
+		w.send(ann).want("200", `{"token":"1","lease":29.5,"safe_for":29.5,`)
 		w.send("DELETE /v1/locks/k?token=1").want("200")
 		third.want("200", `"token":"2"`)
 		w.send(ann).want("409", `"code":"spent"`, `"holder":{"token":"2"`)
@@ -351,6 +378,7 @@ func TestIdempotencyKey(t *testing.T) {
 	})
 }
 
+// A node that does not know the first acquire yet can't refuse the second.
 func TestAnIdempotencyKeyWithAnotherShare(t *testing.T) {
 	for _, id := range []string{"order-42", "8e03978e-40d5-43e8-bc93-6894a57f9324"} {
 		run(t, func(w *world) {

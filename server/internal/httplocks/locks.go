@@ -1,154 +1,190 @@
 package httplocks
 
 import (
+	"cmp"
 	"context"
-	"crypto/rand"
 	"encoding/hex"
 	"net/http"
-	"strconv"
 	"time"
 	"unicode/utf8"
 
 	"github.com/stile-lock/stile/protocol"
 )
 
-// methods has the parameters and the work of each method.
-var methods = map[string]struct {
+// method has the parameters of a method beside key and name, and its work.
+type method struct {
 	params []string
 	do     func(*call)
-}{
-	http.MethodPost:   {[]string{"wait", "lease", "share", "value"}, (*call).acquire},
-	http.MethodPut:    {[]string{"token", "lease"}, (*call).keep},
-	http.MethodDelete: {[]string{"token"}, (*call).release},
-	http.MethodGet:    {[]string{"after", "wait"}, (*call).who},
+	// holders: only a caller that has a lock or a place in a queue uses it. No limit of this server refuses it.
+	holders bool
+}
+
+// withdrawal is DELETE at acquiresPath.
+var withdrawal = method{params: []string{"share"}, do: (*call).withdraw, holders: true}
+
+// methods are those at locksPath.
+var methods = map[string]method{
+	http.MethodPost:   {params: []string{"wait", "lease", "share", "value", "poll"}, do: (*call).acquire},
+	http.MethodPut:    {params: []string{"token", "lease"}, do: (*call).keep, holders: true},
+	http.MethodDelete: {params: []string{"token"}, do: (*call).release, holders: true},
+	http.MethodGet:    {params: []string{"after", "wait"}, do: (*call).who},
+	http.MethodHead:   {params: []string{"after", "wait"}, do: (*call).who},
 }
 
 // call is a request for a key.
 type call struct {
 	*Server
 	params
-	w      http.ResponseWriter
-	r      *http.Request
-	key    []byte
-	caller caller
+	w        http.ResponseWriter
+	r        *http.Request
+	received time.Time
+	caller   caller
 }
 
+// subject names the key in a response.
+type subject struct {
+	Key    string `json:"key,omitempty"`
+	KeyHex string `json:"key_hex,omitempty"` // instead, if it is not valid UTF-8
+}
+
+func (c *call) subject() (s subject) {
+	if protocol.ValidKey(c.key) {
+		s.Key, s.KeyHex = textOrHex(c.key)
+	}
+	return s
+}
+
+func textOrHex(b []byte) (text, hexadecimal string) {
+	if utf8.Valid(b) {
+		return string(b), ""
+	}
+	return "", hex.EncodeToString(b)
+}
+
+// grant is the response to POST and PUT. Scripts cut the token out, so it stays the first field.
 type grant struct {
-	Token uint64  `json:"token,string"`
-	Lease float64 `json:"lease"` // what is left, in seconds
+	Token   uint64  `json:"token,string"`
+	Lease   float64 `json:"lease"`    // what is left
+	SafeFor float64 `json:"safe_for"` // from the caller's sending of the request
+	subject
 }
 
 type holder struct {
-	grant
-	Holders  int    `json:"holders"`
-	Value    string `json:"value,omitempty"`
-	ValueHex string `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
+	Token    uint64  `json:"token,string"`
+	Lease    float64 `json:"lease"`
+	Holders  int     `json:"holders"`
+	Value    string  `json:"value,omitempty"`
+	ValueHex string  `json:"value_hex,omitempty"` // instead, if it is not valid UTF-8
 }
 
-func grantOf(a *protocol.Answer) grant {
-	return grant{a.Token, float64(a.Lease.Milliseconds()) / 1000}
+func seconds(d time.Duration) float64 { return float64(d.Milliseconds()) / 1000 }
+
+// grantOf returns the grant in an answer, of which lease is left now.
+func (c *call) grantOf(a *answer, lease time.Duration) grant {
+	waited := a.from.Sub(c.received)
+	waited -= waited / 1000 // the caller's clock may run a little slower than this one
+	return grant{a.Token, seconds(lease), seconds(waited + a.Lease), c.subject()}
 }
 
-// repeatWithin is how long an acquire with an Idempotency-Key stays in the queue after its client has
-// hung up. A detached waiter would be passed over (SPEC.md 9.6), also between two tries behind a proxy.
-const repeatWithin = time.Second
-
-func (c *call) ask(ctx context.Context, r protocol.Request) (*protocol.Answer, *problem) {
+func (c *call) ask(ctx context.Context, r protocol.Request) (answer, *problem) {
 	r.Key = c.key
-	if r.Op == protocol.OpAcquire && c.nonce != nil {
-		return c.lines.ask(ctx, c.caller, r, repeatWithin)
-	}
 	return c.lines.ask(ctx, c.caller, r, 0)
 }
 
-func (c *call) respond(v any, p *problem) (delivered bool) {
-	if p != nil {
-		p.write(c.w)
-		return false
+// waiting returns the context of a request that may wait. It ends when the caller hangs up or the server
+// stops. A request that does not wait is finished first: a grant that its node undoes would spend the
+// Idempotency-Key (SPEC.md 6.6).
+func (c *call) waiting() (ctx context.Context, end func()) {
+	ctx, cancel := context.WithCancel(c.r.Context())
+	if c.wait == 0 {
+		return ctx, cancel
 	}
+	stop := context.AfterFunc(c.lines.life, cancel)
+	return ctx, func() {
+		stop()
+		cancel()
+	}
+}
+
+func (c *call) respond(v any) (delivered bool) {
 	return writeJSON(c.w, http.StatusOK, "application/json", v)
 }
 
-// waitOnTheWire is the wait of the request: here 0 means that it does not wait.
-func (c *call) waitOnTheWire() time.Duration {
-	if c.wait == 0 {
-		return protocol.NoQueue
-	}
-	return c.wait
+func (c *call) fail(p *problem) {
+	p.subject = c.subject()
+	p.write(c.w)
 }
 
-func (c *call) acquire() {
-	ctx, nonce := c.r.Context(), c.nonce
-	if nonce == nil {
-		nonce = []byte(rand.Text())
-	}
-	a, p := c.ask(ctx, protocol.Request{Op: protocol.OpAcquire, Wait: c.waitOnTheWire(), Lease: c.lease, Nonce: nonce, Share: c.share, Value: c.value})
-	granted := p == nil && a.Op == protocol.OpAcquire
-	switch {
-	case granted && ctx.Err() == nil && c.respond(grantOf(a), nil):
-		return
-	case granted:
-		p = problemOf(protocol.CodeStopping, "") // or the client has gone, and does not read this
-	case p == nil, p.code == protocol.CodeSpent && c.nonce == nil: // an earlier try has timed out
-		p = &problem{Title: "Conflict", Status: http.StatusConflict, Code: "timeout", Detail: "others hold the key or wait for it: give a longer wait"}
-	case p.code == protocol.CodeBadRequest: // the line is well-formed
-		p = problemOf(protocol.CodeUnknownOp, "")
-	}
-	if p.Status == http.StatusConflict {
-		if h, failed := c.holder(protocol.NoQueue); failed == nil {
-			p.Holder = &h
-		}
-	}
-	c.respond(nil, p)
-	// Nobody else knows this nonce, so nobody could ever ask for the grant or release it.
-	if c.nonce == nil && (p.Status == http.StatusServiceUnavailable || p.triedBefore) {
-		c.cancel(nonce)
-	}
+// recent returns the age up to which an answer's lease is reported as it is: callers compare it with the
+// lease that they have asked for. Only safe_for is exact. An answer on a connection that has not been
+// silent is at most 1.2 s old (SPEC.md 13.3).
+func recent(lease time.Duration) time.Duration {
+	return min(max(lease/6, 100*time.Millisecond), 1200*time.Millisecond)
 }
 
-// cancelFor is how long the cancel of an acquire is sent again (SPEC.md 13.6).
-const cancelFor = 5 * time.Second
-
-func (c *call) cancel(nonce []byte) {
-	c.lines.later(func() {
-		ctx, cancel := context.WithTimeout(context.Background(), cancelFor)
-		defer cancel()
-		for ; ctx.Err() == nil; time.Sleep(retryEvery) {
-			if _, p := c.ask(ctx, protocol.Request{Op: protocol.OpCancel, Nonce: nonce}); p == nil || p.code == protocol.CodeStopping {
-				return
-			}
-		}
-	})
-}
-
+// keep renews once more if the answer is not recent, and then takes the age off.
 func (c *call) keep() {
-	a, p := c.ask(c.r.Context(), protocol.Request{Op: protocol.OpKeep, Token: c.token, Lease: c.lease})
-	c.respond(grantOf(a), p)
+	for again := false; ; again = true {
+		a, p := c.ask(c.r.Context(), protocol.Request{Op: protocol.OpKeep, Token: c.token, Lease: c.lease})
+		age := time.Since(a.from)
+		switch {
+		case p != nil:
+			c.fail(p)
+		case age <= recent(a.Lease):
+			c.respond(c.grantOf(&a, a.Lease))
+		case !again:
+			continue
+		case age < a.Lease:
+			c.respond(c.grantOf(&a, a.Lease-age))
+		default:
+			c.fail(problemOf(protocol.CodeNoActive, tooSlow))
+		}
+		return
+	}
 }
 
+const tooSlow = "the active node's answers take longer than the lease: try again at any node, or ask for a longer lease"
+
+// release goes on after the caller has hung up, and takes not-held for the work of its own earlier copy
+// unless this node knew that the lock had ended before (SPEC.md 13.12).
 func (c *call) release() {
-	_, p := c.ask(c.r.Context(), protocol.Request{Op: protocol.OpRelease, Token: c.token})
-	c.respond(map[string]string{"token": strconv.FormatUint(c.token, 10)}, p)
+	ended := c.cfg.Node.Ended(c.key, c.token)
+	a, p := c.ask(context.WithoutCancel(c.r.Context()), protocol.Request{Op: protocol.OpRelease, Token: c.token})
+	byEarlierCopy := a.Code == protocol.CodeNotHeld && a.repeated && !ended
+	if p != nil && !byEarlierCopy {
+		c.fail(p)
+		return
+	}
+	c.respond(struct {
+		Token    uint64 `json:"token,string"`
+		Repeated bool   `json:"repeated,omitempty"`
+		subject
+	}{c.token, byEarlierCopy, c.subject()})
 }
 
 func (c *call) who() {
-	h, p := c.holder(c.waitOnTheWire())
-	c.respond(map[string]*holder{"holder": h}, p)
+	ctx, end := c.waiting()
+	defer end()
+	h, p := c.holder(ctx, cmp.Or(c.wait, protocol.NoQueue))
+	if p != nil {
+		c.fail(p)
+		return
+	}
+	c.respond(struct {
+		Holder *holder `json:"holder"`
+		subject
+	}{h, c.subject()})
 }
 
 // holder returns nil if the key is free.
-func (c *call) holder(wait time.Duration) (*holder, *problem) {
-	a, p := c.ask(c.r.Context(), protocol.Request{Op: protocol.OpWho, Token: c.token, Wait: wait})
+func (c *call) holder(ctx context.Context, wait time.Duration) (*holder, *problem) {
+	a, p := c.ask(ctx, protocol.Request{Op: protocol.OpWho, Token: c.token, Wait: wait})
 	if p != nil && p.code == protocol.CodeNotHeld {
 		return nil, nil
 	} else if p != nil {
 		return nil, p
 	}
-	h := &holder{grant: grantOf(a), Holders: a.Holders}
-	if value := protocol.AppendUnescaped(nil, a.Value); utf8.Valid(value) {
-		h.Value = string(value)
-	} else {
-		h.ValueHex = hex.EncodeToString(value)
-	}
+	h := &holder{Token: a.Token, Lease: seconds(a.Lease), Holders: a.Holders}
+	h.Value, h.ValueHex = textOrHex(protocol.AppendUnescaped(nil, a.Value))
 	return h, nil
 }

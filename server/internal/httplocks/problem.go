@@ -19,9 +19,9 @@ type problem struct {
 	Code   string   `json:"code"`
 	Detail string   `json:"detail"`
 	Holder **holder `json:"holder,omitempty"` // of a 409, if it is known; null: none
+	subject
 
-	code        protocol.Code
-	triedBefore bool // an earlier try may have had an effect
+	code protocol.Code
 }
 
 func newProblem(status int, code protocol.Code, detail string) *problem {
@@ -37,7 +37,7 @@ var refusals = map[protocol.Code]struct {
 	protocol.CodeBadKey:       {http.StatusBadRequest, "the key is malformed"},
 	protocol.CodeUnauthorized: {http.StatusUnauthorized, "the active node refuses the secret: all nodes need the same --secret-file and --accounts-file"},
 	protocol.CodeNotHeld:      {http.StatusGone, "the key is not held with this token: its lease has ended, or it was released, perhaps by an earlier try of this request"},
-	protocol.CodeSpent:        {http.StatusConflict, "the acquire with this Idempotency-Key is over: use a new one for each acquire"},
+	protocol.CodeSpent:        {http.StatusConflict, "the acquire with this Idempotency-Key is over: use a new one for each acquire, also if you have not got a token for this one"},
 	protocol.CodeSuperseded:   {http.StatusConflict, "a later request with this Idempotency-Key has taken this one's place in the queue"},
 	protocol.CodeQueueFull:    {http.StatusTooManyRequests, "too many requests wait: try again later"},
 	protocol.CodeForbidden:    {http.StatusForbidden, "the account has no right to do this with this key"},

@@ -2,14 +2,20 @@
 // request becomes a line to the active node, which may be this one. So both have the same queues,
 // limits and metrics.
 //
-//   - server.go: the routes, and who may use them
-//   - params.go: reads the parameters of a request
-//   - locks.go: what each method does
-//   - lines.go: connections to the active node, and asking again after a failover
+//   - server.go: the routes and their limits
+//   - caller.go: where a request comes from, and whether it is served
+//   - params.go, body.go: read the parameters of a request
+//   - locks.go, acquire.go: what each method does
+//   - idempotency.go: what the header Idempotency-Key stands for
+//   - ask.go: asks the active node, and again after a failover
+//   - lines.go, line.go: the connections to the active node, and one request on one of them
 //   - problem.go: responses
+//
+// The program in testee lets the conformance suite judge it as a client.
 package httplocks
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -19,9 +25,8 @@ import (
 	"net"
 	"net/http"
 	"net/netip"
-	"net/url"
-	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -30,6 +35,9 @@ import (
 
 // Node is what the server needs of its node.
 type Node interface {
+	Table
+	// Unready returns why the node knows of no node that serves, or 0.
+	Unready() protocol.Code
 	// Route returns the address of the active node, or "" if requests go to this one. known is false
 	// while the nodes decide. changed is closed when the result may be another.
 	Route() (active string, known bool, changed <-chan struct{})
@@ -48,46 +56,58 @@ type Node interface {
 	Refused(client net.Addr, key []byte, code protocol.Code)
 }
 
-// Config has the settings of a Server. All are required.
+// Table is the node's own lock table, which on a standby lags behind that of the active node. The
+// methods are those of locktable.Shard.
+type Table interface {
+	Asked(key, nonce []byte) (value string, live bool)
+	Shares(key []byte, most int) []uint16
+	Ended(key []byte, token uint64) bool
+}
+
+// Config has the settings of a Server. All but TrustedProxies are required.
 type Config struct {
 	Node           Node
 	MaxConnections int
 	// Named reports whether a host name is one of this node.
 	Named func(host string) bool
-	Log   *slog.Logger
+	// TrustedProxies may name their clients in X-Forwarded-For.
+	TrustedProxies []netip.Prefix
+	Log            *slog.Logger
 }
 
 const (
-	locksPath   = "/v1/locks/"
-	openAPIPath = "/v1/openapi.json"
+	locksPath    = "/v1/locks"
+	acquiresPath = "/v1/acquires"
+	readyPath    = "/readyz"
+	openAPIPath  = "/v1/openapi.json"
 
 	// readFor is how long a client may take for the header of a request, and again for its body.
 	readFor   = 5 * time.Second
 	maxHeader = 16 << 10
-	// spareConnections beyond MaxConnections are accepted, to tell them of the limit.
+	// spareConnections beyond MaxConnections are accepted: for releases and renewals, and to tell others
+	// of the limit.
 	spareConnections = 64
 )
 
 //go:embed openapi.json
 var openAPI []byte
 
-var errStopping = errors.New("this node stops")
-
 // Server is the HTTP server for locks.
 type Server struct {
 	cfg   Config
 	http  *http.Server
 	lines *lines
-	stop  context.CancelCauseFunc
+	stop  context.CancelFunc
+
+	asking atomic.Int64 // the requests under way that count for MaxConnections
 }
 
 type connKey struct{}
 
 // New returns a server that does not listen yet. Shutdown must follow.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, lines: newLines(cfg.Node)}
-	life, stop := context.WithCancelCause(context.Background())
-	s.stop = stop
+	life, stop := context.WithCancel(context.Background())
+	s := &Server{cfg: cfg, lines: newLines(life, cfg.Node), stop: stop}
 	s.http = &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: readFor,
@@ -95,7 +115,6 @@ func New(cfg Config) *Server {
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
 		ConnState:         httplimit.New(cfg.MaxConnections + spareConnections),
-		BaseContext:       func(net.Listener) context.Context { return life },
 		// A proxy names its client only after net/http has asked for the address.
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context { return context.WithValue(ctx, connKey{}, nc) },
 	}
@@ -111,9 +130,9 @@ func (s *Server) Serve(l net.Listener, tlsConfig *tls.Config) error {
 	return s.http.Serve(l)
 }
 
-// Shutdown answers waiting requests with 503, and returns when all connections are closed.
+// Shutdown answers waiting requests with 503, lets the others finish, and returns when all connections are closed.
 func (s *Server) Shutdown(ctx context.Context) error {
-	s.stop(errStopping)
+	s.stop()
 	defer s.lines.close()
 	if err := s.http.Shutdown(ctx); err != nil {
 		return errors.Join(err, s.http.Close())
@@ -123,97 +142,101 @@ func (s *Server) Shutdown(ctx context.Context) error {
 
 // ServeHTTP routes by itself: http.ServeMux would clean the paths a//b and a/../b, which are keys.
 func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	c := &call{Server: s, w: w, r: r, received: time.Now()}
 	// net/http also reads the body of a request that is refused.
-	_ = http.NewResponseController(w).SetReadDeadline(time.Now().Add(readFor))
-	client := r.Context().Value(connKey{}).(net.Conn).RemoteAddr()
-	key, isLock := strings.CutPrefix(r.URL.Path, locksPath)
-	refuse := func(p *problem) {
-		s.cfg.Node.Refused(client, []byte(key), p.code)
-		p.write(w)
-	}
-	leave, ok := s.cfg.Node.Enter(client)
-	if !ok {
-		refuse(problemOf(protocol.CodeLimit, "this address has too many requests under way: try again later"))
+	_ = http.NewResponseController(w).SetReadDeadline(c.received.Add(readFor))
+	client := s.clientOf(r)
+	p := c.serve(client)
+	if p == nil {
 		return
 	}
-	defer leave()
-	if p := s.foreign(r); p != nil {
-		refuse(p)
-		return
+	if len(c.key) == 0 { // the refusal has come before the parameters were read
+		c.key = []byte(r.URL.Query().Get("key"))
 	}
-	m, known := methods[r.Method]
-	switch {
-	case r.URL.Path == openAPIPath && r.Method == http.MethodGet:
-		write(w, http.StatusOK, "application/json", openAPI)
-	case r.URL.Path == openAPIPath:
-		w.Header().Set("Allow", "GET")
-		refuse(newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use GET"))
-	case !isLock:
-		refuse(newProblem(http.StatusNotFound, protocol.CodeUnknownOp, "locks are at "+locksPath+"KEY, and "+openAPIPath+" describes them"))
-	case !known:
-		w.Header().Set("Allow", "GET, POST, PUT, DELETE")
-		refuse(newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use POST to acquire, PUT to renew, DELETE to release, or GET to ask who holds the key"))
-	default:
-		c := call{Server: s, w: w, r: r, key: []byte(key), caller: caller{name: nameOf(client)}}
-		p := c.authorize(client)
-		if p == nil {
-			c.params, p = readParams(w, r, c.key, m.params)
-		}
+	s.cfg.Node.Refused(client, c.key, p.code)
+	c.fail(p)
+}
+
+// serve responds to the request, or returns why it does not become a line.
+func (c *call) serve(client net.Addr) *problem {
+	path := c.r.URL.Path
+	key, isLock := strings.CutPrefix(path, locksPath+"/")
+	if isLock {
+		c.key = []byte(key)
+	}
+	reads := c.r.Method == http.MethodGet || c.r.Method == http.MethodHead
+	if path == readyPath && reads { // for load balancers, which name any host and know no secret
+		c.ready()
+		return nil
+	}
+	m, known := methods[c.r.Method]
+	if path == acquiresPath {
+		m, known = withdrawal, c.r.Method == http.MethodDelete
+	}
+	if !m.holders {
+		leave, p := c.enter(client)
 		if p != nil {
-			refuse(p)
-			return
+			return p
 		}
-		m.do(&c)
+		defer leave()
 	}
-}
-
-// foreign refuses what a web page may have sent through its user's browser: from another origin,
-// or from its own after its name was made to resolve to this machine. A page can't know a secret.
-func (s *Server) foreign(r *http.Request) *problem {
-	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
-	from, err := url.Parse(origin)
-	if origin != "" && (err != nil || from.Host == "" || !strings.EqualFold(from.Host, r.Host)) || site == "cross-site" || site == "same-site" {
-		return newProblem(http.StatusForbidden, protocol.CodeUnauthorized, "web pages of other origins can't use locks: send the request from a server")
-	}
-	host := strings.ToLower(strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), "."))
-	if _, err := netip.ParseAddr(host); err == nil || host == "localhost" || s.cfg.Node.NeedsSecret() || s.cfg.Named(host) {
-		return nil
-	}
-	return newProblem(http.StatusForbidden, protocol.CodeUnauthorized, "the request names the host "+strconv.Quote(host)+
-		", which is not this node: use its IP address or its name in --http, or start it with --secret-file and send the secret")
-}
-
-// nameOf is the name under which operators see a client.
-func nameOf(client net.Addr) string {
-	if tcp, ok := client.(*net.TCPAddr); ok {
-		return "http@" + tcp.IP.String()
-	}
-	return "http"
-}
-
-// authorize checks the bearer token, and keeps it for the active node.
-func (c *call) authorize(client net.Addr) *problem {
-	if !c.cfg.Node.NeedsSecret() {
-		return nil
-	}
-	scheme, secret, _ := strings.Cut(c.r.Header.Get("Authorization"), " ")
-	if secret = strings.TrimSpace(secret); !strings.EqualFold(scheme, "Bearer") {
-		secret = ""
-	}
-	var cert *x509.Certificate
-	if c.r.TLS != nil && len(c.r.TLS.VerifiedChains) > 0 {
-		cert = c.r.TLS.VerifiedChains[0][0]
-	}
-	passOn, barred := c.cfg.Node.Authorize(client, secret, cert)
-	if barred {
-		c.w.Header().Set("Connection", "close")
+	if p := c.foreign(c.r); p != nil {
+		return p
 	}
 	switch {
-	case passOn != "":
-		c.caller.secret = passOn
+	case path == openAPIPath && reads:
+		write(c.w, http.StatusOK, "application/json", openAPI)
 		return nil
-	case secret == "":
-		return problemOf(protocol.CodeUnauthorized, "this node asks for the clients' secret: send the header Authorization: Bearer SECRET")
+	case path == openAPIPath, path == readyPath:
+		c.w.Header().Set("Allow", "GET, HEAD")
+		return newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use GET")
+	case path == acquiresPath && !known:
+		c.w.Header().Set("Allow", "DELETE")
+		return newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use DELETE to cancel an acquire; POST to "+locksPath+" makes one")
+	case !isLock && path != locksPath && path != acquiresPath:
+		return newProblem(http.StatusNotFound, protocol.CodeUnknownOp,
+			"locks are at "+locksPath+"?key=KEY or "+locksPath+"/KEY, "+openAPIPath+" describes them, and "+readyPath+" is the health check")
+	case !known:
+		c.w.Header().Set("Allow", "GET, HEAD, POST, PUT, DELETE")
+		return newProblem(http.StatusMethodNotAllowed, protocol.CodeUnknownOp, "use POST to acquire, PUT to renew, DELETE to release, or GET to ask who holds the key")
 	}
-	return problemOf(protocol.CodeUnauthorized, "the secret is wrong: send that of your account, or without accounts the one in the node's --secret-file")
+	if p := c.authorize(client); p != nil {
+		return p
+	}
+	body, p := readBody(c.w, c.r)
+	if p == nil {
+		p = c.parse(m.params, c.r.URL.RawQuery, c.r.Header, body)
+	}
+	if p != nil {
+		return p
+	}
+	c.caller.name = cmp.Or(c.name, nameOf(client))
+	m.do(c)
+	return nil
+}
+
+// enter counts a request against the limits of the server and of its client's address, until leave is called.
+func (s *Server) enter(client net.Addr) (leave func(), p *problem) {
+	if s.asking.Add(1) > int64(s.cfg.MaxConnections) {
+		s.asking.Add(-1)
+		return nil, problemOf(protocol.CodeLimit, "this node has too many requests under way: try again later")
+	}
+	leaveAddress, ok := s.cfg.Node.Enter(client)
+	if !ok {
+		s.asking.Add(-1)
+		return nil, problemOf(protocol.CodeLimit, "this address has too many requests under way: try again later")
+	}
+	return func() {
+		leaveAddress()
+		s.asking.Add(-1)
+	}, nil
+}
+
+func (c *call) ready() {
+	code := c.cfg.Node.Unready()
+	if code != 0 {
+		c.fail(problemOf(code, ""))
+		return
+	}
+	c.respond(map[string]bool{"ready": true})
 }

@@ -17,7 +17,9 @@ import (
 
 // serveHTTP serves locks over HTTP until stop is called. Its error goes to failed.
 func serveHTTP(cfg *config.Config, n *node.Runtime, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
-	srv := httplocks.New(httplocks.Config{Node: n.Gateway(), MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), Log: log})
+	srv := httplocks.New(httplocks.Config{
+		Node: n.Gateway(), MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: log,
+	})
 	if cfg.ProxyProtocol {
 		l = proxyproto.Follow(l)
 	}

@@ -1,0 +1,144 @@
+package httplocks
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"net"
+	"os"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+const (
+	// A connection that owes an answer is pinged after pingAfter without a byte, and given up after
+	// resetAfter more (SPEC.md 13.3).
+	pingAfter  = time.Second
+	resetAfter = 2 * time.Second
+	// answerWithin is how long after its wait an answer may come. A node holds a request for 3 s at most.
+	answerWithin = 4 * time.Second
+)
+
+var (
+	ping = protocol.AppendRequest(nil, &protocol.Request{Op: protocol.OpPing, Key: []byte("http")})
+
+	errOutOfStep = errors.New("an answer fits no request")
+)
+
+// caller is what a connection says in its hello.
+type caller struct{ name, secret string }
+
+// line is a connection to the active node, with one request at a time.
+type line struct {
+	net.Conn
+	in     protocol.Lines
+	addr   string // "" for this node
+	caller caller
+	usedAt time.Time // zero unless it is idle
+	pinged time.Time // when the unanswered ping was sent; zero without one
+}
+
+// answer is what became of a request. Its Op is 0 if no answer came.
+type answer struct {
+	protocol.Answer
+	sent time.Time // zero if the request was not written
+	from time.Time // the lease in the answer has not begun before this (SPEC.md 13.11)
+
+	repeated bool // an earlier copy of the request may have had an effect
+}
+
+// abort closes the connection so that no request in it is delivered later (SPEC.md 11.3).
+func (l *line) abort() {
+	nc := l.Conn
+	if over, ok := nc.(interface{ NetConn() net.Conn }); ok {
+		nc = over.NetConn()
+	}
+	if tcp, ok := nc.(*net.TCPConn); ok {
+		_ = tcp.SetLinger(0)
+	}
+	_ = nc.Close()
+}
+
+// inStep reports whether nothing more is to come, so that the connection can take another request.
+func (l *line) inStep() bool { return l.pinged.IsZero() && l.in.Pending() == 0 }
+
+// exchange sends a request and waits for its answer. After an error the connection is of no more use.
+func (l *line) exchange(ctx context.Context, r *protocol.Request) (answer, error) {
+	if ctx.Err() != nil {
+		return answer{}, ctx.Err()
+	}
+	now := time.Now()
+	stop := context.AfterFunc(ctx, l.abort)
+	err := l.write(protocol.AppendRequest(nil, r))
+	if err != nil {
+		stop()
+		return answer{}, err
+	}
+	a := answer{sent: now, from: now}
+	err = l.await(r, &a)
+	if !stop() {
+		err = ctx.Err()
+	}
+	if err != nil {
+		a.Answer = protocol.Answer{}
+	}
+	return a, err
+}
+
+func (l *line) write(text []byte) error {
+	_ = l.SetWriteDeadline(time.Now().Add(pingAfter + resetAfter)) // if this fails, so does Write
+	_, err := l.Write(text)
+	return err
+}
+
+func (l *line) await(r *protocol.Request, a *answer) error {
+	limit := a.sent.Add(max(r.Wait, 0) + answerWithin)
+	for {
+		text, whole, err := l.in.Next()
+		if err == nil && whole {
+			err = protocol.ParseAnswer(bytes.Clone(text), &a.Answer)
+		} else if err == nil {
+			err = l.read(limit)
+		}
+		switch {
+		case err != nil:
+			return err
+		case !whole:
+		case a.For == protocol.OpPing && !l.pinged.IsZero():
+			a.from, l.pinged = l.pinged, time.Time{}
+		case answers(&a.Answer, r):
+			return nil
+		default:
+			return errOutOfStep
+		}
+	}
+}
+
+// answers reports whether a is the answer to r, or the node's refusal of the whole connection (SPEC.md 13.13).
+func answers(a *protocol.Answer, r *protocol.Request) bool {
+	if a.For == 0 {
+		return a.Code == protocol.CodeLimit
+	}
+	return a.For == r.Op && (r.Op == protocol.OpHello || bytes.Equal(a.Key, r.Key))
+}
+
+// read waits for more bytes, or sends a ping if none come for a while.
+func (l *line) read(limit time.Time) error {
+	patience := pingAfter
+	if !l.pinged.IsZero() {
+		patience = resetAfter
+	}
+	_ = l.SetReadDeadline(time.Now().Add(min(patience, time.Until(limit)))) // if this fails, so does Read
+	n, err := l.Read(l.in.Free())
+	l.in.Fed(n)
+	now := time.Now()
+	switch {
+	case n > 0:
+		return nil
+	case errors.Is(err, os.ErrDeadlineExceeded) && l.pinged.IsZero() && now.Before(limit):
+		l.pinged = now
+		return l.write(ping)
+	}
+	return err
+}
