@@ -6,7 +6,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/stile-lock/stile/conformance/cluster/faults/internal/callers"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 )
 
@@ -18,18 +17,6 @@ var knownFaults = []struct {
 	callers []string // nil: any
 	only    func(judge.Finding) bool
 }{
-	{
-		what: "in a failover, the only DELETE of a held lock gets 410",
-		rule: judge.ReleaseRefused, callers: []string{callers.HTTPCaller}, only: duringFault,
-	},
-	{
-		what: "in a failover, a POST for a free key gets 409 with the code spent",
-		rule: judge.NewKeySpent, callers: []string{callers.HTTPCaller}, only: duringFault,
-	},
-	{
-		what: "after its link to the active node was cut, a standby answers a POST with a grant that has ended",
-		rule: judge.LateGrant, callers: []string{callers.HTTPCaller}, only: duringFault,
-	},
 	{
 		what: "with fast release, a client's try in a failover is refused by the lock that it has just released",
 		rule: judge.OwnLockInTheWay, only: duringFault,

@@ -8,6 +8,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
@@ -39,41 +40,43 @@ func NewHTTP(t *Target) *HTTP {
 // Worker returns the caller's activities.
 func (h *HTTP) Worker() Worker {
 	return Worker{Caller: HTTPCaller, Pause: 30 * time.Millisecond, Activities: []Activity{
-		{"lock", h.lock}, {"new key", h.newKey}, {"lock", h.lock}, {"watch", h.watch},
+		{"lock", h.lock}, {"new key", h.newKey}, {"lock", h.lock}, {"watch", h.watch}, {"cancel", h.cancel},
 	}}
 }
 
 // response is a node's final response to a request.
 type response struct {
-	Token  uint64 `json:",string"`
-	Lease  float64
-	Code   string
-	Holder *struct {
+	Token    uint64 `json:",string"`
+	Lease    float64
+	SafeFor  float64 `json:"safe_for"`
+	Wait     float64
+	Repeated bool
+	Code     string
+	Holder   *struct {
 		Token uint64 `json:",string"`
 		Value string
 	}
 
-	status     int // 0: there was none
+	id         string // the Idempotency-Key
+	status     int    // 0: there was none
 	sent, done time.Time
 	repeated   bool // an earlier copy may have had an effect
 }
 
-// leaseEnd counts the lease from the request, which is safe however late the response is.
+// leaseEnd counts from the request, which is safe however late the response is.
 func (r response) leaseEnd() time.Time {
-	return r.sent.Add(time.Duration(r.Lease * float64(time.Second)))
+	return r.sent.Add(time.Duration(r.SafeFor * float64(time.Second)))
 }
 
 // exchange sends one copy of a request to the next node.
 func (h *HTTP) exchange(ctx context.Context, method, path, idempotencyKey string) (r response, err error) {
 	h.node = (h.node + 1) % len(h.Nodes)
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+h.Nodes[h.node].HTTP+"/v1/locks/"+path, nil)
+	request, err := http.NewRequestWithContext(ctx, method, "http://"+h.Nodes[h.node].HTTP+"/v1/"+path, nil)
 	if err != nil {
 		return r, err
 	}
 	request.Header.Set("Authorization", "Bearer "+Secret(HTTPCaller))
-	if method == http.MethodPost {
-		request.Header.Set("Idempotency-Key", idempotencyKey)
-	}
+	request.Header.Set("Idempotency-Key", idempotencyKey)
 	r.sent = time.Now()
 	reply, err := h.client.Do(request)
 	if err != nil {
@@ -88,26 +91,36 @@ func (h *HTTP) exchange(ctx context.Context, method, path, idempotencyKey string
 
 // ask sends a request until a node decides it.
 func (h *HTTP) ask(ctx context.Context, method, format string, args ...any) response {
-	path := fmt.Sprintf(format, args...)
-	idempotencyKey := cryptorand.Text()
+	return h.askAs(ctx, cryptorand.Text(), method, "locks?key="+fmt.Sprintf(format, args...))
+}
+
+func (h *HTTP) askAs(ctx context.Context, idempotencyKey, method, path string) response {
 	repeated := false
 	for began := time.Now(); ctx.Err() == nil && time.Since(began) < retryFor; time.Sleep(50 * time.Millisecond) {
 		r, err := h.exchange(ctx, method, path, idempotencyKey)
-		if err != nil || r.status == http.StatusServiceUnavailable {
+		if repeated && r.Code == "spent" {
+			idempotencyKey, repeated = cryptorand.Text(), false
+			continue
+		}
+		if err != nil || r.status == http.StatusServiceUnavailable || r.Code == "superseded" {
 			repeated = true
 			continue
 		}
-		if r.status != http.StatusOK && r.status != http.StatusConflict && r.status != http.StatusGone {
+		if !slices.Contains([]int{http.StatusOK, http.StatusAccepted, http.StatusConflict, http.StatusGone}, r.status) {
 			h.Record.Report(judge.OddAnswer, HTTPCaller, r.sent, "node %d answered %s %s with %d %s", h.node+1, method, path, r.status, r.Code)
 		}
-		r.repeated = repeated
+		r.id, r.repeated = idempotencyKey, repeated
 		return r
 	}
 	return response{}
 }
 
 func (h *HTTP) acquire(ctx context.Context, g *judge.Grant, wait, lease time.Duration) response {
-	r := h.ask(ctx, http.MethodPost, "%s?wait=%g&lease=%g&share=%d&value=%s", g.Key, wait.Seconds(), lease.Seconds(), max(g.Permits, 1), g.Value)
+	r := response{status: http.StatusAccepted, Wait: wait.Seconds(), id: cryptorand.Text()}
+	for r.status == http.StatusAccepted {
+		r = h.askAs(ctx, r.id, http.MethodPost, fmt.Sprintf("locks?key=%s&wait=%g&poll=1&lease=%g&share=%d&value=%s",
+			g.Key, r.Wait, lease.Seconds(), max(g.Permits, 1), g.Value))
+	}
 	if r.status == http.StatusOK {
 		g.Token = r.Token
 		g.Got = r.done
@@ -120,8 +133,9 @@ func (h *HTTP) acquire(ctx context.Context, g *judge.Grant, wait, lease time.Dur
 
 func (h *HTTP) release(ctx context.Context, g *judge.Grant) bool {
 	g.ReleaseSent = time.Now()
-	r := h.ask(ctx, http.MethodDelete, "%s?token=%d", g.Key, g.Token)
+	r := h.ask(ctx, http.MethodDelete, "%s&token=%d", g.Key, g.Token)
 	switch {
+	case r.Repeated: // the lease may have ended
 	case r.status == http.StatusOK:
 		g.Released = r.done
 	case r.status == http.StatusGone && !r.repeated:
@@ -147,7 +161,7 @@ func (h *HTTP) lock(ctx context.Context, random *rand.Rand) bool {
 		return false
 	}
 	work(random)
-	r = h.ask(ctx, http.MethodPut, "%s?token=%d&lease=%g", g.Key, g.Token, lease.Seconds())
+	r = h.ask(ctx, http.MethodPut, "%s&token=%d&lease=%g", g.Key, g.Token, lease.Seconds())
 	switch r.status {
 	case http.StatusOK:
 		g.LeaseEnd = r.leaseEnd()
@@ -162,8 +176,7 @@ func (h *HTTP) lock(ctx context.Context, random *rand.Rand) bool {
 func (h *HTTP) newKey(ctx context.Context, _ *rand.Rand) bool {
 	g := &judge.Grant{Caller: HTTPCaller, Key: h.unique("new/"), Value: h.unique(HTTPCaller), Asked: time.Now()}
 	r := h.acquire(ctx, g, 0, lastingLease)
-	// An earlier copy that a node reads late takes the nonce over (SPEC.md 9.4).
-	if r.status == http.StatusConflict && r.Code != "superseded" {
+	if r.status == http.StatusConflict {
 		rule := judge.NewKeyRefused
 		if r.Code == "spent" {
 			rule = judge.NewKeySpent
@@ -173,11 +186,27 @@ func (h *HTTP) newKey(ctx context.Context, _ *rand.Rand) bool {
 	return r.status == http.StatusOK && h.release(ctx, g)
 }
 
+// cancel ends a grant by its Idempotency-Key.
+func (h *HTTP) cancel(ctx context.Context, random *rand.Rand) bool {
+	g := h.newGrant(HTTPCaller, random)
+	r := h.acquire(ctx, g, wait, lease)
+	if r.status != http.StatusOK {
+		return false
+	}
+	g.ReleaseSent = time.Now()
+	g.Cancelled = true
+	r = h.askAs(ctx, r.id, http.MethodDelete, fmt.Sprintf("acquires?key=%s&share=%d", g.Key, max(g.Permits, 1)))
+	if r.status == http.StatusOK {
+		g.Released = r.done
+	}
+	return r.status == http.StatusOK
+}
+
 func (h *HTTP) watch(ctx context.Context, random *rand.Rand) bool {
 	key := pick(random, lockKeys)
 	var token uint64
 	for range 2 {
-		r := h.ask(ctx, http.MethodGet, "%s?after=%d&wait=%g", key, token, wait.Seconds())
+		r := h.ask(ctx, http.MethodGet, "%s&after=%d&wait=%g", key, token, wait.Seconds())
 		if r.status != http.StatusOK {
 			return false
 		}

@@ -64,6 +64,7 @@ func (c *checker) checkEnding(l Line, ofOnce bool) {
 	}
 	switch {
 	case g == nil:
+	case g.Cancelled && (l.Ended == "cancelled" || l.Ended == "expired"):
 	case !g.Released.IsZero() && l.Ended != "released":
 		c.find(about(WrongEnding, g, later(l.Seen, g.Released), "%v, but the release of %v was confirmed", l, g), c.losses())
 	case g.Abandoned && l.Ended != "expired":
