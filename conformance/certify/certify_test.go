@@ -123,10 +123,6 @@ func attempt(t *testing.T, turn sync.Locker, suite, name string, profiles, args 
 	if err := json.Unmarshal(text, &got); err != nil {
 		t.Fatal(err)
 	}
-	// The suite has started one testee before, so a later one that is not ready in time has not had its turn.
-	tooBusy := func(text string) bool {
-		return strings.Contains(text, "this machine was too busy") || strings.Contains(text, "no handshake from the testee")
-	}
 	for _, r := range got.Results {
 		switch {
 		case !r.Must || r.Outcome == report.Passed:
@@ -154,6 +150,12 @@ func attempt(t *testing.T, turn sync.Locker, suite, name string, profiles, args 
 		t.Errorf("verify: %v\n%s", err, out)
 	}
 	return nil
+}
+
+// tooBusy reports whether the machine is to blame for a scenario without a verdict. The suite has started one
+// testee before, so a later one that is not ready in time has not had its turn.
+func tooBusy(text string) bool {
+	return strings.Contains(text, "this machine was too busy") || strings.Contains(text, "no handshake from the testee")
 }
 
 // makeKept makes the directory for certificates, if one was asked for.
@@ -240,6 +242,10 @@ func TestCertify(t *testing.T) {
 	t.Run("client", func(t *testing.T) {
 		t.Parallel()
 		certify(t, suite, "client-go", append(all, "share", "value", "secret", "limits"), "client", "--testee", testee)
+	})
+	t.Run("HTTP as a client", func(t *testing.T) {
+		t.Parallel()
+		certifyHTTPAsClient(t, suite)
 	})
 	t.Run("client and cluster in plain words", func(t *testing.T) {
 		t.Parallel()
