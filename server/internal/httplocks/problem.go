@@ -35,7 +35,7 @@ var refusals = map[protocol.Code]struct {
 }{
 	protocol.CodeBadRequest:   {http.StatusBadRequest, "the request is malformed"},
 	protocol.CodeBadKey:       {http.StatusBadRequest, "the key is malformed"},
-	protocol.CodeUnauthorized: {http.StatusUnauthorized, "the active node refuses the secret: all nodes need the same --secret-file and --accounts-file"},
+	protocol.CodeUnauthorized: {http.StatusUnauthorized, "the active node refuses the secret: it was just removed, or the nodes don't have the same --secret-file and --accounts-file"},
 	protocol.CodeNotHeld:      {http.StatusGone, "the key is not held with this token: its lease has ended, or it was released, perhaps by an earlier try of this request"},
 	protocol.CodeSpent:        {http.StatusConflict, "the acquire with this Idempotency-Key is over: use a new one for each acquire, also if you have not got a token for this one"},
 	protocol.CodeSuperseded:   {http.StatusConflict, "a later request with this Idempotency-Key has taken this one's place in the queue"},
