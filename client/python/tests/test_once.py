@@ -8,11 +8,13 @@ import random
 import time
 import zoneinfo
 from collections import Counter
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime, timedelta, tzinfo
 from pathlib import Path
 from typing import Any
 
+import dateutil.tz
 import pytest
+import pytz
 from table import Table
 from world import World
 
@@ -27,7 +29,8 @@ OFFSET = 20_000.0 * DAY  # of the wall clock
 @pytest.mark.parametrize("vector", json.loads((VECTORS / "periods.json").read_text()))
 def test_calendar_periods(vector: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
     now, until = (datetime.fromisoformat(vector[name]).timestamp() for name in ("now", "until"))
-    assert period_end(vector["every"], zoneinfo.ZoneInfo(vector["zone"]), now) == until
+    for library in (zoneinfo.ZoneInfo, pytz.timezone, dateutil.tz.gettz):
+        assert period_end(vector["every"], library(vector["zone"]), now) == until, library
     try:
         monkeypatch.setenv("TZ", vector["zone"])
         time.tzset()
@@ -167,6 +170,11 @@ def test_with_a_real_server(stile_node: str) -> None:
         assert result.until
         assert timedelta(minutes=58) < result.until - result.at <= timedelta(hours=1)
         assert locks.once("daily", "day", lambda lock: None, zone="Europe/Madrid")
-        for period, zone in (("year", None), ("day", "Nowhere/Town"), (3600, "UTC")):
+        for period, zone in (
+            ("year", None),
+            ("day", "Nowhere/Town"),
+            ("day", type("Empty", (tzinfo,), {})()),
+            (3600, "UTC"),
+        ):
             with pytest.raises(ValueError, match=r"period|zone"):
                 locks.once("job", period, work, zone=zone)

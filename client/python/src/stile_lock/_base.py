@@ -28,7 +28,7 @@ from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileErr
 from ._events import Event, Hook, Tenure
 from ._held import Grant, Keep
 from ._loan import Releasing
-from ._once import DAYS, Claim
+from ._once import DAYS, Claim, period_end
 from ._runtime import monotonic
 from ._settings import Secret, Settings
 
@@ -142,7 +142,13 @@ def to_period(period: Seconds | str, zone: str | tzinfo | None) -> tuple[float |
         return ms / 1000, None
     if period not in DAYS:
         raise ValueError(f"period is {period!r}: it must be a duration, 'day', 'week' or 'month'")
-    if zone is None or isinstance(zone, tzinfo):
+    if zone is None:
+        return period, None
+    if isinstance(zone, tzinfo):
+        try:
+            period_end(period, zone, time.time())  # here, because such an error would end the I/O thread
+        except (NotImplementedError, AttributeError, TypeError, ValueError) as why:
+            raise ValueError(f"zone is {zone!r}, which can't convert a time: give a name like 'Europe/Madrid'") from why
         return period, zone
     try:
         return period, zoneinfo.ZoneInfo(zone)

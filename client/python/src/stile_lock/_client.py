@@ -548,7 +548,7 @@ class Client(BaseClient):
             wait: How long to wait while another machine runs the work: half of the rest of the period at most.
             share: How many machines run the work. With more than one, and with servers that have no values, there is no
                 record: the key just stays held, the others are told "busy", and an outage extends the period.
-            zone: The time zone of a day, week or month. The default is this machine's.
+            zone: The time zone of a day, week or month, as a name or any tzinfo. The default is this machine's.
 
         Raises the errors of acquire and of work, and ValueError if the period exceeds the servers' --max-lease
         (24 hours by default). LeaseLost means that another machine may repeat the work.

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import bisect
 import contextlib
 import math
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import UTC, date, datetime, timedelta, tzinfo
 from typing import Literal
 
 from . import _wire as wire
@@ -66,7 +67,18 @@ def period_end(period: float | str, zone: tzinfo | None, wall: float) -> float:
         end = (today.replace(day=1) + timedelta(days=31)).replace(day=1)
     else:
         end = today + timedelta(days=1 if period == "day" else 7 - today.weekday())
-    return datetime(end.year, end.month, end.day, tzinfo=zone).timestamp()
+    return start_of(end, zone)
+
+
+def start_of(day: date, zone: tzinfo | None) -> float:
+    """Returns the first second of a day.
+
+    It only converts from UTC, which every tzinfo does right. In the other direction pytz uses an offset of the 19th
+    century, and the libraries disagree about a midnight that a change of the clocks skips.
+    """
+    in_utc = int(datetime(day.year, day.month, day.day, tzinfo=UTC).timestamp())
+    seconds = range(in_utc - 86_400, in_utc + 86_401)
+    return seconds[bisect.bisect_left(seconds, day, key=lambda second: datetime.fromtimestamp(second, zone).date())]
 
 
 class Claim(Script):
