@@ -17,6 +17,7 @@ from typing import Any, Generic, Self, TypeVar, cast
 from . import _template as template
 from ._base import (
     ONCE_WAIT,
+    RELEASE_BACKSTOP,
     RELEASE_WAIT,
     BaseClient,
     BaseHold,
@@ -44,7 +45,7 @@ from ._holder import Change, Holder, Look, Resume
 from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
-from ._runtime import monotonic
+from ._runtime import in_own_thread, monotonic
 from ._several import AcquireAll
 
 log = logging.getLogger("stile_lock")
@@ -118,7 +119,8 @@ class AsyncHold(BaseHold):
     async def release(self) -> None:
         """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
 
-        If the caller stops waiting, the release continues in the background for up to 5 seconds.
+        If the caller stops waiting, the release continues in the background for up to 5 seconds. In the client's own
+        thread, where the garbage collector may run a finalizer, the call does not wait, and a failure is logged.
 
         Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
         """
@@ -130,16 +132,19 @@ class AsyncHold(BaseHold):
         attempt = Releasing(self._grants, fast)
         try:
             self._begin_release()
+            if self._driver.needs_this_thread():
+                self._leave_behind(attempt)
+                return
             answer = ask(self._driver, attempt)
             if attempt.left or (answer and await answer):
                 return
             waiter = Waiter()
             self._driver.join(attempt, waiter.notify)
-            in_time = await waiter.wait(within)
+            in_time = await waiter.wait(within or RELEASE_BACKSTOP)
         except BaseException:  # the lock is lost, or a cancellation
             self._go_on(attempt)
             raise
-        self._end_release(attempt, in_time)
+        self._end_release(attempt, in_time, must_confirm=within is None)
 
     async def __aenter__(self) -> Self:
         self._enter()
@@ -535,7 +540,10 @@ class AsyncClient(BaseClient):
         A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
         may still be running: they count as lost, and their leases expire.
         """
-        await asyncio.get_running_loop().run_in_executor(None, self._close)
+        if in_own_thread():
+            self._close()
+        else:
+            await asyncio.get_running_loop().run_in_executor(None, self._close)
 
     async def __aenter__(self) -> Self:
         return self

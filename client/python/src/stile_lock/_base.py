@@ -24,9 +24,9 @@ from ._address import parse_addresses
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._environment import read_environment
-from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Unsupported
+from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Undelivered, Unsupported
 from ._events import Event, Hook, Tenure
-from ._held import Grant, Keep
+from ._held import DELIVER_FOR, Grant, Keep
 from ._loan import Releasing
 from ._once import DAYS, Claim, period_end
 from ._runtime import monotonic
@@ -37,6 +37,7 @@ log = logging.getLogger("stile_lock")
 
 RELEASE_WAIT = 1.0  # how long the end of a block waits for the server to confirm the release
 BACKSTOP = 10.0  # how long after its limit a caller still waits for the I/O thread
+RELEASE_BACKSTOP = DELIVER_FOR + BACKSTOP  # a finalizer may interrupt code that the I/O thread waits for
 LEAD_PAUSE_MIN, LEAD_PAUSE_MAX = 0.1, 30.0
 MAX_KEYS = 1000
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
@@ -235,7 +236,7 @@ class BaseClient:
                 may come too early. release() always waits (SPEC.md 13.24).
             on_event: A function that gets each Event, for metrics and traces. A wait, and a hold that its holder ends,
                 come in the caller's thread or task; the others in the client's thread, which also renews leases. So it
-                must be quick, and must not call the client. An error in it is logged.
+                must be quick, and can't make calls that wait. An error in it is logged.
 
         Raises:
             ValueError, TypeError: An argument is invalid.
@@ -261,7 +262,7 @@ class BaseClient:
         self._hook = None if on_event is None else Hook(on_event)
         self._closed = False
         self._leaders: list[int] = []  # the threads that are inside Client.lead
-        self._mutexes: dict[int, threading.Lock] = {}  # by process id: a thread of the parent may hold its one
+        self._mutexes: dict[int, threading.RLock] = {}  # by process id: a thread of the parent may hold its one
         self._driver: Driver | None = None
         _clients.add(self)
         if "uwsgi" not in sys.modules:  # uWSGI forks without care for other threads, so its master had better have none
@@ -277,22 +278,31 @@ class BaseClient:
         """
         return cls(**read_environment(os.environ, options))
 
-    def _mutex(self) -> threading.Lock:
-        return self._mutexes.setdefault(os.getpid(), threading.Lock())
+    def _mutex(self) -> threading.RLock:
+        """It is reentrant, because a finalizer or a signal handler may call the client at any moment."""
+        return self._mutexes.setdefault(os.getpid(), threading.RLock())
 
     def _drive(self) -> Driver:
-        """Returns the driver. A child process makes a new one when it first uses the client."""
+        """Returns the driver for a call that waits. A child process makes a new one when it first uses the client."""
         driver = self._driver
         if driver is None or driver.inherited:
             with self._mutex():
                 self._disown()
-                if self._closed:
-                    raise Closed("the client is closed")
+                if self._driver is None and not self._closed:
+                    self._start_driver()
                 driver = self._driver
                 if driver is None:
-                    driver = self._driver = Driver(self._settings, self._hook)
-                    weakref.finalize(self, driver.retire).atexit = False
+                    raise Closed("the client is closed")
+        driver.check_may_wait()
         return driver
+
+    def _start_driver(self) -> None:
+        driver = Driver(self._settings, self._hook)
+        weakref.finalize(self, driver.retire).atexit = False
+        if self._driver or self._closed:  # by a finalizer or a signal handler in the meantime
+            driver.retire()
+        else:
+            self._driver = driver
 
     def _disown(self) -> None:
         """Drops the driver if it is the parent's."""
@@ -451,8 +461,15 @@ class BaseHold:
         if not self._driver.inherited:
             self._driver.post(attempt.go_on)
 
-    def _end_release(self, attempt: Releasing, in_time: bool) -> None:
+    def _leave_behind(self, attempt: Releasing) -> None:
+        """Leaves the release to the I/O thread, which logs its failure."""
+        attempt.left = True
+        self._go_on(attempt)
+
+    def _end_release(self, attempt: Releasing, in_time: bool, must_confirm: bool) -> None:
         """Raises the first error of the releases, with the others as its notes."""
+        if must_confirm and not in_time:
+            raise Undelivered(f"release of {self._name}: the client's thread does not run", may_have_happened=True)
         if not in_time:
             log.warning("no server has confirmed the release of %s yet; retrying in the background", self._name)
         if errors := [delivery.error for delivery in attempt.calls if delivery.error and not delivery.left]:
@@ -512,6 +529,7 @@ class BaseLock(BaseHold):
     def _begin_keep(self, keep: Keep, last: bool, notify: Callable[[], None]) -> None:
         """Sends a renewal, or raises. After the last one the key stays held, even if the program exits."""
         self._check_held()
+        self._driver.check_may_wait()
         keep.notify, self._released = notify, self._released or last
         if last:
             self._report_end()

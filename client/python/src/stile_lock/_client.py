@@ -16,6 +16,7 @@ from typing import Any, Generic, Self, TypeVar, cast
 from . import _template as template
 from ._base import (
     ONCE_WAIT,
+    RELEASE_BACKSTOP,
     RELEASE_WAIT,
     BaseClient,
     BaseHold,
@@ -114,7 +115,8 @@ class Hold(BaseHold):
     def release(self) -> None:
         """Releases the lock and waits for the server to confirm. A second call does nothing (SPEC.md 13.12).
 
-        If the caller stops waiting, the release continues in the background for up to 5 seconds.
+        If the caller stops waiting, the release continues in the background for up to 5 seconds. In the client's own
+        thread, where the garbage collector may run a finalizer, the call does not wait, and a failure is logged.
 
         Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
         """
@@ -126,16 +128,19 @@ class Hold(BaseHold):
         attempt = Releasing(self._grants, fast)
         try:
             self._begin_release()
+            if self._driver.needs_this_thread():
+                self._leave_behind(attempt)
+                return
             loan = self._driver.loan
             if loan and loan.send(attempt) and (attempt.left or loan.wait(attempt)):
                 return
             waiter = Waiter()
             self._driver.join(attempt, waiter.notify)
-            in_time = waiter.wait(within)
+            in_time = waiter.wait(within or RELEASE_BACKSTOP)
         except BaseException:  # the lock is lost, or an interrupt
             self._go_on(attempt)
             raise
-        self._end_release(attempt, in_time)
+        self._end_release(attempt, in_time, must_confirm=within is None)
 
     def __enter__(self) -> Self:
         self._enter()

@@ -7,12 +7,11 @@ import socket
 import ssl
 import struct
 import sys
-import threading
 from collections.abc import Callable
 from typing import Any
 
 from ._endpoint import Endpoint
-from ._runtime import monotonic
+from ._runtime import monotonic, start_helper
 from ._settings import Settings
 from ._timers import Timers
 
@@ -79,9 +78,9 @@ class Dialler:
             self._post(lambda now: then(result, now))
 
         try:
-            if sys.is_finalizing():  # before Python 3.12, start() would hang
+            if sys.is_finalizing():  # before Python 3.12, the thread would start and never run
                 raise RuntimeError("the interpreter is shutting down")
-            threading.Thread(target=run, name="stile_lock dial", daemon=True).start()
+            start_helper(run)
         except RuntimeError as error:  # too many threads, or the interpreter is about to end
             why = error
             self._post(lambda now: then(why, now))

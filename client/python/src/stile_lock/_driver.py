@@ -12,6 +12,7 @@ import ssl
 import sys
 import threading
 import time
+import traceback
 from collections import deque
 from collections.abc import Callable
 
@@ -22,7 +23,7 @@ from ._endpoint import Endpoint
 from ._events import Hook
 from ._loan import TERM, Attempt, Loan
 from ._machine import Machine
-from ._runtime import LONGEST_SLEEP, may_poll, monotonic, start_thread
+from ._runtime import LONGEST_SLEEP, in_own_thread, may_poll, monotonic, start_thread
 from ._settings import Settings, default_name
 from ._timers import NEVER
 
@@ -35,6 +36,12 @@ STALL, AFTER_STALL = 0.1, 0.05
 BATCH = 500  # posted actions between two reads
 
 Act = Callable[[Machine, float], object]
+
+
+def in_a_step() -> bool:
+    """Whether a finalizer or a signal handler has interrupted this thread while it used a loan."""
+    steps = (Loan.send.__code__, Loan.read.__code__)
+    return any(frame.f_code in steps for frame, _ in traceback.walk_stack(sys._getframe()))
 
 
 class Driver:
@@ -57,6 +64,7 @@ class Driver:
         self._selector = selectors.DefaultSelector()
         self._waker, self._woken = socket.socketpair()
         self.loan: Loan | None = None
+        self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
         self._lend_from = 0.0
         self._rung: Attempt | None = None  # its caller was woken from the last loan
         self._bell = self._waker  # the other direction of the pair wakes that caller
@@ -101,6 +109,19 @@ class Driver:
 
     def join(self, attempt: Attempt, notify: Callable[[], None]) -> None:
         self.post(lambda machine, now: attempt.join(machine, notify, now))
+
+    def check_may_wait(self) -> None:
+        """Refuses a call that would wait for the thread that it runs on."""
+        if self._ident == threading.get_ident() and not self._ended:
+            raise RuntimeError(
+                "this call would wait for the client's own thread, in which it runs: a finalizer, a log handler or "
+                "on_event may only release locks and close the client, so leave other calls to another thread"
+            )
+
+    def needs_this_thread(self) -> bool:
+        """Whether a client stands still while this thread waits, as when a finalizer has interrupted its work."""
+        loan = self._lent
+        return in_own_thread() or (loan is not None and loan.mutex.locked() and in_a_step())
 
     def fileno(self) -> int:
         """Returns the descriptor of the selector."""
@@ -223,7 +244,7 @@ class Driver:
                 self._bell.recv(256)
         loan = Loan(self.machine, self._sockets, self._bell, self._posted, self._wake)
         if loan.open:
-            self.loan = loan
+            self.loan = self._lent = loan
 
     def _sleep_while_lent(self, loan: Loan) -> None:
         """Watches the sockets until the first use of the loan. After that each answer would wake this thread."""
@@ -252,6 +273,7 @@ class Driver:
             self._rung = attempt
             with contextlib.suppress(OSError):
                 self._woken.send(b"\0")
+        self._lent = None
         if loan.crowded:
             self._lend_from = monotonic() + TERM
 

@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import _thread
 import functools
+import os
 import select
 import sys
 import threading
@@ -16,6 +18,8 @@ monotonic: Callable[[], float] = functools.partial(
 )
 
 LONGEST_SLEEP = 3600.0
+
+_own_threads: dict[int, int] = {}  # the process of each thread of a client, since a child uses the same ids again
 
 
 def _gevent() -> Any:
@@ -33,9 +37,29 @@ def may_poll() -> bool:
 def start_thread(run: Callable[[], None], name: str) -> None:
     """Starts a thread of the operating system. A greenlet would stand still during every blocking C call."""
     if gevent := _gevent():
-        gevent.monkey.get_original("_thread", "start_new_thread")(run, ())
+        gevent.monkey.get_original("_thread", "start_new_thread")(_run_as_own, (run,))
     else:
-        threading.Thread(target=run, name=name, daemon=True).start()
+        threading.Thread(target=_run_as_own, args=(run,), name=name, daemon=True).start()
+
+
+def start_helper(run: Callable[[], None]) -> None:
+    """Starts a thread for the I/O thread. Thread.start would wait for it, and it may run a finalizer first."""
+    _thread.start_new_thread(_run_as_own, (run,))
+
+
+def _run_as_own(run: Callable[[], None]) -> None:
+    ident = threading.get_ident()
+    _own_threads[ident] = os.getpid()
+    try:
+        run()
+    finally:
+        del _own_threads[ident]
+
+
+def in_own_thread() -> bool:
+    """Whether this is a thread of any client. The user's code runs there in hooks, log handlers and finalizers."""
+    ident = threading.get_ident()
+    return ident in _own_threads and _own_threads[ident] == os.getpid()
 
 
 def for_this_thread(notify: Callable[[], None]) -> Callable[[], None]:
