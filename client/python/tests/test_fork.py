@@ -5,6 +5,8 @@ from __future__ import annotations
 import multiprocessing
 import os
 import signal
+import socket
+import ssl
 import subprocess
 import sys
 import threading
@@ -16,8 +18,12 @@ from typing import Any
 
 import billiard
 import pytest
+from test_client import certificate
 
 import stile_lock as stile
+from stile_lock import _dial
+from stile_lock._settings import Settings
+from stile_lock.testing import Server
 
 APPLICATION = """
 import os, stile_lock
@@ -104,6 +110,75 @@ def test_a_fork_while_threads_are_busy(stile_node: str) -> None:
             stop.set()
             for thread in threads:
                 thread.join()
+
+
+@pytest.mark.parametrize("step", ["lookup", "dial", "secret", "handshake", "read"])
+def test_a_fork_waits_for_a_step_that_holds_a_mutex(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, step: str) -> None:
+    """The mutex stands for one of the import system, the resolver or OpenSSL."""
+    monkeypatch.setattr("stile_lock._fork.WAIT", 60.0)
+    mutex, inside = threading.Lock(), threading.Event()
+
+    def slowly(real: Callable[..., Any]) -> Callable[..., Any]:
+        def call(*arguments: Any, **named: Any) -> Any:
+            with mutex:
+                if not inside.is_set():
+                    inside.set()
+                    time.sleep(0.05)
+            return real(*arguments, **named)
+
+        return call
+
+    owner, name = {
+        "lookup": (_dial, "look_up"),
+        "dial": (socket, "getaddrinfo"),
+        "secret": (Settings, "read_secret"),
+        "handshake": (ssl.SSLSocket, "do_handshake"),
+        "read": (ssl.SSLSocket, "recv"),
+    }[step]
+    cert, key = certificate(tmp_path)
+    (secret := tmp_path / "secret").write_text("open-sesame\n")
+    context = ssl.create_default_context(cafile=cert)
+    context.check_hostname = False
+
+    def child() -> None:
+        assert not mutex.locked()
+        locks.acquire("door", wait=20).release()
+
+    with Server(flags=[f"--tls-cert={cert}", f"--tls-key={key}", f"--secret-file={secret}"]) as server:
+        monkeypatch.setattr(owner, name, slowly(getattr(owner, name)))
+        address = server.addresses.replace("127.0.0.1", "localhost") if step == "lookup" else server.addresses
+        with stile.Client(address, tls=context, secret=secret, retry_for=60) as locks:
+            assert inside.wait(20)
+            in_child(child)
+            locks.acquire("door", wait=20).release()
+
+
+def test_forks_in_a_row_do_not_wait_for_each_other(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stile_lock._fork.WAIT", 30.0)
+    monkeypatch.setattr("stile_lock._fork.POLL", 0.02)
+    with stile.Client(stile_node):
+        began = time.monotonic()
+        for child in [os.fork() or os._exit(0) for _ in range(4)]:
+            os.waitpid(child, 0)
+        assert time.monotonic() - began < 30
+
+
+def test_a_fork_does_not_wait_long_for_a_step(
+    monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+) -> None:
+    monkeypatch.setattr("stile_lock._fork.WAIT", 0.05)
+    inside, forked = threading.Event(), threading.Event()
+
+    def secret() -> str:
+        inside.set()
+        forked.wait(60)
+        return "open-sesame"
+
+    with stile.Client("127.0.0.1:1", secret=secret):
+        assert inside.wait(20)
+        in_child(lambda: None)
+        forked.set()
+    assert "the process forks during reading the secret" in caplog.text
 
 
 counted: stile.Client

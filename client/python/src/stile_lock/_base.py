@@ -18,6 +18,7 @@ from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta, tzinfo
 from typing import Any, NamedTuple, NoReturn, Self
 
+from . import _fork as fork
 from . import _wire as wire
 from ._acquire import ANSWER_GRACE
 from ._address import parse_addresses
@@ -359,7 +360,12 @@ class BaseClient:
 _clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
 
 
+def _before_fork() -> None:
+    fork.prepare(driver.interrupt for client in list(_clients) if (driver := client._driver))
+
+
 def _after_fork() -> None:
+    fork.end_in_child()
     for client in list(_clients):
         client._mutexes.clear()
         client._disown()
@@ -374,7 +380,7 @@ def _at_exit() -> None:
 
 atexit.register(_at_exit)
 if hasattr(os, "register_at_fork"):
-    os.register_at_fork(after_in_child=_after_fork)
+    os.register_at_fork(before=_before_fork, after_in_parent=fork.end_in_parent, after_in_child=_after_fork)
 
 
 class BaseHold:

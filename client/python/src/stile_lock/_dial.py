@@ -10,6 +10,7 @@ import sys
 from collections.abc import Callable
 from typing import Any
 
+from . import _fork as fork
 from ._endpoint import Endpoint
 from ._runtime import monotonic, start_helper
 from ._settings import Settings
@@ -67,7 +68,7 @@ class Dialler:
 
         late = TimeoutError(f"{what} took more than {PREPARE_WITHIN:g} seconds")
         timer = self._timers.at(now + PREPARE_WITHIN, lambda now: finish(late, now))
-        self._spawn(work, finish)
+        self._spawn(fork.not_during(what)(work), finish)
 
     def _spawn(self, work: Callable[[], object], then: Then) -> None:
         def run() -> None:
@@ -90,22 +91,24 @@ class Dialler:
 
     def _connect(self, host: str, ip: str, port: int, limit: float) -> socket.socket:
         end = monotonic() + limit
-        family, kind, protocol, _, where = socket.getaddrinfo(
-            ip, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST
-        )[0]
-        sock = socket.socket(family, kind, protocol)
-        self.sockets.add(sock)
+        with fork.not_during(f"the dial of {host}"):  # the first use imports a codec
+            family, kind, protocol, _, where = socket.getaddrinfo(
+                ip, port, 0, socket.SOCK_STREAM, 0, socket.AI_NUMERICHOST
+            )[0]
+            sock = socket.socket(family, kind, protocol)
+            self.sockets.add(sock)
         try:
             sock.settimeout(limit)
             sock.connect(where)
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
             if tls := self._settings.tls:
-                context = tls if isinstance(tls, ssl.SSLContext) else tls()
-                sock.settimeout(max(0.001, end - monotonic()))
-                self.sockets.discard(sock)
-                sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
-                self.sockets.add(sock)
-                sock.do_handshake()
+                with fork.not_during(f"the TLS handshake with {host}"):
+                    context = tls if isinstance(tls, ssl.SSLContext) else tls()
+                    sock.settimeout(max(0.001, end - monotonic()))
+                    self.sockets.discard(sock)
+                    sock = context.wrap_socket(sock, server_hostname=host, do_handshake_on_connect=False)
+                    self.sockets.add(sock)
+                    sock.do_handshake()
             sock.setblocking(False)
         except BaseException:
             self.sockets.discard(sock)

@@ -110,6 +110,13 @@ class Driver:
     def join(self, attempt: Attempt, notify: Callable[[], None]) -> None:
         self.post(lambda machine, now: attempt.join(machine, notify, now))
 
+    def interrupt(self, run: Callable[[], None]) -> bool:
+        """Lets the I/O thread run a function between two steps. Returns False if it has ended, or is this thread."""
+        if self._ended or self.inherited or self._ident == threading.get_ident() or sys.is_finalizing():
+            return False
+        self.post(lambda machine, now: run())
+        return True
+
     def check_may_wait(self) -> None:
         """Refuses a call that would wait for the thread that it runs on."""
         if self._ident == threading.get_ident() and not self._ended:

@@ -62,6 +62,12 @@ def in_own_thread() -> bool:
     return ident in _own_threads and _own_threads[ident] == os.getpid()
 
 
+def sleep_in_place(seconds: float) -> None:
+    """Sleeps without letting gevent run other greenlets of this thread."""
+    gevent = _gevent()
+    (gevent.monkey.get_original("time", "sleep") if gevent else time.sleep)(seconds)
+
+
 def for_this_thread(notify: Callable[[], None]) -> Callable[[], None]:
     """Returns a function with which another thread can notify this one. Only their own hub may wake greenlets."""
     if gevent := _gevent():

@@ -1,0 +1,81 @@
+"""Lets a fork wait until the client's threads are where they hold no mutex of a library.
+
+A child has only the thread that forked. If another thread was inside an import, the resolver or OpenSSL at that moment,
+the mutex that it held stays locked in the child for ever, and the child can never connect.
+
+All waits poll, because no mutex works between a thread and gevent's greenlets, or in both processes after the fork.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import logging
+import threading
+import time
+from collections.abc import Callable, Iterable, Iterator
+
+from ._runtime import monotonic, sleep_in_place
+
+log = logging.getLogger("stile_lock")
+
+WAIT = 2.0  # a step that lasts longer waits for the network, and probably holds no mutex
+POLL = 0.0002
+
+_forks: dict[int, float] = {}  # the threads that are about to fork, each with the time at which the others go on anyway
+_steps: dict[int, tuple[str, float]] = {}  # by thread: what it does, and until when a fork waits for that
+
+
+@contextlib.contextmanager
+def not_during(what: str) -> Iterator[None]:
+    """Keeps a step of this thread and a fork apart."""
+    me = threading.get_ident()
+    try:
+        while True:
+            _steps[me] = what, monotonic() + WAIT  # before the look, so that either thread sees the other
+            if not _is_near():
+                break
+            del _steps[me]
+            while _is_near():
+                time.sleep(POLL)
+        yield
+    finally:
+        _steps.pop(me, None)
+
+
+def prepare(posts: Iterable[Callable[[Callable[[], None]], bool]]) -> None:
+    """Runs before a fork. Each post hands a function to an I/O thread, and returns whether that thread will run it."""
+    me = threading.get_ident()
+    _forks[me] = limit = monotonic() + 3 * WAIT
+    for thread, step in _steps.copy().items():
+        what, until = step
+        while thread != me and _steps.get(thread) is step:
+            if monotonic() > until:
+                log.warning("the process forks during %s, which is slow: the child may be unable to connect", what)
+                break
+            sleep_in_place(POLL)
+
+    resting: list[None] = []
+
+    def rest() -> None:
+        resting.append(None)
+        if threading.get_ident() == me:  # a driver that has just ended runs it in the caller
+            return
+        while _forks.get(me) is limit and monotonic() < limit:  # only for this fork: the next one asks again
+            time.sleep(POLL)
+
+    asked, until = sum(post(rest) for post in posts), monotonic() + WAIT  # last, so that renewals pause only briefly
+    while len(resting) < asked and monotonic() < until:
+        sleep_in_place(POLL)
+
+
+def end_in_parent() -> None:
+    _forks.pop(threading.get_ident(), None)
+
+
+def end_in_child() -> None:
+    _forks.clear()
+    _steps.clear()
+
+
+def _is_near() -> bool:
+    return monotonic() < max(_forks.copy().values(), default=0.0)
