@@ -12,13 +12,14 @@ import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Generic, Self, TypeVar, cast
+from typing import Any, Self, TypeVar, cast
 
 from . import _template as template
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
+    BaseBlock,
     BaseClient,
     BaseHold,
     BaseLock,
@@ -42,6 +43,7 @@ from ._ear import ask
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look, Resume
+from ._interrupt import guarded
 from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
@@ -131,6 +133,7 @@ class AsyncHold(BaseHold):
             return
         attempt = Releasing(self._grants, fast)
         try:
+            self._released = True
             self._begin_release()
             if self._driver.needs_this_thread():
                 self._leave_behind(attempt)
@@ -147,16 +150,28 @@ class AsyncHold(BaseHold):
         self._end_release(attempt, in_time, must_confirm=within is None)
 
     async def __aenter__(self) -> Self:
+        guard = self._take_guard()
         self._enter()
+        if guard:
+            guard.arm(self._cut_short)
         if not self._loss.enter():  # a leader is notified while it still holds the lock
-            error = self._lost_error()
-            self._release_later()
-            raise error
+            try:
+                raise self._lost_error()
+            finally:
+                self._release_later()
         return self
 
+    @guarded
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        await self._leave(error)
+
+    def _cut_short(self, _: object = None) -> None:
+        self._loss.leave()
+        self._release_later()
+
+    async def _leave(self, error: BaseException | None) -> None:
         may_await = not isinstance(error, GeneratorExit) or self._loss.may_await()
         only_ours = self._loss.leave()
         loss = self._lost_error() if only_ours and isinstance(error, asyncio.CancelledError) else None
@@ -164,9 +179,7 @@ class AsyncHold(BaseHold):
             await self._release(RELEASE_WAIT, self._fast)
             return
         if not may_await:
-            if not self._released:
-                self._released = True
-                self._release_later()
+            self._release_later()
             return
         try:
             await self._release(RELEASE_WAIT, self._fast)
@@ -199,13 +212,12 @@ class AsyncLockSet(AsyncHold, BaseLockSet):
     """The locks of several keys, used like one. It is lost when any of them is, and one release frees all."""
 
 
-class AsyncBlock(contextlib.AsyncContextDecorator, Generic[H]):
+class AsyncBlock(BaseBlock[H], contextlib.AsyncContextDecorator):
     """The context manager and decorator that AsyncClient.lock returns."""
 
     def __init__(self, acquire: Callable[[], Awaitable[H]], keys: Sequence[str | bytes] = ()) -> None:
         self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
-        self._lock: H | None = None
 
     def _recreate_cm(self) -> AsyncBlock[H]:
         return AsyncBlock(self._acquire)
@@ -216,22 +228,25 @@ class AsyncBlock(contextlib.AsyncContextDecorator, Generic[H]):
         return super().__call__(func)
 
     async def __aenter__(self) -> H:
-        if not self._in_use.acquire(False):
-            raise RuntimeError("another block is using this result of lock(): call lock() for each block")
+        guard, lock = self._take_guard(), None
+        self._begin()
         try:
-            self._lock = await self._acquire()
-            return await self._lock.__aenter__()
+            lock = self._lock = await self._acquire()
+            if guard:
+                guard.arm(functools.partial(self._cut_short, lock))
+            return await lock.__aenter__()
         except BaseException:
-            self._in_use.release()
+            self._cut_short(lock)
             raise
 
+    @guarded
     async def __aexit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         lock, self._lock = self._lock, None
         if lock:
             self._in_use.release()
-            await lock.__aexit__(kind, error, traceback)
+            await lock._leave(error)
 
 
 class AsyncClient(BaseClient):
@@ -348,9 +363,11 @@ class AsyncClient(BaseClient):
                 hook.failed(key, began, error)
             raise
 
-    def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> AsyncLock:
+    def _lock(
+        self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss, began: float | None
+    ) -> AsyncLock:
         assert grant
-        return AsyncLock(self, driver, (grant,), (key,), loss)
+        return self._reported(AsyncLock(self, driver, (grant,), (key,), loss), began)
 
     async def _pause(self, seconds: float) -> None:
         """Returns after that time, or when the client is closed."""
@@ -412,19 +429,18 @@ class AsyncClient(BaseClient):
         )
         began = monotonic() if self._hook else 0.0
         try:
-            locks = await perform(
+            return await perform(
                 driver,
                 call,
-                lambda: AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
+                lambda: self._reported(
+                    AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss), began
+                ),
                 self._backstop(wait_ms, len(named)),
             )
         except BaseException as error:
             if self._hook:
                 self._hook.failed(named[call.key], began, error)
             raise
-        if self._hook:
-            locks._report(self._hook, began)
-        return locks
 
     async def resume(
         self, key: str | bytes, token: int | str, *, lease: Seconds | None = None, shared: bool = False
@@ -432,10 +448,7 @@ class AsyncClient(BaseClient):
         """Takes over a lock that was detached, and renews it. See Client.resume."""
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
-        lock = await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
-        if self._hook:
-            lock._report(self._hook, None)
-        return lock
+        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None))
 
     async def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
@@ -519,19 +532,20 @@ class AsyncClient(BaseClient):
         began = monotonic() if self._hook else 0.0
         try:
             lock = await perform(
-                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
+                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss, began) if claim.grants else None
             )
         except BaseException as error:
             if self._hook:
                 self._hook.failed(key, began, error)
             raise
-        self._claimed(key, began, claim, lock)
         if lock:
             lock._fast = False
             async with lock:
                 await run(work, lock)
                 if last := claim.finish(time.time(), monotonic()):
                     await lock._keep(last, last=True)
+        else:
+            self._not_claimed(key, began, claim)
         return claim.result
 
     async def close(self) -> None:

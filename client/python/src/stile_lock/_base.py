@@ -16,7 +16,7 @@ import weakref
 import zoneinfo
 from collections.abc import Callable, Iterable, Sequence
 from datetime import timedelta, tzinfo
-from typing import Any, NamedTuple, NoReturn, Self
+from typing import Any, Generic, NamedTuple, NoReturn, Self, TypeVar
 
 from . import _fork as fork
 from . import _wire as wire
@@ -28,6 +28,7 @@ from ._environment import read_environment
 from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Undelivered, Unsupported
 from ._events import Event, Hook, Tenure
 from ._held import DELIVER_FOR, Grant, Keep
+from ._interrupt import Guarded, is_interrupt
 from ._loan import Releasing
 from ._once import DAYS, Claim, period_end
 from ._runtime import monotonic
@@ -44,6 +45,7 @@ MAX_KEYS = 1000
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
 
 Seconds = float | timedelta
+H = TypeVar("H", bound="BaseHold")
 
 
 def to_ms(value: Seconds, what: str) -> int:
@@ -198,6 +200,8 @@ def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
     """Logs why a term ended or could not begin. Raises an error that no later attempt can avoid."""
     if began is None and isinstance(error, (TypeError, ValueError, Unsupported, Forbidden)):
         raise error
+    if began is None and is_interrupt(error):  # it has ended the wait, and is no failure of the work
+        raise error
     ours = isinstance(error, StileError)
     what = "cannot lead" if began is None else "the term has ended"
     log.warning("lead %r: %s: %s", key, what, str(error) or type(error).__name__, exc_info=None if ours else error)
@@ -334,10 +338,14 @@ class BaseClient:
         lease_ms, permits, offset = lease_to_ms(lease), to_share(share, False), time.time() - monotonic()
         return Claim(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
 
-    def _claimed(self, key: str | bytes, began: float, claim: Claim, lock: BaseHold | None) -> None:
-        if self._hook and lock:
+    def _reported(self, lock: H, began: float | None) -> H:
+        """Tells the hook of a new lock. Call it where an interrupt in the hook still undoes the call."""
+        if self._hook:
             lock._report(self._hook, began)
-        elif self._hook:
+        return lock
+
+    def _not_claimed(self, key: str | bytes, began: float, claim: Claim) -> None:
+        if self._hook:
             self._hook.failed(key, began, NotGranted(f"once {key!r}: {claim.result.status}"))
 
     def _stop(self) -> Driver | None:
@@ -361,7 +369,7 @@ _clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
 
 
 def _before_fork() -> None:
-    fork.prepare(driver.interrupt for client in list(_clients) if (driver := client._driver))
+    fork.prepare(driver.hand_over for client in list(_clients) if (driver := client._driver))
 
 
 def _after_fork() -> None:
@@ -383,7 +391,7 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_before_fork, after_in_parent=fork.end_in_parent, after_in_child=_after_fork)
 
 
-class BaseHold:
+class BaseHold(Guarded):
     """What one lock and a set of locks have in common."""
 
     _released = _entered = _detached = False
@@ -397,6 +405,8 @@ class BaseHold:
         self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
+        for grant in grants:  # not in __del__: Python ignores an interrupt that comes during a finalizer
+            grant.handle = weakref.ref(self, functools.partial(setattr, grant, "dropped"))
 
     @property
     def _name(self) -> str:
@@ -438,7 +448,6 @@ class BaseHold:
 
     def _begin_release(self) -> None:
         """Raises if the lock is lost."""
-        self._released = True
         held = self.held
         if self._client._hook:
             self._report_end()
@@ -449,9 +458,11 @@ class BaseHold:
         """Reports the waits, if there were any, and begins the holds."""
         now = monotonic()
         for key, grant in zip(self._keys, self._grants, strict=True):
-            if began is not None:
-                hook.emit(Event("wait", key, grant.token, now - began))
-            grant.tenure = Tenure(hook, key, grant.token, now)
+            try:
+                if began is not None:
+                    hook.emit(Event("wait", key, grant.token, now - began))
+            finally:
+                grant.tenure = Tenure(hook, key, grant.token, now)
             if not grant.held:  # the I/O thread may have found no tenure
                 grant.tenure.lost(self._lost_error())
 
@@ -484,14 +495,44 @@ class BaseHold:
             raise errors[0]
 
     def _release_later(self) -> None:
-        self._go_on(Releasing(self._grants, False))
+        """Releases the lock in the background, unless its release has begun. A failure is logged."""
+        if self._released:
+            return
+        attempt = Releasing(self._grants, False)
+        try:
+            self._released = True
+            self._begin_release()
+            attempt.left = True
+        except LeaseLost as lost:
+            log.warning("after the end of its block: %s", lost)
+        finally:
+            self._go_on(attempt)
 
-    def __del__(self) -> None:
-        for grant in self._grants:
-            grant.dropped = True
+    def _cut_short(self, _: object = None) -> None:
+        """Ends the block of the lock, whose beginning or end an exception has interrupted."""
+        self._release_later()
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")
+
+
+class BaseBlock(Guarded, Generic[H]):
+    """What the results of lock() have in common. One block at a time may use such a result."""
+
+    _in_use: threading.Lock
+    _lock: H | None = None
+
+    def _begin(self) -> None:
+        if not self._in_use.acquire(False):
+            raise RuntimeError("another block is using this result of lock(): call lock() for each block")
+
+    def _cut_short(self, lock: H | None, _: object = None) -> None:
+        """Ends a block that has failed to begin or to end. The next block may have begun meanwhile."""
+        if self._lock is lock:
+            self._lock = None
+            self._in_use.release()
+        if lock:
+            lock._cut_short()
 
 
 class Detached(NamedTuple):
@@ -527,19 +568,25 @@ class BaseLock(BaseHold):
         The client stops renewing it. The end of its block and close() do nothing to it. Raises NotHeld or LeaseLost.
         """
         self._check_held()
-        self._released = self._detached = True
-        self._report_end()
-        self._driver.post(lambda machine, now: self._grant.detach())
+        grant = self._grant
+        try:
+            self._released = self._detached = True
+            self._report_end()
+        finally:
+            self._driver.post(lambda machine, now: grant.detach())
         return Detached(self.key, self.token)
 
     def _begin_keep(self, keep: Keep, last: bool, notify: Callable[[], None]) -> None:
         """Sends a renewal, or raises. After the last one the key stays held, even if the program exits."""
         self._check_held()
         self._driver.check_may_wait()
-        keep.notify, self._released = notify, self._released or last
-        if last:
-            self._report_end()
-        self._driver.post(lambda machine, now: (self._grant.leave if last else self._grant.begin)(keep, now))
+        keep.notify, send = notify, self._grant.leave if last else self._grant.begin
+        try:
+            if last:
+                self._released = True
+                self._report_end()
+        finally:
+            self._driver.post(lambda machine, now: send(keep, now))
 
     def __repr__(self) -> str:
         return f"<{type(self).__name__} {self.key!r} token={self.token} {'held' if self.held else 'not held'}>"

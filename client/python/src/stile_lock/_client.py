@@ -11,13 +11,14 @@ import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Generic, Self, TypeVar, cast
+from typing import Any, Self, TypeVar, cast
 
 from . import _template as template
 from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
+    BaseBlock,
     BaseClient,
     BaseHold,
     BaseLock,
@@ -40,6 +41,7 @@ from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look, Resume
+from ._interrupt import guarded
 from ._loan import Acquiring, Releasing
 from ._once import OnceResult
 from ._runtime import Waiter, for_this_thread, monotonic
@@ -127,6 +129,7 @@ class Hold(BaseHold):
             return
         attempt = Releasing(self._grants, fast)
         try:
+            self._released = True
             self._begin_release()
             if self._driver.needs_this_thread():
                 self._leave_behind(attempt)
@@ -143,12 +146,19 @@ class Hold(BaseHold):
         self._end_release(attempt, in_time, must_confirm=within is None)
 
     def __enter__(self) -> Self:
+        guard = self._take_guard()
         self._enter()
+        if guard:
+            guard.arm(self._cut_short)
         return self
 
+    @guarded
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
+        self._leave(error)
+
+    def _leave(self, error: BaseException | None) -> None:
         try:
             self._release(RELEASE_WAIT, self._fast)
         except StileError as lost:
@@ -179,13 +189,12 @@ class LockSet(Hold, BaseLockSet):
     """The locks of several keys, used like one. It is lost when any of them is, and one release frees all."""
 
 
-class Block(contextlib.ContextDecorator, Generic[H]):
+class Block(BaseBlock[H], contextlib.ContextDecorator):
     """The context manager and decorator that Client.lock returns."""
 
     def __init__(self, acquire: Callable[[], H], keys: Sequence[str | bytes] = ()) -> None:
         self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
-        self._lock: H | None = None
 
     def _recreate_cm(self) -> Block[H]:
         return Block(self._acquire)
@@ -196,22 +205,26 @@ class Block(contextlib.ContextDecorator, Generic[H]):
         return super().__call__(func)
 
     def __enter__(self) -> H:
-        if not self._in_use.acquire(False):
-            raise RuntimeError("another block is using this result of lock(): call lock() for each block")
+        guard, lock = self._take_guard(), None
+        self._begin()
         try:
-            self._lock = self._acquire()
-            return self._lock.__enter__()
+            lock = self._lock = self._acquire()
+            if guard:
+                guard.arm(functools.partial(self._cut_short, lock))
+            lock._enter()
+            return lock
         except BaseException:
-            self._in_use.release()
+            self._cut_short(lock)
             raise
 
+    @guarded
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, traceback: TracebackType | None
     ) -> None:
         lock, self._lock = self._lock, None
         if lock:
             self._in_use.release()
-            lock.__exit__(kind, error, traceback)
+            lock._leave(error)
 
 
 class Client(BaseClient):
@@ -349,9 +362,9 @@ class Client(BaseClient):
                 hook.failed(key, began, error)
             raise
 
-    def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss) -> Lock:
+    def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss, began: float | None) -> Lock:
         assert grant
-        return Lock(self, driver, (grant,), (key,), loss)
+        return self._reported(Lock(self, driver, (grant,), (key,), loss), began)
 
     def _pause(self, seconds: float) -> None:
         """Returns after that time, or when the client is closed."""
@@ -417,19 +430,16 @@ class Client(BaseClient):
         )
         began = monotonic() if self._hook else 0.0
         try:
-            locks = perform(
+            return perform(
                 driver,
                 call,
-                lambda: LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss),
+                lambda: self._reported(LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss), began),
                 self._backstop(wait_ms, len(named)),
             )
         except BaseException as error:
             if self._hook:
                 self._hook.failed(named[call.key], began, error)
             raise
-        if self._hook:
-            locks._report(self._hook, began)
-        return locks
 
     def resume(self, key: str | bytes, token: int | str, *, lease: Seconds | None = None, shared: bool = False) -> Lock:
         """Takes over a lock that was detached, and renews it. You must release it (SPEC.md 13.22).
@@ -440,10 +450,7 @@ class Client(BaseClient):
         """
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
-        lock = perform(driver, call, lambda: self._lock(driver, call.grant, key, loss))
-        if self._hook:
-            lock._report(self._hook, None)
-        return lock
+        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None))
 
     def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.
@@ -564,19 +571,20 @@ class Client(BaseClient):
         began = monotonic() if self._hook else 0.0
         try:
             lock = perform(
-                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss) if claim.grants else None
+                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss, began) if claim.grants else None
             )
         except BaseException as error:
             if self._hook:
                 self._hook.failed(key, began, error)
             raise
-        self._claimed(key, began, claim, lock)
         if lock:
             lock._fast = False
             with lock:
                 run(work, lock)
                 if last := claim.finish(time.time(), monotonic()):
                     lock._keep(last, last=True)
+        else:
+            self._not_claimed(key, began, claim)
         return claim.result
 
     def close(self) -> None:

@@ -21,6 +21,7 @@ from ._conn import Conn
 from ._dial import Dialler, explain, reset
 from ._endpoint import Endpoint
 from ._events import Hook
+from ._interrupt import is_interrupt
 from ._loan import TERM, Attempt, Loan
 from ._machine import Machine
 from ._runtime import LONGEST_SLEEP, in_own_thread, may_poll, monotonic, start_thread
@@ -101,16 +102,16 @@ class Driver:
         try:
             self._asleep = False
             self._waker.send(b"\0")
-        except OSError:
-            pass  # the socket is full, which also wakes the thread, or closed
-        except BaseException:  # an interrupt: the next post must not think that the thread was woken
-            self._asleep = True
+        except BaseException as error:
+            if isinstance(error, OSError) and not is_interrupt(error):
+                return  # the socket is full, which also wakes the thread, or closed
+            self._asleep = True  # the next post must not think that the thread was woken
             raise
 
     def join(self, attempt: Attempt, notify: Callable[[], None]) -> None:
         self.post(lambda machine, now: attempt.join(machine, notify, now))
 
-    def interrupt(self, run: Callable[[], None]) -> bool:
+    def hand_over(self, run: Callable[[], None]) -> bool:
         """Lets the I/O thread run a function between two steps. Returns False if it has ended, or is this thread."""
         if self._ended or self.inherited or self._ident == threading.get_ident() or sys.is_finalizing():
             return False

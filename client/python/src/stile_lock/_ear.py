@@ -8,6 +8,7 @@ import select
 import sys
 
 from ._driver import Driver
+from ._interrupt import is_interrupt
 from ._loan import Attempt, Loan
 
 
@@ -71,7 +72,9 @@ def listen(driver: Driver, loan: Loan, loop: asyncio.AbstractEventLoop) -> Ear |
         if not loan.open or loan.listener:
             return None
         loan.listener = ear = Ear(driver, loan, loop)
-    except (OSError, NotImplementedError):  # no descriptor is left, or the loop has no readers
+    except (OSError, NotImplementedError) as error:  # no descriptor is left, or the loop has no readers
+        if is_interrupt(error):
+            raise
         return None
     finally:
         loan.mutex.release()

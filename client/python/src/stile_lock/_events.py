@@ -8,6 +8,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import Literal
 
+from ._interrupt import is_interrupt
 from ._runtime import monotonic
 
 log = logging.getLogger("stile_lock")
@@ -40,7 +41,9 @@ class Hook:
     def emit(self, event: Event) -> None:
         try:
             self._on_event(event)
-        except Exception:
+        except Exception as error:
+            if is_interrupt(error):
+                raise
             log.exception("on_event failed for a %s", event.kind)
 
     def failed(self, key: str | bytes, began: float, error: BaseException) -> None:
@@ -59,8 +62,10 @@ class Tenure:
 
     def lost(self, error: BaseException) -> None:
         if self._lost.acquire(False):
-            self._hook.emit(Event("loss", self._key, self._token, error=error))
-            self.ended()
+            try:
+                self._hook.emit(Event("loss", self._key, self._token, error=error))
+            finally:
+                self.ended()
 
     def ended(self) -> None:
         if self._ended.acquire(False):

@@ -50,7 +50,8 @@ class Grant:
     tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
     renews = False
     leads = False  # a leader is notified before the lease ends
-    dropped = False  # the handle was garbage-collected; set from any thread
+    handle: object = None  # a weak reference to the caller's lock
+    dropped: object = False  # true when the handle was garbage-collected; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
     _begins = expires = _pause_until = 0.0

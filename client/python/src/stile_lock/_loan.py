@@ -25,6 +25,7 @@ from ._call import Call
 from ._conn import Conn
 from ._errors import Closed
 from ._held import Delivery, Grant
+from ._interrupt import is_interrupt
 from ._machine import Machine
 from ._runtime import monotonic
 
@@ -245,10 +246,11 @@ class Loan:
                 return False
             self._touched = link
             link.unsent = line
-            try:  # noqa: SIM105 - suppress() costs as much as the system call
+            try:
                 link.unsent = line[link.sock.send(line) :]
-            except OSError:
-                pass  # the I/O thread tries again, and meets the error if it lasts
+            except OSError as error:  # the I/O thread tries again, and meets the error if it lasts
+                if is_interrupt(error):  # TimeoutError is an OSError
+                    raise
             if link.unsent:
                 self.open = False
             elif isinstance(attempt, Releasing):
@@ -291,7 +293,9 @@ class Loan:
                 data = link.sock.recv(16384)  # a whole TLS record, so that no byte is hidden from poll
             except (BlockingIOError, ssl.SSLWantReadError):
                 continue
-            except OSError:
+            except OSError as error:
+                if is_interrupt(error):
+                    raise
                 data = b""  # the I/O thread reads the end again
             link.read_at = now = monotonic()
             while True:
