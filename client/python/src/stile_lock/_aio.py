@@ -40,7 +40,7 @@ from ._base import (
 from ._call import Call, Pause
 from ._driver import Driver
 from ._ear import ask
-from ._errors import Closed, NotGranted, StileError
+from ._errors import Closed, NotGranted, StileError, for_caller
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look, Resume
 from ._interrupt import guarded
@@ -105,7 +105,7 @@ async def perform(driver: Driver, call: Call, result: Callable[[], T], within: f
     except BaseException:  # or a cancellation
         driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
         raise
-    raise call.error
+    raise for_caller(call.error)
 
 
 class AsyncHold(BaseHold):
@@ -187,7 +187,7 @@ class AsyncHold(BaseHold):
             if not only_ours:
                 log.warning("release failed after the block raised an error: %s", lost)
         if loss:
-            raise loss from error
+            raise for_caller(loss) from error
 
 
 class AsyncLock(AsyncHold, BaseLock):
@@ -205,7 +205,7 @@ class AsyncLock(AsyncHold, BaseLock):
         self._begin_keep(keep, last, waiter.notify)
         await waiter.wait()
         if keep.error:
-            raise keep.error
+            raise for_caller(keep.error)
 
 
 class AsyncLockSet(AsyncHold, BaseLockSet):
@@ -357,7 +357,7 @@ class AsyncClient(BaseClient):
                 lock._report(hook, began)
             return lock
         except BaseException as error:  # also a cancellation
-            if not attempt.failed_with(error):
+            if not attempt.failed:
                 driver.post(attempt.give_up)
             if hook:
                 hook.failed(key, began, error)

@@ -25,7 +25,7 @@ from ._address import parse_addresses
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._environment import read_environment
-from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Undelivered, Unsupported
+from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Undelivered, Unsupported, for_caller
 from ._events import Event, Hook, Tenure
 from ._held import DELIVER_FOR, Grant, Keep
 from ._interrupt import Guarded, is_interrupt
@@ -190,18 +190,22 @@ class LeadLog:
         """Logs the error. Raises it if no later attempt can avoid it."""
         awaits_values = began is None and isinstance(error, Unsupported) and error._may_pass
         if not awaits_values:
-            log_term(self._key, began, error)
+            try:
+                log_term(self._key, began, error)
+            finally:
+                del error  # its traceback has this frame
         elif not self._awaits_values:
             log.warning("lead %r: cannot lead, and keeps trying: %s", self._key, error)
             self._awaits_values = True
 
 
 def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
-    """Logs why a term ended or could not begin. Raises an error that no later attempt can avoid."""
-    if began is None and isinstance(error, (TypeError, ValueError, Unsupported, Forbidden)):
-        raise error
-    if began is None and is_interrupt(error):  # it has ended the wait, and is no failure of the work
-        raise error
+    """Logs why a term ended or could not begin. Raises an interrupt of the wait, and an error that no retry avoids."""
+    if began is None and (isinstance(error, (TypeError, ValueError, Unsupported, Forbidden)) or is_interrupt(error)):
+        try:
+            raise error
+        finally:
+            del error  # its traceback has this frame
     ours = isinstance(error, StileError)
     what = "cannot lead" if began is None else "the term has ended"
     log.warning("lead %r: %s: %s", key, what, str(error) or type(error).__name__, exc_info=None if ours else error)
@@ -492,7 +496,7 @@ class BaseHold(Guarded):
         if errors := [delivery.error for delivery in attempt.calls if delivery.error and not delivery.left]:
             for other in errors[1:]:
                 errors[0].add_note(str(other))
-            raise errors[0]
+            raise for_caller(errors[0])
 
     def _release_later(self) -> None:
         """Releases the lock in the background, unless its release has begun. A failure is logged."""

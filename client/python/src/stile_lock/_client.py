@@ -38,7 +38,7 @@ from ._base import (
 )
 from ._call import Call, Pause
 from ._driver import Driver
-from ._errors import Closed, NotGranted, StileError
+from ._errors import Closed, NotGranted, StileError, for_caller
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look, Resume
 from ._interrupt import guarded
@@ -72,7 +72,7 @@ def perform(driver: Driver, call: Call, result: Callable[[], T], within: float |
     except BaseException:  # or an interrupt
         driver.post(lambda machine, now: call.give_up(Closed, "the caller gave up", now))
         raise
-    raise call.error
+    raise for_caller(call.error)
 
 
 def run(work: Callable[[Lock], object], lock: Lock) -> None:
@@ -182,7 +182,7 @@ class Lock(Hold, BaseLock):
         self._begin_keep(keep, last, waiter.notify)
         waiter.wait()
         if keep.error:
-            raise keep.error
+            raise for_caller(keep.error)
 
 
 class LockSet(Hold, BaseLockSet):
@@ -356,7 +356,7 @@ class Client(BaseClient):
                 lock._report(hook, began)
             return lock
         except BaseException as error:  # also an interrupt
-            if not attempt.failed_with(error):
+            if not attempt.failed:
                 driver.post(attempt.give_up)
             if hook:
                 hook.failed(key, began, error)

@@ -62,15 +62,10 @@ class Driver:
         self._ident = 0
         self._close_by = self._answers_by = NEVER
         self._sockets: dict[Conn, socket.socket] = {}
-        self._selector = selectors.DefaultSelector()
-        self._waker, self._woken = socket.socketpair()
         self.loan: Loan | None = None
         self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
         self._lend_from = 0.0
         self._rung: Attempt | None = None  # its caller was woken from the last loan
-        self._bell = self._waker  # the other direction of the pair wakes that caller
-        self._waker.setblocking(False)
-        self._woken.setblocking(False)
         self.machine = Machine(
             settings.addresses,
             monotonic(),
@@ -81,7 +76,20 @@ class Driver:
         )
         self.machine.hook = hook
         self._dialler = Dialler(settings, self.machine.timers, lambda act: self.post(lambda machine, now: act(now)))
-        start_thread(self._run, "stile_lock")
+        with contextlib.ExitStack() as undo:  # the process may have run out of descriptors or threads
+            self._selector = undo.enter_context(selectors.DefaultSelector())
+            self._waker, self._woken = map(undo.enter_context, socket.socketpair())
+            self._bell = self._waker  # the other direction of the pair wakes the caller of a loan
+            self._waker.setblocking(False)
+            self._woken.setblocking(False)
+            try:
+                start_thread(self._run, "stile_lock")
+            except BaseException as error:
+                if not isinstance(error, RuntimeError):  # an interrupt: the thread runs, and closes them
+                    undo.pop_all()
+                    self.retire()
+                raise
+            undo.pop_all()
 
     @property
     def inherited(self) -> bool:

@@ -2,6 +2,17 @@
 
 from __future__ import annotations
 
+import copy
+
+
+def for_caller(error: Exception) -> Exception:
+    """Returns a copy of a call's error to raise.
+
+    A raised error refers to its frames, and they refer to the call. If the call referred to the same error, that cycle
+    would keep the client and the caller's other locks alive until the cycle collector runs.
+    """
+    return copy.copy(error)
+
 
 class StileError(Exception):
     """The base of all errors that concern a server.

@@ -23,7 +23,7 @@ from . import _wire as wire
 from ._acquire import Acquire, needs_of
 from ._call import Call
 from ._conn import Conn
-from ._errors import Closed
+from ._errors import Closed, for_caller
 from ._held import Delivery, Grant
 from ._interrupt import is_interrupt
 from ._machine import Machine
@@ -141,13 +141,14 @@ class Acquiring(Attempt):
     def result(self) -> Grant:
         """Returns the grant after the end, or raises the error."""
         if self.calls and self.calls[0].error:
-            raise self.calls[0].error
+            raise for_caller(self.calls[0].error)
         grant = self.calls[0].grant if self.calls else self.grant
         assert grant
         return grant
 
-    def failed_with(self, error: BaseException) -> bool:
-        return bool(self.calls) and self.calls[0].error is error
+    @property
+    def failed(self) -> bool:
+        return bool(self.calls) and self.calls[0].error is not None
 
     def give_up(self, machine: Machine, now: float) -> None:
         self.joined = True
@@ -356,6 +357,7 @@ class Loan:
         self.open = False
         if self.listener:
             self.machine.callbacks.append(self.listener.ring)
+            self.listener = None  # it has a descriptor, which must not outlast its event loop in a cycle
         if not (self.used or stuck):
             return None
         if stuck:
