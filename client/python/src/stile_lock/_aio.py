@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 import asyncio
+import concurrent.futures
 import contextlib
 import functools
 import inspect
 import logging
 import threading
 import time
-from collections.abc import AsyncGenerator, Awaitable, Callable, Iterable, Sequence
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
 from typing import Any, Self, TypeVar, cast
@@ -49,6 +50,7 @@ from ._loss import Loss
 from ._once import OnceResult
 from ._runtime import in_own_thread, monotonic
 from ._several import AcquireAll
+from ._work import FUTURES, check_coroutine, check_not_generator, check_result
 
 log = logging.getLogger("stile_lock")
 
@@ -57,15 +59,19 @@ T = TypeVar("T")
 H = TypeVar("H", bound="AsyncHold")
 
 
-def check_coroutine(func: Callable[..., object]) -> None:
-    if not inspect.iscoroutinefunction(func):
-        raise TypeError(f"{func.__name__} is not a coroutine function: use Client, or `async with` inside of it")
-
-
 async def run(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
-    """Also accepts a plain function: its work is done when it returns, and must not count as failed."""
-    if inspect.isawaitable(result := work(lock)):
-        await result
+    """Runs the work of once or lead to its end. The work of a plain function is done when it returns."""
+    result = await settle(work(lock))
+    while isinstance(result, (Coroutine, *FUTURES)):
+        result = await settle(result)
+    check_result(work, result, awaited=True)
+
+
+async def settle(result: object) -> object:
+    """Waits for the result of a function. A decorator may have run the function's coroutine itself."""
+    if isinstance(result, concurrent.futures.Future):
+        result = asyncio.wrap_future(result)
+    return await result if inspect.isawaitable(result) else result
 
 
 class Waiter:
@@ -130,6 +136,9 @@ class AsyncHold(BaseHold):
 
     async def _release(self, within: float | None, fast: bool) -> None:
         if self._released:
+            return
+        if self._spans and self._postpone():
+            self._check_not_lost()
             return
         attempt = Releasing(self._grants, fast)
         try:
@@ -225,7 +234,13 @@ class AsyncBlock(BaseBlock[H], contextlib.AsyncContextDecorator):
     def __call__(self, func: F) -> F:
         check_coroutine(func)
         template.warn_of_fields(self._keys, func)
-        return super().__call__(func)
+
+        @functools.wraps(func)
+        async def call(*args: Any, **kwargs: Any) -> Any:
+            async with self._recreate_cm() as lock:
+                return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
+
+        return cast(F, call)
 
     async def __aenter__(self) -> H:
         guard, lock = self._take_guard(), None
@@ -303,7 +318,7 @@ class AsyncClient(BaseClient):
                 )
                 async with block as lock:
                     with template.holding(lock):
-                        return await func(*args, **kwargs)
+                        return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
 
             return cast(F, call)
 
@@ -486,6 +501,7 @@ class AsyncClient(BaseClient):
 
         See Client.lead. Where that sets lock.lost, this also cancels work.
         """
+        check_not_generator(work)
         permits, pauses, report = to_share(share, False), LeadPauses(), LeadLog(key)
         while not self._closed:
             began = None
@@ -527,6 +543,7 @@ class AsyncClient(BaseClient):
         zone: str | tzinfo | None = None,
     ) -> OnceResult:
         """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.run_once."""
+        check_not_generator(work)
         driver, loss = self._drive(), Loss()
         claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
         began = monotonic() if self._hook else 0.0

@@ -33,6 +33,8 @@ from ._loan import Releasing
 from ._once import DAYS, Claim, period_end
 from ._runtime import monotonic
 from ._settings import Secret, Settings
+from ._span import Span
+from ._work import Unfinished, spans_of
 
 log = logging.getLogger("stile_lock")
 
@@ -45,6 +47,7 @@ MAX_KEYS = 1000
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
 
 Seconds = float | timedelta
+T = TypeVar("T")
 H = TypeVar("H", bound="BaseHold")
 
 
@@ -201,7 +204,8 @@ class LeadLog:
 
 def log_term(key: str | bytes, began: float | None, error: Exception) -> None:
     """Logs why a term ended or could not begin. Raises an interrupt of the wait, and an error that no retry avoids."""
-    if began is None and (isinstance(error, (TypeError, ValueError, Unsupported, Forbidden)) or is_interrupt(error)):
+    lasting = (TypeError, ValueError, Unsupported, Forbidden) if began is None else Unfinished
+    if isinstance(error, lasting) or (began is None and is_interrupt(error)):
         try:
             raise error
         finally:
@@ -400,6 +404,7 @@ class BaseHold(Guarded):
 
     _released = _entered = _detached = False
     _grants: Sequence[Grant] = ()
+    _spans: tuple[Span, ...] = ()
 
     def __init__(
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
@@ -449,6 +454,34 @@ class BaseHold(Guarded):
         if self._entered:
             raise RuntimeError(f"{self._name} is already used by another block, which will release it")
         self._entered = True
+
+    def _outlast(self, func: Callable[..., object], result: T, awaited: bool) -> T:
+        """Returns the result of a decorated function, unless its work would run without the lock."""
+        self._spans += spans_of(func, result, awaited)
+        return result
+
+    def _postpone(self) -> bool:
+        """Leaves the release to the end of the spans that are open. Returns False if there are none."""
+        spans = [span for span in self._spans if not span.over and (span.watched or span.is_open())]
+        for span in spans:
+            if not span.watched:
+                span.watch(self._check_not_lost, functools.partial(self._span_ended, span))
+                span.watched = True
+        return bool(spans)
+
+    def _check_not_lost(self) -> None:
+        if not (self._released or self.held):
+            raise self._lost_error()
+
+    def _span_ended(self, span: Span) -> None:
+        span.over = True
+        try:
+            self._release_after_span()
+        except StileError as lost:  # the work is done, so an exception would mislead
+            log.warning("after the end of its block: %s", lost)
+
+    def _release_after_span(self) -> None:
+        self._release_later()
 
     def _begin_release(self) -> None:
         """Raises if the lock is lost."""
@@ -500,7 +533,7 @@ class BaseHold(Guarded):
 
     def _release_later(self) -> None:
         """Releases the lock in the background, unless its release has begun. A failure is logged."""
-        if self._released:
+        if self._released or (self._spans and self._postpone()):
             return
         attempt = Releasing(self._grants, False)
         try:

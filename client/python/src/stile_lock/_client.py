@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+import asyncio
+import concurrent.futures
 import contextlib
 import functools
-import inspect
 import logging
 import threading
 import time
@@ -46,17 +47,13 @@ from ._loan import Acquiring, Releasing
 from ._once import OnceResult
 from ._runtime import Waiter, for_this_thread, monotonic
 from ._several import AcquireAll
+from ._work import Unfinished, check_result, check_synchronous
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Any])
 T = TypeVar("T")
 H = TypeVar("H", bound="Hold")
-
-
-def check_synchronous(func: Callable[..., object]) -> None:
-    if inspect.iscoroutinefunction(func) or inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
-        raise TypeError(f"{func!r} would run after the release: use AsyncClient, or `with` inside the function")
 
 
 def perform(driver: Driver, call: Call, result: Callable[[], T], within: float | None = None) -> T:
@@ -76,9 +73,13 @@ def perform(driver: Driver, call: Call, result: Callable[[], T], within: float |
 
 
 def run(work: Callable[[Lock], object], lock: Lock) -> None:
-    if inspect.iscoroutine(result := work(lock)):
-        result.close()
-        raise TypeError(f"{work!r} returned a coroutine, which Client does not run: use AsyncClient")
+    """Runs the work of once or lead to its end."""
+    result = work(lock)
+    while isinstance(result, concurrent.futures.Future):
+        result = result.result()
+    if asyncio.isfuture(result):
+        raise Unfinished(f"{work!r} returned a task of asyncio, for which Client can't wait: use AsyncClient")
+    check_result(work, result, awaited=False)
 
 
 class Loss:
@@ -127,6 +128,9 @@ class Hold(BaseHold):
     def _release(self, within: float | None, fast: bool) -> None:
         if self._released:
             return
+        if self._spans and self._postpone():
+            self._check_not_lost()
+            return
         attempt = Releasing(self._grants, fast)
         try:
             self._released = True
@@ -144,6 +148,9 @@ class Hold(BaseHold):
             self._go_on(attempt)
             raise
         self._end_release(attempt, in_time, must_confirm=within is None)
+
+    def _release_after_span(self) -> None:
+        self._release(RELEASE_WAIT, self._fast)
 
     def __enter__(self) -> Self:
         guard = self._take_guard()
@@ -202,7 +209,13 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
     def __call__(self, func: F) -> F:
         check_synchronous(func)
         template.warn_of_fields(self._keys, func)
-        return super().__call__(func)
+
+        @functools.wraps(func)
+        def call(*args: Any, **kwargs: Any) -> Any:
+            with self._recreate_cm() as lock:
+                return lock._outlast(func, func(*args, **kwargs), awaited=False)
+
+        return cast(F, call)
 
     def __enter__(self) -> H:
         guard, lock = self._take_guard(), None
@@ -273,6 +286,9 @@ class Client(BaseClient):
         The fields are those of str.format, such as {order.id}. The key is key_of() of the formatted text, so any value
         is allowed; calls whose texts are equal share a lock. A mistake in the template raises ValueError at the
         decoration. A call raises what lock raises.
+
+        If the function returns a future, the lock is held until the future is done. If it returns a coroutine, a
+        generator or the result of @contextmanager, whose work would begin after the release, the call raises TypeError.
         """
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
@@ -287,7 +303,7 @@ class Client(BaseClient):
                     keys.key(args, kwargs), wait=wait, lease=lease, share=share, shared=shared, value=value
                 )
                 with block as lock, template.holding(lock):
-                    return func(*args, **kwargs)
+                    return lock._outlast(func, func(*args, **kwargs), awaited=False)
 
             return cast(F, call)
 
@@ -497,7 +513,8 @@ class Client(BaseClient):
         The pause doubles from 0.1 to 30 seconds while terms are shorter than 30 seconds.
 
         With a value, it waits for a cluster that has no values yet. Raises ValueError or TypeError for invalid
-        arguments, Unsupported if the servers lack shares or a single server lacks values, and Forbidden.
+        arguments, TypeError if work returns a coroutine or a generator, Unsupported if the servers lack shares or a
+        single server lacks values, and Forbidden.
         """
         check_synchronous(work)
         self._leaders.append(threading.get_ident())

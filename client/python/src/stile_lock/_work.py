@@ -1,0 +1,88 @@
+"""Whether the work of a function is done when the function returns.
+
+A function's own kind does not tell: any decorator can hide a coroutine or a generator. So this looks at the result.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import concurrent.futures
+import contextlib
+import inspect
+from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
+from typing import Any
+
+from ._span import Span
+
+Future = asyncio.Future[Any] | concurrent.futures.Future[Any]
+
+FUTURES = (asyncio.Future, concurrent.futures.Future)
+_PLAIN = frozenset([type(None), bool, int, float, str, bytes, tuple, list, dict])  # faster than isinstance with an ABC
+
+
+def check_synchronous(func: Callable[..., object]) -> None:
+    if inspect.iscoroutinefunction(func) or inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
+        raise TypeError(f"{func!r} would run after the release: use AsyncClient, or `with` inside the function")
+
+
+def check_coroutine(func: Callable[..., object]) -> None:
+    """Accepts a coroutine function, also behind decorators or as the method `__call__` of an object."""
+    inner = inspect.unwrap(func, stop=inspect.iscoroutinefunction)
+    if not (inspect.iscoroutinefunction(inner) or inspect.iscoroutinefunction(type(inner).__call__)):
+        raise TypeError(
+            f"{_name(func)} is not a coroutine function: take the lock with `async with` inside of it, give a "
+            "decorator that hides a coroutine functools.wraps, or use Client for a plain function"
+        )
+
+
+def check_not_generator(func: Callable[..., object]) -> None:
+    if inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
+        raise TypeError(f"{_name(func)} is a generator, which would run after the release: pass a coroutine function")
+
+
+def check_result(func: Callable[..., object], result: object, awaited: bool) -> None:
+    """Refuses a result whose work would begin after the release.
+
+    After an await, other awaitables than coroutines count as values: asynchronous libraries have many of those.
+    """
+    if type(result) in _PLAIN or isinstance(result, FUTURES):
+        return
+    statement = "`async with`" if awaited else "`with`"
+    if isinstance(result, Coroutine if awaited else Awaitable):
+        if inspect.iscoroutine(result) and inspect.getcoroutinestate(result) == inspect.CORO_CREATED:
+            result.close()  # or Python would warn of it, too
+        kind, advice = "a coroutine", "await it inside the function" if awaited else "use AsyncClient"
+    elif isinstance(result, (Generator, AsyncGenerator)):
+        kind, advice = "a generator", f"return a list, or take the lock with {statement} inside the generator"
+    elif isinstance(result, contextlib._GeneratorContextManagerBase):
+        kind, advice = "a context manager", f"take the lock with {statement} around its yield"
+    else:
+        return
+    raise Unfinished(f"{_name(func)} returned {kind}, which would run after the release: {advice}")
+
+
+class Unfinished(TypeError):
+    """The work of a function would run without its lock."""
+
+
+def spans_of(func: Callable[..., object], result: object, awaited: bool) -> tuple[Span, ...]:
+    """Returns what a decorator's lock must outlast. A future can't be refused, because its work has begun."""
+    check_result(func, result, awaited)
+    return (_Pending(result),) if isinstance(result, FUTURES) else ()
+
+
+class _Pending(Span):
+    def __init__(self, future: Future) -> None:
+        self._future: Future | None = future
+
+    def is_open(self) -> bool:
+        return self._future is not None and not self._future.done()
+
+    def watch(self, check: Callable[[], None], ended: Callable[[], None]) -> None:
+        future, self._future = self._future, None  # a future keeps its callbacks, and this one refers to the lock
+        if future is not None:
+            future.add_done_callback(lambda _: ended())
+
+
+def _name(func: Callable[..., object]) -> str:
+    return getattr(func, "__qualname__", None) or repr(func)

@@ -1,0 +1,166 @@
+"""The decorators, once and lead look at what a function returns: no work runs after the release."""
+
+from __future__ import annotations
+
+import asyncio
+import contextlib
+import functools
+import io
+import threading
+from collections.abc import AsyncIterator, Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from typing import Any
+
+import pytest
+from test_direct import until
+
+import stile_lock as stile
+from stile_lock.testing import Server
+
+
+def logged(func: Callable[..., Any]) -> Callable[..., Any]:
+    @functools.wraps(func)
+    def wrapper(*args: Any) -> Any:
+        return func(*args)
+
+    return wrapper
+
+
+async def coroutine(*_: object) -> None:
+    pytest.fail("ran without the lock")
+
+
+def generator(*_: object) -> Iterator[None]:
+    yield
+
+
+async def async_generator(*_: object) -> AsyncIterator[None]:
+    yield
+
+
+LAZY: list[tuple[Callable[..., Any], str]] = [
+    (logged(generator), "a generator"),
+    (logged(async_generator), "a generator"),
+    (lambda *_: (row for row in "ab"), "a generator"),
+    (contextlib.contextmanager(generator), "a context manager"),
+    (contextlib.asynccontextmanager(async_generator), "a context manager"),
+]
+
+
+def decorators(locks: Any) -> list[Any]:
+    return [locks.locked("door", wait=10), locks.lock("door", wait=10), locks.lock_all(["door", "gate"], wait=10)]
+
+
+@pytest.mark.filterwarnings("error")
+def test_work_that_would_begin_later_is_refused(node: Server) -> None:
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        for func, kind in [*LAZY, (logged(coroutine), "a coroutine")]:
+            calls = [decorate(func) for decorate in decorators(locks)]
+            calls += [functools.partial(locks.once, "door", 3600, func), functools.partial(locks.lead, "door", func)]
+            for call in calls:
+                with pytest.raises(TypeError, match=f"returned {kind}, which would run after the release"):
+                    call()
+        assert locks.once("door", 3600, lambda lock: None), "no period was recorded as done"
+
+
+def test_asyncio_refuses_work_that_would_begin_later(stile_node: str) -> None:
+    def returning(func: Callable[..., Any]) -> Callable[..., Any]:
+        async def outer(*_: object) -> Any:
+            return func()
+
+        return outer
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks:
+            lazy: list[tuple[Any, str]] = [*LAZY, (coroutine, "a coroutine")]
+            for func, kind in lazy:
+                for decorate in decorators(locks):
+                    with pytest.raises(TypeError, match=f"returned {kind}"):
+                        await decorate(returning(func))()
+            plain: list[Any] = [generator, async_generator, *(func for func, _ in LAZY)]
+            for func in plain:
+                for decorate in decorators(locks):
+                    with pytest.raises(TypeError, match="`async with` inside of it"):
+                        decorate(func)
+                for work in (func, returning(func)):
+                    with pytest.raises(TypeError, match="after the release"):
+                        await locks.once("door", 3600, work)
+                    with pytest.raises(TypeError, match="after the release"):
+                        await locks.lead("door", work)
+            assert await locks.once("door", 3600, lambda lock: asyncio.sleep(0)), "no period was recorded as done"
+
+    asyncio.run(main())
+
+
+def test_work_that_is_done_is_returned(node: Server) -> None:
+    async def is_held() -> bool:
+        return node.is_held("door")
+
+    @functools.wraps(is_held)
+    def to_the_end() -> bool:
+        return asyncio.run(is_held())
+
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        for decorate in decorators(locks):
+            assert decorate(to_the_end)() is True
+            assert decorate(lambda: io.StringIO("a file is an iterator and a context manager"))().read(1) == "a"
+
+
+def test_asyncio_runs_a_hidden_coroutine_under_the_lock(node: Server) -> None:
+    seen = []
+
+    async def look(*_: object) -> bool:
+        await asyncio.sleep(0)
+        seen.append(node.is_held("door"))
+        return True
+
+    class Job:
+        async def __call__(self) -> bool:
+            return await look()
+
+    async def forgets_to_await(lock: stile.AsyncLock) -> object:
+        return look()
+
+    async def main() -> None:
+        async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
+            for decorate in decorators(locks):
+                assert await decorate(logged(look))()
+                assert await decorate(Job())()
+            assert await locks.once("door", 3600, forgets_to_await)
+
+    asyncio.run(main())
+    assert seen == [True] * 7
+
+
+def test_a_lock_is_held_until_a_future_is_done(node: Server) -> None:
+    def job(go: threading.Event) -> bool:
+        assert go.wait(30)
+        return node.is_held("door")
+
+    with stile.Client(node.addresses, retry_for=60) as locks, ThreadPoolExecutor() as pool:
+        for decorate in decorators(locks):
+            go = threading.Event()
+            future = decorate(functools.partial(pool.submit, job, go))()
+            go.set()
+            assert future.result()
+            until(lambda: not node.is_held("door"))
+        with pytest.raises(ZeroDivisionError):
+            locks.once("door", 3600, lambda lock: pool.submit(lambda: 1 / 0))
+        assert locks.once("door", 3600, lambda lock: None), "the failed job was not recorded"
+
+
+def test_a_lock_is_held_until_a_task_is_done(node: Server) -> None:
+    async def start(go: asyncio.Event) -> object:
+        return asyncio.create_task(go.wait())
+
+    async def main() -> None:
+        async with stile.AsyncClient(node.addresses, retry_for=60) as locks:
+            for decorate in decorators(locks):
+                task = await decorate(start)(asyncio.Event())
+                assert node.is_held("door")
+                task.cancel()
+                await (await locks.acquire("door", wait=10)).release()
+        with stile.Client(node.addresses, retry_for=60) as threads, pytest.raises(TypeError, match="AsyncClient"):
+            threads.once("door", 3600, lambda lock: asyncio.get_running_loop().create_future())
+
+    asyncio.run(main())
