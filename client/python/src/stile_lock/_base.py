@@ -34,6 +34,7 @@ from ._once import DAYS, Claim, period_end
 from ._runtime import monotonic
 from ._settings import Secret, Settings
 from ._span import Span
+from ._transaction import transaction_of
 from ._work import Unfinished, spans_of
 
 log = logging.getLogger("stile_lock")
@@ -434,6 +435,31 @@ class BaseHold(Guarded):
             if not grant.held or grant.released or now >= grant.expires:
                 return False
         return not (self._detached or self._driver.inherited)
+
+    def hold_until_commit(self, database: Any) -> None:
+        """Postpones the release until the database's transaction has committed or rolled back.
+
+            with transaction.atomic():
+                with locks.lock("account/7") as lock:
+                    lock.hold_until_commit(django.db.connection)
+                    withdraw(7)
+                send_receipt(7)  # the lock is still held
+
+        The transaction that counts is the one that is open when the block ends, or when release() is called. If there
+        is none, the lock is released as usual. If the lock is lost before the transaction's commit, that commit raises
+        LeaseLost and commits nothing.
+
+        Args:
+            database: A connection of Django; or a Session, scoped_session or Connection of SQLAlchemy, also an
+                asynchronous one.
+
+        Raises:
+            TypeError: The database is something else.
+            NotHeld, LeaseLost: The lock was released or lost.
+        """
+        span = transaction_of(database)
+        self._check_held()
+        self._spans += (span,)
 
     def _lost_error(self) -> LeaseLost:
         pairs = list(zip(self._keys, self._grants, strict=True))

@@ -1,0 +1,94 @@
+"""A program for test_transactions.py. Its arguments are the address of a server and the path of a database."""
+
+from __future__ import annotations
+
+import contextlib
+import sqlite3
+import sys
+import unittest
+
+import django
+import pytest
+from django.conf import settings
+from django.db import connection, connections, transaction
+from django.test import TestCase
+
+import stile_lock as stile
+
+address, path = sys.argv[1:]
+settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": path}})
+django.setup()
+at_release: list[int] = []
+
+
+def balance() -> int:
+    with contextlib.closing(sqlite3.connect(path)) as db:
+        return int(db.execute("SELECT balance FROM account").fetchone()[0])
+
+
+def hook(event: stile.Event) -> None:
+    if event.kind == "hold":
+        at_release.append(balance())
+
+
+locks = stile.Client(address, retry_for=60, on_event=hook)
+
+
+def add(key: str = "a") -> stile.Lock:
+    with locks.lock(key, wait=10) as lock:
+        lock.hold_until_commit(connection)
+        connection.cursor().execute("UPDATE account SET balance = balance + 1")
+    return lock
+
+
+assert not add().held, "in autocommit mode there is nothing to wait for"
+
+with transaction.atomic():
+    transaction.on_commit(lambda: locks.acquire("a", wait=10).release())
+    with transaction.atomic():
+        first = add()
+    with contextlib.suppress(ZeroDivisionError), transaction.atomic():
+        second = add("b")
+        raise ZeroDivisionError
+    assert first.held
+    assert second.held
+assert at_release == [1, 2, 2, 2], at_release
+
+with contextlib.suppress(ZeroDivisionError), transaction.atomic():
+    lock = add()
+    raise ZeroDivisionError
+assert not lock.held
+
+with transaction.atomic():
+    lock = add()
+    connection.close()
+    assert not lock.held
+
+with pytest.raises(stile.LeaseLost), transaction.atomic():
+    transaction.on_commit(lambda: sys.exit("it has committed"))
+    lock = add()
+    lock._driver.post(lambda machine, now: lock._grant.end("in this test"))
+    assert lock.lost.wait(30)
+assert balance() == 2
+
+transaction.set_autocommit(False)
+lock = add("b")
+assert lock.held
+transaction.commit()
+assert not lock.held
+transaction.set_autocommit(True)
+assert balance() == 3
+assert "commit" not in vars(connections["default"]), "the connection is as it was"
+
+
+class Tests(TestCase):  # type: ignore[misc]
+    def test_the_transaction_of_the_test_does_not_count(self) -> None:
+        assert not add("b").held
+        with transaction.atomic():
+            with transaction.atomic():
+                lock = add("b")
+            assert lock.held
+        assert not lock.held
+
+
+assert unittest.TextTestRunner().run(unittest.defaultTestLoader.loadTestsFromTestCase(Tests)).wasSuccessful()
