@@ -51,7 +51,11 @@ class Limit:
 
     def _profile(self, frame: FrameType, event: str, argument: object) -> None:
         inside = event in ("call", "c_return") and frame.f_code.co_filename.startswith(SOURCE)
-        if inside and not frame.f_code.co_flags & inspect.CO_GENERATOR and next(self._points) == self._number:
+        if not inside or frame.f_code.co_flags & inspect.CO_GENERATOR:
+            return
+        if asyncio._get_running_loop() and not asyncio.current_task():
+            return  # asyncio itself swallows an exception in a callback
+        if next(self._points) == self._number:
             self.hit = frame.f_code.co_name
             signal.raise_signal(signal.SIGUSR1)
 
@@ -80,7 +84,6 @@ def test_a_time_limit_at_the_end_of_a_block(
         locks, tasks, limit = stile.Client(stile_node), stile.AsyncClient(stile_node), Limit(number)
         reused = locks.lock("door", wait=10)
         with locks, handling(time_limit), asyncio.Runner() as runner:
-            runner.get_loop().set_exception_handler(lambda loop, context: kept.append(context["exception"]))
             try:
                 runner.run(in_a_task(limit)) if form.startswith("async") else in_a_thread(limit)
             except TimeoutError as error:

@@ -403,7 +403,7 @@ if hasattr(os, "register_at_fork"):
 class BaseHold(Guarded):
     """What one lock and a set of locks have in common."""
 
-    _released = _entered = _detached = False
+    _released = _entered = False
     _grants: Sequence[Grant] = ()
     _spans: tuple[Span, ...] = ()
 
@@ -430,11 +430,14 @@ class BaseHold(Guarded):
     @property
     def held(self) -> bool:
         """Whether the lock is held: neither released nor lost."""
+        return not self._released and self._lasts()
+
+    def _lasts(self) -> bool:
         now = monotonic()
         for grant in self._grants:
             if not grant.held or grant.released or now >= grant.expires:
                 return False
-        return not (self._detached or self._driver.inherited)
+        return not self._driver.inherited
 
     def hold_until_commit(self, database: Any) -> None:
         """Postpones the release until the database's transaction has committed or rolled back.
@@ -475,7 +478,7 @@ class BaseHold(Guarded):
 
     def _enter(self) -> None:
         """Refuses a block that would run, or continue, without the lock."""
-        if self._released or not self.held:
+        if self._released or not self._lasts():
             self._check_held()
         if self._entered:
             raise RuntimeError(f"{self._name} is already used by another block, which will release it")
@@ -511,7 +514,7 @@ class BaseHold(Guarded):
 
     def _begin_release(self) -> None:
         """Raises if the lock is lost."""
-        held = self.held
+        held = self._lasts()
         if self._client._hook:
             self._report_end()
         if not held:
@@ -633,7 +636,7 @@ class BaseLock(BaseHold):
         self._check_held()
         grant = self._grant
         try:
-            self._released = self._detached = True
+            self._released = True
             self._report_end()
         finally:
             self._driver.post(lambda machine, now: grant.detach())
