@@ -159,10 +159,8 @@ class AsyncHold(BaseHold):
         self._end_release(attempt, in_time, must_confirm=within is None)
 
     async def __aenter__(self) -> Self:
-        guard = self._take_guard()
         self._enter()
-        if guard:
-            guard.arm(self._cut_short)
+        self._guard(self._cut_short)
         if not self._loss.enter():  # a leader is notified while it still holds the lock
             try:
                 raise self._lost_error()
@@ -243,12 +241,11 @@ class AsyncBlock(BaseBlock[H], contextlib.AsyncContextDecorator):
         return cast(F, call)
 
     async def __aenter__(self) -> H:
-        guard, lock = self._take_guard(), None
+        lock = None
         self._begin()
         try:
             lock = self._lock = await self._acquire()
-            if guard:
-                guard.arm(functools.partial(self._cut_short, lock))
+            self._guard(functools.partial(self._cut_short, lock))
             return await lock.__aenter__()
         except BaseException:
             self._cut_short(lock)

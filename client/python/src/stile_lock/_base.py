@@ -415,8 +415,8 @@ class BaseHold(Guarded):
         self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
-        for grant in grants:  # not in __del__: Python ignores an interrupt that comes during a finalizer
-            grant.handle = weakref.ref(self, functools.partial(setattr, grant, "dropped"))
+        for grant in grants:
+            grant.handle = weakref.ref(self)  # no __del__: Python ignores an interrupt that comes during a finalizer
 
     @property
     def _name(self) -> str:

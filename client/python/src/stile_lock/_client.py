@@ -153,10 +153,8 @@ class Hold(BaseHold):
         self._release(RELEASE_WAIT, self._fast)
 
     def __enter__(self) -> Self:
-        guard = self._take_guard()
         self._enter()
-        if guard:
-            guard.arm(self._cut_short)
+        self._guard(self._cut_short)
         return self
 
     @guarded
@@ -218,12 +216,11 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
         return cast(F, call)
 
     def __enter__(self) -> H:
-        guard, lock = self._take_guard(), None
+        lock = None
         self._begin()
         try:
             lock = self._lock = self._acquire()
-            if guard:
-                guard.arm(functools.partial(self._cut_short, lock))
+            self._guard(functools.partial(self._cut_short, lock))
             lock._enter()
             return lock
         except BaseException:

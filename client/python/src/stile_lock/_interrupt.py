@@ -12,7 +12,6 @@ import inspect
 import itertools
 import signal
 import sys
-import threading
 import traceback
 import weakref
 from collections.abc import Callable, Coroutine
@@ -29,14 +28,9 @@ class Guard:
     abandoned generator still has its lock while it is closed.
     """
 
-    __slots__ = ("place", "watch")
-    place: object
+    __slots__ = ("frame", "watch")
+    frame: FrameType | None  # that of the statement, until the guard is armed
     watch: weakref.ref[Any] | None
-
-    def arm(self, cut_short: Callable[[object], None]) -> None:
-        """cut_short is called if the statement ends, and `__exit__` has not returned."""
-        if self.watch and (method := self.watch()):
-            self.watch = weakref.ref(method, cut_short)
 
     def exit(self, func: Callable[..., None], owner: object, kind: object, error: object, trace: object) -> None:
         func(owner, kind, error, trace)
@@ -57,12 +51,14 @@ class Guard:
 class Guarded:
     """A context manager whose `__exit__` or `__aexit__` is decorated with guarded."""
 
-    _guard: Guard | None = None
+    _exit: weakref.ref[functools.partial[Any]] | None = None  # the method that was fetched last
 
-    def _take_guard(self) -> Guard | None:
-        """Returns the guard of the statement that calls `__enter__`. A debugger may have fetched `__exit__`, too."""
-        guard, self._guard = self._guard, None
-        return guard if guard and guard.place == _place(3) else None
+    def _guard(self, cut_short: Callable[[object], None]) -> None:
+        """Is for `__enter__`. cut_short is called if the statement ends, and `__exit__` has not returned."""
+        if self._exit and (method := self._exit()):
+            guard = method.args[0]
+            if guard.frame and guard.frame is sys._getframe(2):  # another thread or a debugger may have fetched it
+                guard.frame, guard.watch = None, weakref.ref(method, cut_short)
 
 
 class _GuardedExit:
@@ -75,21 +71,16 @@ class _GuardedExit:
             return self._func
         guard = Guard()
         method = functools.partial(self._run, guard, self._func, owner)  # unlike a bound method, it outlives its call
-        guard.place, guard.watch = _place(2), weakref.ref(method)
-        owner._guard = guard
+        try:
+            guard.frame, guard.watch = sys._getframe(1), None
+        except ValueError:  # the caller is not written in Python
+            return functools.partial(self._func, owner)
+        owner._exit = weakref.ref(method)
         return method
 
 
 def guarded(func: F) -> F:
     return cast(F, _GuardedExit(func))
-
-
-def _place(depth: int) -> object:
-    """Returns the thread and the code of the statement, which is so many calls up."""
-    try:
-        return threading.get_ident(), sys._getframe(depth).f_code
-    except ValueError:  # the caller is not written in Python
-        return None
 
 
 def is_interrupt(error: BaseException) -> bool:
