@@ -415,8 +415,6 @@ class BaseHold(Guarded):
         self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
-        for grant in grants:
-            grant.handle = weakref.ref(self)  # no __del__: Python ignores an interrupt that comes during a finalizer
 
     @property
     def _name(self) -> str:
@@ -577,6 +575,10 @@ class BaseHold(Guarded):
     def _cut_short(self, _: object = None) -> None:
         """Ends the block of the lock, whose beginning or end an exception has interrupted."""
         self._release_later()
+
+    def __del__(self) -> None:
+        for grant in self._grants:
+            grant.dropped = True
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")

@@ -50,8 +50,7 @@ class Grant:
     tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
     renews = False
     leads = False  # a leader is notified before the lease ends
-    handle: Callable[[], object] | None = None  # a weak reference to the caller's lock
-    dropped = False  # the handle was garbage-collected
+    dropped = False  # the handle was garbage-collected; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
     _begins = expires = _pause_until = 0.0
@@ -85,12 +84,7 @@ class Grant:
         """When the holder is told that the lock is lost, unless it is renewed before."""
         return self.expires - min((self.expires - self._begins) / 3, MAX_NOTICE) if self.leads else self.expires
 
-    def _look_at_handle(self) -> None:
-        if self.handle and self.handle() is None:
-            self.dropped = True
-
     def _on_timer(self, now: float) -> None:
-        self._look_at_handle()
         if not self.check(now):
             return
         if now >= self._notice():
@@ -113,7 +107,6 @@ class Grant:
 
     def verify(self, conn: Conn, now: float) -> None:
         """Asks whether the lock is still held, if conn replaces its lost connection (SPEC.md 13.18)."""
-        self._look_at_handle()
         handed_out, busy = self._timer is not None, self.keeps or self.dropped or self.released
         if handed_out and self.conn.dead and self.conn.address == conn.address and not busy:
             self.conn = conn
