@@ -1,10 +1,23 @@
 // Package job runs a command while a lock is held, for `stile lock`.
 //
-// The command runs in its own process group, so that signals reach all its
-// processes. Three mechanisms end it:
+// The job is the command and all its descendants, except those that have left
+// the session (setsid, a daemon). The command runs in its own process group, but
+// timeout(1) and shells with job control create further groups. So the members of
+// the job are looked up in the process table. A member is a process of the
+// session that
+//
+//   - is in the group of the command or of a member, or is a member's child;
+//   - was a member at the previous search; or
+//   - is an orphan of the job. On Linux the process of Run adopts these orphans. On
+//     macOS, and after that process has died, they are recognized by a variable
+//     that they inherit in their environment.
+//
+// On other systems than these two, the job is the command's process group.
+//
+// Three mechanisms end the job:
 //
 //   - Run passes signals on and follows the terminal's job control. When the
-//     lease is about to end it sends SIGTERM to the group, and SIGKILL before
+//     lease is about to end it sends SIGTERM to the job, and SIGKILL before
 //     the end.
 //   - The guard, a watchdog process in its own session, is told when the
 //     lease ends. It does the same, a little later, if Run does not: because
@@ -13,9 +26,9 @@
 //     children, when the process of Run dies: for the case that both are
 //     killed.
 //
-// The command starts only after the guard knows its group, so it never runs
+// The command starts only after the guard knows it, so it never runs
 // unsupervised.
 //
-// None of the three helps if a process leaves the group (setsid, a daemon), or if
-// the whole machine is paused. Only the fencing token protects the resource then.
+// None of the three helps if a process leaves the session, or if the whole
+// machine is paused. Only the fencing token protects the resource then.
 package job

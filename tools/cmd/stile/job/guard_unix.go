@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 	"time"
 
@@ -17,9 +18,9 @@ import (
 // The guard is the watchdog process. Run sends lines to its standard input, with
 // times of a machine-wide clock:
 //
-//	lease GROUP TERM KILL GRACE   what is due unless another line comes
-//	ending KILL                   SIGTERM was sent
-//	done                          nothing is left to guard
+//	lease TERM KILL GRACE: JOB   what is due unless another line comes; see members.encode
+//	ending KILL                  SIGTERM was sent
+//	done                         nothing is left to guard
 //
 // The end of the input without done means that Run has died.
 
@@ -75,10 +76,10 @@ func (g *guard) start() error {
 }
 
 // leaseEnds sends the schedule to the guard, and reports whether that succeeded.
-func (g *guard) leaseEnds(group int, s schedule, grace time.Duration) bool {
+func (g *guard) leaseEnds(job *members, s schedule, grace time.Duration) bool {
 	now, clock := time.Now(), machineClock()
 	at := func(t time.Time) int64 { return int64((clock + t.Sub(now)).Round(time.Millisecond)) }
-	return g.tell(fmt.Sprintf("lease %d %d %d %d\n", group, at(s.guard), at(s.kill), int64(grace)))
+	return g.tell(fmt.Sprintf("lease %d %d %d: %s", at(s.guard), at(s.kill), int64(grace), job.encode()))
 }
 
 func (g *guard) ending(killAt time.Time) {
@@ -105,7 +106,7 @@ func (g *guard) tell(line string) bool {
 func (g *guard) again(ws syscall.WaitStatus) {
 	g.in.Close()
 	if ws.Exited() && ws.ExitStatus() == guardActed {
-		g.acted, g.pid = true, -1 // the group is gone
+		g.acted, g.pid = true, -1 // the job is gone
 		return
 	}
 	if g.start() != nil {
@@ -146,10 +147,10 @@ func (g *guard) kill() {
 func Guard() {
 	// The guard must survive signals to the whole job.
 	signal.Ignore(syscall.SIGHUP, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGTERM, syscall.SIGPIPE, syscall.SIGUSR1, syscall.SIGUSR2)
-	os.Exit(guardGroup(os.Stdin, os.Stderr))
+	os.Exit(guardJob(os.Stdin, os.Stderr))
 }
 
-func guardGroup(in io.Reader, stderr io.Writer) int {
+func guardJob(in io.Reader, stderr io.Writer) int {
 	lines := make(chan string)
 	go func() {
 		defer close(lines)
@@ -158,7 +159,8 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 		}
 	}()
 	var (
-		group               int
+		job                 members
+		started             bool
 		termAt, killAt, gce int64
 		ending, dead, acted bool
 	)
@@ -172,7 +174,7 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 	for {
 		// Wake up at least every second, because timers stop while the machine sleeps.
 		timer.Reset(time.Second)
-		if group > 0 {
+		if started {
 			now := int64(machineClock())
 			due := termAt
 			if ending {
@@ -180,7 +182,7 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 			}
 			wait := min(time.Duration(due-now), time.Second)
 			if dead || acted {
-				if syscall.Kill(-group, 0) == syscall.ESRCH {
+				if !job.live() {
 					if dead {
 						return status()
 					}
@@ -197,15 +199,18 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 			case kind == "done" && !dead:
 				return status()
 			case kind == "lease" && !acted:
-				fmt.Sscan(line, &kind, &group, &termAt, &killAt, &gce)
+				times, identity, _ := strings.Cut(line, ":")
+				fmt.Sscan(times, &kind, &termAt, &killAt, &gce)
+				started = started || job.decode(identity) == nil
 				ending = false // the lease was renewed for a command that could not be signalled
 			case kind == "ending" && !acted:
 				fmt.Sscan(line, &kind, &killAt)
 				ending = true
-			case !more && group == 0:
+			case !more && !started:
 				return status() // nothing was started
 			case !more:
 				lines, dead = nil, true
+				job.adopter = 0
 				if !ending {
 					fmt.Fprintln(stderr, "stile: the stile process was killed while its command runs: sending SIGTERM to the command")
 					termAt = 0
@@ -213,8 +218,12 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 				}
 			}
 		case <-timer.C:
+			if started {
+				// If Run dies, only this search tells of an orphan that has cleared its environment.
+				job.search()
+			}
 		}
-		if group == 0 {
+		if !started {
 			continue
 		}
 		now := int64(machineClock())
@@ -223,16 +232,17 @@ func guardGroup(in io.Reader, stderr io.Writer) int {
 				fmt.Fprintln(stderr, "stile: the stile process is not responding (was it stopped?) and its lease is about to end: sending SIGTERM to the command")
 			}
 			ending, acted = true, true
-			if syscall.Kill(-group, syscall.SIGTERM) == syscall.EPERM {
+			if job.signal(syscall.SIGTERM) == syscall.EPERM {
 				acted = false
-				fmt.Fprintf(stderr, "stile: the command can't be ended, as it runs as another user (by sudo?): it keeps running WITHOUT the lock when the lease has ended. To end it: sudo kill -- -%d\n", group)
+				fmt.Fprintf(stderr, "stile: the command can't be ended, as it runs as another user (by sudo?): it keeps running WITHOUT the lock when the lease has ended. To end it: sudo kill -- %s\n", job.killArgs())
 			}
-			syscall.Kill(-group, syscall.SIGCONT)
+			job.signal(syscall.SIGCONT)
 		}
 		if ending && now >= killAt {
-			if syscall.Kill(-group, syscall.SIGKILL) == nil {
+			if job.signal(syscall.SIGKILL) == nil {
 				acted = acted || dead
 			}
+			_ = job.signal(syscall.SIGKILL) // a process may have made a new group meanwhile
 			if dead {
 				return status()
 			}

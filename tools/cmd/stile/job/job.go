@@ -24,8 +24,7 @@ type Command struct {
 	Env  []string
 }
 
-// Leftover says what to do with the processes that the command leaves in its
-// group.
+// Leftover says what to do with the processes that the command leaves behind.
 type Leftover string
 
 // The choices. Whatever was chosen, a lost lease ends them all.
@@ -42,7 +41,7 @@ type Options struct {
 	Leftover Leftover
 	// EndAt is when the command gets SIGTERM; zero means never.
 	EndAt time.Time
-	// Signals are passed to the command's group. Run also subscribes the channel to
+	// Signals are passed to the whole job. Run also subscribes the channel to
 	// job control signals, so it must be buffered.
 	Signals chan os.Signal
 	// Warn tells the user what happens to the command.

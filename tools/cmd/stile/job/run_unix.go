@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/signal"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -30,7 +31,7 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	if !time.Now().Before(scheduleOf(lease.Expires(), o.Grace).term) || r.held.Err() != nil {
 		return r.out, ErrTooLate
 	}
-	becomeSubreaper()
+	adopts := becomeSubreaper()
 	children := make(chan os.Signal, 1)
 	signal.Notify(children, syscall.SIGCHLD)
 	defer signal.Stop(children)
@@ -42,7 +43,8 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 
 	foreground := r.tty.interactive()
 	defer r.tty.take()
-	attr := &syscall.ProcAttr{Env: c.Env, Files: []uintptr{0, 1, 2}, Sys: groupOfItsOwn()}
+	mark := newMark()
+	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), mark), Files: []uintptr{0, 1, 2}, Sys: groupOfItsOwn()}
 	if foreground {
 		attr.Sys.Foreground, attr.Sys.Ctty = true, r.tty.fd
 	}
@@ -51,8 +53,12 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 		return r.out, &StartError{c.Path, err}
 	}
 	r.child = child
+	r.job, err = membersOf(child, mark, adopts)
+	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
+		o.Warn("warning: only the command's own process group is supervised, because the process table can't be read: %v", err)
+	}
 	s := scheduleOf(lease.Expires(), o.Grace)
-	if !r.guard.leaseEnds(child, s, o.Grace) {
+	if !r.guard.leaseEnds(r.job, s, o.Grace) {
 		starter.giveUp(child)
 		return r.out, errors.New("the command's watchdog has ended")
 	}
@@ -133,6 +139,7 @@ type run struct {
 	tty   *terminal
 	guard *guard
 	child int // the process, and its group
+	job   *members
 	out   Outcome
 
 	// continued is the only channel for SIGCONT, so the command is resumed exactly
@@ -141,7 +148,7 @@ type run struct {
 
 	lost     bool // the lock's context has ended
 	exited   bool // the command itself
-	ending   bool // SIGTERM was sent to the group
+	ending   bool // SIGTERM was sent to the job
 	killAt   time.Time
 	killed   bool
 	said     string // the latest warning about a command that can't be ended
@@ -182,7 +189,7 @@ func (r *run) loop(children <-chan os.Signal) {
 		// This process may have been stopped. If the command exited meanwhile, don't
 		// signal it or warn.
 		r.reap()
-		if r.exited && !r.groupLives() {
+		if r.exited && !r.job.live() {
 			return
 		}
 		switch {
@@ -227,7 +234,7 @@ func (r *run) look() time.Duration {
 		if !r.o.EndAt.IsZero() && !now.Before(r.o.EndAt) && !r.out.TimeUp {
 			r.timeUp(now)
 		}
-	case !r.exited && r.foreign():
+	case !r.exited && r.job.foreign():
 		r.letRun("the lease could not be renewed")
 		return every
 	case !now.Before(s.kill):
@@ -244,7 +251,7 @@ func (r *run) look() time.Duration {
 		r.guard.ending(r.killAt)
 		return min(every, max(r.killAt.Sub(now), time.Millisecond))
 	}
-	r.guard.leaseEnds(r.child, s, r.o.Grace)
+	r.guard.leaseEnds(r.job, s, r.o.Grace)
 	next := s.term
 	if !r.o.EndAt.IsZero() && !r.out.TimeUp && r.o.EndAt.Before(next) {
 		next = r.o.EndAt
@@ -255,8 +262,8 @@ func (r *run) look() time.Duration {
 // timeUp ends a command that has run until EndAt.
 func (r *run) timeUp(now time.Time) {
 	r.out.TimeUp = true
-	if r.foreign() {
-		r.o.Warn("--max-hold is over, and the command can't be ended, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -- -%d", r.child)
+	if r.job.foreign() {
+		r.o.Warn("--max-hold is over, and the command can't be ended, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -- %s", r.job.killArgs())
 		return
 	}
 	r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
@@ -264,9 +271,9 @@ func (r *run) timeUp(now time.Time) {
 	r.terminate()
 }
 
-// end makes the group end, because the lock is lost or about to be.
+// end makes the job end, because the lock is lost or about to be.
 func (r *run) end(why string) {
-	if !r.ending && !r.exited && r.foreign() {
+	if !r.ending && !r.exited && r.job.foreign() {
 		r.letRun(why)
 		return
 	}
@@ -285,10 +292,6 @@ func (r *run) end(why string) {
 	r.terminate()
 }
 
-// foreign reports whether the whole group belongs to another user, as with
-// sudo: then this process may send it no signal.
-func (r *run) foreign() bool { return syscall.Kill(-r.child, 0) == syscall.EPERM }
-
 // letRun handles a command that must end but can't be signalled. It warns the
 // user, and renewal continues.
 func (r *run) letRun(why string) {
@@ -299,7 +302,7 @@ func (r *run) letRun(why string) {
 	}
 	if text != r.said {
 		r.said = text
-		r.o.Warn("%s, and the command can't be ended, as it runs as another user (by sudo?): %s. To end it: sudo kill -- -%d", why, text, r.child)
+		r.o.Warn("%s, and the command can't be ended, as it runs as another user (by sudo?): %s. To end it: sudo kill -- %s", why, text, r.job.killArgs())
 		if !r.lost {
 			r.o.NotRenewed()
 		}
@@ -307,11 +310,11 @@ func (r *run) letRun(why string) {
 	r.guard.ending(time.Now().Add(r.o.Grace)) // the guard can't signal the command either
 }
 
-// pass hands a signal on to the command's group.
+// pass hands a signal on to the job.
 func (r *run) pass(s syscall.Signal) {
 	if r.signal(s) == syscall.EPERM && Ends(s) {
 		name := unix.SignalName(s)
-		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- -%d", name, strings.TrimPrefix(name, "SIG"), r.child)
+		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- %s", name, strings.TrimPrefix(name, "SIG"), r.job.killArgs())
 	}
 }
 
@@ -326,23 +329,25 @@ func (r *run) terminate() {
 // over reports whether nothing is left to wait for once the command itself
 // has ended.
 func (r *run) over() bool {
-	if !r.groupLives() {
+	if !r.job.live() {
 		return true
 	}
 	switch {
-	case (r.ending || r.o.Leftover != LeaveThem) && r.foreign():
+	case (r.ending || r.o.Leftover != LeaveThem) && r.job.foreign():
 		text := "the lock is held until they have ended"
 		if r.lost {
 			text = "they keep running WITHOUT the lock"
 		}
 		if text != r.said {
 			r.said = text
-			r.o.Warn("the command has ended and left processes of another user behind (by sudo?), which can't be ended: %s. To end them: sudo kill -- -%d", text, r.child)
+			r.o.Warn("the command has ended and left processes of another user behind (by sudo?), which can't be ended: %s. To end them: sudo kill -- %s", text, r.job.killArgs())
 		}
 		return r.lost
 	case r.ending && r.killed && time.Since(r.killAt) > time.Second:
 		r.o.Warn("processes of the command can't be killed; releasing the lock anyway")
 		return true
+	case r.killed:
+		r.signal(syscall.SIGKILL) // a process may have made a new group meanwhile
 	case r.ending:
 	case r.o.Leftover == LeaveThem:
 		return true
@@ -384,10 +389,7 @@ func (r *run) reap() {
 	}
 }
 
-func (r *run) signal(s syscall.Signal) error { return syscall.Kill(-r.child, s) }
-
-// groupLives reports whether the command's group still has a process.
-func (r *run) groupLives() bool { return syscall.Kill(-r.child, 0) != syscall.ESRCH }
+func (r *run) signal(s syscall.Signal) error { return r.job.signal(s) }
 
 // stopped follows the command when job control has stopped it: the shell has
 // to see this process stop.
@@ -399,11 +401,12 @@ func (r *run) stopped(s syscall.Signal) {
 	switch {
 	case wants && r.tty.mine():
 		r.tty.give(r.child)
-		r.signal(syscall.SIGCONT)
+		syscall.Kill(-r.child, syscall.SIGCONT)
 		return
 	case s == syscall.SIGSTOP && r.tty.group() != r.child:
 		return // only the command was stopped, so keep the lock
 	}
+	r.job.stopOthers()
 	r.tty.take()
 	stopSelf(s, r.continued)
 	r.resume()

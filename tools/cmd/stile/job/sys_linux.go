@@ -20,8 +20,8 @@ func groupOfItsOwn() *syscall.SysProcAttr {
 func endWithParent() { unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGTERM), 0, 0, 0) }
 
 // becomeSubreaper adopts the command's orphans, so that their exit raises SIGCHLD
-// here.
-func becomeSubreaper() { unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) }
+// here. It reports whether that succeeded.
+func becomeSubreaper() bool { return unix.Prctl(unix.PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0) == nil }
 
 // uncatch restores a signal's default action until restore is called. It returns
 // nil on failure. Go has no API for this once a signal has been caught.

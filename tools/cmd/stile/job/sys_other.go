@@ -13,7 +13,7 @@ func groupOfItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid:
 
 func endWithParent() {}
 
-func becomeSubreaper() {}
+func becomeSubreaper() bool { return false }
 
 // uncatch is not implemented here. Ctrl+Z stops stile with SIGTTIN, which only
 // changes the status that the shell shows.

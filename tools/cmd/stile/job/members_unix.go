@@ -1,0 +1,201 @@
+//go:build unix
+
+package job
+
+import (
+	"bytes"
+	"cmp"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
+)
+
+// process is an entry of the system's process table.
+type process struct {
+	pid, parent, group int
+	started            int64 // in a unit of the system; with pid, it identifies the process
+}
+
+// olderThan orders processes by their start. The pid decides within one tick of the clock.
+func (p process) olderThan(q process) bool {
+	return cmp.Or(cmp.Compare(p.started, q.started), cmp.Compare(p.pid, q.pid)) < 0
+}
+
+// members finds and signals the processes of a job. See the package's documentation.
+type members struct {
+	command process // its pid is also its group
+	session int
+	// adopter is the process that becomes the parent of the job's orphans, or 0.
+	adopter int
+	// mark is an entry of the command's environment. Without an adopter, it
+	// identifies the job's orphans.
+	mark string
+
+	groupEnded bool            // the number of the command's group may be reused now
+	known      map[int]process // the result of the latest search, by pid
+}
+
+// newMark returns an environment entry that no other job has. The name has the
+// pid, so that a job inside another job carries both marks. It doesn't begin with
+// STILE_, because stiled refuses such variables.
+func newMark() string { return fmt.Sprintf("_STILE_JOB_%d=%d", os.Getpid(), time.Now().UnixNano()) }
+
+// membersOf returns the members of a command that this process has just started.
+// After an error they are still usable, and cover the command's process group.
+func membersOf(pid int, mark string, adopts bool) (*members, error) {
+	m := &members{command: process{pid: pid}, mark: mark, session: -1}
+	command, err := readProcess(pid)
+	if err != nil {
+		return m, err
+	}
+	session, err := unix.Getsid(0)
+	if err != nil {
+		return m, err
+	}
+	m.command.started, m.session = command.started, session
+	if adopts {
+		m.adopter = os.Getpid()
+	}
+	return m, nil
+}
+
+// encode returns what the guard needs to find the same processes.
+func (m *members) encode() string {
+	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.adopter, m.mark)
+}
+
+// decode reads the text of encode.
+func (m *members) decode(text string) error {
+	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.adopter, &m.mark)
+	return err
+}
+
+// search reads the process table, and remembers the members.
+func (m *members) search() {
+	m.groupEnded = m.groupEnded || syscall.Kill(-m.command.pid, 0) == syscall.ESRCH
+	if m.session < 0 {
+		return
+	}
+	table, err := processesOf(m.session)
+	if err != nil {
+		return // the members of the latest search are the best answer
+	}
+	m.known = m.among(table, m.hasMark)
+}
+
+// among selects the members from the processes of the session.
+func (m *members) among(table []process, hasMark func(pid int) bool) map[int]process {
+	// A group with an older process is not the job's. The adopter may have such
+	// children: bash starts the tee of `stile lock … > >(tee log)` before stile.
+	older := map[int]bool{}
+	for _, p := range table {
+		if p.olderThan(m.command) && p.group != m.command.pid {
+			older[p.group] = true
+		}
+	}
+	found := map[int]process{}
+	groups := map[int]bool{m.command.pid: !m.groupEnded}
+	belongs := func(p process) bool {
+		_, isChild := found[p.parent]
+		before, wasMember := m.known[p.pid]
+		switch {
+		case isChild, groups[p.group], wasMember && before.started == p.started:
+			return true
+		case m.adopter != 0:
+			return p.parent == m.adopter
+		}
+		return hasMark(p.pid)
+	}
+	for count := -1; count != len(found); {
+		count = len(found)
+		for _, p := range table {
+			_, isFound := found[p.pid]
+			if !isFound && !older[p.group] && belongs(p) {
+				found[p.pid], groups[p.group] = p, true
+			}
+		}
+	}
+	return found
+}
+
+func (m *members) hasMark(pid int) bool {
+	return bytes.Contains(environOf(pid), []byte(m.mark+"\x00"))
+}
+
+// groups returns the process groups of the latest search.
+func (m *members) groups() []int {
+	groups := map[int]bool{}
+	if !m.groupEnded {
+		groups[m.command.pid] = true
+	}
+	for _, p := range m.known {
+		// kill(2) would take 0 for the caller's group, and -1 for all processes.
+		if p.group > 1 {
+			groups[p.group] = true
+		}
+	}
+	return slices.Sorted(maps.Keys(groups))
+}
+
+// signal sends a signal to all members. It addresses their groups, so that a
+// process that is forked meanwhile gets the signal too. Like kill(2) for one group,
+// it returns nil if any process got the signal, and otherwise EPERM or ESRCH.
+func (m *members) signal(s syscall.Signal) error {
+	m.search()
+	var result error = syscall.ESRCH
+	for _, group := range m.groups() {
+		err := syscall.Kill(-group, s)
+		if result != nil && err != syscall.ESRCH {
+			result = err
+		}
+	}
+	return result
+}
+
+// stopOthers stops the groups that a terminal's Ctrl+Z doesn't reach.
+func (m *members) stopOthers() {
+	m.search()
+	for _, group := range m.groups() {
+		if group != m.command.pid {
+			_ = syscall.Kill(-group, syscall.SIGTSTP) // the guard ends a process that runs on
+		}
+	}
+}
+
+// probe is signal(0). It is polled, so it doesn't search while a known member runs.
+func (m *members) probe() error {
+	if !m.groupEnded && syscall.Kill(-m.command.pid, 0) == nil {
+		return nil
+	}
+	for pid := range m.known {
+		session, err := unix.Getsid(pid)
+		if err == nil && session == m.session && syscall.Kill(pid, 0) == nil {
+			m.groupEnded = m.groupEnded || syscall.Kill(-m.command.pid, 0) == syscall.ESRCH
+			return nil
+		}
+	}
+	return m.signal(0)
+}
+
+// live reports whether the job still has a process.
+func (m *members) live() bool { return m.probe() != syscall.ESRCH }
+
+// foreign reports whether the whole job belongs to another user, as with sudo:
+// then this process may send it no signal.
+func (m *members) foreign() bool { return m.probe() == syscall.EPERM }
+
+// killArgs returns the groups of the latest search as arguments of kill(1).
+func (m *members) killArgs() string {
+	var args []string
+	for _, group := range m.groups() {
+		args = append(args, strconv.Itoa(-group))
+	}
+	return strings.Join(args, " ")
+}

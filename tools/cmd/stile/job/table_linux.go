@@ -1,0 +1,79 @@
+package job
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+	"strconv"
+	"strings"
+
+	"golang.org/x/sys/unix"
+)
+
+// processesOf lists the processes of a session.
+func processesOf(session int) ([]process, error) {
+	dir, err := os.Open("/proc")
+	if err != nil {
+		return nil, err
+	}
+	defer dir.Close()
+	names, err := dir.Readdirnames(0)
+	if err != nil {
+		return nil, err
+	}
+	var table []process
+	for _, name := range names {
+		pid, err := strconv.Atoi(name)
+		if err != nil {
+			continue
+		}
+		// This system call is much cheaper than reading the file of each process.
+		itsSession, err := unix.Getsid(pid)
+		if err != nil || itsSession != session {
+			continue
+		}
+		p, err := readStat(pid)
+		if err == nil { // otherwise the process has ended
+			table = append(table, p)
+		}
+	}
+	return table, nil
+}
+
+// readProcess returns one process, and fails if the table can't be trusted.
+func readProcess(pid int) (process, error) {
+	self, err := os.Readlink("/proc/self")
+	if err != nil {
+		return process{}, err
+	}
+	if self != strconv.Itoa(os.Getpid()) {
+		return process{}, errors.New("/proc belongs to another PID namespace: mount it anew, as unshare --mount-proc does")
+	}
+	return readStat(pid)
+}
+
+// readStat parses /proc/PID/stat, see proc_pid_stat(5).
+func readStat(pid int) (process, error) {
+	name := fmt.Sprintf("/proc/%d/stat", pid)
+	text, err := os.ReadFile(name)
+	if err != nil {
+		return process{}, err
+	}
+	// The program's name comes before these fields, and may contain any byte.
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
+	const parent, group, started = 1, 2, 19
+	if len(fields) <= started {
+		return process{}, fmt.Errorf("%s has too few fields", name)
+	}
+	p := process{pid: pid}
+	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started], &p.parent, &p.group, &p.started)
+	return p, err
+}
+
+// environOf returns the environment of a process, with a NUL after each entry. It
+// is empty for a process of another user.
+func environOf(pid int) []byte {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
+	return text
+}

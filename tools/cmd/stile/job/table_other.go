@@ -1,0 +1,14 @@
+//go:build unix && !linux && !darwin
+
+package job
+
+import "errors"
+
+// The process table is not read on these systems, so the job is the command's
+// process group.
+
+func processesOf(int) ([]process, error) { return nil, errors.ErrUnsupported }
+
+func readProcess(int) (process, error) { return process{}, errors.ErrUnsupported }
+
+func environOf(int) []byte { return nil }
