@@ -9,15 +9,40 @@ import (
 )
 
 // Detach passes the lock on: this client stops renewing it and forgets it, without a
-// release. Another one takes it over by [Client.Adopt], with the key and the token
+// release. Another one takes it over by [Client.Resume], with the key and the token
 // that Detach returns, before the lease ends. The lock's context ends with
 // [ErrDetached], and [Lock.Release] and the end of [Client.Do] then do nothing.
-// Detach does not tell whether the lock was still held; Adopt does.
+// Detach does not tell whether the lock was still held; Resume does.
 func (l *Lock) Detach() (key string, token uint64) {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
 	l.end(ErrDetached)
 	return l.key, l.token
+}
+
+// Resume takes over a lock that another process has detached, and renews it until
+// the caller releases or detaches it (SPEC.md 13.22). ctx limits only the call.
+//
+// Without [Lease] the lock gets the server's default lease. Don't resume with a
+// longer lease than the first process used: a delayed renewal from that process
+// could still arrive and shorten the lease. For a share, repeat [Share] or [Shared],
+// which only sets [Lock.Shared]. Other options have no effect.
+//
+// The errors are those of [Client.Adopt].
+func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...AcquireOption) (*Lock, error) {
+	p := newParams(opts)
+	err := p.check()
+	if err != nil {
+		return nil, &Error{Op: "keep", Key: key, Outcome: DidNotHappen, Err: err}
+	}
+	l, err := c.adopt(ctx, key, token, p.lease, p.share != 0)
+	if err != nil {
+		return nil, err
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	l.renewLater()
+	return l, nil
 }
 
 // Adopt takes a grant over of which only key and token are known, such as one
@@ -26,6 +51,7 @@ func (l *Lock) Detach() (key string, token uint64) {
 // for the server's default, and the server may grant less. The token is all
 // that a server asks for. Nothing tells the process that had the grant before:
 // that one should [Lock.Detach] it, or its own keeps may shorten the lease.
+// Adopt does not renew the lock; [Client.Resume] does.
 //
 // The errors: [ErrNotHeld] when the server knows no such grant (any more),
 // [ErrUndelivered] when no server answered within five seconds,
@@ -33,6 +59,10 @@ func (l *Lock) Detach() (key string, token uint64) {
 // [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
 // those whose outcome is [MayHaveHappened] the lease may have been changed.
 func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time.Duration) (*Lock, error) {
+	return c.adopt(ctx, key, token, lease, false)
+}
+
+func (c *Client) adopt(ctx context.Context, key string, token uint64, lease time.Duration, shared bool) (*Lock, error) {
 	fail := func(err error) (*Lock, error) {
 		return nil, &Error{Op: "keep", Key: key, Outcome: DidNotHappen, Err: err}
 	}
@@ -44,7 +74,7 @@ func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time
 	l := c.held[grantID{key, token}]
 	mine := l == nil
 	if mine {
-		l = &Lock{c: c, key: key, token: token, asked: lease.Truncate(time.Millisecond), expires: now.Add(resendFor), adopting: true, granted: now}
+		l = &Lock{c: c, key: key, token: token, shared: shared, asked: lease.Truncate(time.Millisecond), expires: now.Add(resendFor), adopting: true, granted: now}
 		l.enter()
 	}
 	c.mu.Unlock()

@@ -62,9 +62,9 @@ func withEndOf(ctx, held context.Context) (_ context.Context, stop func()) {
 
 // Renew keeps the lease, from the first third of it on, until ctx ends or the
 // lock is not held any more, and returns then; [Lock.Context] tells which. It
-// asks for the lease that the lock was acquired or adopted with. [Client.Do]
-// does this by itself. Where the server does not speak keep it returns early,
-// and the lease ends when it ends.
+// asks for the lease that the lock was acquired or adopted with, or for that of
+// the latest [Lock.Keep]. [Client.Do] does this by itself. Where the server does
+// not speak keep it returns early, and the lease ends when it ends.
 func (l *Lock) Renew(ctx context.Context) {
 	now := make(chan struct{}, 1)
 	l.c.mu.Lock()
@@ -73,9 +73,32 @@ func (l *Lock) Renew(ctx context.Context) {
 	l.renew(ctx, now)
 }
 
+// planRenewal returns the time until the next renewal, and a channel that is closed
+// when a keep has made that time obsolete. It locks Client.mu itself.
+func (l *Lock) planRenewal() (pause time.Duration, keepEnded <-chan struct{}) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	if l.keepEnded == nil {
+		l.keepEnded = make(chan struct{})
+	}
+	lease := l.lease
+	if l.keepLeast > 0 {
+		lease = min(lease, l.keepLeast) // the client counts on no more
+	}
+	return time.Until(l.expires) - lease*2/3, l.keepEnded
+}
+
+// planRenewalAnew wakes every Renew that sleeps by the lease as it was.
+func (l *Lock) planRenewalAnew() {
+	if l.keepEnded != nil {
+		close(l.keepEnded)
+		l.keepEnded = nil
+	}
+}
+
 // renew is Renew, which also renews whenever now has a value.
 func (l *Lock) renew(ctx context.Context, now chan struct{}) {
-	want, held := l.asked, l.Context().Done()
+	held := l.Context().Done()
 	timer := time.NewTimer(time.Hour)
 	defer timer.Stop()
 	defer func() {
@@ -87,20 +110,19 @@ func (l *Lock) renew(ctx context.Context, now chan struct{}) {
 	}()
 	// Never 0: in testing/synctest, timers that are due at once can crash the race detector of Go 1.26.
 	for least := time.Nanosecond; ; least = time.Millisecond {
-		l.c.mu.Lock()
-		left := l.expires.Sub(time.Now())
-		pause := left - l.lease*2/3
-		l.c.mu.Unlock()
+		pause, keepEnded := l.planRenewal()
 		timer.Reset(max(pause, least))
 		select {
 		case <-timer.C:
 		case <-now:
+		case <-keepEnded:
+			continue
 		case <-held:
 			return
 		case <-ctx.Done():
 			return
 		}
-		err := l.Keep(ctx, want)
+		err := l.send(ctx, &keep{renews: true})
 		switch {
 		case err == nil:
 			if len(now) > 0 {

@@ -57,7 +57,7 @@
 // # Several keys, several processes
 //
 // [Client.DoAll] and [Client.AcquireAll] take several keys without the risk of a
-// deadlock. [Lock.Detach] and [Client.Adopt] pass a lock to another process.
+// deadlock. [Lock.Detach] and [Client.Resume] pass a lock to another process.
 //
 // # Secrets and TLS
 //

@@ -12,10 +12,12 @@ import (
 // keep is one Keep under way: K lines are sent, one at a time, until one is
 // answered or the lease has ended. Guarded by Client.mu, apart from ch.
 type keep struct {
-	lock   *Lock
-	lease  time.Duration
-	check  bool  // it only asks whether the lock is held: the lease is what is left
-	failed idSet // connections that have not served it in this round
+	lock      *Lock
+	lease     time.Duration
+	check     bool  // it only asks whether the lock is held: the lease is what is left
+	renews    bool  // it asks for Lock.asked, as that is when its turn comes
+	setsAsked bool  // its lease applies to later renewals, too
+	failed    idSet // connections that have not served it in this round
 	// With a record, which is escaped, it is an F for the time that is left until then.
 	record []byte
 	until  time.Time
@@ -35,7 +37,8 @@ type keep struct {
 
 // Keep makes the lease end after lease from now, which may be sooner than
 // before. In whole milliseconds; 0 asks for as much as was granted last. The
-// server may grant less. On success [Lock.Expires] tells the new end.
+// server may grant less. On success [Lock.Expires] tells the new end, and
+// later renewals ask for the new lease.
 //
 // It goes on, over any connection, until an answer comes, ctx ends, or the
 // lease has ended. The errors: [ErrLeaseLost] when the lease has ended by the
@@ -46,7 +49,7 @@ type keep struct {
 // lease may have been changed all the same. Expires allows for that; and
 // [Error.Addrs] says what became of each address.
 func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
-	return l.send(ctx, &keep{lease: lease})
+	return l.send(ctx, &keep{lease: lease, setsAsked: lease > 0})
 }
 
 // recheck asks whether a lock is still held whose connection was lost: the server may have
@@ -90,6 +93,9 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 	}
 
 	c.mu.Lock()
+	if k.renews {
+		lease = l.asked
+	}
 	if lease = lease.Truncate(time.Millisecond); lease == 0 {
 		lease = l.lease
 	}
@@ -245,6 +251,7 @@ func (k *keep) finish(err error, outcome Outcome) {
 	if k.req != nil {
 		k.forget()
 	}
+	k.lock.planRenewalAnew()
 	k.again()
 }
 
@@ -321,6 +328,9 @@ func (k *keep) good(r *request, a *protocol.Answer, now time.Time) {
 			lease = min(lease, l.keepLeast)
 		}
 		l.lease = a.Lease
+		if k.setsAsked {
+			l.asked = k.lease
+		}
 		l.setExpires(r.sent.Add(lease), now)
 		if l.state == lockHeld {
 			k.finish(nil, Happened)

@@ -12,7 +12,6 @@ type Lock struct {
 	c      *Client
 	key    string
 	token  uint64
-	asked  time.Duration
 	shared bool
 	// troubles is Client.troubles at the grant.
 	troubles uint64
@@ -20,6 +19,7 @@ type Lock struct {
 
 	// Guarded by Client.mu.
 	origin   *conn         // where the grant or its last renewal came from
+	asked    time.Duration // what renewals ask for: the lease of the acquire, or of the latest Keep
 	lease    time.Duration // as last granted
 	expires  time.Time     // never later than the server's end of the lease
 	state    lockState
@@ -31,6 +31,8 @@ type Lock struct {
 	keepTurn chan struct{} // one keep at a time
 	renewNow chan struct{} // wakes Renew; nil while none runs
 	renewal  *renewal
+	// keepEnded is closed when a keep ends, so that Renew plans anew; nil unless one waits.
+	keepEnded chan struct{}
 	// sweepPlace is its place in Client.sweep, from 1; 0 for none.
 	sweepPlace int
 	// endWork ends the context of the block or the set that the lock belongs to.
@@ -65,7 +67,8 @@ func (l *Lock) Token() uint64 { return l.token }
 
 // Shared reports whether others may hold the key at the same time, by [Share] or
 // [Shared]. The guards of package fence compare the token of such a lock and
-// don't remember it. It is false after [Client.Adopt], as no server tells.
+// don't remember it. It is false after [Client.Adopt], as no server tells;
+// [Client.Resume] takes it from its options.
 func (l *Lock) Shared() bool { return l.shared }
 
 // Lease returns the lease as the server granted it last: it may be shorter
