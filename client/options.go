@@ -88,8 +88,9 @@ func Name(name string) Option {
 }
 
 // Logger receives what goes wrong in the background: lost connections, and
-// answers that fit no request. The default is silence. No secret and no nonce
-// is ever logged.
+// answers that fit no request. Without this option, warnings and errors go to
+// [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
+// nonce is ever logged.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {
@@ -170,7 +171,7 @@ func newConfig(opts []Option) config {
 		connectTimeout: time.Second,
 		lookUp:         net.DefaultResolver.LookupHost,
 		retryFor:       10 * time.Second,
-		log:            slog.New(slog.DiscardHandler),
+		log:            slog.New(defaultLog{}),
 		dial:           (&net.Dialer{}).DialContext,
 		jitter:         jitter,
 	}

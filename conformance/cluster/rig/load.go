@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
 	"sync"
 	"sync/atomic"
@@ -72,7 +73,8 @@ func (l *Load) Start() error {
 	ctx, cancel := context.WithCancel(context.Background())
 	l.cancel = cancel
 	for w := range l.Workers {
-		opts := l.Options
+		// Faults are expected here, and the load reports their effect itself.
+		opts := append([]client.Option{client.Logger(slog.New(slog.DiscardHandler))}, l.Options...)
 		if l.RetryFor > 0 {
 			opts = append([]client.Option{client.RetryFor(l.RetryFor)}, opts...)
 		}
