@@ -28,7 +28,6 @@ package fencehttp
 
 import (
 	"context"
-	"fmt"
 	"log"
 	"net/http"
 	"strconv"
@@ -115,34 +114,6 @@ func elsewhere(req *http.Request) bool {
 		}
 	}
 	return false
-}
-
-// Guard runs write unless the grant is stale, atomically with respect to the same
-// key. It is a [*fence.Guard], or has one of these methods:
-//
-//	Do(ctx context.Context, grant fence.Grant, write func() error) error
-//	Do(ctx context.Context, grant fence.Keyed, write func() error) error
-//
-// No Go interface matches both, so [Middleware.Wrap] checks the type.
-type Guard any
-
-type doFunc func(ctx context.Context, grant fence.Grant, write func() error) error
-
-// doOf returns the method of a guard, nil if there is no guard.
-func doOf(guard Guard) doFunc {
-	switch g := guard.(type) {
-	case nil:
-		return nil
-	case interface {
-		Do(context.Context, fence.Grant, func() error) error
-	}:
-		return g.Do
-	case interface {
-		Do(context.Context, fence.Keyed, func() error) error
-	}:
-		return func(ctx context.Context, grant fence.Grant, write func() error) error { return g.Do(ctx, grant, write) }
-	}
-	panic(fmt.Sprintf("fencehttp: Middleware.Guard is a %T, which has no method Do(context.Context, fence.Grant, func() error) error", guard))
 }
 
 // Middleware passes a request to its handler only if it carries a grant that is
