@@ -15,13 +15,44 @@ const fastLease = time.Second
 //
 // The price: if the server has ended the lock unnoticed, that goes to the [Logger] and to [OnEvent],
 // and Do returns no error for it. And another client that tries the key straight after Do may come
-// before the release.
+// before the release. Call [Client.Close] before the program exits: if the active role has moved
+// during the block, the release has yet to follow a redirect.
 //
 // Do waits after all if the lock is known to be lost, if less than a second of its lease is left, or
 // if a connection was lost, fell silent or was redirected since the grant. [Lock.Release],
 // [Client.Lead] and [Client.OncePer] always wait.
 func FastRelease() Option {
 	return func(c *config) { c.fastRelease = true }
+}
+
+// awaitFastReleases lets the releases that no block waits for reach the active node
+// before the client closes. If the active role has moved, they must follow a redirect
+// first (SPEC.md 13.24). It locks Client.mu itself.
+func (c *Client) awaitFastReleases() {
+	var ends []chan struct{}
+	c.mu.Lock()
+	for d := c.due.head; d != nil; d = d.next {
+		if !d.block.fast {
+			continue
+		}
+		if d.notify == nil {
+			d.notify = make(chan struct{})
+		}
+		ends = append(ends, d.notify)
+	}
+	if len(ends) > 0 {
+		c.endAcquires() // or a release would pass its key to a call of this client
+	}
+	c.mu.Unlock()
+	timer := time.NewTimer(closeRelease)
+	defer timer.Stop()
+	for _, end := range ends {
+		select {
+		case <-end:
+		case <-timer.C:
+			return
+		}
+	}
 }
 
 // blockWait is the wait of a block for its release. It has no channel, which would be allocated.

@@ -155,3 +155,36 @@ func TestBlocksUnderFaults(t *testing.T) {
 		})
 	}
 }
+
+// The active role has moved during the block, so the release needs a second node.
+func TestCloseFollowsAFastRelease(t *testing.T) {
+	for _, answers := range []bool{true, false} {
+		virtual(t, func(w *world) {
+			w.server("n0:5625", func(c *sconn, r request4) {
+				if r.op == opA {
+					c.send("A k 7 30")
+					return
+				}
+				time.Sleep(10 * time.Millisecond)
+				c.send("M R k n1:5625")
+			})
+			var released atomic.Bool
+			w.server("n1:5625", func(c *sconn, r request4) {
+				if r.op == opR && answers {
+					released.Store(true)
+					c.send("R k 7")
+				}
+			})
+			var log strings.Builder
+			c := w.client("n0:5625", FastRelease(), Logger(slog.New(slog.NewTextHandler(&log, nil))))
+			check(t, c.Do(bg, "k", noWork))
+			began := time.Now()
+			check(t, c.Close())
+			took := time.Since(began)
+			failed := strings.Contains(log.String(), "a fast release has failed")
+			if released.Load() != answers || failed == answers || took >= time.Second {
+				t.Errorf("released: %v, after %v; the log is %q", released.Load(), took, log.String())
+			}
+		})
+	}
+}

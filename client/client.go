@@ -30,9 +30,10 @@ const (
 	helloFresh   = 3 * time.Second  // for so long a list of profiles is believed
 	leastMaximum = 60 * time.Second // every server's maximum lease is at least this
 
-	closeFlush = 250 * time.Millisecond // for the last lines of a Close
-	closeBound = 900 * time.Millisecond // for all of a Close
-	dialWait   = time.Second            // Dial's wait for a first connection
+	closeRelease = 500 * time.Millisecond // for the fast releases that a Close finds unanswered
+	closeFlush   = 250 * time.Millisecond // for the last lines of a Close
+	closeBound   = 900 * time.Millisecond // for all of a Close
+	dialWait     = time.Second            // Dial's wait for a first connection
 )
 
 // unansweredTop bounds what one connection owes: a server may close one with
@@ -96,7 +97,8 @@ type Client struct {
 
 	ready     chan struct{} // closed at the first live connection, or when all first tries have failed
 	readyDone bool
-	untried   int // listed endpoints whose first try has not ended
+	untried   int  // listed endpoints whose first try has not ended
+	closing   bool // Close waits for fast releases, and acquires are refused
 	closed    bool
 	closeDone chan struct{} // closed when every goroutine has ended
 }
@@ -229,7 +231,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	a := c.newAcquire(key, p)
 	now := time.Now()
 	c.lockToWrite()
-	if c.closed {
+	if c.closing {
 		c.unlockAndWrite()
 		return refuse(ErrClosed)
 	}
@@ -248,17 +250,19 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 // Close ends every pending call with [ErrClosed], closes every connection and
 // returns within a second. It cancels what waits in a queue, as far as the
 // last lines can still be delivered. It releases no held lock, whose work may
-// still be going on: their contexts end, and their leases run out. Closing
+// still be going on: their contexts end, and their leases run out. It waits
+// up to half a second for a [FastRelease] that is unanswered. Closing
 // again, also at the same time, only waits for the first. The error is always
 // nil.
 func (c *Client) Close() error {
+	timer := time.NewTimer(closeBound)
+	defer timer.Stop()
+	c.awaitFastReleases()
 	c.mu.Lock()
 	if !c.closed {
 		c.shutDown()
 	}
 	c.mu.Unlock()
-	timer := time.NewTimer(closeBound)
-	defer timer.Stop()
 	select {
 	case <-c.closeDone:
 	case <-timer.C: // a Dialer that does not return
@@ -266,11 +270,17 @@ func (c *Client) Close() error {
 	return nil
 }
 
-func (c *Client) shutDown() {
-	now := time.Now()
+// endAcquires ends every acquire, and refuses new ones.
+func (c *Client) endAcquires() {
+	c.closing = true
 	for a := c.active.head; a != nil; a = c.active.head {
 		a.giveUp(ErrClosed) // leaves its C behind, if there is a way for it
 	}
+}
+
+func (c *Client) shutDown() {
+	now := time.Now()
+	c.endAcquires()
 	c.closed = true
 	c.due.closeAll()
 	for k := range c.keeps {

@@ -40,7 +40,7 @@ func (c *Client) tryAll(keys []string, p params, now time.Time) *tries {
 // pickForAll chooses the connection for the tries of calls like a: that of the keys' unanswered
 // releases, or else the next in the rotation.
 func (c *Client) pickForAll(keys []string, a *acquire) *conn {
-	if c.closed || c.active.len+len(keys) > callsTop {
+	if c.closing || c.active.len+len(keys) > callsTop {
 		return nil
 	}
 	suits := func(n *conn) bool {
