@@ -12,13 +12,14 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/cli"
 )
 
-// Unknown variables are refused, but not those of other programs.
+// Mistyped variables are refused, but not those of other programs.
 func TestEnvironment(t *testing.T) {
 	addrs := []string{"STILE_ADMIN_ADDRS=127.0.0.1:1"} // where nobody is
 	for _, test := range []struct{ set, say string }{
 		{"STILE_ADRS=x", "STILE_ADRS, but there is no such setting: did you mean STILE_ADDRS?"},
 		{"STILE_ADMIN_ADDR=x", "did you mean STILE_ADMIN_ADDRS?"},
 		{"STILE_SECRET=hunter2", "STILE_SECRET, but there is no such setting"},
+		{"STILE_TLS_AC=x", "STILE_TLS_AC, but there is no such setting"},
 		{"STILE_=", "STILE_, but"},
 		{"STILE_WAIT=4s", "STILE_WAIT, but there is no variable for --wait: unset it, and give the flag"},
 		{"STILE_NO_WAIT=1", "no variable for --no-wait"},
@@ -32,6 +33,10 @@ func TestEnvironment(t *testing.T) {
 		run(t, []string{test.set}, "man").want(t, 0, ".TH")
 		run(t, []string{test.set}, "completion", "bash").want(t, 0, "_stile")
 		run(t, []string{test.set}, "--version").want(t, 0, "stile")
+	}
+	// What a newer stiled may have.
+	for _, name := range []string{"STILE_SNAPSHOT_INTERVAL", "STILE_TLS_CRL"} {
+		run(t, append(addrs, name+"=x"), "status").want(t, 122, "warning: "+name+" is ignored", "127.0.0.1:1")
 	}
 	// What others set for their purposes.
 	for _, set := range []string{
@@ -63,7 +68,7 @@ func TestEnvironment(t *testing.T) {
 	for _, m := range theirs {
 		names = append(names, m[1])
 		if !slices.Contains(cli.OfServers, m[1]) {
-			t.Errorf("%s of stiled would be refused: add it to OfServers", m[1])
+			t.Errorf("%s of stiled would cause a warning: add it to OfServers", m[1])
 		}
 	}
 	for _, name := range cli.OfServers {

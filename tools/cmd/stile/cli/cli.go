@@ -227,7 +227,7 @@ func run(args []string, s Streams) (status int, err error) {
 	}
 	// man and completion use no settings, and must work in any shell's startup file.
 	if err == nil && command.Command() != "man" && !strings.HasPrefix(command.Command(), "completion") {
-		err = cmp.Or(checkEnviron(parser.Model, os.Environ()), checkBlank(command.Flags()))
+		err = cmp.Or(checkEnviron(parser.Model, os.Environ(), s.Err), checkBlank(command.Flags()))
 	}
 	if out, ok := s.Out.(*output); ok && out.err != nil {
 		return ExitFailure, nil // Run prints the error

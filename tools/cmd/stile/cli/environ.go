@@ -2,6 +2,7 @@ package cli
 
 import (
 	"fmt"
+	"io"
 	"reflect"
 	"regexp"
 	"slices"
@@ -13,7 +14,7 @@ import (
 )
 
 // OfServers lists the variables of stiled, which may share an environment with
-// stile.
+// stile. They cause no warning.
 var OfServers = []string{
 	"STILE_CONFIG", "STILE_LISTEN", "STILE_ADVERTISE", "STILE_ADMIN", "STILE_STATE_DIR",
 	"STILE_DEFAULT_LEASE", "STILE_MAX_LEASE", "STILE_REATTACH_GRACE", "STILE_STOP_TIMEOUT", "STILE_HELLO_TIMEOUT", "STILE_IDLE_TIMEOUT",
@@ -28,9 +29,10 @@ var OfServers = []string{
 // stile.
 var ofKubernetes = regexp.MustCompile(`^STILE(_[A-Z0-9_]+)?_(SERVICE_HOST|SERVICE_PORT(_[A-Z0-9_]+)?|PORT(_[0-9]+_(TCP|UDP|SCTP)(_(PROTO|PORT|ADDR))?)?)$`)
 
-// checkEnviron refuses unknown STILE_… variables, because a typo could send a
-// command to the wrong servers.
-func checkEnviron(app *kong.Application, environ []string) error {
+// checkEnviron refuses a STILE_… variable that was plainly meant for stile, because a
+// typo could send a command to the wrong servers. Any other unknown variable may
+// belong to a newer stiled, and only causes a warning.
+func checkEnviron(app *kong.Application, environ []string, stderr io.Writer) error {
 	mine := []string{"STILE_KEY", "STILE_TOKEN", "STILE_TOKENS"} // stile lock sets these for its command
 	for _, n := range append([]*kong.Node{app.Node}, app.Children...) {
 		for _, f := range n.Flags {
@@ -50,9 +52,19 @@ func checkEnviron(app *kong.Application, environ []string) error {
 				}
 			}
 		}
-		return fmt.Errorf("the environment has %s, but there is no such setting%s", shown.Text(name), didYouMean(name, mine))
+		if slices.ContainsFunc(mine, func(known string) bool { return isTypoOf(name, known) }) {
+			return fmt.Errorf("the environment has %s, but there is no such setting%s", shown.Text(name), didYouMean(name, mine))
+		}
+		fmt.Fprintf(stderr, "stile: warning: %s is ignored, because this version has no such setting. Unless it is for a newer stiled%s\n", shown.Text(name), didYouMean(name, mine))
 	}
 	return nil
+}
+
+// isTypoOf reports whether name is the known name cut short, with one wrong byte, or
+// with its bytes in another order.
+func isTypoOf(name, known string) bool {
+	reordered := slices.Equal(slices.Sorted(slices.Values([]byte(name))), slices.Sorted(slices.Values([]byte(known))))
+	return reordered || strings.HasPrefix(known, name) || distance(name, known) == 1
 }
 
 // checkBlank refuses settings that are given without a value, on the command line or in the
