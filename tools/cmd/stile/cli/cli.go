@@ -379,6 +379,8 @@ func (a *app) connect(ctx context.Context, opts ...client.Option) (*client.Clien
 	if name == "" {
 		name = defaultName()
 	}
+	// stile reports failures in its own words, which the client's warnings would repeat.
+	opts = append([]client.Option{client.Logger(slog.New(slog.DiscardHandler))}, opts...)
 	opts = append(opts, client.Name(name), client.RetryFor(a.retryFor(30*time.Second)))
 	if a.Verbose {
 		opts = append(opts, client.Logger(slog.New(slog.NewTextHandler(a.Err, &slog.HandlerOptions{Level: slog.LevelDebug}))))
