@@ -105,3 +105,49 @@ func TestTokenForNobody(t *testing.T) {
 		held(t, i+1)
 	}
 }
+
+func TestJSONKeepsKeysApart(t *testing.T) {
+	file := t.TempDir() + "/secret"
+	err := os.WriteFile(file, []byte("a-secret-that-is-long-enough\n"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := startNode(t, "--admin-secret-file", file)
+	for key, want := range map[string]string{"a\xff": "61ff", "a\xfe": "61fe", "a\ufffd": ""} {
+		var token string
+		for _, command := range []string{"acquire", "holder", "keep", "release", "acquire", "break"} {
+			args := []string{command, key, "--json"}
+			if command != "acquire" && command != "holder" {
+				args = append(args, "--token", token)
+			}
+			if command == "break" {
+				args = append(args, "--yes", "--admin-secret-file", file)
+			}
+			var out struct {
+				Key   string
+				Hex   string `json:"key_hex"`
+				Token string `json:"token_text"`
+			}
+			run(t, n.env(), args...).json(t, &out)
+			token = out.Token
+			if out.Key != "a\ufffd" || out.Hex != want {
+				t.Errorf("%s %q: %+v", command, key, out)
+			}
+		}
+	}
+}
+
+// The client's warning about a refused secret would repeat the error of stile.
+func TestClientWarningsAreNotPrinted(t *testing.T) {
+	file := t.TempDir() + "/secret"
+	err := os.WriteFile(file, []byte("a-secret-that-is-long-enough\n"), 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	n := startNode(t, "--secret-file", file)
+	r := run(t, n.env(), "acquire", "k")
+	r.want(t, 125)
+	if strings.Contains(r.stderr, "WARN") {
+		t.Errorf("%s", r.stderr)
+	}
+}

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -149,10 +150,24 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 	return lock, err
 }
 
+// jsonKey is a key in JSON output. JSON replaces bytes that are not UTF-8, so only
+// KeyHex tells such keys apart.
+type jsonKey struct {
+	Key    string `json:"key"`
+	KeyHex string `json:"key_hex,omitempty"`
+}
+
+func jsonKeyOf(key string) jsonKey {
+	if utf8.ValidString(key) {
+		return jsonKey{Key: key}
+	}
+	return jsonKey{Key: key, KeyHex: hex.EncodeToString([]byte(key))}
+}
+
 // grant is the JSON output of acquire and keep. The token also appears as text,
 // for parsers that round large numbers.
 type grant struct {
-	Key       string    `json:"key"`
+	jsonKey
 	Token     uint64    `json:"token"`
 	TokenText string    `json:"token_text"`
 	Lease     float64   `json:"lease_s"` // the remaining lease
@@ -162,7 +177,7 @@ type grant struct {
 func grantOf(l *client.Lock) grant {
 	left := time.Until(l.Expires())
 	return grant{
-		Key: l.Key(), Token: l.Token(), TokenText: strconv.FormatUint(l.Token(), 10),
+		jsonKey: jsonKeyOf(l.Key()), Token: l.Token(), TokenText: strconv.FormatUint(l.Token(), 10),
 		Lease: left.Truncate(time.Millisecond).Seconds(), Expires: time.Now().Add(left).UTC(),
 	}
 }
@@ -281,10 +296,10 @@ func (k *releaseCommand) Run(a *app) error {
 	}
 	if k.JSON {
 		return a.json(struct {
-			Key       string `json:"key"`
+			jsonKey
 			Token     uint64 `json:"token"`
 			TokenText string `json:"token_text"`
-		}{k.Key, k.Token, strconv.FormatUint(k.Token, 10)})
+		}{jsonKeyOf(k.Key), k.Token, strconv.FormatUint(k.Token, 10)})
 	}
 	return nil
 }

@@ -32,7 +32,7 @@ Exit status: 0 if KEY is held, 123 if it is free, 122 no server.`
 
 // holding is the JSON output of holder.
 type holding struct {
-	Key       string  `json:"key"`
+	jsonKey
 	Held      bool    `json:"held"`
 	Token     uint64  `json:"token,omitempty"`
 	TokenText string  `json:"token_text,omitempty"`
@@ -73,10 +73,10 @@ func (k *holderCommand) Run(a *app) error {
 }
 
 func (k *holderCommand) print(a *app, h *client.Holder) error {
-	out, line := holding{Key: k.Key}, "0"
+	out, line := holding{jsonKey: jsonKeyOf(k.Key)}, "0"
 	if h != nil {
 		token := strconv.FormatUint(h.Token, 10)
-		out = holding{Key: k.Key, Held: true, Token: h.Token, TokenText: token, Lease: h.Left.Seconds(), Holders: h.Holders, Value: h.Value}
+		out = holding{jsonKey: jsonKeyOf(k.Key), Held: true, Token: h.Token, TokenText: token, Lease: h.Left.Seconds(), Holders: h.Holders, Value: h.Value}
 		if !utf8.ValidString(h.Value) {
 			out.Value, out.ValueHex = "", hex.EncodeToString([]byte(h.Value))
 		}

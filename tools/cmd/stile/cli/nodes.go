@@ -467,13 +467,13 @@ func (k *breakCommand) Run(a *app) error {
 	}
 	if k.JSON {
 		if err := a.json(struct {
-			Key       string `json:"key"`
+			jsonKey
 			Token     uint64 `json:"token"`
 			Text      uint64 `json:"token_text,string"`
 			NextToken uint64 `json:"next_token,omitempty"`
 			NextText  uint64 `json:"next_token_text,omitempty,string"`
 			Uncertain bool   `json:"uncertain,omitempty"`
-		}{k.Key, b.Token, b.Token, b.NextToken, b.NextToken, b.Uncertain}); err != nil {
+		}{jsonKeyOf(k.Key), b.Token, b.Token, b.NextToken, b.NextToken, b.Uncertain}); err != nil {
 			return err
 		}
 	}
