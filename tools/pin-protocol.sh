@@ -2,10 +2,15 @@
 # Makes all modules require the module protocol at the last commit that changed its code.
 # Then `go get` of the client and `go install` of stiled work without a tag (docs/internals/releasing.md).
 # With -check it changes nothing, and fails if the required version has other code.
+# With -client it pins the module client instead, for `go install` of stile.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 module=github.com/stile-lock/stile/protocol
 code=('protocol/*.go' protocol/go.mod ':!*_test.go' ':!protocol/internal/gen*')
+if [ "${1-}" = -client ]; then
+  module=github.com/stile-lock/stile/client
+  code=('client/*.go' client/go.mod ':!*_test.go' ':!client/examples' ':!client/stilecron')
+fi
 
 die() {
   echo "$*" >&2
@@ -27,7 +32,7 @@ if [ "${1-}" = -check ]; then
   exit
 fi
 
-! differs HEAD || die 'Commit the change of protocol first: its version is made of the hash of that commit.'
+! differs HEAD || die "Commit the change of ${module##*/} first: its version is made of the hash of that commit."
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
 commit=$(git log -1 --format=%H -- "${code[@]}")
@@ -41,4 +46,4 @@ for file in $(git grep -l "$module v" -- go.work '*/go.mod'); do
   sed "s#$module v[^ ]*#$module $version#" "$file" >"$dir/new"
   cp "$dir/new" "$file"
 done
-echo "The modules require protocol $version."
+echo "The modules require ${module##*/} $version."
