@@ -17,7 +17,7 @@ func processesOf(session int) ([]process, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer dir.Close()
+	defer func() { _ = dir.Close() }() // it was only read
 	names, err := dir.Readdirnames(0)
 	if err != nil {
 		return nil, err
