@@ -88,8 +88,8 @@ func (c *conn) endRestricted() {
 	}
 }
 
-// origin is whose a restricted connection is.
-type origin struct {
+// source is the account or the address of a restricted connection.
+type source struct {
 	account *accounts.Account
 	addr    netip.Addr // if there is no account
 }
@@ -107,12 +107,12 @@ const (
 
 type restrictedConn struct {
 	c      *conn
-	origin origin
+	source source
 	stage  stage
 	since  locktable.Time
 }
 
-// fairShare is how many restricted connections of one origin get afterOpening to renew when slots are short.
+// fairShare is how many restricted connections of one source get afterOpening to renew when slots are short.
 const fairShare = extraSlots / 4
 
 // restrictedConns has the restricted connections of a node.
@@ -120,12 +120,12 @@ type restrictedConns struct {
 	mu       sync.Mutex
 	byAge    list.List // of *restrictedConn, the oldest first
 	byConn   map[*conn]*list.Element
-	byOrigin map[origin]int
+	bySource map[source]int
 }
 
-// note adds a connection, or brings its origin and stage up to date. Its reader calls it.
+// note adds a connection, or brings its source and stage up to date. Its reader calls it.
 func (s *restrictedConns) note(c *conn) {
-	from := origin{account: c.account.Load()}
+	from := source{account: c.account.Load()}
 	if from.account == nil {
 		from.addr = c.addr
 	}
@@ -135,22 +135,22 @@ func (s *restrictedConns) note(c *conn) {
 		return
 	}
 	if s.byConn == nil {
-		s.byConn, s.byOrigin = map[*conn]*list.Element{}, map[origin]int{}
+		s.byConn, s.bySource = map[*conn]*list.Element{}, map[source]int{}
 	}
 	if s.byConn[c] == nil {
-		s.byConn[c] = s.byAge.PushBack(&restrictedConn{c: c, origin: from, since: c.n.now()})
-		s.byOrigin[from]++
+		s.byConn[c] = s.byAge.PushBack(&restrictedConn{c: c, source: from, since: c.n.now()})
+		s.bySource[from]++
 	}
 	r := s.byConn[c].Value.(*restrictedConn)
-	s.uncount(r.origin)
-	s.byOrigin[from]++
-	r.origin, r.stage = from, c.stage
+	s.uncount(r.source)
+	s.bySource[from]++
+	r.source, r.stage = from, c.stage
 }
 
-func (s *restrictedConns) uncount(from origin) {
-	s.byOrigin[from]--
-	if s.byOrigin[from] == 0 {
-		delete(s.byOrigin, from)
+func (s *restrictedConns) uncount(from source) {
+	s.bySource[from]--
+	if s.bySource[from] == 0 {
+		delete(s.bySource, from)
 	}
 }
 
@@ -169,19 +169,19 @@ func (s *restrictedConns) remove(c *conn) {
 func (s *restrictedConns) removeLocked(c *conn) {
 	e := s.byConn[c]
 	if e != nil {
-		s.uncount(s.byAge.Remove(e).(*restrictedConn).origin)
+		s.uncount(s.byAge.Remove(e).(*restrictedConn).source)
 		delete(s.byConn, c)
 	}
 }
 
-// evictOne closes the oldest connection that has had its time, or whose origin has more than its share.
+// evictOne closes the oldest connection that has had its time, or whose source has more than its share.
 func (s *restrictedConns) evictOne(now locktable.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for e := s.byAge.Front(); e != nil; e = e.Next() {
 		r := e.Value.(*restrictedConn)
 		hadItsTime := now-r.since >= locktable.Time(afterOpening)
-		if r.stage == answered || r.stage == ofAClient && (hadItsTime || s.byOrigin[r.origin] > fairShare) {
+		if r.stage == answered || r.stage == ofAClient && (hadItsTime || s.bySource[r.source] > fairShare) {
 			s.removeLocked(r.c)
 			r.c.evicted.Store(true)
 			r.c.shut()
