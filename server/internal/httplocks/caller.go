@@ -16,7 +16,7 @@ import (
 // clientOf returns the address of a request's client. Each proxy appends the address that it sees to
 // X-Forwarded-For, so only the entries at the end count, as far as trusted proxies have written them.
 func (s *Server) clientOf(r *http.Request) net.Addr {
-	client := r.Context().Value(connKey{}).(net.Conn).RemoteAddr()
+	client := connOf(r).RemoteAddr()
 	tcp, ok := client.(*net.TCPAddr)
 	if !ok || !s.trusts(tcp.AddrPort().Addr()) {
 		return client

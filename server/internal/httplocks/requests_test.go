@@ -75,8 +75,23 @@ func TestHoldersPassTheLimitsOfThePort(t *testing.T) {
 		}
 		w.send("POST /v1/locks/other").want("429", "this node has too many requests")
 		w.send("PUT /v1/locks/k?token=1").want("200")
+		// Requests that never end take no place from those that wait, or from a renewal.
+		for i := range 200 {
+			w.send([]string{"GET /readyz", "PUT /v1/locks/k", "POST /v1/locks/k", "GET /nothing"}[i%4] + "\nContent-Length: 10")
+		}
+		w.send("PUT /v1/locks/k?token=1").want("200")
+		w.wantTable(1, 100)
 		w.crowded = true
 		w.send("DELETE /v1/locks/k?token=1").want("200")
 		w.send("POST /v1/locks/other").want("429", "this address has too many requests")
+	})
+}
+
+func TestSlowBodiesKeepNoAcquireOut(t *testing.T) {
+	run(t, func(w *world) {
+		for range 200 {
+			w.send("POST /v1/locks/k\nContent-Length: 10")
+		}
+		w.send("POST /v1/locks/k").want("200")
 	})
 }

@@ -96,6 +96,7 @@ var openAPI []byte
 type Server struct {
 	cfg   Config
 	http  *http.Server
+	conns *httplimit.Waiting
 	lines *lines
 	stop  context.CancelFunc
 
@@ -104,17 +105,19 @@ type Server struct {
 
 type connKey struct{}
 
+func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net.Conn) }
+
 // New returns a server that does not listen yet. Shutdown must follow.
 func New(cfg Config) *Server {
 	life, stop := context.WithCancel(context.Background())
-	s := &Server{cfg: cfg, lines: newLines(life, cfg.Node), stop: stop}
+	s := &Server{cfg: cfg, conns: httplimit.NewWaiting(cfg.MaxConnections + spareConnections), lines: newLines(life, cfg.Node), stop: stop}
 	s.http = &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: readFor,
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),
-		ConnState:         httplimit.New(cfg.MaxConnections + spareConnections),
+		ConnState:         s.conns.State,
 		// A proxy names its client only after net/http has asked for the address.
 		ConnContext: func(ctx context.Context, nc net.Conn) context.Context { return context.WithValue(ctx, connKey{}, nc) },
 	}
@@ -174,9 +177,9 @@ func (c *call) serve(client net.Addr) *problem {
 		m, known = withdrawal, c.r.Method == http.MethodDelete
 	}
 	if !m.holders {
-		leave, p := c.enter(client)
-		if p != nil {
-			return p
+		leave, ok := c.cfg.Node.Enter(client)
+		if !ok {
+			return problemOf(protocol.CodeLimit, "this address has too many requests under way: try again later")
 		}
 		defer leave()
 	}
@@ -211,25 +214,26 @@ func (c *call) serve(client net.Addr) *problem {
 		return p
 	}
 	c.caller.name = cmp.Or(c.name, nameOf(client))
-	m.do(c)
-	return nil
+	if m.holders {
+		m.do(c)
+		return nil
+	}
+	return c.protected(m.do)
 }
 
-// enter counts a request against the limits of the server and of its client's address, until leave is called.
-func (s *Server) enter(client net.Addr) (leave func(), p *problem) {
-	if s.asking.Add(1) > int64(s.cfg.MaxConnections) {
-		s.asking.Add(-1)
-		return nil, problemOf(protocol.CodeLimit, "this node has too many requests under way: try again later")
+// protected runs a request that may wait. There are at most MaxConnections of those, and each keeps its
+// connection when the port is full.
+func (c *call) protected(do func(*call)) *problem {
+	defer c.asking.Add(-1)
+	if c.asking.Add(1) <= int64(c.cfg.MaxConnections) {
+		end, ok := c.conns.Protect(connOf(c.r))
+		if ok {
+			defer end()
+			do(c)
+			return nil
+		}
 	}
-	leaveAddress, ok := s.cfg.Node.Enter(client)
-	if !ok {
-		s.asking.Add(-1)
-		return nil, problemOf(protocol.CodeLimit, "this address has too many requests under way: try again later")
-	}
-	return func() {
-		leaveAddress()
-		s.asking.Add(-1)
-	}, nil
+	return problemOf(protocol.CodeLimit, "this node has too many requests under way: try again later")
 }
 
 func (c *call) ready() {
