@@ -173,6 +173,9 @@ func (q *acquire) refused(ctx context.Context, p *problem) *problem {
 		return nil
 	case spentHere && q.idempotencyKey == nil:
 		return problemOf(protocol.CodeNoActive, tooSlow)
+	case p.code == protocol.CodeLimit && q.lingersElsewhere():
+		time.Sleep(4 * firstPause)
+		return nil
 	case p.code == protocol.CodeBadRequest: // the line is well-formed
 		return problemOf(protocol.CodeUnknownOp, "")
 	case p.code == protocol.CodeUnknown: // SPEC.md 5.4
@@ -184,6 +187,13 @@ func (q *acquire) refused(ctx context.Context, p *problem) *problem {
 		}
 	}
 	return p
+}
+
+// lingersElsewhere reports whether the caller's previous request may still have the connection that this
+// one lacks. It must follow at once when that ends, or the caller would be passed over.
+func (q *acquire) lingersElsewhere() bool {
+	_, live := q.cfg.Node.Asked(q.key, q.nonce)
+	return live && time.Since(q.received) < 2*repeatWithin
 }
 
 func (q *acquire) cancel() {

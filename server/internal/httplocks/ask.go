@@ -111,7 +111,7 @@ func reasonOf(a *protocol.Answer) string {
 // tryAndLinger is try, but leaves the request at the node for linger after ctx has ended.
 func (ls *lines) tryAndLinger(ctx context.Context, addr string, who caller, r protocol.Request, linger time.Duration) (answer, error) {
 	if linger == 0 || ctx.Err() != nil {
-		return ls.try(ctx, addr, who, &r)
+		return ls.try(ctx, addr, who, &r, nil)
 	}
 	var a answer
 	var err error
@@ -120,7 +120,7 @@ func (ls *lines) tryAndLinger(ctx context.Context, addr string, who caller, r pr
 	go func() {
 		defer close(done)
 		defer leave()
-		a, err = ls.try(stay, addr, who, &r)
+		a, err = ls.try(stay, addr, who, &r, ctx.Done())
 	}()
 	select {
 	case <-done:

@@ -261,3 +261,18 @@ func TestAStopFinishesARequestThatDoesNotWait(t *testing.T) {
 		request.want("200")
 	})
 }
+
+// The connection that the next request needs is that of the request before.
+func TestPollingAtTheLimitOfConnections(t *testing.T) {
+	const bob = "POST /v1/locks/k?wait=60&poll=5\nIdempotency-Key: bob"
+	run(t, func(w *world) {
+		w.live = "bob"
+		w.send("POST /v1/locks/k?lease=7").want("200")
+		first, cid := w.send(bob), w.send("POST /v1/locks/k?wait=60")
+		first.want("202")
+		if took := w.send(bob).want("200", `"token":"2"`); took != 2*time.Second {
+			t.Errorf("the grant took %v", took)
+		}
+		cid.hangUp()
+	}, "--max-connections=2")
+}

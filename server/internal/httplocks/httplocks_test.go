@@ -33,9 +33,10 @@ type world struct {
 	secret  string
 	callers byte
 	unready protocol.Code
-	ended   bool // this node knows that a lock has ended
-	crowded bool // each address is at its limit
-	link    link // to the node far:1
+	live    string // the only nonce that this node knows
+	ended   bool   // this node knows that a lock has ended
+	crowded bool   // each address is at its limit
+	link    link   // to the node far:1
 
 	mu      sync.Mutex
 	active  string
@@ -138,9 +139,9 @@ func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 func (w *world) Unready() protocol.Code { return w.unready }
 
 // The table is that of a standby that lags.
-func (w *world) Asked(_, _ []byte) (string, bool) { return "", false }
-func (w *world) Shares([]byte, int) []uint16      { return nil }
-func (w *world) Ended([]byte, uint64) bool        { return w.ended }
+func (w *world) Asked(_, nonce []byte) (string, bool) { return "", string(nonce) == w.live }
+func (w *world) Shares([]byte, int) []uint16          { return nil }
+func (w *world) Ended([]byte, uint64) bool            { return w.ended }
 
 func (w *world) Enter(net.Addr) (func(), bool)           { return func() {}, !w.crowded }
 func (w *world) NeedsSecret() bool                       { return w.secret != "" }

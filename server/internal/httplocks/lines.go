@@ -76,13 +76,14 @@ func (ls *lines) closeIf(outdated func(*line) bool) {
 	ls.idle = slices.DeleteFunc(ls.idle, func(l *line) bool { return !ls.open[l] })
 }
 
-// try sends a request once, to the node at addr.
-func (ls *lines) try(ctx context.Context, addr string, who caller, r *protocol.Request) (answer, error) {
+// try sends a request once, to the node at addr. If callerGone is closed by then, the connection is not
+// kept: the caller's next request has taken another one, and both would count for its account.
+func (ls *lines) try(ctx context.Context, addr string, who caller, r *protocol.Request, callerGone <-chan struct{}) (answer, error) {
 	l, refusal, err := ls.take(ctx, addr, who)
 	a := answer{Answer: refusal}
 	if l != nil {
 		a, err = l.exchange(ctx, r)
-		ls.put(l, err == nil && a.For == r.Op && l.inStep())
+		ls.put(l, err == nil && a.For == r.Op && l.inStep() && !isClosed(callerGone))
 	}
 	if err != nil && ctx.Err() == nil { // the idle connections have probably shared its fate
 		ls.closeIf(func(l *line) bool { return l.addr == addr && !l.usedAt.IsZero() })
