@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 )
 
 // recipe returns the manual's example in a language, for a server at url, without its call of with_lock.
@@ -53,6 +54,12 @@ func TestHTTPExamplesInTrouble(t *testing.T) {
 			`print with_lock("k", wait: 9, lease: 60) { "works" }`, "^POST POST POST DELETE DELETE $", "works",
 		},
 		{
+			"an interrupted wait", "php", []string{waits}, "",
+			`pcntl_async_signals(true); pcntl_signal(SIGALRM, fn () => throw new LogicException('interrupted')); pcntl_alarm(1);
+			try { with_lock('k', 9, 60, fn () => print 'works'); } catch (LogicException $e) { echo $e->getMessage(); }`,
+			"^(POST )+(CANCEL )+$", "interrupted",
+		},
+		{
 			"work that outlasts the lease", "php", []string{"0.5", "0.5", dies, gone}, "",
 			`try { with_lock('k', 9, 0.5, fn () => usleep(600_000)); } catch (RuntimeException $e) { echo $e->getCode(); }`,
 			"^POST PUT DELETE DELETE $", "410",
@@ -80,9 +87,10 @@ func TestHTTPExamplesInTrouble(t *testing.T) {
 				_, _ = io.Copy(io.Discard, r.Body)
 				mu.Lock()
 				defer mu.Unlock()
-				requests += r.Method + " "
+				cancels := r.URL.Path == "/v1/acquires"
+				requests += map[bool]string{false: r.Method, true: "CANCEL"}[cancels] + " "
 				id := r.Header.Get("Idempotency-Key")
-				if r.Method == http.MethodPost && lastID != "" && (id == lastID) == (lastAnswer == spent) {
+				if (r.Method == http.MethodPost || cancels) && lastID != "" && (id == lastID) == (lastAnswer == spent) {
 					t.Errorf("after the answer %s, the Idempotency-Key %s is followed by %s", lastAnswer, lastID, id)
 				}
 				lastID, lastAnswer = id, answers[0]
@@ -97,6 +105,7 @@ func TestHTTPExamplesInTrouble(t *testing.T) {
 				case refuses:
 					w.WriteHeader(http.StatusConflict)
 				case waits:
+					time.Sleep(50 * time.Millisecond)
 					w.WriteHeader(http.StatusAccepted)
 					_, _ = io.WriteString(w, `{"wait":4}`)
 				case spent:
