@@ -24,13 +24,15 @@ const (
 func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger time.Duration) (answer, *problem) {
 	until, giveUp := time.Now().Add(r.Wait), time.Time{}
 	repeated := false
+	// A node at a limit still serves these, but may close a connection before it has read them (SPEC.md 11.5).
+	ofAHolder := r.Op != protocol.OpAcquire && r.Op != protocol.OpWho
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		tried := time.Now()
 		addr, _, changed := ls.node.Route()
 		a, err := ls.tryAndLinger(ctx, addr, who, r, linger)
 		// This node refuses only after it has waited for an active one. What supersedes a request just
 		// after a failure is its own earlier try (SPEC.md 13.10).
-		again := err != nil || a.Op == protocol.OpMoved ||
+		again := err != nil || a.Op == protocol.OpMoved || ofAHolder && a.Code == protocol.CodeLimit ||
 			addr != "" && (a.Code == protocol.CodeNoActive || a.Code == protocol.CodeStopping) ||
 			a.Code == protocol.CodeSuperseded && repeated && time.Now().Before(giveUp)
 		repeated = repeated || err != nil && !a.sent.IsZero()
@@ -53,6 +55,8 @@ func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger
 		switch {
 		case ls.life.Err() != nil:
 			return a, problemOf(protocol.CodeStopping, "")
+		case a.Code == protocol.CodeLimit && !time.Now().Before(giveUp):
+			return a, refusalIn(&a.Answer)
 		case ctx.Err() != nil, !time.Now().Before(giveUp):
 			return a, problemOf(protocol.CodeNoActive, reasonOf(&a.Answer))
 		case r.Wait > 0:
