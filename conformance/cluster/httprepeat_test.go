@@ -3,6 +3,8 @@ package cluster
 import (
 	"fmt"
 	"net/http"
+	"os"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -40,6 +42,27 @@ func TestHTTPIdempotencyKeyWithOtherTerms(t *testing.T) {
 	w.ask(t.Context(), 1, "DELETE", fmt.Sprint("door?token=", lock.Token), "")
 	if a := <-granted; a.Status != http.StatusOK {
 		t.Errorf("the waiter gets %+v", a)
+	}
+}
+
+func TestHTTPIdempotencyKeyOfAForbiddenKey(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	for name, text := range map[string]string{
+		"ann": "secret-of-ann", "bob": "secret-of-bob",
+		"accounts": "ann: {secret-file: ann, keys: [ann/]}\nbob: {secret-file: bob, keys: [bob/], watch: [ann/]}",
+	} {
+		ok(t, os.WriteFile(filepath.Join(dir, name), []byte(text+"\n"), 0o600))
+	}
+	w := newCluster(t, 2, false, "--accounts-file", filepath.Join(dir, "accounts")).startWeb(nil)
+	for _, test := range []struct {
+		caller, query string
+		want          int
+	}{{"ann", "value=a", 200}, {"ann", "value=b", 422}, {"bob", "value=a", 403}, {"bob", "value=b", 403}, {"bob", "value=a&share=2", 403}} {
+		w.secret = "secret-of-" + test.caller
+		if a := w.ask(t.Context(), 0, "POST", "ann/door?"+test.query, "order-42"); a.Status != test.want {
+			t.Errorf("%+v gets %+v", test, a)
+		}
 	}
 }
 

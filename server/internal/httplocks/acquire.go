@@ -46,6 +46,8 @@ func (c *call) acquire() {
 	p := q.chooseNonce()
 	if p == nil {
 		g, p = q.obtain(ctx)
+	} else {
+		p = c.ifAllowed(ctx, p)
 	}
 	switch {
 	case p == nil && c.r.Context().Err() == nil && c.respond(g):
@@ -163,11 +165,14 @@ func (q *acquire) timedOut(ctx context.Context, perhapsHeld bool, roleMoved func
 }
 
 // refused returns the problem for a refusal, or nil to go on with the spare nonce: if this request has
-// spent its nonce itself, the caller has not seen how that ended (SPEC.md 13.7).
+// spent its nonce itself, the caller has not seen how that ended (SPEC.md 13.7). But a caller with an
+// Idempotency-Key may have repeated the request elsewhere, and released the lock. Only that caller knows.
 func (q *acquire) refused(ctx context.Context, p *problem) *problem {
 	over := p.code == protocol.CodeSpent || p.code == protocol.CodeNotHeld
 	spentHere := over && (q.unsettled || q.idempotencyKey == nil)
 	switch {
+	case spentHere && q.idempotencyKey != nil && !q.mayBeUndone():
+		return problemOf(protocol.CodeNoActive, "the acquire has ended while this node was out of touch: repeat the request to learn more")
 	case spentHere && q.spare != nil:
 		q.nonce, q.spare, q.unsettled = q.spare, nil, false
 		return nil
@@ -187,6 +192,12 @@ func (q *acquire) refused(ctx context.Context, p *problem) *problem {
 		}
 	}
 	return p
+}
+
+// mayBeUndone reports whether a failover can have spent the nonce without a grant that anybody got: that takes a wait
+// that is over (SPEC.md 6.6), in a request too young for its caller to have moved on.
+func (q *acquire) mayBeUndone() bool {
+	return waitUntil(q.until) == protocol.NoQueue && time.Since(q.received) < retryFor
 }
 
 // lingersElsewhere reports whether the caller's previous request may still have the connection that this

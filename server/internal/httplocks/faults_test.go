@@ -86,7 +86,7 @@ func TestAGrantThatWasOnItsWayForLong(t *testing.T) {
 	}{
 		{"not at all", "3", 0, []string{"200", `{"token":"2","lease":3,"safe_for":3.999,`}, ""},
 		{"for a part of the lease", "3", 2100 * time.Millisecond, []string{"200", `{"token":"2","lease":1,"safe_for":4.496,`}, `{"token":"2","lease":3,"safe_for":6.496,`},
-		{"for longer than the lease", "1", 2100 * time.Millisecond, []string{"200", `{"token":"3","lease":1,"safe_for":4.496,`}, ""},
+		{"for longer than the lease", "1", 2100 * time.Millisecond, []string{"503", "repeat the request"}, `{"token":"3","lease":1,"safe_for":4.496,`},
 		{"until the connection is given up", "3", 20 * time.Second, []string{"200", `{"token":"3","lease":3,`}, ""},
 	} {
 		for _, header := range []string{"", "\nIdempotency-Key: n"} {
@@ -286,5 +286,21 @@ func TestAHolderAsksAgainAtALimit(t *testing.T) {
 		time.Sleep(time.Second)
 		w.route("other:1")
 		release.want("200", `{"token":"1","key"`)
+	})
+}
+
+// A proxy hides that the caller has left the first request.
+func TestAnOldRequestDoesNotAcquireAgain(t *testing.T) {
+	const bob = "POST /v1/locks/k?wait=60&lease=600\nIdempotency-Key: bob"
+	run(t, func(w *world) {
+		w.far()
+		old := w.send(bob)
+		w.link.stall(5 * time.Second)
+		time.Sleep(2 * time.Second)
+		w.link.set(func() { w.link.stalled = time.Time{} })
+		w.send(bob).want("200", `"token":"2"`)
+		w.send("DELETE /v1/locks/k?token=2").want("200")
+		old.want("503")
+		w.wantTable(0, 0)
 	})
 }

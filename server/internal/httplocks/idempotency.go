@@ -1,7 +1,9 @@
 package httplocks
 
 import (
+	"cmp"
 	"context"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
 	"fmt"
@@ -58,6 +60,13 @@ func reused(what string) *problem {
 		"an acquire of this key with this Idempotency-Key has another "+what+": give each acquire a new random Idempotency-Key, and repeat it unchanged")
 }
 
+// ifAllowed returns a problem that was found in this node's table, unless the caller has no right to the key:
+// such a caller learns nothing of its state (SPEC.md 10.5). The cancel of a new nonce changes nothing.
+func (c *call) ifAllowed(ctx context.Context, found *problem) *problem {
+	_, refused := c.ask(ctx, protocol.Request{Op: protocol.OpCancel, Nonce: []byte(rand.Text())})
+	return cmp.Or(refused, found)
+}
+
 // otherShare refuses an Idempotency-Key that this node knows with another share. If it does not know yet,
 // the request is an acquire of its own.
 func (c *call) otherShare() *problem {
@@ -110,6 +119,9 @@ func (c *call) withdraw() {
 	ctx := context.WithoutCancel(c.r.Context())
 	nonce, spare := noncesOf(c.idempotencyKey, c.share)
 	p := c.otherShare()
+	if p != nil {
+		p = c.ifAllowed(ctx, p)
+	}
 	// The spare goes first: a POST that is under way may move on to it when its nonce is spent.
 	for _, n := range [][]byte{spare, nonce} {
 		if p == nil {
