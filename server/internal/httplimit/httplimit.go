@@ -19,13 +19,9 @@ type limit struct {
 	busy map[net.Conn]time.Time // of those, since when; nil unless requests are short
 }
 
-// New returns the ConnState hook for a server with at most so many connections.
-func New(most int) func(net.Conn, http.ConnState) {
-	return (&limit{max: most, idle: map[net.Conn]time.Time{}}).state
-}
-
-// NewForShortRequests is New for a server whose requests don't wait. While more than half of its connections
-// are busy, a new one replaces the one that has been busy longest: its client sends or reads too slowly.
+// NewForShortRequests returns the ConnState hook for a server with at most so many connections, whose requests
+// don't wait. While more than half of its connections are busy, a new one replaces the one that has been busy
+// longest: its client sends or reads too slowly.
 func NewForShortRequests(most int) func(net.Conn, http.ConnState) {
 	return (&limit{max: most, idle: map[net.Conn]time.Time{}, busy: map[net.Conn]time.Time{}}).state
 }
