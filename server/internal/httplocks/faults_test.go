@@ -304,3 +304,28 @@ func TestAnOldRequestDoesNotAcquireAgain(t *testing.T) {
 		w.wantTable(0, 0)
 	})
 }
+
+// A node that holds a request during a failover answers T, although nobody may have the key.
+func TestATimeoutForAKeyThatIsFree(t *testing.T) {
+	for _, header := range []string{"", "\nIdempotency-Key: n"} {
+		run(t, func(w *world) {
+			w.far()
+			waiter := w.send("POST /v1/locks/k?wait=1.4" + header)
+			time.Sleep(1300 * time.Millisecond)
+			w.link.stall(300 * time.Millisecond)
+			waiter.want("200", `"token":"2"`)
+		})
+	}
+}
+
+func TestAPollingCallerKeepsOneConnection(t *testing.T) {
+	const bob = "POST /v1/locks/k?wait=60&poll=1\nIdempotency-Key: bob"
+	run(t, func(w *world) {
+		w.send("POST /v1/locks/k").want("200")
+		w.send(bob).want("202")
+		w.send(bob)
+		if open := w.node.Status().Connections; open != 1 {
+			t.Errorf("%d connections are open", open)
+		}
+	})
+}
