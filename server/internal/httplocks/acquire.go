@@ -172,7 +172,7 @@ func (q *acquire) refused(ctx context.Context, p *problem) *problem {
 	spentHere := over && (q.unsettled || q.idempotencyKey == nil)
 	switch {
 	case spentHere && q.idempotencyKey != nil && !q.mayBeUndone():
-		return problemOf(protocol.CodeNoActive, "the acquire has ended while this node was out of touch: repeat the request to learn more")
+		return problemOf(protocol.CodeNoActive, "the acquire ended while this node could not reach the active node: repeat the request, and use a new Idempotency-Key if that gets 409 spent")
 	case spentHere && q.spare != nil:
 		q.nonce, q.spare, q.unsettled = q.spare, nil, false
 		return nil
