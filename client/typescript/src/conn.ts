@@ -113,6 +113,7 @@ export class Conn {
 	private usedAt: number;
 	private hello = "";
 	private greetedAt = Infinity; // when the profiles were last learnt
+	private askedAt = Infinity; // when the request that told them was sent
 	private isGreeting = false; // a hello is unanswered
 	private orders = 0;
 	private readAt: number;
@@ -173,15 +174,15 @@ export class Conn {
 	greet(hello: string, now: number): void {
 		this.hello = hello;
 		this.isGreeting = true;
-		this.send("H", "1", hello, { answered: (_, answer, now) => this.greeted(answer, now), dropped() {} }, now);
+		this.send("H", "1", hello, { answered: this.greeted.bind(this), dropped() {} }, now);
 	}
 
 	/**
-	 * Asks for the profiles again if they are old, or are a cluster's from before `since` (SPEC.md 13.20). Returns whether the
-	 * answer is awaited.
+	 * Asks for the profiles again if they are old, or if a cluster was asked for them before `since` (SPEC.md 13.20). Returns
+	 * whether the answer is awaited.
 	 */
 	greetAgain(now: number, since: number): boolean {
-		const isStale = now > this.greetedAt + HELLO_AGAIN_AFTER || (this.isCluster && this.greetedAt < since);
+		const isStale = now > this.greetedAt + HELLO_AGAIN_AFTER || (this.isCluster && this.askedAt < since);
 		if (isStale && !this.isGreeting) {
 			this.greet(this.hello, now);
 		}
@@ -189,12 +190,14 @@ export class Conn {
 	}
 
 	/** Notes that the server lacks the profile value, although its hello has listed it. */
-	refusedValue(now: number): void {
+	refusedValue(request: Request, now: number): void {
 		this.values = false;
+		this.askedAt = Math.max(this.askedAt, request.sent);
 		this.greetedAt = now;
 	}
 
-	private greeted(answer: wire.Answer, now: number): void {
+	private greeted(request: Request, answer: wire.Answer, now: number): void {
+		this.askedAt = request.sent;
 		this.greetedAt = now;
 		this.isGreeting = false;
 		if (answer.op === "H") {

@@ -99,9 +99,10 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	}
 
 	/** Moves on from a node that has listed too much. The active node may have values (SPEC.md 13.20). */
-	protected valueRefused({ conn }: Request, now: number): void {
+	protected valueRefused(request: Request, now: number): void {
+		const { conn } = request;
 		if (conn.isCluster) {
-			conn.refusedValue(now);
+			conn.refusedValue(request, now);
 			this.note(conn, "has no values");
 			this.route(now);
 		} else {

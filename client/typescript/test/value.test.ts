@@ -173,8 +173,8 @@ for (const listed of ["", ",value"]) {
 		await using locks = connect(server.address, { ...patient, log: (_, message) => void logged.push(message) });
 		const stop = new AbortController();
 		const leading = locks.lead("k", () => stop.abort(new Error("has led")), { value: "here", signal: stop.signal });
-		const led = assert.rejects(leading, /has led/);
 		const told = locks.watch("k").next();
+		void Promise.allSettled([leading, told]); // their errors must not hide that of an earlier assertion
 		await assert.rejects(locks.holder("k"), (error) => error instanceof UnsupportedError && /is down/.test(error.message));
 		while (hellos < 12) {
 			await sleep(10);
@@ -182,7 +182,7 @@ for (const listed of ["", ",value"]) {
 		isReady = true;
 		assert.equal((await locks.holder("k"))?.token, 7n);
 		assert.equal((await told).value?.token, 7n);
-		await led;
+		await assert.rejects(leading, /has led/);
 		assert.equal(logged.filter((message) => message.includes("values yet")).length, 2, logged.join("\n"));
 	});
 }
@@ -201,6 +201,25 @@ test("before a call fails for want of values, the client says hello again", () =
 		world.run(10);
 		assert.ok(query.done && query.error instanceof UnsupportedError !== isUpgraded);
 		assert.deepEqual([world.seen("H").length, world.seen("W").length], [4, Number(isUpgraded)]);
+	}
+});
+
+test("an answer that was on its way when a call began does not make it fail for want of values", () => {
+	for (const listed of ["cluster", "cluster,value"]) {
+		const world = new World(1, {}, (one) => {
+			one.script = (line) => (line.startsWith("H") ? `H 1 10.0.0.1:5625 ${listed}` : "E W door unknown-op");
+		});
+		const ask = (): Query => {
+			const query = new Query(world.machine, "W", "door", "", wire.who("door"), () => {});
+			world.act(() => world.machine.begin(query, world.now));
+			return query;
+		};
+		ask();
+		world.run(listed === "cluster" ? 1.5 : 3.5); // the server has answered the last request, and the client has not read it
+		world.server(1).script = but("W", () => "E W door not-held");
+		const later = ask();
+		world.run(1000);
+		assert.deepEqual([later.done, later.error], [true, undefined], listed);
 	}
 });
 
