@@ -39,8 +39,8 @@ got_npm() {
   local unpacked name
   unpacked=$(mktemp -d "$work/tgz.XXXXXX")
   tar -xzf "$packages"/npm/stile-lock-[0-9]*.tgz -C "$unpacked"
-  same "$unpacked/package" node_modules/stile-lock
-  for name in stiled stile; do same "$(binaries)/$name" node_modules/@stile-lock/server-*/"$name"; done
+  same "$unpacked/package" node_modules/stile-lock/
+  for name in stiled stile; do same "$(binaries)/$name" node_modules/stile-server/@stile-lock/server-*/"$name"; done
 }
 
 group=io/github/stile-lock

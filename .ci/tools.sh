@@ -78,6 +78,8 @@ from_npm() {
   npm install --silent --ignore-scripts --prefix . "$1"
 }
 
+tool_pnpm() { cached tools/pnpm-12.30.1 from_npm pnpm@12.30.1; }
+
 tool_api_extractor() { cached tools/api-extractor-7.60.2 from_npm @microsoft/api-extractor@7.60.2; }
 
 maven_dependency=org.apache.maven.plugins:maven-dependency-plugin:3.11.0

@@ -5,6 +5,7 @@
 //	stile-pack set-version VERSION     write a version into the sources
 //	stile-pack wheels BINARIES OUT     write a wheel for each platform
 //	stile-pack npm BINARIES OUT        write a package for each platform, and stile-server
+//	stile-pack npm-local BINARIES OUT  write stile-server with the programs inside it
 //
 // BINARIES has a folder OS-ARCH, in Go's names, for each platform to pack. The same
 // input gives the same bytes.
@@ -65,8 +66,10 @@ func run(root string, args []string) error {
 		return pack(root, args[1], args[2], wheels)
 	case len(args) == 3 && args[0] == "npm":
 		return pack(root, args[1], args[2], npmPackages)
+	case len(args) == 3 && args[0] == "npm-local":
+		return pack(root, args[1], args[2], npmLocalPackage)
 	}
-	return errors.New("usage: stile-pack version | set-version VERSION | wheels BINARIES OUT | npm BINARIES OUT")
+	return errors.New("usage: stile-pack version | set-version VERSION | wheels BINARIES OUT | npm BINARIES OUT | npm-local BINARIES OUT")
 }
 
 func pack(root, binaries, out string, packages func(release) ([]file, error)) (err error) {

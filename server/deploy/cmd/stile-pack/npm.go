@@ -19,7 +19,7 @@ func npmPackages(r release) ([]file, error) {
 	var all []file
 	optional := map[string]string{}
 	for _, b := range r.builds {
-		name := "@stile-lock/server-" + b.os + "-" + b.cpu
+		name := npmName(b)
 		optional[name] = r.version.semver
 		readme := fmt.Appendf(nil, "# %s\n\nThe programs of [Stile](%s) for one platform. Install `stile-server`, which picks it.\n", name, repository)
 		// Yarn would keep the package in a zip file, from which no program can start.
@@ -30,25 +30,46 @@ func npmPackages(r release) ([]file, error) {
 		}
 		all = append(all, p)
 	}
+	p, err := npmServer(r, manifest{"optionalDependencies": optional}, nil)
+	return append(all, p), err
+}
 
-	files := []file{{name: "README.md", text: r.description}}
+// npmLocalPackage is stile-server for an install from a file. It contains the programs, because pnpm
+// asks the registry for every dependency, even for one whose file it installs in the same command.
+func npmLocalPackage(r release) ([]file, error) {
+	var programs []file
+	for _, b := range r.builds {
+		for _, program := range b.programs {
+			program.name = npmName(b) + "/" + program.name
+			programs = append(programs, program)
+		}
+	}
+	p, err := npmServer(r, manifest{"preferUnplugged": true}, programs)
+	return []file{p}, err
+}
+
+func npmName(b build) string { return "@stile-lock/server-" + b.os + "-" + b.cpu }
+
+// npmServer is the package stile-server, with further fields and files.
+func npmServer(r release, fields manifest, further []file) (file, error) {
+	files := append([]file{{name: "README.md", text: r.description}}, further...)
 	scripts, err := embedded.ReadDir("npm")
 	if err != nil {
-		return nil, err
+		return file{}, err
 	}
 	for _, script := range scripts {
 		text, err := embedded.ReadFile("npm/" + script.Name())
 		if err != nil {
-			return nil, err
+			return file{}, err
 		}
 		files = append(files, file{script.Name(), text, bytes.HasPrefix(text, []byte("#!"))})
 	}
-	p, err := npmPackage(r, "stile-server", manifest{
+	own := manifest{
 		"main": "index.cjs", "types": "index.d.cts", "engines": manifest{"node": ">=18"},
-		"bin":                  manifest{"stile-server": "stiled.cjs", "stiled": "stiled.cjs", "stile": "stile.cjs"},
-		"optionalDependencies": optional,
-	}, files)
-	return append(all, p), err
+		"bin": manifest{"stile-server": "stiled.cjs", "stiled": "stiled.cjs", "stile": "stile.cjs"},
+	}
+	maps.Copy(own, fields)
+	return npmPackage(r, "stile-server", own, files)
 }
 
 // npmPackage has the file name that `npm pack` would give it.

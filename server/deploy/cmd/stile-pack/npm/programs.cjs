@@ -1,4 +1,6 @@
-// Finds the programs, which are in the package for this platform.
+// Finds the programs, which are in the package for this platform. A package that was built from a clone contains them.
+const { existsSync } = require("node:fs");
+const { join } = require("node:path");
 
 /**
  * @param {"stiled" | "stile"} program
@@ -7,8 +9,10 @@
 exports.programPath = (program) => {
 	const platform = `${process.platform}-${process.arch}`;
 	const name = `@stile-lock/server-${platform}`;
+	const file = `${name}/${program}${process.platform === "win32" ? ".exe" : ""}`;
+	const own = join(__dirname, file);
 	try {
-		return require.resolve(`${name}/${program}${process.platform === "win32" ? ".exe" : ""}`);
+		return existsSync(own) ? own : require.resolve(file);
 	} catch (cause) {
 		const message = /^(linux|darwin|win32)-(x64|arm64)$/.test(platform)
 			? `stile-server needs its optional dependency ${name}, which is not installed. Run "npm install --include=optional". ` +
