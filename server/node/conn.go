@@ -284,6 +284,10 @@ func (c *conn) read() (graceful bool) {
 		if goOn && (pauseEnds || inputEnded && len(c.pause.postponed) > 0) {
 			goOn = c.endPause()
 		}
+		looksForPlace := timedOut && !c.closing.Load() && !pauseEnds && c.awaitsPlace()
+		if goOn && looksForPlace {
+			goOn = c.lookForPlace()
+		}
 		// This comes before the next read, which may find that the client has closed its
 		// sending half: the kernel has the grants then.
 		c.toFlush.flush()
@@ -296,7 +300,7 @@ func (c *conn) read() (graceful bool) {
 		if c.toPace.Load() > 0 {
 			c.pace()
 		}
-		if err != nil && !pauseEnds {
+		if err != nil && !pauseEnds && !looksForPlace {
 			return inputEnded || timedOut // the client has closed its sending half, or the node closes it
 		}
 	}
@@ -306,7 +310,7 @@ func (c *conn) read() (graceful bool) {
 func (c *conn) setWakeUp() {
 	at := c.pause.until
 	if at == 0 && c.over != "" {
-		at = c.restriction.endsAt
+		at = c.restriction.wakeUpAt(c.n.now())
 	}
 	if at == c.wakeAt {
 		return

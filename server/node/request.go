@@ -21,7 +21,7 @@ const maxWrongSecrets = 3
 func (c *conn) handle(now locktable.Time, line []byte) bool {
 	r := &c.req.Request
 	code := protocol.ParseRequest(line, r)
-	if c.over != "" && !c.mayAsk(code != 0) {
+	if c.over != "" && !c.mayAsk(line, code != 0) {
 		return true
 	}
 	switch {

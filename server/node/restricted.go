@@ -1,6 +1,7 @@
 package node
 
 import (
+	"bytes"
 	"container/list"
 	"net/netip"
 	"sync"
@@ -19,15 +20,23 @@ import (
 const (
 	afterOpening = 250 * time.Millisecond // clients and other nodes send their first line at once
 	afterHello   = time.Second
-	afterChange  = 15 * time.Second      // longer than the HTTP server of another node keeps an idle connection
-	afterAcquire = 20 * time.Millisecond // a renewal may be right behind the acquire
+	afterChange  = 15 * time.Second // longer than the HTTP server of another node keeps an idle connection
+	// A client with waiting calls asks on each new connection at once, but repeats its renewals only every 200 ms.
+	afterAcquire = 250 * time.Millisecond
+	afterTry     = 100 * time.Millisecond // a try must learn of the limit within its 200 ms (SPEC.md 13.6)
 )
+
+// lookEvery is how often the limits are checked again for a request that waits for a place.
+const lookEvery = 20 * time.Millisecond
 
 // restriction is the part of a connection that only its reader uses while it is restricted.
 type restriction struct {
 	endsAt  locktable.Time
 	changed bool // it has sent a release, keep, cancel or finish
 	ending  bool // it has asked for more, and will be told of the limit
+	// unserved is the line that asked for more, as long as it is the only one. It is served if a place becomes
+	// free in time, so that the next request of an HTTP caller can take over the place of the previous one.
+	unserved []byte
 }
 
 // restrict says which limit the connection exceeds; "" is none.
@@ -52,9 +61,9 @@ func (c *conn) stayFor(d time.Duration) {
 	}
 }
 
-// mayAsk reports whether a restricted connection is served the request that was just parsed. If not, the request
-// has no effect and gets no answer.
-func (c *conn) mayAsk(malformed bool) bool {
+// mayAsk reports whether a restricted connection is served the line that was just parsed. If not, the line
+// has no effect and gets no answer, unless lookForPlace finds a place.
+func (c *conn) mayAsk(line []byte, malformed bool) bool {
 	r, op := &c.restriction, c.req.Op
 	switch {
 	case malformed:
@@ -66,12 +75,47 @@ func (c *conn) mayAsk(malformed bool) bool {
 		c.stayFor(afterChange)
 		return true
 	}
-	if !r.ending {
-		c.checkLimits()
+	if r.ending {
+		r.unserved = nil
+		return false
 	}
-	c.stayFor(afterAcquire)
-	r.ending = c.over != ""
-	return !r.ending
+	c.checkLimits()
+	if c.over == "" {
+		return true
+	}
+	isTry := malformed || c.req.Wait != 0 && c.req.Wait < 2*afterAcquire
+	if isTry {
+		c.stayFor(afterTry)
+	} else {
+		c.stayFor(afterAcquire)
+	}
+	r.ending, r.unserved = true, bytes.Clone(line)
+	return false
+}
+
+// wakeUpAt returns when the reader has to look at a restricted connection again.
+func (r *restriction) wakeUpAt(now locktable.Time) locktable.Time {
+	if r.unserved == nil {
+		return r.endsAt
+	}
+	return min(r.endsAt, now+locktable.Time(lookEvery))
+}
+
+// awaitsPlace reports whether the connection has a line that may still be served.
+func (c *conn) awaitsPlace() bool {
+	return c.over != "" && c.restriction.unserved != nil && c.n.now() < c.restriction.endsAt
+}
+
+// lookForPlace serves the line that awaits a place if there is one now. It reports false if the connection must be closed.
+func (c *conn) lookForPlace() bool {
+	c.checkLimits()
+	if c.over != "" {
+		return true
+	}
+	line := c.restriction.unserved
+	c.restriction = restriction{}
+	defer c.endTurn()
+	return c.handle(c.nextTurn(c.n.now(), true), line)
 }
 
 // needsToken reports whether only the holder of a lock sends the op.

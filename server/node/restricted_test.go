@@ -128,6 +128,52 @@ func TestWhatEndsARestrictedConnection(t *testing.T) {
 	})
 }
 
+// A client repeats a renewal every 200 ms, but its waiting calls ask on a new connection at once.
+func TestWaitingCallsLeaveTimeForRenewalsAtTheLimit(t *testing.T) {
+	withTenants(t, func(w tenants) {
+		w.dial(1, "busy")
+		w.dial(1, "busy").want("A busy/k 0 30", "A busy/k 1")
+		const limit = "E ? ? limit account busy"
+		for _, calls := range []string{"A busy/k 0 30 n1", "A busy/k 5 30 n1\nA busy/k 5 30 n2", "W busy/k 1 30"} {
+			c := w.dial(2, "busy")
+			c.say(calls)
+			time.Sleep(200 * time.Millisecond)
+			c.want("K busy/k 1 30", "K busy/k 1 30")
+			c.wantNext(limit, "closed")
+		}
+		began := time.Now()
+		w.dial(2, "busy").want("A busy/other -1 30", limit)
+		if took := time.Since(began); took >= 200*time.Millisecond {
+			w.t.Errorf("a try has learnt of the limit after %v", took)
+		}
+	})
+}
+
+func TestOneRequestOverTheLimitGetsAPlaceThatBecomesFree(t *testing.T) {
+	for lines, want := range map[string]string{
+		"A busy/k 5 30 n1":               "A busy/k 1",
+		"A busy/k 5 30 n1\nC busy/k n1":  "E ? ? limit",
+		"A busy/k 5 30 n1\nA busy/k 5 0": "E ? ? limit",
+	} {
+		t.Run(lines, func(t *testing.T) {
+			withTenants(t, func(w tenants) {
+				w.dial(1, "busy")
+				leaving, c := w.dial(1, "busy"), w.dial(2, "busy")
+				c.say(lines)
+				time.Sleep(150 * time.Millisecond)
+				_ = leaving.nc.Close()
+				c.wantNext(want)
+				if want[0] == 'A' {
+					c.hearNothing(2 * afterChange)
+					c.want("A busy/next 0 30", "A busy/next 2")
+				} else if held := w.n.Status().Held; held != 0 {
+					w.t.Errorf("a refused request has taken %d locks", held)
+				}
+			})
+		})
+	}
+}
+
 func TestAnAccountOverItsLimitLeavesThePlacesToOthers(t *testing.T) {
 	withTenants(t, func(w tenants) {
 		for range 4 {
