@@ -17,6 +17,12 @@ func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
 	return s.valueOfRequest(id.request), true
 }
 
+// Knows reports whether an acquire with this nonce waits for the key, holds it, or has ended lately.
+func (s *Shard) Knows(key []byte, nonce Nonce) bool {
+	fp := fingerprintOf(key, &nonce)
+	return s.findRequestID(fp) != nil || s.finished.find(fp) != nil
+}
+
 // Shares returns the different shares among the first holders and the first waiters of a key. It looks at
 // no more than `most` of each, as a queue can be very long.
 func (s *Shard) Shares(key []byte, most int) (shares []uint16) {

@@ -121,6 +121,16 @@ func (d *deferrals) settleNonce(r *Request, kind locktable.Kind, code protocol.C
 	}
 }
 
+// isBarrierBehindDeferred reports whether a cancel names no known acquire, and follows deferred ones. Its client would
+// take the answer C for the proof that those are in the queue, and let a later call overtake them (SPEC.md 13.17).
+func (s *Shard) isBarrierBehindDeferred(r *Request) bool {
+	if s.deferrals.backlogOf(r.Session, r.Key) == nil {
+		return false
+	}
+	isDeferred := s.deferrals.byNonce[nonceOfKey{string(r.Key), string(r.Nonce)}] != nil
+	return !isDeferred && !s.Table.Knows(r.Key, locktable.MakeNonce(r.Nonce))
+}
+
 // markAllDue does so in an order that does not depend on that of a map.
 func (d *deferrals) markAllDue() {
 	for _, ofSession := range d.backlogs {

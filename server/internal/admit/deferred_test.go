@@ -113,6 +113,20 @@ func TestWhatEndsADeferredAcquire(t *testing.T) {
 	}
 }
 
+func TestABarrierDoesNotConfirmDeferredAcquires(t *testing.T) {
+	g := behindAWaiter(t)
+	g.want(2, "C k barrier", "queue-full")
+	g.want(3, "A k 0 30 barrier", "spent") // it may have been a cancel that overtook its acquire
+	g.want(3, "C k elsewhere", "granted")
+	g.want(2, "C k2 barrier", "granted")
+	for range 2 {
+		g.want(2, "C k n1", "granted")
+	}
+	g.want(1, "R k 1", "granted granted timed")
+	g.want(2, "C k later", "granted")
+	g.wantNothingDeferred()
+}
+
 func TestDeferredAcquiresFollowTheWaiters(t *testing.T) {
 	for want, event := range map[string]func(g *rig){
 		"moved moved moved":             func(g *rig) { g.setMode(contract.Freeze); g.setMode(contract.Redirect) },

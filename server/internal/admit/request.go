@@ -184,7 +184,7 @@ type Changed struct {
 	Lease time.Duration // that a keep or finish got
 }
 
-// Change does what a release, keep, cancel or finish asks for. No quota and no limit refuses these.
+// Change does what a release, keep, cancel or finish asks for. No quota and no limit keeps these from their effect.
 func (s *Shard) Change(now locktable.Time, r *Request) Changed {
 	rules := r.rules()
 	code := s.lasting(r, rules)
@@ -198,9 +198,13 @@ func (s *Shard) Change(now locktable.Time, r *Request) Changed {
 		return Changed{Code: code, Tag: why.tag(r.Tag)}
 	}
 	r.Lease = s.node.leaseOf(r, rules)
+	isEarly := r.Op == protocol.OpCancel && s.isBarrierBehindDeferred(r)
 	lease, code := s.Apply(now, r.Session, &r.Request)
 	if r.Op == protocol.OpCancel && code == 0 {
 		s.deferrals.settleNonce(r, locktable.TimedOut, 0)
+		if isEarly {
+			code = protocol.CodeQueueFull
+		}
 	}
 	return Changed{Code: code, Lease: lease}
 }
