@@ -144,29 +144,6 @@ func (f *accountFiles) contents(paths []string) []secretContent {
 	return all
 }
 
-// linksAmong finds the files that are symbolic links to another one of them, and returns the index of
-// that one for each. By such a link a team could claim a secret that it does not even know.
-func linksAmong(files []userfile.File) map[int]int {
-	withContent := map[string][]int{} // the files that are no links
-	for i, f := range files {
-		if f.Err == nil && !f.Link {
-			withContent[string(f.Raw)] = append(withContent[string(f.Raw)], i)
-		}
-	}
-	linksTo := map[int]int{}
-	for i, f := range files {
-		if !f.Link {
-			continue
-		}
-		for _, target := range withContent[string(f.Raw)] {
-			if os.SameFile(f.Info, files[target].Info) {
-				linksTo[i] = target
-			}
-		}
-	}
-	return linksTo
-}
-
 // putInForce gives the node the list with the secrets as they were last taken.
 func (f *accountFiles) putInForce() Reloaded {
 	c, r := f.cfg, Reloaded{What: "--accounts-file"}

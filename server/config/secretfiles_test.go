@@ -3,6 +3,7 @@
 package config
 
 import (
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -77,6 +78,25 @@ func TestOneTeamsFileAffectsNobodyElse(t *testing.T) {
 			twoChecks(running)
 			if ownerOf(running, "repaired") != "search" || running.Accounts.Problem() != "" {
 				t.Errorf("%s: after the repair: %s", problem, running.Accounts.Problem())
+			}
+		})
+	}
+}
+
+func TestALinkToALinkedFileAffectsNobodyElse(t *testing.T) {
+	clean(t)
+	for name, target := range map[string]string{"to the link": "../b/secret", "to its file": "../b/v1/secret", "through its directory": "../b/data/secret"} {
+		t.Run(name, func(t *testing.T) {
+			list := accountsDir(t)("accounts.yaml", "billing: {secret-file: b/secret, keys: b/}\nsearch: {secret-file: s/secret, keys: s/}")
+			t.Chdir(filepath.Dir(list))
+			err := errors.Join(os.MkdirAll("b/v1", 0o700), os.Mkdir("s", 0o700), os.WriteFile("b/v1/secret", []byte("billing-secret"), 0o600),
+				os.Symlink("v1", "b/data"), os.Symlink("data/secret", "b/secret"), os.Symlink(target, "s/secret"))
+			if err != nil {
+				t.Fatal(err)
+			}
+			c := parse(t, "--accounts-file", list)
+			if p := c.Accounts.Problem(); ownerOf(c, "billing-secret") != "billing" || !strings.HasPrefix(p, "the account search has no secret") {
+				t.Errorf("the secret is of %q, and the problem is %q", ownerOf(c, "billing-secret"), p)
 			}
 		})
 	}

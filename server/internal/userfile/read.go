@@ -1,11 +1,13 @@
 package userfile
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
+	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
@@ -26,13 +28,16 @@ const (
 	overlapAfter = 10 * time.Millisecond
 	// maxBlocked is how many reads of LoadEach may block. Each of them takes a thread.
 	maxBlocked = 256
+
+	// maxLinks is as many symbolic links in a row as Linux follows.
+	maxLinks = 40
 )
 
 // File is the result of reading a file.
 type File struct {
 	Raw  []byte
 	Info fs.FileInfo // of the file that was read; nil with an error
-	Link bool        // the name is that of a symbolic link
+	Path []string    // see pathTo; nil unless the name is that of a symbolic link
 	Err  error
 }
 
@@ -179,8 +184,34 @@ var loadFile = func(name string, limit int) File {
 	if err != nil {
 		return File{Err: err}
 	}
-	entry, err := os.Lstat(name)
-	return File{Raw: raw, Info: info, Link: err == nil && entry.Mode()&fs.ModeSymlink != 0}
+	return File{Raw: raw, Info: info, Path: pathTo(name)}
+}
+
+// pathTo returns the name of a symbolic link, those of the links that it leads through, and last that of the file.
+// No name has a link among its directories. It returns nil if the name is not that of a link.
+func pathTo(name string) (names []string) {
+	for range maxLinks {
+		dir, base := filepath.Split(name)
+		dir, err := filepath.EvalSymlinks(cmp.Or(dir, "."))
+		if err == nil {
+			dir, err = filepath.Abs(dir)
+		}
+		if err != nil {
+			break
+		}
+		names = append(names, filepath.Join(dir, base))
+		name, err = os.Readlink(filepath.Join(dir, base))
+		if err != nil {
+			break
+		}
+		if !filepath.IsAbs(name) {
+			name = dir + string(filepath.Separator) + name // Join would resolve ".." without regard to links
+		}
+	}
+	if len(names) < 2 {
+		return nil
+	}
+	return names
 }
 
 // pipeReader reads a pipe or a device for pipeTimeout at most. Some secret managers mount a named
