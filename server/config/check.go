@@ -59,6 +59,10 @@ func (c *Config) doubts() (all []string) {
 		if err != nil {
 			all = append(all, fmt.Sprintf("--audit-log: %v; the node does not start until this directory exists", err))
 		}
+		info, err := os.Stat(c.AuditLog)
+		if err == nil && info.IsDir() {
+			all = append(all, fmt.Sprintf("--audit-log: %s is a directory; the node does not start until you give the name of a file", c.AuditLog))
+		}
 	}
 	return slices.DeleteFunc(all, func(text string) bool { return text == "" })
 }

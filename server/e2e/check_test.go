@@ -84,6 +84,7 @@ func TestCheckOfTheSettings(t *testing.T) {
 		{ann + "bob: {secret-file: " + secretFile(t, "changeme") + ", keys: bob/}", nil, 0, "fewer than 16 bytes"},
 		{ann + "bob: {secret-file: " + secretFile(t, long+"2") + ", keys: sh}", nil, 0, `"shared/" of the account ann overlap with "sh"`},
 		{ann, []string{"--secret-file=" + secretFile(t, "changeme")}, 0, "fewer than 16 bytes"},
+		{ann, []string{"--audit-log=" + t.TempDir()}, 0, "is a directory"},
 		{ann, []string{"--audit-log=" + filepath.Join(unused, "audit")}, 0, "warning: --audit-log"},
 		{ann + "bob: {kees: bob/}", nil, 2, "line 2"},
 		{ann, []string{"--max-lease=1s"}, 2, "--max-lease"},
