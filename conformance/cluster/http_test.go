@@ -14,6 +14,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -255,6 +256,35 @@ func TestHTTPWithSecretAndCertificates(t *testing.T) {
 	w.secret = "sesame"
 	want("at a standby", 1, 200)
 	want("at the active node", 0, 409)
+}
+
+func TestHTTPWaitsEndWhenTheirCertificateLeavesItsAccount(t *testing.T) {
+	t.Parallel()
+	ca, accounts := testca.New(t, "ours"), filepath.Join(t.TempDir(), "accounts.yaml")
+	ok(t, os.WriteFile(accounts, []byte("a: {certificate: caller, keys: [door]}"), 0o600))
+	c := newCluster(t, 2, false, "--tls-client-ca", ca.File, "--accounts-file", accounts)
+	w := c.startWeb(func(id int) []string { return tlsFlags(c, ca, id) })
+	for i, url := range w.urls {
+		w.urls[i] = "https" + url[len("http"):]
+	}
+	w.client.Transport = &http.Transport{TLSClientConfig: &tls.Config{RootCAs: ca.Pool, Certificates: []tls.Certificate{ca.Pair("caller")}}}
+	if a := w.ask(t.Context(), 0, "POST", "door?lease=600", ""); a.Status != 200 {
+		t.Fatalf("%+v", a)
+	}
+	answers := make(chan webAnswer, 2)
+	for node := range 2 {
+		go func() { answers <- w.ask(t.Context(), node, "POST", "door?wait=20", "") }()
+	}
+	until(t, "both wait", func() bool { return c.status(1).Waiting == 2 })
+	ok(t, os.WriteFile(accounts, []byte("a: {certificate: successor, keys: [door]}"), 0o600))
+	for node := range 2 {
+		c.Node(node + 1).Signal(syscall.SIGHUP)
+	}
+	for range 2 {
+		if a := <-answers; a.Status != 401 {
+			t.Errorf("%+v, want status 401", a)
+		}
+	}
 }
 
 func TestHTTPNeedsProtection(t *testing.T) {

@@ -103,6 +103,7 @@ func (c *conn) explain(code protocol.Code, tag uint64) string {
 // enforceAccounts ends the waits that the rules no longer allow, and closes the connections that
 // would not get their account again.
 func (n *Node) enforceAccounts() {
+	n.accountsChanged.fire()
 	var t toFlush
 	for _, sh := range n.shards {
 		n.waitForLoop()

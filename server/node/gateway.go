@@ -82,6 +82,8 @@ func (g gateway) Authorize(client net.Addr, secret string, cert *x509.Certificat
 	return "", barred
 }
 
+func (g gateway) Reloaded() <-chan struct{} { return g.accountsChanged.next() }
+
 func (g gateway) Refused(client net.Addr, key []byte, code protocol.Code) {
 	g.refused[code].Add(1)
 	if g.cfg.Audit.Wants(key) {

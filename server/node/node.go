@@ -154,6 +154,8 @@ type Node struct {
 	dialedByPeers ratelog.Line
 	dialedUntil   atomic.Int64 // locktable.Time until which DialedByPeers is true
 
+	accountsChanged signal
+
 	// For a member of a cluster.
 	loopRan     atomic.Int64                    // when the cluster's loop last looked at the clock
 	loopPassed  signal                          // loopRan has changed

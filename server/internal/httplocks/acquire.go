@@ -61,7 +61,7 @@ func (c *call) acquire() {
 			subject
 		}{seconds(max(time.Until(q.until), 0)), c.subject()})
 	default:
-		c.fail(p)
+		c.fail(unlessRevoked(ctx, p))
 	}
 	// Nobody else knows this nonce, so nobody could ever ask for the grant or release it.
 	if c.idempotencyKey == nil && q.unsettled {

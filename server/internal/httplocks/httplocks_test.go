@@ -145,6 +145,7 @@ func (w *world) Ended([]byte, uint64) bool            { return w.ended }
 
 func (w *world) Enter(net.Addr) (func(), bool)           { return func() {}, !w.crowded }
 func (w *world) NeedsSecret() bool                       { return w.secret != "" }
+func (w *world) Reloaded() <-chan struct{}               { return nil }
 func (w *world) Refused(net.Addr, []byte, protocol.Code) {}
 
 func (w *world) Authorize(_ net.Addr, got string, _ *x509.Certificate) (passOn string, barred bool) {

@@ -39,6 +39,8 @@ type call struct {
 	r        *http.Request
 	received time.Time
 	caller   caller
+
+	byCertificate *certified // nil if it has a secret, or needs none
 }
 
 // subject names the key in a response.
@@ -91,13 +93,17 @@ func (c *call) ask(ctx context.Context, r protocol.Request) (answer, *problem) {
 	return c.lines.ask(ctx, c.caller, r, 0)
 }
 
-// waiting returns the context of a request that may wait. It ends when the caller hangs up or the server
-// stops. A request that does not wait is finished first: a grant that its node undoes would spend the
+// waiting returns the context of a request that may wait. It ends when the caller hangs up or loses its account, or the
+// server stops. A request that does not wait is finished first: a grant that its node undoes would spend the
 // Idempotency-Key (SPEC.md 6.6).
 func (c *call) waiting() (ctx context.Context, end func()) {
-	ctx, cancel := context.WithCancel(c.r.Context())
+	ctx, cancelWith := context.WithCancelCause(c.r.Context())
+	cancel := func() { cancelWith(nil) }
 	if c.wait == 0 {
 		return ctx, cancel
+	}
+	if c.byCertificate != nil {
+		go c.watchCertificate(ctx, cancelWith)
 	}
 	stop := context.AfterFunc(c.lines.life, cancel)
 	return ctx, func() {
@@ -167,7 +173,7 @@ func (c *call) who() {
 	defer end()
 	h, p := c.holder(ctx, cmp.Or(c.wait, protocol.NoQueue))
 	if p != nil {
-		c.fail(p)
+		c.fail(unlessRevoked(ctx, p))
 		return
 	}
 	c.respond(struct {

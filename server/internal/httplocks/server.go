@@ -52,6 +52,8 @@ type Node interface {
 	// client's address is barred.
 	NeedsSecret() bool
 	Authorize(client net.Addr, secret string, cert *x509.Certificate) (passOn string, barred bool)
+	// Reloaded returns a channel that is closed when Authorize may give another result.
+	Reloaded() <-chan struct{}
 	// Refused counts a request that never became a line.
 	Refused(client net.Addr, key []byte, code protocol.Code)
 }

@@ -109,3 +109,5 @@ func (*node) Unready() protocol.Code                  { return 0 }
 func (*node) Asked(_, _ []byte) (string, bool)        { return "", false }
 func (*node) Shares([]byte, int) []uint16             { return nil }
 func (*node) Ended([]byte, uint64) bool               { return false }
+
+func (n *node) Reloaded() <-chan struct{} { return nil }
