@@ -62,7 +62,8 @@ impl<C> Acquire<C> {
 
     /// Limits the time in the queue. By default there is no limit. Zero tries once.
     ///
-    /// If the server does not answer, the call ends 200 ms after the limit (SPEC.md 13.6).
+    /// If the server does not answer, the call ends 200 ms after the limit (SPEC.md 13.6). The call
+    /// may take 5 seconds more if this client's own release of the key is still unconfirmed.
     #[doc(alias = "timeout")]
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(wait);

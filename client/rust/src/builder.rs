@@ -173,10 +173,16 @@ impl Builder {
     /// [hook](Self::on_event) tell. And another client's try straight after `run` may still find
     /// the key held.
     ///
-    /// `run` waits after all if less than a second of the lease is left, or if a connection was lost,
-    /// silent or redirected since the grant (SPEC.md 13.24). [`release`](crate::Lock::release),
-    /// `once` and `lead` don't change. With a blocking client, dropping a guard waits up to a second
-    /// if its release can't be written at once.
+    /// `run` waits after all if less than a second of the lease is left, if the grant or the last
+    /// renewal is more than a second old, or if a connection was lost, silent or redirected since the
+    /// grant (SPEC.md 13.24). [`release`](crate::Lock::release), `once` and `lead` don't change. With
+    /// a blocking client, dropping a guard waits up to a second if its release can't be written at
+    /// once.
+    ///
+    /// The released lock never refuses this client's next acquire of the key. If that acquire times
+    /// out first, it waits up to 5 seconds for the release and tries once more. Call
+    /// [`close`](Client::close) before the program exits: if the active role has just moved, the
+    /// release must be sent again.
     pub fn fast_release(mut self, fast_release: bool) -> Self {
         self.fast_release = fast_release;
         self
@@ -296,6 +302,7 @@ impl Builder {
             retry_for: self.retry_for,
             connect_timeout: self.connect_timeout,
             has_hook: self.hook.is_some(),
+            fast_release: self.fast_release,
             random,
         })
     }

@@ -151,6 +151,7 @@ impl Driver {
             state.machine.tick();
         }
         if state.machine.may_stop() {
+            state.machine.give_up_releases();
             return Poll::Ready(());
         }
         self.take_outputs(&mut links, &mut state);

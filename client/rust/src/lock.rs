@@ -14,6 +14,11 @@ use crate::{Client, Error, Result, release};
 /// Dropping the guard releases the lock in the background. That works on any thread, with or
 /// without a runtime, and never panics. Call [`release`](Self::release) to learn the outcome.
 ///
+/// A dropped guard writes its release at once, but does not wait for the answer. The released lock
+/// never refuses this client's next acquire of the key (SPEC.md 13.24). If the active role has moved
+/// to another node, the client must send the release again. So call `release` or
+/// [`Client::close`] before the program exits; otherwise the lock may last until its lease ends.
+///
 /// Unlike a mutex, a lock can be lost while you hold its guard. Watch [`lost`](Self::lost), and
 /// let the protected resource check the [`token`](Self::token).
 #[must_use = "dropping the guard releases the lock"]

@@ -135,7 +135,11 @@ impl Acquire {
         let rest = client.time_until(span.until);
         let output = match result {
             Ok(output) if !rest.is_zero() => output,
-            result => return release_after(result, client, lock.release()).await.map(Outcome::Ran),
+            result => {
+                return release_after(result, client, &self.key, lock.release())
+                    .await
+                    .map(Outcome::Ran);
+            }
         };
         let confirmed = if has_records {
             let by = client.shared().lock().machine.name().into();

@@ -63,7 +63,7 @@ pub(crate) async fn end_block<T, E: From<Error>>(
     if calls.is_empty() {
         return result;
     }
-    release_after(result, &locks[0].client, confirmed(calls)).await
+    release_after(result, &locks[0].client, locks[0].key(), confirmed(calls)).await
 }
 
 /// Releases the locks of a guard that is dropped, unless that has happened.
@@ -79,7 +79,8 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
         let calls = start_fast(locks, |_, _| true);
         if !calls.is_empty() {
             // The machine logs failures.
-            let wait = release_after(Result::<()>::Ok(()), &locks[0].client, confirmed(calls));
+            let Lock { client, key, .. } = &locks[0];
+            let wait = release_after(Result::<()>::Ok(()), client, key, confirmed(calls));
             _ = crate::blocking::block_on(Some(turns), wait);
         }
         if locks.iter().all(|lock| lock.released) {

@@ -141,9 +141,19 @@ pub(crate) async fn unless<T, S>(
 pub(crate) async fn release_after<T, E: From<Error>>(
     result: Result<T, E>,
     client: &Client,
+    key: &str,
     release: impl Future<Output = Result<()>>,
 ) -> Result<T, E> {
-    let released = unless(release, client.sleep(RELEASE_WAIT)).await.err().unwrap_or(Ok(()));
+    let released = match unless(release, client.sleep(RELEASE_WAIT)).await {
+        Err(released) => released,
+        Ok(Ok(())) => {
+            let problem = "no server confirmed it within a second: the client goes on sending it";
+            log::warn!(target: "stile_lock", "release {key:?}: {problem}");
+            Ok(())
+        }
+        // The client closes, and reports the release if that fails.
+        Ok(Err(_)) => Ok(()),
+    };
     let output = result?;
     released?;
     Ok(output)

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::acquire::ReleaseEnd;
 use super::conn::{ConnId, Position, Request};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
@@ -29,6 +30,7 @@ pub(super) struct Delivery {
     expires: Time,
     deadline: Time,
     resend_at: Time,
+    first_copy: Option<Position>,
     /// The latest copy, while it is unanswered.
     pending: Option<Position>,
     /// The number of copies that may have had an effect.
@@ -95,6 +97,7 @@ impl Delivery {
             expires,
             deadline: m.now + DELIVER_FOR,
             resend_at: m.now,
+            first_copy: None,
             pending: None,
             copies: 0,
             quick_retries: 0,
@@ -106,6 +109,11 @@ impl Delivery {
 
     pub fn is_owed(&self) -> bool {
         self.is_owed
+    }
+
+    /// Whether this is the release of a lock that the caller held.
+    pub fn was_held(&self) -> bool {
+        self.expires > Time::ZERO
     }
 
     /// Returns the connection that owes the answer to the latest copy.
@@ -145,6 +153,7 @@ impl Delivery {
     fn send_on(&mut self, conn: ConnId, m: &mut Machine) {
         let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, b"", m.now);
         (self.conn, self.pending) = (Some(conn), Some(request.position));
+        self.first_copy.get_or_insert(request.position);
         self.copies += 1;
     }
 
@@ -160,11 +169,13 @@ impl Delivery {
         matches!(self.command, Command::Release { .. })
     }
 
-    fn answered(&mut self, conn: ConnId, reply: &Reply<'_>, m: &mut Machine) {
+    fn answered(&mut self, copy: Position, reply: &Reply<'_>, m: &mut Machine) {
         let was_repeated = self.copies > 1;
+        let is_first = self.first_copy == Some(copy);
+        let end = if is_first { ReleaseEnd::FirstCopy(copy) } else { ReleaseEnd::OtherAnswer };
         match reply {
             Reply::Moved(address) => {
-                self.route.redirect = m.follow(conn, address);
+                self.route.redirect = m.follow(copy.conn, address);
                 self.copies -= 1;
                 let target = m.pool.usable_at(address);
                 if !self.is_owed {
@@ -182,16 +193,17 @@ impl Delivery {
             Reply::Refused(Refusal { code: b"not-held", .. })
                 if was_repeated && m.now < self.expires =>
             {
-                self.finish(Ok(()), m);
+                self.finish(Ok(()), end, m);
             }
             Reply::Refused(Refusal { code: b"not-held", .. }) => {
                 let error = Error::new(ErrorKind::LeaseLost, "the lock was not held any more");
-                self.finish(Err(error.uncertain_if(was_repeated)), m);
+                self.finish(Err(error.uncertain_if(was_repeated)), end, m);
             }
             Reply::Refused(refusal) => {
-                self.finish(Err(Error::refused(*refusal).uncertain_if(was_repeated)), m);
+                let error = Error::refused(*refusal).uncertain_if(was_repeated);
+                self.finish(Err(error), ReleaseEnd::OtherAnswer, m);
             }
-            _ => self.finish(Ok(()), m),
+            _ => self.finish(Ok(()), end, m),
         }
     }
 
@@ -207,24 +219,41 @@ impl Delivery {
         let message = format!("no server confirmed it within 5 seconds ({servers})");
         let error = Error::new(ErrorKind::Undelivered, message).uncertain_if(true);
         if m.now >= self.expires {
-            return self.finish(Err(error), m);
+            return self.finish(Err(error), ReleaseEnd::Undelivered, m);
         }
         self.report(Err(error), m);
         m.stop_waiting(self.owner());
         self.is_owed = true;
         (self.deadline, self.resend_at) = (self.expires, m.now + RESEND_OWED_EVERY);
+        m.release_ended(&self.key, self.id, ReleaseEnd::Undelivered);
     }
 
-    fn finish(&mut self, result: Result<()>, m: &mut Machine) {
+    /// Logs the release unless a caller waits for it, who hears that the client is closed.
+    pub fn give_up(&mut self, m: &mut Machine) {
+        if self.was_held() && !self.is_owed && !self.is_awaited(m) {
+            let problem = "no server confirmed it before the client closed: it ends with its lease";
+            let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
+            self.finish(Err(error), ReleaseEnd::Undelivered, m);
+        }
+    }
+
+    fn finish(&mut self, result: Result<()>, end: ReleaseEnd, m: &mut Machine) {
         self.done = true;
+        if self.was_held() {
+            m.release_ended(&self.key, self.id, end);
+        }
         m.order.delivery_ended(&self.key, self.id, self.is_release());
         if !self.is_owed {
             self.report(result, m);
         }
     }
 
+    fn is_awaited(&self, m: &Machine) -> bool {
+        !self.is_let_go && m.calls.contains_key(&self.id)
+    }
+
     fn report(&self, result: Result<()>, m: &mut Machine) {
-        let is_awaited = !self.is_let_go && m.calls.contains_key(&self.id);
+        let is_awaited = self.is_awaited(m);
         let result = result.map_err(|error| error.context("release", &self.key));
         if let (Err(error), Command::Release { token }) = (&result, self.command)
             && self.is_observed
@@ -234,7 +263,7 @@ impl Delivery {
         }
         match result {
             // The caller dropped a lock that it held, so only the log can report the failure.
-            Err(error) if self.expires > Time::ZERO && !is_awaited => {
+            Err(error) if self.was_held() && !is_awaited => {
                 m.log(log::Level::Warn, error.to_string());
                 m.finish(self.id, Ok(()));
             }
@@ -258,7 +287,7 @@ impl Operation for Delivery {
             Event::Resume | Event::Timer => self.send(m),
             Event::Answered(request, reply) => {
                 self.pending.take_if(|copy| *copy == request.position);
-                self.answered(request.position.conn, reply, m);
+                self.answered(request.position, reply, m);
             }
             Event::Dropped(request, address) => {
                 let mut others = m.pool.regular().filter(|e| e.address != *address);

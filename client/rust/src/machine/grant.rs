@@ -24,6 +24,8 @@ const MAX_NOTICE: Duration = Duration::from_secs(10);
 
 /// With less of the lease left, the end of a block waits for the answer to its release.
 const LEAST_SURE_LEASE: Duration = Duration::from_secs(1);
+/// After an older answer it waits too, because a node does not announce that the active role moves.
+const OLDEST_SURE_ANSWER: Duration = Duration::from_secs(1);
 
 /// A grant as a server has last confirmed it.
 #[derive(Clone, Copy)]
@@ -130,7 +132,8 @@ impl Grant {
     }
 
     pub(super) fn is_sure(&self, m: &Machine) -> bool {
-        self.troubles == m.troubles && self.expires >= m.now + LEAST_SURE_LEASE
+        let is_fresh = m.now <= self.confirmed_at + OLDEST_SURE_ANSWER;
+        is_fresh && self.troubles == m.troubles && self.expires >= m.now + LEAST_SURE_LEASE
     }
 
     fn third_of_lease(&self) -> Duration {

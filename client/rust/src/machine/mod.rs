@@ -73,6 +73,7 @@ pub(crate) struct Settings {
     pub retry_for: Option<Duration>,
     pub connect_timeout: Duration,
     pub has_hook: bool,
+    pub fast_release: bool,
     /// The source of nonces and jitter.
     pub random: [u8; 16],
 }
@@ -332,6 +333,13 @@ impl Machine {
                 && !self.grants.values().any(Grant::is_scoped)
         };
         self.is_closed() && (self.now >= self.stop_at || is_idle())
+    }
+
+    /// Reports the releases that are still unanswered when the time for them is over.
+    pub fn give_up_releases(&mut self) {
+        for id in sorted_ids(&self.deliveries) {
+            self.update(id, Delivery::give_up);
+        }
     }
 
     /// Ends every remaining call, because the driver is gone.

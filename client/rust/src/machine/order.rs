@@ -64,6 +64,14 @@ impl Calls {
         self.deliveries.iter().map(|&(_, id)| id)
     }
 
+    pub fn releases_before(&self, id: Id) -> impl Iterator<Item = Id> {
+        self.deliveries.range((true, Id(0))..(true, id)).map(|&(_, id)| id)
+    }
+
+    pub fn acquires_after(&self, id: Id) -> impl Iterator<Item = Id> {
+        self.unsent.range(id..).chain(self.sent.range(id..).map(|(id, _)| id)).copied()
+    }
+
     pub fn has_acquires(&self) -> bool {
         !self.unsent.is_empty() || !self.sent.is_empty()
     }

@@ -36,6 +36,8 @@ pub struct State {
     /// The code and the text with which the servers refuse every request with a key.
     pub refusal: Option<&'static str>,
     pub refused: u32,
+    /// How many more releases get `no-active`, as from a node that begins to serve just after them.
+    pub declined_releases: u32,
     /// How many connections each server accepts, if that is limited.
     pub max_conns: Option<usize>,
     /// Profiles that the servers don't list.
@@ -77,6 +79,10 @@ impl State {
             (op, key, _) if self.refusal.is_some() => {
                 self.refused += 1;
                 format!("E {op} {key} {}", self.refusal.unwrap_or_default())
+            }
+            ("R", key, _) if self.declined_releases > 0 => {
+                self.declined_releases -= 1;
+                format!("E R {key} no-active")
             }
             (op, key, None) => format!("E {op} {key} no-active"),
             (op, key, Some(active)) if active != server => format!("M {op} {key} server:{active}"),

@@ -10,11 +10,13 @@ mod faults;
 mod leases;
 mod once;
 mod order;
+mod own_release;
 mod round_trips;
 mod scoped;
 mod table;
 mod values;
 mod vectors;
+mod warnings;
 
 use std::fmt::Debug;
 use std::time::Duration;

@@ -4,6 +4,7 @@
 
 mod query;
 mod route;
+mod second_try;
 mod several;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,8 @@ use std::time::Duration;
 
 pub(crate) use self::query::Purpose;
 use self::route::Round;
+pub(super) use self::second_try::ReleaseEnd;
+use self::second_try::SecondTry;
 use self::several::Set;
 use super::conn::{ConnId, Position, Request};
 use super::endpoint::Endpoint;
@@ -90,6 +93,7 @@ pub(super) struct Acquire {
     /// The acquire waits to leave the connection on which an earlier call waits for the key.
     is_passing: bool,
     attempt: Attempt,
+    second_try: SecondTry,
     restarts: u32,
     round: Round,
     rounds: u32,
@@ -115,6 +119,7 @@ impl Acquire {
             has_asked: false,
             is_passing: false,
             attempt: Attempt::default(),
+            second_try: SecondTry::default(),
             restarts: 0,
             round: Round::new(m),
             rounds: 0,
@@ -177,7 +182,8 @@ impl Acquire {
                     return self.route(m);
                 }
                 // A server that merely holds requests answers with a timeout, too.
-                self.time_out(!self.declined || m.now > request.sent + MAX_HELD, m);
+                let is_contended = !self.declined || m.now > request.sent + MAX_HELD;
+                self.time_out(is_contended, Some(request.position), m);
             }
         }
     }
@@ -332,7 +338,9 @@ impl Acquire {
 
     /// Returns when the call ends by the client's own clock.
     fn limit(&self) -> Time {
-        if self.pending().is_some() || self.options.wait == Some(Duration::ZERO) {
+        if self.second_try.is_waiting() {
+            NEVER // The release has a limit of its own.
+        } else if self.pending().is_some() || self.options.wait == Some(Duration::ZERO) {
             self.set.as_ref().map_or(self.deadline, |set| set.deadline).saturating_add(ANSWER_GRACE)
         } else {
             self.deadline
@@ -341,7 +349,7 @@ impl Acquire {
 
     fn limit_passed(&mut self, m: &mut Machine) {
         let State::Asking(position) = self.state else {
-            return self.time_out(self.is_passing && !self.declined, m);
+            return self.time_out(self.is_passing && !self.declined, None, m);
         };
         // An active server holds the answer back while an older call waits for the same key.
         let is_held_back = m.pool.open(position.conn).acquires(&self.key).any(|older| {
@@ -349,16 +357,18 @@ impl Acquire {
                 && matches!(older.owner, Some(Owner::Acquire(id)) if m.acquires.contains_key(&id))
         });
         self.note(position.conn, "no answer in time".into(), m);
-        self.time_out(is_held_back, m);
+        self.time_out(is_held_back, Some(position), m);
     }
 
-    fn time_out(&mut self, is_contended: bool, m: &mut Machine) {
+    fn time_out(&mut self, is_contended: bool, request: Option<Position>, m: &mut Machine) {
         let error = if is_contended {
-            Error::not_granted(self.options.wait.unwrap_or_default())
+            Error::not_granted(
+                self.second_try.callers_wait.or(self.options.wait).unwrap_or_default(),
+            )
         } else {
             self.unserved(ErrorKind::Unanswered, "no server granted or refused it in time", m)
         };
-        self.fail(error, m);
+        self.fail_or_try_again(error, request, m);
     }
 
     pub fn abort(&mut self, m: &mut Machine) {
@@ -379,8 +389,8 @@ impl Acquire {
         }
     }
 
-    /// Ends the call without a lock, and leaves nothing behind at the servers.
-    fn fail(&mut self, error: Error, m: &mut Machine) {
+    /// Undoes what the requests so far may have done at the servers.
+    fn withdraw(&self, m: &mut Machine) {
         let pending = self.pending();
         if let State::Confirming(_, lease) = self.state {
             m.discard(&self.key, lease.token, lease.conn);
@@ -389,6 +399,12 @@ impl Acquire {
         {
             m.deliver(&self.key, Command::Cancel(nonce), pending.map(|request| request.conn));
         }
+    }
+
+    /// Ends the call without a lock, and leaves nothing behind at the servers.
+    fn fail(&mut self, error: Error, m: &mut Machine) {
+        let pending = self.pending();
+        self.withdraw(m);
         self.state = State::Done;
         let has_effect = !matches!(self.options.purpose, Purpose::Who(_));
         let error = error.uncertain_if(has_effect && (self.answer_lost || pending.is_some()));
@@ -418,6 +434,7 @@ impl Operation for Acquire {
     fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
         match event {
             Event::Resume if self.pending().is_some() => {}
+            Event::Resume if self.second_try.is_waiting() => self.go_on_after_releases(m),
             Event::Resume => self.route(m),
             Event::Timer if m.now >= self.limit() => self.limit_passed(m),
             Event::Timer => self.next_round(m),
