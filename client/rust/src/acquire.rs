@@ -55,6 +55,7 @@ impl<C> Acquire<C> {
             leader: false,
             scoped: false,
             observed: true,
+            is_claim: false,
             purpose: Purpose::Lock,
         };
         Self { client, key: key.into(), value: Arc::default(), options, kind: PhantomData }
@@ -134,28 +135,6 @@ impl Acquire {
             Err(error) if error.kind() == ErrorKind::NotGranted => Ok(None),
             result => result.map(Some),
         }
-    }
-
-    /// Takes over a lock that its holder has [detached](Lock::detach), and renews it at once.
-    ///
-    /// `lease` and `auto_renew` apply. For a share, repeat `share` or `shared`, so that the guard
-    /// [knows](Lock::is_shared). The grant keeps its value.
-    ///
-    /// # Errors
-    ///
-    /// [`ErrorKind::LeaseLost`] if the key is not held with this token. Otherwise those of
-    /// [`Acquire`] about servers and input.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future releases the lock if a server has confirmed it meanwhile.
-    #[doc(alias = "adopt")]
-    pub async fn resume(mut self, token: u64) -> Result<Lock> {
-        if token == 0 {
-            return Err(Error::invalid("no grant has the token 0").context("resume", &self.key));
-        }
-        (self.options.purpose, self.options.wait) = (Purpose::Resume(token), None);
-        self.value("").await
     }
 
     pub(crate) fn start(&self) -> Result<Call> {

@@ -18,6 +18,7 @@ pub struct Error {
     may_have_happened: bool,
     /// A cluster lacks values, and may gain them (SPEC.md 13.20).
     pub(crate) awaits_values: bool,
+    is_already_resumed: bool,
 }
 
 /// The category of an [`Error`].
@@ -76,6 +77,13 @@ impl Error {
         self.code() == Some("over-quota")
     }
 
+    /// Returns whether [`resume`](crate::Acquire::resume) has failed because another caller has
+    /// resumed the lock. The kind is [`LeaseLost`](ErrorKind::LeaseLost) then.
+    #[doc(alias = "AlreadyResumed")]
+    pub fn is_already_resumed(&self) -> bool {
+        self.is_already_resumed
+    }
+
     /// Returns `false` if the request certainly changed nothing at the servers (SPEC.md 13.14).
     ///
     /// A failed acquire needs no cleanup either way: the client cancels it in the background.
@@ -90,6 +98,7 @@ impl Error {
             code: None,
             may_have_happened: false,
             awaits_values: false,
+            is_already_resumed: false,
         }
     }
 
@@ -107,6 +116,14 @@ impl Error {
         Self { awaits_values: true, ..Self::new(ErrorKind::Unsupported, message) }
     }
 
+    pub(crate) fn already_resumed(token: u64) -> Self {
+        let message = format!(
+            "already resumed: another caller has taken over the lock with token {token}, \
+             perhaps because a job was delivered twice: leave the work to that caller"
+        );
+        Self { is_already_resumed: true, ..Self::new(ErrorKind::LeaseLost, message) }
+    }
+
     pub(crate) fn closed() -> Self {
         Self::new(ErrorKind::Closed, "the client is closed")
     }
@@ -118,6 +135,7 @@ impl Error {
             code: Some(refusal.code.escape_ascii().to_string().into()),
             may_have_happened: !refusal.had_no_effect(),
             awaits_values: false,
+            is_already_resumed: false,
         }
     }
 

@@ -19,6 +19,7 @@ mod machine;
 mod once;
 mod period;
 mod release;
+mod resume;
 mod scoped;
 mod secret;
 mod shared;

@@ -28,6 +28,7 @@ pub struct Lock {
     pub(crate) key: Arc<str>,
     token: u64,
     shared: bool,
+    is_resumed: bool,
     pub(crate) released: bool,
 }
 
@@ -36,8 +37,9 @@ impl Lock {
     pub(crate) fn new(client: Client, id: Id, key: Arc<str>, shared: bool) -> Result<Self> {
         let mut state = client.shared().lock_now();
         let (held, token) = (state.machine.check(id), state.machine.grant(id).lease.token);
+        let is_resumed = state.machine.grant(id).claim().is_some();
         drop(state);
-        let lock = Self { client, id, key, token, shared, released: false };
+        let lock = Self { client, id, key, token, shared, is_resumed, released: false };
         held.map(|()| lock)
     }
 
@@ -72,12 +74,12 @@ impl Lock {
 
     /// Returns when the lease ends unless it is renewed, or `None` if the lock is lost.
     ///
-    /// The instant is never later than the end of the lease at the server (SPEC.md 13.11).
+    /// The instant is never later than the end of the lease at the server (SPEC.md 13.11). For a
+    /// [resumed](crate::Acquire::resume) lock, the lease of its claim counts too.
     pub fn expires(&self) -> Option<Instant> {
         let shared = self.client.shared();
-        let machine = &mut shared.lock_now().machine;
-        machine.check_own(self.id).ok()?;
-        Some(shared.epoch + machine.grant(self.id).expires)
+        let expires = shared.lock_now().machine.expires(self.id).ok()?;
+        Some(shared.epoch + expires)
     }
 
     /// Waits until the lock is not held any more, and returns the reason.
@@ -118,9 +120,17 @@ impl Lock {
     #[doc(alias("extend", "renew"))]
     pub fn keep(&self, lease: Duration) -> impl Future<Output = Result<()>> + Send + use<> {
         let (shared, id) = (Arc::clone(self.client.shared()), self.id);
+        let is_resumed = self.is_resumed;
         async move {
             validate_duration("lease", lease)?;
-            shared.call(|machine, call| machine.keep(call, id, lease)).await
+            let kept = shared.call(|machine, call| machine.keep(call, id, lease));
+            if !is_resumed {
+                return kept.await;
+            }
+            let claim_kept = shared.call(|machine, call| machine.keep_claim(call, id, lease));
+            kept.await?;
+            // The user hears of the claim only if the lock is lost with it.
+            claim_kept.await.or_else(|_| shared.input(|machine| machine.check_own(id)))
         }
     }
 
@@ -150,13 +160,24 @@ impl Lock {
     /// process can [`resume`](crate::Acquire::resume) it. That must happen before the lease ends.
     ///
     /// From now on this client sends nothing for the lock, also when the guard is dropped or `run`
-    /// ends. [`is_held`](Self::is_held) is `false`, but the lock does not count as lost.
+    /// ends. [`is_held`](Self::is_held) is `false`, but the lock does not count as lost. A resumed
+    /// lock can be detached again.
+    ///
+    /// A released lock can't be detached, because `release` takes the guard:
+    ///
+    /// ```compile_fail,E0382
+    /// # async fn example(lock: stile_lock::Lock) -> stile_lock::Result<()> {
+    /// lock.release().await?;
+    /// lock.detach()?;
+    /// # Ok(()) }
+    /// ```
     ///
     /// # Errors
     ///
     /// Those of [`lost`](Self::lost) if the lock is lost already.
     pub fn detach(&self) -> Result<(String, u64)> {
-        self.client.shared().input(|machine| machine.detach(self.id))?;
+        // The release of a claim is written at once, because the process may exit next.
+        self.client.shared().last_input(|machine| machine.detach(self.id)).0?;
         Ok((self.key().into(), self.token))
     }
 

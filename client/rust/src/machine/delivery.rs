@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::acquire::ReleaseEnd;
+use super::claim::Claim;
 use super::conn::{ConnId, Position, Request};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
@@ -21,6 +22,10 @@ pub(super) struct Delivery {
     pub conn: Option<ConnId>,
     /// The hook hears of a loss that the release reveals.
     pub is_observed: bool,
+    /// Not even the log hears of a failure.
+    pub is_quiet: bool,
+    /// For a resumed lock: its claim, which is released after it.
+    claim: Option<Box<Claim>>,
     id: Id,
     key: Arc<str>,
     command: Command,
@@ -46,10 +51,21 @@ pub(super) struct Delivery {
 impl Machine {
     /// Sends a release or a cancel that no caller waits for.
     pub(super) fn deliver(&mut self, key: &Arc<str>, command: Command, origin: Option<ConnId>) {
+        self.deliver_under(None, key, command, origin);
+    }
+
+    /// Does the same for a lock that may have a claim.
+    pub(super) fn deliver_under(
+        &mut self,
+        claim: Option<Claim>,
+        key: &Arc<str>,
+        command: Command,
+        origin: Option<ConnId>,
+    ) {
         if self.now < self.stop_at {
             let id = Id(self.next_number());
             let delivery = Delivery::new(id, key, command, origin, Time::ZERO, self);
-            self.start(delivery);
+            self.start(delivery.under_claim(claim));
         }
     }
 
@@ -89,6 +105,8 @@ impl Delivery {
         Self {
             conn: None,
             is_observed: false,
+            is_quiet: false,
+            claim: None,
             id,
             key: Arc::clone(key),
             command,
@@ -105,6 +123,16 @@ impl Delivery {
             is_let_go: false,
             done: false,
         }
+    }
+
+    /// Sends the release only while the claim lasts, and releases the claim after the answer.
+    pub fn under_claim(mut self, claim: Option<Claim>) -> Self {
+        if let Some(claim) = claim {
+            self.expires = self.expires.min(claim.expires);
+            self.deadline = self.deadline.min(claim.expires);
+            self.claim = Some(Box::new(claim));
+        }
+        self
     }
 
     pub fn is_owed(&self) -> bool {
@@ -159,10 +187,16 @@ impl Delivery {
 
     /// Sees to it that a release is ahead of the acquire that `conn` gets next (SPEC.md 3.4).
     pub fn precede(&mut self, conn: ConnId, m: &mut Machine) {
-        if self.is_release() && self.pending.is_none_or(|copy| copy.conn != conn) {
+        let is_elsewhere = self.pending.is_none_or(|copy| copy.conn != conn);
+        if self.is_release() && is_elsewhere && !self.has_lost_claim(m) {
             m.stop_waiting(self.owner());
             self.send_on(conn, m);
         }
+    }
+
+    /// After a stall, an answer or a call may come before the timer that ends the release.
+    fn has_lost_claim(&self, m: &Machine) -> bool {
+        self.claim.as_ref().is_some_and(|claim| m.now >= claim.expires)
     }
 
     fn is_release(&self) -> bool {
@@ -173,6 +207,13 @@ impl Delivery {
         let was_repeated = self.copies > 1;
         let is_first = self.first_copy == Some(copy);
         let end = if is_first { ReleaseEnd::FirstCopy(copy) } else { ReleaseEnd::OtherAnswer };
+        let is_gone = matches!(
+            reply,
+            Reply::Released { .. } | Reply::Refused(Refusal { code: b"not-held", .. })
+        );
+        if let Some(claim) = self.claim.take_if(|_| is_gone) {
+            claim.release(m);
+        }
         match reply {
             Reply::Moved(address) => {
                 self.route.redirect = m.follow(copy.conn, address);
@@ -216,7 +257,8 @@ impl Delivery {
 
     fn time_out(&mut self, m: &mut Machine) {
         let servers = m.pool.describe(&BTreeMap::new());
-        let message = format!("no server confirmed it within 5 seconds ({servers})");
+        let limit = if self.claim.is_some() { "in time" } else { "within 5 seconds" };
+        let message = format!("no server confirmed it {limit} ({servers})");
         let error = Error::new(ErrorKind::Undelivered, message).uncertain_if(true);
         if m.now >= self.expires {
             return self.finish(Err(error), ReleaseEnd::Undelivered, m);
@@ -263,7 +305,7 @@ impl Delivery {
         }
         match result {
             // The caller dropped a lock that it held, so only the log can report the failure.
-            Err(error) if self.was_held() && !is_awaited => {
+            Err(error) if self.was_held() && !is_awaited && !self.is_quiet => {
                 m.log(log::Level::Warn, error.to_string());
                 m.finish(self.id, Ok(()));
             }
@@ -284,6 +326,7 @@ impl Operation for Delivery {
     fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
         match event {
             Event::Timer if m.now >= self.deadline => self.time_out(m),
+            Event::Resume if self.has_lost_claim(m) => self.time_out(m),
             Event::Resume | Event::Timer => self.send(m),
             Event::Answered(request, reply) => {
                 self.pending.take_if(|copy| *copy == request.position);

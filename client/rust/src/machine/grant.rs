@@ -5,6 +5,7 @@ use std::mem;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::claim::Claim;
 use super::conn::{ConnId, Position, Request};
 use super::delivery::{DELIVER_FOR, Delivery, RESEND_EVERY};
 use super::pool::{Route, Unavailable};
@@ -80,6 +81,8 @@ pub(crate) struct Grant {
     pub lease: Lease,
     /// Never later than the end of the lease at the server.
     pub expires: Time,
+    /// For a claim: the resumed lock, or the call that resumes it.
+    pub(super) claimed: Option<Id>,
     id: Id,
     key: Arc<str>,
     options: Options,
@@ -109,6 +112,7 @@ impl Grant {
         Self {
             lease,
             expires: lease.end(),
+            claimed: None,
             id,
             key,
             options,
@@ -125,6 +129,11 @@ impl Grant {
             is_detached: false,
             done: false,
         }
+    }
+
+    /// Returns the claim of a resumed lock that is not detached.
+    pub fn claim(&self) -> Option<Id> {
+        self.options.purpose.claim().filter(|_| !self.is_detached)
     }
 
     pub(super) fn is_scoped(&self) -> bool {
@@ -163,19 +172,65 @@ impl Grant {
                 m,
             );
         }
+        if let Some(claim) = self.claim().filter(|_| self.lost.is_none())
+            && let Some(Err(reason)) = m.update(claim, Self::check)
+        {
+            self.lose(reason, m);
+        }
         self.lost.clone().map_or(Ok(()), Err)
     }
 
     pub(super) fn lose(&mut self, reason: Error, m: &mut Machine) {
-        if self.lost.is_none() && !self.is_detached {
-            let error = reason.context("lock", &self.key);
-            if self.options.renew {
-                m.log(log::Level::Warn, error.to_string());
-            }
-            self.fail_calls(|| error.clone(), m);
-            self.lost = Some(error);
-            self.report_end(m);
+        if self.lost.is_some() || self.is_detached {
+            return;
         }
+        if self.options.is_claim {
+            return self.lose_as_claim(reason, m);
+        }
+        let error = reason.context("lock", &self.key);
+        if self.options.renew {
+            m.log(log::Level::Warn, error.to_string());
+        }
+        self.fail_calls(|| error.clone(), m);
+        self.lost = Some(error);
+        self.report_end(m);
+        if let Some(claim) = self.claim() {
+            m.update(claim, Self::leave_to_lease);
+        }
+    }
+
+    /// A claim stays valid, so that its lock can still be released.
+    pub(super) fn close(&mut self, m: &mut Machine) {
+        if !self.options.is_claim {
+            self.lose(Error::closed(), m);
+        }
+    }
+
+    fn lose_as_claim(&mut self, reason: Error, m: &mut Machine) {
+        self.fail_keeps(|| reason.clone(), m);
+        if self.claimed.is_some_and(|lock| m.claim_lost(lock, &reason)) {
+            self.end(m);
+        }
+        self.lost = Some(reason);
+    }
+
+    fn leave_to_lease(&mut self, m: &mut Machine) {
+        (self.options.renew, self.is_left) = (false, true);
+        self.fail_keeps(released, m);
+    }
+
+    pub(super) fn take_as_claim(&mut self, m: &mut Machine) -> Option<Claim> {
+        self.claimed = None;
+        let held = self.check(m);
+        self.fail_keeps(released, m);
+        self.end(m);
+        held.ok()?;
+        Some(Claim { key: Arc::clone(&self.key), lease: self.lease, expires: self.expires })
+    }
+
+    fn end(&mut self, m: &mut Machine) {
+        self.done = true;
+        m.retire_token(self.lease.token);
     }
 
     pub(super) fn observe(&mut self, m: &mut Machine) {
@@ -220,8 +275,7 @@ impl Grant {
         let held = self.check(m);
         let was_observed = self.is_observed;
         self.report_end(m);
-        self.done = true;
-        m.retire_token(self.lease.token);
+        self.end(m);
         if self.is_left {
             call.into_iter().for_each(|call| m.finish(call, Ok(())));
             // The last keep goes on without the guard.
@@ -229,15 +283,21 @@ impl Grant {
         }
         self.fail_calls(released, m);
         let call = call.unwrap_or_else(|| Id(m.next_number()));
+        let claim = self.claim().and_then(|claim| m.take_claim(claim));
+        if self.claim().is_some() && claim.is_none() {
+            // Another caller may have resumed the lock.
+            return m.finish(call, held);
+        }
         let (command, origin) =
             (Command::Release { token: self.lease.token }, Some(self.lease.conn));
         if held.is_ok() {
             let mut delivery = Delivery::new(call, &self.key, command, origin, self.expires, m);
             delivery.is_observed = was_observed;
-            m.start(delivery);
+            delivery.is_quiet = self.options.is_claim;
+            m.start(delivery.under_claim(claim));
         } else {
             // The server may hold the lock a little longer, but the caller does not wait for that.
-            m.deliver(&self.key, command, origin);
+            m.deliver_under(claim, &self.key, command, origin);
             m.finish(call, held);
         }
     }
@@ -265,6 +325,9 @@ impl Grant {
     }
 
     pub(super) fn detach(&mut self, m: &mut Machine) {
+        if let Some(claim) = self.claim() {
+            m.release_claim(claim);
+        }
         (self.is_left, self.is_detached) = (true, true);
         self.report_end(m);
         self.fail_keeps(detached, m);
@@ -396,7 +459,9 @@ impl Grant {
             // Only an operator can give a right back, which takes a while.
             let pause = if error.is_forbidden() { self.third_of_lease() } else { Duration::ZERO };
             self.renew_not_before = m.now + pause.max(RESEND_EVERY);
-            m.log(log::Level::Warn, error.to_string());
+            if !self.options.is_claim {
+                m.log(log::Level::Warn, error.to_string());
+            }
         }
     }
 }
@@ -424,7 +489,7 @@ impl Operation for Grant {
             self.send_keep(m);
         } else if let Event::Answered(request, &Reply::Kept { token, .. }) = event {
             // A lost lock stays lost. But until `expires` its holder may still be stopping.
-            if m.now >= self.expires && !self.is_left {
+            if m.now >= self.expires && !self.is_left && self.claim().is_none() {
                 m.deliver(&self.key, Command::Release { token }, Some(request.position.conn));
             }
         }

@@ -7,6 +7,7 @@
 //! a [`Delivery`] of its release.
 
 mod acquire;
+mod claim;
 mod conn;
 mod delivery;
 mod endpoint;
@@ -296,6 +297,11 @@ impl Machine {
 
     /// Ends all calls and declares all locks lost. Releases may go on for `grace`.
     pub fn close(&mut self, grace: Duration) {
+        self.end_calls(grace);
+        self.release_claims();
+    }
+
+    fn end_calls(&mut self, grace: Duration) {
         for id in sorted_ids(&self.acquires) {
             self.update(id, Acquire::abort);
         }
@@ -305,7 +311,7 @@ impl Machine {
                 *result = Some(Err(Error::closed()));
                 self.release(id, None);
             }
-            self.update(id, |grant: &mut Grant, machine| grant.lose(Error::closed(), machine));
+            self.update(id, Grant::close);
         }
         for id in sorted_ids(&self.sleeps) {
             self.finish(id, Err(Error::closed()));
@@ -316,6 +322,11 @@ impl Machine {
     /// Returns how long an acquire retries while no server is active.
     pub fn retry_for(&self) -> Duration {
         self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)
+    }
+
+    /// Returns that time if the program has set it.
+    pub fn chosen_retry_for(&self) -> Option<Duration> {
+        self.settings.retry_for
     }
 
     pub fn name(&self) -> &str {
@@ -344,7 +355,8 @@ impl Machine {
 
     /// Ends every remaining call, because the driver is gone.
     pub fn stop(&mut self) {
-        self.close(DELIVER_FOR);
+        // The claims stay, because guards may still release their locks.
+        self.end_calls(DELIVER_FOR);
         for id in sorted_ids(&self.calls) {
             self.finish(id, Err(Error::closed().uncertain_if(true)));
         }

@@ -11,6 +11,7 @@ mod leases;
 mod once;
 mod order;
 mod own_release;
+mod resume;
 mod round_trips;
 mod scoped;
 mod table;

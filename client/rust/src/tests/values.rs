@@ -171,8 +171,9 @@ async fn detached_lock_is_resumed_by_another_client() {
     });
     let lock = run.await.unwrap();
     client.close().await;
-    // The second keep is the check of the other client, whose connection is back.
-    assert_eq!((&*cluster.ops(), cluster.holder("door")), ("AKK", Some(lock.token())));
+    // The second acquire is the claim. The last two keeps check it and the lock, because a
+    // connection of the other client is back.
+    assert_eq!((&*cluster.ops(), cluster.holder("door")), ("AAKKK", Some(lock.token())));
     lock.release().await.unwrap();
     assert_eq!(kind(other.acquire("door").resume(1).await), ErrorKind::LeaseLost);
     assert_eq!(kind(other.acquire("door").resume(0).await), ErrorKind::InvalidInput);

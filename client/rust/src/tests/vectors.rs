@@ -217,6 +217,15 @@ fn values() {
     }
 }
 
+#[test]
+fn claims() {
+    for vector in vectors("claims") {
+        let token = vector["token"].as_str().unwrap().parse().unwrap();
+        let claim = crate::resume::claim_key(vector["key"].as_str().unwrap(), token);
+        assert_eq!(vector["claim"], claim);
+    }
+}
+
 #[cfg(feature = "calendar")]
 #[test]
 fn periods() {

@@ -46,6 +46,8 @@ pub(crate) struct Options {
     pub scoped: bool,
     /// The hook hears of the call and its lock.
     pub observed: bool,
+    /// The lock is the claim of a resumed lock, so the user hears nothing of it.
+    pub is_claim: bool,
     pub purpose: Purpose,
 }
 
@@ -317,6 +319,10 @@ impl Acquire {
     }
 
     fn hand_out(&mut self, lease: Lease, m: &mut Machine) {
+        if m.now >= lease.end() && !self.is_lock() {
+            // A release would end the lock that the caller wants to take over.
+            return self.restart(lease.conn, expired_on_arrival(), m);
+        }
         if m.now >= lease.end() {
             return self.discard_and_restart(lease, m);
         }
@@ -402,9 +408,12 @@ impl Acquire {
     }
 
     /// Ends the call without a lock, and leaves nothing behind at the servers.
-    fn fail(&mut self, error: Error, m: &mut Machine) {
+    pub fn fail(&mut self, error: Error, m: &mut Machine) {
         let pending = self.pending();
         self.withdraw(m);
+        if let Some(claim) = self.options.purpose.claim() {
+            m.release_claim(claim);
+        }
         self.state = State::Done;
         let has_effect = !matches!(self.options.purpose, Purpose::Who(_));
         let error = error.uncertain_if(has_effect && (self.answer_lost || pending.is_some()));

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use super::{Acquire, State};
 use crate::error::{Error, ErrorKind};
-use crate::machine::Machine;
 use crate::machine::conn::{Conn, Request};
 use crate::machine::endpoint::Endpoint;
 use crate::machine::grant::Lease;
+use crate::machine::{Id, Machine};
 use crate::wire::{Command, Reply};
 
 /// Ends a request at the server after its caller has given it up.
@@ -18,16 +18,26 @@ pub(crate) enum Purpose {
     Lock,
     /// Ask for the holder: at once, or when it is another than this token, where 0 is nobody.
     Who(Option<u64>),
-    /// Take over the grant with this token.
-    Resume(u64),
+    /// Take over the grant with this token. `claim` is the grant that allows that.
+    Resume {
+        token: u64,
+        claim: Id,
+    },
 }
 
 impl Purpose {
+    pub fn claim(self) -> Option<Id> {
+        match self {
+            Self::Resume { claim, .. } => Some(claim),
+            Self::Lock | Self::Who(_) => None,
+        }
+    }
+
     pub fn name(self) -> &'static str {
         match self {
             Self::Lock => "acquire",
             Self::Who(_) => "ask for the holder of",
-            Self::Resume(_) => "resume",
+            Self::Resume { .. } => "resume",
         }
     }
 }
@@ -42,7 +52,7 @@ impl Acquire {
     }
 
     pub(super) fn is_supported_by(&self, Conn { profiles, .. }: &Conn) -> bool {
-        if let Purpose::Resume(_) = self.options.purpose {
+        if let Purpose::Resume { .. } = self.options.purpose {
             return profiles.keep;
         }
         (profiles.share || !self.options.is_shared()) && (profiles.value || !self.needs_value())
@@ -54,7 +64,7 @@ impl Acquire {
             return Error::no_values_yet();
         }
         let feature = match self.options.purpose {
-            Purpose::Resume(_) => "renewals",
+            Purpose::Resume { .. } => "renewals",
             _ if self.needs_value() => "values and holders",
             _ => "shares",
         };
@@ -70,7 +80,9 @@ impl Acquire {
             Purpose::Lock => None,
             Purpose::Who(None) => Some(Command::Who { token: 0, wait: Some(Duration::ZERO) }),
             Purpose::Who(Some(token)) => Some(Command::Who { token, wait: Some(WATCH_WAIT) }),
-            Purpose::Resume(token) => Some(Command::Keep { token, lease: self.options.lease }),
+            Purpose::Resume { token, .. } => {
+                Some(Command::Keep { token, lease: self.options.lease })
+            }
         }
     }
 

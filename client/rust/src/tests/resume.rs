@@ -1,0 +1,164 @@
+//! The claim of a resumed lock (SPEC.md 13.22).
+
+use tokio::time::{sleep, timeout};
+
+use super::cluster::{ADDRESSES, Cluster};
+use super::warnings::warnings;
+use super::{HOUR, kind, ms, takes};
+use crate::{Client, ErrorKind};
+
+const CLAIM: &str = "door#resumed-1";
+
+/// Returns a cluster in which `door` is detached with the token 1, and two clients.
+async fn start() -> (Cluster, Client, Client) {
+    let (cluster, first) = Cluster::start().await;
+    let second = cluster.connect(Client::builder(ADDRESSES)).await;
+    first.acquire("door").lease(HOUR).await.unwrap().detach().unwrap();
+    cluster.state().requests.clear();
+    warnings();
+    (cluster, first, second)
+}
+
+/// Returns the ops of the requests for one key.
+fn ops_of(cluster: &Cluster, key: &str) -> String {
+    let requests = &cluster.state().requests;
+    let of_key = requests.iter().filter(|line| line.split(' ').nth(1) == Some(key));
+    of_key.map(|line| &line[..1]).collect()
+}
+
+#[tokio::test(start_paused = true)]
+async fn second_resume_fails_and_sends_nothing_for_the_lock() {
+    let (cluster, first, second) = start().await;
+    let lock = first.acquire("door").lease(HOUR).resume(1).await.unwrap();
+    for client in [&first, &second] {
+        let error = takes(1000, client.acquire("door").resume(1)).await.unwrap_err();
+        assert!(error.is_already_resumed() && error.kind() == ErrorKind::LeaseLost, "{error}");
+        assert!(error.to_string().starts_with("resume \"door\": already resumed"), "{error}");
+    }
+    assert_eq!((lock.token(), &*ops_of(&cluster, "door")), (1, "K"));
+    lock.release().await.unwrap();
+    let error = takes(0, second.acquire("door").resume(1)).await.unwrap_err();
+    assert!(!error.is_already_resumed() && error.kind() == ErrorKind::LeaseLost, "{error}");
+    cluster.assert_clean(&first).await;
+    cluster.assert_clean(&second).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_is_renewed_and_gets_the_lease_of_its_lock() {
+    let (cluster, first, _) = start().await;
+    let lock = first.acquire("door").lease(ms(3000)).resume(1).await.unwrap();
+    sleep(ms(10_000)).await;
+    assert!(lock.is_held() && cluster.holder(CLAIM).is_some());
+    lock.keep(HOUR).await.unwrap();
+    assert!(lock.expires().unwrap() > tokio::time::Instant::now().into_std() + HOUR - ms(30));
+    cluster.kill_all();
+    sleep(HOUR - ms(1000)).await;
+    assert!(lock.is_held() && cluster.holder(CLAIM).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn lock_ends_with_the_earlier_lease_of_its_claim() {
+    let (cluster, first, _) = start().await;
+    cluster.state().latency = ms(200);
+    let lock = first.acquire("door").lease(ms(3000)).resume(1).await.unwrap();
+    cluster.kill_all();
+    let left = lock.expires().unwrap() - tokio::time::Instant::now().into_std();
+    assert!(left <= ms(2600), "{left:?}");
+    takes(left.as_millis() as u64, lock.lost()).await;
+    assert!(!lock.is_held() && cluster.holder("door").is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_is_released_only_after_the_release_of_the_lock_is_answered() {
+    let (cluster, first, _) = start().await;
+    let lock = first.acquire("door").resume(1).await.unwrap();
+    cluster.state().declined_releases = 8;
+    drop(lock);
+    sleep(ms(300)).await;
+    assert!(cluster.holder("door").is_some() && cluster.holder(CLAIM).is_some());
+    first.close().await;
+    assert_eq!(cluster.state().requests[2..], ["R door 1", "R door#resumed-1 2"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_release_ends_with_the_claim() {
+    let (cluster, first, second) = start().await;
+    let lock = first.acquire("door").lease(ms(2000)).resume(1).await.unwrap();
+    cluster.replay("K door 1 3600");
+    cluster.state().declined_releases = u32::MAX;
+    assert_eq!(kind(takes(2000, lock.release()).await), ErrorKind::Undelivered);
+    cluster.state().declined_releases = 0;
+    let _lock = second.acquire("door").lease(HOUR).resume(1).await.unwrap();
+    sleep(ms(10_000)).await;
+    assert_eq!((cluster.holder("door"), &*ops_of(&cluster, CLAIM)), (Some(1), "AA"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn detach_and_close_pass_the_lock_on_at_once() {
+    let (cluster, first, second) = start().await;
+    let detached = first.acquire("door").resume(1).await.unwrap();
+    detached.detach().unwrap();
+    let closed = takes(0, second.acquire("door").resume(1)).await.unwrap();
+    assert!(timeout(ms(60_000), detached.lost()).await.is_err());
+    tokio::join!(second.close(), async { drop((detached, closed)) });
+    assert_eq!((cluster.holder("door"), cluster.holder(CLAIM)), (Some(1), None));
+    drop(takes(0, first.acquire("door").resume(1)).await.unwrap());
+    cluster.assert_clean(&first).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_claim_loses_the_lock_and_nothing_more_is_sent_for_it() {
+    let (cluster, first, second) = start().await;
+    let lock = first.acquire("door").lease(ms(3000)).resume(1).await.unwrap();
+    cluster.state().table.break_lock(CLAIM);
+    let other = second.acquire("door").lease(HOUR).resume(1).await.unwrap();
+    assert_eq!(takes(1000, lock.lost()).await.kind(), ErrorKind::LeaseLost);
+    assert_eq!(warnings(), ["lock \"door\": lost: the server has ended it"]);
+    sleep(ms(100)).await;
+    cluster.state().requests.clear();
+    assert_eq!(kind(lock.release().await), ErrorKind::LeaseLost);
+    sleep(ms(10_000)).await;
+    assert_eq!((cluster.holder("door"), &*cluster.ops()), (Some(1), ""));
+    drop(other);
+    cluster.assert_clean(&first).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_of_a_lost_lock_is_left_to_its_lease() {
+    let (cluster, first, _) = start().await;
+    let lock = first.acquire("door").lease(ms(3000)).auto_renew(false).resume(1).await.unwrap();
+    takes(3000, lock.lost()).await;
+    assert!(cluster.holder(CLAIM).is_some());
+    sleep(ms(3100)).await;
+    assert_eq!(cluster.holder(CLAIM), None);
+    assert!(warnings().is_empty());
+    drop(lock);
+    cluster.assert_clean(&first).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn resume_asks_for_five_seconds_or_for_its_retry_for() {
+    let (cluster, first, _) = start().await;
+    let patient = cluster.connect(Client::builder(ADDRESSES).retry_for(ms(60_000))).await;
+    cluster.state().active = None;
+    let waiting = tokio::spawn(patient.acquire("door").resume(1));
+    assert_eq!(kind(takes(5000, first.acquire("door").resume(1)).await), ErrorKind::Unanswered);
+    sleep(ms(30_000)).await;
+    cluster.hand_off(2);
+    drop(waiting.await.unwrap().unwrap());
+    cluster.assert_clean(&patient).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn resume_that_is_dropped_or_loses_its_claim_leaves_no_claim_behind() {
+    for (lease, millis) in (0..60).step_by(5).map(|millis| (HOUR, millis)).chain([(ms(30), 900)]) {
+        let (cluster, first, _) = start().await;
+        cluster.state().latency = ms(20);
+        _ = timeout(ms(millis), first.acquire("door").lease(lease).resume(1)).await;
+        sleep(ms(1000)).await;
+        if cluster.holder("door").is_some() {
+            cluster.state().table.break_lock("door");
+        }
+        cluster.assert_clean(&first).await;
+    }
+}
