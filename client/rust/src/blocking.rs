@@ -125,12 +125,23 @@ impl Acquire<Client> {
     }
 
     /// Runs `work` on one machine per `period`, and tells what became of it.
+    ///
+    /// `work` that stops early, as for a signal, must return an error. Otherwise it counts as done.
+    pub fn run_once<T, E: From<Error>>(
+        self,
+        period: impl Into<Period>,
+        work: impl FnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<Outcome<T>, E> {
+        block_on(self.client.turns(), self.into_async().run_once(period, async |lock| work(lock)))
+    }
+
+    /// Another name of `run_once`.
     pub fn once_per<T, E: From<Error>>(
         self,
         period: impl Into<Period>,
         work: impl FnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Outcome<T>, E> {
-        block_on(self.client.turns(), self.into_async().once_per(period, async |lock| work(lock)))
+        self.run_once(period, work)
     }
 
     /// Takes over a lock that its holder has [detached](Lock::detach).

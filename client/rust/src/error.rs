@@ -145,6 +145,14 @@ impl Error {
         self
     }
 
+    /// Says that this error came after the job of `once` was done (SPEC.md 13.23).
+    pub(crate) fn unrecorded(mut self, key: &str) -> Self {
+        self.message = format!(
+            "the job ran, but that is not recorded, so it may run again in this period: {self}"
+        );
+        self.context("once", key)
+    }
+
     pub(crate) fn and(mut self, other: Self) -> Self {
         self.message += &format!("; {other}");
         self.uncertain_if(other.may_have_happened)

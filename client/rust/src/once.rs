@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime};
 use humantime::{format_rfc3339_millis, parse_rfc3339};
 
 use crate::machine::{DELIVER_FOR, LEAST_MAX_LEASE};
-use crate::period::Span;
+use crate::period::{Span, earliest_start};
 use crate::scoped::{release_after, unless};
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Period, Result, wire};
 
@@ -13,19 +13,22 @@ use crate::{Acquire, Client, Error, ErrorKind, Lock, Period, Result, wire};
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The pause when a key looked free, but was not granted.
 const RETRY_PAUSE: Duration = Duration::from_millis(50);
+/// A record is reported if its end and its lease differ by more.
+const MAX_CLOCK_ERROR: Duration = Duration::from_secs(30);
 
-/// What became of the job of [`Acquire::once_per`].
+/// What became of the job of [`Acquire::run_once`].
 #[derive(Debug)]
 #[non_exhaustive]
 pub enum Outcome<T> {
     /// The work has succeeded here, with this result.
     Ran(T),
-    /// The work has succeeded here, but no server has confirmed that. Another machine may repeat it.
+    /// The work has succeeded here, but no server has confirmed that, or the work has detached its
+    /// lock. Another machine may repeat it.
     Unrecorded(T, Error),
     /// The work of this period was done before.
     Skipped(Record),
-    /// Somebody holds the key: a machine that runs the job now, or one that has run it with an older
-    /// client or against older servers, which leave no record.
+    /// Somebody holds the key: a machine that runs the job now, or one that has run it without a
+    /// record, as shares, older clients and older servers do.
     Busy,
 }
 
@@ -49,7 +52,7 @@ impl Record {
         Some(Self { by: field("by=")?.into(), at: time("at=")?, until: time("until=")? })
     }
 
-    fn encode(&self) -> Vec<u8> {
+    pub(crate) fn encode(&self) -> Vec<u8> {
         let [until, at] = [self.until, self.at].map(format_rfc3339_millis);
         format!("once until={until} at={at} by={}", self.by).into()
     }
@@ -62,7 +65,8 @@ enum Turn {
 }
 
 impl Acquire {
-    /// Runs `work` on one machine per `period`, as [`once_per`](Self::once_per) does.
+    /// Runs `work` on one machine per `period`, as [`run_once`](Self::run_once) does. For a job that
+    /// a scheduler starts, prefer that call with an aligned [`Period`].
     ///
     /// Returns `None` if another machine has done the work in this period, or is doing it now. If no
     /// server confirms the period in time, the call logs a warning and returns the result.
@@ -82,22 +86,50 @@ impl Acquire {
         period: Duration,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Option<T>, E> {
-        Ok(match self.once_per(period, work).await? {
+        Ok(match self.run_once(period, work).await? {
             Outcome::Ran(output) => Some(output),
             Outcome::Unrecorded(output, error) => {
-                log::warn!(target: "stile_lock", "the work may repeat: {error}");
+                log::warn!(target: "stile_lock", "{error}");
                 Some(output)
             }
             Outcome::Skipped(_) | Outcome::Busy => None,
         })
     }
 
+    /// Another name of [`run_once`](Self::run_once).
+    pub async fn once_per<T, E: From<Error>>(
+        self,
+        period: impl Into<Period>,
+        work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<Outcome<T>, E> {
+        self.run_once(period, work).await
+    }
+
     /// Runs `work` on one machine per `period`, however many call this with the same key.
+    ///
+    /// ```no_run
+    /// # use stile_lock::{Outcome, Period};
+    /// # async fn send_report() -> stile_lock::Result<()> { Ok(()) }
+    /// # #[cfg(feature = "calendar")]
+    /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
+    /// let hour = Period::hour(Some("UTC"));
+    /// match locks.acquire("report").run_once(hour, async |_| send_report().await).await? {
+    ///     Outcome::Skipped(record) => println!("{} has sent this hour's report", record.by),
+    ///     Outcome::Unrecorded((), error) => eprintln!("{error}"),
+    ///     _ => {}
+    /// }
+    /// # Ok(()) }
+    /// ```
     ///
     /// After `work` succeeds, a [`Record`] keeps the key locked until the period is over, even if
     /// this program ends. If `work` fails, the next caller tries. The machines' clocks must agree
-    /// within 5 seconds. The [`wait`](Self::wait) for a machine that runs the job now is 5 seconds by
-    /// default, and at most half of what is left of the period.
+    /// within 5 seconds; the client warns of a record that is off by more than 30 seconds. The
+    /// [`wait`](Self::wait) for a machine that runs the job now is 5 seconds by default, and at most
+    /// half of what is left of the period. The call sends the record until a server confirms it or
+    /// the lock's lease ends.
+    ///
+    /// With a [`share`](Self::share) of 3, the work runs on up to 3 machines per period. Shares leave
+    /// no record, so the other callers get [`Outcome::Busy`].
     ///
     /// The work repeats if its machine dies or loses the lock before the record is made. Servers
     /// without quorum mode may also forget the record, so work that must never repeat needs the
@@ -108,12 +140,15 @@ impl Acquire {
     ///
     /// Those of [`run`](Self::run). After an error, another machine may repeat the work.
     /// [`ErrorKind::InvalidInput`] if the period exceeds the servers' `--max-lease`, which is
-    /// 24 hours by default, if its zone is unknown, or if the lock is shared; `work` has not run then.
+    /// 24 hours by default, if the period is invalid, or for any number of [readers](Self::shared);
+    /// `work` has not run then.
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future releases the lock, unless `work` has succeeded.
-    pub async fn once_per<T, E: From<Error>>(
+    /// Dropping the future releases the lock, unless `work` has succeeded. `work` that is dropped
+    /// is not done, and neither is `work` that returns after [`Client::close`]. The client can't see
+    /// other requests to stop, so `work` that stops early for a signal must return an error.
+    pub async fn run_once<T, E: From<Error>>(
         mut self,
         period: impl Into<Period>,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
@@ -121,61 +156,93 @@ impl Acquire {
         self.options.scoped = true;
         let (period, client) = (period.into(), &self.client);
         let mut span = self.span(&period).map_err(|error| error.context("once", &self.key))?;
-        let (lock, has_records) = match self.await_turn(&span).await? {
+        let (lock, has_records) = match self.await_turn(&mut span, &period).await? {
             Turn::Ours { lock, has_records } => (lock, has_records),
             Turn::Skipped(record) => return Ok(Outcome::Skipped(record)),
             Turn::Busy => return Ok(Outcome::Busy),
         };
-        if client.time_until(span.until).is_zero() {
+        if let Some(duration) = period.duration() {
+            span.until = span.until.max(earliest_start(client.wall_time(), duration) + duration);
+        } else if client.time_until(span.until).is_zero() {
             span = self.span(&period)?;
         }
         let needed = client.time_until(span.until).min(span.longest);
         unless(lock.lost(), check_max_lease(&lock, needed)).await??;
-        let result = unless(lock.lost(), async { work(&lock).await }).await?;
-        let rest = client.time_until(span.until);
-        let output = match result {
-            Ok(output) if !rest.is_zero() => output,
-            result => {
-                return release_after(result, client, &self.key, lock.release())
-                    .await
-                    .map(Outcome::Ran);
+        let output = match unless(lock.lost(), async { work(&lock).await }).await? {
+            Ok(output) => output,
+            Err(error) => {
+                return release_after(Err(error), client, &self.key, lock.release()).await;
             }
         };
-        let confirmed = if has_records {
-            let by = client.shared().lock().machine.name().into();
-            let record = Record { by, at: client.wall_time(), until: span.until };
-            lock.leave(rest, Some(record.encode())).await
-        } else {
-            // The keep goes on in the background.
-            let late = Error::new(ErrorKind::Undelivered, "no server confirmed the period in time");
-            let late = late.context("once", &self.key).uncertain_if(true);
-            unless(lock.leave(rest, None), client.sleep(DELIVER_FOR))
-                .await
-                .err()
-                .unwrap_or(Err(late))
-        };
-        match confirmed {
+        let is_detached = client.shared().lock().machine.grant(lock.id).is_detached;
+        match self.record(lock, span.until, has_records).await.map_err(|e| e.unrecorded(&self.key))
+        {
             Ok(()) => Ok(Outcome::Ran(output)),
-            Err(error) if error.kind() == ErrorKind::Undelivered => {
+            Err(error) if is_detached || error.kind() == ErrorKind::Undelivered => {
                 Ok(Outcome::Unrecorded(output, error))
             }
             Err(error) => Err(error.into()),
         }
     }
 
+    /// Keeps the key locked for the rest of the period of a job that is done.
+    async fn record(&self, lock: Lock, until: SystemTime, has_records: bool) -> Result<()> {
+        let client = &self.client;
+        let rest = client.time_until(until);
+        if rest.is_zero() {
+            return release_after(Ok(()), client, &self.key, lock.release()).await;
+        }
+        if has_records {
+            let by = client.shared().lock().machine.name().into();
+            let record = Record { by, at: client.wall_time(), until };
+            return lock.leave(rest, Some(record.encode())).await;
+        }
+        // The keep goes on in the background.
+        let late = Error::new(ErrorKind::Undelivered, "no server confirmed the period in time");
+        let kept = unless(lock.leave(rest, None), client.sleep(DELIVER_FOR)).await;
+        kept.err().unwrap_or(Err(late.uncertain_if(true)))
+    }
+
     fn span(&self, period: &Period) -> Result<Span> {
-        if self.options.is_shared() {
-            return Err(Error::invalid("the lock must not be shared"));
+        if self.options.holders.is_none() {
+            let problem =
+                "with any number of readers, every machine would run the job: give a share";
+            return Err(Error::invalid(problem));
         }
         let span = period.span(self.client.wall_time(), self.options.wait)?;
         self.clone().wait(span.wait).validate().map(|()| span)
     }
 
-    async fn await_turn(&self, span: &Span) -> Result<Turn> {
+    /// Compares a record's end with its lease, which a server has counted. Returns whether it warned.
+    fn warn_of_clock(&self, record: &Record, lease: Duration) -> bool {
+        let (error, other_cause) =
+            match record.until.duration_since(self.client.wall_time() + lease) {
+                Ok(later) => (later, ""),
+                Err(earlier) => (earlier.duration(), ", or the servers were away for so long"),
+            };
+        let is_far_off = error > MAX_CLOCK_ERROR;
+        if is_far_off {
+            log::warn!(
+                target: "stile_lock",
+                "once {:?}: the clock of this machine or of {:?} is off by {error:.0?}{other_cause}: \
+                 check the clocks, or the job may be skipped or repeated",
+                self.key,
+                record.by,
+            );
+        }
+        is_far_off
+    }
+
+    /// The period of a duration begins no sooner than the end of a record that the call waits for.
+    async fn await_turn(&self, span: &mut Span, period: &Period) -> Result<Turn> {
+        if self.options.is_shared() {
+            return self.await_turn_without_records(span).await;
+        }
         let client = &self.client;
         let wait_ends = client.now() + span.wait;
         let retry_for = client.shared().lock().machine.retry_for();
         let mut is_first = true;
+        let mut has_warned = false;
         loop {
             let is_over = client.now() >= wait_ends;
             let holder = match client.holder(&self.key).await {
@@ -184,11 +251,18 @@ impl Acquire {
                 }
                 holder => holder?,
             };
-            match holder.map(|holder| (holder.token, Record::parse(&holder.value))) {
+            let record = holder.as_ref().and_then(|holder| Record::parse(&holder.value));
+            if let (Some(holder), Some(record), false) = (&holder, &record, has_warned) {
+                has_warned = self.warn_of_clock(record, holder.lease);
+            }
+            match holder.map(|holder| (holder.token, record)) {
                 Some((_, Some(record))) if record.until > span.horizon => {
                     return Ok(Turn::Skipped(record));
                 }
                 Some((token, Some(record))) => {
+                    if let Some(duration) = period.duration() {
+                        span.until = span.until.max(record.until + duration);
+                    }
                     // An outage may have extended its lease.
                     client.sleep(client.time_until(record.until)).await?;
                     match client

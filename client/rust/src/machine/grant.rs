@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::claim::Claim;
 use super::conn::{ConnId, Position, Request};
-use super::delivery::{DELIVER_FOR, Delivery, RESEND_EVERY};
+use super::delivery::{Delivery, RESEND_EVERY};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
 use super::{
@@ -48,7 +48,6 @@ impl Lease {
 struct Record {
     value: Vec<u8>,
     until: Time,
-    give_up_at: Time,
 }
 
 /// One renewal. It is repeated until a server answers or the lease ends.
@@ -167,6 +166,7 @@ impl Grant {
 
     pub(super) fn check(&mut self, m: &mut Machine) -> Result<()> {
         if m.now >= self.lost_at() {
+            self.give_up_record(m);
             self.lose(
                 Error::new(ErrorKind::LeaseLost, "lost: the lease was not renewed in time"),
                 m,
@@ -178,6 +178,27 @@ impl Grant {
             self.lose(reason, m);
         }
         self.lost.clone().map_or(Ok(()), Err)
+    }
+
+    /// A record is sent until the lease ends (SPEC.md 13.23).
+    fn give_up_record(&mut self, m: &mut Machine) {
+        if self.keeps.front().is_some_and(|keep| keep.record.is_some()) {
+            let servers = m.pool.describe(&Default::default());
+            let problem = format!("no server confirmed it before the lease ended ({servers})");
+            let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
+            self.finish_keep(Err(error), m);
+        }
+    }
+
+    /// Gives a keep's result to its caller. After `leave`, the log stands in for one that is gone.
+    fn finish_call(&self, call: Id, result: Result<()>, m: &mut Machine) {
+        let is_unheard = self.is_left && !self.is_detached && !m.calls.contains_key(&call);
+        match result {
+            Err(error) if is_unheard && !self.options.is_claim => {
+                m.log(log::Level::Warn, error.unrecorded(&self.key).to_string());
+            }
+            result => m.finish(call, result),
+        }
     }
 
     pub(super) fn lose(&mut self, reason: Error, m: &mut Machine) {
@@ -258,9 +279,9 @@ impl Grant {
     }
 
     fn fail_keeps(&mut self, error: impl Fn() -> Error, m: &mut Machine) {
-        for keep in self.keeps.drain(..) {
+        while let Some(keep) = self.keeps.pop_front() {
             if let Some(call) = keep.call {
-                m.finish(call, Err(error().uncertain_if(!keep.unanswered.is_empty())));
+                self.finish_call(call, Err(error().uncertain_if(!keep.unanswered.is_empty())), m);
             }
         }
     }
@@ -314,12 +335,13 @@ impl Grant {
         record: Option<Vec<u8>>,
         m: &mut Machine,
     ) {
+        if record.is_some() {
+            // A late keep can't hurt the record, so the finish need not wait for one.
+            self.fail_keeps(released, m);
+        }
         (self.options.renew, self.is_left) = (false, true);
         let Some(value) = record else { return self.keep(call, lease, m) };
-        // A late keep can't hurt the record, so the finish need not wait for one.
-        self.fail_keeps(released, m);
-        let give_up_at = m.now.saturating_add(m.retry_for().max(DELIVER_FOR));
-        let record = Some(Record { value, until: m.now + lease, give_up_at });
+        let record = Some(Record { value, until: m.now + lease });
         self.keeps.push_back(Keep { call: Some(call), record, ..Keep::default() });
         self.send_keep(m);
     }
@@ -348,13 +370,7 @@ impl Grant {
         let owner = self.owner();
         let Some(keep) = self.keeps.front_mut() else { return };
         keep.retry_at = m.now + RESEND_EVERY;
-        if let Some(record) = &keep.record {
-            if m.now >= record.give_up_at {
-                let servers = m.pool.describe(&Default::default());
-                let problem = format!("no server confirmed it in time ({servers})");
-                let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
-                return self.finish_keep(Err(error), m);
-            }
+        if keep.record.is_some() {
             m.pool.ask_for_value(m.now, Time::ZERO);
         }
         if keep.unanswered.last().is_some_and(|copy| m.pool.usable(copy.conn).is_some()) {
@@ -374,7 +390,7 @@ impl Grant {
                     keep.lease = Some(Duration::from_millis(left as u64));
                 }
                 let (command, value) = match &keep.record {
-                    Some(Record { value, until, .. }) => {
+                    Some(Record { value, until }) => {
                         let left = until.saturating_sub(m.now).max(Duration::from_millis(1));
                         (Command::Finish { token, lease: Some(left) }, &value[..])
                     }
@@ -453,7 +469,7 @@ impl Grant {
         let operation = if keep.record.is_some() { "record the period of" } else { "renew" };
         let result = result.map_err(|e| e.context(operation, &self.key).uncertain_if(is_uncertain));
         if let Some(call) = keep.call {
-            m.finish(call, result);
+            self.finish_call(call, result, m);
         } else if let Err(error) = result {
             self.options.renew &= error.kind() != ErrorKind::Unsupported;
             // Only an operator can give a right back, which takes a while.

@@ -1,12 +1,15 @@
 //! `once` with records. `scoped.rs` has it with servers that lack them.
 
 use std::cell::Cell;
+use std::pin::pin;
+use std::task::{Context, Waker};
 
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::cluster::{ADDRESSES, Cluster, wall_time};
+use super::warnings::warnings;
 use super::{Dice, HOUR, kind, ms, takes};
-use crate::{Client, ErrorKind, Lock, Outcome, Result};
+use crate::{Client, ErrorKind, Lock, Outcome, Record, Result};
 
 async fn nothing(_: &Lock) -> Result<()> {
     Ok(())
@@ -113,4 +116,116 @@ async fn each_period_has_one_success_under_faults() {
         assert_eq!(successes.get(), number + 1);
     }
     assert!(stretched > periods / 8);
+}
+
+const UNRECORDED: &str = "the job ran, but that is not recorded";
+
+async fn record_of(client: &Client) -> Record {
+    Record::parse(&client.holder("report").await.unwrap().unwrap().value).unwrap()
+}
+
+#[tokio::test(start_paused = true)]
+async fn caller_that_has_waited_does_not_shorten_the_period() {
+    let (_cluster, client) = Cluster::start().await;
+    let once = || client.acquire("report").wait(HOUR).once_per(ms(60_000), nothing);
+    once().await.unwrap();
+    let first = record_of(&client).await;
+    sleep(ms(31_000)).await;
+    assert!(matches!(takes(29_000, once()).await, Ok(Outcome::Ran(()))));
+    assert_eq!(record_of(&client).await.until, first.until + ms(60_000));
+
+    sleep(ms(61_000)).await;
+    let _failing = client.acquire("report").lease(ms(20_000)).auto_renew(false).await.unwrap();
+    takes(20_000, once()).await.unwrap();
+    let Record { at, until, .. } = record_of(&client).await;
+    assert!(until.duration_since(at).unwrap().abs_diff(ms(59_400)) <= ms(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_is_sent_until_the_lease_ends() {
+    for (outage, is_recorded) in [(25_000, true), (31_000, false)] {
+        let (cluster, client) = Cluster::start().await;
+        let once = client.acquire("report").once_per(ms(60_000), async |lock| {
+            cluster.state().active = None;
+            nothing(lock).await
+        });
+        let recovery = async {
+            sleep(ms(outage)).await;
+            cluster.hand_off(2);
+        };
+        match tokio::join!(once, recovery).0.unwrap() {
+            Outcome::Unrecorded((), error) if !is_recorded => {
+                assert_eq!(error.kind(), ErrorKind::Undelivered);
+                assert!(error.to_string().contains(UNRECORDED), "{error}");
+            }
+            outcome => assert!(is_recorded && matches!(outcome, Outcome::Ran(())), "{outcome:?}"),
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn job_whose_lock_was_lost_is_reported_as_not_recorded() {
+    // The second job outlasts its period, so it ends with a release.
+    for period in [60_000, 50] {
+        let (cluster, client) = Cluster::start().await;
+        let once = client.acquire("report").once_per(ms(period), async |lock| {
+            sleep(ms(100)).await;
+            cluster.state().table.break_lock("report");
+            nothing(lock).await
+        });
+        let error = once.await.unwrap_err();
+        assert_eq!(error.kind(), ErrorKind::LeaseLost);
+        assert!(error.to_string().contains(UNRECORDED), "{error}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_that_fails_after_its_call_was_dropped_is_logged() {
+    let (cluster, client) = Cluster::start().await;
+    let once = client.acquire("report").once_per(ms(60_000), async |lock| {
+        cluster.state().active = None;
+        nothing(lock).await
+    });
+    timeout(ms(1000), once).await.unwrap_err();
+    warnings();
+    sleep(ms(30_000)).await;
+    let warnings = warnings();
+    assert!(warnings.len() == 1 && warnings[0].contains(UNRECORDED), "{warnings:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn job_that_was_asked_to_stop_is_not_done() {
+    let (cluster, client) = Cluster::start().await;
+    let slow = async |lock: &Lock| {
+        sleep(ms(2000)).await;
+        nothing(lock).await
+    };
+    timeout(ms(1000), client.acquire("report").once_per(ms(60_000), slow)).await.unwrap_err();
+    // The job does not yield, so it returns although the client has closed.
+    let closing = async |lock: &Lock| {
+        _ = pin!(client.close()).poll(&mut Context::from_waker(Waker::noop()));
+        nothing(lock).await
+    };
+    let once = client.acquire("report").once_per(ms(60_000), closing);
+    assert_eq!(kind(once.await), ErrorKind::Closed);
+    client.close().await;
+    assert_eq!((cluster.holder("report"), cluster.ops().contains('F')), (None, false));
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_from_a_clock_that_is_far_off_is_reported_once() {
+    for (until, lease, is_far) in
+        [(100, 71, false), (100, 69, true), (100, 131, true), (2, 40, true), (-40, 5, true)]
+    {
+        let (cluster, client) = Cluster::start().await;
+        let until = wall_time() - HOUR + ms((3600 + until) as u64 * 1000);
+        let record = Record { by: "backup@host:17".into(), at: wall_time(), until };
+        let lock = client.acquire("report").await.unwrap();
+        lock.leave(ms(lease * 1000), Some(record.encode())).await.unwrap();
+        warnings();
+        client.acquire("report").once_per(ms(60_000), nothing).await.unwrap();
+        let warnings = warnings();
+        assert_eq!(warnings.len(), usize::from(is_far), "{warnings:?} after {}", cluster.ops());
+        assert!(warnings.iter().all(|warning| warning.contains("backup@host:17")));
+    }
 }

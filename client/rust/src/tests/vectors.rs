@@ -244,6 +244,27 @@ fn periods() {
     assert!(unknown.is_err_and(|error| error.to_string().contains("Mars/Olympus")));
 }
 
+#[cfg(feature = "calendar")]
+#[test]
+fn clock_periods() {
+    use crate::Period;
+    for vector in vectors("clock-periods") {
+        let time = |name: &str| humantime::parse_rfc3339(vector[name].as_str().unwrap()).unwrap();
+        let period = match vector["minutes"].as_u64().unwrap() {
+            60 => Period::hour(vector["zone"].as_str()),
+            minutes => Period::minutes(minutes as u32, vector["zone"].as_str()),
+        };
+        for fraction in [0, 999] {
+            let span = period.span(time("now") + ms(fraction), None).unwrap();
+            assert_eq!(span.until, time("until"), "{vector}");
+        }
+    }
+    for minutes in [0, 7, 45, 120] {
+        let span = Period::minutes(minutes, Some("UTC")).span(std::time::SystemTime::now(), None);
+        assert!(span.is_err_and(|error| error.to_string().contains("does not divide an hour")));
+    }
+}
+
 /// A fuzzer: the parsers get good input with random changes. `ROUNDS=9000000` tries more.
 #[test]
 fn parsers_survive_damaged_input() {
