@@ -66,7 +66,8 @@ impl Builder {
     }
 
     /// Prepares a client with the settings that the `stile` command reads from the environment.
-    /// Options that you set in code win. [`connect`](Self::connect) reports a wrong variable.
+    /// Options that you set in code win. [`connect`](Self::connect) reports a wrong variable, and
+    /// logs a warning for a name that looks misspelt, such as `STILE_TLS_CAFILE`.
     ///
     /// | variable | meaning |
     /// | --- | --- |
@@ -232,6 +233,7 @@ impl Builder {
     fn apply_environment(&mut self) -> Result<()> {
         let Some(variables) = self.environment.take() else { return Ok(()) };
         self.addresses = variables.addresses()?.into();
+        variables.warn_of_misspelt_names();
         parse_addresses(&self.addresses).map_err(|e| environment::invalid("STILE_ADDRS", e))?;
         if self.name.is_none()
             && let Some(name) = variables.text("STILE_NAME")?

@@ -7,7 +7,7 @@ use std::fs::File;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use crate::{Error, Result, secret};
+use crate::{Error, Result, misspelt, secret};
 
 /// The `STILE_*` variables. Errors never quote the name of a file, as it may be the secret itself.
 #[derive(Clone)]
@@ -69,6 +69,16 @@ impl Environment {
         match ["STILE_ADDR", "STILE_ADDRESS"].into_iter().find(|name| self.0.contains_key(*name)) {
             Some(name) => Err(invalid(name, "there is no such setting: set STILE_ADDRS")),
             None => Ok("127.0.0.1"),
+        }
+    }
+
+    /// The warning never shows the value, which may be a secret.
+    pub fn warn_of_misspelt_names(&self) {
+        for name in self.0.keys() {
+            if let Some(meant) = misspelt::meant_by(name) {
+                let problem = format!("{} is no setting and is ignored", name.escape_debug());
+                log::warn!(target: "stile_lock", "{problem}: did you mean {meant}?");
+            }
         }
     }
 

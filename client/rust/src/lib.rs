@@ -16,6 +16,7 @@ mod holder;
 mod key;
 mod lock;
 mod machine;
+mod misspelt;
 mod once;
 mod period;
 mod release;

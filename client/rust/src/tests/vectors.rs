@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
+use super::warnings::warnings;
 use super::{Dice, ms};
 use crate::address::Address;
 use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
@@ -214,6 +215,19 @@ fn values() {
         assert!(
             matches!(Answer::parse(&line).unwrap().reply, Reply::Held(held) if held.value == value)
         );
+    }
+}
+
+#[tokio::test]
+async fn variables() {
+    for vector in vectors("variables") {
+        let name = vector["name"].as_str().unwrap();
+        // The wrong name of the client ends `connect` before it dials.
+        let variables = [(name.into(), "sesame".into()), ("STILE_NAME".into(), "a b".into())];
+        warnings();
+        crate::Builder::from_variables(variables).connect().await.unwrap_err();
+        let warning = |meant| format!("{name} is no setting and is ignored: did you mean {meant}?");
+        assert_eq!(warnings(), Vec::from_iter(vector["means"].as_str().map(warning)));
     }
 }
 
