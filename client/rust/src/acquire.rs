@@ -11,6 +11,9 @@ use crate::machine::{Options, Purpose};
 use crate::shared::Call;
 use crate::{Client, Error, ErrorKind, Lock, Result, wire};
 
+/// The protocol has no shorter wait (SPEC.md 13.25).
+const MIN_WAIT: Duration = Duration::from_millis(1);
+
 /// A request for a lock, with its options. [`Client::acquire`] creates it.
 ///
 /// ```no_run
@@ -61,13 +64,14 @@ impl<C> Acquire<C> {
         Self { client, key: key.into(), value: Arc::default(), options, kind: PhantomData }
     }
 
-    /// Limits the time in the queue. By default there is no limit. Zero tries once.
+    /// Limits the time in the queue. By default there is no limit. Zero tries once, and any other
+    /// wait is at least a millisecond.
     ///
     /// If the server does not answer, the call ends 200 ms after the limit (SPEC.md 13.6). The call
     /// may take 5 seconds more if this client's own release of the key is still unconfirmed.
     #[doc(alias = "timeout")]
     pub fn wait(mut self, wait: Duration) -> Self {
-        self.options.wait = Some(wait);
+        self.options.wait = Some(if wait.is_zero() { wait } else { wait.max(MIN_WAIT) });
         self
     }
 

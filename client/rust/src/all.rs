@@ -99,9 +99,17 @@ impl AcquireAll {
         work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
     ) -> Result<T, E> {
         self.each.options.scoped = true;
-        let mut locks = self.await?;
-        let result = unless(locks.lost(), async { work(&locks).await }).await?;
-        end_block(result, &mut locks.0).await
+        self.await?.run(work).await
+    }
+
+    /// Runs `work`, or returns `None` if others hold a lock, as [`Acquire::run_if_free`] does.
+    pub async fn run_if_free<T, E: From<Error>>(
+        mut self,
+        work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
+    ) -> Result<Option<T>, E> {
+        self.each.options.scoped = true;
+        let Some(locks) = self.if_free().await? else { return Ok(None) };
+        locks.run(work).await.map(Some)
     }
 
     async fn acquire(self) -> Result<Locks> {
@@ -254,6 +262,14 @@ impl Locks {
     /// The error has the kind of the first failure, and the messages of all.
     pub async fn release(mut self) -> Result<()> {
         release::confirmed(release::start(&mut self.0)).await
+    }
+
+    async fn run<T, E: From<Error>>(
+        mut self,
+        work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let result = unless(self.lost(), async { work(&self).await }).await?;
+        end_block(result, &mut self.0).await
     }
 }
 

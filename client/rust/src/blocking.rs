@@ -16,6 +16,18 @@
 //!
 //! The client can't interrupt a thread. Long work must check [`Lock::is_held`] between its steps,
 //! or pause with [`Lock::blocking_sleep`].
+//!
+//! The lock of `run` or `once` ends when the closure returns. The closure must return a `Result`, so
+//! the compiler refuses one that only creates a future or an iterator:
+//!
+//! ```compile_fail,E0308
+//! # fn example(locks: stile_lock::blocking::Client) {
+//! let _: stile_lock::Result<()> = locks.acquire("orders/42").run(|_| async { println!("late") });
+//! # }
+//! ```
+//!
+//! The compiler accepts `Ok(future)` and `Ok(iterator)`, and their code then runs without the lock.
+//! Collect an iterator inside the closure, or let it own a guard from [`lock`](Acquire::lock).
 
 use std::cell::RefCell;
 use std::fmt::Display;
@@ -45,13 +57,14 @@ impl Client {
         crate::Client::builder(addresses).connect_blocking()
     }
 
-    /// Prepares to acquire `key`. Finish with [`lock`](Acquire::lock), `if_free`, `run`, `lead` or
-    /// `once`.
+    /// Prepares to acquire `key`. Finish with [`lock`](Acquire::lock), `if_free`, `run`,
+    /// `run_if_free`, `lead` or `run_once`.
     pub fn acquire(&self, key: impl AsRef<str>) -> Acquire<Self> {
         Acquire::new(self.0.clone(), key.as_ref())
     }
 
-    /// Prepares to acquire several keys. Finish with [`lock`](AcquireAll::lock), `if_free` or `run`.
+    /// Prepares to acquire several keys. Finish with [`lock`](AcquireAll::lock), `if_free`, `run`
+    /// or `run_if_free`.
     pub fn acquire_all(&self, keys: impl IntoIterator<Item: AsRef<str>>) -> AcquireAll<Self> {
         AcquireAll::new(self.0.clone(), keys)
     }
@@ -109,6 +122,14 @@ impl Acquire<Client> {
         block_on(self.client.turns(), self.into_async().run(async |lock| work(lock)))
     }
 
+    /// Runs `work` under the lock, or skips it and returns `None` if others hold the lock.
+    pub fn run_if_free<T, E: From<Error>>(
+        self,
+        work: impl FnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<Option<T>, E> {
+        block_on(self.client.turns(), self.into_async().run_if_free(async |lock| work(lock)))
+    }
+
     /// Runs `work` whenever this client is the leader. `work` must return when its lock is lost.
     pub fn lead<E: Display>(self, work: impl FnMut(&Lock) -> Result<(), E>) -> Result<()> {
         let work = RefCell::new(work);
@@ -144,7 +165,8 @@ impl Acquire<Client> {
         self.run_once(period, work)
     }
 
-    /// Takes over a lock that its holder has [detached](Lock::detach).
+    /// Takes over a lock that its holder has [detached](Lock::detach). Fails if another caller has
+    /// [already resumed](Error::is_already_resumed) it.
     pub fn resume(self, token: u64) -> Result<Lock> {
         block_on(self.client.turns(), self.into_async().resume(token))
     }
@@ -170,6 +192,14 @@ impl AcquireAll<Client> {
     /// Acquires the locks, runs `work`, and releases them. Fails if one was lost meanwhile.
     pub fn run<T, E: From<Error>>(self, work: impl FnOnce(&Locks) -> Result<T, E>) -> Result<T, E> {
         block_on(self.each.client.turns(), self.into_async().run(async |locks| work(locks)))
+    }
+
+    /// Runs `work` under the locks, or skips it and returns `None` if others hold one of them.
+    pub fn run_if_free<T, E: From<Error>>(
+        self,
+        work: impl FnOnce(&Locks) -> Result<T, E>,
+    ) -> Result<Option<T>, E> {
+        block_on(self.each.client.turns(), self.into_async().run_if_free(async |locks| work(locks)))
     }
 
     fn into_async(self) -> AcquireAll {

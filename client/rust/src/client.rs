@@ -51,10 +51,11 @@ impl Client {
     /// [`key_of`](crate::key_of) makes a key from any text.
     ///
     /// Await the result to get a [`Lock`](crate::Lock), or finish it with
-    /// [`if_free`](Acquire::if_free), [`run`](Acquire::run), [`lead`](Acquire::lead) or
-    /// [`once`](Acquire::once). Locks are not reentrant: a holder that acquires its key again
-    /// waits like any other client. The calls of one client for one key are granted in the order
-    /// of their first polls.
+    /// [`if_free`](Acquire::if_free), [`run`](Acquire::run), [`run_if_free`](Acquire::run_if_free),
+    /// [`lead`](Acquire::lead) or [`run_once`](Acquire::run_once).
+    ///
+    /// Locks are not reentrant: a holder that acquires its key again waits like any other client. The
+    /// calls of one client for one key are granted in the order of their first polls.
     #[doc(alias = "lock")]
     pub fn acquire(&self, key: impl AsRef<str>) -> Acquire {
         Acquire::new(self.clone(), key.as_ref())
@@ -64,7 +65,8 @@ impl Client {
     ///
     /// Waiting calls fail with [`Closed`](crate::ErrorKind::Closed). Held locks are not released,
     /// because their work may still be running: they count as lost, and their leases run out.
-    /// `run`, `lead` and `once` do release their locks if their work stops within that second.
+    /// `run`, `lead` and `once` do release their locks if their work stops within that second. A
+    /// lock that this client has [resumed](Acquire::resume) can be resumed again.
     ///
     /// # Cancel safety
     ///

@@ -22,7 +22,11 @@ impl Acquire {
     ///
     /// If the lock is lost, `work` is dropped at its current `.await`. Tasks that it has spawned
     /// go on. After `work` the call waits at most a second for a server to confirm the release,
-    /// unless the client has [`fast_release`](crate::Builder::fast_release).
+    /// unless the client has [`fast_release`](crate::Builder::fast_release). If no server confirms
+    /// it, the call logs a warning and returns the result.
+    ///
+    /// The lock ends when `work` returns. A future, a stream or an iterator inside its result runs
+    /// without the lock, so await or collect it in `work`.
     ///
     /// ```no_run
     /// # async fn ship(token: u64) -> std::io::Result<()> { Ok(()) }
@@ -45,9 +49,32 @@ impl Acquire {
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<T, E> {
         self.options.scoped = true;
-        let mut lock = self.await?;
-        let result = unless(lock.lost(), async { work(&lock).await }).await?;
-        end_block(result, std::slice::from_mut(&mut lock)).await
+        self.await?.run(work).await
+    }
+
+    /// Runs `work` as [`run`](Self::run) does, or skips it and returns `None` if others hold the
+    /// lock. Queues only if you set a [`wait`](Self::wait).
+    ///
+    /// ```no_run
+    /// # async fn rebuild() -> stile_lock::Result<()> { Ok(()) }
+    /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
+    /// if locks.acquire("index").run_if_free(async |_| rebuild().await).await?.is_none() {
+    ///     println!("another process rebuilds the index");
+    /// }
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Those of [`if_free`](Self::if_free), in which case `work` has not run. Otherwise those of
+    /// `run`: an error of `work` is never taken for a busy lock.
+    pub async fn run_if_free<T, E: From<Error>>(
+        mut self,
+        work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<Option<T>, E> {
+        self.options.scoped = true;
+        let Some(lock) = self.if_free().await? else { return Ok(None) };
+        lock.run(work).await.map(Some)
     }
 
     /// Runs `work` whenever this client is the leader, until the client is closed.
@@ -121,6 +148,16 @@ impl Acquire {
             _ = self.client.sleep(pause).await;
             pause = MAX_LEAD_PAUSE.min(pause * 2);
         }
+    }
+}
+
+impl Lock {
+    async fn run<T, E: From<Error>>(
+        mut self,
+        work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
+    ) -> Result<T, E> {
+        let result = unless(self.lost(), async { work(&self).await }).await?;
+        end_block(result, std::slice::from_mut(&mut self)).await
     }
 }
 

@@ -49,10 +49,10 @@ async fn claim_is_renewed_and_gets_the_lease_of_its_lock() {
     let lock = first.acquire("door").lease(ms(3000)).resume(1).await.unwrap();
     sleep(ms(10_000)).await;
     assert!(lock.is_held() && cluster.holder(CLAIM).is_some());
-    lock.keep(HOUR).await.unwrap();
-    assert!(lock.expires().unwrap() > tokio::time::Instant::now().into_std() + HOUR - ms(30));
+    lock.keep(ms(60_000)).await.unwrap();
+    assert!(lock.expires().unwrap() > tokio::time::Instant::now().into_std() + ms(59_970));
     cluster.kill_all();
-    sleep(HOUR - ms(1000)).await;
+    sleep(ms(59_000)).await;
     assert!(lock.is_held() && cluster.holder(CLAIM).is_some());
 }
 

@@ -188,7 +188,11 @@ async fn work_in_a_spawned_task_may_borrow() {
         let key = owned.as_str();
         let work = async |lock: &Lock| token(lock).await.map(|_| assert_eq!(lock.key(), key));
         client.acquire(key).run(work).await.unwrap();
+        client.acquire(key).run_if_free(work).await.unwrap();
         client.acquire(key).once(ms(10), work).await.unwrap();
+        client.acquire(key).once_per(ms(10), work).await.unwrap();
+        client.acquire(key).resume(99).await.unwrap_err();
+        client.acquire_all([key]).run_if_free(async |locks| work(&locks[0]).await).await.unwrap();
         client.acquire_all([key]).run(async |locks| work(&locks[0]).await).await.unwrap();
         client.holder(key).await.unwrap();
         client.watch(key).next().await.unwrap();
@@ -219,4 +223,19 @@ async fn forbidden_key_ends_lead_and_watch_but_a_quota_does_not() {
     timeout(ms(10_000), client.acquire("door").lead(fail)).await.unwrap_err();
     timeout(ms(10_000), client.watch("door").next()).await.unwrap_err();
     assert!(cluster.state().refused < 40);
+}
+
+#[tokio::test(start_paused = true)]
+async fn block_is_skipped_only_if_others_hold_its_key() {
+    let (cluster, client) = Cluster::start().await;
+    let all = || client.acquire_all(["a", "door"]).run_if_free(async |all| token(&all[0]).await);
+    let _brief = client.acquire("door").lease(ms(1000)).auto_renew(false).await.unwrap();
+    assert_eq!(takes(0, client.acquire("door").run_if_free(token)).await.unwrap(), None);
+    assert_eq!(takes(0, all()).await.unwrap(), None);
+    let waiting = client.acquire("door").wait(ms(2000)).run_if_free(token);
+    assert!(takes(1000, waiting).await.unwrap().is_some());
+    assert!(all().await.unwrap().is_some());
+    cluster.state().active = None;
+    assert_eq!(kind(client.acquire("door").run_if_free(token).await), ErrorKind::Unanswered);
+    assert_eq!(kind(all().await), ErrorKind::Unanswered);
 }

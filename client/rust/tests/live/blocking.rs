@@ -200,3 +200,35 @@ fn fast_drop_waits_while_its_release_cannot_be_written() -> Result<()> {
     assert!(start.elapsed() >= Duration::from_secs(1));
     Ok(())
 }
+
+/// `HANDOFFS=60 cargo test own_fast_release` tries more.
+#[test]
+fn own_fast_release_refuses_no_try_while_the_active_role_moves() -> Result<()> {
+    let handoffs = std::env::var("HANDOFFS").map_or(6, |count| count.parse().unwrap());
+    let cluster = test_server().nodes(3).start()?;
+    let builder = stile_lock::Client::builder(cluster.addresses()).retry_for(PATIENCE);
+    let locks = builder.fast_release(true).connect_blocking()?;
+    let move_role = |round: usize| {
+        let active = cluster.active()?;
+        if round.is_multiple_of(2) {
+            cluster.stop_node(active)?
+        } else {
+            cluster.kill_node(active)?
+        }
+        cluster.start_node(active)
+    };
+    thread::scope(|scope| {
+        let moves = scope.spawn(|| (0..handoffs).try_for_each(move_role));
+        let mut key = 0;
+        while !moves.is_finished() {
+            let request = locks.acquire(format!("door/{key}")).lease(HOUR);
+            match request.run_if_free(|_| Result::<()>::Ok(())) {
+                Ok(ran) => assert!(ran.is_some(), "the client's own lock has refused it"),
+                // A try that got no answer may hold its key until the cancel arrives.
+                Err(error) if error.kind() == ErrorKind::Unanswered => key += 1,
+                Err(error) => return Err(error),
+            }
+        }
+        moves.join().unwrap()
+    })
+}

@@ -1,5 +1,6 @@
 //! Tests against real servers. They need `make build` in the repository, OpenSSL and PostgreSQL.
 
+mod behaviours;
 mod blocking;
 mod children;
 mod fence;
