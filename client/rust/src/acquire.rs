@@ -68,7 +68,8 @@ impl<C> Acquire<C> {
     /// wait is at least a millisecond.
     ///
     /// If the server does not answer, the call ends 200 ms after the limit (SPEC.md 13.6). The call
-    /// may take 5 seconds more if this client's own release of the key is still unconfirmed.
+    /// may take 5 seconds more if it follows an unconfirmed release of the key by a dropped guard or
+    /// a [fast release](crate::Builder::fast_release).
     #[doc(alias = "timeout")]
     pub fn wait(mut self, wait: Duration) -> Self {
         self.options.wait = Some(if wait.is_zero() { wait } else { wait.max(MIN_WAIT) });

@@ -139,9 +139,9 @@ impl Delivery {
         self.is_owed
     }
 
-    /// Whether this is the release of a lock that the caller held.
-    pub fn was_held(&self) -> bool {
-        self.expires > Time::ZERO
+    /// Whether this is the release of a lock that the program held, and no caller waits for it.
+    pub fn is_unattended(&self, m: &Machine) -> bool {
+        self.expires > Time::ZERO && !self.is_awaited(m)
     }
 
     /// Returns the connection that owes the answer to the latest copy.
@@ -267,12 +267,14 @@ impl Delivery {
         m.stop_waiting(self.owner());
         self.is_owed = true;
         (self.deadline, self.resend_at) = (self.expires, m.now + RESEND_OWED_EVERY);
-        m.release_ended(&self.key, self.id, ReleaseEnd::Undelivered);
+        if self.is_unattended(m) {
+            m.release_ended(&self.key, self.id, ReleaseEnd::Undelivered);
+        }
     }
 
     /// Logs the release unless a caller waits for it, who hears that the client is closed.
     pub fn give_up(&mut self, m: &mut Machine) {
-        if self.was_held() && !self.is_owed && !self.is_awaited(m) {
+        if self.is_unattended(m) && !self.is_owed {
             let problem = "no server confirmed it before the client closed: it ends with its lease";
             let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
             self.finish(Err(error), ReleaseEnd::Undelivered, m);
@@ -281,7 +283,7 @@ impl Delivery {
 
     fn finish(&mut self, result: Result<()>, end: ReleaseEnd, m: &mut Machine) {
         self.done = true;
-        if self.was_held() {
+        if self.is_unattended(m) {
             m.release_ended(&self.key, self.id, end);
         }
         m.order.delivery_ended(&self.key, self.id, self.is_release());
@@ -305,7 +307,7 @@ impl Delivery {
         }
         match result {
             // The caller dropped a lock that it held, so only the log can report the failure.
-            Err(error) if self.was_held() && !is_awaited && !self.is_quiet => {
+            Err(error) if self.is_unattended(m) && !self.is_quiet => {
                 m.log(log::Level::Warn, error.to_string());
                 m.finish(self.id, Ok(()));
             }

@@ -73,6 +73,16 @@ async fn try_behind_an_undelivered_release_does_not_blame_others() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn try_does_not_wait_for_a_release_that_has_a_caller() {
+    let (cluster, client) = start(true).await;
+    let lock = client.acquire("door").await.unwrap();
+    cluster.state().declined_releases = u32::MAX;
+    let _release = tokio::spawn(lock.release());
+    sleep(ms(10)).await;
+    assert_eq!(kind(takes(0, client.acquire("door").wait(ms(0))).await), ErrorKind::NotGranted);
+}
+
+#[tokio::test(start_paused = true)]
 async fn own_lock_refuses_no_try_under_faults() {
     for seed in 0..20 {
         let (cluster, client) = start(true).await;

@@ -77,11 +77,12 @@ impl Acquire {
         self.second_try.is_needed |= !has_followed;
     }
 
-    /// Returns the unanswered releases of the key that began before this call.
+    /// Returns the unanswered releases of the key that began before this call, and that no caller
+    /// waits for.
     fn earlier_releases<'a>(&self, m: &'a Machine) -> impl Iterator<Item = &'a Delivery> + use<'a> {
         let (id, calls) = (self.id, m.order.keys.get(&self.key));
         let earlier = calls.into_iter().flat_map(move |calls| calls.releases_before(id));
-        earlier.filter_map(|id| m.deliveries.get(&id)).filter(|release| release.was_held())
+        earlier.filter_map(|id| m.deliveries.get(&id)).filter(|release| release.is_unattended(m))
     }
 
     /// Ends a call that has timed out, unless a release of this client may be the reason.
