@@ -3,13 +3,16 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import os
 import random
 import subprocess
 from pathlib import Path
+from typing import Any
 
 import pytest
 from test_client import certificate
+from test_once import VECTORS
 
 import stile_lock as stile
 from stile_lock._address import parse_addresses
@@ -63,6 +66,16 @@ def test_errors_name_the_variable(name: str, value: str, advice: str) -> None:
     with pytest.raises(ValueError, match=f"^{name}.*{advice}") as caught:
         read_environment({name: value}, {})
     assert "sesame" not in str(caught.value)
+
+
+@pytest.mark.parametrize("vector", json.loads((VECTORS / "variables.json").read_text()), ids=lambda v: v["name"])
+def test_misspelt_variables(vector: dict[str, Any], caplog: pytest.LogCaptureFixture) -> None:
+    read_environment({vector["name"]: "sesame", "STILE_NAME": "ann"}, {})
+    assert len(caplog.messages) == bool(vector["means"])
+    for message in caplog.messages:
+        assert repr(vector["name"]) in message
+        assert message.endswith(f"did you mean {vector['means']}?")
+        assert "sesame" not in message
 
 
 def test_random_durations_give_seconds_or_an_error() -> None:

@@ -3,15 +3,19 @@
 from __future__ import annotations
 
 import functools
+import logging
 import re
 import ssl
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterable, Mapping
 from pathlib import Path
 from typing import Any
 
 from . import _wire as wire
 from ._address import parse_addresses
+from ._misspelt import meant_by
 from ._settings import read_secret_file
+
+log = logging.getLogger("stile_lock")
 
 UNITS = {"ns": 1e-9, "us": 1e-6, "\u00b5s": 1e-6, "\u03bcs": 1e-6, "ms": 1e-3, "s": 1.0, "m": 60.0, "h": 3600.0}
 _PART = re.compile(rf"([0-9]+(?:\.[0-9]*)?|\.[0-9]+)({'|'.join(UNITS)})")
@@ -33,6 +37,7 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
         if variables.get(name):
             raise ValueError(f"{name}: there is no such setting: {advice}")
 
+    warn_of_misspellings(variables)
     refuse("STILE_SECRET", "put the secret into a file, and name that in STILE_SECRET_FILE")
     options = dict(given)
     if "addresses" not in options and variables.get("STILE_ADDRS", "").strip():
@@ -54,6 +59,12 @@ def read_environment(variables: Mapping[str, str], given: Mapping[str, Any]) -> 
             options["tls"] = functools.partial(tls_context, *files)
             options["tls"]()
     return options
+
+
+def warn_of_misspellings(names: Iterable[str]) -> None:
+    for name in sorted(names):
+        if meant := meant_by(name):
+            log.warning("the environment variable %r is no setting, and is ignored: did you mean %s?", name, meant)
 
 
 def secret_file(text: str) -> Path:
