@@ -2,17 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Protocol
 
 from . import _wire as wire
 from ._address import Address
-from ._call import refused
+from ._call import Call, refused
 from ._conn import Conn, Owner, Request
 from ._errors import NotGranted, StileError
 from ._held import Delivery, Grant, GrantHost
 from ._line import Line, Place
 from ._route import GOOD, HELD_BY_SERVER, NOT_SERVING, Routed, RouteHost
+from ._second_try import SecondTry
 from ._timers import NEVER, Timer
 
 ANSWER_GRACE = 0.2  # time for an answer to arrive after the wait has ended
@@ -34,6 +35,7 @@ def needs_of(share: int, value: bytes) -> frozenset[bytes]:
 class AcquireHost(RouteHost, GrantHost, Protocol):
     """What an acquire needs of the machine."""
 
+    def begin(self, call: Call, now: float) -> None: ...
     def released_on(self, key: bytes) -> Conn | None: ...
     def when_ready(self, run: Callable[[float], None], now: float) -> None: ...
     def nonce(self) -> bytes: ...
@@ -44,7 +46,7 @@ class Acquire(Routed):
     """One call of acquire, which may take several requests.
 
     Its states: a request is pending (`_request`), a keep is confirming a late grant (`_unconfirmed`), it waits for a
-    connection or for an earlier call of its key, or it is done.
+    connection or for an earlier call of its key, a second try decides (`_second_try`), or it is done.
     """
 
     machine: AcquireHost
@@ -54,6 +56,8 @@ class Acquire(Routed):
     _place: Place
     _first: Conn | None = None
     trying = False  # its requests do not queue, whatever its wait
+    _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
+    _second_try: SecondTry | None = None
 
     def __init__(
         self,
@@ -103,6 +107,8 @@ class Acquire(Routed):
         machine = self.machine
         self._line = machine.lines.get(self.key) or machine.lines.setdefault(self.key, Line(self.key, machine.nonce))
         self._place = self._line.join(self.route)
+        if self.key in machine.hurried:
+            self._releases = tuple(machine.hurried[self.key])
         if self.wait_ms:
             self._deadline = now + max(0, self.wait_ms) / 1000
             if self.tries_once:
@@ -238,7 +244,7 @@ class Acquire(Routed):
         if wait_ms > 0 and not (first and now < min(self._unserved_since + QUICK_BARRIER, self._deadline)):
             wait_ms = wire.milliseconds(self._deadline - now)
             if wait_ms <= 0:  # 0 would be no limit
-                self._time_out(now, unserved=True)
+                self._time_out(None, now, unserved=True)
                 return
         self._asking(conn)
         self._has_asked = True
@@ -280,7 +286,7 @@ class Acquire(Routed):
             if request.nonce:
                 self._dangling = self._lost = False  # the nonce is spent, wherever it was seen
             # A node that is not active also answers T when the wait ends.
-            self._time_out(now, unserved=self._refused and now <= request.sent + HELD_BY_SERVER)
+            self._time_out(request, now, unserved=self._refused and now <= request.sent + HELD_BY_SERVER)
         elif answer.op == b"M" or answer.code in NOT_SERVING:
             self._not_served(request, answer, now)
         elif answer.code == "superseded" and self._dangling:
@@ -433,6 +439,7 @@ class Acquire(Routed):
         self._dangling = False
         self.grant = grant
         grant.renews, grant.leads, grant.on_lost = self.renews, self._leads, self._on_lost
+        grant.read_at = now
         grant.watch()
         self._finish(None, now)
 
@@ -448,7 +455,7 @@ class Acquire(Routed):
         unserved = not self._unconfirmed and (refused or not self._behind())
         if request and unserved and not refused:
             self._note(request.conn, "no answer in time")
-        self._time_out(now, unserved)
+        self._time_out(request, now, unserved)
 
     def _before(self) -> list[Request]:
         """The older unanswered acquires of the key on the same connection."""
@@ -468,12 +475,41 @@ class Acquire(Routed):
             return False
         return self._request is None or bool(self._before())
 
-    def _time_out(self, now: float, unserved: bool) -> None:
+    def _time_out(self, last: Request | None, now: float, unserved: bool) -> None:
         may_have_happened = self._lost or self._request is not None
         text = f"{self._name}: not granted in time"
         if unserved:
             text = f"{self._name}: no server granted or refused it in time ({self._why})"
-        self._fail(NotGranted(text, may_have_happened=may_have_happened, unserved=unserved), now)
+        error = NotGranted(text, may_have_happened=may_have_happened, unserved=unserved)
+        if not self._releases:
+            self._fail(error, now)
+            return
+        self._undo(now)
+        self._fresh_nonce()
+        self._leave_line(now)
+        self._second_try = SecondTry(self.machine, self._releases, last, error, self._try_again, self._decided)
+        self._second_try.start(now)
+
+    def _try_again(self, notify: Callable[[], None], now: float) -> Acquire:
+        call = Acquire(
+            self.machine,
+            self.key,
+            wire.NO_QUEUE,
+            self.lease_ms,
+            self.renews,
+            notify,
+            self._on_lost,
+            self.share,
+            self._leads,
+            self._value,
+        )
+        self.machine.begin(call, now)
+        call._releases = ()  # there is no third try
+        return call
+
+    def _decided(self, grant: Grant | None, error: Exception | None, now: float) -> None:
+        self.grant, self._second_try = grant, None
+        self._finish(error, now)
 
     def give_up(self, kind: type[StileError], text: str, now: float) -> None:
         """Cancels the acquire. A grant that arrives later is released."""
@@ -481,10 +517,17 @@ class Acquire(Routed):
             if self.grant:
                 self.grant.release(self.grant.delivery(), now)
             return
+        if second_try := self._second_try:
+            self._second_try = None
+            second_try.give_up(now)
         self._fail(kind(f"{self._name}: {text}", may_have_happened=self._lost or self._request is not None), now)
 
     def _fail(self, error: StileError, now: float) -> None:
-        """Fails the acquire, and cancels or releases what a server may still have of it."""
+        self._undo(now)
+        self._finish(error, now)
+
+    def _undo(self, now: float) -> None:
+        """Cancels or releases what a server may still have of the acquire."""
         origin = None
         if self._unconfirmed:
             self._release_late(self._unconfirmed.token, self._unconfirmed.conn, now)
@@ -495,13 +538,16 @@ class Acquire(Routed):
                 self._dangling, self._request.owner = True, None
         if self._dangling and self._nonce:
             Delivery(self.machine, b"C", self.key, 0, self._nonce, origin).start(now)
-        self._finish(error, now)
 
-    def _finish(self, error: StileError | None, now: float) -> None:
+    def _finish(self, error: Exception | None, now: float) -> None:
+        self.end(error)
+        self._leave_line(now)
+
+    def _leave_line(self, now: float) -> None:
         began = self in self.machine.routed
         self._unconfirmed = None
         self.machine.timers.cancel(self._limit)
-        super()._finish(error, now)
+        self._stop_routing()
         if began:
             self._line.leave(self._place)
             if self._line.first:

@@ -247,7 +247,8 @@ class BaseClient:
                 30 seconds each besides.
             fast_release: The end of a block writes the release and does not wait for the answer, which saves a round
                 trip. A lock that the server had ended is then logged, not raised, and another client's immediate try
-                may come too early. release() always waits (SPEC.md 13.24).
+                may come too early. The block waits after all if the server's last answer for the lock is more than 1
+                second old, and release() always waits. close() waits 1 second for the answers (SPEC.md 13.24).
             on_event: A function that gets each Event, for metrics and traces. A wait, and a hold that its holder ends,
                 come in the caller's thread or task; the others in the client's thread, which also renews leases. So it
                 must be quick, and can't make calls that wait. An error in it is logged.

@@ -60,7 +60,8 @@ class Driver:
         self._woke = self._timers_rest = monotonic()
         self._rested = False
         self._ident = 0
-        self._close_by = self._answers_by = NEVER
+        self._close_by = NEVER  # the end of the present phase of closing
+        self._resigned = False  # closing no longer waits for leaders
         self._sockets: dict[Conn, socket.socket] = {}
         self.loan: Loan | None = None
         self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
@@ -147,7 +148,7 @@ class Driver:
         """Closes the connections, and waits for that if asked to."""
         self.post(self._start_close)
         if wait and not sys.is_finalizing():
-            self._wait_for(lambda: self._gone, RESIGN_WITHIN + 1)
+            self._wait_for(lambda: self._gone, RESIGN_WITHIN + FLUSH_WITHIN + 1)
 
     def wind_down(self) -> None:
         """Ends the calls and the leaders when the program exits, and lets their releases go out.
@@ -386,7 +387,7 @@ class Driver:
 
     def _start_close(self, machine: Machine, now: float) -> None:
         if self._close_by == NEVER:
-            self._close_by, self._answers_by = now + RESIGN_WITHIN, now + FLUSH_WITHIN
+            self._close_by = now + RESIGN_WITHIN
             self._resign()
 
     def _resign(self) -> None:
@@ -398,11 +399,13 @@ class Driver:
         """Waits for leaders and fast releases, then for the servers to hang up. Returns True when it is done."""
         machine = self.machine
         if not machine.closed:
-            if now < self._close_by and self._leads():
-                return False
-            if now < self._answers_by and any(delivery.left for delivery in machine.deliveries):
+            if not self._resigned:
+                if now < self._close_by and self._leads():
+                    return False
+                self._resigned, self._close_by = True, now + FLUSH_WITHIN
                 machine.stop_calls(now)
                 self._apply_effects()
+            if now < self._close_by and any(d.hurried and not d.owed for d in machine.deliveries):
                 return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN

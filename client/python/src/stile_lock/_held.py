@@ -22,6 +22,7 @@ DELIVER_FOR = 5.0
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
 MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease ends
 FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its answer after all
+FAST_AGE = 1.0  # so it does if the last answer for the lock is older, since the active role may have moved
 
 # These errors had no effect, and a retry may succeed.
 RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
@@ -35,6 +36,7 @@ class GrantHost(CallHost, Protocol):
     keeps: dict[Keep, None]
     lines: dict[bytes, Line]
     releasing: dict[bytes, list[Request]]
+    hurried: dict[bytes, list[Delivery]]
     troubles: int
 
     def forget(self, token: int) -> None: ...
@@ -53,6 +55,7 @@ class Grant:
     dropped = False  # the handle was garbage-collected; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
+    read_at = 0.0  # when the client read the grant, or the answer to its last keep
     _begins = expires = _pause_until = 0.0
     _timer: Timer | None = None
 
@@ -178,7 +181,8 @@ class Grant:
 
     def may_hurry(self, now: float) -> bool:
         """Whether the end of a block need not wait for the answer to its release (SPEC.md 13.24)."""
-        return self.expires - now >= FAST_LEFT and self._troubles == self.machine.troubles
+        recent = now - self.read_at <= FAST_AGE
+        return recent and self.expires - now >= FAST_LEFT and self._troubles == self.machine.troubles
 
     def delivery(self) -> Delivery:
         return Delivery(self.machine, b"R", self.key, self.token, b"", self.conn)
@@ -204,6 +208,10 @@ class Delivery(Call):
     grant: Grant | None = None
     fast = False  # its caller may go on when it is written
     left = False  # its caller has gone on, so an error is logged
+    hurried = False  # its caller may not wait for it, so the next acquire and the client's close do (SPEC.md 13.24)
+    watchers: tuple[Callable[[float], None], ...] = ()  # they run after the end of a hurried one
+    _first: tuple[Conn, int] | None = None  # the connection and the sequence number of the first copy
+    _first_confirmed = False
 
     def __init__(
         self,
@@ -231,9 +239,24 @@ class Delivery(Call):
             self.end(Closed(f"release {wire.show(self._key)}: the client is closed"))
             return
         self._ends = now + DELIVER_FOR
-        self.machine.deliveries[self] = None
+        self._register()
         self._again(now, RESEND)
         self._write(now)
+
+    def _register(self) -> None:
+        self.machine.deliveries[self] = None
+        if self.hurried:
+            self.machine.hurried.setdefault(self._key, []).append(self)
+
+    def _unregister(self) -> None:
+        machine = self.machine
+        del machine.deliveries[self]
+        if self.hurried:
+            machine.hurried[self._key].remove(self)
+            if not machine.hurried[self._key]:
+                del machine.hurried[self._key]
+            for watcher in self.watchers:
+                machine.timers.at(0.0, watcher)
 
     def end(self, error: Exception | None) -> bool:
         tenure = self.grant and self.grant.tenure
@@ -242,7 +265,8 @@ class Delivery(Call):
         if not super().end(error):
             return False
         self.machine.timers.cancel(self._timer)
-        self.machine.deliveries.pop(self, None)
+        if self in self.machine.deliveries:
+            self._unregister()
         if error and self.left:
             self.machine.log(logging.WARNING, "after the end of its block: %s", error)
         return True
@@ -250,6 +274,13 @@ class Delivery(Call):
     @property
     def awaited(self) -> bool:
         return not (self.done or self.left)
+
+    def preceded(self, acquire: Request) -> bool:
+        """Whether the first copy had its effect before the server read that request."""
+        if not (self._first and self._first_confirmed):
+            return False
+        conn, order = self._first
+        return conn is acquire.conn and order < acquire.order
 
     def written(self, request: Request, now: float) -> None:
         if self.awaited and self.grant and self.grant.may_hurry(now):
@@ -293,6 +324,8 @@ class Delivery(Call):
         request = conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
         if self._op == b"R":
             self.machine.releasing.setdefault(self._key, []).append(request)
+        if self.hurried and not self._first:
+            self._first = conn, request.order
         if self.fast:
             conn.unwritten.append(request)
 
@@ -316,6 +349,8 @@ class Delivery(Call):
             self.machine.timers.at(now, line.advance)  # after the older calls of the connection have moved on
 
     def _judge(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if self._first == (request.conn, request.order):
+            self._first_confirmed = answer.op == self._op or answer.code == "not-held"
         if answer.op == self._op:
             self.end(None)
         elif answer.op == b"M":
@@ -367,9 +402,10 @@ class Owed(Delivery):
     def __init__(self, first: Delivery) -> None:
         super().__init__(first.machine, b"R", first._key, first._token, b"", first._origin)
         self._ends, self._turns = first.expires, first._turns
+        self.hurried, self._first = first.hurried, first._first
 
     def start(self, now: float) -> None:
-        self.machine.deliveries[self] = None
+        self._register()
         self._again(now, RECONNECT_EVERY)
 
     def _on_timer(self, now: float) -> None:
@@ -497,7 +533,7 @@ class Keep(Call):
             self._request = None
         if grant.check(now):
             grant.lease = grant.lease if self.until else lease
-            grant.conn = request.conn
+            grant.conn, grant.read_at = request.conn, now
             grant.renewed(request.sent, min(lease, grant.least), now)
             if grant.held:
                 self.end(None)

@@ -174,10 +174,9 @@ class Releasing(Attempt):
         if not link or len(self.grants) > 1 or grant.keeps or grant.key in releases or len(releases) >= MAX_RELEASES:
             return b""
         self.link, self.sent, self.line = link, now, wire.release(grant.key, grant.token)
-        self.fast = self.fast and grant.may_hurry(now)
         releases[grant.key] = self
         grant.released = True
-        if not self.fast:
+        if not (self.fast and grant.may_hurry(now)):
             loan.awaited = self
         return self.line
 
@@ -185,6 +184,7 @@ class Releasing(Attempt):
         self.calls = deliveries = [grant.delivery() for grant in self.grants]
         for grant, delivery in zip(self.grants, deliveries, strict=True):
             delivery.fast, delivery.left = self.fast, self.left
+            delivery.hurried = self.fast or self.left
             grant.release(delivery, now)
 
     def go_on(self, machine: Machine, now: float) -> None:
@@ -255,7 +255,7 @@ class Loan:
             if link.unsent:
                 self.open = False
             elif isinstance(attempt, Releasing):
-                attempt.left = attempt.fast
+                attempt.left = self.awaited is not attempt
             return self.open
         except BaseException:
             self.open, self._torn = False, self._touched
@@ -332,7 +332,7 @@ class Loan:
             return False
         asked.grant = grant = Grant(self.machine, link.conn, asked.key, token, asked.lease_ms, lease_ms)
         grant.shared, grant.renews, grant.leads = asked.share != 1, asked.renews, asked.leads
-        grant.on_lost = asked.on_lost
+        grant.on_lost, grant.read_at = asked.on_lost, now
         grant.set_lease(asked.sent, grant.lease)
         asked.done = True
         self._grants[token] = grant

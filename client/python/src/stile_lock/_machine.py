@@ -67,6 +67,7 @@ class Machine:
         self.waiting_for_connection = Queue()
         self.deliveries: dict[Delivery, None] = {}
         self.releasing: dict[bytes, list[Request]] = {}  # the unanswered releases of each key, oldest first
+        self.hurried: dict[bytes, list[Delivery]] = {}  # the fast releases of each key that have not ended
         self.keeps: dict[Keep, None] = {}
 
         # An acquire that tries once has 200 ms. On a new client that time starts with the first connection.

@@ -283,12 +283,15 @@ class Routed(Call):
     def _fail(self, error: StileError, now: float) -> None:
         self._finish(error, now)
 
-    def _finish(self, error: StileError | None, now: float) -> None:
+    def _finish(self, error: Exception | None, now: float) -> None:
+        self._stop_routing()
+        self.end(error)
+
+    def _stop_routing(self) -> None:
         self._leave_queue()
         self._request = None
         self.machine.timers.cancel(self._again)
         self.machine.routed.pop(self, None)
-        self.end(error)
 
     @property
     def _name(self) -> str:

@@ -18,8 +18,6 @@ class ScriptHost(AcquireHost, Protocol):
 
     name: bytes
 
-    def begin(self, call: Call, now: float) -> None: ...
-
 
 class Script(Call):
     """A call that is written as a generator. It yields a call, and goes on when that has ended, or gets its error."""

@@ -53,7 +53,7 @@ class Try(Acquire):
         self.trying = False
         if self._request and not self._unconfirmed:
             self._sent(self._request, now)
-        elif not self._request:
+        elif not (self._request or self._second_try):
             self.route(now)
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
@@ -67,7 +67,7 @@ class Try(Acquire):
         elif request in self._asked:
             self._asked.remove(request)
 
-    def _finish(self, error: StileError | None, now: float) -> None:
+    def _finish(self, error: Exception | None, now: float) -> None:
         super()._finish(error, now)
         self.verdict.end(None)
 

@@ -1,0 +1,85 @@
+"""An acquire that has timed out while its client's own fast release was under way (SPEC.md 13.24)."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from typing import Protocol
+
+from ._conn import Request
+from ._errors import NotGranted, StileError, Undelivered
+from ._held import DELIVER_FOR, Delivery, Grant, GrantHost
+from ._timers import Timer
+
+
+class Trying(Protocol):
+    """The acquire of the second try."""
+
+    grant: Grant | None
+    error: Exception | None
+
+    def give_up(self, kind: type[StileError], text: str, now: float) -> None: ...
+
+
+class SecondTry:
+    """Waits for the releases. Then it tries the key once more, if the released lock may have refused the acquire."""
+
+    def __init__(
+        self,
+        machine: GrantHost,
+        releases: Sequence[Delivery],
+        request: Request | None,
+        error: NotGranted,
+        try_again: Callable[[Callable[[], None], float], Trying],
+        finish: Callable[[Grant | None, Exception | None, float], None],
+    ) -> None:
+        """request is the last one of the acquire, and error is how the acquire would end.
+
+        try_again starts an acquire that does not queue, with a function to notify. finish gets the outcome.
+        """
+        self._machine, self._releases, self._request, self._error = machine, releases, request, error
+        self._try_again, self._finish = try_again, finish
+        self._limit: Timer | None = None
+        self._ends = 0.0
+        self._waits = True  # for the releases
+        self._call: Trying | None = None
+
+    def start(self, now: float) -> None:
+        self._ends = now + DELIVER_FOR
+        self._limit = self._machine.timers.at(self._ends, self._decide)
+        for release in self._releases:
+            release.watchers += (self._decide,)
+        self._decide(now)
+
+    def _decide(self, now: float) -> None:
+        pending = any(not release.done for release in self._releases)
+        if not self._waits or (pending and now < self._ends):
+            return
+        self._stop_waiting()
+        if pending or any(isinstance(release.error, Undelivered) for release in self._releases):
+            text = f"{self._error}, and no server has confirmed this client's own release of the key: try again later"
+            error = NotGranted(text, may_have_happened=self._error.may_have_happened, unserved=True)
+            self._finish(None, error, now)
+        elif self._request and all(release.preceded(self._request) for release in self._releases):
+            self._finish(None, self._error, now)
+        else:
+            self._call = self._try_again(self._tried_soon, now)
+
+    def _stop_waiting(self) -> None:
+        self._waits = False
+        self._machine.timers.cancel(self._limit)
+        for release in self._releases:
+            release.watchers = tuple(watcher for watcher in release.watchers if watcher != self._decide)
+
+    def _tried_soon(self) -> None:
+        self._machine.timers.at(0.0, self._tried)
+
+    def _tried(self, now: float) -> None:
+        call, self._call = self._call, None
+        if call:
+            self._finish(call.grant, call.error, now)
+
+    def give_up(self, now: float) -> None:
+        self._stop_waiting()
+        call, self._call = self._call, None
+        if call:
+            call.give_up(StileError, "its caller has ended", now)
