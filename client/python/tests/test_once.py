@@ -19,7 +19,7 @@ from table import Table
 from world import World
 
 import stile_lock as stile
-from stile_lock._once import Claim, period_end, read_record, write_record
+from stile_lock._once import OnceCall, period_end, read_record, write_record
 
 VECTORS = Path(__file__).parents[3] / "protocol" / "testdata" / "vectors"
 DAY = 86_400
@@ -55,8 +55,8 @@ def test_records() -> None:
         assert record is None or (record.until and record.until.tzinfo)
 
 
-def claim(world: World, period: float | str, wait: float = 5, skew: float = 0) -> Claim:
-    call = Claim(world.machine, b"job", period, UTC, wait, 30_000, 1, OFFSET + skew, None)
+def once(world: World, period: float | str, wait: float = 5, skew: float = 0) -> OnceCall:
+    call = OnceCall(world.machine, b"job", period, UTC, wait, 30_000, 1, OFFSET + skew, None)
     world.machine.begin(call, world.now)
     return call
 
@@ -67,7 +67,7 @@ def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch)
     world, rng = World("s1:1", "s2:1", retry_for=600), random.Random(1)
     table, servers = Table(world), list(world.servers.values())
     successes: Counter[int] = Counter()
-    claims: list[Claim] = []
+    calls: list[OnceCall] = []
 
     def call(day: int, may_fail: bool) -> None:
         def work() -> None:
@@ -85,7 +85,7 @@ def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch)
             own.grants[0].leave(last, world.now)
 
         skew = rng.uniform(-2, 2)
-        claims.append(own := claim(world, "day", rng.choice([0, 5, 60]), skew))
+        calls.append(own := once(world, "day", rng.choice([0, 5, 60]), skew))
         own.notify = work
 
     def fault() -> None:
@@ -124,14 +124,14 @@ def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch)
         world.later(200, functools.partial(call, day, False))
     world.run(1000)
     assert successes == dict.fromkeys(days, 1)
-    assert not [c.error for c in claims if c.error or not c.done]
-    assert {c.result.status for c in claims} == {"ran", "skipped", "busy"}
+    assert not [c.error for c in calls if c.error or not c.done]
+    assert {c.result.status for c in calls} == {"ran", "skipped", "busy"}
 
 
 def test_no_server_is_never_a_reason_to_skip() -> None:
     world = World("s1:1")
     world.servers["s1:1"].on.update(W="E W KEY no-active", A="T KEY")
-    call = claim(world, 3600)
+    call = once(world, 3600)
     world.ends(call, 11)
     assert isinstance(call.error, stile.NoActive)
 
@@ -144,12 +144,12 @@ def test_without_values_the_key_stays_held(lacks: str) -> None:
     server.on["W"] = "E W KEY unknown-op"
     if lacks == "in its hello":
         server.profiles = "core,keep,resume"
-    first = claim(world, 3600)
+    first = once(world, 3600)
     world.run(1)
     last = first.finish(world.now + OFFSET, world.now)
     assert last
     first.grants[0].leave(last, world.now)
-    second = claim(world, 3600)
+    second = once(world, 3600)
     world.run(6)
     assert (first.result.status, second.result.status) == ("ran", "busy")
     assert [round(float(line.split()[3])) for line in server.received if line[0] == "K"] == [3599]

@@ -542,11 +542,11 @@ class AsyncClient(BaseClient):
         """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.run_once."""
         check_not_generator(work)
         driver, loss = self._drive(), Loss()
-        claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
+        call = self._once_call(driver, key, period, zone, wait, lease, share, loss.notify)
         began = monotonic() if self._hook else 0.0
         try:
             lock = await perform(
-                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss, began) if claim.grants else None
+                driver, call, lambda: self._lock(driver, call.grants[0], key, loss, began) if call.grants else None
             )
         except BaseException as error:
             if self._hook:
@@ -556,11 +556,11 @@ class AsyncClient(BaseClient):
             lock._fast = False
             async with lock:
                 await run(work, lock)
-                if last := claim.finish(time.time(), monotonic()):
+                if last := call.finish(time.time(), monotonic()):
                     await lock._keep(last, last=True)
         else:
-            self._not_claimed(key, began, claim)
-        return claim.result
+            self._not_run(key, began, call)
+        return call.result
 
     async def close(self) -> None:
         """Closes the connections and fails pending calls with Closed.

@@ -30,7 +30,7 @@ from ._events import Event, Hook, Tenure
 from ._held import DELIVER_FOR, Grant, Keep
 from ._interrupt import Guarded, is_interrupt
 from ._loan import Releasing
-from ._once import DAYS, Claim, period_end
+from ._once import DAYS, OnceCall, period_end
 from ._runtime import monotonic
 from ._settings import Secret, Settings
 from ._span import Span
@@ -333,7 +333,7 @@ class BaseClient:
             return None
         return max(0, wait_ms) / 1000 + keys * ANSWER_GRACE + self._settings.connect_timeout + BACKSTOP
 
-    def _claim(
+    def _once_call(
         self,
         driver: Driver,
         key: str | bytes,
@@ -343,11 +343,11 @@ class BaseClient:
         lease: Seconds | None,
         share: int,
         on_lost: Callable[[], None],
-    ) -> Claim:
+    ) -> OnceCall:
         within = math.inf if wait is None else to_ms(wait, "wait") / 1000
         every, place = to_period(period, zone)
         lease_ms, permits, offset = lease_to_ms(lease), to_share(share, False), time.time() - monotonic()
-        return Claim(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
+        return OnceCall(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
 
     def _reported(self, lock: H, began: float | None) -> H:
         """Tells the hook of a new lock. Call it where an interrupt in the hook still undoes the call."""
@@ -355,9 +355,9 @@ class BaseClient:
             lock._report(self._hook, began)
         return lock
 
-    def _not_claimed(self, key: str | bytes, began: float, claim: Claim) -> None:
+    def _not_run(self, key: str | bytes, began: float, call: OnceCall) -> None:
         if self._hook:
-            self._hook.failed(key, began, NotGranted(f"once {key!r}: {claim.result.status}"))
+            self._hook.failed(key, began, NotGranted(f"once {key!r}: {call.result.status}"))
 
     def _stop(self) -> Driver | None:
         with self._mutex():

@@ -581,11 +581,11 @@ class Client(BaseClient):
         """
         check_synchronous(work)
         driver, loss = self._drive(), Loss()
-        claim = self._claim(driver, key, period, zone, wait, lease, share, loss.notify)
+        call = self._once_call(driver, key, period, zone, wait, lease, share, loss.notify)
         began = monotonic() if self._hook else 0.0
         try:
             lock = perform(
-                driver, claim, lambda: self._lock(driver, claim.grants[0], key, loss, began) if claim.grants else None
+                driver, call, lambda: self._lock(driver, call.grants[0], key, loss, began) if call.grants else None
             )
         except BaseException as error:
             if self._hook:
@@ -595,11 +595,11 @@ class Client(BaseClient):
             lock._fast = False
             with lock:
                 run(work, lock)
-                if last := claim.finish(time.time(), monotonic()):
+                if last := call.finish(time.time(), monotonic()):
                     lock._keep(last, last=True)
         else:
-            self._not_claimed(key, began, claim)
-        return claim.result
+            self._not_run(key, began, call)
+        return call.result
 
     def close(self) -> None:
         """Closes the connections and fails pending calls with Closed.

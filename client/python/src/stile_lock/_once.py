@@ -81,7 +81,7 @@ def start_of(day: date, zone: tzinfo | None) -> float:
     return seconds[bisect.bisect_left(seconds, day, key=lambda second: datetime.fromtimestamp(second, zone).date())]
 
 
-class Claim(Script):
+class OnceCall(Script):
     """Ends with the lock of the key, or with the reason why the work does not run here."""
 
     def __init__(
