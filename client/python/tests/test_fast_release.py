@@ -58,8 +58,7 @@ def test_the_own_released_lock_refuses_no_acquire(answer: str, wait: float) -> N
     sent = [fields for server in world.servers.values() for fields in acquires(server)]
     assert sorted(fields[2] for fields in sent) == sorted(["0", "0.05" if wait else "-1", "-1"])
     assert len({fields[4] for fields in sent}) == 3, "each has its own nonce"
-    assert world.machine.hurried == world.machine.lines == {}
-    assert not world.machine.calls
+    assert (world.machine.hurried, world.machine.lines, world.machine.calls) == ({}, {}, {})
 
 
 @pytest.mark.parametrize("released", ["a", "b", "abc"])

@@ -12,6 +12,7 @@ from ._aio import AsyncClient, AsyncLock, AsyncLockSet
 from ._base import Detached
 from ._client import Client, Lock, LockSet
 from ._errors import (
+    AlreadyResumed,
     Closed,
     Forbidden,
     LeaseLost,
@@ -31,6 +32,7 @@ from ._keys import key_of
 from ._once import OnceResult
 
 __all__ = [
+    "AlreadyResumed",
     "AsyncClient",
     "AsyncLock",
     "AsyncLockSet",

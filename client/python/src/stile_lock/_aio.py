@@ -43,11 +43,12 @@ from ._driver import Driver
 from ._ear import ask
 from ._errors import Closed, NotGranted, StileError, for_caller
 from ._held import Grant, Keep
-from ._holder import Change, Holder, Look, Resume
+from ._holder import Change, Holder, Look
 from ._interrupt import guarded
 from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
+from ._resume import Resume
 from ._runtime import in_own_thread, monotonic
 from ._several import AcquireAll
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
@@ -460,7 +461,7 @@ class AsyncClient(BaseClient):
         """Takes over a lock that was detached, and renews it. See Client.resume."""
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
-        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None))
+        return await perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None)._count_claim())
 
     async def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.

@@ -414,6 +414,7 @@ class BaseHold(Guarded):
     ) -> None:
         self._client = client  # keeps the client from being garbage-collected
         self._driver, self._grants, self._keys, self._loss = driver, grants, keys, loss
+        self._leases = grants  # those that must last: a resumed lock adds its claim
         self.shared = grants[0].shared
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
@@ -425,7 +426,7 @@ class BaseHold(Guarded):
     @property
     def expires(self) -> float:
         """When the lease ends, by time.monotonic(). It is never later than the server's own end."""
-        return min(grant.expires for grant in self._grants)
+        return min(grant.expires for grant in self._leases)
 
     @property
     def held(self) -> bool:
@@ -434,7 +435,7 @@ class BaseHold(Guarded):
 
     def _lasts(self) -> bool:
         now = monotonic()
-        for grant in self._grants:
+        for grant in self._leases:
             if not grant.held or grant.released or now >= grant.expires:
                 return False
         return not self._driver.inherited
@@ -632,10 +633,16 @@ class BaseLock(BaseHold):
         self.token = self._grant.token
         """The fencing token: greater than that of every earlier grant (SPEC.md 8)."""
 
+    def _count_claim(self) -> Self:
+        assert self._grant.claim
+        self._leases = (self._grant, self._grant.claim)
+        return self
+
     def detach(self) -> Detached:
         """Gives the lock up without a release, so that another process can resume it before its lease ends.
 
-        The client stops renewing it. The end of its block and close() do nothing to it. Raises NotHeld or LeaseLost.
+        The client stops renewing it. The end of its block and close() do nothing to it. A resumed lock can be detached
+        again. Raises NotHeld or LeaseLost.
         """
         self._check_held()
         grant = self._grant
@@ -643,7 +650,7 @@ class BaseLock(BaseHold):
             self._released = True
             self._report_end()
         finally:
-            self._driver.post(lambda machine, now: grant.detach())
+            self._driver.post(lambda machine, now: grant.pass_on(now))
         return Detached(self.key, self.token)
 
     def _begin_keep(self, keep: Keep, last: bool, notify: Callable[[], None]) -> None:

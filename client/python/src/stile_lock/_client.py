@@ -41,10 +41,11 @@ from ._call import Call, Pause
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError, for_caller
 from ._held import Grant, Keep
-from ._holder import Change, Holder, Look, Resume
+from ._holder import Change, Holder, Look
 from ._interrupt import guarded
 from ._loan import Acquiring, Releasing
 from ._once import OnceResult
+from ._resume import Resume
 from ._runtime import Waiter, for_this_thread, monotonic
 from ._several import AcquireAll
 from ._work import Unfinished, check_result, check_synchronous
@@ -459,11 +460,17 @@ class Client(BaseClient):
 
         Without a lease it gets the servers' default, whatever it had. Ask for no longer a lease than it had: a renewal
         of its last owner may still be on its way. The token may be a decimal string. shared only sets
-        lock.shared. Raises NotHeld if the lock is gone, and the errors of acquire.
+        lock.shared.
+
+        Only one caller at a time can resume a lock. The client ensures that with a second lock, the claim, on the key
+        KEY#resumed-TOKEN. If a process dies with the lock, its claim stays until the lease ends.
+
+        Raises AlreadyResumed, after 1 second, if another caller has the lock; NotHeld if the lock is gone; and the
+        errors of acquire.
         """
         driver, loss = self._drive(), Loss()
         call = Resume(driver.machine, to_key(key), to_token(token), lease_to_ms(lease), shared, loss.notify)
-        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None))
+        return perform(driver, call, lambda: self._lock(driver, call.grant, key, loss, None)._count_claim())
 
     def holder(self, key: str | bytes) -> Holder | None:
         """Returns who holds the key, or None. That was true a moment ago: it is no substitute for holding the lock.

@@ -403,7 +403,7 @@ class Driver:
                 if now < self._close_by and self._leads():
                     return False
                 self._resigned, self._close_by = True, now + FLUSH_WITHIN
-                machine.stop_calls(now)
+                machine.begin_close(now)
                 self._apply_effects()
             if now < self._close_by and any(d.hurried and not d.owed for d in machine.deliveries):
                 return False

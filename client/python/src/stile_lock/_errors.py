@@ -45,6 +45,10 @@ class LeaseLost(NotHeld):
     """The lease ended, or may have ended, while you held the lock: another client may hold it now."""
 
 
+class AlreadyResumed(NotHeld):
+    """Another caller has resumed the lock, as when a queue delivers a job twice. Leave the work to that caller."""
+
+
 class NoConnection(StileError):
     """No server could be reached. The message has the reason for each address."""
 

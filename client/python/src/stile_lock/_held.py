@@ -42,6 +42,16 @@ class GrantHost(CallHost, Protocol):
     def forget(self, token: int) -> None: ...
 
 
+class Claimed(Protocol):
+    """What a release needs of a lock that was resumed (SPEC.md 13.22)."""
+
+    def may_send(self, now: float) -> bool:
+        """Whether the claim still lasts, so that no other caller can have resumed the lock."""
+
+    def release_answered(self, now: float) -> None:
+        """A server has answered the release with R or not-held."""
+
+
 class Grant:
     """A lock that this client was granted. expires never lies after the server's own end of the lease."""
 
@@ -50,6 +60,7 @@ class Grant:
     released = False
     on_lost: Callable[[], None] | None = None  # cleared after its one call
     tenure: Tenure | None = None  # with a hook; set by the caller that gets the lock
+    claim: Grant | None = None  # of a lock that was resumed (SPEC.md 13.22)
     renews = False
     leads = False  # a leader is notified before the lease ends
     dropped = False  # the handle was garbage-collected; set from any thread
@@ -179,6 +190,13 @@ class Grant:
         if self.held:
             self._over("it was detached")
 
+    def pass_on(self, now: float) -> None:
+        """Detaches the lock, so that another caller can resume it."""
+        self.detach()
+
+    def client_closes(self, now: float) -> None:
+        """Is the last chance to send something for a lock that stays held."""
+
     def may_hurry(self, now: float) -> bool:
         """Whether the end of a block need not wait for the answer to its release (SPEC.md 13.24)."""
         recent = now - self.read_at <= FAST_AGE
@@ -206,6 +224,7 @@ class Delivery(Call):
     machine: GrantHost
     owed = False
     grant: Grant | None = None
+    claimed: Claimed | None = None
     fast = False  # its caller may go on when it is written
     left = False  # its caller has gone on, so an error is logged
     hurried = False  # its caller may not wait for it, so the next acquire and the client's close do (SPEC.md 13.24)
@@ -314,6 +333,8 @@ class Delivery(Call):
             self._write(now)
 
     def _write(self, now: float) -> None:
+        if self.claimed and not self.claimed.may_send(now):
+            return
         conn = self._turns.choose(self._origin, now)
         self._needs_connection = conn is None
         if conn is None:
@@ -349,8 +370,11 @@ class Delivery(Call):
             self.machine.timers.at(now, line.advance)  # after the older calls of the connection have moved on
 
     def _judge(self, request: Request, answer: wire.Answer, now: float) -> None:
+        confirmed = answer.op == self._op or answer.code == "not-held"
         if self._first == (request.conn, request.order):
-            self._first_confirmed = answer.op == self._op or answer.code == "not-held"
+            self._first_confirmed = confirmed
+        if confirmed and self.claimed:
+            self.claimed.release_answered(now)
         if answer.op == self._op:
             self.end(None)
         elif answer.op == b"M":
@@ -402,7 +426,7 @@ class Owed(Delivery):
     def __init__(self, first: Delivery) -> None:
         super().__init__(first.machine, b"R", first._key, first._token, b"", first._origin)
         self._ends, self._turns = first.expires, first._turns
-        self.hurried, self._first = first.hurried, first._first
+        self.hurried, self.claimed, self._first = first.hurried, first.claimed, first._first
 
     def start(self, now: float) -> None:
         self._register()
@@ -541,7 +565,8 @@ class Keep(Call):
         elif grant.released or self.machine.closed:
             return
         # A lost lock stays lost, so the renewed lease must be released.
-        Delivery(self.machine, b"R", grant.key, grant.token, b"", request.conn).start(now)
+        grant.conn = request.conn
+        grant.delivery().start(now)
 
     def silent(self, request: Request, now: float) -> None:
         self._turns.failed(request.conn)

@@ -1,16 +1,14 @@
-"""Calls about a grant that another client got: who holds a key, and taking a lock over (SPEC.md 13.20, 13.22)."""
+"""Who holds a key, at once or after each change (SPEC.md 13.20)."""
 
 from __future__ import annotations
 
 import logging
-from collections.abc import Callable
 from dataclasses import dataclass
 
 from . import _wire as wire
 from ._call import Pause, refused
 from ._conn import Conn, Request
-from ._errors import NoActive, NoConnection, NotHeld, Refused, StileError, Unsupported
-from ._held import Grant
+from ._errors import NoActive, NoConnection, Refused, StileError, Unsupported
 from ._route import NOT_SERVING, Routed
 from ._script import Script, ScriptHost, Steps
 
@@ -124,34 +122,3 @@ class Change(Script):
         if isinstance(error, Refused):
             return error.code in ("queue-full", "limit", "over-quota")
         return isinstance(error, NoActive) or not self.machine.pool.refuses_secret()
-
-
-class Resume(Ask):
-    """Takes a grant over with a keep."""
-
-    verb = "resume"
-
-    def __init__(
-        self, machine: ScriptHost, key: bytes, token: int, lease_ms: int, shared: bool, on_lost: Callable[[], None]
-    ) -> None:
-        super().__init__(machine, key, b"keep", wire.keep(key, token, lease_ms), token)
-        self._lease_ms, self._shared, self._on_lost = lease_ms, shared, on_lost
-        self.grant: Grant | None = None
-
-    def _served(self, request: Request, answer: wire.Answer, now: float) -> StileError | None:
-        if answer.code or now >= request.sent + answer.lease_ms / 1000:
-            return NotHeld(f"{self._name}: the token {self._token} does not hold the key")
-        if self._token in self.machine.grants:
-            return NotHeld(f"{self._name}: this client has that lock already: detach it first")
-        grant = Grant(self.machine, request.conn, self.key, self._token, self._lease_ms, answer.lease_ms, self._shared)
-        self.machine.grants[grant.token] = grant
-        grant.renews, grant.on_lost = True, self._on_lost
-        grant.renewed(request.sent, grant.lease, now)
-        self.grant = grant
-        return None
-
-    def give_up(self, kind: type[StileError], text: str, now: float) -> None:
-        """Leaves the lock as it is, for another try."""
-        super().give_up(kind, text, now)
-        if self.grant:
-            self.grant.detach()

@@ -171,7 +171,9 @@ class Releasing(Attempt):
     def prepare(self, loan: Loan, now: float) -> bytes:
         grant, releases = self.grants[0], loan.releases
         link = loan.links.get(grant.conn)
-        if not link or len(self.grants) > 1 or grant.keeps or grant.key in releases or len(releases) >= MAX_RELEASES:
+        if not link or len(self.grants) > 1 or grant.keeps or grant.claim:
+            return b""
+        if grant.key in releases or len(releases) >= MAX_RELEASES:
             return b""
         self.link, self.sent, self.line = link, now, wire.release(grant.key, grant.token)
         releases[grant.key] = self

@@ -183,6 +183,12 @@ class Machine:
             if not call.done:
                 call.give_up(Closed, "the client was closed", now)
 
+    def begin_close(self, now: float) -> None:
+        """Stops the calls, and releases the claims of resumed locks. The driver should wait for fast releases."""
+        self.stop_calls(now)
+        for grant in list(self.grants.values()):
+            grant.client_closes(now)
+
     def close(self, now: float) -> None:
         """Fails every call. The driver should still flush the connections."""
         if self.closed:

@@ -1,0 +1,292 @@
+"""One caller at a time resumes a lock (SPEC.md 13.22)."""
+
+from __future__ import annotations
+
+import asyncio
+import itertools
+import json
+import sys
+import time
+from collections.abc import Callable
+from typing import Any
+
+import pytest
+import sqlalchemy
+from table import Table
+from test_direct import lent, until
+from test_fork import check, in_child
+from test_interrupts import Limit, handling, time_limit
+from test_once import VECTORS
+from test_values import begin, served
+from world import World
+
+import stile_lock as stile
+from stile_lock._held import Keep
+from stile_lock._resume import Resume, Resumed, claim_key
+from stile_lock.testing import Server
+
+CLAIM = "door#resumed-101"
+
+
+@pytest.mark.parametrize("vector", json.loads((VECTORS / "claims.json").read_text()))
+def test_the_key_of_a_claim(vector: dict[str, Any]) -> None:
+    assert claim_key(vector["key"].encode(), int(vector["token"])) == vector["claim"].encode()
+
+
+# In virtual time
+
+
+def detached() -> tuple[World, Table, list[str]]:
+    world, table = served("s1:1")
+    world.hold(lease=600).detach()
+    received = world.servers["s1:1"].received
+    received.clear()
+    return world, table, received
+
+
+def resume(world: World, token: int = 101, on_lost: Callable[[], None] = lambda: None) -> Resume:
+    return begin(world, Resume(world.machine, b"door", token, 30_000, False, on_lost))
+
+
+def resumed(world: World, on_lost: Callable[[], None] = lambda: None) -> Resumed:
+    call = resume(world, on_lost=on_lost)
+    world.ends(call, 0.1)
+    assert call.grant
+    return call.grant
+
+
+def for_the_lock(received: list[str]) -> list[str]:
+    return [line for line in received if line.split()[1] == "door"]
+
+
+def refuse(world: World, op: str, key: str) -> None:
+    """Lets the server answer no-active to one op for one key."""
+    on = world.servers["s1:1"].on
+    serve: Any = on[op]
+    on[op] = lambda server, fields: f"E {op} {key} no-active" if fields[1] == key else serve(server, fields)
+
+
+def test_a_second_resume_fails_for_as_long_as_the_first_holds() -> None:
+    world, table, received = detached()
+    first = resumed(world)
+    assert [line.split()[:4] for line in received] == [["A", CLAIM, "1", "30"], ["K", "door", "101", "30"]]
+    world.run(601)
+    received.clear()
+    second = resume(world)
+    assert world.ends(second, 1.1) >= 1
+    assert isinstance(second.error, stile.AlreadyResumed)
+    assert not for_the_lock(received)
+    assert first.held
+    assert sorted(table.holders) == ["door", CLAIM]
+
+
+def test_a_lock_that_is_gone_leaves_no_claim() -> None:
+    world, table, _ = detached()
+    call = resume(world, token=7)
+    world.run(0.1)
+    assert type(call.error) is stile.NotHeld
+    assert list(table.holders) == ["door"]
+
+
+@pytest.mark.parametrize(("retry_for", "seconds"), [(None, 5), (20, 20)])
+def test_a_wait_that_no_server_has_served_is_not_already_resumed(retry_for: float | None, seconds: float) -> None:
+    world = World("s1:1", retry_for=retry_for)
+    world.servers["s1:1"].on["A"] = "E A KEY no-active"
+    call = resume(world)
+    assert world.ends(call, seconds + 1.3) >= seconds
+    assert isinstance(call.error, stile.NotGranted)
+    assert call.error.unserved
+
+
+def test_a_resume_that_is_given_up_leaves_the_lock_and_no_claim() -> None:
+    for step in range(12):
+        world, table, _ = detached()
+        call = resume(world)
+        world.run(step * 0.0005)
+        call.give_up(stile.Closed, "the caller gave up", world.now)
+        world.run(0.1)
+        assert (list(table.holders), world.machine.grants) == (["door"], {}), step
+    assert call.grant, "the steps have reached the end of the call"
+
+
+def test_the_claim_gets_the_new_lease_before_the_keep_ends() -> None:
+    world, table, _ = detached()
+    grant = resumed(world)
+    left: list[int] = []
+    keep = Keep(grant, 3_000_000, lambda: left.append(round(grant.claim.expires - world.now)))
+    grant.begin(keep, world.now)
+    world.run(0.1)
+    assert (keep.error, left) == (None, [3000])
+    world.run(2500)
+    assert all(holder.ends - world.now > 2000 for holder in table.holders.values())
+
+
+@pytest.mark.parametrize("outage", [1, 7])
+def test_the_claim_is_released_after_the_answer_to_the_release(outage: float) -> None:
+    world, table, _ = detached()
+    grant = resumed(world)
+    refuse(world, "R", "door")
+    world.release(grant)
+    world.run(outage)
+    assert sorted(table.holders) == ["door", CLAIM]
+    table.serve(world.servers["s1:1"])
+    world.run(3.1)
+    assert not table.holders
+
+
+def test_no_copy_of_a_release_is_sent_after_the_end_of_the_claim() -> None:
+    world, _, received = detached()
+    grant = resumed(world)
+    refuse(world, "K", CLAIM)
+    refuse(world, "R", "door")
+    world.run(29)
+    world.release(grant)
+    world.run(1)
+    assert "R door 101" in received
+    received.clear()
+    world.run(60)
+    assert not received
+
+
+@pytest.mark.parametrize("how", ["detach", "close"])
+def test_the_claim_is_released_at_once_if_the_lock_stays_held(how: str) -> None:
+    world, table, received = detached()
+    grant = resumed(world)
+    received.clear()
+    grant.pass_on(world.now) if how == "detach" else world.machine.begin_close(world.now)
+    assert list(world.machine.hurried) == [CLAIM.encode()]
+    world.release(grant)
+    world.run(20)
+    assert (received, list(table.holders), world.logs) == ([f"R {CLAIM} 102"], ["door"], [])
+
+
+@pytest.mark.parametrize("how", ["broken", "not renewed"])
+def test_a_lost_claim_is_a_lost_lock_for_which_nothing_is_sent(how: str) -> None:
+    world, table, received = detached()
+    lost: list[float] = []
+    grant = resumed(world, lambda: lost.append(world.now))
+    table.free(CLAIM) if how == "broken" else refuse(world, "K", CLAIM)
+    while grant.claim.held:
+        world.run(0.01)
+    assert len(lost) == 1
+    assert "claim" in grant.why
+    received.clear()
+    delivery, keep = world.release(grant), world.keep(grant, 30)
+    world.run(60)
+    assert not for_the_lock(received)
+    assert isinstance(delivery.error, stile.LeaseLost)
+    assert isinstance(keep.error, stile.LeaseLost)
+
+
+def test_the_claim_of_a_lost_lock_is_left_to_its_lease() -> None:
+    world, table, received = detached()
+    grant = resumed(world)
+    refuse(world, "K", "door")
+    while grant.held:
+        world.run(0.01)
+    received.clear()
+    assert CLAIM in table.holders
+    world.run(31)
+    assert (received, table.holders) == ([], {})
+
+
+# With a real server
+
+
+def claim_of(lock: stile.Lock | stile.AsyncLock) -> str:
+    return f"{lock.key!s}#resumed-{lock.token}"
+
+
+@pytest.mark.parametrize("fast", [False, True])
+def test_the_direct_path_leaves_a_resumed_lock_to_the_machine(node: Server, fast: bool) -> None:
+    with stile.Client(node.addresses, retry_for=60, fast_release=fast) as locks:
+        with locks.resume(*locks.acquire("door", lease=600).detach(), lease=600) as lock:
+            lent(locks)
+        until(lambda: not (node.is_held("door") or node.is_held(claim_of(lock))))
+
+
+def test_held_and_expires_count_the_claim(node: Server) -> None:
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        lock = locks.resume(*locks.acquire("door").detach())
+        lock.keep(600)
+        assert lock.expires > time.monotonic() + 500
+        assert lock._grant.claim
+        lock._grant.claim.expires = ended = time.monotonic()  # as if the client's thread had not run since
+        assert (lock.held, lock.expires) == (False, ended)
+
+
+def test_a_lost_claim_cancels_an_asynchronous_block(node: Server) -> None:
+    events: list[stile.Event] = []
+
+    async def main() -> None:
+        async with stile.AsyncClient(node.addresses, retry_for=60, on_event=events.append) as locks:
+            passed = (await locks.acquire("door")).detach()
+            with pytest.raises(stile.LeaseLost, match="another caller may have resumed it"):
+                async with await locks.resume(*passed) as lock:
+                    node.break_lock(claim_of(lock))
+                    await lock.keep()
+            assert lock.lost.is_set()
+
+    asyncio.run(main())
+    assert node.is_held("door")
+    assert sorted(f"{e.kind} {e.key!s}" for e in events) == ["hold door", "hold door", "loss door", "wait door"]
+
+
+def test_a_resumed_lock_and_its_claim_last_until_the_commit(node: Server) -> None:
+    engine = sqlalchemy.create_engine("sqlite://")
+    with stile.Client(node.addresses, retry_for=60) as locks, engine.connect() as db:
+        with db.begin():
+            with locks.resume(*locks.acquire("door", lease=600).detach(), lease=600) as lock:
+                lock.hold_until_commit(db)
+            assert (node.is_held("door"), node.is_held(claim_of(lock))) == (True, True)
+        until(lambda: not (node.is_held("door") or node.is_held(claim_of(lock))))
+
+        with pytest.raises(stile.LeaseLost, match="claim"), db.begin():
+            with locks.resume(*locks.acquire("door").detach()) as lock:
+                lock.hold_until_commit(db)
+            node.break_lock(claim_of(lock))
+            with pytest.raises(stile.LeaseLost):
+                lock.keep()
+    engine.dispose()
+
+
+def test_a_child_leaves_the_claim_to_its_parent(node: Server) -> None:
+    def child() -> None:
+        check(not lock.held)
+        with pytest.raises(stile.LeaseLost):
+            lock.detach()
+        locks.close()
+
+    with stile.Client(node.addresses, retry_for=60) as locks, locks.resume(*locks.acquire("door").detach()) as lock:
+        in_child(child)
+        assert node.is_held(claim_of(lock))
+
+
+def test_a_finalizer_in_the_clients_thread_releases_both(node: Server) -> None:
+    def rows() -> Any:
+        with locks.resume(*passed, lease=600):
+            yield
+
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        passed = locks.acquire("door", lease=600).detach()
+        abandoned = [rows()]
+        next(abandoned[0])
+        locks._drive().post(lambda machine, now: abandoned.clear())
+        until(lambda: not (node.is_held("door") or node.is_held(f"door#resumed-{passed.token}")))
+
+
+def test_a_time_limit_at_the_end_of_the_block_releases_both(node: Server) -> None:
+    with stile.Client(node.addresses, retry_for=60) as locks, handling(time_limit):
+        for number in itertools.count():
+            limit = Limit(number)
+            try:
+                with locks.resume(*locks.acquire("door", lease=600).detach(), lease=600) as lock:
+                    limit.start()
+            except TimeoutError:
+                assert limit.hit
+            finally:
+                sys.setprofile(None)
+            locks.acquire_all(["door", claim_of(lock)], wait=30).release()
+            if not limit.hit:
+                break
+    assert number > 5
