@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import functools
+import itertools
 import json
 import random
 import time
@@ -19,25 +20,47 @@ from table import Table
 from world import World
 
 import stile_lock as stile
-from stile_lock._once import OnceCall, period_end, read_record, write_record
+from stile_lock._held import Keep
+from stile_lock._once import OnceCall, read_record, write_record
+from stile_lock._periods import length_of, period_end
 
 VECTORS = Path(__file__).parents[3] / "protocol" / "testdata" / "vectors"
 DAY = 86_400
 OFFSET = 20_000.0 * DAY  # of the wall clock
 
 
-@pytest.mark.parametrize("vector", json.loads((VECTORS / "periods.json").read_text()))
-def test_calendar_periods(vector: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    "vector",
+    [*json.loads((VECTORS / "periods.json").read_text()), *json.loads((VECTORS / "clock-periods.json").read_text())],
+)
+def test_aligned_periods(vector: dict[str, Any], monkeypatch: pytest.MonkeyPatch) -> None:
+    every = vector.get("every") or f"{vector['minutes']} minutes"
     now, until = (datetime.fromisoformat(vector[name]).timestamp() for name in ("now", "until"))
     for library in (zoneinfo.ZoneInfo, pytz.timezone, dateutil.tz.gettz):
-        assert period_end(vector["every"], library(vector["zone"]), now) == until, library
+        assert period_end(every, library(vector["zone"]), now) == until, library
     try:
         monkeypatch.setenv("TZ", vector["zone"])
         time.tzset()
-        assert period_end(vector["every"], None, now) == until
+        assert period_end(every, None, now) == until
     finally:
         monkeypatch.undo()
         time.tzset()
+
+
+def test_the_names_of_periods() -> None:
+    names = ("minute", "15minutes", "15 minutes", "60 minutes", "hour")
+    assert [length_of(name) for name in names] == [60, 900, 900, 3600, 3600]
+    for name in ("0 minutes", "7 minutes", "120minutes"):
+        with pytest.raises(ValueError, match="does not divide an hour"):
+            length_of(name)
+    rng, pieces = random.Random(1), ["1", "5", "0", " ", "minutes", "hour", "-", "\n", "9" * 5000, "\u0663"]
+    for _ in range(5000):
+        try:
+            length = length_of("".join(rng.choices(pieces, k=rng.randrange(5))))
+        except ValueError as error:
+            assert str(error).startswith("period is")  # noqa: PT017
+        else:
+            assert 3600 % length == 0
 
 
 def test_records() -> None:
@@ -59,6 +82,70 @@ def once(world: World, period: float | str, wait: float = 5, skew: float = 0) ->
     call = OnceCall(world.machine, b"job", period, UTC, wait, 30_000, 1, OFFSET + skew, None)
     world.machine.begin(call, world.now)
     return call
+
+
+def succeed(world: World, call: OnceCall) -> Keep | None:
+    """Lets the call end, and its job succeed at once. Returns the request for the record, if the job ran."""
+    while not call.done:
+        world.run(0.1)
+    last = call.finish(world.now + OFFSET, world.now) if call.grants else None
+    if last:
+        last.notify = lambda: None
+        call.grants[0].leave(last, world.now)
+    return last
+
+
+def recorded_until(world: World) -> float:
+    """Returns the end of the last record, on the clock of the world."""
+    world.run(0.01)
+    line = next(line for line in reversed(world.servers["s1:1"].received) if line[0] == "F")
+    return datetime.fromisoformat(line.partition("until=")[2][:24]).timestamp() - OFFSET
+
+
+def test_no_slot_is_skipped_when_the_starts_jitter() -> None:
+    world = World("s1:1")
+    Table(world)
+    for slot, jitter in enumerate([7, 0, 9, -2, 30, 0], 2):
+        world.run(slot * 900 + jitter - world.now)
+        assert succeed(world, once(world, "15 minutes"))
+        assert recorded_until(world) == (slot + 1) * 900
+        assert not succeed(world, once(world, "15 minutes"))
+
+
+def test_a_caller_that_waits_does_not_shorten_a_duration() -> None:
+    world = World("s1:1")
+    Table(world)
+    ends: list[float] = []
+    while len(ends) < 10:
+        if succeed(world, once(world, 10, wait=60)):
+            ends.append(recorded_until(world))
+    assert all(10 <= round(later - earlier, 3) <= 10.001 for earlier, later in itertools.pairwise(ends))
+
+
+@pytest.mark.parametrize(("period", "early"), [(20, 0.2), (3600, 1)])
+def test_a_duration_starts_shortly_before_a_late_grant(period: float, early: float) -> None:
+    world = World("s1:1")
+    Table(world)
+    freed = world.hold("job", lease=4).expires
+    succeed(world, once(world, period))
+    assert recorded_until(world) == pytest.approx(freed - early + period, abs=0.01)
+
+
+@pytest.mark.parametrize(("skew", "status"), [(29, "skipped"), (40, "skipped"), (-40, "skipped"), (4000, "ran")])
+def test_a_clock_that_is_far_off_is_reported(skew: float, status: str) -> None:
+    world = World("s1:1")
+    table = Table(world)
+    succeed(world, once(world, 3600))
+    world.run(1)
+    world.servers["s1:1"].on["R"] = "R KEY 101"  # so that the call meets the record again
+    world.later(0.1, lambda: table.serve(world.servers["s1:1"]))
+    call = once(world, 3600, skew=skew)
+    world.ends(call, 1)
+    assert call.result.status == status
+    assert len(world.logs) == (abs(skew) > 30)
+    for line in world.logs:
+        assert f"of test is off by {abs(skew)} s" in line
+        assert ("servers were away" in line) == (skew > 0)
 
 
 def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch) -> None:
@@ -170,8 +257,10 @@ def test_with_a_real_server(stile_node: str) -> None:
         assert result.until
         assert timedelta(minutes=58) < result.until - result.at <= timedelta(hours=1)
         assert locks.once("daily", "day", lambda lock: None, zone="Europe/Madrid")
+        assert locks.once("hourly", "hour", lambda lock: None, zone="Asia/Kolkata")
         for period, zone in (
             ("year", None),
+            ("7 minutes", None),
             ("day", "Nowhere/Town"),
             ("day", type("Empty", (tzinfo,), {})()),
             (3600, "UTC"),

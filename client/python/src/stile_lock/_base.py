@@ -30,7 +30,8 @@ from ._events import Event, Hook, Tenure
 from ._held import DELIVER_FOR, Grant, Keep
 from ._interrupt import Guarded, is_interrupt
 from ._loan import Releasing
-from ._once import DAYS, OnceCall, period_end
+from ._once import OnceCall
+from ._periods import NAMES, length_of, period_end
 from ._runtime import monotonic
 from ._settings import Secret, Settings
 from ._span import Span
@@ -144,12 +145,11 @@ def to_token(token: int | str) -> int:
 def to_period(period: Seconds | str, zone: str | tzinfo | None) -> tuple[float | str, tzinfo | None]:
     if not isinstance(period, str):
         if zone is not None:
-            raise ValueError("zone needs the period 'day', 'week' or 'month': a duration is the same in every zone")
+            raise ValueError(f"zone needs a period like {NAMES}: a duration is the same in every zone")
         if not (ms := to_ms(period, "period")):
             raise ValueError("period is 0: it must be a millisecond or more")
         return ms / 1000, None
-    if period not in DAYS:
-        raise ValueError(f"period is {period!r}: it must be a duration, 'day', 'week' or 'month'")
+    length_of(period)
     if zone is None:
         return period, None
     if isinstance(zone, tzinfo):

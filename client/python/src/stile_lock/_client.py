@@ -577,11 +577,13 @@ class Client(BaseClient):
         5 seconds. Without quorum mode the work can run twice after a restart of all servers, a failover or a partition.
 
         Args:
-            period: A duration, counted from the call; or "day", "week" (from Monday) or "month".
+            period: "minute", "hour", "day", "week" (from Monday), "month", or minutes that divide an hour, such as
+                "15 minutes". These are aligned to the clock, which is what a scheduled job needs. A duration is a
+                minimum distance: it counts from the start of the work, so a start that comes a little early is skipped.
             wait: How long to wait while another machine runs the work: half of the rest of the period at most.
             share: How many machines run the work. With more than one, and with servers that have no values, there is no
                 record: the key just stays held, the others are told "busy", and an outage extends the period.
-            zone: The time zone of a day, week or month, as a name or any tzinfo. The default is this machine's.
+            zone: The time zone of an aligned period, as a name or any tzinfo. The default is this machine's.
 
         Raises the errors of acquire and of work, and ValueError if the period exceeds the servers' --max-lease
         (24 hours by default). LeaseLost means that another machine may repeat the work.

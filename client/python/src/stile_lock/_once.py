@@ -2,13 +2,13 @@
 
 from __future__ import annotations
 
-import bisect
 import contextlib
+import logging
 import math
 import re
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import UTC, date, datetime, timedelta, tzinfo
+from datetime import UTC, datetime, tzinfo
 from typing import Literal
 
 from . import _wire as wire
@@ -17,11 +17,12 @@ from ._call import Pause
 from ._errors import LeaseLost, NotGranted, Undelivered, Unsupported
 from ._held import GUARANTEED_LEASE, Delivery, Finish, Keep
 from ._holder import Holder, Look
+from ._periods import CLOCKS_DIFFER, length_of, period_end
 from ._route import RETRY_FOR
 from ._script import Script, ScriptHost, Steps
 
-DAYS = {"day": 1, "week": 7, "month": 31}
-CLOCKS_DIFFER = 5.0
+FAR_OFF = 30.0  # a record whose clock differs by more is reported
+MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a duration
 LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter
 AFTER_TRY = 0.02  # a free key may be reserved for a moment
 
@@ -58,29 +59,6 @@ def write_record(until: float, at: float, by: bytes) -> bytes:
     return b"once until=%bZ at=%bZ by=%b" % (*times, by)
 
 
-def period_end(period: float | str, zone: tzinfo | None, wall: float) -> float:
-    """Returns the end of the period of a call. A call shortly before midnight is the next day's, which came early."""
-    if not isinstance(period, str):
-        return math.ceil((wall + period) * 1000) / 1000
-    today = datetime.fromtimestamp(wall + CLOCKS_DIFFER, zone).date()
-    if period == "month":
-        end = (today.replace(day=1) + timedelta(days=31)).replace(day=1)
-    else:
-        end = today + timedelta(days=1 if period == "day" else 7 - today.weekday())
-    return start_of(end, zone)
-
-
-def start_of(day: date, zone: tzinfo | None) -> float:
-    """Returns the first second of a day.
-
-    It only converts from UTC, which every tzinfo does right. In the other direction pytz uses an offset of the 19th
-    century, and the libraries disagree about a midnight that a change of the clocks skips.
-    """
-    in_utc = int(datetime(day.year, day.month, day.day, tzinfo=UTC).timestamp())
-    seconds = range(in_utc - 86_400, in_utc + 86_401)
-    return seconds[bisect.bisect_left(seconds, day, key=lambda second: datetime.fromtimestamp(second, zone).date())]
-
-
 class OnceCall(Script):
     """Ends with the lock of the key, or with the reason why the work does not run here."""
 
@@ -101,7 +79,8 @@ class OnceCall(Script):
         self._key, self._period, self._zone, self._wait = key, period, zone, wait
         self._lease_ms, self._share, self._offset, self._on_lost = lease_ms, share, offset, on_lost
         self._records = share == 1  # a record would stop the other holders of a share
-        self._until = 0.0
+        self._start = self._until = 0.0  # of the period; only a duration needs its start
+        self._warned = False
         self.result = OnceResult("busy")
 
     @property
@@ -109,8 +88,8 @@ class OnceCall(Script):
         return self._now + self._offset
 
     def _run(self) -> Steps:
-        began = self._now
-        self._until = period_end(self._period, self._zone, self._wall)
+        began, self._start = self._now, self._wall
+        self._until = self._end_from(self._start)
         half = (self._until - self._wall) / 2
         wait = min(self._wait, half)
         try:
@@ -122,10 +101,22 @@ class OnceCall(Script):
             retry_for = RETRY_FOR if self.machine.retry_for is None else self.machine.retry_for
             yield from self._by_lease(wait, began + min(retry_for, half - wait))
         if self.grants:
-            if self._wall >= self._until:
-                self._until = period_end(self._period, self._zone, self._wall)
+            self._granted()
             yield from self._check_maximum()
             self.result = OnceResult("ran")
+
+    def _end_from(self, start: float) -> float:
+        if isinstance(self._period, str):
+            return period_end(self._period, self._zone, start)
+        return math.ceil((start + self._period) * 1000) / 1000
+
+    def _granted(self) -> None:
+        """A wait must not shorten a duration, and the time that grants take must not add up over the periods."""
+        if not isinstance(self._period, str):
+            grant_takes = min(self._period / 100, MAX_GRANT_TAKES)
+            self._until = self._end_from(max(self._start, self._wall - grant_takes))
+        elif self._wall >= self._until:
+            self._until = self._end_from(self._wall)
 
     def _acquire(self, wait: float) -> Steps:
         wait_ms = max(wire.milliseconds(wait), 0) or wire.NO_QUEUE
@@ -141,10 +132,13 @@ class OnceCall(Script):
             over, look = self._now >= ends, Look(self.machine, self._key)
             yield look
             if look.holder and (record := read_record(look.holder.value)) is not None and record.until:
-                if record.until.timestamp() > horizon:
+                until = record.until.timestamp()
+                self._compare_clocks(record.by, until, look.holder.expires_in)
+                if until > horizon:
                     self.result = record
                     return
-                yield from self._remove(look.holder, record.until.timestamp())
+                self._start = max(self._start, until)
+                yield from self._remove(look.holder, until)
             elif look.holder and over:
                 return
             else:
@@ -156,6 +150,21 @@ class OnceCall(Script):
                         if refusals * AFTER_TRY > RETRY_FOR:
                             raise
                         yield Pause(self.machine, AFTER_TRY, None)
+
+    def _compare_clocks(self, by: str | None, until: float, lease: float) -> None:
+        """The server counts the record's lease on its own clock."""
+        longer = lease - (until - self._wall)
+        if abs(longer) <= FAR_OFF or self._warned:
+            return
+        self._warned = True
+        self.machine.log(
+            logging.WARNING,
+            "once %s: the clock of this machine or of %s is off by %.0f s%s: check the time on both machines",
+            wire.show(self._key),
+            by,
+            abs(longer),
+            ", or the servers were away for so long" if longer > 0 else "",
+        )
 
     def _remove(self, record: Holder, until: float) -> Steps:
         """Ends the record of an earlier period on time. An outage may have added to its lease."""
@@ -179,7 +188,7 @@ class OnceCall(Script):
         needed = self._until - self._wall
         if needed <= GUARANTEED_LEASE:
             return
-        needed = min(needed, DAYS[self._period] * 86_400 if isinstance(self._period, str) else self._period)
+        needed = min(needed, length_of(self._period) if isinstance(self._period, str) else self._period)
         asked, key, ms = self._now, self._key[:251] + b"#max", wire.milliseconds(needed)
         try:
             yield (probe := Acquire(self.machine, key, 0, ms, share=0))
