@@ -148,6 +148,27 @@ def test_a_clock_that_is_far_off_is_reported(skew: float, status: str) -> None:
         assert ("servers were away" in line) == (skew > 0)
 
 
+@pytest.mark.parametrize("outage", [25, 40])
+@pytest.mark.parametrize("trouble", ["down", "no-active", "unknown-op"])
+def test_the_record_is_sent_until_the_lease_ends(trouble: str, outage: float) -> None:
+    world = World("s1:1")
+    table, server = Table(world), world.servers["s1:1"]
+    server.profiles += ",cluster"
+    call = once(world, 3600)
+    world.run(0.1)
+    server.received.clear()
+    server.goes_down() if trouble == "down" else server.on.update(F=f"E F KEY {trouble}")
+    last = succeed(world, call)
+    assert last
+    world.run(outage)
+    server.up = True
+    table.serve(server)
+    world.run(4)
+    assert last.done
+    assert isinstance(last.error, stile.LeaseLost) if outage > 30 else table.holders["job"].record
+    assert {line[0] for line in server.received} <= {"F"}
+
+
 def test_exactly_one_success_a_day_under_faults(monkeypatch: pytest.MonkeyPatch) -> None:
     """Three callers a day, with clocks that differ. Outages are shorter than a lease, and add to that of a record."""
     monkeypatch.setattr("stile_lock._conn.PING_IDLE", 1e9)

@@ -9,7 +9,6 @@ import functools
 import inspect
 import logging
 import threading
-import time
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
@@ -39,12 +38,14 @@ from ._base import (
     wait_to_ms,
 )
 from ._call import Call, Pause
+from ._cancels import Cancellable
 from ._driver import Driver
 from ._ear import ask
 from ._errors import Closed, NotGranted, StileError, for_caller
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
 from ._interrupt import guarded
+from ._job import Job
 from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
@@ -66,6 +67,15 @@ async def run(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
     while isinstance(result, (Coroutine, *FUTURES)):
         result = await settle(result)
     check_result(work, result, awaited=True)
+
+
+async def run_unless_stopped(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
+    """Raises a cancellation that the job of once has swallowed, since the job may have done half of its work."""
+    running = Cancellable(run(work, lock))
+    await running
+    by_the_loss = int(lock._loss.cancelled)
+    if running.cancellations() > by_the_loss:
+        raise asyncio.CancelledError
 
 
 async def settle(result: object) -> object:
@@ -540,7 +550,11 @@ class AsyncClient(BaseClient):
         share: int = 1,
         zone: str | tzinfo | None = None,
     ) -> OnceResult:
-        """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.run_once."""
+        """Runs work(lock) on one machine per period, and cancels it if the lock is lost. See Client.run_once.
+
+        If the task is cancelled during the work, the period is not done, even if the work catches that and returns. The
+        call then releases the key, and raises CancelledError.
+        """
         check_not_generator(work)
         driver, loss = self._drive(), Loss()
         call = self._once_call(driver, key, period, zone, wait, lease, share, loss.notify)
@@ -555,10 +569,11 @@ class AsyncClient(BaseClient):
             raise
         if lock:
             lock._fast = False
-            async with lock:
-                await run(work, lock)
-                if last := call.finish(time.time(), monotonic()):
-                    await lock._keep(last, last=True)
+            with Job(key, call) as job:
+                async with lock:
+                    await run_unless_stopped(work, lock)
+                    if last := job.succeeded(lock):
+                        await lock._keep(last, last=True)
         else:
             self._not_run(key, began, call)
         return call.result

@@ -8,7 +8,6 @@ import contextlib
 import functools
 import logging
 import threading
-import time
 from collections.abc import Callable, Generator, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
@@ -43,6 +42,7 @@ from ._errors import Closed, NotGranted, StileError, for_caller
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
 from ._interrupt import guarded
+from ._job import Job
 from ._loan import Acquiring, Releasing
 from ._once import OnceResult
 from ._resume import Resume
@@ -586,7 +586,11 @@ class Client(BaseClient):
             zone: The time zone of an aligned period, as a name or any tzinfo. The default is this machine's.
 
         Raises the errors of acquire and of work, and ValueError if the period exceeds the servers' --max-lease
-        (24 hours by default). LeaseLost means that another machine may repeat the work.
+        (24 hours by default). The record is sent until it is confirmed or the lease ends. If that fails, or the lock is
+        lost, the error is usually LeaseLost, and says "the job ran, but that is not recorded": another machine may
+        repeat the work. Work that releases its own lock is not recorded either, which is logged.
+
+        Work that returns counts as done. So work that stops early because of a signal must raise an exception.
         """
         check_synchronous(work)
         driver, loss = self._drive(), Loss()
@@ -602,9 +606,9 @@ class Client(BaseClient):
             raise
         if lock:
             lock._fast = False
-            with lock:
+            with Job(key, call) as job, lock:
                 run(work, lock)
-                if last := call.finish(time.time(), monotonic()):
+                if last := job.succeeded(lock):
                     lock._keep(last, last=True)
         else:
             self._not_run(key, began, call)

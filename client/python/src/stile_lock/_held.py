@@ -593,7 +593,17 @@ class Finish(Keep):
     def _choose(self, now: float) -> Conn | None:
         conns = [conn for _, conn in self.machine.pool.rotation() if self.needs not in conn.profiles]
         learning = [conn for conn in conns if conn.may_learn(now)]
-        return self._turns.choose(self.grant.conn, now) if learning else super()._choose(now)
+        may_pass = learning or any(b"cluster" in conn.profiles for conn in conns)  # SPEC.md 13.20
+        return self._turns.choose(self.grant.conn, now) if may_pass else super()._choose(now)
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        lags = answer.code == "unknown-op" and b"cluster" in request.conn.profiles
+        if lags and request is self._request:
+            request.conn.refused_value(now)
+            self._request = None
+            self.step(now)
+        else:
+            super().answered(request, answer, now)
 
     def _send(self, conn: Conn, now: float) -> None:
         grant = self.grant

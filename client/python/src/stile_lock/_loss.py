@@ -22,7 +22,7 @@ class Loss:
         self._loop: asyncio.AbstractEventLoop | None = None  # that of the block
         self._task: asyncio.Task[Any] | None = None
         self._generator: FrameType | None = None
-        self._cancelled = False
+        self.cancelled = False  # the loss has cancelled the block
         self._cancelling = 0
 
     def event(self) -> asyncio.Event:
@@ -72,12 +72,12 @@ class Loss:
                 return
             self._cancelling = self._task.cancelling()
         if self._task:
-            self._cancelled = self._task.cancel()
+            self.cancelled = self._task.cancel()
 
     def leave(self) -> bool:
         """Stops watching the block. Returns whether the loss of the lock was the only reason to cancel the task."""
         task, self._loop, self._task, self._generator = self._task, None, None, None
-        return self._cancelled and task is not None and task.uncancel() <= self._cancelling
+        return self.cancelled and task is not None and task.uncancel() <= self._cancelling
 
 
 def enclosing_generator() -> FrameType | None:

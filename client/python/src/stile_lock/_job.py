@@ -1,0 +1,39 @@
+"""The job of once, from its start until its record is confirmed (SPEC.md 13.23)."""
+
+from __future__ import annotations
+
+import logging
+import time
+
+from ._base import BaseLock
+from ._errors import StileError
+from ._held import Keep
+from ._once import OnceCall
+from ._runtime import monotonic
+
+log = logging.getLogger("stile_lock")
+
+NOT_RECORDED = "the job ran, but that is not recorded"
+
+
+class Job:
+    """Encloses the block of the job. An error that comes after the job's success says that the job has run."""
+
+    def __init__(self, key: str | bytes, call: OnceCall) -> None:
+        self._key, self._call = key, call
+        self._done = False
+
+    def succeeded(self, lock: BaseLock) -> Keep | None:
+        """Returns the request that records the job, if there is one to send."""
+        self._done = True
+        if lock._released:
+            log.warning("once %r: %s: the job has released its own lock, so it may run again", self._key, NOT_RECORDED)
+            return None
+        return self._call.finish(time.time(), monotonic())
+
+    def __enter__(self) -> Job:
+        return self
+
+    def __exit__(self, kind: object, error: BaseException | None, traceback: object) -> None:
+        if self._done and isinstance(error, StileError):  # it keeps its class, which programs catch
+            error.args = (f"once {self._key!r}: {NOT_RECORDED}, so it may run again: {error}",)
