@@ -95,7 +95,7 @@ def test_mistakes_fail_at_the_decoration() -> None:
         with pytest.raises(ValueError, match="lease"):
             locks.locked("{order}", lease=0)
         with pytest.raises(TypeError, match="must be a str"):
-            locks.locked(ship)  # type: ignore[arg-type]
+            locks.locked(ship)  # type: ignore[call-overload]
         with pytest.raises(TypeError, match="AsyncClient"):
             locks.locked("{order}")(coroutine)
 

@@ -12,7 +12,7 @@ import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Self, TypeVar, cast
+from typing import Any, Literal, ParamSpec, Self, TypeVar, cast, overload
 
 from . import _template as template
 from ._base import (
@@ -52,17 +52,19 @@ from ._once import OnceResult
 from ._resume import Resume
 from ._runtime import in_own_thread, monotonic
 from ._several import AcquireAll
+from ._skip import SkipIfBusy
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Awaitable[Any]])
+P = ParamSpec("P")
 T = TypeVar("T")
 H = TypeVar("H", bound="AsyncHold")
 
 
 async def run(work: Callable[[AsyncLock], object], lock: AsyncLock) -> None:
-    """Runs the work of once or lead to its end. The work of a plain function is done when it returns."""
+    """Runs the work of once, lead or run_if_free to its end. The work of a plain function is done when it returns."""
     result = await settle(work(lock))
     while isinstance(result, (Coroutine, *FUTURES)):
         result = await settle(result)
@@ -301,6 +303,20 @@ class AsyncClient(BaseClient):
             lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value), (key,)
         )
 
+    @overload
+    def locked(  # type: ignore[overload-overlap]
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+        skip_if_busy: Literal[False] = False,
+    ) -> Callable[[F], F]: ...
+
+    @overload
     def locked(
         self,
         key: str,
@@ -310,25 +326,50 @@ class AsyncClient(BaseClient):
         share: int = 1,
         shared: bool = False,
         value: str | bytes = "",
-    ) -> Callable[[F], F]:
+        skip_if_busy: bool,
+    ) -> Callable[[Callable[P, Awaitable[T]]], Callable[P, Coroutine[Any, Any, T | None]]]: ...
+
+    def locked(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+        skip_if_busy: bool = False,
+    ) -> Callable[[Any], Any]:
         """A decorator: each call holds the key that this template makes of its arguments. See Client.locked."""
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
+        if skip_if_busy and wait is None:
+            wait = 0
 
         def decorate(func: F) -> F:
             check_coroutine(func)
             keys = template.Template(key, func)
 
+            def block(args: Sequence[Any], kwargs: dict[str, Any]) -> AsyncBlock[AsyncLock]:
+                key = keys.key(args, kwargs)
+                return self.lock(key, wait=wait, lease=lease, share=share, shared=shared, value=value)
+
             @functools.wraps(func)
             async def call(*args: Any, **kwargs: Any) -> Any:
-                block = self.lock(
-                    keys.key(args, kwargs), wait=wait, lease=lease, share=share, shared=shared, value=value
-                )
-                async with block as lock:
+                async with block(args, kwargs) as lock:
                     with template.holding(lock):
                         return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
 
-            return cast(F, call)
+            @functools.wraps(func)
+            async def call_if_free(*args: Any, **kwargs: Any) -> Any:
+                with SkipIfBusy() as skip:
+                    async with block(args, kwargs) as lock:
+                        skip.granted = True
+                        with template.holding(lock):
+                            return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
+                return None
+
+            return cast(F, call_if_free if skip_if_busy else call)
 
         return decorate
 
@@ -417,6 +458,25 @@ class AsyncClient(BaseClient):
             if error.unserved:
                 raise
             return None
+
+    async def run_if_free(
+        self,
+        key: str | bytes,
+        work: Callable[[AsyncLock], Awaitable[object]],
+        *,
+        wait: Seconds = 0,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> bool:
+        """Runs work(lock) unless the key is busy, and returns whether the work ran. See Client.run_if_free."""
+        check_not_generator(work)
+        with SkipIfBusy() as skip:
+            async with self.lock(key, wait=wait, lease=lease, share=share, shared=shared, value=value) as lock:
+                skip.granted = True
+                await run(work, lock)
+        return skip.granted
 
     def lock_all(
         self,

@@ -11,7 +11,7 @@ import threading
 from collections.abc import Callable, Generator, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Self, TypeVar, cast
+from typing import Any, Literal, ParamSpec, Self, TypeVar, cast, overload
 
 from . import _template as template
 from ._base import (
@@ -48,11 +48,13 @@ from ._once import OnceResult
 from ._resume import Resume
 from ._runtime import Waiter, for_this_thread, monotonic
 from ._several import AcquireAll
+from ._skip import SkipIfBusy
 from ._work import Unfinished, check_result, check_synchronous
 
 log = logging.getLogger("stile_lock")
 
 F = TypeVar("F", bound=Callable[..., Any])
+P = ParamSpec("P")
 T = TypeVar("T")
 H = TypeVar("H", bound="Hold")
 
@@ -74,7 +76,7 @@ def perform(driver: Driver, call: Call, result: Callable[[], T], within: float |
 
 
 def run(work: Callable[[Lock], object], lock: Lock) -> None:
-    """Runs the work of once or lead to its end."""
+    """Runs the work of once, lead or run_if_free to its end."""
     result = work(lock)
     while isinstance(result, concurrent.futures.Future):
         result = result.result()
@@ -265,6 +267,7 @@ class Client(BaseClient):
         """
         return Block(lambda: self.acquire(key, wait=wait, lease=lease, share=share, shared=shared, value=value), (key,))
 
+    @overload
     def locked(
         self,
         key: str,
@@ -274,7 +277,33 @@ class Client(BaseClient):
         share: int = 1,
         shared: bool = False,
         value: str | bytes = "",
-    ) -> Callable[[F], F]:
+        skip_if_busy: Literal[False] = False,
+    ) -> Callable[[F], F]: ...
+
+    @overload
+    def locked(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+        skip_if_busy: bool,
+    ) -> Callable[[Callable[P, T]], Callable[P, T | None]]: ...
+
+    def locked(
+        self,
+        key: str,
+        *,
+        wait: Seconds | None = None,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+        skip_if_busy: bool = False,
+    ) -> Callable[[Any], Any]:
         """A decorator: each call of the function holds the key that this template makes of its arguments.
 
             @locks.locked("order/{id}", wait=5)
@@ -285,25 +314,38 @@ class Client(BaseClient):
         is allowed; calls whose texts are equal share a lock. A mistake in the template raises ValueError at the
         decoration. A call raises what lock raises.
 
+        With skip_if_busy, a call returns None without running the function if the key is busy, as in run_if_free. Such
+        a call queues only if wait is given.
+
         If the function returns a future, the lock is held until the future is done. If it returns a coroutine, a
         generator or the result of @contextmanager, whose work would begin after the release, the call raises TypeError.
         """
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
+        if skip_if_busy and wait is None:
+            wait = 0
 
         def decorate(func: F) -> F:
             check_synchronous(func)
             keys = template.Template(key, func)
 
+            def block(args: Sequence[Any], kwargs: dict[str, Any]) -> Block[Lock]:
+                key = keys.key(args, kwargs)
+                return self.lock(key, wait=wait, lease=lease, share=share, shared=shared, value=value)
+
             @functools.wraps(func)
             def call(*args: Any, **kwargs: Any) -> Any:
-                block = self.lock(
-                    keys.key(args, kwargs), wait=wait, lease=lease, share=share, shared=shared, value=value
-                )
-                with block as lock, template.holding(lock):
+                with block(args, kwargs) as lock, template.holding(lock):
                     return lock._outlast(func, func(*args, **kwargs), awaited=False)
 
-            return cast(F, call)
+            @functools.wraps(func)
+            def call_if_free(*args: Any, **kwargs: Any) -> Any:
+                with SkipIfBusy() as skip, block(args, kwargs) as lock, template.holding(lock):
+                    skip.granted = True
+                    return lock._outlast(func, func(*args, **kwargs), awaited=False)
+                return None
+
+            return cast(F, call_if_free if skip_if_busy else call)
 
         return decorate
 
@@ -405,6 +447,29 @@ class Client(BaseClient):
             if error.unserved:
                 raise
             return None
+
+    def run_if_free(
+        self,
+        key: str | bytes,
+        work: Callable[[Lock], object],
+        *,
+        wait: Seconds = 0,
+        lease: Seconds | None = None,
+        share: int = 1,
+        shared: bool = False,
+        value: str | bytes = "",
+    ) -> bool:
+        """Runs work(lock) under the lock, unless the key is busy. Returns whether the work ran (SPEC.md 13.25).
+
+        The call queues only if wait is given. A busy key is no error. Raises what lock and the work raise, and
+        NotGranted if no server answered in time, since the key may then be free.
+        """
+        check_synchronous(work)
+        block = self.lock(key, wait=wait, lease=lease, share=share, shared=shared, value=value)
+        with SkipIfBusy() as skip, block as lock:
+            skip.granted = True
+            run(work, lock)
+        return skip.granted
 
     def lock_all(
         self,
