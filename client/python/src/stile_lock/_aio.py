@@ -12,7 +12,7 @@ import threading
 from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Iterable, Sequence
 from datetime import tzinfo
 from types import TracebackType
-from typing import Any, Literal, ParamSpec, Self, TypeVar, cast, overload
+from typing import Any, Literal, NoReturn, ParamSpec, Self, TypeVar, cast, overload
 
 from . import _template as template
 from ._base import (
@@ -174,12 +174,16 @@ class AsyncHold(BaseHold):
     async def __aenter__(self) -> Self:
         self._enter()
         self._guard(self._cut_short)
-        if not self._loss.enter():  # a leader is notified while it still holds the lock
-            try:
-                raise self._lost_error()
-            finally:
-                self._release_later()
+        if not self._loss.enter():
+            self._refuse_block()
         return self
+
+    def _refuse_block(self) -> NoReturn:
+        """A leader is notified while it still holds the lock."""
+        try:
+            raise self._lost_error()
+        finally:
+            self._release_later()
 
     @guarded
     async def __aexit__(
@@ -259,7 +263,10 @@ class AsyncBlock(BaseBlock[H], contextlib.AsyncContextDecorator):
         try:
             lock = self._lock = await self._acquire()
             self._guard(functools.partial(self._cut_short, lock))
-            return await lock.__aenter__()
+            lock._enter()
+            if not lock._loss.enter():
+                lock._refuse_block()
+            return lock
         except BaseException:
             self._cut_short(lock)
             raise

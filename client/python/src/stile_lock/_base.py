@@ -309,7 +309,8 @@ class BaseClient:
                 driver = self._driver
                 if driver is None:
                     raise Closed("the client is closed")
-        driver.check_may_wait()
+        if driver.ident == threading.get_ident():  # every lock passes here, so the rare case alone pays for a call
+            driver.check_may_wait()
         return driver
 
     def _start_driver(self) -> None:

@@ -59,7 +59,7 @@ class Driver:
         self._ended = self._gone = False
         self._woke = self._timers_rest = monotonic()
         self._rested = False
-        self._ident = 0
+        self.ident = 0  # of the thread that runs the machine
         self._close_by = NEVER  # the end of the present phase of closing
         self._resigned = False  # closing no longer waits for leaders
         self._sockets: dict[Conn, socket.socket] = {}
@@ -122,14 +122,14 @@ class Driver:
 
     def hand_over(self, run: Callable[[], None]) -> bool:
         """Lets the I/O thread run a function between two steps. Returns False if it has ended, or is this thread."""
-        if self._ended or self.inherited or self._ident == threading.get_ident() or sys.is_finalizing():
+        if self._ended or self.inherited or self.ident == threading.get_ident() or sys.is_finalizing():
             return False
         self.post(lambda machine, now: run())
         return True
 
     def check_may_wait(self) -> None:
         """Refuses a call that would wait for the thread that it runs on."""
-        if self._ident == threading.get_ident() and not self._ended:
+        if self.ident == threading.get_ident() and not self._ended:
             raise RuntimeError(
                 "this call would wait for the client's own thread, in which it runs: a finalizer, a log handler or "
                 "on_event may only release locks and close the client, so leave other calls to another thread"
@@ -162,7 +162,7 @@ class Driver:
 
     def _wait_for(self, done: Callable[[], bool], within: float) -> None:
         end = monotonic() + within
-        while not done() and monotonic() < end and threading.get_ident() != self._ident:
+        while not done() and monotonic() < end and threading.get_ident() != self.ident:
             time.sleep(0.001)
 
     def _leads(self) -> bool:
@@ -174,9 +174,9 @@ class Driver:
 
     def _stand_in(self) -> None:
         """Does the work of the thread, which the interpreter has stopped for its last finalizers."""
-        if self._ident == threading.get_ident():
+        if self.ident == threading.get_ident():
             return
-        self._ident, end = threading.get_ident(), monotonic() + FLUSH_WITHIN
+        self.ident, end = threading.get_ident(), monotonic() + FLUSH_WITHIN
         self._end_loan()
         self.machine.stop_calls(monotonic())
         self.machine.timers.at(end, lambda now: None)
@@ -185,7 +185,7 @@ class Driver:
             self._apply_effects()
         if self._busy():
             self._shut_down()
-        self._ident = 0
+        self.ident = 0
 
     def retire(self) -> None:
         """Closes in the background, after the client was garbage-collected."""
@@ -205,7 +205,7 @@ class Driver:
     # The thread
 
     def _run(self) -> None:
-        self._ident = threading.get_ident()
+        self.ident = threading.get_ident()
         try:
             self._selector.register(self._woken, selectors.EVENT_READ)  # here, since gevent's hubs are per thread
             while not self.inherited:  # under eventlet this is a greenlet, which survives a fork

@@ -36,15 +36,17 @@ class Guard:
         func(owner, kind, error, trace)
         self.watch = None
 
-    def aexit(self, func: Callable[..., Any], owner: object, *outcome: object) -> Coroutine[Any, Any, None]:
+    def aexit(
+        self, func: Callable[..., Any], owner: object, kind: object, error: object, trace: object
+    ) -> Coroutine[Any, Any, None]:
         """`async with` drops the method as soon as it has the coroutine, so the guard moves to the coroutine."""
-        ending = self._await(func, owner, outcome)
+        ending = self._await(func, owner, kind, error, trace)
         if self.watch:
             self.watch = weakref.ref(ending, self.watch.__callback__)
         return ending
 
-    async def _await(self, func: Callable[..., Any], owner: object, outcome: tuple[object, ...]) -> None:
-        await func(owner, *outcome)
+    async def _await(self, func: Callable[..., Any], owner: object, kind: object, error: object, trace: object) -> None:
+        await func(owner, kind, error, trace)
         self.watch = None
 
 

@@ -11,6 +11,7 @@ from types import FrameType
 from typing import Any
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
+_ASYNCHRONOUS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
 
 
 class Loss:
@@ -50,7 +51,8 @@ class Loss:
 
     def enter(self) -> bool:
         """Watches the block that begins, unless the lock is lost already."""
-        self._loop, self._task = asyncio.get_running_loop(), asyncio.current_task()
+        self._loop = loop = asyncio.get_running_loop()
+        self._task = asyncio.current_task(loop)
         self._cancelling = self._task.cancelling() if self._task else 0
         self._generator = enclosing_generator()
         if self.lost:
@@ -82,12 +84,10 @@ class Loss:
 
 def enclosing_generator() -> FrameType | None:
     """Returns the frame of the async generator that enters a block, unless that generator is a context manager."""
-    frame: FrameType | None = sys._getframe(2)
-    while frame and frame.f_code.co_flags & (inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR):
+    frame: FrameType | None = sys._getframe(3)  # the caller of __aenter__
+    while frame and (kind := frame.f_code.co_flags & _ASYNCHRONOUS):
         caller = frame.f_back
-        if frame.f_code.co_flags & inspect.CO_ASYNC_GENERATOR and not (
-            caller and caller.f_code.co_name == "__aenter__"
-        ):
+        if kind == inspect.CO_ASYNC_GENERATOR and not (caller and caller.f_code.co_name == "__aenter__"):
             return frame
         frame = caller
     return None
