@@ -62,3 +62,19 @@ func TestConnectionOverTheAccountsLimit(t *testing.T) {
 		}
 	})
 }
+
+// A connection over a limit serves no acquire (SPEC.md 11.5). One that has served may have more under way.
+func TestOutcomeOfAnAcquireAtALimit(t *testing.T) {
+	for served, want := range []Outcome{DidNotHappen, MayHaveHappened} {
+		virtual(t, func(w *world) {
+			s := w.server("n0:5625", obliging)
+			c := w.client("n0:5625")
+			for range served {
+				w.must(c, "earlier")
+			}
+			s.script(func(c *sconn, _ request4) { c.send("E ? ? limit of the account shop") })
+			_, err := c.Acquire(bg, "k")
+			wantErr(t, err, ErrNoConnection, want)
+		})
+	}
+}

@@ -23,6 +23,7 @@ type attempts struct {
 	wholeAt time.Time
 
 	anews int  // starts with a fresh nonce, without a grant that can be used
+	moves bool // it has moved on from a request without an answer
 	lost  bool // a request was written and its answer lost: it may have happened
 }
 
@@ -141,6 +142,7 @@ func (c *Client) cancelNonce(a *acquire, n *conn, now time.Time) {
 
 // answered is called for the A, and for those in asked.
 func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
+	r.conn.admitted = true
 	if r != a.req {
 		a.asked = slices.DeleteFunc(a.asked, func(x *request) bool { return x == r })
 		if a.state == acquireConfirming || ans.Op != opA && ans.Op != protocol.OpTimeout {
@@ -159,7 +161,7 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 		a.finish(nil, nil, Happened)
 	case protocol.OpTimeout:
 		if !r.nonce.none() {
-			a.dangling, a.lost = false, false // the nonce is spent, wherever it was seen
+			a.dangling, a.moves, a.lost = false, false, false // the nonce is spent, wherever it was seen
 		}
 		if a.tries != nil && (a.wait == 0 || now.Before(a.deadline)) {
 			a.state, a.identity = acquireNew, identity{}
@@ -326,10 +328,11 @@ func (a *acquire) moveOn(r *request, now time.Time) {
 	a.unanswered(r, now)
 	// An address that refused while the request waited may be up by now. Quick losses in a row
 	// don't count, or a server that drops every request would keep the call going for ever.
-	if !a.lost || now.Sub(r.sent) > heldTop {
+	if !a.moves || now.Sub(r.sent) > heldTop {
 		a.dials = a.c.dials
 	}
-	a.lost = true
+	a.moves = true
+	a.lost = a.lost || !r.conn.overLimit
 	if !r.nonce.none() {
 		a.known, a.dangling = true, true
 		a.from, a.fromOrder = r.chain, r.order

@@ -30,6 +30,10 @@ type conn struct {
 	keep, resume, share, value bool // profiles of the peer
 	cluster                    bool
 
+	admitted bool // an acquire or a W was answered, so the connection is within the server's limits
+	// overLimit: the server has refused the connection, and none of its acquires had an effect (SPEC.md 11.5).
+	overLimit bool
+
 	secret   string    // for a later hello
 	welcomed time.Time // when the profiles were last learnt
 	greeting bool      // a hello is unanswered
@@ -213,6 +217,7 @@ func (n *conn) answer(a *protocol.Answer, now time.Time) {
 		// Said before anything was asked, as to a client that speaks no TLS to
 		// a server that does: the text may tell why.
 		err := serverError(a)
+		n.overLimit = a.Code == protocol.CodeLimit && !n.admitted
 		n.reset(fmt.Errorf("reset: an error that belongs to no request: %w", err))
 		return
 	}

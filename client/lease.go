@@ -102,7 +102,7 @@ func (x *confirming) dropped(r *request, reason error, now time.Time) {
 	a := (*acquire)(x)
 	l := a.lock
 	a.req, a.lock = nil, nil
-	a.lost = true
+	a.moves, a.lost = true, true
 	a.note(r.conn.endpoint, reason.Error())
 	if a.nonce.none() {
 		l.giveBack(now)

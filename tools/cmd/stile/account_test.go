@@ -37,6 +37,11 @@ func TestAccountAtMaxConnections(t *testing.T) {
 	if r.want(t, 122, "billing", "at a limit of connections"); strings.Contains(r.stderr, "Is a node running") {
 		t.Error(r.stderr)
 	}
+	r = run(t, env, "acquire", "b/other", "--retry-for", "0s")
+	r.want(t, 122, "at a limit of connections")
+	if strings.Contains(r.stderr, "may have happened") {
+		t.Error(r.stderr)
+	}
 }
 
 func TestLockSaysThatItsRenewalIsForbidden(t *testing.T) {
