@@ -34,6 +34,7 @@ type acquire struct {
 
 	attempts
 	search
+	own   ownReleases
 	tries *tries // not nil while it is one of several tries
 
 	older, younger     *acquire // the unfinished calls for the key
@@ -68,6 +69,10 @@ func (c *Client) begin(a *acquire, now time.Time) {
 	c.active.push(a)
 	if a.question == nil {
 		c.joinOrder(a)
+	}
+	mayFollowOwn := len(c.unawaited)+len(c.due.owed) > 0 && a.question == nil && !a.lastTry
+	if mayFollowOwn {
+		a.own = c.ownReleasesOf(a.key, now)
 	}
 	a.unserved, a.dials = now, c.dials
 	if a.wait != 0 {
@@ -240,7 +245,8 @@ func (a *acquire) finish(lock *Lock, err error, outcome Outcome) {
 	}
 	a.abandonAsked()
 	if err != nil && a.dangling && !a.nonce.none() && !c.closed {
-		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin, ofTry: a.tries != nil}, time.Now())
+		triesAgain := a.tries != nil || a.own.count > 0
+		c.due.add(&delivery{c: c, op: opC, key: a.key, nonce: a.nonce, origin: origin, ofTry: triesAgain}, time.Now())
 	}
 	if a.againTimer != nil {
 		a.againTimer.Stop()

@@ -13,36 +13,18 @@ import (
 // that Detach returns, before the lease ends. The lock's context ends with
 // [ErrDetached], and [Lock.Release] and the end of [Client.Do] then do nothing.
 // Detach does not tell whether the lock was still held; Resume does.
+//
+// For a lock that was itself resumed, Detach releases the claim, and waits for that as
+// [Client.Do] does with [FastRelease].
 func (l *Lock) Detach() (key string, token uint64) {
+	if l.resumed() {
+		l.claim.detach()
+		return l.key, l.token
+	}
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
 	l.end(ErrDetached)
 	return l.key, l.token
-}
-
-// Resume takes over a lock that another process has detached, and renews it until
-// the caller releases or detaches it (SPEC.md 13.22). ctx limits only the call.
-//
-// Without [Lease] the lock gets the server's default lease. Don't resume with a
-// longer lease than the first process used: a delayed renewal from that process
-// could still arrive and shorten the lease. For a share, repeat [Share] or [Shared],
-// which only sets [Lock.Shared]. Other options have no effect.
-//
-// The errors are those of [Client.Adopt].
-func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...AcquireOption) (*Lock, error) {
-	p := newParams(opts)
-	err := p.check()
-	if err != nil {
-		return nil, &Error{Op: "keep", Key: key, Outcome: DidNotHappen, Err: err}
-	}
-	l, err := c.adopt(ctx, key, token, p.lease, p.share != 0)
-	if err != nil {
-		return nil, err
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	l.renewLater()
-	return l, nil
 }
 
 // Adopt takes a grant over of which only key and token are known, such as one
@@ -51,7 +33,10 @@ func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...A
 // for the server's default, and the server may grant less. The token is all
 // that a server asks for. Nothing tells the process that had the grant before:
 // that one should [Lock.Detach] it, or its own keeps may shorten the lease.
-// Adopt does not renew the lock; [Client.Resume] does.
+//
+// Adopt does not renew the lock, and does not protect against a second taker: if two
+// callers adopt one grant, both hold it with one token. [Client.Resume] renews the
+// lock, and lets only one caller have it.
 //
 // The errors: [ErrNotHeld] when the server knows no such grant (any more),
 // [ErrUndelivered] when no server answered within five seconds,
@@ -59,47 +44,53 @@ func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...A
 // [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
 // those whose outcome is [MayHaveHappened] the lease may have been changed.
 func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time.Duration) (*Lock, error) {
-	return c.adopt(ctx, key, token, lease, false)
-}
-
-func (c *Client) adopt(ctx context.Context, key string, token uint64, lease time.Duration, shared bool) (*Lock, error) {
-	fail := func(err error) (*Lock, error) {
+	err := checkGrant(key, token)
+	if err != nil {
 		return nil, &Error{Op: "keep", Key: key, Outcome: DidNotHappen, Err: err}
-	}
-	if err := checkGrant(key, token); err != nil {
-		return fail(err)
 	}
 	now := time.Now()
 	c.mu.Lock()
 	l := c.held[grantID{key, token}]
 	mine := l == nil
 	if mine {
-		l = &Lock{c: c, key: key, token: token, shared: shared, asked: lease.Truncate(time.Millisecond), expires: now.Add(resendFor), adopting: true, granted: now}
-		l.enter()
+		l = c.enterAdopted(key, token, lease, now)
 	}
 	c.mu.Unlock()
-	err := l.Keep(ctx, lease)
-	if err == nil {
-		if mine && c.cfg.onEvent != nil {
-			l.startTrace(ctx)
-		}
-		return l, nil
+	err = l.Keep(ctx, lease)
+	if err != nil {
+		l.failAdoption(err, now)
+		return nil, err
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	if mine && c.cfg.onEvent != nil {
+		l.startTrace(ctx)
+	}
+	return l, nil
+}
+
+// enterAdopted makes the lock for a grant that no server has confirmed yet.
+func (c *Client) enterAdopted(key string, token uint64, lease time.Duration, now time.Time) *Lock {
+	l := &Lock{c: c, key: key, token: token, asked: lease.Truncate(time.Millisecond), expires: now.Add(resendFor), adopting: true, granted: now}
+	l.enter()
+	return l
+}
+
+// failAdoption ends a lock whose first keep has failed, and corrects the reason in err. It locks Client.mu itself.
+func (l *Lock) failAdoption(err error, began time.Time) {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	if !l.adopting {
+		return
+	}
 	e := err.(*Error)
-	if l.adopting {
-		l.check(time.Now())
-		silent := l.state == lockLost && l.cause == ErrLeaseLost && !now.Add(resendFor).After(time.Now())
-		l.end(ErrLeaseLost) // of no use to anybody; the grant stays as it is
-		switch {
-		case silent:
-			e.Err, e.Addrs = ErrUndelivered, c.addrErrors(nil)
-		case e.Err == ErrLeaseLost:
-			e.Err = ErrNotHeld // by the server's word, not by a clock
-		}
+	l.check(time.Now())
+	silent := l.state == lockLost && l.cause == ErrLeaseLost && !began.Add(resendFor).After(time.Now())
+	l.end(ErrLeaseLost) // of no use to anybody; the grant stays as it is
+	switch {
+	case silent:
+		e.Err, e.Addrs = ErrUndelivered, l.c.addrErrors(nil)
+	case e.Err == ErrLeaseLost:
+		e.Err = ErrNotHeld // by the server's word, not by a clock
 	}
-	return nil, err
 }
 
 // Release gives back a grant of which only key and token are known, such as

@@ -123,6 +123,12 @@ func (ls *Locks) try(ctx context.Context, keys []string, p params, now time.Time
 			c.mu.Lock()
 			t.keepOnly(i+1, time.Now())
 			c.mu.Unlock()
+			if a.mayBeOwnLock(err) {
+				l, err = a.tryAfterReleases(ctx, err)
+				if err == nil {
+					ls.add(l)
+				}
+			}
 			if a.mayGetLater(err) {
 				err = nil
 			}

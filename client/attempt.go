@@ -174,6 +174,7 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 			a.note(n.endpoint, "answered that the wait is over, but may not have served")
 			a.unservedAtEnd = true
 		}
+		a.own.refusedOn = n
 		a.finish(nil, ErrTimeout, a.outcome())
 	case protocol.OpMoved:
 		a.unanswered(r, now)

@@ -6,53 +6,28 @@ import (
 	"time"
 )
 
-// fastLease is the least that must be left of the lease for a fast release (SPEC.md 13.24).
-const fastLease = time.Second
+// The conditions of a fast release (SPEC.md 13.24).
+const (
+	fastLease = time.Second // the least that must be left of the lease
+	fastAge   = time.Second // of the last answer for the lock: no node announces that the active role has moved
+)
 
 // FastRelease lets [Client.Do] and [Client.DoAll] return as soon as their release is written to the
 // socket, without its answer. A lock then costs one round trip instead of two. The client still
-// sends the release again until it is answered, and its own next acquire of the key follows it.
+// sends the release again until it is answered. Its own released lock never refuses its next acquire:
+// if the release is held up, as in a failover, a call that times out waits for the release, 5 seconds
+// at most, and tries once more.
 //
 // The price: if the server has ended the lock unnoticed, that goes to the [Logger] and to [OnEvent],
 // and Do returns no error for it. And another client that tries the key straight after Do may come
 // before the release. Call [Client.Close] before the program exits: if the active role has moved
-// during the block, the release has yet to follow a redirect.
+// in the last second of the block, the release has yet to follow a redirect.
 //
-// Do waits after all if the lock is known to be lost, if less than a second of its lease is left, or
-// if a connection was lost, fell silent or was redirected since the grant. [Lock.Release],
-// [Client.Lead] and [Client.OncePer] always wait.
+// Do waits after all if the lock is known to be lost, if less than a second of its lease is left, if
+// its grant or last renewal is more than a second old, or if a connection was lost, fell silent or
+// was redirected since the grant. [Lock.Release], [Client.Lead] and [Client.RunOnce] always wait.
 func FastRelease() Option {
 	return func(c *config) { c.fastRelease = true }
-}
-
-// awaitFastReleases lets the releases that no block waits for reach the active node
-// before the client closes. If the active role has moved, they must follow a redirect
-// first (SPEC.md 13.24). It locks Client.mu itself.
-func (c *Client) awaitFastReleases() {
-	var ends []chan struct{}
-	c.mu.Lock()
-	for d := c.due.head; d != nil; d = d.next {
-		if !d.block.fast {
-			continue
-		}
-		if d.notify == nil {
-			d.notify = make(chan struct{})
-		}
-		ends = append(ends, d.notify)
-	}
-	if len(ends) > 0 {
-		c.endAcquires() // or a release would pass its key to a call of this client
-	}
-	c.mu.Unlock()
-	timer := time.NewTimer(closeRelease)
-	defer timer.Stop()
-	for _, end := range ends {
-		select {
-		case <-end:
-		case <-timer.C:
-			return
-		}
-	}
 }
 
 // blockWait is the wait of a block for its release. It has no channel, which would be allocated.
@@ -86,21 +61,27 @@ func (l *Lock) endBlock(fast bool) error {
 }
 
 func (l *Lock) mayReleaseFast(now time.Time) bool {
-	return l.state == lockHeld && l.expires.Sub(now) >= fastLease && l.troubles == l.c.troubles
+	calm := l.troubles == l.c.troubles && now.Sub(l.granted)-l.confirmed <= fastAge
+	return calm && l.state == lockHeld && l.expires.Sub(now) >= fastLease && !l.c.closing
 }
 
 // releaseForBlock is startRelease for a block, which then calls waitInBlock.
 func (l *Lock) releaseForBlock(fast bool, now time.Time) *delivery {
 	d := l.startRelease(now)
+	d.beginBlockWait(fast)
+	return d
+}
+
+func (d *delivery) beginBlockWait(fast bool) {
 	if d == nil || d.done {
-		return d
+		return
 	}
 	d.block.done.Add(1)
 	d.block.state.Store(blockWaits)
 	if fast && d.last != nil {
 		d.block.fast, d.last.blocks = true, append(d.last.blocks, d)
+		d.c.unawaited.add(d)
 	}
-	return d
 }
 
 func (d *delivery) waitInBlock() error {

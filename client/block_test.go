@@ -34,7 +34,13 @@ func TestFastReleaseWaitsOnlyWhenItMust(t *testing.T) {
 	}{
 		"all is well":   {0, func(*server, *Lock) {}, 0},
 		"a short lease": {999 * time.Millisecond, func(*server, *Lock) {}, 100},
-		"a release":     {0, func(_ *server, l *Lock) { _ = l.Release(bg) }, 100},
+		"an old grant":  {0, func(*server, *Lock) { time.Sleep(1001 * time.Millisecond) }, 1101},
+		"a recent keep": {0, func(_ *server, l *Lock) {
+			time.Sleep(5 * time.Second)
+			_ = l.Keep(bg, 0)
+			time.Sleep(time.Second)
+		}, 6000},
+		"a release": {0, func(_ *server, l *Lock) { _ = l.Release(bg) }, 100},
 		"the other connection is lost": {0, func(s *server, _ *Lock) {
 			s.conns[2-s.seen("A")[0].conn].Reset()
 			synctest.Wait()
@@ -165,7 +171,7 @@ func TestCloseFollowsAFastRelease(t *testing.T) {
 					c.send("A k 7 30")
 					return
 				}
-				time.Sleep(10 * time.Millisecond)
+				time.Sleep(990 * time.Millisecond)
 				c.send("M R k n1:5625")
 			})
 			var released atomic.Bool
@@ -182,7 +188,7 @@ func TestCloseFollowsAFastRelease(t *testing.T) {
 			check(t, c.Close())
 			took := time.Since(began)
 			failed := strings.Contains(log.String(), "a fast release has failed")
-			if released.Load() != answers || failed == answers || took >= time.Second {
+			if released.Load() != answers || failed == answers || took >= 2*time.Second {
 				t.Errorf("released: %v, after %v; the log is %q", released.Load(), took, log.String())
 			}
 		})

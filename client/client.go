@@ -30,10 +30,10 @@ const (
 	helloFresh   = 3 * time.Second  // for so long a list of profiles is believed
 	leastMaximum = 60 * time.Second // every server's maximum lease is at least this
 
-	closeRelease = 500 * time.Millisecond // for the fast releases that a Close finds unanswered
-	closeFlush   = 250 * time.Millisecond // for the last lines of a Close
-	closeBound   = 900 * time.Millisecond // for all of a Close
-	dialWait     = time.Second            // Dial's wait for a first connection
+	closeRelease = 1500 * time.Millisecond // for unawaited releases; enough to get past a silent connection
+	closeFlush   = 250 * time.Millisecond  // for the last lines of a Close
+	closeBound   = 900 * time.Millisecond  // for the rest of a Close
+	dialWait     = time.Second             // Dial's wait for a first connection
 )
 
 // unansweredTop bounds what one connection owes: a server may close one with
@@ -77,9 +77,10 @@ type Client struct {
 	active    acquireList         // every acquire that is not finished
 	youngest  map[string]*acquire // of each key that has any
 	releases  map[string]*request // the youngest unanswered one of each key
-	noConn    acquireFIFO         // acquires that wait for a connection, oldest first
-	noRoom    acquireFIFO         // acquires that wait for capacity, oldest first
-	due       deliveries          // unfinished releases and cancels, next due first
+	unawaited unawaited
+	noConn    acquireFIFO // acquires that wait for a connection, oldest first
+	noRoom    acquireFIFO // acquires that wait for capacity, oldest first
+	due       deliveries  // unfinished releases and cancels, next due first
 	keeps     map[*keep]struct{}
 	held      map[grantID]*Lock
 	pruneAt   int // size of held at which its ended leases are looked for next
@@ -98,7 +99,7 @@ type Client struct {
 	ready     chan struct{} // closed at the first live connection, or when all first tries have failed
 	readyDone bool
 	untried   int  // listed endpoints whose first try has not ended
-	closing   bool // Close waits for fast releases, and acquires are refused
+	closing   bool // Close waits for unawaited releases, and acquires are refused
 	closed    bool
 	closeDone chan struct{} // closed when every goroutine has ended
 }
@@ -155,6 +156,7 @@ func newClient(cfg config, list []address) *Client {
 		nonces:    newNonces(),
 		youngest:  make(map[string]*acquire),
 		releases:  make(map[string]*request),
+		unawaited: make(unawaited),
 		keeps:     make(map[*keep]struct{}),
 		held:      make(map[grantID]*Lock),
 		ready:     make(chan struct{}),
@@ -208,7 +210,8 @@ func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption)
 // server that serves, whatever [RetryFor] says. If nobody answers within it,
 // the error is ErrTimeout with [Error.Unserved] set, which says nothing about
 // who holds the key. Where that is too short, as during a failover, use Acquire
-// with a short [Wait]. Wait among the options of TryAcquire has no effect.
+// with a short [Wait]. Wait among the options of TryAcquire has no effect. Only
+// this client's own unanswered [FastRelease] of the key can make the call take longer.
 func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
 	p := newParams(opts)
 	p.wait = protocol.NoQueue
@@ -243,6 +246,9 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	c.route(a, now)
 	c.unlockAndWrite()
 	lock, err := a.await(ctx)
+	if a.mayBeOwnLock(err) {
+		lock, err = a.tryAfterReleases(ctx, err)
+	}
 	c.calls.putAcquire(a)
 	return lock, err
 }
@@ -250,14 +256,16 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 // Close ends every pending call with [ErrClosed], closes every connection and
 // returns within a second. It cancels what waits in a queue, as far as the
 // last lines can still be delivered. It releases no held lock, whose work may
-// still be going on: their contexts end, and their leases run out. It waits
-// up to half a second for a [FastRelease] that is unanswered. Closing
-// again, also at the same time, only waits for the first. The error is always
-// nil.
+// still be going on: their contexts end, and their leases run out. Another
+// client can resume a lock that this one has resumed. Closing again, also at the
+// same time, only waits for the first. The error is always nil.
+//
+// Close takes up to 1.5 seconds more while a [FastRelease], or the release of a
+// claim of [Client.Resume], is unanswered.
 func (c *Client) Close() error {
+	c.settleReleases()
 	timer := time.NewTimer(closeBound)
 	defer timer.Stop()
-	c.awaitFastReleases()
 	c.mu.Lock()
 	if !c.closed {
 		c.shutDown()

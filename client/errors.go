@@ -27,6 +27,10 @@ var (
 	// held. An error that wraps it matches ErrNotHeld too.
 	ErrLeaseLost error = leaseLost{}
 
+	// ErrAlreadyResumed: another caller has the lock by [Client.Resume]. An error
+	// that wraps it matches ErrNotHeld too.
+	ErrAlreadyResumed error = alreadyResumed{}
+
 	// ErrReleased is the cause of a lock's context after its release.
 	ErrReleased = errors.New("released")
 
@@ -70,6 +74,13 @@ type leaseLost struct{}
 
 func (leaseLost) Error() string        { return "lease lost" }
 func (leaseLost) Is(target error) bool { return target == ErrNotHeld }
+
+type alreadyResumed struct{}
+
+func (alreadyResumed) Error() string {
+	return "already resumed: another caller has this lock, probably because its job was delivered twice; leave the work to that caller"
+}
+func (alreadyResumed) Is(target error) bool { return target == ErrNotHeld }
 
 // Outcome tells what became of a request. See [OutcomeOf].
 type Outcome uint8
@@ -119,7 +130,7 @@ func OutcomeOf(err error) Outcome {
 // Error is the error that methods of [Client] and [Lock] return.
 type Error struct {
 	// Op is what was tried: "dial", "acquire", "release", "keep", "holder",
-	// "lead", "once".
+	// "lead", "once", "resume".
 	Op string
 
 	// Key is the key it was tried on, if any.
@@ -249,6 +260,12 @@ func outcomeOfCode(c protocol.Code) Outcome {
 		return DidNotHappen
 	}
 	return MayHaveHappened
+}
+
+// isBusy reports whether a server has said that others hold the key of an acquire.
+func isBusy(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && errors.Is(e.Err, ErrTimeout) && !e.Unserved
 }
 
 // lasting reports whether no later try can mend err.

@@ -49,6 +49,9 @@ type keep struct {
 // lease may have been changed all the same. Expires allows for that; and
 // [Error.Addrs] says what became of each address.
 func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
+	if l.resumed() {
+		return l.claim.keep(ctx, lease)
+	}
 	return l.send(ctx, &keep{lease: lease, setsAsked: lease > 0})
 }
 
@@ -312,9 +315,11 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 // lock stays ended, and nobody would.
 func (k *keep) good(r *request, a *protocol.Answer, now time.Time) {
 	l := k.lock
-	l.forbidden = nil
+	l.forbidden, l.confirmed = nil, now.Sub(l.granted)
 	l.check(now)
 	switch {
+	case l.mayBeAnothers(now):
+		k.finish(l.cause, Happened)
 	case l.state == lockHeld && k.check:
 		l.origin = r.conn
 		if end := r.sent.Add(a.Lease); end.Before(l.expires) {

@@ -76,6 +76,7 @@ func (x *confirming) answered(r *request, ans *protocol.Answer, now time.Time) {
 	switch {
 	case ans.Op == opK:
 		l.lease, l.expires = ans.Lease, r.sent.Add(ans.Lease)
+		l.confirmed = now.Sub(l.granted)
 		if now.Before(l.expires) {
 			a.handOut(l)
 			return

@@ -16,21 +16,24 @@ type Lock struct {
 	// troubles is Client.troubles at the grant.
 	troubles uint64
 	granted  time.Time
+	claim    *claim // of a resumed lock, and of its claim; else nil
 
 	// Guarded by Client.mu.
-	origin   *conn         // where the grant or its last renewal came from
-	asked    time.Duration // what renewals ask for: the lease of the acquire, or of the latest Keep
-	lease    time.Duration // as last granted
-	expires  time.Time     // never later than the server's end of the lease
-	state    lockState
-	cause    error // why it is not held any more
-	ctx      context.Context
-	cancel   context.CancelCauseFunc
-	timer    *time.Timer // ends ctx with the lease
-	rel      delivery
-	keepTurn chan struct{} // one keep at a time
-	renewNow chan struct{} // wakes Renew; nil while none runs
-	renewal  *renewal
+	origin  *conn         // where the grant or its last renewal came from
+	asked   time.Duration // what renewals ask for: the lease of the acquire, or of the latest Keep
+	lease   time.Duration // as last granted
+	expires time.Time     // never later than the server's end of the lease
+	// confirmed is how long after the grant the client read the answer to the latest keep.
+	confirmed time.Duration
+	state     lockState
+	cause     error // why it is not held any more
+	ctx       context.Context
+	cancel    context.CancelCauseFunc
+	timer     *time.Timer // ends ctx with the lease
+	rel       delivery
+	keepTurn  chan struct{} // one keep at a time
+	renewNow  chan struct{} // wakes Renew; nil while none runs
+	renewal   *renewal
 	// keepEnded is closed when a keep ends, so that Renew plans anew; nil unless one waits.
 	keepEnded chan struct{}
 	// sweepPlace is its place in Client.sweep, from 1; 0 for none.
@@ -81,10 +84,14 @@ func (l *Lock) Lease() time.Duration {
 
 // Expires returns when the lease ends, by the client's own clock. It never
 // lies later than the end at the server; it may lie earlier, by the time that
-// the lines were on their way.
+// the lines were on their way. For a resumed lock it is also never later than
+// the end of its claim.
 func (l *Lock) Expires() time.Time {
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
+	if l.resumed() && l.claim.proof.expires.Before(l.expires) {
+		return l.claim.proof.expires
+	}
 	return l.expires
 }
 
@@ -132,6 +139,9 @@ func (l *Lock) check(now time.Time) {
 	if l.state == lockHeld && !now.Before(l.expires) {
 		l.end(l.withRefusal(ErrLeaseLost))
 	}
+	if l.resumed() {
+		l.claim.proof.check(now)
+	}
 }
 
 // ended returns why the lock is not held any more, or nil. It locks Client.mu itself.
@@ -175,6 +185,9 @@ func (l *Lock) end(cause error) {
 	}
 	if l.leaveSweep(); l.renewal != nil {
 		l.renewal.stop()
+	}
+	if l.claim != nil {
+		l.claim.ended(l)
 	}
 }
 
@@ -241,11 +254,17 @@ func (l *Lock) startRelease(now time.Time) *delivery {
 	d := &l.rel
 	if d.c == nil {
 		d.c, d.op, d.key, d.token, d.origin, d.lock = c, opR, l.key, l.token, l.origin, l
+		if l.resumed() {
+			l.check(now)
+		}
 		l.end(ErrReleased)
 		c.past.add(l.key, l.token)
-		if c.closed {
+		switch {
+		case c.closed, l.cause == ErrClosed:
 			d.end(ErrClosed, DidNotHappen)
-		} else {
+		case l.mayBeAnothers(now):
+			d.end(ErrLeaseLost, DidNotHappen)
+		default:
 			c.due.add(d, now)
 		}
 	}

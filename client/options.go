@@ -287,6 +287,7 @@ type params struct {
 	value       string
 	question    *question // not nil: it asks who holds the key, and takes nothing
 	renew       bool
+	lastTry     bool // it follows a call that has waited for the client's own releases
 	invalid     error
 }
 

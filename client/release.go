@@ -39,7 +39,8 @@ type delivery struct {
 	wants bool // found no connection: the first that becomes live gets it
 	dials int  // asked for, to take turns among the addresses
 
-	owed bool // its 5 s are over, and it is in deliveries.owed
+	owed      bool // its 5 s are over, and it is in deliveries.owed
+	unawaited bool // it is or was in Client.unawaited
 
 	done   bool
 	err    error
@@ -138,7 +139,11 @@ func (q *deliveries) tick() {
 			continue
 		}
 		q.push(d, now, resendEvery)
-		if d.undelivered() {
+		switch {
+		case !d.undelivered():
+		case d.lock != nil && d.lock.mayBeAnothers(now):
+			d.end(ErrLeaseLost, MayHaveHappened)
+		default:
 			d.write(now)
 		}
 	}
@@ -189,7 +194,9 @@ func (q *deliveries) owe(d *delivery) {
 
 // resendOwed sends all owed releases, or those that found no connection last time.
 func (q *deliveries) resendOwed(all bool, now time.Time) {
-	q.owed = slices.DeleteFunc(q.owed, func(d *delivery) bool { return d.done || !now.Before(d.lock.expires) })
+	q.owed = slices.DeleteFunc(q.owed, func(d *delivery) bool {
+		return d.done || !now.Before(d.lock.expires) || d.lock.mayBeAnothers(now)
+	})
 	for _, d := range q.owed {
 		if (all || d.wants) && d.undelivered() {
 			d.hurried = 0
@@ -392,6 +399,12 @@ func (d *delivery) dropped(r *request, _ error, now time.Time) {
 func (d *delivery) end(err error, outcome Outcome) {
 	d.done = true
 	d.c.due.remove(d)
+	if d.unawaited {
+		d.c.unawaited.remove(d)
+	}
+	if d.lock != nil && d.lock.resumed() && (err == nil || errors.Is(err, ErrNotHeld)) {
+		d.lock.claim.release(time.Now()) // no sooner, or the next caller could still renew the lock
+	}
 	if err != nil {
 		d.err = &Error{Op: "release", Key: d.key, Outcome: outcome, Err: err}
 		if errors.Is(err, ErrUndelivered) && (d.notify != nil || d.lock != nil) {
@@ -399,7 +412,7 @@ func (d *delivery) end(err error, outcome Outcome) {
 		}
 	}
 	blocks := d.block.state.CompareAndSwap(blockWaits, blockAnswered)
-	if err != nil && d.block.state.Load() == blockAhead {
+	if err != nil && d.block.state.Load() == blockAhead && d.lock.claim == nil {
 		d.c.cfg.log.Warn("stile: a fast release has failed", "key", d.key, "reason", d.err)
 		d.lock.traceLoss(d.err)
 	} else if d.lock != nil && !d.owed && errors.Is(err, ErrNotHeld) {

@@ -1,0 +1,109 @@
+package client
+
+import (
+	"context"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// failingReleases is a node at which fail handles the first so many copies of releases.
+func (w *world) failingReleases(copies int64, fail func(*sconn, request4)) *server {
+	d := newNode()
+	s := w.nodeServer("n0:5625", d)
+	var seen atomic.Int64
+	s.script(func(c *sconn, r request4) {
+		if r.op == opR && seen.Add(1) <= copies {
+			time.Sleep(time.Millisecond) // the next call has begun by then
+			fail(c, r)
+			return
+		}
+		d.handle(c, r)
+	})
+	return s
+}
+
+func noWorkOnAll(context.Context, *Locks) error { return nil }
+
+func TestOwnFastReleaseNeverRefusesTheNextCall(t *testing.T) {
+	for fault, fail := range map[string]func(*sconn, request4){"refused": refusing, "lost": resetting} {
+		for name, block := range map[string]func(c *Client) error{
+			"a try":        func(c *Client) error { return c.Do(bg, "k", noWork, Wait(-1)) },
+			"a short wait": func(c *Client) error { return c.Do(bg, "k", noWork, Wait(2*time.Millisecond)) },
+			"several keys": func(c *Client) error { return c.DoAll(bg, []string{"k", "l"}, noWorkOnAll, Wait(-1)) },
+		} {
+			t.Run(name+" after a release that is "+fault, func(t *testing.T) {
+				virtual(t, func(w *world) {
+					w.failingReleases(3, fail)
+					c := w.client("n0:5625", FastRelease())
+					synctest.Wait()
+					check(w.t, block(c))
+					check(w.t, block(c))
+				})
+			})
+		}
+	}
+}
+
+func TestOwnReleasedSharesNeverRefuseTheNextCall(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.failingReleases(1, refusing)
+		c := w.client("n0:5625", FastRelease())
+		synctest.Wait()
+		check(t, c.Do(bg, "k", func(context.Context, *Lock) error { return c.Do(bg, "k", noWork, Shared()) }, Shared()))
+		w.must(c, "k", Wait(-1))
+	})
+}
+
+func TestUndeliveredFastReleaseIsNoBusyKey(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.failingReleases(1000, refusing)
+		c := w.client("n0:5625", FastRelease())
+		check(t, c.Do(bg, "k", noWork))
+		ctx, cancel := context.WithTimeout(bg, time.Second)
+		defer cancel()
+		_, err := c.TryAcquire(ctx, "k")
+		wantErr(t, err, context.DeadlineExceeded, DidNotHappen)
+		for range 2 { // the second time the release is owed
+			_, err = c.TryAcquire(bg, "k")
+			if !timedOutUnserved(err) {
+				t.Errorf("at %d ms: %v", w.ms(), err)
+			}
+		}
+		if w.ms() < 5000 || w.ms() > 5100 {
+			t.Errorf("both calls ended at %d ms", w.ms())
+		}
+	})
+}
+
+func TestTryAfterAFastReleaseIsRepeatedOnlyInDoubt(t *testing.T) {
+	for refusals, tries := range []int{1, 2} {
+		virtual(t, func(w *world) {
+			var granted atomic.Bool
+			var releases atomic.Int64
+			s := w.server("n0:5625", func(c *sconn, r request4) {
+				switch {
+				case r.op == opA && granted.Swap(true):
+					c.send("T k") // another client was waiting
+				case r.op == opR && releases.Add(1) <= int64(refusals):
+					time.AfterFunc(time.Millisecond, func() { refusing(c, r) })
+				default:
+					slowReleases(c, r)
+				}
+			})
+			c := w.client("n0:5625", FastRelease())
+			check(t, c.Do(bg, "k", noWork))
+			_, err := c.TryAcquire(bg, "k")
+			if !isBusy(err) || len(s.seen("A")) != 1+tries {
+				t.Errorf("after %d refusals: %v, %v", refusals, err, s.seen("A"))
+			}
+			time.Sleep(time.Second)
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			if len(c.unawaited) > 0 {
+				t.Errorf("the client remembers %v", c.unawaited)
+			}
+		})
+	}
+}
