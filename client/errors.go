@@ -31,6 +31,10 @@ var (
 	// that wraps it matches ErrNotHeld too.
 	ErrAlreadyResumed error = alreadyResumed{}
 
+	// ErrNotRecorded: the job of [Client.RunOnce] is done, but no server has confirmed
+	// its record, so another machine may repeat it. The error also wraps the reason.
+	ErrNotRecorded = errors.New("the job ran, but that is not recorded")
+
 	// ErrReleased is the cause of a lock's context after its release.
 	ErrReleased = errors.New("released")
 

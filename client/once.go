@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -16,7 +17,10 @@ import (
 // clocks and the starts of machines differ by.
 const onceWait = 5 * time.Second
 
-// OnceResult tells what [Client.OncePer] did. Without an error, exactly one of Ran,
+// farOff is by how much a record may disagree with the servers' clock without a warning.
+const farOff = 30 * time.Second
+
+// OnceResult tells what [Client.RunOnce] did. Without an error, exactly one of Ran,
 // Skipped and Busy is set.
 type OnceResult struct {
 	// Ran: fn was called here.
@@ -31,22 +35,33 @@ type OnceResult struct {
 	Busy bool
 }
 
-// Once is [Client.OncePer] with a period of [Every]. If ran is false and err is nil,
+// Once is [Client.RunOnce] with a period of [Every]. If ran is false and err is nil,
 // another machine has done the work in this period, or is doing it now.
 func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
-	result, err := c.OncePer(ctx, key, Every(period), fn, opts...)
+	result, err := c.RunOnce(ctx, key, Every(period), fn, opts...)
 	return result.Ran, err
 }
 
-// OncePer calls fn on one machine per period, however many call it with the same
+// OncePer is another name of [Client.RunOnce].
+func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
+	return c.RunOnce(ctx, key, period, fn, opts...)
+}
+
+// RunOnce calls fn on one machine per period, however many call it with the same
 // key: a cron job that every machine starts runs on one of them.
+//
+//	result, err := c.RunOnce(ctx, "reports", client.Hour(time.UTC), sendReports)
 //
 // fn runs with the key held and its lease renewed, as in [Client.Do]. When it
 // succeeds, the servers keep a record on the key until the period is over, also when
 // this program ends before. When fn fails, panics, or its machine dies, the key is
-// free at once or at the end of the lease, and the next that calls tries. The
-// record has times of the wall clock, so the machines' clocks must agree within 5
-// seconds.
+// free at once or at the end of the lease, and the next that calls tries. That is
+// also so if ctx has ended when fn returns: fn may have done half of its work, and
+// the call fails with the context's error.
+//
+// The record has times of the wall clock, so the machines' clocks must agree within 5
+// seconds. If a record shows a clock that is off by more than 30 seconds, the [Logger]
+// gets a warning with the attribute clock_offset.
 //
 // A call that finds the key held waits for it for 5 seconds, so that a job that
 // starts every 24 hours is not skipped because it starts a little earlier than the
@@ -67,18 +82,15 @@ func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn 
 // "value", there is no record: the key stays held for the rest of the period, which a
 // time without an active server extends.
 //
-// The errors are those of [Client.Do]. If fn ran and returned nil, an error means
-// that the work is done, and that another machine may repeat it within the period.
-func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
+// The errors are those of [Client.Do], and [ErrNotRecorded]: the work is done, and another
+// machine may repeat it within the period. The call sends the record until the lease ends,
+// also after ctx has ended. If fn releases its own lock, the period stays open, with a warning.
+func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
 	called := time.Now()
-	o := once{c: c, key: key, until: period.End(called)}
+	o := once{c: c, key: key, start: called, until: period.End(called)}
 	o.params = newParams(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
 	o.exact = o.share == 0 // a record would stop the other holders of a share
-	if err = checkDuration("the period", period.every); period == (Period{}) {
-		err = fmt.Errorf("%w: the period is 0, it must be a millisecond or more", ErrInvalid)
-	} else if err == nil {
-		err = o.check()
-	}
+	err = cmp.Or(period.check(), o.check())
 	if err != nil {
 		return result, &Error{Op: "once", Key: key, Outcome: DidNotHappen, Err: err}
 	}
@@ -86,41 +98,32 @@ func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func
 		o.wait = half
 	}
 	o.waitEnds = called.Add(max(o.wait, 0))
-	if o.horizon = o.waitEnds; period.days > 0 {
+	if o.horizon = o.waitEnds; period.aligned() {
 		o.horizon = called.Add(clocksAgree)
 	}
 	l, result, err := o.decide(ctx)
 	if l == nil {
 		return result, err
 	}
-	if now := time.Now(); !now.Before(o.until) {
-		o.until = period.End(now)
-	}
+	o.planPeriod(period, l.granted)
 	done := false
-	err = l.hold(ctx, func(ctx context.Context, l *Lock) error {
-		if err := c.checkLongest(ctx, key, period.needs(time.Until(o.until))); err != nil {
+	err = l.hold(ctx, func(held context.Context, l *Lock) error {
+		err := c.checkLongest(held, key, period.needs(time.Until(o.until)))
+		if err != nil {
 			return err
 		}
 		result.Ran = true
-		err := fn(ctx, l)
+		err = fn(held, l)
+		if err == nil && ctx.Err() != nil {
+			err = o.stopped(ctx)
+		}
 		done = err == nil
 		return err
 	}, func() error {
-		left := time.Until(o.until)
-		if !done || left < time.Millisecond {
+		if !done {
 			return l.endBlock(false)
 		}
-		l.stopRenewal()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(c.cfg.retryFor, resendFor))
-		defer cancel()
-		if !o.exact {
-			err := l.Keep(ctx, left)
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			l.traceEnd() // the end of this lease is no loss
-			return err
-		}
-		return l.record(ctx, o.until)
+		return o.complete(l)
 	})
 	return result, err
 }
@@ -130,10 +133,38 @@ type once struct {
 	c   *Client
 	key string
 	params
+	start    time.Time // of a period that is a duration
 	until    time.Time // the end of its period
 	horizon  time.Time // a record that ends later is of its period
 	waitEnds time.Time
 	exact    bool // it decides by a record
+	warned   bool // of a clock
+}
+
+// planPeriod sets the end of the period when the key is granted. A wait must not shorten a
+// duration, and the time that a grant takes must not add up over the periods.
+func (o *once) planPeriod(period Period, granted time.Time) {
+	now := time.Now()
+	switch {
+	case !period.aligned():
+		o.until = period.End(later(o.start, granted.Add(-min(period.every/100, time.Second))))
+	case !now.Before(o.until):
+		o.until = period.End(now)
+	}
+}
+
+// checkClock compares a record's end with its lease, which the server counts on its own clock.
+func (o *once) checkClock(record OnceResult, lease time.Duration) {
+	offset := time.Until(record.Until) - lease
+	if o.warned || offset.Abs() <= farOff {
+		return
+	}
+	o.warned = true
+	text := "stile: a clock is far off, so the job may be skipped or run twice: check this machine and the one that made the record"
+	if offset < 0 {
+		text += ", unless the servers were away for so long"
+	}
+	o.c.cfg.log.Warn(text, "key", o.key, "by", record.By, "clock_offset", offset.Round(time.Second))
 }
 
 // decide returns the lock if the job is to run here, or else why not.
@@ -185,9 +216,11 @@ func (o *once) look(ctx context.Context) (OnceResult, error) {
 		if !ok {
 			return OnceResult{Busy: true}, nil
 		}
+		o.checkClock(record, h.Left)
 		if record.Until.After(o.horizon) {
 			return record, nil
 		}
+		o.start = later(o.start, record.Until)
 		o.c.pause(ctx, time.Until(record.Until))
 		if ctx.Err() != nil {
 			continue // Holder reports it
