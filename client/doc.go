@@ -13,6 +13,7 @@
 // [Client.Do] renews the lease while the function runs, ends its context if the
 // lock is lost, and releases the key. [Client.Acquire] leaves all three to the
 // caller: its lock ends with the lease, unless it was acquired with [Renewed].
+// [Client.RunIfFree] skips the function if the key is busy.
 // [KeyOf] makes a key from any text. [DialEnv] takes its settings from the environment.
 //
 // A [Client] is safe for use by many goroutines and is meant to live as long
@@ -48,8 +49,8 @@
 //
 // # One of many machines
 //
-// A lock lets machines work one at a time, but each of them works. [Client.OncePer]
-// lets one of them do a job in each [Period], as from the cron of all. With
+// A lock lets machines work one at a time, but each of them works. [Client.RunOnce]
+// lets one of them do a job in each [Period], such as an [Hour] or a [Day]. With
 // [Client.Lead] one is the leader and works for as long as it lives; then the
 // next one leads. [Client.Holder] and [Client.Watch] tell who holds a key, with the
 // [Value] that it gave, such as the leader's address.
@@ -57,7 +58,8 @@
 // # Several keys, several processes
 //
 // [Client.DoAll] and [Client.AcquireAll] take several keys without the risk of a
-// deadlock. [Lock.Detach] and [Client.Resume] pass a lock to another process.
+// deadlock. [Lock.Detach] and [Client.Resume] pass a lock to another process,
+// and only to one.
 //
 // # Secrets and TLS
 //

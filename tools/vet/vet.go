@@ -34,7 +34,10 @@ const page = "https://github.com/stile-lock/stile/blob/main/tools/vet/README.md#
 var (
 	acquires = []string{"(*client.Client).Acquire", "(*client.Client).TryAcquire", "(*client.Client).Adopt", "(*client.Client).Resume", "(*client.Client).AcquireAll"}
 	// These call a function while its lock is held.
-	holding = []string{"(*client.Client).Do", "(*client.Client).DoAll", "(*client.Client).Once", "(*client.Client).OncePer", "(*client.Client).Lead"}
+	holding = []string{
+		"(*client.Client).Do", "(*client.Client).DoAll", "(*client.Client).RunIfFree", "(*client.Client).Lead",
+		"(*client.Client).Once", "(*client.Client).OncePer", "(*client.Client).RunOnce",
+	}
 	// These release their receiver.
 	ownReleases = []string{"(*client.Lock).Release", "(*client.Locks).Release"}
 	releases    = append([]string{"(*client.Client).Release"}, ownReleases...)

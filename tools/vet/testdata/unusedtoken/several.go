@@ -20,3 +20,17 @@ func dailyUnfenced(ctx context.Context, c *client.Client, db *sql.DB) (client.On
 		return err
 	})
 }
+
+func hourlyUnfenced(ctx context.Context, c *client.Client, db *sql.DB) (client.OnceResult, error) {
+	return c.RunOnce(ctx, "a", client.Hour(nil), func(ctx context.Context, _ *client.Lock) error {
+		_, err := db.ExecContext(ctx, "DELETE FROM orders") // want `this write is not fenced`
+		return err
+	})
+}
+
+func ifFreeUnfenced(ctx context.Context, c *client.Client, db *sql.DB) (bool, error) {
+	return c.RunIfFree(ctx, "a", func(ctx context.Context, _ *client.Lock) error {
+		_, err := db.ExecContext(ctx, "DELETE FROM orders") // want `this write is not fenced`
+		return err
+	})
+}
