@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -76,4 +77,43 @@ func TestOnceFails(t *testing.T) {
 	waits.end(t, 5*time.Second).result().want(t, 128+int(syscall.SIGTERM))
 	n.kill()
 	run(t, n.env(), "once", "k", "--every", "24h", "--retry-for", "100ms", "true").want(t, 122, n.addr)
+}
+
+// A shutdown in the middle of the job leaves the period open, whatever the job's handler does.
+func TestOnceAfterASignal(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	p := begin(t, n.env(), "once", "k", "--every", "24h", "-c", `trap "exit 0" TERM; echo runs; while :; do sleep 0.05; done`)
+	within(t, 20*time.Second, "the command runs", func() bool { return p.stdout() != "" })
+	signalTo(t, p.cmd.Process.Pid, syscall.SIGTERM)
+	p.end(t, 20*time.Second).result().want(t, 128+int(syscall.SIGTERM), "does not count as done")
+	run(t, n.env(), "once", "k", "--every", "hour", "-c", "echo again").want(t, 0, "again")
+}
+
+// Without a server the record is sent until the lease ends, or until a signal comes.
+func TestOnceIsNotRecorded(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	goOn := filepath.Join(t.TempDir(), "go-on")
+	job := fmt.Sprintf(`trap "exit 0" TERM; echo runs; while ! test -e %s; do sleep 0.02; done; echo ends`, goOn)
+	short := begin(t, n.env(), "once", "short", "--every", "24h", "--lease", "3s", "-c", job)
+	long := begin(t, n.env(), "once", "long", "--every", "24h", "--lease", "1h", "--retry-for", "100ms", "-c", job)
+	within(t, 20*time.Second, "the commands run", func() bool { return short.stdout() != "" && long.stdout() != "" })
+	n.kill()
+	err := os.WriteFile(goOn, nil, 0o600)
+	if err != nil {
+		t.Fatal(err)
+	}
+	within(t, 20*time.Second, "the command ends", func() bool { return strings.Contains(long.stdout(), "ends") })
+	short.end(t, 20*time.Second).result().want(t, 123, "the job ran, but that is not recorded")
+	signalTo(t, long.cmd.Process.Pid, syscall.SIGTERM)
+	long.end(t, 20*time.Second).result().want(t, 123, "the job ran, but that is not recorded")
+}
+
+func TestOnceWarnsOfAClock(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	record := "once until=" + time.Now().Add(48*time.Hour).UTC().Format("2006-01-02T15:04:05.000Z") + " by=ahead@host:1"
+	run(t, n.env(), "acquire", "k", "--lease", "1h", "--value", record).want(t, 0)
+	run(t, n.env(), "once", "k", "--every", "15 minutes", "false").want(t, 0, "the clock of this machine or of ahead@host:1 is off by 4")
 }

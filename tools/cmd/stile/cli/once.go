@@ -4,10 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"os"
 	"strings"
 	"time"
-	_ "time/tzdata" // for --zone on machines without it
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
@@ -15,8 +15,8 @@ import (
 )
 
 type onceCommand struct {
-	Every string        `required:"" placeholder:"PERIOD" help:"A duration like 24h, counted from the start; or day, week or month, which end at midnight."`
-	Zone  string        `placeholder:"NAME" help:"The time zone whose midnight counts, like Europe/Madrid (default: this machine's)."`
+	Every string        `required:"" placeholder:"PERIOD" help:"A period that is aligned to the clock: minute, 15minutes (any number that divides 60), hour, day, week or month. Or a duration like 90m, counted from the start."`
+	Zone  string        `placeholder:"NAME" help:"The time zone of an aligned period, like Europe/Madrid (default: this machine's)."`
 	Wait  time.Duration `short:"w" default:"5s" placeholder:"DURATION" help:"Wait at most this long while another machine runs the command, and run it here if it fails there (${default})."`
 	running
 	MaxHold          time.Duration `placeholder:"DURATION" help:"End the command when it has run for this long, like 6h: SIGTERM, and SIGKILL after --grace."`
@@ -28,55 +28,21 @@ func (*onceCommand) Help() string {
 	return `In each period, one of the machines that run stile once runs the command. The others do nothing and exit with 0, so that each can have the same line in its crontab:
 
     0 3 * * * stile once nightly --every day -- /usr/local/bin/nightly
+    */15 * * * * stile once sync --every 15minutes -- /usr/local/bin/sync
 
-When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints it, and so does stile once on a terminal or with -v. Any other lock on KEY counts as a running command, which is normal and so not reported to cron: use KEY for nothing else. The clocks of the machines must agree within 5 seconds. When it fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
+When the command succeeds, the servers keep a record on KEY until the period is over: who ran it, and when. stile holder KEY prints it, and so does stile once on a terminal or with -v. Any other lock on KEY counts as a running command, which is normal and so not reported to cron: use KEY for nothing else. The clocks of the machines must agree within 5 seconds; stile warns if a record shows that one is off by more than 30 seconds. When the command fails, the next machine that asks runs it; if its machine dies, that is possible after --lease. By default the others leave after 5 seconds, so nobody is there to take over. With --wait 1h they stay for an hour, but at most for half of the remaining period. --max-hold ends a command that hangs: as long as it runs, no other machine does.
 
---every 24h counts from the start of stile. For a job at a fixed time of day, use --every day, which handles daylight saving time. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease; for --every week they need 168h, for month 744h.
+For a job that cron or a timer starts, use an aligned period: --every 15minutes begins at :00, :15, :30 and :45, and --every day at midnight, also with daylight saving time. A duration like --every 15m counts from the start of stile, or from the end of its wait. A start that is more than 5 seconds earlier in its slot than the start before is then skipped. The period can't be longer than the servers' --max-lease, 24h by default, or the account's max-lease; for --every week they need 168h, for month 744h.
 
 Servers or a stile of an older release keep no record, only KEY, and a time in which no server was active extends that period. With those, leave some room: start a job with --every day well after midnight, or give --every 23h.
 
 The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and grant KEY on both sides of a network partition. A paused machine may resume while the next one runs. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
-Signals, the lease and leftover processes work as in stile lock.
+Signals, the lease and leftover processes work as in stile lock. A command that stile has passed a signal to is not done, even if it exits with 0: the period stays open, and stile exits with 128+N. Ctrl+C goes from the terminal straight to the command, so there the command's own status decides.
 
-Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
-}
+If no server is available when the command ends, stile sends the record until the lease ends. If that fails, stile says "the job ran, but that is not recorded".
 
-// period reads --every and --zone.
-func (k *onceCommand) period() (none client.Period, _ error) {
-	d, err := time.ParseDuration(k.Every)
-	switch {
-	case err == nil && d < time.Second:
-		return none, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)
-	case err == nil && k.Zone != "":
-		return none, failed(ExitFailure, "--zone needs --every day, week or month: %s is the same in every zone", k.Every)
-	case err == nil:
-		return client.Every(d), nil
-	}
-	zone := time.Local
-	if k.Zone != "" {
-		if zone, err = time.LoadLocation(k.Zone); err != nil {
-			return none, failed(ExitFailure, "--zone %s is not a time zone: give a name like Europe/Madrid or UTC", k.Zone)
-		}
-	} else if tz := strings.TrimPrefix(os.Getenv("TZ"), ":"); !strings.HasPrefix(tz, "/") {
-		// Go takes a TZ that it doesn't understand for UTC.
-		if _, err := time.LoadLocation(tz); err != nil {
-			return none, failed(ExitFailure, "TZ=%s is not the name of a time zone: give --zone with a name like Europe/Madrid or UTC", tz)
-		}
-	}
-	switch k.Every {
-	case "day":
-		return client.Day(zone), nil
-	case "week":
-		return client.Week(zone), nil
-	case "month":
-		return client.Month(zone), nil
-	}
-	hint := ""
-	if strings.TrimLeft(k.Every, "0123456789") == "d" {
-		hint = ": days are written as hours, like 168h"
-	}
-	return none, failed(ExitFailure, "--every %s is not a period: give a duration like 24h, or day, week or month%s", k.Every, hint)
+Exit status: that of the command; 0 if another machine has run it, or runs it now; 122 no server, 123 the lock was lost while the command ran, or the run is not recorded, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found, 128+N stopped by signal N.`
 }
 
 func (k *onceCommand) Run(a *app) error {
@@ -99,7 +65,7 @@ func (k *onceCommand) Run(a *app) error {
 		return err
 	}
 	signals := newRelay(a.ctx)
-	c, err := a.connect(signals.ctx)
+	c, err := a.connect(signals.ctx, client.Logger(slog.New(clockWarnings{a})))
 	if err != nil {
 		return err
 	}
@@ -108,13 +74,19 @@ func (k *onceCommand) Run(a *app) error {
 	var out job.Outcome
 	var runErr error
 	ran := false
-	result, err := c.OncePer(signals.ctx, k.Key, period, func(ctx context.Context, lock *client.Lock) error {
+	result, err := c.RunOnce(signals.ctx, k.Key, period, func(ctx context.Context, lock *client.Lock) error {
 		ran = signals.during(func(signals chan os.Signal) {
 			out, runErr = k.run(a, command, lock, []uint64{lock.Token()}, k.MaxHold, signals)
 		})
 		if !ran || runErr != nil || out.Status != 0 || out.Lost || out.TimeUp {
 			return errors.New("the command failed") // so that the next machine tries
 		}
+		if signals.got() != nil {
+			signals.end() // so that the client doesn't count the job as done
+			return nil
+		}
+		// The record is sent for up to a whole lease, which a signal cuts short.
+		context.AfterFunc(signals.ctx, func() { time.AfterFunc(hurriedRelease, func() { _ = c.Close() }) })
 		return nil
 	}, client.Wait(wait), client.Lease(k.Lease))
 
@@ -134,14 +106,21 @@ func (k *onceCommand) Run(a *app) error {
 		return withStatus(k.ConflictExitCode)
 	case runErr != nil:
 		return notStarted(runErr)
+	case errors.Is(err, client.ErrNotRecorded):
+		return failed(ExitLost, "%s\nAnother machine may run the command again in this period.", strings.TrimPrefix(err.Error(), "stile: "))
+	case out.Lost && out.Status == 0 && !out.TimeUp:
+		return failed(ExitLost, "the lock of %q was lost while the command ran: %v, and another machine may run it, too", k.Key, client.ErrNotRecorded)
 	case out.Lost, errors.Is(err, client.ErrNotHeld):
 		return failed(ExitLost, "the lock of %q was lost while the command ran: another machine may run it, too", k.Key)
 	case out.TimeUp:
 		return withStatus(ExitTimeUp)
 	case out.Status != 0:
 		return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: true}
+	case errors.Is(err, context.Canceled):
+		a.warn("the command has exited with 0 after a signal (%v), so it does not count as done: the next machine that asks runs it", signals.got())
+		return interrupted(signals.got())
 	case err != nil:
-		a.warn("the command is done, but no server has recorded that: another machine may run it again in this period: %v", err)
+		a.warn("the command is done and its period is over, but the lock could not be released: %v", err)
 	}
 	return nil
 }

@@ -17,6 +17,11 @@ func TestPeriod(t *testing.T) {
 	}{
 		{"24h", "", "2026-12-17T03:00:00Z", 24 * time.Hour},
 		{"90m", "", "2026-12-17T03:00:00Z", 90 * time.Minute},
+		{"minute", "", "2026-12-17T03:00:07Z", 53 * time.Second},
+		{"15minutes", "UTC", "2026-12-17T03:20:00Z", 10 * time.Minute},
+		{"15 minutes", "UTC", "2026-12-17T03:20:00Z", 10 * time.Minute},
+		{"hour", "UTC", "2026-12-17T03:20:00Z", 40 * time.Minute},
+		{"hour", "Asia/Kolkata", "2026-12-17T03:20:00Z", 10 * time.Minute},
 		{"day", "UTC", "2026-12-17T00:00:00Z", 24 * time.Hour},
 		{"day", "UTC", "2026-12-17T03:00:00Z", 21 * time.Hour},
 		{"day", "Europe/Madrid", "2026-12-17T03:00:00Z", 20 * time.Hour},
@@ -48,6 +53,12 @@ func TestPeriod(t *testing.T) {
 		{"7d", "", "168h"},
 		{"daily", "", "day, week or month"},
 		{"", "", "not a period"},
+		{"minutes", "", "15minutes"},
+		{"15", "", "15minutes"},
+		{"-15minutes", "", "not a period"},
+		{"7minutes", "", "does not divide an hour"},
+		{"0 minutes", "", "does not divide an hour"},
+		{"99999999999999999999minutes", "", "does not divide an hour"},
 		{"10ms", "", "too short"},
 		{"-1h", "", "too short"},
 		{"24h", "UTC", "--zone"},
@@ -96,4 +107,18 @@ func TestZoneOfTheEnvironment(t *testing.T) {
 			t.Errorf("TZ=%s with --zone: %v", tz, err)
 		}
 	}
+}
+
+func FuzzAlignedPeriod(f *testing.F) {
+	for _, text := range []string{"hour", "15minutes", "15 minutes", "0minutes", "7d"} {
+		f.Add(text)
+	}
+	now := time.Date(2026, 12, 17, 3, 20, 7, 0, time.UTC)
+	f.Fuzz(func(t *testing.T, text string) {
+		period, err := alignedPeriod(text, time.UTC)
+		end := period.End(now)
+		if err == nil && (!end.After(now) || end.Second() != 0) {
+			t.Errorf("%q ends at %v", text, end)
+		}
+	})
 }

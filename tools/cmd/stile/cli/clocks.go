@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+)
+
+// clockWarnings prints the client's warning about a far-off clock, which it knows by the attribute
+// clock_offset. It drops the client's other warnings, or cron would mail each failover.
+type clockWarnings struct{ a *app }
+
+func (clockWarnings) Enabled(_ context.Context, level slog.Level) bool {
+	return level >= slog.LevelWarn
+}
+func (w clockWarnings) WithAttrs([]slog.Attr) slog.Handler { return w }
+func (w clockWarnings) WithGroup(string) slog.Handler      { return w }
+
+func (w clockWarnings) Handle(_ context.Context, r slog.Record) error {
+	attrs := map[string]slog.Value{}
+	r.Attrs(func(a slog.Attr) bool {
+		attrs[a.Key] = a.Value
+		return true
+	})
+	offset, found := attrs["clock_offset"].Any().(time.Duration)
+	if !found {
+		return nil
+	}
+	reason := fmt.Sprintf("the clock of this machine or of %s is off by %v", shown.Text(attrs["by"].String()), offset.Abs())
+	if offset < 0 {
+		reason += ", or the servers were away for so long"
+	}
+	w.a.warn("warning: by the record of %q, %s. With a wrong clock the command may be skipped or run twice: check both clocks", attrs["key"].String(), reason)
+	return nil
+}

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"os"
+	"strconv"
+	"strings"
+	"time"
+	_ "time/tzdata" // for --zone on machines without it
+
+	"github.com/stile-lock/stile/client"
+)
+
+// period reads --every and --zone.
+func (k *onceCommand) period() (none client.Period, _ error) {
+	d, err := time.ParseDuration(k.Every)
+	switch {
+	case err == nil && d < time.Second:
+		return none, failed(ExitFailure, "--every %s is too short: give a duration like 24h", k.Every)
+	case err == nil && k.Zone != "":
+		return none, failed(ExitFailure, "--zone needs an aligned period, like --every hour or day: %s is the same in every zone", k.Every)
+	case err == nil:
+		return client.Every(d), nil
+	}
+	zone, err := k.zone()
+	if err != nil {
+		return none, err
+	}
+	return alignedPeriod(k.Every, zone)
+}
+
+func (k *onceCommand) zone() (*time.Location, error) {
+	if k.Zone != "" {
+		zone, err := time.LoadLocation(k.Zone)
+		if err != nil {
+			return nil, failed(ExitFailure, "--zone %s is not a time zone: give a name like Europe/Madrid or UTC", k.Zone)
+		}
+		return zone, nil
+	}
+	// Go takes a TZ that it doesn't understand for UTC.
+	tz := strings.TrimPrefix(os.Getenv("TZ"), ":")
+	_, err := time.LoadLocation(tz)
+	if err != nil && !strings.HasPrefix(tz, "/") {
+		return nil, failed(ExitFailure, "TZ=%s is not the name of a time zone: give --zone with a name like Europe/Madrid or UTC", tz)
+	}
+	return time.Local, nil
+}
+
+// alignedPeriod reads the texts of SPEC.md 13.23.
+func alignedPeriod(text string, zone *time.Location) (none client.Period, _ error) {
+	switch text {
+	case "minute":
+		return client.Minutes(1, zone), nil
+	case "hour":
+		return client.Hour(zone), nil
+	case "day":
+		return client.Day(zone), nil
+	case "week":
+		return client.Week(zone), nil
+	case "month":
+		return client.Month(zone), nil
+	}
+	unit := strings.TrimLeft(text, "0123456789")
+	number := strings.TrimSuffix(text, unit)
+	if number != "" && (unit == "minutes" || unit == " minutes") {
+		n, err := strconv.Atoi(number)
+		if err != nil || n == 0 || 60%n != 0 {
+			return none, failed(ExitFailure, "--every %s does not divide an hour: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60 minutes", text)
+		}
+		return client.Minutes(n, zone), nil
+	}
+	hint := ""
+	if unit == "d" {
+		hint = ": days are written as hours, like 168h"
+	}
+	return none, failed(ExitFailure, "--every %s is not a period: give minute, 15minutes, hour, day, week or month, or a duration like 24h%s", text, hint)
+}
