@@ -14,6 +14,6 @@
 //	gocron.NewScheduler(gocron.WithDistributedElector(elector))
 //
 // gocron gives a job no fencing token, and does not stop a job whose lock is
-// lost. A job that needs either calls [client.Client.Once] or
+// lost. A job that needs either calls [client.Client.RunOnce] or
 // [client.Client.Do] itself.
 package stilecron

@@ -22,6 +22,9 @@ var ErrLocked = errors.New("stilecron: the job is locked")
 // retryPause separates the attempts of a Lock while no server decides.
 const retryPause = 50 * time.Millisecond
 
+// unlockWait is how long an Unlock waits for a server.
+const unlockWait = 5 * time.Second
+
 // Locker is a [gocron.Locker]. It renews the lease while a job runs, however
 // long that takes. It reports a lost lock to the default [slog.Logger].
 type Locker struct {
@@ -118,10 +121,35 @@ func (r *run) Unlock(ctx context.Context) error {
 		slog.Warn("stilecron: lock lost while the job ran", "key", r.lock.Key(), "reason", cause)
 	}
 	if rest := time.Until(r.lockedUntil); rest >= time.Millisecond {
-		// Without a server, a keep would hold up the scheduler for the whole lease.
-		ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
-		defer cancel()
-		return r.lock.Keep(ctx, rest)
+		return r.keep(ctx)
 	}
 	return r.lock.Release(ctx)
+}
+
+// keep holds the key for the rest of atLeast. Without a server the scheduler is held up only
+// for unlockWait, and the keep goes on in the background for as long as the lock lasts.
+func (r *run) keep(ctx context.Context) error {
+	err := r.keepRest(ctx)
+	go func() {
+		err := err
+		for errors.Is(err, context.DeadlineExceeded) {
+			err = r.keepRest(ctx)
+		}
+		if err != nil {
+			slog.Warn("stilecron: the job ran, but that is not recorded: another scheduler may repeat it", "key", r.lock.Key(), "reason", err)
+		}
+	}()
+	return err
+}
+
+// keepRest is one attempt, so that a later one asks only for what is left then.
+func (r *run) keepRest(ctx context.Context) error {
+	rest := time.Until(r.lockedUntil)
+	if rest < time.Millisecond {
+		_ = r.lock.Release(ctx) // nothing is left to record, and at worst the lease frees the key
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, unlockWait)
+	defer cancel()
+	return r.lock.Keep(ctx, rest)
 }
