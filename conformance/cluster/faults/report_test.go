@@ -15,7 +15,7 @@ const findingMark = "FINDING: "
 // shownOfARule is how many findings of one rule are printed. The file findings.log has all.
 const shownOfARule = 3
 
-// report judges the run, and fails the test if there is a finding that is not known.
+// report judges the run, and fails the test if there is a finding.
 func (r *run) report() {
 	r.endRound()
 	stalls := r.stalls.stop()
@@ -33,11 +33,6 @@ func (r *run) report() {
 	for _, f := range verdict.Findings {
 		text := fmt.Sprintf("%v [in the round %s]\n", f, r.rounds[r.roundAt(f.To)].fault)
 		all.WriteString(text)
-		what, isKnown := known(f)
-		if isKnown {
-			counts["known: "+what]++
-			continue
-		}
 		r.t.Fail()
 		kind := "findings: " + string(f.Rule)
 		counts[kind]++

@@ -50,7 +50,7 @@ const loadCaller = "load"
 
 func runPlan(t *testing.T, p plan) {
 	languages := slices.Sorted(maps.Keys(p.Testees))
-	accounts := append([]string{callers.WireCaller, callers.HTTPCaller, callers.CommandCaller, loadCaller}, languages...)
+	accounts := append([]string{callers.WireCaller, callers.HTTPCaller, callers.CommandCaller, callers.ResumeCaller, loadCaller}, languages...)
 	r := &run{plan: p, t: t, cluster: newCluster(t, p, accounts), began: time.Now()}
 	r.record = &judge.Record{Mode: p.Mode, Clients: map[string]string{
 		callers.WireCaller: callers.WireCaller, callers.CommandCaller: callers.CommandCaller, callers.HTTPCaller: callers.HTTPSource,
@@ -109,7 +109,6 @@ func (r *run) cause(fault string) {
 	began := time.Now()
 	faults[fault](r)
 	r.settle()
-	r.happened(judge.Fault, began)
 	if r.splits {
 		r.happened(judge.Split, began)
 	}
@@ -129,6 +128,10 @@ func (r *run) happened(event judge.Event, since time.Time, nodes ...int) {
 func (r *run) startCallers(languages []string) (*callers.Crowd, func()) {
 	command := &callers.Command{Target: r.target, Program: r.Stile, SecretFile: r.secretPath(callers.CommandCaller)}
 	workers := append(callers.Readers(r.target), callers.NewWire(r.target).Worker(), callers.NewHTTP(r.target).Worker(), command.Worker())
+	resumer, err := callers.OpenResumer(r.t.Context(), r.target)
+	ok(r.t, err)
+	r.t.Cleanup(resumer.Close)
+	workers = append(workers, resumer.Worker())
 	for _, language := range languages {
 		library, err := callers.OpenLibrary(r.t.Context(), r.target, language, r.Testees[language])
 		ok(r.t, err)

@@ -22,6 +22,7 @@ const (
 	WrongValue      Rule = "a grant is shown with another key or value"
 	OnceTwice       Rule = "a job of once runs twice in its period"
 	OnceNever       Rule = "a job of once is skipped, and nobody has run it"
+	ResumedTwice    Rule = "two callers hold a resumed lock at the same time"
 	EarlyEnding     Rule = "a grant is recorded as ended while it is held"
 	WrongEnding     Rule = "a grant is recorded with the wrong ending"
 	TwoEndings      Rule = "a grant is recorded with two endings"
@@ -49,11 +50,6 @@ type Finding struct {
 	Caller   string    // if it concerns one
 	From, To time.Time // of the calls that show it
 	Text     string
-
-	// DuringFault tells that a fault or a change of the active node happened meanwhile.
-	DuringFault bool
-	// CallTook is how long the call took that is to blame, for OnceTwice.
-	CallTook time.Duration
 }
 
 func (f Finding) String() string { return fmt.Sprintf("%s: %s", f.Rule, f.Text) }
@@ -86,6 +82,7 @@ func (r *Record) Judge() Verdict {
 	c.checkGrants()
 	c.checkLooks()
 	c.checkOnces()
+	c.checkResumes()
 	c.checkLines()
 	c.checkOwners()
 	for _, f := range r.reported {
@@ -109,7 +106,6 @@ func (c *checker) excusesOfReported(rule Rule) Event {
 
 // find adds a finding, unless one of the excuses happened in its time.
 func (c *checker) find(f Finding, excuses Event) {
-	f.DuringFault = c.happened(Fault|RoleChange|Stall, f.From, f.To)
 	if c.happened(excuses, f.From, f.To) {
 		c.Allowed = append(c.Allowed, f)
 		return

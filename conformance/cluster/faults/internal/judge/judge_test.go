@@ -32,6 +32,7 @@ func newStory(mode Mode) story {
 	s.look(0, "", 12.5)
 	s.once(Ran, 10, 11)
 	s.once(Skipped, 12, 13)
+	s.resume(9, 40, 42)
 	s.Calls = slices.Concat(calls(3, 20, 21), calls(4, 22, 23))
 	return s
 }
@@ -52,6 +53,10 @@ func (s story) look(token uint64, value string, sent float64) {
 
 func (s story) once(result string, asked, done float64) {
 	s.AddOnce(Once{Key: "job", Period: time.Minute, Lease: 20 * time.Second, Asked: at(asked), Done: at(done), Result: result})
+}
+
+func (s story) resume(token uint64, got, until float64) {
+	s.AddResume(Resume{Key: "export", Token: token, Asked: at(got - 0.1), Got: at(got), Until: at(until)})
 }
 
 func (s story) event(event Event, from, to float64, nodes ...int) {
@@ -132,7 +137,7 @@ var cases = []struct {
 	{"two holders long after a split", Sync, with(annHoldsOn, func(s story) { s.event(Split, 1, 2) }), TooManyHolders},
 	{"two holders in a crash, sync", Sync, with(annHoldsOn, throughout(Crash)), TooManyHolders},
 	{"two holders in a crash, async", Async, with(annHoldsOn, throughout(Crash)), ""},
-	{"two holders in a handoff", Async, with(annHoldsOn, throughout(Fault|RoleChange)), TooManyHolders},
+	{"two holders in a handoff", Async, with(annHoldsOn, throughout(RoleChange)), TooManyHolders},
 	{"the first holder's lease has ended", Quorum, with(annHoldsOn, func(s story) { s.ann.LeaseEnd = at(13) }), ""},
 	{"two holders without tokens", Quorum, with(annHoldsOn, func(s story) { s.ann.Token = 0 }), TooManyHolders},
 	{"two of two permits", Quorum, with(annHoldsOn, func(s story) { s.ann.Permits, s.bob.Permits = 2, 2 }), ""},
@@ -170,6 +175,13 @@ var cases = []struct {
 	{"a job runs in the next period", Quorum, func(s story) { s.once(Ran, 69, 71) }, ""},
 	{"a job runs again after a call that outlasted its lease", Quorum, func(s story) { s.once(Ran, 5, 26) }, ""},
 	{"a job is skipped before it has run", Quorum, func(s story) { s.once(Skipped, 1, 2) }, OnceNever},
+
+	{"a lock is resumed twice", Quorum, with(throughout(^0), func(s story) { s.resume(9, 41, 43) }), ResumedTwice},
+	{"a lock is resumed within a longer hold", Quorum, func(s story) { s.resume(9, 39, 43) }, ResumedTwice},
+	{"a lock is resumed after a detach", Quorum, func(s story) { s.resume(9, 42.1, 43) }, ""},
+	{"another lock is resumed", Quorum, func(s story) { s.resume(10, 41, 43) }, ""},
+	{"a lock is resumed twice without a fault", Async, func(s story) { s.resume(9, 41, 43) }, ResumedTwice},
+	{"a crash loses a claim", Async, with(throughout(Crash), func(s story) { s.resume(9, 41, 43) }), ""},
 
 	{"an ending before the release", Quorum, func(s story) { s.lines[0].Seen = at(11) }, EarlyEnding},
 	{"the ending of a grant that nobody can have had", Quorum, func(s story) {
@@ -236,19 +248,5 @@ func TestRules(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-// The list of known faults relies on these details.
-func TestDetailsOfAFinding(t *testing.T) {
-	s := newStory(Quorum)
-	s.AddOnce(Once{Caller: "slow", Key: "job", Period: time.Minute, Lease: time.Minute, Asked: at(1), Done: at(12), Result: Ran})
-	f := s.Judge().Findings[0]
-	if f.Caller != "slow" || f.CallTook != 11*time.Second || f.DuringFault {
-		t.Errorf("got %#v", f)
-	}
-	s.event(Fault, 5, 6)
-	if !s.Judge().Findings[0].DuringFault {
-		t.Error("the finding is not during the fault")
 	}
 }

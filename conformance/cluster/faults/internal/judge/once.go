@@ -37,7 +37,7 @@ func (c *checker) checkTwoCalls(a, b Once) {
 		a, b = b, a
 	}
 	c.find(Finding{
-		Rule: OnceTwice, Caller: a.Caller, CallTook: a.took(),
+		Rule: OnceTwice, Caller: a.Caller,
 		From: earlier(a.Asked, b.Asked), To: later(a.Done, b.Done), Text: fmt.Sprintf("%v and %v", a, b),
 	}, c.losses())
 }

@@ -37,6 +37,7 @@ type Record struct {
 	grants   []*Grant
 	looks    []Look
 	onces    []Once
+	resumes  []Resume
 	lines    []Line
 	listings [][]Line
 	holders  []Holder
@@ -200,6 +201,6 @@ func (r *Record) Summary() string {
 	for _, listing := range r.listings {
 		entries += len(listing)
 	}
-	return fmt.Sprintf("%d grants, %d looks, %d calls of once, %d calls of the load, %d audit lines, %d history entries, %d listed holders",
-		len(r.grants), len(r.looks), len(r.onces), len(r.Calls), len(r.lines), entries, len(r.holders))
+	return fmt.Sprintf("%d grants, %d looks, %d calls of once, %d resumed locks, %d calls of the load, %d audit lines, %d history entries, %d listed holders",
+		len(r.grants), len(r.looks), len(r.onces), len(r.resumes), len(r.Calls), len(r.lines), entries, len(r.holders))
 }

@@ -10,8 +10,7 @@ type Event int
 
 // The events.
 const (
-	Fault        Event = 1 << iota // any fault that the test causes, until the cluster has settled
-	Crash                          // nodes are killed, or lose power
+	Crash        Event = 1 << iota // nodes are killed, or lose power
 	Split                          // two nodes may be active, or several have crashed
 	Outage                         // all nodes end
 	Pause                          // the test has stopped a process

@@ -1,0 +1,40 @@
+package judge
+
+import (
+	"fmt"
+	"time"
+)
+
+// Resume is the time in which one caller could count on a lock that it has resumed.
+type Resume struct {
+	Caller string
+	Key    string
+	Token  uint64
+	Asked  time.Time // before the call
+	Got    time.Time // after the call
+	Until  time.Time // before the client last said that the lock is held
+}
+
+func (r Resume) String() string {
+	return fmt.Sprintf("%s's resume of grant %d of %s (asked %s, got %s, held until %s)",
+		r.Caller, r.Token, r.Key, Clock(r.Asked), Clock(r.Got), Clock(r.Until))
+}
+
+// AddResume records a resumed lock.
+func (r *Record) AddResume(resume Resume) { add(r, &r.resumes, resume) }
+
+// checkResumes demands that only one caller at a time has a resumed lock (SPEC.md 13.22). A
+// mode that can lose a grant can also lose a claim.
+func (c *checker) checkResumes() {
+	byToken := map[uint64][]Resume{}
+	for _, r := range c.resumes {
+		for _, other := range byToken[r.Token] {
+			bothFrom := later(r.Got, other.Got)
+			if earlier(r.Until, other.Until).After(bothFrom) {
+				text := fmt.Sprintf("%v beside %v", r, other)
+				c.find(Finding{Rule: ResumedTwice, Caller: r.Caller, From: earlier(r.Asked, other.Asked), To: bothFrom, Text: text}, c.losses())
+			}
+		}
+		byToken[r.Token] = append(byToken[r.Token], r)
+	}
+}
