@@ -3,7 +3,7 @@ import { debuglog, inspect } from "node:util";
 import { Acquire } from "./acquire.js";
 import { parseAddresses } from "./address.js";
 import { monotonic, sleep } from "./clock.js";
-import { Driver, type Log } from "./driver.js";
+import { Driver, type Log, logSafely } from "./driver.js";
 import { CONNECT_TIMEOUT } from "./endpoint.js";
 import { type Environment, readEnvironment } from "./environment.js";
 import {
@@ -21,6 +21,7 @@ import { messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
 import { LockSet } from "./lockset.js";
+import { misspeltWarnings } from "./misspelt.js";
 import { Job, type OnceResult } from "./once.js";
 import {
 	ACQUIRE_OPTIONS,
@@ -82,12 +83,15 @@ export function connect(addresses: string | readonly string[], options: ConnectO
 /**
  * Like `connect`, with the variables of the command `stile`: STILE_ADDRS (127.0.0.1:5625 by default), STILE_SECRET_FILE,
  * STILE_TLS, STILE_TLS_CA, STILE_TLS_CERT, STILE_TLS_KEY, STILE_NAME and STILE_RETRY_FOR. An option wins over its variables. The
- * files are read again for each new connection.
+ * files are read again for each new connection. A variable that looks like a misspelt one of these gets a warning.
  *
  * @throws TypeError if a variable or its file is invalid, and the errors of `connect`
  */
 export function connectFromEnv(options: ConnectOptions = {}): Client {
 	checkOptions(options, CONNECT_OPTIONS);
+	for (const warning of misspeltWarnings(Object.keys(process.env))) {
+		logSafely(options.log ?? defaultLog, "warn", warning);
+	}
 	const found = readEnvironment(process.env, options);
 	return new Client(found.addresses, found.options, found.readTls);
 }

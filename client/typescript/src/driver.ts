@@ -20,6 +20,14 @@ const LONGEST_SLEEP = 3_600_000;
 
 export type Log = (level: Level, message: string) => void;
 
+export function logSafely(log: Log, level: Level, message: string): void {
+	try {
+		log(level, message);
+	} catch {
+		// A broken logger must not cost a lock.
+	}
+}
+
 /** The sockets of a connection. Without TLS they are the same. */
 interface Link {
 	plain: net.Socket;
@@ -93,11 +101,7 @@ export class Driver {
 	}
 
 	log(level: Level, message: string): void {
-		try {
-			this.logger(level, message);
-		} catch {
-			// A broken logger must not cost a lock.
-		}
+		logSafely(this.logger, level, message);
 	}
 
 	/** Applies the machine's effects. */

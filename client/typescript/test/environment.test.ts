@@ -8,7 +8,9 @@ import { after, test } from "node:test";
 import { Address, parseAddresses } from "../src/address.js";
 import { parseDuration, readEnvironment } from "../src/environment.js";
 import { type ConnectOptions, connectFromEnv } from "../src/index.js";
+import { meantVariable } from "../src/misspelt.js";
 import { startRealServer } from "../src/testing.js";
+import { vectors } from "./vectors.js";
 import { dice } from "./world.js";
 
 const folder = mkdtempSync(join(tmpdir(), "stile-"));
@@ -103,4 +105,22 @@ test("the variables lead to a real node that asks for a secret and a certificate
 	await using late = connectFromEnv(patient);
 	file("ca.pem", "gone");
 	await assert.rejects(late.acquire("door"), /STILE_TLS_CA: .*no certificate/);
+});
+
+test("misspelt variables are recognized as the vectors say", () => {
+	for (const { name, means } of vectors<{ name: string; means: string | null }>("variables")) {
+		assert.equal(meantVariable(name) ?? null, means, name);
+	}
+	assert.equal(meantVariable("STILE_TLS_CA"), undefined);
+});
+
+test("a misspelt variable gets a warning without its value, also before a refusal", (t) => {
+	const { env } = process;
+	t.after(() => Object.assign(process, { env }));
+	process.env = { STILE_SECRETFILE: "sesame", STILE_SECRET: "sesame" };
+	const logged: string[] = [];
+	assert.throws(() => connectFromEnv({ log: (level, message) => logged.push(`${level}: ${message}`) }), /STILE_SECRET is not/);
+	assert.deepEqual(logged, [
+		"warn: the environment variable STILE_SECRETFILE is not a setting, and is ignored: did you mean STILE_SECRET_FILE?",
+	]);
 });
