@@ -108,6 +108,9 @@ export interface Holder {
 	holders: number;
 }
 
+/** What `runIfFree` found: the work ran and returned `value`, or the key was taken. */
+export type IfFreeResult<T> = { outcome: "ran"; value: T } | { outcome: "busy" };
+
 /** The backoff before a candidate queues again. It grows while terms are short. */
 export class LeadPauses {
 	private next = LEAD_PAUSE_MIN;
@@ -247,8 +250,12 @@ export class Client implements AsyncDisposable {
 	 * @throws the errors of `acquire`, and NotGrantedError if a connected server did not answer within 200 ms
 	 */
 	async tryAcquire(key: string, options: TryOptions = {}): Promise<Lock | null> {
+		return await this.#acquireIfFree(key, { ...options, waitMs: 0 });
+	}
+
+	async #acquireIfFree(key: string, options: AcquireOptions): Promise<Lock | null> {
 		try {
-			return await this.acquire(key, { ...options, waitMs: 0 });
+			return await this.acquire(key, options);
 		} catch (error) {
 			if (error instanceof NotGrantedError && !error.unserved) {
 				return null;
@@ -267,6 +274,24 @@ export class Client implements AsyncDisposable {
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
 		const lock = await this.#acquire(key, options, false);
 		return await runAndRelease(this.#driver, lock, work, endBlock);
+	}
+
+	/**
+	 * Like `lock`, but skips `work` if the key is taken. It queues only if you set `waitMs` (SPEC.md 13.25).
+	 *
+	 * @throws what `lock` throws. A NotGrantedError comes from `work`, or means that no server answered in time
+	 */
+	async runIfFree<T>(
+		key: string,
+		work: (lock: Lock) => T | Promise<T>,
+		options: AcquireOptions = {},
+	): Promise<IfFreeResult<T>> {
+		checkOptions(options, ACQUIRE_OPTIONS);
+		const lock = await this.#acquireIfFree(key, { ...options, waitMs: options.waitMs ?? 0 });
+		if (!lock) {
+			return { outcome: "busy" };
+		}
+		return { outcome: "ran", value: await runAndRelease(this.#driver, lock, work, endBlock) };
 	}
 
 	/**

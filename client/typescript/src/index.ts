@@ -1,4 +1,4 @@
-export { type Client, connect, connectFromEnv, type Holder } from "./client.js";
+export { type Client, connect, connectFromEnv, type Holder, type IfFreeResult } from "./client.js";
 export * from "./errors.js";
 export type { StileEvent } from "./events.js";
 export { keyOf } from "./keys.js";
