@@ -45,7 +45,7 @@ import {
 	toTls,
 	toWait,
 } from "./options.js";
-import type { CalendarPeriod } from "./period.js";
+import type { CalendarPeriod, ClockPeriod } from "./period.js";
 import { Query } from "./query.js";
 import { awaitsValues, RETRY_FOR, type Search } from "./search.js";
 import { checkSecret, isFileUrl } from "./secret.js";
@@ -550,7 +550,7 @@ export class Client implements AsyncDisposable {
 	/** Like `runOnce`, but only returns whether the work ran here. */
 	async once(
 		key: string,
-		periodMs: number | CalendarPeriod,
+		periodMs: number | CalendarPeriod | ClockPeriod,
 		work: (lock: Lock) => unknown,
 		options: OnceOptions = {},
 	): Promise<boolean> {
@@ -560,9 +560,13 @@ export class Client implements AsyncDisposable {
 	/**
 	 * Runs `work` on one machine per period. Use it for a cron job in replicas (SPEC.md 13.23).
 	 *
-	 * A period is a number of milliseconds from the call, or a day, week or month. When the work has succeeded, the key keeps a
-	 * record of that until the period ends, and other calls are skipped. If the work fails, the next caller runs it. If its
-	 * machine dies, the key is free when the lease ends. The machines' clocks must agree within 5 seconds.
+	 * A period is aligned to the clock, like `{ every: "hour" }`, `{ every: "15minutes" }` or `{ every: "day", zone }`. It can also
+	 * be a number of milliseconds, which count from the grant. Use an aligned period with a schedule: with a duration,
+	 * a late start makes the next punctual call skip its work.
+	 *
+	 * When the work has succeeded, the key keeps a record of that until the period ends, and other calls are skipped. If the work
+	 * fails, or `options.signal` was aborted before it ended, the next caller runs it. If its machine dies, the key is free when
+	 * the lease ends. The machines' clocks must agree within 5 seconds.
 	 *
 	 * While another machine runs the work, a call waits for `waitMs` (5 seconds by default, half the period at most), and then
 	 * reports "busy". Servers that don't support values keep no record, so "skipped" is reported as "busy" too.
@@ -570,11 +574,12 @@ export class Client implements AsyncDisposable {
 	 * Outside quorum mode the work can run twice after a restart of all servers, a failover or a partition.
 	 *
 	 * @throws the errors of `acquire` and of `work`, and RangeError if the period exceeds the servers' --max-lease
-	 * (24 hours by default). LeaseLostError means that another machine may repeat the work
+	 * (24 hours by default). After a LeaseLostError, or any error that says "the job ran, but that is not recorded", another
+	 * machine may repeat the work
 	 */
 	async runOnce(
 		key: string,
-		period: number | CalendarPeriod,
+		period: number | CalendarPeriod | ClockPeriod,
 		work: (lock: Lock) => unknown,
 		options: OnceOptions = {},
 	): Promise<OnceResult> {
@@ -589,6 +594,7 @@ export class Client implements AsyncDisposable {
 			retryForMs: machine.retryForMs ?? RETRY_FOR,
 			wall: () => Date.now(),
 			monotonic,
+			warn: (message: string) => this.#driver.log("warn", message),
 			sleep: (ms: number) => sleep(ms, this.#orClosing(signal)),
 			holder: () => this.holder(key, { signal }),
 			// The job's probe of the longest lease has a key of its own, and is not the user's lock.

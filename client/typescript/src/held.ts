@@ -225,13 +225,12 @@ export class Grant {
 		this.keep(keep, now);
 	}
 
-	/** Turns the grant into a record, within this time. No release and no keep may follow (SPEC.md 13.23). */
-	finish(keep: Keep, withinMs: number, now: number): void {
+	/** Turns the grant into a record, before its lease ends. No release and no keep may follow (SPEC.md 13.23). */
+	finish(keep: Keep, now: number): void {
 		this.released = true;
 		for (const other of this.keeps.splice(0)) {
 			other.end();
 		}
-		this.expires = Math.min(this.expires, now + withinMs);
 		this.leave(keep, now);
 		this.watch();
 	}

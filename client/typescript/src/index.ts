@@ -16,4 +16,4 @@ export type {
 	ResumeOptions,
 	TryOptions,
 } from "./options.js";
-export type { CalendarPeriod } from "./period.js";
+export type { CalendarPeriod, ClockPeriod } from "./period.js";

@@ -6,7 +6,6 @@ import { type Emit, Report } from "./events.js";
 import { isError, messageOf } from "./foreign.js";
 import { type Grant, Keep } from "./held.js";
 import { toLease, toValue } from "./options.js";
-import { RETRY_FOR } from "./search.js";
 
 export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
 
@@ -121,6 +120,15 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
+	 * Whether the user has released or detached the lock.
+	 *
+	 * @internal
+	 */
+	get isGivenUp(): boolean {
+		return this.#released !== undefined;
+	}
+
+	/**
 	 * Sets a final lease, perhaps with a record, and gives up the handle. The key stays held even if the program exits.
 	 *
 	 * @internal
@@ -129,9 +137,7 @@ export class Lock implements AsyncDisposable {
 		this.#released = Promise.resolve();
 		await ended<void>((resolve, reject) => {
 			const keep = new Keep(this.#grant, leaseMs, (error) => (error ? reject(error) : resolve()), toValue(record));
-			this.#driver.act(({ retryForMs = RETRY_FOR }, now) =>
-				record ? this.#grant.finish(keep, Math.max(retryForMs, RELEASE_WAIT), now) : this.#grant.leave(keep, now),
-			);
+			this.#driver.act((_, now) => (record ? this.#grant.finish(keep, now) : this.#grant.leave(keep, now)));
 		});
 	}
 

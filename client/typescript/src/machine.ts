@@ -9,7 +9,7 @@ import { Acquire, type AcquireHost } from "./acquire.js";
 import type { Address } from "./address.js";
 import { Conn, type ConnHost, type Level } from "./conn.js";
 import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
-import { ClosedError, type StileError, TooManyCallsError } from "./errors.js";
+import { ClosedError, TooManyCallsError } from "./errors.js";
 import type { Emit } from "./events.js";
 import type { Delivery, Grant, Keep } from "./held.js";
 import type { Order } from "./order.js";
@@ -249,12 +249,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	/** Ends every call and every lock. Releases under way go on. */
 	close(now: number): void {
 		this.closed = true;
-		const closed: StileError = new ClosedError("the client was closed", true);
 		for (const search of [...this.searches]) {
 			search.giveUp(new ClosedError("the client was closed", search.mayHaveHappened), now);
 		}
 		for (const keep of [...this.keeps]) {
-			keep.end(closed);
+			keep.end(new ClosedError("the client was closed", true));
 		}
 		for (const grant of [...this.grants.values()]) {
 			grant.lose("the client was closed");

@@ -1,11 +1,14 @@
 /** A job that runs on one machine per period (SPEC.md 13.23). */
 import { randomBytes } from "node:crypto";
-import { NotGrantedError, UnsupportedError } from "./errors.js";
+import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
 import { GUARANTEED_LEASE } from "./held.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
-import { type CalendarPeriod, type Period, periodAt } from "./period.js";
+import { type Every, type Period, periodAt } from "./period.js";
 
 const WAIT = 5000; // allows for machines that start a job at slightly different times
+const GRANT_TAKES = 1000; // at most so much of the time until the grant counts as part of a duration
+const FAR_OFF = 30_000; // a record's clock that differs by more is reported
+const NOT_RECORDED = "the job ran, but that is not recorded";
 
 /** What `runOnce` found. */
 export type OnceResult =
@@ -18,6 +21,7 @@ export type OnceResult =
 /** What a job needs of its lock. */
 export interface JobLock {
 	readonly expiresInMs: number;
+	readonly isGivenUp: boolean;
 	run(work: () => Promise<void>): Promise<void>;
 	leave(leaseMs: number, record?: string): Promise<void>;
 	release(): Promise<void>;
@@ -29,8 +33,9 @@ export interface JobHost<L extends JobLock> {
 	readonly retryForMs: number;
 	wall(): number;
 	monotonic(): number;
+	warn(message: string): void;
 	sleep(ms: number): Promise<void>;
-	holder(): Promise<{ token: bigint; value: string | undefined } | null>;
+	holder(): Promise<{ token: bigint; value: string | undefined; expiresInMs: number } | null>;
 	acquire(key: string, options: AcquireOptions): Promise<L>;
 	/** Releases a record. */
 	remove(token: bigint): Promise<void>;
@@ -50,11 +55,14 @@ export class Job<L extends JobLock> {
 	private readonly waitMs: number;
 	private readonly horizon: number;
 	private readonly began: number;
+	/** The earliest start of a duration: the call, or the end of a record that it has waited for. */
+	private notBefore: number;
+	private hasWarnedOfClock = false;
 
 	constructor(
 		private readonly host: JobHost<L>,
 		private readonly key: string,
-		private readonly every: number | CalendarPeriod,
+		private readonly every: Every,
 		private readonly work: (lock: L) => unknown,
 		private readonly options: OnceOptions,
 	) {
@@ -63,6 +71,7 @@ export class Job<L extends JobLock> {
 		this.waitMs = Math.min(toMs(options.waitMs ?? WAIT, "waitMs"), Math.ceil((this.period.until - now) / 2));
 		this.horizon = this.period.horizon ?? now + this.waitMs;
 		this.began = host.monotonic();
+		this.notBefore = now;
 	}
 
 	async run(): Promise<OnceResult> {
@@ -78,12 +87,16 @@ export class Job<L extends JobLock> {
 				break;
 			}
 			const record = parseRecord(holder?.value);
+			if (holder && record) {
+				this.checkClock(record, holder.expiresInMs);
+			}
 			if (record && record.until.getTime() > this.horizon) {
 				return { outcome: "skipped", ...record };
 			}
 			if (holder && record) {
 				await host.sleep(record.until.getTime() - host.wall());
 				await host.remove(holder.token); // an outage may have extended its lease
+				this.notBefore = Math.max(this.notBefore, record.until.getTime());
 			} else if (holder && isLast) {
 				return { outcome: "busy" };
 			} else {
@@ -94,6 +107,20 @@ export class Job<L extends JobLock> {
 			}
 		}
 		return await this.runWithoutRecord();
+	}
+
+	/** The server counts a record's lease on its own clock, so the lease shows whether the machines' clocks agree. */
+	private checkClock({ by, until }: { by: string; until: Date }, leaseMs: number): void {
+		const difference = until.getTime() - this.host.wall() - leaseMs;
+		if (Math.abs(difference) <= FAR_OFF || this.hasWarnedOfClock) {
+			return;
+		}
+		this.hasWarnedOfClock = true;
+		const seconds = Math.round(Math.abs(difference) / 1000);
+		const cause = `the clock of this machine or of ${by} is off by ${seconds} s`;
+		const otherCause = difference < 0 ? ", or the servers were away for so long" : "";
+		const what = `the record ends at ${until.toISOString()}, but its lease ends in ${Math.round(leaseMs / 1000)} s`;
+		this.host.warn(`once "${this.key}": ${what}: ${cause}${otherCause}. Check the clocks of both machines`);
 	}
 
 	/** Takes a held key for a job that is done, or under way. */
@@ -121,23 +148,58 @@ export class Job<L extends JobLock> {
 	}
 
 	private async runUnder(lock: L, records: boolean): Promise<OnceResult> {
-		const { host } = this;
-		await lock.run(async () => {
-			if (host.wall() >= this.period.until) {
-				this.period = periodAt(this.every, host.wall());
+		this.period = this.periodAtGrant(this.host.wall());
+		let isDone = false;
+		let isGivenUp = false;
+		try {
+			await lock.run(async () => {
+				await this.checkLongest(records);
+				await this.runWork(lock);
+				isDone = true;
+				isGivenUp = lock.isGivenUp;
+				if (!isGivenUp) {
+					await this.holdForPeriod(lock, records);
+				}
+			});
+		} catch (error) {
+			if (isDone && error instanceof StileError) {
+				// The class stays, because programs catch it.
+				error.message = `once "${this.key}": ${NOT_RECORDED}: ${error.message}`;
+				Error.captureStackTrace(error);
 			}
-			await this.checkLongest(records);
-			if (lock.expiresInMs <= 0) {
-				await lock.release(); // throws: the lock was lost during the check
-			}
-			await this.work(lock);
-			const [at, until] = [new Date(host.wall()), new Date(this.period.until)];
-			if (at < until) {
-				const record = `once until=${until.toISOString()} at=${at.toISOString()} by=${host.name}`;
-				await lock.leave(until.getTime() - at.getTime(), records ? record : undefined);
-			}
-		});
+			throw error;
+		}
+		if (isGivenUp) {
+			this.host.warn(`once "${this.key}": ${NOT_RECORDED}: the job gave up its own lock, so the next caller runs it again`);
+		}
 		return { outcome: "ran" };
+	}
+
+	private periodAtGrant(now: number): Period {
+		if (typeof this.every === "object") {
+			return now < this.period.until ? this.period : periodAt(this.every, now);
+		}
+		const allowance = Math.min(Math.floor(this.period.leaseMs / 100), GRANT_TAKES);
+		return periodAt(this.every, Math.max(this.notBefore, now - allowance));
+	}
+
+	/** Returns only if the job is done. */
+	private async runWork(lock: L): Promise<void> {
+		const { signal } = this.options;
+		if (lock.expiresInMs <= 0) {
+			await lock.release(); // throws: the lock was lost while the maximum was checked
+		}
+		signal?.throwIfAborted();
+		await this.work(lock);
+		signal?.throwIfAborted(); // a job that was asked to stop may have done half of its work
+	}
+
+	private async holdForPeriod(lock: L, records: boolean): Promise<void> {
+		const [at, until] = [new Date(this.host.wall()), new Date(this.period.until)];
+		if (at < until) {
+			const record = `once until=${until.toISOString()} at=${at.toISOString()} by=${this.host.name}`;
+			await lock.leave(until.getTime() - at.getTime(), records ? record : undefined);
+		}
 	}
 
 	/**
@@ -156,7 +218,7 @@ export class Job<L extends JobLock> {
 		const longest = probe.expiresInMs + this.host.monotonic() - asked;
 		void probe.release();
 		if (longest < leaseMs - 1) {
-			const what = typeof this.every === "number" ? `periodMs is ${leaseMs}` : `the period is a ${this.every.every}`;
+			const what = typeof this.every === "number" ? `periodMs is ${leaseMs}` : `the period is "${this.every.every}"`;
 			const most = `the servers let a key be held for ${Math.round(longest / 1000)} s at most`;
 			throw new RangeError(`${what}, but ${most}: raise their --max-lease or the account's max-lease`);
 		}

@@ -71,6 +71,7 @@ export interface AcquireOptions extends TryOptions {
 }
 
 export type LeadOptions = LeaseOptions & Pick<AcquireOptions, "signal">;
+/** If `signal` is aborted before the work has ended, the work does not count as done. */
 export type OnceOptions = LeadOptions & Pick<AcquireOptions, "waitMs">;
 
 export type AllOptions = Omit<AcquireOptions, "renew">;

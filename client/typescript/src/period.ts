@@ -2,6 +2,7 @@
 import { inspect } from "node:util";
 import { checkOptions, toMs } from "./options.js";
 
+const MINUTE = 60_000;
 const DAY = 86_400_000;
 const CLOCKS_DIFFER_BY = 5000;
 const MOST_DAYS = { day: 1, week: 7, month: 31 };
@@ -13,16 +14,26 @@ export interface CalendarPeriod {
 	zone?: string | undefined;
 }
 
+/** A period that ends with the hour, or at a multiple of its minutes. Their number must divide 60. */
+export interface ClockPeriod {
+	every: "hour" | "minute" | `${number}minutes` | `${number} minutes`;
+	/** A name like "Asia/Kolkata". The default is this machine's zone. */
+	zone?: string | undefined;
+}
+
+/** An aligned period, or a duration in milliseconds. */
+export type Every = number | CalendarPeriod | ClockPeriod;
+
 export interface Period {
 	until: number;
-	/** For a calendar period, the time that decides which period is meant. */
+	/** For an aligned period, the time that decides which period is meant. */
 	horizon?: number;
 	/** The longest lease that the servers need to allow. A record may be a twelfth longer, as a day may have 25 hours. */
 	leaseMs: number;
 }
 
 /** Returns the period of a call at this time. */
-export function periodAt(period: number | CalendarPeriod, now: number): Period {
+export function periodAt(period: Every, now: number): Period {
 	if (typeof period !== "object") {
 		const ms = toMs(period, "periodMs");
 		if (ms === 0) {
@@ -32,9 +43,40 @@ export function periodAt(period: number | CalendarPeriod, now: number): Period {
 	}
 	checkOptions(period, ["every", "zone"]);
 	const { every, zone } = period;
-	if (!Object.hasOwn(MOST_DAYS, every)) {
-		throw new RangeError(`every is ${inspect(every)}: it must be "day", "week" or "month"`);
+	if (Object.hasOwn(MOST_DAYS, every)) {
+		return calendarPeriodAt(period as CalendarPeriod, now);
 	}
+	const length = parseMinutes(every) * MINUTE;
+	const horizon = now + CLOCKS_DIFFER_BY;
+	const until = horizon - (timeOfDay(horizon, zone) % length) + length;
+	return { until, horizon, leaseMs: Math.min(until - now, length) };
+}
+
+/** Returns the length of a period below a day. */
+export function parseMinutes(every: string): number {
+	if (every === "hour" || every === "minute") {
+		return every === "hour" ? 60 : 1;
+	}
+	const digits = /^(\d+) ?minutes$/.exec(every)?.[1];
+	if (digits === undefined) {
+		throw new RangeError(`every is ${inspect(every)}: it must be "month", "week", "day", "hour", "minute" or like "15minutes"`);
+	}
+	const minutes = Number(digits);
+	if (minutes > 60 || 60 % minutes !== 0) {
+		const remedy = "use 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60, or pass a duration in milliseconds";
+		throw new RangeError(`every is ${inspect(every)}, but the number of minutes must divide 60: ${remedy}`);
+	}
+	return minutes;
+}
+
+/** Returns the milliseconds that the clocks of the zone show at this time. */
+function timeOfDay(time: number, zone: string | undefined): number {
+	const format = new Intl.DateTimeFormat("en-US", { timeZone: zone, timeStyle: "medium", hourCycle: "h23" });
+	const [hour = 0, minute = 0, second = 0] = format.format(time).split(":").map(Number);
+	return (hour * 60 + minute) * MINUTE + second * 1000 + (time % 1000);
+}
+
+function calendarPeriodAt({ every, zone }: CalendarPeriod, now: number): Period {
 	const format = new Intl.DateTimeFormat("en-US", { timeZone: zone }); // throws a RangeError for an unknown zone
 	/** The local date, as its midnight in UTC. */
 	const dateAt = (time: number): number => {

@@ -5,13 +5,14 @@ import { test } from "node:test";
 import { setImmediate as drain } from "node:timers/promises";
 import { Acquire } from "../src/acquire.js";
 import type { Conn } from "../src/conn.js";
-import { StileError } from "../src/errors.js";
+import { LeaseLostError, StileError } from "../src/errors.js";
 import { Delivery, type Grant, Keep, type Notify } from "../src/held.js";
 import { Job, type JobHost, type JobLock } from "../src/once.js";
-import { periodAt } from "../src/period.js";
+import { parseMinutes, periodAt } from "../src/period.js";
 import { Query } from "../src/query.js";
 import { LockTable } from "../src/table.js";
 import * as wire from "../src/wire.js";
+import { vectors } from "./vectors.js";
 import { dice, World } from "./world.js";
 
 test("calendar periods end as the vectors say", () => {
@@ -28,6 +29,7 @@ const PERIOD = 120_000;
 class Faulty {
 	readonly world = new World(1);
 	readonly table = new LockTable(30_000);
+	readonly warnings: string[] = [];
 	isTroubled = false;
 	/** Promises were settled, so their code must run before time goes on. */
 	hasNews = false;
@@ -126,6 +128,7 @@ class Faulty {
 			retryForMs: 10_000,
 			wall: () => START + world.now + skew,
 			monotonic: () => world.now,
+			warn: (message) => this.warnings.push(message),
 			sleep: (ms) => this.sleep(ms),
 			remove: (token) =>
 				this.call((notify) => new Delivery(machine, "R", "job", String(token), undefined, notify).start(world.now)).catch(
@@ -138,7 +141,7 @@ class Faulty {
 					machine.begin(query, world.now);
 				});
 				const answer = query?.result?.answer;
-				return answer?.op === "W" ? { token: BigInt(answer.token), value: answer.value } : null;
+				return answer?.op === "W" ? { token: BigInt(answer.token), value: answer.value, expiresInMs: answer.leaseMs } : null;
 			},
 			acquire: async (key, { waitMs, leaseMs = 30_000, renew = true, shared }) => {
 				let acquire: Acquire | undefined;
@@ -159,11 +162,12 @@ class Faulty {
 		grant.hold(renew, () => {});
 		return {
 			expiresInMs: grant.expires - world.now,
+			isGivenUp: false,
 			release,
 			run: (work) => work().finally(() => isLeft || release()),
 			leave: (leaseMs, record) => {
 				isLeft = true;
-				return this.call((notify) => grant.finish(new Keep(grant, leaseMs, notify, record), 10_000, world.now));
+				return this.call((notify) => grant.finish(new Keep(grant, leaseMs, notify, record), world.now));
 			},
 		};
 	}
@@ -175,7 +179,7 @@ test("in 2,000 periods with outages, lost and late packets and failing jobs, eac
 	const { world } = faulty;
 	const seen = new Set<string>();
 	for (let n = 0; n < 2000; n++) {
-		const begins = n * PERIOD + 10_000;
+		const begins = (n + 1) * PERIOD;
 		const ran: string[] = [];
 		const skippedFor: string[] = [];
 		let pending = 0;
@@ -191,7 +195,7 @@ test("in 2,000 periods with outages, lost and late packets and failing jobs, eac
 				}
 				ran.push(name);
 			};
-			const every = begins + PERIOD - world.now;
+			const every = { every: "2minutes", zone: "UTC" } as const;
 			try {
 				const result = await new Job(faulty.host(name, skew), "job", every, work, {}).run();
 				seen.add(result.outcome);
@@ -243,6 +247,7 @@ test("the job does not start if its lock was lost while the servers' maximum was
 		get expiresInMs() {
 			return expiresInMs;
 		},
+		isGivenUp: false,
 		run: (work) => work(),
 		leave: async () => {},
 		release: () => (expiresInMs > 0 ? Promise.resolve() : Promise.reject(lost)),
@@ -257,4 +262,93 @@ test("the job does not start if its lock was lost while the servers' maximum was
 	};
 	await assert.rejects(new Job(host, "job", PERIOD, () => runs++, {}).run(), lost);
 	assert.equal(runs, 0);
+});
+
+test("periods below a day end as the vectors say", () => {
+	type Vector = { now: string; zone: string; minutes: number; until: string };
+	for (const { now, zone, minutes, until } of vectors<Vector>("clock-periods")) {
+		const word = minutes === 60 ? "hour" : minutes === 1 ? "minute" : (`${minutes} minutes` as const);
+		for (const every of [word, `${minutes}minutes`] as const) {
+			assert.equal(periodAt({ every, zone }, Date.parse(now)).until, Date.parse(until), `${every} at ${now} in ${zone}`);
+		}
+	}
+	assert.equal(periodAt({ every: "minute" }, START + 250).until, START + 60_000);
+	for (const minutes of [0, 7, 120]) {
+		assert.throws(() => periodAt({ every: `${minutes}minutes` }, START), /^RangeError: .*must divide 60/);
+	}
+});
+
+test("fuzz: a period that is accepted divides an hour", () => {
+	const roll = dice(1);
+	for (let i = 0; i < 5000; i++) {
+		const text = Array.from({ length: roll(4) }, () => "0123456.-e \n"[roll(12)]).join("") + (roll(9) ? "minutes" : "");
+		if (/^0*([1-6]|1[025]|[236]0) ?minutes$/.test(text)) {
+			assert.equal(parseMinutes(text), Number.parseInt(text, 10));
+		} else {
+			assert.throws(() => parseMinutes(text), RangeError, text);
+		}
+	}
+});
+
+/** Runs a job on a server without faults, and lets this time pass. */
+async function play<T>(faulty: Faulty, ms: number, call: Promise<T>): Promise<T> {
+	await Promise.allSettled([call, faulty.runUntil(faulty.world.now + ms)]);
+	return await call;
+}
+
+/** The end of the period in the last record, in the time of the world. */
+function recordedUntil({ world }: Faulty): number {
+	return Date.parse(/until=([^Z]+Z)/.exec(world.seen("F").at(-1) ?? "")?.[1] ?? "") - START;
+}
+
+test("a duration starts with the call, the end of an earlier record, or just before a late grant", async () => {
+	const faulty = new Faulty(() => 0);
+	const { world } = faulty;
+	const run = (ms: number) => play(faulty, ms, new Job(faulty.host("a", 0), "job", 20_000, () => {}, {}).run());
+	const called = world.now;
+	await run(17_000);
+	assert.equal(recordedUntil(faulty), called + 20_000);
+	await run(30_000);
+	assert.equal(recordedUntil(faulty), called + 40_000);
+	world.acquire("job", { lease: 4000 });
+	const granted = world.now + 4000;
+	await run(5000);
+	assert.ok(Math.abs(recordedUntil(faulty) - (granted - 200 + 20_000)) < 10, String(recordedUntil(faulty) - granted));
+});
+
+test("the record is sent until the lease ends, and the error says that the job ran", async () => {
+	for (const outage of [20_000, 40_000]) {
+		const faulty = new Faulty(() => 0);
+		const job = new Job(faulty.host("a", 0), "job", PERIOD, () => faulty.outage(outage), {});
+		const ending = await play(faulty, 50_000, job.run()).catch((error: unknown) => error);
+		if (outage < 30_000) {
+			assert.deepEqual(ending, { outcome: "ran" });
+		} else {
+			assert.ok(ending instanceof LeaseLostError);
+			assert.match(String(ending.stack), /^LeaseLostError: once "job": the job ran, but that is not recorded: /);
+		}
+	}
+});
+
+test("a job that was asked to stop is not done, although it returns", async () => {
+	const faulty = new Faulty(() => 0);
+	const stop = new AbortController();
+	const job = new Job(faulty.host("a", 0), "job", PERIOD, () => stop.abort("enough"), { signal: stop.signal });
+	await assert.rejects(play(faulty, 1000, job.run()), /enough/);
+	assert.deepEqual([faulty.world.seen("F"), faulty.table.held.size], [[], 0]);
+});
+
+test("a record of a machine whose clock is far off is obeyed, with a warning", async () => {
+	for (const [skew, warning] of [
+		[29_000, /^$/],
+		[31_000, /^once "job": .* of a is off by 31 s\. [^\n]*$/],
+		[-31_000, /^once "job": .* of a is off by 31 s, or the servers were away[^\n]*$/],
+	] as const) {
+		const faulty = new Faulty(() => 0);
+		const run = (name: string, skew: number) =>
+			play(faulty, 1000, new Job(faulty.host(name, skew), "job", PERIOD, () => {}, {}).run());
+		await run("a", skew);
+		assert.equal((await run("b", 0)).outcome, "skipped");
+		assert.match(faulty.warnings.join("\n"), warning);
+	}
 });
