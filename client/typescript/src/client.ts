@@ -19,6 +19,7 @@ import {
 import { type Emit, guarded } from "./events.js";
 import { messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
+import { checkWork, isGenerator } from "./lazy.js";
 import { endBlock, ended, Lock, RELEASE_WAIT, runAndRelease, within } from "./lock.js";
 import { LockSet } from "./lockset.js";
 import { misspeltWarnings } from "./misspelt.js";
@@ -269,9 +270,11 @@ export class Client implements AsyncDisposable {
 	 *
 	 * When the lock is lost, its signal is aborted; `work` should end soon then.
 	 *
-	 * @throws what `acquire` throws, what `work` throws, and LeaseLostError if the lock was lost while `work` ran
+	 * @throws what `acquire` throws, what `work` throws, and LeaseLostError if the lock was lost while `work` ran; TypeError if
+	 * `work` is or returns a generator, which would run without the lock
 	 */
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
+		checkWork(work);
 		const lock = await this.#acquire(key, options, false);
 		return await runAndRelease(this.#driver, lock, work, endBlock);
 	}
@@ -286,6 +289,7 @@ export class Client implements AsyncDisposable {
 		work: (lock: Lock) => T | Promise<T>,
 		options: AcquireOptions = {},
 	): Promise<IfFreeResult<T>> {
+		checkWork(work);
 		checkOptions(options, ACQUIRE_OPTIONS);
 		const lock = await this.#acquireIfFree(key, { ...options, waitMs: options.waitMs ?? 0 });
 		if (!lock) {
@@ -383,6 +387,7 @@ export class Client implements AsyncDisposable {
 
 	/** Like `lock`, for the keys of `acquireAll`. */
 	async lockAll<T>(keys: readonly string[], work: (locks: LockSet) => T | Promise<T>, options: AllOptions = {}): Promise<T> {
+		checkWork(work);
 		const all = await this.acquireAll(keys, options);
 		return await runAndRelease(this.#driver, all, work, endBlock);
 	}
@@ -512,9 +517,16 @@ export class Client implements AsyncDisposable {
 	 * With a value, it waits for a cluster that has no values yet.
 	 *
 	 * @throws the reason of `options.signal`; UnsupportedError if the servers lack shares, or a single server lacks values;
-	 * ForbiddenError; TypeError or RangeError
+	 * ForbiddenError; TypeError or RangeError for invalid arguments, such as `work` that is or returns a generator
 	 */
 	async lead(key: string, work: (lock: Lock) => unknown, options: LeadOptions = {}): Promise<void> {
+		checkWork(work);
+		let isLazy = false; // no later term would do better
+		const observedWork = async (lock: Lock) => {
+			const result = await work(lock);
+			isLazy = isGenerator(result);
+			return result;
+		};
 		const { signal } = options;
 		const pauses = new LeadPauses();
 		const stop = this.#orClosing(signal);
@@ -525,13 +537,13 @@ export class Client implements AsyncDisposable {
 				const lock = await this.#acquire(key, options, true);
 				began = monotonic();
 				// The term is registered before the work starts, which may call close().
-				const term = Promise.resolve().then(() => lock.run(work, stop));
+				const term = Promise.resolve().then(() => lock.run(observedWork, stop));
 				this.#terms.add(term);
 				await term.finally(() => this.#terms.delete(term));
 			} catch (error) {
 				const isFinal = [UnsupportedError, ForbiddenError, TypeError, RangeError].some((kind) => error instanceof kind);
 				const mayPass = began === undefined && awaitsValues(error);
-				if (began === undefined && isFinal && !mayPass) {
+				if (isLazy || (began === undefined && isFinal && !mayPass)) {
 					throw error;
 				}
 				const isRepeated = mayPass && hasWarnedOfValues;
@@ -589,6 +601,7 @@ export class Client implements AsyncDisposable {
 		const bytes = toKey(key);
 		// A mistake must show even if the work is skipped.
 		toTerms(options);
+		checkWork(work);
 		const host = {
 			name: this.#name,
 			retryForMs: machine.retryForMs ?? RETRY_FOR,

@@ -5,6 +5,7 @@ import { LeaseLostError, StileError } from "./errors.js";
 import { type Emit, Report } from "./events.js";
 import { isError, messageOf } from "./foreign.js";
 import { type Grant, Keep } from "./held.js";
+import { checkResult } from "./lazy.js";
 import { toLease, toValue } from "./options.js";
 
 export const RELEASE_WAIT = 1000; // how long the end of a block waits for the server to confirm the release
@@ -273,6 +274,7 @@ export async function runAndRelease<L extends Held, T>(
 			await lock.release(); // throws: the event loop was blocked since the grant
 		}
 		result = await work(lock);
+		checkResult(result);
 	} catch (error) {
 		// The error may end the process, so the release has to leave first.
 		await driver.within(RELEASE_WAIT, release(lock)).catch(() => {});

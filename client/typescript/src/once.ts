@@ -2,6 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
 import { GUARANTEED_LEASE } from "./held.js";
+import { checkResult } from "./lazy.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
 import { type Every, type Period, periodAt } from "./period.js";
 
@@ -190,7 +191,7 @@ export class Job<L extends JobLock> {
 			await lock.release(); // throws: the lock was lost while the maximum was checked
 		}
 		signal?.throwIfAborted();
-		await this.work(lock);
+		checkResult(await this.work(lock));
 		signal?.throwIfAborted(); // a job that was asked to stop may have done half of its work
 	}
 
