@@ -36,6 +36,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	number = ++this.machine.calls;
 	/** Set for one of several tries in one write. It is sent once, on this connection, and never moves on. */
 	only: Conn | undefined;
+	/** The connection that has answered the call, or else the one that was asked last. */
+	askedOn: Conn | undefined;
 
 	private deadline = Number.POSITIVE_INFINITY;
 	private readonly limit = new Timer(this.machine.timers, (now) => this.onLimit(now));
@@ -274,6 +276,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		}
 		this.target = undefined;
 		this.wasSent = true;
+		this.askedOn = conn;
 		this.turn.stop();
 		this.order.conns.add(conn);
 		const last = conn.acquires(this.key).at(-1);
@@ -324,6 +327,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.granted(request, answer, now);
 			this.order.advance(now);
 		} else if (answer.op === "T") {
+			this.askedOn = request.conn;
 			if (request.nonce) {
 				this.answerLost = false; // the nonce is spent
 				this.dangling = this.asked.size > 0;

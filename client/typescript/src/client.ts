@@ -17,6 +17,7 @@ import {
 	UnsupportedError,
 } from "./errors.js";
 import { type Emit, guarded } from "./events.js";
+import { retryAfterReleases } from "./fast.js";
 import { messageOf, onAbort } from "./foreign.js";
 import { Delivery, Grant, type Notify } from "./held.js";
 import { checkWork, isGenerator } from "./lazy.js";
@@ -215,15 +216,25 @@ export class Client implements AsyncDisposable {
 		leads: boolean,
 		number?: number,
 	): Promise<Lock> {
-		return this.#call(
+		const { machine } = this.#driver;
+		const releases = wait === 0 ? undefined : machine.fastReleases.of(bytes); // without a limit there is no timeout
+		const toLock = ({ grant }: Acquire) => new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads);
+		let call: Acquire | undefined;
+		const taking = this.#call(
 			signal,
 			(notify) => {
-				const call = new Acquire(this.#driver.machine, bytes, wait, leaseMs, notify, share, value);
+				call = new Acquire(machine, bytes, wait, leaseMs, notify, share, value);
 				call.number = number ?? call.number;
 				return call;
 			},
-			({ grant }) => new Lock(this.#driver, grant as Grant, key, share !== 1, renew, leads),
+			toLock,
 		);
+		if (!releases) {
+			return taking;
+		}
+		const tryOnce = () =>
+			this.#call(signal, (notify) => new Acquire(machine, bytes, wire.NO_QUEUE, leaseMs, notify, share, value), toLock);
+		return taking.catch((error) => retryAfterReleases({ error, conn: call?.askedOn, releases }, signal, tryOnce));
 	}
 
 	/** Runs a call until it ends or the signal is aborted. `take` runs as soon as it has succeeded. */
@@ -326,6 +337,7 @@ export class Client implements AsyncDisposable {
 			let left = waitMs;
 			let refusal: StileError | undefined;
 			let number: number | undefined;
+			const releases = waitMs === undefined ? [] : sorted.map((bytes) => this.#driver.machine.fastReleases.of(bytes));
 			const decided = tries && this.#start(tries, stop.signal);
 			if (decided) {
 				await decided;
@@ -334,7 +346,9 @@ export class Client implements AsyncDisposable {
 					for (const grant of grants) {
 						all.add(new Lock(this.#driver, grant, byBytes.get(grant.key) as string, terms.share !== 1, renew, false));
 					}
-					refusal = error;
+					// If a lock that this client has released may have refused the try, the key is asked for again (SPEC.md 13.24).
+					const isDoubtful = releases[grants.length]?.some((release) => !release.preceded(tries.conn));
+					refusal = isDoubtful ? undefined : error;
 					number = grants.length === 0 ? tries.number : undefined;
 				});
 				left &&= Math.max(0, ends - monotonic());

@@ -19,6 +19,7 @@ const RESEND = 200;
 const DELIVER_FOR = 5000;
 export const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const FAST_RELEASE_NEEDS = 1000; // of the lease
+const FAST_RELEASE_WITHIN = 1000; // of the last answer: a node does not announce that the active role has moved
 const MAX_NOTICE = 10_000; // the longest warning that a leader gets before its lease ends
 
 // These errors had no effect, and a retry may succeed.
@@ -96,6 +97,7 @@ export class Grant {
 	// The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
 	private least = Number.POSITIVE_INFINITY;
 	private pauseUntil = 0;
+	private keptAt = 0; // when the answer to the last keep was read
 	private readonly troubles: number; // the machine's at the grant
 	/** The next renewal, or the end of the lease. */
 	private readonly timer: Timer;
@@ -264,6 +266,7 @@ export class Grant {
 		if (this.check(now)) {
 			this.leaseMs = onlyVerifies ? this.leaseMs : leaseMs;
 			this.conn = request.conn;
+			this.keptAt = now;
 			this.lease(request.sent, Math.min(leaseMs, this.least));
 			if (this.check(now)) {
 				this.watch();
@@ -300,7 +303,8 @@ export class Grant {
 	/** Whether a release would go straight to `conn`, and its answer can be taken for granted (SPEC.md 13.24). */
 	mayReleaseFast(now: number): boolean {
 		const isCalm = this.troubles === this.machine.troubles && this.conn.isUsable;
-		return this.held && isCalm && this.conn.hasRoom && this.expires - now >= FAST_RELEASE_NEEDS;
+		const isRecent = now - Math.max(this.since, this.keptAt) <= FAST_RELEASE_WITHIN;
+		return this.held && isCalm && isRecent && this.conn.hasRoom && this.expires - now >= FAST_RELEASE_NEEDS;
 	}
 
 	delivery(notify: Notify | undefined): Delivery {
@@ -326,12 +330,16 @@ export class Grant {
 export class Delivery extends Call implements Owner {
 	/** Whether the next acquire of the key follows it. */
 	isFollowed: boolean;
+	/** Whether a server has answered that the lock is released, or not held. */
+	isConfirmed = false;
+	/** Called once, with that answer, even if it comes after the call has ended. */
+	onConfirmed: ((now: number) => void) | undefined;
 	private ends = 0;
 	private expires = 0;
 	private copies = 0;
 	private pending = 0;
 	private retries = 0;
-	private last: Conn | undefined;
+	protected last: Conn | undefined;
 	private readonly turns = new Turns(this.machine.pool);
 	private needsConnection = false; // resend as soon as a connection is live
 	private readonly timer = new Timer(this.machine.timers, (now) => this.onTimer(now));
@@ -340,7 +348,7 @@ export class Delivery extends Call implements Owner {
 	constructor(
 		machine: HeldHost,
 		private readonly op: "R" | "C",
-		private readonly key: string,
+		protected readonly key: string,
 		private readonly proof: string,
 		private readonly origin: Conn | undefined,
 		notify: Notify | undefined,
@@ -455,6 +463,11 @@ export class Delivery extends Call implements Owner {
 			this.soon(now);
 		} else {
 			this.end(refused(answer, this.name, this.copies > 1));
+		}
+		const confirms = answer.op === "R" || answer.code === "not-held";
+		if (confirms && !this.isConfirmed) {
+			this.isConfirmed = true;
+			this.onConfirmed?.(now);
 		}
 		if (request.isAwaited) {
 			this.machine.wake(now);

@@ -3,8 +3,9 @@ import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
 import { type Emit, Report } from "./events.js";
+import { FastRelease } from "./fast.js";
 import { isError, messageOf } from "./foreign.js";
-import { type Grant, Keep } from "./held.js";
+import { type Grant, Keep, type Notify } from "./held.js";
 import { checkResult } from "./lazy.js";
 import { toLease, toValue } from "./options.js";
 
@@ -163,8 +164,12 @@ export class Lock implements AsyncDisposable {
 	 * @throws LeaseLostError if the lock was already lost; also UndeliveredError, RefusedError or ClosedError
 	 */
 	release(): Promise<void> {
+		return this.#releaseOnce(false);
+	}
+
+	#releaseOnce(isFast: boolean): Promise<void> {
 		if (!this.#released) {
-			this.#released = this.#release();
+			this.#released = this.#release(isFast);
 			this.#released.catch(() => {}); // no unhandled rejection if the caller does not wait
 		}
 		return this.#released;
@@ -176,12 +181,13 @@ export class Lock implements AsyncDisposable {
 	 * @internal
 	 */
 	endBlock(): Promise<void> {
-		if (!this.#driver.fastRelease || this.#released || !this.#grant.mayReleaseFast(monotonic())) {
-			return this.release();
+		const { fastRelease } = this.#driver;
+		if (!fastRelease || this.#released || !this.#grant.mayReleaseFast(monotonic())) {
+			return this.#releaseOnce(fastRelease); // a block that waits may end before the answer too, after RELEASE_WAIT
 		}
 		return new Promise((resolve, reject) => {
 			let isWritten = false;
-			this.release().then(resolve, (error: StileError) => (isWritten ? this.#failedLate(error) : reject(error)));
+			this.#releaseOnce(true).then(resolve, (error: StileError) => (isWritten ? this.#failedLate(error) : reject(error)));
 			this.#driver.whenWritten(this.#grant.conn, () => {
 				isWritten = true;
 				resolve();
@@ -218,10 +224,10 @@ export class Lock implements AsyncDisposable {
 		return { key: this.key, token: String(this.token), shared: this.shared };
 	}
 
-	#release(): Promise<void> {
+	#release(isFast: boolean): Promise<void> {
 		const { held } = this;
 		const released = ended<void>((resolve, reject) => {
-			const delivery = this.#grant.delivery((error) => {
+			const notify: Notify = (error) => {
 				if (!error) {
 					resolve();
 					return;
@@ -230,7 +236,9 @@ export class Lock implements AsyncDisposable {
 					this.#loss.report?.lost(error);
 				}
 				reject(error);
-			});
+			};
+			const { fastReleases } = this.#driver.machine;
+			const delivery = isFast ? new FastRelease(fastReleases, this.#grant, notify) : this.#grant.delivery(notify);
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
 		});
 		if (!held) {

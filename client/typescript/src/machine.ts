@@ -11,6 +11,7 @@ import { Conn, type ConnHost, type Level } from "./conn.js";
 import type { Dial, Endpoint, EndpointHost } from "./endpoint.js";
 import { ClosedError, TooManyCallsError } from "./errors.js";
 import type { Emit } from "./events.js";
+import { FastReleases } from "./fast.js";
 import type { Delivery, Grant, Keep } from "./held.js";
 import type { Order } from "./order.js";
 import { Pool } from "./pool.js";
@@ -64,6 +65,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	readonly waitingForConnection = new Set<Search>();
 	deliveries = new Set<Delivery>();
 	readonly owed = new Set<Delivery>(); // releases whose callers have had their error
+	readonly fastReleases = new FastReleases();
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
 	grants = new Map<string, Grant>(); // held locks, by token
 

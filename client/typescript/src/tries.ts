@@ -55,6 +55,11 @@ export class Tries {
 		return true;
 	}
 
+	/** The connection on which the tries were sent. */
+	get conn(): Conn | undefined {
+		return this.tries[0]?.only;
+	}
+
 	private choose(): Conn | undefined {
 		const { machine, tries } = this;
 		if (machine.closed || tries.some(({ key }) => machine.orders.has(key))) {

@@ -7,7 +7,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MAX_WAITING } from "../src/conn.js";
 import { type ConnectOptions, connect, LeaseLostError, NotGrantedError } from "../src/index.js";
 import { Lines } from "../src/wire.js";
-import { but, serve, World } from "./world.js";
+import { but, type Caller, serve, World } from "./world.js";
 
 const short = (lines: string[]) => lines.map((line) => line.split(" ", 3).join(" "));
 
@@ -75,13 +75,18 @@ test("a try waits until the releases of its key are on one connection", () => {
 });
 
 test("a release may be fast unless the lease is nearly over, or a connection had trouble since the grant", () => {
-	const troubles: Record<string, (world: World) => void> = {
-		lease: (world) => world.run(29_100),
+	const troubles: Record<string, (world: World, caller: Caller) => void> = {
+		lease: (world, caller) => {
+			world.keep(caller, 1100);
+			world.run(200);
+		},
 		lost: (world) => world.server(2).reset(),
-		silent: (world) => {
+		silent: (world, caller) => {
 			world.server(2).script = () => undefined;
 			world.acquire("b");
 			world.run(1300);
+			world.keep(caller, 0); // so that the age of the last answer is not the reason
+			world.run(5);
 		},
 		redirected: (world) => {
 			world.server(2).script = but("A", () => "M A b 10.0.0.1:5625");
@@ -94,7 +99,7 @@ test("a release may be fast unless the lease is nearly over, or a connection had
 		const caller = world.acquire("a");
 		world.run(5);
 		assert.equal(caller.grant?.mayReleaseFast(world.now), true, name);
-		trouble(world);
+		trouble(world, caller);
 		assert.equal(caller.grant?.mayReleaseFast(world.now), false, name);
 	}
 });

@@ -1,0 +1,127 @@
+/** Keeps a lock that was released without waiting from refusing the client's next acquire of its key (SPEC.md 13.24). */
+import type { Conn, Request } from "./conn.js";
+import { NotGrantedError, type StileError, UndeliveredError } from "./errors.js";
+import { onAbort } from "./foreign.js";
+import { Delivery, type Grant, type Notify } from "./held.js";
+import type * as wire from "./wire.js";
+
+/** The unanswered fast releases of a client. A shared key can have many. */
+export class FastReleases {
+	private readonly byKey = new Map<string, Set<FastRelease>>();
+
+	add(key: string, release: FastRelease): void {
+		const releases = this.byKey.get(key) ?? new Set();
+		this.byKey.set(key, releases.add(release));
+	}
+
+	delete(key: string, release: FastRelease): void {
+		const releases = this.byKey.get(key);
+		releases?.delete(release);
+		if (releases?.size === 0) {
+			this.byKey.delete(key);
+		}
+	}
+
+	/** Returns those of the key that are unanswered now, or undefined if there are none. */
+	of(key: string): FastRelease[] | undefined {
+		const releases = this.byKey.get(key);
+		return releases && [...releases];
+	}
+}
+
+/** A release whose caller may go on before the answer. */
+export class FastRelease extends Delivery {
+	private first: Request | undefined;
+	/** The connection on which the first copy was answered `R` or `not-held`. */
+	private confirmedOn: Conn | undefined;
+	private waiters: (() => void)[] | undefined;
+
+	constructor(
+		private readonly unanswered: FastReleases,
+		grant: Grant,
+		notify: Notify | undefined,
+	) {
+		super(grant.machine, "R", grant.key, grant.token, grant.conn, notify);
+	}
+
+	override start(now: number, expires?: number): void {
+		this.unanswered.add(this.key, this);
+		super.start(now, expires);
+		this.first = this.last?.releases.get(this.key);
+	}
+
+	override answered(request: Request, answer: wire.Answer, now: number): void {
+		const wasConfirmed = this.isConfirmed;
+		super.answered(request, answer, now);
+		if (request === this.first && this.isConfirmed && !wasConfirmed) {
+			this.confirmedOn = request.conn;
+		}
+	}
+
+	override end(error?: StileError): boolean {
+		const isOwed = error instanceof UndeliveredError;
+		if (!isOwed) {
+			this.unanswered.delete(this.key, this);
+		}
+		if (this.waiters) {
+			this.machine.callbacks.push(...this.waiters.splice(0));
+		}
+		return super.end(error);
+	}
+
+	/** Whether it is certain that the release took effect before an acquire that was later sent on this connection. */
+	preceded(conn: Conn | undefined): boolean {
+		return conn !== undefined && conn === this.confirmedOn;
+	}
+
+	/** Waits until the release has ended, which takes 5 seconds at most, or until the signal is aborted. */
+	async ended(signal: AbortSignal | undefined): Promise<void> {
+		if (this.done || signal?.aborted) {
+			return;
+		}
+		let unlisten: (() => void) | undefined;
+		await new Promise<void>((resolve) => {
+			this.waiters ??= [];
+			this.waiters.push(resolve);
+			unlisten = onAbort(signal, resolve);
+		});
+		unlisten?.();
+	}
+}
+
+/** An acquire that has failed. */
+export interface Failure {
+	readonly error: unknown;
+	/** The connection on which it was asked last. */
+	readonly conn: Conn | undefined;
+	/** The releases of its key that were unanswered when it began. */
+	readonly releases: readonly FastRelease[];
+}
+
+/** Calls `tryOnce` if a released lock may have made the acquire time out. Otherwise it throws the acquire's error. */
+export async function retryAfterReleases<T>(
+	{ error, conn, releases }: Failure,
+	signal: AbortSignal | undefined,
+	tryOnce: () => Promise<T>,
+): Promise<T> {
+	if (!(error instanceof NotGrantedError)) {
+		throw error;
+	}
+	for (const release of releases) {
+		await release.ended(signal);
+	}
+	signal?.throwIfAborted();
+	if (releases.every((release) => release.preceded(conn))) {
+		throw error;
+	}
+	const isReleased = releases.every((release) => release.isConfirmed);
+	try {
+		return await tryOnce();
+	} catch (again) {
+		if (isReleased || !(again instanceof NotGrantedError)) {
+			throw again;
+		}
+		const message = `${again.message}, and no server has confirmed this client's own release of the key`;
+		throw new NotGrantedError(message, again.mayHaveHappened, true);
+	}
+}

@@ -1,0 +1,161 @@
+/** The client's own released lock never refuses its next acquire: SPEC.md 13.24. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import net from "node:net";
+import { test } from "node:test";
+import { setImmediate as drain } from "node:timers/promises";
+import { NotGrantedError } from "../src/errors.js";
+import { FastRelease, retryAfterReleases } from "../src/fast.js";
+import type { Grant } from "../src/held.js";
+import { connect } from "../src/index.js";
+import { Lines } from "../src/wire.js";
+import { but, type Script, serve, World } from "./world.js";
+
+/** Releases a lock fast. The server has `script` from then on. */
+function released(script: Script): World {
+	const world = new World(2);
+	const caller = world.acquire("a");
+	world.run(5);
+	world.server(1).script = world.server(2).script = script;
+	const grant = caller.grant as Grant;
+	world.act(() => grant.release(new FastRelease(world.machine.fastReleases, grant, undefined), world.now));
+	return world;
+}
+
+/** Tries the key, which the server refuses. Returns how the call ends within 6 seconds. */
+async function tryKey(world: World, signal?: AbortSignal): Promise<{ tries: number; error: unknown }> {
+	const releases = world.machine.fastReleases.of("a") ?? [];
+	const caller = world.acquire("a", { wait: -1 });
+	world.run(5);
+	assert.ok(caller.error instanceof NotGrantedError && !caller.error.unserved);
+	const ending: { tries: number; error: unknown } = { tries: 1, error: undefined };
+	const tryOnce = () => {
+		ending.tries++;
+		return Promise.reject(caller.error);
+	};
+	retryAfterReleases({ error: caller.error, conn: caller.call.askedOn, releases }, signal, tryOnce).catch((error) => {
+		ending.error = error;
+	});
+	await drain();
+	assert.ok(ending.tries === 1 || releases.every(({ done }) => done), "the second try waits for the release");
+	world.run(6000);
+	await drain();
+	return ending;
+}
+
+const refusing =
+	(release: Script): Script =>
+	(line, server) =>
+		line.startsWith("A") ? "T a" : but("R", release)(line, server);
+
+/** Repeats a call until the server has answered in time, which it may not do on a busy machine. */
+async function served<T>(call: () => Promise<T>): Promise<T> {
+	try {
+		return await call();
+	} catch (error) {
+		return error instanceof NotGrantedError && error.unserved ? await served(call) : Promise.reject(error);
+	}
+}
+const isServed = (error: unknown): boolean => error instanceof NotGrantedError && !error.unserved;
+
+test("a try that followed a release which was answered at once is not repeated", async () => {
+	for (const release of [serve, () => "E R a not-held"]) {
+		const world = released(refusing(release));
+		const { tries, error } = await tryKey(world);
+		assert.deepEqual([tries, isServed(error), world.machine.fastReleases.of("a")], [1, true, undefined]);
+	}
+});
+
+test("a try is repeated if the first copy of the release was redirected or refused", async () => {
+	for (const first of ["M R a 10.0.0.2:5625", "E R a no-active"]) {
+		let copies = 0;
+		const world = released(refusing((line) => (copies++ === 0 ? first : line)));
+		const { tries, error } = await tryKey(world);
+		assert.deepEqual([tries, isServed(error), world.machine.fastReleases.of("a")], [2, true, undefined], first);
+	}
+});
+
+test("while the release is undelivered, a refusal does not mean that another client has the key", async () => {
+	const world = released(refusing(() => "E R a no-active"));
+	for (const state of ["under way", "owed"]) {
+		const { error } = await tryKey(world);
+		assert.ok(error instanceof NotGrantedError && error.unserved, state);
+	}
+	world.run(30_000);
+	assert.equal(world.machine.fastReleases.of("a"), undefined);
+});
+
+test("a caller that gives up does not try again", async () => {
+	const world = released(refusing(() => "E R a no-active"));
+	assert.deepEqual(await tryKey(world, AbortSignal.abort("enough")), { tries: 1, error: "enough" });
+});
+
+test("a release is fast only within a second of the grant, or of the answer to a keep", () => {
+	const world = new World(1);
+	const caller = world.acquire("a");
+	const mayAfter = (ms: number) => {
+		world.run(ms);
+		return caller.grant?.mayReleaseFast(world.now);
+	};
+	assert.deepEqual([mayAfter(1000), mayAfter(10)], [true, false]);
+	world.keep(caller, 0);
+	assert.deepEqual([mayAfter(1000), mayAfter(10)], [true, false]);
+});
+
+test("a closed client follows the redirect of a release, also to a node that it must dial", () => {
+	const world = new World(2, {}, (_, two) => two.down());
+	const caller = world.acquire("a");
+	world.run(5);
+	world.server(1).script = but("R", () => "M R a 10.0.0.2:5625");
+	world.server(2).dials = "accepts";
+	const release = new FastRelease(world.machine.fastReleases, caller.grant as Grant, undefined);
+	world.act(() => caller.grant?.release(release, world.now));
+	world.act(() => world.machine.close(world.now));
+	assert.ok(world.machine.isBusy);
+	world.run(500);
+	assert.ok(release.isConfirmed && !world.machine.isBusy);
+});
+
+test("a try straight after a block is granted, although the server refuses the first copy of each release", async (t) => {
+	const holders = new Map<string, string>();
+	const refused = new Set<string>();
+	let tokens = 0;
+	const answer = (line: string): string => {
+		const [op, key = "", token = "", , nonce = ""] = line.split(" ");
+		if (op === "A" && !holders.has(key)) {
+			holders.set(key, nonce);
+			return `A ${key} ${++tokens} 30`;
+		}
+		if (op === "R" && !refused.has(token)) {
+			refused.add(token);
+			return `E R ${key} no-active`;
+		}
+		if (op === "R" || (op === "C" && holders.get(key) === token)) {
+			holders.delete(key);
+		}
+		return op === "H" ? "H 1 a:1 keep,ping,resume" : op === "A" ? `T ${key}` : line;
+	};
+	const server = net.createServer({ noDelay: true }, (socket) => {
+		const lines = new Lines();
+		socket.on("error", () => {});
+		socket.on("data", (data) => {
+			for (const line of lines.feed(data.toString())) {
+				socket.write(`${answer(line)}\n`);
+			}
+		});
+	});
+	await once(server.listen(0, "127.0.0.1"), "listening");
+	t.after(() => server.close());
+	const address = `127.0.0.1:${(server.address() as net.AddressInfo).port}`;
+	await using locks = connect(address, { fastRelease: true, connectTimeoutMs: 30_000, log: () => {} });
+	// On a busy machine an attempt may end as unserved. The next one then has keys of its own.
+	let attempts = 0;
+	for (const names of [["a"], ["a", "b"]]) {
+		await served(async () => {
+			attempts++;
+			const keys = names.map((name) => `${name}${attempts}`);
+			await locks.lockAll(keys, () => {});
+			await locks.acquireAll(keys, { waitMs: 0 });
+		});
+	}
+});
