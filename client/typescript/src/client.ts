@@ -49,6 +49,7 @@ import {
 } from "./options.js";
 import type { CalendarPeriod, ClockPeriod } from "./period.js";
 import { Query } from "./query.js";
+import { Resume } from "./resume.js";
 import { awaitsValues, RETRY_FOR, type Search } from "./search.js";
 import { checkSecret, isFileUrl } from "./secret.js";
 import { Tries } from "./tries.js";
@@ -409,41 +410,37 @@ export class Client implements AsyncDisposable {
 	/**
 	 * Takes over a lock that another process has detached, and gives it a new lease (SPEC.md 13.22).
 	 *
-	 * @throws LeaseLostError if the lock is not held any more, and the errors of `acquire`
+	 * Only one caller at a time can resume a lock. That caller also holds a claim, which is a lock on `KEY#resumed-TOKEN`.
+	 *
+	 * @throws AlreadyResumedError, after a second, if another caller has resumed the lock; LeaseLostError if the lock is not held
+	 * any more; the errors of `acquire`
 	 */
 	async resume(key: string, token: bigint | string, options: ResumeOptions = {}): Promise<Lock> {
 		checkOptions(options, ["leaseMs", "renew", "signal", "shared"]);
-		const { machine } = this.#driver;
 		const [bytes, digits, leaseMs] = [toKey(key), String(token), toLease(options.leaseMs)];
 		if (!["bigint", "string"].includes(typeof token) || !wire.isToken(digits)) {
 			throw new TypeError(`token is ${inspect(token)}: pass the bigint, or the string that detach returns`);
 		}
-		const lock = await this.#call(
-			options.signal,
-			(notify) => new Query(machine, "K", bytes, digits, wire.keep(bytes, digits, leaseMs), notify),
-			({ result, mayHaveHappened }) => {
-				if (result?.answer.op !== "K") {
-					return new LeaseLostError(`resume of "${key}": the token ${digits} doesn't hold it`);
+		const { signal, shared = false, renew = true } = options;
+		signal?.throwIfAborted();
+		const lock = await ended<Lock>((resolve, reject) => {
+			const call = new Resume(this.#driver, bytes, digits, leaseMs, (result) => {
+				unlisten();
+				if (result instanceof Grant) {
+					resolve(new Lock(this.#driver, result, key, shared, renew, false));
+				} else {
+					reject(signal?.aborted ? signal.reason : result);
 				}
-				if (machine.grants.has(digits)) {
-					return new TypeError(`resume of "${key}": this client holds that lock already`);
-				}
-				const grant = new Grant(machine, result.request.conn, bytes, digits, result.answer.leaseMs);
-				grant.lease(result.request.sent, result.answer.leaseMs);
-				grant.since = result.request.sent;
-				if (mayHaveHappened) {
-					grant.keepUnanswered(result.answer.leaseMs); // an earlier copy may still arrive
-				}
-				return new Lock(this.#driver, grant, key, options.shared ?? false, options.renew ?? true, false);
-			},
-		);
-		if (lock instanceof Lock) {
-			if (this.#emit) {
-				lock.observe(this.#emit);
-			}
-			return lock;
+			});
+			const unlisten = onAbort(signal, () =>
+				this.#driver.act((_, now) => call.giveUp(new ClosedError("the caller gave up"), now)),
+			);
+			this.#driver.act((_, now) => call.start(now));
+		});
+		if (this.#emit) {
+			lock.observe(this.#emit);
 		}
-		throw lock;
+		return lock;
 	}
 
 	/**

@@ -150,7 +150,8 @@ export class Driver {
 		}
 	}
 
-	private flush(): void {
+	/** Passes what waits to be written to the sockets, which try to write it at once. */
+	flush(): void {
 		this.flushes = false;
 		for (let conn = this.machine.writes.shift(); conn; conn = this.machine.writes.shift()) {
 			const socket = this.links.get(conn)?.socket;

@@ -118,6 +118,11 @@ export class Grant {
 		return `lock "${wire.show(this.key)}"`;
 	}
 
+	/** Until when the caller can rely on the lock. */
+	get heldUntil(): number {
+		return this.expires;
+	}
+
 	/** Sets the start and the length of the lease. */
 	lease(from: number, ms: number): void {
 		this.begins = from;
@@ -130,6 +135,11 @@ export class Grant {
 		this.onLost = onLost;
 		this.leads = leads;
 		this.watch();
+	}
+
+	/** Lets the lease run out. */
+	stopRenewing(): void {
+		this.renews = false;
 	}
 
 	/** When the holder is told that the lock is lost, unless it is renewed before. */
@@ -198,7 +208,12 @@ export class Grant {
 		}
 	}
 
-	private over(why: string): void {
+	/** The client is closed. The lease is left to expire. */
+	close(_now: number): void {
+		this.lose("the client was closed");
+	}
+
+	protected over(why: string): void {
 		this.held = false;
 		this.why = why;
 		this.machine.forget(this.token);
@@ -274,10 +289,14 @@ export class Grant {
 			}
 		}
 		if (!this.released && !this.machine.closed) {
-			// A lost lock stays lost, so the renewed lease must be released.
-			this.delivery(undefined).start(now);
+			this.releaseLate(now);
 		}
 		return false;
+	}
+
+	/** A lost lock stays lost, so a lease that was renewed too late must be released. */
+	protected releaseLate(now: number): void {
+		this.delivery(undefined).start(now);
 	}
 
 	/** Removes a finished keep and starts the next. */
@@ -304,7 +323,7 @@ export class Grant {
 	mayReleaseFast(now: number): boolean {
 		const isCalm = this.troubles === this.machine.troubles && this.conn.isUsable;
 		const isRecent = now - Math.max(this.since, this.keptAt) <= FAST_RELEASE_WITHIN;
-		return this.held && isCalm && isRecent && this.conn.hasRoom && this.expires - now >= FAST_RELEASE_NEEDS;
+		return this.held && isCalm && isRecent && this.conn.hasRoom && this.heldUntil - now >= FAST_RELEASE_NEEDS;
 	}
 
 	delivery(notify: Notify | undefined): Delivery {

@@ -1,4 +1,5 @@
 /** The handle of a lock that this program holds. */
+import { ResumedGrant } from "./claim.js";
 import { clearTimeout, monotonic, setTimeout } from "./clock.js";
 import type { Driver } from "./driver.js";
 import { LeaseLostError, StileError } from "./errors.js";
@@ -105,7 +106,7 @@ export class Lock implements AsyncDisposable {
 
 	/** The rest of the lease, or 0 if the lock is not held. The server's lease never ends sooner. */
 	get expiresInMs(): number {
-		return this.#grant.held ? Math.max(0, this.#grant.expires - monotonic()) : 0;
+		return this.#grant.held ? Math.max(0, this.#grant.heldUntil - monotonic()) : 0;
 	}
 
 	/**
@@ -115,9 +116,21 @@ export class Lock implements AsyncDisposable {
 	 */
 	async keep(leaseMs?: number): Promise<void> {
 		const ms = toLease(leaseMs);
-		await ended<void>((resolve, reject) => {
-			const keep = new Keep(this.#grant, ms, (error) => (error ? reject(error) : resolve()));
-			this.#driver.act((_, now) => this.#grant.keep(keep, now));
+		const grant = this.#grant;
+		if (!(grant instanceof ResumedGrant && this.held)) {
+			return await this.#keep(grant, ms);
+		}
+		// The claim gets the same lease. Its failure matters only if that loses the lock (SPEC.md 13.22).
+		await Promise.all([this.#keep(grant, ms), this.#keep(grant.claim, ms).catch(() => {})]);
+		if (this.#loss.reason) {
+			throw this.#loss.reason;
+		}
+	}
+
+	#keep(grant: Grant, leaseMs: number): Promise<void> {
+		return ended<void>((resolve, reject) => {
+			const keep = new Keep(grant, leaseMs, (error) => (error ? reject(error) : resolve()));
+			this.#driver.act((_, now) => grant.keep(keep, now));
 		});
 	}
 
@@ -147,6 +160,9 @@ export class Lock implements AsyncDisposable {
 	 * Stops the renewal and forgets the lock without a release, so that another process can `resume` it before the lease ends.
 	 * The token is a string, which JSON can carry.
 	 *
+	 * A resumed lock can be detached again. This call then writes the release of its claim (SPEC.md 13.22). Over TLS or after a
+	 * lost connection that write can be delayed, so await `close()` before you call `process.exit()`.
+	 *
 	 * @throws LeaseLostError if the lock is not held
 	 */
 	detach(): { key: string; token: string } {
@@ -154,6 +170,9 @@ export class Lock implements AsyncDisposable {
 			throw new LeaseLostError(`${this.#grant.name} is not held: ${this.#grant.why || "it was given up"}`);
 		}
 		this.#released = Promise.resolve();
+		if (this.#grant instanceof ResumedGrant) {
+			this.#driver.flush(); // the process may exit before the next tick
+		}
 		return { key: this.key, token: String(this.token) };
 	}
 

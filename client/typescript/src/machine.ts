@@ -258,7 +258,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 			keep.end(new ClosedError("the client was closed", true));
 		}
 		for (const grant of [...this.grants.values()]) {
-			grant.lose("the client was closed");
+			grant.close(now);
 		}
 	}
 }

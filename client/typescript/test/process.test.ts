@@ -134,3 +134,11 @@ test("10,000 cancelled acquires leave no memory behind", async () => {
 	);
 	assert.ok(Number.parseInt(stdout, 10) < 1_000_000, `the heap grew by ${stdout} bytes`);
 });
+
+test("a process that exits at once after a detach has released its claim", async () => {
+	await using server = await startTestServer({ leaseMs: 600_000 });
+	await using locks = connect(server.address, { retryForMs: 60_000 });
+	const { key, token } = (await locks.acquire("door")).detach();
+	await run(server.address, `(await locks.resume("${key}", "${token}")).detach(); process.exit();`);
+	assert.ok((await locks.resume(key, token)).held);
+});

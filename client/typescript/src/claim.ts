@@ -1,0 +1,93 @@
+/** A resumed lock, and the claim which shows that no other caller has resumed it (SPEC.md 13.22). */
+import type { Conn } from "./conn.js";
+import { LeaseLostError } from "./errors.js";
+import { type Delivery, Grant } from "./held.js";
+
+const KEY_IN_CLAIM = 226; // leaves room for the suffix with the longest token
+
+/** The key and the result are bytes. */
+export function claimKey(key: string, token: string): string {
+	let length = KEY_IN_CLAIM;
+	while (length > 0 && isContinuation(key.charCodeAt(length))) {
+		length--;
+	}
+	return `${key.slice(0, length)}#resumed-${token}`;
+}
+
+const isContinuation = (byte: number): boolean => byte >= 0x80 && byte <= 0xbf;
+
+const CLAIM_LOST = "its claim has ended, so another caller may have resumed it";
+
+/** A lock that counts as held only while its claim is held. Without the claim, nothing is sent for it. */
+export class ResumedGrant extends Grant {
+	private releasing: Delivery | undefined;
+
+	constructor(
+		readonly claim: Grant,
+		conn: Conn,
+		key: string,
+		token: string,
+		leaseMs: number,
+	) {
+		super(claim.machine, conn, key, token, leaseMs);
+		claim.hold(true, () => this.claimLost());
+	}
+
+	override get heldUntil(): number {
+		return Math.min(this.expires, this.claim.expires);
+	}
+
+	override check(now: number): boolean {
+		super.check(now);
+		if (!this.claim.check(now)) {
+			this.lose(CLAIM_LOST);
+		}
+		return this.held;
+	}
+
+	private claimLost(): void {
+		this.lose(CLAIM_LOST);
+		// Closing the client ends every grant, but lets the releases go on.
+		if (!this.machine.closed) {
+			this.releasing?.end(new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`, true));
+		}
+	}
+
+	protected override over(why: string): void {
+		super.over(why);
+		this.claim.stopRenewing();
+	}
+
+	/** The claim outlasts the release, because the next caller could renew the lock until then. */
+	override release(delivery: Delivery, now: number): void {
+		if (!this.claim.check(now)) {
+			this.lose(CLAIM_LOST);
+			delivery.end(new LeaseLostError(`${this.name} was lost: ${this.why}`));
+			return;
+		}
+		this.releasing = delivery;
+		delivery.onConfirmed = (now) => this.releaseClaim(now);
+		super.release(delivery, now);
+	}
+
+	protected override releaseLate(now: number): void {
+		this.release(this.delivery(undefined), now);
+	}
+
+	override detach(now: number): boolean {
+		const wasHeld = super.detach(now);
+		if (wasHeld) {
+			this.releaseClaim(now);
+		}
+		return wasHeld;
+	}
+
+	override close(now: number): void {
+		super.close(now);
+		this.releaseClaim(now);
+	}
+
+	private releaseClaim(now: number): void {
+		this.claim.release(this.claim.delivery(undefined), now);
+	}
+}

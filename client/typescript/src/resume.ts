@@ -1,0 +1,120 @@
+/** One call of `resume`: it takes the claim, and then renews the lock (SPEC.md 13.22). */
+import { Acquire } from "./acquire.js";
+import { claimKey, ResumedGrant } from "./claim.js";
+import { AlreadyResumedError, LeaseLostError, NotGrantedError, type StileError } from "./errors.js";
+import type { Grant } from "./held.js";
+import type { Machine } from "./machine.js";
+import { Query } from "./query.js";
+import type { Search } from "./search.js";
+import * as wire from "./wire.js";
+
+const CLAIM_WAIT = 1000; // lets the release of an earlier claim arrive
+const CLAIM_FOR = 5000; // how long to ask again while no server serves that wait
+
+/** What `Resume` needs of the driver. */
+export interface ResumeHost {
+	readonly machine: Machine;
+	act(what: (machine: Machine, now: number) => void): void;
+}
+
+/** Each step begins in the callback of the one before, so that closing the client can't come between two and strand the claim. */
+export class Resume {
+	private search: Search | undefined;
+	private asksUntil = 0;
+	private stopped: StileError | undefined;
+
+	/** The key is bytes. `notify` is called once. */
+	constructor(
+		private readonly host: ResumeHost,
+		private readonly key: string,
+		private readonly token: string,
+		private readonly leaseMs: number,
+		private readonly notify: (result: ResumedGrant | Error) => void,
+	) {}
+
+	private get name(): string {
+		return `resume of "${wire.show(this.key)}"`;
+	}
+
+	start(now: number): void {
+		this.asksUntil = now + Math.max(CLAIM_FOR, this.host.machine.retryForMs ?? 0);
+		this.askForClaim(now);
+	}
+
+	giveUp(error: StileError, now: number): void {
+		this.stopped ??= error;
+		this.search?.giveUp(error, now);
+	}
+
+	private begin(search: Search, now: number): void {
+		this.search = search;
+		this.host.machine.begin(search, now);
+		if (this.stopped) {
+			search.giveUp(this.stopped, now);
+		}
+	}
+
+	private askForClaim(now: number): void {
+		const next = () => this.host.act((_, now) => this.claimAnswered(call, now));
+		const call: Acquire = new Acquire(this.host.machine, claimKey(this.key, this.token), CLAIM_WAIT, this.leaseMs, next);
+		this.begin(call, now);
+	}
+
+	private claimAnswered({ grant, error }: Acquire, now: number): void {
+		if (grant) {
+			this.renewLock(grant, now);
+		} else if (!(error instanceof NotGrantedError)) {
+			this.notify(error as StileError);
+		} else if (!error.unserved) {
+			const what = `another caller has already resumed the lock with the token ${this.token}`;
+			this.notify(new AlreadyResumedError(`${this.name}: ${what}: leave the work to that caller`));
+		} else if (now < this.asksUntil) {
+			this.askForClaim(now);
+		} else {
+			this.notify(error);
+		}
+	}
+
+	private renewLock(claim: Grant, now: number): void {
+		const next = () => this.host.act((_, now) => this.lockAnswered(claim, query, now));
+		const line = wire.keep(this.key, this.token, this.leaseMs);
+		const query: Query = new Query(this.host.machine, "K", this.key, this.token, line, next);
+		claim.hold(true, () => this.host.act((_, now) => this.giveUp(this.claimLost(), now)));
+		this.begin(query, now);
+	}
+
+	private claimLost(): StileError {
+		return new LeaseLostError(`${this.name}: its claim ended before a server had renewed the lock`, true);
+	}
+
+	private lockAnswered(claim: Grant, query: Query, now: number): void {
+		const result = this.grantOf(claim, query, now);
+		if (!(result instanceof ResumedGrant)) {
+			claim.release(claim.delivery(undefined), now);
+		}
+		this.notify(result);
+	}
+
+	private grantOf(claim: Grant, { result, error, mayHaveHappened }: Query, now: number): ResumedGrant | Error {
+		if (error) {
+			return error;
+		}
+		if (result?.answer.op !== "K") {
+			return new LeaseLostError(`${this.name}: the token ${this.token} doesn't hold it`);
+		}
+		if (this.host.machine.grants.has(this.token)) {
+			return new TypeError(`${this.name}: this client holds that lock already`);
+		}
+		if (!claim.check(now)) {
+			return this.claimLost();
+		}
+		const { request, answer } = result;
+		const grant = new ResumedGrant(claim, request.conn, this.key, this.token, answer.leaseMs);
+		grant.lease(request.sent, answer.leaseMs);
+		grant.since = request.sent;
+		if (mayHaveHappened) {
+			grant.keepUnanswered(answer.leaseMs); // an earlier copy may still arrive
+		}
+		return grant;
+	}
+}

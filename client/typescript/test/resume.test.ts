@@ -1,0 +1,148 @@
+/** The claim of a resumed lock: SPEC.md 13.22. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { claimKey, ResumedGrant } from "../src/claim.js";
+import { AlreadyResumedError, ClosedError, connect, LeaseLostError, NotGrantedError } from "../src/index.js";
+import type { Machine } from "../src/machine.js";
+import { toKey } from "../src/options.js";
+import { Resume } from "../src/resume.js";
+import { startTestServer } from "../src/testing.js";
+import { vectors } from "./vectors.js";
+import { but, Caller, type Script, serve, World } from "./world.js";
+
+const CLAIM = "door#resumed-7";
+
+/** Resumes the token 7 of "door", with a lease of 30 seconds. */
+function resume(script: Script, renews = true) {
+	const world = new World(1);
+	world.server(1).script = script;
+	const caller = new Caller();
+	const host = {
+		machine: world.machine,
+		act: (what: (machine: Machine, now: number) => void) => world.act(() => what(world.machine, world.now)),
+	};
+	const call = new Resume(host, "door", "7", 30_000, (result) => {
+		const isGrant = result instanceof ResumedGrant;
+		Object.assign(caller, { endedAt: world.now, [isGrant ? "grant" : "error"]: result });
+		caller.grant?.hold(renews, () => Object.assign(caller, { lostAt: world.now }));
+	});
+	world.act(() => call.start(world.now));
+	world.run(10);
+	/** The requests since the last look, as op and key. */
+	const sent = () =>
+		world.received.splice(0).flatMap(({ line }) => (/^[AKR]/.test(line) ? [line.split(" ", 2).join(" ")] : []));
+	return { world, caller, call, sent };
+}
+
+test("claims have the keys of the vectors", () => {
+	for (const { key, token, claim } of vectors<{ key: string; token: string; claim: string }>("claims")) {
+		assert.equal(claimKey(toKey(key), token), toKey(claim));
+	}
+});
+
+test("the claim comes first, is renewed with the lock, and is released after the lock's release is answered", () => {
+	const { world, caller, sent } = resume(serve);
+	assert.match(world.seen("A").join(), /^1: A door#resumed-7 1 30 /);
+	assert.deepEqual(sent(), [`A ${CLAIM}`, "K door"]);
+	world.run(11_000);
+	assert.deepEqual(sent(), [`K ${CLAIM}`, "K door"]);
+	world.server(1).script = but("R", () => "E R door no-active");
+	world.release(caller);
+	world.run(6000);
+	assert.deepEqual([...new Set(sent())], ["R door"]);
+	world.server(1).script = serve;
+	world.run(60_000);
+	assert.deepEqual(sent(), ["R door", `R ${CLAIM}`]);
+});
+
+test("if the claim is taken, nothing is sent for the lock", () => {
+	const { caller, sent } = resume(but("A", () => `T ${CLAIM}`));
+	assert.ok(caller.error instanceof AlreadyResumedError && caller.error instanceof LeaseLostError);
+	assert.deepEqual(sent(), [`A ${CLAIM}`]);
+});
+
+test("a wait that no server serves is repeated for 5 seconds, and does not mean that the lock is resumed", () => {
+	for (const outage of [3000, 8000]) {
+		const { world, caller } = resume(but("A", () => `E A ${CLAIM} no-active`));
+		world.run(outage);
+		world.server(1).script = serve;
+		world.run(1000);
+		const isUnserved = caller.error instanceof NotGrantedError && caller.error.unserved && caller.endedAt >= 5000;
+		assert.ok(outage < 5000 ? caller.grant : isUnserved, String(caller.error));
+	}
+});
+
+test("a resume that fails, is given up or is closed releases its claim", () => {
+	const refused = resume(but("K", () => "E K door not-held"));
+	assert.ok(refused.caller.error instanceof LeaseLostError && !(refused.caller.error instanceof AlreadyResumedError));
+	assert.equal(refused.sent().at(-1), `R ${CLAIM}`);
+	for (const closes of [true, false]) {
+		const { world, caller, call, sent } = resume(but("K", () => undefined));
+		world.act(() => (closes ? world.machine.close(world.now) : call.giveUp(new ClosedError("gone"), world.now)));
+		assert.ok(caller.error instanceof ClosedError && world.machine.isBusy);
+		world.run(10);
+		assert.equal(sent().at(-1), `R ${CLAIM}`);
+	}
+});
+
+test("a detach and the end of the client release only the claim", () => {
+	for (const closes of [true, false]) {
+		const { world, caller, sent } = resume(serve);
+		sent();
+		world.act(() => (closes ? world.machine.close(world.now) : caller.grant?.detach(world.now)));
+		assert.ok(world.machine.isBusy, "closing waits for the answer");
+		world.run(60_000);
+		assert.deepEqual(sent(), [`R ${CLAIM}`]);
+	}
+});
+
+test("when the claim is lost, the lock is lost, and nothing more is sent for it", () => {
+	for (const refusal of ["not-held", "no-active"]) {
+		const { world, caller, sent } = resume(but(`K ${CLAIM}`, () => `E K ${CLAIM} ${refusal}`));
+		world.run(refusal === "not-held" ? 10_100 : 25_000);
+		assert.ok(!caller.grant?.held || caller.grant.heldUntil <= 30_010, "the claim's lease counts");
+		world.run(5000);
+		assert.ok(caller.lostAt <= 30_010, refusal);
+		sent();
+		assert.ok(world.release(caller).error instanceof LeaseLostError);
+		world.run(60_000);
+		assert.deepEqual(sent(), []);
+	}
+});
+
+test("a release is not sent again after the claim has ended", () => {
+	const { world, caller, sent } = resume(but("R", () => "E R door no-active"));
+	world.keep(caller, 90_000);
+	world.run(10);
+	world.release(caller);
+	world.run(30_000);
+	sent();
+	world.run(60_000);
+	assert.deepEqual(sent(), []);
+});
+
+test("when the lock is lost, the claim is left to its lease", () => {
+	const { world, caller, sent } = resume(serve, false);
+	world.run(30_100);
+	assert.ok(caller.lostAt < world.now);
+	sent();
+	world.run(60_000);
+	assert.deepEqual([sent(), world.machine.grants.size], [[], 0]);
+});
+
+test("the claim gets the lock's new lease, and has no events", async () => {
+	await using server = await startTestServer();
+	const keys = new Set<string>();
+	const onEvent = (event: object) => void ("key" in event && keys.add(String(event.key)));
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000, onEvent });
+	const { key, token } = (await locks.acquire("door")).detach();
+	const lock = await locks.resume(key, token);
+	await lock.keep(600_000);
+	assert.ok(lock.expiresInMs > 500_000);
+	assert.ok(Number((await locks.holder(`door#resumed-${token}`))?.expiresInMs) > 500_000);
+	server.breakLock(`door#resumed-${token}`);
+	await assert.rejects(lock.keep(), /lock "door" was lost: its claim has ended/);
+	await assert.rejects(lock.release(), LeaseLostError);
+	assert.equal(String((await locks.holder("door"))?.token), token, "another caller may have resumed it");
+	assert.deepEqual([...keys], ["door"]);
+});
