@@ -165,10 +165,17 @@ export class Driver {
 		}
 	}
 
-	/** Waits for a release, for at most `ms`. The machine's timers cost less than Node's, and a release has one running. */
+	/**
+	 * Waits for a release, for at most `ms`, and logs a failure that comes later (SPEC.md 13.25). The machine's timers cost less
+	 * than Node's, and a release has one running.
+	 */
 	within(ms: number, release: Promise<void>): Promise<void> {
 		return new Promise((resolve, reject) => {
-			const timer = new Timer(this.machine.timers, () => resolve());
+			let isLate = false;
+			const timer = new Timer(this.machine.timers, () => {
+				isLate = true;
+				resolve();
+			});
 			timer.set(monotonic() + ms);
 			release.then(
 				() => {
@@ -177,7 +184,11 @@ export class Driver {
 				},
 				(error) => {
 					timer.stop();
-					reject(error);
+					if (isLate) {
+						this.log("warn", messageOf(error));
+					} else {
+						reject(error);
+					}
 				},
 			);
 		});
