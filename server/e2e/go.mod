@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.50.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20261226141511-9b9e0a3928f3 // indirect
+require github.com/stile-lock/stile/client v0.0.0-20261226165845-6b1fe63b727d // indirect
