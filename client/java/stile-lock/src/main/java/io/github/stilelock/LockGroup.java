@@ -82,6 +82,18 @@ public final class LockGroup implements AutoCloseable {
     }
   }
 
+  private CompletableFuture<@Nullable Void> closeAsync() {
+    StileLock first = locks.values().iterator().next();
+    return first
+        .awaitCloseAsync(startRelease(true))
+        .thenAccept(
+            confirmed -> {
+              if (!confirmed && lost.isDone()) {
+                throw new LeaseLostException(lost.join(), false);
+              }
+            });
+  }
+
   private CompletableFuture<@Nullable Void> startRelease(boolean endOfBlock) {
     var commands = new ArrayList<LongConsumer>(); // One step makes one write.
     CompletableFuture<@Nullable Throwable> error = CompletableFuture.completedFuture(null);
@@ -109,11 +121,16 @@ public final class LockGroup implements AutoCloseable {
   <T extends @Nullable Object, E extends Exception> T callAndClose(Work<T, E> work)
       throws E, InterruptedException {
     var interrupter = new Interrupter();
-    try (this;
+    try (var end = new BlockEnd(this::close);
         interrupter) {
       locks.values().forEach(StileLock::checkHeldBeforeWork);
       onLost(interrupter::interrupt);
-      return work.call(this);
+      T value = work.call(this);
+      if (!AsyncBlock.isUnfinished(value)) {
+        return value;
+      }
+      end.cancel();
+      return AsyncBlock.closeAfter(value, driver, this::closeAsync);
     } catch (InterruptedException e) {
       throw interrupter.explain(e, lost);
     }

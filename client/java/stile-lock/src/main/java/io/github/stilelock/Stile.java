@@ -24,9 +24,11 @@ import java.util.Optional;
 import java.util.TreeMap;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionStage;
 import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import java.util.function.BiConsumer;
+import java.util.function.Function;
 import org.jspecify.annotations.Nullable;
 
 /**
@@ -218,6 +220,9 @@ public final class Stile implements AutoCloseable {
    *
    * <p>Cancelling or completing <em>this</em> future, as {@link CompletableFuture#orTimeout
    * orTimeout} does, leaves the queue. Cancelling a dependent stage does not.
+   *
+   * <p><b>Prefer {@link #callLockedAsync}.</b> If a coroutine or a dependent stage is cancelled
+   * just as this future completes, nobody gets the lock to release it.
    */
   public CompletableFuture<StileLock> acquireAsync(String key, LockOptions options) {
     long start = startOfWait();
@@ -335,6 +340,12 @@ public final class Stile implements AutoCloseable {
    * Acquires a lock, runs work on this thread, releases the lock, and returns the work's result. If
    * the lock is lost, the client interrupts the work, and clears that interrupt afterwards.
    *
+   * <p>If the result is a {@link java.util.concurrent.Future} or a {@link CompletionStage} that is
+   * not done, the call returns at once, and the lock is held until that future is done. In place of
+   * a plain {@link CompletableFuture} the caller gets one like that of {@link #callLockedAsync}. A
+   * future of another class is returned as it is: cancelling it releases the lock, and a loss is
+   * only logged. Other lazy results, such as streams and publishers, run without the lock.
+   *
    * @throws E if the work throws it; the work's own exception always wins
    * @throws LeaseLostException if the lock was lost while the work ran
    * @throws StileException as {@link #acquire(String, LockOptions)} does; the work has not run then
@@ -344,6 +355,28 @@ public final class Stile implements AutoCloseable {
       String key, LockOptions options, LockedCallable<T, E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
     return acquire(key, options).callAndClose(work);
+  }
+
+  /** Calls {@link #callLockedAsync(String, LockOptions, Function)} with the default options. */
+  public <T extends @Nullable Object> CompletableFuture<T> callLockedAsync(
+      String key, Function<StileLock, ? extends CompletionStage<T>> work) {
+    return callLockedAsync(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Acquires a lock without blocking, starts the work on a worker thread of the client, and holds
+   * the lock until the work's stage completes. The returned future completes after the release,
+   * with the result or the exception that {@link #callLocked} would have.
+   *
+   * <p>The returned future may be cancelled or completed at any moment. Before the work has
+   * started, that leaves the queue or releases the lock. Work that has started is not stopped, and
+   * keeps the lock until its stage completes. A loss does not stop the work either: use {@link
+   * StileLock#onLost}.
+   */
+  public <T extends @Nullable Object> CompletableFuture<T> callLockedAsync(
+      String key, LockOptions options, Function<StileLock, ? extends CompletionStage<T>> work) {
+    requireNonNull(work, "work");
+    return AsyncBlock.start(driver, acquireAsync(key, options), work);
   }
 
   /** Calls {@link #runLocked(String, LockOptions, LockedRunnable)} with the default options. */
@@ -357,6 +390,49 @@ public final class Stile implements AutoCloseable {
       String key, LockOptions options, LockedRunnable<E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
     acquire(key, options).runAndClose(work);
+  }
+
+  /** Calls {@link #runIfFree(String, LockOptions, LockedRunnable)} with the default options. */
+  public <E extends Exception> boolean runIfFree(String key, LockedRunnable<E> work)
+      throws E, InterruptedException {
+    return runIfFree(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Like {@link #runLocked(String, LockOptions, LockedRunnable)}, but skips the work if the key is
+   * busy. It waits only if the options have a wait (SPEC.md 13.25).
+   *
+   * @return whether the work ran
+   * @throws NotGrantedException if no active server answers in time, so that the key may be free
+   */
+  public <E extends Exception> boolean runIfFree(
+      String key, LockOptions options, LockedRunnable<E> work) throws E, InterruptedException {
+    requireNonNull(work, "work");
+    Optional<StileLock> lock = tryAcquire(key, options);
+    if (lock.isPresent()) {
+      lock.get().runAndClose(work);
+    }
+    return lock.isPresent();
+  }
+
+  /** Calls {@link #callIfFree(String, LockOptions, LockedCallable)} with the default options. */
+  public <T, E extends Exception> Optional<T> callIfFree(
+      String key, LockedCallable<? extends @Nullable T, E> work) throws E, InterruptedException {
+    return callIfFree(key, LockOptions.defaults(), work);
+  }
+
+  /**
+   * Like {@link #runIfFree(String, LockOptions, LockedRunnable)}, for work with a result, which is
+   * treated as in {@link #callLocked(String, LockOptions, LockedCallable)}.
+   *
+   * @return the result; empty if the work was skipped, or returned null
+   */
+  public <T, E extends Exception> Optional<T> callIfFree(
+      String key, LockOptions options, LockedCallable<? extends @Nullable T, E> work)
+      throws E, InterruptedException {
+    requireNonNull(work, "work");
+    Optional<StileLock> lock = tryAcquire(key, options);
+    return lock.isPresent() ? Optional.ofNullable(lock.get().callAndClose(work)) : Optional.empty();
   }
 
   /** Calls {@link #lead(String, LockOptions, LockedRunnable)} with the default options. */

@@ -13,6 +13,7 @@ import java.time.Duration;
 import java.util.Collections;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Consumer;
 import java.util.function.LongConsumer;
@@ -82,6 +83,14 @@ public final class StileLock implements AutoCloseable {
    */
   public boolean isHeld() {
     return !expiresIn().isZero();
+  }
+
+  /**
+   * Returns whether the lock was lost, as opposed to held, released or detached. This reads the
+   * clock and asks no server.
+   */
+  public boolean isLost() {
+    return grant.isLost(driver.now());
   }
 
   /**
@@ -204,15 +213,38 @@ public final class StileLock implements AutoCloseable {
   boolean awaitClose(CompletableFuture<@Nullable Void> confirmation) {
     boolean confirmed = Futures.awaitUninterruptibly(confirmation, CLOSE_TIMEOUT);
     if (!confirmed) {
-      confirmation.whenCompleteAsync(
-          (result, error) -> {
-            if (error != null) {
-              driver.logger().log(Level.WARNING, error.getMessage());
-            }
-          },
-          driver.workers());
+      logFailureOf(confirmation);
     }
     return confirmed;
+  }
+
+  /** Like {@link #close}, without blocking. The future may complete on any thread. */
+  CompletableFuture<@Nullable Void> closeAsync() {
+    return awaitCloseAsync(startRelease(true, driver::execute)).thenAccept(confirmed -> {});
+  }
+
+  /** Like {@link #awaitClose}, without blocking. */
+  CompletableFuture<Boolean> awaitCloseAsync(CompletableFuture<@Nullable Void> confirmation) {
+    return confirmation
+        .thenApply(none -> true)
+        .completeOnTimeout(false, CLOSE_TIMEOUT.toNanos(), TimeUnit.NANOSECONDS)
+        .thenApply(
+            confirmed -> {
+              if (!confirmed) {
+                logFailureOf(confirmation);
+              }
+              return confirmed;
+            });
+  }
+
+  private void logFailureOf(CompletableFuture<@Nullable Void> confirmation) {
+    confirmation.whenCompleteAsync(
+        (result, error) -> {
+          if (error != null) {
+            driver.logger().log(Level.WARNING, error.getMessage());
+          }
+        },
+        driver.workers());
   }
 
   /**
@@ -289,15 +321,23 @@ public final class StileLock implements AutoCloseable {
     return grant.lost();
   }
 
-  /** Runs work that is interrupted if the lock is lost, and then closes the lock. */
+  /**
+   * Runs work that is interrupted if the lock is lost, and then closes the lock. If the work
+   * returns a future, the lock is closed when that is done.
+   */
   <T extends @Nullable Object, E extends Exception> T callAndClose(LockedCallable<T, E> work)
       throws E, InterruptedException {
     var interrupter = new Interrupter();
-    try (this;
+    try (var end = new BlockEnd(this::close);
         interrupter) {
       checkHeldBeforeWork();
       onLost(interrupter::interrupt);
-      return work.call(this);
+      T value = work.call(this);
+      if (!AsyncBlock.isUnfinished(value) || !isHeld()) {
+        return value;
+      }
+      end.cancel();
+      return AsyncBlock.closeAfter(value, driver, this::closeAsync);
     } catch (InterruptedException e) {
       throw interrupter.explain(e, lost());
     }

@@ -39,6 +39,7 @@ public final class Grant {
   /** Why the holder can no longer rely on the lock; null while it can. */
   private volatile @Nullable String endReason;
 
+  private volatile boolean lossAnnounced;
   private Connection connection;
   private long leaseStart;
   private long renewNotBefore;
@@ -75,6 +76,11 @@ public final class Grant {
   /** Returns what is left of the lease, or 0 if the lock is released or lost. */
   public long remaining(long now) {
     return endReason == null ? Math.max(0, leaseEnd - now) : 0;
+  }
+
+  public boolean isLost(long now) {
+    // In this order, a release by another thread does not look like a loss.
+    return (remaining(now) == 0 && endReason == null) || lossAnnounced;
   }
 
   /** Returns a future that completes with a message when the lock is lost. */
@@ -212,6 +218,7 @@ public final class Grant {
   private void announceLoss(String reason) {
     if (endReason == null) {
       String message = this + " was lost: " + reason;
+      lossAnnounced = true;
       endReason = "was lost: " + reason;
       machine.completions.add(() -> lost.complete(message));
     }

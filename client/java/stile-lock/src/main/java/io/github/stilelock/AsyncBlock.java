@@ -1,0 +1,138 @@
+package io.github.stilelock;
+
+import static java.util.Objects.requireNonNull;
+
+import io.github.stilelock.internal.Driver;
+import java.lang.System.Logger.Level;
+import java.util.concurrent.CancellationException;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CompletionException;
+import java.util.concurrent.CompletionStage;
+import java.util.concurrent.ExecutionException;
+import java.util.concurrent.Future;
+import java.util.function.Function;
+import java.util.function.Supplier;
+import org.jspecify.annotations.Nullable;
+
+/**
+ * A block whose work ends with a future. Its locks are closed when that future is done.
+ *
+ * <p>The caller gets a future of its own, because cancelling a {@link CompletableFuture} completes
+ * it at once, and does not stop the work behind it.
+ */
+final class AsyncBlock<T extends @Nullable Object> {
+  private final CompletableFuture<T> result;
+  private final Driver driver;
+
+  /** Closes the locks. It also keeps them reachable, and so renewed, while the work runs. */
+  private final Supplier<CompletableFuture<@Nullable Void>> close;
+
+  private AsyncBlock(
+      CompletableFuture<T> result,
+      Driver driver,
+      Supplier<CompletableFuture<@Nullable Void>> close) {
+    this.result = result;
+    this.driver = driver;
+    this.close = close;
+  }
+
+  /** Implements {@link Stile#callLockedAsync}. */
+  static <T extends @Nullable Object> CompletableFuture<T> start(
+      Driver driver,
+      CompletableFuture<StileLock> acquire,
+      Function<StileLock, ? extends CompletionStage<T>> work) {
+    var result = new CompletableFuture<T>();
+    result.whenComplete((value, error) -> acquire.cancel(false));
+    // Without an executor, the caller or the thread that cancels could come to run the work.
+    acquire.whenCompleteAsync(
+        (lock, error) -> {
+          if (error == null) {
+            new AsyncBlock<>(result, driver, lock::closeAsync).run(lock, work);
+          } else {
+            result.completeExceptionally(error);
+          }
+        },
+        driver.workers());
+    return result;
+  }
+
+  private void run(StileLock lock, Function<StileLock, ? extends CompletionStage<T>> work) {
+    if (result.isDone()) {
+      close.get();
+      return;
+    }
+    try {
+      lock.checkHeldBeforeWork();
+      requireNonNull(work.apply(lock), "the work returned null instead of a CompletionStage")
+          .whenComplete(this::end);
+    } catch (Throwable e) { // Kotlin throws checked exceptions without declaring them.
+      end(null, e);
+    }
+  }
+
+  /** Returns whether the result of a blocking call's work is a future that is not done. */
+  static boolean isUnfinished(@Nullable Object value) {
+    if (value instanceof CompletionStage<?> stage) {
+      // Not isDone(): a minimal stage is a Future that refuses this call.
+      var done = new CompletableFuture<@Nullable Void>();
+      stage.whenComplete((result, error) -> done.complete(null));
+      return !done.isDone();
+    }
+    return value instanceof Future<?> future && !future.isDone();
+  }
+
+  /** Closes the locks after an unfinished future, and returns the future for the caller. */
+  @SuppressWarnings("unchecked")
+  static <F> F closeAfter(
+      F future, Driver driver, Supplier<CompletableFuture<@Nullable Void>> close) {
+    var block = new AsyncBlock<@Nullable Object>(new CompletableFuture<>(), driver, close);
+    boolean replaceable = future.getClass() == CompletableFuture.class;
+    if (!replaceable) {
+      block.result.cancel(false); // Nobody gets it, so a loss is logged.
+    }
+    if (future instanceof CompletionStage<?> stage) {
+      stage.whenComplete(block::end);
+    } else {
+      driver.workers().execute(() -> block.await((Future<?>) future));
+    }
+    return replaceable ? (F) block.result : future;
+  }
+
+  private void await(Future<?> future) {
+    try {
+      future.get();
+    } catch (ExecutionException | CancellationException ignored) {
+      // The caller has the future, and learns this from it.
+    } catch (InterruptedException e) {
+      Thread.currentThread().interrupt();
+      return; // The work may still run, so the key is left to its lease.
+    }
+    end(null, null);
+  }
+
+  private void end(@Nullable T value, @Nullable Throwable error) {
+    close
+        .get()
+        .whenCompleteAsync(
+            (none, closeError) -> complete(value, unwrap(error), unwrap(closeError)),
+            driver.workers());
+  }
+
+  /** As in a blocking call, the work's own exception wins. */
+  private void complete(
+      @Nullable T value, @Nullable Throwable error, @Nullable Throwable closeError) {
+    if (error != null && closeError != null) {
+      error.addSuppressed(closeError);
+    }
+    Throwable failure = error != null ? error : closeError;
+    boolean told = failure == null ? result.complete(value) : result.completeExceptionally(failure);
+    if (!told && closeError != null) {
+      driver.logger().log(Level.WARNING, closeError.getMessage());
+    }
+  }
+
+  private static @Nullable Throwable unwrap(@Nullable Throwable error) {
+    boolean wrapped = error instanceof CompletionException && error.getCause() != null;
+    return wrapped ? error.getCause() : error;
+  }
+}
