@@ -1,7 +1,8 @@
 package io.github.stilelock.spring;
 
+import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.StileLock;
-import org.aopalliance.intercept.MethodInvocation;
+import java.util.concurrent.Callable;
 import org.jspecify.annotations.Nullable;
 
 /** The lock of the {@link WithLock} method that this thread runs. */
@@ -9,10 +10,12 @@ public final class CurrentLock {
   private static final ThreadLocal<@Nullable CurrentLock> INNERMOST = new ThreadLocal<>();
 
   private final StileLock lock;
+  private final NestedFutures nested;
   private final @Nullable CurrentLock enclosing = INNERMOST.get();
 
-  private CurrentLock(StileLock lock) {
+  private CurrentLock(StileLock lock, NestedFutures nested) {
     this.lock = lock;
+    this.nested = nested;
   }
 
   /**
@@ -30,20 +33,38 @@ public final class CurrentLock {
     return current.lock;
   }
 
-  static @Nullable StileLock find(String key) {
+  static @Nullable CurrentLock find(String key) {
     for (CurrentLock each = INNERMOST.get(); each != null; each = each.enclosing) {
       if (each.lock.key().equals(key)) {
-        return each.lock;
+        return each;
       }
     }
     return null;
   }
 
-  static @Nullable Object proceed(StileLock lock, MethodInvocation call) throws Throwable {
-    var current = new CurrentLock(lock);
+  StileLock lock() {
+    return lock;
+  }
+
+  NestedFutures nested() {
+    return nested;
+  }
+
+  static void checkNoneLost() {
+    for (CurrentLock each = INNERMOST.get(); each != null; each = each.enclosing) {
+      if (each.lock.isLost()) {
+        throw new LeaseLostException(
+            each.lock + " was lost before the commit, so the transaction is rolled back", false);
+      }
+    }
+  }
+
+  static @Nullable Object proceed(
+      StileLock lock, NestedFutures nested, Callable<@Nullable Object> call) throws Exception {
+    var current = new CurrentLock(lock, nested);
     INNERMOST.set(current);
     try {
-      return call.proceed();
+      return call.call();
     } finally {
       INNERMOST.set(current.enclosing);
     }

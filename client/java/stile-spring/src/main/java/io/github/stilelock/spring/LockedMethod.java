@@ -1,7 +1,5 @@
 package io.github.stilelock.spring;
 
-import static org.springframework.core.annotation.AnnotatedElementUtils.hasAnnotation;
-
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.LockOptions;
 import io.github.stilelock.Stile;
@@ -11,21 +9,18 @@ import java.lang.reflect.Method;
 import java.lang.reflect.UndeclaredThrowableException;
 import java.time.Duration;
 import java.util.Objects;
+import java.util.Optional;
+import java.util.OptionalDouble;
+import java.util.OptionalInt;
+import java.util.OptionalLong;
 import java.util.Set;
-import java.util.concurrent.Callable;
 import java.util.concurrent.CancellationException;
-import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ConcurrentHashMap;
-import java.util.concurrent.Flow;
-import java.util.concurrent.Future;
 import java.util.stream.Stream;
 import org.aopalliance.intercept.MethodInvocation;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.config.ConfigurableBeanFactory;
-import org.springframework.core.KotlinDetector;
-import org.springframework.core.ReactiveAdapterRegistry;
 import org.springframework.format.datetime.standard.DurationFormatterUtils;
-import org.springframework.scheduling.annotation.Async;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
@@ -34,7 +29,7 @@ import org.springframework.util.ReflectionUtils;
 /** One method with {@link WithLock}: its settings, and its calls. */
 final class LockedMethod {
   private static final System.Logger LOG = System.getLogger(Stile.class.getPackageName());
-  private static final boolean HAS_TRANSACTIONS =
+  static final boolean HAS_TRANSACTIONS =
       ClassUtils.isPresent(
           "org.springframework.transaction.support.TransactionSynchronizationManager",
           LockedMethod.class.getClassLoader());
@@ -42,12 +37,16 @@ final class LockedMethod {
   private final String name;
   private final KeyExpression key;
   private final LockOptions options;
+  private final boolean skipIfBusy;
+  private final @Nullable Object skipped;
   private final Set<String> warnings = ConcurrentHashMap.newKeySet();
 
   LockedMethod(Method method, WithLock settings, ConfigurableBeanFactory beans) {
     name = describe(method, settings);
     try {
-      checkSynchronous(method);
+      LateWork.checkSignature(method);
+      skipIfBusy = settings.skipIfBusy();
+      skipped = skipIfBusy ? resultOfSkip(method.getReturnType()) : null;
       key = new KeyExpression(resolve(settings.key(), beans), method, beans);
       options = options(resolve(settings.waitFor(), beans), resolve(settings.lease(), beans));
     } catch (RuntimeException e) {
@@ -81,32 +80,25 @@ final class LockedMethod {
     return DurationFormatterUtils.detectAndParse(text);
   }
 
-  private static void checkSynchronous(Method method) {
-    Class<?> type = method.getReturnType();
-    boolean async =
-        Future.class.isAssignableFrom(type)
-            && (hasAnnotation(method, Async.class)
-                || hasAnnotation(method.getDeclaringClass(), Async.class));
+  /** Returns what a skipped call returns. */
+  private static @Nullable Object resultOfSkip(Class<?> type) {
     Assert.isTrue(
-        async || !(isDeferred(type) || KotlinDetector.isSuspendingFunction(method)),
-        "the method returns before its work ends, which the lock would not cover: wait for the"
-            + " result in the method, or use Stile.acquireAsync");
-  }
-
-  private static boolean isDeferred(Class<?> type) {
-    return Stream.of(Future.class, CompletionStage.class, Flow.Publisher.class, Callable.class)
-            .anyMatch(deferred -> deferred.isAssignableFrom(type))
-        || ReactiveAdapterRegistry.getSharedInstance().getAdapter(type) != null;
+        type == void.class || !type.isPrimitive(),
+        () ->
+            "with skipIfBusy, a skipped call has no %s to return: return void, an Optional or %s"
+                .formatted(type, ClassUtils.resolvePrimitiveIfNecessary(type).getSimpleName()));
+    return Stream.of(
+            Optional.empty(), OptionalInt.empty(), OptionalLong.empty(), OptionalDouble.empty())
+        .filter(empty -> empty.getClass() == type)
+        .findAny()
+        .orElse(null);
   }
 
   @Nullable Object call(Stile client, MethodInvocation call) throws Throwable {
     String key = keyOf(call);
-    StileLock held = CurrentLock.find(key);
-    if (held != null) {
-      if (!held.isHeld()) {
-        throw new LeaseLostException(held + " was lost before the call of " + name, false);
-      }
-      return proceed(held, call);
+    CurrentLock outer = CurrentLock.find(key);
+    if (outer != null) {
+      return reenter(outer, call);
     }
     if (HAS_TRANSACTIONS && TransactionSynchronizationManager.isActualTransactionActive()) {
       warnOnce(
@@ -114,7 +106,9 @@ final class LockedMethod {
               + " annotation on the method that begins the transaction");
     }
     try {
-      return client.callLocked(key, options, lock -> proceed(lock, call));
+      return skipIfBusy
+          ? callIfFree(client, key, call)
+          : client.callLocked(key, options, lock -> enter(lock, call));
     } catch (InterruptedException e) {
       if (ReflectionUtils.declaresException(call.getMethod(), InterruptedException.class)) {
         throw e;
@@ -122,6 +116,12 @@ final class LockedMethod {
       Thread.currentThread().interrupt();
       throw new CancellationException(name + " was interrupted").initCause(e);
     }
+  }
+
+  private @Nullable Object callIfFree(Stile client, String key, MethodInvocation call)
+      throws Exception {
+    Optional<Object> result = client.callIfFree(key, options, lock -> enter(lock, call));
+    return result.orElse(skipped);
   }
 
   private String keyOf(MethodInvocation call) {
@@ -132,21 +132,35 @@ final class LockedMethod {
     }
   }
 
-  private @Nullable Object proceed(StileLock lock, MethodInvocation call) throws Exception {
-    Object result;
+  private @Nullable Object reenter(CurrentLock outer, MethodInvocation call) throws Exception {
+    StileLock lock = outer.lock();
+    if (!lock.isHeld()) {
+      throw new LeaseLostException(lock + " was lost before the call of " + name, false);
+    }
+    Object result = CurrentLock.proceed(lock, outer.nested(), () -> proceed(call));
+    outer.nested().add(result);
+    return result;
+  }
+
+  private @Nullable Object enter(StileLock lock, MethodInvocation call) throws Exception {
+    var nested = new NestedFutures();
+    Object result = null;
     try {
-      result = CurrentLock.proceed(lock, call);
+      result = CurrentLock.proceed(lock, nested, () -> proceed(call));
+      return result;
+    } finally {
+      nested.awaitAllBut(result, lock);
+    }
+  }
+
+  private @Nullable Object proceed(MethodInvocation call) throws Exception {
+    try {
+      return LateWork.cover(call.proceed(), call.getMethod(), name);
     } catch (Exception | Error e) {
       throw e;
     } catch (Throwable e) {
       throw new UndeclaredThrowableException(e);
     }
-    if (result instanceof Future<?> future
-        ? !future.isDone()
-        : result != null && isDeferred(result.getClass())) {
-      warnOnce("returned unfinished work, which the lock does not cover: wait for its result");
-    }
-    return result;
   }
 
   private void warnOnce(String warning) {

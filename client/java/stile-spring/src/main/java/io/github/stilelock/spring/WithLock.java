@@ -24,19 +24,27 @@ import java.lang.annotation.Target;
  * rollback. A transaction that the <em>caller</em> has open ends after the release, so the first
  * such call of a method logs a warning: move the annotation to where the transaction begins.
  *
- * <p>If the lock is lost, the thread is interrupted and the call throws {@link LeaseLostException},
- * but the transaction may have committed: only the token keeps a late write out. An interrupt of
- * the wait throws {@link InterruptedException} if the method declares it; otherwise it throws
- * {@link java.util.concurrent.CancellationException} and the thread stays interrupted.
+ * <p>If the lock is lost, the thread is interrupted and the call throws {@link LeaseLostException}.
+ * Every transaction that the thread tries to commit within the method is then rolled back, if its
+ * manager is a bean. The client may learn of a loss only after the commit, so only the token keeps
+ * every late write out. An interrupt of the wait throws {@link InterruptedException} if the method
+ * declares it; otherwise it throws {@link java.util.concurrent.CancellationException} and the
+ * thread stays interrupted.
  *
  * <p>Annotated methods are reentrant: one that the thread calls with a key that it holds through
  * this annotation shares that lock. As with {@code @Transactional}, <b>a call on {@code this}
  * bypasses the annotation</b>.
  *
  * <p>The bean fails to start if the expression is malformed or names an unknown argument, if the
- * method is private, static or final, or if it returns a future or a reactive type, whose work
- * would outlast the lock. An {@code @Async} method may return a completed future: it takes the lock
- * in its own thread.
+ * method is private, static or final, or if its signature shows work that would outlast the lock: a
+ * future, a {@code Callable}, a reactive type, Kotlin's {@code suspend}, {@code Flow} or {@code
+ * Sequence}, or an asynchronous result of Spring MVC such as {@code DeferredResult}. An
+ * {@code @Async} method may return a future: it takes the lock in its own thread.
+ *
+ * <p>The result of each call is checked too, whatever its declared type. A future keeps the lock
+ * until it is done, as in {@link Stile#callLocked}. A {@code Stream} is read to its end under the
+ * lock, and the caller gets a stream of its elements. The other types above cause an {@link
+ * IllegalStateException}. Any other result, such as an {@code Iterator}, counts as finished.
  *
  * <p>All attributes may contain {@code ${placeholders}}. Without Boot's auto-configuration, as in a
  * test slice, import {@link WithLockPostProcessor}.
@@ -65,4 +73,14 @@ public @interface WithLock {
 
   /** Returns the lease, such as {@code "10s"}. It is renewed. The default is the servers'. */
   String lease() default "";
+
+  /**
+   * Returns whether to skip the method, without an exception or a log line, if the key is busy. The
+   * call then waits only if there is a {@link #waitFor}. If no active server answers in time, it
+   * still throws.
+   *
+   * <p>A skipped call returns null, or an empty {@code Optional} if that is its return type. A
+   * method with a primitive result stops the start.
+   */
+  boolean skipIfBusy() default false;
 }

@@ -18,6 +18,7 @@ import org.springframework.aop.support.DefaultPointcutAdvisor;
 import org.springframework.aop.support.annotation.AnnotationMatchingPointcut;
 import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryUtils;
+import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.util.Assert;
@@ -30,7 +31,8 @@ import org.springframework.util.function.SingletonSupplier;
  * contexts {@code @Import} it.
  */
 @SuppressWarnings("serial")
-public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisingPostProcessor {
+public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisingPostProcessor
+    implements SmartInitializingSingleton {
   private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
   private final Map<Class<?>, Boolean> checked = new ConcurrentHashMap<>();
   private ConfigurableListableBeanFactory beans;
@@ -56,8 +58,19 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     client = SingletonSupplier.of(() -> beans.getBean(Stile.class));
   }
 
+  /** Reaches the transaction managers that this post-processor has not seen. */
+  @Override
+  public void afterSingletonsInstantiated() {
+    if (LockedMethod.HAS_TRANSACTIONS) {
+      CommitCheck.addToAll(beans);
+    }
+  }
+
   @Override
   public Object postProcessAfterInitialization(Object bean, String beanName) {
+    if (LockedMethod.HAS_TRANSACTIONS) {
+      CommitCheck.addTo(bean);
+    }
     check(ClassUtils.getUserClass(AopProxyUtils.ultimateTargetClass(bean)));
     if (Proxy.isProxyClass(bean.getClass())) {
       for (Class<?> type : bean.getClass().getInterfaces()) {

@@ -22,6 +22,8 @@ import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.support.DefaultListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.http.ResponseEntity;
+import org.springframework.web.context.request.async.DeferredResult;
 import reactor.core.publisher.Mono;
 
 @StileTest
@@ -150,8 +152,42 @@ class WithLockStartupTest {
     }
   }
 
+  static class ReturnsDeferredResult {
+    @WithLock(key = "'k'")
+    public DeferredResult<String> run() {
+      return new DeferredResult<>();
+    }
+  }
+
+  static class ReturnsEntityOfMono {
+    @WithLock(key = "'k'")
+    public ResponseEntity<Mono<String>> run() {
+      return ResponseEntity.ok(Mono.never());
+    }
+  }
+
+  static class SkipsWithPrimitive {
+    @WithLock(key = "'k'", skipIfBusy = true)
+    public int run() {
+      return 1;
+    }
+  }
+
+  @Test
+  void skipWithoutAResultToReturnStopsTheStart() {
+    runner
+        .withBean(SkipsWithPrimitive.class)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("or Integer"));
+  }
+
   @ParameterizedTest
-  @ValueSource(classes = {ReturnsFuture.class, ReturnsMono.class})
+  @ValueSource(
+      classes = {
+        ReturnsFuture.class,
+        ReturnsMono.class,
+        ReturnsDeferredResult.class,
+        ReturnsEntityOfMono.class
+      })
   void workThatOutlastsTheMethodStopsTheStart(Class<?> type) {
     runner
         .withBean(type)

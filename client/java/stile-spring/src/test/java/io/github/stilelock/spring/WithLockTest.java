@@ -2,6 +2,7 @@ package io.github.stilelock.spring;
 
 import static org.assertj.core.api.Assertions.assertThat;
 import static org.assertj.core.api.Assertions.assertThatThrownBy;
+import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.NotGrantedException;
@@ -14,11 +15,19 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collections;
 import java.util.List;
+import java.util.Optional;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CancellationException;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Executors;
+import java.util.concurrent.SubmissionPublisher;
+import java.util.concurrent.TimeUnit;
+import java.util.concurrent.atomic.AtomicReference;
+import java.util.function.Supplier;
+import java.util.stream.IntStream;
+import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
@@ -29,6 +38,7 @@ import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.core.Ordered;
+import org.springframework.http.ResponseEntity;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
@@ -40,9 +50,12 @@ import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
 import org.springframework.transaction.support.TransactionTemplate;
+import org.springframework.web.context.request.async.DeferredResult;
+import org.springframework.web.context.request.async.WebAsyncTask;
+import reactor.core.publisher.Mono;
 
 @StileTest
-@SpringBootTest(properties = {"shop.lease=5m", "stile.retry-for=60s"})
+@SpringBootTest(properties = {"shop.lease=5m", "shop.patience=300ms", "stile.retry-for=60s"})
 class WithLockTest {
   private static final DataSource DATABASE =
       new DriverManagerDataSource("jdbc:h2:mem:shop;DB_CLOSE_DELAY=-1");
@@ -74,6 +87,27 @@ class WithLockTest {
 
     @WithLock(key = "'door'", waitFor = "50ms")
     public void impatient() {}
+
+    @WithLock(key = "'till'")
+    @Transactional
+    public void withDefaultRules(Callable<?> work) throws Exception {
+      work.call();
+    }
+
+    @WithLock(key = "#p0")
+    public Object withoutTransaction(String key, Callable<?> work) throws Exception {
+      return work.call();
+    }
+
+    @WithLock(key = "'sweep'", skipIfBusy = true, waitFor = "${shop.patience}")
+    public Optional<Integer> sweep(Supplier<Integer> work) {
+      return Optional.of(work.get());
+    }
+
+    @WithLock(key = "'sweep'", skipIfBusy = true)
+    public void sweepAtOnce() {
+      sell();
+    }
 
     @Async
     @WithLock(key = "'report'")
@@ -216,9 +250,106 @@ class WithLockTest {
   }
 
   @Test
-  void unfinishedResultIsReported() throws Exception {
-    shop.inTransaction(7, CompletableFuture::new);
-    assertThat(warnings.lines).singleElement().asString().contains("unfinished work");
+  void unfinishedFutureKeepsTheLock() throws Exception {
+    var work = new CompletableFuture<String>();
+    var result = (CompletableFuture<?>) shop.withoutTransaction("late", () -> work);
+    assertThat(server.isHeld("late")).isTrue();
+    work.complete("done");
+    assertThat(result.join()).isEqualTo("done");
+    await().until(() -> !server.isHeld("late"));
+  }
+
+  @Test
+  void futureOfAReentrantCallKeepsTheLock() throws Exception {
+    var later = CompletableFuture.delayedExecutor(100, TimeUnit.MILLISECONDS);
+    var held = new AtomicReference<CompletableFuture<Boolean>>();
+    Callable<?> inner =
+        () -> {
+          held.set(CompletableFuture.supplyAsync(CurrentLock.get()::isHeld, later));
+          return held.get();
+        };
+    shop.withoutTransaction("nested", () -> shop.withoutTransaction("nested", inner) != null);
+    assertThat(held.get().join()).isTrue();
+  }
+
+  @Test
+  void streamIsReadUnderTheLock() throws Exception {
+    Callable<?> objects = () -> Stream.of(1, 2).map(each -> CurrentLock.get().isHeld());
+    Callable<?> ints = () -> IntStream.of(1).map(each -> CurrentLock.get().key().length());
+    assertThat(((Stream<?>) shop.withoutTransaction("lazy", objects)).toArray())
+        .containsExactly(true, true);
+    assertThat((IntStream) shop.withoutTransaction("lazy", ints)).containsExactly(4);
+  }
+
+  @Test
+  void otherLateWorkIsRefused() {
+    Callable<Integer> callable = WithLockTest::sell;
+    Mono<Integer> mono = Mono.fromCallable(callable);
+    for (Object late :
+        List.of(
+            callable,
+            mono,
+            mono.flux(),
+            Optional.of(mono),
+            new SubmissionPublisher<>(),
+            new DeferredResult<>(),
+            new WebAsyncTask<>(callable),
+            ResponseEntity.ok(mono))) {
+      assertThatThrownBy(() -> shop.withoutTransaction("refused", () -> late))
+          .isInstanceOf(IllegalStateException.class)
+          .hasMessageContainingAll("Shop.withoutTransaction", "would not cover");
+    }
+  }
+
+  private Void sellAndLose() {
+    sell();
+    StileLock lock = CurrentLock.get();
+    server.breakLock(lock.key());
+    lock.keepAsync(Duration.ofMinutes(1)).exceptionally(error -> null).join();
+    return null;
+  }
+
+  @Test
+  void knownLossTurnsTheCommitIntoARollback(@Autowired PlatformTransactionManager transactions) {
+    Callable<Void> interrupted =
+        () -> {
+          sellAndLose();
+          Thread.sleep(100_000); // By default, a checked exception commits.
+          return null;
+        };
+    Callable<Void> inner = () -> new TransactionTemplate(transactions).execute(s -> sellAndLose());
+    List<ThrowingCallable> calls =
+        List.of(
+            () -> shop.withDefaultRules(this::sellAndLose),
+            () -> shop.withDefaultRules(interrupted),
+            () -> shop.withoutTransaction("till", inner));
+    for (ThrowingCallable call : calls) {
+      assertThatThrownBy(call).isInstanceOf(LeaseLostException.class);
+      assertThat(sold()).isZero();
+    }
+  }
+
+  @Test
+  void detachIsNoLoss() throws Exception {
+    shop.withDefaultRules(() -> sell() + CurrentLock.get().detach());
+    server.breakLock("till");
+    assertThat(sold()).isOne();
+  }
+
+  @Test
+  void busyKeySkipsTheMethodSilently() throws Exception {
+    StileLock blocker = client.acquire("sweep");
+    await().ignoreException(NotGrantedException.class).untilAsserted(shop::sweepAtOnce);
+    assertThat(served(() -> shop.sweep(WithLockTest::sell))).isEmpty();
+    assertThat(sold()).isZero();
+    blocker.release();
+    assertThat(served(() -> shop.sweep(WithLockTest::sell))).contains(1);
+    assertThat(warnings.lines).isEmpty();
+  }
+
+  /** Repeats a call that a busy machine has not answered in time. */
+  private static <T> T served(Callable<T> call) {
+    return await().ignoreException(NotGrantedException.class).until(call, result -> true);
   }
 
   @Test
