@@ -31,6 +31,7 @@
     <module>stile-testing</module>
     <module>test-support</module>
     <module>stile-lock</module>
+    <module>stile-shedlock-default</module>
     <module>stile-shedlock</module>
     <module>stile-spring</module>
     <module>tools</module>

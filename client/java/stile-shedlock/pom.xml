@@ -12,10 +12,6 @@
   <name>Stile for ShedLock</name>
   <description>A ShedLock LockProvider that keeps its locks in Stile.</description>
 
-  <properties>
-    <shedlock.version>6.6.1</shedlock.version>
-  </properties>
-
   <dependencies>
     <dependency>
       <groupId>io.github.stile-lock</groupId>
@@ -23,9 +19,10 @@
       <version>${project.version}</version>
     </dependency>
     <dependency>
-      <groupId>net.javacrumbs.shedlock</groupId>
-      <artifactId>shedlock-core</artifactId>
-      <version>${shedlock.version}</version>
+      <groupId>io.github.stile-lock</groupId>
+      <artifactId>stile-shedlock-default</artifactId>
+      <version>${project.version}</version>
+      <type>pom</type>
     </dependency>
     <dependency>
       <groupId>io.github.stile-lock</groupId>
@@ -39,11 +36,24 @@
       <!-- These tests run with any version of shedlock-core. -->
       <version>6.6.1</version>
       <scope>test</scope>
+      <exclusions>
+        <exclusion>
+          <groupId>net.javacrumbs.shedlock</groupId>
+          <artifactId>shedlock-core</artifactId>
+        </exclusion>
+      </exclusions>
     </dependency>
   </dependencies>
 
   <build>
     <plugins>
+      <plugin>
+        <artifactId>maven-javadoc-plugin</artifactId>
+        <configuration>
+          <!-- Otherwise the plugin tries to put the POM of stile-shedlock-default on the module path. -->
+          <legacyMode>true</legacyMode>
+        </configuration>
+      </plugin>
       <plugin>
         <artifactId>maven-jar-plugin</artifactId>
         <configuration>
