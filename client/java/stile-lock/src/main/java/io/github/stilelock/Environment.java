@@ -33,6 +33,7 @@ final class Environment {
     refuse("STILE_SECRET", "put the secret into a file, and set STILE_SECRET_FILE to its path");
     String addresses = addresses();
     StileBuilder builder = named("STILE_ADDRS", () -> new StileBuilder(addresses));
+    builder.warnAtConnect(Misspellings.warnings(variables.keySet()));
     ifSet("STILE_NAME", builder::name);
     ifSet("STILE_RETRY_FOR", text -> builder.retryFor(duration(text)));
     ifSet("STILE_SECRET_FILE", file -> builder.reloadedSecret(readable(file)));

@@ -105,7 +105,8 @@ public final class Stile implements AutoCloseable {
    * </ul>
    *
    * <p>The files are read again for each connection. While one is invalid, the client logs that and
-   * uses its previous content.
+   * uses its previous content. A variable that looks like a misspelling of one of these gets a
+   * warning when the client connects (SPEC.md 13.26).
    *
    * @throws IllegalArgumentException if a variable is blank or invalid, or its file is; also for
    *     {@code STILE_SECRET}, and for {@code STILE_ADDR} or {@code STILE_ADDRESS} without {@code

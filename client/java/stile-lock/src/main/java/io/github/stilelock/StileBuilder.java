@@ -37,6 +37,7 @@ public final class StileBuilder {
   private @Nullable Function<System.Logger, KeyManager[]> identity;
   private @Nullable Consumer<StileEvent> onEvent;
   private System.@Nullable Logger logger;
+  private List<String> warnings = List.of();
 
   StileBuilder(String addresses) {
     for (String address : requireNonNull(addresses, "addresses").split(",")) {
@@ -229,6 +230,11 @@ public final class StileBuilder {
     return this;
   }
 
+  /** The logger is not known before. */
+  void warnAtConnect(List<String> warnings) {
+    this.warnings = warnings;
+  }
+
   /** Creates the client, as {@link Stile#connect} does. */
   public Stile connect() {
     var settings =
@@ -239,6 +245,7 @@ public final class StileBuilder {
             retryFor,
             connectTimeout);
     System.Logger log = logger != null ? logger : System.getLogger(Stile.class.getPackageName());
+    warnings.forEach(warning -> log.log(System.Logger.Level.WARNING, warning));
     var secrets = secret; // The builder may change afterwards.
     return new Stile(
         new Setup(

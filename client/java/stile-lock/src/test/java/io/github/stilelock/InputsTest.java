@@ -39,6 +39,22 @@ class InputsTest {
   }
 
   @Test
+  void misspeltVariables() throws IOException {
+    for (JsonObject vector : vectors("protocol/testdata/vectors/variables.json")) {
+      JsonElement means = vector.get("means");
+      assertThat(Misspellings.meaning(vector.get("name").getAsString()).orElse(null))
+          .as(vector.toString())
+          .isEqualTo(means.isJsonNull() ? null : means.getAsString());
+    }
+    var log = new Warnings();
+    var variables = Map.of("STILE_ADDRS", "127.0.0.1:1", "STILE_SECRETFILE", "sesame");
+    Stile.fromEnv(variables).logger(log).connect().close();
+    assertThat(log.messages.get(0))
+        .contains("STILE_SECRETFILE", "STILE_SECRET_FILE")
+        .doesNotContain("sesame");
+  }
+
+  @Test
   void secretFiles(@TempDir Path directory) throws IOException {
     Path file = directory.resolve("file");
     for (JsonObject vector : vectors("server/config/testdata/secrets.json")) {

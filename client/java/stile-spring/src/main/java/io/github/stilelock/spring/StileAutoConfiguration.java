@@ -18,6 +18,7 @@ import org.springframework.boot.autoconfigure.AutoConfiguration;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnMissingBean;
 import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.context.properties.ConfigurationPropertiesBindHandlerAdvisor;
 import org.springframework.boot.context.properties.EnableConfigurationProperties;
 import org.springframework.boot.context.properties.bind.Binder;
 import org.springframework.boot.ssl.SslBundles;
@@ -27,6 +28,7 @@ import org.springframework.context.annotation.Configuration;
 import org.springframework.context.annotation.Import;
 import org.springframework.context.annotation.Primary;
 import org.springframework.context.event.ContextClosedEvent;
+import org.springframework.core.env.ConfigurableEnvironment;
 import org.springframework.core.env.Environment;
 import org.springframework.integration.support.locks.LockRegistry;
 import org.springframework.scheduling.TaskScheduler;
@@ -37,6 +39,8 @@ import org.springframework.util.Assert;
  * and a {@link CompatibleLockRegistry} if Spring Integration is present. With Micrometer it adds
  * {@link StileMetrics}, and with Actuator a health indicator. The application's own beans replace
  * them, and {@code stile.enabled=false} leaves them out.
+ *
+ * <p>The client also reads the variables of {@link Stile#fromEnv}, where no property replaces them.
  */
 @AutoConfiguration
 @ConditionalOnProperty(name = "stile.enabled", matchIfMissing = true)
@@ -48,14 +52,11 @@ public final class StileAutoConfiguration {
   Stile stile(
       StileProperties properties,
       ObjectProvider<SslBundles> sslBundles,
-      Environment environment,
+      ConfigurableEnvironment environment,
       ObjectProvider<StileEventListener> listeners) {
     checkUnit(environment, "stile.connect-timeout");
-    // A default of localhost would give each machine locks of its own.
-    Assert.state(
-        !properties.addresses().isEmpty(), "set stile.addresses to the host of each lock server");
-    StileBuilder builder =
-        Stile.builder(String.join(",", properties.addresses())).onlyListed(properties.onlyListed());
+    StileBuilder builder = Variables.builder(environment, properties);
+    builder.onlyListed(properties.onlyListed());
     builder.fastRelease(properties.fastRelease());
     listeners
         .orderedStream()
@@ -68,10 +69,14 @@ public final class StileAutoConfiguration {
     Optional.ofNullable(properties.connectTimeout()).ifPresent(builder::connectTimeout);
     if (properties.sslBundle() != null) {
       builder.tls(reloading(sslBundles.getObject(), properties.sslBundle()));
-    } else if (properties.tls()) {
-      builder.tls();
     }
     return builder.connect();
+  }
+
+  @Bean
+  static ConfigurationPropertiesBindHandlerAdvisor stileReadsItsOwnDurations(
+      ConfigurableEnvironment environment) {
+    return parent -> Variables.leavingDurations(parent, environment);
   }
 
   private static StileEventListener both(StileEventListener first, StileEventListener second) {

@@ -11,11 +11,12 @@ import org.springframework.boot.context.properties.bind.DefaultValue;
 /**
  * The properties under {@code stile}. An unknown one is an error.
  *
- * @param addresses Host of each server, with a port unless it is 5625. Required.
+ * @param addresses Host of each server, with a port unless it is 5625. Required without
+ *     STILE_ADDRS.
  * @param name Name of this client in the servers' logs.
  * @param secret Secret that the servers ask for.
  * @param secretFile File with the secret, which is read for each new connection.
- * @param tls Whether to use TLS with the JVM's default trust store.
+ * @param tls Whether to use TLS with the JVM's default trust store, or with STILE_TLS_CA.
  * @param sslBundle Name of an SSL bundle. Turns TLS on.
  * @param retryFor How long an acquire keeps trying while no server is available.
  * @param onlyListed Whether to refuse redirects to other addresses.

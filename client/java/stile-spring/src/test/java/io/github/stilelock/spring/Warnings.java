@@ -6,18 +6,25 @@ import java.util.logging.Handler;
 import java.util.logging.LogRecord;
 import java.util.logging.Logger;
 
-/** Collects what the annotation logs. */
+/** Collects what the annotation logs, or the lines with another beginning. */
 final class Warnings extends Handler implements AutoCloseable {
   final List<String> lines = new CopyOnWriteArrayList<>();
   private final Logger logger = Logger.getLogger("io.github.stilelock");
 
+  private final String beginning;
+
   Warnings() {
+    this("@WithLock");
+  }
+
+  Warnings(String beginning) {
+    this.beginning = beginning;
     logger.addHandler(this);
   }
 
   @Override
   public void publish(LogRecord record) {
-    if (record.getMessage().startsWith("@WithLock")) {
+    if (record.getMessage().startsWith(beginning)) {
       lines.add(record.getMessage());
     }
   }
