@@ -1,7 +1,7 @@
 package io.github.stilelock;
 
 /** The lock ended before its holder released it, so another client may hold it now. */
-public final class LeaseLostException extends StileException {
+public class LeaseLostException extends StileException {
   private static final long serialVersionUID = 1L;
 
   /** Creates an exception with a message and the value of {@link #mayHaveHappened()}. */

@@ -4,6 +4,7 @@ import static java.util.Objects.requireNonNull;
 
 import io.github.stilelock.internal.Acquire;
 import io.github.stilelock.internal.Batch;
+import io.github.stilelock.internal.Claim;
 import io.github.stilelock.internal.Dialer;
 import io.github.stilelock.internal.Driver;
 import io.github.stilelock.internal.Futures;
@@ -313,6 +314,10 @@ public final class Stile implements AutoCloseable {
    * and gives it the lease of the options. Their share must be that of the grant; their wait is
    * ignored.
    *
+   * <p>Only one caller at a time can resume a lock. The client proves that with a second lock, on
+   * {@code KEY#resumed-TOKEN}, which it renews and releases with the first (SPEC.md 13.22).
+   *
+   * @throws AlreadyResumedException if another caller has resumed the lock, and has not detached it
    * @throws LeaseLostException if the key is not held with this token
    * @throws StileException as {@link #acquire(String, LockOptions)} does
    */
@@ -324,10 +329,29 @@ public final class Stile implements AutoCloseable {
     long start = startOfWait();
     try {
       checkInterrupt();
-      return handOut(await(driver.resume(terms, token)), key, terms.share(), true, start);
+      Grant claim = claim(key, Claim.terms(terms, token));
+      return handOut(await(driver.resume(terms, token, claim)), key, terms.share(), true, start);
     } catch (InterruptedException | RuntimeException e) {
       reportFailure(key, start, e);
       throw e;
+    }
+  }
+
+  private Grant claim(String key, Terms claim) throws InterruptedException {
+    long giveUpAt = driver.now() + Claim.ASK_FOR;
+    while (true) {
+      try {
+        return await(driver.acquire(claim));
+      } catch (NotGrantedException e) {
+        if (!e.isUnserved()) {
+          throw new AlreadyResumedException(
+              ("resume of \"%s\": another caller has already resumed it: leave the work to that"
+                      + " caller, or have that caller detach it first")
+                  .formatted(key));
+        } else if (driver.now() >= giveUpAt) {
+          throw e;
+        }
+      }
     }
   }
 

@@ -159,6 +159,18 @@ class StileLockTest extends WithServer {
   }
 
   @Test
+  void claimGetsTheLeaseOfItsLock() throws Exception {
+    long token = locks.acquire("door").detach();
+    StileLock lock = locks.resume("door", token);
+    lock.keep(HOUR);
+    assertThat(lock.expiresIn()).isGreaterThan(Duration.ofMinutes(55));
+    node.breakLock("door#resumed-" + token);
+    assertThatThrownBy(() -> lock.keep(HOUR)).isInstanceOf(LeaseLostException.class);
+    assertThatThrownBy(lock::close).hasMessageContaining("another caller");
+    assertThat(node.isHeld("door")).isTrue();
+  }
+
+  @Test
   void lostLockCannotBeDetached() throws Exception {
     StileLock lock = locks.acquire("door");
     lose(lock);

@@ -163,8 +163,8 @@ public final class Driver {
     execute(grant::stopRenewing);
   }
 
-  public Seeker<Grant> resume(Terms terms, long token) {
-    var resume = new Resume(machine, terms, Long.toUnsignedString(token));
+  public Seeker<Grant> resume(Terms terms, long token, Grant claim) {
+    var resume = new Resume(machine, terms, Long.toUnsignedString(token), claim);
     execute(resume::start);
     return resume;
   }
@@ -186,8 +186,18 @@ public final class Driver {
   private CompletableFuture<@Nullable Void> keep(
       Grant grant, long leaseMillis, Keep.Purpose purpose) {
     var keep = new Keep(machine, grant, leaseMillis, purpose);
-    execute(now -> grant.keep(keep, now));
-    return keep.result;
+    Claim claim = grant.claim();
+    if (claim == null) {
+      execute(now -> grant.keep(keep, now));
+      return keep.result;
+    }
+    Keep ofClaim = claim.newKeep(leaseMillis, purpose);
+    execute(
+        now -> {
+          grant.keep(keep, now);
+          claim.keep(ofClaim, now);
+        });
+    return purpose == Keep.Purpose.FINAL ? keep.result : Claim.both(keep, ofClaim, grant);
   }
 
   public CompletableFuture<@Nullable Void> releaseAfter(Grant grant, long delayMillis) {

@@ -40,6 +40,13 @@ public final class Grant {
   private volatile @Nullable String endReason;
 
   private volatile boolean lossAnnounced;
+
+  /** Null unless the lock was resumed. */
+  private volatile @Nullable Claim claim;
+
+  /** Null unless this grant is a claim. It runs when the claim is lost. */
+  private @Nullable Runnable onClaimLoss;
+
   private Connection connection;
   private long leaseStart;
   private long renewNotBefore;
@@ -75,7 +82,34 @@ public final class Grant {
 
   /** Returns what is left of the lease, or 0 if the lock is released or lost. */
   public long remaining(long now) {
-    return endReason == null ? Math.max(0, leaseEnd - now) : 0;
+    long own = endReason == null ? Math.max(0, leaseEnd - now) : 0;
+    return claim == null ? own : Math.min(own, claim.remaining(now));
+  }
+
+  long leaseEnd() {
+    return leaseEnd;
+  }
+
+  boolean lossAnnounced() {
+    return lossAnnounced;
+  }
+
+  @Nullable Claim claim() {
+    return claim;
+  }
+
+  /** From now on the lock is lost with its claim: SPEC.md 13.22. */
+  void resumedWith(Claim claim) {
+    this.claim = claim;
+    claim.onLoss(
+        () -> {
+          announceLoss("its claim has ended, so another caller may have resumed it");
+          forget();
+        });
+  }
+
+  void claimFor(Runnable onLoss) {
+    onClaimLoss = onLoss;
   }
 
   public boolean isLost(long now) {
@@ -192,6 +226,8 @@ public final class Grant {
   boolean checkLease(long now) {
     if (now >= leaseEnd) {
       lose("its lease ended before it was renewed");
+    } else if (claim != null) {
+      claim.checkLease(now);
     }
     return !ended;
   }
@@ -203,6 +239,9 @@ public final class Grant {
 
   /** The grant of a leader or a thread stays, so that the closing client waits for its release. */
   void clientClosed(long now) {
+    if (onClaimLoss != null) {
+      return; // A claim ends with its lock.
+    }
     renews = false;
     keeps.removeIf(Keep::isDone);
     if (!keeps.isEmpty()) {
@@ -210,7 +249,9 @@ public final class Grant {
       return;
     }
     announceLoss("the client was closed");
-    if (!terms.leads() && owner == null) {
+    if (claim != null) {
+      handOn(now);
+    } else if (!terms.leads() && owner == null) {
       end();
     }
   }
@@ -221,6 +262,9 @@ public final class Grant {
       lossAnnounced = true;
       endReason = "was lost: " + reason;
       machine.completions.add(() -> lost.complete(message));
+      if (onClaimLoss != null) {
+        onClaimLoss.run();
+      }
     }
   }
 
@@ -238,9 +282,12 @@ public final class Grant {
       keep.fail(notHeld(keep.mayHaveHappened()));
     }
     keeps.clear();
+    if (claim != null) {
+      claim.leave();
+    }
   }
 
-  private LeaseLostException notHeld(boolean mayHaveHappened) {
+  LeaseLostException notHeld(boolean mayHaveHappened) {
     return new LeaseLostException(this + " " + endReason, mayHaveHappened);
   }
 
@@ -330,7 +377,7 @@ public final class Grant {
   }
 
   Release newRelease() {
-    return Release.ofToken(machine, terms.key(), token);
+    return Release.ofToken(machine, terms.key(), token).before(claim);
   }
 
   /** Ends the renewal and releases the lock. The caller does not wait for a lock that is lost. */
@@ -355,11 +402,19 @@ public final class Grant {
   /** Leaves the lock to another client: SPEC.md 13.22. */
   void detach(CompletableFuture<@Nullable Void> result, long now) {
     if (checkLease(now) && endReason == null) {
-      forget();
+      handOn(now);
       machine.completions.add(() -> result.complete(null));
     } else {
       machine.completions.add(() -> result.completeExceptionally(notHeld(false)));
       releaseInBackground(now);
+    }
+  }
+
+  /** Ends the grant here, and lets another caller resume it at once. */
+  private void handOn(long now) {
+    forget();
+    if (claim != null) {
+      claim.release(now);
     }
   }
 

@@ -43,6 +43,9 @@ final class Release extends FollowUp {
   /** The acquires that wait for the answer, since they cannot follow on the same connection. */
   private @Nullable Set<Call<?>> followers;
 
+  /** The claim of a resumed lock, which is released after the answer: SPEC.md 13.22. */
+  private @Nullable Claim claim;
+
   private Release(Machine machine, String profile, String line, String key, String proof) {
     super(machine, profile);
     this.line = line;
@@ -57,6 +60,11 @@ final class Release extends FollowUp {
 
   static Release ofNonce(Machine machine, String key, String nonce) {
     return new Release(machine, "resume", Wire.cancel(key, nonce), key, nonce);
+  }
+
+  Release before(@Nullable Claim claim) {
+    this.claim = claim;
+    return this;
   }
 
   /** Lets a block end once the release is written, unless there is a mishap before that. */
@@ -165,6 +173,9 @@ final class Release extends FollowUp {
     if (pending != null && !pending.connection.isSilent()) {
       return;
     }
+    if (claim != null && claim.remaining(now) == 0) {
+      return; // Another caller may have resumed the lock.
+    }
     Connection connection = route(origin, now);
     if (connection != null) {
       copies++;
@@ -199,6 +210,10 @@ final class Release extends FollowUp {
   private void decide(Request request, Answer answer, long now) {
     if (request == pending) {
       pending = null;
+    }
+    boolean confirmed = answer.op() == 'R' || answer.isError("not-held");
+    if (confirmed && claim != null) {
+      claim.release(now);
     }
     if (isDone()) {
       if (!isDeclined(answer)) {

@@ -3,14 +3,31 @@ package io.github.stilelock.internal;
 import io.github.stilelock.LeaseLostException;
 import org.jspecify.annotations.Nullable;
 
-/** Takes over a grant by its token: SPEC.md 13.22. */
+/** Takes over a grant by its token, once the caller has its {@link Claim}: SPEC.md 13.22. */
 final class Resume extends Query<Grant> {
   private final Terms terms;
+  private final Claim claim;
   private @Nullable Grant grant;
 
-  Resume(Machine machine, Terms terms, String token) {
+  Resume(Machine machine, Terms terms, String token, Grant claim) {
     super(machine, "keep", Wire.keep(terms.key(), token, terms.leaseMillis()), terms.key(), token);
     this.terms = terms;
+    this.claim = new Claim(machine, claim);
+  }
+
+  @Override
+  void begin(long now) {
+    claim.onLoss(() -> fail(claimLost()));
+    if (claim.remaining(now) == 0) {
+      giveUp(claimLost(), now);
+    } else {
+      proceed(now);
+    }
+  }
+
+  private LeaseLostException claimLost() {
+    String message = this + ": its claim was lost, so another caller may have resumed it";
+    return new LeaseLostException(message, mayHaveHappened());
   }
 
   @Override
@@ -21,17 +38,21 @@ final class Resume extends Query<Grant> {
   @Override
   void served(Request request, Answer answer, long now) {
     if (answer.isError("not-held")) {
-      fail(new LeaseLostException(this + ": it is not held with this token", false));
+      giveUp(new LeaseLostException(this + ": it is not held with this token", false), now);
     } else if (answer.op() == 'E') {
-      fail(answer.toException(toString(), answerLost));
+      giveUp(answer.toException(toString(), answerLost), now);
     } else if (machine.grants.containsKey(answer.value())) {
-      fail(new IllegalStateException(this + ": this client holds it already: detach it first"));
+      String message = this + ": this client holds it already: detach it first";
+      giveUp(new IllegalStateException(message), now);
+    } else if (claim.remaining(now) == 0) {
+      giveUp(claimLost(), now);
     } else {
       grant = new Grant(machine, terms, answer.value(), request.connection);
       if (answerLost) {
         grant.keepUnanswered(answer.leaseMillis());
       }
       grant.setLease(request.sentAt, answer.leaseMillis());
+      grant.resumedWith(claim);
       grant.handOut(now);
       succeed(grant);
     }
@@ -39,11 +60,12 @@ final class Resume extends Query<Grant> {
 
   /** The lock stays at the server, so that the caller can try again. */
   @Override
-  void abandon(long now) {
-    super.abandon(now);
+  void giveUp(RuntimeException error, long now) {
+    fail(error);
     if (grant != null) {
       grant.forget();
     }
+    claim.release(now);
   }
 
   @Override

@@ -40,7 +40,7 @@ public abstract class Seeker<T> extends Call<T> {
       clientClosed(now);
     } else if (machine.seekers >= MAX_WAITING) {
       String message = this + ": this client has reached its limit of 100,000 waiting calls";
-      fail(new RefusedException(message, false, "limit"));
+      giveUp(new RefusedException(message, false, "limit"), now);
     } else {
       counted = true;
       machine.seekers++;

@@ -47,6 +47,17 @@ class VectorsTest {
   }
 
   @Test
+  void claims() throws IOException {
+    assertThat(load("claims"))
+        .isNotEmpty()
+        .allSatisfy(
+            vector -> {
+              long token = Long.parseUnsignedLong(field(vector, "token"));
+              assertThat(Claim.key(field(vector, "key"), token)).isEqualTo(field(vector, "claim"));
+            });
+  }
+
+  @Test
   void values() throws IOException {
     assertThat(load("values"))
         .isNotEmpty()
