@@ -198,11 +198,14 @@ public final class StileBuilder {
    *
    * <p>This concerns {@link StileLock#close}, {@link LockGroup#close}, {@code runLocked}, {@code
    * callLocked} and {@code callAllLocked}. They still wait if less than a second of the lease is
-   * left, or if a connection was lost, silent or redirected since the grant (SPEC.md 13.24).
+   * left, if the grant or the last renewal is more than a second old, or if a connection was lost,
+   * silent or redirected since the grant (SPEC.md 13.24). The released lock never refuses this
+   * client's next acquire, which may wait up to 5 seconds longer for that in a failover.
    *
    * <p>It has a price. If only the answer tells that the lock was lost, that is logged and given to
    * the {@linkplain #onEvent hook}, not thrown. And another client that tries the key straight
-   * after the block may find it still held.
+   * after the block may find it still held. Close the client before the program exits, so that a
+   * release can follow a redirect.
    */
   public StileBuilder fastRelease(boolean fastRelease) {
     this.fastRelease = fastRelease;

@@ -18,8 +18,8 @@ public final class Acquire extends Seeker<Grant> {
   private static final long ANSWER_GRACE = 200 * MILLISECOND;
   private static final int MAX_RESTARTS = 10;
 
-  private final Terms terms;
   private final Timers.Timer limit;
+  private Terms terms;
   private Nonce nonce = new Nonce();
   private long number;
   private long deadline = NEVER;
@@ -40,6 +40,14 @@ public final class Acquire extends Seeker<Grant> {
   private boolean parked;
   private boolean handedOut;
 
+  /** Null if there were none at the call, and in the second try that they earn: SPEC.md 13.24. */
+  private @Nullable FastReleases fastReleases;
+
+  private @Nullable Connection lastAsked;
+
+  /** The timeout that the call holds back until its fast releases have ended. */
+  private @Nullable NotGrantedException heldBack;
+
   Acquire(Machine machine, Terms terms) {
     super(machine);
     this.terms = terms;
@@ -58,6 +66,14 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   void begin(long now) {
+    fastReleases = FastReleases.of(machine, terms.key());
+    startWait(now);
+    if (batch == null) {
+      proceed(now);
+    }
+  }
+
+  private void startWait(long now) {
     number = ++machine.acquires;
     if (terms.waitMillis() == Wire.NO_QUEUE) {
       deadline = now;
@@ -65,9 +81,6 @@ public final class Acquire extends Seeker<Grant> {
     } else if (terms.waitMillis() != Wire.NO_LIMIT) {
       deadline = now + terms.waitMillis() * MILLISECOND;
       limit.set(deadline);
-    }
-    if (batch == null) {
-      proceed(now);
     }
   }
 
@@ -106,6 +119,10 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   void proceed(long now) {
+    if (heldBack != null) {
+      limit.set(now); // A release has changed.
+      return;
+    }
     pending = null;
     parked = batch != null;
     if (batch == null || batch.startsWith(this)) {
@@ -233,6 +250,7 @@ public final class Acquire extends Seeker<Grant> {
       }
     }
     hasSent = true;
+    lastAsked = connection;
     Request last = connection.lastAcquire(terms.key());
     String proof = connection.supports("resume") ? nonceFor(connection, last, now) : "";
     String line =
@@ -483,6 +501,10 @@ public final class Acquire extends Seeker<Grant> {
   }
 
   private void onLimit(long now) {
+    if (heldBack != null && fastReleases != null) {
+      awaitReleases(fastReleases, heldBack, now);
+      return;
+    }
     if (pending != null && now < deadline + ANSWER_GRACE) {
       limit.set(deadline + ANSWER_GRACE);
       return;
@@ -515,7 +537,48 @@ public final class Acquire extends Seeker<Grant> {
   private void timeOut(boolean unserved, long now) {
     String text =
         unserved ? "no server granted or refused it in time " + search : "not granted in time";
-    giveUp(new NotGrantedException(this + ": " + text, mayHaveHappened(), unserved), now);
+    var error = new NotGrantedException(this + ": " + text, mayHaveHappened(), unserved);
+    if (fastReleases == null || grant != null || fastReleases.cameFirstOn(lastAsked)) {
+      giveUp(error, now);
+      return;
+    }
+    heldBack = error;
+    answerLost = mayHaveHappened();
+    parked = false;
+    search.stop();
+    stopWaiting();
+    limit.set(now);
+    withdraw(now);
+    nonce.stranded.clear();
+  }
+
+  /** The client's own released lock may have caused the timeout: SPEC.md 13.24. */
+  private void awaitReleases(FastReleases releases, NotGrantedException timeout, long now) {
+    Release underWay = releases.underWay();
+    if (underWay != null) {
+      waitIn(underWay.followers());
+      return;
+    }
+    NotGrantedException error = timeout;
+    if (!releases.areDelivered()) {
+      String text = ": no server has confirmed this client's last release of the key " + search;
+      error = new NotGrantedException(this + text, answerLost, true);
+    } else if (!releases.cameFirstOn(lastAsked)) {
+      tryAgain(now);
+      return;
+    }
+    giveUp(error, now);
+  }
+
+  private void tryAgain(long now) {
+    heldBack = null;
+    fastReleases = null;
+    nonce = new Nonce();
+    tried = null;
+    terms = terms.withWait(Wire.NO_QUEUE);
+    search.start(now);
+    startWait(now);
+    proceed(now);
   }
 
   /** The caller no longer wants the lock, even if it has just been granted. */
@@ -529,20 +592,27 @@ public final class Acquire extends Seeker<Grant> {
   /** Ends the acquire without a lock, and leaves nothing behind at the servers. */
   @Override
   void giveUp(RuntimeException error, long now) {
+    fail(error);
+    if (heldBack == null) {
+      withdraw(now);
+    }
+    tellBatch(now);
+  }
+
+  /** Takes back whatever the call has asked of the servers. */
+  private void withdraw(long now) {
     Connection connection = pending == null ? null : pending.connection;
     pending = null;
-    fail(error);
     if (grant != null) {
       grant.releaseInBackground(now);
     } else if (!nonce.value.isEmpty() && (nonce.unsettled || connection != null)) {
       cancel = Release.ofNonce(machine, terms.key(), nonce.value);
-      if (tried != null) {
+      if (tried != null || heldBack != null) {
         cancel.leadAcquires(); // The try may hold a key that the caller asks for next.
       }
       cancel.start(connection, now);
     }
     line().leave(this, now);
-    tellBatch(now);
   }
 
   @Override

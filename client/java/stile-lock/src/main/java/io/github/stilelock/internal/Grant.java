@@ -20,6 +20,7 @@ public final class Grant {
   private static final long MAX_LEADER_NOTICE = 10 * SECOND;
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
   private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
+  private static final long MAX_SILENCE_FOR_FAST_RELEASE = SECOND;
 
   final String token;
   private final Machine machine;
@@ -53,6 +54,9 @@ public final class Grant {
 
   /** When a server last showed that the lock is held; never, until the caller has it. */
   private long shownAt = NEVER;
+
+  /** When the client read the grant, or the answer to the last keep. */
+  private long answeredAt;
 
   private boolean renews;
   private boolean ended;
@@ -147,6 +151,7 @@ public final class Grant {
 
   void handOut(long now) {
     shownAt = now;
+    answeredAt = now;
     schedule();
   }
 
@@ -340,6 +345,7 @@ public final class Grant {
     if (checkLease(now) && !keep.isDone()) {
       connection = request.connection;
       shownAt = request.sentAt;
+      answeredAt = now;
       if (keep.purpose == Keep.Purpose.CHECK) {
         leaseEnd = Math.min(leaseEnd, request.sentAt + millis * MILLISECOND);
       } else {
@@ -393,7 +399,9 @@ public final class Grant {
 
   /** Like {@link #release}, for a block that need not wait for the answer: SPEC.md 13.24. */
   void releaseFast(Release release, CompletableFuture<@Nullable Void> blockEnd, long now) {
-    if (remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
+    // A node does not announce that the active role has moved.
+    boolean heardLately = now - answeredAt <= MAX_SILENCE_FOR_FAST_RELEASE;
+    if (heardLately && remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
       release.endBlockWhenWritten(blockEnd, mishapsAtGrant);
     }
     release(release, now);

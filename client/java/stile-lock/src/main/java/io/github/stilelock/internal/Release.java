@@ -37,6 +37,10 @@ final class Release extends FollowUp {
   private long mishapsAtGrant;
   private boolean unawaited;
 
+  private boolean delivered;
+  private @Nullable Request firstCopy;
+  private @Nullable Connection firstCopyConfirmedOn;
+
   /** How many acquires were started before this release. */
   private long acquiresBefore;
 
@@ -93,6 +97,20 @@ final class Release extends FollowUp {
       machine.unawaited++;
       machine.completions.add(() -> block.complete(null));
     }
+  }
+
+  /** Whether the block has ended without the answer. */
+  boolean isUnawaited() {
+    return unawaited;
+  }
+
+  /** Whether the active server has answered any copy. */
+  boolean isDelivered() {
+    return delivered;
+  }
+
+  @Nullable Connection firstCopyConfirmedOn() {
+    return firstCopyConfirmedOn;
   }
 
   /** Starts a release that no caller waits for. */
@@ -180,6 +198,9 @@ final class Release extends FollowUp {
     if (connection != null) {
       copies++;
       pending = connection.send(line, key, proof, this, now);
+      if (firstCopy == null) {
+        firstCopy = pending;
+      }
       if (blockEnd != null) {
         connection.awaitWrite(this);
       }
@@ -212,6 +233,10 @@ final class Release extends FollowUp {
       pending = null;
     }
     boolean confirmed = answer.op() == 'R' || answer.isError("not-held");
+    delivered |= !isDeclined(answer);
+    if (confirmed && request == firstCopy) {
+      firstCopyConfirmedOn = request.connection;
+    }
     if (confirmed && claim != null) {
       claim.release(now);
     }

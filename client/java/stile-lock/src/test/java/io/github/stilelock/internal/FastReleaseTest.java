@@ -26,6 +26,21 @@ class FastReleaseTest {
     return blockEnd;
   }
 
+  private void renew(Grant grant) {
+    grant.keep(new Keep(world.machine, grant, 30_000, Keep.Purpose.MANUAL), world.now);
+    world.run(10);
+  }
+
+  @Test
+  void blockWaitsIfTheLastAnswerIsOlderThanASecond() {
+    Grant fresh = hold("door", 30_000);
+    Grant old = hold("gate", 30_000);
+    world.run(950);
+    assertThat(endBlock(fresh)).isCompleted();
+    world.run(50);
+    assertThat(endBlock(old)).isNotDone();
+  }
+
   @Test
   void blockEndsOnceTheReleaseIsWrittenWhichIsStillResent() {
     Grant grant = hold("door", 30_000);
@@ -79,6 +94,7 @@ class FastReleaseTest {
     }
     hold("gate", 30_000);
     world.run(1500);
+    renew(grant);
     assertThat(endBlock(grant)).isNotDone();
     assertThat(endBlock(hold("later", 30_000))).isCompleted();
   }
@@ -88,6 +104,7 @@ class FastReleaseTest {
     second.crash();
     Grant grant = hold("door", 30_000);
     world.run(10_000);
+    renew(grant);
     assertThat(endBlock(grant)).isCompleted();
   }
 }
