@@ -10,9 +10,12 @@ import java.time.ZoneId;
 import java.time.temporal.TemporalAdjusters;
 
 /**
- * The period of {@link Stile#runOnce}. A calendar period ends at midnight in its zone; a call in
- * its last 5 seconds counts for the next one. The servers' {@code --max-lease} must cover the
- * period: 24 hours for a day, 168 for a week, 744 for a month.
+ * The period of {@link Stile#runOnce}. For a job that a schedule starts, use a period that is
+ * aligned to the clock: {@link #minutes}, {@link #hour}, {@link #day}, {@link #week} or {@link
+ * #month}. A call in the last 5 seconds of such a period counts for the next one.
+ *
+ * <p>The servers' {@code --max-lease} must cover the period: 24 hours for a day, 168 for a week,
+ * 744 for a month.
  */
 public final class Every {
   final Period period;
@@ -21,9 +24,47 @@ public final class Every {
     this.period = period;
   }
 
-  /** Returns a period that is counted from each call. */
+  /**
+   * Returns a period that begins with each run. If a schedule with the same interval starts a
+   * little late once, the next start falls into this period and is skipped.
+   */
   public static Every of(Duration period) {
     return new Every(new Period.Fixed(Duration.ofMillis(Wire.positiveMillis("period", period))));
+  }
+
+  /** Returns the minute of the clock. */
+  public static Every minute() {
+    return minutes(1);
+  }
+
+  /** Calls {@link #minutes(int, ZoneId)} with this machine's time zone. */
+  public static Every minutes(int minutes) {
+    return minutes(minutes, ZoneId.systemDefault());
+  }
+
+  /**
+   * Returns a part of the hour in a time zone. With 15, periods end at :00, :15, :30 and :45.
+   *
+   * @throws IllegalArgumentException if the number does not divide 60
+   */
+  public static Every minutes(int minutes, ZoneId zone) {
+    if (minutes < 1 || 60 % minutes != 0) {
+      throw new IllegalArgumentException(
+          ("%d minutes do not divide an hour: give 1, 2, 3, 4, 5, 6, 10, 12, 15, 20, 30 or 60, or"
+                  + " use Every.of for a period that is not aligned to the clock")
+              .formatted(minutes));
+    }
+    return new Every(new Period.Clock(requireNonNull(zone, "zone"), Duration.ofMinutes(minutes)));
+  }
+
+  /** Returns the hour in this machine's time zone. */
+  public static Every hour() {
+    return minutes(60);
+  }
+
+  /** Returns the hour in a time zone. */
+  public static Every hour(ZoneId zone) {
+    return minutes(60, zone);
   }
 
   /** Returns the day in this machine's time zone. */

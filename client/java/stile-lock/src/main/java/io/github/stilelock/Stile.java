@@ -543,9 +543,9 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Like {@link #runOnce(String, Every, LockOptions, LockedRunnable)}, with a period that is
-   * counted from this call. For a job that starts every 24 hours, {@link Every#day} is the better
-   * period.
+   * Like {@link #runOnce(String, Every, LockOptions, LockedRunnable)}, with a period of {@link
+   * Every#of this duration}. For a job that a schedule starts, a period that is aligned to the
+   * clock is better, such as {@link Every#hour} or {@link Every#day}.
    *
    * @return whether the work ran here
    */
@@ -568,9 +568,9 @@ public final class Stile implements AutoCloseable {
    * clocks must agree within 5 seconds (SPEC.md 13.23).
    *
    * <p>The work runs as in {@link #callLocked}. If it succeeds, the key stays held until the period
-   * is over, with a record of who did it. If it throws or its machine dies, the next caller tries.
-   * A caller that finds the work running waits 5 seconds, or the wait in the options, but at most
-   * half of what is left of the period.
+   * is over, with a record of who did it. If it throws, is interrupted, releases its lock, or its
+   * machine dies, the next caller tries. A caller that finds the work running waits 5 seconds, or
+   * the wait in the options, but at most half of what is left of the period.
    *
    * <p>With servers that lack records, or with permits, a caller cannot tell done from running, and
    * gets {@link OnceResult.Busy} for both. Time without an active server then extends the period.
@@ -580,14 +580,19 @@ public final class Stile implements AutoCloseable {
    *
    * @throws IllegalArgumentException if the period exceeds the servers' {@code --max-lease}, by
    *     default 24 hours; the work has not run then
-   * @throws StileException as {@link #callLocked} does; another machine may then repeat the work
+   * @throws StileException as {@link #callLocked} does; another machine may then repeat the work.
+   *     If the work has succeeded, the message begins with "the job ran, but that is not recorded".
+   *     The call sends the record until the lock's lease ends.
+   * @throws InterruptedException if someone else interrupts the thread, also if the work then
+   *     returns with the interrupt status set
    */
   public <E extends Exception> OnceResult runOnce(
       String key, Every every, LockOptions options, LockedRunnable<E> work)
       throws E, InterruptedException {
     requireNonNull(work, "work");
     options.checkLimitsHolders("once");
-    Once once = driver.once(options.terms(key), every.period, new RealTime(closed));
+    Once once =
+        driver.once(options.terms(key), every.period, new RealTime(closed, driver.logger()));
     long start = startOfWait();
     OnceResult notHere;
     try {
@@ -605,18 +610,12 @@ public final class Stile implements AutoCloseable {
       return notHere;
     }
     handOut(once.grant(), key, options.share(), false, start)
-        .<E>runAndClose(
-            lock -> {
-              once.checkMaximum();
-              lock.checkHeldBeforeWork();
-              work.run(lock);
-              lock.finish(once);
-            });
+        .runAndClose(new OnceJob<>(driver, once, work));
     return new OnceResult.Ran();
   }
 
   void pause(Duration duration) throws InterruptedException {
-    new RealTime(closed).sleep(duration);
+    new RealTime(closed, driver.logger()).sleep(duration);
   }
 
   /**

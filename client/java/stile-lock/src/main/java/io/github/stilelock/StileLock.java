@@ -10,8 +10,6 @@ import io.github.stilelock.internal.Wire;
 import java.lang.System.Logger.Level;
 import java.lang.ref.WeakReference;
 import java.time.Duration;
-import java.util.Collections;
-import java.util.List;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicBoolean;
@@ -179,20 +177,20 @@ public final class StileLock implements AutoCloseable {
    */
   public void releaseAfter(Duration delay) {
     long millis = Wire.millis("delay", delay);
-    end(
-        () -> millis == 0 ? driver.release(grant) : driver.releaseAfter(grant, millis),
-        RELEASE_TIMEOUT);
+    end(() -> millis == 0 ? driver.release(grant) : driver.releaseAfter(grant, millis));
   }
 
-  void finish(Once once) {
-    end(once::finish, Collections.max(List.of(RELEASE_TIMEOUT, driver.retryFor())));
+  /** Sends the record. Returns null if the lock was released or detached before. */
+  @Nullable CompletableFuture<@Nullable Void> finish(Once once) {
+    return released.getAndSet(true) ? null : endHold(once::finish);
   }
 
-  private void end(Supplier<CompletableFuture<@Nullable Void>> call, Duration timeout) {
-    if (!released.getAndSet(true) && !Futures.awaitUninterruptibly(endHold(call), timeout)) {
+  private void end(Supplier<CompletableFuture<@Nullable Void>> call) {
+    if (!released.getAndSet(true)
+        && !Futures.awaitUninterruptibly(endHold(call), RELEASE_TIMEOUT)) {
       throw new UndeliveredException(
           "release of %s: no server confirmed it within %d seconds"
-              .formatted(grant, timeout.toSeconds()));
+              .formatted(grant, RELEASE_TIMEOUT.toSeconds()));
     }
   }
 

@@ -39,6 +39,20 @@ class InputsTest {
   }
 
   @Test
+  void clockPeriods() throws IOException {
+    for (JsonObject vector : vectors("protocol/testdata/vectors/clock-periods.json")) {
+      ZoneId zone = ZoneId.of(vector.get("zone").getAsString());
+      Every every = Every.minutes(vector.get("minutes").getAsInt(), zone);
+      assertThat(every.period.until(Instant.parse(vector.get("now").getAsString())))
+          .as(vector.toString())
+          .isEqualTo(vector.get("until").getAsString());
+    }
+    for (int minutes : new int[] {-15, 0, 7, 120}) {
+      assertThatThrownBy(() -> Every.minutes(minutes)).hasMessageContaining("divide an hour");
+    }
+  }
+
+  @Test
   void misspeltVariables() throws IOException {
     for (JsonObject vector : vectors("protocol/testdata/vectors/variables.json")) {
       JsonElement means = vector.get("means");

@@ -6,6 +6,7 @@ import static org.awaitility.Awaitility.await;
 
 import java.time.Duration;
 import java.time.Instant;
+import java.util.List;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.LinkedBlockingQueue;
 import java.util.stream.Stream;
@@ -94,6 +95,29 @@ class LeadAndOnceTest extends WithServer {
     assertThatThrownBy(() -> locks.once("job", HOUR, lock -> Integer.parseInt("x")))
         .isInstanceOf(NumberFormatException.class);
     assertThat(locks.once("job", HOUR, runs::add)).isTrue();
+  }
+
+  @Test
+  void interruptedJobIsNotDone() throws Exception {
+    assertThatThrownBy(() -> locks.once("job", HOUR, lock -> Thread.currentThread().interrupt()))
+        .isInstanceOf(InterruptedException.class);
+    assertThat(locks.once("job", HOUR, runs::add)).isTrue();
+  }
+
+  @Test
+  void jobWithoutItsRecordSaysSo() {
+    List<LockedRunnable<Exception>> jobs =
+        List.of(
+            lock -> node.breakLock("job"),
+            lock -> {
+              node.breakLock("job");
+              lock.keepAsync(HOUR).exceptionally(error -> null).join();
+            });
+    for (LockedRunnable<Exception> job : jobs) {
+      assertThatThrownBy(() -> locks.once("job", HOUR, job))
+          .isInstanceOf(LeaseLostException.class)
+          .hasMessageStartingWith("the job ran, but that is not recorded");
+    }
   }
 
   @Test

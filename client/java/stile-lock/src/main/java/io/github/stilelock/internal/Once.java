@@ -23,13 +23,16 @@ import org.jspecify.annotations.Nullable;
 /** The steps before and after a job that runs once per period: SPEC.md 13.23. They block. */
 public final class Once {
   private static final Duration WAIT = Duration.ofSeconds(5);
+  private static final Duration MAX_CLOCK_ERROR = Duration.ofSeconds(30);
   private static final DateTimeFormatter TIME =
       DateTimeFormatter.ofPattern("uuuu-MM-dd'T'HH:mm:ss.SSS'Z'", Locale.ROOT)
           .withZone(ZoneOffset.UTC);
 
-  /** The wall clock, and the ways to wait. */
+  /** The wall clock, the log, and the ways to wait. */
   public interface Host {
     Instant now();
+
+    void warn(String message);
 
     void sleep(Duration duration) throws InterruptedException;
 
@@ -43,7 +46,9 @@ public final class Once {
   private final Period period;
   private final Instant called;
   private Instant until;
+  private Instant waitedUntil;
   private boolean records;
+  private boolean warnedOfClock;
   private @Nullable Grant grant;
 
   Once(Machine machine, Consumer<LongConsumer> executor, Host host, Terms terms, Period period) {
@@ -54,6 +59,7 @@ public final class Once {
     this.period = period;
     this.called = host.now();
     this.until = period.until(called);
+    this.waitedUntil = called;
     this.records = terms.share() == 1; // With permits, the job runs once for each.
   }
 
@@ -64,10 +70,7 @@ public final class Once {
     Duration wait =
         min(half, asked == Wire.NO_LIMIT ? WAIT : Duration.ofMillis(Math.max(0, asked)));
     OnceResult result = records ? claimByRecord(wait) : claimByLease(wait);
-    Instant now = host.now();
-    if (!now.isBefore(until)) {
-      until = period.until(now);
-    }
+    until = period.untilAtGrant(called, waitedUntil, host.now());
     return result;
   }
 
@@ -87,6 +90,9 @@ public final class Once {
         return claimByLease(wait);
       }
       Skipped done = holder.isEmpty() ? null : parse(holder.get().value());
+      if (done != null) {
+        checkClock(done, Duration.ofMillis(holder.get().leaseMillis()));
+      }
       if (done != null && done.until().isAfter(period.horizon(called, wait))) {
         return done;
       } else if (done != null) {
@@ -104,11 +110,31 @@ public final class Once {
     return null;
   }
 
+  /** The server counts the record's lease on its own clock, so the two should agree. */
+  private void checkClock(Skipped record, Duration lease) {
+    Duration surplus = lease.minus(Duration.between(host.now(), record.until()));
+    if (warnedOfClock || surplus.abs().compareTo(MAX_CLOCK_ERROR) <= 0) {
+      return;
+    }
+    warnedOfClock = true;
+    host.warn(
+        ("once of \"%s\": the record ends at %s, but its lease has %d s left: the clock of this"
+                + " machine or of %s is off by %d s%s: check both clocks")
+            .formatted(
+                Wire.show(terms.key()),
+                record.until(),
+                lease.toSeconds(),
+                record.by(),
+                surplus.abs().toSeconds(),
+                surplus.isNegative() ? "" : ", or the servers were away for so long"));
+  }
+
   /** Ends the record of an earlier period in time, although an outage has added to its lease. */
   private void remove(String token, Instant end) throws InterruptedException {
     while (host.now().isBefore(end)) {
       host.sleep(Duration.between(host.now(), end));
     }
+    waitedUntil = end;
     Release release = Release.ofToken(machine, terms.key(), token);
     executor.accept(now -> release.start(null, now));
     try {
@@ -168,6 +194,10 @@ public final class Once {
         terms.key().substring(0, Math.min(terms.key().length(), 255 - suffix.length())) + suffix;
     long wait = machine.settings.retryForOrDefault().plus(WAIT).toMillis();
     return run(new Acquire(machine, new Terms(key, wait, leaseMillis, share, false, false)));
+  }
+
+  public boolean hasTimeLeft() {
+    return host.now().isBefore(until);
   }
 
   /** Leaves the key held for the rest of the period, or releases it if nothing is left. */

@@ -4,6 +4,8 @@ import java.time.Duration;
 import java.time.Instant;
 import java.time.LocalDate;
 import java.time.ZoneId;
+import java.util.Collections;
+import java.util.List;
 import java.util.function.UnaryOperator;
 
 /** The period of a job that runs once: the table in SPEC.md 13.23. */
@@ -20,8 +22,27 @@ public interface Period {
   /** Returns the most that the servers' longest lease needs to be. */
   Duration longest();
 
-  /** A duration from the call. */
+  /**
+   * Returns the end of the period once the caller has the key.
+   *
+   * @param waitedUntil the end of an earlier record that the call has waited for, or else the call
+   */
+  default Instant untilAtGrant(Instant called, Instant waitedUntil, Instant granted) {
+    Instant until = until(called);
+    return granted.isBefore(until) ? until : until(granted);
+  }
+
+  /** A duration. */
   record Fixed(Duration longest) implements Period {
+    private static final Duration MAX_ALLOWANCE = Duration.ofSeconds(1);
+
+    /** The allowance keeps the time that a grant takes from adding up over the periods. */
+    @Override
+    public Instant untilAtGrant(Instant called, Instant waitedUntil, Instant granted) {
+      Duration allowance = Collections.min(List.of(longest.dividedBy(100), MAX_ALLOWANCE));
+      return until(Collections.max(List.of(called, waitedUntil, granted.minus(allowance))));
+    }
+
     @Override
     public Instant until(Instant called) {
       return called.plus(longest);
@@ -30,6 +51,23 @@ public interface Period {
     @Override
     public Instant horizon(Instant called, Duration wait) {
       return called.plus(wait);
+    }
+  }
+
+  /** A length that divides an hour, aligned to the clock of a zone. */
+  record Clock(ZoneId zone, Duration longest) implements Period {
+    @Override
+    public Instant until(Instant called) {
+      Instant horizon = called.plus(SKEW);
+      long offset = zone.getRules().getOffset(horizon).getTotalSeconds();
+      long length = longest.toSeconds();
+      long next = Math.floorDiv(horizon.getEpochSecond() + offset, length) + 1;
+      return Instant.ofEpochSecond(next * length - offset);
+    }
+
+    @Override
+    public Instant horizon(Instant called, Duration wait) {
+      return called.plus(SKEW);
     }
   }
 

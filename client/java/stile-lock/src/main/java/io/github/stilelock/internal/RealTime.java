@@ -8,11 +8,16 @@ import java.util.concurrent.CountDownLatch;
 import java.util.concurrent.TimeUnit;
 import org.jspecify.annotations.Nullable;
 
-/** The machine's wall clock, and sleeps that end when the client is closed. */
-public record RealTime(CountDownLatch closed) implements Once.Host {
+/** The machine's wall clock, the log, and sleeps that end when the client is closed. */
+public record RealTime(CountDownLatch closed, System.Logger logger) implements Once.Host {
   @Override
   public Instant now() {
     return Instant.now();
+  }
+
+  @Override
+  public void warn(String message) {
+    logger.log(System.Logger.Level.WARNING, message);
   }
 
   @Override

@@ -10,7 +10,9 @@ import io.github.stilelock.StileException;
 import java.time.Duration;
 import java.time.Instant;
 import java.time.temporal.ChronoUnit;
+import java.util.ArrayList;
 import java.util.HashMap;
+import java.util.List;
 import java.util.Map;
 import java.util.Random;
 import java.util.concurrent.CompletableFuture;
@@ -39,6 +41,7 @@ class OnceTest implements Once.Host {
   private final World world = new World(1);
   private final World.Server server = world.servers.get(0);
   private final ModelServer table = new ModelServer(world, "job");
+  private final List<String> warnings = new ArrayList<>();
   private final Random random = new Random(1);
   private final Map<Instant, Integer> successes = new HashMap<>();
   private final Map<String, Integer> outcomes = new HashMap<>();
@@ -46,6 +49,11 @@ class OnceTest implements Once.Host {
   @Override
   public Instant now() {
     return Instant.EPOCH.plusNanos(world.now);
+  }
+
+  @Override
+  public void warn(String message) {
+    warnings.add(message);
   }
 
   @Override
@@ -146,6 +154,64 @@ class OnceTest implements Once.Host {
       successes.merge(until, 1, Integer::sum);
       await(once.finish());
     }
+  }
+
+  private Once once(Duration period, long waitMillis) {
+    var terms = new Terms("job", waitMillis, 20_000, 1, true, false);
+    var fixed = new Period.Fixed(period);
+    return new Once(world.machine, command -> command.accept(world.now), this, terms, fixed);
+  }
+
+  @Test
+  void callerThatWaitsDoesNotShortenADuration() throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    var starts = new ArrayList<Instant>();
+    while (starts.size() < 11) {
+      Once once = once(Duration.ofSeconds(40), 20_000);
+      if (once.claim() == null) {
+        starts.add(now());
+        await(once.finish());
+      }
+      world.run(1000);
+    }
+    assertThat(Duration.between(starts.get(0), starts.get(10)))
+        .isBetween(Duration.ofMillis(399_900), Duration.ofMillis(400_100));
+    assertThat(warnings).isEmpty();
+  }
+
+  @Test
+  void durationStartsShortlyBeforeALateGrant() {
+    Instant call = Instant.EPOCH;
+    Instant grant = call.plusSeconds(4);
+    assertThat(new Period.Fixed(Duration.ofSeconds(10)).untilAtGrant(call, call, grant))
+        .isEqualTo(call.plusMillis(13_900));
+    assertThat(new Period.Fixed(Duration.ofHours(1)).untilAtGrant(call, call, grant))
+        .isEqualTo(call.plusSeconds(3603));
+  }
+
+  @Test
+  void recordOfAFarOffClockIsReported() throws InterruptedException {
+    String record = "once until=1970-01-01T00:01:00.000Z at=1970-01-01T00:00:00.000Z by=mars";
+    for (int lease : List.of(31, 89, 29, 91)) {
+      server.answer("W", "W job 7 " + lease + " 1 " + Wire.valueField(record));
+      assertThat(once().claim()).isInstanceOf(OnceResult.Skipped.class);
+    }
+    assertThat(warnings).hasSize(2).allMatch(text -> text.contains("of mars is off by 3"));
+    assertThat(warnings.get(0)).doesNotContain("servers were away");
+    assertThat(warnings.get(1)).contains("servers were away");
+  }
+
+  @Test
+  void recordIsSentUntilTheLeaseEnds() throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    Once once = once();
+    once.claim();
+    server.answer("F", "E F job no-active");
+    var recorded = once.finish();
+    world.run(18_000);
+    server.on("F", table::receive);
+    world.run(1000);
+    assertThat(recorded).isCompleted();
   }
 
   @Test
