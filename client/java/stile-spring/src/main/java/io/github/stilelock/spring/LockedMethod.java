@@ -1,5 +1,7 @@
 package io.github.stilelock.spring;
 
+import static org.springframework.core.annotation.AnnotatedElementUtils.hasAnnotation;
+
 import io.github.stilelock.LeaseLostException;
 import io.github.stilelock.LockOptions;
 import io.github.stilelock.Stile;
@@ -45,7 +47,7 @@ final class LockedMethod {
     name = describe(method, settings);
     try {
       LateWork.checkSignature(method);
-      skipIfBusy = settings.skipIfBusy();
+      skipIfBusy = hasAnnotation(method, SkipIfBusy.class);
       skipped = skipIfBusy ? resultOfSkip(method.getReturnType()) : null;
       key = new KeyExpression(resolve(settings.key(), beans), method, beans);
       options = options(resolve(settings.waitFor(), beans), resolve(settings.lease(), beans));
@@ -85,7 +87,7 @@ final class LockedMethod {
     Assert.isTrue(
         type == void.class || !type.isPrimitive(),
         () ->
-            "with skipIfBusy, a skipped call has no %s to return: return void, an Optional or %s"
+            "with @SkipIfBusy, a skipped call has no %s to return: return void, an Optional or %s"
                 .formatted(type, ClassUtils.resolvePrimitiveIfNecessary(type).getSimpleName()));
     return Stream.of(
             Optional.empty(), OptionalInt.empty(), OptionalLong.empty(), OptionalDouble.empty())

@@ -67,20 +67,10 @@ public @interface WithLock {
 
   /**
    * Returns how long to wait before the call throws {@link NotGrantedException}, such as {@code
-   * "5s"}. {@code "0s"} tries once. The default is no limit.
+   * "5s"}. {@code "0s"} tries once. The default is no limit. See also {@link SkipIfBusy}.
    */
   String waitFor() default "";
 
   /** Returns the lease, such as {@code "10s"}. It is renewed. The default is the servers'. */
   String lease() default "";
-
-  /**
-   * Returns whether to skip the method, without an exception or a log line, if the key is busy. The
-   * call then waits only if there is a {@link #waitFor}. If no active server answers in time, it
-   * still throws.
-   *
-   * <p>A skipped call returns null, or an empty {@code Optional} if that is its return type. A
-   * method with a primitive result stops the start.
-   */
-  boolean skipIfBusy() default false;
 }

@@ -167,10 +167,23 @@ class WithLockStartupTest {
   }
 
   static class SkipsWithPrimitive {
-    @WithLock(key = "'k'", skipIfBusy = true)
+    @WithLock(key = "'k'")
+    @SkipIfBusy
     public int run() {
       return 1;
     }
+  }
+
+  static class SkipsWithoutALock {
+    @SkipIfBusy
+    public void run() {}
+  }
+
+  @Test
+  void skipWithoutALockStopsTheStart() {
+    runner
+        .withBean(SkipsWithoutALock.class)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("add @WithLock"));
   }
 
   @Test

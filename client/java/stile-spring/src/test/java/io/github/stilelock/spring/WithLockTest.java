@@ -99,12 +99,14 @@ class WithLockTest {
       return work.call();
     }
 
-    @WithLock(key = "'sweep'", skipIfBusy = true, waitFor = "${shop.patience}")
+    @WithLock(key = "'sweep'", waitFor = "${shop.patience}")
+    @SkipIfBusy
     public Optional<Integer> sweep(Supplier<Integer> work) {
       return Optional.of(work.get());
     }
 
-    @WithLock(key = "'sweep'", skipIfBusy = true)
+    @WithLock(key = "'sweep'")
+    @SkipIfBusy
     public void sweepAtOnce() {
       sell();
     }
