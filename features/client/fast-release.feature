@@ -100,6 +100,41 @@ Feature: The end of a block need not wait for the answer to its release
       When Ann leaves the block
       Then Ann's block has not ended
 
+    @C-13.24-long-block @fast_release @should @timed
+    Scenario: No server has confirmed the lock for more than a second
+      The active role may have moved since.
+      Given the client has fast release
+      And the client is connected to servers 1 and 2
+      And Ann is in a block for "door"
+      When 1.3 s pass
+      And Ann leaves the block
+      Then Ann's block has not ended
+
+  Rule: 13.24 Fast release keeps its promises when the active role has moved
+
+    @C-13.24-close-follows @fast_release @should @timed
+    Scenario: Closing the client waits for a release that is redirected
+      Given server 1 answers each R with "M R KEY ADDR2" after 0.2 s
+      And server 2 serves each R
+      And the client has fast release
+      And the client is connected to server 1
+      And Ann is in a block for "door"
+      When Ann leaves the block
+      And the client is closed
+      Then server 2 receives "R door 101"
+
+    @C-13.24-own-try @fast_release @should @timed
+    Scenario: A try that met the client's own released lock is repeated
+      The node refused the release, and began to serve before it read the try.
+      Given each server serves each R
+      And the first server to receive an R answers "E R KEY no-active"
+      And the client has fast release
+      And the client is connected to servers 1 and 2
+      And Ann is in a block for "door"
+      And the first server to receive an A answers "T KEY"
+      When Ann leaves the block, and tries the key again at once
+      Then Ann has the lock with another token than 101
+
   Rule: 13.17 An acquire follows its client's unanswered release of the key
 
     @C-13.17-after-a-block @fast_release @must

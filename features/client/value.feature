@@ -246,6 +246,16 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
       And another connection receives "F door 101 * *"
       And no server receives "R door *" for 1 s
 
+    @C-13.23-until-the-lease-ends @value @should @timed
+    Scenario: The record is sent for as long as the lock is held, whatever the time for retries
+      Given each server answers each F with "E F KEY no-active"
+      And the client may retry for 1 s
+      And the client is connected to servers 1 and 2
+      When Ann runs door once per 60 s
+      And 6 s pass
+      And each server serves each F
+      Then Ann is told of ran
+
     @C-13.23-maximum @value @must
     Scenario: The longest lease is checked as a reader, on a key with the job's prefix
       Given the client is connected to servers 1 and 2

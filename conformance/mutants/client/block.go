@@ -11,7 +11,7 @@ func (l *lock) leave(ctx context.Context) *failure {
 	c, all := l.c, append([]*lock{l}, l.others...)
 	c.mu.Lock()
 	fast := (c.fast || c.f.AlwaysFast) && (len(all) == 1 || !c.f.SetsWait) &&
-		(time.Until(l.expires) >= time.Second || c.f.FastAtTheEnd) &&
+		(time.Until(l.expires) >= time.Second || c.f.FastAtTheEnd) && time.Since(l.grantedAt) <= time.Second &&
 		(l.losses == c.losses || c.f.FastAfterALoss) && (l.redirects == c.redirects || c.f.FastAfterARedirect)
 	c.mu.Unlock()
 	for _, l := range all {
@@ -28,8 +28,11 @@ func (l *lock) leave(ctx context.Context) *failure {
 func (l *lock) releaseFast() {
 	c := l.c
 	ctx, ended := context.WithCancel(context.Background())
+	l.fastEnded = ctx.Done()
+	c.countFastReleases(1)
 	go func() {
 		defer ended()
+		defer c.countFastReleases(-1)
 		if c.f.FastUnwritten {
 			time.Sleep(20 * time.Millisecond)
 		}
@@ -46,6 +49,18 @@ func (l *lock) releaseFast() {
 	if !c.f.FastUnwritten {
 		c.wait(time.Now().Add(5*time.Second), ctx.Done(), func() bool { return c.written["R "+l.key+" "+l.token+"\n"] })
 	}
+}
+
+func (c *Client) countFastReleases(more int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.fastReleases += more
+	c.broadcast()
+}
+
+// awaitFastReleases comes before the client closes.
+func (c *Client) awaitFastReleases() {
+	c.wait(time.Now().Add(time.Second), nil, func() bool { return c.fastReleases == 0 })
 }
 
 // releasing returns the connection that owes the answer to a release of the key, if an acquire may follow it.

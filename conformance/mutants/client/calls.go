@@ -26,7 +26,9 @@ type lock struct {
 	timer      *time.Timer
 	others     []*lock // of the same call
 
-	losses, redirects int // the client's at the grant
+	losses, redirects int             // the client's at the grant
+	grantedAt         time.Time       // when the grant was read
+	fastEnded         <-chan struct{} // closed when its fast release has ended; nil without one
 }
 
 func fail(kind, outcome, text string) *failure {
@@ -611,7 +613,7 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 	if c.f.CountsFromRead {
 		from = x.at
 	}
-	l := &lock{c: c, key: a.key, token: x.field(2), lease: lease, expires: from.Add(lease), origin: r.c}
+	l := &lock{c: c, key: a.key, token: x.field(2), lease: lease, expires: from.Add(lease), origin: r.c, grantedAt: time.Now()}
 	if c.f.TokensAsFloats {
 		f, _ := strconv.ParseFloat(l.token, 64)
 		l.token = strconv.FormatFloat(f, 'f', 0, 64)

@@ -48,6 +48,7 @@ type Client struct {
 	fast              bool            // the option of 13.24
 	losses, redirects int             // so far
 	written           map[string]bool // releases
+	fastReleases      int             // that have not ended
 
 	answeredSent time.Time // for a fault
 }

@@ -142,6 +142,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		return testee.Reply{OK: true}
 	case "close":
 		if !d.f.StaysOpen {
+			c.awaitFastReleases()
 			c.close()
 		}
 		return testee.Reply{OK: true}
@@ -165,7 +166,13 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		if r.Exit {
 			c.close()
 		} else if r.Again && f == nil {
-			return d.do(ctx, testee.Request{ID: r.ID, Do: "acquire", Key: &l.key, WaitMS: new(int64(-1)), LeaseMS: new(int64(30_000))})
+			try := testee.Request{ID: r.ID, Do: "acquire", Key: &l.key, WaitMS: new(int64(-1)), LeaseMS: new(int64(30_000))}
+			reply := d.do(ctx, try)
+			if reply.OK || l.fastEnded == nil {
+				return reply
+			}
+			<-l.fastEnded
+			return d.do(ctx, try)
 		}
 		return either(testee.Reply{OK: true}, f)
 	case "release":

@@ -68,6 +68,7 @@ func (c *Client) ask(ctx context.Context, line string) (answer, *failure) {
 				c.mu.Unlock()
 			case x.field(0) == fields[0] || x.field(3) == "not-held":
 				return x, nil
+			case fields[0] == "F" && x.field(3) == "no-active" && !c.f.RecordOnce: // for as long as the scenario lasts
 			case x.field(3) == "unknown-op" && c.inCluster() && !c.f.FirstNodeDecides:
 				failed++
 			case x.field(0) != "" || fields[0] == "F" && c.f.RecordOnce:
