@@ -230,7 +230,7 @@ func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 		return
 	}
 	if a.needsValue() && (ans.Code == protocol.CodeUnknownOp || ans.Code == protocol.CodeBadRequest) {
-		a.valueRefused(n, now)
+		a.valueRefused(r, now)
 		return
 	}
 	if a.question != nil && ans.Code == protocol.CodeNotHeld {
@@ -265,12 +265,13 @@ func (a *acquire) failed(r *request, ans *protocol.Answer, now time.Time) {
 
 // valueRefused moves on from a node that has listed too much, as one that has just started
 // may. The active node may have values all the same (SPEC.md 13.20).
-func (a *acquire) valueRefused(n *conn, now time.Time) {
+func (a *acquire) valueRefused(r *request, now time.Time) {
+	n := r.conn
 	if !n.cluster {
 		a.finish(nil, errNoValues, a.outcome())
 		return
 	}
-	n.value, n.welcomed = false, now
+	n.value, n.welcomed, n.asked = false, now, later(n.asked, r.sent)
 	a.note(n.endpoint, "has no values")
 	a.c.route(a, now)
 }

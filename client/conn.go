@@ -36,6 +36,7 @@ type conn struct {
 
 	secret   string    // for a later hello
 	welcomed time.Time // when the profiles were last learnt
+	asked    time.Time // when the request that told them was sent
 	greeting bool      // a hello is unanswered
 
 	pend pending
@@ -83,10 +84,10 @@ func (n *conn) sayHello(now time.Time) {
 }
 
 // mayLearnValue asks a peer again that did not list the profile value, which a cluster gains
-// when its version rises (SPEC.md 13.20). It does so if the list is old, or is a cluster's from
-// before since. It reports whether the answer is pending.
+// when its version rises (SPEC.md 13.20). It does so if the list is old, or if a cluster was asked
+// for it before since. It reports whether the answer is pending.
 func (n *conn) mayLearnValue(now, since time.Time) bool {
-	stale := now.Sub(n.welcomed) > helloFresh || n.cluster && n.welcomed.Before(since)
+	stale := now.Sub(n.welcomed) > helloFresh || n.cluster && n.asked.Before(since)
 	if n.value || !stale {
 		return false
 	}
@@ -327,7 +328,7 @@ func (h *hello) answered(r *request, a *protocol.Answer, now time.Time) {
 		n.violation("a redirect in answer to a hello")
 		return
 	}
-	n.welcomed, n.greeting = now, false
+	n.welcomed, n.asked, n.greeting = now, r.sent, false
 	if n.live {
 		n.c.wake(now)
 		return

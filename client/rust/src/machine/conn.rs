@@ -87,6 +87,8 @@ pub(super) struct Conn {
     hello: Vec<u8>,
     /// When the last hello was answered. Is [`NEVER`] while one is unanswered.
     greeted_at: Time,
+    /// When the request that last told the profiles was sent.
+    asked_at: Time,
     is_greeting: bool,
     /// When a request other than a ping was last answered.
     used_at: Time,
@@ -115,6 +117,7 @@ impl Conn {
             pinged_at: None,
             hello: Vec::new(),
             greeted_at: NEVER,
+            asked_at: NEVER,
             is_greeting: false,
             used_at: now,
             pending: HashMap::new(),
@@ -135,11 +138,11 @@ impl Conn {
         self.is_greeting = true;
     }
 
-    /// Asks again whether the server has the profile `value`, if its no is old, or is a cluster's
-    /// from before `since` (SPEC.md 13.20). Returns whether an answer is awaited.
+    /// Asks again whether the server has the profile `value`, if its no is old, or if a cluster was
+    /// asked before `since` (SPEC.md 13.20). Returns whether an answer is awaited.
     pub fn ask_for_value(&mut self, now: Time, since: Time) -> bool {
         let is_old = now.saturating_sub(self.greeted_at) > GREET_AGAIN_AFTER;
-        let is_stale = is_old || (self.profiles.cluster && self.greeted_at < since);
+        let is_stale = is_old || (self.profiles.cluster && self.asked_at < since);
         let is_awaited = is_stale && !self.profiles.value;
         if is_awaited && !self.is_greeting {
             self.greet(now);
@@ -148,7 +151,8 @@ impl Conn {
     }
 
     /// Notes that the server lacks the profile `value`, although its hello has listed it.
-    pub fn refused_value(&mut self, now: Time) {
+    pub fn refused_value(&mut self, request: &Request, now: Time) {
+        self.asked_at = self.asked_at.max(request.sent);
         (self.profiles.value, self.greeted_at) = (false, now);
     }
 
@@ -271,7 +275,10 @@ impl Conn {
         self.last_answered = self.last_answered.max(request.sent);
         match request.command {
             Command::Ping => self.pinged_at = None,
-            Command::Hello => (self.used_at, self.greeted_at, self.is_greeting) = (now, now, false),
+            Command::Hello => {
+                (self.used_at, self.greeted_at, self.is_greeting) = (now, now, false);
+                self.asked_at = request.sent;
+            }
             _ => self.used_at = now,
         }
         Some(request)

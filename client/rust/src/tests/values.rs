@@ -70,6 +70,24 @@ async fn call_succeeds_as_soon_as_the_cluster_has_values() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn hello_that_was_on_its_way_does_not_hide_values() {
+    for begins_after in 1..25 {
+        let (cluster, _) = Cluster::start().await;
+        (cluster.state().lists_cluster, cluster.state().lacks) = (true, vec!["value"]);
+        cluster.state().latency = ms(10);
+        let client = cluster.connect(Client::builder(ADDRESSES)).await;
+        sleep(ms(100)).await;
+        let later = async {
+            sleep(ms(begins_after)).await;
+            cluster.state().lacks = vec![];
+            client.holder("door").await
+        };
+        let (_, later) = tokio::join!(client.holder("early"), later);
+        assert_eq!(later.unwrap(), None, "after {begins_after} ms");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn watch_tells_each_change_once_and_outlasts_outages() {
     let (cluster, client) = Cluster::start().await;
     let (mut watch, door) = (client.watch("door"), || client.acquire("door").lease(HOUR));

@@ -209,7 +209,7 @@ impl Acquire {
             if !node.profiles.cluster {
                 return self.fail(self.unsupported(m), m);
             }
-            node.refused_value(m.now);
+            node.refused_value(request, m.now);
             self.note(conn, format!("answered {refusal}"), m);
             self.route(m);
         } else {
