@@ -171,7 +171,7 @@ func TestCloseFollowsAFastRelease(t *testing.T) {
 					c.send("A k 7 30")
 					return
 				}
-				time.Sleep(990 * time.Millisecond)
+				time.Sleep(490 * time.Millisecond)
 				c.send("M R k n1:5625")
 			})
 			var released atomic.Bool
@@ -188,7 +188,7 @@ func TestCloseFollowsAFastRelease(t *testing.T) {
 			check(t, c.Close())
 			took := time.Since(began)
 			failed := strings.Contains(log.String(), "a fast release has failed")
-			if released.Load() != answers || failed == answers || took >= 2*time.Second {
+			if released.Load() != answers || failed == answers || took >= time.Second {
 				t.Errorf("released: %v, after %v; the log is %q", released.Load(), took, log.String())
 			}
 		})

@@ -30,10 +30,10 @@ const (
 	helloFresh   = 3 * time.Second  // for so long a list of profiles is believed
 	leastMaximum = 60 * time.Second // every server's maximum lease is at least this
 
-	closeRelease = 1500 * time.Millisecond // for unawaited releases; enough to get past a silent connection
-	closeFlush   = 250 * time.Millisecond  // for the last lines of a Close
-	closeBound   = 900 * time.Millisecond  // for the rest of a Close
-	dialWait     = time.Second             // Dial's wait for a first connection
+	closeRelease = 600 * time.Millisecond // for the unawaited releases that a Close finds
+	closeFlush   = 250 * time.Millisecond // for the last lines of a Close
+	closeBound   = 900 * time.Millisecond // for all of a Close
+	dialWait     = time.Second            // Dial's wait for a first connection
 )
 
 // unansweredTop bounds what one connection owes: a server may close one with
@@ -260,12 +260,12 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 // client can resume a lock that this one has resumed. Closing again, also at the
 // same time, only waits for the first. The error is always nil.
 //
-// Close takes up to 1.5 seconds more while a [FastRelease], or the release of a
-// claim of [Client.Resume], is unanswered.
+// Close waits up to 0.6 seconds for the answer to a [FastRelease], or to the release
+// of a claim of [Client.Resume].
 func (c *Client) Close() error {
-	c.settleReleases()
 	timer := time.NewTimer(closeBound)
 	defer timer.Stop()
+	c.settleReleases()
 	c.mu.Lock()
 	if !c.closed {
 		c.shutDown()
