@@ -88,6 +88,13 @@ func TestOnceAfterASignal(t *testing.T) {
 	signalTo(t, p.cmd.Process.Pid, syscall.SIGTERM)
 	p.end(t, 20*time.Second).result().want(t, 128+int(syscall.SIGTERM), "does not count as done")
 	run(t, n.env(), "once", "k", "--every", "hour", "-c", "echo again").want(t, 0, "again")
+
+	// SIGUSR1 asks dd for a report, and stops nothing.
+	p = begin(t, n.env(), "once", "reports", "--every", "24h", "-c", `trap "exit 0" USR1; echo runs; while :; do sleep 0.05; done`)
+	within(t, 20*time.Second, "the command runs", func() bool { return p.stdout() != "" })
+	signalTo(t, p.cmd.Process.Pid, syscall.SIGUSR1)
+	p.end(t, 20*time.Second).result().want(t, 0)
+	run(t, n.env(), "once", "reports", "--every", "24h", "false").want(t, 0)
 }
 
 // Without a server the record is sent until the lease ends, or until a signal comes.

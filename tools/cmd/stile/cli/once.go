@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,7 @@ Servers or a stile of an older release keep no record, only KEY, and a time in w
 
 The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and grant KEY on both sides of a network partition. A paused machine may resume while the next one runs. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
-Signals, the lease and leftover processes work as in stile lock. A command that stile has passed a signal to is not done, even if it exits with 0: the period stays open, and stile exits with 128+N. Ctrl+C goes from the terminal straight to the command, so there the command's own status decides.
+Signals, the lease and leftover processes work as in stile lock. A command that stile has passed SIGTERM, SIGINT, SIGQUIT or SIGHUP to is not done, even if it exits with 0: the period stays open, and stile exits with 128+N. Ctrl+C goes from the terminal straight to the command, so there the command's own status decides.
 
 If no server is available when the command ends, stile sends the record until the lease ends. If that fails, stile says "the job ran, but that is not recorded".
 
@@ -81,7 +82,7 @@ func (k *onceCommand) Run(a *app) error {
 		if !ran || runErr != nil || out.Status != 0 || out.Lost || out.TimeUp {
 			return errors.New("the command failed") // so that the next machine tries
 		}
-		if signals.got() != nil {
+		if signals.stoppedBy() != nil {
 			signals.end() // so that the client doesn't count the job as done
 			return nil
 		}
@@ -117,8 +118,9 @@ func (k *onceCommand) Run(a *app) error {
 	case out.Status != 0:
 		return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: true}
 	case errors.Is(err, context.Canceled):
-		a.warn("the command has exited with 0 after a signal (%v), so it does not count as done: the next machine that asks runs it", signals.got())
-		return interrupted(signals.got())
+		by := cmp.Or(signals.stoppedBy(), signals.got())
+		a.warn("the command has exited with 0 after a signal (%v), so it does not count as done: the next machine that asks runs it", by)
+		return interrupted(by)
 	case err != nil:
 		a.warn("the command is done and its period is over, but the lock could not be released: %v", err)
 	}

@@ -4,7 +4,9 @@ import (
 	"context"
 	"os"
 	"os/signal"
+	"slices"
 	"sync"
+	"syscall"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
 )
@@ -18,7 +20,11 @@ type relay struct {
 	mu      sync.Mutex
 	command chan os.Signal // nil while none runs
 	last    os.Signal      // since the command began, or the one that has ended ctx
+	stop    os.Signal      // the first one that has asked a command to stop
 }
+
+// stopSignals ask a command to stop. Others, such as SIGUSR1, may only ask for a report.
+var stopSignals = []os.Signal{syscall.SIGTERM, syscall.SIGINT, syscall.SIGQUIT, syscall.SIGHUP}
 
 func newRelay(ctx context.Context) *relay {
 	r := new(relay)
@@ -41,6 +47,9 @@ func (r *relay) pass(s os.Signal) {
 	if r.command == nil {
 		r.end()
 		return
+	}
+	if r.stop == nil && slices.Contains(stopSignals, s) {
+		r.stop = s
 	}
 	select {
 	case r.command <- s:
@@ -72,6 +81,13 @@ func (r *relay) got() os.Signal {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.last
+}
+
+// stoppedBy is the signal that has asked a command to stop, nil if there was none.
+func (r *relay) stoppedBy() os.Signal {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.stop
 }
 
 // interrupted returns the error for a signal that ended a wait.
