@@ -96,6 +96,20 @@ def test_a_call_succeeds_as_soon_as_the_cluster_has_values() -> None:
         server.profiles += ",value"
 
 
+def test_a_hello_that_was_on_its_way_does_not_hide_values() -> None:
+    world = World("s1:1")
+    Table(world)
+    server = world.servers["s1:1"]
+    server.profiles = "core,cluster,keep,resume"
+    world.run(0.1)
+    begin(world, Look(world.machine, b"early"))
+    world.run(0.0015)  # the server has answered the hellos, and the client has not read that
+    server.profiles += ",value"
+    look = begin(world, Look(world.machine, b"door"))
+    world.ends(look, 0.1)
+    assert look.error is None
+
+
 def all_of(world: World, keys: str, wait_ms: int = 0) -> AcquireAll:
     return begin(world, AcquireAll(world.machine, keys.encode().split(), wait_ms, 3000, 1, b"", lambda: None))
 

@@ -127,6 +127,7 @@ class Conn:
         self.silent = False
         self._ping: Request | None = None
         self._hello, self.greeted = b"", NEVER  # its line, and when the profiles were last learnt
+        self.asked = NEVER  # when the request that told them was sent
         self.greeting = False  # a hello is unanswered
         self._check_at = now + PING_IDLE
         self._check = machine.timers.at(self._check_at, self._on_check)
@@ -187,18 +188,19 @@ class Conn:
         self.send(b"H", b"1", line, Hello(), now)
 
     def may_learn(self, now: float, since: float = -NEVER) -> bool:
-        """Says hello again if the profiles are old, or are a cluster's from before since (SPEC.md 13.20).
+        """Says hello again if the profiles are old, or if a cluster was asked for them before since (SPEC.md 13.20).
 
         Returns whether there is an answer to wait for.
         """
-        stale = now > self.greeted + GREET_AFTER or (b"cluster" in self.profiles and self.greeted < since)
+        stale = now > self.greeted + GREET_AFTER or (b"cluster" in self.profiles and self.asked < since)
         if self.usable and stale and not self.greeting:
             self.greet(self._hello, now)
         return self.usable and stale
 
-    def refused_value(self, now: float) -> None:
+    def refused_value(self, request: Request, now: float) -> None:
         """Notes that the server lacks the profile value, although its hello has listed it."""
         self.profiles, self.greeted = self.profiles - {b"value"}, now
+        self.asked = max(self.asked, request.sent)
 
     def _fill(self) -> None:
         for lines, limit in ((self._held_keeps, MAX_WITH_KEEPS), (self._held_others, MAX_UNANSWERED)):
@@ -338,7 +340,7 @@ class Hello(Owner):
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         conn = request.conn
-        conn.greeted, conn.greeting = now, False
+        conn.greeted, conn.asked, conn.greeting = now, request.sent, False
         if answer.op == b"H":
             conn.keeps, conn.resumes = b"keep" in answer.profiles, b"resume" in answer.profiles
             conn.profiles = frozenset(answer.profiles)

@@ -177,7 +177,7 @@ class Routed(Call):
     def _value_refused(self, request: Request, answer: wire.Answer, now: float) -> None:
         """Moves on from a node that has listed too much. The active node may have values (SPEC.md 13.20)."""
         if b"cluster" in request.conn.profiles:
-            request.conn.refused_value(now)
+            request.conn.refused_value(request, now)
             self._not_served(request, answer, now)
         else:
             self._lacks(frozenset([b"value"]), now)

@@ -65,6 +65,7 @@ final class Connection {
   private long usedAt;
   private String hello = "";
   private long greetedAt;
+  private long askedAt; // When the request that told the profiles was sent.
   private boolean helloPending;
   private long lastAnsweredSentAt;
 
@@ -142,12 +143,12 @@ final class Connection {
   }
 
   /**
-   * Asks for the profiles again if they are old, or are a cluster's from before {@code since}:
-   * SPEC.md 13.20. Returns whether an answer is due.
+   * Asks for the profiles again if they are old, or if a cluster was asked for them before {@code
+   * since}: SPEC.md 13.20. Returns whether an answer is due.
    */
   boolean refreshProfiles(long now, long since) {
     boolean old = now - PROFILES_FRESH_FOR > greetedAt;
-    boolean stale = old || (supports("cluster") && greetedAt < since);
+    boolean stale = old || (supports("cluster") && askedAt < since);
     if (stale && !helloPending) {
       greet(now);
     }
@@ -155,7 +156,8 @@ final class Connection {
   }
 
   /** Notes that the server lacks the profile "value", although its hello has listed it. */
-  void refusedValue(long now) {
+  void refusedValue(Request request, long now) {
+    askedAt = Math.max(askedAt, request.sentAt);
     profiles = profiles.stream().filter(profile -> !profile.equals("value")).toList();
     greetedAt = now;
   }
@@ -168,6 +170,7 @@ final class Connection {
       return;
     }
     greetedAt = now;
+    askedAt = request.sentAt;
     helloPending = false;
     if (state == State.GREETING) {
       state = State.LIVE;

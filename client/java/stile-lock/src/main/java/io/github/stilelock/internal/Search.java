@@ -256,7 +256,7 @@ final class Search {
   /** Moves on from a node that has listed too much. The active node may have values. */
   void valueRefused(Request request, long now) {
     if (request.connection.supports("cluster")) {
-      request.connection.refusedValue(now);
+      request.connection.refusedValue(request, now);
       failed(request, "has no values", now);
       call.proceed(now);
     } else {
