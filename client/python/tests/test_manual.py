@@ -16,7 +16,7 @@ class Routed(Exception):
 
 
 def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
-    several, lead, watch, pass_on, once = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
+    skip, several, lead, watch, pass_on, once = re.findall(r"```python\n(.*?)```", PAGE.read_text(), re.DOTALL)
     seen: list[object] = []
 
     def route_to(address: str | None) -> None:
@@ -26,6 +26,13 @@ def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
     with stile_lock.Client(stile_node, name="ann") as locks:
         names: dict[str, object] = {"locks": locks, "route_to": route_to, "schedule": lambda lock: lock.lost.wait()}
         names |= dict.fromkeys(["export", "job"], seen.append)
+
+        cleaned: list[object] = []
+        with locks.lock("cleanup"):
+            exec(skip, names | {"cleanup": cleaned.append})
+        assert not cleaned
+        exec(skip, names | {"cleanup": cleaned.append})
+        assert len(cleaned) == 1
 
         tokens: dict[str, int] = {}
         exec(several, names | {"transfer": tokens.update})
