@@ -599,7 +599,7 @@ class Finish(Keep):
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         lags = answer.code == "unknown-op" and b"cluster" in request.conn.profiles
         if lags and request is self._request:
-            request.conn.refused_value(now)
+            request.conn.refused_value(request, now)
             self._request = None
             self.step(now)
         else:
