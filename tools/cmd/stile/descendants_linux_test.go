@@ -5,6 +5,7 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
+	"strings"
 	"syscall"
 	"testing"
 	"time"
@@ -91,6 +92,33 @@ func TestLeftoverInAnotherGroupIsAwaited(t *testing.T) {
 	if err != nil {
 		t.Errorf("stile has ended before the job: %v", err)
 	}
+}
+
+// Many programs take a second signal as the order to stop at once. So the outer stile leaves the
+// job of an inner one to that one, as the job shows by getting nothing while the inner one is stopped.
+func TestNestedJobGetsASignalOnce(t *testing.T) {
+	n := startNode(t)
+	dir := t.TempDir()
+	line := fmt.Sprintf(`cd %s; trap 'echo USR1 >>got' USR1; trap 'echo WINCH >>got' WINCH; trap exit TERM
+		echo $PPID >inner; while :; do sleep 0.01; done`, dir)
+	got := func() string {
+		text, _ := os.ReadFile(filepath.Join(dir, "got"))
+		return string(text)
+	}
+	outer := begin(t, n.env(), "lock", "a", "--", stile, "lock", "b", "--", "bash", "-c", line)
+	inner := awaitJob(t, filepath.Join(dir, "inner"))
+	signalTo(t, inner, syscall.SIGSTOP)
+	within(t, 10*time.Second, "the inner stile is stopped", func() bool { return stopped(inner) })
+	signalTo(t, outer.cmd.Process.Pid, syscall.SIGUSR1)
+	signalTo(t, outer.cmd.Process.Pid, syscall.SIGWINCH) // it goes to all processes
+	within(t, 10*time.Second, "the job gets SIGWINCH", func() bool { return strings.Contains(got(), "WINCH") })
+	if strings.Contains(got(), "USR1") {
+		t.Error("the outer stile has signalled the job of the inner one")
+	}
+	signalTo(t, inner, syscall.SIGCONT)
+	within(t, 10*time.Second, "the job gets SIGUSR1", func() bool { return strings.Contains(got(), "USR1") })
+	signalTo(t, outer.cmd.Process.Pid, syscall.SIGTERM)
+	outer.end(t, 20*time.Second)
 }
 
 // Neither a daemon nor a child that stile has inherited from its shell belongs to the job.

@@ -42,10 +42,14 @@ type members struct {
 	known      map[int]process // the result of the latest search, by pid
 }
 
+const markPrefix = "_STILE_JOB_"
+
 // newMark returns an environment entry that no other job has. The name has the
 // pid, so that a job inside another job carries both marks. It doesn't begin with
 // STILE_, because stiled refuses such variables.
-func newMark() string { return fmt.Sprintf("_STILE_JOB_%d=%d", os.Getpid(), time.Now().UnixNano()) }
+func newMark() string {
+	return fmt.Sprintf("%s%d=%d", markPrefix, os.Getpid(), time.Now().UnixNano())
+}
 
 // membersOf returns the members of a command that this process has just started.
 // After an error they are still usable, and cover the command's process group.
@@ -149,8 +153,12 @@ func (m *members) groups() []int {
 // it returns nil if any process got the signal, and otherwise EPERM or ESRCH.
 func (m *members) signal(s syscall.Signal) error {
 	m.search()
+	return signalGroups(m.groups(), s)
+}
+
+func signalGroups(groups []int, s syscall.Signal) error {
 	var result error = syscall.ESRCH
-	for _, group := range m.groups() {
+	for _, group := range groups {
 		err := syscall.Kill(-group, s)
 		if result != nil && err != syscall.ESRCH {
 			result = err

@@ -312,7 +312,11 @@ func (r *run) letRun(why string) {
 
 // pass hands a signal on to the job.
 func (r *run) pass(s syscall.Signal) {
-	if r.signal(s) == syscall.EPERM && Ends(s) {
+	if !Ends(s) {
+		_ = r.signal(s) // only a signal that should end the job is worth a warning
+		return
+	}
+	if r.job.ask(s) == syscall.EPERM {
 		name := unix.SignalName(s)
 		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- %s", name, strings.TrimPrefix(name, "SIG"), r.job.killArgs())
 	}
@@ -322,8 +326,8 @@ func (r *run) pass(s syscall.Signal) {
 func (r *run) terminate() {
 	r.ending = true
 	r.guard.ending(r.killAt)
-	r.signal(syscall.SIGTERM)
-	r.signal(syscall.SIGCONT) // a stopped process can't handle SIGTERM
+	_ = r.job.ask(syscall.SIGTERM) // the callers report a job of another user
+	r.signal(syscall.SIGCONT)      // a stopped process can't handle SIGTERM
 }
 
 // over reports whether nothing is left to wait for once the command itself
