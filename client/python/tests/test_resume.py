@@ -262,6 +262,24 @@ def test_a_child_leaves_the_claim_to_its_parent(node: Server) -> None:
         assert node.is_held(claim_of(lock))
 
 
+@pytest.mark.parametrize("asynchronous", [False, True])
+def test_a_worker_may_end_right_after_its_detach(node: Server, asynchronous: bool) -> None:
+    """The workers of multiprocessing and RQ end with os._exit, which runs no exit handler."""
+
+    async def resume_in_a_task() -> stile.AsyncLock:
+        return await stile.AsyncClient(node.addresses, retry_for=60).resume(*passed, lease=600)
+
+    def child() -> None:
+        lock = asyncio.run(resume_in_a_task()) if asynchronous else locks.resume(*passed, lease=600)
+        lock._driver.post(lambda machine, now: time.sleep(0.05))  # the client's thread is late
+        lock.detach()
+
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        passed = locks.acquire("door", lease=600).detach()
+        in_child(child)
+        locks.resume(*passed).release()
+
+
 def test_a_finalizer_in_the_clients_thread_releases_both(node: Server) -> None:
     def rows() -> Any:
         with locks.resume(*passed, lease=600):

@@ -30,9 +30,10 @@ from ._events import Event, Hook, Tenure
 from ._held import DELIVER_FOR, Grant, Keep
 from ._interrupt import Guarded, is_interrupt
 from ._loan import Releasing
+from ._machine import Machine
 from ._once import OnceCall
 from ._periods import NAMES, length_of, period_end
-from ._runtime import monotonic
+from ._runtime import Waiter, monotonic
 from ._settings import Secret, Settings
 from ._span import Span
 from ._transaction import transaction_of
@@ -625,6 +626,8 @@ class BaseLockSet(BaseHold):
 
 
 class BaseLock(BaseHold):
+    _may_block = False  # whether a method may make its thread wait for a server
+
     def __init__(
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
     ) -> None:
@@ -643,16 +646,29 @@ class BaseLock(BaseHold):
         """Gives the lock up without a release, so that another process can resume it before its lease ends.
 
         The client stops renewing it. The end of its block and close() do nothing to it. A resumed lock can be detached
-        again. Raises NotHeld or LeaseLost.
+        again: the call then sends the release of its claim before it returns, so the process may end at once. Raises
+        NotHeld or LeaseLost.
         """
         self._check_held()
-        grant = self._grant
+        waits = self._grant.claim is not None and not self._driver.needs_this_thread()
+        waiter = Waiter() if waits else None
         try:
             self._released = True
             self._report_end()
         finally:
-            self._driver.post(lambda machine, now: grant.pass_on(now))
+            self._driver.post(functools.partial(self._pass_on, waiter))
+        if waiter:
+            waiter.wait(RELEASE_WAIT)  # at worst the claim ends with its lease
         return Detached(self.key, self.token)
+
+    def _pass_on(self, waiter: Waiter | None, machine: Machine, now: float) -> None:
+        release = self._grant.pass_on(now)
+        if waiter is None:
+            return
+        if release and self._may_block and not release.done:
+            release.notify = waiter.notify
+        else:
+            machine.callbacks.append(waiter.notify)  # callbacks come after the writes
 
     def _begin_keep(self, keep: Keep, last: bool, notify: Callable[[], None]) -> None:
         """Sends a renewal, or raises. After the last one the key stays held, even if the program exits."""

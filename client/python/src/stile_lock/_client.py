@@ -178,6 +178,8 @@ class Hold(BaseHold):
 class Lock(Hold, BaseLock):
     """A lock that this program holds. Any thread may use it. Leaving `with lock:` releases it."""
 
+    _may_block = True
+
     def keep(self, lease: Seconds | None = None) -> None:
         """Renews the lease now. A new duration also applies to later renewals (SPEC.md 13.11).
 

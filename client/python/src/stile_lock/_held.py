@@ -190,9 +190,10 @@ class Grant:
         if self.held:
             self._over("it was detached")
 
-    def pass_on(self, now: float) -> None:
-        """Detaches the lock, so that another caller can resume it."""
+    def pass_on(self, now: float) -> Delivery | None:
+        """Detaches the lock, so that another caller can resume it. Returns the release of its claim, if it has one."""
         self.detach()
+        return None
 
     def client_closes(self, now: float) -> None:
         """Is the last chance to send something for a lock that stays held."""

@@ -25,11 +25,12 @@ def claim_key(key: bytes, token: int) -> bytes:
     return b"%b#resumed-%d" % (key[:end], token)
 
 
-def release_claim(claim: Grant, now: float) -> None:
+def release_claim(claim: Grant, now: float) -> Delivery:
     """Nobody learns of a failure, after which the lease ends the claim."""
     delivery = claim.delivery()
     delivery.hurried = True
     claim.release(delivery, now)
+    return delivery
 
 
 class Resumed(Grant):
@@ -88,18 +89,19 @@ class Resumed(Grant):
     def release_answered(self, now: float) -> None:
         self._release_claim(now)  # not earlier, since the next caller could still have renewed the lock
 
-    def pass_on(self, now: float) -> None:
+    def pass_on(self, now: float) -> Delivery | None:
         super().pass_on(now)
-        self._release_claim(now)
+        return self._release_claim(now)
 
     def client_closes(self, now: float) -> None:
         self.end("the client was closed")
         self._release_claim(now)
 
-    def _release_claim(self, now: float) -> None:
-        if not self._unclaimed:
-            self._unclaimed = True
-            release_claim(self.claim, now)
+    def _release_claim(self, now: float) -> Delivery | None:
+        if self._unclaimed:
+            return None
+        self._unclaimed = True
+        return release_claim(self.claim, now)
 
 
 def keep_with(keep: Keep, claim: Grant) -> Keep:
