@@ -94,8 +94,15 @@ def test_a_wait_that_no_server_has_served_is_not_already_resumed(retry_for: floa
     world.servers["s1:1"].on["A"] = "E A KEY no-active"
     call = resume(world)
     assert world.ends(call, seconds + 1.3) >= seconds
-    assert isinstance(call.error, stile.NotGranted)
-    assert call.error.unserved
+    assert isinstance(call.error, stile.NoActive)
+
+
+def test_a_resume_that_reaches_no_server_says_so() -> None:
+    world = World("s1:1", retry_for=20)
+    world.servers["s1:1"].goes_down()
+    call = resume(world)
+    assert world.ends(call, 21.3) >= 20
+    assert isinstance(call.error, stile.NoConnection)
 
 
 def test_a_resume_that_is_given_up_leaves_the_lock_and_no_claim() -> None:

@@ -7,7 +7,7 @@ from collections.abc import Callable
 from . import _wire as wire
 from ._acquire import Acquire
 from ._conn import Conn, Request
-from ._errors import AlreadyResumed, LeaseLost, NotGranted, NotHeld
+from ._errors import AlreadyResumed, LeaseLost, NoActive, NoConnection, NotGranted, NotHeld
 from ._held import FAST_LEFT, Delivery, Grant, Keep
 from ._holder import Ask
 from ._script import Script, ScriptHost, Steps
@@ -182,7 +182,13 @@ class Resume(Script):
                         "when a queue delivers a job twice: leave the work to that caller"
                     ) from None
                 if self._now >= ends:
-                    raise
+                    raise self._outage(error) from None
+
+    def _outage(self, error: NotGranted) -> NoActive | NoConnection:
+        """The caller has given no wait, so it expects the errors of an acquire without one."""
+        if any(self.machine.pool.rotation()):
+            return NoActive(f"{self._name}: no server is active: {error}")
+        return NoConnection(f"{self._name}: no server could be reached: {error}")
 
     def _check_claim(self) -> None:
         if not self.grants[0].check(self._now):
