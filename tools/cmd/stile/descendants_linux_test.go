@@ -46,6 +46,10 @@ func TestJobInAnotherGroup(t *testing.T) {
 	send := func(s syscall.Signal) func(*testing.T, *process, string) {
 		return func(t *testing.T, p *process, _ string) { signalTo(t, p.cmd.Process.Pid, s) }
 	}
+	killLater := func(t *testing.T, p *process, key string) {
+		time.Sleep(3 * time.Second) // the watchdog looks for orphans once a second
+		send(syscall.SIGKILL)(t, p, key)
+	}
 	takeAway := func(t *testing.T, _ *process, key string) {
 		var holder struct{ Token uint64 }
 		run(t, n.env(), "holder", key, "--json").json(t, &holder)
@@ -61,6 +65,7 @@ func TestJobInAnotherGroup(t *testing.T) {
 		"needs-sigkill":  {"lock", underTimeout, deaf, send(syscall.SIGTERM)},
 		"stile-killed":   {"lock", underTimeout, deaf, send(syscall.SIGKILL)},
 		"stile-stopped":  {"lock", "(env -i timeout 1h sh %s &); sleep 60", deaf, send(syscall.SIGSTOP)},
+		"hidden-orphan":  {"lock", "(env -i timeout 1h sh %s &); sleep 60", deaf, killLater},
 		"lock-lost":      {"lock", underTimeout, "", takeAway},
 		"leftover":       {"lock", "set -m; sh %s & until [ -s %[1]s.pid ]; do sleep 0.01; done", "", nil},
 	} {

@@ -171,6 +171,8 @@ func guardJob(in io.Reader, stderr io.Writer) int {
 		return 0
 	}
 	timer := time.NewTimer(time.Hour)
+	searches := time.NewTicker(time.Second) // each line resets the timer, and a short lease brings many
+	defer searches.Stop()
 	for {
 		// Wake up at least every second, because timers stop while the machine sleeps.
 		timer.Reset(time.Second)
@@ -218,6 +220,7 @@ func guardJob(in io.Reader, stderr io.Writer) int {
 				}
 			}
 		case <-timer.C:
+		case <-searches.C:
 			if started {
 				// If Run dies, only this search tells of an orphan that has cleared its environment.
 				job.search()
