@@ -434,7 +434,8 @@ public final class Grant {
 
   void releaseInBackground(long now) {
     end();
-    if (!released) {
+    boolean mayBeResumedElsewhere = claim != null && claim.remaining(now) == 0;
+    if (!released && !mayBeResumedElsewhere) {
       released = true;
       newRelease().start(connection, leaseEnd, now);
     }

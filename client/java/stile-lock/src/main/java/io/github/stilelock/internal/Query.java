@@ -28,7 +28,7 @@ abstract class Query<T> extends Seeker<T> {
   }
 
   @Override
-  final void proceed(long now) {
+  void proceed(long now) {
     stopWaiting();
     Connection connection = search.next(now);
     pending = connection == null ? null : connection.send(line, key, proof, this, now);

@@ -18,10 +18,16 @@ final class Resume extends Query<Grant> {
   @Override
   void begin(long now) {
     claim.onLoss(() -> fail(claimLost()));
+    proceed(now);
+  }
+
+  /** After a stall, an answer or the next round may come before the timer that ends the claim. */
+  @Override
+  void proceed(long now) {
     if (claim.remaining(now) == 0) {
       giveUp(claimLost(), now);
     } else {
-      proceed(now);
+      super.proceed(now);
     }
   }
 

@@ -113,6 +113,29 @@ class ClaimTest {
   }
 
   @Test
+  void resumeSendsNoKeepAfterStallingBeyondItsClaim() {
+    server.answer("K", "E K door no-active");
+    Resume resume = startResume(true);
+    world.run(1000);
+    int sent = server.received("K").size();
+    world.now += 30 * SECOND;
+    world.run(10_000);
+    assertThat(World.failure(resume.result)).isInstanceOf(LeaseLostException.class);
+    assertThat(server.received("K")).hasSize(sent);
+  }
+
+  @Test
+  void closingDoesNotWaitForLockWhoseClaimHasEnded() {
+    Grant lock = resume();
+    world.now += 31 * SECOND;
+    world.release(lock);
+    world.machine.close(world.now);
+    world.run(10);
+    assertThat(world.machine.isDrained()).isTrue();
+    assertThat(server.received("R")).isEmpty();
+  }
+
+  @Test
   void leaseOfTheClaimCounts() {
     Grant lock = resume();
     failKeeps(CLAIM, false);
