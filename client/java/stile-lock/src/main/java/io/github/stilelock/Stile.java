@@ -338,7 +338,7 @@ public final class Stile implements AutoCloseable {
   }
 
   private Grant claim(String key, Terms claim) throws InterruptedException {
-    long giveUpAt = driver.now() + Claim.ASK_FOR;
+    long giveUpAt = driver.now() + driver.askForClaimNanos();
     while (true) {
       try {
         return await(driver.acquire(claim));

@@ -1,6 +1,7 @@
 package io.github.stilelock.internal;
 
 import io.github.stilelock.LeaseLostException;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import org.jspecify.annotations.Nullable;
 
@@ -12,8 +13,7 @@ public final class Claim {
   /** How long one acquire of a claim waits, so that the release of an earlier claim can arrive. */
   private static final long WAIT_MILLIS = 1000;
 
-  /** How long a caller asks again while no server serves that wait. */
-  public static final long ASK_FOR = 5 * Timers.SECOND;
+  private static final long MIN_ASK_FOR = 5 * Timers.SECOND;
 
   private static final int MAX_KEY_BYTES = 226;
 
@@ -29,6 +29,11 @@ public final class Claim {
   /** Returns the terms of the claim on a lock. */
   public static Terms terms(Terms lock, long token) {
     return new Terms(key(lock.key(), token), WAIT_MILLIS, lock.leaseMillis(), 1, true, false);
+  }
+
+  /** Returns how long a caller asks again while no server serves its wait for a claim. */
+  static long askFor(@Nullable Duration retryFor) {
+    return retryFor == null ? MIN_ASK_FOR : Math.max(MIN_ASK_FOR, retryFor.toNanos());
   }
 
   static String key(String key, long token) {

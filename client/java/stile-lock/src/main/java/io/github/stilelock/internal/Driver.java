@@ -132,6 +132,11 @@ public final class Driver {
     return machine.settings.retryForOrDefault();
   }
 
+  /** Returns how many nanoseconds a resume asks for its claim while no server serves. */
+  public long askForClaimNanos() {
+    return Claim.askFor(machine.settings.retryFor());
+  }
+
   public Acquire acquire(Terms terms) {
     var acquire = new Acquire(machine, terms);
     execute(acquire::start);

@@ -4,6 +4,7 @@ import static io.github.stilelock.internal.Timers.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.LeaseLostException;
+import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
@@ -133,6 +134,13 @@ class ClaimTest {
     world.run(10);
     assertThat(world.machine.isDrained()).isTrue();
     assertThat(server.received("R")).isEmpty();
+  }
+
+  @Test
+  void claimIsAskedForFiveSecondsOrForLongerIfTheUserSaysSo() {
+    assertThat(Claim.askFor(null)).isEqualTo(5 * SECOND);
+    assertThat(Claim.askFor(Duration.ofSeconds(1))).isEqualTo(5 * SECOND);
+    assertThat(Claim.askFor(Duration.ofSeconds(60))).isEqualTo(60 * SECOND);
   }
 
   @Test
