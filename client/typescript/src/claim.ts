@@ -66,6 +66,8 @@ export class ResumedGrant extends Grant {
 			return;
 		}
 		this.releasing = delivery;
+		// After a stall, an answer may come before the callback that ends the release.
+		delivery.mayBeSent = (now) => now < this.claim.expires;
 		delivery.onConfirmed = (now) => this.releaseClaim(now);
 		super.release(delivery, now);
 	}

@@ -353,6 +353,8 @@ export class Delivery extends Call implements Owner {
 	isConfirmed = false;
 	/** Called once, with that answer, even if it comes after the call has ended. */
 	onConfirmed: ((now: number) => void) | undefined;
+	/** No copy is sent while this returns false. */
+	mayBeSent: ((now: number) => boolean) | undefined;
 	private ends = 0;
 	private expires = 0;
 	private copies = 0;
@@ -445,6 +447,9 @@ export class Delivery extends Call implements Owner {
 
 	private write(now: number): void {
 		this.again(RESEND, now);
+		if (this.mayBeSent?.(now) === false) {
+			return;
+		}
 		const conn = this.turns.next(this.origin, (conn) => this.op === "R" || conn.resumes, now);
 		this.needsConnection = !conn;
 		if (!conn) {

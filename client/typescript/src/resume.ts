@@ -17,6 +17,28 @@ export interface ResumeHost {
 	act(what: (machine: Machine, now: number) => void): void;
 }
 
+function claimLost(call: string): StileError {
+	return new LeaseLostError(`${call}: its claim ended before a server had renewed the lock`, true);
+}
+
+/** The keep that resumes the lock. After a stall, an answer may come before the callback that reports the end of the claim. */
+class FirstKeep extends Query {
+	constructor(
+		private readonly claim: Grant,
+		...query: ConstructorParameters<typeof Query>
+	) {
+		super(...query);
+	}
+
+	override route(now: number): void {
+		if (this.claim.check(now)) {
+			super.route(now);
+		} else {
+			this.giveUp(claimLost(this.name), now);
+		}
+	}
+}
+
 /** Each step begins in the callback of the one before, so that closing the client can't come between two and strand the claim. */
 export class Resume {
 	private search: Search | undefined;
@@ -78,13 +100,9 @@ export class Resume {
 	private renewLock(claim: Grant, now: number): void {
 		const next = () => this.host.act((_, now) => this.lockAnswered(claim, query, now));
 		const line = wire.keep(this.key, this.token, this.leaseMs);
-		const query: Query = new Query(this.host.machine, "K", this.key, this.token, line, next);
-		claim.hold(true, () => this.host.act((_, now) => this.giveUp(this.claimLost(), now)));
+		const query: Query = new FirstKeep(claim, this.host.machine, "K", this.key, this.token, line, next);
+		claim.hold(true, () => this.host.act((_, now) => this.giveUp(claimLost(this.name), now)));
 		this.begin(query, now);
-	}
-
-	private claimLost(): StileError {
-		return new LeaseLostError(`${this.name}: its claim ended before a server had renewed the lock`, true);
 	}
 
 	private lockAnswered(claim: Grant, query: Query, now: number): void {
@@ -106,7 +124,7 @@ export class Resume {
 			return new TypeError(`${this.name}: this client holds that lock already`);
 		}
 		if (!claim.check(now)) {
-			return this.claimLost();
+			return claimLost(this.name);
 		}
 		const { request, answer } = result;
 		const grant = new ResumedGrant(claim, request.conn, this.key, this.token, answer.leaseMs);

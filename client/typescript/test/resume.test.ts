@@ -121,6 +121,18 @@ test("a release is not sent again after the claim has ended", () => {
 	assert.deepEqual(sent(), []);
 });
 
+test("after a stall beyond the claim's lease, nothing more is sent for the lock", () => {
+	for (const op of ["K", "R"]) {
+		const { world, caller, sent } = resume(but(`${op} door `, () => `E ${op} door no-active`));
+		world.release(caller);
+		world.run(1000);
+		assert.ok(sent().includes(`${op} door`));
+		world.now += 30_000;
+		world.run(10_000);
+		assert.ok(!sent().includes(`${op} door`), op);
+	}
+});
+
 test("when the lock is lost, the claim is left to its lease", () => {
 	const { world, caller, sent } = resume(serve, false);
 	world.run(30_100);
