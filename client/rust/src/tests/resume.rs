@@ -1,6 +1,6 @@
 //! The claim of a resumed lock (SPEC.md 13.22).
 
-use tokio::time::{sleep, timeout};
+use tokio::time::{advance, sleep, timeout};
 
 use super::cluster::{ADDRESSES, Cluster};
 use super::warnings::warnings;
@@ -147,6 +147,26 @@ async fn resume_asks_for_five_seconds_or_for_its_retry_for() {
     cluster.hand_off(2);
     drop(waiting.await.unwrap().unwrap());
     cluster.assert_clean(&patient).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn resume_sends_no_keep_after_a_stall_beyond_its_claim() {
+    let (cluster, _, _) = start().await;
+    let first = cluster.connect(Client::builder("server:1")).await;
+    cluster.state().latency = ms(20);
+    let resume = tokio::spawn(first.acquire("door").lease(ms(3000)).resume(1));
+    while cluster.holder(CLAIM).is_none() {
+        sleep(ms(1)).await;
+    }
+    cluster.state().active = None;
+    sleep(ms(500)).await;
+    cluster.state().active = Some(1);
+    advance(ms(3000)).await;
+    assert_eq!(kind(resume.await.unwrap()), ErrorKind::LeaseLost);
+    sleep(ms(1000)).await;
+    assert_eq!(ops_of(&cluster, "door"), "");
+    cluster.state().table.break_lock("door");
+    cluster.assert_clean(&first).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -61,6 +61,10 @@ impl Acquire {
         if self.set.is_some() && !self.leave_set(m) {
             return self.fail(given_back(), m);
         }
+        // After a stall, the next round may come before the timer that ends the claim.
+        if let Some(Err(reason)) = self.options.purpose.claim().map(|claim| m.check(claim)) {
+            return self.fail(reason, m);
+        }
         self.is_passing = false;
         let hedged = &mut self.attempt.hedged;
         if let Some(index) = hedged.iter().position(|old| m.pool.usable(old.conn).is_some()) {
