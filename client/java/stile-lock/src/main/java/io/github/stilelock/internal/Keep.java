@@ -29,6 +29,9 @@ final class Keep extends FollowUp {
   private boolean answerLost;
   private long notBefore;
 
+  /** When the lease is to end, however late a copy is sent; never, if it counts from each copy. */
+  private long endsAt = Timers.NEVER;
+
   Keep(Machine machine, Grant grant, long leaseMillis, Purpose purpose) {
     this(machine, grant, leaseMillis, purpose, "");
   }
@@ -40,6 +43,12 @@ final class Keep extends FollowUp {
     this.leaseMillis = leaseMillis;
     this.purpose = purpose;
     this.timer = machine.timers.create(this::proceed);
+  }
+
+  /** Has later copies ask only for what is left of the lease. */
+  Keep countedFrom(long now) {
+    endsAt = now + leaseMillis * Timers.MILLISECOND;
+    return this;
   }
 
   boolean mayHaveHappened() {
@@ -80,6 +89,8 @@ final class Keep extends FollowUp {
     }
     if (purpose == Purpose.CHECK) {
       leaseMillis = grant.millisLeft(now);
+    } else if (endsAt != Timers.NEVER) {
+      leaseMillis = Wire.ceilMillis(Math.max(1, endsAt - now));
     }
     pending =
         record.isEmpty()

@@ -96,6 +96,19 @@ class OnceTest implements Once.Host {
     assertThat(outcomes.values()).allMatch(count -> count > 50);
   }
 
+  @Test
+  void recordThatIsSentAgainAsksForWhatIsLeftOfThePeriod() throws InterruptedException {
+    server.on("ARKCW", table::receive);
+    server.answer("F", "E F job no-active");
+    Once once = once();
+    assertThat(once.claim()).isNull();
+    once.finish();
+    world.run(15_000);
+    List<String> copies = server.received("F");
+    double seconds = Double.parseDouble(copies.get(copies.size() - 1).split(" ")[3]);
+    assertThat(seconds).isBetween(44.0, 46.0);
+  }
+
   /** Loses requests and answers, and delivers copies much later. */
   private void receive(Connection connection, String line) {
     int fate = random.nextInt(30);
