@@ -116,11 +116,14 @@ final class LateWork {
       return copy;
     }
     Object content = contentOf(result);
-    boolean done = content instanceof Future<?> future && future.isDone();
-    if (content != null && !done && KINDS.get(content.getClass()) == Kind.DEFERRED) {
+    if (content != null && !isDone(content) && KINDS.get(content.getClass()) == Kind.DEFERRED) {
       throw refusal(content, name);
     }
     return result;
+  }
+
+  private static boolean isDone(Object content) {
+    return isFuture(content) && NestedFutures.asFuture(content).isDone();
   }
 
   private static @Nullable Object contentOf(Object result) {

@@ -47,7 +47,8 @@ final class NestedFutures {
     }
   }
 
-  private static Future<?> asFuture(Object result) {
+  /** A minimal stage is a Future too, but refuses all its calls. */
+  static Future<?> asFuture(Object result) {
     if (result instanceof CompletionStage<?> stage) {
       var done = new CompletableFuture<@Nullable Void>();
       stage.whenComplete((value, error) -> done.complete(null));

@@ -293,6 +293,7 @@ class WithLockTest {
             mono,
             mono.flux(),
             Optional.of(mono),
+            Optional.of(new CompletableFuture<>().minimalCompletionStage()),
             new SubmissionPublisher<>(),
             new DeferredResult<>(),
             new WebAsyncTask<>(callable),
