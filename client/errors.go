@@ -82,7 +82,7 @@ func (leaseLost) Is(target error) bool { return target == ErrNotHeld }
 type alreadyResumed struct{}
 
 func (alreadyResumed) Error() string {
-	return "already resumed: another caller has this lock, probably because its job was delivered twice; leave the work to that caller"
+	return "already resumed: another caller has this lock, probably because its job was delivered twice; try again later, in case that caller has died"
 }
 func (alreadyResumed) Is(target error) bool { return target == ErrNotHeld }
 

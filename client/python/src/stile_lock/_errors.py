@@ -46,7 +46,7 @@ class LeaseLost(NotHeld):
 
 
 class AlreadyResumed(NotHeld):
-    """Another caller has resumed the lock, as when a queue delivers a job twice. Leave the work to that caller."""
+    """Another caller has resumed the lock, as when a queue delivers a job twice. That caller may have died since."""
 
 
 class NoConnection(StileError):

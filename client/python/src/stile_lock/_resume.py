@@ -179,7 +179,7 @@ class Resume(Script):
                 if not error.unserved:
                     raise AlreadyResumed(
                         f"{self._name}: another caller has already resumed the lock with the token {self._token}, as "
-                        "when a queue delivers a job twice: leave the work to that caller"
+                        "when a queue delivers a job twice: try again later, in case that caller has died"
                     ) from None
                 if self._now >= ends:
                     raise self._outage(error) from None
