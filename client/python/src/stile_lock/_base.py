@@ -470,7 +470,7 @@ class BaseHold(Guarded):
     def _lost_error(self) -> LeaseLost:
         pairs = list(zip(self._keys, self._grants, strict=True))
         key, grant = next((pair for pair in pairs if not pair[1].held or monotonic() >= pair[1].expires), pairs[0])
-        why = "it belongs to the parent process" if self._driver.inherited else grant.why or "its lease is about to end"
+        why = "it belongs to the parent process" if self._driver.inherited else grant.why_not_held()
         return LeaseLost(f"lock {key!r} was lost: {why}")
 
     def _check_held(self) -> None:

@@ -195,6 +195,10 @@ class Grant:
         self.detach()
         return None
 
+    def why_not_held(self) -> str:
+        """The caller's thread may notice a loss before the client's thread does."""
+        return self.why or "its lease is about to end"
+
     def client_closes(self, now: float) -> None:
         """Is the last chance to send something for a lock that stays held."""
 

@@ -55,6 +55,9 @@ class Resumed(Grant):
             self.end(CLAIM_LOST)
         return self.held
 
+    def why_not_held(self) -> str:
+        return CLAIM_LOST if not self.why and not self.claim.held else super().why_not_held()
+
     def may_send(self, now: float) -> bool:
         return not self._unclaimed and now < self.claim.expires
 
