@@ -120,7 +120,8 @@ Feature: The end of a block need not wait for the answer to its release
       And the client is connected to server 1
       And Ann is in a block for "door"
       When Ann leaves the block
-      And the client is closed
+      Then Ann's block succeeds
+      When the client is closed
       Then server 2 receives "R door 101"
 
     @C-13.24-own-try @fast_release @should @timed

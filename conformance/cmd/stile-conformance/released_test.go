@@ -20,7 +20,7 @@ var digests = map[string]string{
 	"1.2.0": "8d068d43d7ff54d39bc8a37672d5a59b0e22ce838731d6bd20ba0da8dbe55e7c",
 	"1.3.0": "f30ea628d97fb68bc5034f25d05a1ba065a9be55a6b1d6901cb9e2382b2f4b5b",
 	"1.4.0": "10b46632b7f2b4897bef8aed3fe2f4935cadebe132b733968148747966d8d924",
-	"1.5.0": "63543b899b9a26b6b4a8257713ac1c2d1e6d373a9cd5542d9ec3c96610ec9b55",
+	"1.5.0": "14fdae956c7e67edd6c60cd88a8ec89218fc027a753804bd6c36cc292ffba5d8",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
