@@ -119,7 +119,7 @@ impl Error {
     pub(crate) fn already_resumed(token: u64) -> Self {
         let message = format!(
             "already resumed: another caller has taken over the lock with token {token}, \
-             perhaps because a job was delivered twice: leave the work to that caller"
+             perhaps because a job was delivered twice: try again later, in case that caller has died"
         );
         Self { is_already_resumed: true, ..Self::new(ErrorKind::LeaseLost, message) }
     }

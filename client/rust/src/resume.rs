@@ -31,10 +31,8 @@ impl Acquire {
     /// ```no_run
     /// # async fn export(token: u64) {}
     /// # async fn example(locks: stile_lock::Client, token: u64) -> stile_lock::Result<()> {
-    /// let lock = match locks.acquire("exports/7").resume(token).await {
-    ///     Err(error) if error.is_already_resumed() => return Ok(()), // Another worker has the job.
-    ///     lock => lock?,
-    /// };
+    /// // If another worker has the lock, let the queue try again later: that worker may have died.
+    /// let lock = locks.acquire("exports/7").resume(token).await?;
     /// export(lock.token()).await;
     /// lock.release().await
     /// # }

@@ -89,7 +89,7 @@ export class Resume {
 			this.notify(error as StileError);
 		} else if (!error.unserved) {
 			const what = `another caller has already resumed the lock with the token ${this.token}`;
-			this.notify(new AlreadyResumedError(`${this.name}: ${what}: leave the work to that caller`));
+			this.notify(new AlreadyResumedError(`${this.name}: ${what}: try again later, in case that caller has died`));
 		} else if (now < this.asksUntil) {
 			this.askForClaim(now);
 		} else {

@@ -345,8 +345,8 @@ public final class Stile implements AutoCloseable {
       } catch (NotGrantedException e) {
         if (!e.isUnserved()) {
           throw new AlreadyResumedException(
-              ("resume of \"%s\": another caller has already resumed it: leave the work to that"
-                      + " caller, or have that caller detach it first")
+              ("resume of \"%s\": another caller has already resumed it: try again later, in case"
+                      + " that caller has died")
                   .formatted(key));
         } else if (driver.now() >= giveUpAt) {
           throw e;
