@@ -150,21 +150,21 @@ func TestAnAnswerThatWasOnItsWayDoesNotHideValues(t *testing.T) {
 	for _, profiles := range []string{"", ",value"} {
 		virtual(t, func(w *world) {
 			s, ready := lateCluster(w, "n0:5625", profiles, "unknown-op")
-			c := w.client("n0:5625")
-			time.Sleep(time.Millisecond)
 			// What the node has said before it gains values takes 10 ms to arrive.
 			prompt := s.hello
 			s.hello = func(c *sconn, line string) bool {
 				if ready.Load() {
 					return prompt(c, line)
 				}
-				time.AfterFunc(10*time.Millisecond, func() { c.send("H 1 n0:5625 %s", allProfiles) })
+				time.AfterFunc(10*time.Millisecond, func() { c.send("H 1 n0:5625 %s%s", allProfiles, profiles) })
 				return true
 			}
 			s.script(func(c *sconn, r request4) {
 				code := map[bool]string{false: "unknown-op", true: "not-held"}[ready.Load()]
 				time.AfterFunc(10*time.Millisecond, func() { c.send("E W %s %s", r.key, code) })
 			})
+			c := w.client("n0:5625")
+			time.Sleep(20 * time.Millisecond)
 			go func() { _, _ = c.Holder(bg, "early") }()
 			time.Sleep(5 * time.Millisecond)
 			ready.Store(true)
