@@ -242,6 +242,7 @@ func TestALock(t *testing.T) {
 		waiter := w.send("POST /v1/locks/door\nContent-Type: application/json\n\n" + `{"wait": 60, "value": "é\n"}`)
 		w.send("PUT /v1/locks/door\nContent-Type: application/x-www-form-urlencoded\n\ntoken=1&lease=20").want("200", `{"token":"1","lease":20,"safe_for":20,"key":"door"}`)
 		time.Sleep(15 * time.Second) // longer than a request may take to arrive
+		synctest.Wait()              // safe_for counts from the ping that is due at this very instant
 		w.send("DELETE /v1/locks/door?token=1").want("200", `{"token":"1","key":"door"}`)
 		waiter.want("200", `{"token":"2","lease":30,"safe_for":44.985,"key":"door"}`)
 		w.send("GET /v1/locks/door?after=2&wait=1").want("200", `"token":"2","lease":29,"holders":1,"value":"é\n"`)
