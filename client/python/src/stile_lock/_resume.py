@@ -119,7 +119,14 @@ def keep_with(keep: Keep, claim: Grant) -> Keep:
         keep.notify = claims_keep.notify = None
         if isinstance(claims_keep.error, LeaseLost) and not keep.error:
             keep.error = LeaseLost(f"keep {wire.show(keep.grant.key)}: {CLAIM_LOST}")
-        notify()
+            claim.machine.timers.at(0.0, report_loss)
+        else:
+            notify()
+
+    def report_loss(now: float) -> None:
+        """Ends the lock first, so that the caller finds it lost."""
+        keep.grant.check(now)
+        claim.machine.callbacks.append(notify)
 
     keep.notify, claims_keep = ended, Keep(claim, keep.lease_ms, ended)
     keeps = [keep, claims_keep]
