@@ -346,7 +346,7 @@ public final class Stile implements AutoCloseable {
         if (!e.isUnserved()) {
           throw new AlreadyResumedException(
               ("resume of \"%s\": another caller has already resumed it: try again later, in case"
-                      + " that caller has died")
+                      + " that caller has died, or have that caller detach it first")
                   .formatted(key));
         } else if (driver.now() >= giveUpAt) {
           throw e;
