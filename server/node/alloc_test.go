@@ -90,27 +90,48 @@ func TestAllocsOfACluster(t *testing.T) {
 		t.Run(mode, func(t *testing.T) {
 			// With one processor, the size of a batch does not depend on the machine.
 			defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-			a := tcp(t, node.StartPair(t, mode))
+			l, rt := node.StartPair(t, mode)
+			a := tcp(t, l)
 			a.nc.SetDeadline(time.Now().Add(time.Minute))
 			a.write("A some/key 0 60\n")
 			a.read()
-			const batch = 2000
 			keep := fmt.Appendf(nil, "K some/key %s 60\n", a.token)
-			a.line = bytes.Repeat(keep, batch)
 			answers := bufio.NewScanner(a.nc)
-			allocs := testing.AllocsPerRun(20, func() {
-				a.send()
-				for range batch {
-					if !answers.Scan() || answers.Bytes()[0] != 'K' {
-						t.Fatalf("received %q, %v", answers.Bytes(), answers.Err())
+			// How many entries of the quorum log the changes of a round take is up to the disk and the scheduler.
+			round := func(changes int) (allocs, entries float64) {
+				const rounds = 20
+				a.line = bytes.Repeat(keep, changes)
+				before := lastEntry(t, mode, rt)
+				allocs = testing.AllocsPerRun(rounds, func() {
+					a.send()
+					for range changes {
+						if !answers.Scan() || answers.Bytes()[0] != 'K' {
+							t.Fatalf("received %q, %v", answers.Bytes(), answers.Err())
+						}
 					}
-				}
-			})
-			if allocs > batch/2 {
-				t.Errorf("%.0f allocations for %d changes", allocs, batch)
+				})
+				return allocs, float64(lastEntry(t, mode, rt)-before) / (rounds + 1) // one round warms up
+			}
+			const batch = 2000
+			perEntry, _ := round(1)
+			allocs, entries := round(batch)
+			if allocs > entries*perEntry+batch/4 || entries > batch/20 || perEntry > batch/4 {
+				t.Errorf("%.0f allocations for %d changes in %.1f entries, and %.0f for one change", allocs, batch, entries, perEntry)
 			}
 		})
 	}
+}
+
+// lastEntry returns the index of the last entry in the quorum log, 0 in other modes.
+func lastEntry(t *testing.T, mode string, rt *node.Runtime) (index int) {
+	t.Helper()
+	if mode != "quorum" {
+		return 0
+	}
+	if _, err := fmt.Sscanf(rt.Status().Position, "%d/%d", new(int), &index); err != nil {
+		t.Fatal(err)
+	}
+	return index
 }
 
 // wire is a client's connection that allocates nothing.

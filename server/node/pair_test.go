@@ -12,9 +12,9 @@ import (
 	"github.com/stile-lock/stile/server/fencing"
 )
 
-// StartPair starts two nodes in this process. It returns the listener of the active one when the other
+// StartPair starts two nodes in this process. It returns the active one and its listener when the other
 // has its table.
-func StartPair(t *testing.T, replication string) net.Listener {
+func StartPair(t *testing.T, replication string) (net.Listener, *Runtime) {
 	must := func(err error) {
 		t.Helper()
 		if err != nil {
@@ -53,5 +53,5 @@ func StartPair(t *testing.T, replication string) net.Listener {
 	waitFor(t, "an active node with a standby", func() bool {
 		return nodes[0].Status().Role == cluster.Active.String() && nodes[1].Status().Complete
 	})
-	return listeners[0]
+	return listeners[0], nodes[0]
 }
