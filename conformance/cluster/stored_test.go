@@ -31,6 +31,7 @@ var stored = []struct {
 	{"aa8c2a8-quorum-three", 3, 268587377658167297, 268587377658167310},
 	{"version2-quorum", 1, 268587352046698497, 268587352046698570},
 	{"version3-quorum", 1, 268587352046698497, 268587352046698570},
+	{"version4-quorum", 1, 268587352046698497, 268587352046698570},
 	{"27520dbd-lone", 1, 0, 268818223695134739},
 	{"27520dbd-priority-three", 3, 0, 268818253809451027},
 	{"27520dbd-quorum", 1, 268818287911763969, 268818287911763987},
@@ -135,7 +136,7 @@ func TestUpgradeStored(t *testing.T) {
 			if s.first != 0 {
 				flags, want = []string{"--replication=quorum", "--max-lease=8760h", "--reattach-grace=1h"}, storedTable(s.first, s.last)
 			}
-			if s.name == "version3-quorum" {
+			if s.name == "version3-quorum" || s.name == "version4-quorum" {
 				maps.Copy(want, storedSince3)
 			}
 			accounts := strings.HasPrefix(s.name, "27520dbd-quorum")

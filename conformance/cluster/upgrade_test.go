@@ -26,7 +26,7 @@ const (
 	firstRelease  = "37bce33"
 	secondRelease = "aa8c2a8"
 	lastRelease   = "27520dbd"
-	newest        = 3
+	newest        = 4
 )
 
 // versionOf has the cluster version of each release from which a cluster is upgraded node by node.

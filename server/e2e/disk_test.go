@@ -1,6 +1,8 @@
 package e2e
 
 import (
+	"bytes"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -17,11 +19,13 @@ func must(t *testing.T, err error) {
 
 func firstFile(dir string) string { return filepath.Join(dir, "wal", "0000000000000000.wal") }
 
+// size leaves out the unused space of a file of the log, but for less than its first line.
 func size(t *testing.T, file string) int64 {
 	t.Helper()
-	info, err := os.Stat(file)
+	data, err := os.ReadFile(file)
 	must(t, err)
-	return info.Size()
+	written, _, _ := bytes.Cut(data, []byte("unused by stile\n"))
+	return int64(len(written))
 }
 
 // problem waits until the node reports a problem with the text.
@@ -133,6 +137,39 @@ func TestFilesAreCleanedUp(t *testing.T) {
 			}
 		})
 	}
+}
+
+// Most of this log is only on the disk, at the start and when its files are removed.
+func TestLongLogIsCleanedUp(t *testing.T) {
+	t.Parallel()
+	const keys, depth = 50_000, 500
+	key := func(i int) string { return fmt.Sprintf("%0250d", i) }
+	dir := t.TempDir()
+	n := startIn(t, dir, "--replication=quorum")
+	n.waitFor("moved the log")
+	ask := func(step int, answer string) {
+		c := n.dial()
+		for first := 0; first < keys; first += depth * step {
+			for i := range depth {
+				c.send("A %s -1 3600", key(first+i*step))
+			}
+			for range depth {
+				if got := c.line(); !strings.HasPrefix(got, answer) {
+					t.Fatalf("got %q, want %q", got, answer)
+				}
+			}
+		}
+	}
+	restart := func() {
+		n.kill()
+		n = startIn(t, dir, "--replication=quorum")
+		ask(keys/depth, "T ")
+	}
+	ask(1, "A ")
+	restart()
+	must(t, os.RemoveAll(filepath.Join(dir, "wal")))
+	n.problem("has written it again")
+	restart()
 }
 
 func TestRepairAsRoot(t *testing.T) {

@@ -32,13 +32,15 @@ const (
 // places are those of segments, the oldest first.
 var places = []struct{ dir, suffix string }{{oldDir, oldSuffix}, {oldDir, newSuffix}, {newDir, newSuffix}}
 
-// logFiles is the wal.MarkedFS of a state directory. It gives each segment the name that package wal
+// logFiles is the wal.RandomFS of a state directory. It gives each segment the name that package wal
 // expects, wherever the file is.
 type logFiles struct {
 	state string
 	paths map[string]string // of the segments, by their names
 	// Where the next segment goes.
 	dir, suffix string
+
+	mark *os.File // open for writing, or nil
 }
 
 // findLog looks for the segments in a state directory. After an interrupted move they are in two places.
@@ -86,13 +88,35 @@ func (f *logFiles) List() (names []string, err error) {
 
 func (f *logFiles) Read(name string) ([]byte, error) { return os.ReadFile(f.path(name)) }
 
-func (f *logFiles) Open(name string, size int64) (wal.File, error) {
+func (f *logFiles) ReadAt(name string, b []byte, offset int64) (int, error) {
 	path := f.path(name)
-	if err := makeDir(filepath.Dir(path)); err != nil {
+	return wal.Dir(filepath.Dir(path)).ReadAt(filepath.Base(path), b, offset)
+}
+
+func (f *logFiles) Open(name string, size int64) (wal.File, error) {
+	dir, file, err := f.place(name)
+	if err != nil {
 		return nil, err
 	}
+	return dir.Open(file, size)
+}
+
+func (f *logFiles) OpenRandom(name string, size int64) (wal.RandomFile, error) {
+	dir, file, err := f.place(name)
+	if err != nil {
+		return nil, err
+	}
+	return dir.OpenRandom(file, size)
+}
+
+// place returns where a segment is, or is about to be.
+func (f *logFiles) place(name string) (dir wal.Dir, file string, err error) {
+	path := f.path(name)
+	if err := makeDir(filepath.Dir(path)); err != nil {
+		return "", "", err
+	}
 	f.paths[name] = path
-	return wal.Dir(filepath.Dir(path)).Open(filepath.Base(path), size)
+	return wal.Dir(filepath.Dir(path)), filepath.Base(path), nil
 }
 
 // makeDir creates a directory durably, unless it exists.
@@ -115,17 +139,34 @@ func (f *logFiles) Remove(name string) error {
 
 func (f *logFiles) Sync() error { return disk.SyncDir(f.dir) }
 
-func (f *logFiles) WriteAt(name string, data []byte, offset int64) error {
-	file, err := os.OpenFile(f.path(name), os.O_WRONLY|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
+// WriteAt leaves the mark open, as each commit writes it.
+func (f *logFiles) WriteAt(name string, data []byte, offset int64) (err error) {
+	file := f.mark
+	if name != wal.MarkName || file == nil {
+		if file, err = os.OpenFile(f.path(name), os.O_WRONLY|os.O_CREATE, 0o600); err != nil {
+			return err
+		}
 	}
 	_, err = file.WriteAt(data, offset)
+	if name == wal.MarkName {
+		f.mark = file
+		return err
+	}
 	return errors.Join(err, file.Close())
 }
 
+// closeMark has the next write open the mark by its name, which creates it again if it was removed.
+func (f *logFiles) closeMark() error {
+	mark := f.mark
+	if mark == nil {
+		return nil
+	}
+	f.mark = nil
+	return mark.Close()
+}
+
 func (f *logFiles) SyncFile(name string) error {
-	return errors.Join(syncFile(f.path(name)), disk.SyncDir(filepath.Dir(f.path(name))))
+	return errors.Join(f.closeMark(), syncFile(f.path(name)), disk.SyncDir(filepath.Dir(f.path(name))))
 }
 
 func syncFile(path string) error {
@@ -133,7 +174,7 @@ func syncFile(path string) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(file.Sync(), file.Close())
+	return errors.Join(disk.SyncData(file), file.Close())
 }
 
 func (f *logFiles) Size(name string) (int64, error) {

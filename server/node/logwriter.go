@@ -23,6 +23,9 @@ const (
 	checkEvery   = time.Second
 	measureEvery = 256 << 10
 
+	// writeAhead is how much the log's last file grows at once. Only those writes wait for the file system's journal.
+	writeAhead = 256 << 10
+
 	// Above warnFill of what the disk is enough for, there is a problem.
 	warnFill = 0.7
 	// lowSpace is a problem on any volume that is more than half full: others may be filling it.
@@ -94,26 +97,48 @@ func (w *logWriter) write(write func(*wal.Log) error) error {
 	return nil
 }
 
-// check notices lost files, and moves whole ones when the cluster version allows it.
+// check notices lost files, and brings whole ones to the form that the cluster version allows.
 func (w *logWriter) check() error {
+	if err := w.files.closeMark(); err != nil {
+		return err
+	}
 	var damaged *wal.CorruptError
 	switch err := w.log.Check(); {
 	case w.repairing || w.log.Lost():
 	case errors.As(err, &damaged):
-		what := w.files.path(damaged.File) + ": " + damaged.Reason
-		w.rt.log.Error("a file of the log was removed or cut", slog.String("file", what), slog.String("hint", keepAway))
-		w.repairing = true
-		w.rt.post(func(now time.Duration) { w.member.FilesLost(now) })
-		w.loss.Store(&loss{time.Now(), what})
+		w.repair(damaged)
 	case err != nil:
 		return err
-	case w.rt.node.version.Load() >= versions.Agreed && !w.files.moved():
+	default:
+		if err := w.upgrade(); err != nil {
+			return err
+		}
+	}
+	return w.measure()
+}
+
+// repair has the member write the log again.
+func (w *logWriter) repair(damaged *wal.CorruptError) {
+	what := w.files.path(damaged.File) + ": " + damaged.Reason
+	w.rt.log.Error("a file of the log was removed or cut", slog.String("file", what), slog.String("hint", keepAway))
+	w.repairing = true
+	w.rt.post(func(now time.Duration) { w.member.FilesLost(now) })
+	w.loss.Store(&loss{time.Now(), what})
+}
+
+// upgrade is for a log whose files are whole.
+func (w *logWriter) upgrade() error {
+	version := w.rt.node.version.Load()
+	if version >= versions.Agreed && !w.files.moved() {
 		if err := w.log.Reopen(w.files.move); err != nil {
 			return err
 		}
 		w.rt.log.Info("moved the log", slog.String("dir", w.files.dir))
 	}
-	return w.measure()
+	if version >= versions.LogOnDisk && !w.log.WritesAhead() {
+		return w.log.WriteAhead(writeAhead)
+	}
+	return nil
 }
 
 const keepAway = "these files are the locks: keep clean-up jobs away from the state directory"

@@ -15,6 +15,9 @@ func Lock(f *os.File) error { return lock(f) }
 // SyncDir writes the entries of a directory to the disk.
 func SyncDir(dir string) error { return syncDir(dir) }
 
+// SyncData writes the data and the size of a file to the disk. Unlike f.Sync it need not wait for the file's times.
+func SyncData(f *os.File) error { return syncData(f) }
+
 // MakeDir creates a private directory and its parents, as far as they are missing. It syncs the entries that it has
 // made: otherwise a power cut could lose the directory, with all that was synced in it.
 func MakeDir(dir string) error {

@@ -15,8 +15,11 @@ const (
 	// Values is the first version whose grants and waiters may have a value and an owner.
 	Values = 3
 
+	// LogOnDisk is the first version whose quorum log has space written ahead, and only its tail in memory.
+	LogOnDisk = 4
+
 	// Newest is the highest version that this release can read and write.
-	Newest = Values
+	Newest = LogOnDisk
 )
 
 // LaterError says that a later release has written a file. Trying again can't succeed.

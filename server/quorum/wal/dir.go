@@ -37,5 +37,39 @@ func (d Dir) Open(name string, size int64) (File, error) {
 	return f, nil
 }
 
+// ReadAt is that of RandomFS.
+func (d Dir) ReadAt(name string, b []byte, offset int64) (int, error) {
+	f, err := os.Open(filepath.Join(string(d), name))
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = f.Close() }() // it was only read
+	return f.ReadAt(b, offset)
+}
+
+// OpenRandom is that of RandomFS.
+func (d Dir) OpenRandom(name string, size int64) (RandomFile, error) {
+	f, err := os.OpenFile(filepath.Join(string(d), name), os.O_WRONLY|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	if err := f.Truncate(size); err != nil {
+		return nil, errors.Join(err, f.Close())
+	}
+	return randomFile{f}, nil
+}
+
+type randomFile struct{ *os.File }
+
+func (f randomFile) Sync() error { return disk.SyncData(f.File) }
+
+func (f randomFile) Size() (int64, error) {
+	info, err := f.Stat()
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
 // Sync implements FS.
 func (d Dir) Sync() error { return disk.SyncDir(string(d)) }

@@ -66,37 +66,52 @@ var ErrEmpty = errors.New("its files are missing or empty")
 // it is opened all the same, and Lost says so. If accept is not nil, it sees the batches before anything is
 // written, and its error is returned.
 func OpenMarked(disk MarkedFS, accept func(batches [][]byte) error) (l *Log, batches [][]byte, err error) {
+	l, err = OpenEach(disk, collect(&batches), func() error {
+		if accept == nil {
+			return nil
+		}
+		return accept(batches)
+	})
+	if l == nil {
+		return nil, nil, err
+	}
+	return l, batches, err
+}
+
+// OpenEach is OpenMarked for a log that need not fit into memory. It calls each with every batch, and then
+// accept unless the log is damaged.
+func OpenEach(disk MarkedFS, each func(batch []byte), accept func() error) (*Log, error) {
 	mark, err := disk.Read(MarkName)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, nil, err
+		return nil, err
 	}
 	marked := err == nil
-	if l, batches, err = read(disk); err != nil {
-		return nil, nil, err
+	l, err := read(disk, each)
+	if err != nil {
+		return nil, err
 	}
-	if marked && len(batches) == 0 {
-		return nil, nil, ErrEmpty
+	empty := l.Size() == 0
+	if marked && empty {
+		return nil, ErrEmpty
 	}
-	if accept != nil {
-		if err := accept(batches); err != nil {
-			return nil, nil, err
-		}
+	if err := accept(); err != nil {
+		return nil, err
 	}
 	l.marked, l.mark = disk, decodeMark(mark)
 	if l.lost = l.end().less(l.mark); !l.lost && len(l.lastBatch) > 0 {
 		// After a failed sync the kernel may keep data in memory that it will never write, and report
 		// later syncs as successful. Only the last write can have failed, so it is done again.
 		if err := disk.WriteAt(l.last().name(), l.lastBatch, l.size-int64(len(l.lastBatch))); err != nil {
-			return nil, nil, err
+			return nil, err
 		}
 	}
 	if err := l.open(); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	if !l.lost && len(batches) > 0 {
+	if !l.lost && !empty {
 		err = errors.Join(l.setMark(l.end()), disk.SyncFile(MarkName))
 	}
-	return l, batches, err
+	return l, err
 }
 
 // Lost reports whether the log ends before its mark: it lacks data that was on the disk. That stays
@@ -121,7 +136,7 @@ func (l *Log) setMark(to position) error {
 // Size is the length of all files.
 func (l *Log) Size() (bytes int64) {
 	for _, s := range l.segments {
-		bytes += s.size
+		bytes += s.size + s.unused
 	}
 	return bytes
 }
@@ -134,11 +149,19 @@ func (l *Log) Check() error {
 			return &CorruptError{s.name(), 0, "it was removed"}
 		case err != nil:
 			return err
-		case size != s.size:
-			return &CorruptError{s.name(), int(min(size, s.size)), fmt.Sprintf("it has %d bytes, and %d were written", size, s.size)}
+		case s.checkSize(size) != nil:
+			return s.damage
 		}
 	}
 	return nil
+}
+
+// checkSize takes the size of the segment's file. A wrong one is remembered, as a write may hide it.
+func (s *segment) checkSize(size int64) *CorruptError {
+	if written := s.size + s.unused; size != written && s.damage == nil {
+		s.damage = &CorruptError{s.name(), int(min(size, written)), fmt.Sprintf("it has %d bytes, and %d were written", size, written)}
+	}
+	return s.damage
 }
 
 // Replace writes the batches, each with its index, to a new segment of a marked log, and removes all
@@ -167,6 +190,6 @@ func (l *Log) Reopen(f func() error) (err error) {
 	if err := errors.Join(l.file.Close(), f()); err != nil {
 		return err
 	}
-	l.file, err = l.fs.Open(l.last().name(), l.size)
+	l.file, err = l.openFile(l.last(), l.size)
 	return err
 }

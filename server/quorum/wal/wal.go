@@ -11,9 +11,13 @@
 //
 // A crash can leave the last batch incomplete. Nobody was told that it is on the disk, so Open
 // removes it. Any other damage is an error, as acknowledged data is lost: [CorruptError].
-// Only a mark tells a lost end from an incomplete one: see [OpenMarked]. Segments are not
-// filled with zeros in advance, although syncs would be faster: that writes every byte twice,
-// and a lost end would look like unused space.
+// Only a mark tells a lost end from an incomplete one: see [OpenMarked].
+//
+//   - wal.go: writes batches and segments
+//   - read.go: reads them, and judges damage
+//   - mark.go: notices a lost end
+//   - ahead.go: writes space ahead, which makes syncs cheap
+//   - dir.go, remove_unix.go, remove_windows.go: a log on a disk
 package wal
 
 import (
@@ -22,7 +26,6 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math"
-	"slices"
 )
 
 // MaxBatch is the greatest length of a batch's data.
@@ -71,7 +74,7 @@ func (e *CorruptError) Error() string {
 // is on the disk is unknown then, and a second sync may succeed without having written anything.
 type Log struct {
 	fs       FS
-	segments []segment // the oldest first; the last one is appended to
+	segments []*segment // the oldest first; the last one is appended to
 	file     File
 	size     int64
 	buf      []byte
@@ -82,19 +85,25 @@ type Log struct {
 	marked MarkedFS // nil: the log has no mark
 	mark   position
 	lost   bool
+
+	ahead int64 // see WriteAhead; 0: files grow with each write
 }
 
 type segment struct {
 	number uint64
-	high   uint64 // the highest index of a batch
-	size   int64
+	high   uint64        // the highest index of a batch
+	size   int64         // of its batches
+	unused int64         // the space behind them
+	damage *CorruptError // what a write has noticed
+
+	stops []stop // see Log.From
 }
 
 func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
 
 // Open reads a log, or begins one in a directory without one. It returns the data of each batch.
 func Open(fs FS) (l *Log, batches [][]byte, err error) {
-	if l, batches, err = read(fs); err != nil {
+	if l, err = read(fs, collect(&batches)); err != nil {
 		return nil, nil, err
 	}
 	if err := l.open(); err != nil {
@@ -106,121 +115,16 @@ func Open(fs FS) (l *Log, batches [][]byte, err error) {
 // open opens the last segment, and removes an incomplete batch.
 func (l *Log) open() (err error) {
 	l.lastBatch = nil
-	if l.file, err = l.fs.Open(l.last().name(), l.size); err != nil {
+	if l.file, err = l.openFile(l.last(), l.size); err != nil {
 		return err
 	}
 	return errors.Join(l.file.Sync(), l.fs.Sync())
 }
 
-// Read returns the data of each batch, and changes nothing.
-func Read(fs FS) (batches [][]byte, err error) {
-	_, batches, err = read(fs)
-	return batches, err
-}
-
-// read returns a log without an open file.
-func read(fs FS) (l *Log, batches [][]byte, err error) {
-	names, err := fs.List()
-	if err != nil {
-		return nil, nil, err
-	}
-	l = &Log{fs: fs}
-	for _, name := range names {
-		var s segment
-		if _, err := fmt.Sscanf(name, "%016x.log", &s.number); err == nil && s.name() == name {
-			l.segments = append(l.segments, s)
-		}
-	}
-	slices.SortFunc(l.segments, func(a, b segment) int {
-		if a.number < b.number {
-			return -1
-		}
-		return 1
-	})
-	begins := len(l.segments) == 0
-	if begins {
-		l.segments = []segment{{}}
-	}
-	for i := range l.segments {
-		s := &l.segments[i]
-		if s.number != l.segments[0].number+uint64(i) {
-			return nil, nil, &CorruptError{s.name(), 0, "the file before it is missing"}
-		}
-		var data []byte
-		if !begins {
-			if data, err = fs.Read(s.name()); err != nil {
-				return nil, nil, err
-			}
-		}
-		found, end := s.parse(data)
-		batches = append(batches, found...)
-		s.size, l.size, l.truncated, l.lastBatch = int64(end), int64(end), len(data)-end, nil
-		if len(found) > 0 {
-			l.lastBatch = data[end-headerLen-len(found[len(found)-1]) : end]
-		}
-		switch last := i == len(l.segments)-1; {
-		case end < len(data) && (!last || s.batchAfter(data, end)):
-			return nil, nil, &CorruptError{s.name(), end, "a checksum is wrong, and this is not the end of the log"}
-		case end == 0 && last && i == 0 && s.number > 0:
-			return nil, nil, &CorruptError{s.name(), 0, "it has no data, and the files before it were removed"}
-		}
-	}
-	return l, batches, nil
-}
-
 // Truncated returns how many bytes of an incomplete last batch Open has removed.
 func (l *Log) Truncated() int { return l.truncated }
 
-func (l *Log) last() *segment { return &l.segments[len(l.segments)-1] }
-
-// parse returns the batches up to the first invalid one, and where that begins.
-func (s *segment) parse(data []byte) (batches [][]byte, end int) {
-	for {
-		index, b, next := s.batch(data, end)
-		if next == 0 {
-			return batches, end
-		}
-		s.high = max(s.high, index)
-		batches, end = append(batches, b), next
-	}
-}
-
-// batch reads the batch at an offset, and returns where it ends: 0 if there is no valid one.
-func (s *segment) batch(data []byte, at int) (index uint64, b []byte, end int) {
-	if len(data)-at < headerLen {
-		return 0, nil, 0
-	}
-	head := data[at : at+headerLen]
-	length := binary.LittleEndian.Uint32(head)
-	if length == 0 || length > MaxBatch || int(length) > len(data)-at-headerLen {
-		return 0, nil, 0
-	}
-	end = at + headerLen + int(length)
-	b = data[at+headerLen : end : end]
-	if binary.LittleEndian.Uint32(head[4:]) != s.checksum(int64(at), head[8:], b) {
-		return 0, nil, 0
-	}
-	return binary.LittleEndian.Uint64(head[8:]), b, end
-}
-
-// shortBatch bounds the work for each offset in batchAfter.
-const shortBatch = 4 << 10
-
-// batchAfter reports whether a valid batch begins somewhere behind an invalid one. Any four bytes may be
-// a length, so it checks a long batch only where one is expected: next, or last.
-func (s *segment) batchAfter(data []byte, invalid int) bool {
-	length := func(at int) int { return int(binary.LittleEndian.Uint32(data[at:]) & math.MaxInt32) }
-	for at := invalid + 1; at+headerLen < len(data); at++ {
-		next, last := at-invalid-headerLen == length(invalid), len(data)-at-headerLen == length(at)
-		if length(at) > shortBatch && !next && !last {
-			continue
-		}
-		if _, _, end := s.batch(data, at); end > 0 {
-			return true
-		}
-	}
-	return false
-}
+func (l *Log) last() *segment { return l.segments[len(l.segments)-1] }
 
 func (s *segment) checksum(offset int64, index, data []byte) uint32 {
 	var place [16]byte
@@ -244,7 +148,7 @@ func (l *Log) write(index uint64, data []byte) error {
 		return fmt.Errorf("a batch of %d bytes: want 1 to %d", len(data), MaxBatch)
 	}
 	s := l.last()
-	s.high = max(s.high, index)
+	s.note(l.size, index)
 	b := binary.LittleEndian.AppendUint32(l.buf[:0], uint32(len(data)))
 	b = append(b, 0, 0, 0, 0)
 	b = binary.LittleEndian.AppendUint64(b, index)
@@ -277,16 +181,17 @@ func (l *Log) beginSegment() error {
 	if l.last().number == math.MaxUint64 {
 		return errors.New("no number is left for a file")
 	}
-	next := segment{number: l.last().number + 1}
-	file, err := l.fs.Open(next.name(), 0)
+	// Only the last segment may have unused space, so this one loses it before the next exists.
+	if err := l.file.Close(); err != nil {
+		return err
+	}
+	next := &segment{number: l.last().number + 1}
+	file, err := l.openFile(next, 0)
 	if err != nil {
 		return err
 	}
-	if err := errors.Join(l.file.Close(), l.fs.Sync()); err != nil {
-		return err
-	}
 	l.file, l.size, l.segments = file, 0, append(l.segments, next)
-	return nil
+	return l.fs.Sync()
 }
 
 func (l *Log) removeUpTo(index uint64) error {

@@ -11,7 +11,7 @@ import (
 	"github.com/stile-lock/stile/server/quorum/wal"
 )
 
-// Disk is a wal.MarkedFS in memory.
+// Disk is a wal.RandomFS in memory.
 type Disk struct {
 	files  map[string]*file // as a process sees them
 	stable map[string]*file // the synced directory
@@ -29,6 +29,8 @@ type file struct {
 	synced int // how much of data is durable
 
 	before []byte // the durable data, if WriteAt has changed it since
+
+	overwritten []overwrite // by a wal.RandomFile since the last sync
 }
 
 // New returns an empty disk.
@@ -79,6 +81,7 @@ func (d *Disk) Crash(rng *rand.Rand) {
 			delete(d.stable, name) // its removal has reached the disk
 			continue
 		}
+		f.tear(rng)
 		if f.before != nil && rng.IntN(2) == 0 {
 			f.data = f.before
 			f.synced = min(f.synced, len(f.data))
@@ -149,8 +152,10 @@ func (d *Disk) SyncFile(name string) error {
 
 // Size implements wal.MarkedFS.
 func (d *Disk) Size(name string) (int64, error) {
-	data, err := d.Read(name)
-	return int64(len(data)), err
+	if f := d.files[name]; f != nil {
+		return int64(len(f.data)), nil
+	}
+	return 0, fmt.Errorf("%s: %w", name, fs.ErrNotExist)
 }
 
 // Remove implements wal.FS.
@@ -176,7 +181,7 @@ func (f *file) Write(b []byte) (int, error) {
 func (f *file) Sync() error {
 	err := f.d.fail()
 	if err == nil && !f.d.Forget {
-		f.synced, f.before = len(f.data), nil
+		f.synced, f.before, f.overwritten = len(f.data), nil, nil
 	}
 	return err
 }

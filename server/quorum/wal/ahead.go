@@ -1,0 +1,133 @@
+package wal
+
+import (
+	"errors"
+	"io"
+)
+
+// The sync of a file that has grown also waits for the file system's journal. So the last segment can have
+// space that was written ahead, and most batches overwrite a part of it.
+//
+// That space has the text below, by the offset in the file, and not zeros. So an end that a disk has lost or
+// zeroed never looks like unused space. No four bytes of the text are the length of a batch.
+const filler = "unused by stile\n"
+
+// RandomFS is a MarkedFS whose files can be read and written at any offset.
+type RandomFS interface {
+	MarkedFS
+	// ReadAt is that of io.ReaderAt.
+	ReadAt(name string, b []byte, offset int64) (int, error)
+	// OpenRandom is Open for a file that is written at offsets.
+	OpenRandom(name string, size int64) (RandomFile, error)
+}
+
+// RandomFile is a file that is written at offsets.
+type RandomFile interface {
+	io.WriterAt
+	Size() (int64, error)
+	Truncate(size int64) error
+	// Sync makes the data and the size durable. It need not do that for the file's times.
+	Sync() error
+	Close() error
+}
+
+// WriteAhead has the log extend its last file by that many bytes whenever a batch does not fit. The log
+// must be on a RandomFS. A file loses its unused space when it is closed.
+func (l *Log) WriteAhead(bytes int) error {
+	if _, ok := l.fs.(RandomFS); !ok || bytes < 1 {
+		return errors.New("writing ahead needs a RandomFS, and at least one byte")
+	}
+	l.ahead = int64(bytes)
+	return l.Reopen(func() error { return nil })
+}
+
+// WritesAhead reports whether WriteAhead was called.
+func (l *Log) WritesAhead() bool { return l.ahead > 0 }
+
+// openFile opens a segment for appending, after cutting it to the size.
+func (l *Log) openFile(s *segment, size int64) (File, error) {
+	if l.ahead == 0 {
+		return l.fs.Open(s.name(), size)
+	}
+	file, err := l.fs.(RandomFS).OpenRandom(s.name(), size)
+	if err != nil {
+		return nil, err
+	}
+	return &aheadFile{file: file, segment: s, step: l.ahead}, nil
+}
+
+// aheadFile is the File of a segment with unused space.
+type aheadFile struct {
+	file    RandomFile
+	segment *segment
+	step    int64
+	unsure  bool // a write is not known to be on the disk
+}
+
+func (f *aheadFile) Write(b []byte) (int, error) {
+	s, length := f.segment, len(b)
+	f.unsure = true
+	// No batch reaches the end of the file. So if somebody cuts the file, its size stays wrong.
+	unused := s.unused - int64(length)
+	if unused < int64(len(filler)) {
+		if err := f.checkSize(); err != nil {
+			return 0, err
+		}
+		unused = f.step + int64(len(filler))
+		b = appendFiller(b, s.size+int64(length), unused)
+	}
+	if _, err := f.file.WriteAt(b, s.size); err != nil {
+		return 0, err
+	}
+	s.unused = unused
+	return length, nil
+}
+
+// checkSize comes before each change of the file's size, which would hide from Check that the file was cut.
+func (f *aheadFile) checkSize() error {
+	size, err := f.file.Size()
+	if err == nil {
+		_ = f.segment.checkSize(size) // Check reports it
+	}
+	return err
+}
+
+func (f *aheadFile) Sync() error {
+	err := f.file.Sync()
+	f.unsure = err != nil
+	return err
+}
+
+// Close removes the unused space durably.
+func (f *aheadFile) Close() error {
+	s := f.segment
+	if f.unsure || s.unused == 0 {
+		return f.file.Close()
+	}
+	err := errors.Join(f.checkSize(), f.file.Truncate(s.size), f.file.Sync())
+	s.unused = 0
+	return errors.Join(err, f.file.Close())
+}
+
+// appendFiller appends unused space for that offset of a file to a copy of b.
+func appendFiller(b []byte, offset, length int64) []byte {
+	all := append(make([]byte, 0, int64(len(b))+length+2*int64(len(filler))), b...)
+	all = append(all, filler[offset%int64(len(filler)):]...)
+	end := len(b) + int(length)
+	for len(all) < end {
+		all = append(all, filler...)
+	}
+	return all[:end]
+}
+
+// used returns the length of the rest of a file without the unused space at its end. The rest begins at the offset.
+func used(rest []byte, offset int64) int {
+	n := len(rest)
+	for n > 0 && rest[n-1] == filler[(offset+int64(n-1))%int64(len(filler))] {
+		n--
+	}
+	if n > 0 && len(rest)-n < len(filler) {
+		return len(rest) // a torn write happens to end so
+	}
+	return n
+}

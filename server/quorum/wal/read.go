@@ -1,0 +1,236 @@
+package wal
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"slices"
+)
+
+const (
+	// stopEvery is how many bytes lie between two places at which From can begin.
+	stopEvery = 64 << 10
+	// readBuffer is how many bytes are read from a file at once.
+	readBuffer = 256 << 10
+)
+
+// stop is the offset of a batch, with the highest index of the batches before it in its segment.
+type stop struct {
+	offset     int64
+	highBefore uint64
+}
+
+// note is called for each batch of the segment, in order.
+func (s *segment) note(offset int64, index uint64) {
+	if offset >= s.stopBefore(math.MaxUint64)+stopEvery {
+		s.stops = append(s.stops, stop{offset, s.high})
+	}
+	s.high = max(s.high, index)
+}
+
+// stopBefore returns an offset before which all batches have lower indexes.
+func (s *segment) stopBefore(index uint64) int64 {
+	for _, p := range slices.Backward(s.stops) {
+		if p.highBefore < index {
+			return p.offset
+		}
+	}
+	return 0
+}
+
+// Read returns the data of each batch, and changes nothing.
+func Read(fs FS) (batches [][]byte, err error) {
+	if err := ReadEach(fs, collect(&batches)); err != nil {
+		return nil, err
+	}
+	return batches, nil
+}
+
+// ReadEach is Read for a log that need not fit into memory. It may call each before it finds damage.
+func ReadEach(fs FS, each func(batch []byte)) error {
+	_, err := read(fs, each)
+	return err
+}
+
+func collect(batches *[][]byte) func([]byte) {
+	return func(b []byte) { *batches = append(*batches, b) }
+}
+
+// From calls take with the data of the batches in order, until it returns false. The first of them is the
+// first batch with that index or a higher one, or one shortly before. Damage is a *CorruptError.
+func (l *Log) From(index uint64, take func(batch []byte) (more bool)) error {
+	first := slices.IndexFunc(l.segments, func(s *segment) bool { return s.high >= index })
+	if first < 0 {
+		return nil
+	}
+	from, more := l.segments[first].stopBefore(index), true
+	for _, s := range l.segments[first:] {
+		file, _, err := content(l.fs, s.name())
+		if err != nil {
+			return &CorruptError{s.name(), int(from), err.Error()}
+		}
+		end, err := s.scan(file, from, s.size, func(_ int64, whole []byte) bool {
+			more = take(whole[headerLen:])
+			return more
+		})
+		switch {
+		case !more:
+			return nil
+		case err != nil:
+			return &CorruptError{s.name(), int(end), err.Error()}
+		case end < s.size:
+			return &CorruptError{s.name(), int(end), "it does not have what was written"}
+		}
+		from = 0
+	}
+	return nil
+}
+
+// read returns a log without an open file.
+func read(fs FS, each func(batch []byte)) (*Log, error) {
+	names, err := fs.List()
+	if err != nil {
+		return nil, err
+	}
+	l := &Log{fs: fs}
+	for _, name := range names {
+		s := new(segment)
+		if _, err := fmt.Sscanf(name, "%016x.log", &s.number); err == nil && s.name() == name {
+			l.segments = append(l.segments, s)
+		}
+	}
+	if len(l.segments) == 0 {
+		l.segments = []*segment{{}}
+		return l, nil
+	}
+	slices.SortFunc(l.segments, func(a, b *segment) int { return cmp.Compare(a.number, b.number) })
+	for i, s := range l.segments {
+		if s.number != l.segments[0].number+uint64(i) {
+			return nil, &CorruptError{s.name(), 0, "the file before it is missing"}
+		}
+		rest, err := l.readSegment(s, each)
+		if err != nil {
+			return nil, err
+		}
+		l.size, l.truncated = s.size, used(rest, s.size)
+		switch last := s == l.last(); {
+		case len(rest) > 0 && (!last || s.batchAfter(rest, l.truncated)):
+			return nil, &CorruptError{s.name(), int(s.size), "a checksum is wrong, and this is not the end of the log"}
+		case s.size == 0 && last && i == 0 && s.number > 0:
+			return nil, &CorruptError{s.name(), 0, "it has no data, and the files before it were removed"}
+		}
+	}
+	return l, nil
+}
+
+// readSegment passes on the batches up to the first invalid one, and returns the rest of the file.
+func (l *Log) readSegment(s *segment, each func(batch []byte)) (rest []byte, err error) {
+	file, size, err := content(l.fs, s.name())
+	if err != nil {
+		return nil, err
+	}
+	l.lastBatch = nil
+	s.size, err = s.scan(file, 0, size, func(offset int64, whole []byte) bool {
+		s.note(offset, binary.LittleEndian.Uint64(whole[8:]))
+		l.lastBatch = whole
+		each(whole[headerLen:])
+		return true
+	})
+	if err != nil {
+		return nil, err
+	}
+	rest = make([]byte, size-s.size)
+	_, err = io.ReadFull(io.NewSectionReader(file, s.size, size), rest)
+	return rest, err
+}
+
+// content returns a file for reading. Only that of a RandomFS stays on the disk meanwhile.
+func content(fs FS, name string) (file io.ReaderAt, size int64, err error) {
+	if random, ok := fs.(RandomFS); ok {
+		size, err = random.Size(name)
+		return namedFile{random, name}, size, err
+	}
+	data, err := fs.Read(name)
+	return bytes.NewReader(data), int64(len(data)), err
+}
+
+type namedFile struct {
+	fs   RandomFS
+	name string
+}
+
+func (f namedFile) ReadAt(b []byte, offset int64) (int, error) { return f.fs.ReadAt(f.name, b, offset) }
+
+// scan calls take for the valid batches between two offsets, each with its header, until it returns false. It
+// returns where the last one ends.
+func (s *segment) scan(file io.ReaderAt, from, to int64, take func(offset int64, whole []byte) bool) (end int64, err error) {
+	r := bufio.NewReaderSize(io.NewSectionReader(file, from, to-from), int(min(readBuffer, to-from)))
+	for end = from; to-end >= headerLen; {
+		head, err := r.Peek(headerLen)
+		if err != nil {
+			return end, cutShort(err)
+		}
+		length := wholeLength(head, to-end)
+		if length == 0 {
+			break
+		}
+		whole, offset := make([]byte, length), end
+		if _, err := io.ReadFull(r, whole); err != nil {
+			return end, cutShort(err)
+		}
+		if !s.valid(offset, whole) {
+			break
+		}
+		end += int64(length)
+		if !take(offset, whole) {
+			break
+		}
+	}
+	return end, nil
+}
+
+var errCut = errors.New("it was cut")
+
+func cutShort(err error) error {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
+		return errCut
+	}
+	return err
+}
+
+// wholeLength returns the length of the batch that begins with head, 0 if no batch of it fits into the room.
+func wholeLength(head []byte, room int64) int {
+	length := int64(binary.LittleEndian.Uint32(head))
+	if length == 0 || length > MaxBatch || headerLen+length > room {
+		return 0
+	}
+	return headerLen + int(length)
+}
+
+func (s *segment) valid(offset int64, whole []byte) bool {
+	return binary.LittleEndian.Uint32(whole[4:]) == s.checksum(offset, whole[8:headerLen], whole[headerLen:])
+}
+
+// shortBatch bounds the work for each offset in batchAfter.
+const shortBatch = 4 << 10
+
+// batchAfter reports whether a valid batch begins somewhere in the rest of a segment, which begins with an
+// invalid one and has unused space from `used` on. Any four bytes may be a length, so it checks a long batch
+// only where one is expected: next, or last. The last one may happen to end like unused space.
+func (s *segment) batchAfter(rest []byte, used int) bool {
+	for at := 1; at < used && at+headerLen < len(rest); at++ {
+		length := wholeLength(rest[at:], int64(len(rest)-at))
+		next := at == wholeLength(rest, int64(len(rest)))
+		last := at+length >= used && at+length <= used+len(filler)
+		expected := length <= headerLen+shortBatch || next || last
+		if length > 0 && expected && s.valid(s.size+int64(at), rest[at:at+length]) {
+			return true
+		}
+	}
+	return false
+}
