@@ -35,21 +35,22 @@ const (
 	rememberLoss = time.Hour
 )
 
-// logWriter does the writes of a quorum.Member, one after the other, and watches the log's files.
+// logWriter does the writes and reads of a quorum.Member, one after the other, and watches the log's files.
 type logWriter struct {
 	rt     *Runtime
 	member *quorum.Member // only the loop calls it
 	log    *wal.Log
 	files  *logFiles
 	writes chan func(*wal.Log) error
+	reads  chan func(*wal.Log) error
 	risen  chan struct{} // the cluster version has changed
 
 	measuredAt int64 // the size of the log at that time
-	repairing  bool  // the member is about to write the log again
 
 	// For any goroutine.
 	size, free, volume atomic.Int64
 	took               histogram.Shared
+	repairing          atomic.Bool          // the member is about to write the log again
 	loss               atomic.Pointer[loss] // the last one
 }
 
@@ -68,6 +69,8 @@ func (w *logWriter) run() {
 		select {
 		case write := <-w.writes:
 			err = w.write(write)
+		case read := <-w.reads:
+			w.read(read)
 		case <-check.C:
 			err = w.check()
 		case <-w.risen:
@@ -97,6 +100,14 @@ func (w *logWriter) write(write func(*wal.Log) error) error {
 	return nil
 }
 
+func (w *logWriter) read(read func(*wal.Log) error) {
+	var damaged *wal.CorruptError
+	if errors.As(read(w.log), &damaged) && !w.repairing.Load() && !w.log.Lost() {
+		w.repair(damaged)
+	}
+	w.rt.post(func(now time.Duration) { w.member.ReadEnded(now) })
+}
+
 // check notices lost files, and brings whole ones to the form that the cluster version allows.
 func (w *logWriter) check() error {
 	if err := w.files.closeMark(); err != nil {
@@ -104,7 +115,7 @@ func (w *logWriter) check() error {
 	}
 	var damaged *wal.CorruptError
 	switch err := w.log.Check(); {
-	case w.repairing || w.log.Lost():
+	case w.repairing.Load() || w.log.Lost():
 	case errors.As(err, &damaged):
 		w.repair(damaged)
 	case err != nil:
@@ -121,7 +132,7 @@ func (w *logWriter) check() error {
 func (w *logWriter) repair(damaged *wal.CorruptError) {
 	what := w.files.path(damaged.File) + ": " + damaged.Reason
 	w.rt.log.Error("a file of the log was removed or cut", slog.String("file", what), slog.String("hint", keepAway))
-	w.repairing = true
+	w.repairing.Store(true)
 	w.rt.post(func(now time.Duration) { w.member.FilesLost(now) })
 	w.loss.Store(&loss{time.Now(), what})
 }
@@ -178,8 +189,13 @@ func (w *logWriter) syncMark() {
 
 // problems returns those of the disk. Only the loop calls it.
 func (w *logWriter) problems() (all []string) {
-	if l := w.loss.Load(); l != nil && time.Since(l.at) < rememberLoss {
-		all = append(all, fmt.Sprintf("at %s a file of the log was lost (%s), and this node has written it again; %s", l.at.UTC().Format(time.RFC3339), l.what, keepAway))
+	repairing := w.repairing.Load()
+	if l := w.loss.Load(); l != nil && (repairing || time.Since(l.at) < rememberLoss) {
+		repair := "has written it again"
+		if repairing {
+			repair = "is writing it again, so don't stop it now"
+		}
+		all = append(all, fmt.Sprintf("at %s a file of the log was lost (%s), and this node %s; %s", l.at.UTC().Format(time.RFC3339), l.what, repair, keepAway))
 	}
 	free := w.free.Load()
 	space := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB", free>>20, w.files.state, w.size.Load()>>20)

@@ -36,15 +36,19 @@ func (env quorumEnvironment) Wake(after time.Duration) {
 func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) contract.Member {
 	q := rt.cfg.Quorum
 	w := &logWriter{rt: rt, log: q.log, files: q.files, writes: make(chan func(*wal.Log) error, 1), risen: make(chan struct{}, 1)}
+	w.reads = make(chan func(*wal.Log) error, 1)
 	rt.writer = w
 	w.member = quorum.New(quorum.Config{
 		Self: cfg.Self, Peers: cfg.Peers, Incarnation: cfg.Incarnation, Clients: cfg.Clients,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout: cfg.StopTimeout, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known, MaxVersion: cfg.MaxVersion,
 		MaxLog: int(rt.cfg.Memory / 8),
+		Read: func(index uint64, take func([]byte) bool) {
+			w.reads <- func(l *wal.Log) error { return l.From(index, take) }
+		},
 		Rewrite: func(batches iter.Seq2[uint64, []byte]) {
 			w.writes <- func(l *wal.Log) error {
-				w.repairing = false
+				defer w.repairing.Store(false)
 				return l.Replace(batches)
 			}
 		},

@@ -125,8 +125,9 @@ func readLog(stateDir, remedy string) (*QuorumLog, error) {
 		err = q.files.dropStaleMark()
 	}
 	if err == nil {
-		q.log, _, err = wal.OpenMarked(q.files, func(batches [][]byte) error {
-			q.state, unreadable = quorum.Load(batches)
+		var loader quorum.Loader
+		q.log, err = wal.OpenEach(q.files, loader.Add, func() error {
+			q.state, unreadable = loader.State()
 			return unreadable
 		})
 	}
@@ -151,8 +152,9 @@ func RefuseLaterLog(stateDir string) error {
 	if err != nil {
 		return nil
 	}
-	batches, _ := wal.Read(files)
-	if _, err := quorum.Load(batches); errors.As(err, new(*versions.LaterError)) {
+	var loader quorum.Loader
+	_ = wal.ReadEach(files, loader.Add)
+	if _, err := loader.State(); errors.As(err, new(*versions.LaterError)) {
 		return fmt.Errorf("%s: %w", files.dir, err)
 	}
 	return nil

@@ -14,6 +14,7 @@
 //   - table.go: the lock table as a product of the log, and snapshots of it within the log
 //   - clock.go: how much of a lease is left when a node reads an old entry
 //   - storage.go: the log on the disk
+//   - tail.go, readback.go, enginelog.go: the part of it that is in memory, and how the rest is read
 //   - founding.go: the first configuration of a cluster, and members that have lost their disks
 //   - recovery.go: logs that have lost entries, and clusters that have lost their majority
 //   - rewrite.go, room.go: files that have lost data, and disks that are small

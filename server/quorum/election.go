@@ -104,7 +104,7 @@ func (m *Member) turn() (wait Time) {
 			wait += electionStep
 		}
 	}
-	if m.standsAside() {
+	if m.standsAside() || m.readsBack() && len(m.peers) > 0 {
 		wait += m.cfg.FailureTimeout // it is better than no active node
 	}
 	return wait
@@ -426,7 +426,7 @@ func (m *Member) paused() bool {
 
 // upToDate reports whether this node has the lock table, and gets each change of it.
 func (m *Member) upToDate() bool {
-	return m.table.complete && (m.counts(m.id) || m.isGuest()) && m.reachesLeader()
+	return m.hasTable() && (m.counts(m.id) || m.isGuest()) && m.reachesLeader()
 }
 
 func (m *Member) setMode() {
@@ -454,14 +454,15 @@ func (m *Member) useMode(mode contract.Mode, at uint8) {
 	m.table.to.SetMode(mode, addr)
 }
 
-// stop lets the process end when another node is active, or none can be.
+// stop lets the process end when another node is active, or none can be. It also waits for the repair of lost files.
 func (m *Member) stop() {
 	if !m.stopping || m.done {
 		return
 	}
 	another := !m.table.serves() && m.mode == contract.Redirect
 	possible := m.hasMajority() && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
-	if !another && possible && m.now < m.stopAt {
+	repairs := m.disk.rewrite || m.disk.rewriting
+	if (!another && possible || repairs) && m.now < m.stopAt {
 		m.wake(min(m.stopAt, m.now+m.cfg.Heartbeat/4))
 		return
 	}

@@ -3,7 +3,6 @@ package quorum
 import (
 	"fmt"
 	"log/slog"
-	"math"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -20,17 +19,16 @@ const firstIndex = 1
 // found starts a cluster with these members, and with the entries that this node has.
 func (m *Member) found(conf *pb.ConfState) {
 	base := &pb.SnapshotMetadata{Index: new(uint64(firstIndex)), Term: new(uint64(1))}
-	var entries []*pb.Entry
 	if m.detached() {
 		base = m.base()
-		last, _ := m.storage.LastIndex()
-		entries, _ = m.storage.Entries(base.GetIndex()+1, last+1, math.MaxUint64) // an error says that there are none
 	}
 	base.ConfState = conf
+	state := m.storage.State
 	m.disk.buf = appendBase(m.disk.buf, itemBase, base)
-	m.disk.add(&pb.Message{Term: new(m.term + 1), Commit: base.Index})
+	m.disk.add(&pb.Message{Term: new(m.term + 1), Commit: new(max(base.GetIndex(), state.older.last))})
 	m.disk.flush()
-	m.setStorage(State{base: base, hard: m.disk.hard, entries: entries})
+	state.base, state.hard = base, m.disk.hard
+	m.setStorage(state)
 	m.restart()
 	m.begin()
 	m.log(slog.LevelInfo, "founded a cluster", slog.String("peers", m.list))
@@ -210,7 +208,7 @@ func (s *State) conf() (*pb.ConfState, error) {
 	must(storage.ApplySnapshot(&pb.Snapshot{Metadata: s.base}))
 	node, err := raft.NewRawNode(&raft.Config{ID: s.ID, ElectionTick: 2, HeartbeatTick: 1, Storage: storage, MaxInflightMsgs: 1, Logger: logger{}})
 	must(err)
-	for _, e := range s.entries {
+	for _, e := range s.known() {
 		if e.GetType() != pb.EntryNormal {
 			change, err := changeOf(e)
 			if err != nil {

@@ -235,6 +235,8 @@ func (m *Member) Receive(now Time, id uint8, payload []byte) {
 		err = decodeRaft(payload, func(msg *pb.Message) { m.receive(p, msg) })
 	} else if payload[0] == payloadKeep {
 		m.request.offeredUntil = m.now + contract.RequestLasts
+	} else if payload[0] == payloadSnapshot {
+		err = m.askedForSnapshot(payload)
 	} else {
 		var said heartbeat
 		if said, err = decodeHeartbeat(payload); err == nil {
@@ -362,6 +364,7 @@ func (m *Member) tell() {
 		return
 	}
 	m.told, m.tellAt = now, m.now+m.cfg.Heartbeat
+	m.askForSnapshot()
 	if m.cfg.Clients != nil {
 		now.Clients = m.cfg.Clients(m.cfg.Incarnation)
 	}
@@ -384,7 +387,7 @@ func (m *Member) Hello() []byte {
 
 func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
-		ID: m.id, Empty: m.empty(), Eligible: m.table.complete && !m.cannotLead() && !m.standsAside() && m.hasMajority(), Stalled: m.stalled,
+		ID: m.id, Empty: m.empty(), Eligible: m.hasTable() && !m.cannotLead() && !m.standsAside() && m.hasMajority(), Stalled: m.stalled,
 		Stopping: m.stopping, Role: m.Role(), Term: m.term,
 		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epoch.N)<<4 | uint64(m.epoch.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,

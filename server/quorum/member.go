@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"fmt"
 	"iter"
 	"log/slog"
@@ -60,8 +61,15 @@ type Config struct {
 	// SnapshotAfter is how many bytes the log has before the first snapshot of the table is
 	// written into it. 0: 32 MiB.
 	SnapshotAfter int
-	// MaxLog is how many bytes the log should have at most, as it is in memory too. 0: no limit.
+	// MaxLog is how many bytes the log should have at most while all of it is in memory. 0: no limit.
 	MaxLog int
+
+	// Read calls take with the batches on the disk in order, until it returns false. The first must not
+	// come after the first batch with that index. Any goroutine may do that, between two writes, and
+	// ReadEnded follows. Without Read, and below cluster version 4, the whole log stays in memory.
+	Read func(index uint64, take func(batch []byte) (more bool))
+	// Tail is how many bytes of entries stay in memory otherwise. 0: DefaultTail.
+	Tail int
 
 	// Rewrite replaces all files of the log with the batches, which come with their indexes. It is a
 	// write like those of Environment. Only an owner that calls FilesLost needs it.
@@ -88,8 +96,10 @@ type Member struct {
 	spun      bool // see spins
 
 	raft      *raft.RawNode
-	storage   *raft.MemoryStorage
+	storage   *engineLog
 	disk      disk
+	reading   *reading // under way
+	readAt    Time     // the next read is not before
 	conf      *pb.ConfState
 	room      int    // see SetRoom; 0: unknown
 	inDoubt   bool   // the log has lost its end: see resolveDoubt
@@ -166,6 +176,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	if cfg.SnapshotAfter == 0 {
 		cfg.SnapshotAfter = 32 << 20
 	}
+	cfg.Tail = cmp.Or(cfg.Tail, DefaultTail)
 	cfg.MaxVersion = max(cfg.MaxVersion, versions.Oldest)
 	// A majority that runs must not wait long for a node that doesn't.
 	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
@@ -191,14 +202,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 
 // setStorage replaces the engine's copy of the log. The engine must begin again afterwards.
 func (m *Member) setStorage(state State) {
-	m.storage, m.disk.hard = raft.NewMemoryStorage(), state.hard
-	if state.base != nil {
-		must(m.storage.ApplySnapshot(&pb.Snapshot{Metadata: state.base}))
-	}
-	if state.hard != nil {
-		must(m.storage.SetHardState(state.hard))
-	}
-	must(m.storage.Append(state.entries))
+	m.storage, m.disk.hard = &engineLog{State: state}, state.hard
 }
 
 // begin starts the engine with what the storage has.
@@ -209,15 +213,18 @@ func (m *Member) begin() {
 	m.conf, m.term, m.commit = conf, hard.GetTerm(), hard.GetCommit()
 	m.raft, err = raft.NewRawNode(&raft.Config{
 		ID: m.id, ElectionTick: max(ticks, 2), HeartbeatTick: 1,
-		Storage: m.storage, AsyncStorageWrites: true,
+		Storage: m.storage, Applied: m.storage.older.last, AsyncStorageWrites: true,
 		MaxSizePerMsg: maxEntry, MaxCommittedSizePerReady: 1 << 20, MaxInflightMsgs: 256, MaxInflightBytes: 4 << 20,
 		CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 		Logger: logger{},
 	})
 	must(err)
+	// The engine passes on only what follows these.
+	m.committed(m.storage.older.landmarks)
+	m.applied = max(m.applied, m.storage.older.last)
 }
 
-// must is for errors that a raft.MemoryStorage never returns for a valid log.
+// must is for errors that the engine and its storage never return for a valid log.
 func must(err error) {
 	if err != nil {
 		panic(err)
@@ -340,6 +347,7 @@ func (m *Member) step() {
 		m.write()
 	}
 	m.write()
+	m.tendLog()
 	m.setMode()
 	m.stop()
 	m.tell()

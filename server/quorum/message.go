@@ -17,6 +17,7 @@ const (
 	payloadHeartbeat = 0x20
 	payloadRaft      = 0x21 // messages of the engine, each after its length
 	payloadKeep      = 0x22 // from cluster version 2 on: the handoff that follows is an operator's
+	payloadSnapshot  = 0x23 // from version 4 on: the sender needs a snapshot that begins after this index
 )
 
 // heartbeat is the state of its sender. It is also the first message of a connection.

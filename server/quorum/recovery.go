@@ -47,7 +47,7 @@ func (m *Member) discard() {
 	m.changed(raft.SoftState{RaftState: raft.StateFollower})
 	m.id = NewID(m.cfg.Self, m.id*31+m.cfg.Incarnation)
 	m.setStorage(State{})
-	m.disk = disk{busy: m.disk.busy, began: m.disk.began, rewrite: m.disk.rewrite, compactTo: math.MaxUint64}
+	m.disk = disk{busy: m.disk.busy, began: m.disk.began, rewrite: m.disk.rewrite, rewriting: m.disk.rewriting, compactTo: math.MaxUint64}
 	m.applied = 0
 	m.table.clear()
 	m.restart()
@@ -59,18 +59,18 @@ func (m *Member) discard() {
 // its peers are empty. It returns an error if the log has no complete lock table.
 func (s *State) ForceNewCluster(random uint64) ([]byte, error) {
 	endsSnapshot := func(e *pb.Entry) bool { return kindOf(e) == entryEnd }
-	if s.base.GetIndex() != firstIndex && !slices.ContainsFunc(s.entries, endsSnapshot) {
+	if s.base.GetIndex() != firstIndex && !slices.ContainsFunc(s.known(), endsSnapshot) {
 		return nil, errors.New("this log has no complete lock table: use another node, or run stiled --discard-log on all nodes, which frees all locks")
 	}
 	return AppendID([]byte{itemDetached}, NewID(nodeOf(s.ID), random)), nil
 }
 
 // detach removes all members from the log. Its entries count as uncommitted until the new cluster
-// commits them.
+// commits them, except those before the tail.
 func (s *State) detach() {
 	s.base = &pb.SnapshotMetadata{Index: new(s.base.GetIndex()), Term: new(s.base.GetTerm())}
 	s.hard = &pb.HardState{Term: new(s.hard.GetTerm()), Commit: new(s.base.GetIndex())}
-	for _, e := range s.entries {
+	for _, e := range s.known() {
 		if e.GetType() != pb.EntryNormal {
 			e.Type, e.Data = pb.EntryNormal.Enum(), nil
 		}
@@ -89,9 +89,5 @@ func (m *Member) detached() bool {
 
 // Position returns the term and the index of the log's last entry, as "term/index".
 func (s *State) Position() string {
-	term, index := s.base.GetTerm(), s.base.GetIndex()
-	if n := len(s.entries); n > 0 {
-		term, index = s.entries[n-1].GetTerm(), s.entries[n-1].GetIndex()
-	}
-	return fmt.Sprintf("%d/%d", term, index)
+	return fmt.Sprintf("%d/%d", s.termOf(s.last()), s.last())
 }

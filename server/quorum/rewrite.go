@@ -1,12 +1,12 @@
 package quorum
 
 import (
+	"encoding/binary"
 	"iter"
 	"log/slog"
 
-	pb "go.etcd.io/raft/v3/raftpb"
-
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/versions"
 )
 
 // This is what a member does when its log has lost data (quorum.md 5).
@@ -30,12 +30,40 @@ func (m *Member) resolveDoubt() {
 	}
 }
 
-// FilesLost reports that files of the log were removed or cut. The member has the whole log in memory, and
-// passes it to Config.Rewrite.
+// FilesLost reports that files of the log were removed or cut. The member passes the whole log to
+// Config.Rewrite, as soon as it has all of it in memory.
 func (m *Member) FilesLost(now Time) {
 	m.pass(now)
 	m.disk.rewrite = !m.inDoubt // a new file would pass for a whole log
+	m.disk.rewriteAt = m.applied
 	m.step()
+}
+
+// awaitsSnapshot reports whether the log is to be written again, and some of it was only in the lost files. A
+// snapshot that begins after disk.rewriteAt makes that part needless. Meanwhile nothing leaves the tail.
+func (m *Member) awaitsSnapshot() bool { return m.disk.rewrite && !m.storage.older.empty() }
+
+// askForSnapshot is called with each heartbeat, as the active node may change.
+func (m *Member) askForSnapshot() {
+	if !m.awaitsSnapshot() {
+		return
+	}
+	m.table.asked = max(m.table.asked, m.disk.rewriteAt)
+	if l := m.liveLeader(); l != nil && l.speaks >= versions.LogOnDisk {
+		m.env.Send(l.id, binary.AppendUvarint([]byte{payloadSnapshot}, m.disk.rewriteAt))
+	}
+}
+
+// askedForSnapshot takes such a message.
+func (m *Member) askedForSnapshot(payload []byte) error {
+	index, n := binary.Uvarint(payload[1:])
+	if n <= 0 {
+		return errMessage
+	}
+	if m.table.serves() && index <= m.commit {
+		m.table.asked = max(m.table.asked, index)
+	}
+	return nil
 }
 
 // maxRewritten is about the length of a batch that rewritten returns.
@@ -51,7 +79,7 @@ func (m *Member) rewritten() iter.Seq2[uint64, []byte] {
 	if m.disk.hard != nil {
 		head = appendHard(head, m.writtenHard())
 	}
-	entries := m.entries()
+	entries := m.storage.entries
 	m.log(slog.LevelInfo, "writing the log again", slog.Int("entries", len(entries)))
 	return func(yield func(uint64, []byte) bool) {
 		batch, high := head, uint64(0)
@@ -66,12 +94,4 @@ func (m *Member) rewritten() iter.Seq2[uint64, []byte] {
 		}
 		yield(high, batch)
 	}
-}
-
-// entries returns the entries on the disk.
-func (m *Member) entries() []*pb.Entry {
-	last, err := m.storage.LastIndex()
-	must(err)
-	entries, _ := m.storage.Entries(m.base().GetIndex()+1, last+1, 1<<64-1) // an error says that there are none
-	return entries
 }

@@ -5,6 +5,7 @@ import (
 
 	pb "go.etcd.io/raft/v3/raftpb"
 
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -31,7 +32,11 @@ func (m *Member) SetRoom(now Time, bytes int) {
 func (m *Member) period() int {
 	size := m.table.size
 	period := max(m.cfg.SnapshotAfter, 4*size)
-	for _, limit := range []int{m.room / 6, m.cfg.MaxLog} {
+	inMemory := m.cfg.MaxLog
+	if m.cfg.Read != nil && m.version >= versions.LogOnDisk {
+		inMemory = 0
+	}
+	for _, limit := range []int{m.room / 6, inMemory} {
 		if limit > 0 {
 			period = min(period, max(limit, 2*size+minPeriod))
 		}

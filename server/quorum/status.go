@@ -20,7 +20,7 @@ func (m *Member) Status() contract.Status {
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
 		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed || m.cannotLead(),
 		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
-		Syncing: !t.complete && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
+		Syncing: !m.hasTable() && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}
 	if m.idleAt != 0 {
 		s.Idle = m.now - m.idleAt

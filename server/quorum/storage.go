@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -25,8 +26,13 @@ type State struct {
 
 	base    *pb.SnapshotMetadata // where the log begins; nil: the member belongs to no cluster yet
 	hard    *pb.HardState
-	entries []*pb.Entry
 	version int // of the highest itemVersion, 0 if there is none
+
+	// See tail.go.
+	older          older
+	entries        []*pb.Entry // the tail
+	tailBytes      int
+	afterDiscarded bool // the files still have a log that was discarded
 }
 
 // NewID returns an identity for the node.
@@ -81,28 +87,68 @@ func appendEntry(buf []byte, e *pb.Entry) []byte {
 
 // Load reads the state from the batches on the disk. It refuses those of a later release.
 func Load(batches [][]byte) (s State, err error) {
+	l := Loader{Tail: math.MaxInt}
 	for _, b := range batches {
-		for len(b) > 0 {
-			if b, err = s.load(b); err != nil {
-				return State{}, err
-			}
-		}
+		l.Add(b)
 	}
-	end := s.base.GetIndex()
-	if len(s.entries) > 0 {
-		if first := s.entries[0].GetIndex(); first != end+1 {
-			return State{}, fmt.Errorf("%w: the entries from %d to %d are missing", errState, end+1, first-1)
-		}
-		end += uint64(len(s.entries))
+	return l.State()
+}
+
+// Loader is Load for a log that need not fit into memory. A member with its state needs Config.Read.
+type Loader struct {
+	Tail int // as in Config
+
+	state State
+	err   error
+}
+
+// Add takes the next batch, and may keep it.
+func (l *Loader) Add(batch []byte) {
+	s := &l.state
+	if l.err == nil {
+		l.err = s.loadBatch(batch, s.add)
+		// Within a batch, the commit index may come before entries that replace others.
+		s.trim(cmp.Or(l.Tail, DefaultTail), s.hard.GetCommit())
 	}
-	if commit := s.hard.GetCommit(); commit > end {
-		return State{}, fmt.Errorf("%w: it ends at entry %d, and %d was committed", errState, end, commit)
+}
+
+// State returns the state after the last batch, or the first error.
+func (l *Loader) State() (State, error) {
+	s := l.state
+	if l.err != nil {
+		return State{}, l.err
+	}
+	if next := s.base.GetIndex() + 1; s.first() != next {
+		return State{}, fmt.Errorf("%w: the entries from %d to %d are missing", errState, next, s.first()-1)
+	}
+	if commit := s.hard.GetCommit(); commit > s.last() {
+		return State{}, fmt.Errorf("%w: it ends at entry %d, and %d was committed", errState, s.last(), commit)
+	}
+	if s.hard.GetCommit() < s.older.last {
+		s.hard.Commit = new(s.older.last) // an earlier item had it
 	}
 	return s, nil
 }
 
+// loadBatch passes the entries to add, and takes the other items itself.
+func (s *State) loadBatch(b []byte, add func(*pb.Entry)) (err error) {
+	for len(b) > 0 && err == nil {
+		b, err = s.load(b, add)
+	}
+	return err
+}
+
+// setBase drops the entries up to the base.
+func (s *State) setBase(base *pb.SnapshotMetadata) {
+	if base.GetIndex() >= s.last() {
+		s.clear()
+	}
+	s.keep(base.GetIndex()+1, math.MaxUint64)
+	s.base = base
+}
+
 // load reads one item and returns what follows it.
-func (s *State) load(b []byte) ([]byte, error) {
+func (s *State) load(b []byte, add func(*pb.Entry)) ([]byte, error) {
 	kind, b := b[0], b[1:]
 	bad := false
 	number := func() uint64 {
@@ -129,7 +175,7 @@ func (s *State) load(b []byte) ([]byte, error) {
 		}
 		s.ID, b = binary.BigEndian.Uint64(b), b[8:]
 	case itemDiscarded:
-		*s = State{}
+		*s = State{afterDiscarded: s.ID != 0 || s.last() > 0}
 	case itemDetached:
 		s.detach()
 	case itemVersion:
@@ -143,13 +189,10 @@ func (s *State) load(b []byte) ([]byte, error) {
 		if err := proto.Unmarshal(bytes(), base); err != nil || bad {
 			return nil, errState
 		}
-		s.base = base
 		if kind == itemReplaced {
-			s.entries = nil
+			s.clear()
 		}
-		for len(s.entries) > 0 && s.entries[0].GetIndex() <= base.GetIndex() {
-			s.entries = s.entries[1:]
-		}
+		s.setBase(base)
 	case itemHard:
 		s.hard = &pb.HardState{Term: new(number()), Vote: new(number()), Commit: new(number())}
 	case itemEntry:
@@ -158,20 +201,7 @@ func (s *State) load(b []byte) ([]byte, error) {
 		if bad {
 			return nil, errState
 		}
-		// An entry replaces the earlier one with its index, and all after that.
-		first := s.base.GetIndex() + 1
-		if len(s.entries) > 0 {
-			first = s.entries[0].GetIndex()
-		}
-		switch at := e.GetIndex(); {
-		case at <= s.base.GetIndex():
-			return b, nil
-		case at < first, at > first+uint64(len(s.entries)):
-			// The file with those between them was removed, if a later base follows.
-			s.entries = []*pb.Entry{e}
-		default:
-			s.entries = append(s.entries[:at-first], e)
-		}
+		add(e)
 	default:
 		// The batch has a right checksum, so this is no damage.
 		return nil, &versions.LaterError{What: "the log", Found: fmt.Sprintf("an item of kind %d, which came after version %d", kind, versions.Newest)}
@@ -195,6 +225,8 @@ type disk struct {
 	high    uint64 // the highest index of an entry in buf
 
 	rewrite   bool   // before the next write, write the whole log again
+	rewriting bool   // that is the write under way
+	rewriteAt uint64 // see rewrite.go
 	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
 
 	// As last written, or about to be.
@@ -239,13 +271,16 @@ func (m *Member) write() {
 		return
 	}
 	d.began = m.now
+	if d.rewrite && d.compactTo != math.MaxUint64 {
+		d.compactTo = 0 // all files go then
+	}
 	if index := d.compactTo; index != 0 {
 		d.compactTo, d.busy = 0, true
 		m.env.Compact(index, m.head(index))
 		return
 	}
-	if d.rewrite {
-		d.rewrite, d.busy = false, true
+	if d.rewrite && !m.awaitsSnapshot() {
+		d.rewrite, d.rewriting, d.busy = false, true, true
 		m.cfg.Rewrite(m.rewritten())
 		return
 	}
@@ -298,15 +333,19 @@ func (m *Member) Written(now Time) {
 
 func (m *Member) written() {
 	d := &m.disk
-	d.busy = false
+	d.busy, d.rewriting = false, false
 	done := d.writing
 	d.writing = nil
 	for _, msg := range done {
 		if snap := msg.GetSnapshot(); snap != nil {
-			must(m.storage.ApplySnapshot(snap)) // the engine accepts only one that is ahead of its log
+			m.storage.clear()
+			m.storage.setBase(snap.GetMetadata())
 			m.replaced(snap.GetMetadata())
 		}
-		must(m.storage.Append(msg.GetEntries()))
+		for _, e := range msg.GetEntries() {
+			m.storage.add(e)
+		}
+		m.storage.version = d.version
 		for _, r := range msg.GetResponses() {
 			m.route(r)
 		}

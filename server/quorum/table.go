@@ -78,6 +78,7 @@ type table struct {
 	bytes  int                  // length of the log
 	before int                  // length of the log before that entry
 	size   int                  // length of the last snapshot
+	asked  uint64               // a member needs one that begins after this entry: see rewrite.go
 	row    int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
 
 	// Of the active node.
@@ -120,8 +121,8 @@ func (t *table) each(f func(*locktable.Shard)) {
 // initTable prepares the table for the entries on the disk.
 func (m *Member) initTable(to Table, state State) {
 	t := &m.table
-	t.to = to
-	for _, e := range state.entries {
+	t.to, t.clock = to, state.older.clock
+	for _, e := range state.known() {
 		if e.GetIndex() <= state.hard.GetCommit() {
 			t.noteClock(e)
 			m.version = max(m.version, versionOf(e))
@@ -163,6 +164,9 @@ func (m *Member) replaced(base *pb.SnapshotMetadata) {
 // catchUp applies committed entries to the table.
 func (m *Member) catchUp() {
 	t := &m.table
+	if m.readsBack() && m.detached() {
+		return // the table begins with the new cluster
+	}
 	for applied := 0; t.at < m.applied; {
 		if applied >= applyAtOnce {
 			m.env.Wake(0)
@@ -172,6 +176,9 @@ func (m *Member) catchUp() {
 		if err != nil {
 			m.env.Fail("the log can't be read: " + err.Error())
 			return
+		}
+		if len(entries) == 0 {
+			return // until ReadEnded
 		}
 		for _, e := range entries {
 			if err := m.apply(e); err != nil {
@@ -191,7 +198,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == 0 {
 		return nil
 	}
-	size := len(e.GetData()) + entryOverhead
+	size := sizeOf(e)
 	switch kind {
 	case entryBegin:
 		t.begun, t.before, t.size = t.at, t.bytes, 0
@@ -216,6 +223,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == entryEnd {
 		t.complete, t.snap = true, nil
 		m.compact()
+		m.disk.rewriteAt = m.applied // if a repair still waits, this snapshot was too early for it
 	}
 	return nil
 }
@@ -258,13 +266,7 @@ func (m *Member) compact() {
 	if t.begins.GetIndex()+1 != t.begun {
 		return // the next snapshot has begun already
 	}
-	_, err := m.storage.CreateSnapshot(t.begins.GetIndex(), t.begins.GetConfState(), nil)
-	if err == nil {
-		err = m.storage.Compact(t.begins.GetIndex())
-	}
-	if err != nil && !errors.Is(err, raft.ErrSnapOutOfDate) && !errors.Is(err, raft.ErrCompacted) {
-		panic(err)
-	}
+	m.storage.compact(t.begins.GetIndex(), t.begins.GetConfState())
 	t.bytes -= t.before
 	t.before = 0
 	m.disk.compactTo = t.begins.GetIndex()
@@ -302,7 +304,7 @@ func (m *Member) promote() {
 	reader, err := log.NewReader()
 	must(err) // the log has one record
 	t.log, t.reader, t.began, t.base = log, reader, m.now, t.clock
-	t.pending, t.sent, t.last, t.snap = nil, nil, t.at, nil
+	t.pending, t.sent, t.last, t.snap, t.asked = nil, nil, t.at, nil, 0
 	t.version, t.versionDue = m.version, false
 	t.to.Committed(0)
 	t.to.UseTokens(epoch, start, false)
@@ -403,7 +405,8 @@ func (m *Member) nextRows() *snapshot {
 	t := &m.table
 	s := t.snap
 	if s == nil {
-		if t.bytes <= m.period() && !m.newLearner() || m.handoff != nil {
+		due := t.bytes > m.period() || m.newLearner() || t.asked > m.storage.base.GetIndex()
+		if !due || m.handoff != nil {
 			return nil
 		}
 		s = &snapshot{

@@ -25,6 +25,7 @@ type plan struct {
 
 	// In quorum mode.
 	snapshotAfter int  // bytes of the log
+	tail          int  // bytes of it that stay in memory
 	slowLog       Time // is added to each write of it
 	patient       bool // the first node has a longer failure timeout, so it stays active beside its successor
 
@@ -62,6 +63,7 @@ func (s *Sim) draw() {
 	if p.quorum {
 		p.sync, p.nodes = false, pick(s, 1, 2, 3, 3, 3, 3, 4, 5, 5)
 		p.snapshotAfter, p.patient = 2048<<s.rng.IntN(4), s.chance(0.3)
+		p.tail = 512 << s.rng.IntN(7)
 		if s.chance(0.1) {
 			p.slowLog = s.between(0, 100*time.Millisecond)
 		}
@@ -156,8 +158,8 @@ func (p *plan) String() string {
 	}
 	return fmt.Sprintf("%d nodes, %d clients, %d keys, sync %v, quorum %v, upgrading %v, failback %v, keep %d, latency %v (%.2f later by up to %v), "+
 		"window %d, chunk %d, slow %d B/s, clocks %v apart, few tokens %v, slow writes %.2f, failed writes %.2f, faults until %v every %v (%.1f at once), "+
-		"snapshot after %d, slow log %v, patient %v, accounts %v, limits %+v, late start %v, lost resets %.1f: %s",
+		"snapshot after %d, tail %d, slow log %v, patient %v, accounts %v, limits %+v, late start %v, lost resets %.1f: %s",
 		p.nodes, p.clients, p.keys, p.sync, p.quorum, p.upgrading, p.failback, p.keepLog, p.latency, p.late, p.latest,
 		p.window, p.chunk, p.slowBandwidth, p.clockSpread, p.fewTokens, p.slowWrites, p.failedWrites, p.chaos, p.gap, p.hurry,
-		p.snapshotAfter, p.slowLog, p.patient, p.accounts, p.limits, p.lateStart, p.lostResets, strings.Join(kinds, ", "))
+		p.snapshotAfter, p.tail, p.slowLog, p.patient, p.accounts, p.limits, p.lateStart, p.lostResets, strings.Join(kinds, ", "))
 }

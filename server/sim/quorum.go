@@ -7,6 +7,7 @@ import (
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/quorum"
 	"github.com/stile-lock/stile/server/quorum/wal"
 )
@@ -23,9 +24,10 @@ type voter struct {
 
 // openLog reads the log of a node.
 func (n *node) openLog() (*wal.Log, quorum.State) {
-	log, batches, err := wal.OpenMarked(n.disk.files, nil)
+	loader := quorum.Loader{Tail: n.s.plan.tail}
+	log, err := wal.OpenEach(n.disk.files, loader.Add, func() error { return nil })
 	n.must(err)
-	state, err := quorum.Load(batches)
+	state, err := loader.State()
 	n.must(err)
 	return log, state
 }
@@ -57,7 +59,7 @@ func (p *process) newVoter(cfg cluster.Config) contract.Member {
 		Self: cfg.Self, Peers: cfg.Peers, Incarnation: cfg.Incarnation,
 		Heartbeat: cfg.Heartbeat, FailureTimeout: cfg.FailureTimeout, StartupTimeout: cfg.StartupTimeout,
 		StopTimeout: cfg.StopTimeout / 2, FailbackDelay: cfg.FailbackDelay, Known: cfg.Known, MaxVersion: cfg.MaxVersion,
-		SnapshotAfter: s.plan.snapshotAfter, Rewrite: p.rewrite,
+		SnapshotAfter: s.plan.snapshotAfter, Rewrite: p.rewrite, Read: p.readLog, Tail: s.plan.tail,
 	}, p, p, state, p.clock())
 	if !log.Lost() && !n.disk.damaged {
 		s.checkVote(p)
@@ -81,6 +83,24 @@ func (p *process) rewrite(batches iter.Seq2[uint64, []byte]) {
 		return p.wal.Replace(batches)
 	})
 }
+
+// readLog takes about as long as a write, and hangs with the disk.
+func (p *process) readLog(index uint64, take func([]byte) bool) {
+	s := p.s
+	s.count("reads of the log")
+	s.after(max(s.plan.slowLog/4, p.n.disk.logHangs-s.now)+s.between(50*time.Microsecond, time.Millisecond), func() {
+		if p.dead {
+			return
+		}
+		if err := p.wal.From(index, take); !p.n.disk.damaged {
+			p.n.must(err)
+		}
+		p.deliver(func() { p.quorum.ReadEnded(p.clock()) })
+	})
+}
+
+// writeAhead is small, so that files are extended often.
+const writeAhead = 300
 
 // writeLog does a write after the time that it takes. If it fails, the process ends.
 func (p *process) writeLog(fails float64, write func() error) {
@@ -106,6 +126,9 @@ func (p *process) writeLog(fails float64, write func() error) {
 		}
 		p.interrupt, p.synced = nil, members
 		p.n.must(write())
+		if p.quorum.Version() >= versions.LogOnDisk && !p.wal.WritesAhead() && !p.filesLost && !p.wal.Lost() {
+			p.n.must(p.wal.WriteAhead(writeAhead))
+		}
 		p.deliver(func() { p.quorum.Written(p.clock()) })
 	})
 }

@@ -203,7 +203,7 @@ func (s *Sim) faultLostEnd() {
 		}
 		s.logf("the log of n%d loses its end", n.id)
 		s.count("ends of logs lost")
-		name, size := n.lastFile()
+		name, before := n.lastFile()
 		for _, o := range s.nodes {
 			if o != n && len(s.nodes) == 3 {
 				s.cut(active.id, o.id, failureTimeout/2)
@@ -214,8 +214,8 @@ func (s *Sim) faultLostEnd() {
 		for _, o := range s.alive() {
 			o.kill()
 		}
-		if last, now := n.lastFile(); last == name && now > size {
-			n.disk.files.Put(name, n.disk.files.Files()[name][:size])
+		if last, _ := n.lastFile(); last == name {
+			n.disk.files.Put(name, before) // it is shorter, or has unused space in place of the last writes
 		}
 		s.restart(active, 3*failureTimeout)
 		for _, o := range s.nodes {
@@ -224,13 +224,13 @@ func (s *Sim) faultLostEnd() {
 	})
 }
 
-func (n *node) lastFile() (name string, size int) {
+func (n *node) lastFile() (name string, content []byte) {
 	for file, data := range n.disk.files.Files() {
 		if file != wal.MarkName && file > name {
-			name, size = file, len(data)
+			name, content = file, slices.Clone(data)
 		}
 	}
-	return name, size
+	return name, content
 }
 
 // faultLostFiles empties the files of a running node, which notices that.
@@ -238,15 +238,19 @@ func (s *Sim) faultLostFiles() {
 	n := s.victim()
 	s.damage(n, func() {
 		s.logf("the files of n%d are cleaned up", n.id)
-		for name := range n.disk.files.Files() {
-			if name != wal.MarkName {
-				n.disk.files.Put(name, nil)
-			}
-		}
-		n.proc.filesLost = true
-		n.proc.quorum.FilesLost(n.proc.clock())
+		n.loseFiles()
 	})
 	if s.chance(0.5) && s.crash(n) {
 		s.restart(n, s.anyTime())
 	}
+}
+
+func (n *node) loseFiles() {
+	for name := range n.disk.files.Files() {
+		if name != wal.MarkName {
+			n.disk.files.Cut(name, 0)
+		}
+	}
+	n.proc.filesLost = true
+	n.proc.quorum.FilesLost(n.proc.clock())
 }

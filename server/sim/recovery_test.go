@@ -29,7 +29,7 @@ func (n *node) forceNewCluster() error {
 // may have snapshots and changes of members.
 func TestForceNewCluster(t *testing.T) {
 	for seed := range uint64(60) {
-		w := startCluster(t, seed, 3+2*int(seed%2), majority)
+		w := startCluster(t, seed, 3+2*int(seed%2), majority, func(p *plan) { p.tail = 256 << (seed % 7) })
 		w.plan.snapshotAfter = 256
 		keys, last := 1+w.rng.IntN(30), uint64(0)
 		w.replaceDisk(0)

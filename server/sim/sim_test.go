@@ -63,7 +63,7 @@ func TestSimulationOfQuorum(t *testing.T) {
 		"this node is no longer active: it reaches no majority",
 		"this node is no longer active: it can't write its state directory",
 		"this node is no longer active: its changes reach no majority, although heartbeats do",
-		"adding a member", "discarded an outdated log", "writing the log again", "compactions", "cluster version raised",
+		"adding a member", "discarded an outdated log", "writing the log again", "compactions", "reads of the log", "cluster version raised",
 		"disks replaced", "disks restored", "ends of logs lost", "disk: a write of the log failed", "crashes after a vote",
 		"sessions reset for lack of a majority", "grants undone whose answer was held", "tokens run out: next epoch wanted",
 		"shares checked in quorum mode", "acquires cancelled", "turns checked", "locks broken",

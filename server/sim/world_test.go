@@ -33,7 +33,9 @@ const (
 	forever = 1000 * time.Hour
 )
 
-func majority(p *plan) { p.quorum, p.failback, p.snapshotAfter = true, time.Second, 4<<10 }
+func majority(p *plan) {
+	p.quorum, p.failback, p.snapshotAfter, p.tail = true, time.Second, 4<<10, 2<<10
+}
 
 // newWorld returns machines on which no process runs yet.
 func newWorld(t *testing.T, seed uint64, nodes int, opts ...func(*plan)) *world {

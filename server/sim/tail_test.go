@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/contract"
+)
+
+// longLog keeps next to nothing of the log in memory, and takes no snapshot by itself.
+func longLog(p *plan) { p.snapshotAfter, p.tail = 32<<20, 1<<10 }
+
+// fill takes that many locks, one after the other. The function that it returns checks that they are held.
+func (w *world) fill(keys int) (held func()) {
+	prefix := fmt.Sprint(w.now)
+	for i := range keys {
+		if w.try(fmt.Sprint(prefix, i)) == 0 {
+			w.t.Fatalf("lock %d was not granted", i)
+		}
+	}
+	return func() {
+		w.t.Helper()
+		if got := strings.Count(w.serving().table(), prefix); got < keys {
+			w.t.Fatalf("%d of %d locks are left", got, keys)
+		}
+	}
+}
+
+// No snapshot could be committed here, as the majority needs the node that lags.
+func TestLaggingNodeGetsTheLogFromTheFiles(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	w.nodes[2].kill()
+	held := w.fill(60)
+	w.nodes[1].kill()
+	reads := w.counts["reads of the log"]
+	w.nodes[2].start()
+	if w.try("later") == 0 {
+		t.Fatal("nothing is committed")
+	}
+	if w.counts["reads of the log"] < reads+10 || w.counts["compactions"] > 0 {
+		t.Errorf("%d reads and %d compactions", w.counts["reads of the log"]-reads, w.counts["compactions"])
+	}
+	w.nodes[0].kill()
+	w.nodes[1].start()
+	w.until("another node is active", func() bool { return w.serving() != nil })
+	held()
+}
+
+// A node that still reads its log is not ready, and leaves the role to one that has the table.
+func TestNodeThatReadsItsLogIsNotActive(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	held := w.fill(400)
+	first := w.nodes[0]
+	first.kill()
+	w.until("the second node is active", func() bool { return w.serving() == w.nodes[1] })
+	w.plan.slowLog = 60 * time.Millisecond
+	first.start()
+	w.run(w.plan.failback + 2*failureTimeout)
+	if s := first.status(); s.Complete || !s.Syncing || w.serving() != w.nodes[1] || w.nodes[1].status().Handoffs > 0 {
+		t.Fatalf("the node does not wait for its table: %+v", s)
+	}
+	w.plan.slowLog, first.disk.logHangs = 4*time.Millisecond, 0
+	w.nodes[1].kill()
+	w.until("a node is active", func() bool { return w.serving() != nil })
+	if w.serving() != w.nodes[2] {
+		t.Errorf("n%d is active", w.serving().id)
+	}
+	w.nodes[1].start()
+	w.recover()
+	held()
+}
+
+// The files of any node, or of all, are lost, and with them the entries that are not in memory.
+func TestLostFilesOfALongLog(t *testing.T) {
+	for name, c := range map[string]struct {
+		nodes int
+		lose  []int
+	}{"single": {1, []int{0}}, "active": {3, []int{0}}, "standby": {3, []int{2}}, "all": {3, []int{0, 1, 2}}} {
+		t.Run(name, func(t *testing.T) {
+			w := startCluster(t, 1, c.nodes, majority, longLog)
+			for range 2 {
+				held := w.fill(30)
+				for _, id := range c.lose {
+					w.nodes[id].disk.damaged = true
+					w.nodes[id].loseFiles()
+				}
+				w.run(4 * heartbeat)
+				for _, n := range w.nodes {
+					if n.proc.filesLost {
+						t.Fatalf("n%d has not written its log again", n.id)
+					}
+					n.disk.damaged = false
+				}
+				w.faultAllDown()
+				w.recover()
+				held()
+			}
+		})
+	}
+}
+
+// A node that is to stop finishes the repair first.
+func TestStopWaitsForTheRepair(t *testing.T) {
+	w := startCluster(t, 1, 1, majority, longLog)
+	held, n := w.fill(30), w.nodes[0]
+	n.disk.damaged = true
+	n.loseFiles()
+	n.proc.member.Stop(n.proc.clock())
+	w.until("the node has stopped", func() bool { return n.proc == nil })
+	n.disk.damaged = false
+	n.start()
+	w.calm()
+	held()
+}
+
+// Without its files a node can't read its table again, so it must not go on with a part of it.
+func TestLostFilesBeforeAStepDown(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	held, n, why := w.fill(30), w.nodes[0], ""
+	w.split(0, 1)
+	w.split(0, 2)
+	n.disk.damaged = true
+	n.loseFiles()
+	w.failed = func(text string) { why = text }
+	w.until("the node gives up", func() bool { return why != "" })
+	if !strings.Contains(why, "n0 gives up: the files of the log have lost entries") || n.proc != nil && n.proc.mode == contract.Serve {
+		t.Fatalf("got %q", why)
+	}
+	n.kill()
+	w.until("another node is active", func() bool { return w.serving() != nil })
+	held()
+}
