@@ -28,6 +28,11 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 		fail(w, http.StatusBadRequest, "bad-request", err.Error())
 		return
 	}
+	if s.cfg.Node.HistoryOff() {
+		// Not 404, which stile takes for a release without a history.
+		fail(w, http.StatusConflict, "history-off", "the history is turned off on this node: read its audit log if it has one, or start it without the setting history: off")
+		return
+	}
 	scope := scopeOf(r)
 	match := func(key []byte) bool {
 		return bytes.HasPrefix(key, q.Prefix) && (q.key == nil || bytes.Equal(key, q.key)) && scope.shows(key)

@@ -76,6 +76,7 @@ type Config struct {
 	AccountsFile  string   `placeholder:"FILE" help:"YAML file with accounts: each has its own secret or certificate, its prefixes of keys, and its quotas. The secret of --secret-file may still do everything."`
 	AuditLog      string   `placeholder:"FILE" help:"Append ended grants and refused requests to this file, as lines of JSON."`
 	AuditPrefixes []string `placeholder:"PREFIX,…" help:"Write only keys with these prefixes to --audit-log. Default: all."`
+	History       string   `default:"on" enum:"on,off" help:"on: remember the latest ended grants for stile history, /history and the status page; or off, which saves CPU time and does not affect --audit-log (${default})."`
 
 	TLSCert          string        `name:"tls-cert" placeholder:"FILE" help:"Certificate of this node with its chain (PEM). Clients and peers must then use TLS 1.2 or later. The node reloads this file, the ones below and secrets when they change, and on SIGHUP."`
 	TLSKey           string        `name:"tls-key" placeholder:"FILE" help:"Private key of --tls-cert (PEM)."`

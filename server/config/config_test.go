@@ -81,7 +81,7 @@ func TestDefaults(t *testing.T) {
 		MaxConnections: 10_000, MaxWaiters: 1_000_000, MaxWaitersPerKey: 200_000, MaxWatchers: 100_000, MaxUnanswered: 4096,
 		Replication: "async", FailbackDelay: time.Second,
 		Heartbeat: 200 * time.Millisecond, FailureTimeout: time.Second, StartupTimeout: time.Second,
-		LogLevel: "info", LogFormat: "text",
+		History: "on", LogLevel: "info", LogFormat: "text",
 		Self: -1,
 	}
 	if !reflect.DeepEqual(got, want) {
@@ -121,6 +121,7 @@ var settings = map[string][3]struct {
 	"accounts-file":               {}, // see accounts_test.go
 	"audit-log":                   {},
 	"audit-prefixes":              {},
+	"history":                     {{"off", "off"}, {"on", "on"}, {"off", "off"}},
 	"cluster-secret-file":         {}, // and this one too
 	"admin-secret-file":           {}, // and this one
 	"admin-require-secret":        {}, // needs a secret, see secretfiles_test.go

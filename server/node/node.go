@@ -199,7 +199,7 @@ func New(cfg Config) *Node {
 		n.freeSlots <- uint32(i)
 	}
 	n.turn <- struct{}{}
-	n.past.Quorum, n.past.Audit = cfg.Cluster != nil && cfg.Cluster.Quorum, n.auditEnd
+	n.configurePast()
 	n.committed.Store(math.MaxUint64)
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{

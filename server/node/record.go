@@ -19,6 +19,18 @@ import (
 // The record of who held what: every node remembers the latest grants, and the node that ends a
 // grant or refuses a request writes that into its audit log. In quorum mode both wait for the commit.
 
+// configurePast is called before the shards are made.
+func (n *Node) configurePast() {
+	n.past.Quorum = n.cfg.Cluster != nil && n.cfg.Cluster.Quorum
+	n.past.NoHistory = n.cfg.History == "off"
+	if n.cfg.Audit != nil {
+		n.past.Audit = n.auditEnd
+	}
+}
+
+// HistoryOff reports whether the node is set to remember no grants, so that Past returns none.
+func (n *Node) HistoryOff() bool { return n.past.NoHistory }
+
 // auditEnd is past.Config.Audit. It is called with the lock of the key's shard held.
 func (n *Node) auditEnd(key []byte, g *past.Grant) {
 	if n.cfg.Audit.Wants(key) {
@@ -96,9 +108,12 @@ func (sh *shard) refused(c *conn, op protocol.Op, key []byte, code protocol.Code
 // recordCommitted records the shard's events that are committed by now, and has Table.Committed come back for
 // the others. Called with the lock held.
 func (sh *shard) recordCommitted() {
-	if !sh.past.Waits() && len(sh.refusals) == 0 {
-		return
+	if sh.past.Waits() || len(sh.refusals) > 0 { // inlined into each request
+		sh.recordWaiting()
 	}
+}
+
+func (sh *shard) recordWaiting() {
 	// In this order, a commit is either seen here, or sees the mark.
 	n := sh.n
 	if n.uncommitted.Load()&sh.bit == 0 {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
+	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
@@ -22,13 +23,18 @@ import (
 
 // auditedNode returns a node with an audit log, and a function that returns the lines so far.
 func auditedNode(t *testing.T, c *Cluster) (*Node, func() []string) {
+	return auditedNodeWith(t, Config{Cluster: c})
+}
+
+func auditedNodeWith(t *testing.T, cfg Config) (*Node, func() []string) {
 	path := filepath.Join(t.TempDir(), "audit")
 	log, err := audit.Open(path, nil, slog.New(slog.DiscardHandler))
 	if err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { log.Close(time.Second) })
-	return aloneNode(t, Config{Audit: log, Cluster: c}), func() (all []string) {
+	cfg.Audit = log
+	return aloneNode(t, cfg), func() (all []string) {
 		synctest.Wait()
 		text, err := os.ReadFile(path)
 		if err != nil {
@@ -197,4 +203,20 @@ func TestTheNameBelongsToTheGrant(t *testing.T) {
 			t.Errorf("a standby says that %q holds the key", k.Holder.Name)
 		}
 	})
+}
+
+func TestTheAuditLogWorksWithoutTheHistory(t *testing.T) {
+	for _, quorum := range []bool{false, true} {
+		synctest.Test(t, func(t *testing.T) {
+			n, audited := auditedNodeWith(t, Config{Config: with(func(c *config.Config) { c.History = "off" }), Cluster: activeCluster(quorum)})
+			log := replication.NewLog(replication.Epoch{N: 1}, replication.Position{}, 0)
+			n.Table().SetLog(log)
+			n.Table().SetMode(cluster.Serve, "")
+			c := talkTo(t, n)
+			c.want("A k 0 30", "A k 1")
+			c.want("R k 1", "R k 1")
+			expectLines(t, "the audit log", audited(), "grant k released")
+			expectLines(t, "the history", historyOf(n))
+		})
+	}
 }

@@ -35,19 +35,44 @@ var levels = [...]group{
 	1<<lengthBits - 1,
 }
 
-// groupOf returns the group of a key that was used once.
+// groupOf returns the group of a key that was used once. It reads eight bytes at a time, as it runs for each
+// key of a flood.
 func groupOf(key []byte, account int) group {
+	const spread = 0x9E3779B97F4A7C15
 	g := group(uint16(account))<<accountShift | group(uint8(len(key)))
-	hash, left := uint32(0), directories
-	for i := 0; i < len(key) && left > 0; i++ {
-		hash = hash*31 + uint32(key[i])
-		if key[i] == '/' || key[i] == ':' {
+	hash, left := uint64(0), directories
+	for at := 0; at < len(key) && left > 0; at += 8 {
+		word := wordAt(key, at)
+		for ends := equalBytes(word, '/') | equalBytes(word, ':'); ends != 0 && left > 0; ends &= ends - 1 {
 			left--
-			directory := max(1, hash*0x9E3779B1>>(32-directoryBits))
+			upToEnd := word & (ends ^ (ends - 1))
+			directory := max(1, (hash^upToEnd)*spread>>(64-directoryBits))
 			g |= group(directory) << (lengthBits + left*directoryBits)
 		}
+		hash = bits.RotateLeft64((hash^word)*spread, 32)
 	}
 	return g
+}
+
+// wordAt returns the eight bytes from an index on, the first one in the lowest bits. Those beyond the key are 0.
+func wordAt(key []byte, at int) uint64 {
+	if at+8 <= len(key) {
+		b := key[at : at+8] // the compiler makes one load of this
+		return uint64(b[0]) | uint64(b[1])<<8 | uint64(b[2])<<16 | uint64(b[3])<<24 |
+			uint64(b[4])<<32 | uint64(b[5])<<40 | uint64(b[6])<<48 | uint64(b[7])<<56
+	}
+	word := uint64(0)
+	for i, b := range key[at:] {
+		word |= uint64(b) << (8 * i)
+	}
+	return word
+}
+
+// equalBytes returns the highest bit of each byte of the word that equals b.
+func equalBytes(word uint64, b byte) uint64 {
+	const each, low7 = 0x0101010101010101, 0x7F7F7F7F7F7F7F7F
+	differences := word ^ each*uint64(b)
+	return ^(differences&low7 + low7 | differences | low7)
 }
 
 // places is a set of the places of a set, a bit for each.

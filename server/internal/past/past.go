@@ -4,6 +4,7 @@
 //   - recorder.go: when the end of a grant counts
 //   - past.go: the memory
 //   - group.go: which key is forgotten for a new one
+//   - flood.go: the keys that come too fast to get a place
 package past
 
 import (
@@ -18,7 +19,7 @@ import (
 const (
 	// PerKey is how many grants of a key are remembered. So a busy key pushes out no other one.
 	PerKey = 10
-	// Keys is how many keys a Table has at most. A key can be in one of `ways` places.
+	// Keys is how many keys have a place in a Table. A key can be in one of `ways` places.
 	Keys       = sets * ways
 	sets, ways = 16, 8
 )
@@ -43,26 +44,35 @@ func (g *Grant) account() int {
 	return g.Owner.Number
 }
 
-// GrantOf returns a copy of what an Ending tells.
-func GrantOf(e *locktable.Ending) Grant {
-	return Grant{e.Token, e.Owner, e.Value, string(e.By), e.Waited, e.Since, e.Until, e.How, e.Finished, e.Copied, false}
+// set makes the grant a copy of what an Ending tells. Field by field is faster than a literal, which the
+// compiler would build elsewhere and then copy.
+func (g *Grant) set(e *locktable.Ending) {
+	g.Token, g.Owner, g.Value, g.By = e.Token, e.Owner, e.Value, ""
+	if len(e.By) > 0 {
+		g.By = string(e.By)
+	}
+	g.Waited, g.Since, g.Until = e.Waited, e.Since, e.Until
+	g.How, g.Finished, g.Copied, g.Uncertain = e.How, e.Finished, e.Copied, false
 }
 
 // Table is the past of one shard. The zero value is empty. In the steady state it does not allocate.
 type Table struct {
-	sets   [sets]set // side by side, so that they stay in the processor's caches
+	hashes   [sets][ways]uint32 // side by side, so that they stay in the processor's caches
+	arrivals arrivals
+	ring     ring
+
+	sets   [sets]set
 	places [sets]*[ways]place
 	adds   uint64
 }
 
 type set struct {
-	hashes [ways]uint32
 	groups [ways]group
 	usedAt [ways]uint64 // 0: the place is empty
 }
 
 // place is a key with its grants. These are a ring that fills from the end, so a key with one
-// grant, as in a flood, touches only neighbouring cache lines.
+// grant touches only neighbouring cache lines.
 type place struct {
 	grants              [PerKey]Grant
 	count, next, keyLen uint8
@@ -73,29 +83,64 @@ func (p *place) live() []Grant { return p.grants[PerKey-p.count:] }
 
 // Add remembers a grant of the key with this hash.
 func (t *Table) Add(key []byte, hash uint32, g *Grant) {
-	s, places := &t.sets[hash%sets], t.places[hash%sets]
-	if places == nil {
-		places = new([ways]place)
-		t.places[hash%sets] = places
+	i := t.find(key, hash)
+	if i < 0 {
+		first := t.ring.take(key, hash)
+		if first == nil {
+			t.addNew(key, hash, g)
+			return
+		}
+		i = t.place(key, hash, groupOf(key, first.account()))
+		t.push(hash, i, first)
 	}
-	i := 0
-	for i < ways && (s.hashes[i] != hash || !bytes.Equal(places[i].key[:places[i].keyLen], key)) {
-		i++
-	}
-	switch {
-	case i == ways:
-		newcomer := groupOf(key, g.account())
-		i = s.victim(newcomer)
-		s.hashes[i], s.groups[i] = hash, newcomer
-		places[i].reuse(key)
-	case g.Copied && places[i].has(g):
+	if g.Copied && t.places[hash%sets][i].has(g) {
 		return // a node that was active beside another one gets its own changes back
-	default:
-		s.groups[i] |= usedAgain
 	}
+	t.sets[hash%sets].groups[i] |= usedAgain
+	t.push(hash, i, g)
+}
+
+// find returns the place of a key in its set, or -1.
+func (t *Table) find(key []byte, hash uint32) int {
+	for i, other := range &t.hashes[hash%sets] {
+		if other != hash || t.places[hash%sets] == nil {
+			continue
+		}
+		p := &t.places[hash%sets][i]
+		if bytes.Equal(p.key[:p.keyLen], key) {
+			return i
+		}
+	}
+	return -1
+}
+
+// addNew remembers the first grant of a key.
+func (t *Table) addNew(key []byte, hash uint32, g *Grant) {
+	newcomer := groupOf(key, g.account())
+	if t.arrivals.floods(newcomer, g.Until) {
+		t.ring.add(key, hash, g)
+		return
+	}
+	t.push(hash, t.place(key, hash, newcomer), g)
+}
+
+// place gives a key a place in its set, and returns that place.
+func (t *Table) place(key []byte, hash uint32, newcomer group) int {
+	if t.places[hash%sets] == nil {
+		t.places[hash%sets] = new([ways]place)
+	}
+	s := &t.sets[hash%sets]
+	i := s.victim(newcomer)
+	t.hashes[hash%sets][i], s.groups[i] = hash, newcomer
+	t.places[hash%sets][i].reuse(key)
+	return i
+}
+
+// push adds a grant to a place in the set of the hash.
+func (t *Table) push(hash uint32, i int, g *Grant) {
 	t.adds++
-	s.usedAt[i] = t.adds
-	p := &places[i]
+	t.sets[hash%sets].usedAt[i] = t.adds
+	p := &t.places[hash%sets][i]
 	p.grants[PerKey-1-p.next] = *g
 	p.count, p.next = min(p.count+1, PerKey), (p.next+1)%PerKey
 }
@@ -118,6 +163,12 @@ func (t *Table) Each(match func(key []byte) bool, f func(key []byte, g *Grant)) 
 					f(key, &p.live()[j])
 				}
 			}
+		}
+	}
+	for i := range t.ring.entries {
+		e := &t.ring.entries[i]
+		if e.keyLen > 0 && match(e.key[:e.keyLen]) {
+			f(e.key[:e.keyLen], &e.grant)
 		}
 	}
 }

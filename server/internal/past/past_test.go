@@ -15,7 +15,8 @@ func ending(key string, token uint64, account int) *locktable.Ending {
 }
 
 func (t *Table) add(e *locktable.Ending) {
-	g := GrantOf(e)
+	var g Grant
+	g.set(e)
 	t.Add(e.Key, e.Hash, &g)
 }
 

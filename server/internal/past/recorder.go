@@ -12,8 +12,10 @@ type Config struct {
 	// Quorum: a change of the active node counts only when it is committed.
 	Quorum bool
 	// Audit is called with each grant that this node has ended, once that counts. It must not keep its
-	// arguments.
+	// arguments. It is nil without an audit log.
 	Audit func(key []byte, g *Grant)
+	// NoHistory leaves the tables of the recorders empty.
+	NoHistory bool
 
 	split      atomic.Bool
 	splitUntil atomic.Int64 // when split was last true; 0: never
@@ -63,12 +65,15 @@ const maxKept = 1024
 // Watch makes the recorder that of a shard.
 func (r *Recorder) Watch(shard *locktable.Shard, cfg *Config) {
 	r.cfg, r.shard = cfg, shard
-	shard.OnEnd(r.ended)
+	if !cfg.NoHistory || cfg.Audit != nil {
+		shard.OnEnd(r.ended)
+	}
 }
 
 func (r *Recorder) ended(e *locktable.Ending) {
 	u := &r.ending // on the stack, it would escape to Audit
-	u.Grant, u.hash = GrantOf(e), e.Hash
+	u.set(e)
+	u.hash = e.Hash
 	switch {
 	case !r.cfg.Quorum:
 		merges := r.shard.Standby() && !e.Copied
@@ -82,8 +87,10 @@ func (r *Recorder) ended(e *locktable.Ending) {
 }
 
 func (r *Recorder) record(key []byte, u *uncommitted) {
-	r.Add(key, u.hash, &u.Grant)
-	if !u.Copied {
+	if !r.cfg.NoHistory {
+		r.Add(key, u.hash, &u.Grant)
+	}
+	if !u.Copied && r.cfg.Audit != nil {
 		r.cfg.Audit(key, &u.Grant)
 	}
 }

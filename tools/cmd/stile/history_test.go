@@ -76,3 +76,13 @@ func TestOperatingAsAnAccount(t *testing.T) {
 	limited(0, "break billing/run --yes --token "+own, "is broken")
 	limited(0, "history", "ACCOUNT", own, "broken by billing@127.0.0.1:")
 }
+
+func TestHistoryThatIsOff(t *testing.T) {
+	t.Parallel()
+	on, off := startNode(t), startNode(t, "--history", "off")
+	run(t, on.env(), "lock", "job", "--name", "ann", "true").want(t, 0)
+	run(t, off.env(), "lock", "job", "true").want(t, 0)
+	run(t, off.env(), "history").want(t, 125, off.admin, "history-off", "turned off")
+	both := []string{"STILE_ADMIN_ADDRS=" + on.admin + "," + off.admin}
+	run(t, both, "history").want(t, 0, "ann", "grants may be missing", "turned off")
+}

@@ -24,7 +24,7 @@ func (*historyCommand) Help() string {
 
 HOW is released, cancelled, expired, broken (and by whom), done (the holder left a record, as stile once does), or lost-in-merge (two nodes were active, and the other one's grant stayed). Without a quorum, (uncertain) marks what a node recorded while another one may have been active too. A time with ~ comes from the log of a node that has restarted, and is late by any time in which no node was active.
 
-Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused or are too old.`
+Exit status: 0 if any node answered, with a warning for each one that did not; 122 if none answered, 125 if they refused, are too old, or run with --history off.`
 }
 
 func (k *historyCommand) Run(a *app) error {
