@@ -60,6 +60,13 @@ func (s scope) filter() func(key []byte) bool {
 	return s.shows
 }
 
+func (s scope) viewer(wait bool) node.Viewer {
+	if s.account == nil {
+		return node.Viewer{Wait: wait}
+	}
+	return node.Viewer{Account: s.account.Name, Wait: wait}
+}
+
 // state replaces what tells of the locks and clients of others.
 func (s scope) state(st state) state {
 	if a := s.account; a != nil {

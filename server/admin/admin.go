@@ -90,18 +90,18 @@ type Server struct {
 	refused   [refusalKinds]atomic.Uint64
 	logWrong  ratelog.Line
 	overviews overviews
-	listings  chan struct{} // one element for each running listing
+	listings  turns // of requests that may wait for a scan of a large table
+	glances   turns // of those that never do
 	old       oldRoutes
 	http      *http.Server
 
-	tenants      sync.Map      // of *tenant, by account
-	accountScans chan struct{} // has an element while the listing of an account scans
+	tenants sync.Map // of *tenant, by account
 }
 
 // New returns a server that does not listen yet.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}, listings: make(chan struct{}, maxListings)}
-	s.accountScans = make(chan struct{}, 1)
+	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}}
+	s.listings, s.glances = newTurns(), newTurns()
 	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
 		ConnContext:       withConn,
@@ -256,7 +256,7 @@ func (s *Server) snapshot() (snapshot, []string) {
 // scraped returns the state for Prometheus.
 func (s *Server) scraped() snapshot {
 	snap, _ := s.snapshot()
-	snap.OldestGrant, snap.OldestWaiter = s.cfg.Node.Oldest()
+	snap.Ages = s.cfg.Node.Ages()
 	snap.Accounts, snap.AuditLines = s.cfg.Node.Accounts(), s.cfg.Node.AuditDropped()
 	if s.cfg.Disk != nil {
 		snap.Disk = s.cfg.Disk()
@@ -318,13 +318,15 @@ func (s *Server) status(w http.ResponseWriter, r *http.Request) {
 }
 
 // writeJSON responds with an indented value.
-func writeJSON(w http.ResponseWriter, code int, v any) {
+func writeJSON(w http.ResponseWriter, code int, v any) { writeIndented(w, code, v, "  ") }
+
+func writeIndented(w http.ResponseWriter, code int, v any, indent string) {
 	w.Header().Set("Content-Type", "application/json")
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(code)
 	enc := json.NewEncoder(w)
-	enc.SetIndent("", "  ")
+	enc.SetIndent("", indent)
 	enc.SetEscapeHTML(false)
 	enc.Encode(v)
 }

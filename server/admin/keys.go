@@ -28,6 +28,8 @@ const (
 	maxTop = 100
 	// maxListings limits concurrent listings of operators: each may scan the whole table.
 	maxListings = 2
+	// maxIndented is the most keys of an indented page. Longer pages are for programs, and indenting is slow.
+	maxIndented = 1000
 )
 
 // listing is the response to /keys.
@@ -39,7 +41,16 @@ type listing struct {
 	Keys    []entry `json:"keys"`
 	Next    string  `json:"next,omitempty"`
 	NextHex string  `json:"next_hex,omitempty"`
+	scanned
 }
+
+// scanned is there if the keys of a response are chosen by a background scan; see node.Scan.
+type scanned struct {
+	ScanTime    time.Time `json:"scan_time,omitzero"`
+	ScanPending bool      `json:"scan_pending,omitempty"`
+}
+
+func scannedOf(s node.Scan) scanned { return scanned{instant(s.At), s.Pending} }
 
 // entry is a held key. Programs that read every number as a double would round large
 // tokens, so each token is also there as text.
@@ -126,47 +137,65 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	}
 	scope := scopeOf(r)
 	q.Only = scope.filter()
-	var keys []node.Key
-	var next []byte
-	scan := func() { keys, next, err = s.find(r.Context(), q) }
-	s.list(r, scan, func() {
+	// RFC 7240. Earlier releases would refuse a new parameter, and ignore a header.
+	q.atOnce = r.Header.Get("Prefer") == "wait=0" && q.Limit <= maxTop
+	kind := s.listings
+	if q.atOnce || q.key != nil {
+		kind = s.glances
+	}
+	var result found
+	scan := func() { result, err = s.find(r.Context(), scope, q) }
+	s.list(r, kind, scan, func() {
 		if err == nil { // or else the client is gone
-			s.writeKeys(w, scope, q, keys, next)
+			s.writeKeys(w, scope, q, result)
 		}
 	})
 }
 
-func (s *Server) writeKeys(w http.ResponseWriter, scope scope, q query, keys []node.Key, next []byte) {
+// found is the result of a query.
+type found struct {
+	keys []node.Key
+	next []byte
+	scan node.Scan
+}
+
+func (s *Server) writeKeys(w http.ResponseWriter, scope scope, q query, f found) {
 	st := scope.state(state{Status: s.cfg.Node.Status()})
-	p := listing{Node: s.cfg.Addr, Held: st.Held, Waiting: st.Waiting, Keys: entriesOf(keys)}
+	p := listing{Node: s.cfg.Addr, Held: st.Held, Waiting: st.Waiting, Keys: entriesOf(f.keys), scanned: scannedOf(f.scan)}
 	p.Active, _ = s.cfg.Node.Serving()
-	if next != nil {
-		k := keyOf(next)
+	if f.next != nil {
+		k := keyOf(f.next)
 		p.Next, p.NextHex = k.Key, k.Hex
 	}
-	if q.text {
+	switch {
+	case q.text:
 		s.textKeys(w, p)
-		return
+	case len(p.Keys) > maxIndented:
+		writeIndented(w, http.StatusOK, p, "")
+	default:
+		writeJSON(w, http.StatusOK, p)
 	}
-	writeJSON(w, http.StatusOK, p)
 }
 
 // find returns the keys that match the query, in its order.
-func (s *Server) find(ctx context.Context, q query) (keys []node.Key, next []byte, err error) {
+func (s *Server) find(ctx context.Context, scope scope, q query) (f found, err error) {
+	n, viewer := s.cfg.Node, scope.viewer(!q.atOnce)
+	top := node.TopQuery{Prefix: q.Prefix, Most: q.Limit, Waiters: q.Waiters, Only: q.Only}
 	switch {
 	case q.key != nil:
-		if k, ok := s.cfg.Node.Key(q.key, q.Waiters); ok && (q.Only == nil || q.Only(q.key)) {
-			keys = append(keys, k)
+		if k, ok := n.Key(q.key, q.Waiters); ok && (q.Only == nil || q.Only(q.key)) {
+			f.keys = append(f.keys, k)
 		}
-		return keys, nil, nil
-	case q.order == "":
-		return s.cfg.Node.Keys(ctx, q.Query)
+	case q.order == "busiest":
+		f.keys, _, f.scan, err = n.RecentTop(ctx, top, viewer)
+	case q.order == "longest":
+		_, f.keys, f.scan, err = n.RecentTop(ctx, top, viewer)
+	case q.atOnce:
+		f.keys, f.next, f.scan, err = n.RecentKeys(ctx, q.Query, viewer)
+	default:
+		f.keys, f.next, err = n.Keys(ctx, q.Query)
 	}
-	busiest, longest, err := s.cfg.Node.Top(ctx, node.TopQuery{Prefix: q.Prefix, Most: q.Limit, Waiters: q.Waiters, Only: q.Only})
-	if q.order == "busiest" {
-		return busiest, nil, err
-	}
-	return longest, nil, err
+	return f, err
 }
 
 // query has the parameters of /keys.
@@ -175,6 +204,8 @@ type query struct {
 	key   []byte // only this key
 	order string // busiest, longest; "": that of the keys
 	text  bool   // see textKeys
+
+	atOnce bool // the client waits for no scan of a large table
 }
 
 // queryOf parses the parameters of /keys.

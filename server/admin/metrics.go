@@ -37,9 +37,7 @@ type snapshot struct {
 	Accounts      []node.AccountUse
 	AuditLines    uint64 // dropped
 
-	// Age of the oldest grant, and the longest time that the first waiter of a
-	// key has waited; 0 if there is none.
-	OldestGrant, OldestWaiter time.Duration
+	Ages node.Ages
 }
 
 // newMetrics returns a registry with the metrics of the node, the process and the
@@ -119,8 +117,9 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_holders", gauge, "", "Holders of all keys: more than the held keys if some are shared.", s.Status.Holders},
 		{"stile_waiters", gauge, "", "Waiting acquires. On a standby: in its copy of the table, which has only those with a nonce.", s.Status.Waiting},
 		{"stile_watchers", gauge, "", "Requests that wait for a change of a key's holder.", s.Status.Watching},
-		{"stile_oldest_grant_seconds", gauge, "", "Age of the oldest grant, except the records of `once`; 0 if no key is held. With millions of keys the value can be some minutes old.", s.OldestGrant.Seconds()},
-		{"stile_oldest_waiter_seconds", gauge, "", "Longest time that the first waiter of a key has waited; 0 if no client waits.", s.OldestWaiter.Seconds()},
+		{"stile_oldest_grant_seconds", gauge, "", "Age of the oldest grant, except the records of `once`; 0 if no key is held. In a large table it comes from a background scan, and is absent while it is unknown.", secondsOf(s.Ages.Grant)},
+		{"stile_oldest_waiter_seconds", gauge, "", "Longest time that the first waiter of a key has waited; 0 if no client waits. In a large table it comes from a background scan, and is absent while it is unknown.", secondsOf(s.Ages.Waiter)},
+		{"stile_table_scan_age_seconds", gauge, "", "Time since the begin of the scan that found the oldest grant and waiter. 0 with fewer than 50,000 holders; absent before the first scan has ended.", secondsOf(s.Ages.Scan)},
 		{"stile_connections_on_hold", gauge, "", "Connections whose requests are on hold during a failover or handoff.", s.Status.OnHold},
 		{"stile_grants_total", counter, "kind", "Grants sent to clients: immediate (the key was free), queued (after a wait in the queue), repeated (sent again for the same nonce), adopted (taken over from another active node when a partition ended).", n.Grants},
 		{"stile_grants_ended_total", counter, "reason", "Ended grants: released (also a record of `once` at its end), cancelled, expired, broken (by an operator), undone (the reply was lost with the connection), partition (two active nodes had granted the key).", n.GrantsEnded},
@@ -156,6 +155,14 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_replication_lag_seconds", gauge, "peer", "On the active node: how long the peer has been behind. Absent while the peer has no complete table.", ofPeers(s, func(p *contract.PeerStatus) any { return p.LagSeconds })},
 		{"stile_peer_silent_seconds", gauge, "peer", "Time since the peer last answered a heartbeat. Absent if it never has.", ofPeers(s, func(p *contract.PeerStatus) any { return p.SilentSeconds })},
 	}
+}
+
+// secondsOf returns nil for nil.
+func secondsOf(d *time.Duration) *float64 {
+	if d == nil {
+		return nil
+	}
+	return new(d.Seconds())
 }
 
 // ofPeers returns the values of all peers by their ids.

@@ -18,7 +18,7 @@ const (
 	topKeys    = 20
 	topWaiters = 10 // per key
 	// topShare limits the share of time spent on searching the top keys to
-	// 1/topShare: a very large table is scanned less than once a second.
+	// 1/topShare, in a table that is small enough to be read for each request.
 	topShare = 20
 )
 
@@ -35,6 +35,7 @@ type overview struct {
 	Busiest []entry   `json:"busiest"`
 	Longest []entry   `json:"longest"`
 	TopTime time.Time `json:"top_time"`
+	scanned
 }
 
 // overviews caches the latest overview.
@@ -55,9 +56,10 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	}
 	// The top keys of the whole node may all be those of another account.
 	t := &s.tenantOf(scope.account).top
-	scan := func() { t.refresh(r.Context(), s.cfg.Node, scope.filter()) }
-	s.list(r, scan, func() {
-		o.Busiest, o.Longest, o.TopTime = scope.entries(entriesOf(t.busiest)), scope.entries(entriesOf(t.longest)), instant(t.at)
+	scan := func() { t.refresh(r.Context(), s.cfg.Node, scope) }
+	s.list(r, s.glances, scan, func() {
+		o.Busiest, o.Longest, o.TopTime = scope.entries(entriesOf(t.busiest)), scope.entries(entriesOf(t.longest)), t.time()
+		o.scanned = scannedOf(t.scan)
 		writeJSON(w, http.StatusOK, o)
 	})
 }
@@ -66,7 +68,7 @@ func (o *overviews) get(ctx context.Context, s *Server) *overview {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.latest == nil || time.Since(o.at) >= overviewTTL {
-		o.top.refresh(ctx, s.cfg.Node, nil)
+		o.top.refresh(ctx, s.cfg.Node, scope{})
 		o.latest = s.newOverview(&o.top)
 		o.at = time.Now()
 	}
@@ -76,25 +78,36 @@ func (o *overviews) get(ctx context.Context, s *Server) *overview {
 func (s *Server) newOverview(t *top) *overview {
 	return &overview{
 		state: s.state(), Time: instant(time.Now()), Started: s.cfg.Started.UTC(), Node: s.cfg.Addr, Version: buildinfo.Version(),
-		Changes: s.changes(), Busiest: entriesOf(t.busiest), Longest: entriesOf(t.longest), TopTime: instant(t.at),
+		Changes: s.changes(), Busiest: entriesOf(t.busiest), Longest: entriesOf(t.longest), TopTime: t.time(), scanned: scannedOf(t.scan),
 	}
 }
 
 // top caches the top keys.
 type top struct {
 	busiest, longest []node.Key
+	scan             node.Scan
 	at               time.Time
 	took             time.Duration
 }
 
-// refresh searches the top keys again, unless that would exceed topShare. only may be nil.
-func (t *top) refresh(ctx context.Context, n *node.Node, only func(key []byte) bool) {
+// time returns when the keys were chosen.
+func (t *top) time() time.Time {
+	if t.scan.At.IsZero() {
+		return instant(t.at)
+	}
+	return instant(t.scan.At)
+}
+
+// refresh searches the top keys again, unless that would exceed topShare. It waits for no scan of a large table.
+func (t *top) refresh(ctx context.Context, n *node.Node, of scope) {
 	start := time.Now()
 	if start.Sub(t.at) < topShare*t.took {
 		return
 	}
-	if busiest, longest, err := n.Top(ctx, node.TopQuery{Most: topKeys, Waiters: topWaiters, Only: only}); err == nil {
-		t.busiest, t.longest = busiest, longest
+	q := node.TopQuery{Most: topKeys, Waiters: topWaiters, Only: of.filter()}
+	busiest, longest, scan, err := n.RecentTop(ctx, q, of.viewer(false))
+	if err == nil {
+		t.busiest, t.longest, t.scan = busiest, longest, scan
 	}
 	t.at, t.took = time.Now(), time.Since(start)
 }

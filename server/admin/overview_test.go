@@ -59,11 +59,11 @@ func TestTopKeysAreCached(t *testing.T) {
 		connect(t, n, 1, "A a 0 600\n")
 		looked := top{at: time.Now(), took: time.Second}
 		time.Sleep(topShare*time.Second - 1)
-		if looked.refresh(t.Context(), n, nil); len(looked.longest) > 0 {
+		if looked.refresh(t.Context(), n, scope{}); len(looked.longest) > 0 {
 			t.Error("it scans again too soon")
 		}
 		time.Sleep(1)
-		if looked.refresh(t.Context(), n, nil); len(looked.longest) != 1 {
+		if looked.refresh(t.Context(), n, scope{}); len(looked.longest) != 1 {
 			t.Error("it does not scan again")
 		}
 	})

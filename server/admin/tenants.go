@@ -45,19 +45,26 @@ func (s *Server) serveAccount(w http.ResponseWriter, r *http.Request, a *account
 	h(w, r.WithContext(context.WithValue(r.Context(), scopeKey{}, scope{a})))
 }
 
+// turns limit how many requests of a kind read keys at the same time. A channel has an element for each.
+type turns struct{ operators, accounts chan struct{} }
+
+func newTurns() turns {
+	return turns{operators: make(chan struct{}, maxListings), accounts: make(chan struct{}, 1)}
+}
+
 // list runs a request that may read all keys: first scan, and then respond, unless the client has gone. Operators
 // have turns of their own. Accounts take turns to scan, and one that reads its response slowly delays only itself.
-func (s *Server) list(r *http.Request, scan, respond func()) {
+func (s *Server) list(r *http.Request, kind turns, scan, respond func()) {
 	a := scopeOf(r).account
 	if a == nil {
-		inTurn(r, s.listings, func() {
+		inTurn(r, kind.operators, func() {
 			scan()
 			respond()
 		})
 		return
 	}
 	inTurn(r, s.tenantOf(a).listing, func() {
-		scanned := inTurn(r, s.accountScans, scan)
+		scanned := inTurn(r, kind.accounts, scan)
 		if scanned {
 			respond()
 		}

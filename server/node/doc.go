@@ -23,6 +23,8 @@
 //   - account.go, record.go: which account a connection has; the history and the audit log
 //   - oldsecrets.go: the connections that use an old secret of their account
 //   - inspect.go, listing.go, top.go, oldest.go, counts.go: what operators ask for
+//   - survey.go, leaders.go: what is collected while all keys are read
+//   - scans.go: the background scans of a large lock table
 //   - clock_*.go, errno_*.go, sockopt_*.go, trywrite.go: what differs between systems
 //
 // [Runtime] runs the node's membership in its cluster. One goroutine, the loop, calls
@@ -41,7 +43,7 @@
 //   - version.go: the cluster version, and what it gates
 //   - history.go: the last events
 //
-// Locks are taken in this order: that of oldest, of keyIndex, or of a stream in package cluster; of
+// Locks are taken in this order: that of scans, of keyIndex, or of a stream in package cluster; of
 // one shard, never two; of the replication log or of an outbound; and under that of an outbound,
 // Node.awaitingMu. The clock's lock may be taken under any of them, and that of restrictedConns under none. No system call that can block
 // is made under these locks.

@@ -57,16 +57,22 @@ func (n *Node) Key(key []byte, waiters int) (Key, bool) { return n.look(key, wai
 
 // eachHolding calls f for every held key, with its shard's lock held.
 func (n *Node) eachHolding(ctx context.Context, f func(*locktable.Holding)) error {
+	return n.eachHoldingBy(lookAtOnce, ctx.Err, f)
+}
+
+// eachHoldingBy reads so many keys under one hold of a lock. It calls before ahead of each portion, without a
+// lock, and ends with the first error of that.
+func (n *Node) eachHoldingBy(portion int, before func() error, f func(*locktable.Holding)) error {
 	for _, sh := range n.shards {
 		sh.mu.Lock()
 		list := sh.table.List()
 		sh.mu.Unlock()
 		for more := true; more; {
-			if err := ctx.Err(); err != nil {
+			if err := before(); err != nil {
 				return err
 			}
 			sh.mu.Lock()
-			more = list.Next(lookAtOnce, f)
+			more = list.Next(portion, f)
 			sh.mu.Unlock()
 		}
 	}

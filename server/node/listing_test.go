@@ -71,7 +71,8 @@ func TestCallersShareTheScansOfALargeTable(t *testing.T) {
 		}
 		want := func(when, key string) {
 			t.Helper()
-			if r, err := n.top.recent(context.Background(), n); err != nil || string(r.ages[0].key) != key {
+			r, _, err := n.scans.recent(context.Background(), n, selection{}, Viewer{Wait: true})
+			if err != nil || string(r.longest[0]) != key {
 				t.Fatalf("%s: %+v, %v; want %s first", when, r, err, key)
 			}
 			synctest.Wait()

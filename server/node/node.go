@@ -114,9 +114,8 @@ type Node struct {
 	// sessions has the connection in each slot; see newSession.
 	sessions   []atomic.Pointer[conn]
 	departed   []atomic.Pointer[departed] // by slot, the last one there
-	oldest     oldest
 	index      keyIndex
-	top        topScans
+	scans      scans
 	freeSlots  chan uint32
 	restricted restrictedConns
 	conns      sync.WaitGroup

@@ -2,40 +2,83 @@ package node
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// oldest has the time of the oldest grant, and that of the oldest request at the head of a
-// queue, as of the latest scan of the lock table.
+// oldest is the oldest grant that a survey has seen, or the oldest request at the head of a queue.
 type oldest struct {
-	mu            sync.Mutex
-	scanAt        locktable.Time // the next scan is not before
-	grant, waiter locktable.Time // Never: there is none
+	key           []byte
+	since, seenAt locktable.Time // since is Never if there is none
 }
 
-// scanShare limits scans to 1/scanShare of the time: a table of millions of keys is scanned
-// every minute or so, however often Oldest is called.
-const scanShare = 100
+func (o *oldest) replace(key []byte, since, now locktable.Time) {
+	o.key, o.since, o.seenAt = append(o.key[:0], key...), since, now
+}
+
+// Ages tells how old the oldest grant that is no record is, and the oldest request at the head of a queue.
+// An age is 0 if there is no such grant or request, and nil if it is unknown.
+type Ages struct {
+	Grant, Waiter *time.Duration
+	// Scan is the time since the begin of the scan that has found them: 0 for a small table.
+	Scan *time.Duration
+}
+
+// Ages never waits for a scan of a large table. If the grant or request that the last scan has found is still
+// there, its age is current. Otherwise the age is the one that the scan has seen.
+func (n *Node) Ages() Ages {
+	if !n.isLarge() {
+		found, _ := n.newSurvey(selection{}, 0, 0).run(context.Background()) // only a context makes it fail
+		n.scans.keepAges(found)
+		grant, waiter := n.agesOf(found)
+		return Ages{&grant, &waiter, new(time.Duration)}
+	}
+	var ages Ages
+	nobodyWaits := n.Status().Waiting == 0
+	if nobodyWaits {
+		ages.Waiter = new(time.Duration)
+	}
+	found := n.scans.ages(n)
+	if found == nil {
+		return ages
+	}
+	grant, waiter := n.agesOf(found)
+	ages.Scan = new(time.Duration(n.now() - found.began))
+	// A scan that has found nothing can't vouch for the keys and requests that have come since.
+	if found.grant.since != locktable.Never || found.selected >= largeTable {
+		ages.Grant = &grant
+	}
+	if found.waiter.since != locktable.Never && !nobodyWaits {
+		ages.Waiter = &waiter
+	}
+	return ages
+}
 
 // Oldest returns the age of the oldest grant that is no record, and that of the oldest request at
-// the head of a queue; 0 if there is none. With millions of keys the result may be minutes old.
+// the head of a queue; 0 if there is none. In a large table it waits for a scan if there is no recent one.
 func (n *Node) Oldest() (grant, waiter time.Duration) {
-	o := &n.oldest
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if began := n.now(); began >= o.scanAt {
-		o.grant, o.waiter = locktable.Never, locktable.Never
-		n.eachHolding(context.Background(), func(h *locktable.Holding) {
-			if !h.Record {
-				o.grant = min(o.grant, h.Since)
-			}
-			o.waiter = min(o.waiter, h.WaitingSince)
-		})
-		o.scanAt = n.now() + scanShare*(n.now()-began)
+	found, _, _ := n.findTop(context.Background(), TopQuery{}, Viewer{Wait: true}) // only a context makes it fail
+	return n.agesOf(found)
+}
+
+func (n *Node) agesOf(found *findings) (grant, waiter time.Duration) {
+	grant = n.ageOf(&found.grant, func(h *locktable.Holding) bool { return h.Since == found.grant.since && !h.Record })
+	waiter = n.ageOf(&found.waiter, func(h *locktable.Holding) bool { return h.WaitingSince == found.waiter.since })
+	return grant, waiter
+}
+
+// ageOf returns the present age if the key is still as it was seen, and otherwise the age at that time.
+func (n *Node) ageOf(o *oldest, unchanged func(*locktable.Holding) bool) time.Duration {
+	if o.since == locktable.Never {
+		return 0
 	}
-	age := func(since locktable.Time) time.Duration { return max(0, time.Duration(n.now()-since)) }
-	return age(o.grant), age(o.waiter)
+	sh, until := n.shardOfKey(o.key), o.seenAt
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	h, _, held := sh.table.Look(o.key, 0)
+	if held && unchanged(&h) {
+		until = n.now()
+	}
+	return max(0, time.Duration(until-o.since))
 }

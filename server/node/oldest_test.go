@@ -52,7 +52,6 @@ func BenchmarkOldest(b *testing.B) {
 		sh.table.Effects()
 	}
 	for b.Loop() {
-		n.oldest.scanAt = 0
-		n.Oldest()
+		_, _ = n.newSurvey(selection{}, sharedTop, sharedTop).run(b.Context())
 	}
 }

@@ -99,7 +99,8 @@ class Refused extends Error {
 async function ask(path, signal) {
   // fetch refuses URLs with a password, which the address of the page may have for a proxy.
   const url = new URL(path, location.origin + location.pathname);
-  const response = await fetch(url, { headers: headers(), cache: 'no-store', redirect: 'manual', signal });
+  // With Prefer, a node with a large table answers from its last scan instead of waiting for the next.
+  const response = await fetch(url, { headers: { ...headers(), Prefer: 'wait=0' }, cache: 'no-store', redirect: 'manual', signal });
   if (response.ok) return response;
   let code = '', message = `the node responded with ${response.status}`;
   try {
@@ -512,8 +513,9 @@ async function refresh(atOnce) {
     listing = null;
     return;
   }
-  // Search a very large table less often.
-  if (!atOnce && (listing || performance.now() - listedAt < Math.max(refreshEvery, 10 * listTook))) return;
+  // Ask a slow node less often, and one whose scan is under way with each overview.
+  const pause = Math.max(listed?.answer.scan_pending ? 0 : refreshEvery, 10 * listTook);
+  if (!atOnce && (listing || performance.now() - listedAt < pause)) return;
   listing?.abort();
   const mine = listing = new AbortController();
   const query = keysQuery();
@@ -553,9 +555,12 @@ function drawList(e) {
     [...e.busiest, ...e.longest.filter((k) => !waited.has(idOf(k)))].slice(0, Math.max(e.busiest.length, e.longest.length));
   lists($('list'), keys, idOf, makeKey, (li, k) => updateKey(li, k, e));
   const such = prefix ? ' with this prefix' : '';
+  const scan = (own ? current : e) ?? {};
   let none = '';
   if (!keys.length) {
     if (own && !current) none = hexProblem() ? 'Correct the prefix to search.' : complaint ? 'No answer.' : 'Searching…';
+    else if (scan.scan_pending) none = 'Searching…';
+    else if (scan.scan_time && order !== 'busiest') none = `The last scan found no key${such} that is still held.`;
     else if (order === 'busiest' && e.held > 0) none = `No client waits for a key${such}. The other orders show keys without waiters.`;
     else none = `No key${such} is held.`;
   }
@@ -563,7 +568,8 @@ function drawList(e) {
   $('empty').hidden = !none;
   const what = { busiest: keys.some((k) => !k.waiting) ? 'longest queue first, then held longest' : 'longest queue first', longest: 'held longest first', key: 'in bytewise order' }[order];
   const copy = e.role === 'active' ? '' : ', from this node’s copy; the active node’s page knows more of the clients';
-  set($('keys-note'), `${what}${keys.length ? `: ${number(keys.length)} of ${number(Math.max(e.held, keys.length))}` : ''}${copy}`);
+  const chosen = scan.scan_time ? `, chosen ${duration(Math.max(0, seconds(scan.scan_time, e.time)))} ago` : '';
+  set($('keys-note'), `${what}${keys.length ? `: ${number(keys.length)} of ${number(Math.max(e.held, keys.length))}` : ''}${chosen}${copy}`);
   $('pages').hidden = order !== 'key' || !(after || current?.next !== undefined || current?.next_hex !== undefined);
   $('first').disabled = !after;
   $('next').disabled = current?.next === undefined && current?.next_hex === undefined;

@@ -329,6 +329,10 @@ type Page struct {
 	Keys    []Holding `json:"keys"`
 	Next    string    `json:"next,omitempty"`
 	NextHex string    `json:"next_hex,omitempty"`
+
+	// A node with a large table may choose the keys by a background scan, which began at ScanTime.
+	ScanTime    time.Time `json:"scan_time,omitzero"`
+	ScanPending bool      `json:"scan_pending,omitempty"` // there is no recent scan yet, so keys may be missing
 }
 
 // More reports whether there is another page.
@@ -341,6 +345,7 @@ type Query struct {
 	Waiters int // at most, per key
 	order   string
 	after   url.Values
+	atOnce  bool // see TopAtOnce
 }
 
 // After returns the query for the page after p.
@@ -391,7 +396,11 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 		Keys []holdingJSON `json:"keys"` // Holding.UnmarshalJSON would scan each key twice more
 	}
 	p := &got.Page
-	if err := c.do(ctx, http.MethodGet, addr, "/keys?"+v.Encode(), nil, &got); err != nil {
+	header := http.Header{}
+	if q.atOnce {
+		header.Set("Prefer", "wait=0")
+	}
+	if err := c.doWith(ctx, header, http.MethodGet, addr, "/keys?"+v.Encode(), nil, &got); err != nil {
 		return p, err
 	}
 	p.Keys = make([]Holding, len(got.Keys))
@@ -409,11 +418,20 @@ const MaxTop = 100
 // Top requests the keys with the longest queues and those held the longest from one
 // server.
 func (c *Client) Top(ctx context.Context, addr string) (*Page, error) {
-	p, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "busiest"})
+	return c.top(ctx, addr, false)
+}
+
+// TopAtOnce is Top, but does not wait for a scan of a large table: the page then has ScanPending.
+func (c *Client) TopAtOnce(ctx context.Context, addr string) (*Page, error) {
+	return c.top(ctx, addr, true)
+}
+
+func (c *Client) top(ctx context.Context, addr string, atOnce bool) (*Page, error) {
+	p, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "busiest", atOnce: atOnce})
 	if err != nil {
 		return nil, err
 	}
-	longest, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "longest"})
+	longest, err := c.Keys(ctx, addr, Query{Limit: MaxTop, order: "longest", atOnce: atOnce})
 	if err != nil {
 		return nil, err
 	}
@@ -501,6 +519,11 @@ func (c *Client) Break(ctx context.Context, addr string, key Key, token uint64) 
 }
 
 func (c *Client) do(ctx context.Context, method, addr, path string, body []byte, to any) error {
+	return c.doWith(ctx, http.Header{}, method, addr, path, body, to)
+}
+
+// doWith is do with further fields of the request's header.
+func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, path string, body []byte, to any) error {
 	timeout := cmp.Or(c.Timeout, defaultTimeout)
 	if method == http.MethodPost {
 		timeout *= 3
@@ -517,6 +540,7 @@ func (c *Client) do(ctx context.Context, method, addr, path string, body []byte,
 	if err != nil {
 		return fmt.Errorf("--admin %q is not an address: want host:port", addr)
 	}
+	req.Header = header
 	if body != nil {
 		req.Header.Set("Content-Type", "application/json")
 	}

@@ -317,6 +317,11 @@ func (m *model) drawKeys(add func(style lipgloss.Style, format string, args ...a
 	if p.Held > len(keys) {
 		title += fmt.Sprintf(" (%d of %d)", len(keys), p.Held)
 	}
+	if p.ScanPending {
+		title += ", searching…"
+	} else if !p.ScanTime.IsZero() {
+		title += ", chosen at " + p.ScanTime.Local().Format(time.TimeOnly)
+	}
 	if !p.Active {
 		of := ", from the copy of "
 		if m.isActive(p.Node) { // but does not serve, see the problems
@@ -342,7 +347,11 @@ func (m *model) drawKeys(add func(style lipgloss.Style, format string, args ...a
 			age(m.now.at.Sub(h.Since)), age(h.Until.Sub(m.now.at)), strconv.Itoa(h.Waiting), strconv.FormatUint(h.Token, 10))...)})
 	}
 	g.Draw(m.width, m.top, func(style lipgloss.Style, text string) { add(style, "%s", text) })
-	if len(keys) == 0 {
+	switch {
+	case len(keys) > 0 || p.ScanPending:
+	case !p.ScanTime.IsZero():
+		add(lipgloss.NewStyle(), "The last scan found no key that is still held.")
+	default:
 		add(lipgloss.NewStyle(), "No key is held.")
 	}
 }

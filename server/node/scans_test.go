@@ -1,0 +1,151 @@
+package node
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// fill makes the table large. Its keys come after all others.
+func fill(n *Node) {
+	for i := range largeTable {
+		hold(n, fmt.Sprintf("z/%05d", i))
+	}
+}
+
+func namesOf(keys []Key) string {
+	var names []string
+	for _, k := range keys {
+		names = append(names, string(k.Key))
+	}
+	return strings.Join(names, " ")
+}
+
+func TestAgesOfALargeTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := aloneNode(t, Config{})
+		want := func(when, ages string) {
+			t.Helper()
+			a := n.Ages()
+			if got := fmt.Sprint(a.Grant, a.Waiter, a.Scan); got != ages {
+				t.Errorf("%s: grant, waiter and scan are %s old, want %s", when, got, ages)
+			}
+			synctest.Wait() // for a scan that has begun
+		}
+		holder, waiter := talkTo(t, n), talkTo(t, n)
+		want("an empty table", "0s 0s 0s")
+		holder.want("A hangs 0 600", "A hangs 1")
+		time.Sleep(time.Minute)
+		fill(n)
+		want("the last scan saw no key", "<nil> 0s 1m0s")
+		want("the first large scan", "1m0s 0s 0s")
+		waiter.say("A hangs 0 600")
+		time.Sleep(10 * time.Second)
+		want("the last scan saw no waiter", "1m10s <nil> 10s")
+		time.Sleep(10 * time.Second)
+		want("both are still there", "1m20s 20s 10s")
+		time.Sleep(10 * time.Second)
+		holder.want("R hangs 1", "R hangs 1")
+		waiter.hear(fmt.Sprintf("A hangs %d 600", largeTable+2))
+		want("both are gone", "1m20s 0s 10s")
+		want("the next scan", "30s 0s 0s")
+
+		last := n.scans.endedAt
+		time.Sleep(time.Minute)
+		if n.scans.running || n.scans.endedAt != last {
+			t.Error("the table is scanned although nobody looks")
+		}
+	})
+}
+
+func TestViewsOfALargeTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := aloneNode(t, Config{})
+		for _, key := range []string{"b/1", "a/2", "a/1"} {
+			hold(n, key)
+			time.Sleep(time.Second)
+		}
+		fill(n)
+		if a := n.Ages(); a.Grant != nil || a.Scan != nil {
+			t.Errorf("before any scan, the ages are %v and %v", a.Grant, a.Scan)
+		}
+		synctest.Wait()
+		allowed := "a/"
+		only := func(key []byte) bool { return strings.HasPrefix(string(key), allowed) }
+		want := func(when string, q TopQuery, by Viewer, keys string, pending bool) {
+			t.Helper()
+			q.Most = 2
+			_, longest, scan, err := n.RecentTop(t.Context(), q, by)
+			if err != nil || namesOf(longest) != keys || scan.Pending != pending {
+				t.Errorf("%s: %q, %+v, %v; want %q", when, namesOf(longest), scan, err, keys)
+			}
+			synctest.Wait()
+		}
+		want("the scan for the metrics", TopQuery{}, Viewer{}, "b/1 a/2", false)
+		want("a new prefix", TopQuery{Prefix: []byte("b")}, Viewer{}, "", true)
+		want("its scan has ended", TopQuery{Prefix: []byte("b")}, Viewer{}, "b/1", false)
+		want("an account that waits", TopQuery{Only: only}, Viewer{Account: "a", Wait: true}, "a/2 a/1", false)
+		allowed = "a/1"
+		want("it has lost a key", TopQuery{Only: only}, Viewer{Account: "a"}, "a/1", false)
+		time.Sleep(time.Minute)
+		want("an old scan", TopQuery{Prefix: []byte("b")}, Viewer{}, "b/1", true)
+
+		page, next, _, err := n.RecentKeys(t.Context(), Query{After: []byte("a/1"), Limit: 3, MaxWaiters: 1}, Viewer{Wait: true})
+		if err != nil || namesOf(page) != "a/2 b/1 z/00000" || string(next) != "z/00000" {
+			t.Errorf("a page has %q, then %q: %v", namesOf(page), next, err)
+		}
+		page, next, err = n.Keys(t.Context(), Query{Prefix: []byte("z/1"), Limit: 2, MaxWaiters: 1})
+		if err != nil || namesOf(page) != "z/10000 z/10001" || string(next) != "z/10001" || n.index.keys != nil {
+			t.Errorf("a first page has %q, then %q, with an index of %d: %v", namesOf(page), next, len(n.index.keys), err)
+		}
+	})
+}
+
+func TestAPageWhoseKeysAreGoneLeadsToTheNext(t *testing.T) {
+	n := aloneNode(t, Config{})
+	page, next := n.pageOfFindings(&findings{first: [][]byte{[]byte("a"), []byte("b")}, more: true}, Query{Limit: 1})
+	if len(page) != 0 || string(next) != "b" {
+		t.Errorf("the page has %q, then %q", namesOf(page), next)
+	}
+}
+
+func TestAnAccountReplacesOnlyItsOwnIdleViews(t *testing.T) {
+	var s scans
+	of := func(i int) selection { return selection{prefix: fmt.Append(nil, i)} }
+	other := s.viewOf(of(0), "b")
+	for i := range 3 * accountViews {
+		s.viewOf(of(i), "a")
+	}
+	if len(s.views["a"]) != accountViews || s.viewOf(of(0), "b") != other {
+		t.Errorf("the views are %v", s.views)
+	}
+	for _, v := range s.views["a"] {
+		v.urgent = true
+	}
+	if s.viewOf(of(-1), "a") != nil {
+		t.Error("a view that waits for its scan was replaced")
+	}
+}
+
+func TestLeadersAreTheFirstOfASortedList(t *testing.T) {
+	rng := rand.New(rand.NewPCG(1, 2))
+	for range 500 {
+		l := leaders{most: rng.IntN(10)}
+		var all []lead
+		var key []byte // reused, as by the lock table
+		for _, i := range rng.Perm(rng.IntN(40)) {
+			key = fmt.Append(key[:0], i)
+			all = append(all, lead{slices.Clone(key), rng.Int64N(5)})
+			l.offer(key, all[len(all)-1].by)
+		}
+		slices.SortFunc(all, compareLeads)
+		got := l.keys()
+		if !slices.EqualFunc(got, all[:min(l.most, len(all))], func(key []byte, l lead) bool { return string(key) == string(l.key) }) {
+			t.Fatalf("the first %d of %v are %q", l.most, all, got)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package node
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+// selection says which keys a survey counts.
+type selection struct {
+	prefix, after []byte
+	only          func(key []byte) bool // may be nil
+}
+
+func (s *selection) has(key []byte) bool {
+	inRange := bytes.HasPrefix(key, s.prefix) && (len(s.after) == 0 || bytes.Compare(key, s.after) > 0)
+	return inRange && (s.only == nil || s.only(key))
+}
+
+// survey collects what operators want to know of the selected keys, while the lock table is read.
+type survey struct {
+	selection
+	n                   *Node
+	queues, ages, names leaders
+	found               findings
+}
+
+// findings are the result of a survey. They are never changed.
+type findings struct {
+	began, ended locktable.Time
+	selected     int // how many keys
+
+	busiest, longest, first [][]byte // by the length of their queues, by their age, and bytewise
+	more                    bool     // keys may follow after first
+	grant, waiter           oldest
+}
+
+// newSurvey returns a survey for the given number of busiest and longest keys, and of first keys.
+func (n *Node) newSurvey(of selection, top, first int) *survey {
+	none := oldest{since: locktable.Never}
+	return &survey{
+		selection: of, n: n, queues: leaders{most: top}, ages: leaders{most: top}, names: leaders{most: first},
+		found: findings{began: n.now(), grant: none, waiter: none},
+	}
+}
+
+// add is called for each held key, with the lock of its shard held.
+func (s *survey) add(h *locktable.Holding) {
+	if !s.has(h.Key) {
+		return
+	}
+	s.found.selected++
+	s.names.offer(h.Key, 0)
+	s.ages.offer(h.Key, -int64(h.Since))
+	if h.Waiting > 0 {
+		s.queues.offer(h.Key, int64(h.Waiting))
+	}
+	if !h.Record && h.Since < s.found.grant.since {
+		s.found.grant.replace(h.Key, h.Since, s.n.now())
+	}
+	if h.WaitingSince < s.found.waiter.since {
+		s.found.waiter.replace(h.Key, h.WaitingSince, s.n.now())
+	}
+}
+
+// finish ends the survey.
+func (s *survey) finish() *findings {
+	f := s.found
+	f.ended, f.more = s.n.now(), s.names.full()
+	f.busiest, f.longest, f.first = s.queues.keys(), s.ages.keys(), s.names.keys()
+	return &f
+}
+
+// run reads all keys at once, for this survey alone.
+func (s *survey) run(ctx context.Context) (*findings, error) {
+	err := s.n.eachHolding(ctx, s.add)
+	return s.finish(), err
+}
