@@ -319,6 +319,9 @@ func (a *app) json(v any) error {
 // plain escapes the control characters U+0080 to U+009F, which JSON allows and
 // terminals may execute.
 func plain(text []byte) (out []byte) {
+	if bytes.IndexByte(text, 0xc2) < 0 { // the first byte of each of them
+		return text
+	}
 	for i, r := range string(text) {
 		if r >= 0x80 && r < 0xa0 {
 			out = fmt.Appendf(out, `\u%04x`, r)

@@ -13,7 +13,6 @@ import (
 	"strings"
 	"time"
 
-	"charm.land/lipgloss/v2"
 	"golang.org/x/term"
 
 	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
@@ -243,7 +242,9 @@ func (*keysCommand) Help() string {
 
 "gone" after an address: the holder is disconnected but still holds the lock, as after stile acquire. A dash: the node does not know the holder. After a failover it learns it when the holder renews its lease.
 
-Keys are never shortened. On a terminal, a key that is too long for its column has a line of its own, and long client names are shortened; in a pipe and with --json, they are not.`
+Keys are never shortened. On a terminal, a key that is too long for its column has a line of its own, and long client names are shortened; in a pipe and with --json, they are not.
+
+A listing of more than 10,000 keys is printed page by page. Columns can get wider from one page to the next, and the header is repeated if a page needs a further column. If the node stops answering midway, the exit status is 125, and the JSON is left unfinished.`
 }
 
 // Limits of one page of the admin server: keys, and waiters per key.
@@ -268,30 +269,30 @@ func (k *keysCommand) Run(a *app) error {
 	if err != nil {
 		return err
 	}
-	page, addr, at := b.Got, b.Addr, b.At
-	keys := page.Keys
-	for page.More() && len(keys) < k.Limit {
-		q.Limit = min(k.Limit-len(keys), maxPage)
-		more, err := api.Keys(a.ctx, addr, q.After(page))
-		if err != nil {
-			return err
+	var out keyPrinter = &keyTable{a: a}
+	if k.JSON {
+		out = &keyJSON{a: a}
+	}
+	page, at := b.Got, b.At
+	for listed := 0; ; {
+		listed += len(page.Keys)
+		last := !page.More() || listed >= k.Limit
+		if !out.print(page, at, last) {
+			return nil // Run reports the failed write, unless the reader has merely closed the pipe
 		}
-		page, keys, at = more, append(keys, more.Keys...), time.Now()
+		if last {
+			break
+		}
+		q.Limit = min(k.Limit-listed, maxPage)
+		page, err = api.Keys(a.ctx, b.Addr, q.After(page))
+		if err != nil {
+			return failed(ExitFailure, "the listing broke off after key number %d, so the output is incomplete: %w; run the command again", listed, err)
+		}
+		at = time.Now()
 	}
 	if k.JSON {
-		if keys == nil {
-			keys = []adminapi.Holding{}
-		}
-		return a.json(struct {
-			Node    string             `json:"node"`
-			Active  bool               `json:"active"`
-			Held    int                `json:"held"`
-			Waiting int                `json:"waiting"`
-			More    bool               `json:"more"`
-			Keys    []adminapi.Holding `json:"keys"`
-		}{page.Node, page.Active, page.Held, page.Waiting, page.More(), keys})
+		return nil
 	}
-	a.showKeys(keys, at)
 	if !page.Active {
 		a.warn("%s", a.copyOf(api, page.Node, pages))
 	}
@@ -345,14 +346,10 @@ func best(ctx context.Context, api *adminapi.Client, q adminapi.Query) (*adminap
 	return b, pages, nil
 }
 
-func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
-	if len(keys) == 0 {
-		fmt.Fprintln(a.Out, "No key is held.")
-		return
-	}
+// tableOfKeys returns the table for a page of keys.
+func tableOfKeys(keys []adminapi.Holding, now time.Time, with optionalColumns) *shown.Table {
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
-	shares, values := slices.ContainsFunc(keys, isShared), slices.ContainsFunc(keys, hasValue)
-	accounts := slices.ContainsFunc(keys, hasAccount)
+	accounts, shares, values := with.accounts, with.shares, with.values
 	// optional appends the cells of the columns that only some listings have.
 	optional := func(cells []string, account, share, value string) []string {
 		if accounts {
@@ -367,6 +364,7 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 		return cells
 	}
 	t := newTable(optional(columns, "ACCOUNT", "SHARE", "VALUE")...)
+	t.Rows = make([]shown.Row, 0, len(keys)+1)
 	for _, h := range keys {
 		row := func(key, waiting string, g adminapi.Grant) {
 			cells := []string{
@@ -394,14 +392,7 @@ func (a *app) showKeys(keys []adminapi.Holding, now time.Time) {
 			t.Add(normal, "", fmt.Sprintf("and %d more", more))
 		}
 	}
-	out, colour := bufio.NewWriter(a.Out), a.colour()
-	t.Draw(widthOf(a.Out), 0, func(style lipgloss.Style, text string) {
-		if colour {
-			text = style.Render(text)
-		}
-		_, _ = fmt.Fprintln(out, text)
-	})
-	_ = out.Flush() // a.Out records a failed write
+	return t
 }
 
 // isShared reports whether a holder or a waiter of the key allows others beside it.

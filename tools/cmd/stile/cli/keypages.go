@@ -1,0 +1,131 @@
+package cli
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"charm.land/lipgloss/v2"
+
+	"github.com/stile-lock/stile/tools/cmd/stile/adminapi"
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
+)
+
+// keyPrinter prints the pages of stile keys as they arrive, so that it needs memory for one page only.
+type keyPrinter interface {
+	// print is called with each page and the time of its arrival. It reports false if the write has failed.
+	print(page *adminapi.Page, at time.Time, last bool) bool
+}
+
+// optionalColumns are the columns that a listing has only if some key needs them.
+type optionalColumns struct{ accounts, shares, values bool }
+
+// keyTable prints pages as one table.
+type keyTable struct {
+	a       *app
+	columns optionalColumns
+	widest  []shown.Cell // of each column so far; nil: no header is printed yet
+}
+
+func (k *keyTable) print(page *adminapi.Page, at time.Time, last bool) bool {
+	out := bufio.NewWriter(k.a.Out)
+	if len(page.Keys) > 0 {
+		k.draw(out, page.Keys, at)
+	} else if last && k.widest == nil {
+		_, _ = fmt.Fprintln(out, "No key is held.") // Flush returns the error
+	}
+	return out.Flush() == nil
+}
+
+func (k *keyTable) draw(out *bufio.Writer, keys []adminapi.Holding, at time.Time) {
+	columns := optionalColumns{
+		accounts: k.columns.accounts || slices.ContainsFunc(keys, hasAccount),
+		shares:   k.columns.shares || slices.ContainsFunc(keys, isShared),
+		values:   k.columns.values || slices.ContainsFunc(keys, hasValue),
+	}
+	t := tableOfKeys(keys, at, columns)
+	skipHeader := k.widest != nil && columns == k.columns
+	if !skipHeader {
+		k.columns, k.widest = columns, make([]shown.Cell, len(t.Columns))
+	}
+	for i := range t.Rows {
+		for column, cell := range t.Rows[i].Cells {
+			if shown.Width(cell.Text) > shown.Width(k.widest[column].Text) {
+				k.widest[column] = cell
+			}
+		}
+	}
+	// A first row that is not drawn keeps the columns from getting narrower than on earlier pages.
+	t.Rows = slices.Insert(t.Rows, 0, shown.Row{Cells: k.widest})
+	colour := k.a.colour()
+	t.Draw(widthOf(k.a.Out), 1, func(style lipgloss.Style, text string) {
+		if skipHeader {
+			skipHeader = false
+			return
+		}
+		if colour {
+			text = style.Render(text)
+		}
+		_, _ = fmt.Fprintln(out, text) // Flush returns the error
+	})
+}
+
+// keySummary has the fields of the JSON beside the keys. They are those of the last page.
+type keySummary struct {
+	Node    string `json:"node"`
+	Active  bool   `json:"active"`
+	Held    int    `json:"held"`
+	Waiting int    `json:"waiting"`
+	More    bool   `json:"more"`
+}
+
+// keyJSON prints pages as one JSON object. With several pages, the summary has to follow the keys.
+type keyJSON struct {
+	a     *app
+	begun bool // the object and its array are open
+	comma bool // the array has a key
+}
+
+func (k *keyJSON) print(page *adminapi.Page, _ time.Time, last bool) bool {
+	summary := keySummary{page.Node, page.Active, page.Held, page.Waiting, page.More()}
+	if last && !k.begun {
+		whole := struct {
+			keySummary
+			Keys []adminapi.Holding `json:"keys"`
+		}{summary, page.Keys}
+		return k.a.json(whole) == nil
+	}
+	var text []byte
+	if !k.begun {
+		text, k.begun = append(text, "{\n  \"keys\": ["...), true
+	}
+	if len(page.Keys) > 0 {
+		if k.comma {
+			text = append(text, ',')
+		}
+		elements := bytes.TrimSuffix(indented(page.Keys, "  ")[len("["):], []byte("\n  ]\n"))
+		text, k.comma = append(text, elements...), true
+	}
+	if last {
+		text = append(text, "\n  ],"...)
+		text = append(text, indented(summary, "")[len("{"):]...)
+	}
+	_, err := k.a.Out.Write(plain(text))
+	return err == nil
+}
+
+// indented encodes what was decoded from JSON before, which can't fail.
+func indented(v any, prefix string) []byte {
+	var text bytes.Buffer
+	enc := json.NewEncoder(&text)
+	enc.SetIndent(prefix, "  ")
+	enc.SetEscapeHTML(false)
+	err := enc.Encode(v)
+	if err != nil {
+		panic(err)
+	}
+	return text.Bytes()
+}
