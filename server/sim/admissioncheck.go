@@ -17,6 +17,8 @@ type situation struct {
 	accountAtMaxHeld, accountAtMaxWaiting bool
 	accountAtMaxBehind                    bool
 	noRoomToHold, noRoomToWait            bool
+
+	behindAcquire bool // a cancel that may be a barrier behind a deferred acquire (SPEC.md 6.4)
 }
 
 func (v situation) refusesGrant() bool {
@@ -51,6 +53,7 @@ func (p *process) situationOf(r *request) (v situation) {
 		v.accountAtMaxHeld, v.accountAtMaxWaiting = at(held, rules.maxHeld), at(waiting, rules.maxWaiting)
 		v.accountAtMaxBehind = rules.maxWaiting > 0 && waiting+p.deferredOf(account) >= rules.maxWaiting+maxBehind
 	}
+	v.behindAcquire = r.op == protocol.OpCancel && r.session.oldest(protocol.OpAcquire, r.key) != nil
 	if r.op == protocol.OpAcquire && r.nonce != "" && v != (situation{}) {
 		v.returning = bytes.Contains(p.digest(), []byte(" "+r.nonce+" "))
 	}
@@ -85,7 +88,7 @@ func (s *Sim) checkRefusal(p *process, r *request, code protocol.Code) {
 	case protocol.CodeNoRoom:
 		caused = v.noRoomToHold
 	case protocol.CodeQueueFull:
-		caused = v.noRoomToWait
+		caused = v.noRoomToWait && r.op != protocol.OpCancel || v.behindAcquire
 	case protocol.CodeBadRequest, protocol.CodeUnknownOp:
 		if !s.mayLackValues {
 			s.fail("n%d answers #%d as unsupported, and all nodes are of this release", p.n.id, r.id)
