@@ -2,7 +2,6 @@ package sim
 
 import (
 	"slices"
-	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/replication"
@@ -284,7 +283,7 @@ func (l *link) pump() {
 			}
 		})
 	}
-	s.after(Time(len(frame))*time.Second/Time(s.bandwidth(l.to.id, l.from.id)), write)
+	s.after(s.timeToSend(l.to.id, l.from.id, len(frame)), write)
 }
 
 // largeFrame is the length above which a network with a wrong MTU drops a frame. It is far below a real

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"time"
@@ -166,7 +167,7 @@ func (s *Sim) disagreement() string {
 			return fmt.Sprintf("n%d is at the cluster version %d, and the oldest node speaks %d", n.id, v, oldest.speaks())
 		}
 		if s.digestOf(n.proc) != s.digestOf(alive[0].proc) {
-			return fmt.Sprintf("the table of n%d is not that of n%d", n.id, alive[0].id)
+			return fmt.Sprintf("the table of n%d is not that of n%d:\n%s\nand\n%s", n.id, alive[0].id, bytes.Clone(n.proc.digest()), alive[0].proc.digest())
 		}
 	}
 	if s.plan.quorum && !s.whole() {

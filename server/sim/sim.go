@@ -8,6 +8,7 @@ import (
 	"runtime/debug"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/stile-lock/stile/server/quorum/wal/waltest"
 )
@@ -262,12 +263,14 @@ func (s *Sim) latency(from, to int) Time {
 	return d
 }
 
-// bandwidth is that of data between two nodes, in bytes a second.
-func (s *Sim) bandwidth(from, to int) int {
-	if s.now < s.slow[from*s.plan.nodes+to] {
-		return s.plan.slowBandwidth
+// timeToSend is how long data between two nodes takes. A slow link is fast again when its fault ends.
+func (s *Sim) timeToSend(from, to, bytes int) Time {
+	at := func(bandwidth int) Time { return Time(bytes) * time.Second / Time(bandwidth) }
+	fast := at(10 << 20)
+	if slowFor := s.slow[from*s.plan.nodes+to] - s.now; slowFor > 0 {
+		return min(at(s.plan.slowBandwidth), slowFor+fast)
 	}
-	return 10 << 20
+	return fast
 }
 
 // Count is one line of what runs have exercised.
