@@ -11,8 +11,12 @@ import (
 // Package admit refuses new locks while --max-held are held, or the node's memory or disk has no room for
 // more. This file watches the memory, and logwriter.go the disk.
 
-// memoryEvery is short, as one connection can add 100 MB in a second.
-const memoryEvery = 20 * time.Millisecond
+// memoryEvery is short, as one connection can add 100 MB in a second. For each memoryStep bytes that are
+// left the node waits once more, up to a second.
+const (
+	memoryEvery = 20 * time.Millisecond
+	memoryStep  = 64 << 20
+)
 
 // watchMemory keeps the live heap below two fifths of the limit. The rest is for garbage, for tables that
 // double, and for the second copy of the locks that a standby has while it receives a snapshot.
@@ -38,6 +42,8 @@ func (rt *Runtime) watchMemory() {
 			metrics.Read(heap)
 		}
 		withGarbage, live := heap[0].Value.Uint64(), heap[1].Value.Uint64()
+		steps := (most - min(most, withGarbage)) / memoryStep
+		tick.Reset(min(time.Duration(1+steps)*memoryEvery, time.Second))
 		full := withGarbage > most*7/4
 		if live <= most {
 			fits = -1

@@ -131,7 +131,7 @@ func serve(cfg *config.Config, log *slog.Logger, lines *logqueue.Queue) error {
 
 	fitDescriptors(cfg)
 	n, err := service.Start(cfg, service.Host{
-		Log: log, DroppedLogLines: lines.Lost, Memory: limitMemory(log),
+		Log: log, DroppedLogLines: lines.Lost, Memory: limitMemory(log, cfg.MaxHeld),
 		Opened: func(store *fencing.Store) error { return awaitClock(cfg, store) },
 	})
 	if err != nil {

@@ -4,12 +4,21 @@ import (
 	"log/slog"
 	"math"
 	"runtime/debug"
+
+	"github.com/KimMachineGun/automemlimit/memlimit"
 )
+
+// bytesPerLock is about how much of a memory limit a held lock with a short key takes: the node fills two fifths of it.
+const bytesPerLock = 500
 
 // limitMemory returns how many bytes the process may use, 0 if it knows no limit. It has Go collect
 // garbage before the system's limit is reached.
-func limitMemory(log *slog.Logger) int64 {
+func limitMemory(log *slog.Logger, maxHeld int) int64 {
 	own, system := debug.SetMemoryLimit(-1), systemMemory() // the first is GOMEMLIMIT
+	isSet := min(own, system) < math.MaxInt64
+	if machine, err := memlimit.FromSystem(); err == nil { // an error says that it is unknown
+		system = int64(min(uint64(system), machine))
+	}
 	limit := min(own, system)
 	if limit == math.MaxInt64 {
 		return 0
@@ -17,6 +26,11 @@ func limitMemory(log *slog.Logger) int64 {
 	if system < own {
 		debug.SetMemoryLimit(system / 10 * 8)
 	}
-	log.Info("memory is limited", slog.Int64("limit_mib", limit>>20))
+	if room := limit / bytesPerLock; room < int64(maxHeld) {
+		log.Info("memory is limited", slog.Int64("limit_mib", limit>>20), slog.Int64("room_for_locks", room),
+			slog.String("hint", "that is less than --max-held: the node refuses new locks at about this number"))
+	} else if isSet {
+		log.Info("memory is limited", slog.Int64("limit_mib", limit>>20))
+	}
 	return limit
 }
