@@ -96,6 +96,15 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/internal/broken": {"Rule"},
 		"github.com/stile-lock/stile/server/locktable":       nil,
 	},
+	"internal/slab": {
+		"bytes":     {"Clone"},
+		"iter":      {"Seq"},
+		"math/bits": nil,
+		"slices":    {"Clone"},
+		"unsafe":    {"Pointer", "Sizeof"},
+
+		"github.com/stile-lock/stile/protocol/invariants": nil,
+	},
 	"internal/versions": {"fmt": {"Sprintf"}},
 	"locktable": {
 		"container/list": nil,
@@ -114,6 +123,7 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/internal/broken":    {"Rule"},
 		"github.com/stile-lock/stile/server/internal/hashtable": nil,
 		"github.com/stile-lock/stile/server/internal/histogram": nil,
+		"github.com/stile-lock/stile/server/internal/slab":      nil,
 		"github.com/zeebo/xxh3":                                 nil,
 	},
 	"quorum": {
