@@ -9,7 +9,7 @@ func (s *Shard) isFinished(fp fingerprint) bool { return s.finished.find(fp) != 
 func (s *Shard) finishAndRecord(fp fingerprint, lock *lockState, nonce *Nonce, expired bool) {
 	s.addFinished(fp, s.now, expired)
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: RequestFinished, Key: lock.key, Nonce: *nonce, Expired: expired})
+		s.changes = append(s.changes, Change{Kind: RequestFinished, Key: s.key(lock), Nonce: *nonce, Expired: expired})
 	}
 }
 
@@ -86,7 +86,14 @@ type finishedIDs struct {
 	buckets     []finishedBucket // by hash, as many as the ring is long
 	first, next uint64           // the numbers of the oldest and of the next one
 	n           int              // without the forgotten ones in between
+
+	// The newest ids enter their buckets together, so that the cache misses overlap.
+	unindexed       int
+	unindexedFilter uint64 // a Bloom filter of them
 }
+
+// indexAtOnce is how many ids enter their buckets together.
+const indexAtOnce = 16
 
 type finishedBucket struct {
 	newest uint32 // the lower 32 bits of its number
@@ -110,9 +117,14 @@ func (q *finishedIDs) span() int { return int(q.next - q.first) }
 // at returns the id with a number between first and next.
 func (q *finishedIDs) at(number uint64) *finishedID { return &q.ring[number&uint64(len(q.ring)-1)] }
 
+// unindexedBits returns the bits that an id sets in unindexedFilter.
+func unindexedBits(hash uint32) uint64 { return 1<<(hash&63) | 1<<(hash>>6&63) }
+
+// firstUnindexed returns the number of the oldest id in the ring that is in no bucket, or else next.
+func (q *finishedIDs) firstUnindexed() uint64 { return q.next - uint64(min(q.unindexed, q.span())) }
+
 // bucket returns the bucket of an id, and the bits that the id sets in its filter.
-func (q *finishedIDs) bucket(fp fingerprint) (b *finishedBucket, bits uint32) {
-	hash := q.hash.of(fp)
+func (q *finishedIDs) bucket(hash uint32) (b *finishedBucket, bits uint32) {
 	return &q.buckets[hash&uint32(len(q.buckets)-1)], 1<<(hash>>27) | 1<<(hash>>22&31)
 }
 
@@ -121,7 +133,15 @@ func (q *finishedIDs) find(fp fingerprint) *finishedID {
 	if q.n == 0 {
 		return nil
 	}
-	b, bits := q.bucket(fp)
+	hash := q.hash.of(fp)
+	if unindexedBits(hash)&^q.unindexedFilter == 0 {
+		for number := q.firstUnindexed(); number < q.next; number++ {
+			if v := q.at(number); v.fp == fp && !v.forgotten {
+				return v
+			}
+		}
+	}
+	b, bits := q.bucket(hash)
 	if b.filter&bits != bits {
 		return nil
 	}
@@ -145,20 +165,29 @@ func (q *finishedIDs) push(fp fingerprint, at Time, expired bool) {
 	if q.span() == len(q.ring) {
 		q.resize(max(64, 2*len(q.ring)))
 	}
-	q.put(q.next, finishedID{fp: fp, at: at, expired: expired})
+	*q.at(q.next) = finishedID{fp: fp, at: at, expired: expired}
 	q.next++
 	q.n++
+	q.unindexed++
+	q.unindexedFilter |= unindexedBits(q.hash.of(fp))
+	if q.unindexed == indexAtOnce {
+		q.indexFrom(q.firstUnindexed())
+	}
 }
 
-func (q *finishedIDs) put(number uint64, v finishedID) {
-	b, bits := q.bucket(v.fp)
-	filter := b.filter
-	if b.newest-uint32(q.first) >= uint32(q.span()) { // all its ids have left the ring
-		filter = 0
+// indexFrom puts the ids from this number on into their buckets.
+func (q *finishedIDs) indexFrom(number uint64) {
+	for ; number < q.next; number++ {
+		v := q.at(number)
+		b, bits := q.bucket(q.hash.of(v.fp))
+		filter := b.filter
+		if b.newest-uint32(q.first) >= uint32(number-q.first) { // all its ids have left the ring
+			filter = 0
+		}
+		v.older = b.newest
+		*b = finishedBucket{newest: uint32(number), filter: filter | bits}
 	}
-	v.older = b.newest
-	*b = finishedBucket{newest: uint32(number), filter: filter | bits}
-	*q.at(number) = v
+	q.unindexed, q.unindexedFilter = 0, 0
 }
 
 // pop removes the oldest id.
@@ -184,8 +213,12 @@ func (q *finishedIDs) skip() {
 
 // shrink frees memory after a burst.
 func (q *finishedIDs) shrink() {
-	if len(q.ring) > maxPooled && 8*q.span() < len(q.ring) {
-		q.resize(len(q.ring) / 4)
+	n := len(q.ring)
+	for n > maxPooled && 8*q.span() < n {
+		n /= 4
+	}
+	if n < len(q.ring) {
+		q.resize(n)
 	}
 }
 
@@ -196,6 +229,7 @@ func (q *finishedIDs) resize(n int) {
 		q.buckets[i].newest = uint32(q.first) - 1 // not in the ring
 	}
 	for number := q.first; number < q.next; number++ {
-		q.put(number, *old.at(number))
+		*q.at(number) = *old.at(number)
 	}
+	q.indexFrom(q.first)
 }
