@@ -45,6 +45,7 @@ func (s *Shard) AcquireUnless(now Time, a *Acquire, unless Refusals) {
 	if invariants.Enabled {
 		defer s.check()
 	}
+	name := s.nameOf(a) // before the key, so that the cache misses of both lookups overlap
 	lock := s.findOrCreate(a.Key)
 	p := Place{until: Never, lease: a.Lease, since: s.now}
 	if a.Wait > 0 {
@@ -52,16 +53,29 @@ func (s *Shard) AcquireUnless(now Time, a *Acquire, unless Refusals) {
 	} else if a.Wait < 0 {
 		p.until = s.now
 	}
-	s.acquire(lock, a, a.terms(), p, unless)
+	s.acquire(lock, a, name, a.terms(), p, unless)
 	s.freeIfUnused(lock)
 }
 
-func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Refusals) {
+// requestName is the fingerprint of an acquire. The zero value is that of an acquire without a nonce.
+type requestName struct {
+	fp    fingerprint
+	known bool // it was live or finished, so the request may be a repeated one
+}
+
+func (s *Shard) nameOf(a *Acquire) requestName {
+	if a.Nonce.none() {
+		return requestName{}
+	}
+	fp := fingerprintOf(a.Key, &a.Nonce)
+	return requestName{fp, s.findRequestID(fp) != nil || s.isFinished(fp)}
+}
+
+func (s *Shard) acquire(lock *lockState, a *Acquire, name requestName, t terms, p Place, unless Refusals) {
 	s.mustServe()
-	var fp fingerprint
+	fp := name.fp
 	var id *requestID
-	if !a.Nonce.none() {
-		fp = fingerprintOf(a.Key, &a.Nonce)
+	if name.known {
 		var done bool
 		if id, done = s.repeat(lock, a, &p, fp); done {
 			return
@@ -74,7 +88,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Re
 		s.lastArrival++
 		p.arrival = s.lastArrival
 	}
-	switch free := lock.fits(t.share) && !s.waitsBefore(lock, p.arrival); {
+	switch free := s.fits(lock, t.share) && !s.waitsBefore(lock, p.arrival); {
 	case free && unless.Grant != 0:
 		s.refuseAtLimit(lock, a, unless.Grant, p)
 	case free:
@@ -88,7 +102,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Re
 		}
 		s.removeRequestID(id)
 		if repeated {
-			s.recordNonce(WaiterLeft, lock, &a.Nonce)
+			s.recordNonce(WaiterLeft, lock, a.Nonce)
 		}
 		s.reply(lock, a, Refused, protocol.CodeNoActive, 0, false, p)
 	case a.Wait < 0:
@@ -100,7 +114,7 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, t terms, p Place, unless Re
 		s.reply(lock, a, TimedOut, 0, 0, false, p)
 	case unless.Wait != 0:
 		s.refuseAtLimit(lock, a, unless.Wait, p)
-	case !repeated && lock.queue != nil && lock.queue.attached.len()+lock.queue.detached >= s.cfg.MaxWaitersPerKey:
+	case !repeated && lock.queue != 0 && s.queue(lock).len() >= s.cfg.MaxWaitersPerKey:
 		s.refuseAtLimit(lock, a, protocol.CodeQueueFull, p)
 	default:
 		if !repeated {
@@ -126,9 +140,9 @@ func (s *Shard) newRequestIDFor(a *Acquire, fp fingerprint) *requestID {
 // and its id.
 func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (id *requestID, done bool) {
 	id = s.findRequestID(fp)
-	if id != nil && id.request != nil && s.overdue(id.request) {
-		at := id.request.lock
-		s.timeOut(id.request)
+	if r := s.requestOf(id); r != nil && s.overdue(r) {
+		at := r.lock
+		s.timeOut(r)
 		s.grantNext(at)
 		if at != lock {
 			s.freeIfUnused(at)
@@ -138,9 +152,9 @@ func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (i
 	switch {
 	case id == nil && !s.isFinished(fp):
 		return nil, false
-	case id.isGrantOf(lock) && id.nonce == a.Nonce:
+	case s.isGrantOf(id, lock) && s.matches(id, &a.Nonce):
 		// The client asks again, as after a lost reply: it gets the same grant.
-		g := id.grant
+		g := s.grantOf(id)
 		g.notify(a.Session)
 		if s.inherited(g) {
 			// The promotion extended the lease on this node only. The standbys must
@@ -150,12 +164,12 @@ func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (i
 		s.stats.Granted[Repeated]++
 		s.reply(lock, a, Granted, 0, g.token, true, *p)
 		return nil, true
-	case id == nil || id.request == nil || id.request.lock != lock || id.nonce != a.Nonce:
+	case !s.isWaiterFor(id, lock) || !s.matches(id, &a.Nonce):
 		// The request is finished, or another one has the same fingerprint.
 		s.reply(lock, a, Refused, protocol.CodeSpent, 0, false, *p)
 		return nil, true
 	}
-	old := id.request
+	old := s.requestOf(id)
 	old.id = nil
 	p.arrival, p.since = old.place.arrival, min(p.since, old.place.since)
 	s.endWaiter(old, Refused, protocol.CodeSuperseded)
@@ -211,12 +225,12 @@ func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
 				s.changes = append(s.changes, Change{Kind: FinishedEarlier, Pair: encodeFingerprint(fp), Age: time.Duration(s.now - v.at)})
 			}
 		}
-	case id.isGrantOf(lock) && id.nonce == nonce:
-		if !id.grant.record {
-			s.endGrant(id.grant, Cancelled, nil)
+	case s.isGrantOf(id, lock) && s.matches(id, &nonce):
+		if g := s.grantOf(id); !g.record {
+			s.endGrant(g, Cancelled, nil)
 		}
-	case id.request != nil && id.request.lock == lock && id.nonce == nonce:
-		r := id.request
+	case s.isWaiterFor(id, lock) && s.matches(id, &nonce):
+		r := s.requestOf(id)
 		r.id = nil
 		s.finishRequestID(id, lock, false)
 		if r.state == queued {

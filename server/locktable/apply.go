@@ -35,7 +35,7 @@ func (s *Shard) apply(c *Change) {
 		return
 	}
 	lock := s.findOrCreate(c.Key)
-	g := lock.grant(c.Token)
+	g := s.holderWith(lock, c.Token)
 	var fp fingerprint
 	if !c.Nonce.none() {
 		fp = fingerprintOf(c.Key, &c.Nonce)
@@ -47,9 +47,9 @@ func (s *Shard) apply(c *Change) {
 			g.since = min(g.since, s.now-Time(c.Age))
 			s.extend(g, s.now+withClockDrift(c.Lease))
 		default:
-			for !lock.fits(c.Share) {
-				s.reportApplied(lock.oldest(), EndedByMerge, false, nil, c)
-				s.finishGrant(lock.oldest(), true)
+			for !s.fits(lock, c.Share) {
+				s.reportApplied(s.oldest(lock), EndedByMerge, false, nil, c)
+				s.finishGrant(s.oldest(lock), true)
 			}
 			var id *requestID
 			if !c.Nonce.none() {
@@ -59,7 +59,7 @@ func (s *Shard) apply(c *Change) {
 			s.setGrant(lock, c.Token, 0, time.Duration(withClockDrift(c.Lease)), c.Age, c.Waited, s.termsOfChange(c), id)
 		}
 		if c.Record {
-			record := lock.grant(c.Token)
+			record := s.holderWith(lock, c.Token)
 			if s.setValueOfGrant(record, c.Value); g != nil {
 				s.reportApplied(g, Released, true, nil, c)
 			}
@@ -88,19 +88,18 @@ func (s *Shard) apply(c *Change) {
 		}
 		p := Place{arrival: c.Arrival, until: s.waitUntil(c.Wait), lease: c.Asked, since: s.now - Time(c.Age)}
 		s.lastArrival = max(s.lastArrival, p.arrival)
-		if id := s.findRequestID(fp); id != nil && id.request != nil {
-			r := id.request
+		if r := s.requestOf(s.findRequestID(fp)); r != nil {
 			p.since = min(p.since, r.place.since)
 			r.place = p
 			s.setTermsOfRequest(r, s.termsOfChange(c))
 			s.waiters.move(r.waitSlot, int64(p.until))
-			r.lock.queue.replicas.move(r.queueSlot, int64(p.arrival))
+			s.queue(r.lock).replicas.move(r.queueSlot, int64(p.arrival))
 			break
 		}
 		s.forgetNonce(fp)
 		s.addReplica(lock, p, s.termsOfChange(c), s.newRequestID(fp, &c.Nonce))
 	case WaiterLeft:
-		if id := s.findRequestID(fp); id != nil && id.request != nil {
+		if s.requestOf(s.findRequestID(fp)) != nil {
 			s.forgetNonce(fp)
 		}
 	case RequestFinished:
@@ -132,7 +131,7 @@ func (s *Shard) waitUntil(wait time.Duration) Time {
 func (s *Shard) addReplica(lock *lockState, p Place, t terms, id *requestID) {
 	r := s.newRequest()
 	r.lock, r.place = lock, p
-	r.setID(id)
+	s.setID(r, id)
 	s.setTermsOfRequest(r, t)
 	r.state, r.replica = detached, true
 	q := s.queueOf(lock)
@@ -148,12 +147,13 @@ func (s *Shard) forgetNonce(fp fingerprint) {
 	switch {
 	case id == nil:
 		s.removeFinished(fp)
-	case id.request != nil:
-		s.removeDetached(id.request)
-		id.request.id = nil
-		s.freeRequest(id.request)
+	case s.requestOf(id) != nil:
+		r := s.requestOf(id)
+		s.removeDetached(r)
+		r.id = nil
+		s.freeRequest(r)
 	default:
-		s.clearGrant(id.grant)
+		s.clearGrant(s.grantOf(id))
 	}
 	s.removeRequestID(id)
 }

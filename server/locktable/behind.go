@@ -15,7 +15,7 @@ func (s *Shard) AcquireOrDefer(now Time, a *Acquire, unless Refusals) (deferred 
 }
 
 func (s *Shard) refuseAtLimit(lock *lockState, a *Acquire, code protocol.Code, p Place) {
-	a.deferred = a.mayDefer && lock.queue != nil && s.youngest(a.Session, lock) != nil
+	a.deferred = a.mayDefer && lock.queue != 0 && s.youngest(a.Session, lock) != nil
 	if !a.deferred {
 		s.reply(lock, a, Refused, code, 0, false, p)
 	}
@@ -73,7 +73,7 @@ func (s *Shard) refuseWaiter(r *request, code protocol.Code) {
 	id := r.id
 	if id != nil {
 		r.id = nil
-		s.recordNonce(WaiterLeft, r.lock, &id.nonce)
+		s.recordNonce(WaiterLeft, r.lock, s.nonceOf(id))
 		s.removeRequestID(id)
 	}
 	s.endWaiter(r, Refused, code)

@@ -100,9 +100,9 @@ func (s *Shard) recordWaiter(r *request) {
 }
 
 // recordNonce records a change that has only a key and a nonce.
-func (s *Shard) recordNonce(kind ChangeKind, lock *lockState, nonce *Nonce) {
+func (s *Shard) recordNonce(kind ChangeKind, lock *lockState, nonce Nonce) {
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: kind, Key: lock.key, Nonce: *nonce})
+		s.changes = append(s.changes, Change{Kind: kind, Key: s.key(lock), Nonce: nonce})
 	}
 }
 
@@ -112,7 +112,7 @@ func (s *Shard) waiterChange(r *request) Change {
 		wait = max(0, time.Duration(r.place.until-s.now))
 	}
 	c := Change{
-		Kind: WaiterQueued, Key: r.lock.key, Nonce: r.id.nonceOrNone(),
+		Kind: WaiterQueued, Key: s.key(r.lock), Nonce: s.nonceOf(r.id),
 		Wait: wait, Asked: r.place.lease, Arrival: r.place.arrival, Age: time.Duration(s.now - r.place.since),
 	}
 	s.setTermsOfChange(&c, s.termsOfRequest(r))

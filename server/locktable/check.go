@@ -3,6 +3,8 @@ package locktable
 import (
 	"fmt"
 	"math"
+
+	"github.com/stile-lock/stile/server/internal/slab"
 )
 
 // check panics if an invariant does not hold. Test builds call it after every change. As it
@@ -21,67 +23,68 @@ func (s *Shard) check() {
 	}
 	s.finished.check(s)
 	s.checkExtras()
-	s.keys.All(func(lock *lockState) {
-		if lock.hash != s.hash(lock.key) || s.lookup(lock.key, lock.hash) != lock {
-			s.broken("key %q has a wrong hash", lock.key)
+	s.checkStore()
+	for lock := range s.locks.All() {
+		if lock.hash != s.hash(s.key(lock)) || s.lookup(s.key(lock), lock.hash) != lock {
+			s.broken("key %q has a wrong hash", s.key(lock))
 		}
-		if lock.first.token == 0 && lock.queue == nil {
-			s.broken("key %q is unused but was not freed", lock.key)
+		if lock.first.token == 0 && lock.queue == 0 {
+			s.broken("key %q is unused but was not freed", s.key(lock))
 		}
 		holders, least := 0, uint16(math.MaxUint16)
-		for g := range lock.grants() {
+		for g := range s.grants(lock) {
 			holders, least = holders+1, min(least, g.share)
-			if it := s.leases.items[g.leaseSlot]; it.v != g || it.at != int64(g.deadline) || g.lock != lock {
-				s.broken("the lease of %q is in another slot of the heap", lock.key)
+			if it := s.leases.at(int(g.leaseSlot)); s.grantAt(it.grant) != g || it.seq != uint32(g.token) || s.lockOf(g) != lock {
+				s.broken("the lease of %q is in another slot of the heap", s.key(lock))
 			}
-			if id := g.id; id != nil && (id.grant != g || id.request != nil || s.findRequestID(id.fp) != id) {
-				s.broken("the request id of a holder of %q is not indexed", lock.key)
+			if id := s.idOf(g); id != nil && (s.grantOf(id) != g || s.requestOf(id) != nil || s.findRequestID(id.fp) != id) {
+				s.broken("the request id of a holder of %q is not indexed", s.key(lock))
 			}
-			if g.id != nil {
+			if s.idOf(g) != nil {
 				ids++
 			}
-			if lock.grant(g.token) != g {
-				s.broken("the holder of %q with token %d is not found", lock.key, g.token)
+			if s.holderWith(lock, g.token) != g {
+				s.broken("the holder of %q with token %d is not found", s.key(lock), g.token)
 			}
 		}
 		if holders == 0 {
 			least = 0
 		}
-		if holders > int(max(1, least)) || lock.limit != least || lock.holders() != holders {
-			s.broken("key %q has %d holders, and %d are allowed", lock.key, holders, least)
+		if holders > int(max(1, least)) || lock.limit != least || s.holderCount(lock) != holders {
+			s.broken("key %q has %d holders, and %d are allowed", s.key(lock), holders, least)
 		}
 		keys, grants = keys+min(1, holders), grants+holders
-		if lock.first.token == 0 && lock.first.id != nil {
-			s.broken("key %q has no first holder but its request id", lock.key)
+		if lock.first.token == 0 && lock.first.id != 0 {
+			s.broken("key %q has no first holder but its request id", s.key(lock))
 		}
-		if q := lock.queue; q != nil {
+		if q := s.queue(lock); q != nil {
 			if s.standby && (q.attached.len() > 0 || q.replicas.len() != q.detached) {
-				s.broken("a waiter for %q is not a replica", lock.key)
+				s.broken("a waiter for %q is not a replica", s.key(lock))
 			}
 			for i, it := range q.replicas.items {
 				if r := it.v; int(r.queueSlot) != i || r.lock != lock || r.state != detached || !r.replica || it.at != int64(r.place.arrival) {
-					s.broken("replica %d of %q is wrong", i, lock.key)
+					s.broken("replica %d of %q is wrong", i, s.key(lock))
 				}
 			}
-			if q.attached.len() > 0 && lock.fits(q.attached.items[0].v.share) {
+			if q.attached.len() > 0 && s.fits(lock, q.attached.items[0].v.share) {
 				if !lock.isReserved {
-					s.broken("key %q is not granted to its first waiter", lock.key)
+					s.broken("key %q is not granted to its first waiter", s.key(lock))
 				}
 				if s.now < s.reservedUntil && !s.reservedBefore(lock, uint64(q.attached.items[0].at)) {
-					s.broken("key %q is neither granted nor reserved for an earlier waiter", lock.key)
+					s.broken("key %q is neither granted nor reserved for an earlier waiter", s.key(lock))
 				}
 			}
 			if q.attached.len()+q.detached+q.pendingReplies+len(q.others) == 0 {
-				s.broken("key %q has an empty queue", lock.key)
+				s.broken("key %q has an empty queue", s.key(lock))
 			}
 			attached, detachedN, pending = attached+q.attached.len(), detachedN+q.detached, pending+q.pendingReplies
 			for i, it := range q.attached.items {
 				if r := it.v; int(r.queueSlot) != i || r.lock != lock || r.state != queued || it.at != int64(r.place.arrival) {
-					s.broken("waiter %d of %q is wrong", i, lock.key)
+					s.broken("waiter %d of %q is wrong", i, s.key(lock))
 				}
 			}
 		}
-	})
+	}
 	if keys != s.Held() {
 		s.broken("%d keys are held, but %d are counted", keys, s.Held())
 	}
@@ -96,8 +99,8 @@ func (s *Shard) check() {
 		if int(r.waitSlot) != i || r.state != queued && r.state != detached {
 			s.broken("slot %d of the waiters is wrong", i)
 		}
-		if id := r.id; id != nil && (id.request != r || id.grant != nil || s.findRequestID(id.fp) != id) {
-			s.broken("the request id of a waiter for %q is not indexed", r.lock.key)
+		if id := r.id; id != nil && (s.requestOf(id) != r || s.grantOf(id) != nil || s.findRequestID(id.fp) != id) {
+			s.broken("the request id of a waiter for %q is not indexed", s.key(r.lock))
 		}
 		if r.id != nil {
 			ids++
@@ -118,32 +121,32 @@ func (s *Shard) check() {
 	for _, lock := range s.reservedKeys {
 		listed[lock] = true
 	}
-	s.keys.All(func(lock *lockState) {
+	for lock := range s.locks.All() {
 		if lock.isReserved && !listed[lock] {
-			s.broken("key %q is reserved but not listed", lock.key)
+			s.broken("key %q is reserved but not listed", s.key(lock))
 		}
-	})
+	}
 	unreplied, orders := 0, 0
 	for session, first := range s.sessions {
 		for r := first; ; r = r.next {
 			unreplied++
 			if r.session != session || r.state == detached {
-				s.broken("a request for %q belongs to another session", r.lock.key)
+				s.broken("a request for %q belongs to another session", s.key(r.lock))
 			}
 			if r.younger == nil {
 				orders++
 				if s.youngest(r.session, r.lock) != r {
-					s.broken("the newest request for %q is not in the reply order", r.lock.key)
+					s.broken("the newest request for %q is not in the reply order", s.key(r.lock))
 				}
 			}
-			if id := r.id; r.state != queued && id != nil && (id.request != nil || id.grant != nil) {
-				s.broken("the id of a request for %q that does not wait is indexed", r.lock.key)
+			if id := r.id; r.state != queued && id != nil && (s.requestOf(id) != nil || s.grantOf(id) != nil) {
+				s.broken("the id of a request for %q that does not wait is indexed", s.key(r.lock))
 			}
 			if r.older == nil && r.state == ended {
-				s.broken("a reply for %q is due but was not sent", r.lock.key)
+				s.broken("a reply for %q is due but was not sent", s.key(r.lock))
 			}
 			if r.older != nil && r.older.younger != r {
-				s.broken("the requests for %q are not linked both ways", r.lock.key)
+				s.broken("the requests for %q are not linked both ways", s.key(r.lock))
 			}
 			if r.next == first {
 				break
@@ -166,13 +169,53 @@ func (s *Shard) check() {
 	}
 }
 
-// checkExtras checks values, accounts and watchers.
-func (s *Shard) checkExtras() {
-	for g := range s.grantValues {
-		if !g.hasValue || g.token == 0 {
-			s.broken("the value of an ended grant was kept")
+// checkStore checks that the store has no record that nothing refers to.
+func (s *Shard) checkStore() {
+	queues, furtherGrants, extras, waitersWithID, unindexed := 0, 0, 0, 0, 0
+	owners := map[slab.Ref]bool{0: true}
+	for lock := range s.locks.All() {
+		if q := s.queue(lock); q != nil {
+			queues, furtherGrants = queues+1, furtherGrants+len(q.others)
 		}
 	}
+	for g := range s.allGrants() {
+		owners[g.owner] = true
+		if g.extras != 0 {
+			extras++
+		}
+	}
+	for _, it := range s.waiters.items {
+		if it.v.id != nil {
+			waitersWithID++
+		}
+	}
+	for _, it := range s.heldRequests.items {
+		if it.v.id != nil {
+			unindexed++
+		}
+	}
+	for _, first := range s.sessions {
+		for r := first; ; r = r.next {
+			if s.locks.At(r.lock.ref()) != r.lock {
+				s.broken("a request of session %d has a key of another store", r.session)
+			}
+			if r.state == ended && r.id != nil {
+				unindexed++
+			}
+			if r.next == first {
+				break
+			}
+		}
+	}
+	got := [...]int{s.locks.Len(), s.keyTexts.Len(), s.queues.Len(), s.furtherGrants.Len(), s.extras.Len(), s.owners.Len(), s.waitersWithID.Len(), s.ids.Len()}
+	want := [...]int{s.keys.Len(), s.keys.Len(), queues, furtherGrants, extras, len(owners) - 1, waitersWithID, s.requestIDs.Len() + unindexed}
+	if got != want {
+		s.broken("the slabs have %v records, but %v are in use", got, want)
+	}
+}
+
+// checkExtras checks values, accounts and watchers.
+func (s *Shard) checkExtras() {
 	for r := range s.requestValues {
 		if !r.hasValue || r.lock == nil {
 			s.broken("the value of an ended request was kept")
@@ -184,8 +227,8 @@ func (s *Shard) checkExtras() {
 			use[o.Number].Held, use[o.Number].Waiting = use[o.Number].Held+held, use[o.Number].Waiting+waiting
 		}
 	}
-	for _, it := range s.leases.items {
-		add(it.v.owner, 1, 0)
+	for g := range s.allGrants() {
+		add(s.ownerOfGrant(g), 1, 0)
 	}
 	for _, it := range s.waiters.items {
 		if it.v.state == detached {

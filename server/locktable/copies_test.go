@@ -89,16 +89,17 @@ func (c *copies) same(s *Shard, what string) {
 	if len(s.effects) != 0 {
 		c.t.Fatalf("a standby replied: %v", show(s.effects))
 	}
-	for _, it := range c.active.leases.items {
-		g := it.v
+	for g := range c.active.allGrants() {
+		key := c.active.keyOfGrant(g)
+		owner, waited := c.active.ownerOfGrant(g), c.active.waited(g)
 		// A lease on a standby is up to 0.1 % longer, for the drift of the clocks.
 		want, most := c.active.ends(g), c.active.ends(g)+Time(c.active.cfg.MaxLease/1000)
-		if of := s.find(g.lock.key).grant(g.token); (s.ends(of) < want || s.ends(of) > most) && want > c.active.now {
-			c.t.Fatalf("%s: the lease of %q ends at %d, want %d", what, g.lock.key, s.ends(of), want)
-		} else if of.owner != g.owner || of.waited != g.waited {
-			c.t.Fatalf("%s: %q is held by %v after %v, want %v after %v", what, g.lock.key, of.owner, of.waited, g.owner, g.waited)
+		if of := s.holderWith(s.find(key), g.token); (s.ends(of) < want || s.ends(of) > most) && want > c.active.now {
+			c.t.Fatalf("%s: the lease of %q ends at %d, want %d", what, key, s.ends(of), want)
+		} else if s.ownerOfGrant(of) != owner || s.waited(of) != waited {
+			c.t.Fatalf("%s: %q is held by %v after %v, want %v after %v", what, key, s.ownerOfGrant(of), s.waited(of), owner, waited)
 		} else if of.since != g.since {
-			c.t.Fatalf("%s: %q is held since %d, want %d", what, g.lock.key, of.since, g.since)
+			c.t.Fatalf("%s: %q is held since %d, want %d", what, key, of.since, g.since)
 		}
 	}
 	for _, it := range c.active.waiters.items {
@@ -106,8 +107,8 @@ func (c *copies) same(s *Shard, what string) {
 		if r.id == nil {
 			continue
 		}
-		if of := s.findRequestID(r.id.fp).request; of.owner != r.owner || of.place != r.place && r.place.until > c.active.now {
-			c.t.Fatalf("%s: the place of %s is %+v, want %+v", what, r.id.bytes(), of.place, r.place)
+		if of := s.requestOf(s.findRequestID(r.id.fp)); of.owner != r.owner || of.place != r.place && r.place.until > c.active.now {
+			c.t.Fatalf("%s: the place of %s is %+v, want %+v", what, c.active.nonceBytes(r.id), of.place, r.place)
 		}
 	}
 	// If few finished requests are remembered, the tables may forget different ones.

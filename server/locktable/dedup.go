@@ -1,6 +1,9 @@
 package locktable
 
-import "github.com/stile-lock/stile/protocol"
+import (
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/slab"
+)
 
 // Nonce is the client's name for an acquire, the same when it repeats the request. The zero
 // value is no nonce. It is an array so that storing one never allocates.
@@ -20,51 +23,76 @@ func (n *Nonce) Bytes() []byte { return n.b[:n.n] }
 
 func (n *Nonce) none() bool { return n.n == 0 }
 
-// requestID maps a live request id, a key and a nonce, to its waiter or holder: either
-// request or grant is set. All are in Shard.requestIDs, except those of held requests, which
-// have neither.
+// requestID maps a live request id, a key and a nonce, to its waiter or holder. All are in
+// store.requestIDs, except those of held requests, which belong to nobody.
 //
 // The ids of finished requests are in Shard.finished.
 type requestID struct {
-	fp      fingerprint
-	request *request
-	grant   *grant
-	next    *requestID // in the bucket, or in the pool
-	hash    uint32
-	nonce   Nonce
+	fp        fingerprint
+	ref       slab.Ref // its own
+	next      slab.Ref // in the bucket
+	to        slab.Ref // see grantOf and requestOf
+	belongsTo idHolder
+
+	// The nonce; see nonceOf. A requestID takes 56 bytes.
+	nonceLen  uint8
+	nonceHead [nonceHeadLen]byte
+	nonceTail slab.Ref // 0 unless the nonce is longer
 }
 
-func (id *requestID) Link() **requestID { return &id.next }
-func (id *requestID) Hash() uint32      { return id.hash }
+// nonceHeadLen is enough for the nonces of the official clients.
+const nonceHeadLen = 22
+
+type nonceTail [protocol.MaxNonce - nonceHeadLen]byte
+
+type idHolder uint8
+
+const (
+	nobody idHolder = iota
+	aRequest
+	aGrant
+)
 
 // isGrantOf reports whether the id, which may be nil, is that of a holder of the key.
-func (id *requestID) isGrantOf(lock *lockState) bool {
-	return id != nil && id.grant != nil && id.grant.lock == lock
+func (s *Shard) isGrantOf(id *requestID, lock *lockState) bool {
+	g := s.grantOf(id)
+	return g != nil && g.lock == lock.ref()
+}
+
+// isWaiterFor reports whether the id, which may be nil, is that of a waiter for the key.
+func (s *Shard) isWaiterFor(id *requestID, lock *lockState) bool {
+	r := s.requestOf(id)
+	return r != nil && r.lock == lock
 }
 
 // matches reports whether the id, which may be nil, has this nonce.
-func (id *requestID) matches(nonce *Nonce) bool { return id != nil && id.nonce == *nonce }
-
-func (id *requestID) bytes() []byte {
-	if id == nil {
-		return nil
-	}
-	return id.nonce.Bytes()
+func (s *store) matches(id *requestID, nonce *Nonce) bool {
+	return id != nil && s.nonceOf(id) == *nonce
 }
 
-func (id *requestID) nonceOrNone() Nonce {
+// nonceOf returns the nonce of the id, or none for nil.
+func (s *store) nonceOf(id *requestID) (nonce Nonce) {
 	if id == nil {
-		return Nonce{}
+		return nonce
 	}
-	return id.nonce
+	nonce.n = id.nonceLen
+	copy(nonce.b[:], id.nonceHead[:])
+	if id.nonceTail != 0 {
+		copy(nonce.b[nonceHeadLen:], s.nonceTails.At(id.nonceTail)[:])
+	}
+	return nonce
 }
+
+func (s *store) nonceBytes(id *requestID) []byte { return new(s.nonceOf(id)).Bytes() }
 
 // findRequestID returns the live request id, or nil.
 func (s *Shard) findRequestID(fp fingerprint) *requestID {
-	for id := s.requestIDs.First(s.finished.hash.of(fp)); id != nil; id = id.next {
+	for ref := s.requestIDs.First(s.idHash.of(fp)); ref != 0; {
+		id := s.ids.At(ref)
 		if id.fp == fp {
 			return id
 		}
+		ref = id.next
 	}
 	return nil
 }
@@ -73,21 +101,19 @@ func (s *Shard) findRequestID(fp fingerprint) *requestID {
 // its waiter or holder.
 func (s *Shard) newRequestID(fp fingerprint, nonce *Nonce) *requestID {
 	id := s.newUnindexedID(nonce)
-	id.fp, id.hash = fp, s.finished.hash.of(fp)
-	s.requestIDs.Add(id)
+	id.fp = fp
+	s.requestIDs.Add(id.ref, s.idHash.of(fp), &id.next)
 	return id
 }
 
 // newUnindexedID returns the id of a held request, which findRequestID must not find.
 func (s *Shard) newUnindexedID(nonce *Nonce) *requestID {
-	id := s.freeRequestIDs
-	if id == nil {
-		id = new(requestID)
-	} else {
-		s.freeRequestIDs, s.pooledRequestIDs = id.next, s.pooledRequestIDs-1
-		id.next = nil
+	ref, id := s.ids.New()
+	id.ref, id.nonceLen, id.nonceHead = ref, nonce.n, [nonceHeadLen]byte(nonce.b[:])
+	if nonce.n > nonceHeadLen {
+		tailRef, tail := s.nonceTails.New()
+		id.nonceTail, *tail = tailRef, nonceTail(nonce.b[nonceHeadLen:])
 	}
-	id.nonce = *nonce
 	return id
 }
 
@@ -95,22 +121,23 @@ func (s *Shard) newUnindexedID(nonce *Nonce) *requestID {
 // nonce is a new request.
 func (s *Shard) removeRequestID(id *requestID) {
 	if id != nil {
-		s.requestIDs.Remove(id)
+		s.requestIDs.Remove(id.ref, s.idHash.of(id.fp), &id.next)
 		s.freeRequestID(id)
 	}
 }
 
-// freeRequestID puts an id that is not indexed into the pool.
+// freeRequestID frees an id that is not indexed.
 func (s *Shard) freeRequestID(id *requestID) {
-	if s.pooledRequestIDs < maxPooled {
-		*id = requestID{next: s.freeRequestIDs}
-		s.freeRequestIDs, s.pooledRequestIDs = id, s.pooledRequestIDs+1
+	s.unlink(id)
+	if id.nonceTail != 0 {
+		s.nonceTails.Free(id.nonceTail)
 	}
+	s.ids.Free(id.ref)
 }
 
 // finishRequestID moves a request id from the live to the finished ones.
 func (s *Shard) finishRequestID(id *requestID, lock *lockState, expired bool) {
-	fp, nonce := id.fp, id.nonce
+	fp, nonce := id.fp, s.nonceOf(id)
 	s.removeRequestID(id)
 	s.finishAndRecord(fp, lock, &nonce, expired)
 }

@@ -16,8 +16,8 @@ import (
 func (s *Shard) Digest(buf []byte) []byte {
 	var locks []*lockState
 	waiters := make(map[*lockState][]*request)
-	for _, it := range s.leases.items {
-		if lock := it.v.lock; lock.oldest() == it.v {
+	for lock := range s.locks.All() {
+		if s.holderCount(lock) > 0 {
 			locks = append(locks, lock)
 		}
 	}
@@ -26,25 +26,25 @@ func (s *Shard) Digest(buf []byte) []byte {
 		if r.id == nil {
 			continue
 		}
-		if waiters[r.lock] == nil && r.lock.holders() == 0 {
+		if waiters[r.lock] == nil && s.holderCount(r.lock) == 0 {
 			locks = append(locks, r.lock)
 		}
 		waiters[r.lock] = append(waiters[r.lock], r)
 	}
-	slices.SortFunc(locks, func(a, b *lockState) int { return bytes.Compare(a.key, b.key) })
+	slices.SortFunc(locks, func(a, b *lockState) int { return bytes.Compare(s.key(a), s.key(b)) })
 	for _, lock := range locks {
-		buf = append(buf, lock.key...)
-		for g := range lock.grants() {
+		buf = append(buf, s.key(lock)...)
+		for g := range s.grants(lock) {
 			buf = append(strconv.AppendUint(append(buf, ' '), g.token, 10), ' ')
-			if g.id == nil {
+			if s.idOf(g) == nil {
 				buf = append(buf, '-')
 			}
-			buf = appendTerms(append(buf, g.id.bytes()...), s.termsOfGrant(g))
+			buf = appendTerms(append(buf, s.nonceBytes(s.idOf(g))...), s.termsOfGrant(g))
 			if g.record {
 				buf = append(buf, " record"...)
 			}
 		}
-		if lock.holders() == 0 {
+		if s.holderCount(lock) == 0 {
 			buf = append(buf, " free"...)
 		}
 		queue := waiters[lock]
@@ -52,7 +52,7 @@ func (s *Shard) Digest(buf []byte) []byte {
 			return int(int64(a.place.arrival) - int64(b.place.arrival))
 		})
 		for _, r := range queue {
-			buf = append(append(buf, " < "...), r.id.bytes()...)
+			buf = append(append(buf, " < "...), s.nonceBytes(r.id)...)
 			buf = append(strconv.AppendInt(append(buf, ' '), int64(r.place.lease), 10), "ns"...)
 			buf = appendTerms(buf, s.termsOfRequest(r))
 		}

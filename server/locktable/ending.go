@@ -40,14 +40,15 @@ func (s *Shard) reportAt(g *grant, how EndKind, finished bool, by []byte, at Tim
 	if s.onEnd == nil || g.record && how != Broken { // a record was reported when it became one
 		return
 	}
-	s.ending = Ending{
-		Key: g.lock.key, Hash: g.lock.hash, Token: g.token, Owner: g.owner, Value: s.valueOfGrant(g), Waited: g.waited,
-		Since: g.since, Renewed: g.since, Until: max(g.since, at), How: how, Finished: finished, By: by, Copied: copied,
-	}
+	lock, extras, e := s.lockOf(g), s.extrasOf(g), &s.ending
+	e.Key, e.Hash, e.Token = s.key(lock), lock.hash, g.token
+	e.Owner, e.Value, e.Waited = s.ownerOfGrant(g), extras.value, extras.waited
+	e.Since, e.Renewed, e.Until = g.since, g.since, max(g.since, at)
+	e.How, e.Finished, e.By, e.Copied = how, finished, by, copied
 	if how == Expired && g.holder != 0 { // else another node has last set the lease
-		s.ending.Renewed = max(g.since, s.now-Time(second(s.now)-g.updatedAt+1)*Time(time.Second))
+		e.Renewed = max(g.since, s.now-Time(second(s.now)-g.updatedAt+1)*Time(time.Second))
 	}
-	s.onEnd(&s.ending)
+	s.onEnd(e)
 }
 
 // reportLost calls onEnd for a grant of the other side that a merge does not take over.

@@ -22,7 +22,7 @@ func (s *Shard) Keep(now Time, session Session, key []byte, token uint64, lease 
 		return 0, false
 	}
 	defer s.freeIfUnused(lock)
-	g := lock.grant(token)
+	g := s.holderWith(lock, token)
 	if g == nil || g.record {
 		return 0, false
 	}
@@ -87,16 +87,18 @@ func (s *Shard) advanceLocks(most int) (more bool) {
 		if s.reservedKeys = s.reservedKeys[1:]; len(s.reservedKeys) == 0 {
 			s.reservedKeys = nil
 		}
-		lock.isReserved = false
-		s.grantNext(lock)
-		s.freeIfUnused(lock)
+		if lock.isReserved { // else it was freed since
+			lock.isReserved = false
+			s.grantNext(lock)
+			s.freeIfUnused(lock)
+		}
 	}
-	for ; s.leases.len() > 0 && s.ends(s.leases.items[0].v) <= s.now; most-- {
+	for ; s.leases.len() > 0 && s.ends(s.leases.first()) <= s.now; most-- {
 		if most <= 0 {
 			return true
 		}
-		g := s.leases.items[0].v
-		lock := g.lock
+		g := s.leases.first()
+		lock := s.lockOf(g)
 		s.endGrant(g, Expired, nil)
 		s.freeIfUnused(lock)
 	}
@@ -119,7 +121,7 @@ func (s *Shard) Next() Time {
 		next = min(next, Time(s.waiters.items[0].at))
 	}
 	if s.leases.len() > 0 {
-		next = min(next, max(Time(s.leases.items[0].at)+s.leaseExtension, s.reservedUntil))
+		next = min(next, max(s.leases.at(0).deadline+s.leaseExtension, s.reservedUntil))
 	}
 	return next
 }
@@ -134,9 +136,9 @@ func (s *Shard) expireOverdue(lock *lockState) {
 	if lock.first.token != 0 && s.isOver(&lock.first) {
 		s.endGrant(&lock.first, Expired, nil)
 	}
-	if lock.limit > 0 && lock.queue != nil && s.isOver(s.leases.items[0].v) {
-		for i := 0; i < len(lock.queue.others); {
-			if g := lock.queue.others[i]; s.isOver(g) {
+	if lock.limit > 0 && lock.queue != 0 && s.isOver(s.leases.first()) {
+		for i := 0; i < len(s.queue(lock).others); {
+			if g := s.queue(lock).others[i]; s.isOver(g) {
 				s.endGrant(g, Expired, nil)
 			} else {
 				i++
@@ -154,7 +156,7 @@ func (s *Shard) isOver(g *grant) bool { return s.ends(g) <= s.now && s.now >= s.
 // endGrant ends the grant, as when its lease ran out, and grants the key to the next
 // waiters. by is who has broken it.
 func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
-	freed, lock := s.now, g.lock
+	freed, lock := s.now, s.lockOf(g)
 	if how == Expired {
 		freed = max(s.ends(g), s.reservedUntil)
 	}
@@ -164,11 +166,11 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	}
 	s.stats.end(counts, time.Duration(s.now-g.since), s.inherited(g) || g.record)
 	if s.cfg.Record {
-		s.changes = append(s.changes, s.ended(lock.key, g.token, how, by))
+		s.changes = append(s.changes, s.ended(s.key(lock), g.token, how, by))
 	}
 	s.report(g, how, false, by)
 	s.finishGrant(g, how == Expired)
-	if lock.queue == nil {
+	if lock.queue == 0 {
 		return
 	}
 	s.freedAt = freed
@@ -180,61 +182,62 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 // may have to know that a client ended the grant: one without a nonce is remembered by its
 // token.
 func (s *Shard) finishGrant(g *grant, expired bool) {
-	lock, token := g.lock, g.token
+	lock, token := s.lockOf(g), g.token
 	if id := s.clearGrant(g); id != nil {
 		fp := id.fp
 		s.removeRequestID(id)
 		s.addFinished(fp, s.now, expired)
 	} else if !expired && s.cfg.Record && s.syncedUntil != Never {
-		s.addFinished(tokenFingerprint(lock.key, token), s.now, false)
+		s.addFinished(tokenFingerprint(s.key(lock), token), s.now, false)
 	}
 }
 
 // ends returns when the lease runs out. A promotion extends all leases at once by
 // leaseExtension, so that its cost does not depend on their number.
-func (s *Shard) ends(g *grant) Time { return g.deadline + s.leaseExtension }
+func (s *Shard) ends(g *grant) Time {
+	return s.leases.at(int(g.leaseSlot)).deadline + s.leaseExtension
+}
 
 // inherited reports whether the grant was made before the last promotion.
 func (s *Shard) inherited(g *grant) bool { return g.term != s.term }
 
 func (s *Shard) setDeadline(g *grant, deadline Time) {
-	g.deadline, g.updatedAt = deadline-s.leaseExtension, second(s.now)
-	s.leases.move(g.leaseSlot, int64(g.deadline))
+	g.updatedAt = second(s.now)
+	s.leases.move(g.leaseSlot, deadline-s.leaseExtension)
 }
 
 // extend sets the deadline of the lease, and records that.
 func (s *Shard) extend(g *grant, deadline Time) {
 	s.setDeadline(g, deadline)
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: GrantKept, Key: g.lock.key, Token: g.token, Lease: time.Duration(deadline - s.now)})
+		s.changes = append(s.changes, Change{Kind: GrantKept, Key: s.keyOfGrant(g), Token: g.token, Lease: time.Duration(deadline - s.now)})
 	}
 }
 
 // setGrant adds a holder that fits beside the others. age is how long it has held the key on
 // other nodes, and waited how long it stood in the queue; id may be nil.
 func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, age, waited time.Duration, t terms, id *requestID) {
-	g, share := &lock.first, t.share
+	g, ref, share := &lock.first, grantRef(lock.ref()), t.share
 	if lock.limit == 0 { // the key was free
 		lock.limit = share
 		if len(s.watchers.byKey) > 0 {
-			s.watchers.wake(lock.key)
+			s.watchers.wake(s.key(lock))
 		}
 	} else {
-		g, lock.limit = s.addHolder(lock, token), min(lock.limit, share)
+		g, ref = s.addHolder(lock, token)
+		lock.limit = min(lock.limit, share)
 	}
-	*g = grant{
-		lock: lock, token: token, holder: session, since: s.now - Time(age), id: id, term: s.term,
-		deadline: s.now + Time(lease) - s.leaseExtension, updatedAt: second(s.now), waited: waited,
+	*g = grant{lock: lock.ref(), token: token, holder: session, since: s.now - Time(age), term: s.term, updatedAt: second(s.now)}
+	if waited != 0 {
+		s.extrasFor(g).waited = waited
 	}
-	if id != nil {
-		id.grant, id.request = g, nil
-	}
+	s.setIDOfGrant(g, ref, id)
 	s.setTermsOfGrant(g, t)
 	s.additions++
-	s.leases.push(int64(g.deadline), token, g)
+	s.leases.push(g, ref, s.now+Time(lease)-s.leaseExtension)
 	s.highestToken = max(s.highestToken, token)
 	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: GrantMade, Key: lock.key, Token: token, Lease: lease, Age: age, Nonce: id.nonceOrNone(), Waited: waited})
+		s.changes = append(s.changes, Change{Kind: GrantMade, Key: s.key(lock), Token: token, Lease: lease, Age: age, Nonce: s.nonceOf(id), Waited: waited})
 		s.setTermsOfChange(&s.changes[len(s.changes)-1], t)
 	}
 }
@@ -242,17 +245,16 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 // clearGrant removes a holder. The caller must finish or remove the request id that it
 // returns, if any.
 func (s *Shard) clearGrant(g *grant) *requestID {
+	lock, id, ref := s.lockOf(g), s.idOf(g), s.leases.at(int(g.leaseSlot)).grant
 	s.leases.remove(g.leaseSlot)
-	s.setValueOfGrant(g, "")
-	s.count(g.owner, -1, 0)
-	if len(s.watchers.byKey) > 0 && g.lock.oldest() == g {
-		s.watchers.wake(g.lock.key)
+	s.clearTermsOfGrant(g)
+	if len(s.watchers.byKey) > 0 && s.oldest(lock) == g {
+		s.watchers.wake(s.key(lock))
 	}
-	id := g.id
-	if g.lock.limit > 0 {
-		s.removeHolder(g)
+	if lock.limit > 0 {
+		s.removeHolder(g, ref)
 	} else {
-		g.token, g.id = 0, nil
+		g.token, g.id = 0, 0
 	}
 	return id
 }

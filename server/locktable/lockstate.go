@@ -4,23 +4,25 @@ import (
 	"bytes"
 
 	"github.com/zeebo/xxh3"
+
+	"github.com/stile-lock/stile/server/internal/slab"
 )
 
 // lockState is the state of a key that is held or waited for. Other keys have none.
 type lockState struct {
-	// The fields that a lookup reads come first. A lockState takes 128 bytes.
-	key        []byte
-	next       *lockState // in the bucket, or in the pool
+	// The fields that a lookup reads come first. A lockState takes 80 bytes.
+	key        slab.Text
+	next       slab.Ref // in the bucket
 	hash       uint32
-	limit      uint16 // the smallest share of the holders; 0 if the key is free or locked
-	isReserved bool   // it is in Shard.reservedKeys
+	queue      slab.Ref // 0 without waiters, pending replies and further holders
+	limit      uint16   // the smallest share of the holders; 0 if the key is free or locked
+	isReserved bool     // it is in Shard.reservedKeys
 
-	first grant  // the holder that got the key when it was free; unused when that has left
-	queue *queue // nil without waiters, pending replies and further holders
+	first grant // the holder that got the key when it was free; unused when that has left
 }
 
-func (lock *lockState) Link() **lockState { return &lock.next }
-func (lock *lockState) Hash() uint32      { return lock.hash }
+// ref returns the name of the lockState in the store, or 0 if it was freed.
+func (lock *lockState) ref() slab.Ref { return lock.first.lock }
 
 // find returns the state of the key, nil if the key is unused. It first ends leases that
 // ran out. The caller calls freeIfUnused when it is done.
@@ -36,10 +38,12 @@ func (s *Shard) find(key []byte) *lockState {
 func (s *Shard) peek(key []byte) *lockState { return s.lookup(key, s.hash(key)) }
 
 func (s *Shard) lookup(key []byte, hash uint32) *lockState {
-	for lock := s.keys.First(hash); lock != nil; lock = lock.next {
-		if lock.hash == hash && bytes.Equal(lock.key, key) {
+	for ref := s.keys.First(hash); ref != 0; {
+		lock := s.locks.At(ref)
+		if lock.hash == hash && bytes.Equal(s.key(lock), key) {
 			return lock
 		}
+		ref = lock.next
 	}
 	return nil
 }
@@ -57,39 +61,31 @@ func (s *Shard) peekOrCreate(key []byte) *lockState {
 	if lock := s.lookup(key, hash); lock != nil {
 		return lock
 	}
-	lock := s.freeLocks
-	if lock == nil {
-		lock = new(lockState)
-	} else {
-		s.freeLocks, s.pooledLocks = lock.next, s.pooledLocks-1
-	}
-	lock.key = append(lock.key[:0], key...)
-	lock.hash = hash
-	s.keys.Add(lock)
+	ref, lock := s.locks.New()
+	lock.key, lock.hash, lock.first.lock = s.keyTexts.Add(key), hash, ref
+	s.keys.Add(ref, hash, &lock.next)
 	return lock
 }
 
 // freeIfUnused frees the state of a key that is neither held nor waited for. Calling it
 // twice does no harm.
 func (s *Shard) freeIfUnused(lock *lockState) {
-	if q := lock.queue; q != nil {
+	if q := s.queue(lock); q != nil {
 		if q.attached.len() > 0 || q.detached > 0 || q.pendingReplies > 0 || len(q.others) > 0 {
 			return
 		}
-		lock.queue = nil
+		s.queues.Free(lock.queue)
+		lock.queue = 0
 		if len(s.freeQueues) < maxPooled && cap(q.attached.items) <= maxPooled && cap(q.replicas.items) <= maxPooled && cap(q.others) <= maxPooled {
 			s.freeQueues = append(s.freeQueues, q)
 		}
 	}
-	if lock.first.token != 0 || len(lock.key) == 0 {
+	if lock.first.token != 0 || lock.ref() == 0 {
 		return
 	}
-	s.keys.Remove(lock)
-	*lock = lockState{key: lock.key[:0]} // the empty key marks it as free
-	if s.pooledLocks < maxPooled {
-		lock.next = s.freeLocks
-		s.freeLocks, s.pooledLocks = lock, s.pooledLocks+1
-	}
+	s.keys.Remove(lock.ref(), lock.hash, &lock.next)
+	s.keyTexts.Free(lock.key)
+	s.locks.Free(lock.ref())
 }
 
 func (s *Shard) hash(key []byte) uint32 {

@@ -9,12 +9,12 @@ import "slices"
 func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
 	id := s.findRequestID(fingerprintOf(key, &nonce))
 	switch {
-	case !id.matches(&nonce):
+	case !s.matches(id, &nonce):
 		return "", false
-	case id.grant != nil:
-		return s.valueOfGrant(id.grant), true
+	case s.grantOf(id) != nil:
+		return s.valueOfGrant(s.grantOf(id)), true
 	}
-	return s.valueOfRequest(id.request), true
+	return s.valueOfRequest(s.requestOf(id)), true
 }
 
 // Knows reports whether an acquire with this nonce waits for the key, holds it, or has ended lately.
@@ -38,7 +38,7 @@ func (s *Shard) Shares(key []byte, most int) (shares []uint16) {
 	if lock.first.token != 0 {
 		add(lock.first.share)
 	}
-	q := lock.queue
+	q := s.queue(lock)
 	if q == nil {
 		return shares
 	}
@@ -57,6 +57,6 @@ func (s *Shard) Shares(key []byte, most int) (shares []uint16) {
 // token above all that it has seen: the grant may still be on its way.
 func (s *Shard) Ended(key []byte, token uint64) bool {
 	lock := s.peek(key)
-	held := lock != nil && lock.grant(token) != nil
+	held := lock != nil && s.holderWith(lock, token) != nil
 	return !held && token <= s.highestToken
 }

@@ -56,11 +56,12 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 	c := *row
 	switch c.Kind {
 	case FinishedEarlier:
-		if id := s.findRequestID(decodeFingerprint(c.Pair)); id != nil && id.grant != nil {
-			c = Change{Kind: GrantEnded, Key: id.grant.lock.key, Token: id.grant.token}
+		id := s.findRequestID(decodeFingerprint(c.Pair))
+		if g := s.grantOf(id); g != nil {
+			c = Change{Kind: GrantEnded, Key: s.keyOfGrant(g), Token: g.token}
 			s.stats.Ended[EndedByMerge]++
 		} else if id != nil {
-			c = Change{Kind: RequestFinished, Key: id.request.lock.key, Nonce: id.nonce}
+			c = Change{Kind: RequestFinished, Key: s.key(s.requestOf(id).lock), Nonce: s.nonceOf(id)}
 		}
 	case GrantMade:
 		ours, theirs := claim{}, claim{c.Token, s.now + Time(c.Lease), s.endedByClient(c.Key, c.Token, &c.Nonce)}
@@ -77,7 +78,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 			g := &lock.first
 			ours = claim{token: g.token, until: s.ends(g)}
 			// If both sides granted the same request, its client keeps the lock.
-			lost = g.token != c.Token && !theirs.ended && !g.id.matches(&c.Nonce)
+			lost = g.token != c.Token && !theirs.ended && !s.matches(s.idOf(g), &c.Nonce)
 		}
 		if merge(ours, theirs) == ours {
 			if ours.token != c.Token || theirs.ended {
@@ -132,7 +133,7 @@ func (s *Shard) endedByClient(key []byte, token uint64, nonce *Nonce) bool {
 
 // endedByToken reports whether a grant without a nonce was ended on the other side.
 func (s *Shard) endedByToken(g *grant) bool {
-	return g.id == nil && s.endedByClient(g.lock.key, g.token, &Nonce{})
+	return s.idOf(g) == nil && s.endedByClient(s.keyOfGrant(g), g.token, &Nonce{})
 }
 
 // EndMerge does what needs all rows of the other side: it ends grants without a nonce that
@@ -143,9 +144,9 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 	s.merging = true
 	defer func() { s.merging = false }()
 	var ended []*grant
-	for _, it := range s.leases.items {
-		if s.endedByToken(it.v) {
-			ended = append(ended, it.v)
+	for g := range s.allGrants() {
+		if s.endedByToken(g) {
+			ended = append(ended, g)
 		}
 	}
 	for _, g := range ended {
@@ -173,7 +174,7 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 // endByMerge ends a grant of this side.
 func (s *Shard) endByMerge(g *grant) {
 	s.stats.Ended[EndedByMerge]++
-	s.applyAndRecord(new(s.ended(bytes.Clone(g.lock.key), g.token, EndedByMerge, nil)))
+	s.applyAndRecord(new(s.ended(bytes.Clone(s.keyOfGrant(g)), g.token, EndedByMerge, nil)))
 }
 
 // mergeShares decides between the holders of a key on both sides. In the order of their
@@ -182,7 +183,7 @@ func (s *Shard) endByMerge(g *grant) {
 func (s *Shard) mergeShares(theirs []Change) (lost bool) {
 	all, ours := slices.Clone(theirs), []*grant(nil)
 	if lock := s.peek(theirs[0].Key); lock != nil {
-		ours = slices.Collect(lock.grants())
+		ours = slices.Collect(s.grants(lock))
 	}
 	for _, g := range ours {
 		if s.ends(g) > s.standbySince {
@@ -238,19 +239,20 @@ func (s *Shard) mergeQueue(theirs []Change) {
 	left, first := theirs[:0], map[*request]bool{}
 	for _, c := range theirs {
 		c.Age += time.Duration(s.now - s.mergeStart)
-		switch id := s.findRequestID(fingerprintOf(c.Key, &c.Nonce)); {
-		case id != nil && id.request != nil: // queued on both sides: the earlier time counts
-			if since := s.now - Time(c.Age); since < id.request.place.since {
-				id.request.place.since, first[id.request] = since, true
-				left = append(left, s.waiterChange(id.request))
+		id := s.findRequestID(fingerprintOf(c.Key, &c.Nonce))
+		switch r := s.requestOf(id); {
+		case r != nil: // queued on both sides: the earlier time counts
+			if since := s.now - Time(c.Age); since < r.place.since {
+				r.place.since, first[r] = since, true
+				left = append(left, s.waiterChange(r))
 			}
 		case id == nil && !s.endedByClient(c.Key, 0, &c.Nonce):
 			left = append(left, c)
 		}
 	}
 	var ours []Change
-	if lock.queue != nil {
-		for _, it := range lock.queue.replicas.items {
+	if lock.queue != 0 {
+		for _, it := range s.queue(lock).replicas.items {
 			if r := it.v.request; !first[r] {
 				ours = append(ours, s.waiterChange(r))
 			}

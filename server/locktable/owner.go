@@ -117,7 +117,7 @@ func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch 
 		}
 	}
 	for _, r := range s.heldByArrival() {
-		if lock := r.lock; !allowed(r.owner, lock.key, false) {
+		if lock := r.lock; !allowed(r.owner, s.key(lock), false) {
 			s.heldRequests.remove(r.waitSlot)
 			s.endRequest(r, Refused, protocol.CodeForbidden)
 			s.freeIfUnused(lock)
@@ -126,8 +126,8 @@ func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch 
 	var ending []*request
 	var keys [][]byte
 	for _, it := range s.waiters.items {
-		if r := it.v; r.state == queued && !allowed(r.owner, r.lock.key, false) {
-			ending, keys = append(ending, r), append(keys, bytes.Clone(r.lock.key))
+		if r := it.v; r.state == queued && !allowed(r.owner, s.key(r.lock), false) {
+			ending, keys = append(ending, r), append(keys, bytes.Clone(s.key(r.lock)))
 		}
 	}
 	// All leave first, so that none of them is granted below.

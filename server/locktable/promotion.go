@@ -58,8 +58,9 @@ func (s *Shard) replicaGrace() time.Duration { return max(s.cfg.ReattachGrace, P
 // reservedBefore reports whether the free key is reserved for a replicated waiter that came
 // before this arrival.
 func (s *Shard) reservedBefore(lock *lockState, arrival uint64) bool {
-	return lock.queue != nil && s.now < s.reservedUntil &&
-		lock.queue.replicas.len() > 0 && lock.queue.replicas.items[0].at < int64(arrival)
+	q := s.queue(lock)
+	return q != nil && s.now < s.reservedUntil &&
+		q.replicas.len() > 0 && q.replicas.items[0].at < int64(arrival)
 }
 
 // reserve lists a free key that has waiters, so that Advance grants it when the reservation

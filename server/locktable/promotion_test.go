@@ -56,15 +56,17 @@ func TestPromotionChangesNoLease(t *testing.T) {
 		s.Apply(0, &Change{Kind: GrantMade, Key: keyOf(i), Token: uint64(i + 1), Lease: time.Duration(1+i) * time.Second})
 	}
 	before := make(map[*grant]grant)
-	for _, it := range s.leases.items {
-		before[it.v] = *it.v
+	deadline := func(g *grant) Time { return s.leases.at(int(g.leaseSlot)).deadline }
+	deadlines := make(map[*grant]Time)
+	for g := range s.allGrants() {
+		before[g], deadlines[g] = *g, deadline(g)
 	}
 	s.Promote(0, time.Minute)
 	s.Follow(0)
 	s.Promote(0, time.Minute)
 	for g, was := range before {
-		if got := *g; got.deadline != was.deadline || got.term != was.term || got.holder != was.holder {
-			t.Fatalf("the lease of %s has changed", g.lock.key)
+		if got := *g; deadline(g) != deadlines[g] || got.term != was.term || got.holder != was.holder {
+			t.Fatalf("the lease of %s has changed", s.keyOfGrant(g))
 		}
 	}
 	if got, want := s.Next(), Time(2*time.Minute+time.Second+time.Millisecond); got != want {

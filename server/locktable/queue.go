@@ -18,6 +18,9 @@ type queue struct {
 	others         []*grant      // the holders besides lockState.first, by token
 }
 
+// len returns the number of waiters, detached ones included.
+func (q *queue) len() int { return q.attached.len() + q.detached }
+
 // inQueue makes a heap store the slot of a request in queueSlot: each request is in two
 // heaps.
 type inQueue struct{ *request }
@@ -25,14 +28,17 @@ type inQueue struct{ *request }
 func (r inQueue) setSlot(i int32) { r.request.queueSlot = i }
 
 func (s *Shard) queueOf(lock *lockState) *queue {
-	if lock.queue == nil {
-		if n := len(s.freeQueues) - 1; n >= 0 {
-			lock.queue, s.freeQueues = s.freeQueues[n], s.freeQueues[:n]
-		} else {
-			lock.queue = new(queue)
-		}
+	if lock.queue != 0 {
+		return s.queue(lock)
 	}
-	return lock.queue
+	ref, q := s.queues.New()
+	lock.queue = ref
+	if n := len(s.freeQueues) - 1; n >= 0 {
+		*q, s.freeQueues = s.freeQueues[n], s.freeQueues[:n]
+	} else {
+		*q = new(queue)
+	}
+	return *q
 }
 
 // enqueue makes the acquire wait for the key.
@@ -42,7 +48,7 @@ func (s *Shard) enqueue(lock *lockState, a *Acquire, t terms, p Place, id *reque
 		r = s.addPending(lock, a.Session, a.Tag)
 	}
 	r.place = p
-	r.setID(id)
+	s.setID(r, id)
 	s.setTermsOfRequest(r, t)
 	r.state = queued
 	s.queueOf(lock).attached.push(int64(p.arrival), 0, inQueue{r})
@@ -50,30 +56,30 @@ func (s *Shard) enqueue(lock *lockState, a *Acquire, t terms, p Place, id *reque
 	if id != nil {
 		s.recordWaiter(r)
 	}
-	if lock.fits(t.share) && s.reservedBefore(lock, p.arrival) {
+	if s.fits(lock, t.share) && s.reservedBefore(lock, p.arrival) {
 		s.reserve(lock)
 	}
 }
 
 func (s *Shard) removeFromQueue(r *request) {
-	r.lock.queue.attached.remove(r.queueSlot)
+	s.queue(r.lock).attached.remove(r.queueSlot)
 	s.waiters.remove(r.waitSlot)
 }
 
 // grantNext grants the key to its first waiters with a connection, as many as fit beside the
 // holders, unless the key is reserved for another one.
 func (s *Shard) grantNext(lock *lockState) {
-	for lock.queue != nil && lock.queue.attached.len() > 0 && !lock.isLocked() {
+	for q := s.queue(lock); q != nil && q.attached.len() > 0 && !lock.isLocked(); {
 		if s.frozen {
 			s.reserve(lock)
 			return
 		}
-		r := lock.queue.attached.items[0].v.request
+		r := q.attached.items[0].v.request
 		if r.place.until <= s.now {
 			s.timeOut(r)
 			continue
 		}
-		if !lock.fits(r.share) {
+		if !s.fits(lock, r.share) {
 			return
 		}
 		if s.reservedBefore(lock, r.place.arrival) {
@@ -84,7 +90,7 @@ func (s *Shard) grantNext(lock *lockState) {
 		r.id = nil
 		if r.token = s.grant(lock, r.session, &r.place, s.termsOfRequest(r), id); r.token == 0 {
 			if id != nil {
-				s.recordNonce(WaiterLeft, lock, &id.nonce)
+				s.recordNonce(WaiterLeft, lock, s.nonceOf(id))
 				s.removeRequestID(id)
 			}
 			s.endWaiter(r, Refused, protocol.CodeNoActive)
@@ -97,8 +103,9 @@ func (s *Shard) grantNext(lock *lockState) {
 
 // waitsBefore reports whether another waiter can be granted the key before this arrival.
 func (s *Shard) waitsBefore(lock *lockState, arrival uint64) bool {
-	return lock.queue != nil &&
-		(lock.queue.attached.len() > 0 && lock.queue.attached.items[0].at < int64(arrival) || s.reservedBefore(lock, arrival))
+	q := s.queue(lock)
+	return q != nil &&
+		(q.attached.len() > 0 && q.attached.items[0].at < int64(arrival) || s.reservedBefore(lock, arrival))
 }
 
 // timeOut ends a waiter at its deadline. If only the grace of a detached waiter is over,
@@ -111,7 +118,7 @@ func (s *Shard) timeOut(r *request) {
 		if passed {
 			s.finishRequestID(id, r.lock, true)
 		} else {
-			s.recordNonce(WaiterLeft, r.lock, &id.nonce)
+			s.recordNonce(WaiterLeft, r.lock, s.nonceOf(id))
 			s.removeRequestID(id)
 		}
 	}
@@ -149,10 +156,10 @@ func (s *Shard) detach(r *request) {
 
 // removeDetached removes a detached request from the queue. The caller frees it.
 func (s *Shard) removeDetached(r *request) {
-	r.lock.queue.detached--
+	s.queue(r.lock).detached--
 	s.waiters.remove(r.waitSlot)
 	if r.replica {
-		r.lock.queue.replicas.remove(r.queueSlot)
+		s.queue(r.lock).replicas.remove(r.queueSlot)
 		r.replica = false
 	}
 }

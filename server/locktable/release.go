@@ -31,13 +31,13 @@ func (s *Shard) releaseOrBreak(now Time, key []byte, token uint64, how EndKind, 
 	if lock == nil {
 		return 0, 0
 	}
-	if g := lock.grant(token); g != nil {
+	if g := s.holderWith(lock, token); g != nil {
 		holder = token
 		before := s.highestToken
 		if s.endGrant(g, how, by); s.highestToken != before {
 			next = s.highestToken
 		}
-	} else if g := lock.oldest(); g != nil {
+	} else if g := s.oldest(lock); g != nil {
 		holder = g.token
 	}
 	s.freeIfUnused(lock)
@@ -61,7 +61,7 @@ func (s *Shard) Undo(now Time, session Session, key []byte, token uint64, p Plac
 }
 
 func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
-	g := lock.grant(token)
+	g := s.holderWith(lock, token)
 	if s.standby || g == nil || g.holder != session || g.severalSessions || s.inherited(g) {
 		return
 	}
@@ -69,13 +69,13 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 	t := s.termsOfGrant(g).unlessBroken("owner-lost-at-undo")
 	id := s.clearGrant(g)
 	if s.cfg.Record {
-		s.changes = append(s.changes, Change{Kind: GrantUndone, Key: lock.key, Token: token})
+		s.changes = append(s.changes, Change{Kind: GrantUndone, Key: s.key(lock), Token: token})
 	}
 	if id != nil {
 		if p.until > s.now {
 			r := s.newRequest()
 			r.lock, r.place = lock, p
-			r.setID(id)
+			s.setID(r, id)
 			s.setTermsOfRequest(r, t)
 			s.detach(r)
 			s.recordWaiter(r)

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/hashtable"
 )
 
 // Kind is the kind of reply to an acquire.
@@ -68,6 +69,23 @@ func replyOrderHash(session Session, lock *lockState) uint32 {
 	return uint32(uint64(session)*0x9e3779b97f4a7c15>>32) ^ lock.hash
 }
 
+type requestsBySessionAndKey struct{}
+
+func (requestsBySessionAndKey) Link(r *request) **request { return &r.nextInBucket }
+func (requestsBySessionAndKey) Hash(r *request) uint32    { return replyOrderHash(r.session, r.lock) }
+
+func newReplyOrders() hashtable.Table[*request] {
+	return hashtable.New[*request](requestsBySessionAndKey{})
+}
+
+func (s *Shard) addYoungest(r *request) {
+	s.replyOrders.Add(r, replyOrderHash(r.session, r.lock), &r.nextInBucket)
+}
+
+func (s *Shard) removeYoungest(r *request) {
+	s.replyOrders.Remove(r, replyOrderHash(r.session, r.lock), &r.nextInBucket)
+}
+
 // youngest returns the newest pending request of the session and key, or nil.
 func (s *Shard) youngest(session Session, lock *lockState) *request {
 	for r := s.replyOrders.First(replyOrderHash(session, lock)); r != nil; r = r.nextInBucket {
@@ -87,9 +105,9 @@ func (s *Shard) addPending(lock *lockState, session Session, tag uint64) *reques
 	q.pendingReplies++
 	if last := s.youngest(session, lock); last != nil {
 		r.older, last.younger = last, r
-		s.replyOrders.Remove(last)
+		s.removeYoungest(last)
 	}
-	s.replyOrders.Add(r)
+	s.addYoungest(r)
 	if first := s.sessions[session]; first != nil {
 		// The requests of a session are a ring: first.prev is the newest.
 		r.prev, r.next = first.prev, first
@@ -107,9 +125,9 @@ func (s *Shard) removePending(r *request) {
 	if r.younger != nil {
 		r.younger.older = r.older
 	} else {
-		s.replyOrders.Remove(r)
+		s.removeYoungest(r)
 		if r.older != nil {
-			s.replyOrders.Add(r.older)
+			s.addYoungest(r.older)
 		}
 	}
 	if r.older != nil {
@@ -124,7 +142,7 @@ func (s *Shard) removePending(r *request) {
 		}
 	}
 	r.older, r.younger, r.prev, r.next = nil, nil, nil, nil
-	r.lock.queue.pendingReplies--
+	s.queue(r.lock).pendingReplies--
 }
 
 // endRequest replies to a request that is no longer in a queue.
@@ -150,7 +168,7 @@ func (s *Shard) sendInOrder(r *request) {
 func (s *Shard) reply(lock *lockState, a *Acquire, kind Kind, code protocol.Code, token uint64, repeat bool, p Place) {
 	r := a.held
 	if r == nil {
-		if lock.queue == nil || s.youngest(a.Session, lock) == nil {
+		if lock.queue == 0 || s.youngest(a.Session, lock) == nil {
 			s.emit(lock, a.Session, a.Tag, kind, code, token, repeat, p)
 			return
 		}
@@ -162,12 +180,12 @@ func (s *Shard) reply(lock *lockState, a *Acquire, kind Kind, code protocol.Code
 }
 
 func (s *Shard) emit(lock *lockState, session Session, tag uint64, kind Kind, code protocol.Code, token uint64, repeat bool, p Place) {
-	eff := Effect{Session: session, Tag: tag, Kind: kind, Code: code, Key: lock.key}
+	eff := Effect{Session: session, Tag: tag, Kind: kind, Code: code, Key: s.key(lock)}
 	if kind == Granted {
 		eff.Token, eff.Repeat, eff.Place, eff.Freed = token, repeat, p, Never
 		// The reply may leave long after the grant, and the client counts from when
 		// it gets it: so it gets the remaining lease.
-		if g := lock.grant(token); g != nil {
+		if g := s.holderWith(lock, token); g != nil {
 			eff.Lease = max(0, time.Duration(s.ends(g)-s.now)).Truncate(time.Millisecond)
 			if !repeat {
 				eff.Freed = s.freedAt

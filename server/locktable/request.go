@@ -40,17 +40,6 @@ type request struct {
 	nextInBucket   *request // in Shard.replyOrders
 }
 
-func (r *request) Link() **request { return &r.nextInBucket }
-
-func (r *request) Hash() uint32 { return replyOrderHash(r.session, r.lock) }
-
-// setID links the request and its id, which may be nil.
-func (r *request) setID(id *requestID) {
-	if r.id = id; id != nil {
-		id.request, id.grant = r, nil
-	}
-}
-
 type state uint8
 
 const (
@@ -78,7 +67,6 @@ func (s *Shard) freeRequest(r *request) {
 	s.setTermsOfRequest(r, terms{})
 	if r.id != nil {
 		s.freeRequestID(r.id)
-		r.id = nil // a snapshot may still read the request
 	}
 	if s.pooledRequests >= maxPooled {
 		return

@@ -113,16 +113,16 @@ func (p *pair) mayHave(s *Shard, c *Change) {
 	lock := s.find(c.Key)
 	of := uint64(math.MaxUint64)
 	if !c.Nonce.none() {
-		if id := before.findRequestID(fingerprintOf(c.Key, &c.Nonce)); id != nil && id.request != nil {
-			of = id.request.place.arrival
+		if id := before.findRequestID(fingerprintOf(c.Key, &c.Nonce)); before.requestOf(id) != nil {
+			of = before.requestOf(id).place.arrival
 		}
 	}
-	if lock == nil || lock.queue == nil {
+	if lock == nil || lock.queue == 0 {
 		return // the same call ended the grant, as by a cancel
 	}
-	for _, it := range lock.queue.replicas.items {
+	for _, it := range s.queue(lock).replicas.items {
 		if it.at < int64(min(of, math.MaxInt64)) {
-			p.t.Fatalf("token %d of %q was granted before %s", c.Token, c.Key, it.v.id.bytes())
+			p.t.Fatalf("token %d of %q was granted before %s", c.Token, c.Key, s.nonceBytes(it.v.id))
 		}
 	}
 }
@@ -163,11 +163,11 @@ func TestRoles(t *testing.T) {
 				if more || p.now < s.reservedUntil || s.standby {
 					continue
 				}
-				s.keys.All(func(lock *lockState) {
-					if q := lock.queue; q != nil && q.attached.len() > 0 && lock.fits(q.attached.items[0].v.share) {
-						t.Fatalf("%q is not granted to its first waiter", lock.key)
+				for lock := range s.locks.All() {
+					if q := s.queue(lock); q != nil && q.attached.len() > 0 && s.fits(lock, q.attached.items[0].v.share) {
+						t.Fatalf("%q is not granted to its first waiter", s.key(lock))
 					}
-				})
+				}
 			}
 		}
 		serve := func(t *rapid.T) {

@@ -74,11 +74,11 @@ func TestHeapMoves(t *testing.T) {
 	t.Logf("%.2f moves for each of %d removals", float64(moves)/n, n)
 }
 
-// TestHeap compares heaps, with and without unsorted newest items, with a list.
+// TestHeap compares heaps with a list.
 func TestHeap(t *testing.T) {
-	for _, most := range []int{0, 1, 5, 32} {
-		random := rand.New(rand.NewPCG(1, uint64(most)))
-		h := heap[*counted]{maxNewest: most}
+	for seed := range uint64(2) {
+		random := rand.New(rand.NewPCG(1, seed))
+		var h heap[*counted]
 		moves, seq := 0, uint64(0)
 		var all []item[*counted]
 		first := func() int {

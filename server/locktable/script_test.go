@@ -259,14 +259,13 @@ func (s *script) state() string { return stateOf(s.shard, s.names, s.connected) 
 
 func stateOf(s *Shard, names map[Session]string, live []Session) string {
 	var b strings.Builder
-	var locks []*lockState
-	s.keys.All(func(lock *lockState) { locks = append(locks, lock) })
-	slices.SortFunc(locks, func(a, b *lockState) int { return strings.Compare(string(a.key), string(b.key)) })
+	locks := slices.Collect(s.locks.All())
+	slices.SortFunc(locks, func(a, b *lockState) int { return strings.Compare(string(s.key(a)), string(s.key(b))) })
 	for _, lock := range locks {
-		if lock.holders() == 0 {
-			fmt.Fprintf(&b, "%s: free\n", lock.key)
+		if s.holderCount(lock) == 0 {
+			fmt.Fprintf(&b, "%s: free\n", s.key(lock))
 		}
-		for g := range lock.grants() {
+		for g := range s.grants(lock) {
 			who := ", holder " + names[g.holder]
 			if g.holder == 0 {
 				who = ""
@@ -274,7 +273,7 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 			if !s.standby && s.inherited(g) {
 				who += ", inherited"
 			}
-			fmt.Fprintf(&b, "%s: token %d until %s%s%s%s\n", lock.key, g.token, instant(s.ends(g)), who, withNonce(g.id), withShare(g.share))
+			fmt.Fprintf(&b, "%s: token %d until %s%s%s%s\n", s.key(lock), g.token, instant(s.ends(g)), who, withNonce(s, s.idOf(g)), withShare(g.share))
 		}
 		var waiters []*request
 		for _, it := range s.waiters.items {
@@ -291,7 +290,7 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 			if r.state == queued {
 				who = fmt.Sprintf("%s #%d", names[r.session], r.tag)
 			}
-			fmt.Fprintf(&b, "  waiting: %s, limit %s%s%s\n", who, instant(r.place.until), withNonce(r.id), withShare(r.share))
+			fmt.Fprintf(&b, "  waiting: %s, limit %s%s%s\n", who, instant(r.place.until), withNonce(s, r.id), withShare(r.share))
 		}
 		for _, session := range live {
 			for r := s.sessions[session]; r != nil; r = r.next {
@@ -301,7 +300,7 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 				}
 				if r.lock == lock && r.state == held {
 					fmt.Fprintf(&b, "  held: %s #%d until %s%s\n", names[session], r.tag,
-						instant(Time(s.heldRequests.items[r.waitSlot].at)), withNonce(r.id))
+						instant(Time(s.heldRequests.items[r.waitSlot].at)), withNonce(s, r.id))
 				}
 				if r.next == s.sessions[session] {
 					break
@@ -318,11 +317,11 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 	return b.String()
 }
 
-func withNonce(id *requestID) string {
+func withNonce(s *Shard, id *requestID) string {
 	if id == nil {
 		return ""
 	}
-	return ", nonce " + string(id.bytes())
+	return ", nonce " + string(s.nonceBytes(id))
 }
 
 func withShare(share uint16) string {

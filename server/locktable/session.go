@@ -78,7 +78,7 @@ func (s *Shard) EndSessions(now Time, kind Kind, code protocol.Code) {
 		lock := r.lock
 		if id := r.id; r.state != held && id != nil {
 			r.id = nil
-			s.recordNonce(WaiterLeft, lock, &id.nonce)
+			s.recordNonce(WaiterLeft, lock, s.nonceOf(id))
 			s.removeRequestID(id)
 		}
 		if r.state == held {

@@ -64,22 +64,18 @@ type Shard struct {
 	standby bool
 	frozen  bool // see Freeze
 
-	keys     hashtable.Table[lockState, *lockState]
+	*store
 	hashMask uint64 // all ones; tests make hashes collide
 
-	leases         heap[*grant]   // by deadline
-	sharing        int            // the number of grants beyond the first of each key
-	leaseExtension Time           // added to every deadline; promotions increase it
-	term           uint16         // the number of promotions, modulo 65536
-	waiters        heap[*request] // queued and detached requests, by deadline
-	heldRequests   heap[*request] // by deadline
+	sharing      int            // the number of grants beyond the first of each key
+	term         uint16         // the number of promotions, modulo 65536
+	waiters      heap[*request] // queued and detached requests, by deadline
+	heldRequests heap[*request] // by deadline
 
-	replyOrders hashtable.Table[request, *request] // the newest pending request of each session and key
-	sessions    map[Session]*request               // the oldest pending request of each session
-	requestIDs  hashtable.Table[requestID, *requestID]
+	replyOrders hashtable.Table[*request] // the newest pending request of each session and key
+	sessions    map[Session]*request      // the oldest pending request of each session
 	finished    finishedIDs
 
-	grantValues   map[*grant]string
 	requestValues map[*request]string
 	watchers      watchers
 	sightings     []Sighting
@@ -102,7 +98,7 @@ type Shard struct {
 	// Until reservedUntil, leases don't expire and a free key waits for its first
 	// replicated waiter.
 	reservedUntil Time
-	reservedKeys  []*lockState // free keys with waiters; may list keys that were granted since
+	reservedKeys  []*lockState // free keys with waiters; an entry counts only while its isReserved is set
 	replicasUntil Time         // detached waiters stay queued at least until then
 
 	syncedUntil  Time     // all nodes have every change before it; Never: this is the only node
@@ -113,22 +109,14 @@ type Shard struct {
 	callsUnchecked int // calls since the invariants were checked, in test builds
 
 	// Pools, so that a steady load does not allocate.
-	freeLocks      *lockState
 	freeRequests   *request
-	freeRequestIDs *requestID
+	pooledRequests int
 	freeQueues     []*queue
-	freeGrants     []*grant
-
-	pooledLocks, pooledRequests, pooledRequestIDs int
 }
 
 // maxPooled is how many unused structs of a type are kept for reuse. The garbage collector
 // gets the rest after a burst.
 const maxPooled = 1024
-
-// maxNewLeases is how many leases wait before they go into the heap. A shard under load
-// grants about as many before the first is released.
-const maxNewLeases = 32
 
 // New returns an empty shard, which serves.
 func New(cfg Config) *Shard {
@@ -143,11 +131,11 @@ func New(cfg Config) *Shard {
 		replicasUntil: math.MinInt64,
 		syncedUntil:   Never,
 
-		leases:   heap[*grant]{maxNewest: maxNewLeases},
-		sessions: make(map[Session]*request),
-		finished: finishedIDs{hash: newPairHash(cfg.Seed)},
+		store:       newStore(cfg.Seed),
+		replyOrders: newReplyOrders(),
+		sessions:    make(map[Session]*request),
+		finished:    finishedIDs{hash: newPairHash(cfg.Seed)},
 
-		grantValues:   make(map[*grant]string),
 		requestValues: make(map[*request]string),
 	}
 }

@@ -4,7 +4,8 @@ import (
 	"cmp"
 	"iter"
 	"slices"
-	"time"
+
+	"github.com/stile-lock/stile/server/internal/slab"
 )
 
 // grant is one holder of a key. It is unused if token is 0.
@@ -12,26 +13,23 @@ import (
 // Most keys have one holder, which is in the lockState itself. Those that share the key with
 // it are in queue.others.
 type grant struct {
-	lock     *lockState
-	token    uint64
-	deadline Time       // without Shard.leaseExtension: use ends
-	since    Time       // when it was made, on any node
-	holder   Session    // the last session that got the token in a reply or renewed the lease
-	id       *requestID // nil without a nonce
-	owner    *Owner     // may be nil
-	waited   time.Duration
+	token  uint64
+	since  Time    // when it was made, on any node
+	holder Session // the last session that got the token in a reply or renewed the lease
 
-	leaseSlot int32
+	lock   slab.Ref // see lockOf; stays set in an unused lockState.first
+	id     slab.Ref // see idOf
+	owner  slab.Ref // see ownerOfGrant
+	extras slab.Ref // see extrasOf
+
+	leaseSlot int32  // the deadline is there; see ends
 	updatedAt uint32 // when the deadline was last set, in seconds; see second
 
 	share           uint16 // how many may hold the key together; 0 for a lock
 	term            uint16 // Shard.term at the time of the grant
 	severalSessions bool   // several sessions know the token: a lost reply does not undo the grant
-	hasValue        bool   // in Shard.grantValues
 	record          bool   // see Finish
 }
-
-func (g *grant) setSlot(i int32) { g.leaseSlot = i }
 
 // notify records that the session knows the token.
 func (g *grant) notify(session Session) {
@@ -39,10 +37,10 @@ func (g *grant) notify(session Session) {
 	g.holder = session
 }
 
-// holders returns how many hold the key.
-func (lock *lockState) holders() (n int) {
-	if lock.queue != nil {
-		n = len(lock.queue.others)
+// holderCount returns how many hold the key.
+func (s *store) holderCount(lock *lockState) (n int) {
+	if lock.queue != 0 {
+		n = len(s.queue(lock).others)
 	}
 	if lock.first.token != 0 {
 		n++
@@ -55,19 +53,19 @@ func (lock *lockState) isLocked() bool { return lock.first.token != 0 && lock.li
 
 // fits reports whether one more can hold the key who asks for this share: together they must
 // be no more than any of them allows.
-func (lock *lockState) fits(share uint16) bool {
+func (s *store) fits(lock *lockState, share uint16) bool {
 	if lock.limit == 0 {
 		return lock.first.token == 0
 	}
-	return lock.holders() < int(min(share, lock.limit))
+	return s.holderCount(lock) < int(min(share, lock.limit))
 }
 
 // grants iterates over the holders, lowest token first.
-func (lock *lockState) grants() iter.Seq[*grant] {
+func (s *store) grants(lock *lockState) iter.Seq[*grant] {
 	return func(yield func(*grant) bool) {
 		first := lock.first.token // 0 when it is done
-		if lock.queue != nil {
-			for _, g := range lock.queue.others {
+		if lock.queue != 0 {
+			for _, g := range s.queue(lock).others {
 				if first != 0 && first < g.token {
 					if first = 0; !yield(&lock.first) {
 						return
@@ -85,25 +83,28 @@ func (lock *lockState) grants() iter.Seq[*grant] {
 }
 
 // oldest returns the holder with the lowest token, or nil if the key is free.
-func (lock *lockState) oldest() *grant {
-	for g := range lock.grants() {
+func (s *store) oldest(lock *lockState) *grant {
+	if lock.queue == 0 && lock.first.token != 0 {
+		return &lock.first
+	}
+	for g := range s.grants(lock) {
 		return g
 	}
 	return nil
 }
 
-// grant returns the holder with this token, or nil.
-func (lock *lockState) grant(token uint64) *grant {
+// holderWith returns the holder with this token, or nil.
+func (s *store) holderWith(lock *lockState, token uint64) *grant {
 	if lock.first.token == token && token != 0 {
 		return &lock.first
 	}
-	return lock.otherGrant(token)
+	return s.otherGrant(lock, token)
 }
 
-func (lock *lockState) otherGrant(token uint64) *grant {
-	if lock.queue != nil {
-		if i, ok := slices.BinarySearchFunc(lock.queue.others, token, byToken); ok {
-			return lock.queue.others[i]
+func (s *store) otherGrant(lock *lockState, token uint64) *grant {
+	if q := s.queue(lock); q != nil {
+		if i, ok := slices.BinarySearchFunc(q.others, token, byToken); ok {
+			return q.others[i]
 		}
 	}
 	return nil
@@ -112,41 +113,34 @@ func (lock *lockState) otherGrant(token uint64) *grant {
 func byToken(g *grant, token uint64) int { return cmp.Compare(g.token, token) }
 
 // addHolder returns an unused grant for a further holder. They are sorted by token.
-func (s *Shard) addHolder(lock *lockState, token uint64) (g *grant) {
-	if n := len(s.freeGrants) - 1; n >= 0 {
-		g, s.freeGrants = s.freeGrants[n], s.freeGrants[:n]
-	} else {
-		g = new(grant)
-	}
+func (s *Shard) addHolder(lock *lockState, token uint64) (*grant, grantRef) {
+	ref, g := s.furtherGrants.New()
 	s.sharing++
 	q := s.queueOf(lock)
 	i, _ := slices.BinarySearchFunc(q.others, token, byToken)
 	q.others = slices.Insert(q.others, i, g)
-	return g
+	return g, grantRef(ref) | further
 }
 
 // removeHolder removes one of several holders, whose token is still set.
-func (s *Shard) removeHolder(g *grant) {
-	lock, share := g.lock, g.share
+func (s *Shard) removeHolder(g *grant, ref grantRef) {
+	lock, share := s.lockOf(g), g.share
 	if g == &lock.first {
-		g.token, g.id = 0, nil
+		g.token, g.id = 0, 0
 	} else {
-		q := lock.queue
+		q := s.queue(lock)
 		i, _ := slices.BinarySearchFunc(q.others, g.token, byToken)
 		q.others = slices.Delete(q.others, i, i+1)
-		*g = grant{} // a snapshot may still read it
-		if len(s.freeGrants) < maxPooled {
-			s.freeGrants = append(s.freeGrants, g)
-		}
+		s.furtherGrants.Free(slab.Ref(ref &^ further))
 	}
-	if lock.holders() > 0 {
+	if s.holderCount(lock) > 0 {
 		s.sharing--
 	}
 	if share > lock.limit {
 		return
 	}
 	lock.limit = 0
-	for g := range lock.grants() {
+	for g := range s.grants(lock) {
 		if lock.limit == 0 || g.share < lock.limit {
 			lock.limit = g.share
 		}

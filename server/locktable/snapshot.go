@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
-	"github.com/stile-lock/stile/server/internal/hashtable"
+	"github.com/stile-lock/stile/server/internal/slab"
 )
 
 // Snapshot reads the whole table as rows, which a standby applies like changes.
@@ -16,11 +16,12 @@ import (
 // A snapshot ends when the table is replaced by [Shard.Install].
 type Snapshot struct {
 	s       *Shard
+	store   *store
 	started bool
 	partial bool // only what changed after since
 	since   Time
-	grants  []*grant
-	waiters []*request
+
+	locks, furtherGrants, waiters slab.Cursor
 
 	// Finished requests come last, with those that finish during the snapshot: the
 	// reader may not have known their grants when they ended.
@@ -28,20 +29,12 @@ type Snapshot struct {
 	nextFinished, endFinished uint64 // numbers in Shard.finished
 }
 
-// Snapshot starts a snapshot.
+// Snapshot starts a snapshot. Its time and memory don't depend on the size of the table.
 func (s *Shard) Snapshot() *Snapshot {
-	n := &Snapshot{
-		s:       s,
-		grants:  make([]*grant, len(s.leases.items)),
-		waiters: make([]*request, len(s.waiters.items)),
+	return &Snapshot{
+		s: s, store: s.store,
+		locks: s.locks.Cursor(), furtherGrants: s.furtherGrants.Cursor(), waiters: s.waitersWithID.Cursor(),
 	}
-	for i := range s.leases.items {
-		n.grants[i] = s.leases.items[i].v
-	}
-	for i := range s.waiters.items {
-		n.waiters[i] = s.waiters.items[i].v
-	}
-	return n
 }
 
 // SnapshotSince starts a snapshot for another node that was active at the same time and has
@@ -60,8 +53,8 @@ func (s *Shard) SnapshotSince(since Time) *Snapshot {
 // reports whether there are more. The keys are valid until the next call of a method. The
 // changes of the shard must be taken before.
 func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more bool) {
-	s, rows := n.s, buf[:0]
-	s.begin(now)
+	n.s.begin(now)
+	s, rows := n.s.reading(n.store), buf[:0]
 	at := s.now
 	if n.partial {
 		at = s.standbySince
@@ -83,19 +76,14 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 				rows = append(rows, Change{Kind: FinishedEarlier, Pair: encodeFingerprint(sp.fp), Age: time.Duration(s.now - sp.at), Expired: sp.expired})
 			}
 			n.nextFinished++
-		case len(n.grants) > 0:
-			if g := n.grants[0]; g.token != 0 && !(n.partial && (s.ends(g) <= at || second(s.now)-g.updatedAt > second(s.now)-second(n.since))) {
-				rows = append(rows, s.grantChange(g, at))
-			}
-			n.grants = n.grants[1:]
-		case len(n.waiters) > 0:
-			// If another request took over the place, a change said so.
-			if r := n.waiters[0]; r.id != nil && r.id.request == r {
-				row := s.waiterChange(r)
-				row.Age -= time.Duration(s.now - at)
-				rows = append(rows, row)
-			}
-			n.waiters = n.waiters[1:]
+		case s.locks.More(&n.locks):
+			rows = n.appendGrant(rows, s, &s.locks.Next(&n.locks).first, at)
+		case s.furtherGrants.More(&n.furtherGrants):
+			rows = n.appendGrant(rows, s, s.furtherGrants.Next(&n.furtherGrants), at)
+		case s.waitersWithID.More(&n.waiters):
+			row := s.waiterChange(*s.waitersWithID.Next(&n.waiters))
+			row.Age -= time.Duration(s.now - at)
+			rows = append(rows, row)
 		case !n.finishedStarted:
 			n.startFinished()
 		default:
@@ -105,10 +93,22 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 	return rows, true
 }
 
+// appendGrant appends the row of a grant, unless the grant is unused or the reader does not need it.
+func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Change {
+	if g.token == 0 {
+		return rows
+	}
+	unchanged := second(s.now)-g.updatedAt > second(s.now)-second(n.since)
+	if n.partial && (s.ends(g) <= at || unchanged) {
+		return rows
+	}
+	return append(rows, s.grantChange(g, at))
+}
+
 // grantChange returns the row of a grant, with what was left of its lease at that time.
 func (s *Shard) grantChange(g *grant, at Time) Change {
 	c := Change{
-		Kind: GrantMade, Key: g.lock.key, Token: g.token, Nonce: g.id.nonceOrNone(), Record: g.record, Waited: g.waited,
+		Kind: GrantMade, Key: s.keyOfGrant(g), Token: g.token, Nonce: s.nonceOf(s.idOf(g)), Record: g.record, Waited: s.waited(g),
 		Lease: max(0, time.Duration(s.ends(g)-at)), Age: time.Duration(s.now - g.since),
 	}
 	s.setTermsOfChange(&c, s.termsOfGrant(g))
@@ -134,25 +134,28 @@ func (s *Shard) Install(staged *Shard, now Time) {
 		defer s.check()
 	}
 	s.now = max(s.now, staged.now)
-	s.keys, s.leases, s.waiters, s.leaseExtension = staged.keys, staged.leases, staged.waiters, staged.leaseExtension
-	s.sharing, s.requestIDs, s.finished = staged.sharing, staged.requestIDs, staged.finished
+	old := s.store
+	s.store, s.waiters, s.sharing, s.finished = staged.store, staged.waiters, staged.sharing, staged.finished
 	s.lastArrival, s.highestToken = max(s.lastArrival, staged.lastArrival), staged.highestToken
 	s.additions++
 	s.installUse(staged)
 	values := s.requestValues
-	s.grantValues, s.requestValues = staged.grantValues, staged.requestValues
+	s.requestValues = staged.requestValues
 	orders := s.replyOrders
-	s.replyOrders = hashtable.Table[request, *request]{}
+	s.replyOrders = newReplyOrders()
 	orders.All(func(last *request) {
-		lock := s.findOrCreate(last.lock.key)
+		lock := s.findOrCreate(old.key(last.lock))
 		q := s.queueOf(lock)
 		for r := last; r != nil; r = r.older {
 			r.lock = lock
+			if r.id != nil {
+				r.id = s.newUnindexedID(new(old.nonceOf(r.id)))
+			}
 			s.setValueOfRequest(r, values[r])
 			s.count(r.owner, 0, 1)
 			q.pendingReplies++
 		}
-		s.replyOrders.Add(last)
+		s.addYoungest(last)
 	})
 	*staged = Shard{}
 }

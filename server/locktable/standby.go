@@ -36,14 +36,14 @@ func (s *Shard) Follow(now Time) {
 			s.waiters.push(int64(r.place.until), r.place.arrival, r)
 			if !r.replica {
 				r.replica = true
-				r.lock.queue.replicas.push(int64(r.place.arrival), 0, inQueue{r})
+				s.queue(r.lock).replicas.push(int64(r.place.arrival), 0, inQueue{r})
 			}
 			continue
 		}
-		r.lock.queue.attached.remove(r.queueSlot)
+		s.queue(r.lock).attached.remove(r.queueSlot)
 		if id := r.id; id != nil {
 			s.addReplica(r.lock, r.place, s.termsOfRequest(r).unlessBroken("owner-lost-at-step-down"), id)
-			r.id = s.newUnindexedID(&id.nonce)
+			r.id = s.newUnindexedID(new(s.nonceOf(id)))
 		}
 		r.state = held
 		s.heldRequests.push(int64(r.place.until), r.place.arrival, r)
@@ -95,12 +95,12 @@ func (s *Shard) Serve(now Time) {
 		lock := r.lock
 		s.heldRequests.remove(r.waitSlot)
 		s.expireOverdue(lock)
-		a := Acquire{Session: r.session, Tag: r.tag, Key: lock.key, Lease: r.place.lease, Nonce: r.id.nonceOrNone(), held: r}
+		a := Acquire{Session: r.session, Tag: r.tag, Key: s.key(lock), Lease: r.place.lease, Nonce: s.nonceOf(r.id), held: r}
 		if r.id != nil {
 			s.freeRequestID(r.id)
 			r.id = nil
 		}
-		s.acquire(lock, &a, s.termsOfRequest(r).unlessBroken("owner-lost-on-hold"), r.place, Refusals{})
+		s.acquire(lock, &a, s.nameOf(&a), s.termsOfRequest(r).unlessBroken("owner-lost-on-hold"), r.place, Refusals{})
 		s.freeIfUnused(lock)
 	}
 }

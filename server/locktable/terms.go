@@ -24,7 +24,9 @@ func (a *Acquire) terms() terms { return terms{a.Share, a.Value, a.Owner} }
 
 func (s *Shard) termsOfRequest(r *request) terms { return terms{r.share, s.valueOfRequest(r), r.owner} }
 
-func (s *Shard) termsOfGrant(g *grant) terms { return terms{g.share, s.valueOfGrant(g), g.owner} }
+func (s *Shard) termsOfGrant(g *grant) terms {
+	return terms{g.share, s.valueOfGrant(g), s.ownerOfGrant(g)}
+}
 
 func (s *Shard) termsOfChange(c *Change) terms { return terms{c.Share, c.Value, s.ownerOf(c)} }
 
@@ -36,11 +38,20 @@ func (s *Shard) setTermsOfRequest(r *request, t terms) {
 	s.setValueOfRequest(r, t.value)
 }
 
-// setTermsOfGrant is for a new grant. clearGrant takes it from the count of the owner's account.
+// setTermsOfGrant is for a new grant. clearTermsOfGrant reverses it.
 func (s *Shard) setTermsOfGrant(g *grant, t terms) {
 	s.count(t.owner, 1, 0)
-	g.share, g.owner = t.share, t.owner
+	g.share, g.owner = t.share, s.owners.Add(t.owner)
 	s.setValueOfGrant(g, t.value)
+}
+
+func (s *Shard) clearTermsOfGrant(g *grant) {
+	s.count(s.ownerOfGrant(g), -1, 0)
+	s.owners.Free(g.owner)
+	if g.extras != 0 {
+		s.extras.Free(g.extras)
+	}
+	g.owner, g.extras = 0, 0
 }
 
 func (s *Shard) setTermsOfChange(c *Change, t terms) {

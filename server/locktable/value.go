@@ -3,26 +3,53 @@ package locktable
 import (
 	"time"
 
+	"github.com/zeebo/xxh3"
+
 	"github.com/stile-lock/stile/protocol/invariants"
 )
 
-// Few grants and waiters have a value (SPEC.md 2.9). So values are in maps of the shard, and
-// the others pay only for a flag.
+// Few grants and waiters have a value (SPEC.md 2.9). So values are stored apart, and
+// the others pay only for a reference or a flag.
 
-func (s *Shard) valueOfGrant(g *grant) string {
-	if !g.hasValue {
-		return ""
-	}
-	return s.grantValues[g]
+// grantExtras are the parts of a grant that are mostly zero.
+type grantExtras struct {
+	value  string
+	waited time.Duration // in the queue
 }
 
-func (s *Shard) setValueOfGrant(g *grant, value string) {
-	if value != "" {
-		s.grantValues[g] = value
-	} else if g.hasValue {
-		delete(s.grantValues, g)
+func (s *store) extrasOf(g *grant) grantExtras {
+	if g.extras == 0 {
+		return grantExtras{}
 	}
-	g.hasValue = value != ""
+	return *s.extras.At(g.extras)
+}
+
+// extrasFor returns the extras of a grant for writing. clearTermsOfGrant frees them.
+func (s *store) extrasFor(g *grant) *grantExtras {
+	if g.extras == 0 {
+		g.extras, _ = s.extras.New()
+	}
+	return s.extras.At(g.extras)
+}
+
+func (s *store) valueOfGrant(g *grant) string { return s.extrasOf(g).value }
+
+func (s *store) waited(g *grant) time.Duration { return s.extrasOf(g).waited }
+
+func (s *store) setValueOfGrant(g *grant, value string) {
+	if value != "" || g.extras != 0 {
+		s.extrasFor(g).value = s.intern(value)
+	}
+}
+
+// intern returns a recent string with the same bytes, or else the value. Many grants have the same
+// value, such as the name of a host, and the garbage collector has to mark each copy of it.
+func (s *store) intern(value string) string {
+	recent := &s.recentValues[xxh3.HashString(value)%uint64(len(s.recentValues))]
+	if *recent != value {
+		*recent = value
+	}
+	return *recent
 }
 
 func (s *Shard) valueOfRequest(r *request) string {
@@ -54,7 +81,7 @@ func (s *Shard) Finish(now Time, session Session, key []byte, token uint64, leas
 		return 0, false
 	}
 	defer s.freeIfUnused(lock)
-	g := lock.grant(token)
+	g := s.holderWith(lock, token)
 	if g == nil {
 		return 0, false
 	}

@@ -202,9 +202,9 @@ func (s *Shard) sight(key string) Sighting {
 	if lock == nil {
 		return v
 	}
-	if g := lock.oldest(); g != nil {
+	if g := s.oldest(lock); g != nil {
 		left := max(0, time.Duration(s.ends(g)-s.now)).Truncate(time.Millisecond)
-		v = Sighting{Key: key, Kind: Seen, Token: g.token, Lease: left, Value: s.valueOfGrant(g), Holders: lock.holders()}
+		v = Sighting{Key: key, Kind: Seen, Token: g.token, Lease: left, Value: s.valueOfGrant(g), Holders: s.holderCount(lock)}
 	}
 	s.freeIfUnused(lock)
 	return v

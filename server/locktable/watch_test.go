@@ -179,8 +179,11 @@ func TestARecordEndsAsPlanned(t *testing.T) {
 }
 
 func TestSizes(t *testing.T) {
-	if lock, r := unsafe.Sizeof(lockState{}), unsafe.Sizeof(request{}); lock > 128 || r > 144 {
-		t.Errorf("a lock takes %d bytes and a request %d, want 128 and 144 at most", lock, r)
+	if id := unsafe.Sizeof(requestID{}); id > 56 {
+		t.Errorf("a request id takes %d bytes, want 56 at most", id)
+	}
+	if lock, r := unsafe.Sizeof(lockState{}), unsafe.Sizeof(request{}); lock > 80 || r > 144 {
+		t.Errorf("a lock takes %d bytes and a request %d, want 80 and 144 at most", lock, r)
 	}
 }
 

@@ -13,13 +13,15 @@ type record struct {
 	hash uint32
 }
 
-func (r *record) Link() **record { return &r.next }
-func (r *record) Hash() uint32   { return r.hash }
+type pointers struct{}
+
+func (pointers) Link(r *record) **record { return &r.next }
+func (pointers) Hash(r *record) uint32   { return r.hash }
 
 // mix spreads the numbers over all hashes.
 func mix(i int) uint32 { return uint32(uint64(i) * 0x9e3779b97f4a7c15 >> 32) }
 
-func check(t *testing.T, table *Table[record, *record]) {
+func check(t *testing.T, table *Table[*record]) {
 	t.Helper()
 	if err := table.Check(); err != nil {
 		t.Fatal(err)
@@ -28,7 +30,7 @@ func check(t *testing.T, table *Table[record, *record]) {
 
 // indexed has records by number, in a table.
 type indexed struct {
-	table Table[record, *record]
+	table Table[*record]
 	all   map[int]*record
 	hash  func(i int) uint32
 }
@@ -52,19 +54,19 @@ func TestTable(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			random := rand.New(rand.NewPCG(1, 2))
-			f := indexed{all: map[int]*record{}, hash: hash}
+			f := indexed{table: New[*record](pointers{}), all: map[int]*record{}, hash: hash}
 			for _, most := range []int{1, 10, 70, 3000, 100, 0} {
 				for step := range 6000 {
 					i := random.IntN(most + most/4 + 1)
 					if r := f.all[i]; r != nil && (most == 0 || random.IntN(3) == 0) {
-						f.table.Remove(r)
+						f.table.Remove(r, r.hash, &r.next)
 						if delete(f.all, i); r.next != nil {
 							t.Fatal("a removed record is still linked")
 						}
 					} else if r == nil && most > 0 {
 						r := &record{hash: hash(i)}
 						f.all[i] = r
-						f.table.Add(r)
+						f.table.Add(r, r.hash, &r.next)
 					}
 					if step%500 == 0 {
 						check(t, &f.table)
@@ -72,7 +74,7 @@ func TestTable(t *testing.T) {
 				}
 				for i := len(f.all); i > most; { // shrink to the next size
 					for j, r := range f.all {
-						f.table.Remove(r)
+						f.table.Remove(r, r.hash, &r.next)
 						delete(f.all, j)
 						break
 					}
@@ -103,12 +105,12 @@ func TestTable(t *testing.T) {
 // TestTableSteps checks how much a single call can have to do.
 func TestTableSteps(t *testing.T) {
 	const n = 200_000
-	var f Table[record, *record]
+	f := New[*record](pointers{})
 	records := make([]record, n)
 	for i := range records {
 		records[i].hash = mix(i)
 		before := f.buckets
-		if f.Add(&records[i]); f.buckets > before+1 && before > 0 {
+		if f.Add(&records[i], records[i].hash, &records[i].next); f.buckets > before+1 && before > 0 {
 			t.Fatalf("%d buckets were added by one call", f.buckets-before)
 		}
 	}
@@ -121,13 +123,13 @@ func TestTableSteps(t *testing.T) {
 		}
 		most = max(most, length)
 	}
-	// Buckets that are not split yet have twice as many.
-	if most > 16 {
+	// Buckets that are not split yet have twice as many as the average.
+	if most > 16*n/int(f.buckets) {
 		t.Errorf("%d records in a bucket", most)
 	}
 	for i := range records {
 		before := f.buckets
-		if f.Remove(&records[i]); before-f.buckets > 16 {
+		if f.Remove(&records[i], records[i].hash, &records[i].next); before-f.buckets > 16 {
 			t.Fatalf("%d buckets were taken away by one call", before-f.buckets)
 		}
 	}
@@ -144,16 +146,16 @@ func BenchmarkGrow(b *testing.B) {
 			grow, shrink := make([]time.Duration, 0, b.N), make([]time.Duration, 0, b.N)
 			b.ResetTimer()
 			for range b.N {
-				var f Table[record, *record]
+				f := New[*record](pointers{})
 				var up, down time.Duration
 				for i := range records {
 					start := time.Now()
-					f.Add(&records[i])
+					f.Add(&records[i], records[i].hash, &records[i].next)
 					up = max(up, time.Since(start))
 				}
 				for i := range records {
 					start := time.Now()
-					f.Remove(&records[i])
+					f.Remove(&records[i], records[i].hash, &records[i].next)
 					down = max(down, time.Since(start))
 				}
 				grow, shrink = append(grow, up), append(shrink, down)
