@@ -63,3 +63,23 @@ jobs:
         with:
           name: fault-logs
           path: /tmp/stile-faults-*
+  # Only root can mount ext4 and xfs, so the job above skips these clusters.
+  file-systems:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@v5
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - run: make test-deps
+      - run: sudo env "PATH=$PATH" GOFLAGS=-buildvcs=false make faults CLIENTS= CLUSTERS=quorum-ext4,quorum-xfs SEED=${{github.run_number}}000 SEEDS=200
+      - if: failure()
+        run: sudo chown -R "$USER" /tmp/stile-faults-*
+      - if: failure()
+        uses: actions/upload-artifact@v4
+        with:
+          name: file-system-logs
+          path: /tmp/stile-faults-*

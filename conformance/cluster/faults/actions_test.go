@@ -144,6 +144,17 @@ func afterChanges(count int, begins func(disk.Change) bool) moment {
 	}
 }
 
+// beforeSync is the moment before a sync, after so many others.
+func beforeSync(count int) moment {
+	seen := 0
+	return func(c disk.Change) bool {
+		if c.Op == "sync" {
+			seen++
+		}
+		return seen > count
+	}
+}
+
 func anyChange(disk.Change) bool { return true }
 
 func newFile(c disk.Change) bool { return c.Op == "create" }
@@ -166,14 +177,17 @@ func (r *run) cutPower(ids []int, at moment, within time.Duration, loss disk.Los
 	}
 	for _, id := range ids {
 		// How many random numbers a disk needs depends on timing, which must not change later choices.
-		r.disks[id].Reboot(loss, rand.New(rand.NewPCG(r.random.Uint64(), 0)))
+		ok(r.t, r.disks[id].Reboot(loss, rand.New(rand.NewPCG(r.random.Uint64(), 0))))
 		r.awaitEnd(id)
 	}
 	r.crashed(began, ids)
 	r.note("  the nodes %v have lost power, and of what was not synced: %s", ids, loss)
 }
 
-func (r *run) anyLoss() disk.Loss { return disk.Losses[r.random.IntN(len(disk.Losses))] }
+func (r *run) anyLoss() disk.Loss {
+	losses := r.Disk.Losses()
+	return losses[r.random.IntN(len(losses))]
+}
 
 // adminCommand is stile, for the admin port of one node.
 func (r *run) adminCommand(id int, args ...string) *exec.Cmd {

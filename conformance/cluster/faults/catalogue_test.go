@@ -33,6 +33,7 @@ var faults = map[string]func(*run){
 	"lost-disk":           (*run).lostDisk,
 	"power-cut":           (*run).powerCutSome,
 	"power-cut-all":       (*run).powerCutAll,
+	"power-cut-torn":      (*run).powerCutTorn,
 	"power-cut-twice":     (*run).powerCutTwice,
 	"power-cut-lagging":   (*run).powerCutLagging,
 	"handoff":             (*run).handoff,
@@ -44,6 +45,9 @@ var faults = map[string]func(*run){
 }
 
 func faultNames() []string { return slices.Sorted(maps.Keys(faults)) }
+
+// diskFaults are the faults whose outcome depends on the file system.
+var diskFaults = []string{"lost-disk", "power-cut", "power-cut-all", "power-cut-lagging", "power-cut-torn", "power-cut-twice"}
 
 func (r *run) killSome() {
 	ids := r.minority()
@@ -138,7 +142,7 @@ func (r *run) resets() {
 func (r *run) lostDisk() {
 	id := r.minority()[0]
 	r.kill(id)
-	r.disks[id].Replace()
+	ok(r.t, r.disks[id].Replace())
 	time.Sleep(r.away())
 	r.start(id)
 }
@@ -156,6 +160,14 @@ func (r *run) activeFirst() []int { return append([]int{r.active}, r.except(r.ac
 
 func (r *run) powerCutAll() {
 	r.cutPower(r.activeFirst(), afterChanges(r.random.IntN(30), anyChange), failureTimeout/2, disk.Everything)
+	r.Net.Heal()
+	r.start(r.ids()...)
+}
+
+// powerCutTorn cuts the power of all nodes while the active node's disk has writes that it has not
+// flushed. Only some of these writes are kept.
+func (r *run) powerCutTorn() {
+	r.cutPower(r.activeFirst(), beforeSync(r.random.IntN(10)), failureTimeout/2, r.Disk.Tearing())
 	r.Net.Heal()
 	r.start(r.ids()...)
 }

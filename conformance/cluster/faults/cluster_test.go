@@ -25,7 +25,7 @@ const (
 	failureTimeout = time.Second
 	// startupTimeout outlasts every fault. So a node that starts never has the right to serve alone.
 	startupTimeout = time.Minute
-	// diskSize is so small that the log begins a new file every few seconds.
+	// diskSize, the free space of an empty disk, is so small that the log begins a new file every few seconds.
 	diskSize = 3 << 20
 	// stateDir is below the root of each disk, so that a node has to create it.
 	stateDir = "lib/state"
@@ -36,7 +36,7 @@ const (
 type cluster struct {
 	*rig.Cluster
 	dir       string
-	disks     map[int]*disk.Disk
+	disks     map[int]disk.Disk
 	resolvers map[int]*names.Server
 }
 
@@ -52,7 +52,7 @@ func resolverSettings(id int) string { return "nameserver " + resolverIP(id) + "
 // newCluster prepares a cluster with an account for each caller. It starts no node.
 func newCluster(t *testing.T, p plan, accounts []string) *cluster {
 	t.Helper()
-	c := &cluster{dir: p.Dir, disks: map[int]*disk.Disk{}, resolvers: map[int]*names.Server{}}
+	c := &cluster{dir: p.Dir, disks: map[int]disk.Disk{}, resolvers: map[int]*names.Server{}}
 	var list strings.Builder
 	for _, name := range accounts {
 		fmt.Fprintf(&list, "%s: {secret-file: %s, keys: [%s]}\n", name, c.secretFile(t, name), strings.Join(callers.Prefixes, ", "))
@@ -75,7 +75,7 @@ func newCluster(t *testing.T, p plan, accounts []string) *cluster {
 		hosts[name] = netip.MustParseAddr(nodeIP(n.ID))
 		n.Advertise = net.JoinHostPort(name, port(n))
 		c.write(t, fmt.Sprintf("node%d.resolv.conf", n.ID), resolverSettings(n.ID))
-		d, err := disk.Mount(n.StateDir(), diskSize)
+		d, err := disk.Mount(p.Disk, n.StateDir(), diskSize)
 		ok(t, err)
 		c.disks[n.ID] = d
 		t.Cleanup(func() { ok(t, d.Unmount()) })

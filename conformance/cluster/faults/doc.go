@@ -4,7 +4,7 @@
 // Package rig supplies the processes and the links between them. The packages in internal are:
 //
 //   - callers: the wire, HTTP, stile, the clients through their testees, and Go's Resume
-//   - disk: a file system that loses what was not synced when the power is cut
+//   - disk: a model of a file system, ext4 and xfs, which lose what was not synced when the power is cut
 //   - names: a DNS server that can fail or be slow
 //   - judge: the checker, which compares what the callers saw with the guarantees
 package faults

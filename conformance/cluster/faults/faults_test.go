@@ -13,6 +13,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
@@ -53,13 +54,16 @@ type layout struct {
 	Name  string
 	Mode  judge.Mode
 	Nodes int
+	Disk  disk.Kind
 }
 
 var layouts = []layout{
-	{"quorum", judge.Quorum, 3},
-	{"quorum-5", judge.Quorum, 5},
-	{"sync", judge.Sync, 3},
-	{"async", judge.Async, 3},
+	{"quorum", judge.Quorum, 3, disk.Model},
+	{"quorum-5", judge.Quorum, 5, disk.Model},
+	{"sync", judge.Sync, 3, disk.Model},
+	{"async", judge.Async, 3, disk.Model},
+	{"quorum-ext4", judge.Quorum, 3, disk.Ext4},
+	{"quorum-xfs", judge.Quorum, 3, disk.XFS},
 }
 
 // plan is all that decides one run.
@@ -103,8 +107,7 @@ func TestFaults(t *testing.T) {
 				}
 				t.Run(l.Name, func(t *testing.T) {
 					t.Parallel()
-					p := p
-					p.layout = l
+					p := p.on(l)
 					p.Seed = seed
 					runAndReport(t, p)
 				})
@@ -118,6 +121,20 @@ func newPlan(t *testing.T) plan {
 	p := plan{Stile: build(t, "tools/cmd/stile"), Testees: map[string]string{"go": build(t, "conformance/cmd/stile-testee-go")}}
 	for language, command := range testees {
 		p.Testees[language] = "cd ../../.. && exec " + command
+	}
+	return p
+}
+
+// on returns the plan for a kind of cluster. A run on a real file system is short: it leaves out the
+// clients in other languages, and the faults that don't concern the disk unless -faults names them.
+func (p plan) on(l layout) plan {
+	p.layout = l
+	if l.Disk == disk.Model {
+		return p
+	}
+	p.Testees = map[string]string{"go": p.Testees["go"]}
+	if *onlyFaults == "" {
+		p.Faults = diskFaults
 	}
 	return p
 }

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 )
 
@@ -20,17 +21,22 @@ import (
 func TestFindsABuildWithoutFsync(t *testing.T) {
 	t.Parallel()
 	p := newPlan(t)
-	p.layout = layouts[0]
 	p.Seed = *firstSeed
 	p.Faults = []string{"power-cut-all"}
 	p.Testees = nil
-	p.Dir = t.TempDir()
 	p.Stiled = build(t, "server/cmd/stiled", append(builtAsTheTest(), "-overlay", withoutFsync(t))...)
 
-	output, passed := isolate(t, p)
-	t.Logf("as it should, the test says of a node without fsync:\n%s", strings.ReplaceAll(output, "--- FAIL", "--- found"))
-	if passed || !strings.Contains(output, findingMark+string(judge.WrongLook)) {
-		t.Error("the test has not noticed that a power cut lost the locks")
+	for _, kind := range []disk.Kind{disk.Model, disk.Ext4, disk.XFS} {
+		t.Run(string(kind), func(t *testing.T) {
+			p.layout = layouts[0]
+			p.Disk = kind
+			p.Dir = t.TempDir()
+			output, passed := isolate(t, p)
+			t.Logf("as it should, the test says of a node without fsync:\n%s", strings.ReplaceAll(output, "--- FAIL", "--- found"))
+			if passed || !strings.Contains(output, findingMark+string(judge.WrongLook)) {
+				t.Error("the test has not noticed that a power cut lost the locks")
+			}
+		})
 	}
 }
 

@@ -8,6 +8,7 @@ require (
 	github.com/stile-lock/stile/client v0.0.0-20261226173520-ae3f8bc7d38b
 	github.com/stile-lock/stile/conformance v0.1.0
 	golang.org/x/net v0.61.0
+	golang.org/x/sys v0.49.0
 )
 
 require (
@@ -21,5 +22,4 @@ require (
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
 	github.com/spf13/pflag v1.0.10 // indirect
 	github.com/stile-lock/stile/protocol v0.0.0-20261226014312-749ce17d7d56 // indirect
-	golang.org/x/sys v0.49.0 // indirect
 )

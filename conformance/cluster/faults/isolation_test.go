@@ -20,7 +20,8 @@ import (
 
 // A run mounts file systems, replaces the resolver's settings and sets firewall rules. So that none
 // of this touches the machine, the test starts itself again for each run, with a network and mounts
-// of its own. A user namespace gives it the permission for that, also without root.
+// of its own. A user namespace gives it the permission for that, also without root. Only
+// root outside of a user namespace may mount ext4 and xfs, so the runs on these have none.
 
 // planVariable is the environment variable that gives the isolated process its plan.
 const planVariable = "FAULT_TEST_PLAN"
@@ -36,16 +37,23 @@ func isolated() bool { return os.Getenv(planVariable) != "" }
 // isolate runs a plan in a process with new namespaces, and returns what that has printed.
 func isolate(t *testing.T, p plan) (output string, passed bool) {
 	t.Helper()
+	if p.Disk != disk.Model && os.Geteuid() != 0 {
+		end := t.Skipf
+		if *onlyClusters != "" {
+			end = t.Fatalf
+		}
+		end("only root can mount %s: see docs/internals/testing.md", p.Disk)
+	}
 	text, err := json.Marshal(p)
 	ok(t, err)
 	cmd := exec.CommandContext(t.Context(), "/proc/self/exe", "-test.run=^TestFaults$", "-test.v", fmt.Sprint("-test.timeout=", runLimit))
 	// Other users than root may lack ip and nft in their PATH.
 	cmd.Env = append(rig.Environ(), planVariable+"="+string(text), "PATH="+os.Getenv("PATH")+":/usr/sbin:/sbin")
-	cmd.SysProcAttr = &syscall.SysProcAttr{
-		Cloneflags:  syscall.CLONE_NEWUSER | syscall.CLONE_NEWNS | syscall.CLONE_NEWNET,
-		UidMappings: []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}},
-		GidMappings: []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}},
-		Pdeathsig:   syscall.SIGKILL,
+	cmd.SysProcAttr = &syscall.SysProcAttr{Cloneflags: syscall.CLONE_NEWNS | syscall.CLONE_NEWNET, Pdeathsig: syscall.SIGKILL}
+	if p.Disk == disk.Model {
+		cmd.SysProcAttr.Cloneflags |= syscall.CLONE_NEWUSER
+		cmd.SysProcAttr.UidMappings = []syscall.SysProcIDMap{{HostID: os.Getuid(), Size: 1}}
+		cmd.SysProcAttr.GidMappings = []syscall.SysProcIDMap{{HostID: os.Getgid(), Size: 1}}
 	}
 	cmd.WaitDelay = time.Second
 	printed, err := cmd.CombinedOutput()
@@ -54,7 +62,7 @@ func isolate(t *testing.T, p plan) (output string, passed bool) {
 		if os.Getenv("CI") == "true" {
 			end = t.Fatalf
 		}
-		end("the fault test can't run here: %v\n%s\nIt needs user namespaces, /dev/fuse, ip and nft: see docs/internals/testing.md.", err, printed)
+		end("the fault test can't run here: %v\n%s\nIt needs user namespaces, /dev/fuse, ip and nft, and for ext4 and xfs loop devices and mkfs: see docs/internals/testing.md.", err, printed)
 	}
 	return string(printed), cmd.ProcessState.Success()
 }
@@ -63,7 +71,7 @@ func isolate(t *testing.T, p plan) (output string, passed bool) {
 func runIsolated(t *testing.T) {
 	var p plan
 	ok(t, json.Unmarshal([]byte(os.Getenv(planVariable)), &p))
-	err := setUpNamespaces(p.Dir)
+	err := setUpNamespaces(p.Dir, p.Disk)
 	if err != nil {
 		fmt.Println(err)
 		os.Exit(lacksSomething)
@@ -71,17 +79,33 @@ func runIsolated(t *testing.T) {
 	runPlan(t, p)
 }
 
-func setUpNamespaces(dir string) error {
-	// Only isolate maps a single user. The variable alone must never lead to a change of the machine.
+// hasOwnNamespaces reports whether isolate has started this process: only isolate maps a single
+// user, or gives the process other mounts and another network than its parent has.
+func hasOwnNamespaces() bool {
 	users, err := os.ReadFile("/proc/self/uid_map")
-	if err != nil || !strings.HasSuffix(string(users), " 1\n") {
-		return errors.Join(fmt.Errorf("%s is set, but the process has no namespaces of its own", planVariable), err)
+	if err == nil && strings.HasSuffix(string(users), " 1\n") {
+		return true
 	}
-	err = syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "")
+	for _, kind := range []string{"mnt", "net"} {
+		own, ownErr := os.Readlink("/proc/self/ns/" + kind)
+		parents, parentsErr := os.Readlink(fmt.Sprintf("/proc/%d/ns/%s", os.Getppid(), kind))
+		if ownErr != nil || parentsErr != nil || own == parents {
+			return false
+		}
+	}
+	return true
+}
+
+func setUpNamespaces(dir string, kind disk.Kind) error {
+	// The variable alone must never lead to a change of the machine.
+	if !hasOwnNamespaces() {
+		return fmt.Errorf("%s is set, but the process has no namespaces of its own", planVariable)
+	}
+	err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "")
 	if err != nil {
 		return fmt.Errorf("making the mounts private: %w", err)
 	}
-	trial, err := disk.Mount(filepath.Join(dir, "trial"), 0)
+	trial, err := disk.Mount(kind, filepath.Join(dir, "trial"), diskSize)
 	if err != nil {
 		return err
 	}

@@ -1,7 +1,3 @@
-// Package disk is a file system in memory that knows what was synced, so that a test can cut its power.
-//
-// It keeps only what POSIX promises. The sync of a file does not save its name, and the sync of a
-// directory does not save the data of its files.
 package disk
 
 import (

@@ -15,10 +15,8 @@ const (
 	Data       Loss = "data"
 	Names      Loss = "directory entries"
 	Some       Loss = "some sectors and directory entries"
+	SomeBlocks Loss = "some blocks"
 )
-
-// Losses are all kinds of loss.
-var Losses = []Loss{Everything, Data, Names, Some}
 
 // sector is the unit that a disk writes completely or not at all.
 const sector = 512
