@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"io/fs"
@@ -28,6 +29,8 @@ func TestFindsABuildWithoutFsync(t *testing.T) {
 
 	for _, kind := range []disk.Kind{disk.Model, disk.Ext4, disk.XFS} {
 		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			p := p
 			p.layout = layouts[0]
 			p.Disk = kind
 			p.Dir = t.TempDir()
@@ -40,10 +43,11 @@ func TestFindsABuildWithoutFsync(t *testing.T) {
 	}
 }
 
-// withoutFsync returns an overlay for go build that takes every call of Sync out of the server.
+// withoutFsync returns an overlay for go build that takes every call of Sync and Fdatasync out of the server.
 func withoutFsync(t *testing.T) string {
 	t.Helper()
 	call := regexp.MustCompile(`([\w.]+)\.Sync\(\)`)
+	systemCall := regexp.MustCompile(`(\w+\.Fdatasync)\(`)
 	server, err := filepath.Abs("../../../server")
 	ok(t, err)
 	dir := t.TempDir()
@@ -53,11 +57,16 @@ func withoutFsync(t *testing.T) string {
 			return err
 		}
 		source, err := os.ReadFile(path)
-		if err != nil || !call.Match(source) {
+		if err != nil {
 			return err
 		}
+		changed := call.ReplaceAll(source, []byte("func(any) error { return nil }($1)"))
+		changed = systemCall.ReplaceAll(changed, []byte("func(any, int) error { return nil }($1, "))
+		if bytes.Equal(changed, source) {
+			return nil
+		}
 		replaced[path] = filepath.Join(dir, fmt.Sprint(len(replaced), ".go"))
-		return os.WriteFile(replaced[path], call.ReplaceAll(source, []byte("func(any) error { return nil }($1)")), 0o600)
+		return os.WriteFile(replaced[path], changed, 0o600)
 	}))
 
 	text, err := json.Marshal(map[string]any{"Replace": replaced})
