@@ -26,6 +26,7 @@
 #   make test-faults  one seed of the fault test, after make clients
 #   make bench-smoke  run every workload briefly, and check each answer
 #   make bench-peers-smoke   the same for bench-peers, after make clients
+#   make bench-page-smoke    the same for the other parts of bench-page
 #   make release-check   the part of installs that tries the checkout as a release: nothing is published
 #
 # Too long for .ci/run, or in need of docker. GitHub runs them:
@@ -44,7 +45,8 @@
 #
 #   make bench        benchmarks of the codec, the lock table and the client
 #   make bench-compare     Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
-#   make bench-peers       the clients beside Redis, PostgreSQL and etcd, into docs/performance.md: PARTS= (all) BENCH=
+#   make bench-page        every figure of docs/performance.md, as root: PARTS= (all) BENCH= BASELINE= (another stiled)
+#   make bench-peers       its first half: the clients beside Redis, PostgreSQL and etcd: PARTS= (all) BENCH=
 #   make failover-report   the outage for each kind of failure
 #   make clients-tables    the clients' tables in the manual: certificates and speed
 #   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
@@ -201,7 +203,7 @@ test-all: export CI = true
 test-all: test-deps
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
-	$(MAKE) bench-peers-smoke
+	$(MAKE) $(call JOBS,2) bench-peers-smoke bench-page-smoke
 	$(MAKE) test-faults
 	$(MAKE) $(call JOBS,2) certify-all nice-api nice-test-seeds
 
@@ -302,10 +304,19 @@ bench-compare: bin/stile-bench-compare
 
 # A part's name begins with its language.
 SPEED := python typescript java rust
-.PHONY: bench-peers bench-peers-smoke $(SPEED:%=speed-%)
-bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
+.PHONY: bench-page bench-page-smoke bench-peers bench-peers-smoke $(SPEED:%=speed-%)
+bench-page: WHOLE = --parts
+bench-page bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
 	etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && bin/stile-bench-compare --peers --etcd "$$etcd/bin/etcd" \
-	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md $(PARTS) $(BENCH)
+	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md \
+	  $(WHOLE) $(if $(BASELINE),--baseline '$(BASELINE)') $(PARTS) $(BENCH)
+
+# The page's marks name the parts.
+bench-page-smoke: bin/stile-bench-compare
+	cp docs/performance.md bin/parts.md
+	bin/stile-bench-compare --peers --smoke --baseline bin/stiled --results bin/bench-page-smoke --page bin/parts.md --doubtful \
+	  $$(sed -n 's/^<!-- \(.*\): written by make bench-page -->$$/\1/p' docs/performance.md) >bin/bench-page-smoke.txt
+	@! grep '^Not measured' bin/bench-page-smoke.txt || echo '*** LEFT OUT: the measurements above.'
 
 # After `make clients`, which builds the other speed programs. It takes the etcd of the PATH.
 bench-peers-smoke: bin/stile-bench-compare

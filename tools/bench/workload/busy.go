@@ -1,9 +1,11 @@
 package workload
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"time"
 )
 
@@ -70,7 +72,11 @@ func (r *round) doubts() (doubts []string) {
 			doubts = append(doubts, "the relay missed its round trip")
 		}
 	}
-	if r.table.Rounds < 5 || r.Duration < Turns.Duration {
+	unmeasured := func(row *Row) bool { return len(row.Rounds) == 0 && row.Name != busyFigure }
+	if len(r.table.Missing) > 0 || slices.ContainsFunc(r.table.Figures, unmeasured) {
+		doubts = append(doubts, "some were not measured")
+	}
+	if r.table.Rounds < cmp.Or(r.enough, 5) || r.Duration < Turns.Duration {
 		doubts = append(doubts, "the run was short")
 	}
 	return doubts

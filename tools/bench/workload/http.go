@@ -18,6 +18,12 @@ import (
 // overHTTP compares three nodes in quorum mode with three members of etcd. Each caller has
 // its own key and connection, and every node has a third of the callers.
 func overHTTP(r *round) {
+	r.loadOverHTTP(func(stile, etcd *sample) {
+		r.report("throughput against etcd's lock through its gateway", way{name: "quorum mode"}, stile.rate/etcd.rate, atLeast(3))
+	})
+}
+
+func (r *round) loadOverHTTP(report func(stile, etcd *sample)) {
 	addrs := make([]string, 3)
 	for i := range addrs {
 		var err error
@@ -35,7 +41,7 @@ func overHTTP(r *round) {
 	stile := r.load("Stile", nodes, func(*trial) load.Driver { return httpDriver{addrs, stileOverHTTP} }, p)
 	etcd := r.load("etcd", r.etcd(len(addrs)), throughEtcdGateway, p)
 	r.run()
-	r.report("throughput against etcd's lock through its gateway", way{name: "quorum mode"}, stile.rate/etcd.rate, atLeast(3))
+	report(stile, etcd)
 }
 
 // httpDriver spreads the slots of a plan over the addresses.

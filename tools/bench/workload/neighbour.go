@@ -33,6 +33,14 @@ greedy: {secret-file: greedy, keys: [stile-bench/held], max-held: %d, max-waitin
 // neighbour measures one account's open loop: alone, while another account begins to flood,
 // and while that one goes on against its quotas.
 func neighbour(r *round) {
+	r.loadBesideFlood(func(w way, quiet, rising, full *sample) {
+		r.report("p99 while another account begins to flood, against quiet", w, rising.p99/quiet.p99, atMost(5))
+		r.report("p99 while it floods at its quotas, against quiet", w, full.p99/quiet.p99, atMost(5))
+		r.report("failed calls and lost connections", w, full.each, Aim{})
+	})
+}
+
+func (r *round) loadBesideFlood(report func(mode way, quiet, rising, full *sample)) {
 	dir, err := os.MkdirTemp("", "stile-bench-")
 	if err != nil {
 		r.fail(err)
@@ -63,9 +71,7 @@ func neighbour(r *round) {
 			return nil
 		})
 		r.run()
-		r.report("p99 while another account begins to flood, against quiet", w, rising.p99/quiet.p99, atMost(5))
-		r.report("p99 while it floods at its quotas, against quiet", w, full.p99/quiet.p99, atMost(5))
-		r.report("failed calls and lost connections", w, full.each, Aim{})
+		report(w, &quiet, &rising, full)
 	}
 }
 

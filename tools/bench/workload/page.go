@@ -26,13 +26,10 @@ func WritePage(file string, tables []*Table) error {
 	systems = "![The table below as bars](" + filepath.Base(picture) + ")\n\n" + systems
 	text := string(content)
 	for _, block := range [][2]string{{"systems", systems}, {"ratios", p.ratios()}, {"about", p.about()}} {
-		begin, end := "<!-- "+block[0]+": written by make bench-peers -->\n", "<!-- end -->"
-		before, rest, _ := strings.Cut(text, begin)
-		_, after, ok := strings.Cut(rest, end)
-		if !ok {
-			return fmt.Errorf("%s lacks the marks %s and %s", file, strings.TrimSpace(begin), end)
+		text, err = replaceBlock(text, block[0], "bench-peers", block[1])
+		if err != nil {
+			return fmt.Errorf("%s %w", file, err)
 		}
-		text = before + begin + block[1] + end + after
 	}
 	if p.missing != nil {
 		return p.missing
@@ -88,7 +85,7 @@ func rounded(x float64) string {
 
 // systems returns the table and the chart of what a user chooses by.
 func (p *page) systems() (table, svg string) {
-	table = tableHead("", "one caller, near", "far", "64 callers, near", "hand-overs, far", "worst wait", "failover")
+	table = tableHead("", "one caller, near", "one caller, far", "64 callers, near", "hand-overs, far", "worst wait", "failover")
 	var rows []chart.Row
 	for _, group := range []struct {
 		heading string
@@ -134,16 +131,20 @@ func (p *page) systems() (table, svg string) {
 
 var listed = []comparison{goAlone, pythonThreads, pythonTasks, typescript, java, rustTasks, rustThreads, pythonHot, goQuorum, goKeys}
 
-// ratios returns each comparison's ratios to its first rival.
+// ratios returns each comparison's ratios to its first rival, in a table for each way to release.
 func (p *page) ratios() string {
-	table := tableHead("client", "against", "near", "far", "64 callers, near")
+	return p.ratiosOf(byDefault, "client") + "\n" + p.ratiosOf(withOption, "client, with fast release")
+}
+
+func (p *page) ratiosOf(release way, heading string) string {
+	table := tableHead(heading, "against", "near", "far", "64 callers, near")
 	for _, c := range listed {
 		cells := []string{c.client, c.rivals[0].name}
 		for _, choices := range [][]situation{{near, hotNear}, {far, hotFar}, {many}} {
 			text := ""
 			if i := slices.IndexFunc(c.cells, func(in cell) bool { return slices.Contains(choices, in.situation) }); i >= 0 {
 				name := c.ratio(c.cells[i].situation, c.rivals[0])
-				text = rounded(p.median(name, byDefault.name)) + "; " + rounded(p.median(name, withOption.name))
+				text = rounded(p.median(name, release.name))
 			}
 			cells = append(cells, text)
 		}
@@ -170,7 +171,11 @@ func (p *page) about() string {
 	}
 	text += ".\n" + strings.Join(versions, ", ") + ".\n"
 	if len(doubts) > 0 {
-		text += "**These figures don't count: " + strings.Join(doubts, ", and ") + ".**\n"
+		text += doubtLine(doubts)
 	}
 	return text
+}
+
+func doubtLine(doubts []string) string {
+	return "**These figures don't count: " + strings.Join(doubts, ", and ") + ".**\n"
 }

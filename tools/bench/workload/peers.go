@@ -5,15 +5,15 @@ import "time"
 // Peers lists the workloads that compare Stile with other lock services, through each one's
 // libraries. They run at the root of the repository.
 var Peers = []Workload{
-	{"go", "Go beside Redis and PostgreSQL: one caller, 64 callers, a contended key", compareAll(goAlone)},
-	{"go-quorum", "the same in quorum mode, beside three members of etcd", compareAll(goQuorum)},
-	{"go-keys", "eight keys in one call against eight calls", compareAll(goKeys)},
-	{"python", "threads and tasks against redis-py", compareAll(pythonThreads, pythonTasks)},
-	{"python-hot", "a contended key against PostgreSQL's advisory locks", compareAll(pythonHot)},
-	{"typescript", "against ioredis", compareAll(typescript)},
-	{"java", "against Redisson", compareAll(java)},
-	{"rust", "async and blocking against the redis crate", compareAll(rustTasks, rustThreads)},
-	{"failover", "from kill -9 to a client's next lock, beside etcd and Redis with Sentinel", watched(failover)},
+	{"go", "Go beside Redis and PostgreSQL: one caller, 64 callers, a contended key", compareAll(goAlone), 0},
+	{"go-quorum", "the same in quorum mode, beside three members of etcd", compareAll(goQuorum), 0},
+	{"go-keys", "eight keys in one call against eight calls", compareAll(goKeys), 0},
+	{"python", "threads and tasks against redis-py", compareAll(pythonThreads, pythonTasks), 0},
+	{"python-hot", "a contended key against PostgreSQL's advisory locks", compareAll(pythonHot), 0},
+	{"typescript", "against ioredis", compareAll(typescript), 0},
+	{"java", "against Redisson", compareAll(java), 0},
+	{"rust", "async and blocking against the redis crate", compareAll(rustTasks, rustThreads), 0},
+	{"failover", "from kill -9 to a client's next lock, beside etcd and Redis with Sentinel", watched(failover), 0},
 }
 
 // comparison is one client of Stile, by default and with fast release, against its rivals.
@@ -68,6 +68,10 @@ var (
 		"Redis":      (*round).redis,
 		"PostgreSQL": (*round).postgres,
 		"etcd":       func(r *round) server { return r.etcd(3) },
+
+		slowQuorum.servers:   func(r *round) server { return r.stile(3, "--replication", "quorum").onSlowDisks(r.Stiled) },
+		slowBaseline.servers: func(r *round) server { return r.stile(3, "--replication", "quorum").onSlowDisks(r.Baseline) },
+		slowEtcd.servers:     func(r *round) server { return r.etcd(3).onSlowDisks(r.Etcd) },
 	}
 	viaStile    = side{name: stileAlone, library: "stile", servers: "Stile"}
 	viaQuorum   = side{name: stileQuorum, library: "stile", servers: "quorum"}

@@ -25,8 +25,7 @@ func quorum(r *round) {
 
 // snapshot measures an open loop while three nodes in quorum mode compact their log.
 func snapshot(r *round) {
-	nodes, p := r.stile(3, "--replication", "quorum"), r.plan(nonces, 64, 4)
-	p.Rate = r.rate / 5
+	nodes, p := r.stile(3, "--replication", "quorum"), r.pacedPlan()
 	r.load("empty table", nodes, nonces.raw(), p)
 	during := r.queue("snapshot", nodes, func(t *trial) error {
 		if err := t.fill(plain, r.held, forever); err != nil {

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"bytes"
 	"context"
+	"fmt"
 	"net"
 	"os"
 	"path/filepath"
@@ -19,6 +20,9 @@ type server struct {
 	stile   bool
 	foreign bool // of another project
 
+	relays    bool // in front of the nodes, so that links can be cut
+	slowDisks bool // for the state directories
+
 	// Each of these may be nil.
 	prepare func(dir string, c *rig.Cluster) error
 	ready   func(context.Context, *rig.Cluster) bool
@@ -33,22 +37,34 @@ func (s server) start(ctx context.Context) (*rig.Cluster, func(), error) {
 		return nil, nil, err
 	}
 	var c *rig.Cluster
-	c, err = rig.New(rig.Options{Nodes: s.nodes, Dir: dir, Command: func(n *rig.Node) []string {
+	c, err = rig.New(rig.Options{Nodes: s.nodes, Relays: s.relays, Dir: dir, Command: func(n *rig.Node) []string {
 		return append([]string{s.program}, s.args(c, n)...)
 	}})
 	if err != nil {
 		os.RemoveAll(dir)
 		return nil, nil, err
 	}
+	unmount := func() error { return nil }
 	stop := func() {
 		if n := c.Node(1); s.end != nil && n.Running() {
 			n.Signal(s.end)
 			n.Wait(rig.Patience)
 		}
 		c.Close()
+		err := unmount()
+		if err != nil {
+			fmt.Fprintln(os.Stderr, err)
+			return
+		}
 		os.RemoveAll(dir)
 	}
-	if err := s.launch(ctx, dir, c); err != nil {
+	if s.slowDisks {
+		unmount, err = mountSlowDisks(c)
+	}
+	if err == nil {
+		err = s.launch(ctx, dir, c)
+	}
+	if err != nil {
 		stop()
 		return nil, nil, err
 	}
@@ -97,6 +113,9 @@ func (r *round) stile(nodes int, flags ...string) server {
 		args := []string{"--listen", n.Listen, "--admin", n.Admin, "--state-dir", n.StateDir(), "--max-connections", "30000"}
 		if nodes > 1 {
 			args = append(args, "--peers", c.Addrs())
+		}
+		if n.Advertise != n.Listen {
+			args = append(args, "--advertise", n.Advertise)
 		}
 		return append(args, flags...)
 	}}

@@ -23,22 +23,23 @@ import (
 type Workload struct {
 	Name, Help string
 	measure    func(*round)
+	rounds     int // at most; 0 is no limit
 }
 
 // All lists the workloads.
 var All = []Workload{
-	{"uncontended", "throughput and processor time, against an echo server, Redis and etcd", uncontended},
-	{"client", "the Go client against the raw driver", goClient},
-	{"hand-over", "the time from a release to the next waiter's grant", handOver},
-	{"herd", "100,000 waiters for one key", herd},
-	{"leases", "latency while a million leases are held, and while they expire", leases},
-	{"connections", "10,000 idle connections; memory per connection, held key and waiter", connections},
-	{"growth", "the cost of a pair with a million keys, against a thousand", growth},
-	{"standbys", "the cost of async and sync replication", standbys},
-	{"quorum", "three nodes in quorum mode, against three members of etcd and against sync mode", quorum},
-	{"snapshot", "latency in quorum mode during a snapshot of a full table", snapshot},
-	{"http", "locks over HTTP in quorum mode, against etcd's gateway", overHTTP},
-	{"neighbour", "latency of one account while another floods the cluster", neighbour},
+	{"uncontended", "throughput and processor time, against an echo server, Redis and etcd", uncontended, 0},
+	{"client", "the Go client against the raw driver", goClient, 0},
+	{"hand-over", "the time from a release to the next waiter's grant", handOver, 0},
+	{"herd", "100,000 waiters for one key", herd, 0},
+	{"leases", "latency while a million leases are held, and while they expire", leases, 0},
+	{"connections", "10,000 idle connections; memory per connection, held key and waiter", connections, 0},
+	{"growth", "the cost of a pair with a million keys, against a thousand", growth, 0},
+	{"standbys", "the cost of async and sync replication", standbys, 0},
+	{"quorum", "three nodes in quorum mode, against three members of etcd and against sync mode", quorum, 0},
+	{"snapshot", "latency in quorum mode during a snapshot of a full table", snapshot, 0},
+	{"http", "locks over HTTP in quorum mode, against etcd's gateway", overHTTP, 0},
+	{"neighbour", "latency of one account while another floods the cluster", neighbour, 0},
 }
 
 // Size is how long and how large the workloads are.
@@ -61,8 +62,16 @@ var (
 		Warmup: time.Second, Duration: 4 * time.Second, rate: 5000, herd: 100_000, releases: 2000,
 		held: 1_000_000, within: time.Second, idle: 10_000, waiters: 500_000, quotas: quotas{100_000, 10_000, 500},
 	}
-	// Turns is the size for [Peers].
-	Turns = Size{Warmup: 100 * time.Millisecond, Duration: 800 * time.Millisecond}
+	// Turns is the size for [Peers] and [Parts].
+	Turns = Size{
+		Warmup: 100 * time.Millisecond, Duration: 800 * time.Millisecond, rate: Full.rate,
+		held: Full.held, idle: Full.idle, waiters: Full.waiters, quotas: Full.quotas,
+	}
+	// SmokeTurns is enough to see that [Peers] and [Parts] run.
+	SmokeTurns = Size{
+		Warmup: time.Millisecond, Duration: 20 * time.Millisecond, rate: Full.rate,
+		held: 2000, idle: 100, waiters: 2000, quotas: Smoke.quotas,
+	}
 	// Smoke is enough to see that everything runs, and that the answers are right.
 	Smoke = Size{
 		Warmup: 50 * time.Millisecond, Duration: 150 * time.Millisecond, rate: 1000, herd: 2000, releases: 100,
@@ -81,20 +90,28 @@ type Env struct {
 	Postgres     string        // the program; if empty, it is looked for
 	Python, Rust string        // the interpreter; the speed program
 	RoundTrip    time.Duration // of the relay
+
+	// Only for [Parts].
+	Stile    string // the command-line program
+	Baseline string // another stiled to compare with on the slow disk; may be empty
 }
 
 // Measure runs all workloads in each of several rounds. It fails at a wrong answer, or if a
-// node fails. The table lists what could not be measured on this machine.
+// node fails. The table lists what could not be measured on this machine. One of the [Parts],
+// measured alone, may take fewer rounds.
 func (env Env) Measure(ctx context.Context, workloads []Workload, rounds int) (*Table, error) {
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)
+	if len(workloads) == 1 && workloads[0].rounds > 0 {
+		rounds = min(rounds, workloads[0].rounds)
+	}
 	table := &Table{Rounds: rounds}
 	stage := newStage(ctx, fail)
 	defer stage.close()
 	for i := range rounds {
 		for _, w := range workloads {
 			fmt.Fprintf(env.Progress, "round %d of %d: %s\n", i+1, rounds, w.Name)
-			w.measure(&round{Env: env, ctx: ctx, fail: fail, table: table, stage: stage, workload: w.Name, first: i == 0, reversed: i%2 == 1})
+			w.measure(&round{Env: env, ctx: ctx, fail: fail, table: table, stage: stage, workload: w.Name, enough: w.rounds, first: i == 0, reversed: i%2 == 1})
 			if err := context.Cause(ctx); err != nil {
 				return nil, err
 			}
@@ -111,6 +128,7 @@ type round struct {
 	table    *Table
 	stage    *stage
 	workload string
+	enough   int // rounds for the figures to count; 0 is the usual number
 	first    bool
 	reversed bool
 	queued   []func()

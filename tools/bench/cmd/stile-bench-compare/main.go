@@ -49,6 +49,9 @@ type flags struct {
 	Postgres  string        `group:"Peers" placeholder:"FILE" help:"PostgreSQL's server (postgres, or Debian's)."`
 	Python    string        `group:"Peers" default:"bin/python/bin/python" placeholder:"FILE" help:"Python, with redis-py and psycopg (${default})."`
 	Rust      string        `group:"Peers" default:"client/rust/target/release/speed" placeholder:"FILE" help:"Rust's speed program (${default})."`
+	Parts     bool          `group:"Peers" help:"With --peers: also measure the third list, and so the whole page. Its workloads can be named without this flag."`
+	Stile     string        `group:"Peers" default:"bin/stile" placeholder:"FILE" help:"The command-line program (${default})."`
+	Baseline  string        `group:"Peers" type:"existingfile" placeholder:"FILE" help:"Another stiled, which slow-disk compares with in each round."`
 	Speed     bool          `hidden:"" help:"Be Go's speed program."`
 }
 
@@ -59,6 +62,10 @@ func main() {
 	}
 	help += "\nWorkloads of --peers:\n\n"
 	for _, w := range workload.Peers {
+		help += fmt.Sprintf("  %-12s %s\n", w.Name, w.Help)
+	}
+	help += "\nFurther workloads of --peers, each with a block of the page:\n\n"
+	for _, w := range workload.Parts {
 		help += fmt.Sprintf("  %-12s %s\n", w.Name, w.Help)
 	}
 	var f flags
@@ -80,13 +87,18 @@ func (f *flags) compare(ctx context.Context) error {
 	list := workload.All
 	switch {
 	case f.Peers && f.Smoke:
-		list, env.Size, f.Rounds = workload.Peers, workload.Size{Warmup: time.Millisecond, Duration: 20 * time.Millisecond}, 1
+		list, env.Size, f.Rounds = workload.Peers, workload.SmokeTurns, 1
 	case f.Peers:
 		list, env.Size = workload.Peers, workload.Turns
 	case f.Page != "" || f.PageOnly || f.Results != "":
 		return errors.New("--page, --page-only and --results need --peers")
+	case f.Parts || f.Baseline != "":
+		return errors.New("--parts and --baseline need --peers")
 	case f.Smoke:
 		env.Size, env.Redis, env.Etcd, f.Rounds = workload.Smoke, "", "", 1
+	}
+	if f.Peers && (f.Parts || len(f.Workload) > 0) {
+		list = slices.Concat(workload.Peers, workload.Parts)
 	}
 	env.Duration, env.Warmup = cmp.Or(f.Duration, env.Duration), cmp.Or(f.Warmup, env.Warmup)
 	if f.Rounds < 1 {

@@ -112,6 +112,7 @@ func TestFlags(t *testing.T) {
 		{[]string{"--peers", "--round-trip", "0s"}, "give a positive time"},
 		{[]string{"--peers", "--page", "performance.md"}, "--page needs --results"},
 		{[]string{"--results", "x"}, "need --peers"},
+		{[]string{"--parts"}, "need --peers"},
 		{[]string{"--peers", "--page-only", "--page", "performance.md", "--results", "nowhere"}, "not written before these are measured: go (no figures)"},
 	} {
 		if status, out, log := compare(t, "", c.args...); status != 1 || out != "" || !strings.Contains(log, c.says) {

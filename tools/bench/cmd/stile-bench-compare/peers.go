@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
@@ -30,11 +31,12 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 		return errors.New("--page needs --results, where the figures are kept")
 	}
 	env.Postgres, env.Python, env.Rust, env.RoundTrip = f.Postgres, f.Python, f.Rust, f.RoundTrip
+	env.Stile, env.Baseline = f.Stile, f.Baseline
 	if f.PageOnly {
 		if f.Page == "" {
 			return errors.New("--page-only needs --page")
 		}
-		return f.writePage()
+		return errors.Join(f.writeKeptBlocks(workloads), f.writePage())
 	}
 	if !f.Busy && !f.Smoke {
 		if err := workload.AwaitQuiet(); err != nil {
@@ -42,8 +44,13 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 		}
 	}
 	var failed error
+	peerFailed := false
 	for _, w := range workloads {
 		start := time.Now()
+		if isPart(w) && !f.Busy && !f.Smoke {
+			// The kernel may still be freeing the previous part's memory and files. If the machine stays busy, the figures say so.
+			_ = workload.AwaitQuiet()
+		}
 		table, err := env.Measure(ctx, []workload.Workload{w}, f.Rounds)
 		if ctx.Err() != nil {
 			return context.Cause(ctx)
@@ -51,23 +58,25 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 		if err == nil {
 			table.About = about(ctx, env.Stiled)
 			table.Print(os.Stdout)
-			err = f.keep(w, table)
+			err = errors.Join(f.keep(w, table), f.writeBlock(w, table))
 		}
 		if err != nil {
 			fmt.Fprintln(os.Stderr, err)
 			failed = errors.Join(failed, err)
+			peerFailed = peerFailed || !isPart(w)
 		}
 		fmt.Fprintf(os.Stderr, "%s took %.0f s\n", w.Name, time.Since(start).Seconds())
 	}
-	if failed != nil || f.Page == "" {
+	onlyParts := !slices.ContainsFunc(workloads, func(w workload.Workload) bool { return !isPart(w) })
+	if peerFailed || onlyParts || f.Page == "" {
 		return failed
 	}
 	err := f.writePage()
 	if errors.Is(err, errNotWritten) { // as expected after a part, or a short run
 		fmt.Fprintln(os.Stderr, err)
-		return nil
+		return failed
 	}
-	return err
+	return errors.Join(failed, err)
 }
 
 func (f *flags) resultOf(w workload.Workload) string { return filepath.Join(f.Results, w.Name+".json") }

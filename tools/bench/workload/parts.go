@@ -1,0 +1,109 @@
+package workload
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+)
+
+// Parts lists the workloads for those figures of the performance page that [Peers] don't measure.
+// Each has a block of the page: a table with a row for each figure, and a column for each variant.
+var Parts = []Workload{
+	part("outages", "a client's time without a lock when the active node is stopped, cut off or paused", 5, outages),
+	part("slow-disk", "quorum mode and etcd on ext4 with 1 ms per write; needs root", 5, onSlowDisk),
+	part("node", "throughput and CPU time of one node, beside Redis and an echo server", 5, oneNode),
+	part("history", "the same with and without the history", 5, costOfHistory),
+	part("quorum", "throughput and latency of quorum mode, beside sync mode", 3, besideSync),
+	part("http", "locks over HTTP in quorum mode, beside etcd's gateway", 3, besideGateway),
+	part("accounts", "latency of one account while another floods the cluster", 3, calmAccount),
+	part("memory", "bytes for a held key, also in Redis, for a waiter and for a connection", 3, memoryOfEach),
+	part("looking", "a scrape with one and with ten million locks, and stile keys", 1, looking),
+	part("million", "quorum mode with a million locks: memory after use, and latency during a snapshot", 1, millionInQuorum),
+	part("ten-million", "quorum mode with ten million locks: filling, a standby's restart, and a failover", 1, tenMillionInQuorum),
+}
+
+// part is a workload of at most so many rounds. Most start new servers for each load, so a load gets
+// twice the time of a turn.
+func part(name, help string, rounds int, measure func(*round)) Workload {
+	return Workload{Name: name, Help: help, rounds: rounds, measure: watched(func(r *round) {
+		longer := *r
+		longer.Warmup *= 2
+		longer.Duration *= 2
+		measure(&longer)
+	})}
+}
+
+// cell reports this round's value for a cell of the part's block. A part of one round takes minutes,
+// so it shows each value at once: a later failure then does not hide it.
+func (r *round) cell(row, column string, value float64) {
+	r.report(row, way{name: column}, value, Aim{})
+	if r.enough == 1 {
+		_, _ = fmt.Fprintf(r.Progress, "  %s: %s: %s\n", column, row, number(value))
+	}
+}
+
+// offPage are the figures that are printed, but not written into a block.
+var offPage = []string{busyFigure, baselineRate, againstBaseline}
+
+// WriteBlock writes the figures of one of the [Parts] between its marks in a Markdown page.
+func (w Workload) WriteBlock(file string, table *Table) error {
+	content, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	text, err := replaceBlock(string(content), w.Name, "bench-page", table.block())
+	if err != nil {
+		return fmt.Errorf("%s %w", file, err)
+	}
+	return os.WriteFile(file, []byte(text), 0o666)
+}
+
+// replaceBlock replaces what a target of the Makefile has written between two marks.
+func replaceBlock(text, name, target, block string) (string, error) {
+	begin := "<!-- " + name + ": written by make " + target + " -->"
+	const end = "<!-- end -->"
+	before, rest, _ := strings.Cut(text, begin+"\n")
+	_, after, found := strings.Cut(rest, end)
+	if !found {
+		return "", errors.New("lacks the marks " + begin + " and " + end)
+	}
+	return before + begin + "\n" + block + end + after, nil
+}
+
+// block returns the figures as a Markdown table, in the order of their first report.
+func (t *Table) block() string {
+	var rows, columns []string
+	cells := map[[2]string]string{}
+	for _, figure := range t.Figures {
+		if slices.Contains(offPage, figure.Name) {
+			continue
+		}
+		rows = union(rows, []string{figure.Name})
+		columns = union(columns, []string{figure.Variant})
+		cells[[2]string{figure.Name, figure.Variant}] = figure.shown()
+	}
+	text := tableHead(append([]string{""}, columns...)...)
+	for _, row := range rows {
+		line := []string{row}
+		for _, column := range columns {
+			line = append(line, cells[[2]string{row, column}])
+		}
+		text += tableRow(line...)
+	}
+	if len(t.Doubts) > 0 {
+		text += "\n" + doubtLine(t.Doubts)
+	}
+	return text
+}
+
+func (r *Row) shown() string {
+	switch {
+	case len(r.Rounds) == 0:
+		return "not measured"
+	case r.Median == 0:
+		return "0"
+	}
+	return rounded(r.Median)
+}
