@@ -203,9 +203,13 @@ test-all: export CI = true
 test-all: test-deps
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
-	$(MAKE) $(call JOBS,2) bench-peers-smoke bench-page-smoke
+	$(MAKE) $(call JOBS,4) test-in-turn nice-api nice-test-seeds
+
+# These would disturb each other. Each leaves the processors idle at times, which the checks that yield can use.
+.PHONY: test-in-turn
+test-in-turn: bench-peers-smoke bench-page-smoke
 	$(MAKE) test-faults
-	$(MAKE) $(call JOBS,2) certify-all nice-api nice-test-seeds
+	$(MAKE) certify-all
 
 nice-%:
 	nice -n 19 $(MAKE) $*
