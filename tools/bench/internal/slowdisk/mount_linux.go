@@ -6,12 +6,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"os"
 	"os/exec"
 	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 const size = 2 << 30
@@ -86,7 +88,9 @@ func serve(dir string, image *os.File) error {
 		server.Wait()
 		_ = image.Close() // nobody needs its content
 	}()
-	return nil
+	// go-fuse lets children inherit its /dev/fuse. If this process were killed, a node would keep the
+	// device alive without a server, and wait for it for ever.
+	return unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
 }
 
 // device is the file behind the loop device.

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"math/rand/v2"
 	"os"
 	"os/exec"
@@ -14,6 +15,7 @@ import (
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
+	"golang.org/x/sys/unix"
 )
 
 // formats says how to make and mount each real file system.
@@ -122,7 +124,9 @@ func (v *volume) attach(content *blocks) error {
 		return fmt.Errorf("mounting a FUSE file system: %w", err)
 	}
 	v.device = d
-	return nil
+	// go-fuse lets children inherit its /dev/fuse. If this process were killed, a node would keep the
+	// device alive without a server, and wait for it for ever.
+	return unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
 }
 
 // mount leaves the mount to a shell, which unmounts when its input ends. If this process were killed
