@@ -33,14 +33,34 @@ func TestFindsABuildWithoutFsync(t *testing.T) {
 			p := p
 			p.layout = layouts[0]
 			p.Disk = kind
-			p.Dir = t.TempDir()
-			output, passed := isolate(t, p)
-			t.Logf("as it should, the test says of a node without fsync:\n%s", strings.ReplaceAll(output, "--- FAIL", "--- found"))
-			if passed || !strings.Contains(output, findingMark+string(judge.WrongLook)) {
+			if !findsLoss(t, p) {
 				t.Error("the test has not noticed that a power cut lost the locks")
 			}
 		})
 	}
+}
+
+// findsLoss reports whether a run notices what the power cut has lost. The model keeps nothing that was
+// not synced. The kernel writes files back by itself after some seconds, so on a slow machine ext4 and xfs
+// may keep a part, with which a node refuses to start, or by chance all locks.
+func findsLoss(t *testing.T, p plan) bool {
+	t.Helper()
+	attempts := 3
+	if p.Disk == disk.Model {
+		attempts = 1
+	}
+	for range attempts {
+		p.Dir = t.TempDir()
+		output, passed := isolate(t, p)
+		t.Logf("the test says of a node without fsync:\n%s", strings.ReplaceAll(output, "--- FAIL", "--- found"))
+		lost := strings.Contains(output, findingMark+string(judge.WrongLook))
+		refused := p.Disk != disk.Model && strings.Contains(output, findingMark+string(judge.NodeFailed))
+		afterCut := strings.Contains(output, "have lost power")
+		if !passed && afterCut && (lost || refused) {
+			return true
+		}
+	}
+	return false
 }
 
 // withoutFsync returns an overlay for go build that takes every call of Sync and Fdatasync out of the server.
