@@ -16,11 +16,23 @@ import (
 // largePatience limits each wait for a node with a large table.
 const largePatience = 5 * time.Minute
 
+// queueWithLogs is queue with the nodes' logs in its error. A client that loses its connection can't
+// tell whether the node has ended, or has lost an election.
+func (r *round) queueWithLogs(name string, s server, measure func(*trial) error) {
+	r.queue(name, s, func(t *trial) error {
+		err := measure(t)
+		if err != nil {
+			return fmt.Errorf("%w\n%s", err, t.cluster.Logs())
+		}
+		return nil
+	})
+}
+
 func millionInQuorum(r *round) {
 	column := locksColumn(r.held)
 	further := 4 * r.held
 	after := " after " + rounded(float64(further)) + " further pairs"
-	r.queue(column, r.stile(3, "--replication", "quorum"), func(t *trial) error {
+	r.queueWithLogs(column, r.stile(3, "--replication", "quorum"), func(t *trial) error {
 		err := t.fill(nonces, r.held, forever)
 		if err != nil {
 			return err
@@ -63,7 +75,7 @@ func tenMillionInQuorum(r *round) {
 	locks := 10 * r.held
 	column := locksColumn(locks)
 	nodes := r.holding(locks, 3, "--replication", "quorum")
-	r.queue(column, nodes, func(t *trial) error {
+	r.queueWithLogs(column, nodes, func(t *trial) error {
 		began := time.Now()
 		err := t.fill(nonces, locks, forever)
 		if err != nil {
