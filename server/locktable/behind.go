@@ -47,8 +47,9 @@ func (s *Shard) HoldsBack(session Session, key []byte) bool {
 }
 
 // RefuseWaiters refuses the session's waiting acquires of the key, so that all replies behind them are sent.
+// It may follow an acquire of that key directly, and then adds to the effects and changes of that call.
 func (s *Shard) RefuseWaiters(now Time, session Session, key []byte, code protocol.Code) {
-	s.begin(now)
+	s.now = max(s.now, now)
 	if invariants.Enabled {
 		defer s.check()
 	}
