@@ -104,7 +104,7 @@ func (m *Member) turn() (wait Time) {
 			wait += electionStep
 		}
 	}
-	if m.standsAside() || m.readsBack() && len(m.peers) > 0 {
+	if m.standsAside() {
 		wait += m.cfg.FailureTimeout // it is better than no active node
 	}
 	return wait
@@ -197,6 +197,9 @@ func (m *Member) elect() {
 	if at := max(m.campaignAt, m.quietUntil); m.now < at {
 		m.wake(at)
 		return
+	}
+	if m.readsBack() && len(m.peers) > 0 && m.now-m.leaderlessAt < m.cfg.FailureTimeout {
+		return // a node that has the table could serve at once
 	}
 	if m.now-m.startedAt < m.cfg.StartupTimeout && !m.allHeard() {
 		return // a node of higher priority may be about to start

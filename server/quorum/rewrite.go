@@ -36,6 +36,7 @@ func (m *Member) FilesLost(now Time) {
 	m.pass(now)
 	m.disk.rewrite = !m.inDoubt // a new file would pass for a whole log
 	m.disk.rewriteAt = m.applied
+	m.askForSnapshot()
 	m.step()
 }
 
@@ -43,7 +44,7 @@ func (m *Member) FilesLost(now Time) {
 // snapshot that begins after disk.rewriteAt makes that part needless. Meanwhile nothing leaves the tail.
 func (m *Member) awaitsSnapshot() bool { return m.disk.rewrite && !m.storage.older.empty() }
 
-// askForSnapshot is called with each heartbeat, as the active node may change.
+// askForSnapshot is repeated with each heartbeat, as the active node may change.
 func (m *Member) askForSnapshot() {
 	if !m.awaitsSnapshot() {
 		return

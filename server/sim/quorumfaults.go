@@ -52,7 +52,8 @@ func (s *Sim) redundant() bool { return len(s.nodes) >= 3 && s.whole() }
 
 // uncalm returns a problem unless there is no fault, and all nodes have caught up.
 func (s *Sim) uncalm() string {
-	if !s.well() || slices.Max(s.refused) > s.now {
+	restartIsDue := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.incompatible })
+	if !s.well() || slices.Max(s.refused) > s.now || restartIsDue {
 		return "a fault goes on"
 	}
 	return s.uncaughtUp()
