@@ -171,7 +171,10 @@ func (s *Shard) check() {
 
 // checkStore checks that the store has no record that nothing refers to.
 func (s *Shard) checkStore() {
-	queues, furtherGrants, extras, waitersWithID, unindexed := 0, 0, 0, 0, 0
+	queues, furtherGrants, extras, waitersWithID, unindexed, usesOfExtras := 0, 0, 0, 0, 0, 0
+	for e := range s.extras.All() {
+		usesOfExtras += e.uses
+	}
 	owners := map[slab.Ref]bool{0: true}
 	for lock := range s.locks.All() {
 		if q := s.queue(lock); q != nil {
@@ -207,7 +210,7 @@ func (s *Shard) checkStore() {
 			}
 		}
 	}
-	got := [...]int{s.locks.Len(), s.keyTexts.Len(), s.queues.Len(), s.furtherGrants.Len(), s.extras.Len(), s.owners.Len(), s.waitersWithID.Len(), s.ids.Len()}
+	got := [...]int{s.locks.Len(), s.keyTexts.Len(), s.queues.Len(), s.furtherGrants.Len(), usesOfExtras, s.owners.Len(), s.waitersWithID.Len(), s.ids.Len()}
 	want := [...]int{s.keys.Len(), s.keys.Len(), queues, furtherGrants, extras, len(owners) - 1, waitersWithID, s.requestIDs.Len() + unindexed}
 	if got != want {
 		s.broken("the slabs have %v records, but %v are in use", got, want)

@@ -228,11 +228,8 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 		lock.limit = min(lock.limit, share)
 	}
 	*g = grant{lock: lock.ref(), token: token, holder: session, since: s.now - Time(age), term: s.term, updatedAt: second(s.now)}
-	if waited != 0 {
-		s.extrasFor(g).waited = waited
-	}
 	s.setIDOfGrant(g, ref, id)
-	s.setTermsOfGrant(g, t)
+	s.setTermsOfGrant(g, t, waited)
 	s.additions++
 	s.leases.push(g, ref, s.now+Time(lease)-s.leaseExtension)
 	s.highestToken = max(s.highestToken, token)

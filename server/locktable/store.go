@@ -32,7 +32,9 @@ type store struct {
 	extras        slab.Slab[grantExtras]
 	owners        slab.Shared[Owner]
 
-	recentValues [64]string // see intern
+	// See recentExtrasWith.
+	recentValues [256]slab.Ref
+	recentWaited slab.Ref
 }
 
 func newStore(seed uint64) *store {

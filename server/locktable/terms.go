@@ -1,6 +1,10 @@
 package locktable
 
-import "github.com/stile-lock/stile/server/internal/broken"
+import (
+	"time"
+
+	"github.com/stile-lock/stile/server/internal/broken"
+)
 
 // terms are what a client asks for beside the key and the times. They pass as a whole from the request
 // to its waiter, to its grant, to the standbys and back, so that no step can lose a part of them.
@@ -39,19 +43,17 @@ func (s *Shard) setTermsOfRequest(r *request, t terms) {
 }
 
 // setTermsOfGrant is for a new grant. clearTermsOfGrant reverses it.
-func (s *Shard) setTermsOfGrant(g *grant, t terms) {
+func (s *Shard) setTermsOfGrant(g *grant, t terms, waited time.Duration) {
 	s.count(t.owner, 1, 0)
 	g.share, g.owner = t.share, s.owners.Add(t.owner)
-	s.setValueOfGrant(g, t.value)
+	s.setExtras(g, t.value, waited)
 }
 
 func (s *Shard) clearTermsOfGrant(g *grant) {
 	s.count(s.ownerOfGrant(g), -1, 0)
 	s.owners.Free(g.owner)
-	if g.extras != 0 {
-		s.extras.Free(g.extras)
-	}
-	g.owner, g.extras = 0, 0
+	g.owner = 0
+	s.setExtras(g, "", 0)
 }
 
 func (s *Shard) setTermsOfChange(c *Change, t terms) {
