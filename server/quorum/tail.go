@@ -21,7 +21,8 @@ type older struct {
 	first, last uint64      // 0: there are none
 	terms       []termStart // in order; the first may begin before the first entry
 	// landmarks are the few entries that a member needs at its start: changes of the members and of the
-	// cluster version, and the beginnings and ends of snapshots.
+	// cluster version, and the beginnings and ends of snapshots. Empty entries are here too, as the disk may
+	// have a change of the members in their place: see addPage.
 	landmarks []*pb.Entry
 	clock     time.Duration // the latest in an entry
 }
@@ -39,7 +40,7 @@ func (o *older) add(e *pb.Entry) {
 	if kind != 0 {
 		o.clock = max(o.clock, clockOf(e))
 	}
-	if e.GetType() != pb.EntryNormal || kind == entryBegin || kind == entryEnd || kind == entryVersion {
+	if kind == 0 || kind == entryBegin || kind == entryEnd || kind == entryVersion {
 		// Its data may be a part of a large batch.
 		o.landmarks = append(o.landmarks, &pb.Entry{Term: e.Term, Index: e.Index, Type: e.Type, Data: slices.Clone(e.GetData())})
 	}

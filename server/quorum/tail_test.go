@@ -91,6 +91,26 @@ func TestTailAndDiskHaveTheWholeLog(t *testing.T) {
 	}
 }
 
+// ForceNewCluster makes a change of the members void in memory only. It stays void when it leaves the tail later.
+func TestVoidChangeStaysVoidBeforeTheTail(t *testing.T) {
+	change := entry(1, 2)
+	change.Type = pb.EntryConfChangeV2.Enum()
+	batches := [][]byte{
+		appendBase(AppendID(appendVersion(nil, versions.LogOnDisk), 7), itemReplaced, base(1)),
+		appendEntry(appendHard(nil, hard(1, 2)), change),
+		{itemDetached},
+		append(appendHard(nil, hard(2, 100)), entries(3, 100, 2)...),
+	}
+	l := &engineLog{State: loadWithTail(t, batches, 1<<10)}
+	r := reading{older: l.older, next: 2, room: 1}
+	_ = slices.ContainsFunc(batches, func(b []byte) bool { return !r.take(b) })
+	l.addPage(r.entries, 0)
+	got, err := l.Entries(2, 3, 0)
+	if err != nil || len(got) != 1 || got[0].GetType() != pb.EntryNormal || len(got[0].GetData()) > 0 {
+		t.Errorf("got %v and the error %v, want an empty entry", got, err)
+	}
+}
+
 func TestTailIsBounded(t *testing.T) {
 	const tail = 4 << 10
 	start := func(version int) []byte {
