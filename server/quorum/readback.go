@@ -85,7 +85,8 @@ func (m *Member) tendLog() {
 		return
 	}
 	if !m.disk.rewrite && !m.disk.rewriting {
-		upTo := m.table.at
+		// After a handoff, the table may be ahead of this node's disk, and so of the engine.
+		upTo := min(m.table.at, m.applied)
 		if m.readsBack() {
 			upTo = m.applied
 		}

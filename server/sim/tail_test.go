@@ -72,6 +72,28 @@ func TestNodeThatReadsItsLogIsNotActive(t *testing.T) {
 	held()
 }
 
+// A majority commits without the active node's own disk. After a handoff its table is ahead of what the engine
+// has passed on, and the engine must still find those entries in memory.
+func TestHandoffAheadOfTheOwnDisk(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	n := w.nodes[0]
+	n.disk.logHangs = w.now + 2*time.Second
+	for i := range 30 {
+		n.acquire(fmt.Sprintf("%0200d", i), "")
+		w.run(moment)
+	}
+	hangEnds := n.disk.logHangs
+	n.disk.logHangs += time.Second // for the next write, which has all those entries
+	w.run(hangEnds + moment - w.now)
+	_, err := n.proc.member.HandOff(n.proc.clock(), 1)
+	n.must(err)
+	w.until("the second node is active", func() bool { return w.serving() == w.nodes[1] })
+	w.run(3 * time.Second)
+	if n.table() != w.nodes[1].table() {
+		t.Errorf("the table is\n%s", n.table())
+	}
+}
+
 // The files of any node, or of all, are lost, and with them the entries that are not in memory.
 func TestLostFilesOfALongLog(t *testing.T) {
 	for name, c := range map[string]struct {
