@@ -1,6 +1,9 @@
 package sim
 
-import "time"
+import (
+	"slices"
+	"time"
+)
 
 // network has the state of the path between any two hosts: the nodes, then the clients.
 type network struct {
@@ -107,6 +110,10 @@ func (p *pipe) arrive() {
 	}
 	if p.net.isBlocked(p.from, p.to) {
 		p.stalled = true
+		// A closed pipe has left the list when it was empty, and may carry a reset since.
+		if list := &p.net.pipes[p.from*p.net.hosts+p.to]; !slices.Contains(*list, p) {
+			*list = append(*list, p)
+		}
 		return
 	}
 	f := p.queue[0].f
