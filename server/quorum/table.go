@@ -384,6 +384,7 @@ func (m *Member) propose() {
 			return
 		}
 		pos = t.reader.Pos()
+		t.log.Done(pos)
 		if len(t.buf) == entryHeader {
 			if s == nil {
 				return

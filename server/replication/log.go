@@ -29,6 +29,7 @@ type Log struct {
 	forkPoint Position
 	start     uint64        // the position before the first record
 	pos       atomic.Uint64 // of the last record; written under mu
+	done      atomic.Uint64 // see Done
 
 	blockLen int // the constant, or less in tests
 
@@ -146,10 +147,25 @@ func (l *Log) room() *block {
 	b = l.at(l.newest)
 	b.first, b.count = first, 0
 	if b.data == nil {
-		b.data = make([]byte, 0, l.blockLen)
+		b.data = l.freeBlock()
 	}
 	b.data = b.data[:0]
 	return b
+}
+
+// Done says that nobody reads the records up to the position any more. Their memory is used again, so a
+// log whose reader keeps up stays small.
+func (l *Log) Done(pos uint64) { l.done.Store(pos) }
+
+// freeBlock returns memory for the newest block.
+func (l *Log) freeBlock() (data []byte) {
+	old := l.at(l.oldest)
+	if old.first+old.count-1 > l.done.Load() {
+		return make([]byte, 0, l.blockLen)
+	}
+	data, old.data = old.data, nil
+	l.oldest++
+	return data
 }
 
 // cursor points between two records of the log.

@@ -81,6 +81,42 @@ func TestLogRing(t *testing.T) {
 	readAll(t, log, edge, all)
 }
 
+// A log uses the memory of records again that its reader is done with, and never that of others.
+func TestLogDone(t *testing.T) {
+	const blocks = 32
+	log := NewLog(Epoch{3, 1}, Position{}, blocks*blockLen)
+	reader, err := log.NewReader()
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, lag := range []int{1, 100, 700, 0, 300, 1} { // 700 records fill four blocks
+		for range 8 * blocks / max(1, lag/50) {
+			var want, got []byte
+			for range lag {
+				r := long(log.Pos() + 1)
+				log.Append(&r)
+				want = AppendRecord(want, &r)
+			}
+			for reader.Pos() < log.Pos() {
+				if got, err = reader.Read(got, blockLen, math.MaxUint64); err != nil {
+					t.Fatal(err)
+				}
+				log.Done(reader.Pos())
+			}
+			if !bytes.Equal(got, want) {
+				t.Fatalf("%d records up to %d are not read as they were written", lag, log.Pos())
+			}
+		}
+	}
+	used := 0
+	for _, b := range log.blocks {
+		used += cap(b.data) / blockLen
+	}
+	if used > 6 || log.newest < 2*blocks {
+		t.Errorf("%d blocks have memory, after %d were written", used, log.newest)
+	}
+}
+
 func TestLogPanics(t *testing.T) {
 	defer func() {
 		if recover() == nil {
