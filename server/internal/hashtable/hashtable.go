@@ -19,8 +19,9 @@ type Table[R comparable] struct {
 	n        int
 }
 
-// perSegment is how many buckets are allocated at a time, and the minimum.
-const perSegment = 256
+// perSegment is how many buckets are allocated at a time, and the minimum. It is small so that the tables of
+// short locks stay in the processor's caches.
+const perSegment = 64
 
 type segment[R any] [perSegment]bucket[R]
 
