@@ -71,7 +71,7 @@ func (a *Account) Rules() *Rules { return a.rules.Load() }
 // the time after which clients give a connection up (SPEC.md 13.3).
 const (
 	perRead      = 500 * time.Microsecond
-	perRefusal   = 20 * time.Microsecond
+	perRefusal   = 200 * time.Microsecond
 	burst        = 2 * time.Second
 	longestPause = 2 * time.Second
 )

@@ -23,13 +23,13 @@ func TestPrefixes(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	a, now := new(Account), time.Hour
-	if pause := a.Pause(now, 99_975); pause != 0 {
+	if pause := a.Pause(now, 9_997); pause != 0 {
 		t.Errorf("a burst pauses for %v", pause)
 	}
 	for range 2000 {
 		now += a.Pause(now, 1)
 	}
-	if now != time.Hour+1040*time.Millisecond {
+	if now != time.Hour+1_399_900*time.Microsecond {
 		t.Errorf("2,000 more refusals took %v", now-time.Hour)
 	}
 	if pause := a.Pause(now, 1e6); pause != longestPause {
