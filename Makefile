@@ -32,6 +32,7 @@
 # Too long for .ci/run, or in need of docker. GitHub runs them:
 #
 #   make race         the Go tests under the race detector, without the invariants and the simulator's seeds
+#   make faults-on-disks   power cuts on ext4 and xfs, with sudo: SEED= SEEDS=
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
 #   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
@@ -232,6 +233,12 @@ faults: export CI = true
 faults: $(CLIENTS:%=testee-%)
 	$(FAULT_TEST) -timeout 0 -run '^TestFaults$$' -seed $(SEED) -runs $(SEEDS) \
 	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled '$(abspath $(PROGRAM))'
+
+# Only root can mount ext4 and xfs. The files of a failed run go back to the caller.
+.PHONY: faults-on-disks
+faults-on-disks:
+	sudo env "PATH=$$PATH" GOFLAGS=-buildvcs=false $(MAKE) faults CLIENTS= CLUSTERS=quorum-ext4,quorum-xfs SEED=$(SEED) SEEDS=$(SEEDS) || \
+	  { sudo chown -R "$$(id -u)" /tmp/stile-faults-*; exit 1; }
 
 # These build the testees without the clients' own tests.
 testee-python: speed-python

@@ -75,9 +75,7 @@ jobs:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
       - run: make test-deps
-      - run: sudo env "PATH=$PATH" GOFLAGS=-buildvcs=false make faults CLIENTS= CLUSTERS=quorum-ext4,quorum-xfs SEED=${{github.run_number}}000 SEEDS=200
-      - if: failure()
-        run: sudo chown -R "$USER" /tmp/stile-faults-*
+      - run: make faults-on-disks SEED=${{github.run_number}}000 SEEDS=200
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

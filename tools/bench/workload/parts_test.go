@@ -34,7 +34,7 @@ func TestWriteBlock(t *testing.T) {
 
 	const before = "<!-- other: written by make bench-page -->\nkept\n<!-- end -->\n<!-- mine: written by make bench-page -->\n"
 	const after = "<!-- end -->\nprose\n"
-	file := filepath.Join(t.TempDir(), "page.md")
+	file := filepath.Join(t.TempDir(), "performance.md")
 	err = os.WriteFile(file, []byte(before+"old\n"+after), 0o600)
 	if err != nil {
 		t.Fatal(err)
