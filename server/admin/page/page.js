@@ -319,7 +319,7 @@ function draw() {
   due = true;
   requestAnimationFrame(() => {
     due = false;
-    if (!last || state === 'auth') return;
+    if (!last || paused || state === 'auth') return; // the pause may have begun since the call
     drawnAt = lastAt;
     $('main').hidden = false;
     set($('node'), last.node);
