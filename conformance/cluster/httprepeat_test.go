@@ -100,13 +100,9 @@ func TestHTTPCallsSurviveRestarts(t *testing.T) {
 }
 
 func (w *web) lockOnce(t *testing.T, node int, key, wait string) {
-	lock, failures := w.insist(t.Context(), node, "POST", key+"?wait="+wait, key)
-	// The short wait can end at a node that then fails the request. The manual has the caller go on with a new key.
-	if wait == "0.05" && failures > 0 && lock.Status == http.StatusConflict && lock.Code == "spent" {
-		lock, _ = w.insist(t.Context(), node, "POST", key+"?wait=5", key+"-again")
-	}
+	lock, _ := w.insist(t.Context(), node, "POST", key+"?wait="+wait, key)
 	if lock.Status != http.StatusOK {
-		t.Errorf("the POST of %s with a wait of %s s gets %+v after %d failures", key, wait, lock, failures)
+		t.Errorf("the POST of %s with a wait of %s s gets %+v", key, wait, lock)
 		return
 	}
 	target := fmt.Sprint(key, "?token=", lock.Token)

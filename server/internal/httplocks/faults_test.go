@@ -252,13 +252,24 @@ func TestCancelling(t *testing.T) {
 	})
 }
 
-func TestAStopFinishesARequestThatDoesNotWait(t *testing.T) {
+func TestAStopFinishesARequestWhoseWaitEndsSoon(t *testing.T) {
+	for _, wait := range []string{"0", "0.2", "0.9"} {
+		run(t, func(w *world) {
+			w.route("far:1")
+			w.link.stall(50 * time.Millisecond)
+			request := w.send("POST /v1/locks/k?wait=" + wait + "\nIdempotency-Key: n")
+			w.stop()
+			request.want("200")
+		})
+	}
 	run(t, func(w *world) {
-		w.route("far:1")
-		w.link.stall(50 * time.Millisecond)
-		request := w.send("POST /v1/locks/k\nIdempotency-Key: n")
+		w.send("POST /v1/locks/k").want("200")
+		early := w.send("POST /v1/locks/k?wait=5\nIdempotency-Key: early")
+		time.Sleep(4500 * time.Millisecond)
+		late := w.send("POST /v1/locks/k?wait=5\nIdempotency-Key: late")
 		w.stop()
-		request.want("200")
+		early.want("409", "timeout")
+		late.want("503", "stopping")
 	})
 }
 

@@ -94,8 +94,8 @@ func (c *call) ask(ctx context.Context, r protocol.Request) (answer, *problem) {
 }
 
 // waiting returns the context of a request that may wait. It ends when the caller hangs up or loses its account, or the
-// server stops. A request that does not wait is finished first: a grant that its node undoes would spend the
-// Idempotency-Key (SPEC.md 6.6).
+// server stops. A request whose wait ends within repeatWithin is finished first. Its wait could end before the caller has
+// repeated it at another node, which would spend the Idempotency-Key although the key was free (SPEC.md 6.6).
 func (c *call) waiting() (ctx context.Context, end func()) {
 	ctx, cancelWith := context.WithCancelCause(c.r.Context())
 	cancel := func() { cancelWith(nil) }
@@ -105,7 +105,12 @@ func (c *call) waiting() (ctx context.Context, end func()) {
 	if c.byCertificate != nil {
 		go c.watchCertificate(ctx, cancelWith)
 	}
-	stop := context.AfterFunc(c.lines.life, cancel)
+	stop := context.AfterFunc(c.lines.life, func() {
+		left := c.wait - time.Since(c.received)
+		if left > repeatWithin {
+			cancel()
+		}
+	})
 	return ctx, func() {
 		stop()
 		cancel()

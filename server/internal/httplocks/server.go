@@ -135,7 +135,7 @@ func (s *Server) Serve(l net.Listener, tlsConfig *tls.Config) error {
 	return s.http.Serve(l)
 }
 
-// Shutdown answers waiting requests with 503, lets the others finish, and returns when all connections are closed.
+// Shutdown answers requests that would wait for long with 503, lets the others finish, and returns when all connections are closed.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
 	defer s.lines.close()
