@@ -464,10 +464,14 @@ func (m *Member) stop() {
 	}
 	another := !m.table.serves() && m.mode == contract.Redirect
 	possible := m.hasMajority() && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
-	repairs := m.disk.rewrite || m.disk.rewriting
-	if (!another && possible || repairs) && m.now < m.stopAt {
+	awaitsSuccessor := !another && possible
+	if (awaitsSuccessor || m.disk.repairs()) && m.now < m.stopAt {
 		m.wake(min(m.stopAt, m.now+m.cfg.Heartbeat/4))
 		return
+	}
+	if m.disk.repairs() {
+		m.log(slog.LevelError, "stopping before the lost files of the log are written again",
+			slog.String("hint", "the next start will report a damaged log, and says what to do: "+whatADiscardCosts))
 	}
 	if !another {
 		m.finished = true

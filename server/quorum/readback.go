@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"log/slog"
 	"slices"
 
 	"go.etcd.io/raft/v3"
@@ -84,7 +85,7 @@ func (m *Member) tendLog() {
 	if m.cfg.Read == nil {
 		return
 	}
-	if !m.disk.rewrite && !m.disk.rewriting {
+	if !m.disk.repairs() {
 		// After a handoff, the table may be ahead of this node's disk, and so of the engine.
 		upTo := min(m.table.at, m.applied)
 		if m.readsBack() {
@@ -133,9 +134,11 @@ func (m *Member) ReadEnded(now Time) {
 		}
 	case m.table.at < from:
 		m.env.Fail("the files of the log have lost entries that this node needs for its lock table: " +
-			"check the disk, run stiled --discard-log and start the node again")
+			"check the disk, discard the log and start the node again; " + whatADiscardCosts)
 	default:
-		m.readAt = m.now + m.cfg.FailureTimeout // the member that lags gets the snapshot that the repair brings
+		m.log(slog.LevelWarn, "entries for a lagging node can't be read from the log's files", slog.Uint64("index", from),
+			slog.String("hint", "that node catches up with the next snapshot"))
+		m.readAt = m.now + m.cfg.FailureTimeout
 	}
 }
 

@@ -40,6 +40,11 @@ func (m *Member) FilesLost(now Time) {
 	m.step()
 }
 
+const whatADiscardCosts = "after stiled --discard-log the other nodes send this node the log, but a single node loses all locks"
+
+// repairs reports whether lost files are still to be written again.
+func (d *disk) repairs() bool { return d.rewrite || d.rewriting }
+
 // awaitsSnapshot reports whether the log is to be written again, and some of it was only in the lost files. A
 // snapshot that begins after disk.rewriteAt makes that part needless. Meanwhile nothing leaves the tail.
 func (m *Member) awaitsSnapshot() bool { return m.disk.rewrite && !m.storage.older.empty() }

@@ -137,6 +137,21 @@ func TestStopWaitsForTheRepair(t *testing.T) {
 	held()
 }
 
+// A standby needs a snapshot of the active node for its repair. If it has to stop without that, it says so.
+func TestStopBeforeTheRepairIsLogged(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	w.fill(30)
+	n := w.nodes[2]
+	w.split(2, 0)
+	n.disk.damaged = true
+	n.loseFiles()
+	n.proc.member.Stop(n.proc.clock())
+	w.until("the node has stopped", func() bool { return n.proc == nil })
+	if w.counts["stopping before the lost files of the log are written again"] != 1 {
+		t.Error("the node stops silently")
+	}
+}
+
 // Without its files a node can't read its table again, so it must not go on with a part of it.
 func TestLostFilesBeforeAStepDown(t *testing.T) {
 	w := startCluster(t, 1, 3, majority, longLog)
