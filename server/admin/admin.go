@@ -84,16 +84,16 @@ const (
 
 // Server is the HTTP server of a node.
 type Server struct {
-	cfg       Config
-	loopback  bool // the server listens on a loopback address
-	wrong     secrets.Wrong
-	refused   [refusalKinds]atomic.Uint64
-	logWrong  ratelog.Line
-	overviews overviews
-	listings  turns // of requests that may wait for a scan of a large table
-	glances   turns // of those that never do
-	old       oldRoutes
-	http      *http.Server
+	cfg        Config
+	loopback   bool // the server listens on a loopback address
+	wrong      secrets.Wrong
+	refused    [refusalKinds]atomic.Uint64
+	logWrong   ratelog.Line
+	overviews  overviews
+	listings   turns // of requests that may wait for a scan of a large table
+	quickReads turns // of those that never do
+	old        oldRoutes
+	http       *http.Server
 
 	tenants sync.Map // of *tenant, by account
 }
@@ -101,7 +101,7 @@ type Server struct {
 // New returns a server that does not listen yet.
 func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, wrong: secrets.Wrong{Max: maxWrong}, logWrong: ratelog.Line{Every: time.Minute}}
-	s.listings, s.glances = newTurns(), newTurns()
+	s.listings, s.quickReads = newTurns(), newTurns()
 	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
 		ConnContext:       withConn,

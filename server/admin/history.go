@@ -44,5 +44,5 @@ func (s *Server) history(w http.ResponseWriter, r *http.Request) {
 		More   bool         `json:"more"`
 	}{Node: s.cfg.Addr, Since: s.cfg.Node.Started().UTC().Truncate(time.Second)}
 	scan := func() { page.Grants, page.More = s.cfg.Node.Past(match, q.Limit) }
-	s.list(r, s.glances, scan, func() { writeJSON(w, http.StatusOK, page) })
+	s.list(r, s.quickReads, scan, func() { writeJSON(w, http.StatusOK, page) })
 }

@@ -141,7 +141,7 @@ func (s *Server) keys(w http.ResponseWriter, r *http.Request) {
 	q.atOnce = r.Header.Get("Prefer") == "wait=0" && q.Limit <= maxTop
 	kind := s.listings
 	if q.atOnce || q.key != nil {
-		kind = s.glances
+		kind = s.quickReads
 	}
 	var result found
 	scan := func() { result, err = s.find(r.Context(), scope, q) }

@@ -119,7 +119,7 @@ func metricsOf(s *snapshot) []metric {
 		{"stile_watchers", gauge, "", "Requests that wait for a change of a key's holder.", s.Status.Watching},
 		{"stile_oldest_grant_seconds", gauge, "", "Age of the oldest grant, except the records of `once`; 0 if no key is held. In a large table it comes from a background scan, and is absent while it is unknown.", secondsOf(s.Ages.Grant)},
 		{"stile_oldest_waiter_seconds", gauge, "", "Longest time that the first waiter of a key has waited; 0 if no client waits. In a large table it comes from a background scan, and is absent while it is unknown.", secondsOf(s.Ages.Waiter)},
-		{"stile_table_scan_age_seconds", gauge, "", "Time since the begin of the scan that found the oldest grant and waiter. 0 with fewer than 50,000 holders; absent before the first scan has ended.", secondsOf(s.Ages.Scan)},
+		{"stile_table_scan_age_seconds", gauge, "", "Time since the start of the scan that found the oldest grant and waiter. 0 with fewer than 50,000 holders; absent before the first scan has ended.", secondsOf(s.Ages.Scan)},
 		{"stile_connections_on_hold", gauge, "", "Connections whose requests are on hold during a failover or handoff.", s.Status.OnHold},
 		{"stile_grants_total", counter, "kind", "Grants sent to clients: immediate (the key was free), queued (after a wait in the queue), repeated (sent again for the same nonce), adopted (taken over from another active node when a partition ended).", n.Grants},
 		{"stile_grants_ended_total", counter, "reason", "Ended grants: released (also a record of `once` at its end), cancelled, expired, broken (by an operator), undone (the reply was lost with the connection), partition (two active nodes had granted the key).", n.GrantsEnded},

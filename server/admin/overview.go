@@ -57,7 +57,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 	// The top keys of the whole node may all be those of another account.
 	t := &s.tenantOf(scope.account).top
 	scan := func() { t.refresh(r.Context(), s.cfg.Node, scope) }
-	s.list(r, s.glances, scan, func() {
+	s.list(r, s.quickReads, scan, func() {
 		o.Busiest, o.Longest, o.TopTime = scope.entries(entriesOf(t.busiest)), scope.entries(entriesOf(t.longest)), t.time()
 		o.scanned = scannedOf(t.scan)
 		writeJSON(w, http.StatusOK, o)

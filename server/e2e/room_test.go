@@ -36,7 +36,7 @@ func TestMaxHeld(t *testing.T) {
 func TestMemoryLimit(t *testing.T) {
 	t.Setenv("GOMEMLIMIT", "32MiB")
 	n := start(t)
-	n.waitFor("room_for_locks")
+	n.waitFor("max_locks")
 	c, tokens := n.dial(), map[string]string{}
 	for refused := false; !refused; {
 		if len(tokens) > 200_000 {

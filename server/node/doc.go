@@ -23,7 +23,7 @@
 //   - account.go, record.go: which account a connection has; the history and the audit log
 //   - oldsecrets.go: the connections that use an old secret of their account
 //   - inspect.go, listing.go, top.go, oldest.go, counts.go: what operators ask for
-//   - survey.go, leaders.go: what is collected while all keys are read
+//   - survey.go, ranking.go: what is collected while all keys are read
 //   - scans.go: the background scans of a large lock table
 //   - clock_*.go, errno_*.go, sockopt_*.go, trywrite.go: what differs between systems
 //

@@ -21,7 +21,7 @@ func (o *oldest) replace(key []byte, since, now locktable.Time) {
 // An age is 0 if there is no such grant or request, and nil if it is unknown.
 type Ages struct {
 	Grant, Waiter *time.Duration
-	// Scan is the time since the begin of the scan that has found them: 0 for a small table.
+	// Scan is the time since the start of the scan that has found them: 0 for a small table.
 	Scan *time.Duration
 }
 

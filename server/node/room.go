@@ -11,8 +11,8 @@ import (
 // Package admit refuses new locks while --max-held are held, or the node's memory or disk has no room for
 // more. This file watches the memory, and logwriter.go the disk.
 
-// memoryEvery is short, as one connection can add 100 MB in a second. For each memoryStep bytes that are
-// left the node waits once more, up to a second.
+// memoryEvery is short, as one connection can add 100 MB in a second. A node that is far from its limit looks
+// less often: the interval grows by memoryEvery for each memoryStep bytes that are free, up to a second.
 const (
 	memoryEvery = 20 * time.Millisecond
 	memoryStep  = 64 << 20

@@ -131,20 +131,20 @@ func TestAnAccountReplacesOnlyItsOwnIdleViews(t *testing.T) {
 	}
 }
 
-func TestLeadersAreTheFirstOfASortedList(t *testing.T) {
+func TestARankingHasTheFirstOfASortedList(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 500 {
-		l := leaders{most: rng.IntN(10)}
-		var all []lead
+		l := ranking{most: rng.IntN(10)}
+		var all []rankedKey
 		var key []byte // reused, as by the lock table
 		for _, i := range rng.Perm(rng.IntN(40)) {
 			key = fmt.Append(key[:0], i)
-			all = append(all, lead{slices.Clone(key), rng.Int64N(5)})
+			all = append(all, rankedKey{slices.Clone(key), rng.Int64N(5)})
 			l.offer(key, all[len(all)-1].by)
 		}
-		slices.SortFunc(all, compareLeads)
+		slices.SortFunc(all, compareRanks)
 		got := l.keys()
-		if !slices.EqualFunc(got, all[:min(l.most, len(all))], func(key []byte, l lead) bool { return string(key) == string(l.key) }) {
+		if !slices.EqualFunc(got, all[:min(l.most, len(all))], func(key []byte, l rankedKey) bool { return string(key) == string(l.key) }) {
 			t.Fatalf("the first %d of %v are %q", l.most, all, got)
 		}
 	}

@@ -22,7 +22,7 @@ func (s *selection) has(key []byte) bool {
 type survey struct {
 	selection
 	n                   *Node
-	queues, ages, names leaders
+	queues, ages, names ranking
 	found               findings
 }
 
@@ -40,7 +40,7 @@ type findings struct {
 func (n *Node) newSurvey(of selection, top, first int) *survey {
 	none := oldest{since: locktable.Never}
 	return &survey{
-		selection: of, n: n, queues: leaders{most: top}, ages: leaders{most: top}, names: leaders{most: first},
+		selection: of, n: n, queues: ranking{most: top}, ages: ranking{most: top}, names: ranking{most: first},
 		found: findings{began: n.now(), grant: none, waiter: none},
 	}
 }

@@ -54,7 +54,8 @@ func portion(entries []*pb.Entry, from, to, maxSize uint64) []*pb.Entry {
 	entries = entries[from-entries[0].GetIndex():]
 	count, size := 0, uint64(0)
 	for count < len(entries) && entries[count].GetIndex() < to {
-		if size += uint64(len(entries[count].GetData())) + header; size > maxSize && count > 0 {
+		size += uint64(len(entries[count].GetData())) + header
+		if size > maxSize && count > 0 {
 			break
 		}
 		count++

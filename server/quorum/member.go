@@ -64,9 +64,9 @@ type Config struct {
 	// MaxLog is how many bytes the log should have at most while all of it is in memory. 0: no limit.
 	MaxLog int
 
-	// Read calls take with the batches on the disk in order, until it returns false. The first must not
-	// come after the first batch with that index. Any goroutine may do that, between two writes, and
-	// ReadEnded follows. Without Read, and below cluster version 4, the whole log stays in memory.
+	// Read begins a read of the log's files, as wal.Log.From does it, and does not block. The read may run
+	// on any goroutine, but not during a write. ReadEnded must follow it. Without Read, and below cluster
+	// version 4, the whole log stays in memory.
 	Read func(index uint64, take func(batch []byte) (more bool))
 	// Tail is how many bytes of entries stay in memory otherwise. 0: DefaultTail.
 	Tail int
@@ -220,7 +220,7 @@ func (m *Member) begin() {
 	})
 	must(err)
 	// The engine passes on only what follows these.
-	m.committed(m.storage.older.landmarks)
+	m.committed(m.storage.older.controlEntries)
 	m.applied = max(m.applied, m.storage.older.last)
 }
 
@@ -347,7 +347,8 @@ func (m *Member) step() {
 		m.write()
 	}
 	m.write()
-	m.tendLog()
+	m.trimTail()
+	m.read()
 	m.setMode()
 	m.stop()
 	m.tell()

@@ -50,11 +50,11 @@ func (r *readBack) fromPages(from, to, maxSize uint64) []*pb.Entry {
 
 // reading is a read of the disk. Until it has ended, only take may use it.
 type reading struct {
-	log     *engineLog // that it is for
-	older   older
-	next    uint64
-	room    int
-	entries []*pb.Entry
+	log       *engineLog // that it is for
+	older     older
+	next      uint64
+	bytesLeft int
+	entries   []*pb.Entry
 }
 
 // take picks the next entries from a batch. The files also have entries that were replaced later. These have
@@ -64,14 +64,14 @@ func (r *reading) take(batch []byte) (more bool) {
 		if r.wantsMore() && e.GetIndex() == r.next && e.GetTerm() == r.older.term(r.next) {
 			r.entries = append(r.entries, e)
 			r.next++
-			r.room -= sizeOf(e)
+			r.bytesLeft -= sizeOf(e)
 		}
 	}
 	var others State
 	return others.loadBatch(batch, pick) == nil && r.wantsMore()
 }
 
-func (r *reading) wantsMore() bool { return r.room > 0 && r.next <= r.older.last }
+func (r *reading) wantsMore() bool { return r.bytesLeft > 0 && r.next <= r.older.last }
 
 // readsBack reports whether the table lacks entries that are only on the disk. Reading them may take minutes.
 func (m *Member) readsBack() bool { return m.table.at < m.storage.older.last }
@@ -79,20 +79,22 @@ func (m *Member) readsBack() bool { return m.table.at < m.storage.older.last }
 // hasTable reports whether the table is complete, and close to the end of the log.
 func (m *Member) hasTable() bool { return m.table.complete && !m.readsBack() }
 
-// tendLog keeps the tail short, and begins the next read.
-func (m *Member) tendLog() {
-	l := m.storage
-	if m.cfg.Read == nil {
+// trimTail leaves old entries to the disk, unless the files are being repaired from memory.
+func (m *Member) trimTail() {
+	if m.cfg.Read == nil || m.disk.repairs() {
 		return
 	}
-	if !m.disk.repairs() {
-		// After a handoff, the table may be ahead of this node's disk, and so of the engine.
-		upTo := min(m.table.at, m.applied)
-		if m.readsBack() {
-			upTo = m.applied
-		}
-		l.trim(m.cfg.Tail, upTo)
+	// After a handoff, the table may be ahead of this node's disk, and so of the engine.
+	upTo := min(m.table.at, m.applied)
+	if m.readsBack() {
+		upTo = m.applied
 	}
+	m.storage.trim(m.cfg.Tail, upTo)
+}
+
+// read drops the pages that nobody uses, and begins the next read of the disk.
+func (m *Member) read() {
+	l := m.storage
 	l.pages = slices.DeleteFunc(l.pages, func(p *page) bool {
 		if p.taken {
 			p.taken, p.until = false, m.now+m.cfg.FailureTimeout
@@ -104,7 +106,7 @@ func (m *Member) tendLog() {
 	}
 	l.wanted = slices.DeleteFunc(l.wanted, func(index uint64) bool { return !l.onlyOnDisk(index) || l.pageOf(index) >= 0 })
 	if len(l.wanted) > 0 {
-		m.reading = &reading{log: l, older: l.older, next: l.wanted[0], room: max(m.cfg.Tail/8, 1)}
+		m.reading = &reading{log: l, older: l.older, next: l.wanted[0], bytesLeft: max(m.cfg.Tail/8, 1)}
 		m.cfg.Read(m.reading.next, m.reading.take)
 	}
 }
@@ -144,7 +146,7 @@ func (m *Member) ReadEnded(now Time) {
 
 func (l *engineLog) addPage(entries []*pb.Entry, until Time) {
 	// ForceNewCluster has made changes of the members void, but not on the disk.
-	for _, e := range l.older.landmarks {
+	for _, e := range l.older.controlEntries {
 		if i := e.GetIndex() - entries[0].GetIndex(); i < uint64(len(entries)) {
 			entries[i] = e
 		}

@@ -226,7 +226,7 @@ type disk struct {
 
 	rewrite   bool   // before the next write, write the whole log again
 	rewriting bool   // that is the write under way
-	rewriteAt uint64 // see rewrite.go
+	rewriteAt uint64 // the rewrite needs a snapshot that begins after this entry: see awaitsSnapshot
 	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
 
 	// As last written, or about to be.

@@ -20,11 +20,11 @@ const DefaultTail = 8 << 20
 type older struct {
 	first, last uint64      // 0: there are none
 	terms       []termStart // in order; the first may begin before the first entry
-	// landmarks are the few entries that a member needs at its start: changes of the members and of the
+	// controlEntries are the few entries that a member needs at its start: changes of the members and of the
 	// cluster version, and the beginnings and ends of snapshots. Empty entries are here too, as the disk may
 	// have a change of the members in their place: see addPage.
-	landmarks []*pb.Entry
-	clock     time.Duration // the latest in an entry
+	controlEntries []*pb.Entry
+	clock          time.Duration // the latest in an entry
 }
 
 type termStart struct{ index, term uint64 }
@@ -42,18 +42,19 @@ func (o *older) add(e *pb.Entry) {
 	}
 	if kind == 0 || kind == entryBegin || kind == entryEnd || kind == entryVersion {
 		// Its data may be a part of a large batch.
-		o.landmarks = append(o.landmarks, &pb.Entry{Term: e.Term, Index: e.Index, Type: e.Type, Data: slices.Clone(e.GetData())})
+		o.controlEntries = append(o.controlEntries, &pb.Entry{Term: e.Term, Index: e.Index, Type: e.Type, Data: slices.Clone(e.GetData())})
 	}
 }
 
 // keep forgets the entries outside a range. It changes no slice, as a read of the disk may have a copy of o.
 func (o *older) keep(first, last uint64) {
-	if o.first, o.last = max(o.first, first), min(o.last, last); o.first > o.last {
+	o.first, o.last = max(o.first, first), min(o.last, last)
+	if o.first > o.last {
 		*o = older{}
 		return
 	}
 	o.terms = slices.Clip(o.terms[o.termAt(o.first) : o.termAt(o.last)+1])
-	o.landmarks = slices.DeleteFunc(slices.Clone(o.landmarks), func(e *pb.Entry) bool { return e.GetIndex() < o.first || e.GetIndex() > o.last })
+	o.controlEntries = slices.DeleteFunc(slices.Clone(o.controlEntries), func(e *pb.Entry) bool { return e.GetIndex() < o.first || e.GetIndex() > o.last })
 }
 
 // termAt returns the place in terms for one of the entries.
@@ -157,5 +158,5 @@ func (s *State) trim(most int, upTo uint64) {
 	s.keepInTail(s.older.last+1, s.last())
 }
 
-// known returns the entries that are in memory: the landmarks, and then the tail.
-func (s *State) known() []*pb.Entry { return slices.Concat(s.older.landmarks, s.entries) }
+// known returns the entries that are in memory: the control entries, and then the tail.
+func (s *State) known() []*pb.Entry { return slices.Concat(s.older.controlEntries, s.entries) }

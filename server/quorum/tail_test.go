@@ -77,7 +77,7 @@ func TestTailAndDiskHaveTheWholeLog(t *testing.T) {
 			if got = append(got, entries...); len(entries) > 0 {
 				continue
 			}
-			r := reading{older: l.older, next: next, room: 1 + rng.IntN(1000)}
+			r := reading{older: l.older, next: next, bytesLeft: 1 + rng.IntN(1000)}
 			_ = slices.ContainsFunc(batches, func(b []byte) bool { return !r.take(b) })
 			l.addPage(r.entries, 0)
 			read += len(r.entries)
@@ -102,7 +102,7 @@ func TestVoidChangeStaysVoidBeforeTheTail(t *testing.T) {
 		append(appendHard(nil, hard(2, 100)), entries(3, 100, 2)...),
 	}
 	l := &engineLog{State: loadWithTail(t, batches, 1<<10)}
-	r := reading{older: l.older, next: 2, room: 1}
+	r := reading{older: l.older, next: 2, bytesLeft: 1}
 	_ = slices.ContainsFunc(batches, func(b []byte) bool { return !r.take(b) })
 	l.addPage(r.entries, 0)
 	got, err := l.Entries(2, 3, 0)

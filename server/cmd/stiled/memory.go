@@ -26,11 +26,15 @@ func limitMemory(log *slog.Logger, maxHeld int) int64 {
 	if system < own {
 		debug.SetMemoryLimit(system / 10 * 8)
 	}
-	if room := limit / bytesPerLock; room < int64(maxHeld) {
-		log.Info("memory is limited", slog.Int64("limit_mib", limit>>20), slog.Int64("room_for_locks", room),
-			slog.String("hint", "that is less than --max-held: the node refuses new locks at about this number"))
-	} else if isSet {
-		log.Info("memory is limited", slog.Int64("limit_mib", limit>>20))
+	attrs := []any{slog.Int64("limit_mib", limit>>20)}
+	locks := limit / bytesPerLock
+	tooSmall := locks < int64(maxHeld)
+	if tooSmall {
+		attrs = append(attrs, slog.Int64("max_locks", locks),
+			slog.String("hint", "the node refuses new locks at about max_locks, before --max-held: give it more memory if you need more locks"))
+	}
+	if isSet || tooSmall {
+		log.Info("memory is limited", attrs...)
 	}
 	return limit
 }

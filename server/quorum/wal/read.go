@@ -13,29 +13,29 @@ import (
 )
 
 const (
-	// stopEvery is how many bytes lie between two places at which From can begin.
-	stopEvery = 64 << 10
+	// checkpointEvery is how many bytes lie between two places at which From can begin.
+	checkpointEvery = 64 << 10
 	// readBuffer is how many bytes are read from a file at once.
 	readBuffer = 256 << 10
 )
 
-// stop is the offset of a batch, with the highest index of the batches before it in its segment.
-type stop struct {
+// checkpoint is the offset of a batch, with the highest index of the batches before it in its segment.
+type checkpoint struct {
 	offset     int64
 	highBefore uint64
 }
 
 // note is called for each batch of the segment, in order.
 func (s *segment) note(offset int64, index uint64) {
-	if offset >= s.stopBefore(math.MaxUint64)+stopEvery {
-		s.stops = append(s.stops, stop{offset, s.high})
+	if offset >= s.checkpointBefore(math.MaxUint64)+checkpointEvery {
+		s.checkpoints = append(s.checkpoints, checkpoint{offset, s.high})
 	}
 	s.high = max(s.high, index)
 }
 
-// stopBefore returns an offset before which all batches have lower indexes.
-func (s *segment) stopBefore(index uint64) int64 {
-	for _, p := range slices.Backward(s.stops) {
+// checkpointBefore returns an offset before which all batches have lower indexes.
+func (s *segment) checkpointBefore(index uint64) int64 {
+	for _, p := range slices.Backward(s.checkpoints) {
 		if p.highBefore < index {
 			return p.offset
 		}
@@ -68,7 +68,7 @@ func (l *Log) From(index uint64, take func(batch []byte) (more bool)) error {
 	if first < 0 {
 		return nil
 	}
-	from, more := l.segments[first].stopBefore(index), true
+	from, more := l.segments[first].checkpointBefore(index), true
 	for _, s := range l.segments[first:] {
 		file, _, err := content(l.fs, s.name())
 		if err != nil {
@@ -203,10 +203,10 @@ func cutShort(err error) error {
 	return err
 }
 
-// wholeLength returns the length of the batch that begins with head, 0 if no batch of it fits into the room.
-func wholeLength(head []byte, room int64) int {
+// wholeLength returns the length of the batch that begins with head, 0 if no batch of it fits into the bytes that are left.
+func wholeLength(head []byte, bytesLeft int64) int {
 	length := int64(binary.LittleEndian.Uint32(head))
-	if length == 0 || length > MaxBatch || headerLen+length > room {
+	if length == 0 || length > MaxBatch || headerLen+length > bytesLeft {
 		return 0
 	}
 	return headerLen + int(length)

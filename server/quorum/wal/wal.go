@@ -96,7 +96,7 @@ type segment struct {
 	unused int64         // the space behind them
 	damage *CorruptError // what a write has noticed
 
-	stops []stop // see Log.From
+	checkpoints []checkpoint // see Log.From
 }
 
 func (s segment) name() string { return fmt.Sprintf("%016x.log", s.number) }
