@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"encoding/binary"
 	"math"
 	"math/rand/v2"
 	"slices"
@@ -12,6 +13,13 @@ import (
 
 	"github.com/stile-lock/stile/server/internal/versions"
 )
+
+// change returns an entry with changes of the table. Unlike an entry without a kind, it does not stay in memory.
+func change(term, index uint64) *pb.Entry {
+	e := entry(term, index)
+	e.Data = binary.BigEndian.AppendUint64([]byte{entryRecords}, index)
+	return e
+}
 
 // randomLog returns the batches of a member whose uncommitted entries are often replaced.
 func randomLog(rng *rand.Rand, version int) (batches [][]byte) {
@@ -26,7 +34,7 @@ func randomLog(rng *rand.Rand, version int) (batches [][]byte) {
 		commit += rng.Uint64N(last - commit + 1)
 		batch := appendHard(nil, hard(term, commit))
 		for i := from; i <= last; i++ {
-			e := entry(term, i)
+			e := change(term, i)
 			if rng.IntN(20) == 0 {
 				e.Type = pb.EntryConfChangeV2.Enum()
 			}
@@ -118,9 +126,10 @@ func TestTailIsBounded(t *testing.T) {
 	}
 	kept := func(batches ...[]byte) int {
 		for i := uint64(2); i <= 1001; i++ {
-			batches = append(batches, append(appendHard(nil, hard(1, i-1)), entries(i, i, 1)...))
+			batches = append(batches, appendEntry(appendHard(nil, hard(1, i-1)), change(1, i)))
 		}
-		return len(loadWithTail(t, batches, tail).entries)
+		s := loadWithTail(t, batches, tail)
+		return len(s.known())
 	}
 	if got := kept(start(versions.LogOnDisk)); got > tail/entryOverhead {
 		t.Errorf("%d entries are in memory", got)

@@ -127,6 +127,7 @@ func TestLostFilesOfALongLog(t *testing.T) {
 func TestStopWaitsForTheRepair(t *testing.T) {
 	w := startCluster(t, 1, 1, majority, longLog)
 	held, n := w.fill(30), w.nodes[0]
+	w.plan.slowLog = 50 * time.Millisecond // longer than a process takes to end
 	n.disk.damaged = true
 	n.loseFiles()
 	n.proc.member.Stop(n.proc.clock())
