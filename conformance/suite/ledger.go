@@ -78,7 +78,7 @@ func (l *Ledger) Check(all []*Scenario) error {
 func (l *Ledger) unknown(all []*Scenario) (warnings []string) {
 	for _, e := range l.entries {
 		if !slices.ContainsFunc(all, func(s *Scenario) bool { return e.matches(s.ID) }) {
-			warnings = append(warnings, fmt.Sprintf("%s: %s matches no scenario of suite %s; correct it, or take it off the list", e.where, e.pattern, Version))
+			warnings = append(warnings, fmt.Sprintf("%s: %s matches no scenario of suite %s; correct it, or take it off the list", e.where, e.pattern, CurrentVersion()))
 		}
 	}
 	return warnings

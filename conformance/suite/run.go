@@ -17,8 +17,13 @@ import (
 	"github.com/stile-lock/stile/conformance/report"
 )
 
-// Version is the version of the suite. Every change of a feature file needs a new one.
+// Version is the last version of the suite that had a constant.
+//
+// Deprecated: Use [CurrentVersion]. A new value of a constant is a change of the API, so this one stays as it is.
 const Version = "1.6.0"
+
+// CurrentVersion returns the version of the suite. Every change of a feature file needs a new one.
+func CurrentVersion() string { return "1.6.0" }
 
 // Config says what to run and how.
 type Config struct {
@@ -109,7 +114,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 		half.TimeLimit = time.Minute
 	}
 	run := &report.Run{
-		Suite: Version, Half: half.Name, Title: half.Title, Target: target.Target, Seed: config.Seed,
+		Suite: CurrentVersion(), Half: half.Name, Title: half.Title, Target: target.Target, Seed: config.Seed,
 		Started: time.Now(), Digest: digest, Selected: config.Tags, Complete: config.Tags == "", Profiles: judged,
 		LeftOut: map[string]string{}, NotTried: map[string]int{},
 	}

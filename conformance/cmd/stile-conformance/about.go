@@ -71,7 +71,7 @@ func (c *verifyCommand) Run() error {
 		return err
 	}
 	files, ok := halves()[cert.Half]
-	if !ok && cert.Suite != suite.Version {
+	if !ok && cert.Suite != suite.CurrentVersion() {
 		return otherSuite(cert)
 	}
 	if !ok {
@@ -82,7 +82,7 @@ func (c *verifyCommand) Run() error {
 		return err
 	}
 	// An older suite may have had the same scenarios for this kind of target.
-	if cert.Suite != suite.Version && (cert.Features != digest || !older(cert.Suite, suite.Version)) {
+	if cert.Suite != suite.CurrentVersion() && (cert.Features != digest || !older(cert.Suite, suite.CurrentVersion())) {
 		return otherSuite(cert)
 	}
 	list, err := suite.Scenarios(files)

@@ -33,12 +33,12 @@ func TestChangedScenariosHaveANewVersion(t *testing.T) {
 		}
 		h.Write([]byte(half + " " + digest + "\n"))
 	}
-	if got := fmt.Sprintf("%x", h.Sum(nil)); got != digests[suite.Version] {
-		t.Errorf("the feature files are not those of suite %s: raise suite.Version, and add it to digests with %q", suite.Version, got)
+	if got := fmt.Sprintf("%x", h.Sum(nil)); got != digests[suite.CurrentVersion()] {
+		t.Errorf("the feature files are not those of suite %s: raise suite.CurrentVersion, and add it to digests with %q", suite.CurrentVersion(), got)
 	}
 	for v := range digests {
-		if older(suite.Version, v) {
-			t.Errorf("suite.Version is %s, which is before %s", suite.Version, v)
+		if older(suite.CurrentVersion(), v) {
+			t.Errorf("suite.CurrentVersion is %s, which is before %s", suite.CurrentVersion(), v)
 		}
 	}
 }
@@ -52,7 +52,7 @@ func TestCertificatesOfOtherSuites(t *testing.T) {
 	}{
 		{"37bce33", "1.0.0", 2, "from an older suite"},
 		{"37bce33", "99.0.0", 2, "from a newer suite"},
-		{"37bce33", suite.Version, 1, "invalid: "},
+		{"37bce33", suite.CurrentVersion(), 1, "invalid: "},
 		{"37bce33", "one", 2, "unknown suite"},
 		{"aa8c2a8", "1.0.0", -1, ""},
 	} {

@@ -30,7 +30,7 @@ func version() string {
 	if rev != "" {
 		rev = ", commit " + rev
 	}
-	return fmt.Sprintf("stile-conformance %s (suite %s%s)", v, suite.Version, rev)
+	return fmt.Sprintf("stile-conformance %s (suite %s%s)", v, suite.CurrentVersion(), rev)
 }
 
 // older reports whether a version of the suite is before another. Both must be three numbers.
@@ -47,11 +47,11 @@ func older(a, b string) bool {
 // otherSuite explains why this suite can't judge a certificate.
 func otherSuite(cert *report.Certificate) error {
 	which := "an unknown"
-	if older(cert.Suite, suite.Version) {
+	if older(cert.Suite, suite.CurrentVersion()) {
 		which = "an older"
-	} else if older(suite.Version, cert.Suite) {
+	} else if older(suite.CurrentVersion(), cert.Suite) {
 		which = "a newer"
 	}
 	return fmt.Errorf("the certificate is from %s suite, %s, and this is suite %s: verify it with the program that issued it, or certify the target again",
-		which, report.Printable(cert.Suite), suite.Version)
+		which, report.Printable(cert.Suite), suite.CurrentVersion())
 }
