@@ -44,6 +44,8 @@
 //
 //	@timed       judges moments: counts only where this machine kept the time
 //	@alone       does not run beside other scenarios
+//	@wall-clock  waits up to a minute for a time of day: starts first, and has
+//	             that minute in addition to the half's TimeLimit
 //	@needs-X     X a profile: left out where X is not judged. Any other X: left
 //	             out where the half's Target.Absent has X, and "not judged" where
 //	             its Target.Missing has it, with that reason
@@ -51,12 +53,13 @@
 //
 // # A step
 //
-// A step returns nil, or one of three kinds of errors:
+// A step returns nil, or one of four kinds of errors:
 //
 //   - w.Fail(expected, seen) or w.Expect(ok, expected, seen): the target is
 //     wrong. Both texts are in words of the specification, about one thing.
 //     A refused connection, silence, a bad line are the target's doing, too.
 //   - w.NotJudged(reason): nothing can be said about the target.
+//   - w.Missed(what): a time of day was missed, and the scenario runs again.
 //   - any other error, a panic, a step that is not defined: trouble of the
 //     suite itself, which is reported as not judged, and as what it is.
 //

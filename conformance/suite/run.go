@@ -264,10 +264,14 @@ type place struct {
 
 func at(file string, line int64) string { return fmt.Sprintf("%s:%d", file, line) }
 
+// wallClock is the tag of a scenario that waits up to a minute for a time of day. Such a scenario starts at once,
+// beside all others, so that the run does not end with its wait.
+const wallClock = "wall-clock"
+
 // all runs what can run side by side, then what must be alone, then what has
 // to be run again because this machine could not keep the time.
 func (r *runner) all(ctx context.Context) {
-	var together, alone []*place
+	var together, alone, waiting []*place
 	for _, res := range r.run.Scenarios {
 		p := r.places[at(res.File, res.Line)]
 		if reason := r.missing(p.scenario); reason != "" {
@@ -275,14 +279,22 @@ func (r *runner) all(ctx context.Context) {
 			r.done(p)
 		} else if p.scenario.Has("alone") {
 			alone = append(alone, p)
+		} else if p.scenario.Has(wallClock) && r.config.Concurrency > 1 {
+			waiting = append(waiting, p)
 		} else {
 			together = append(together, p)
 		}
 	}
-	r.godog(ctx, together, r.config.Concurrency)
-	r.repeatSpoiled(ctx, together)
+	var lanes sync.WaitGroup
+	for _, places := range [][]*place{waiting, together} {
+		lanes.Go(func() {
+			r.godog(ctx, places, r.config.Concurrency)
+			r.repeatSpoiled(ctx, places)
+		})
+	}
+	lanes.Wait()
 	r.godog(ctx, alone, 1)
-	for _, p := range append(together, alone...) {
+	for _, p := range slices.Concat(together, waiting, alone) {
 		for p.again && ctx.Err() == nil && r.late < hopeless {
 			r.godog(ctx, []*place{p}, 1)
 		}
@@ -379,7 +391,11 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 		p.attempt++
 		w.Scenario = p.scenario
 		w.Prefix = fmt.Sprintf("conformance/%s/%d%s/", r.id, p.number, strings.TrimPrefix(string(rune('a'+p.attempt-1)), "a"))
-		w.ctx, cancel = context.WithTimeoutCause(ctx, r.half.TimeLimit, errTimeLimit)
+		limit := r.half.TimeLimit
+		if p.scenario.Has(wallClock) {
+			limit += time.Minute
+		}
+		w.ctx, cancel = context.WithTimeoutCause(ctx, limit, errTimeLimit)
 		p.result.Started, p.result.Prefix, p.result.Steps = time.Now(), w.Prefix, slices.Clone(p.scenario.Steps)
 		late = r.watch.begin()
 		w.start = time.Now()
@@ -451,6 +467,10 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 	}
 	p.again = false
 	switch left := p.attempt-p.rounds <= attempts; {
+	case errors.Is(err, errMissed):
+		res.Attempts = append(res.Attempts, err.Error())
+		res.Reason = fmt.Sprintf("this machine was too busy to meet a time of day in %d attempts", p.attempt)
+		p.again = left
 	case !p.scenario.Has("timed") && res.Outcome == report.Failed && off > r.config.SleepOff && p.attempt <= r.half.Rounds:
 		// A client has timers of its own, which a stall sets off in any scenario.
 		res.Attempts = append(res.Attempts, fmt.Sprintf("failed while the machine stalled for %d ms: %v", off.Milliseconds(), failure))

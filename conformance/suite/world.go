@@ -144,6 +144,12 @@ func (w *World) NotJudged(format string, args ...any) error {
 	return &notJudged{fmt.Sprintf(format, args...)}
 }
 
+// Missed makes the error of a step that came too late for the time of day that its scenario needs. The scenario is
+// run again.
+func (w *World) Missed(what string) error { return fmt.Errorf("%w: %s", errMissed, what) }
+
+var errMissed = errors.New("missed its time")
+
 type notJudged struct{ reason string }
 
 func (n *notJudged) Error() string { return "not judged: " + n.reason }
