@@ -25,7 +25,8 @@ var notForHTTP = map[string]string{
 		13.1-* 13.2-* 13.3-idle 13.4-cycle 13.4-two-connections 13.4-only-acquires 13.4-keeps-do-not-move-it 13.4-down-is-left-out
 		13.4-cancel-goes-home 13.5-* 13.7-mute-address 13.7-dial-limit 13.7-lists-addresses 13.8-unlisted* 13.9-*`,
 	"a connection has one request at a time, and a request has one connection at a time": `
-		2.1-together 3.2-other-order 3.2-every-kind 9.9-* 13.10-elsewhere 13.10-late-answer 13.10-superseded-by-pending 13.13-duplicate* 13.17-*`,
+		2.1-together 3.2-other-order 3.2-every-kind 9.9-* 13.10-elsewhere 13.10-late-answer 13.10-superseded-by-pending 13.10-released-grant
+		13.13-duplicate* 13.17-*`,
 	"the active node is a stiled, which has these profiles or refuses the request itself": `
 		10.2-core-only 10.2-no-* 13.3-unknown-op-is-a-pong 13.6-late-grant* 13.11-slow-grant 13.11-wait-without-pings 13.11-asks-again
 		13.11-nothing-left 13.11-other-connections 13.14-lost 13.20-unsupported 13.20-hello-again`,
@@ -33,7 +34,7 @@ var notForHTTP = map[string]string{
 		13.6-own-clock* 13.7-goes-on 13.7-gives-up 13.7-all-refuse 13.7-never-beyond-the-limit 13.7-wait-over 13.7-retry-* 13.7-held-is-not-queued
 		13.8-wait-over 13.12-still-owed 13.13-misfit/limit 13.20-node-lags`,
 	"the first copies come sooner than 200 ms, as a standby learns of a failover at once": `13.6-cancel-pace 13.12-pace`,
-	"it is left to the caller": `13.11-keep-too-late 13.15-secret 13.18-* 13.20-watch* 13.20-not-yet 13.21-* 13.23-*`,
+	"it is left to the caller": `13.11-keep-too-late 13.15-secret 13.18-* 13.20-watch* 13.20-not-yet 13.21-* 13.22-* 13.23-*`,
 }
 
 // scenariosForHTTP returns the ids of the scenarios that apply.

@@ -42,6 +42,8 @@ type Request struct {
 	Keys     []string `json:"keys,omitempty"`
 	Count    int      `json:"count,omitempty"`
 	PeriodMS int64    `json:"period_ms,omitempty"`
+	Period   string   `json:"period,omitempty"` // an aligned period, in place of PeriodMS
+	Token    string   `json:"token,omitempty"`
 	Fail     bool     `json:"fail,omitempty"`
 
 	FastRelease bool `json:"fast_release,omitempty"`

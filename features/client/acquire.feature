@@ -127,6 +127,19 @@ Feature: A client acquires a lock from the active server
       Then server 1 receives "C door *" within 1 s
       And its nonce is that of the A
 
+    @C-13.6-cancel-after-timeout @resume @must
+    Scenario: A call that ends with T is cancelled if one of its earlier requests was lost
+      The lost request may have been granted. A node that holds requests (12.3) answers T without knowing of that grant.
+      Given 2 servers
+      And each server answers each A with "T KEY"
+      And the first server to receive an A resets the connection
+      And the client is connected to servers 1 and 2
+      When Ann acquires door with a wait of 9 s
+      Then one of the servers receives "A door * 30 *"
+      And one of the servers receives "C door *"
+      And its nonce is that of the first A
+      And Ann's acquire ends with timeout "maybe"
+
     @C-13.6-a-nonce-each @resume @must
     Scenario: Each call has a nonce of its own
       Given 2 servers
@@ -454,6 +467,33 @@ Feature: A client acquires a lock from the active server
         | other-token | A door 77 30        | one of the servers receives "R door 77" at once   |
         | same-token  | A door 101 30       | no server receives "R door *" for 0.5 s           |
         | superseded  | E A door superseded | no server receives "R door *" for 0.5 s           |
+
+    @C-13.10-released-grant @resume @needs-keep @needs-ping @must @timed
+    Scenario: The client does not hand out a grant that it has released
+      While the client renews the slow grant 77, the silent server grants 78, which the client may release. Then the keep
+      is lost. If the client asks again with its nonce, it is told of the grant 78, whose release is still on its way.
+      Given 2 servers
+      And each server leaves each A unanswered
+      And each server leaves each P unanswered
+      And each server leaves each R unanswered
+      And each server answers each K with "E K KEY not-held"
+      And the first server to receive a K leaves it unanswered
+      And the client is connected to servers 1 and 2
+      When Ann acquires door
+      Then one of the servers receives "A door 0 30 *"
+      And another server receives "A door 0 30 *"
+      When 0.5 s pass
+      And that request is answered "A door 77 0.8"
+      Then one of the servers receives "K door 77 *"
+      When each server serves each A
+      And each server serves each P
+      And each server answers each A that repeats the first nonce with "E A KEY spent"
+      And the next A that repeats the first nonce is answered "A KEY 78 30"
+      And the first A is answered "A door 78 30"
+      And 0.1 s pass
+      And that connection is lost
+      Then Ann has the lock
+      And the client has not released Ann's grant
 
     @C-13.10-speaks-again @resume @must @timed
     Scenario: After a pause of the network, the call still has its place

@@ -24,6 +24,40 @@ Feature: A client's lifeline closes in order only when its process ends
       When Ann holds door
       Then no server has received "X * * *"
 
+  Rule: 13.29 One match of the ports is no proof of a direct connection
+
+    Background:
+      Given the client frees its keys 0 s after its exit
+      And server 1 answers each X with "X KEY indirect"
+
+    @C-13.29-probe @exit @must
+    Scenario: A probe comes before the lifeline, so one match by chance ties no key
+      Given server 1 answers the next 1 X with "X KEY direct" after 0.3 s
+      And the client is connected to server 1
+      And Ann holds door
+      Then server 1 receives "X * * *"
+      And no nonce begins with its tie
+      And that connection is given up with a reset
+      And another connection receives "X * * *"
+      And the first X was answered before that
+      And each nonce begins with the tie of the lifeline
+      And no server receives "X * * *" for 1 s
+
+    @C-13.29-indirect @exit @must
+    Scenario Outline: After indirect the client does not try the address again, not even after a reconnect
+      Given server 1 answers the next 1 X with "X KEY <first answer>"
+      And the client is connected to server 1
+      And the client has been told that a connection is indirect
+      When server 1 resets its connections
+      And Ann holds door
+      Then no server receives "X * * *" for 3.5 s
+      And server 1 has received exactly <requests> X
+
+      Examples:
+        | name     | first answer | requests |
+        | probe    | indirect     | 1        |
+        | lifeline | direct       | 2        |
+
   Rule: 13.29 A living client ends a lifeline only by a reset
 
     Background:

@@ -17,6 +17,24 @@ Feature: A client knows until when it holds a lock
       And Ann's lock ends no later than 2 s after the A was read
       And Ann is told that the lock is lost, no later than 2 s after the A was read
 
+    @C-13.11-margin @must
+    Scenario Outline: The client counts on only 99 % of a lease
+      Its clock may be 1 % slower than the server's clock (7.4).
+      Given 2 servers
+      And the client is connected to servers 1 and 2
+      When Ann <gets the lease>
+      Then Ann counts on the lock for no more than 594 s
+
+      @core
+      Examples:
+        | name  | gets the lease                   |
+        | grant | holds door with a lease of 600 s |
+
+      @keep
+      Examples:
+        | name | gets the lease                           |
+        | keep | holds door, and has renewed it for 600 s |
+
     @C-13.11-lost @core @must @timed
     Scenario: The user is told at once when a lease ends
       Given 2 servers
@@ -38,7 +56,7 @@ Feature: A client knows until when it holds a lock
       And the A of "door" is answered "A door 77 6"
       Then Ann has the lock
       And Ann's lock ends no later than 6 s after that answer
-      And Ann's lock ends no sooner than 4.5 s after that answer
+      And Ann's lock ends no sooner than 4.44 s after that answer
 
     @C-13.11-wait-without-pings @core @must @timed
     Scenario: Without any answer in between, a grant is counted from its acquire
@@ -140,8 +158,8 @@ Feature: A client knows until when it holds a lock
       And Ann is told that the lock is lost, at once
 
     @C-13.11-keep-too-late @keep @must @timed
-    Scenario: The client releases a lock whose renewal is confirmed too late
-      The client has declared the lock lost. It stays lost, so the server must free it.
+    Scenario: A lock stays lost if its renewal is confirmed too late, and the client does not release it
+      The user's work may still be running.
       Given 2 servers
       And each server leaves each K unanswered
       And the client is connected to servers 1 and 2
@@ -151,8 +169,19 @@ Feature: A client knows until when it holds a lock
       And Ann is told that the lock is lost, no later than 1 s after the A was read
       When 0.3 s pass
       And the K of "door" is answered "K door 101 20"
-      Then one of the servers receives "R door 101" at once
+      Then no server receives "R door *" for 1 s
       And Ann does not hold the lock
+
+    @C-13.11-only-the-user @keep @must
+    Scenario: The client does not release a lock whose renewal was refused
+      After a soft break (7.6) the grant stays, so that nobody gets the key before the user's work has stopped.
+      Given 2 servers
+      And each server answers each K with "E K KEY not-held"
+      And the client is connected to servers 1 and 2
+      And Ann holds door
+      When Ann keeps the lock with a lease of 30 s
+      Then Ann's keep ends with not_held
+      And no server receives "R door *" for 1 s
 
     @C-13.11-granted-lease @core @must @timed
     Scenario: The lease that was granted counts, not the one that was asked for
@@ -208,3 +237,68 @@ Feature: A client knows until when it holds a lock
       When Ann forgets the lock
       And 3 s pass
       Then no server receives "K door * *" for 4 s
+
+  Rule: 13.11 A keep can shorten a lease, and a server may read it late
+
+    Background:
+      Given 2 servers
+
+    @C-13.11-shorter-keep @keep @must @timed
+    Scenario: A shorter keep lowers the count when it is sent
+      The server may have shortened the lease, although its answer does not arrive.
+      Given each server leaves each K unanswered
+      And the client is connected to servers 1 and 2
+      And Ann holds door with a lease of 30 s
+      When Ann keeps the lock with a lease of 1 s
+      Then one of the servers receives "K door 101 1"
+      And Ann is told that the lock is lost, no later than 1 s after the K was read
+
+    @C-13.11-unanswered-keep @keep @needs-ping @must
+    Scenario Outline: A keep that got no answer caps all later counts
+      The first copy of the keep for 20 s may still reach the active node after the keep for 600 s.
+      Given the client is connected to servers 1 and 2
+      And the first server to receive a K <fails>
+      And Ann holds door with a lease of 30 s
+      When Ann keeps the lock with a lease of 20 s
+      Then Ann's keep succeeds
+      When Ann keeps the lock with a lease of 600 s
+      Then Ann's keep succeeds
+      And Ann counts on the lock for no more than 20 s
+
+      Examples:
+        | name   | fails                 |
+        | lost   | resets the connection |
+        | silent | goes silent           |
+
+    @C-13.11-unanswered-first-keep @keep @needs-resume @must @timed
+    Scenario: A keep that was lost before the lock was handed out caps all later counts, too
+      The grant is slow, so the client renews it first, and that keep is lost. The client may send the keep again,
+      or ask again with its nonce. It may also give the grant back and take a new one, which has no cap.
+      Given each server answers each A that repeats the first nonce with "A KEY 77 LEASE"
+      And the first server to receive an A leaves it unanswered
+      And the first server to receive a K resets the connection
+      And the client is connected to servers 1 and 2
+      When Ann acquires door with a lease of 1.5 s
+      Then one of the servers receives "A door 0 1.5 *"
+      When 0.8 s pass
+      And that request is answered "A door 77 1.5"
+      Then one of the servers receives "K door 77 *"
+      And Ann has the lock
+      When Ann keeps the lock with a lease of 600 s
+      Then Ann's keep succeeds
+      And Ann counts on the lock for no more than 1.5 s, if its token is 77
+
+    @C-13.11-earlier-keep @keep @needs-ping @must @timed
+    Scenario: A late answer to an earlier keep does not set the count
+      The keep for 600 s succeeds at the other server. The answer to its first copy arrives after a shorter keep.
+      Given the client is connected to servers 1 and 2
+      And the first server to receive a K goes silent
+      And Ann holds door with a lease of 30 s
+      When Ann keeps the lock with a lease of 600 s
+      Then one of the servers receives "K door 101 600"
+      And Ann's keep succeeds
+      When Ann keeps the lock with a lease of 20 s
+      Then Ann's keep succeeds
+      When that request is answered "K door 101 600"
+      Then Ann still holds the lock
+      And Ann counts on the lock for no more than 20 s

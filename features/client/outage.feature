@@ -85,6 +85,34 @@ Feature: A client's locks and releases outlast an outage
       And its lease is what is left of 20 s
       And Ann is told that the lock is lost, at once
 
+    @C-13.18-changes-nothing @value @needs-keep @must
+    Scenario Outline: With the profile value, the client checks a lock by asking who holds the key
+      A keep that arrives late could shorten the lease of a process that the lock was passed on to. Ann has the token 101.
+      Given 1 server
+      And server 1 lists the profiles "keep,ping,hello,resume,share,value"
+      And server 1 answers each W with "<answer>"
+      And the client is connected to server 1
+      When Ann <acquires>
+      Then Ann has the lock with the token 101
+      When server 1 resets its connections
+      Then server 1 receives "W door"
+      And Ann <result>
+      And Ann counts on the lock for no more than 30 s
+      And no server has received "K door * *"
+
+      Examples:
+        | name          | acquires      | answer           | result                        |
+        | own-token     | acquires door | W KEY 101 600 1  | still holds the lock          |
+        | free          | acquires door | E W KEY not-held | is told that the lock is lost |
+        | greater-token | acquires door | W KEY 102 30 1   | is told that the lock is lost |
+        | lower-token   | acquires door | W KEY 77 30 1    | is told that the lock is lost |
+
+      @needs-share
+      Examples:
+        | name                     | acquires                  | answer         | result                        |
+        | lower-token-of-several   | acquires door as one of 3 | W KEY 77 600 2 | still holds the lock          |
+        | greater-token-of-several | acquires door as one of 3 | W KEY 102 30 2 | is told that the lock is lost |
+
   Rule: 13.1 The hello tells operators where to find the client
 
     @C-13.1-name @hello @should

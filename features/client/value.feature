@@ -220,6 +220,29 @@ Feature: A client sends values, follows a key's holder, takes several keys, and 
       Then one of the servers receives "R door 77"
       And Ann is told of ran
 
+    @C-13.23-sleeps @value @must
+    Scenario: The record of an earlier period is not released before that period has ended
+      A machine whose clock is behind would find no record, and run the job of that period again.
+      Given the client is connected to servers 1 and 2
+      And door has a record with the token 77, whose period ends in 1.5 s
+      When Ann runs door once per 60 s, with a wait of 5 s
+      Then one of the servers receives "R door 77"
+      And the period of that record had ended by then
+      And Ann is told of ran
+
+    @C-13.23-anew @value @must @wall-clock
+    Scenario: An aligned period is computed anew when the key is granted
+      The key may have come free because the record of a machine whose clock is ahead has ended early.
+      So a job that starts in the last 5 s of a minute is the job of the next minute.
+      Given the client is connected to servers 1 and 2
+      And 7 s are left of a minute
+      And no server grants a key until 4.5 s are left of that minute
+      When Ann runs door once per minute
+      Then the client asks for door while more than 5 s are left of that minute
+      And one of the servers receives "F door * * *"
+      And it is the record of the next minute
+      And Ann is told of ran
+
     @C-13.23-busy @value @must
     Scenario: A holder without a record is not reported as a job that has run
       Given each server answers each W with "W KEY 77 30 1"

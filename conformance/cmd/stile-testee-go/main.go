@@ -38,6 +38,8 @@ type request struct {
 	Keys       []string `json:"keys"`
 	Count      int      `json:"count"`
 	PeriodMS   int64    `json:"period_ms"`
+	Period     string   `json:"period"`
+	Token      uint64   `json:"token,string"`
 	Fail       bool     `json:"fail"`
 
 	FreeAfterExitMS *int64 `json:"free_after_exit_ms"`
@@ -160,6 +162,12 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		return reply{"ok": true}
 	case "acquire":
 		return t.acquire(ctx, c, r, opts...)
+	case "resume":
+		lock, err := c.Resume(ctx, r.Key, r.Token, client.Lease(ms(r.LeaseMS)))
+		if err != nil {
+			return failed(err)
+		}
+		return t.granted(r, lock)
 	case "enter":
 		return t.enter(ctx, c, r, opts)
 	case "leave":
@@ -181,7 +189,11 @@ func (t *testee) do(ctx context.Context, r request) reply {
 			}
 		}
 	case "once":
-		did, err := c.OncePer(ctx, r.Key, client.Every(ms(r.PeriodMS)), func(context.Context, *client.Lock) error {
+		period := client.Every(ms(r.PeriodMS))
+		if r.Period == "minute" {
+			period = client.Minutes(1, time.UTC)
+		}
+		did, err := c.OncePer(ctx, r.Key, period, func(context.Context, *client.Lock) error {
 			if r.Fail {
 				return errors.New("the job failed")
 			}

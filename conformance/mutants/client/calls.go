@@ -24,7 +24,10 @@ type lock struct {
 	released   bool
 	tell       func() // called once when it is lost
 	timer      *time.Timer
-	others     []*lock // of the same call
+	others     []*lock       // of the same call
+	ceiling    time.Duration // the shortest lease that an unanswered keep asked for; 0 without one
+	detached   bool
+	claim      *lock // of a resumed lock
 
 	losses, redirects int             // the client's at the grant
 	grantedAt         time.Time       // when the grant was read
@@ -59,9 +62,11 @@ type acquire struct {
 	repeated    bool       // the nonce was sent again although a request had no answer
 	anews       int
 	caller      context.Context
-	sent        bool // a request has been sent
-	behind      bool // the request is behind another one for its key
-	dialling    bool // it waits for a dial
+	sent        bool     // a request has been sent
+	behind      bool     // the request is behind another one for its key
+	dialling    bool     // it waits for a dial
+	unconfirmed string   // the token whose first keep was lost
+	released    []string // the tokens of late grants
 }
 
 func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Duration, share *int, value string) (*lock, *failure) {
@@ -143,18 +148,8 @@ func (a *acquire) leaveNothing(cancel bool) {
 	var origin *conn
 	for _, r := range a.asked {
 		origin = r.c
-		back := func(x answer) {
-			if x.field(0) == "A" && (!x.known || c.f.SameTokenReleased) && !c.f.LateGrantDropped {
-				go c.deliver(context.Background(), &delivery{op: "R", key: a.key, arg: x.field(2), origin: r.c})
-			}
-		}
-		select {
-		case x := <-r.answer:
-			back(x)
-		default:
-			r.late = back
-		}
 	}
+	a.releaseLateGrants()
 	if cancel && a.nonce != "" && (len(a.asked) > 0 || a.unsure && !c.f.FailsAndForgets) && !c.f.NoCancel {
 		go c.deliver(context.Background(), &delivery{op: "C", key: a.key, arg: a.nonce, origin: origin})
 	}
@@ -515,6 +510,7 @@ func (a *acquire) answered(ctx context.Context, r *request, x answer, last bool)
 	case op == "A":
 		return a.granted(ctx, r, x)
 	case op == "T" && !c.f.TimeoutMovesOn:
+		a.unsure = a.unsure && !c.f.TimeoutSettles
 		return nil, fail("timeout", a.outcome(), "")
 	case op == "M":
 		return nil, a.moved(r, x.field(3))
@@ -613,7 +609,10 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 	if c.f.CountsFromRead {
 		from = x.at
 	}
-	l := &lock{c: c, key: a.key, token: x.field(2), lease: lease, expires: from.Add(lease), origin: r.c, grantedAt: time.Now()}
+	l := &lock{c: c, key: a.key, token: x.field(2), lease: lease, expires: from.Add(counted(lease, c.f.NoMargin)), origin: r.c, grantedAt: time.Now()}
+	if l.token == a.unconfirmed {
+		l.leftUnanswered(a.lease)
+	}
 	if c.f.TokensAsFloats {
 		f, _ := strconv.ParseFloat(l.token, 64)
 		l.token = strconv.FormatFloat(f, 'f', 0, 64)
@@ -631,28 +630,28 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 		}
 		return nil, nil
 	}
+	c.mu.Lock()
+	released := slices.Contains(a.released, l.token)
+	c.mu.Unlock()
+	if released && !c.f.HandsOutTheReleased {
+		return back()
+	}
 	left := time.Until(l.expires)
 	if 2*left < lease && r.c.keep && !c.f.NoKeepFirst {
-		c.mu.Lock()
-		if r.c.dead {
-			c.mu.Unlock()
-			return back()
-		}
-		k := r.c.send("K", a.key, fmt.Sprintf("K %s %s %s", a.key, l.token, text(max(a.lease, time.Millisecond))), make(chan answer, 1))
-		k.token = l.token
-		c.mu.Unlock()
-		select {
-		case y := <-k.answer:
-			if y.field(0) != "K" {
-				return back()
-			}
-			l.lease = duration(y.field(3))
-			l.expires = k.sent.Add(l.lease)
-			left = time.Until(l.expires)
-		case <-ctx.Done():
+		y := a.confirm(ctx, l)
+		switch {
+		case ctx.Err() != nil:
 			_, _ = back()
 			return nil, a.over(ctx)
+		case y.fields == nil && a.nonce != "":
+			a.asksAgain(l.token)
+			return nil, nil
+		case y.field(0) != "K":
+			return back()
 		}
+		l.lease = duration(y.field(3))
+		l.expires = y.from.sent.Add(counted(l.capped(l.lease), c.f.NoMargin))
+		left = time.Until(l.expires)
 	}
 	if left <= 0 && !c.f.HandsOutTheEnded {
 		return back()
@@ -678,7 +677,7 @@ func (l *lock) arm() {
 }
 
 func (l *lock) lose() {
-	if l.lost || l.released || l.c.f.NeverLost {
+	if l.lost || l.released || l.detached || l.c.f.NeverLost {
 		return
 	}
 	l.lost = true
@@ -699,7 +698,22 @@ type delivery struct {
 	l            *lock
 }
 
+var errPassedOn = fail("not_held", "no", "another client may have resumed the lock")
+
 func (l *lock) release(ctx context.Context) *failure {
+	l.c.mu.Lock()
+	passedOn := l.passedOn()
+	l.c.mu.Unlock()
+	switch {
+	case passedOn:
+		return errPassedOn
+	case l.claim != nil:
+		return l.releaseResumed(ctx)
+	}
+	return l.releaseGrant(ctx)
+}
+
+func (l *lock) releaseGrant(ctx context.Context) *failure {
 	c := l.c
 	c.mu.Lock()
 	l.released = !l.lost
@@ -759,7 +773,11 @@ func (c *Client) deliver(ctx context.Context, d *delivery) *failure {
 		}
 		c.mu.Lock()
 		silent := last != nil && last.silent
+		passedOn := d.l != nil && d.l.passedOn()
 		c.mu.Unlock()
+		if passedOn {
+			return fail("undelivered", "maybe", "the claim has ended")
+		}
 		if (owing == 0 || silent || c.f.ReleasesPileUp) && !now.Before(next) && (copies == 0 || !once) {
 			c.mu.Lock()
 			n := c.forDelivery(d, avoid, target)
@@ -923,11 +941,10 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 			c.mu.Unlock()
 			return fail("not_held", unsure, "")
 		}
-		end := l.expires
 		n := l.origin
 		if c.f.KeepMovesCursor {
 			n = c.next(&c.cursor, func(n *conn) bool { return n.keep })
-		} else if !n.live || c.f.RotatesR || avoid[n] {
+		} else if !n.live || n.silent || c.f.RotatesR || avoid[n] {
 			n = c.next(&c.cursorR, func(n *conn) bool { return n.keep && !avoid[n] })
 		}
 		if n == nil || !n.live || !n.keep && !c.f.KeepAlways {
@@ -939,16 +956,22 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
+		l.lower(lease)
+		end := l.expires
 		r := n.send("K", l.key, fmt.Sprintf("K %s %s %s", l.key, l.token, text(lease)), make(chan answer, 1))
 		r.token = l.token
 		c.mu.Unlock()
-		t := time.NewTimer(time.Until(end))
+		movesOn := c.wait(end, ctx.Done(), func() bool {
+			return len(r.answer) > 0 || n.silent && c.next(new(int), func(n *conn) bool { return n.keep }) != nil
+		})
 		select {
 		case x := <-r.answer:
-			t.Stop()
 			switch {
 			case x.field(0) == "":
 				unsure = "maybe"
+				c.mu.Lock()
+				l.leftUnanswered(lease)
+				c.mu.Unlock()
 				if c.f.KeepOnce {
 					return fail("other", "maybe", "connection lost")
 				}
@@ -963,9 +986,10 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 				if l.lease = duration(x.field(3)); c.f.KeepsAsAsked {
 					l.lease = lease
 				}
-				l.expires = r.sent.Add(l.lease)
+				count := counted(l.capped(l.lease), c.f.NoKeepMargin)
+				l.expires = r.sent.Add(count)
 				if c.f.KeepFromRead {
-					l.expires = x.at.Add(l.lease)
+					l.expires = x.at.Add(count)
 				}
 				l.arm()
 				c.mu.Unlock()
@@ -975,24 +999,22 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 				if !c.f.KeepNotHeldIgnored {
 					l.lose()
 				}
+				if c.f.ReleasesTheLost {
+					c.giveBack(l.key, l.token, n)
+				}
 				c.mu.Unlock()
 				return fail("not_held", "no", "")
 			}
 			return &failure{"refused", x.field(3), "maybe", ""}
-		case <-t.C:
-		case <-ctx.Done():
-			t.Stop()
+		default:
 		}
 		c.mu.Lock()
-		r.late = func(x answer) {
-			switch {
-			case x.field(0) == "K" && c.f.LateKeepRevives:
-				l.lost, l.expires = false, x.at.Add(lease)
-			case x.field(0) == "K" && l.lost:
-				go c.deliver(context.Background(), &delivery{op: "R", key: l.key, arg: l.token, origin: r.c})
-			}
-		}
+		l.abandon(r, lease)
 		c.mu.Unlock()
+		if movesOn {
+			unsure = "maybe"
+			continue
+		}
 		if ctx.Err() != nil {
 			return fail("cancelled", "maybe", "")
 		}

@@ -301,13 +301,9 @@ func (s *slot) serves() {
 	s.tries++
 	s.c.broadcast()
 	for _, l := range s.c.locks {
-		if n := s.conn; l.origin.dead && n.keep && !l.lost && !l.released && !s.c.f.NoCheck {
-			l.origin = n
-			left := max(time.Until(l.expires).Truncate(time.Millisecond), time.Millisecond)
-			if s.c.f.CheckRenews {
-				left = l.lease
-			}
-			go l.keep(context.Background(), left)
+		needsCheck := l.origin.dead && !l.lost && !l.released && !l.passedOn()
+		if needsCheck && s.conn.keep && !s.c.f.NoCheck {
+			l.check(s.conn)
 		}
 	}
 }
@@ -592,7 +588,7 @@ func (n *conn) take(line string, now time.Time) {
 		n.answeredSent = c.answeredSent
 	}
 	r.give(answer{strings.Split(line, " "), now, r, known, n.answeredSent})
-	if r.call != nil {
+	if r.call != nil || r.op == "K" {
 		c.broadcast()
 	}
 }

@@ -111,16 +111,22 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 	case "watch":
 		return either(c.watch(ctx, *r.Key, r.Count))
 	case "once":
-		return either(c.once(ctx, *r.Key, ms(&r.PeriodMS), ms(r.WaitMS), ms(r.LeaseMS), r.Fail))
+		return either(c.once(ctx, *r.Key, period{ms(&r.PeriodMS), r.Period == "minute"}, ms(r.WaitMS), ms(r.LeaseMS), r.Fail))
 	case "acquire_all":
 		l, f := c.acquireAll(ctx, r.Keys, ms(r.WaitMS), ms(r.LeaseMS))
 		d.mu.Lock()
 		defer d.mu.Unlock()
 		d.locks[r.ID] = l
 		return either(testee.Reply{OK: true}, f)
-	case "acquire":
+	case "acquire", "resume":
 		value, _ := hex.DecodeString(r.Value)
-		l, f := c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS), r.Share, string(value))
+		var l *lock
+		var f *failure
+		if r.Do == "resume" {
+			l, f = c.resume(ctx, *r.Key, r.Token, ms(r.LeaseMS))
+		} else {
+			l, f = c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS), r.Share, string(value))
+		}
 		if f != nil {
 			return describe(f)
 		}
@@ -163,6 +169,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 	case "fork":
 		return d.fork(ctx, c, l, *r.Key)
 	case "detach":
+		l.detach()
 		d.lifeline.untie(l.key, l.token)
 		if r.Exit {
 			d.lifeline.end(false)
@@ -205,7 +212,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		return testee.Reply{OK: true, ExpiresInMS: left(l)}
 	case "lock":
 		c.mu.Lock()
-		held := !l.lost && !l.released && time.Now().Before(l.expires)
+		held := !l.lost && !l.released && !l.detached && time.Now().Before(l.expires)
 		c.mu.Unlock()
 		return testee.Reply{OK: true, Held: &held, ExpiresInMS: left(l)}
 	}

@@ -60,12 +60,14 @@ type Faults struct {
 	RestsLong        bool // before an address that refused is dialled again
 	Crowds           bool // sends any number of requests on one connection (3.6)
 	RetriesAnything  bool // tries the next server after any error
+	TimeoutSettles   bool // no cancel after a T, even if an earlier request was lost
 
 	// A silent server: 13.10.
-	NeverElsewhere    bool // until the connection is reset
-	AsksTheSilent     bool // follows a redirect back to the silent server
-	SameTokenReleased bool
-	SupersededIsFinal bool // even if the call's own older request superseded it
+	NeverElsewhere      bool // until the connection is reset
+	AsksTheSilent       bool // follows a redirect back to the silent server
+	SameTokenReleased   bool
+	SupersededIsFinal   bool // even if the call's own older request superseded it
+	HandsOutTheReleased bool // a grant that it is told of again
 
 	// Redirects: 13.8, 13.9.
 	RedirectIgnored bool
@@ -90,6 +92,14 @@ type Faults struct {
 	KeepNotHeldIgnored bool
 	LateKeepRevives    bool
 	NeverLost          bool
+	NoMargin           bool // counts on the whole lease of a grant
+	NoKeepMargin       bool // likewise for a keep
+	NotLowered         bool // by a shorter keep, before its answer
+	NotCapped          bool // by an unanswered keep
+	FirstKeepForgotten bool // a keep that was lost before the lock was handed out caps nothing
+	EarlierKeepCounts  bool // its late answer sets the count
+	LateKeepReleases   bool // a lost lock
+	ReleasesTheLost    bool // after not-held to a keep
 
 	// Release: 13.12, 13.14.
 	ReleaseOnce            bool
@@ -142,34 +152,50 @@ type Faults struct {
 	NothingOwed        bool
 	NoCheck            bool
 	CheckRenews        bool // for the whole lease
+	ChecksByKeep       bool // although the server has W
+	CheckRaises        bool // the count, to the lease in the answer to W
+	AnyHolderWillDo    bool // whatever token the answer to W names
+	OnlyOldestHolds    bool // another holder's token is the loss of a share
 	FixedName          bool
 
 	// The profile value: 2.9, 13.20 to 13.23.
-	ValueRaw         bool // neither escaped nor unescaped
-	ValueOnce        bool // only the first request of a call has it
-	ValueUnchecked   bool
-	ValueAlways      bool // whatever the hello lists
-	HelloOnce        bool
-	QuestionNotMoved bool
-	WatchRepeats     bool // tells of a holder again
-	WatchEnds        bool // when no server can be reached
-	WatchNeedsValue  bool // it ends when a cluster does not list the profile
-	FirstNodeDecides bool // whether the cluster has the profile
-	KeepsLaterKeys   bool // while it waits for an earlier one
-	KeysAsUTF16      bool
-	WaitForEach      bool
-	KeepsSome        bool // after a failure
-	SomeNotRenewed   bool
-	KeepForRecord    bool
-	FailureRecorded  bool
-	RecordIgnored    bool
-	AnyRecordSkips   bool
-	HeldSkips        bool
-	NoServerIsBusy   bool
-	RecordOnce       bool // never resends an F
-	RecordReleased   bool // if its F is refused
-	MaximumUnchecked bool
-	OnceNeedsValue   bool
+	ValueRaw            bool // neither escaped nor unescaped
+	ValueOnce           bool // only the first request of a call has it
+	ValueUnchecked      bool
+	ValueAlways         bool // whatever the hello lists
+	HelloOnce           bool
+	QuestionNotMoved    bool
+	WatchRepeats        bool // tells of a holder again
+	WatchEnds           bool // when no server can be reached
+	WatchNeedsValue     bool // it ends when a cluster does not list the profile
+	FirstNodeDecides    bool // whether the cluster has the profile
+	KeepsLaterKeys      bool // while it waits for an earlier one
+	KeysAsUTF16         bool
+	WaitForEach         bool
+	KeepsSome           bool // after a failure
+	SomeNotRenewed      bool
+	KeepForRecord       bool
+	FailureRecorded     bool
+	RecordIgnored       bool
+	AnyRecordSkips      bool
+	HeldSkips           bool
+	NoServerIsBusy      bool
+	RecordOnce          bool // never resends an F
+	RecordReleased      bool // if its F is refused
+	MaximumUnchecked    bool
+	OnceNeedsValue      bool
+	RecordReleasedEarly bool // before its until
+	PeriodOfTheCall     bool // not computed anew with the key
+
+	// Passing a lock on: 13.22.
+	DetachIgnored    bool
+	LostNotDetached  bool // although the call succeeds
+	KeepBeforeClaim  bool
+	ClaimLossIgnored bool
+	OutlivesTheClaim bool // releases the lock after the claim has ended
+	ClaimUnrecorded  bool
+	RecordNotAwaited bool // sends the R with the F
+	ClaimFirst       bool // released before the lock
 
 	// The profile fast_release: 13.17, 13.24.
 	NeverFast          bool

@@ -55,6 +55,9 @@ func (c *Client) ask(ctx context.Context, line string) (answer, *failure) {
 			continue
 		}
 		r := n.send(fields[0], fields[1], line, make(chan answer, 1))
+		if fields[0] == "K" {
+			r.token = fields[2]
+		}
 		c.mu.Unlock()
 		select {
 		case <-ctx.Done():
@@ -188,10 +191,27 @@ func (c *Client) tryAll(ctx context.Context, keys []string, lease time.Duration)
 
 const recordTime = "2006-01-02T15:04:05.000Z"
 
-func (c *Client) once(ctx context.Context, key string, period, wait, lease time.Duration, fails bool) (testee.Reply, *failure) {
-	until, horizon := time.Now().Add(period), time.Now().Add(wait)
+// period is a duration, or the aligned period of a minute.
+type period struct {
+	length time.Duration
+	minute bool
+}
+
+// plan returns the end of the period and the horizon, for a call that is made now (SPEC.md 13.23).
+func (p period) plan(wait time.Duration) (until, horizon time.Time) {
+	now := time.Now()
+	if !p.minute {
+		return now.Add(p.length), now.Add(wait)
+	}
+	horizon = now.Add(5 * time.Second)
+	return horizon.Truncate(time.Minute).Add(time.Minute), horizon
+}
+
+func (c *Client) once(ctx context.Context, key string, p period, wait, lease time.Duration, fails bool) (testee.Reply, *failure) {
+	until, horizon := p.plan(wait)
+	endOfWait := time.Now().Add(min(wait, time.Until(until)/2))
 	for {
-		over := !time.Now().Before(horizon)
+		over := !time.Now().Before(endOfWait)
 		h, f := c.holder(ctx, key, "")
 		exact := f != errUnsupported
 		value, _ := hex.DecodeString(h.Value)
@@ -207,15 +227,20 @@ func (c *Client) once(ctx context.Context, key string, period, wait, lease time.
 		case notRecord == nil && (ends.After(horizon) && !c.f.RecordIgnored || c.f.AnyRecordSkips), *h.Held && c.f.HeldSkips:
 			return testee.Reply{OK: true, Result: "skipped", By: by}, nil
 		case notRecord == nil && !c.f.RecordIgnored:
-			time.Sleep(time.Until(ends))
+			if !c.f.RecordReleasedEarly {
+				time.Sleep(time.Until(ends))
+			}
 			_ = c.deliver(ctx, &delivery{op: "R", key: key, arg: h.Token})
 			continue
 		case *h.Held && over:
 			return testee.Reply{OK: true, Result: "busy"}, nil
 		}
-		l, f := c.acquire(ctx, key, max(time.Until(horizon).Truncate(time.Millisecond), time.Millisecond), lease, nil, "")
+		l, f := c.acquire(ctx, key, max(time.Until(endOfWait).Truncate(time.Millisecond), time.Millisecond), lease, nil, "")
 		switch {
 		case f == nil:
+			if p.minute && !c.f.PeriodOfTheCall {
+				until, _ = p.plan(wait)
+			}
 			return testee.Reply{OK: true, Result: "ran"}, c.runJob(ctx, l, until, exact, fails)
 		case f.kind != "timeout":
 			return h, f

@@ -51,7 +51,7 @@ func (s *scenario) registerCalls(sc *godog.ScenarioContext) {
 	step(sc, who+`'s (acquire|release|keep|block) has not ended`, s.notEnded)
 	step(sc, who+` does not get the token (\d+)`, s.doesNotGet)
 	step(sc, who+` is told that the lock is lost, at once`, s.toldLost)
-	step(sc, who+` is told that the lock is lost, no later than ([\d.]+) s after the A was read`, s.toldLostBy)
+	step(sc, who+` is told that the lock is lost, no later than ([\d.]+) s after the ([AK]) was read`, s.toldLostBy)
 	step(sc, who+` was not told so before ([\d.]+) s after the A was read`, s.notToldBefore)
 	step(sc, who+` does not hold the lock`, s.doesNotHold)
 	step(sc, who+`'s lock ends no later than ([\d.]+) s after (that answer|the A was read|the K was read)`, s.endsNoLater)
@@ -421,7 +421,8 @@ func (s *scenario) hasLock(name, token, not string) error {
 func (s *scenario) note(c *caller, r testee.Reply, at time.Duration) {
 	if r.ExpiresInMS != nil {
 		c.told = true
-		c.expires = at + time.Duration(*r.ExpiresInMS*float64(time.Millisecond))
+		c.left = time.Duration(*r.ExpiresInMS * float64(time.Millisecond))
+		c.expires = at + c.left
 	}
 }
 
@@ -526,9 +527,13 @@ func (s *scenario) toldLost(name string) error {
 	return s.w.Expect(at <= s.mark+suite.AtOnce, expected, "told after "+span(at-s.mark))
 }
 
-// readOf is when the last A or K of a caller's key was read.
+// readOf is when the last A or K of a caller's key was read. The A of a resumed lock is that of its claim.
 func (s *scenario) readOf(name, op string) (time.Duration, error) {
-	key := s.caller(name).key
+	c := s.caller(name)
+	key := c.key
+	if op == "A" && c.claim != "" {
+		key = c.claim
+	}
 	list := s.net.Lines(func(e *entry) bool { return e.Op() == op && e.Key() == key })
 	if len(list) == 0 {
 		return 0, s.w.Fail("an "+op+" of "+key, "none")
@@ -536,12 +541,12 @@ func (s *scenario) readOf(name, op string) (time.Duration, error) {
 	return list[len(list)-1].At, nil
 }
 
-func (s *scenario) toldLostBy(name, d string) error {
-	read, err := s.readOf(name, "A")
+func (s *scenario) toldLostBy(name, d, op string) error {
+	read, err := s.readOf(name, op)
 	if err != nil {
 		return err
 	}
-	expected := fmt.Sprintf("%s to be told that the lock is lost no later than %s s after its A was read: the server's lease ends then", name, d)
+	expected := fmt.Sprintf("%s to be told that the lock is lost no later than %s s after its %s was read: the server's lease ends then", name, d, op)
 	at, err := s.lostAt(name, expected, read+seconds(d))
 	if err != nil {
 		return err
@@ -559,22 +564,33 @@ func (s *scenario) notToldBefore(name, d string) error {
 	return s.w.Expect(since >= seconds(d), "the lock to be held for at least "+d+" s", "told that it was lost after "+span(since))
 }
 
-func (s *scenario) doesNotHold(name string) error {
-	call, err := s.send(testee.Request{Do: "lock", Lock: s.caller(name).lock})
+// isHeld asks the client whether it holds a caller's lock, and notes its count.
+func (s *scenario) isHeld(name string) (bool, error) {
+	c := s.caller(name)
+	call, err := s.send(testee.Request{Do: "lock", Lock: c.lock})
 	if err != nil {
-		return err
+		return false, err
 	}
-	r, _, err := s.await(call, suite.Answer)
+	r, at, err := s.await(call, suite.Answer)
 	if errors.Is(err, errNoReply) {
-		return s.w.Fail("the client to say whether it holds the lock", s.session.Hung(call, suite.Answer))
+		return false, s.w.Fail("the client to say whether it holds the lock", s.session.Hung(call, suite.Answer))
 	}
 	if err != nil {
-		return err
+		return false, err
 	}
 	if r.Held == nil {
-		return s.w.NotJudged("the testee violates TESTEE.md: no \"held\" in the reply to lock")
+		return false, s.w.NotJudged("the testee violates TESTEE.md: no \"held\" in the reply to lock")
 	}
-	return s.w.Expect(!*r.Held, name+" not to hold the lock", "the client says that it is held")
+	s.note(c, r, at)
+	return *r.Held, nil
+}
+
+func (s *scenario) doesNotHold(name string) error {
+	held, err := s.isHeld(name)
+	if err != nil {
+		return err
+	}
+	return s.w.Expect(!held, name+" not to hold the lock", "the client says that it is held")
 }
 
 func (s *scenario) lockEnd(name string) (time.Duration, error) {

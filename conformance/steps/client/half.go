@@ -70,6 +70,10 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s.registerValue(sc)
 	s.registerBlocks(sc)
 	s.registerExit(sc)
+	s.registerCount(sc)
+	s.registerLate(sc)
+	s.registerPassingOn(sc)
+	s.registerPeriods(sc)
 }
 
 // nobody records nothing.

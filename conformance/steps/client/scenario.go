@@ -36,6 +36,8 @@ type scenario struct {
 	answer  time.Duration   // when "that answer" was sent
 
 	noTries bool // servers refuse each A that does not queue, and the steps pass over those
+
+	periodEnd time.Time // of "that minute", or of "that record"
 }
 
 // caller is a user of the client, with one lock at a time.
@@ -48,6 +50,8 @@ type caller struct {
 	token   string
 	expires time.Duration // as the client says; 0 if it did not
 	told    bool          // expires is set
+	left    time.Duration // what was left of the count when the client last said so
+	claim   string        // the key of the claim, if the lock was resumed
 }
 
 func (s *scenario) caller(name string) *caller {

@@ -61,7 +61,7 @@ func (s *scenario) registerSeen(sc *godog.ScenarioContext) {
 	step(sc, `their A went round (servers [\d, and]+|\d connections) in an exact cycle`, s.cycle)
 	step(sc, `each ([RK]) came on the connection of its A`, s.cameHome)
 	step(sc, `server (\d) has granted them all`, s.grantedAll)
-	step(sc, `SRV (?:has|have) received (exactly|at most) (\d+) ([ARP])(?: each| of these|)`, s.count)
+	step(sc, `SRV (?:has|have) received (exactly|at most) (\d+) ([ARPX])(?: each| of these|)`, s.count)
 	step(sc, `that connection has received at most (\d+) P`, s.pings)
 	step(sc, `each connection to server (\d) has received at most 1 A`, s.onceEach)
 	step(sc, `each connection is owed less than (\d+) answers`, s.owed)
@@ -188,7 +188,8 @@ func (s *scenario) leaseLeft(total string) error {
 		return err
 	}
 	left, asked := seconds(total)-(s.cur.At-a.At), leaseOf(s.cur)
-	return s.w.Expect(asked <= left+suite.Told && asked >= left-suite.Slack, "a keep for the "+span(left)+" that are left", s.cur.Text)
+	margin := seconds(total) / 100 // SPEC.md 13.11
+	return s.w.Expect(asked <= left+suite.Told && asked >= left-margin-suite.Slack, "a keep for the "+span(left)+" that are left", s.cur.Text)
 }
 
 var defaultName = regexp.MustCompile(`^.+@.+:\d+$`)

@@ -168,7 +168,6 @@ func (s *scenario) acquiredInTurn(keys string) error {
 var record = regexp.MustCompile(`^once until=(\S{24}) at=(\S{24}) by=\S+$`)
 
 func (s *scenario) isRecord(d string) error {
-	const form = "2006-01-02T15:04:05.000Z"
 	value := protocol.AppendUnescaped(nil, []byte(strings.TrimPrefix(s.cur.Field(4), "=")))
 	expected := "a record as in SPEC.md 13.23, whose until and lease end " + d + " s after the call"
 	fields := record.FindStringSubmatch(string(value))
@@ -178,7 +177,7 @@ func (s *scenario) isRecord(d string) error {
 	// The call and the record were made since the client started.
 	least := seconds(d) - (s.cur.At - s.started) - suite.Way
 	fits := func(left time.Duration) bool { return left >= least && left <= seconds(d)+suite.Way }
-	until, untilErr := time.Parse(form, fields[1])
-	at, atErr := time.Parse(form, fields[2])
+	until, untilErr := time.Parse(recordTime, fields[1])
+	at, atErr := time.Parse(recordTime, fields[2])
 	return s.w.Expect(untilErr == nil && atErr == nil && fits(until.Sub(at)) && fits(leaseOf(s.cur)) && time.Since(at).Abs() < time.Minute, expected, s.cur.Text)
 }
