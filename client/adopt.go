@@ -12,7 +12,8 @@ import (
 // release. Another one takes it over by [Client.Resume], with the key and the token
 // that Detach returns, before the lease ends. The lock's context ends with
 // [ErrDetached], and [Lock.Release] and the end of [Client.Do] then do nothing.
-// Detach does not tell whether the lock was still held; Resume does.
+// Detach does not tell whether the lock was still held; Resume does. If the lock was
+// lost before, a release still reports that loss, but sends nothing.
 //
 // For a lock that was itself resumed, Detach releases the claim, and waits for that as
 // [Client.Do] does with [FastRelease].
@@ -24,8 +25,16 @@ func (l *Lock) Detach() (key string, token uint64) {
 	}
 	l.c.mu.Lock()
 	defer l.c.mu.Unlock()
-	l.end(ErrDetached)
+	l.passOn()
 	return l.key, l.token
+}
+
+// passOn has the client send nothing more for the grant. The grant of a lost lock may still stand, so
+// another process may resume that lock too.
+func (l *Lock) passOn() {
+	isReleased := l.rel.c != nil
+	l.passedOn = l.passedOn || !isReleased
+	l.end(ErrDetached)
 }
 
 // Adopt takes a grant over of which only key and token are known, such as one

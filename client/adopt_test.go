@@ -19,7 +19,7 @@ func TestAdopt(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if left := time.Until(got.Expires()); left != 30*time.Second || got.Token() != l.Token() || got.Key() != "k" {
+		if left := time.Until(got.Expires()); left != 29700*time.Millisecond || got.Token() != l.Token() || got.Key() != "k" {
 			t.Errorf("%v left of %q %d", left, got.Key(), got.Token())
 		}
 		time.Sleep(20 * time.Second)

@@ -41,6 +41,8 @@ type identity struct {
 	// from and fromOrder are the chain and the place there that the
 	// nonce was moved from.
 	from, fromOrder uint64
+	// keepLeast becomes that of the lock: the K that was to confirm the grant may be unanswered.
+	keepLeast time.Duration
 }
 
 // sendAcquire writes the acquire to n with what is left of its wait.
@@ -145,7 +147,10 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 	r.conn.admitted = true
 	if r != a.req {
 		a.asked = slices.DeleteFunc(a.asked, func(x *request) bool { return x == r })
-		if a.state == acquireConfirming || ans.Op != opA && ans.Op != protocol.OpTimeout {
+		// A grant that the client knows may have been released (SPEC.md 13.10).
+		isNewGrant := ans.Op == opA && !a.c.known(a.key, ans.Token)
+		decides := isNewGrant || ans.Op == protocol.OpTimeout
+		if a.state == acquireConfirming || !decides {
 			(*abandoned)(a.c).answered(r, ans, now) // the later request decides
 			return
 		}
@@ -160,7 +165,10 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 		a.question.holder, a.question.named = holderOf(ans, n.line)
 		a.finish(nil, nil, Happened)
 	case protocol.OpTimeout:
-		if !r.nonce.none() {
+		// A node that holds requests answers T at their limit, and knows nothing of their nonces. Only a
+		// request without a wait has no limit there (SPEC.md 13.6).
+		hadNoWait := a.wait < 0 || a.tries != nil
+		if !r.nonce.none() && hadNoWait {
 			a.dangling, a.moves, a.lost = false, false, false // the nonce is spent, wherever it was seen
 		}
 		if a.tries != nil && (a.wait == 0 || now.Before(a.deadline)) {
@@ -275,7 +283,7 @@ func (a *acquire) valueRefused(r *request, now time.Time) {
 		a.finish(nil, errNoValues, a.outcome())
 		return
 	}
-	n.value, n.welcomed, n.asked = false, now, later(n.asked, r.sent)
+	n.lacksValues(r, now)
 	a.note(n.endpoint, "has no values")
 	a.c.route(a, now)
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"time"
 	"unicode/utf8"
+
+	"github.com/stile-lock/stile/protocol"
 )
 
 // claim ties a resumed lock to a second lock, which proves that no other caller has
@@ -31,7 +33,10 @@ func (l *Lock) resumed() bool { return l.claim != nil && l.claim.lock == l }
 
 // mayBeAnothers reports whether another caller may have resumed the lock by now. Then
 // nothing must be sent for it.
-func (l *Lock) mayBeAnothers(now time.Time) bool { return l.resumed() && !l.claim.stands(now) }
+func (l *Lock) mayBeAnothers(now time.Time) bool {
+	claimHasEnded := l.resumed() && !l.claim.stands(now)
+	return l.passedOn || claimHasEnded
+}
 
 // stands reports whether the claim still keeps other callers out.
 func (cl *claim) stands(now time.Time) bool {
@@ -50,6 +55,14 @@ func (cl *claim) ended(l *Lock) {
 	default:
 		cl.lock.end(ErrLeaseLost)
 	}
+}
+
+// appendRecord appends the F with which the release of the lock begins. All holders of the lock have one
+// token, so the claim must outlast the lock: else a late R could end the lock of the next caller.
+func (cl *claim) appendRecord(out []byte) []byte {
+	p := cl.proof
+	lease := min(2*max(cl.lock.lease, p.lease), protocol.MaxSeconds)
+	return protocol.AppendFinish(out, []byte(p.key), p.token, lease, []byte("released"))
 }
 
 // release lets the next caller resume the lock. It returns nil if the claim has ended before.
@@ -72,9 +85,10 @@ func (cl *claim) detach() {
 	c.lockToWrite()
 	var d *delivery
 	cl.lock.check(now)
-	if cl.lock.state == lockHeld {
-		fast := cl.proof.mayReleaseFast(now)
-		cl.lock.end(ErrDetached)
+	held := cl.lock.state == lockHeld
+	fast := cl.proof.mayReleaseFast(now)
+	cl.lock.passOn()
+	if held {
 		d = cl.release(now)
 		d.beginBlockWait(fast)
 	}

@@ -98,6 +98,12 @@ func (n *conn) mayLearnValue(now, since time.Time) bool {
 	return true
 }
 
+// lacksValues takes the refusal of r for a hello without the profile value (SPEC.md 13.20).
+func (n *conn) lacksValues(r *request, now time.Time) {
+	n.value, n.welcomed = false, now
+	n.asked = later(n.asked, r.sent)
+}
+
 // usable reports whether new requests may go to the connection.
 func (n *conn) usable() bool { return n != nil && n.live && !n.silence.silent }
 

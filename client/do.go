@@ -81,11 +81,7 @@ func (l *Lock) planRenewal() (pause time.Duration, keepEnded <-chan struct{}) {
 	if l.keepEnded == nil {
 		l.keepEnded = make(chan struct{})
 	}
-	lease := l.lease
-	if l.keepLeast > 0 {
-		lease = min(lease, l.keepLeast) // the client counts on no more
-	}
-	return time.Until(l.expires) - lease*2/3, l.keepEnded
+	return time.Until(l.renewalDue()), l.keepEnded
 }
 
 // planRenewalAnew wakes every Renew that sleeps by the lease as it was.

@@ -36,7 +36,7 @@ func TestEvents(t *testing.T) {
 			l := x.must(x.c, "k", Lease(time.Second))
 			time.Sleep(time.Minute)
 			_ = l.Release(bg)
-		}, "wait k 0s, loss k 0s error, hold k 1s"},
+		}, "wait k 0s, loss k 0s error, hold k 990ms"},
 		"a loss that the fast release finds": {func(x scene) {
 			check(x.t, x.c.Do(bg, "k", broken(x)))
 		}, "wait k 0s, hold k 0s, loss k 0s error"},

@@ -41,18 +41,20 @@ func dialBound(ctx context.Context, network, addr string) (net.Conn, error) {
 // lifelines has the lifelines of a client, and the unties that it owes (SPEC.md 13.29). It is nil
 // without [FreeAfterExit]. Guarded by Client.mu.
 type lifelines struct {
-	c      *Client
-	all    map[string]*lifeline // by address
-	owed   map[grantID]struct{} // while it has any, the end of the process resets the lifelines
-	warned bool
-	ended  bool
+	c    *Client
+	all  map[string]*lifeline // by address
+	owed map[grantID]struct{} // while it has any, the end of the process resets the lifelines
+	// indirect has the addresses that were seen to be behind a proxy.
+	indirect map[string]bool
+	warned   bool
+	ended    bool
 }
 
 func newLifelines(c *Client) *lifelines {
 	if !c.cfg.freeAfterExit {
 		return nil
 	}
-	ls := &lifelines{c: c, all: map[string]*lifeline{}, owed: map[grantID]struct{}{}}
+	ls := &lifelines{c: c, all: map[string]*lifeline{}, owed: map[grantID]struct{}{}, indirect: map[string]bool{}}
 	if c.cfg.dialLifeline == nil {
 		// Such a connection is not bound first, and its owner could close it in order.
 		ls.warnOnce(errors.New("the client has a Dialer, and a lifeline needs a socket of the client's own"))
@@ -68,9 +70,9 @@ func (ls *lifelines) warnOnce(reason error) {
 	}
 }
 
-// open starts the lifeline of an endpoint's address, unless the address has one.
+// open starts the lifeline of an endpoint's address, unless the address has one or can't have one.
 func (ls *lifelines) open(s *endpoint) {
-	if ls == nil || ls.ended || ls.all[s.addr.text] != nil {
+	if ls == nil || ls.ended || ls.all[s.addr.text] != nil || ls.indirect[s.addr.text] {
 		return
 	}
 	l := &lifeline{set: ls, endpoint: s, verify: make(chan struct{}, 1), owes: make(chan struct{}, 1)}

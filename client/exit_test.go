@@ -92,8 +92,23 @@ func withLifelines(t *testing.T, f func(w *exitWorld), opts ...Option) {
 	})
 }
 
-// answer answers the X of the next lifeline.
+// answerProbe answers the X of the next probe, which the client must then reset.
+func (w *exitWorld) answerProbe(line string) *lifelineEnds {
+	e := <-w.dialed
+	text := e.expect("\nX client:1 " + protocol.TieMark)
+	if strings.Contains(text, string(w.c.nonces.prefix)) {
+		w.t.Errorf("the probe has the client's tie: %q", text)
+	}
+	e.send("H 1 a:1 core,exit\n" + line)
+	if e.endsInOrder() {
+		w.t.Errorf("an orderly close of the probe after %q", line)
+	}
+	return e
+}
+
+// answer accepts the next probe, and answers the X of the lifeline that follows.
 func (w *exitWorld) answer(line string) *lifelineEnds {
+	w.answerProbe("X client:1 direct")
 	e := <-w.dialed
 	e.expect("\nX client:1 " + string(w.c.nonces.prefix) + " 2\n")
 	e.send("H 1 a:1 core,exit\n" + line)
@@ -102,13 +117,14 @@ func (w *exitWorld) answer(line string) *lifelineEnds {
 
 func (w *exitWorld) accept() *lifelineEnds { return w.answer("X client:1 direct") }
 
-func (e *lifelineEnds) expect(text string) {
+func (e *lifelineEnds) expect(text string) string {
 	e.t.Helper()
 	b := make([]byte, 1024)
 	n, err := e.server.Read(b)
 	if !strings.Contains(string(b[:n]), text) {
 		e.t.Fatalf("the lifeline has %q, %v; want %q", b[:n], err, text)
 	}
+	return string(b[:n])
 }
 
 func (e *lifelineEnds) send(line string) {
@@ -174,17 +190,60 @@ func TestLifelineIsDialledAgain(t *testing.T) {
 	withLifelines(t, func(w *exitWorld) {
 		const later = "E X client:1 no-active"
 		var got []int64
-		for _, line := range []string{later, later, later, later, later, "X client:1 indirect", "E X client:1 unknown-op", "E ? ? limit", later} {
+		for _, line := range []string{later, later, later, later, later, "E X client:1 unknown-op", "E ? ? limit", later} {
 			if w.answer(line).endsInOrder() {
 				t.Errorf("an orderly close after %q", line)
 			}
 			got = append(got, w.ms())
 		}
-		if diff := cmp.Diff([]int64{0, 250, 750, 1750, 3750, 6750, 66_750, 126_750, 186_750}, got); diff != "" {
+		if diff := cmp.Diff([]int64{0, 250, 750, 1750, 3750, 6750, 66_750, 126_750}, got); diff != "" {
 			t.Error(diff)
 		}
 		w.log.want(t, 1, "the lease decides")
-		w.log.want(t, 1, "proxy")
+		w.log.want(t, 1, "lacks the profile")
+	})
+}
+
+func TestOneIndirectSettlesAnAddress(t *testing.T) {
+	const indirect = "X client:1 indirect"
+	for name, refuse := range map[string]func(*exitWorld, string) *lifelineEnds{
+		"the probe":    (*exitWorld).answerProbe,
+		"the lifeline": (*exitWorld).answer,
+	} {
+		t.Run(name, func(t *testing.T) {
+			withLifelines(t, func(w *exitWorld) {
+				refuse(w, indirect)
+				time.Sleep(time.Second)
+				w.s.cut()
+				time.Sleep(time.Hour)
+				if len(w.dialed) > 0 {
+					t.Error("the address was tried again")
+				}
+				w.log.want(t, 1, "the lease decides")
+				w.log.want(t, 1, "proxy")
+			})
+		})
+	}
+}
+
+func TestIndirectSettlesARedirectThatReturns(t *testing.T) {
+	withLifelines(t, func(w *exitWorld) {
+		w.accept()
+		b := w.server("b:1", obliging)
+		w.s.script(redirecting("b:1"))
+		w.must(w.c, "k")
+		w.answerProbe("X client:1 indirect")
+		b.stop()
+		time.Sleep(time.Minute)
+		b.listen()
+		w.must(w.c, "k")
+		synctest.Wait()
+		for len(w.dialed) > 0 {
+			e := <-w.dialed
+			if e.addr == "b:1" {
+				t.Error("the address was tried again")
+			}
+		}
 	})
 }
 
@@ -194,6 +253,7 @@ func TestLifelineOfARedirect(t *testing.T) {
 		b := w.server("b:1", obliging)
 		w.s.script(redirecting("b:1"))
 		w.must(w.c, "k")
+		w.answerProbe("X client:1 direct")
 		e := <-w.dialed
 		e.expect("H 1 me\nX ") // without the secret
 		time.Sleep(time.Second)

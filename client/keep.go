@@ -14,7 +14,7 @@ import (
 type keep struct {
 	lock      *Lock
 	lease     time.Duration
-	check     bool  // it only asks whether the lock is held: the lease is what is left
+	check     bool  // it only asks whether the lock is held: by W, or by K with what is left
 	renews    bool  // it asks for Lock.asked, as that is when its turn comes
 	setsAsked bool  // its lease applies to later renewals, too
 	failed    idSet // connections that have not served it in this round
@@ -32,6 +32,7 @@ type keep struct {
 	err     error
 	outcome Outcome
 	lost    bool
+	strays  bool          // a server may still read one of its copies
 	ch      chan struct{} // wakes the caller; room for one
 }
 
@@ -53,23 +54,6 @@ func (l *Lock) Keep(ctx context.Context, lease time.Duration) error {
 		return l.claim.keep(ctx, lease)
 	}
 	return l.send(ctx, &keep{lease: lease, setsAsked: lease > 0})
-}
-
-// recheck asks whether a lock is still held whose connection was lost: the server may have
-// restarted (SPEC.md 13.18). Without a context, nobody would hear the answer.
-func (l *Lock) recheck() {
-	if l.origin == nil || !l.origin.dead {
-		return
-	}
-	switch l.startRenewal(); {
-	case l.renewNow != nil:
-		select {
-		case l.renewNow <- struct{}{}:
-		default:
-		}
-	case l.ctx != nil && l.origin.keep && len(l.keepTurn) == 0:
-		go func() { _ = l.send(l.ctx, &keep{check: true}) }() // the context tells of a loss
-	}
 }
 
 // send sends k until it has ended.
@@ -144,7 +128,7 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 // step does what can be done now, and returns when to look again: below 0
 // when the keep is over.
 func (k *keep) step(now time.Time) time.Duration {
-	l, c := k.lock, k.lock.c
+	l := k.lock
 	if k.ended {
 		return -1
 	}
@@ -173,29 +157,35 @@ func (k *keep) step(now time.Time) time.Duration {
 	if k.req != nil {
 		k.forget() // the one on the silent connection may still be read
 	}
-	if k.check {
-		k.lease = roundUp(left)
-	}
-	r := c.free.request()
-	r.op, r.key, r.token, r.owner = opK, l.key, l.token, k
-	if k.record != nil {
+	k.write(n, now)
+	return l.expires.Sub(now)
+}
+
+// write sends one copy.
+func (k *keep) write(n *conn, now time.Time) {
+	l := k.lock
+	r := l.c.free.request()
+	r.key, r.token, r.owner = l.key, l.token, k
+	switch {
+	case k.record != nil:
 		r.op = opF
 		n.out = protocol.AppendFinish(n.out, []byte(l.key), l.token, max(roundUp(k.until.Sub(now)), time.Millisecond), k.record)
-	} else {
+	case k.check && n.value:
+		r.op = opW
+		n.out = protocol.AppendWho(n.out, []byte(l.key), 0, protocol.NoQueue)
+	default:
+		r.op = opK
+		if k.check {
+			k.lease = roundUp(l.expires.Sub(now))
+		}
 		n.out = protocol.AppendKeep(n.out, []byte(l.key), l.token, k.lease)
 	}
 	n.sent(r, now)
 	k.req, k.sent = r, now
-	// The server may read it at any time from now on. Its maximum is not
-	// known, but is at least what it granted before, and a minute.
-	if l.adopting || k.check || k.record != nil {
-		return left // nothing is known of the lease that this could cut, or it cuts nothing
+	l.latestKeep = k
+	if r.op == opK && !l.adopting {
+		l.lowerCount(now.Add(counted(k.lease)), now) // the server may read it at any time from now on
 	}
-	if soonest := now.Add(min(k.lease, max(l.lease, leastMaximum))); soonest.Before(l.expires) {
-		l.setExpires(soonest, now)
-		left = l.expires.Sub(now)
-	}
-	return left
 }
 
 // choose finds a connection, or asks for one.
@@ -258,10 +248,12 @@ func (k *keep) finish(err error, outcome Outcome) {
 	k.again()
 }
 
-// forget allows for a keep whose answer nobody waits for any more.
+// forget allows for the pending copy, whose answer nobody waits for any more. A server may read
+// that copy after a later keep, so its lease caps all later counts (SPEC.md 13.11).
 func (k *keep) forget() {
-	if l := k.lock; l.keepLeast == 0 || k.lease < l.keepLeast {
-		l.keepLeast = k.lease
+	if k.req.op == opK {
+		k.strays = true
+		k.lock.keepLeast = capped(k.lease, k.lock.keepLeast)
 	}
 }
 
@@ -278,11 +270,16 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 	if r != k.req && a.Op != r.op {
 		return // the later one decides
 	}
-	k.req = nil
+	if r == k.req {
+		k.req = nil
+	}
 	switch {
 	case a.Op == opF:
 		k.finish(nil, Happened)
-	case a.Op == opK:
+	case a.Op == opW && !showsGrant(a, l.token), a.Code == protocol.CodeNotHeld:
+		l.revoke(ErrLeaseLost)
+		k.finish(ErrLeaseLost, DidNotHappen)
+	case a.Op == r.op:
 		k.good(r, a, now)
 	case a.Op == protocol.OpMoved:
 		s, err := c.follow(r.conn, a.Addr, now)
@@ -294,15 +291,15 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 			}
 		}
 		k.again()
-	case a.Code == protocol.CodeNotHeld:
-		l.revoke(ErrLeaseLost)
-		k.finish(ErrLeaseLost, DidNotHappen)
 	case a.Code == protocol.CodeNoActive, a.Code == protocol.CodeStopping, a.Code == protocol.CodeLimit, a.Code == protocol.CodeQueueFull:
 		k.failed.add(r.conn.id)
 		k.again()
 	case a.Code == protocol.CodeForbidden:
 		l.forbidden = serverError(a)
 		k.finish(l.forbidden, outcomeOfCode(a.Code))
+	case a.Code == protocol.CodeUnknownOp && r.op == opW:
+		r.conn.lacksValues(r, now)
+		k.again()
 	case a.Code == protocol.CodeUnknownOp:
 		k.finish(fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported), k.unsure())
 	default:
@@ -310,53 +307,45 @@ func (k *keep) answered(r *request, a *protocol.Answer, now time.Time) {
 	}
 }
 
-// good takes the new lease over, also when the caller has gone. One that
-// comes after the lock was declared lost is given back: the context of the
-// lock stays ended, and nobody would.
+// good takes the new lease over, also when the caller has gone. But the lease in the answer to an
+// earlier keep may have been replaced, and a lock that is lost stays lost (SPEC.md 13.11).
 func (k *keep) good(r *request, a *protocol.Answer, now time.Time) {
 	l := k.lock
+	if k != l.latestKeep {
+		return
+	}
 	l.forbidden, l.confirmed = nil, now.Sub(l.granted)
 	l.check(now)
 	switch {
-	case l.mayBeAnothers(now), l.revoked:
+	case l.state != lockHeld:
 		k.finish(l.cause, Happened)
-	case l.state == lockHeld && k.check:
-		l.origin = r.conn
-		if end := r.sent.Add(a.Lease); end.Before(l.expires) {
-			l.setExpires(end, now)
-		}
-		k.finish(nil, Happened)
-	case l.state == lockHeld:
-		l.adopting, l.origin = false, r.conn
-		lease := a.Lease
-		if l.keepLeast > 0 {
-			lease = min(lease, l.keepLeast)
-		}
-		l.lease = a.Lease
-		if k.setsAsked {
-			l.asked = k.lease
-		}
-		l.setExpires(r.sent.Add(lease), now)
-		if l.state == lockHeld {
-			k.finish(nil, Happened)
-			return
-		}
-		k.finish(ErrLeaseLost, Happened)
-		l.c.giveBack(l.key, l.token, r.conn, now)
-	case l.state == lockLost && !l.c.closed && l.rel.c == nil:
-		k.finish(ErrLeaseLost, Happened)
-		l.c.giveBack(l.key, l.token, r.conn, now)
+	case k.check:
+		k.checked(r, a, now)
 	default:
-		k.finish(l.cause, Happened)
+		k.renewed(r, a, now)
 	}
+}
+
+func (k *keep) renewed(r *request, a *protocol.Answer, now time.Time) {
+	l := k.lock
+	l.adopting, l.origin = false, r.conn
+	l.lease = a.Lease
+	if k.setsAsked {
+		l.asked = k.lease
+	}
+	if k.strays && k.lease == 0 { // only the answer tells what such a copy asks for
+		l.keepLeast = capped(a.Lease, l.keepLeast)
+	}
+	l.setExpires(l.countFrom(r.sent), now)
+	k.finish(l.cause, Happened)
 }
 
 func (k *keep) dropped(r *request, _ error, _ time.Time) {
 	if k.ended || r != k.req {
 		return
 	}
+	k.forget()
 	k.req = nil
 	k.lost = true
-	k.forget()
 	k.again()
 }

@@ -74,7 +74,7 @@ func TestLeaderStopsInTime(t *testing.T) {
 		if err := <-ended; !errors.Is(err, ErrLeaseLost) {
 			t.Errorf("the cause is %v", err)
 		}
-		w.wantMs("the leader stopped", 30_000)
+		w.wantMs("the leader stopped", 29_700)
 		if held, _ := d.left(); held != 1 {
 			t.Error("the lease has ended before the leader did")
 		}

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -15,6 +16,29 @@ import (
 // whose answer was read before the grant: when the server read that request
 // it had not yet granted. The pings of silence.go provide one every second.
 
+// counted returns the part of a lease that the client counts on. The rest allows for a clock that runs
+// up to 1 % slower than the server's (SPEC.md 7.4).
+func counted(lease time.Duration) time.Duration { return lease - lease/100 }
+
+// capped returns the shorter of a lease and a cap, which is 0 if there is none.
+func capped(lease, limit time.Duration) time.Duration {
+	if limit == 0 {
+		return lease
+	}
+	return min(lease, limit)
+}
+
+// countFrom returns the end of the lease that was granted last, at start or later.
+func (l *Lock) countFrom(start time.Time) time.Time {
+	return start.Add(counted(capped(l.lease, l.keepLeast)))
+}
+
+// renewalDue returns when a third of the lease has passed.
+func (l *Lock) renewalDue() time.Time {
+	lease := capped(l.lease, l.keepLeast)
+	return l.expires.Add(lease/3 - counted(lease))
+}
+
 // granted deals with the A that answers an acquire.
 func (a *acquire) granted(r *request, ans *protocol.Answer, now time.Time) {
 	n := r.conn
@@ -24,8 +48,9 @@ func (a *acquire) granted(r *request, ans *protocol.Answer, now time.Time) {
 	}
 	l := &Lock{
 		c: a.c, key: a.key, token: ans.Token, origin: n, troubles: a.c.troubles, granted: now,
-		lease: ans.Lease, asked: a.lease, expires: from.Add(ans.Lease), shared: a.share != 0,
+		lease: ans.Lease, asked: a.lease, keepLeast: a.keepLeast, shared: a.share != 0,
 	}
+	l.expires = l.countFrom(from)
 	l.enter()
 	left := l.expires.Sub(now)
 	// A grant that answers a repeated nonce tells the time left of a lease
@@ -56,15 +81,16 @@ func (a *acquire) handOut(l *Lock) {
 // lease would be left.
 func (a *acquire) confirm(l *Lock, n *conn, now time.Time) {
 	a.state, a.lock = acquireConfirming, l
-	lease := l.asked
-	if lease == 0 {
-		lease = max(l.lease, time.Millisecond)
-	}
 	r := a.c.free.request()
 	r.op, r.key, r.token, r.owner = opK, l.key, l.token, (*confirming)(a)
-	n.out = protocol.AppendKeep(n.out, []byte(l.key), l.token, lease)
+	n.out = protocol.AppendKeep(n.out, []byte(l.key), l.token, l.confirmingLease())
 	n.sent(r, now)
 	a.req = r
+}
+
+// confirmingLease is what the K of confirm asks for.
+func (l *Lock) confirmingLease() time.Duration {
+	return cmp.Or(l.asked, max(l.lease, time.Millisecond))
 }
 
 // confirming owns the K of an acquire that is not yet handed out.
@@ -76,7 +102,8 @@ func (x *confirming) answered(r *request, ans *protocol.Answer, now time.Time) {
 	a.req, a.lock = nil, nil
 	switch {
 	case ans.Op == opK:
-		l.lease, l.expires = ans.Lease, r.sent.Add(ans.Lease)
+		l.lease = ans.Lease
+		l.expires = l.countFrom(r.sent)
 		l.confirmed = now.Sub(l.granted)
 		if now.Before(l.expires) {
 			a.handOut(l)
@@ -114,6 +141,7 @@ func (x *confirming) dropped(r *request, reason error, now time.Time) {
 	// The grant stands, so no other request of this key may hold its answer
 	// back: with from at 0 the nonce stays only where none is pending.
 	l.leave()
+	a.keepLeast = capped(l.confirmingLease(), a.keepLeast)
 	a.known, a.dangling, a.from, a.fromOrder = true, true, 0, 0
 	a.c.route(a, now)
 }

@@ -37,8 +37,8 @@ func TestDelayedGrantIsKeptFirst(t *testing.T) {
 		if len(got) != 1 || got[0].text != fmt.Sprintf("K k %d 2", l.Token()) || got[0].ms >= granted.Load()+2000 {
 			t.Errorf("keeps: %v", got)
 		}
-		if got := l.Expires().Sub(w.start).Milliseconds(); got != 4500 {
-			t.Errorf("expires at %d ms; want 4500", got)
+		if got := l.Expires().Sub(w.start).Milliseconds(); got != 4480 {
+			t.Errorf("expires at %d ms; want 4480", got)
 		}
 	})
 }
@@ -54,8 +54,8 @@ func TestGrantCountsFromTheSend(t *testing.T) {
 			time.Sleep(time.Second)
 			begun := w.ms()
 			l := w.must(c, "k", Wait(wait), Lease(2*time.Second))
-			if got := l.Expires().Sub(w.start).Milliseconds(); got != begun+2000 {
-				t.Errorf("wait %v: expires at %d ms; want %d", wait, got, begun+2000)
+			if got := l.Expires().Sub(w.start).Milliseconds(); got != begun+1980 {
+				t.Errorf("wait %v: expires at %d ms; want %d", wait, got, begun+1980)
 			}
 			if n := len(s.seen("K")); n != 0 {
 				t.Errorf("%d keeps", n)
@@ -77,8 +77,8 @@ func TestGrantAfterAWaitCountsFromThePing(t *testing.T) {
 		c := w.client("n0:5625")
 		l := w.must(c, "k", Lease(2*time.Second))
 		w.wantMs("granted", 10500)
-		if got := l.Expires().Sub(w.start).Milliseconds(); got != 12000 {
-			t.Errorf("expires at %d ms; want 12000, two seconds after the last ping", got)
+		if got := l.Expires().Sub(w.start).Milliseconds(); got != 11980 {
+			t.Errorf("expires at %d ms; want 11980, 99 %% of the lease after the last ping", got)
 		}
 		if n := len(s.seen("K")); n != 0 {
 			t.Errorf("%d keeps", n)
@@ -107,8 +107,8 @@ func TestDeadGrantWithoutKeep(t *testing.T) {
 		if d := cmp.Diff(want, got); d != "" {
 			t.Error(d)
 		}
-		if got := l.Expires().Sub(w.start).Milliseconds(); got != 4100 {
-			t.Errorf("expires at %d ms; want 4100", got)
+		if got := l.Expires().Sub(w.start).Milliseconds(); got != 4080 {
+			t.Errorf("expires at %d ms; want 4080", got)
 		}
 	})
 }
@@ -123,8 +123,8 @@ func TestShortGrantWithoutKeep(t *testing.T) {
 		time.Sleep(5 * time.Second)
 		begun := w.ms()
 		l := w.must(c, "k", Lease(time.Second))
-		if got := l.Expires().Sub(w.start).Milliseconds(); got != begun+1000 {
-			t.Errorf("expires at %d ms; want %d", got, begun+1000)
+		if got := l.Expires().Sub(w.start).Milliseconds(); got != begun+990 {
+			t.Errorf("expires at %d ms; want %d", got, begun+990)
 		}
 	})
 }
@@ -173,7 +173,7 @@ func TestLeaseLostByTheClock(t *testing.T) {
 		ctx := l.Context()
 		s.stop()
 		<-ctx.Done()
-		w.wantMs("lost", 2000)
+		w.wantMs("lost", 1980)
 		if cause := context.Cause(ctx); cause != ErrLeaseLost {
 			t.Errorf("cause: %v", cause)
 		}
@@ -205,7 +205,7 @@ func TestKeep(t *testing.T) {
 			t.Fatal(err)
 		}
 		<-ctx.Done()
-		w.wantMs("lost", 7000)
+		w.wantMs("lost", 6990)
 		if n := len(s.seen("K")); n != 2 {
 			t.Errorf("%d keeps", n)
 		}
@@ -243,8 +243,8 @@ func TestUnansweredKeepMayHaveShortened(t *testing.T) {
 		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
 		defer cancel()
 		wantErr(t, l.Keep(ctx, 5*time.Second), context.DeadlineExceeded, MayHaveHappened)
-		if got := l.Expires().Sub(w.start).Milliseconds(); got != 5000 {
-			t.Errorf("expires at %d ms; want 5000", got)
+		if got := l.Expires().Sub(w.start).Milliseconds(); got != 4950 {
+			t.Errorf("expires at %d ms; want 4950", got)
 		}
 		// A lost short one can still be read after a longer one.
 		s.script(obliging)
@@ -283,7 +283,7 @@ func TestKeepMovesOn(t *testing.T) {
 		time.Sleep(time.Second)
 		l := w.must(c, "k", Lease(3*time.Second))
 		wantErr(t, l.Keep(bg, 3*time.Second), ErrLeaseLost, MayHaveHappened)
-		w.wantMs("the error came", 4000)
+		w.wantMs("the error came", 3970)
 		if n := len(a.seen("K")) + len(b.seen("K")); n < 3 || n > 40 {
 			t.Errorf("%d keeps in 3 s", n)
 		}
@@ -298,9 +298,8 @@ func TestKeepMovesOn(t *testing.T) {
 	})
 }
 
-// A good answer after the lock was declared lost is followed by a release;
-// the context stays ended.
-func TestLateKeepIsReleased(t *testing.T) {
+// After a good answer that is too late, the lock stays lost, and its release is left to the user.
+func TestLateKeepChangesNothing(t *testing.T) {
 	virtual(t, func(w *world) {
 		s := w.server("n0:5625", granting(func(c *sconn, r request4) {
 			if r.op == opK {
@@ -314,12 +313,12 @@ func TestLateKeepIsReleased(t *testing.T) {
 		ctx := l.Context()
 		time.Sleep(1500 * time.Millisecond)
 		wantErr(t, l.Keep(bg, 10*time.Second), ErrLeaseLost, MayHaveHappened)
-		w.wantMs("lost", 2000)
+		w.wantMs("lost", 1980)
 		time.Sleep(2 * time.Second)
-		got := s.seen("R")
-		if len(got) != 1 || got[0].ms != 3500 || got[0].text != fmt.Sprintf("R k %d", l.Token()) {
+		if got := s.seen("R"); len(got) > 0 {
 			t.Errorf("releases: %v", got)
 		}
+		wantErr(t, l.Release(bg), ErrLeaseLost, Happened)
 		if context.Cause(ctx) != ErrLeaseLost {
 			t.Errorf("cause: %v", context.Cause(ctx))
 		}
@@ -386,7 +385,7 @@ func TestDoWhenTheLeaseIsLost(t *testing.T) {
 			s.refuse()
 			s.cut()
 			<-ctx.Done()
-			w.wantMs("the context ended", 4000)
+			w.wantMs("the context ended", 3970)
 			if context.Cause(ctx) != ErrLeaseLost {
 				t.Errorf("cause: %v", context.Cause(ctx))
 			}

@@ -17,7 +17,10 @@ const (
 	refusedPause  = time.Minute
 )
 
-var errLifelineRefused = errors.New("the lifeline is refused")
+var (
+	errLifelineRefused = errors.New("the lifeline is refused")
+	errIndirect        = errors.New("a proxy or NAT is in between")
+)
 
 // lifeline keeps one idle connection to an address, whose orderly close tells the server that
 // this process has ended (SPEC.md 4.10). So nothing here may call Close or CloseWrite: reset is the only
@@ -74,6 +77,10 @@ func (l *lifeline) run() {
 			l.set.warnOnce(fmt.Errorf("%s: %w", addr, err))
 			c.mu.Unlock()
 		}
+		if errors.Is(err, errIndirect) {
+			l.giveUpAddress()
+			return
+		}
 		select {
 		case <-time.After(pause):
 		case <-l.verify:
@@ -81,6 +88,14 @@ func (l *lifeline) run() {
 			return
 		}
 	}
+}
+
+// giveUpAddress ends the tries for good: behind a proxy that keeps the IP address, enough tries would
+// find a port that matches.
+func (l *lifeline) giveUpAddress() {
+	l.set.c.mu.Lock()
+	defer l.set.c.mu.Unlock()
+	l.set.indirect[l.endpoint.addr.text] = true
 }
 
 // try connects to each IP address until one decides, and returns when that connection has ended.
@@ -95,7 +110,7 @@ func (l *lifeline) try() (accepted bool, err error) {
 		if i == len(targets)-1 {
 			limit = max(limit, beatEvery)
 		}
-		accepted, err = l.connect(target, creds, time.Now().Add(limit))
+		accepted, err = l.attempt(target, creds, limit)
 		if accepted || errors.Is(err, errLifelineRefused) {
 			break
 		}
@@ -103,38 +118,54 @@ func (l *lifeline) try() (accepted bool, err error) {
 	return accepted, err
 }
 
-func (l *lifeline) connect(target string, creds *credentials, deadline time.Time) (accepted bool, err error) {
+// attempt opens a probe and then the lifeline, because one port can match by chance. No nonce has the
+// probe's tie, so the probe's end frees nothing, whatever a proxy makes of it.
+func (l *lifeline) attempt(target string, creds *credentials, limit time.Duration) (accepted bool, err error) {
 	c := l.set.c
+	defer l.disconnect()
+	_, err = l.connect(target, creds, newNonces(true).prefix, limit)
+	if err != nil {
+		return false, err
+	}
+	l.disconnect()
+	n, err := l.connect(target, creds, c.nonces.prefix, limit)
+	if err != nil {
+		return false, err
+	}
+	c.cfg.log.Debug("stile: lifeline accepted", "addr", l.endpoint.addr.text)
+	return true, n.maintain()
+}
+
+// connect returns a connection whose X was accepted. The caller calls disconnect, also after an error.
+func (l *lifeline) connect(target string, creds *credentials, tie []byte, limit time.Duration) (*lifelineConn, error) {
+	c, deadline := l.set.c, time.Now().Add(limit)
 	ctx, cancel := context.WithDeadline(l.ctx, deadline)
 	// A dial that is cancelled may close in order. That proves nothing, because no X was sent.
 	nc, err := l.endpoint.dial(ctx, c.cfg.dialLifeline, target, creds.tls)
 	cancel()
 	if err != nil {
-		return false, err
+		return nil, err
 	}
 	c.mu.Lock()
 	l.nc = nc
 	l.setLinger()
 	c.mu.Unlock()
-	defer func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		l.reset()
-	}()
 	if l.ctx.Err() != nil {
-		return false, l.ctx.Err()
+		return nil, l.ctx.Err()
 	}
 	secret := ""
 	if l.endpoint.listed || creds.tls != nil {
 		secret = creds.secret
 	}
 	n := &lifelineConn{line: l, nc: nc}
-	err = n.greet(secret, deadline)
-	if err != nil {
-		return false, err
-	}
-	c.cfg.log.Debug("stile: lifeline accepted", "addr", l.endpoint.addr.text)
-	return true, n.maintain()
+	return n, n.greet(secret, tie, deadline)
+}
+
+// disconnect is reset for a caller that does not hold Client.mu.
+func (l *lifeline) disconnect() {
+	l.set.c.mu.Lock()
+	defer l.set.c.mu.Unlock()
+	l.reset()
 }
 
 // lifelineConn speaks the protocol on one connection of a lifeline.
@@ -174,14 +205,14 @@ func (n *lifelineConn) next(a *protocol.Answer) error {
 }
 
 // greet returns nil if the server has accepted the connection as a lifeline.
-func (n *lifelineConn) greet(secret string, deadline time.Time) error {
+func (n *lifelineConn) greet(secret string, tie []byte, deadline time.Time) error {
 	c := n.line.set.c
 	own := n.nc.LocalAddr()
 	if tcp, ok := own.(*net.TCPAddr); ok {
 		own = &net.TCPAddr{IP: tcp.IP, Port: tcp.Port} // without a zone
 	}
 	out := protocol.AppendHello(nil, []byte(c.cfg.name), []byte(secret))
-	out = protocol.AppendExit(out, []byte(own.String()), c.nonces.prefix, c.cfg.exitDelay)
+	out = protocol.AppendExit(out, []byte(own.String()), tie, c.cfg.exitDelay)
 	err := errors.Join(n.nc.SetReadDeadline(deadline), n.write(out))
 	for err == nil {
 		var a protocol.Answer
@@ -191,7 +222,7 @@ func (n *lifelineConn) greet(secret string, deadline time.Time) error {
 		case a.Op == protocol.OpExit && string(a.Text) == protocol.Direct:
 			return n.nc.SetReadDeadline(time.Time{})
 		case a.Op == protocol.OpExit:
-			return fmt.Errorf("%w: the server sees another address than %s, so a proxy or NAT is in between", errLifelineRefused, own)
+			return fmt.Errorf("%w: the server sees another address than %s, so %w", errLifelineRefused, own, errIndirect)
 		case a.Op != protocol.OpError:
 			return errors.New("the server sent an answer to a request that is not pending")
 		case a.Code == protocol.CodeUnknownOp:

@@ -44,6 +44,8 @@ type Lock struct {
 	// keepLeast is the shortest lease among keeps whose answer was lost. A
 	// server may still read such a line later than a newer one.
 	keepLeast time.Duration
+	// latestKeep is the only keep whose answer may set the count.
+	latestKeep *keep
 	// forbidden is the refusal of a keep, until a later one succeeds.
 	forbidden *ServerError
 	// adopting: no server has told of the lease yet, and expires is only how
@@ -51,7 +53,9 @@ type Lock struct {
 	adopting bool
 	// revoked: it was lost by its limit or by a refused keep, and its grant may still stand.
 	revoked bool
-	limit   *holdLimit // nil without MaxHold, and after the end
+	// passedOn: Detach was called, perhaps after the loss.
+	passedOn bool
+	limit    *holdLimit // nil without MaxHold, and after the end
 }
 
 type lockState uint8
@@ -86,8 +90,8 @@ func (l *Lock) Lease() time.Duration {
 }
 
 // Expires returns when the lease ends, by the client's own clock. It never
-// lies later than the end at the server; it may lie earlier, by the time that
-// the lines were on their way. For a resumed lock it is also never later than
+// lies later than the end at the server. It lies earlier by the time that the
+// lines were on their way, and by 1 % of the lease for a slow clock. For a resumed lock it is also never later than
 // the end of its claim.
 func (l *Lock) Expires() time.Time {
 	l.c.mu.Lock()
@@ -134,6 +138,13 @@ func (l *Lock) setExpires(at, now time.Time) {
 	l.startRenewal() // the sweep may come too late now
 	if l.check(now); sooner && l.timer != nil && l.state == lockHeld {
 		l.timer.Reset(at.Sub(now))
+	}
+}
+
+// lowerCount moves the end of the lease, unless that would make it later.
+func (l *Lock) lowerCount(to, now time.Time) {
+	if to.Before(l.expires) {
+		l.setExpires(to, now)
 	}
 }
 
@@ -237,8 +248,8 @@ func (l *Lock) giveBack(now time.Time) {
 // clock. If ctx ends, the call ends with its error while the release goes on
 // in the background. Other errors are [ErrClosed] and a [*ServerError].
 //
-// Release a lost lock too: after [MaxHold] or a soft break, that passes the key on. The
-// error is then ErrLeaseLost with the outcome [Happened].
+// Release a lost lock too: if its grant still stands, as after [MaxHold] or a soft break, that
+// passes the key on. The error is then ErrLeaseLost with the outcome [Happened].
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error {
@@ -274,6 +285,10 @@ func (l *Lock) startRelease(now time.Time) *delivery {
 			d.end(ErrClosed, DidNotHappen)
 		case l.mayBeAnothers(now):
 			d.end(ErrLeaseLost, DidNotHappen)
+		case l.resumed():
+			d.recordsClaim = true
+			c.unawaited.add(d) // so that Close waits for all its steps
+			c.due.add(d, now)
 		default:
 			c.due.add(d, now)
 		}

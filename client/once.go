@@ -143,16 +143,15 @@ type once struct {
 	warned   bool // of a clock
 }
 
-// planPeriod sets the end of the period when the key is granted. A wait must not shorten a
+// planPeriod sets the end of the period when the key is granted. An aligned period is computed anew,
+// because the record of a machine whose clock is ahead ends early. A wait must not shorten a
 // duration, and the time that a grant takes must not add up over the periods.
 func (o *once) planPeriod(period Period, granted time.Time) {
-	now := time.Now()
-	switch {
-	case !period.aligned():
-		o.until = period.End(later(o.start, granted.Add(-min(period.every/100, time.Second))))
-	case !now.Before(o.until):
-		o.until = period.End(now)
+	if period.aligned() {
+		o.until = period.End(time.Now())
+		return
 	}
+	o.until = period.End(later(o.start, granted.Add(-min(period.every/100, time.Second))))
 }
 
 // checkClock compares a record's end with its lease, which the server counts on its own clock.

@@ -107,7 +107,7 @@ func TestRecordIsSentUntilTheLeaseEnds(t *testing.T) {
 					}
 					return
 				}
-				w.wantMs("the call ended", 60_000)
+				w.wantMs("the call ended", 59_400)
 				if !ran || !errors.Is(err, ErrLeaseLost) || !errors.Is(err, context.DeadlineExceeded) {
 					t.Errorf("the call returned %v, %v", ran, err)
 				}

@@ -90,7 +90,7 @@ func TestHeldLocksAreCheckedAfterALostConnection(t *testing.T) {
 	for _, test := range []struct {
 		option AcquireOption
 		asks   string
-	}{{Wait(0), " 57"}, {Renewed(), " 60"}} {
+	}{{Wait(0), " 56.4"}, {Renewed(), " 60"}} {
 		for _, restart := range []bool{false, true} {
 			virtual(t, func(w *world) {
 				s := w.nodeServer("n0:5625", newNode())
@@ -107,7 +107,7 @@ func TestHeldLocksAreCheckedAfterALostConnection(t *testing.T) {
 				if lost := errors.Is(context.Cause(held), ErrLeaseLost); lost != restart {
 					t.Errorf("restart: %v, lost: %v", restart, lost)
 				}
-				if test.option != Renewed() && (l.Expires() != expires || l.Lease() != time.Minute) {
+				if test.option != Renewed() && (l.Expires().After(expires) || l.Lease() != time.Minute) {
 					t.Errorf("the check changed the lease to %v, until %v", l.Lease(), l.Expires())
 				}
 			})

@@ -26,6 +26,9 @@ type delivery struct {
 	ofTry  bool  // C of a try that is probably granted: acquires follow it like a release
 	lock   *Lock // R of a lock: its own clock tells if a "not held" is good news
 
+	// recordsClaim: it is at the first step of a resumed lock's release, so its copies are the F of the claim.
+	recordsClaim bool
+
 	start   time.Time
 	nextDue time.Time
 	copies  int       // written so far
@@ -139,11 +142,7 @@ func (q *deliveries) tick() {
 			continue
 		}
 		q.push(d, now, resendEvery)
-		switch {
-		case !d.undelivered():
-		case d.lock != nil && d.lock.mayBeAnothers(now):
-			d.end(ErrLeaseLost, MayHaveHappened)
-		default:
+		if d.undelivered() {
 			d.write(now)
 		}
 	}
@@ -177,7 +176,7 @@ func (q *deliveries) owe(d *delivery) {
 	if d.lock == nil {
 		return
 	}
-	q.owed = append(q.owed, &delivery{c: q.c, op: opR, key: d.key, token: d.token, lock: d.lock, owed: true})
+	q.owed = append(q.owed, &delivery{c: q.c, op: opR, key: d.key, token: d.token, lock: d.lock, recordsClaim: d.recordsClaim, owed: true})
 	if q.owedTimer != nil {
 		return
 	}
@@ -239,6 +238,10 @@ func (d *delivery) can() func(*conn) bool {
 // write sends one copy, or asks for a connection.
 func (d *delivery) write(now time.Time) {
 	c := d.c
+	if d.lock != nil && d.lock.mayBeAnothers(now) {
+		d.end(ErrLeaseLost, MayHaveHappened)
+		return
+	}
 	d.wants = false
 	var n *conn
 	if s := d.target; s != nil && s.conn.usable() && d.can()(s.conn) {
@@ -254,9 +257,18 @@ func (d *delivery) write(now time.Time) {
 	}
 	r := c.free.request()
 	r.op, r.key, r.token, r.nonce, r.owner = d.op, d.key, d.token, d.nonce, d
-	if d.op == opR {
+	if d.recordsClaim && !n.value {
+		d.endFirstStep()
+	}
+	switch {
+	case d.recordsClaim:
+		claim := d.lock.claim
+		r.op = opF
+		r.key, r.token = claim.proof.key, claim.proof.token
+		n.out = claim.appendRecord(n.out)
+	case d.op == opR:
 		n.out = protocol.AppendRelease(n.out, []byte(d.key), d.token)
-	} else {
+	default:
 		n.out = protocol.AppendCancel(n.out, []byte(d.key), d.nonce.bytes())
 	}
 	if d.frees() {
@@ -266,6 +278,12 @@ func (d *delivery) write(now time.Time) {
 	d.owing++
 	d.last = n
 	n.sent(r, now)
+}
+
+// endFirstStep has the next copies release the lock itself. The copies so far could not have done that.
+func (d *delivery) endFirstStep() {
+	d.recordsClaim = false
+	d.copies, d.refused = 0, 0
 }
 
 // dial asks for one more connection: to where the grant came from, then to the
@@ -294,7 +312,8 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 		defer d.c.releaseEnded(r, now) // after the next copy, which a follower then follows
 	}
 	d.owing--
-	if d.done {
+	ofEarlierStep := r.op == opF && !d.recordsClaim
+	if d.done || ofEarlierStep {
 		return // an older copy's answer: the first one counts
 	}
 	if d.block.fast && d.copies == 1 {
@@ -305,6 +324,12 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 		d.end(nil, Happened)
 	case d.c.closed && (a.Op != protocol.OpError || a.Code != protocol.CodeNotHeld):
 		d.end(ErrClosed, MayHaveHappened)
+	case a.Op == opF, r.op == opF && a.Code == protocol.CodeUnknownOp:
+		d.endFirstStep()
+		d.target = r.conn.endpoint
+		d.write(now)
+	case r.op == opF && a.Code == protocol.CodeNotHeld:
+		d.end(ErrLeaseLost, DidNotHappen)
 	case a.Op == protocol.OpMoved:
 		d.refused++
 		d.moved(r.conn, a.Addr, now)
@@ -406,7 +431,9 @@ func (d *delivery) end(err error, outcome Outcome) {
 		d.lock.claim.release(time.Now()) // no sooner, or the next caller could still renew the lock
 	}
 	revoked := d.lock != nil && d.lock.revoked
-	if revoked && (err == nil || errors.Is(err, ErrNotHeld)) {
+	// The count ends before the lease, so the release of a lost lock may succeed.
+	releasedLost := err == nil && d.lock != nil && d.lock.state == lockLost
+	if releasedLost || (revoked && errors.Is(err, ErrNotHeld)) {
 		err = d.lock.cause // the work has outlasted the lock, whatever the server says (SPEC.md 13.28)
 	}
 	if err != nil {

@@ -166,7 +166,7 @@ func TestKeepGivesTheClaimItsLease(t *testing.T) {
 			p := w.passOn()
 			l := p.mustResume()
 			check(t, l.Keep(bg, lease))
-			if time.Until(l.Expires()) != lease {
+			if time.Until(l.Expires()) != lease*99/100 {
 				t.Errorf("%v are left of %v", time.Until(l.Expires()), lease)
 			}
 			time.Sleep(time.Hour)
@@ -181,7 +181,7 @@ func TestKeepGivesTheClaimItsLease(t *testing.T) {
 }
 
 func TestLossOfTheClaimLosesTheLock(t *testing.T) {
-	for ms, handle := range map[int64]func(*sconn, request4){10_000: notHeld, 30_000: refusing} {
+	for ms, handle := range map[int64]func(*sconn, request4){10_000: notHeld, 29_700: refusing} {
 		virtual(t, func(w *world) {
 			p := w.passOn()
 			l := p.mustResume()
@@ -219,7 +219,7 @@ func TestLossOfTheLockLeavesTheClaimToItsLease(t *testing.T) {
 	})
 }
 
-// The late answer must not be followed by a release, as it is for an ordinary lock that was lost.
+// The late answer must not be followed by a release.
 func TestCancelledResumeLeavesTheLockToTheNext(t *testing.T) {
 	virtual(t, func(w *world) {
 		p := w.passOn()

@@ -29,7 +29,7 @@ func (l *Lock) renewLater() {
 	c, s := l.c, &l.c.sweep
 	s.locks = append(s.locks, l)
 	l.sweepPlace = len(s.locks)
-	due := l.expires.Add(-l.lease * 2 / 3)
+	due := l.renewalDue()
 	if !s.at.IsZero() && !due.Before(s.at) {
 		return
 	}

@@ -52,11 +52,12 @@ func TestSweepKeepsEachLocksTime(t *testing.T) {
 func TestBlockEndsWithALeaseThatItHasCut(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.server("n0:5625", deafTo('K'))
-		check(t, w.client("n0:5625").Do(bg, "k", func(ctx context.Context, l *Lock) error {
+		err := w.client("n0:5625").Do(bg, "k", func(ctx context.Context, l *Lock) error {
 			go func() { _ = l.Keep(bg, time.Second) }()
 			<-ctx.Done()
-			w.wantMs("the context ended", 1000)
+			w.wantMs("the context ended", 990)
 			return nil
-		}))
+		})
+		wantErr(t, err, ErrLeaseLost, Happened)
 	})
 }

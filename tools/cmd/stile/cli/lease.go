@@ -50,7 +50,8 @@ func cutLease(ctx context.Context, lock grantedLease, asked time.Duration) (most
 // explain.
 func missing(lock grantedLease, asked time.Duration) bool {
 	granted := lock.Lease()
-	from := lock.Expires().Add(-granted)
+	counted := granted - granted/100 // the client's margin for a slow clock
+	from := lock.Expires().Add(-counted)
 	// Leases are rounded down to milliseconds.
 	return granted+time.Since(from) < asked-time.Millisecond
 }
