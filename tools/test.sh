@@ -62,7 +62,7 @@ case $tier in slow | all | "$certify")
     [[ " $* " != *" $flags "* ]] || go build $flags -o "$TEST_PROGRAMS/$flags/" ./server/cmd/stiled
   done
   # Built here, the releases take no processor from tests that depend on time.
-  [ "$tier" = "$certify" ] || { .ci/released && .ci/released aa8c2a8 && .ci/released 37bce33; } >/dev/null
+  [ "$tier" = "$certify" ] || { .ci/released && .ci/released 27520dbd && .ci/released aa8c2a8 && .ci/released 37bce33; } >/dev/null
   ;;
 esac
 

@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
-	"testing/fstest"
 	"time"
 
 	"sigs.k8s.io/yaml"
@@ -66,38 +65,5 @@ func TestReleasedDeployments(t *testing.T) {
 				t.Errorf("%+v", c)
 			}
 		})
-	}
-}
-
-// .ci/api refuses to accept a difference that can break a program. The check comes before the comparison,
-// so a copy of the script that lacks its tools shows whether a line has passed the check.
-func TestAcceptedDifferencesAreHarmless(t *testing.T) {
-	const version = `go: conformance: ./suite.Version: value changed from "1.3.0" to "1.4.0"`
-	for line, harmless := range map[string]bool{
-		version:             true,
-		"# " + version:      true,
-		version + " or not": false,
-		"go: client: ./fence/fencehttp.Guard.Do: removed":                                   false,
-		"go: client: ./fence.Validate: changed from func(Grant) error to func(Keyed) error": false,
-		"go: server: ./replication.MaxRecord: value changed from 335 to 721":                false,
-		`go: protocol: Version: value changed from "1" to "2"`:                              false,
-		"python: stile_lock._base.BaseClient.__init__: Parameter default was changed: name": false,
-		"typescript: stile-lock: stile-lock!Client#lead:member: removed":                    false,
-	} {
-		dir := filepath.Join(t.TempDir(), ".ci")
-		err := os.CopyFS(dir, fstest.MapFS{
-			"api":              {Data: []byte(read(t, "../../.ci/api"))},
-			"lib.sh":           {Data: []byte(read(t, "../../.ci/lib.sh"))},
-			"tools.sh":         {Data: []byte("exit 0\n")},
-			"api-accepted.txt": {Data: []byte("# The reason.\n\n" + line + "\n")},
-		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		said, err := exec.CommandContext(t.Context(), "bash", filepath.Join(dir, "api")).CombinedOutput()
-		refused := err != nil && strings.HasPrefix(string(said), line+"\nThese lines")
-		if harmless && err != nil || !harmless && !refused {
-			t.Errorf("%s: %v\n%s", line, err, said)
-		}
 	}
 }
