@@ -112,12 +112,13 @@ func closed(t *testing.T, conn *rig.Conn) {
 	}
 }
 
-func answers(t *testing.T, conn *rig.Conn, request, prefix string) {
+func answers(t *testing.T, conn *rig.Conn, request, prefix string) string {
 	t.Helper()
 	answer := ask(t, conn, "%s", request)
 	if !strings.HasPrefix(answer, prefix) {
 		t.Fatalf("%q is answered with %q, want %q…", request, answer, prefix)
 	}
+	return answer
 }
 
 // The active node judges a forwarded client as one that has dialed it: by its own secret and its own address.
@@ -190,10 +191,11 @@ func TestForwardingWithoutAMajority(t *testing.T) {
 	closed(t, conn)
 }
 
-func TestForwardingToTheLastRelease(t *testing.T) {
+// The third release accepts no forwarded connections.
+func TestForwardingToTheThirdRelease(t *testing.T) {
 	t.Parallel()
 	c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: map[int]string{2: freeAddr(t, balancerIP)}}
-	c.Node(1).Binary = released(t, lastRelease, "stiled")
+	c.Node(1).Binary = released(t, thirdRelease, "stiled")
 	c.cluster.start(1)
 	c.start(2)
 	c.settled(1)
@@ -202,6 +204,24 @@ func TestForwardingToTheLastRelease(t *testing.T) {
 	ok(t, conn.Send("A k 0 60"))
 	closed(t, conn)
 	until(t, "the log says what to do", func() bool { return c.Node(2).Said("upgrade that node") })
+}
+
+// During a rolling upgrade behind one address, each release forwards to the other.
+func TestForwardingBetweenTheLastReleaseAndThisOne(t *testing.T) {
+	t.Parallel()
+	for name, old := range map[string]int{"the active node is old": 1, "the standby is old": 2} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			forward := map[int]string{1: freeAddr(t, balancerIP), 2: freeAddr(t, balancerIP)}
+			c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: forward}
+			c.Node(old).Binary = released(t, lastRelease, "stiled")
+			c.start(1)
+			c.start(2)
+			c.settled(1)
+			answers(t, c.dialForward(2), "A k 0 600", "A k ")
+			answers(t, c.dial(1), "A k -1 600", "T k")
+		})
+	}
 }
 
 func TestASingleNodeDoesNotDelayItsStop(t *testing.T) {

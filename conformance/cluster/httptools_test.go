@@ -123,18 +123,22 @@ func TestHTTPExamples(t *testing.T) {
 			running.Go(func() { example(steps) })
 		}
 	}
-	// Programs have copied the recipes of the last release.
-	oldPage, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(released(t, lastRelease, "stiled"))), "docs", "http.md"))
-	ok(t, err)
-	for _, language := range []string{"php", "ruby"} {
-		old := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(oldPage)[1]
-		file, path := filepath.Join(t.TempDir(), "example"), program(t, language)
-		ok(t, os.WriteFile(file, []byte(strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", "orders/43").Replace(string(old))), 0o600))
-		running.Go(func() {
-			if got := printed(t, path, file); !regexp.MustCompile(steps).MatchString(got) {
-				t.Errorf("the released example in %s prints\n%s", language, got)
-			}
-		})
+	// Programs have copied the recipes of the releases.
+	for _, release := range []string{thirdRelease, lastRelease} {
+		oldPage, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md"))
+		ok(t, err)
+		ours := strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", "orders/"+release)
+		for _, language := range []string{"php", "ruby"} {
+			old := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(oldPage)[1]
+			file, path := filepath.Join(t.TempDir(), "example"), program(t, language)
+			ok(t, os.WriteFile(file, []byte(ours.Replace(string(old))), 0o600))
+			running.Go(func() {
+				got := printed(t, path, file)
+				if !regexp.MustCompile(steps).MatchString(got) {
+					t.Errorf("the example of %s in %s prints\n%s", release, language, got)
+				}
+			})
+		}
 	}
 	running.Wait()
 	if held := c.status(1).Held; held != 0 {

@@ -25,12 +25,13 @@ import (
 const (
 	firstRelease  = "37bce33"
 	secondRelease = "aa8c2a8"
-	lastRelease   = "27520dbd"
+	thirdRelease  = "27520dbd"
+	lastRelease   = "3ac54846"
 	newest        = 4
 )
 
 // versionOf has the cluster version of each release from which a cluster is upgraded node by node.
-var versionOf = map[string]int{secondRelease: 1, lastRelease: 3}
+var versionOf = map[string]int{secondRelease: 1, thirdRelease: 3, lastRelease: 4}
 
 // released returns the path of a program of a released commit.
 func released(t *testing.T, commit, program string) string {
@@ -105,13 +106,16 @@ func (c *cluster) atVersion(want int, release string) {
 	}
 }
 
-// oldCluster starts three nodes of a release, with a cluster secret. It has a long
+// oldCluster starts three nodes of a release, with a cluster secret and an admin secret. It has a long
 // failure timeout: a failover in async mode may lose a lock, and a busy machine must not cause one.
 func oldCluster(t *testing.T, release, mode string) *cluster {
 	t.Helper()
 	secret := filepath.Join(t.TempDir(), "secret")
 	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-cluster\n"), 0o600))
-	c := newCluster(t, 3, false, "--replication="+mode, "--cluster-secret-file="+secret, "--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms")
+	admin := filepath.Join(t.TempDir(), "admin")
+	ok(t, os.WriteFile(admin, []byte(adminSecret), 0o600))
+	c := newCluster(t, 3, false, "--replication="+mode, "--cluster-secret-file="+secret, "--admin-secret-file="+admin,
+		"--heartbeat=200ms", "--failure-timeout=3s", "--failback-delay=100ms")
 	for _, n := range c.Nodes() {
 		n.Binary = released(t, release, "stiled")
 	}
@@ -153,6 +157,10 @@ func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
 		ask(t, conn, "F record %d 3600 =done", record)
 		valued = map[string]string{"valued": fmt.Sprint(token, " =here"), "record": fmt.Sprint(record, " =done record")}
 	}
+	var broken uint64
+	if versionOf[release] >= 4 {
+		broken = c.markGrants()
+	}
 	line := c.waitFor(1, held[0].key, 3, 10*rig.Patience)
 	l := c.load(func(l *rig.Load) { l.Hold = 20 * time.Millisecond })
 
@@ -164,6 +172,12 @@ func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
 	c.atVersion(versionOf[release], release)
 	c.replace(order[0], stiled)
 	c.atVersion(newest, release)
+	if versionOf[release] == newest {
+		// The version has not risen, so the way back stays open after the last node.
+		c.replace(order[1], old)
+		c.atVersion(newest, release)
+		c.replace(order[1], stiled)
+	}
 
 	ops := l.Stop()
 	for _, o := range ops {
@@ -181,6 +195,9 @@ func upgradeRolling(t *testing.T, release, mode string, order [3]int) {
 		if table[key] != want {
 			t.Errorf("the key %s has %q, want %q", key, table[key], want)
 		}
+	}
+	if broken != 0 {
+		wantMarks(t, func() *rig.Conn { return c.dial(1) }, broken)
 	}
 }
 
@@ -276,13 +293,13 @@ func TestUpgradeBesideFirstRelease(t *testing.T) {
 	}
 }
 
-// A new cluster of the last release refuses values while one node has not started. A candidate and a
+// A new cluster of the third release refuses values while one node has not started. A candidate and a
 // watch go on, and work on their old connections when that node is up (SPEC.md 13.20).
-func TestLeadAndWatchWaitForALateNodeOfTheLastRelease(t *testing.T) {
+func TestLeadAndWatchWaitForALateNodeOfTheThirdRelease(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, false, "--failure-timeout=3s")
 	for _, n := range c.Nodes() {
-		n.Binary = released(t, lastRelease, "stiled")
+		n.Binary = released(t, thirdRelease, "stiled")
 	}
 	c.start(1)
 	c.start(2)
