@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -155,8 +156,8 @@ type scene struct {
 func newScene(t *testing.T, node, stile, mode string) scene {
 	t.Helper()
 	secret := filepath.Join(t.TempDir(), "secret")
-	ok(t, os.WriteFile(secret, []byte("the-secret-of-the-admin\n"), 0o600))
-	accounts := accountsFile(t, "billing: {secret-file: billing, keys: billing/, max-held: 1, max-waiting: 9, max-connections: 9}", "billing", "node")
+	ok(t, os.WriteFile(secret, []byte(adminSecret), 0o600))
+	accounts := accountsFile(t, "billing: {secret-file: billing, keys: billing/, max-held: 1, max-waiting: 9, max-connections: 9, max-lease: 1h, max-hold: 1h}", "billing", "node")
 	c := newCluster(t, 2, false, "--replication="+mode, "--admin-secret-file="+secret, "--failure-timeout=5s",
 		"--accounts-file="+accounts, "--secret-file="+filepath.Join(filepath.Dir(accounts), "node"))
 	for _, n := range c.Nodes() {
@@ -164,10 +165,11 @@ func newScene(t *testing.T, node, stile, mode string) scene {
 	}
 	w := c.startWeb(nil)
 	w.secret = "node-secret"
-	until(t, "the cluster has values", func() bool { return c.versions(1).Version >= 3 && c.versions(2).Version >= 3 })
+	until(t, "the cluster has soft breaks", func() bool { return c.versions(1).Version >= 4 && c.versions(2).Version >= 4 })
 	until(t, "all is well", func() bool { return c.status(2).Ready && len(c.status(1).Problems)+len(c.status(2).Problems) == 0 })
 	conn := c.dial(1)
 	ask(t, conn, "H 1 a-name node-secret")
+	_, soft, _ := rig.Granted(ask(t, conn, "A breaking 0 600"))
 	_, token, _ := rig.Granted(ask(t, conn, "A door 0 600 holder =a-value"))
 	for _, line := range []string{"A room 0 600 a /2", "A room 0 600 b /2", "A latin\xe9 0 600", "A room 600 600 c /2\nP 1", "A door 600 600 d\nP 2"} {
 		ask(t, conn, "%s", line)
@@ -180,7 +182,12 @@ func newScene(t *testing.T, node, stile, mode string) scene {
 	for _, line := range []string{fmt.Sprint("R billing/ended ", ended), "A billing/held 0 600", "A billing/over-quota 0 600", "A forbidden 0 600"} {
 		ask(t, conn, "%s", line)
 	}
-	return scene{c, stile, secret, filepath.Join(filepath.Dir(accounts), "node"), token, w}
+	s := scene{c, stile, secret, filepath.Join(filepath.Dir(accounts), "node"), token, w}
+	status, out := s.run("break", "breaking", "--soft", "--yes", "--token", fmt.Sprint(soft))
+	if status != 0 {
+		t.Fatalf("the soft break: status %d\n%s", status, out)
+	}
+	return s
 }
 
 func (s scene) run(args ...string) (int, string) {
@@ -196,6 +203,8 @@ func (s scene) names() names {
 			"/", "/healthz", "/readyz", "/active", "/metrics", "/status", "/overview", "/break",
 			"/keys", "/keys?limit=1", "/keys?prefix=ro", "/keys?key=door", "/keys?order=busiest", "/keys?order=longest",
 			"/history", "/history?prefix=billing/", "/history?key=billing/ended", "/history?limit=1", "/handoff",
+			"/accounts", "/accounts?account=billing", "/accounts?account=nobody", "/old-secrets", "/old-secrets?account=billing",
+			"/old-secrets/close", "/soft-break", "/debug/pprof/",
 		} {
 			from := fmt.Sprintf("node %d: GET %s", n.ID, route)
 			status, body := get(t, n, route)
@@ -222,25 +231,40 @@ func (s scene) names() names {
 	command("keep", "script", "--token", token)
 	command("release", "script", "--token", token)
 	command("break", "script", "--yes", "--token", command("acquire", "script").Token.String())
+	token = command("acquire", "script").Token.String()
+	command("break", "script", "--soft", "--yes", "--token", token)
+	command("release", "script", "--token", token)
+	command("accounts")
+	command("old-secrets")
+	command("old-secrets", "billing", "--close")
 	s.addLocksOverHTTP(all)
 	return all
 }
 
 // addLocksOverHTTP adds the statuses and the JSON fields of the HTTP port (SPEC.md 18).
 func (s scene) addLocksOverHTTP(all names) {
-	request := func(what, method, target string) (result struct{ Token string }) {
-		r, err := http.NewRequestWithContext(s.t.Context(), method, s.web.urls[0]+"/v1/locks/"+target, nil)
+	type grant struct{ Token string }
+	send := func(what, method, path, idempotencyKey string) (result grant) {
+		r, err := http.NewRequestWithContext(s.t.Context(), method, s.web.urls[0]+path, nil)
 		ok(s.t, err)
+		if idempotencyKey != "" {
+			r.Header.Set("Idempotency-Key", idempotencyKey)
+		}
 		r.Header.Set("Authorization", "Bearer "+s.web.secret)
 		resp, err := s.web.client.Do(r)
 		ok(s.t, err)
 		body, err := io.ReadAll(resp.Body)
 		ok(s.t, errors.Join(err, resp.Body.Close()))
 		from := fmt.Sprint(method, " of ", what, " is ", resp.StatusCode)
+		all[from] = true
+		if !strings.Contains(resp.Header.Get("Content-Type"), "json") {
+			return result
+		}
 		all.addDocument(s.t, from, string(body))
 		ok(s.t, json.Unmarshal(body, &result))
 		return result
 	}
+	request := func(what, method, target string) grant { return send(what, method, "/v1/locks/"+target, "") }
 	token := request("a free key", "POST", "web?wait=1&lease=60&share=2&value=v").Token
 	request("a grant", "PUT", "web?lease=60&token="+token)
 	request("a grant", "DELETE", "web?token="+token)
@@ -250,6 +274,13 @@ func (s scene) addLocksOverHTTP(all names) {
 	request("a held key", "GET", "door?after=0&wait=1")
 	request("a record", "GET", "record")
 	request("an unknown parameter", "GET", "door?unknown=1")
+
+	// What callers behind a proxy need (SPEC.md 18.4).
+	send("the probe", "GET", "/readyz", "")
+	send("a key that is not UTF-8", "GET", "/v1/locks?key=latin%E9", "")
+	id := rand.Text()
+	send("a poll", "POST", "/v1/locks?key=door&wait=600&poll=1&name=a-name", id)
+	send("an acquire", "DELETE", "/v1/acquires?key=door", id)
 }
 
 func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
@@ -265,6 +296,8 @@ func TestUpgradeKeepsRoutesFieldsAndMetrics(t *testing.T) {
 				"node 1: GET /keys .keys[].waiters[].share: float64", `stile_grants_total{kind="queued"}`, "stile break .key: string",
 				"node 1: GET /history .grants[].account: string", `stile_account_refusals_total{code="over-quota"}`,
 				"stile holder .value: string", "POST of a held key is 409 .holder.value: string",
+				"node 1: GET /accounts .accounts[].max_hold_s: float64", "node 1: GET /keys .keys[].breaking: bool",
+				"stile break .soft: bool", "POST of a poll is 202", "DELETE of an acquire is 200",
 			} {
 				if !release[name] {
 					t.Fatalf("the answers are not understood: they seem to lack %q in %q", name, names{}.lacks(release))
@@ -349,10 +382,19 @@ func TestUpgradeKeepsExitStatuses(t *testing.T) {
 				{127, "stile lead free -- no-such-command"},
 				{0, "stile history"},
 				{122, "stile history --admin " + closed.Admin},
+				{0, "stile accounts"},
+				{125, "stile accounts nobody"},
+				{122, "stile accounts --admin " + closed.Admin},
+				{0, "stile old-secrets"},
+				{122, "stile old-secrets --admin " + closed.Admin},
 				{0, "stile key-of text"},
+				{123, "stile break door --soft --yes --token 1"},
+				{0, fmt.Sprint("stile break door --soft --yes --token ", s.token)},
 				{0, fmt.Sprint("stile break door --yes --token ", s.token)},
 				{1, "stile status --admin " + s.Node(1).Admin + "," + closed.Admin},
 				{0, "stiled --version"},
+				{0, "stiled --check"},
+				{2, "stiled --max-lease 1s --check"},
 				{0, "stiled --check readyz --admin " + s.Node(1).Admin},
 				{1, "stiled --check active --admin " + s.Node(2).Admin},
 				{1, "stiled --admin off --listen " + s.Node(1).Listen},
