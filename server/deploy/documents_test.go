@@ -90,10 +90,15 @@ func TestPagesAreListed(t *testing.T) {
 	}
 }
 
-// hasAnchor reports whether a heading has the anchor that GitHub gives it.
+// anchorOf returns the anchor that GitHub gives a heading.
+func anchorOf(heading string) string {
+	return strings.ReplaceAll(noAnchor.ReplaceAllString(strings.ToLower(heading), ""), " ", "-")
+}
+
+// hasAnchor reports whether a heading of the text has the anchor.
 func hasAnchor(text, anchor string) bool {
 	for _, m := range headings.FindAllStringSubmatch(text, -1) {
-		if strings.ReplaceAll(noAnchor.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") == anchor {
+		if anchorOf(m[1]) == anchor {
 			return true
 		}
 	}

@@ -13,18 +13,42 @@ func userPages(t *testing.T) map[string]string {
 	return sources(t, "README.md", ":(glob)docs/*.md", "client/*README.md", "server/deploy/*README*.md", "tools/vet/README.md")
 }
 
-// Released programs, alerts and packages link to these pages.
-func TestReleasedPagesRemain(t *testing.T) {
-	const release = "27520dbd"
+// releasedPages returns the paths of the Markdown files of a release.
+func releasedPages(t *testing.T, release string) []string {
+	t.Helper()
 	files := output(t, "git", "-C", "../..", "ls-tree", "-r", "--name-only", release)
 	pages := regexp.MustCompile(`(?m)^.+\.md$`).FindAllString(files, -1)
 	if len(pages) < 20 {
 		t.Fatalf("release %s has only the pages %q", release, pages)
 	}
-	for _, page := range pages {
-		_, err := os.Stat("../../" + page)
-		if err != nil {
-			t.Errorf("a page of release %s is gone. Keep it, with a link to its new place: %v", release, err)
+	return pages
+}
+
+// Released programs, alerts and packages link to these pages.
+func TestReleasedPagesRemain(t *testing.T) {
+	for _, release := range []string{"27520dbd", "3ac54846"} {
+		for _, page := range releasedPages(t, release) {
+			_, err := os.Stat("../../" + page)
+			if err != nil {
+				t.Errorf("a page of release %s is gone. Keep it, with a link to its new place: %v", release, err)
+			}
+		}
+	}
+}
+
+// Links also name the headings of these pages.
+func TestReleasedHeadingsRemain(t *testing.T) {
+	const release = "3ac54846"
+	texts := documents(t)
+	for _, page := range releasedPages(t, release) {
+		if page == "CHANGELOG.md" {
+			continue // a release renames the heading "Unreleased"
+		}
+		text := codeBlock.ReplaceAllString(released(t, release+":"+page), "")
+		for _, m := range headings.FindAllStringSubmatch(text, -1) {
+			if !hasAnchor(texts["../../"+page], anchorOf(m[1])) {
+				t.Errorf("%s has lost the heading %q of release %s. Keep it, with a link to its new place", page, m[1], release)
+			}
 		}
 	}
 }
