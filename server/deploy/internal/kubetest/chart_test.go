@@ -157,9 +157,17 @@ func TestWithoutQuorum(t *testing.T) {
 
 func TestUpgradeOfChart(t *testing.T) {
 	n := newNamespace(t)
-	n.upgrade(n.imageValues(*releasedImage), "service.enabled=false")
-	c := n.startClients(clientSecret, "list="+n.nodes(""))
-	c.during("the upgrade from 27520dbd", func() {
+	ways := []string{"list=" + n.nodes("")}
+	if *release == "27520dbd" {
+		// That release has no chart, and no port for the Service.
+		n.upgrade(n.imageValues(*releasedImage), "service.enabled=false")
+	} else {
+		n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set="+n.imageValues(*releasedImage))
+		n.wantCluster(3)
+		ways = append(ways, "service=stile")
+	}
+	c := n.startClients(clientSecret, ways...)
+	c.during("the upgrade from "+*release, func() {
 		n.upgrade(n.imageValues(*image), "service.enabled=true")
 		n.wantCluster(3)
 	})

@@ -23,6 +23,14 @@ func (n namespace) applyOverlay(dir, image string) {
 	n.awaitRollout()
 }
 
+// releasedFiles returns the directory with the deployment files of the release.
+func (n namespace) releasedFiles() string {
+	n.Helper()
+	dir, err := exec.CommandContext(n.Context(), root+"/.ci/released", *release).Output()
+	n.must(err)
+	return strings.TrimSpace(string(dir)) + "/server/deploy"
+}
+
 func TestManifestsWithQuorumAndTLS(t *testing.T) {
 	n := newNamespace(t)
 	n.createSecrets()
@@ -33,14 +41,12 @@ func TestManifestsWithQuorumAndTLS(t *testing.T) {
 
 func TestUpgradeOfManifests(t *testing.T) {
 	n := newNamespace(t)
-	released, err := exec.CommandContext(t.Context(), root+"/.ci/released", "27520dbd").Output()
-	n.must(err)
 	n.createSecrets()
-	n.applyOverlay(strings.TrimSpace(string(released))+"/server/deploy/kubernetes-quorum", *releasedImage)
+	n.applyOverlay(n.releasedFiles()+"/kubernetes-quorum", *releasedImage)
 	// With the manifests a node's address changes, so the manual asks for a JVM without a cache of names.
 	variables := map[string]string{"STILE_SECRET_FILE": "/secrets/clients", "JAVA_TOOL_OPTIONS": "-Dsun.net.inetaddr.ttl=0 -Dsun.net.inetaddr.negative.ttl=0"}
 	c := n.startClients(variables, "list="+n.nodes(".stile"))
-	c.during("the upgrade from 27520dbd", func() {
+	c.during("the upgrade from "+*release, func() {
 		n.applyOverlay("../../kubernetes-quorum", *image)
 		n.until(func() error {
 			_, err := n.try("", "kubectl", "exec", "stile-0", "--", "/stiled", "--check", "active")
