@@ -36,17 +36,33 @@ var stored = []struct {
 	{"27520dbd-priority-three", 3, 0, 268818253809451027},
 	{"27520dbd-quorum", 1, 268818287911763969, 268818287911763987},
 	{"27520dbd-quorum-three", 3, 268818318002225153, 268818318002225171},
+	{"3ac54846-lone", 1, 0, 269683573568307202},
+	{"3ac54846-priority-three", 3, 0, 269683582241341442},
+	{"3ac54846-quorum", 1, 269683590895763457, 269683590895763478},
+	{"3ac54846-quorum-three", 3, 269683603599261697, 269683603599261718},
 }
 
 // storedSince3 is what the directories have in addition from cluster version 3 on.
 var storedSince3 = map[string]string{"valued": "268685397442691073 =two words", "record": "268685397442691074 =done record"}
 
-// storedWithAccounts returns what the directories of 27520dbd have in addition.
+// storedWithAccounts returns what the directories of 27520dbd and 3ac54846 have in addition.
 func storedWithAccounts(first uint64) map[string]string {
 	return map[string]string{
 		"valued":        fmt.Sprint(first+14, " =two words"),
 		"record":        fmt.Sprint(first+15, " =done record"),
 		"billing/owned": fmt.Sprint(first+16, " =mine of billing"),
+	}
+}
+
+// brokenOffset is the distance from the first token to that of the key "broken".
+const brokenOffset = 20
+
+// storedWithMarks returns what the directories of 3ac54846 have in addition: the keys of markGrants.
+func storedWithMarks(first uint64) map[string]string {
+	return map[string]string{
+		"tied":   fmt.Sprint(first + 18),
+		"untied": fmt.Sprint(first + 19),
+		"broken": fmt.Sprint(first + brokenOffset),
 	}
 }
 
@@ -139,7 +155,11 @@ func TestUpgradeStored(t *testing.T) {
 			if s.name == "version3-quorum" || s.name == "version4-quorum" {
 				maps.Copy(want, storedSince3)
 			}
-			accounts := strings.HasPrefix(s.name, "27520dbd-quorum")
+			marks := strings.HasPrefix(s.name, "3ac54846-quorum")
+			if marks {
+				maps.Copy(want, storedWithMarks(s.first))
+			}
+			accounts := marks || strings.HasPrefix(s.name, "27520dbd-quorum")
 			if accounts {
 				maps.Copy(want, storedWithAccounts(s.first))
 				file := accountsFile(t, "billing: {secret-file: billing, keys: billing/}", "billing", "node")
@@ -194,6 +214,9 @@ func TestUpgradeStored(t *testing.T) {
 			ask(t, dial(), "R queue %d", s.first+12)
 			if answer, err := first.Read(rig.Patience); !strings.HasPrefix(answer, "A queue ") {
 				t.Errorf("the first waiter got %q, %v", answer, err)
+			}
+			if marks {
+				wantMarks(t, dial, s.first+brokenOffset)
 			}
 		})
 	}
