@@ -555,12 +555,21 @@ def test_a_lapsed_lock_is_not_taken_anew() -> None:
     assert [line for line in all_received(world) if line[0] == "A"] == ["A door 0 3"]
 
 
+def test_the_count_is_99_percent_of_the_lease_and_the_renewal_comes_after_a_third() -> None:
+    world = two()
+    sent = world.now
+    grant = world.hold(lease=300, renews=True)
+    assert (grant.expires, grant.lease) == (sent + 297, 300)
+    world.run(101)
+    assert world.servers["s1:1"].times[-1] == pytest.approx(sent + 100, abs=0.01)
+
+
 def test_a_keep_counts_from_its_sending() -> None:
     world = two()
     grant = world.hold()
     sent = world.now
     world.ends(world.keep(grant, 20), 1)
-    assert grant.expires == sent + 20
+    assert grant.expires == sent + 0.99 * 20
 
 
 def test_a_keep_that_is_answered_after_the_end_is_followed_by_a_release() -> None:
@@ -585,7 +594,7 @@ def test_a_shorter_keep_whose_answer_is_lost_shortens_the_lease() -> None:
     for server in world.servers.values():
         server.on["K"] = None
     world.keep(grant, 5)
-    assert grant.expires <= world.now + 5
+    assert grant.expires == world.now + 0.99 * 5
 
 
 def test_a_handle_that_was_dropped_is_not_renewed() -> None:
@@ -763,7 +772,7 @@ def test_a_leader_is_told_in_time_to_stop() -> None:
     world.run(20)
     assert call.grant
     assert call.grant.held
-    assert told == [pytest.approx(30, abs=0.1)], "it was renewed at 10 s, and has 10 s left"
+    assert told == [pytest.approx(29.7, abs=0.1)], "it was renewed at 10 s, and its count has 10 s left"
     world.run(10)
     assert not call.grant.held
     assert len(told) == 1

@@ -36,7 +36,7 @@ def test_only_the_user_releases_the_lost_lock(cause: str) -> None:
     assert server.received[2:] == ["R door 101"]
 
 
-@pytest.mark.parametrize(("leads", "told_after"), [(False, 60), (True, 50)])
+@pytest.mark.parametrize(("leads", "told_after"), [(False, 60), (True, 49.87)])
 def test_the_limit_of_an_account_is_reported_in_time(leads: bool, told_after: float) -> None:
     world = World("s1:1")
     server, began = world.servers["s1:1"], world.now

@@ -125,8 +125,9 @@ def test_a_caller_that_waits_does_not_shorten_a_duration() -> None:
 @pytest.mark.parametrize(("period", "early"), [(20, 0.2), (3600, 1)])
 def test_a_duration_starts_shortly_before_a_late_grant(period: float, early: float) -> None:
     world = World("s1:1")
-    Table(world)
-    freed = world.hold("job", lease=4).expires
+    table = Table(world)
+    world.hold("job", lease=4)
+    freed = table.holders["job"].ends
     succeed(world, once(world, period))
     assert recorded_until(world) == pytest.approx(freed - early + period, abs=0.01)
 

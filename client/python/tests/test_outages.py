@@ -69,7 +69,7 @@ def test_the_check_of_a_lock_gains_no_time() -> None:
     server.hangs_up()
     world.run(10)
     assert [line[0] for line in server.received] == ["A", "K"]
-    assert expires - 0.002 < grant.expires <= expires
+    assert expires - 0.6 < grant.expires <= expires
     assert grant.asked_ms == 60_000
 
 

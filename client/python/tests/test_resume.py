@@ -140,7 +140,7 @@ def test_the_claim_gets_the_new_lease_before_the_keep_ends() -> None:
     keep = Keep(grant, 3_000_000, lambda: left.append(round(grant.claim.expires - world.now)))
     grant.begin(keep, world.now)
     world.run(0.1)
-    assert (keep.error, left) == (None, [3000])
+    assert (keep.error, left) == (None, [2970])
     world.run(2500)
     assert all(holder.ends - world.now > 2000 for holder in table.holders.values())
 

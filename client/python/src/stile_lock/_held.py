@@ -17,6 +17,7 @@ from ._line import Line
 from ._pool import Turns
 from ._timers import NEVER, Timer
 
+COUNTED = 0.99  # the part of a lease that the client counts on, since its clock may be slow (SPEC.md 7.4)
 RESEND = 0.2
 DELIVER_FOR = 5.0
 GUARANTEED_LEASE = 60.0  # every server allows leases of this length
@@ -70,7 +71,7 @@ class Grant:
     awaits_release = False  # it is lost, but its lease protects the work until the user's release (SPEC.md 13.28)
     _max_hold = _hold_until = NEVER
     _least_notice = 0.0  # a leader's notice before the leases began to shrink
-    _begins = expires = _pause_until = 0.0
+    _begins = _length = expires = _pause_until = 0.0
     _timer: Timer | None = None
 
     def __init__(
@@ -84,8 +85,10 @@ class Grant:
         self._troubles = machine.troubles
 
     def set_lease(self, begins: float, lease: float) -> None:
-        """Sets the start and the length of the lease."""
-        self._begins, self.expires = begins, begins + lease
+        """Sets the start and the length of the lease, and so the count (SPEC.md 13.11)."""
+        self._begins = begins
+        self._length = lease
+        self.expires = begins + COUNTED * lease
 
     def limit(self, max_hold: float, now: float) -> None:
         """Has the lock reported as lost after that time. Call watch next."""
@@ -98,21 +101,22 @@ class Grant:
         if self.held:
             due = self._notice() if self.on_lost else self.expires
             if self.renews and not self.keeps:
-                due = min(due, max(self._begins + (self.expires - self._begins) / 3, self._pause_until))
+                due = min(due, max(self._begins + self._length / 3, self._pause_until))
             self._timer = timers.at(min(due, self._hold_until), self._on_timer)
 
     def _notice(self) -> float:
         """When the holder is told that the lock is lost, unless it is renewed before."""
         if not self.leads:
             return self.expires
-        return self.expires - max(min((self.expires - self._begins) / 3, MAX_NOTICE), self._least_notice)
+        return self.expires - max(min(self._length / 3, MAX_NOTICE), self._least_notice)
 
     def note_cap(self, sent: float, lease: float, asked: float) -> None:
         """Recognizes a renewal that an account's max-hold has kept from moving the end of the lease (SPEC.md 10.5).
 
         The leases then shrink towards 0. The pauses between renewals and a leader's notice must not shrink with them.
         """
-        capped = lease < min(asked, self.lease) and abs(sent + lease - self.expires) < (sent - self._begins) / 2
+        gain = sent + lease - (self._begins + self._length)
+        capped = lease < min(asked, self.lease) and abs(gain) < (sent - self._begins) / 2
         self._least_notice = self.expires - self._notice() if capped else 0.0
         if capped:
             self._pause_until = sent + RESEND
@@ -549,7 +553,7 @@ class Keep(Call):
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
         # The server may read it at any time from now on, and it may shorten the lease.
         least = min(self.lease_ms / 1000, max(grant.lease, GUARANTEED_LEASE))
-        if now + least < grant.expires:
+        if now + COUNTED * least < grant.expires:
             grant.renewed(now, least, now)
 
     def _choose(self, now: float) -> Conn | None:

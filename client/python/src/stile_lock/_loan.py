@@ -354,7 +354,7 @@ class Loan:
         awaited = self.awaited
         times = [self._looked, awaited.sent if awaited else now]
         times += [release.sent for release in list(self.releases.values())]
-        times += [grant.expires - grant.lease for grant in list(self._grants.values())]
+        times += [grant.read_at for grant in list(self._grants.values())]
         return self.open and min(times) > now - TERM and len(self._released) < MAX_TOKENS
 
     def end(self, now: float) -> Attempt | None:

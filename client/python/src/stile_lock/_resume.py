@@ -8,7 +8,7 @@ from . import _wire as wire
 from ._acquire import Acquire
 from ._conn import Conn, Request
 from ._errors import AlreadyResumed, LeaseLost, NoActive, NoConnection, NotGranted, NotHeld
-from ._held import FAST_LEFT, Delivery, Grant, Keep
+from ._held import COUNTED, FAST_LEFT, Delivery, Grant, Keep
 from ._holder import Ask
 from ._script import Script, ScriptHost, Steps
 
@@ -167,7 +167,7 @@ class Resume(Script):
         self._check_claim()
         keep = TakeOver(self.machine, self._key, self._token, self._lease_ms)
         yield keep
-        if self._now >= keep.sent + keep.lease_ms / 1000:
+        if self._now >= keep.sent + COUNTED * keep.lease_ms / 1000:
             raise NotHeld(f"{self._name}: the token {self._token} does not hold the key")
         if self._token in self.machine.grants:
             raise NotHeld(f"{self._name}: this client has that lock already: detach it first")
