@@ -572,7 +572,7 @@ def test_a_keep_counts_from_its_sending() -> None:
     assert grant.expires == sent + 0.99 * 20
 
 
-def test_a_keep_that_is_answered_after_the_end_is_followed_by_a_release() -> None:
+def test_a_keep_that_is_answered_after_the_end_changes_nothing() -> None:
     world = World("s1:1")
     world.run(0.1)
     server = world.servers["s1:1"]
@@ -584,8 +584,21 @@ def test_a_keep_that_is_answered_after_the_end_is_followed_by_a_release() -> Non
     assert keep.error.may_have_happened
     grant.conn.received(b"K door 101 20\n", world.now)
     world.run(0.1)
-    assert server.received[-1] == "R door 101"
+    assert server.received[1:] == ["K door 101 20"], "only the user knows that the work has stopped"
     assert not grant.held
+
+
+def test_a_late_answer_to_an_earlier_keep_does_not_set_the_count() -> None:
+    world = two()
+    one = world.servers["s1:1"]
+    grant = world.hold(lease=60)
+    one.on["K"] = one.on["P"] = None
+    world.ends(world.keep(grant, 60), 1.3)
+    world.ends(world.keep(grant, 3), 0.1)
+    expires = grant.expires
+    one.says("K door 101 60")
+    world.run(0.1)
+    assert (grant.expires, grant.lease, grant.asked_ms) == (expires, 3, 3000)
 
 
 def test_a_shorter_keep_whose_answer_is_lost_shortens_the_lease() -> None:

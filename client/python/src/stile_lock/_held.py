@@ -68,7 +68,6 @@ class Grant:
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
     read_at = 0.0  # when the client read the grant, or the answer to its last keep
-    awaits_release = False  # it is lost, but its lease protects the work until the user's release (SPEC.md 13.28)
     _max_hold = _hold_until = NEVER
     _least_notice = 0.0  # a leader's notice before the leases began to shrink
     _begins = _length = expires = _pause_until = 0.0
@@ -137,7 +136,6 @@ class Grant:
         if self.held and now >= self._hold_until and self._hold_until <= self.expires:
             why = f"it was held for longer than its max_hold of {self._max_hold:g} s"
             self.machine.log(logging.WARNING, "lock %s is no longer renewed: %s", wire.show(self.key), why)
-            self.awaits_release = True
             self.end(why)
         if self.held and now >= self.expires:
             if self.dropped:
@@ -211,7 +209,7 @@ class Grant:
         """Renews the lease a last time and then lets it expire."""
         self.renews, keep.last = False, True
         self._hold_until = NEVER  # the job has ended
-        self.released = True  # so that the late answer to an older keep is no reason to release it
+        self.released = True  # so that a reconnect does not check it (SPEC.md 13.18)
         self.begin(keep, now)
 
     def detach(self) -> None:
@@ -567,6 +565,8 @@ class Keep(Call):
         self.end(Unsupported(text, may_have_happened=self.unsure))
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if self.done:
+            return  # a later keep may have replaced the lease that this answer tells of (SPEC.md 13.11)
         if answer.op == self.op:
             self._kept(request, answer.lease_ms / 1000, now)
             return
@@ -577,7 +577,6 @@ class Keep(Call):
             self._turns.redirected(request.conn, answer.address, now)
             self.step(now)
         elif answer.code == "not-held":
-            self.grant.awaits_release = True
             self.grant.end("the server no longer has it")
         elif answer.code in RETRYABLE:
             self._turns.failed(request.conn)
@@ -596,14 +595,8 @@ class Keep(Call):
             grant.lease = grant.lease if self.until else lease
             grant.conn, grant.read_at = request.conn, now
             grant.renewed(request.sent, min(lease, grant.least), now)
-            if grant.held:
-                self.end(None)
-                return
-        elif grant.released or grant.awaits_release or self.machine.closed:
-            return
-        # A lost lock stays lost, so the renewed lease must be released.
-        grant.conn = request.conn
-        grant.delivery().start(now)
+        if grant.held:
+            self.end(None)
 
     def silent(self, request: Request, now: float) -> None:
         self._turns.failed(request.conn)
