@@ -6,6 +6,7 @@ import pytest
 from world import World
 
 from stile_lock import _errors as errors
+from stile_lock._acquire import Acquire
 from stile_lock._held import Finish, Keep
 from stile_lock._machine import PAST_GRANTS
 
@@ -634,6 +635,46 @@ def test_a_grant_that_comes_late_is_kept_before_it_is_handed_out() -> None:
     assert call.grant
     assert call.grant.expires > world.now + 1.9
     assert server.received[-1] == "K door 7 2"
+
+
+def test_a_keep_lowers_the_count_to_what_it_asks_for() -> None:
+    world = two()
+    grant = world.hold(lease=30)
+    world.servers["s1:1"].on["K"] = None
+    expires = grant.expires
+    world.keep(grant, 3000)
+    assert grant.expires == expires
+    world.servers["s1:1"].says("K door 101 3000")
+    world.run(0.01)
+    world.keep(grant, 100)
+    assert grant.expires == world.now + 99
+
+
+def confirming(world: World) -> Acquire:
+    """Returns a call whose grant has come late from s2, while s1 is silent. No server answers the confirming keep."""
+    one, other = world.servers.values()
+    for server in (one, other):
+        server.on.update(A=None, K=None, P=None)
+    call = world.acquire(lease=2, wait=10)
+    world.run(2.3)
+    other.says("A door 7 2")
+    world.run(0.01)
+    assert other.received[-1] == "K door 7 2"
+    return call
+
+
+@pytest.mark.parametrize(("token", "lease"), [(7, 2), (8, 60)])
+def test_a_lost_confirming_keep_caps_the_counts_of_its_grant(token: int, lease: float) -> None:
+    world = two()
+    call = confirming(world)
+    for server in world.servers.values():
+        server.on = {"A": f"A door {token} 2"}
+        server.hangs_up()
+    world.ends(call, 4)
+    assert call.grant
+    sent = world.now
+    world.ends(world.keep(call.grant, 60), 0.1)
+    assert call.grant.expires == sent + 0.99 * lease
 
 
 # 13.12: the release

@@ -97,6 +97,27 @@ def test_the_holder_learns_of_the_loss_before_its_keep_fails(broken: str) -> Non
     assert told == ["lost", "keep"]
 
 
+@pytest.mark.parametrize("lease_ms", [30_000, 0])
+def test_a_lost_first_keep_caps_the_counts_of_the_resumed_lock(lease_ms: int) -> None:
+    world, table, _ = detached()
+    server = world.servers["s1:1"]
+
+    def lose(*_: object) -> None:
+        table.serve(server)
+        server.on["K"] = lambda _, fields: f"K {fields[1]} {fields[2]} {int(fields[3]) or 30}"
+        server.asking.fail("closed by the server", world.now)
+
+    server.on["K"] = lose
+    call = begin(world, Resume(world.machine, b"door", 101, lease_ms, False, lambda: None))
+    world.ends(call, 1)
+    assert call.grant
+    assert call.grant.expires == pytest.approx(world.now + 29.7, abs=0.01)
+    world.run(1)
+    sent = world.now
+    world.ends(world.keep(call.grant, 600), 0.1)
+    assert call.grant.expires == sent + 0.99 * 30
+
+
 def test_a_lock_that_is_gone_leaves_no_claim() -> None:
     world, table, _ = detached()
     call = resume(world, token=7)

@@ -61,6 +61,7 @@ class Acquire(Routed):
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
     _second_try: SecondTry | None = None
+    _doubted: tuple[Grant, ...] = ()  # the grants whose confirming keep was lost
 
     def __init__(
         self,
@@ -394,6 +395,9 @@ class Acquire(Routed):
         shared = self.share != 1
         grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, shared)
         self.machine.grants[grant.token] = grant
+        for doubted in self._doubted:
+            if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)
+                grant.least = min(grant.least, self._confirming_ms(doubted) / 1000)
         # The lease began after the last answered request was sent (SPEC.md 13.11).
         grant.set_lease(max(request.sent, conn.answered_sent if not self.tries_once else 0.0), grant.lease)
         left = grant.expires - now
@@ -402,12 +406,15 @@ class Acquire(Routed):
             self._hand_out(grant, now)
         elif conn.keeps:
             self._unconfirmed = grant
-            lease_ms = self.lease_ms or max(1, answer.lease_ms)
-            line = wire.keep(self.key, grant.token, lease_ms)
+            line = wire.keep(self.key, grant.token, self._confirming_ms(grant))
             self._request = conn.send(b"K", self.key, line, Confirming(self), now, grant.token)
         else:
             self._release_late(grant.token, conn, now)
             self._start_over(conn, self._no_lease_left(), now)
+
+    def _confirming_ms(self, grant: Grant) -> int:
+        """Returns the lease that the confirming keep asks for. It is never 0, whose length the client doesn't know."""
+        return self.lease_ms or max(1, round(grant.lease * 1000))
 
     def _no_lease_left(self) -> StileError:
         return NotGranted(f"{self._name}: each lease had ended when its grant arrived")
@@ -445,6 +452,7 @@ class Acquire(Routed):
         if self._nonce:
             del self.machine.grants[grant.token]
             self._known, self._dangling, self._moved_from = True, True, None
+            self._doubted += (grant,)
         else:
             self._release_late(grant.token, request.conn, now)
         self.route(now)

@@ -20,7 +20,6 @@ from ._timers import NEVER, Timer
 COUNTED = 0.99  # the part of a lease that the client counts on, since its clock may be slow (SPEC.md 7.4)
 RESEND = 0.2
 DELIVER_FOR = 5.0
-GUARANTEED_LEASE = 60.0  # every server allows leases of this length
 MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease ends
 FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its answer after all
 FAST_AGE = 1.0  # so it does if the last answer for the lock is older, since the active role may have moved
@@ -86,8 +85,8 @@ class Grant:
     def set_lease(self, begins: float, lease: float) -> None:
         """Sets the start and the length of the lease, and so the count (SPEC.md 13.11)."""
         self._begins = begins
-        self._length = lease
-        self.expires = begins + COUNTED * lease
+        self._length = lease if lease < self.least else self.least
+        self.expires = begins + COUNTED * self._length
 
     def limit(self, max_hold: float, now: float) -> None:
         """Has the lock reported as lost after that time. Call watch next."""
@@ -178,6 +177,11 @@ class Grant:
         self.set_lease(begins, lease)
         if self.check(now):
             self.watch()
+
+    def lower(self, begins: float, lease: float, now: float) -> None:
+        """Counts on this lease if it ends sooner."""
+        if begins + COUNTED * lease < self.expires:
+            self.renewed(begins, lease, now)
 
     def begin(self, keep: Keep, now: float) -> None:
         if not self.check(now):
@@ -550,9 +554,7 @@ class Keep(Call):
         line = wire.keep(grant.key, grant.token, self.lease_ms)
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
         # The server may read it at any time from now on, and it may shorten the lease.
-        least = min(self.lease_ms / 1000, max(grant.lease, GUARANTEED_LEASE))
-        if now + COUNTED * least < grant.expires:
-            grant.renewed(now, least, now)
+        grant.lower(now, self.lease_ms / 1000, now)
 
     def _choose(self, now: float) -> Conn | None:
         conn = self._turns.choose(self.grant.conn, now)
@@ -594,7 +596,7 @@ class Keep(Call):
             grant.note_cap(request.sent, lease, self.lease_ms / 1000)
             grant.lease = grant.lease if self.until else lease
             grant.conn, grant.read_at = request.conn, now
-            grant.renewed(request.sent, min(lease, grant.least), now)
+            grant.renewed(request.sent, lease, now)
         if grant.held:
             self.end(None)
 

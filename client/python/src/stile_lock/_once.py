@@ -15,12 +15,13 @@ from . import _wire as wire
 from ._acquire import Acquire
 from ._call import Pause
 from ._errors import LeaseLost, NotGranted, Undelivered, Unsupported
-from ._held import GUARANTEED_LEASE, Delivery, Finish, Keep
+from ._held import Delivery, Finish, Keep
 from ._holder import Holder, Look
 from ._periods import CLOCKS_DIFFER, length_of, period_end
 from ._route import RETRY_FOR
 from ._script import Script, ScriptHost, Steps
 
+GUARANTEED_LEASE = 60.0  # every server allows leases of this length
 FAR_OFF = 30.0  # a record whose clock differs by more is reported
 MAX_GRANT_TAKES = 1.0  # so much of the time until the grant counts towards a duration
 LOOK_EVERY = 5.0  # while it waits for the key, since a record wakes no waiter

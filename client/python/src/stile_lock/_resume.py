@@ -140,9 +140,14 @@ class TakeOver(Ask):
     conn: Conn
     sent = 0.0
     lease_ms = 0  # stays 0 if the token does not hold the key
+    copy_lost = False  # a server may still read an earlier copy
 
     def __init__(self, machine: ScriptHost, key: bytes, token: int, lease_ms: int) -> None:
         super().__init__(machine, key, b"keep", wire.keep(key, token, lease_ms), token)
+
+    def _move_on(self, request: Request, now: float) -> None:
+        self.copy_lost = True
+        super()._move_on(request, now)
 
     def _served(self, request: Request, answer: wire.Answer, now: float) -> None:
         if not answer.code:
@@ -174,6 +179,8 @@ class Resume(Script):
         self._check_claim()
         grant = Resumed(self.machine, keep.conn, self._key, self._token, self._lease_ms, keep.lease_ms, self._shared)
         grant.on_lost = self._on_lost
+        if keep.copy_lost:  # with 0, that copy has asked for the lease in this answer (SPEC.md 13.11)
+            grant.least = (self._lease_ms or keep.lease_ms) / 1000
         if self.max_hold:
             grant.limit(self.max_hold, self._now)
         grant.begin_with(claim, keep.sent, self._now)
