@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from world import World
+from world import Answer, World
 
 from stile_lock import _errors as errors
 from stile_lock._acquire import Acquire
@@ -271,6 +271,51 @@ def test_a_call_given_up_is_cancelled_until_a_server_confirms() -> None:
     nonce = one.received[0].split()[4]
     assert one.received[1] == other.received[0] == f"C door {nonce}"
     assert len(other.received) == 1
+
+
+@pytest.mark.parametrize(
+    ("first", "wait", "cancels"), [("lost", 5, True), ("silent", 5, True), ("refused", 5, False), ("lost", 0, False)]
+)
+def test_a_timeout_answers_only_for_its_own_request(first: str, wait: float, cancels: bool) -> None:
+    world = two()
+    one, other = world.servers.values()
+    answers: dict[str, Answer] = {"lost": lambda *_: one.goes_down(), "silent": None, "refused": "E A KEY no-active"}
+    one.on.update(A=answers[first], P=None)
+    other.on["A"] = "T KEY"
+    call = world.acquire(wait=wait)
+    world.run(1.5)
+    assert isinstance(call.error, errors.NotGranted)
+    assert call.error.may_have_happened == cancels
+    nonce = one.received[0].split()[4]
+    assert other.received[1:] == [f"C door {nonce}"] * cancels
+
+
+def test_a_timeout_of_the_only_request_needs_no_cancel_after_a_silence() -> None:
+    world = two()
+    one, other = world.servers.values()
+    other.on["A"] = "E A KEY no-active"
+    one.on["A"] = one.on["P"] = None
+    call = world.acquire(wait=5)
+    world.run(1.25)
+    other.goes_down()
+    world.run(0.5)
+    one.says("T door")
+    world.run(0.1)
+    assert isinstance(call.error, errors.NotGranted)
+    assert not call.error.may_have_happened
+    assert [line[0] for line in one.received] == ["A"]
+
+
+def test_a_timeout_after_a_redirect_of_the_confirming_keep_cancels_the_grant() -> None:
+    world = two()
+    one, other = world.servers.values()
+    one.on.update(A="A door 7 0.001", K="M K door s2:1")
+    other.on["A"] = "T KEY"
+    call = world.acquire(wait=5)
+    world.run(0.1)
+    assert isinstance(call.error, errors.NotGranted)
+    assert call.error.may_have_happened
+    assert [line[0] for line in all_received(world)] == ["A", "K", "A", "C"]
 
 
 def test_without_nonces_a_late_grant_is_released() -> None:

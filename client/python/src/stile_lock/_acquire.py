@@ -61,6 +61,7 @@ class Acquire(Routed):
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
     _second_try: SecondTry | None = None
+    _request_lost = False  # a request with the nonce will never be answered, or has left a grant
     _doubted: tuple[Grant, ...] = ()  # the grants whose confirming keep was lost
 
     def __init__(
@@ -300,7 +301,9 @@ class Acquire(Routed):
             self._granted(request, answer, now)
         elif answer.op == b"T":
             if request.nonce:
-                self._dangling = self._lost = False  # the nonce is spent, wherever it was seen
+                # A node that holds requests knows nothing of the other requests with this nonce (SPEC.md 13.6).
+                others = self._request_lost or bool(self._asked)
+                self._dangling = self._lost = others and not self.tries_once
             # A node that is not active also answers T when the wait ends.
             unserved = self._refused and now <= request.sent + HELD_BY_SERVER
             self._time_out(request, now, unserved, parse_holding(answer.line))
@@ -309,6 +312,7 @@ class Acquire(Routed):
         elif answer.code == "superseded" and self._dangling:
             # A server has read an older request of this call after this one (SPEC.md 13.10).
             self._note(request.conn, "answered superseded")
+            self._request_lost = True
             self._move_on(request, now)
         elif answer.code == "bad-request" and self._value:  # a node that has just started may have listed too much
             self._value_refused(request, answer, now)
@@ -352,7 +356,7 @@ class Acquire(Routed):
 
     def _fresh_nonce(self) -> None:
         self._nonce, self._moved_from = b"", None
-        self._known = self._dangling = False
+        self._known = self._dangling = self._request_lost = False
         self._asked.clear()
 
     def _start_over(self, conn: Conn, error: StileError, now: float) -> None:
@@ -371,7 +375,9 @@ class Acquire(Routed):
             return
         if request in self._asked:
             self._asked.remove(request)
+            self._request_lost = True
         elif request is self._request:
+            self._request_lost = True
             self._move_on(request, now)
 
     def silent(self, request: Request, now: float) -> None:
@@ -433,6 +439,7 @@ class Acquire(Routed):
         elif answer.op == b"M" and self._nonce:
             # Asking again with the same nonce gives the same token.
             del self.machine.grants[grant.token]
+            self._dangling = self._lost = self._request_lost = True
             self._new_round()
             self._moved(request, answer.address, now)
         else:
@@ -452,6 +459,7 @@ class Acquire(Routed):
         if self._nonce:
             del self.machine.grants[grant.token]
             self._known, self._dangling, self._moved_from = True, True, None
+            self._request_lost = True
             self._doubted += (grant,)
         else:
             self._release_late(grant.token, request.conn, now)
