@@ -722,6 +722,24 @@ def test_a_lost_confirming_keep_caps_the_counts_of_its_grant(token: int, lease: 
     assert call.grant.expires == sent + 0.99 * lease
 
 
+def test_a_grant_that_was_released_is_never_handed_out() -> None:
+    world = two()
+    one, other = world.servers.values()
+    call = confirming(world)
+    nonce = one.received[0].split()[4]
+    one.says("A door 8 2")
+    world.run(0.01)
+    assert one.received[-1] == "R door 8"
+    for token in range(1000, 1000 + PAST_GRANTS):  # a busy client forgets the token meanwhile
+        world.machine.forget(token)
+    one.on = {"A": lambda _, fields: "A door 8 2" if fields[4] == nonce else "A door 9 2"}
+    other.goes_down()
+    world.ends(call, 1)
+    assert call.grant
+    assert call.grant.token == 9
+    assert "R door 7" in one.received
+
+
 # 13.12: the release
 
 

@@ -333,6 +333,8 @@ class Acquire(Routed):
             return  # the machine may have forgotten it, while it lives on as a record or in another client
         if answer.op == b"A" and not self.machine.closed and not self.machine.knows(answer.token):
             self._release_late(answer.token, request.conn, now)
+            if self._unconfirmed:  # with this nonce, the call could be told of the released grant (SPEC.md 13.10)
+                self._fresh_nonce()
 
     def _release_late(self, token: int, conn: Conn, now: float) -> None:
         self.machine.forget(token)
