@@ -7,6 +7,7 @@ from table import Table
 from world import Server, World
 
 from stile_lock import _errors as errors
+from stile_lock._holder import Change
 
 
 @pytest.mark.parametrize("refusal", ["E {} KEY no-active", "M {} KEY s0:1", "M {} KEY s1:1"])
@@ -60,17 +61,72 @@ def test_a_holder_learns_of_a_restart_when_it_has_reconnected(renews: bool) -> N
     assert not grant.held
 
 
-def test_the_check_of_a_lock_gains_no_time() -> None:
+@pytest.mark.parametrize(
+    ("answer", "count"),
+    [
+        ("W door 101 600 1", 59.4),
+        ("W door 101 20 1", 19.8),
+        ("W door 100 5 2", 59.4),
+        ("W door 100 60 1", None),
+        ("W door 102 60 2", None),
+        ("E W door not-held", None),
+    ],
+)
+def test_the_check_of_a_lock_only_asks_for_its_holder(answer: str, count: float | None) -> None:
     world = World("s1:1")
     server = world.servers["s1:1"]
+    server.on["W"] = answer
+    world.run(0.1)
+    granted = world.now
+    grant = world.hold(lease=60)
+    server.hangs_up()
+    world.run(10)
+    assert server.received[1:] == ["W door"]
+    assert grant.held == (count is not None)
+    if count:
+        counted_from = server.times[-1] if count < 59 else granted
+        assert grant.expires == pytest.approx(counted_from + count, abs=0.002)
+
+
+@pytest.mark.parametrize("lists_value", [False, True])
+def test_the_check_of_a_lock_without_values_gains_no_time(lists_value: bool) -> None:
+    world = World("s1:1")
+    server = world.servers["s1:1"]
+    server.on["W"] = "E W door unknown-op"
+    if not lists_value:
+        server.profiles = "core,keep,ping,hello,resume"
     world.run(0.1)
     grant = world.hold(lease=60)
     expires = grant.expires
     server.hangs_up()
     world.run(10)
-    assert [line[0] for line in server.received] == ["A", "K"]
-    assert expires - 0.6 < grant.expires <= expires
+    assert "".join(line[0] for line in server.received) == ("AWK" if lists_value else "AK")
+    sent, asked = server.times[-1], float(server.received[-1].split()[3])
+    assert sent + asked == pytest.approx(expires, abs=0.002)
+    assert grant.expires == pytest.approx(sent + 0.99 * asked, abs=0.002)
     assert grant.asked_ms == 60_000
+
+
+def test_a_lost_check_is_sent_again_and_neither_caps_the_count_nor_ends_a_watch() -> None:
+    world = World("s1:1")
+    server, table = world.servers["s1:1"], Table(world)
+    world.run(0.1)
+    grant = world.hold(lease=60)
+    server.on["W"] = None
+    server.hangs_up()
+    world.run(3.4)
+    table.serve(server)
+    server.hangs_up()
+    change = Change(world.machine, b"door", grant.token)
+    world.machine.begin(change, world.now)
+    world.run(10)
+    assert server.received.count("W door") == 2
+    assert not change.done
+    sent = world.now
+    world.ends(world.keep(grant, 600), 0.1)
+    assert grant.expires == sent + 594
+    world.release(grant)
+    world.ends(change, 0.1)
 
 
 def test_a_slow_lookup_does_not_fail_a_call_that_may_wait() -> None:

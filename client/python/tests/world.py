@@ -53,6 +53,7 @@ class Server:
             "H": lambda: f"H 1 {self.address} {self.profiles}",
             "A": lambda: f"A {key} {next(self.world.tokens)} {fields[3]}",
             "K": lambda: f"K {key} {fields[2]} {fields[-1]}",
+            "W": lambda: f"E W {key} not-held",
         }.get(op, lambda: line)()
 
     def says(self, line: str) -> None:

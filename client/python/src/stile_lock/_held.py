@@ -149,7 +149,7 @@ class Grant:
         handed_out, busy = self._timer is not None, self.keeps or self.dropped or self.released
         if handed_out and self.conn.dead and self.conn.address == conn.address and not busy:
             self.conn = conn
-            self.begin(Keep(self, self.asked_ms, None, None if self.renews else self.expires), now)
+            self.begin(Keep(self, self.asked_ms, None) if self.renews else Check(self), now)
 
     def end(self, why: str) -> None:
         """Marks the lock as lost and notifies the holder."""
@@ -200,7 +200,7 @@ class Grant:
             self._over("it is held until its lease ends")
             return
         if keep.error is None:
-            self.asked_ms = self.asked_ms if keep.until else keep.lease_ms
+            self.asked_ms = self.asked_ms if isinstance(keep, Check) else keep.lease_ms
         elif keep.notify is None:  # a renewal, for which no caller waits
             self.renews = self.renews and not isinstance(keep.error, Unsupported)
             self._pause_until = keep.sent + (RECONNECT_EVERY if isinstance(keep.error, Forbidden) else RESEND)
@@ -492,12 +492,9 @@ class Keep(Call):
     machine: GrantHost
     op, needs, what = b"K", b"keep", "renewals"
 
-    def __init__(
-        self, grant: Grant, lease_ms: int, notify: Callable[[], None] | None, until: float | None = None
-    ) -> None:
-        """With until, each copy asks for the time that is left until then."""
+    def __init__(self, grant: Grant, lease_ms: int, notify: Callable[[], None] | None) -> None:
         super().__init__(grant.machine, notify)
-        self.grant, self.until = grant, until
+        self.grant = grant
         self.lease_ms = lease_ms or max(1, round(grant.lease * 1000))
         self.last = False  # the handle is given up after this keep
         self._request: Request | None = None
@@ -549,8 +546,6 @@ class Keep(Call):
 
     def _send(self, conn: Conn, now: float) -> None:
         grant = self.grant
-        if self.until:
-            self.lease_ms = max(1, int((self.until - now) * 1000))
         line = wire.keep(grant.key, grant.token, self.lease_ms)
         self._request = conn.send(b"K", grant.key, line, self, now, grant.token)
         # The server may read it at any time from now on, and it may shorten the lease.
@@ -594,7 +589,7 @@ class Keep(Call):
             self._request = None
         if grant.check(now):
             grant.note_cap(request.sent, lease, self.lease_ms / 1000)
-            grant.lease = grant.lease if self.until else lease
+            grant.lease = lease
             grant.conn, grant.read_at = request.conn, now
             grant.renewed(request.sent, lease, now)
         if grant.held:
@@ -611,6 +606,58 @@ class Keep(Call):
             self._forget()
             self._request = None
             self.step(now)
+
+
+class Check(Keep):
+    """Asks whether a lock that is not renewed is still held. It never raises the count (SPEC.md 13.18).
+
+    It sends W where it can, since a late K could shorten the lease of a process that the lock was passed on to.
+    """
+
+    def __init__(self, grant: Grant) -> None:
+        super().__init__(grant, 0, None)
+
+    def _send(self, conn: Conn, now: float) -> None:
+        grant = self.grant
+        if b"value" in conn.profiles:
+            self._request = conn.send(b"W", grant.key, wire.who(grant.key, 0, wire.NO_QUEUE), self, now)
+        else:
+            self.lease_ms = max(1, int((grant.expires - now) * 1000))
+            super()._send(conn, now)
+
+    def _forget(self) -> None:
+        if self._request and self._request.op == b"K":
+            super()._forget()
+
+    def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if self.done:
+            return
+        if answer.op == b"W":
+            self._judge_holder(request, answer, now)
+        elif request is self._request and request.op == b"W" and answer.code == "unknown-op":
+            request.conn.refused_value(request, now)
+            self._request = None
+            self.step(now)
+        else:
+            super().answered(request, answer, now)
+
+    def _judge_holder(self, request: Request, answer: wire.Answer, now: float) -> None:
+        grant = self.grant
+        if answer.token == grant.token:
+            self._kept(request, answer.lease_ms / 1000, now)
+        elif answer.token < grant.token and answer.holders > 1:  # the answer names only the oldest holder of a share
+            self._kept(request, NEVER, now)
+        else:
+            grant.end("the server no longer has it")
+
+    def _kept(self, request: Request, lease: float, now: float) -> None:
+        grant = self.grant
+        if request is self._request:
+            self._request = None
+        if grant.check(now):
+            grant.conn = request.conn
+            grant.lower(request.sent, lease, now)
+            self.end(None)
 
 
 class Finish(Keep):
