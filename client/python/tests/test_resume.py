@@ -179,18 +179,91 @@ def test_the_claim_is_released_after_the_answer_to_the_release(outage: float) ->
     assert not table.holders
 
 
-def test_no_copy_of_a_release_is_sent_after_the_end_of_the_claim() -> None:
+@pytest.mark.parametrize("lacks_value", [False, True])
+def test_no_copy_of_a_release_is_sent_after_the_end_of_the_claim(lacks_value: bool) -> None:
     world, _, received = detached()
     grant = resumed(world)
     refuse(world, "K", CLAIM)
     refuse(world, "R", "door")
+    if lacks_value:
+        world.servers["s1:1"].on["F"] = "E F KEY unknown-op"
+    else:
+        refuse(world, "F", CLAIM)
     world.run(29)
     world.release(grant)
     world.run(1)
-    assert "R door 101" in received
+    assert ("R door 101" in received) == lacks_value
     received.clear()
     world.run(60)
     assert not received
+
+
+RELEASE = [f"F {CLAIM} 102 60 =released", "R door 101", f"R {CLAIM} 102"]
+
+
+@pytest.mark.parametrize("outage", [0, 1, 7])
+def test_the_claim_is_a_record_before_the_lock_is_released(outage: float) -> None:
+    world, table, received = detached()
+    grant = resumed(world)
+    assert not grant.may_hurry(world.now)
+    received.clear()
+    refuse(world, "F", CLAIM)
+    delivery = world.release(grant)
+    assert list(world.machine.hurried) == [b"door"], "closing the client waits for it"
+    world.run(outage)
+    assert not for_the_lock(received)
+    table.serve(world.servers["s1:1"])
+    world.run(3.1)
+    assert list(dict.fromkeys(received)) == RELEASE
+    assert received[-3:] == RELEASE
+    assert not table.holders
+    assert isinstance(delivery.error, stile.Undelivered) if outage > 5 else delivery.error is None
+
+
+def test_the_claim_outlasts_a_lock_whose_release_is_not_answered() -> None:
+    world, table, _ = detached()
+    grant = resumed(world)
+    world.servers["s1:1"].on["R"] = None
+    world.release(grant)
+    world.run(59)
+    assert list(table.holders) == [CLAIM]
+
+
+def test_a_claim_that_is_gone_ends_the_release_as_a_loss() -> None:
+    world, table, received = detached()
+    grant = resumed(world)
+    table.free(CLAIM)
+    received.clear()
+    delivery = world.release(grant)
+    world.run(60)
+    assert isinstance(delivery.error, stile.LeaseLost)
+    assert received == RELEASE[:1]
+
+
+def test_a_lost_copy_of_the_record_is_no_copy_of_the_release() -> None:
+    world, table, _ = detached()
+    server = world.servers["s1:1"]
+    grant = resumed(world)
+    table.free("door")
+    server.on["F"] = None
+    delivery = world.release(grant)
+    world.run(0.01)
+    table.serve(server)
+    server.hangs_up()
+    world.ends(delivery, 4)
+    assert isinstance(delivery.error, stile.LeaseLost)
+    assert not delivery.error.may_have_happened
+
+
+def test_a_server_without_values_gets_no_record() -> None:
+    world = World("s1:1")
+    server = world.servers["s1:1"]
+    server.profiles = "core,keep,ping,hello,resume"
+    Table(world)
+    world.hold().detach()
+    world.release(resumed(world))
+    world.run(0.1)
+    assert server.received[3:] == RELEASE[1:]
 
 
 @pytest.mark.parametrize("how", ["detach", "close"])
@@ -248,6 +321,23 @@ def test_the_direct_path_leaves_a_resumed_lock_to_the_machine(node: Server, fast
         with locks.resume(*locks.acquire("door", lease=600).detach(), lease=600) as lock:
             lent(locks)
         until(lambda: not (node.is_held("door") or node.is_held(claim_of(lock))))
+
+
+def test_closing_the_client_completes_a_release_that_nobody_awaits(
+    node: Server, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("stile_lock._driver.FLUSH_WITHIN", 30)  # for a slow machine
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        lock = locks.resume(*locks.acquire("door", lease=600).detach(), lease=600)
+        lock._release_later()
+    assert (node.is_held("door"), node.is_held(claim_of(lock))) == (False, False)
+
+
+def test_the_release_of_a_detached_lock_sends_nothing(node: Server) -> None:
+    with stile.Client(node.addresses, retry_for=60) as locks, locks.lock("door", lease=600) as lock:
+        lock.detach()
+        lock.release()
+    assert node.is_held("door")
 
 
 def test_held_and_expires_count_the_claim(node: Server) -> None:

@@ -24,6 +24,8 @@ MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease end
 FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its answer after all
 FAST_AGE = 1.0  # so it does if the last answer for the lock is older, since the active role may have moved
 
+CLAIM_LOST = "its claim has ended, so another caller may have resumed it"
+
 # These errors had no effect, and a retry may succeed.
 RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
 
@@ -45,8 +47,19 @@ class GrantHost(CallHost, Protocol):
 class Claimed(Protocol):
     """What a release needs of a lock that was resumed (SPEC.md 13.22)."""
 
+    is_recorded: bool  # the claim is a record, so the R may follow
+
     def may_send(self, now: float) -> bool:
         """Whether the claim still lasts, so that no other caller can have resumed the lock."""
+
+    def send_record(self, conn: Conn, release: Delivery, now: float) -> bool:
+        """Sends the F that makes the claim a record. Returns False if that step is done, or the server lacks it."""
+
+    def recorded(self, sent: float, lease: float, now: float) -> None:
+        """A server has made the claim a record."""
+
+    def claim_lost(self) -> None:
+        """A server has answered that F with not-held."""
 
     def release_answered(self, now: float) -> None:
         """A server has answered the release with R or not-held."""
@@ -376,9 +389,11 @@ class Delivery(Call):
         self._needs_connection = conn is None
         if conn is None:
             return
-        self._copies += 1
         self._pending += 1
         self._last = conn
+        if self.claimed and self.claimed.send_record(conn, self, now):
+            return
+        self._copies += 1
         request = conn.send(self._op, self._key, self._line, self, now, self._token, self._nonce)
         if self._op == b"R":
             self.machine.releasing.setdefault(self._key, []).append(request)
@@ -389,14 +404,15 @@ class Delivery(Call):
 
     def answered(self, request: Request, answer: wire.Answer, now: float) -> None:
         if not self.done:
-            self._judge(request, answer, now)
+            judge = self._judge_record if request.op == b"F" else self._judge
+            judge(request, answer, now)
         self._copy_ended(request)
         if line := self.machine.lines.get(self._key):
             line.advance(now)  # an acquire may have waited for this answer
 
     def _copy_ended(self, request: Request) -> None:
         self._pending -= 1
-        if self._op == b"R":
+        if request.op == b"R":
             requests = self.machine.releasing[self._key]
             requests.remove(request)
             if not requests:
@@ -414,8 +430,36 @@ class Delivery(Call):
             self.claimed.release_answered(now)
         if answer.op == self._op:
             self.end(None)
-        elif answer.op == b"M":
+        elif answer.code == "not-held" and self._op == b"R":
+            self._not_held(now)
+        else:
             self._copies -= 1
+            self._not_served(request, answer, now)
+
+    def _judge_record(self, request: Request, answer: wire.Answer, now: float) -> None:
+        """Handles the answer to the first step in the release of a resumed lock (SPEC.md 13.22)."""
+        assert self.claimed
+        if self.claimed.is_recorded:
+            return  # another copy has decided
+        if answer.code == "not-held":
+            self.claimed.claim_lost()
+            text = f"release {wire.show(self._key)}: {CLAIM_LOST}"
+            self.end(LeaseLost(text, may_have_happened=self._copies > 0))
+            return
+        if answer.op == b"F":
+            self.claimed.recorded(request.sent, answer.lease_ms / 1000, now)
+        elif answer.code == "unknown-op":
+            request.conn.refused_value(request, now)
+        else:
+            self._not_served(request, answer, now)
+            return
+        self._origin = request.conn
+        self._turns = Turns(self.machine.pool)
+        self._again(now, RESEND)
+        self._write(now)
+
+    def _not_served(self, request: Request, answer: wire.Answer, now: float) -> None:
+        if answer.op == b"M":
             self._turns.redirected(request.conn, answer.address, now)
             self._soon(now)
             target = self._turns.target
@@ -423,15 +467,12 @@ class Delivery(Call):
                 self._needs_connection = True
             elif target and self._retries == 1:
                 self._write(now)
-        elif answer.code == "not-held" and self._op == b"R":
-            self._not_held(now)
         elif answer.code in RETRYABLE:
-            self._copies -= 1
             self._turns.failed(request.conn)
             self._soon(now)
         else:
             error = refused(answer, f"release {wire.show(self._key)}")
-            error.may_have_happened = error.may_have_happened or self._copies > 1
+            error.may_have_happened = error.may_have_happened or self._copies > 0
             self.end(error)
 
     def _not_held(self, now: float) -> None:

@@ -8,14 +8,13 @@ from . import _wire as wire
 from ._acquire import Acquire
 from ._conn import Conn, Request
 from ._errors import AlreadyResumed, LeaseLost, NoActive, NoConnection, NotGranted, NotHeld
-from ._held import COUNTED, FAST_LEFT, Delivery, Grant, Keep
+from ._held import CLAIM_LOST, COUNTED, Delivery, Grant, Keep
 from ._holder import Ask
 from ._script import Script, ScriptHost, Steps
 
 CLAIM_WAIT_MS = 1000  # lets the release of an earlier claim arrive
 CLAIM_FOR = 5.0  # while no server serves that wait
 MAX_PREFIX = 226  # leaves room for the longest token
-CLAIM_LOST = "its claim has ended, so another caller may have resumed it"
 
 
 def claim_key(key: bytes, token: int) -> bytes:
@@ -37,6 +36,7 @@ class Resumed(Grant):
     """A lock that is held for as long as its claim is. Without the claim, nothing is sent for it."""
 
     claim: Grant
+    is_recorded = False
     _unclaimed = False  # the claim was lost or released
 
     def begin_with(self, claim: Grant, sent: float, now: float) -> None:
@@ -62,7 +62,7 @@ class Resumed(Grant):
         return not self._unclaimed and now < self.claim.expires
 
     def may_hurry(self, now: float) -> bool:
-        return super().may_hurry(now) and self.claim.expires - now >= FAST_LEFT
+        return False  # the release has several steps (SPEC.md 13.24)
 
     def _over(self, why: str, lost: bool = False) -> None:
         """Leaves the claim to its lease, until there is a reason to release it."""
@@ -83,11 +83,30 @@ class Resumed(Grant):
 
     def release(self, delivery: Delivery, now: float) -> None:
         self.check(now)
+        delivery.hurried = True  # so that the client's close waits for the later steps
         if self.may_send(now):
             super().release(delivery, now)
         else:
             self.released = True
             delivery.end(LeaseLost(f"release {wire.show(self.key)}: {self.why}"))
+
+    def send_record(self, conn: Conn, release: Delivery, now: float) -> bool:
+        """The record outlasts the lock's lease, so a late R can't end the lock of the next caller."""
+        if self.is_recorded or b"value" not in conn.profiles:
+            return False
+        claim = self.claim
+        lease_ms = min(round(2000 * max(self.lease, claim.lease)), wire.MAX_MS)
+        line = wire.finish(claim.key, claim.token, lease_ms, b"released")
+        conn.send(b"F", claim.key, line, release, now, claim.token)
+        return True
+
+    def recorded(self, sent: float, lease: float, now: float) -> None:
+        self.is_recorded = True
+        if self.may_send(now):
+            self.claim.set_lease(sent, lease)
+
+    def claim_lost(self) -> None:
+        self._unclaimed = True
 
     def release_answered(self, now: float) -> None:
         self._release_claim(now)  # not earlier, since the next caller could still have renewed the lock
