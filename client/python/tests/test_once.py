@@ -112,6 +112,15 @@ def test_no_slot_is_skipped_when_the_starts_jitter() -> None:
         assert not succeed(world, once(world, "15 minutes"))
 
 
+def test_a_key_that_is_granted_shortly_before_the_end_is_for_the_next_period() -> None:
+    world = World("s1:1")
+    Table(world)
+    world.run(1013 - world.now)
+    world.hold("job", lease=3)  # like the record of a machine whose clock is 4 s ahead
+    assert succeed(world, once(world, "minute"))
+    assert recorded_until(world) == 1080
+
+
 def test_a_caller_that_waits_does_not_shorten_a_duration() -> None:
     world = World("s1:1")
     Table(world)

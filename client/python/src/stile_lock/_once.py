@@ -117,7 +117,7 @@ class OnceCall(Script):
         if not isinstance(self._period, str):
             grant_takes = min(self._period / 100, MAX_GRANT_TAKES)
             self._until = self._end_from(max(self._start, self._wall - grant_takes))
-        elif self._wall >= self._until:
+        else:  # the record of a machine whose clock is ahead ends early, so the horizon applies again
             self._until = self._end_from(self._wall)
 
     def _acquire(self, wait: float) -> Steps:
