@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import itertools
 import random
+import re
 
 import pytest
 from world import World
@@ -11,9 +12,12 @@ from world import World
 from stile_lock._address import Address
 from stile_lock._lifeline import Lifeline, Lifelines
 
+DIRECT, INDIRECT = "X 10.0.0.9:7 direct", "X 10.0.0.9:7 indirect"
+
 
 class Link:
     local = b"10.0.0.9:7"
+    ip = "10.0.0.1"
     armed = was_reset = False
     sent = b""
 
@@ -31,17 +35,26 @@ class Link:
 
 
 class Tied(World):
-    def __init__(self, answer: str = "X 10.0.0.9:7 direct") -> None:
+    """Answers each probe with probe_answer, unless that is empty. links has only the lifelines."""
+
+    def __init__(self, answer: str = DIRECT, probe_answer: str = DIRECT) -> None:
         super().__init__("s1:1")
+        self.probe_answer = probe_answer
+        self.probes: list[Link] = []
         self.links: list[Link] = []
         self.lifelines = self.machine.lifelines = Lifelines(self.machine, b"exit-tie", 1500, self.dial)
         self.lifelines.use(Address("s1:1"), True, self.now)
         self.run(0)
-        self.say(f"H 1 s1:1 exit\n{answer}")
+        if self.links:
+            self.say(f"H 1 s1:1 exit\n{answer}")
 
     def dial(self, line: Lifeline, now: float) -> None:
-        self.links.append(Link(line, now))
-        line.connected(self.links[-1], b"", now)
+        link = Link(line, now)
+        links = self.links if line.probed_ip else self.probes
+        links.append(link)
+        line.connected(link, b"", now)
+        if links is self.probes and self.probe_answer:
+            self.later(0, lambda: line.received(f"H 1 s1:1 exit\n{self.probe_answer}\n".encode(), self.now))
 
     def say(self, text: str) -> None:
         self.links[-1].line.received(text.encode() + b"\n", self.now)
@@ -56,7 +69,45 @@ def test_silence_leads_to_resets_and_growing_pauses() -> None:
     assert all(link.was_reset for link in world.links[:-1])
 
 
-@pytest.mark.parametrize("refusal", ["X 10.0.0.9:7 indirect", "E X 10.0.0.9:7 unknown-op", "E ? ? limit"])
+def test_each_attempt_begins_with_a_probe() -> None:
+    world = Tied()
+    assert world.links[0].line.probed_ip == "10.0.0.1"
+    world.lifelines.owe(b"door", 7)
+    world.say("nonsense")
+    world.run(0.25)
+    assert [probe.at for probe in world.probes] == [link.at for link in world.links] == [1000, 1000.25]
+    for probe in world.probes:
+        assert re.fullmatch(rb"H 1 test\nX 10\.0\.0\.9:7 exit-[\w-]{16} 1\.5\n", probe.sent)
+        assert (probe.armed, probe.was_reset) == (False, True)
+    assert world.probes[0].sent != world.probes[1].sent
+
+
+@pytest.mark.parametrize("answer", ["", "E X 10.0.0.9:7 no-active", "E X 10.0.0.9:7 unknown-op"])
+def test_any_other_end_of_the_probe_ends_the_attempt(answer: str) -> None:
+    world = Tied(probe_answer=answer)
+    world.lifelines.owe(b"door", 7)
+    world.lifelines.check(Address("s1:1"), world.now)
+    world.run(10)
+    world.lifelines.close()
+    assert len(world.probes) > 1
+    assert all(probe.was_reset and probe.sent.count(b"\n") == 2 for probe in world.probes)
+    assert not world.links
+
+
+@pytest.mark.parametrize("probe_answer", [DIRECT, INDIRECT])
+def test_an_address_is_never_tried_again_after_indirect(probe_answer: str) -> None:
+    world = Tied(INDIRECT, probe_answer)
+    world.run(600)
+    world.servers["s1:1"].hangs_up()
+    world.run(10)
+    world.lifelines.drop(Address("s1:1"))
+    world.lifelines.use(Address("s1:1"), False, world.now)
+    world.run(600)
+    assert [link.was_reset for link in world.probes + world.links] == [True] * (2 if probe_answer == DIRECT else 1)
+    assert sum("the lease decides" in line for line in world.logs) == 1
+
+
+@pytest.mark.parametrize("refusal", ["E X 10.0.0.9:7 unknown-op", "E ? ? limit"])
 def test_a_refusal_warns_once_and_rests(refusal: str) -> None:
     world = Tied(refusal)
     world.run(59)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import _thread
 import logging
+import secrets
 from collections import deque
 from collections.abc import Callable
 from typing import Protocol
@@ -41,6 +42,7 @@ class Link(Protocol):
     """The connection of a lifeline. Until it is armed, the end of the process resets it."""
 
     local: bytes
+    ip: str  # of the server
     armed: bool
 
     def arm(self, armed: bool) -> None: ...
@@ -56,6 +58,7 @@ class Lifelines:
         self.host, self.tie, self.delay_ms, self.dial = host, tie, delay_ms, dial
         self.owed: dict[tuple[bytes, int], None] = {}  # keys and tokens
         self._lines: dict[Address, Lifeline] = {}
+        self._indirect: set[Address] = set()  # enough tries would find a port that matches by chance
         self._closed = self._warned = False
         self._arming = _thread.RLock()  # gevent does not replace this kind
 
@@ -64,7 +67,7 @@ class Lifelines:
         return any(line.expects_answer for line in self._lines.values())
 
     def use(self, address: Address, listed: bool, now: float) -> None:
-        if address not in self._lines and not self._closed:
+        if address not in self._lines and address not in self._indirect and not self._closed:
             self._lines[address] = Lifeline(self, address, listed, now)
 
     def check(self, address: Address, now: float) -> None:
@@ -76,6 +79,11 @@ class Lifelines:
         if line := self._lines.get(address):
             line.close()
             del self._lines[address]
+
+    def give_up(self, address: Address) -> None:
+        """Drops the lifeline, and never dials the address again."""
+        self._indirect.add(address)
+        self.drop(address)
 
     def close(self) -> None:
         for address in list(self._lines):
@@ -119,12 +127,16 @@ class Lifelines:
 
 
 class Lifeline:
-    """The lifeline to one address. While an untie is owed, a new connection sends its X only after the untie."""
+    """The lifeline to one address. While an untie is owed, a new connection sends its X only after the untie.
+
+    Each attempt begins with a probe, because behind a proxy the ports of one connection can be equal by chance.
+    """
 
     def __init__(self, owner: Lifelines, address: Address, listed: bool, now: float) -> None:
         self._owner, self.address, self.listed = owner, address, listed
         self.within = max(owner.host.connect_timeout, RECONNECT_EVERY)  # for an attempt, as in SPEC.md 13.2
         self.link: Link | None = None
+        self.probed_ip = ""  # where the probe of this attempt was direct; until then the link is the probe
         self.failures = 0
         self._dialling = self.closed = False
         self._dial_at = now
@@ -158,7 +170,20 @@ class Lifeline:
         self.link, self._dialling = link, False
         self._hello = wire.hello(self._owner.host.name, secret)
         self._deadlines[b"H"], self._ping_at = now + self.within, now + PING_EVERY
-        self._step(now)
+        if self.probed_ip:
+            self._step(now)
+        else:
+            self._probe(link, now)
+
+    def _probe(self, link: Link, now: float) -> None:
+        """The link is never armed, and no nonce has its tie, so its end proves nothing."""
+        tie = b"exit-" + secrets.token_urlsafe(12).encode()
+        self._deadlines[b"X"] = now + self.within
+        self.step_at(now + self.within)
+        link.write(self._hello + self._exit_line(link, tie))
+
+    def _exit_line(self, link: Link, tie: bytes) -> bytes:
+        return b"X %b %b %b\n" % (link.local, tie, wire.format_ms(self._owner.delay_ms))
 
     def lost(self, why: str, now: float, pause: float = 0.0) -> None:
         self._owner.host.log(logging.DEBUG, "%s: no lifeline: %s", self.address.text, why)
@@ -176,13 +201,16 @@ class Lifeline:
         if self.link:
             self.link.reset()
         self.link, self._dialling = None, False
+        self.probed_ip = ""
         self._forget_connection()
 
     def _step(self, now: float) -> None:
         if now >= min(self._deadlines.values(), default=NEVER):
             self.lost("no answer in time", now)
-        elif self.link:
+        elif self.link and self.probed_ip:
             self._send(self.link, now)
+        elif self.link:
+            self.step_at(self._deadlines[b"X"])  # a probe only waits for its answer
         elif now < self._dial_at:
             self.step_at(self._dial_at)
         elif not self._dialling:
@@ -195,7 +223,7 @@ class Lifeline:
         owner.arm(link)
         if link.armed and not self._announced:
             self._announced, self._deadlines[b"X"] = True, now + self.within
-            out += b"X %b %b %b\n" % (link.local, owner.tie, wire.format_ms(owner.delay_ms))
+            out += self._exit_line(link, owner.tie)
         if now >= self._ping_at:
             self._ping_at = now + PING_EVERY
             if b"P" not in self._deadlines:
@@ -233,13 +261,24 @@ class Lifeline:
         elif result in REFUSALS:
             self._owner.warn(f"{self.address.text}: {REFUSALS[result]}")
             self.lost(result, now, REFUSED_PAUSE)
+            if result == "indirect":
+                self._owner.give_up(self.address)
         elif op in self._deadlines and result == ("direct" if op == b"X" else ""):
             del self._deadlines[op]
-            if op == b"X":
+            if op == b"X" and not self.probed_ip:
+                self._probe_passed(now)
+            elif op == b"X":
                 self.failures = 0
                 self._owner.host.log(logging.DEBUG, "%s: the lifeline is open", self.address.text)
         else:
             self.lost(f"the server answered {wire.show(line)}", now)
+
+    def _probe_passed(self, now: float) -> None:
+        assert self.link
+        ip = self.link.ip
+        self._reset()
+        self.probed_ip = ip
+        self.step_at(now)
 
     def _untie_answered(self, key: bytes, result: str, now: float) -> None:
         token = self._unties[key].popleft()

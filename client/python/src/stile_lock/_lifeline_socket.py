@@ -33,20 +33,24 @@ class LifelineSockets:
 
 
 class Dial:
-    """One attempt, which tries each IP address of the name."""
+    """The dial of a probe, which tries each IP address of the name, or of a lifeline, which follows its probe."""
 
     def __init__(self, sockets: LifelineSockets, line: Lifeline) -> None:
         self._sockets, self._line, self.address = sockets, line, line.address
         self._ips: list[str] = []
+        self._ip = ""
         self._secret = b""
 
     def prepared(self, attempt: int, ips: list[str], secret: bytes, now: float) -> None:
+        if self._line.probed_ip:
+            ips = [self._line.probed_ip]
         first = self._line.failures % len(ips)  # an IP address may accept connections, and yet not serve
         self._ips, self._secret = ips[first:] + ips[:first], secret
         self._connect()
 
     def _connect(self) -> None:
-        self._sockets.dialler.dial(self, self._ips.pop(0), self._line.within, self._dialled, bind=True)
+        self._ip = self._ips.pop(0)
+        self._sockets.dialler.dial(self, self._ip, self._line.within, self._dialled, bind=True)
 
     def failed(self, attempt: int, reason: str, now: float) -> None:
         if self._ips and not self._line.closed:
@@ -63,7 +67,7 @@ class Dial:
             reset(sock)
             return
         try:
-            link = LifelineSocket(self._sockets, self._line, sock)
+            link = LifelineSocket(self._sockets, self._line, sock, self._ip)
         except OSError as why:
             reset(sock)
             self.failed(0, explain(why), now)
@@ -73,8 +77,9 @@ class Dial:
 
 
 class LifelineSocket:
-    def __init__(self, sockets: LifelineSockets, line: Lifeline, sock: socket.socket) -> None:
+    def __init__(self, sockets: LifelineSockets, line: Lifeline, sock: socket.socket, ip: str) -> None:
         self._sockets, self._line, self.sock = sockets, line, sock
+        self.ip = ip
         self._pid = os.getpid()
         self._out = bytearray()
         host, port = sock.getsockname()[:2]
