@@ -7,6 +7,7 @@ import json
 import os
 import sys
 import time
+from datetime import UTC
 from importlib.metadata import version
 from typing import Any
 
@@ -14,7 +15,9 @@ import stile_lock as stile
 
 KINDS = {
     stile.NotGranted: "timeout",
+    stile.NotHeld: "not_held",
     stile.LeaseLost: "not_held",
+    stile.AlreadyResumed: "not_held",
     stile.NoConnection: "no_connection",
     stile.NoActive: "no_active",
     stile.Refused: "refused",
@@ -89,6 +92,9 @@ class Testee:
                     value=value,
                 )
                 return self.acquired(request["id"], lock)
+            case "resume":
+                lock = await self.client.resume(request["key"], request["token"], lease=lease)
+                return self.acquired(request["id"], lock)
             case "enter":
                 return await self.block(request, wait, lease)
             case "acquire_all":
@@ -115,8 +121,9 @@ class Testee:
                     if request.get("fail"):
                         raise JobFailed
 
-                period = request["period_ms"] / 1000
-                result = await self.client.run_once(request["key"], period, work, wait=wait, lease=lease)
+                period = request.get("period") or request["period_ms"] / 1000
+                zone = UTC if "period" in request else None
+                result = await self.client.run_once(request["key"], period, work, zone=zone, wait=wait, lease=lease)
                 return {"ok": True, "result": result.status} | ({"by": result.by} if result.by else {})
             case "cancel":
                 self.calls[request["call"]].cancel()

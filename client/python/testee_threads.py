@@ -41,7 +41,7 @@ class Threaded:
         while (holder := await call(lambda: next(holders, False))) is not False:
             yield holder
 
-    async def run_once(self, key: str, period: float, work: Any, **options: Any) -> Any:
+    async def run_once(self, key: str, period: float | str, work: Any, **options: Any) -> Any:
         return await call(lambda: self.real.run_once(key, period, lambda lock: asyncio.run(work(lock)), **options))
 
 
