@@ -15,9 +15,10 @@ import { type Pool, Turns } from "./pool.js";
 import { Timer, type Timers } from "./timers.js";
 import * as wire from "./wire.js";
 
+/** The part of a lease that the client counts on, since its clock may be slow (SPEC.md 7.4). */
+export const COUNTED = 0.99;
 const RESEND = 200;
 const DELIVER_FOR = 5000;
-export const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const FAST_RELEASE_NEEDS = 1000; // of the lease
 const FAST_RELEASE_WITHIN = 1000; // of the last answer: a node does not announce that the active role has moved
 const MAX_NOTICE = 10_000; // the longest warning that a leader gets before its lease ends
@@ -79,6 +80,7 @@ export class Grant {
 	/** Never lies after the server's own end of the lease. */
 	expires = Number.NEGATIVE_INFINITY;
 	private begins = 0;
+	private length = 0; // of the lease that is counted
 	held = true;
 	/** Why the lock is no longer held. */
 	why = "";
@@ -127,10 +129,11 @@ export class Grant {
 		return Math.min(this.expires, this.holdEnds);
 	}
 
-	/** Sets the start and the length of the lease. */
+	/** Sets the start and the length of the lease, and so the count (SPEC.md 13.11). */
 	lease(from: number, ms: number): void {
 		this.begins = from;
-		this.expires = from + ms;
+		this.length = ms;
+		this.expires = from + COUNTED * this.length;
 	}
 
 	/** Starts watching the lease for the caller. A leader is notified before the lease ends. */
@@ -152,7 +155,7 @@ export class Grant {
 		if (!this.leads) {
 			return this.expires;
 		}
-		return this.expires - Math.max(Math.min((this.expires - this.begins) / 3, MAX_NOTICE), this.leastNotice);
+		return this.expires - Math.max(Math.min(this.length / 3, MAX_NOTICE), this.leastNotice);
 	}
 
 	private get holdEnds(): number {
@@ -165,7 +168,8 @@ export class Grant {
 	 */
 	noteCap(sent: number, leaseMs: number, askedMs: number): void {
 		const isShorter = leaseMs < Math.min(askedMs, this.leaseMs);
-		const isCapped = isShorter && Math.abs(sent + leaseMs - this.expires) < (sent - this.begins) / 2;
+		const gain = sent + leaseMs - (this.begins + this.length);
+		const isCapped = isShorter && Math.abs(gain) < (sent - this.begins) / 2;
 		this.leastNotice = isCapped ? this.expires - this.notice : 0;
 		if (isCapped) {
 			this.pauseUntil = sent + RESEND;
@@ -182,7 +186,7 @@ export class Grant {
 	private watch(): void {
 		if (this.held) {
 			const isIdle = this.renews && this.keeps.length === 0;
-			const renewal = isIdle ? this.begins + (this.expires - this.begins) / 3 : this.expires;
+			const renewal = isIdle ? this.begins + this.length / 3 : this.expires;
 			const end = this.onLost ? this.notice : this.expires;
 			this.timer.set(Math.min(end, this.holdEnds, Math.max(renewal, this.pauseUntil)));
 		}
@@ -294,11 +298,10 @@ export class Grant {
 		return true;
 	}
 
-	/** A keep was sent: a server may read it at any time from now on, and it may shorten the lease. */
-	keepSent(leaseMs: number, now: number): void {
-		const soonest = now + Math.min(leaseMs, Math.max(this.leaseMs, GUARANTEED_LEASE));
-		if (soonest < this.expires) {
-			this.expires = soonest;
+	/** Counts on this lease if it ends sooner. */
+	lower(from: number, ms: number): void {
+		if (from + COUNTED * ms < this.expires) {
+			this.lease(from, ms);
 			this.watch();
 		}
 	}
@@ -648,7 +651,7 @@ export class Keep extends Call implements Owner {
 			this.request = conn.send("F", key, line, this, now);
 		} else {
 			this.request = conn.send("K", key, wire.keep(key, token, this.leaseMs), this, now);
-			this.grant.keepSent(this.leaseMs, now);
+			this.grant.lower(now, this.leaseMs); // a server may read the keep at any time from now on
 		}
 		this.request.token = token;
 		this.sent = now;

@@ -1,11 +1,12 @@
 /** A job that runs on one machine per period (SPEC.md 13.23). */
 import { randomBytes } from "node:crypto";
 import { NotGrantedError, StileError, UnsupportedError } from "./errors.js";
-import { GUARANTEED_LEASE } from "./held.js";
+import { COUNTED } from "./held.js";
 import { checkResult } from "./lazy.js";
 import { type AcquireOptions, cut, type OnceOptions, toMs } from "./options.js";
 import { type Every, type Period, periodAt } from "./period.js";
 
+const GUARANTEED_LEASE = 60_000; // every server allows leases of this length
 const WAIT = 5000; // allows for machines that start a job at slightly different times
 const GRANT_TAKES = 1000; // at most so much of the time until the grant counts as part of a duration
 const FAR_OFF = 30_000; // a record's clock that differs by more is reported
@@ -216,7 +217,7 @@ export class Job<L extends JobLock> {
 		const asked = this.host.monotonic();
 		const options = { leaseMs, renew: false, shared: hasShares, signal: this.options.signal };
 		const probe = await this.host.acquire(cut(this.key, 255 - suffix.length) + suffix, options);
-		const longest = probe.expiresInMs + this.host.monotonic() - asked;
+		const longest = (probe.expiresInMs + this.host.monotonic() - asked) / COUNTED;
 		void probe.release();
 		if (longest < leaseMs - 1) {
 			const what = typeof this.every === "number" ? `periodMs is ${leaseMs}` : `the period is "${this.every.every}"`;

@@ -457,6 +457,19 @@ test("a lease counts from the last answer before the grant", () => {
 	assert.ok(ends <= grantedAt + 6000 && ends > grantedAt + 4900, `${ends - grantedAt}`);
 });
 
+test("the count is 99 % of the lease, and the renewal comes after a third of the lease", () => {
+	const world = new World(2);
+	const caller = world.acquire("door", { lease: 300_000, renews: true });
+	world.run(10);
+	assert.deepEqual([caller.grant?.expires, caller.grant?.leaseMs], [10 + 297_000, 300_000]);
+	world.run(101_000);
+	near(last(world, "K").at, 10 + 100_000);
+	near(caller.grant?.expires, 100_010 + 297_000);
+	world.server(1).script = but("K", silent);
+	world.keep(caller, 100_000);
+	assert.equal(caller.grant?.expires, world.now + 99_000, "a shorter keep lowers the count at its sending");
+});
+
 test("a grant that comes late is renewed before it is handed out", () => {
 	const world = new World(2, {}, (a, b) => {
 		a.script = b.script = (line) => (line.startsWith("H") || line.startsWith("K") ? but("-", silent)(line, a) : undefined);
@@ -466,7 +479,7 @@ test("a grant that comes late is renewed before it is handed out", () => {
 	last(world, "A").server.say("A door 77 2");
 	world.run(10);
 	assert.equal(last(world, "K").line, "K door 77 2");
-	near(caller.grant?.expires, last(world, "K").at + 2000);
+	near(caller.grant?.expires, last(world, "K").at + 1980);
 });
 
 test("a grant of which nothing is left is no lock", () => {
@@ -518,7 +531,7 @@ test("a lock that can't be renewed is lost at the end of its lease, and stays lo
 	world.run(2900);
 	assert.ok(caller.grant?.held);
 	world.run(200);
-	near(caller.lostAt, 10 + 3000);
+	near(caller.lostAt, 10 + 2970);
 	// The server answers after all. Nobody uses the lock any more, so it is given back.
 	const keep = last(world, "K");
 	keep.server.say(keep.line, keep.conn);
@@ -560,7 +573,7 @@ test("a keep that shortens the lease counts from its sending, answered or not", 
 	world.run(10);
 	const keep = world.keep(caller, 5000);
 	world.run(5100);
-	near(caller.lostAt, 20 + 5000);
+	near(caller.lostAt, 20 + 4950);
 	assert.ok(keep.error instanceof errors.LeaseLostError && keep.error.mayHaveHappened);
 });
 
@@ -656,10 +669,10 @@ test("a leader is told in time to stop", () => {
 	}
 	world.run(20_000);
 	assert.ok(leader.grant?.held);
-	near(leader.lostAt, 30_010, 20); // it was renewed at 10 s, and has 10 s left
+	near(leader.lostAt, 29_710, 20); // it was renewed at 10 s, and its count has 10 s left
 	world.run(10_000);
 	assert.ok(!leader.grant.held);
-	near(leader.lostAt, 30_010, 20);
+	near(leader.lostAt, 29_710, 20);
 });
 
 test("a lock that is left to its lease is not renewed", () => {
@@ -791,7 +804,7 @@ test("a forbidden renewal is repeated slowly", () => {
 	const holder = world.acquire("door", { renews: true });
 	world.run(31_000);
 	assert.equal(world.seen("K").length, 7);
-	near(holder.lostAt, 30_010);
+	near(holder.lostAt, 29_710);
 });
 
 test("the error has the text of a server that allows no more connections", () => {

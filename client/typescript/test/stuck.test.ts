@@ -116,7 +116,7 @@ test("the limit of an account is reported in time, and to a leader with its noti
 		);
 		const caller = world.acquire("door", { renews: true, leads });
 		world.run(70_000);
-		assert.equal(Math.round(caller.lostAt / 100), leads ? 500 : 600);
+		assert.equal(Math.round(caller.lostAt / 100), leads ? 499 : 600);
 		assert.ok(world.seen("K").length < 20);
 	}
 });
