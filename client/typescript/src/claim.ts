@@ -72,10 +72,6 @@ export class ResumedGrant extends Grant {
 		super.release(delivery, now);
 	}
 
-	protected override releaseLate(now: number): void {
-		this.release(this.delivery(undefined), now);
-	}
-
 	override detach(now: number): boolean {
 		const wasHeld = super.detach(now);
 		if (wasHeld) {

@@ -98,7 +98,6 @@ export class Grant {
 	private renews = false;
 	private leads = false;
 	private onLost: (() => void) | undefined; // cleared after its one call
-	private released = false;
 	private readonly keeps: Keep[] = []; // the first one is under way
 	// The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
 	private least = Number.POSITIVE_INFINITY;
@@ -280,7 +279,6 @@ export class Grant {
 
 	/** Turns the grant into a record, before its lease ends. No release and no keep may follow (SPEC.md 13.23). */
 	finish(keep: Keep, now: number): void {
-		this.released = true;
 		for (const other of this.keeps.splice(0)) {
 			other.end();
 		}
@@ -293,7 +291,6 @@ export class Grant {
 		if (!this.check(now)) {
 			return false;
 		}
-		this.released = true;
 		this.over("it was detached");
 		return true;
 	}
@@ -323,15 +320,7 @@ export class Grant {
 				return true;
 			}
 		}
-		if (!this.released && !this.awaitsRelease && !this.machine.closed) {
-			this.releaseLate(now);
-		}
 		return false;
-	}
-
-	/** A lost lock stays lost, so a lease that was renewed too late must be released. */
-	protected releaseLate(now: number): void {
-		this.delivery(undefined).start(now);
 	}
 
 	/** Removes a finished keep and starts the next. */
@@ -340,7 +329,7 @@ export class Grant {
 		if (!this.held) {
 			return;
 		}
-		if (keep.isLast && (!keep.error || this.released)) {
+		if (keep.isLast && (!keep.error || keep.record)) {
 			this.over("it is held until its lease ends");
 			return;
 		}
@@ -367,7 +356,6 @@ export class Grant {
 
 	/** Releases the lock. The renewal ends first. */
 	release(delivery: Delivery, now: number): void {
-		this.released = true;
 		if (this.check(now)) {
 			this.over("it was released");
 		}
@@ -585,7 +573,7 @@ export class Keep extends Call implements Owner {
 		private readonly grant: Grant,
 		leaseMs: number,
 		notify: Notify | undefined,
-		private readonly record = "",
+		readonly record = "",
 	) {
 		super(grant.machine, notify);
 		this.leaseMs = leaseMs || Math.max(1, grant.leaseMs);
@@ -658,6 +646,9 @@ export class Keep extends Call implements Owner {
 	}
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
+		if (this.done) {
+			return; // a later keep may have replaced the lease that this answer tells of (SPEC.md 13.11)
+		}
 		const isLatest = request === this.request;
 		if (isLatest) {
 			this.request = undefined;
@@ -669,7 +660,7 @@ export class Keep extends Call implements Owner {
 			if (this.grant.kept(request, answer.leaseMs, this.onlyVerifies, now)) {
 				this.finish(now);
 			}
-		} else if (!isLatest || this.done) {
+		} else if (!isLatest) {
 			return; // a later one decides
 		} else if (answer.op === "M") {
 			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);

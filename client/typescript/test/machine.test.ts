@@ -532,14 +532,28 @@ test("a lock that can't be renewed is lost at the end of its lease, and stays lo
 	assert.ok(caller.grant?.held);
 	world.run(200);
 	near(caller.lostAt, 10 + 2970);
-	// The server answers after all. Nobody uses the lock any more, so it is given back.
+	// The server answers after all. Only the user knows that the work has stopped, so nothing is released.
 	const keep = last(world, "K");
 	keep.server.say(keep.line, keep.conn);
 	world.run(10);
 	assert.ok(!caller.grant?.held);
-	assert.equal(world.seen("R").length, 1);
 	world.run(10_000);
-	assert.equal(world.seen("K").length, 1);
+	assert.deepEqual(world.seen("KR"), [`1: ${keep.line}`]);
+});
+
+test("a late answer to an earlier keep does not set the count", () => {
+	const world = new World(2);
+	const caller = world.acquire("door", { lease: 60_000 });
+	world.run(10);
+	world.server(1).script = silent;
+	world.keep(caller, 60_000);
+	world.run(1300);
+	world.keep(caller, 3000);
+	const sent = world.now;
+	world.run(10);
+	world.server(1).say(`K door ${caller.grant?.token} 60`);
+	world.run(10);
+	assert.deepEqual([caller.grant?.expires, caller.grant?.leaseMs], [sent + 2970, 3000]);
 });
 
 test("not-held to a renewal is the loss of the lock", () => {
