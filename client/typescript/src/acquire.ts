@@ -71,6 +71,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private known = false;
 	/** An answer was lost, so a failed call must cancel its nonce. */
 	private dangling = false;
+	/** The grants whose confirming keep was lost. */
+	private doubted: Grant[] | undefined;
 	private restarts = 0;
 
 	/**
@@ -437,6 +439,12 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private granted(request: Request, answer: wire.Answer, now: number): void {
 		const { conn } = request;
 		const grant = new Grant(this.machine, conn, this.key, answer.token, answer.leaseMs);
+		if (this.doubted) {
+			// A server may still read those keeps (SPEC.md 13.11).
+			for (const earlier of this.doubted.filter(({ token }) => token === grant.token)) {
+				grant.keepUnanswered(this.confirmingMs(earlier));
+			}
+		}
 		// The lease began after the last answered request was sent (SPEC.md 13.11).
 		grant.lease(Math.max(request.sent, conn.answeredSent), answer.leaseMs);
 		const left = grant.expires - now;
@@ -446,7 +454,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.handOut(grant, now);
 		} else if (conn.keeps) {
 			this.unconfirmed = grant;
-			const line = wire.keep(this.key, grant.token, this.leaseMs);
+			const line = wire.keep(this.key, grant.token, this.confirmingMs(grant));
 			const owner = { answered: this.confirmed.bind(this), dropped: this.notConfirmed.bind(this) };
 			this.request = conn.send("K", this.key, line, owner, now);
 			this.request.token = grant.token;
@@ -454,6 +462,11 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 			this.releaseGrant(grant.token, conn, now);
 			this.restart(conn, this.noLeaseLeft(), now);
 		}
+	}
+
+	/** The lease that the confirming keep asks for. It is never 0, whose length the client doesn't know. */
+	private confirmingMs(grant: Grant): number {
+		return this.leaseMs || Math.max(1, grant.leaseMs);
 	}
 
 	private noLeaseLeft(): StileError {
@@ -498,6 +511,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		if (this.nonce) {
 			this.machine.grants.delete(grant.token);
 			this.known = this.dangling = true;
+			this.doubted = [...(this.doubted ?? []), grant];
 			this.movedFrom = undefined;
 		} else {
 			this.releaseGrant(grant.token, request.conn, now);

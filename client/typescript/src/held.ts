@@ -131,7 +131,7 @@ export class Grant {
 	/** Sets the start and the length of the lease, and so the count (SPEC.md 13.11). */
 	lease(from: number, ms: number): void {
 		this.begins = from;
-		this.length = ms;
+		this.length = Math.min(ms, this.least);
 		this.expires = from + COUNTED * this.length;
 	}
 
@@ -314,7 +314,7 @@ export class Grant {
 			this.leaseMs = onlyVerifies ? this.leaseMs : leaseMs;
 			this.conn = request.conn;
 			this.keptAt = now;
-			this.lease(request.sent, Math.min(leaseMs, this.least));
+			this.lease(request.sent, leaseMs);
 			if (this.check(now)) {
 				this.watch();
 				return true;

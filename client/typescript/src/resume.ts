@@ -131,7 +131,8 @@ export class Resume {
 		grant.lease(request.sent, answer.leaseMs);
 		grant.since = request.sent;
 		if (mayHaveHappened) {
-			grant.keepUnanswered(answer.leaseMs); // an earlier copy may still arrive
+			// An earlier copy may still arrive. With 0, it has asked for the lease in this answer (SPEC.md 13.11).
+			grant.keepUnanswered(this.leaseMs || answer.leaseMs);
 		}
 		return grant;
 	}

@@ -482,6 +482,37 @@ test("a grant that comes late is renewed before it is handed out", () => {
 	near(caller.grant?.expires, last(world, "K").at + 1980);
 });
 
+/** A call whose grant has come late from the second server, while the first is silent. Its confirming keep is unanswered. */
+function confirming(lease: number) {
+	const world = new World(2);
+	world.server(1).script = world.server(2).script = silent;
+	const caller = world.acquire("door", { lease });
+	world.run(2300);
+	world.server(2).say("A door 7 2");
+	world.run(10);
+	assert.deepEqual(world.seen("K"), ["2: K door 7 2"]);
+	return { world, caller };
+}
+
+test("a lost confirming keep caps the counts of its grant, and never asks for 0", () => {
+	for (const [lease, token, count] of [
+		[2000, 7, 1980],
+		[0, 7, 1980],
+		[2000, 8, 59_400],
+	] as const) {
+		const { world, caller } = confirming(lease);
+		for (const server of world.servers) {
+			server.script = but("A", () => `A door ${token} 2`);
+			server.reset();
+		}
+		world.run(100);
+		const sent = world.now;
+		world.keep(caller, 60_000);
+		world.run(10);
+		assert.equal(caller.grant?.expires, sent + count);
+	}
+});
+
 test("a grant of which nothing is left is no lock", () => {
 	const world = new World(1);
 	let lease = 0;

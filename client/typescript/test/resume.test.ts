@@ -55,6 +55,15 @@ test("the claim comes first, is renewed with the lock, and is released after the
 	assert.deepEqual(sent(), ["R door", `R ${CLAIM}`]);
 });
 
+test("a lost first keep caps the counts of the resumed lock", () => {
+	let copies = 0;
+	const { world, caller } = resume(but("K door ", (line) => (copies++ === 0 ? "reset" : line)));
+	const sent = world.now;
+	world.keep(caller, 600_000);
+	world.run(10);
+	assert.equal(caller.grant?.expires, sent + 29_700);
+});
+
 test("if the claim is taken, nothing is sent for the lock", () => {
 	const { caller, sent } = resume(but("A", () => `T ${CLAIM}`));
 	assert.ok(caller.error instanceof AlreadyResumedError && caller.error instanceof LeaseLostError);
