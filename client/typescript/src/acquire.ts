@@ -71,6 +71,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private known = false;
 	/** An answer was lost, so a failed call must cancel its nonce. */
 	private dangling = false;
+	/** A request with the nonce will never be answered, or has left a grant. */
+	private requestLost = false;
 	/** The grants whose confirming keep was lost. */
 	private doubted: Grant[] | undefined;
 	private restarts = 0;
@@ -346,8 +348,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		} else if (answer.op === "T") {
 			this.askedOn = request.conn;
 			if (request.nonce) {
-				this.answerLost = false; // the nonce is spent
-				this.dangling = this.asked.size > 0;
+				// A node that holds requests knows nothing of the other requests with this nonce (SPEC.md 13.6).
+				const hasOthers = this.requestLost || this.asked.size > 0;
+				this.answerLost = hasOthers && !this.triesOnce;
+				this.dangling = this.answerLost || this.asked.size > 0;
 			}
 			// A node that is not active also answers T when the wait ends.
 			this.timeOut(this.declined && now <= request.sent + HELD_BY_SERVER, now, parseHolding(answer.line));
@@ -356,6 +360,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		} else if (answer.code === "superseded" && this.dangling) {
 			// A server has read an older request of this call after this one (SPEC.md 13.10).
 			this.note(request.conn, "answered superseded");
+			this.requestLost = true;
 			this.moveOn(request, now);
 			this.route(now);
 		} else if (answer.code === "spent") {
@@ -394,7 +399,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private dropNonce(): void {
 		this.nonce = "";
 		this.movedFrom = undefined;
-		this.known = this.dangling = false;
+		this.known = this.dangling = this.requestLost = false;
 		this.asked.clear();
 	}
 
@@ -411,7 +416,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	dropped(request: Request, reason: string, now: number): void {
 		this.note(request.conn, reason);
-		this.asked.delete(request);
+		const wasAsked = this.asked.delete(request);
+		this.requestLost ||= wasAsked || request === this.request;
 		if (!this.done && request === this.request) {
 			this.moveOn(request, now);
 		}
@@ -489,6 +495,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		} else if (answer.op === "M" && this.nonce) {
 			// Asking again with the same nonce gives the same token.
 			this.machine.grants.delete(grant.token);
+			this.dangling = this.answerLost = this.requestLost = true;
 			this.newRound();
 			this.moved(request, answer, now);
 		} else {
@@ -510,7 +517,7 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 		this.note(request.conn, reason);
 		if (this.nonce) {
 			this.machine.grants.delete(grant.token);
-			this.known = this.dangling = true;
+			this.known = this.dangling = this.requestLost = true;
 			this.doubted = [...(this.doubted ?? []), grant];
 			this.movedFrom = undefined;
 		} else {

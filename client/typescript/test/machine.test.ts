@@ -378,6 +378,35 @@ test("a caller that gives up leaves nothing behind", () => {
 	assert.deepEqual(core.seen("CR"), ["1: R door 77"]);
 });
 
+test("a timeout answers only for its own request", () => {
+	for (const [first, wait, cancels] of [
+		["reset", 5000, true],
+		[undefined, 5000, true],
+		["E A door no-active", 5000, false],
+		["reset", -1, false],
+	] as const) {
+		const world = new World(2);
+		world.server(1).script = (line, server) => (/^[HC]/.test(line) ? serve(line, server) : first);
+		world.server(2).script = but("A", () => "T door");
+		const caller = world.acquire("door", { wait });
+		world.run(1500);
+		assert.ok(caller.error instanceof errors.NotGrantedError);
+		assert.equal(caller.error.mayHaveHappened, cancels, `${first} ${wait}`);
+		const cancelled = world.received.filter(({ line }) => line.startsWith("C")).map(nonce);
+		assert.deepEqual(cancelled, cancels ? [nonce(last(world, "A"))] : []);
+	}
+});
+
+test("a timeout after a redirect of the confirming keep cancels the grant", () => {
+	const world = new World(2);
+	world.server(1).script = (line) => ({ A: "A door 7 0.001", K: "M K door 10.0.0.2:5625" })[line.charAt(0)] ?? line;
+	world.server(2).script = but("A", () => "T door");
+	const caller = world.acquire("door", { wait: 5000 });
+	world.run(100);
+	assert.ok(caller.error instanceof errors.NotGrantedError && caller.error.mayHaveHappened);
+	assert.equal(world.seen("C").length, 1);
+});
+
 test("10,000 cancelled acquires leave nothing in the machine", () => {
 	const world = new World(2, {}, (a, b) => {
 		a.script = b.script = but("A", silent);
