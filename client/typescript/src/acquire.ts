@@ -382,6 +382,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	private tooLate(request: Request, answer: wire.Answer, now: number): void {
 		if (answer.op === "A" && !this.cancel && answer.token !== this.grant?.token && !this.machine.knows(answer.token)) {
 			this.releaseGrant(answer.token, request.conn, now);
+			if (this.unconfirmed) {
+				this.dropNonce(); // with this nonce, the call could be told of the released grant (SPEC.md 13.10)
+			}
 		}
 	}
 

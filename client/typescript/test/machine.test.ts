@@ -542,6 +542,22 @@ test("a lost confirming keep caps the counts of its grant, and never asks for 0"
 	}
 });
 
+test("a grant that was released is never handed out", () => {
+	const { world, caller } = confirming(2000);
+	const first = nonce(last(world, "A"));
+	world.server(1).say("A door 8 2");
+	world.run(10);
+	assert.deepEqual(world.seen("R"), ["1: R door 8"]);
+	for (let token = 1000; token < 4000; token++) {
+		world.machine.forget(String(token)); // a busy client forgets the token meanwhile
+	}
+	world.server(1).script = but("A", (line) => `A door ${line.endsWith(` ${first}`) ? 8 : 9} 2`);
+	world.server(2).down();
+	world.run(100);
+	assert.equal(caller.grant?.token, "9");
+	assert.ok(world.seen("R").includes("1: R door 7"));
+});
+
 test("a grant of which nothing is left is no lock", () => {
 	const world = new World(1);
 	let lease = 0;
