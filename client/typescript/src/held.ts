@@ -309,9 +309,9 @@ export class Grant {
 	}
 
 	/** A server has renewed the lease. Returns false if that came too late. */
-	kept(request: Request, leaseMs: number, onlyVerifies: boolean, now: number): boolean {
+	kept(request: Request, leaseMs: number, now: number): boolean {
 		if (this.check(now)) {
-			this.leaseMs = onlyVerifies ? this.leaseMs : leaseMs;
+			this.leaseMs = leaseMs;
 			this.conn = request.conn;
 			this.keptAt = now;
 			this.lease(request.sent, leaseMs);
@@ -321,6 +321,12 @@ export class Grant {
 			}
 		}
 		return false;
+	}
+
+	/** A server still has the lock, with so much of its lease left. */
+	verified(request: Request, leaseMs: number): void {
+		this.conn = request.conn;
+		this.lower(request.sent, leaseMs);
 	}
 
 	/** Removes a finished keep and starts the next. */
@@ -557,11 +563,15 @@ export class Delivery extends Call implements Owner {
 export class Keep extends Call implements Owner {
 	/** The handle is given up after this keep. */
 	isLast = false;
-	/** It asks for what is left of the lease, so that the lock gains no time. */
+	/**
+	 * It only checks the lock, and never raises the count (SPEC.md 13.18). It sends W where it can, since a late K could shorten
+	 * the lease of a process that the lock was passed on to.
+	 */
 	onlyVerifies = false;
 	private leaseMs: number;
 	private request: Request | undefined;
 	private answerLost = false;
+	private isWhoRefused = false; // a server has listed the profile value, and lacks W
 	private sent = Number.NEGATIVE_INFINITY;
 	private readonly turns = new Turns(this.machine.pool);
 	private readonly timer = new Timer(this.machine.timers, (now) => this.step(now));
@@ -588,12 +598,17 @@ export class Keep extends Call implements Owner {
 		if (!super.end(error)) {
 			return false;
 		}
-		if (this.request) {
-			this.grant.keepUnanswered(this.leaseMs);
-		}
+		this.abandonRequest();
 		this.timer.stop();
 		this.machine.keeps.delete(this);
 		return true;
+	}
+
+	/** A server may still read a request that is left unanswered. */
+	private abandonRequest(): void {
+		if (this.request?.op === "K") {
+			this.grant.keepUnanswered(this.leaseMs);
+		}
 	}
 
 	private finish(now: number, error?: StileError): void {
@@ -626,9 +641,7 @@ export class Keep extends Call implements Owner {
 			}
 			return;
 		}
-		if (this.request) {
-			this.grant.keepUnanswered(this.leaseMs); // the one on the silent connection may still be read
-		}
+		this.abandonRequest(); // the one on the silent connection
 		if (this.onlyVerifies) {
 			this.leaseMs = Math.max(1, Math.floor(this.grant.expires - now));
 		}
@@ -637,6 +650,8 @@ export class Keep extends Call implements Owner {
 			this.endsAt ??= now + this.leaseMs;
 			const line = wire.finish(key, token, Math.max(1, Math.round(this.endsAt - now)), this.record);
 			this.request = conn.send("F", key, line, this, now);
+		} else if (this.onlyVerifies && conn.values && !this.isWhoRefused) {
+			this.request = conn.send("W", key, wire.who(key), this, now);
 		} else {
 			this.request = conn.send("K", key, wire.keep(key, token, this.leaseMs), this, now);
 			this.grant.lower(now, this.leaseMs); // a server may read the keep at any time from now on
@@ -655,9 +670,11 @@ export class Keep extends Call implements Owner {
 		}
 		if (answer.op === "F") {
 			this.finish(now);
+		} else if (this.onlyVerifies && answer.op === request.op) {
+			this.verified(request, answer, now);
 		} else if (answer.op === "K") {
 			this.grant.noteCap(request.sent, answer.leaseMs, this.leaseMs);
-			if (this.grant.kept(request, answer.leaseMs, this.onlyVerifies, now)) {
+			if (this.grant.kept(request, answer.leaseMs, now)) {
 				this.finish(now);
 			}
 		} else if (!isLatest) {
@@ -666,9 +683,11 @@ export class Keep extends Call implements Owner {
 			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
 			this.step(now);
 		} else if (answer.code === "not-held") {
-			this.grant.awaitsRelease = true;
-			this.grant.lose("the server no longer has it");
+			this.notHeld();
 		} else if (RETRYABLE.has(answer.code)) {
+			this.step(now);
+		} else if (answer.code === "unknown-op" && request.op === "W") {
+			this.isWhoRefused = true;
 			this.step(now);
 		} else if (answer.code === "unknown-op") {
 			this.finish(
@@ -680,15 +699,32 @@ export class Keep extends Call implements Owner {
 		}
 	}
 
+	private verified(request: Request, { token, leaseMs, holders }: wire.Answer, now: number): void {
+		const isOwn = token === this.grant.token;
+		// W names only the oldest holder of a share.
+		const isOlderHolder = holders > 1 && BigInt(token) < BigInt(this.grant.token);
+		if (!isOwn && !isOlderHolder) {
+			this.notHeld();
+			return;
+		}
+		this.grant.verified(request, isOwn ? leaseMs : Number.POSITIVE_INFINITY);
+		this.finish(now);
+	}
+
+	private notHeld(): void {
+		this.grant.awaitsRelease = true;
+		this.grant.lose("the server no longer has it");
+	}
+
 	silent(_request: Request, now: number): void {
 		this.step(now);
 	}
 
 	dropped(request: Request, _reason: string, now: number): void {
 		if (request === this.request) {
+			this.abandonRequest();
 			this.request = undefined;
 			this.answerLost = true;
-			this.grant.keepUnanswered(this.leaseMs);
 			this.step(now);
 		}
 	}

@@ -679,6 +679,61 @@ test("nothing renews a lock whose handle is gone", () => {
 	assert.match(world.logs.join("\n"), /warn: lock "door" was never released/);
 });
 
+// The check after a lost connection: SPEC.md 13.18
+
+/** Holds the token 7 for 60 s without renewals, and loses the connection. */
+function reconnected(script: Script) {
+	const world = new World(1);
+	world.server(1).script = but("A", () => "A door 7 60");
+	const caller = world.acquire("door", { lease: 60_000 });
+	world.run(10);
+	world.server(1).script = script;
+	world.server(1).reset();
+	world.run(4000);
+	return { world, caller };
+}
+
+test("the check of a lock only asks for its holder, and never raises the count", () => {
+	for (const [answer, count] of [
+		["W door 7 600 1", "stays"],
+		["W door 7 20 1", "is lowered"],
+		["W door 6 5 2", "stays"],
+		["W door 6 60 1", "ends"],
+		["W door 10 60 2", "ends"],
+		["E W door not-held", "ends"],
+	] as const) {
+		const { world, caller } = reconnected(but("W", () => answer));
+		assert.deepEqual(world.seen("WKR"), ["1: W door"]);
+		assert.equal(caller.grant?.held, count !== "ends", answer);
+		near(caller.grant?.expires, count === "is lowered" ? last(world, "W").at + 19_800 : 10 + 59_400);
+	}
+});
+
+test("without values, the check of a lock is a keep that gains no time", () => {
+	for (const [script, ops] of [
+		[but("H", () => "H 1 10.0.0.1:5625 core,keep,ping,hello,resume"), 1],
+		[but("W", () => "E W door unknown-op"), 2],
+	] as const) {
+		const { world, caller } = reconnected(script);
+		assert.equal(world.seen("WK").length, ops);
+		const { at, line } = last(world, "K");
+		const asked = Number(line.split(" ")[3]) * 1000;
+		near(at + asked, 10 + 59_400);
+		near(caller.grant?.expires, at + 0.99 * asked);
+		assert.equal(caller.grant?.leaseMs, 60_000);
+	}
+});
+
+test("a lost check is sent again, and caps no count", () => {
+	let copies = 0;
+	const { world, caller } = reconnected(but("W", () => (copies++ === 0 ? "reset" : "W door 7 600 1")));
+	assert.equal(copies, 2);
+	const sent = world.now;
+	world.keep(caller, 600_000);
+	world.run(10);
+	assert.equal(caller.grant?.expires, sent + 594_000);
+});
+
 // Release: SPEC.md 13.12
 
 test("a release that can't be delivered is sent every 200 ms for 5 s", () => {

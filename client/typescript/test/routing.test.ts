@@ -240,11 +240,10 @@ test("held locks are checked when their connection is back, and gain no time unl
 	const [renewed, plain, gone] = [world.acquire("a", { renews: true }), world.acquire("b"), world.acquire("c")];
 	world.run(10);
 	const ends = plain.grant?.expires;
-	world.server(1).script = but("K c", () => "E K c not-held");
+	world.server(1).script = but("W b", () => `W b ${plain.grant?.token} 27 1`);
 	world.server(1).reset();
 	world.run(3100);
-	const leases = world.seen("K").map((line) => Math.round(Number(line.split(" ")[4])));
-	assert.deepEqual(leases, [30, 27, 27]);
+	assert.deepEqual(world.seen("KW"), [`1: K a ${renewed.grant?.token} 30`, "1: W b", "1: W c"]);
 	assert.ok(renewed.grant?.held && gone.lostAt < world.now);
 	assert.deepEqual([plain.grant?.expires, plain.grant?.leaseMs], [ends, 30_000]);
 	world.run(30_000);
