@@ -1,7 +1,8 @@
 /** A resumed lock, and the claim which shows that no other caller has resumed it (SPEC.md 13.22). */
-import type { Conn } from "./conn.js";
+import type { Conn, Request } from "./conn.js";
 import { LeaseLostError } from "./errors.js";
-import { type Delivery, Grant } from "./held.js";
+import { type ClaimRecord, type Delivery, Grant } from "./held.js";
+import * as wire from "./wire.js";
 
 const KEY_IN_CLAIM = 226; // leaves room for the suffix with the longest token
 
@@ -19,7 +20,8 @@ const isContinuation = (byte: number): boolean => byte >= 0x80 && byte <= 0xbf;
 const CLAIM_LOST = "its claim has ended, so another caller may have resumed it";
 
 /** A lock that counts as held only while its claim is held. Without the claim, nothing is sent for it. */
-export class ResumedGrant extends Grant {
+export class ResumedGrant extends Grant implements ClaimRecord {
+	isRecorded = false;
 	private releasing: Delivery | undefined;
 
 	constructor(
@@ -68,8 +70,34 @@ export class ResumedGrant extends Grant {
 		this.releasing = delivery;
 		// After a stall, an answer may come before the callback that ends the release.
 		delivery.mayBeSent = (now) => now < this.claim.expires;
+		delivery.claimRecord = this;
 		delivery.onConfirmed = (now) => this.releaseClaim(now);
 		super.release(delivery, now);
+	}
+
+	/** The release has several steps (SPEC.md 13.24). */
+	override mayReleaseFast(): boolean {
+		return false;
+	}
+
+	/** The record outlasts the lock's lease, so a late R can't end the lock of the next caller. */
+	sendRecord(conn: Conn, release: Delivery, now: number): void {
+		const { key, token, leaseMs } = this.claim;
+		const recordMs = Math.min(2 * Math.max(this.leaseMs, leaseMs), wire.MAX_MS);
+		const request = conn.send("F", key, wire.finish(key, token, recordMs, "released"), release, now);
+		request.token = token;
+	}
+
+	recorded(request: Request, leaseMs: number, now: number): void {
+		this.isRecorded = true;
+		if (now < this.claim.expires) {
+			this.claim.lease(request.sent, leaseMs);
+		}
+	}
+
+	recordRefused(): LeaseLostError {
+		this.claim.lose("the server no longer has it");
+		return new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`);
 	}
 
 	override detach(now: number): boolean {

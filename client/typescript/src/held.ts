@@ -96,6 +96,7 @@ export class Grant {
 	private maxHoldMs: number | undefined;
 	private leastNotice = 0; // a leader's notice before the leases began to shrink
 	private renews = false;
+	private isChecked = true; // after a lost connection
 	private leads = false;
 	private onLost: (() => void) | undefined; // cleared after its one call
 	private readonly keeps: Keep[] = []; // the first one is under way
@@ -144,9 +145,18 @@ export class Grant {
 		this.watch();
 	}
 
-	/** Lets the lease run out. */
+	/** Lets the lease run out: no keep and no check is sent from now on. */
 	stopRenewing(): void {
 		this.renews = false;
+		this.isChecked = false;
+		this.endKeeps();
+		this.watch();
+	}
+
+	private endKeeps(): void {
+		for (const keep of this.keeps.splice(0)) {
+			keep.end();
+		}
 	}
 
 	/** When the holder is told that the lock is lost, unless it is renewed before. */
@@ -214,7 +224,7 @@ export class Grant {
 	verify(now: number): void {
 		if (this.renews) {
 			this.renew(now);
-		} else if (this.onLost && this.keeps.length === 0) {
+		} else if (this.isChecked && this.onLost && this.keeps.length === 0) {
 			const keep = new Keep(this, 0, undefined);
 			keep.onlyVerifies = true;
 			this.keep(keep, now);
@@ -279,9 +289,7 @@ export class Grant {
 
 	/** Turns the grant into a record, before its lease ends. No release and no keep may follow (SPEC.md 13.23). */
 	finish(keep: Keep, now: number): void {
-		for (const other of this.keeps.splice(0)) {
-			other.end();
-		}
+		this.endKeeps();
 		this.leave(keep, now);
 		this.watch();
 	}
@@ -369,6 +377,15 @@ export class Grant {
 	}
 }
 
+/** The first step in the release of a resumed lock, which makes its claim a record (SPEC.md 13.22). */
+export interface ClaimRecord {
+	readonly isRecorded: boolean;
+	sendRecord(conn: Conn, release: Delivery, now: number): void;
+	recorded(request: Request, leaseMs: number, now: number): void;
+	/** A server has answered not-held. Returns the error of the release. */
+	recordRefused(): LeaseLostError;
+}
+
 /**
  * A release, or the cancel of a nonce.
  *
@@ -384,13 +401,15 @@ export class Delivery extends Call implements Owner {
 	onConfirmed: ((now: number) => void) | undefined;
 	/** No copy is sent while this returns false. */
 	mayBeSent: ((now: number) => boolean) | undefined;
+	/** Until the claim is a record, each copy is an F in place of an R. */
+	claimRecord: ClaimRecord | undefined;
 	private ends = 0;
 	private expires = 0;
 	private copies = 0;
 	private pending = 0;
 	private retries = 0;
 	protected last: Conn | undefined;
-	private readonly turns = new Turns(this.machine.pool);
+	private turns = new Turns(this.machine.pool);
 	private needsConnection = false; // resend as soon as a connection is live
 	private readonly timer = new Timer(this.machine.timers, (now) => this.onTimer(now));
 
@@ -400,7 +419,7 @@ export class Delivery extends Call implements Owner {
 		private readonly op: "R" | "C",
 		protected readonly key: string,
 		private readonly proof: string,
-		private readonly origin: Conn | undefined,
+		private origin: Conn | undefined,
 		notify: Notify | undefined,
 	) {
 		super(machine, notify);
@@ -484,9 +503,13 @@ export class Delivery extends Call implements Owner {
 		if (!conn) {
 			return;
 		}
-		this.copies++;
 		this.pending++;
 		this.last = conn;
+		if (this.claimRecord?.isRecorded === false && conn.values) {
+			this.claimRecord.sendRecord(conn, this, now);
+			return;
+		}
+		this.copies++;
 		const line = this.op === "R" ? wire.release(this.key, this.proof) : wire.cancel(this.key, this.proof);
 		const request = conn.send(this.op, this.key, line, this, now);
 		request.token = request.nonce = this.proof;
@@ -497,6 +520,10 @@ export class Delivery extends Call implements Owner {
 
 	answered(request: Request, answer: wire.Answer, now: number): void {
 		this.pending--;
+		if (this.claimRecord && request.op === "F") {
+			this.recordAnswered(this.claimRecord, request, answer, now);
+			return;
+		}
 		if (request.conn.releases.get(this.key) === request) {
 			request.conn.releases.delete(this.key);
 		}
@@ -504,18 +531,11 @@ export class Delivery extends Call implements Owner {
 			this.answeredLate(request, answer, now);
 		} else if (answer.op === this.op) {
 			this.end();
-		} else if (answer.op === "M") {
-			this.copies--; // this copy had no effect
-			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
-			this.needsConnection = this.turns.target !== undefined && !this.turns.target.conn?.live;
-			this.soon(now);
 		} else if (answer.code === "not-held" && this.op === "R") {
 			this.notHeld(now);
-		} else if (RETRYABLE.has(answer.code)) {
-			this.copies--;
-			this.soon(now);
 		} else {
-			this.end(refused(answer, this.name, this.copies > 1));
+			this.copies--; // this copy had no effect
+			this.notServed(request, answer, now);
 		}
 		const confirms = answer.op === "R" || answer.code === "not-held";
 		if (confirms && !this.isConfirmed) {
@@ -524,6 +544,50 @@ export class Delivery extends Call implements Owner {
 		}
 		if (request.isAwaited) {
 			this.machine.wake(now);
+		}
+	}
+
+	private notServed(request: Request, answer: wire.Answer, now: number): void {
+		if (answer.op === "M") {
+			this.turns.target = this.machine.pool.follow(request.conn, answer.address, now);
+			this.needsConnection = this.turns.target !== undefined && !this.turns.target.conn?.live;
+			this.soon(now);
+		} else if (RETRYABLE.has(answer.code)) {
+			this.soon(now);
+		} else {
+			this.end(refused(answer, this.name, this.copies > 0));
+		}
+	}
+
+	private recordAnswered(record: ClaimRecord, request: Request, answer: wire.Answer, now: number): void {
+		const isOver = this.done && !this.machine.owed.has(this);
+		if (isOver || record.isRecorded) {
+			return;
+		}
+		if (answer.op === "F") {
+			record.recorded(request, answer.leaseMs, now);
+			this.goOnAt(request.conn, now);
+		} else if (answer.code === "unknown-op") {
+			request.conn.refusedValue(request, now);
+			this.goOnAt(request.conn, now);
+		} else if (answer.code === "not-held") {
+			this.end(record.recordRefused());
+		} else if (this.done) {
+			this.answeredLate(request, answer, now);
+		} else {
+			this.notServed(request, answer, now);
+		}
+	}
+
+	/** Sends the R at once, over the connection that has just answered. */
+	private goOnAt(conn: Conn, now: number): void {
+		this.origin = conn;
+		this.turns = new Turns(this.machine.pool);
+		if (!this.done) {
+			this.write(now);
+		} else if (this.rest(now)) {
+			this.write(now);
+			this.rest(now);
 		}
 	}
 

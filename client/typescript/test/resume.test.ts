@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { claimKey, ResumedGrant } from "../src/claim.js";
-import { AlreadyResumedError, ClosedError, connect, LeaseLostError, NotGrantedError } from "../src/index.js";
+import { AlreadyResumedError, ClosedError, connect, LeaseLostError, NotGrantedError, UndeliveredError } from "../src/index.js";
 import type { Machine } from "../src/machine.js";
 import { toKey } from "../src/options.js";
 import { Resume } from "../src/resume.js";
@@ -30,7 +30,7 @@ function resume(script: Script, renews = true) {
 	world.run(10);
 	/** The requests since the last look, as op and key. */
 	const sent = () =>
-		world.received.splice(0).flatMap(({ line }) => (/^[AKR]/.test(line) ? [line.split(" ", 2).join(" ")] : []));
+		world.received.splice(0).flatMap(({ line }) => (/^[AKRF]/.test(line) ? [line.split(" ", 2).join(" ")] : []));
 	return { world, caller, call, sent };
 }
 
@@ -49,7 +49,7 @@ test("the claim comes first, is renewed with the lock, and is released after the
 	world.server(1).script = but("R", () => "E R door no-active");
 	world.release(caller);
 	world.run(6000);
-	assert.deepEqual([...new Set(sent())], ["R door"]);
+	assert.deepEqual([...new Set(sent())], [`F ${CLAIM}`, "R door"]);
 	world.server(1).script = serve;
 	world.run(60_000);
 	assert.deepEqual(sent(), ["R door", `R ${CLAIM}`]);
@@ -120,14 +120,92 @@ test("when the claim is lost, the lock is lost, and nothing more is sent for it"
 });
 
 test("a release is not sent again after the claim has ended", () => {
-	const { world, caller, sent } = resume(but("R", () => "E R door no-active"));
-	world.keep(caller, 90_000);
-	world.run(10);
-	world.release(caller);
-	world.run(30_000);
+	for (const refusal of ["no-active", "unknown-op"]) {
+		const refuse = but("R", () => "E R door no-active");
+		const { world, caller, sent } = resume((line, server) =>
+			line.startsWith("F") ? `E F ${CLAIM} ${refusal}` : refuse(line, server),
+		);
+		world.keep(caller, 90_000);
+		world.run(10);
+		world.release(caller);
+		world.run(30_000);
+		assert.equal(sent().includes("R door"), refusal === "unknown-op");
+		world.run(60_000);
+		assert.deepEqual(sent(), []);
+	}
+});
+
+test("the claim is a record before the lock is released, also after an outage and when the client is closed", () => {
+	for (const [outage, closes] of [
+		[0, false],
+		[0, true],
+		[1000, false],
+		[7000, false],
+	] as const) {
+		const { world, caller, sent } = resume(but("F", () => `E F ${CLAIM} no-active`));
+		assert.equal(caller.grant?.mayReleaseFast(world.now), false);
+		world.keep(caller, 40_000);
+		world.run(10);
+		sent();
+		const release = world.release(caller);
+		world.act(() => closes && world.machine.close(world.now));
+		world.run(outage);
+		world.server(1).script = serve;
+		world.run(3100);
+		const { token } = (caller.grant as ResumedGrant).claim;
+		const steps = [`1: F ${CLAIM} ${token} 80 =released`, "1: R door 7", `1: R ${CLAIM} ${token}`];
+		assert.deepEqual([...new Set(world.seen("FKR"))], steps);
+		assert.deepEqual(world.seen("FKR").slice(-3), steps);
+		assert.ok(outage > 5000 ? release.error instanceof UndeliveredError : release.endedAt < world.now && !release.error);
+	}
+});
+
+test("a claim that is gone ends the release as a loss", () => {
+	const { world, caller, sent } = resume(but("F", () => `E F ${CLAIM} not-held`));
 	sent();
+	const release = world.release(caller);
 	world.run(60_000);
-	assert.deepEqual(sent(), []);
+	assert.ok(release.error instanceof LeaseLostError);
+	assert.deepEqual(sent(), [`F ${CLAIM}`]);
+});
+
+test("a lost copy of the record is no copy of the release", () => {
+	const { world, caller } = resume(but("F", () => "reset"));
+	const release = world.release(caller);
+	world.run(1);
+	world.server(1).script = but("R door ", () => "E R door not-held");
+	world.run(1000);
+	assert.ok(release.error instanceof LeaseLostError && !release.error.mayHaveHappened);
+});
+
+test("a renewal of the claim that meets the record does not end the release", () => {
+	const { world, caller, sent } = resume(but(`K ${CLAIM}`, () => undefined));
+	world.run(10_100);
+	const renewal = world.received.find(({ line }) => line.startsWith(`K ${CLAIM}`));
+	sent();
+	const release = world.release(caller);
+	world.server(1).say(`E K ${CLAIM} not-held`, renewal?.conn);
+	world.run(100);
+	assert.deepEqual([release.error, sent()], [undefined, [`F ${CLAIM}`, "R door", `R ${CLAIM}`]]);
+});
+
+test("a server without values gets no record", () => {
+	const { world, caller, sent } = resume(but("H", () => "H 1 10.0.0.1:5625 core,keep,ping,hello,resume"));
+	world.server(1).reset();
+	world.run(4000);
+	sent();
+	world.release(caller);
+	world.run(100);
+	assert.deepEqual(sent(), ["R door", `R ${CLAIM}`]);
+});
+
+test("the release of a detached lock sends nothing", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	const lock = await locks.acquire("door", { leaseMs: 600_000 });
+	lock.detach();
+	await lock.release();
+	assert.equal((await locks.holder("door"))?.token, lock.token);
 });
 
 test("after a stall beyond the claim's lease, nothing more is sent for the lock", () => {

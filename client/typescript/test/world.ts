@@ -33,6 +33,9 @@ export const serve: Script = (line) => {
 	if (op === "W") {
 		return `E W ${key} not-held`;
 	}
+	if (op === "F") {
+		return line.split(" ", 4).join(" ");
+	}
 	return op === "H"
 		? "H 1 10.0.0.9:5625 core,keep,ping,hello,resume,share,value"
 		: op === "A"
