@@ -179,7 +179,7 @@ export class Job<L extends JobLock> {
 
 	private periodAtGrant(now: number): Period {
 		if (typeof this.every === "object") {
-			return now < this.period.until ? this.period : periodAt(this.every, now);
+			return periodAt(this.every, now); // the record of a machine whose clock is ahead ends early, so the horizon applies again
 		}
 		const allowance = Math.min(Math.floor(this.period.leaseMs / 100), GRANT_TAKES);
 		return periodAt(this.every, Math.max(this.notBefore, now - allowance));

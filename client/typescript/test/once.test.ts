@@ -352,3 +352,12 @@ test("a record of a machine whose clock is far off is obeyed, with a warning", a
 		assert.match(faulty.warnings.join("\n"), warning);
 	}
 });
+
+test("a key that is granted shortly before the end of a period is for the next period", async () => {
+	const faulty = new Faulty(() => 0);
+	await faulty.runUntil(53_000);
+	faulty.world.acquire("job", { lease: 3000 }); // like the record of a machine whose clock is 4 s ahead
+	const job = new Job(faulty.host("a", 0), "job", { every: "minute", zone: "UTC" }, () => {}, {});
+	await play(faulty, 5000, job.run());
+	assert.equal(recordedUntil(faulty), 120_000);
+});
