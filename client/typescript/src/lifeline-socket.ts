@@ -31,7 +31,7 @@ export interface SocketHost {
 	act(what: (machine: unknown, now: number) => void): void;
 }
 
-/** One attempt, which tries each IP address of the name, and then the connection. */
+/** A probe, whose dial tries each IP address of the name, or the lifeline that follows its probe. */
 export class LifelineSocket implements Link {
 	private plain: net.Socket | undefined;
 	private secure: tls.TLSSocket | undefined;
@@ -44,7 +44,9 @@ export class LifelineSocket implements Link {
 		private readonly line: Lifeline,
 	) {
 		host.targetsOf(line.address, line.listed).then(
-			(targets) => {
+			(found) => {
+				const { probedIp } = line;
+				const targets = probedIp ? found.slice(0, 1).map(({ secret }) => ({ ip: probedIp, secret })) : found;
 				const first = line.failures % targets.length; // an IP address may accept connections, and yet not serve
 				this.targets = [...targets.slice(first), ...targets.slice(0, first)];
 				this.moveOn("the name has no IP address");
@@ -104,7 +106,7 @@ export class LifelineSocket implements Link {
 				nextTick(fail, error ?? new Error("the socket was destroyed"));
 				return plain;
 			};
-			const ready = () => this.plain === plain && this.established(plain, secret);
+			const ready = () => this.plain === plain && this.established(plain, { ip, secret });
 			if (!this.host.tls) {
 				ready();
 				return;
@@ -118,7 +120,7 @@ export class LifelineSocket implements Link {
 		});
 	}
 
-	private established(plain: net.Socket, secret: string): void {
+	private established(plain: net.Socket, target: Target): void {
 		clearTimeout(this.limit);
 		this.targets = [];
 		(this.secure ?? plain).on("data", (data: Buffer) => {
@@ -126,7 +128,7 @@ export class LifelineSocket implements Link {
 		});
 		const ip = plain.localAddress?.replace(/%.*/, "");
 		const local = `${ip?.includes(":") ? `[${ip}]` : ip}:${plain.localPort}`;
-		this.host.act((_, now) => this.line.connected(local, secret, now));
+		this.host.act((_, now) => this.line.connected(local, target.ip, target.secret, now));
 	}
 }
 

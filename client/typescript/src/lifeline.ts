@@ -1,4 +1,5 @@
 /** The option freeAfterExitMs: when lifelines are dialled, pinged and given up (SPEC.md 13.29). There is no I/O here. */
+import { randomBytes } from "node:crypto";
 import type { Address } from "./address.js";
 import type { Level } from "./conn.js";
 import { RECONNECT_EVERY } from "./endpoint.js";
@@ -39,6 +40,8 @@ export class Lifelines {
 	/** The key of each token. */
 	readonly owed = new Map<string, string>();
 	private readonly lines = new Map<string, Lifeline>();
+	/** The addresses that are never dialled again: enough tries would find a port that matches by chance. */
+	private readonly indirect = new Set<string>();
 	private isClosed = false;
 	private hasWarned = false;
 
@@ -50,7 +53,7 @@ export class Lifelines {
 	) {}
 
 	use(address: Address, listed: boolean, now: number): void {
-		if (!this.lines.has(address.id) && !this.isClosed) {
+		if (!this.lines.has(address.id) && !this.indirect.has(address.id) && !this.isClosed) {
 			this.lines.set(address.id, new Lifeline(this, address, listed, now));
 		}
 	}
@@ -63,6 +66,11 @@ export class Lifelines {
 	drop({ id }: Address): void {
 		this.lines.get(id)?.reset();
 		this.lines.delete(id);
+	}
+
+	giveUp(address: Address): void {
+		this.indirect.add(address.id);
+		this.drop(address);
 	}
 
 	close(): void {
@@ -115,15 +123,23 @@ class Session {
 
 	constructor(
 		readonly local: string,
+		/** Of the server. */
+		readonly ip: string,
 		public pingAt: number,
 	) {}
 }
 
-/** The lifeline to one address. While an untie is owed, its connection carries no X. */
+/**
+ * The lifeline to one address. While an untie is owed, its connection carries no X.
+ *
+ * Each attempt begins with a probe, because behind a proxy the ports of one connection can be equal by chance.
+ */
 export class Lifeline {
 	/** The time for an attempt, as in SPEC.md 13.2. */
 	readonly withinMs: number;
 	failures = 0;
+	/** Where the probe of this attempt was direct. Until then the link is the probe. */
+	probedIp: string | undefined;
 	private link: Link | undefined;
 	private session: Session | undefined;
 	private dialAt: number;
@@ -157,10 +173,33 @@ export class Lifeline {
 		}
 	}
 
-	connected(local: string, secret: string, now: number): void {
-		this.session = new Session(local, now + PING_EVERY);
+	connected(local: string, ip: string, secret: string, now: number): void {
+		this.session = new Session(local, ip, now + PING_EVERY);
 		this.session.deadlines.set("H", now + this.withinMs);
-		this.send(this.session, wire.hello(this.owner.terms.name, secret), now);
+		const hello = wire.hello(this.owner.terms.name, secret);
+		if (this.probedIp) {
+			this.send(this.session, hello, now);
+		} else {
+			this.probe(this.session, hello, now);
+		}
+	}
+
+	/** No nonce has the tie of a probe, so its end proves nothing. */
+	private probe(session: Session, hello: string, now: number): void {
+		const tie = `exit-${randomBytes(12).toString("base64url")}`;
+		session.deadlines.set("X", now + this.withinMs);
+		this.timer.set(now + this.withinMs);
+		this.link?.write(hello + this.exitLine(session, tie));
+	}
+
+	private exitLine({ local }: Session, tie: string): string {
+		return `X ${local} ${tie} ${wire.formatMs(this.owner.terms.delayMs)}\n`;
+	}
+
+	private probePassed({ ip }: Session): void {
+		this.reset();
+		this.probedIp = ip;
+		this.link = this.owner.dial(this);
 	}
 
 	lost(why: string, now: number, pause = Math.min(FIRST_PAUSE * 2 ** this.failures, RECONNECT_EVERY)): void {
@@ -174,15 +213,17 @@ export class Lifeline {
 	reset(): void {
 		this.timer.stop();
 		this.link?.reset();
-		this.link = this.session = undefined;
+		this.link = this.session = this.probedIp = undefined;
 	}
 
 	step(now: number): void {
 		const { session } = this;
 		if (session && now >= Math.min(...session.deadlines.values())) {
 			this.lost("no answer in time", now);
-		} else if (session) {
+		} else if (session && this.probedIp) {
 			this.send(session, "", now);
+		} else if (session) {
+			this.timer.set(Math.min(...session.deadlines.values())); // a probe only waits for its answer
 		} else if (now < this.dialAt) {
 			this.timer.set(this.dialAt);
 		} else if (!this.link) {
@@ -197,7 +238,7 @@ export class Lifeline {
 		if (owed.size === 0 && !session.isAnnounced) {
 			session.isAnnounced = true;
 			session.deadlines.set("X", now + this.withinMs);
-			out += `X ${session.local} ${terms.tie} ${wire.formatMs(terms.delayMs)}\n`;
+			out += this.exitLine(session, terms.tie);
 		}
 		if (now >= session.pingAt) {
 			session.pingAt = now + PING_EVERY;
@@ -242,8 +283,13 @@ export class Lifeline {
 		} else if (REFUSALS.has(result)) {
 			this.owner.warn(`${this.address.text}: ${REFUSALS.get(result)}`);
 			this.lost(result, now, REFUSED_PAUSE);
+			if (result === "indirect") {
+				this.owner.giveUp(this.address);
+			}
 		} else if (result !== (op === "X" ? "direct" : "") || !session.deadlines.delete(op)) {
 			this.lost(`the server answered ${wire.show(line)}`, now);
+		} else if (op === "X" && !this.probedIp) {
+			this.probePassed(session);
 		} else if (op === "X") {
 			this.failures = 0;
 			this.owner.host.log("debug", `${this.address.text}: the lifeline is open`);

@@ -6,13 +6,21 @@ import { type Lifeline, Lifelines } from "../src/lifeline.js";
 import { whyNoLifelines } from "../src/lifeline-socket.js";
 import { dice, World } from "./world.js";
 
-function start(answer = "X 10.0.0.9:7 direct") {
+const DIRECT = "X 10.0.0.9:7 direct";
+const INDIRECT = "X 10.0.0.9:7 indirect";
+
+/** Each probe gets `probeAnswer`, unless that is empty. `links` has only the lifelines. */
+function start(answer = DIRECT, probeAnswer = DIRECT) {
 	const world = new World(1);
 	const links: { line: Lifeline; at: number; sent: string; isReset: boolean }[] = [];
+	const probes: typeof links = [];
 	const lifelines = new Lifelines(world.machine, { name: "test", tie: "exit-tie", delayMs: 1500 }, (line) => {
 		const link = { line, at: world.now, sent: "", isReset: false };
-		links.push(link);
-		world.later(() => line.connected("10.0.0.9:7", "", world.now), 0);
+		(line.probedIp ? links : probes).push(link);
+		world.later(() => line.connected("10.0.0.9:7", "10.0.0.1", "", world.now), 0);
+		if (!line.probedIp && probeAnswer) {
+			world.later(() => line.received(`H 1 10.0.0.1:5625 exit\n${probeAnswer}\n`, world.now), 0);
+		}
 		return {
 			write: (bytes) => {
 				link.sent += bytes;
@@ -27,7 +35,7 @@ function start(answer = "X 10.0.0.9:7 direct") {
 	lifelines.use(Address.parse(world.server(1).address), true, world.now);
 	world.run(0);
 	say(`H 1 10.0.0.1:5625 exit\n${answer}`);
-	return { world, lifelines, links, say };
+	return { world, lifelines, links, probes, say };
 }
 
 test("silence leads to resets and growing pauses", () => {
@@ -39,8 +47,54 @@ test("silence leads to resets and growing pauses", () => {
 	assert.ok(links.slice(0, -1).every(({ isReset }) => isReset));
 });
 
+test("each attempt begins with a probe", () => {
+	const { world, lifelines, links, probes } = start();
+	assert.equal(links[0]?.line.probedIp, "10.0.0.1");
+	lifelines.owe("door", "7", world.now);
+	world.run(250);
+	assert.deepEqual(
+		[probes.map(({ at }) => at), links.map(({ at }) => at)],
+		[
+			[10, 260],
+			[10, 260],
+		],
+	);
+	for (const { sent, isReset } of probes) {
+		assert.match(sent, /^H 1 test\nX 10\.0\.0\.9:7 exit-[\w-]{16} 1\.5\n$/);
+		assert.ok(isReset);
+	}
+	assert.notEqual(probes[0]?.sent, probes[1]?.sent);
+});
+
+test("any other end of the probe ends the attempt", () => {
+	for (const answer of ["", "E X 10.0.0.9:7 no-active", "E X 10.0.0.9:7 unknown-op"]) {
+		const { world, lifelines, links, probes } = start(DIRECT, answer);
+		lifelines.owe("door", "7", world.now);
+		probes[0]?.line.check(world.now);
+		world.run(10_000);
+		lifelines.close();
+		assert.ok(probes.length > 1 && probes.every(({ sent, isReset }) => isReset && !/^[UP] /m.test(sent)), answer);
+		assert.equal(links.length, 0);
+	}
+});
+
+test("an address is never tried again after indirect", () => {
+	for (const probeAnswer of [DIRECT, INDIRECT]) {
+		const { world, lifelines, links, probes } = start(INDIRECT, probeAnswer);
+		const address = Address.parse(world.server(1).address);
+		world.run(600_000);
+		world.server(1).reset();
+		world.run(10_000);
+		lifelines.drop(address);
+		lifelines.use(address, false, world.now);
+		world.run(600_000);
+		assert.deepEqual([probes.length, links.length], [1, probeAnswer === DIRECT ? 1 : 0]);
+		assert.equal(world.logs.filter((line) => line.includes("the lease decides")).length, 1);
+	}
+});
+
 test("a refusal warns once and rests", () => {
-	for (const refusal of ["X 10.0.0.9:7 indirect", "E X 10.0.0.9:7 unknown-op", "E ? ? limit"]) {
+	for (const refusal of ["E X 10.0.0.9:7 unknown-op", "E ? ? limit"]) {
 		const { world, links, say } = start(refusal);
 		world.run(59_000);
 		assert.deepEqual([links.length, links[0]?.isReset], [1, true]);
