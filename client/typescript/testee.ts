@@ -25,6 +25,8 @@ interface Asked {
 	keys: string[];
 	count: number;
 	period_ms: number;
+	period?: "minute";
+	token: string;
 	fail?: boolean;
 	fast_release?: boolean;
 	free_after_exit_ms?: number;
@@ -35,6 +37,7 @@ interface Asked {
 const KINDS = new Map<unknown, string>([
 	[stile.NotGrantedError, "timeout"],
 	[stile.LeaseLostError, "not_held"],
+	[stile.AlreadyResumedError, "not_held"],
 	[stile.NoConnectionError, "no_connection"],
 	[stile.NoActiveError, "no_active"],
 	[stile.RefusedError, "refused"],
@@ -134,6 +137,8 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 				? await enter(asked, options)
 				: granted(asked.id, await client.acquire(asked.key, { ...options, renew: asked.renew ?? false }));
 		}
+		case "resume":
+			return granted(asked.id, await client.resume(asked.key, asked.token, { leaseMs, signal }));
 		case "leave":
 			return (await blocks.get(asked.lock)?.(asked)) ?? { failed: `no block of request ${asked.lock}` };
 		case "holder":
@@ -151,7 +156,8 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 			return granted(asked.id, await client.acquireAll(asked.keys, { waitMs, leaseMs, signal }));
 		case "once": {
 			const job = () => asked.fail && Promise.reject(new Error("the job failed"));
-			const result = await client.runOnce(asked.key, asked.period_ms, job, { waitMs, leaseMs, signal });
+			const period = asked.period ? { every: asked.period, zone: "UTC" } : asked.period_ms;
+			const result = await client.runOnce(asked.key, period, job, { waitMs, leaseMs, signal });
 			return { ok: true, result: result.outcome, by: result.outcome === "skipped" ? result.by : undefined };
 		}
 		case "cancel":
