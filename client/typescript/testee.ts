@@ -138,7 +138,7 @@ async function carryOut(asked: Asked, signal: AbortSignal): Promise<object> {
 				: granted(asked.id, await client.acquire(asked.key, { ...options, renew: asked.renew ?? false }));
 		}
 		case "resume":
-			return granted(asked.id, await client.resume(asked.key, asked.token, { leaseMs, signal }));
+			return granted(asked.id, await client.resume(asked.key, asked.token, { leaseMs, renew: false, signal }));
 		case "leave":
 			return (await blocks.get(asked.lock)?.(asked)) ?? { failed: `no block of request ${asked.lock}` };
 		case "holder":
