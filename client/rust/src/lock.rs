@@ -74,7 +74,8 @@ impl Lock {
 
     /// Returns when the lease ends unless it is renewed, or `None` if the lock is lost.
     ///
-    /// The instant is never later than the end of the lease at the server (SPEC.md 13.11). For a
+    /// The client counts only 99 % of the lease, so the instant is never later than the end of the
+    /// lease at the server, even if this machine's clock is a little slow (SPEC.md 13.11). For a
     /// [resumed](crate::Acquire::resume) lock, the lease of its claim counts too.
     pub fn expires(&self) -> Option<Instant> {
         let shared = self.client.shared();

@@ -4,11 +4,13 @@ use std::time::{Duration, SystemTime};
 
 use humantime::{format_rfc3339_millis, parse_rfc3339};
 
-use crate::machine::{DELIVER_FOR, LEAST_MAX_LEASE};
+use crate::machine::DELIVER_FOR;
 use crate::period::{Span, earliest_start};
 use crate::scoped::{release_after, unless};
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Period, Result, wire};
 
+/// Every server allows a lease of this length (SPEC.md 7.1).
+const LEAST_MAX_LEASE: Duration = Duration::from_secs(60);
 /// The longest time in the queue before the next look at the holder, which may be a record by then.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The pause when a key looked free, but was not granted.

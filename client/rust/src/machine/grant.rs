@@ -17,8 +17,8 @@ use crate::EventKind;
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Profiles, Refusal, Reply};
 
-/// Every server allows a lease of this length (SPEC.md 7.1).
-pub(crate) const LEAST_MAX_LEASE: Duration = Duration::from_secs(60);
+/// The client counts on only so much of a lease, because its clock may be slow (SPEC.md 7.4).
+const COUNTED_PERCENT: u32 = 99;
 
 /// The most time that a leader gets to stop before its lease ends.
 const MAX_NOTICE: Duration = Duration::from_secs(10);
@@ -40,8 +40,13 @@ pub(crate) struct Lease {
 
 impl Lease {
     pub fn end(&self) -> Time {
-        self.start + self.length
+        count(self.start, self.length)
     }
+}
+
+/// Returns until when the client counts on a lease that began no earlier than `start`.
+fn count(start: Time, lease: Duration) -> Time {
+    start + lease * COUNTED_PERCENT / 100
 }
 
 /// What a finish leaves behind (SPEC.md 13.23).
@@ -149,7 +154,8 @@ impl Grant {
     }
 
     fn third_of_lease(&self) -> Duration {
-        self.expires.saturating_sub(self.lease.start) / 3
+        let counted = self.expires.saturating_sub(self.lease.start);
+        counted * 100 / COUNTED_PERCENT / 3
     }
 
     fn notice(&self) -> Duration {
@@ -432,8 +438,7 @@ impl Grant {
                 }
                 // The server may read the keep at any time from now on, and shorten the lease.
                 let asked = keep.lease.unwrap_or(self.lease.length);
-                let at_least = asked.min(self.lease.length.max(LEAST_MAX_LEASE));
-                self.expires = self.expires.min(m.now + at_least);
+                self.expires = self.expires.min(count(m.now, asked));
             }
             Err(Unavailable::Unsupported) if !is_finish => self.finish_keep(Err(unsupported()), m),
             Err(Unavailable::Busy(_)) => _ = m.awaiting_capacity.insert(owner),
@@ -454,7 +459,7 @@ impl Grant {
         match *reply {
             Reply::Kept { .. } if keep.record.is_some() => self.finish_keep(Ok(()), m),
             Reply::Kept { token, lease } => {
-                let end = request.sent + lease.min(self.shortest_unanswered);
+                let end = count(request.sent, lease.min(self.shortest_unanswered));
                 self.confirmed_at = m.now;
                 if keep.is_check {
                     (self.lease.conn, self.expires) = (conn, self.expires.min(end));

@@ -31,7 +31,6 @@ pub(crate) use self::delivery::DELIVER_FOR;
 use self::delivery::Delivery;
 pub(crate) use self::endpoint::Plan;
 use self::grant::Grant;
-pub(crate) use self::grant::LEAST_MAX_LEASE;
 pub(crate) use self::id::{Id, IdMap};
 use self::operation::{Event, Operation, Owner};
 use self::order::Order;

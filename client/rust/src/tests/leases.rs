@@ -59,7 +59,7 @@ async fn lost_lock_stays_lost_and_nobody_waits_for_it() {
     let (cluster, client) = Cluster::start().await;
     let lock = client.acquire("door").lease(ms(3000)).await.unwrap();
     cluster.kill_all();
-    assert_eq!(takes(3000, lock.lost()).await.kind(), ErrorKind::LeaseLost);
+    assert_eq!(takes(2970, lock.lost()).await.kind(), ErrorKind::LeaseLost);
 
     cluster.state().down.clear();
     sleep(ms(10_000)).await;
@@ -78,7 +78,7 @@ async fn unanswered_short_keep_limits_later_leases() {
     cluster.state().active = Some(2);
     lock.keep(ms(5000)).await.unwrap();
     lock.keep(HOUR).await.unwrap();
-    takes(5000, lock.lost()).await;
+    takes(4950, lock.lost()).await;
 }
 
 #[tokio::test(start_paused = true)]

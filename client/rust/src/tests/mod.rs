@@ -3,6 +3,7 @@
 mod cancellation;
 mod cluster;
 mod connecting;
+mod count;
 mod environment;
 mod events;
 mod failover;

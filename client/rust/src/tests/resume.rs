@@ -50,7 +50,7 @@ async fn claim_is_renewed_and_gets_the_lease_of_its_lock() {
     sleep(ms(10_000)).await;
     assert!(lock.is_held() && cluster.holder(CLAIM).is_some());
     lock.keep(ms(60_000)).await.unwrap();
-    assert!(lock.expires().unwrap() > tokio::time::Instant::now().into_std() + ms(59_970));
+    assert!(lock.expires().unwrap() > tokio::time::Instant::now().into_std() + ms(59_370));
     cluster.kill_all();
     sleep(ms(59_000)).await;
     assert!(lock.is_held() && cluster.holder(CLAIM).is_some());
@@ -127,7 +127,7 @@ async fn lost_claim_loses_the_lock_and_nothing_more_is_sent_for_it() {
 async fn claim_of_a_lost_lock_is_left_to_its_lease() {
     let (cluster, first, _) = start().await;
     let lock = first.acquire("door").lease(ms(3000)).auto_renew(false).resume(1).await.unwrap();
-    takes(3000, lock.lost()).await;
+    takes(2970, lock.lost()).await;
     assert!(cluster.holder(CLAIM).is_some());
     sleep(ms(3100)).await;
     assert_eq!(cluster.holder(CLAIM), None);

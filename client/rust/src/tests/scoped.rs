@@ -101,7 +101,7 @@ async fn leader_stops_before_its_lease_ends_and_leads_again() {
     }));
     let (first, stopped) = terms.recv().await.unwrap();
     cluster.kill_all();
-    takes(2000, stopped).await.unwrap_err();
+    takes(1970, stopped).await.unwrap_err();
     assert_eq!(cluster.holder("chair"), Some(first));
 
     sleep(ms(60_000)).await;
@@ -206,7 +206,7 @@ async fn forbidden_key_ends_lead_and_watch_but_a_quota_does_not() {
     let (cluster, client) = Cluster::start().await;
     let lock = client.acquire("door").await.unwrap();
     cluster.state().refusal = Some("forbidden the account billing may not lock it");
-    takes(30_000, lock.lost()).await;
+    takes(29_700, lock.lost()).await;
     assert_eq!(cluster.state().refused, 2);
     let error = takes(0, client.acquire("door").lead(fail)).await.unwrap_err();
     assert!(

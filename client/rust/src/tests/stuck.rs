@@ -129,7 +129,7 @@ async fn soft_break_is_followed_only_by_the_users_release() {
 
 #[tokio::test(start_paused = true)]
 async fn limit_of_an_account_is_reported_in_time_after_few_keeps() {
-    for (is_leader, lost_after) in [(false, 60_000), (true, 50_000)] {
+    for (is_leader, lost_after) in [(false, 60_000), (true, 49_867)] {
         let (cluster, client) = Cluster::start().await;
         let mut request = client.acquire("door").lease(ms(30_000));
         request.options.leader = is_leader;

@@ -1,0 +1,57 @@
+//! Until when the client counts on a lock (SPEC.md 13.10, 13.11 and 13.18).
+
+use std::time::Duration;
+
+use tokio::time::{Instant, sleep};
+
+use super::cluster::Cluster;
+use super::{HOUR, ms};
+use crate::Lock;
+
+/// Allows for a few trips over the network.
+#[track_caller]
+fn assert_left(lock: &Lock, millis: u64) {
+    let left: Duration = lock.expires().unwrap() - Instant::now().into_std();
+    assert!(left <= ms(millis) && left + ms(30) >= ms(millis), "{left:?}, not {millis} ms");
+}
+
+#[tokio::test(start_paused = true)]
+async fn count_is_99_percent_of_the_lease() {
+    let (_cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").lease(ms(100_000)).await.unwrap();
+    assert_left(&lock, 99_000);
+    assert_eq!(lock.lease(), ms(100_000));
+    lock.keep(ms(200_000)).await.unwrap();
+    assert_left(&lock, 198_000);
+    lock.detach().unwrap();
+    let resumed = client.acquire("door").lease(ms(50_000)).resume(1).await.unwrap();
+    assert_left(&resumed, 49_500);
+}
+
+#[tokio::test(start_paused = true)]
+async fn shorter_keep_lowers_the_count_when_it_is_sent() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").lease(HOUR).await.unwrap();
+    cluster.pause(1, HOUR);
+    tokio::spawn(lock.keep(ms(10_000)));
+    sleep(ms(1)).await;
+    assert_left(&lock, 9900);
+}
+
+#[tokio::test(start_paused = true)]
+async fn late_answer_to_an_earlier_keep_changes_nothing() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").await.unwrap();
+    // Server 1 reads the long keep, but its answer is held up until the short keep is done.
+    cluster.state().latency = ms(2000);
+    let long = tokio::spawn(lock.keep(HOUR));
+    sleep(ms(1)).await;
+    cluster.state().latency = ms(1);
+    cluster.hand_off(2);
+    long.await.unwrap().unwrap();
+    lock.keep(ms(9000)).await.unwrap();
+    sleep(ms(2000)).await;
+    assert_left(&lock, 6910);
+    sleep(ms(1100)).await;
+    assert_eq!(cluster.state().requests[3..], ["K door 1 9", "K door 1 9"]);
+}
