@@ -542,11 +542,6 @@ impl Operation for Grant {
                 self.keeps.push_back(Keep { lease: self.options.lease, ..Keep::default() });
             }
             self.send_keep(m);
-        } else if let Event::Answered(request, &Reply::Kept { token, .. }) = event {
-            // A lost lock stays lost. But until `expires` its holder may still be stopping.
-            if m.now >= self.expires && !self.is_left && self.claim().is_none() {
-                m.deliver(&self.key, Command::Release { token }, Some(request.position.conn));
-            }
         }
     }
 

@@ -55,3 +55,14 @@ async fn late_answer_to_an_earlier_keep_changes_nothing() {
     sleep(ms(1100)).await;
     assert_eq!(cluster.state().requests[3..], ["K door 1 9", "K door 1 9"]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn good_answer_after_the_loss_releases_nothing() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").lease(ms(500)).auto_renew(false).await.unwrap();
+    cluster.state().latency = ms(800);
+    lock.keep(HOUR).await.unwrap_err();
+    sleep(ms(5000)).await;
+    assert!(!lock.is_held());
+    assert_eq!(cluster.ops(), "AK");
+}
