@@ -60,6 +60,7 @@ struct Record {
 struct Keep {
     /// `None` for an automatic renewal.
     call: Option<Id>,
+    /// `None` for a finish, and for a check that has sent no `K`.
     lease: Option<Duration>,
     /// The keep only asks whether the lock is still held, so it asks for what is left.
     is_check: bool,
@@ -90,10 +91,12 @@ pub(crate) struct Grant {
     id: Id,
     key: Arc<str>,
     options: Options,
+    /// What a renewal asks for. It is never the server's default, whose length the client doesn't know.
+    renewal_lease: Duration,
     /// Only the first is under way.
     keeps: VecDeque<Keep>,
     /// The shortest lease among keeps that got no answer. A server may still read such a keep.
-    pub(super) shortest_unanswered: Duration,
+    shortest_unanswered: Duration,
     renew_not_before: Time,
     /// A leader's notice before the last renewal, if that still applies.
     least_notice: Duration,
@@ -123,6 +126,7 @@ impl Grant {
             id,
             key,
             options: Options { max_hold: options.max_hold.or(default), ..options },
+            renewal_lease: options.lease.unwrap_or(lease.length),
             keeps: VecDeque::new(),
             shortest_unanswered: Duration::MAX,
             renew_not_before: Time::ZERO,
@@ -151,6 +155,12 @@ impl Grant {
     pub(super) fn is_sure(&self, m: &Machine) -> bool {
         let is_fresh = m.now <= self.confirmed_at + OLDEST_SURE_ANSWER;
         is_fresh && self.troubles == m.troubles && self.expires >= m.now + LEAST_SURE_LEASE
+    }
+
+    /// A server may still read a keep that was sent before the lock was handed out (SPEC.md 13.11).
+    pub(super) fn cap_by_earlier_keep(&mut self) {
+        self.shortest_unanswered = self.renewal_lease;
+        self.expires = self.expires.min(count(self.lease.start, self.renewal_lease));
     }
 
     fn third_of_lease(&self) -> Duration {
@@ -393,7 +403,8 @@ impl Grant {
     pub(super) fn verify(&mut self, lost_at: Time, m: &mut Machine) {
         let is_doubtful = self.confirmed_at <= lost_at && self.keeps.is_empty() && !self.is_left;
         if is_doubtful && self.check(m).is_ok() {
-            let (lease, is_check) = (self.options.lease, !self.options.renew);
+            let is_check = !self.options.renew;
+            let lease = self.options.renew.then_some(self.renewal_lease);
             self.keeps.push_back(Keep { lease, is_check, ..Keep::default() });
             self.send_keep(m);
         }
@@ -437,8 +448,9 @@ impl Grant {
                     self.least_notice = Duration::ZERO;
                 }
                 // The server may read the keep at any time from now on, and shorten the lease.
-                let asked = keep.lease.unwrap_or(self.lease.length);
-                self.expires = self.expires.min(count(m.now, asked));
+                if let Command::Keep { lease: Some(asked), .. } = command {
+                    self.expires = self.expires.min(count(m.now, asked));
+                }
             }
             Err(Unavailable::Unsupported) if !is_finish => self.finish_keep(Err(unsupported()), m),
             Err(Unavailable::Busy(_)) => _ = m.awaiting_capacity.insert(owner),
@@ -464,7 +476,7 @@ impl Grant {
                 if keep.is_check {
                     (self.lease.conn, self.expires) = (conn, self.expires.min(end));
                 } else {
-                    self.options.lease = keep.lease;
+                    self.renewal_lease = keep.lease.unwrap_or(lease);
                     if keep.call.is_none() {
                         self.allow_for_shrinking(lease, end, m.now);
                     }
@@ -501,8 +513,7 @@ impl Grant {
     fn finish_keep(&mut self, result: Result<()>, m: &mut Machine) {
         let Some(keep) = self.keeps.pop_front() else { return };
         let is_uncertain = !keep.unanswered.is_empty();
-        if is_uncertain {
-            let asked = keep.lease.unwrap_or(self.lease.length);
+        if is_uncertain && let Some(asked) = keep.lease {
             self.shortest_unanswered = self.shortest_unanswered.min(asked);
         }
         let operation = if keep.record.is_some() { "record the period of" } else { "renew" };
@@ -539,7 +550,7 @@ impl Operation for Grant {
         }
         if self.lost.is_none() {
             if self.keeps.is_empty() && m.now >= self.renew_at() {
-                self.keeps.push_back(Keep { lease: self.options.lease, ..Keep::default() });
+                self.keeps.push_back(Keep { lease: Some(self.renewal_lease), ..Keep::default() });
             }
             self.send_keep(m);
         }

@@ -159,6 +159,15 @@ impl Cluster {
         self.state().requests.iter().map(|line| &line[..1]).collect()
     }
 
+    /// Waits until the active server has read requests with exactly these ops.
+    pub async fn await_ops(&self, ops: &str) {
+        let limit = Instant::now() + ms(10_000);
+        while self.ops() != ops {
+            assert!(Instant::now() < limit, "the ops are {}, not {ops}", self.ops());
+            sleep(ms(1)).await;
+        }
+    }
+
     /// Closes the connections of a server. Answers on their way are lost.
     pub fn reset(&self, server: u16) {
         self.state().disconnect(|_, conn| conn.server == server);

@@ -66,3 +66,39 @@ async fn good_answer_after_the_loss_releases_nothing() {
     assert!(!lock.is_held());
     assert_eq!(cluster.ops(), "AK");
 }
+
+#[tokio::test(start_paused = true)]
+async fn renewal_of_the_default_lease_names_its_length() {
+    let (cluster, client) = Cluster::start().await;
+    let _lock = client.acquire("door").await.unwrap();
+    sleep(ms(10_100)).await;
+    assert_eq!(cluster.state().requests[1..], ["K door 1 30"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_confirming_keep_caps_later_counts() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().latency = ms(600);
+    let acquire = tokio::spawn(client.acquire("door").lease(ms(1000)).into_future());
+    cluster.await_ops("AK").await;
+    cluster.state().latency = ms(1);
+    cluster.reset(1);
+    let lock = acquire.await.unwrap().unwrap();
+    assert_eq!(lock.token(), 1);
+    lock.keep(HOUR).await.unwrap();
+    assert_left(&lock, 990);
+}
+
+#[tokio::test(start_paused = true)]
+async fn lost_keep_of_resume_caps_later_counts() {
+    let (cluster, client) = Cluster::start().await;
+    client.acquire("door").await.unwrap().detach().unwrap();
+    cluster.state().latency = ms(10);
+    let resume = tokio::spawn(client.acquire("door").resume(1));
+    cluster.await_ops("AAK").await;
+    cluster.state().latency = ms(1);
+    cluster.reset(1);
+    let lock = resume.await.unwrap().unwrap();
+    lock.keep(HOUR).await.unwrap();
+    assert_left(&lock, 29_700);
+}

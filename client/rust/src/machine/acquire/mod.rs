@@ -80,6 +80,8 @@ struct Attempt {
     known: bool,
     /// A request got no answer, so a failed call must cancel the nonce.
     dangling: bool,
+    /// The keep that was to confirm a grant got no answer.
+    has_lost_keep: bool,
     moved_from: Option<Position>,
     /// Requests that are still pending on silent connections. The first grant counts.
     hedged: Vec<Position>,
@@ -247,6 +249,7 @@ impl Acquire {
     fn move_on(&mut self, request: &Request, m: &mut Machine) {
         self.attempt.moved_from = Some(request.position);
         if let State::Confirming(_, lease) = mem::replace(&mut self.state, State::Waiting) {
+            self.attempt.has_lost_keep = self.attempt.nonce.is_some();
             self.give_up_confirming(lease, m);
         }
         self.answer_lost = true;
@@ -351,8 +354,10 @@ impl Acquire {
             }
         }
         let mut grant = Grant::new(self.id, Arc::clone(&self.key), self.options, lease, m);
-        if self.answer_lost && !self.is_lock() {
-            grant.shortest_unanswered = lease.length;
+        let has_lost_keep =
+            if self.is_lock() { self.attempt.has_lost_keep } else { self.answer_lost };
+        if has_lost_keep {
+            grant.cap_by_earlier_keep();
         }
         m.start(grant);
         m.finish(self.id, Ok(()));
