@@ -44,6 +44,8 @@ pub struct State {
     pub declined_releases: u32,
     /// The same for cancels.
     pub declined_cancels: u32,
+    /// Every acquire gets `T`, as from a node that holds requests until their limits.
+    pub times_out: bool,
     /// How many connections each server accepts, if that is limited.
     pub max_conns: Option<usize>,
     /// Profiles that the servers don't list.
@@ -87,6 +89,7 @@ impl State {
                 self.refused += 1;
                 format!("E {op} {key} {}", self.refusal.unwrap_or_default())
             }
+            ("A", key, _) if self.times_out => format!("T {key}"),
             ("R", key, _) if self.declined_releases > 0 => {
                 self.declined_releases -= 1;
                 format!("E R {key} no-active")

@@ -59,3 +59,19 @@ async fn waiter_ends_at_once_if_the_address_refuses() {
     cluster.kill_all();
     assert_eq!(kind(takes(0, waiter).await.unwrap()), ErrorKind::NoConnection);
 }
+
+#[tokio::test(start_paused = true)]
+async fn timeout_after_a_lost_request_cancels_the_nonce_unless_it_is_a_try() {
+    for (wait, ops) in [(1000, "AC"), (0, "A")] {
+        let (cluster, client) = Cluster::start().await;
+        cluster.state().latency = ms(10);
+        let acquire = tokio::spawn(client.acquire("door").wait(ms(wait)).into_future());
+        cluster.await_ops("A").await;
+        cluster.state().times_out = true;
+        cluster.reset(1);
+        let error = acquire.await.unwrap().unwrap_err();
+        assert_eq!((error.kind(), error.may_have_happened()), (ErrorKind::NotGranted, wait > 0));
+        sleep(ms(1000)).await;
+        assert_eq!(cluster.ops(), ops);
+    }
+}

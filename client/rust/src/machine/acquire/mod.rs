@@ -80,6 +80,8 @@ struct Attempt {
     known: bool,
     /// A request got no answer, so a failed call must cancel the nonce.
     dangling: bool,
+    /// A request may have left a grant that no answer will tell of.
+    may_have_grant: bool,
     /// The keep that was to confirm a grant got no answer.
     has_lost_keep: bool,
     moved_from: Option<Position>,
@@ -155,6 +157,11 @@ impl Acquire {
         }
     }
 
+    /// Whether this is an unanswered request of the current attempt.
+    fn awaits(&self, request: &Request) -> bool {
+        self.pending() == Some(request.position) || self.attempt.hedged.contains(&request.position)
+    }
+
     /// Whether a grant in answer to this request would go to the caller.
     pub fn relies_on(&self, request: &Request) -> bool {
         let is_hedged = self.attempt.hedged.contains(&request.position);
@@ -192,8 +199,7 @@ impl Acquire {
             Reply::Refused(refusal) => self.refused(request, refusal, m),
             _ => {
                 if request.has_nonce() {
-                    self.answer_lost = false; // The timeout has spent the nonce.
-                    self.attempt.dangling = !self.attempt.hedged.is_empty();
+                    self.settle_by_timeout(request);
                 }
                 if self.leave_set(m) && m.now < self.deadline {
                     self.attempt = Attempt::default();
@@ -208,12 +214,23 @@ impl Acquire {
         }
     }
 
+    /// Only the timeout of a try proves that the nonce is spent. Any other timeout may come from a
+    /// node that holds requests, and knows nothing of the earlier ones (SPEC.md 13.6).
+    fn settle_by_timeout(&mut self, request: &Request) {
+        let is_spent =
+            matches!(request.command, Command::Acquire { wait: Some(Duration::ZERO), .. });
+        let is_hedged = !self.attempt.hedged.is_empty();
+        self.answer_lost = !is_spent && (is_hedged || self.attempt.may_have_grant);
+        self.attempt.dangling = is_hedged || self.answer_lost;
+    }
+
     fn refused(&mut self, request: &Request, refusal: Refusal<'_>, m: &mut Machine) {
         let conn = request.position.conn;
         if refusal.code == b"spent" {
             self.restart(conn, Error::refused(refusal), m);
         } else if refusal.code == b"superseded" && self.attempt.dangling {
             // A server has read an older copy of the request after this one.
+            self.attempt.may_have_grant = true;
             self.move_on(request, m);
         } else if refusal.is_unavailable() {
             self.left_server(request, m);
@@ -326,6 +343,7 @@ impl Acquire {
         if self.attempt.nonce.is_some() {
             // The next request with this nonce returns the same token.
             m.tokens.remove(&lease.token);
+            self.attempt.may_have_grant = true;
             self.attempt.dangling = true;
         } else {
             m.discard(&self.key, lease.token, lease.conn);
@@ -487,6 +505,7 @@ impl Operation for Acquire {
             }
             Event::Dropped(request, address) => {
                 self.notes.insert(address.clone(), "connection lost".into());
+                self.attempt.may_have_grant |= request.has_nonce() && self.awaits(request);
                 self.attempt.hedged.retain(|hedged| *hedged != request.position);
                 if self.pending() == Some(request.position) {
                     self.move_on(request, m);
