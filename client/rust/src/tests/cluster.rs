@@ -46,6 +46,8 @@ pub struct State {
     pub declined_cancels: u32,
     /// Every acquire gets `T`, as from a node that holds requests until their limits.
     pub times_out: bool,
+    /// The ops of requests that every server reads and notes, but never answers.
+    pub ignored: &'static str,
     /// How many connections each server accepts, if that is limited.
     pub max_conns: Option<usize>,
     /// Profiles that the servers don't list.
@@ -73,6 +75,9 @@ impl State {
     fn read(&mut self, conn: usize, line: String) {
         let Some(&Conn { server, .. }) = self.conns.get(&conn) else { return };
         let fields: Vec<_> = line.split(' ').collect();
+        if self.ignored.contains(fields[0]) {
+            return self.requests.extend((fields[0] != "P").then_some(line));
+        }
         let conns = self.conns.range(..=conn).filter(|(_, conn)| conn.server == server).count();
         let answer = match (fields[0], fields[1], self.active) {
             ("H", ..) if self.max_conns.is_some_and(|most| conns > most) => "E ? ? limit".into(),
@@ -195,6 +200,13 @@ impl Cluster {
         state.table.request(0, &line.split(' ').collect::<Vec<_>>());
         state.table.answers.retain(|(conn, _)| *conn != 0);
         state.flush();
+    }
+
+    /// Sends a line at once, over the oldest connection of a server.
+    pub fn say(&self, server: u16, line: &str) {
+        let state = self.state();
+        let conn = state.conns.values().find(|conn| conn.server == server).unwrap();
+        conn.answers.send((Instant::now(), format!("{line}\n"))).unwrap();
     }
 
     /// Stops a server from reading and writing for a while.

@@ -102,3 +102,23 @@ async fn lost_keep_of_resume_caps_later_counts() {
     lock.keep(HOUR).await.unwrap();
     assert_left(&lock, 29_700);
 }
+
+#[tokio::test(start_paused = true)]
+async fn nonce_of_a_released_grant_is_not_asked_with_again() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().ignored = "AKRP";
+    tokio::spawn(client.acquire("door").lease(ms(9000)).into_future());
+    cluster.await_ops("A").await;
+    sleep(ms(1100)).await;
+    cluster.await_ops("AA").await;
+    cluster.say(2, "A door 1 0");
+    cluster.await_ops("AAK").await;
+    cluster.say(1, "A door 2 9");
+    cluster.await_ops("AAKR").await;
+    cluster.reset(2);
+    sleep(ms(10)).await;
+    let requests = &cluster.state().requests;
+    let acquires: Vec<_> = requests.iter().filter(|line| line.starts_with('A')).collect();
+    assert_eq!(requests[3], "R door 2");
+    assert!(acquires[0] == acquires[1] && acquires[1] != acquires[2], "{acquires:?}");
+}

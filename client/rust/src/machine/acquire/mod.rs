@@ -169,10 +169,23 @@ impl Acquire {
             || is_hedged && !matches!(self.state, State::Confirming(..))
     }
 
+    /// Whether the nonce has got another grant than the one that is being confirmed (SPEC.md 13.10).
+    fn is_second_grant(&self, request: &Request, reply: &Reply<'_>) -> bool {
+        let (State::Confirming(_, lease), Reply::Granted { token, .. }) = (self.state, reply)
+        else {
+            return false;
+        };
+        *token != lease.token && self.awaits(request)
+    }
+
     fn answered(&mut self, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
         if self.pending() != Some(request.position) {
             let decides = self.relies_on(request)
                 && matches!(reply, Reply::Granted { .. } | Reply::TimedOut(_));
+            if self.is_second_grant(request, reply) {
+                // The grant is released below, but a request with this nonce could still get it.
+                self.attempt = Attempt::default();
+            }
             self.attempt.hedged.retain(|hedged| *hedged != request.position);
             if !decides {
                 return m.discard_late(request, reply);
