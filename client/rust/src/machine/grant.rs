@@ -13,9 +13,9 @@ use super::timers::backoff;
 use super::{
     Event, Id, IdMap, Machine, NEVER, Operation, Options, Owner, Time, detached, released,
 };
-use crate::EventKind;
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Profiles, Refusal, Reply};
+use crate::{EventKind, Holder};
 
 /// The client counts on only so much of a lease, because its clock may be slow (SPEC.md 7.4).
 const COUNTED_PERCENT: u32 = 99;
@@ -62,7 +62,7 @@ struct Keep {
     call: Option<Id>,
     /// `None` for a finish, and for a check that has sent no `K`.
     lease: Option<Duration>,
-    /// The keep only asks whether the lock is still held, so it asks for what is left.
+    /// The keep only asks whether the lock is still held (SPEC.md 13.18).
     is_check: bool,
     /// The keep is a finish.
     record: Option<Record>,
@@ -429,7 +429,8 @@ impl Grant {
         let supports = |profiles: Profiles| if is_finish { profiles.value } else { profiles.keep };
         match m.pool.pick(Some(self.lease.conn), &mut keep.route, supports, m.now) {
             Ok(conn) => {
-                if keep.is_check {
+                let asks_holder = keep.is_check && m.pool.open(conn).profiles.value;
+                if keep.is_check && !asks_holder {
                     // The wire rounds up, and has no lease below a millisecond.
                     let left = self.expires.saturating_sub(m.now).as_millis().max(1);
                     keep.lease = Some(Duration::from_millis(left as u64));
@@ -438,6 +439,9 @@ impl Grant {
                     Some(Record { value, until }) => {
                         let left = until.saturating_sub(m.now).max(Duration::from_millis(1));
                         (Command::Finish { token, lease: Some(left) }, &value[..])
+                    }
+                    None if asks_holder => {
+                        (Command::Who { token: 0, wait: Some(Duration::ZERO) }, &[][..])
                     }
                     None => (Command::Keep { token, lease: keep.lease }, &[][..]),
                 };
@@ -487,6 +491,7 @@ impl Grant {
                     self.finish_keep(Ok(()), m);
                 }
             }
+            Reply::Held(ref holder) => self.checked(holder, request, m),
             _ if index < keep.unanswered.len() => {} // A later copy decides.
             Reply::Moved(ref address) => {
                 keep.route.redirect = m.follow(conn, address);
@@ -494,7 +499,13 @@ impl Grant {
             }
             Reply::Refused(Refusal { code: b"not-held", .. }) => {
                 keep.unanswered.clear();
-                self.lose(Error::new(ErrorKind::LeaseLost, "lost: the server has ended it"), m);
+                self.lose(ended_by_server(), m);
+            }
+            Reply::Refused(Refusal { code: b"unknown-op", .. }) if request.command.op() == b'W' => {
+                // The same connection gets the next copy at once, as a `K`.
+                m.pool.open(conn).refused_value(request, m.now);
+                keep.route.asked.retain(|asked| *asked != conn);
+                keep.not_before = m.now;
             }
             // A node that has just started learns soon that its cluster has records.
             Reply::Refused(Refusal { code: b"unknown-op", .. }) if keep.record.is_some() => {
@@ -507,6 +518,21 @@ impl Grant {
                 self.finish_keep(Err(Error::refused(refusal)), m);
             }
             _ => keep.declined(m.now),
+        }
+    }
+
+    /// Of several holders, the answer names only the one with the lowest token (SPEC.md 13.18).
+    fn checked(&mut self, holder: &Holder, request: &Request, m: &mut Machine) {
+        let may_share = holder.token < self.lease.token && holder.holders > 1;
+        if holder.token == self.lease.token {
+            self.expires = self.expires.min(count(request.sent, holder.lease));
+        } else if !may_share {
+            return self.lose(ended_by_server(), m);
+        }
+        self.confirmed_at = m.now;
+        self.lease.conn = request.position.conn;
+        if self.check(m).is_ok() {
+            self.finish_keep(Ok(()), m);
         }
     }
 
@@ -567,6 +593,10 @@ impl Operation for Grant {
     fn is_done(&self) -> bool {
         self.done && self.keeps.is_empty()
     }
+}
+
+fn ended_by_server() -> Error {
+    Error::new(ErrorKind::LeaseLost, "lost: the server has ended it")
 }
 
 fn unsupported() -> Error {

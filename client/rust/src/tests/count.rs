@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use super::cluster::Cluster;
 use super::{HOUR, ms};
-use crate::Lock;
+use crate::{Client, Lock};
 
 /// Allows for a few trips over the network.
 #[track_caller]
@@ -121,4 +121,86 @@ async fn nonce_of_a_released_grant_is_not_asked_with_again() {
     let acquires: Vec<_> = requests.iter().filter(|line| line.starts_with('A')).collect();
     assert_eq!(requests[3], "R door 2");
     assert!(acquires[0] == acquires[1] && acquires[1] != acquires[2], "{acquires:?}");
+}
+
+/// Returns a lock with the token 2 that is not renewed, and whose client has a single address.
+async fn lock_to_check() -> (Cluster, Client, Lock) {
+    let (cluster, other) = Cluster::start().await;
+    other.acquire("gate").await.unwrap().detach().unwrap();
+    other.close().await;
+    let client = cluster.connect(Client::builder("server:1")).await;
+    let lock = client.acquire("door").lease(ms(100_000)).auto_renew(false).await.unwrap();
+    cluster.state().requests.clear();
+    (cluster, client, lock)
+}
+
+#[tokio::test(start_paused = true)]
+async fn check_asks_for_the_holder_and_never_raises_the_count() {
+    for (answer, left) in [
+        ("W door 2 3600 1", None),
+        ("W door 1 5 2", None),
+        ("W door 2 10 1", Some(9900)),
+        ("W door 1 3600 1", Some(0)),
+        ("W door 3 3600 2", Some(0)),
+        ("E W door not-held", Some(0)),
+    ] {
+        let (cluster, _client, lock) = lock_to_check().await;
+        let before = lock.expires();
+        cluster.state().ignored = "W";
+        cluster.reset(1);
+        cluster.await_ops("W").await;
+        cluster.say(1, answer);
+        sleep(ms(5)).await;
+        match left {
+            None => assert_eq!(lock.expires(), before, "{answer}"),
+            Some(0) => assert!(!lock.is_held(), "{answer}"),
+            Some(millis) => assert_left(&lock, millis),
+        }
+        assert_eq!(cluster.state().requests, ["W door"]);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn unanswered_check_caps_nothing() {
+    let (cluster, _client, lock) = lock_to_check().await;
+    cluster.state().ignored = "W";
+    cluster.reset(1);
+    cluster.await_ops("W").await;
+    cluster.state().ignored = "";
+    cluster.reset(1);
+    lock.keep(HOUR).await.unwrap();
+    assert_left(&lock, 3_564_000);
+}
+
+#[tokio::test(start_paused = true)]
+async fn check_is_a_keep_where_the_server_lacks_values() {
+    for is_listed in [false, true] {
+        let (cluster, _client, lock) = lock_to_check().await;
+        let before = lock.expires();
+        cluster.state().ignored = "W";
+        cluster.state().lacks = if is_listed { vec![] } else { vec!["value"] };
+        cluster.reset(1);
+        if is_listed {
+            cluster.await_ops("W").await;
+            cluster.say(1, "E W door unknown-op");
+        }
+        cluster.await_ops(if is_listed { "WK" } else { "K" }).await;
+        sleep(ms(10)).await;
+        assert!(lock.is_held() && lock.expires() < before);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn check_does_not_disturb_a_watch() {
+    let (cluster, client, lock) = lock_to_check().await;
+    let mut watch = client.watch("door");
+    watch.next().await.unwrap();
+    let change = tokio::spawn(async move { watch.next().await });
+    sleep(ms(10)).await;
+    cluster.reset(1);
+    sleep(ms(5000)).await;
+    assert!(lock.is_held() && !change.is_finished());
+    assert_eq!(cluster.state().requests.iter().filter(|line| *line == "W door").count(), 2);
+    lock.release().await.unwrap();
+    assert!(change.await.unwrap().unwrap().is_none());
 }

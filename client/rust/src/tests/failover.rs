@@ -178,7 +178,7 @@ async fn held_locks_are_checked_when_a_connection_is_back() {
     sleep(ms(3400)).await;
     assert!(!forgotten[0].is_held() && !forgotten[1].is_held());
     assert!(expires - kept.expires().unwrap() < ms(2) && kept.expires() <= Some(expires));
-    assert_eq!((&*cluster.ops(), kept.lease()), ("AAAKKK", ms(30_000)));
+    assert_eq!((&*cluster.ops(), kept.lease()), ("AAAKWW", ms(30_000)));
     sleep(ms(26_610)).await;
     assert_eq!(cluster.holder("c"), None);
 }
