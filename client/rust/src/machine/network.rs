@@ -281,7 +281,10 @@ impl Machine {
             self.awaiting_connection.extend(owed.map(|(&id, _)| Owner::Delivery(id)));
         }
         self.resume_awaiting_connection(|_| true);
-        if let Some(lost_at) = lost_at.filter(|_| can_keep) {
+        // A single address has two connections, and either may be the first to come back.
+        let regular = self.pool.siblings(id).filter(|sibling| !sibling.further);
+        let last_loss = regular.filter_map(|sibling| sibling.lost_at).chain(lost_at).max();
+        if let Some(lost_at) = last_loss.filter(|_| can_keep) {
             for id in sorted_ids(&self.grants) {
                 self.update(id, |grant: &mut Grant, machine| grant.verify(lost_at, machine));
             }

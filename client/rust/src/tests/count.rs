@@ -204,3 +204,21 @@ async fn check_does_not_disturb_a_watch() {
     lock.release().await.unwrap();
     assert!(change.await.unwrap().unwrap().is_none());
 }
+
+#[tokio::test(start_paused = true)]
+async fn either_connection_of_a_single_address_brings_the_check() {
+    // The second connection is down since before the grant. The times let each come back first.
+    for held_for in (100..3200).step_by(500) {
+        let (cluster, other) = Cluster::start().await;
+        other.close().await;
+        sleep(ms(10)).await;
+        cluster.state().max_conns = Some(1);
+        let client = cluster.connect(Client::builder("server:1")).await;
+        let lock = client.acquire("door").auto_renew(false).await.unwrap();
+        sleep(ms(held_for)).await;
+        cluster.reset(1);
+        cluster.state().table.break_lock("door");
+        sleep(ms(4000)).await;
+        assert!(!lock.is_held(), "{held_for}");
+    }
+}
