@@ -25,6 +25,10 @@ impl Acquire {
     /// ends when the guard is released, dropped or detached, or when the client closes. If this
     /// process dies, the claim ends with its lease, as the lock does.
     ///
+    /// The release of a resumed lock takes several round trips. Await [`Lock::release`] or
+    /// [`Client::close`](crate::Client::close) before the program exits; otherwise the lock lasts
+    /// until its lease ends.
+    ///
     /// `lease` and `auto_renew` apply. For a share, repeat `share` or `shared`, so that the guard
     /// [knows](Lock::is_shared). The grant keeps its token and its value.
     ///

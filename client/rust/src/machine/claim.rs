@@ -12,16 +12,29 @@ use super::delivery::Delivery;
 use super::grant::{Grant, Lease};
 use super::{Id, Machine, Options, Purpose, Time, sorted_ids};
 use crate::error::{Error, Result};
-use crate::wire::Command;
+use crate::wire::{Command, MAX_DURATION};
+
+/// The value of a claim whose lock is being released.
+pub(super) const RELEASED: &[u8] = b"released";
 
 /// A claim that is not renewed any more, and waits for the answer to the release of its lock.
 pub(super) struct Claim {
     pub key: Arc<str>,
     pub lease: Lease,
     pub expires: Time,
+    /// The lease that was last granted for the lock.
+    pub lock_lease: Duration,
+    /// A server has confirmed that the claim is a record, which no renewal and no exit shortens.
+    pub is_record: bool,
 }
 
 impl Claim {
+    /// Returns the request for a record that outlasts the lock, and so every release of the lock.
+    pub fn finish(&self) -> Command {
+        let lease = self.lease.length.max(self.lock_lease) * 2;
+        Command::Finish { token: self.lease.token, lease: Some(lease.min(MAX_DURATION)) }
+    }
+
     pub fn release(self, m: &mut Machine) {
         let id = Id(m.next_number());
         let command = Command::Release { token: self.lease.token };

@@ -5,11 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::acquire::ReleaseEnd;
-use super::claim::Claim;
+use super::claim::{Claim, RELEASED};
 use super::conn::{ConnId, Position, Request};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
 use super::{Event, Id, IdMap, Machine, Operation, Owner, Time};
+use crate::address::Address;
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Nonce, Profiles, Refusal, Reply};
 
@@ -24,7 +25,7 @@ pub(super) struct Delivery {
     pub is_observed: bool,
     /// Not even the log hears of a failure.
     pub is_quiet: bool,
-    /// For a resumed lock: its claim, which is released after it.
+    /// For a resumed lock: its claim, which becomes a record before it and is released after it.
     claim: Option<Box<Claim>>,
     /// For a cancel: the acquire that hears of its end.
     acquire: Option<Id>,
@@ -40,7 +41,7 @@ pub(super) struct Delivery {
     first_copy: Option<Position>,
     /// The latest copy, while it is unanswered.
     pending: Option<Position>,
-    /// The number of copies that may have had an effect.
+    /// The number of copies that may have had an effect. Those for the claim's record don't count.
     copies: u32,
     quick_retries: u32,
     /// The caller has got its error, but the lease still lasts.
@@ -169,10 +170,10 @@ impl Delivery {
         self.pending.map(|copy| copy.conn)
     }
 
-    /// Returns whether a copy is on its way.
+    /// Returns whether a copy is on its way, and no further step has to follow its answer.
     pub fn let_go(&mut self) -> bool {
         self.is_let_go = true;
-        self.pending.is_some()
+        self.pending.is_some() && self.claim.is_none()
     }
 
     /// Sends a copy, unless a usable connection still owes the answer to the last one.
@@ -199,8 +200,18 @@ impl Delivery {
     }
 
     fn send_on(&mut self, conn: ConnId, m: &mut Machine) {
-        let request = m.pool.open(conn).send(self.owner(), &self.key, self.command, b"", m.now);
-        (self.conn, self.pending) = (Some(conn), Some(request.position));
+        self.conn = Some(conn);
+        let conn = m.pool.open(conn);
+        if let Some(claim) = &self.claim
+            && !claim.is_record
+            && conn.profiles.value
+        {
+            let request = conn.send(self.owner(), &claim.key, claim.finish(), RELEASED, m.now);
+            self.pending = Some(request.position);
+            return;
+        }
+        let request = conn.send(self.owner(), &self.key, self.command, b"", m.now);
+        self.pending = Some(request.position);
         self.first_copy.get_or_insert(request.position);
         self.copies += 1;
     }
@@ -236,15 +247,8 @@ impl Delivery {
         }
         match reply {
             Reply::Moved(address) => {
-                self.route.redirect = m.follow(copy.conn, address);
                 self.copies -= 1;
-                let target = m.pool.usable_at(address);
-                if !self.is_owed {
-                    m.awaiting_connection.insert(self.owner());
-                    self.retry_soon(m.now);
-                } else if target.is_some_and(|target| !self.route.asked.contains(&target.id)) {
-                    self.resend_at = m.now;
-                }
+                self.moved(copy.conn, address, m);
             }
             Reply::Refused(refusal) if refusal.is_unavailable() => {
                 self.copies -= 1;
@@ -257,14 +261,55 @@ impl Delivery {
                 self.finish(Ok(()), end, m);
             }
             Reply::Refused(Refusal { code: b"not-held", .. }) => {
-                let error = Error::new(ErrorKind::LeaseLost, "the lock was not held any more");
-                self.finish(Err(error.uncertain_if(was_repeated)), end, m);
+                self.finish(Err(not_held().uncertain_if(was_repeated)), end, m);
             }
             Reply::Refused(refusal) => {
                 let error = Error::refused(*refusal).uncertain_if(was_repeated);
                 self.finish(Err(error), ReleaseEnd::OtherAnswer, m);
             }
             _ => self.finish(Ok(()), end, m),
+        }
+    }
+
+    /// Handles an answer in the first step of the release of a resumed lock (SPEC.md 13.22).
+    fn record_answered(&mut self, request: &Request, reply: &Reply<'_>, m: &mut Machine) {
+        let Some(claim) = self.claim.as_mut().filter(|claim| !claim.is_record) else { return };
+        let conn = request.position.conn;
+        match reply {
+            Reply::Moved(address) => self.moved(conn, address, m),
+            Reply::Refused(refusal) if refusal.is_unavailable() => self.retry_soon(m.now),
+            Reply::Refused(Refusal { code: b"unknown-op", .. }) => {
+                m.pool.open(conn).refused_value(request, m.now);
+                self.next_step(conn, m);
+            }
+            Reply::Refused(refusal) => {
+                let is_lost = refusal.code == b"not-held";
+                let error = if is_lost { not_held() } else { Error::refused(*refusal) };
+                self.finish(Err(error.uncertain_if(self.copies > 0)), ReleaseEnd::OtherAnswer, m);
+            }
+            _ => {
+                claim.is_record = true;
+                self.next_step(conn, m);
+            }
+        }
+    }
+
+    /// Goes on at once, with the connection that has just answered.
+    fn next_step(&mut self, conn: ConnId, m: &mut Machine) {
+        self.origin = Some(conn);
+        self.route = Route::default();
+        self.pending = None;
+        self.handle(Event::Resume, m);
+    }
+
+    fn moved(&mut self, from: ConnId, address: &Address, m: &mut Machine) {
+        self.route.redirect = m.follow(from, address);
+        let target = m.pool.usable_at(address);
+        if !self.is_owed {
+            m.awaiting_connection.insert(self.owner());
+            self.retry_soon(m.now);
+        } else if target.is_some_and(|target| !self.route.asked.contains(&target.id)) {
+            self.resend_at = m.now;
         }
     }
 
@@ -355,7 +400,10 @@ impl Operation for Delivery {
             Event::Resume | Event::Timer => self.send(m),
             Event::Answered(request, reply) => {
                 self.pending.take_if(|copy| *copy == request.position);
-                self.answered(request.position, reply, m);
+                match request.command {
+                    Command::Finish { .. } => self.record_answered(request, reply, m),
+                    _ => self.answered(request.position, reply, m),
+                }
             }
             Event::Dropped(request, address) => {
                 let mut others = m.pool.regular().filter(|e| e.address != *address);
@@ -374,4 +422,8 @@ impl Operation for Delivery {
     fn is_done(&self) -> bool {
         self.done
     }
+}
+
+fn not_held() -> Error {
+    Error::new(ErrorKind::LeaseLost, "the lock was not held any more")
 }

@@ -290,7 +290,13 @@ impl Grant {
         self.fail_keeps(released, m);
         self.end(m);
         held.ok()?;
-        Some(Claim { key: Arc::clone(&self.key), lease: self.lease, expires: self.expires })
+        Some(Claim {
+            key: Arc::clone(&self.key),
+            lease: self.lease,
+            expires: self.expires,
+            lock_lease: Duration::ZERO,
+            is_record: false,
+        })
     }
 
     fn end(&mut self, m: &mut Machine) {
@@ -349,6 +355,7 @@ impl Grant {
         self.fail_calls(released, m);
         let call = call.unwrap_or_else(|| Id(m.next_number()));
         let claim = self.claim().and_then(|claim| m.take_claim(claim));
+        let claim = claim.map(|claim| Claim { lock_lease: self.lease.length, ..claim });
         if self.claim().is_some() && claim.is_none() {
             // Another caller may have resumed the lock.
             return m.finish(call, held);

@@ -77,7 +77,8 @@ async fn claim_is_released_only_after_the_release_of_the_lock_is_answered() {
     sleep(ms(300)).await;
     assert!(cluster.holder("door").is_some() && cluster.holder(CLAIM).is_some());
     first.close().await;
-    assert_eq!(cluster.state().requests[2..], ["R door 1", "R door#resumed-1 2"]);
+    let steps = ["F door#resumed-1 2 60 =released", "R door 1", "R door#resumed-1 2"];
+    assert_eq!(cluster.state().requests[2..], steps);
 }
 
 #[tokio::test(start_paused = true)]
@@ -88,9 +89,12 @@ async fn unanswered_release_ends_with_the_claim() {
     cluster.state().declined_releases = u32::MAX;
     assert_eq!(kind(takes(2000, lock.release()).await), ErrorKind::Undelivered);
     cluster.state().declined_releases = 0;
+    let error = second.acquire("door").lease(HOUR).resume(1).await.unwrap_err();
+    assert!(error.is_already_resumed(), "{error}");
+    sleep(ms(1100)).await;
     let _lock = second.acquire("door").lease(HOUR).resume(1).await.unwrap();
     sleep(ms(10_000)).await;
-    assert_eq!((cluster.holder("door"), &*ops_of(&cluster, CLAIM)), (Some(1), "AA"));
+    assert_eq!((cluster.holder("door"), &*ops_of(&cluster, CLAIM)), (Some(1), "AFAA"));
 }
 
 #[tokio::test(start_paused = true)]
@@ -181,4 +185,54 @@ async fn resume_that_is_dropped_or_loses_its_claim_leaves_no_claim_behind() {
         }
         cluster.assert_clean(&first).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_sends_nothing_for_the_lock_if_the_claim_is_not_held() {
+    let (cluster, first, _) = start().await;
+    let lock = first.acquire("door").resume(1).await.unwrap();
+    cluster.state().table.break_lock(CLAIM);
+    assert_eq!(kind(takes(0, lock.release()).await), ErrorKind::LeaseLost);
+    sleep(ms(10_000)).await;
+    assert_eq!(cluster.ops(), "AKF");
+}
+
+#[tokio::test(start_paused = true)]
+async fn copies_of_the_record_are_no_copies_of_the_release() {
+    let (cluster, first, _) = start().await;
+    let lock = first.acquire("door").resume(1).await.unwrap();
+    cluster.state().table.break_lock("door");
+    cluster.state().latency = ms(10);
+    let release = tokio::spawn(lock.release());
+    cluster.await_ops("AKF").await;
+    cluster.reset(1);
+    assert_eq!(kind(release.await.unwrap()), ErrorKind::LeaseLost);
+    cluster.await_ops("AKFFRR").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn record_of_the_claim_is_owed_like_a_release() {
+    let (cluster, first, _) = start().await;
+    let lock = first.acquire("door").resume(1).await.unwrap();
+    cluster.state().active = None;
+    assert_eq!(kind(takes(5000, lock.release()).await), ErrorKind::Undelivered);
+    cluster.hand_off(2);
+    cluster.await_ops("AKFRR").await;
+    cluster.assert_clean(&first).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn release_leaves_the_record_out_where_the_server_lacks_values() {
+    let (cluster, _, _) = start().await;
+    cluster.state().lacks = vec!["value"];
+    let client = cluster.connect(Client::builder(ADDRESSES)).await;
+    client.acquire("door").resume(1).await.unwrap().release().await.unwrap();
+    cluster.await_ops("AKRR").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn dropped_resumed_lock_does_not_refuse_the_next_try() {
+    let (_cluster, first, _) = start().await;
+    drop(first.acquire("door").resume(1).await.unwrap());
+    assert!(takes(0, first.acquire("door").if_free()).await.unwrap().is_some());
 }
