@@ -165,7 +165,8 @@ impl Acquire {
         };
         if let Some(duration) = period.duration() {
             span.until = span.until.max(earliest_start(client.wall_time(), duration) + duration);
-        } else if client.time_until(span.until).is_zero() {
+        } else {
+            // The record of a machine whose clock is ahead ends early (SPEC.md 13.23).
             span = self.span(&period)?;
         }
         let needed = client.time_until(span.until).min(span.longest);

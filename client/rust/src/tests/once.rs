@@ -229,3 +229,17 @@ async fn record_from_a_clock_that_is_far_off_is_reported_once() {
         assert!(warnings.iter().all(|warning| warning.contains("backup@host:17")));
     }
 }
+
+#[cfg(feature = "calendar")]
+#[tokio::test(start_paused = true)]
+async fn aligned_period_is_computed_anew_with_the_key() {
+    let (_cluster, client) = Cluster::start().await;
+    let minute = crate::Period::minutes(1, Some("UTC"));
+    let end = minute.span(wall_time() + ms(60_000), None).unwrap().until;
+    sleep(end.duration_since(wall_time()).unwrap() - ms(6000)).await;
+    // The key becomes free 4 s before the end of the minute.
+    let _holder = client.acquire("report").lease(ms(2000)).auto_renew(false).await.unwrap();
+    let outcome = takes(2000, client.acquire("report").run_once(minute, nothing)).await;
+    assert!(matches!(outcome, Ok(Outcome::Ran(()))), "{outcome:?}");
+    assert_eq!(record_of(&client).await.until, end + ms(60_000));
+}
