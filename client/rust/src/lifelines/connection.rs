@@ -19,7 +19,7 @@ use super::{Lifelines, ResetOnDrop, Untie};
 use crate::address::Address;
 use crate::scoped::unless;
 use crate::transport::{Dial, Stream};
-use crate::wire::{Answer, Command, Lines, Refusal, Reply};
+use crate::wire::{Answer, Command, Lines, Nonce, Refusal, Reply};
 
 const MIN_PAUSE: Duration = Duration::from_millis(250);
 const MAX_PAUSE: Duration = Duration::from_secs(3);
@@ -35,6 +35,8 @@ enum End {
     Failed(String),
     /// The next attempt would get the same answer.
     Refused(&'static str),
+    /// Enough further attempts would find ports that are equal by chance.
+    Indirect,
 }
 
 impl From<io::Error> for End {
@@ -61,11 +63,12 @@ impl Lifeline {
                     backoff
                 }
                 End::Refused(why) => {
-                    let effect =
-                        "free_after_exit has no effect, so the lease decides after a crash";
-                    let warn = || log::warn!(target: "stile_lock", "{address}: {effect}: {why}");
-                    self.all.warning.call_once(warn);
+                    self.warn_once(why);
                     PAUSE_IF_REFUSED
+                }
+                End::Indirect => {
+                    self.all.give_up_for_good(address);
+                    return self.warn_once("a proxy or NAT is between the client and the server");
                 }
             };
             backoff = MAX_PAUSE.min(backoff * 2);
@@ -73,28 +76,51 @@ impl Lifeline {
         }
     }
 
+    fn warn_once(&self, why: &str) {
+        let effect = "free_after_exit has no effect, so the lease decides after a crash";
+        let warn = || log::warn!(target: "stile_lock", "{}: {effect}: {why}", self.address);
+        self.all.warning.call_once(warn);
+    }
+
     /// Tries each IP address, and serves the first lifeline that a node accepts.
     async fn attempt(&self, backoff: &mut Duration) -> Result<Infallible, End> {
         let plan = self.all.tcp.prepare(self.address.clone(), self.listed).await?;
-        // Other dials that no call waits for have the same time (SPEC.md 13.2).
-        let limit = self.all.connect_timeout.max(MAX_PAUSE);
         let mut problem = "the name has no IP address".into();
         for peer in plan.peers {
-            problem = match timeout(limit, self.open(peer, plan.secret.as_deref())).await {
-                Ok(Ok(connection)) => {
+            problem = match self.probe_and_open(peer, plan.secret.as_deref()).await {
+                Ok(connection) => {
                     log::debug!(target: "stile_lock", "{}: lifeline accepted", self.address);
                     *backoff = MIN_PAUSE;
                     return connection.serve(&self.check).await;
                 }
-                Ok(Err(End::Failed(why))) => why,
-                Ok(Err(refused)) => return Err(refused),
-                Err(_) => "timed out while connecting".into(),
+                Err(End::Failed(why)) => why,
+                Err(refused) => return Err(refused),
             };
         }
         Err(End::Failed(problem))
     }
 
-    async fn open(&self, peer: SocketAddr, secret: Option<&[u8]>) -> Result<Connection<'_>, End> {
+    /// One match of the ports is no proof, so a probe with a tie that no nonce has comes first.
+    async fn probe_and_open(
+        &self,
+        peer: SocketAddr,
+        secret: Option<&[u8]>,
+    ) -> Result<Connection<'_>, End> {
+        // Other dials that no call waits for have the same time (SPEC.md 13.2).
+        let limit = self.all.connect_timeout.max(MAX_PAUSE);
+        let timed_out = |_| End::Failed("timed out while connecting".into());
+        let probe =
+            timeout(limit, self.open(peer, secret, random_tie()?)).await.map_err(timed_out)??;
+        drop(probe);
+        timeout(limit, self.open(peer, secret, self.all.tie)).await.map_err(timed_out)?
+    }
+
+    async fn open(
+        &self,
+        peer: SocketAddr,
+        secret: Option<&[u8]>,
+        tie: Nonce,
+    ) -> Result<Connection<'_>, End> {
         let all = &*self.all;
         let socket = connect_bound(peer).await?;
         let (own, second) = (socket.local_addr()?, TcpSocket::from_std_stream(socket.try_clone()?));
@@ -102,11 +128,7 @@ impl Lifeline {
         let mut output = Vec::new();
         let hello: Vec<_> = [b"1", all.name.as_bytes()].into_iter().chain(secret).collect();
         Command::Hello.encode(&hello, b"", &mut output);
-        Command::Exit { tie: all.tie, delay: all.delay }.encode(
-            &[own.as_bytes()],
-            b"",
-            &mut output,
-        );
+        Command::Exit { tie, delay: all.delay }.encode(&[own.as_bytes()], b"", &mut output);
         let mut connection = Connection {
             stream: all.tcp.secure(self.address.clone(), TcpStream::from_std(socket)?).await?,
             guard: ResetOnDrop::new(all, second),
@@ -124,6 +146,12 @@ impl Lifeline {
         }
         Ok(connection)
     }
+}
+
+fn random_tie() -> io::Result<Nonce> {
+    let mut random = [0; 16];
+    getrandom::getrandom(&mut random)?;
+    Ok(Nonce::new(true, &random, 0))
 }
 
 /// The bind keeps a proxy on this machine from getting the same port.
@@ -228,9 +256,7 @@ impl Connection<'_> {
             _ if op == b'P' => (self.is_pinged, self.due) = (false, Instant::now() + PING_EVERY),
             Reply::Welcome(_) => {}
             Reply::Lifeline { is_direct: true } => self.is_accepted = true,
-            Reply::Lifeline { is_direct: false } => {
-                return Err(End::Refused("a proxy or NAT is between the client and the server"));
-            }
+            Reply::Lifeline { is_direct: false } => return Err(End::Indirect),
             Reply::Refused(refusal) => {
                 return Err(match refusal.code {
                     b"unknown-op" => End::Refused("the server does not offer the profile exit"),

@@ -44,6 +44,8 @@ pub(crate) struct Lifelines {
 struct State {
     /// The task of each address, and the signal that makes the task dial or ping at once.
     tasks: BTreeMap<Address, (AbortHandle, Arc<Notify>)>,
+    /// The addresses that have answered `indirect`.
+    indirect: BTreeSet<Address>,
     sockets: Vec<Arc<TcpSocket>>,
     owed: BTreeSet<Untie>,
 }
@@ -84,6 +86,9 @@ impl Lifelines {
     /// Dials the lifeline of an address at once, or pings it.
     pub fn check(self: &Arc<Self>, address: Address, listed: bool) {
         let Some(mut state) = self.state() else { return };
+        if state.indirect.contains(&address) {
+            return;
+        }
         if let Some((_, check)) = state.tasks.get(&address) {
             return check.notify_one();
         }
@@ -101,6 +106,13 @@ impl Lifelines {
         if let Some((task, _)) = self.state().and_then(|mut state| state.tasks.remove(address)) {
             task.abort();
         }
+    }
+
+    /// The address gets no further attempt, even if the client drops it and meets it again.
+    fn give_up_for_good(&self, address: &Address) {
+        let Some(mut state) = self.state() else { return };
+        state.tasks.remove(address);
+        state.indirect.insert(address.clone());
     }
 
     /// From the return until a server has untied the grant, an exit proves nothing.

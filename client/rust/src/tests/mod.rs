@@ -1,4 +1,4 @@
-//! Tests without sockets. All but the vectors run the whole client on Tokio's paused clock.
+//! All but the vectors and the lifelines run the whole client on Tokio's paused clock, without sockets.
 
 mod cancellation;
 mod cluster;
@@ -9,6 +9,7 @@ mod events;
 mod failover;
 mod faults;
 mod leases;
+mod lifelines;
 mod losses;
 mod once;
 mod order;
