@@ -8,7 +8,7 @@ use std::{io, process, thread};
 
 use serde_json::{Value, json};
 use stile_lock::{
-    Acquire, AcquireAll, Client, Error, ErrorKind, Holder, Lock, Locks, Outcome, Result,
+    Acquire, AcquireAll, Client, Error, ErrorKind, Holder, Lock, Locks, Outcome, Period, Result,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{AbortHandle, LocalSet, spawn_local};
@@ -75,6 +75,7 @@ impl Testee {
         match request["do"].as_str().unwrap_or_default() {
             "dial" => _ = self.client.set(dial(&request).await?),
             "acquire" => return self.acquire(&request).await,
+            "resume" => return self.resume(&request).await,
             "keep" => return self.keep(lock, millis(&request["lease_ms"])).await,
             "lock" => return Ok(self.state(lock)),
             "release" => {
@@ -104,7 +105,7 @@ impl Testee {
             }
             "once" => return self.once(&request).await,
             "detach" => {
-                self.take(lock).detach()?;
+                self.locks.borrow()[lock].0.detach()?;
                 if request["exit"] == true {
                     process::exit(0);
                 }
@@ -193,7 +194,10 @@ impl Testee {
     async fn once(&self, request: &Value) -> Result<Value> {
         // `None` is the failure of the job.
         let job = async |_: &Lock| if request["fail"] == true { Err(None) } else { Ok(()) };
-        let period = millis(&request["period_ms"]).unwrap_or_default();
+        let period = match request["period"].as_str() {
+            Some("minute") => Period::minutes(1, Some("UTC")),
+            _ => millis(&request["period_ms"]).unwrap_or_default().into(),
+        };
         Ok(match self.prepare(request).once_per(period, job).await {
             Ok(Outcome::Ran(())) => json!({"ok": true, "result": "ran"}),
             Ok(Outcome::Skipped(record)) => {
@@ -207,14 +211,24 @@ impl Testee {
 
     async fn acquire(&self, request: &Value) -> Result<Value> {
         let lock = self.prepare(request).auto_renew(request["renew"] == true).await?;
-        let id = &request["id"];
+        Ok(self.register(&request["id"], lock))
+    }
+
+    async fn resume(&self, request: &Value) -> Result<Value> {
+        let token = request["token"].as_str().and_then(|token| token.parse().ok());
+        let resume = self.prepare(request).auto_renew(request["renew"] == true);
+        let lock = resume.resume(token.expect("the suite sends a token")).await?;
+        Ok(self.register(&request["id"], lock))
+    }
+
+    fn register(&self, id: &Value, lock: Lock) -> Value {
         let (lost, event) = (lock.lost(), json!({"event": "lost", "lock": id}));
         let watcher = spawn_local(async move {
             lost.await;
             println!("{event}");
         });
         self.locks.borrow_mut().insert(id.clone(), (lock, watcher.abort_handle()));
-        Ok(self.state(id))
+        self.state(id)
     }
 
     async fn keep(&self, id: &Value, lease: Option<Duration>) -> Result<Value> {
