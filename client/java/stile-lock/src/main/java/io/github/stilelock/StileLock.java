@@ -93,7 +93,8 @@ public final class StileLock implements AutoCloseable {
   }
 
   /**
-   * Returns the time left of the lease, or zero if the lock is not held. The server counts no less.
+   * Returns the time left of the lease, or zero if the lock is not held. The client counts only 99%
+   * of a lease, so the server counts no less even if this machine's clock is a little slow.
    */
   public Duration expiresIn() {
     return released.get() ? Duration.ZERO : Duration.ofNanos(grant.remaining(driver.now()));

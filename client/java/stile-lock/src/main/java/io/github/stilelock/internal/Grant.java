@@ -17,6 +17,9 @@ import org.jspecify.annotations.Nullable;
 
 /** A granted lock and its lease: SPEC.md 13.11. Any thread may call the public methods. */
 public final class Grant {
+  /** The client counts on only so much of a lease, because its clock may be slow: SPEC.md 7.4. */
+  private static final long COUNTED_PERCENT = 99;
+
   private static final long MAX_LEADER_NOTICE = 10 * SECOND;
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
   private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
@@ -190,7 +193,17 @@ public final class Grant {
   void setLease(long start, long millis) {
     leaseStart = start;
     leaseMillis = millis;
-    leaseEnd = start + Math.min(millis, leaseCapMillis) * MILLISECOND;
+    leaseEnd = count(start, Math.min(millis, leaseCapMillis));
+  }
+
+  /** Returns until when the client counts on a lease that began no earlier than {@code start}. */
+  private static long count(long start, long millis) {
+    return start + millis * (MILLISECOND * COUNTED_PERCENT / 100);
+  }
+
+  /** Returns the length of the lease that the count stands for, in nanoseconds. */
+  private long countedLease() {
+    return (leaseEnd - leaseStart) / COUNTED_PERCENT * 100;
   }
 
   /** Sets the timer to the next renewal or to the loss, whichever comes first. */
@@ -208,11 +221,11 @@ public final class Grant {
   }
 
   private long noticeAt() {
-    return terms.leads() ? leaseEnd - leaderNotice(leaseEnd - leaseStart) : leaseEnd;
+    return terms.leads() ? leaseEnd - leaderNotice(countedLease()) : leaseEnd;
   }
 
   private long thirdOfLease() {
-    return (leaseEnd - leaseStart) / 3;
+    return countedLease() / 3;
   }
 
   private void onTimer(long now) {
@@ -359,8 +372,7 @@ public final class Grant {
     if (millis < leaseMillis) {
       leastNotice = 0;
     }
-    long certain = Math.min(millis, Math.max(leaseMillis, Wire.GUARANTEED_LEASE_MILLIS));
-    leaseEnd = Math.min(leaseEnd, now + certain * MILLISECOND);
+    leaseEnd = Math.min(leaseEnd, count(now, millis));
     schedule();
   }
 
@@ -380,7 +392,7 @@ public final class Grant {
       shownAt = request.sentAt;
       answeredAt = now;
       if (keep.purpose == Keep.Purpose.CHECK) {
-        leaseEnd = Math.min(leaseEnd, request.sentAt + millis * MILLISECOND);
+        leaseEnd = Math.min(leaseEnd, count(request.sentAt, millis));
       } else {
         if (keep.purpose == Keep.Purpose.AUTOMATIC) {
           allowForShrinking(request.sentAt, millis, now);
@@ -404,8 +416,8 @@ public final class Grant {
    * That must neither use up a leader's notice nor end in a burst of keeps.
    */
   private void allowForShrinking(long start, long millis, long now) {
-    long notice = leaderNotice(leaseEnd - leaseStart);
-    boolean keepsEnd = start + millis * MILLISECOND + notice / 2 >= leaseEnd;
+    long notice = leaderNotice(countedLease());
+    boolean keepsEnd = count(start, millis) + notice / 2 >= leaseEnd;
     leastNotice = keepsEnd ? notice : 0;
     if (keepsEnd && millis < leaseMillis * 3 / 4) {
       renewNotBefore = now + FollowUp.RESEND_EVERY;

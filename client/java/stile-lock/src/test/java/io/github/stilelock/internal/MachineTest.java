@@ -73,7 +73,7 @@ class MachineTest {
   void lockIsLostWhenItsLeaseEndsAndStaysLost() {
     Grant grant = hold();
     first.ignore("K");
-    world.run(29_989);
+    world.run(29_689);
     assertThat(grant.lost()).isNotDone();
     world.run(1);
     assertThat(grant.lost()).isDone();
@@ -108,7 +108,7 @@ class MachineTest {
   void leaderIsToldWhileAThirdOfTheLeaseIsLeft() {
     Grant grant = granted(world.start(new Terms("door", 0, 9000, 1, true, true)));
     world.servers.forEach(World.Server::crash);
-    world.run(5989);
+    world.run(5899);
     assertThat(grant.lost()).isNotDone();
     world.run(1);
     assertThat(grant.lost()).isDone();

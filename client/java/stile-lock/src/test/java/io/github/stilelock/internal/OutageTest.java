@@ -155,7 +155,7 @@ class OutageTest {
   void lockIsInDangerWhenAThirdOfItsLeaseIsLeft() {
     Grant grant = hold(9000, true);
     first.crash();
-    world.run(5980);
+    world.run(5890);
     assertThat(grant.isInDanger(world.now)).isFalse();
     world.run(20);
     assertThat(grant.isInDanger(world.now)).isTrue();

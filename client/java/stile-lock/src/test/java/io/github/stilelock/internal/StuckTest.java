@@ -137,7 +137,7 @@ class StuckTest {
   }
 
   @ParameterizedTest
-  @CsvSource({"false,60000", "true,50000"})
+  @CsvSource({"false,60000", "true,49880"})
   void limitOfAnAccountIsReportedInTimeAfterFewKeeps(boolean leads, long lostAfterMillis) {
     Grant grant = hold(leads, Wire.NO_LIMIT);
     long end = world.now + 60_000 * MILLISECOND;

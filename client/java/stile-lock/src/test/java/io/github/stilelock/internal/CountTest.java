@@ -1,0 +1,73 @@
+package io.github.stilelock.internal;
+
+import static io.github.stilelock.internal.Timers.MILLISECOND;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import org.junit.jupiter.api.Test;
+
+/**
+ * Until when the client counts on a lock, in virtual time: SPEC.md 13.6, 13.10, 13.11 and 13.18.
+ */
+class CountTest {
+  private static final long HOUR = 3_600_000;
+
+  /** The client has a single address, and so two connections. */
+  private final World world = new World(1);
+
+  private final World.Server server = world.servers.get(0);
+
+  private Acquire acquire(long waitMillis, boolean renews) {
+    Acquire acquire = world.start(new Terms("door", waitMillis, 100_000, 1, renews, false));
+    world.run(10);
+    return acquire;
+  }
+
+  private Grant hold(boolean renews) {
+    return acquire(Wire.NO_LIMIT, renews).result.getNow(null);
+  }
+
+  private Keep keep(Grant grant, long millis) {
+    var keep = new Keep(world.machine, grant, millis, Keep.Purpose.MANUAL);
+    grant.keep(keep, world.now);
+    world.run(10);
+    return keep;
+  }
+
+  /** Allows for a few trips over the network. */
+  private void assertLeft(Grant grant, long millis) {
+    assertThat(grant.remaining(world.now) / MILLISECOND).isBetween(millis - 30, millis);
+  }
+
+  @Test
+  void countIs99PercentOfTheLease() {
+    Grant grant = hold(true);
+    assertLeft(grant, 99_000);
+    assertThat(grant.leaseMillis()).isEqualTo(100_000);
+    keep(grant, 200_000);
+    assertLeft(grant, 198_000);
+  }
+
+  @Test
+  void shorterKeepLowersTheCountWhenItIsSent() {
+    Grant grant = hold(true);
+    server.ignore("K");
+    keep(grant, 10_000);
+    assertLeft(grant, 9900);
+  }
+
+  @Test
+  void lateAnswerToAnEarlierKeepChangesNothing() {
+    Grant grant = hold(true);
+    Connection silent = grant.connection();
+    world.lagMillis = connection -> connection == silent ? HOUR : 0;
+    Keep earlier = keep(grant, HOUR);
+    world.run(1300);
+    assertThat(earlier.result).isCompleted();
+    server.ignore("K");
+    Keep later = keep(grant, 9000);
+    world.say(silent, "K door 101 3600");
+    world.run(10);
+    assertThat(later.result).isNotDone();
+    assertLeft(grant, 8910);
+  }
+}
