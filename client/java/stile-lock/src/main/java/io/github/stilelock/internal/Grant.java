@@ -400,12 +400,7 @@ public final class Grant {
         setLease(request.sentAt, millis);
       }
     }
-    if (!checkLease(now)) {
-      // Nobody would use the new lease. But until the old one ends, the work may still be stopping.
-      if (now >= leaseEnd) {
-        releaseInBackground(now);
-      }
-    } else if (keeps.remove(keep)) {
+    if (checkLease(now) && keeps.remove(keep)) {
       keep.succeed(null);
       startNextKeep(now);
     }
@@ -479,7 +474,7 @@ public final class Grant {
       machine.completions.add(() -> result.complete(null));
     } else {
       machine.completions.add(() -> result.completeExceptionally(notHeld(false)));
-      releaseInBackground(now);
+      forget(); // The caller may have passed the token on already.
     }
   }
 

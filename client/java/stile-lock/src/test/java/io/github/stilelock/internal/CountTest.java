@@ -3,6 +3,8 @@ package io.github.stilelock.internal;
 import static io.github.stilelock.internal.Timers.MILLISECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.stilelock.LeaseLostException;
+import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
 
 /**
@@ -69,5 +71,16 @@ class CountTest {
     world.run(10);
     assertThat(later.result).isNotDone();
     assertLeft(grant, 8910);
+  }
+
+  @Test
+  void detachOfALostLockFailsAndSendsNothing() {
+    Grant grant = hold(false);
+    world.run(99_000);
+    var detached = new CompletableFuture<Void>();
+    grant.detach(detached, world.now);
+    world.run(HOUR);
+    assertThat(World.failure(detached)).isInstanceOf(LeaseLostException.class);
+    assertThat(server.received("KR")).isEmpty();
   }
 }

@@ -80,8 +80,7 @@ class MachineTest {
 
     world.say(first.connections.get(0), "K door 101 30");
     world.run(HOUR);
-    assertThat(first.received("AKR"))
-        .containsExactly("A door 0 30 n1", "K door 101 30", "R door 101");
+    assertThat(first.received("AKR")).containsExactly("A door 0 30 n1", "K door 101 30");
   }
 
   @Test
