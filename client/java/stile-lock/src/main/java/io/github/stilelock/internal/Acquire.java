@@ -448,6 +448,11 @@ public final class Acquire extends Seeker<Grant> {
   }
 
   private void handOut(Grant confirmed, long now) {
+    if (nonce.keepLost) {
+      // The length of the default lease is known only from an answer.
+      long asked = terms.leaseMillis() > 0 ? terms.leaseMillis() : confirmed.leaseMillis();
+      confirmed.capByEarlierKeep(asked);
+    }
     confirmed.handOut(now);
     succeed(confirmed);
     handedOut = true;
@@ -490,6 +495,7 @@ public final class Acquire extends Seeker<Grant> {
     public void dropped(Request request, String reason, long now) {
       if (request == pending) {
         answerLost = true;
+        nonce.keepLost = !nonce.value.isEmpty();
         search.start(now);
         search.unanswered(request, reason, now);
         askAgain(now);

@@ -380,6 +380,12 @@ public final class Grant {
     leaseCapMillis = Math.min(leaseCapMillis, millis);
   }
 
+  /** Caps the counts by a keep that was sent before the lock is handed out: SPEC.md 13.11. */
+  void capByEarlierKeep(long millis) {
+    keepUnanswered(millis);
+    setLease(leaseStart, leaseMillis);
+  }
+
   void kept(Keep keep, Request request, long millis, long now) {
     if (keep.purpose == Keep.Purpose.FINAL) {
       machine.exitListener.finished(this);

@@ -162,6 +162,9 @@ final class Keep extends FollowUp {
   @Override
   void stopTimers() {
     timer.stop();
+    if (pending != null) {
+      abandonRequest();
+    }
   }
 
   @Override

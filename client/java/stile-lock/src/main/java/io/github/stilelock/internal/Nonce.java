@@ -18,6 +18,9 @@ final class Nonce {
   /** The nonce must be cancelled if the acquire ends without a lock. */
   boolean unsettled;
 
+  /** The keep that was to confirm a grant got no answer, so a server may still read it. */
+  boolean keepLost;
+
   /** Where the nonce was last sent, if it was moved from there. */
   Request.@Nullable Position movedFrom;
 

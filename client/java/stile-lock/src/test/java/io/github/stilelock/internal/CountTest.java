@@ -83,4 +83,39 @@ class CountTest {
     assertThat(World.failure(detached)).isInstanceOf(LeaseLostException.class);
     assertThat(server.received("KR")).isEmpty();
   }
+
+  /** Loses the connection of the next keep, and serves all later requests. */
+  private void loseNextKeep() {
+    server.on(
+        "K",
+        (connection, line) -> {
+          server.recover();
+          server.answer("A", "A door 7 100");
+          connection.fail("connection reset", world.now);
+        });
+  }
+
+  @Test
+  void lostConfirmingKeepCapsLaterCounts() {
+    server.answer("A", "A door 7 0");
+    loseNextKeep();
+    Grant grant = hold(true);
+    keep(grant, HOUR);
+    assertLeft(grant, 99_000);
+  }
+
+  @Test
+  void lostKeepOfResumeCapsLaterCounts() {
+    var terms = new Terms("door", Wire.NO_LIMIT, 100_000, 1, true, false);
+    Acquire claim = world.start(Claim.terms(terms, 7));
+    world.run(10);
+    loseNextKeep();
+    var resume = new Resume(world.machine, terms, "7", claim.result.getNow(null));
+    resume.start(world.now);
+    world.run(10);
+    Grant grant = resume.result.getNow(null);
+    keep(grant, HOUR);
+    assertThat(grant.leaseEnd() - world.now).isLessThan(99_000 * MILLISECOND);
+    assertLeft(grant, 99_000);
+  }
 }
