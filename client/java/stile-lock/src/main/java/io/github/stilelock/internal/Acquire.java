@@ -341,9 +341,12 @@ public final class Acquire extends Seeker<Grant> {
 
   private void timedOut(Request request, @Nullable Holding holding, long now) {
     if (!request.proof.isEmpty()) {
-      // The nonce is spent, which settles earlier requests too.
-      answerLost = false;
-      nonce.unsettled = !nonce.stranded.isEmpty();
+      // Only the timeout of a try proves that the nonce is spent. Any other timeout may come from
+      // a node that holds requests, and knows nothing of the earlier ones: SPEC.md 13.6.
+      boolean spent = request == tried || terms.waitMillis() == Wire.NO_QUEUE;
+      boolean stranded = !nonce.stranded.isEmpty();
+      answerLost = !spent && (stranded || nonce.mayHaveGrant);
+      nonce.unsettled = stranded || answerLost;
     }
     if (request == tried && now < deadline) {
       nonce = new Nonce();
@@ -362,6 +365,7 @@ public final class Acquire extends Seeker<Grant> {
     }
     if (answer.isError("superseded") && nonce.unsettled) {
       // A server has read an older request of this call after this one (SPEC.md 13.10).
+      nonce.mayHaveGrant = true;
       moveOn(request, "answered superseded", now);
       return;
     }
@@ -391,7 +395,8 @@ public final class Acquire extends Seeker<Grant> {
 
   @Override
   public void dropped(Request request, String reason, long now) {
-    nonce.stranded.remove(request);
+    boolean wasStranded = nonce.stranded.remove(request);
+    nonce.mayHaveGrant |= (wasStranded || request == pending) && !request.proof.isEmpty();
     if (request == pending) {
       moveOn(request, reason, now);
     }
@@ -511,6 +516,7 @@ public final class Acquire extends Seeker<Grant> {
         machine.grants.remove(late.token);
         nonce.known = true;
         nonce.unsettled = true;
+        nonce.mayHaveGrant = true;
         nonce.movedFrom = null;
       }
       proceed(now);

@@ -18,6 +18,9 @@ final class Nonce {
   /** The nonce must be cancelled if the acquire ends without a lock. */
   boolean unsettled;
 
+  /** A request may have left a grant that no answer will tell of. */
+  boolean mayHaveGrant;
+
   /** The keep that was to confirm a grant got no answer, so a server may still read it. */
   boolean keepLost;
 

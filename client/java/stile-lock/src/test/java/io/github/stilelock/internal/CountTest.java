@@ -4,8 +4,11 @@ import static io.github.stilelock.internal.Timers.MILLISECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.NotGrantedException;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 
 /**
  * Until when the client counts on a lock, in virtual time: SPEC.md 13.6, 13.10, 13.11 and 13.18.
@@ -117,5 +120,20 @@ class CountTest {
     keep(grant, HOUR);
     assertThat(grant.leaseEnd() - world.now).isLessThan(99_000 * MILLISECOND);
     assertLeft(grant, 99_000);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"1000, true", "-1, false"})
+  void timeoutAfterALostRequestCancelsTheNonceUnlessItIsATry(long waitMillis, boolean cancels) {
+    server.on(
+        "A",
+        (connection, line) -> {
+          server.answer("A", "T door");
+          connection.fail("connection reset", world.now);
+        });
+    var error = (NotGrantedException) World.failure(acquire(waitMillis, true).result);
+    assertThat(error.isUnserved()).isFalse();
+    assertThat(error.mayHaveHappened()).isEqualTo(cancels);
+    assertThat(server.received("C")).hasSize(cancels ? 1 : 0);
   }
 }
