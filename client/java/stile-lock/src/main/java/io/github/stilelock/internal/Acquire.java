@@ -298,8 +298,8 @@ public final class Acquire extends Seeker<Grant> {
       decide(request, answer, now);
       return;
     }
-    boolean relevant = nonce.stranded.remove(request) && !isDone() && grant == null;
-    if (relevant && (answer.op() == 'A' || answer.op() == 'T')) {
+    boolean awaited = nonce.stranded.remove(request) && !isDone();
+    if (awaited && grant == null && (answer.op() == 'A' || answer.op() == 'T')) {
       // The silent server decided first after all.
       if (pending != null) {
         nonce.stranded.add(pending);
@@ -310,6 +310,10 @@ public final class Acquire extends Seeker<Grant> {
       var unwanted = new Grant(machine, terms, answer.value(), request.connection);
       unwanted.setLease(now, answer.leaseMillis());
       unwanted.releaseInBackground(now);
+      if (awaited) {
+        // A request with this nonce could still get the released grant: SPEC.md 13.10.
+        nonce = new Nonce();
+      }
     }
   }
 

@@ -136,4 +136,26 @@ class CountTest {
     assertThat(error.mayHaveHappened()).isEqualTo(cancels);
     assertThat(server.received("C")).hasSize(cancels ? 1 : 0);
   }
+
+  @Test
+  void nonceOfAReleasedGrantIsNotAskedWithAgain() {
+    Connection silent = server.connections.get(0);
+    Connection other = server.connections.get(1);
+    world.lagMillis = connection -> connection == silent ? HOUR : 0;
+    server.answer("A", "A door 1 0");
+    server.ignore("K");
+    Acquire acquire = acquire(Wire.NO_LIMIT, true);
+    world.run(1300);
+    assertThat(server.received("AK")).containsExactly("A door 0 100 n1", "K door 1 100");
+    world.lagMillis = connection -> 0;
+    server.ignore("R");
+    server.answer("A", "A door 3 100");
+    world.say(silent, "A door 2 100");
+    world.run(10);
+    assertThat(server.received("R")).containsExactly("R door 2");
+    other.fail("connection reset", world.now);
+    world.run(10);
+    assertThat(server.received("A")).containsExactly("A door 0 100 n1", "A door 0 100 n2");
+    assertThat(acquire.result.getNow(null).token()).isEqualTo(3);
+  }
 }
