@@ -24,6 +24,7 @@ public final class Grant {
   private static final long RETRY_FORBIDDEN = 3 * SECOND;
   private static final long MIN_LEASE_FOR_FAST_RELEASE = SECOND;
   private static final long MAX_SILENCE_FOR_FAST_RELEASE = SECOND;
+  static final String ENDED_BY_SERVER = "the server had ended it";
 
   final String token;
   private final Machine machine;
@@ -355,6 +356,10 @@ public final class Grant {
     return over.send(Wire.keep(terms.key(), token, millis), terms.key(), token, owner, now);
   }
 
+  Request askForHolder(Connection over, Keep check, long now) {
+    return over.send(Wire.who(terms.key()), terms.key(), "", check, now);
+  }
+
   /** From now on a release could remove the record: SPEC.md 13.23. */
   Request sendRecord(Connection over, long millis, Keep keep, long now) {
     released = true;
@@ -406,6 +411,25 @@ public final class Grant {
         setLease(request.sentAt, millis);
       }
     }
+    endKeep(keep, now);
+  }
+
+  /** Of several holders, the answer names only the one with the lowest token: SPEC.md 13.18. */
+  void checked(Keep check, Request request, Answer holder, long now) {
+    int order = Long.compareUnsigned(Long.parseUnsignedLong(holder.value()), token());
+    boolean mayShare = order < 0 && holder.holders() > 1;
+    if (order == 0) {
+      leaseEnd = Math.min(leaseEnd, count(request.sentAt, holder.leaseMillis()));
+    } else if (!mayShare) {
+      lose(ENDED_BY_SERVER);
+      return;
+    }
+    connection = request.connection;
+    shownAt = request.sentAt;
+    endKeep(check, now);
+  }
+
+  private void endKeep(Keep keep, long now) {
     if (checkLease(now) && keeps.remove(keep)) {
       keep.succeed(null);
       startNextKeep(now);

@@ -27,6 +27,10 @@ final class Keep extends FollowUp {
   private final Timers.Timer timer;
   private @Nullable Request pending;
   private boolean answerLost;
+
+  /** The latest request is a W, which changes no lease: SPEC.md 13.18. */
+  private boolean asksHolder;
+
   private long notBefore;
 
   /** When the lease is to end, however late a copy is sent; never, if it counts from each copy. */
@@ -87,6 +91,12 @@ final class Keep extends FollowUp {
     if (pending != null) {
       abandonRequest();
     }
+    notBefore = now + RESEND_EVERY;
+    asksHolder = purpose == Purpose.CHECK && connection.supports("value");
+    if (asksHolder) {
+      pending = grant.askForHolder(connection, this, now);
+      return;
+    }
     if (purpose == Purpose.CHECK) {
       leaseMillis = grant.millisLeft(now);
     } else if (endsAt != Timers.NEVER) {
@@ -96,7 +106,6 @@ final class Keep extends FollowUp {
         record.isEmpty()
             ? grant.sendKeep(connection, leaseMillis, this, now)
             : grant.sendRecord(connection, leaseMillis, this, now);
-    notBefore = now + RESEND_EVERY;
     if (purpose != Purpose.FINAL) {
       grant.keepSent(leaseMillis, now);
     }
@@ -105,7 +114,9 @@ final class Keep extends FollowUp {
   private void abandonRequest() {
     pending = null;
     answerLost = true;
-    grant.keepUnanswered(leaseMillis);
+    if (!asksHolder) {
+      grant.keepUnanswered(leaseMillis);
+    }
   }
 
   @Override
@@ -116,6 +127,8 @@ final class Keep extends FollowUp {
     }
     if (answer.op() == 'K' || answer.op() == 'F') {
       grant.kept(this, request, answer.leaseMillis(), now);
+    } else if (answer.op() == 'W' && !isDone()) {
+      grant.checked(this, request, answer, now);
     } else if (latest && !isDone()) {
       notKept(request, answer, now);
     }
@@ -126,7 +139,10 @@ final class Keep extends FollowUp {
       declined(request, answer, now);
       proceed(now);
     } else if (answer.isError("not-held")) {
-      grant.lose("the server had ended it");
+      grant.lose(Grant.ENDED_BY_SERVER);
+    } else if (answer.isError("unknown-op") && asksHolder) {
+      request.connection.refusedValue(request, now);
+      send(request.connection, now);
     } else if (answer.isError("unknown-op")) {
       grant.keepFailed(this, unsupported(), now);
     } else {

@@ -158,4 +158,60 @@ class CountTest {
     assertThat(server.received("A")).containsExactly("A door 0 100 n1", "A door 0 100 n2");
     assertThat(acquire.result.getNow(null).token()).isEqualTo(3);
   }
+
+  /** Resets both connections, and returns when the client has asked for the holder or renewed. */
+  private void reconnect() {
+    int sent = server.received("WK").size();
+    server.resetConnections();
+    for (int i = 0; i < 4000 && server.received("WK").size() == sent; i++) {
+      world.run(1);
+    }
+    world.run(10);
+  }
+
+  @ParameterizedTest
+  @CsvSource({
+    "W door 101 3600 1, true",
+    "W door 100 5 2, true",
+    "W door 100 3600 1, false",
+    "W door 102 3600 2, false",
+    "E W door not-held, false"
+  })
+  void checkAsksForTheHolderAndNeverRaisesTheCount(String answer, boolean held) {
+    Grant grant = hold(false);
+    long count = grant.leaseEnd();
+    server.answer("W", answer);
+    reconnect();
+    assertThat(server.received("WK")).containsExactly("W door");
+    assertThat(grant.lost().isDone()).isNotEqualTo(held);
+    assertThat(grant.leaseEnd()).isEqualTo(count);
+  }
+
+  @Test
+  void checkLowersTheCountButCapsNothing() {
+    Grant grant = hold(false);
+    server.ignore("W");
+    reconnect();
+    server.answer("W", "W door 101 10 1");
+    reconnect();
+    assertLeft(grant, 9900);
+    keep(grant, HOUR);
+    assertLeft(grant, 3_564_000);
+  }
+
+  @ParameterizedTest
+  @CsvSource({"keep, K", "'keep,value', WK"})
+  void checkIsAKeepWhereTheServerLacksValues(String profiles, String ops) {
+    Grant grant = hold(false);
+    long count = grant.leaseEnd();
+    server.answer("H", "H 1 " + server.address + " " + profiles);
+    server.answer("W", "E W door unknown-op");
+    reconnect();
+    assertThat(server.received("WK"))
+        .map(line -> line.substring(0, 1))
+        .containsExactly(ops.split(""));
+    assertThat(grant.lost()).isNotDone();
+    assertThat(grant.leaseEnd()).isLessThan(count);
+    assertThat(server.received("K").get(0)).matches("K door 101 9[56](\\.\\d+)?");
+  }
 }

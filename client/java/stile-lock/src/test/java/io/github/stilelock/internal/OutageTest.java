@@ -92,8 +92,9 @@ class OutageTest {
     Grant grant = hold(60_000, false);
     long end = world.now + grant.remaining(world.now);
     restart();
+    first.answer("W", "W door 101 60 1");
     world.run(10_000);
-    assertThat(first.received("K")).singleElement().asString().matches("K door 101 5[67]\\.\\d+");
+    assertThat(first.received("KW")).containsExactly("W door");
     assertThat(world.now + grant.remaining(world.now)).isBetween(end - SECOND / 100, end);
     assertThat(grant.leaseMillis()).isEqualTo(60_000);
   }
