@@ -81,6 +81,11 @@ final class Endpoint {
     return lastDial > 0 && failures == 0;
   }
 
+  /** Returns when the last live connection was lost; -1 if none was, and for a further one. */
+  long lostAt() {
+    return lostAt;
+  }
+
   /** Dials in the background. */
   void connect(long now) {
     dial(false, now);

@@ -143,7 +143,8 @@ final class Machine {
       List.copyOf(owed).forEach(release -> release.proceed(now));
     }
     if (connection.supports("keep") && !closed) {
-      List.copyOf(grants.values()).forEach(grant -> grant.checkIfHeldAt(lostAt, now));
+      long lastLoss = connection.endpoint.pool.lastLoss();
+      List.copyOf(grants.values()).forEach(grant -> grant.checkIfHeldAt(lastLoss, now));
     }
   }
 

@@ -48,6 +48,14 @@ final class Pool {
     return endpoint.dialling();
   }
 
+  /**
+   * Returns when the rotation last lost a connection to this address, or -1. A single address has
+   * two connections, and either may be the first to come back: SPEC.md 13.18.
+   */
+  long lastLoss() {
+    return endpoints.stream().mapToLong(Endpoint::lostAt).max().orElse(-1);
+  }
+
   void connected() {
     failures = 0;
     backoffUntil = 0;

@@ -214,4 +214,18 @@ class CountTest {
     assertThat(grant.leaseEnd()).isLessThan(count);
     assertThat(server.received("K").get(0)).matches("K door 101 9[56](\\.\\d+)?");
   }
+
+  @ParameterizedTest
+  @CsvSource({"true", "false"})
+  void secondConnectionAloneBringsTheCheck(boolean lostBeforeTheGrant) {
+    if (lostBeforeTheGrant) {
+      server.connections.get(1).fail("connection reset", world.now);
+    }
+    Grant grant = hold(false);
+    server.resetConnections();
+    world.machine.rotation.endpoints.get(1).demand(world.now);
+    world.run(10);
+    assertThat(server.connections).hasSize(1);
+    assertThat(grant.lost()).isDone();
+  }
 }
