@@ -199,7 +199,8 @@ public final class StileLock implements AutoCloseable {
   /**
    * Releases the lock, even if the thread is interrupted. Waits at most one second for the
    * confirmation; after that the release goes on in the background. With {@link
-   * StileBuilder#fastRelease} it usually waits only until the release is written.
+   * StileBuilder#fastRelease} it usually waits only until the release is written, unless the lock
+   * was resumed.
    *
    * @throws LeaseLostException if the lock was lost, so that your work may have overlapped
    *     another's

@@ -173,7 +173,7 @@ public final class Acquire extends Seeker<Grant> {
       if (connection == null || !search.mayPrefer(connection)) {
         continue;
       }
-      if (fit(connection).isGood()) {
+      if (fit(connection).isGood() && !release.awaitsRecord(connection)) {
         return search.use(connection);
       }
       if (release.precedes(this)) {

@@ -62,7 +62,9 @@ public final class Batch {
       }
       for (Release release : machine.releasesOf(each.key())) {
         Connection carrier = release.carrier();
-        if (followed == null) {
+        if (carrier != null && release.awaitsRecord(carrier)) {
+          return null;
+        } else if (followed == null) {
           followed = carrier;
         } else if (carrier != null && carrier != followed) {
           return null;

@@ -17,9 +17,15 @@ public final class Claim {
 
   private static final int MAX_KEY_BYTES = 226;
 
+  /** The value of a claim whose lock is being released. */
+  private static final String RELEASED = "released";
+
   private final Machine machine;
   private final Grant grant;
   private boolean released;
+
+  /** The lease that was last granted for the lock, once the lock has ended. */
+  private long lockLeaseMillis;
 
   Claim(Machine machine, Grant grant) {
     this.machine = machine;
@@ -82,13 +88,21 @@ public final class Claim {
   }
 
   /** Stops the renewal, and leaves the claim to its lease unless a release follows. */
-  void leave() {
+  void lockEnded(long leaseMillis) {
+    lockLeaseMillis = leaseMillis;
     grant.forget();
+  }
+
+  /** Asks for a record that outlasts the lock, and so every release of the lock. */
+  Request sendRecord(Connection over, Release release, long now) {
+    long twice = 2 * Math.max(lockLeaseMillis, grant.leaseMillis());
+    long millis = Math.min(twice, Wire.MAX_DURATION.toMillis());
+    return grant.sendRecord(over, millis, RELEASED, release, now);
   }
 
   /** Releases the claim. A closing client waits for that, and its failure is no error. */
   void release(long now) {
-    leave();
+    grant.forget();
     if (!released && remaining(now) > 0) {
       released = true;
       grant.newRelease().start(grant.connection(), grant.leaseEnd(), now);

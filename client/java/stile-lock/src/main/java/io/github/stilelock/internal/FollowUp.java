@@ -83,6 +83,12 @@ abstract class FollowUp extends Call<@Nullable Void> {
     return failure == null ? 0 : failure.turn();
   }
 
+  /** Lets the next request go to the connection that the call prefers. */
+  final void forgetFailures() {
+    failures.clear();
+    redirect = null;
+  }
+
   /** The connection of a request was lost, or is silent. */
   final void unanswered(Request request) {
     failures.put(request.connection.endpoint.address, new Failure(++turns, false));

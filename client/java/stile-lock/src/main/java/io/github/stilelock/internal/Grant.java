@@ -323,7 +323,7 @@ public final class Grant {
     }
     keeps.clear();
     if (claim != null) {
-      claim.leave();
+      claim.lockEnded(leaseMillis);
     }
   }
 
@@ -361,10 +361,10 @@ public final class Grant {
   }
 
   /** From now on a release could remove the record: SPEC.md 13.23. */
-  Request sendRecord(Connection over, long millis, Keep keep, long now) {
+  Request sendRecord(Connection over, long millis, String record, Request.Owner owner, long now) {
     released = true;
     return over.send(
-        Wire.finish(terms.key(), token, millis, keep.record), terms.key(), token, keep, now);
+        Wire.finish(terms.key(), token, millis, record), terms.key(), token, owner, now);
   }
 
   void stopRenewing(long now) {
@@ -490,7 +490,8 @@ public final class Grant {
   void releaseFast(Release release, CompletableFuture<@Nullable Void> blockEnd, long now) {
     // A node does not announce that the active role has moved.
     boolean heardLately = now - answeredAt <= MAX_SILENCE_FOR_FAST_RELEASE;
-    if (heardLately && remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
+    // The release of a resumed lock has several steps.
+    if (heardLately && claim == null && remaining(now) >= MIN_LEASE_FOR_FAST_RELEASE) {
       release.endBlockWhenWritten(blockEnd, mishapsAtGrant);
     }
     release(release, now);

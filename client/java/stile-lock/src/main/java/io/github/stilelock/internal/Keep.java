@@ -105,7 +105,7 @@ final class Keep extends FollowUp {
     pending =
         record.isEmpty()
             ? grant.sendKeep(connection, leaseMillis, this, now)
-            : grant.sendRecord(connection, leaseMillis, this, now);
+            : grant.sendRecord(connection, leaseMillis, record, this, now);
     if (purpose != Purpose.FINAL) {
       grant.keepSent(leaseMillis, now);
     }

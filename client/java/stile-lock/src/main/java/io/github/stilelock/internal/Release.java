@@ -28,7 +28,7 @@ final class Release extends FollowUp {
   private long leaseEnd;
   private int retries;
 
-  /** How many copies may have had an effect. */
+  /** How many copies may have had an effect. Those for the claim's record don't count. */
   private int copies;
 
   /** Completes when a block may end without the answer; null if it must wait: SPEC.md 13.24. */
@@ -49,6 +49,9 @@ final class Release extends FollowUp {
 
   /** The claim of a resumed lock, which is released after the answer: SPEC.md 13.22. */
   private @Nullable Claim claim;
+
+  /** A server has confirmed that the claim is a record, which no renewal and no exit shortens. */
+  private boolean claimIsRecord;
 
   private Release(Machine machine, String profile, String line, String key, String proof) {
     super(machine, profile);
@@ -141,6 +144,11 @@ final class Release extends FollowUp {
     return connection != null && machine.rotation.serves(connection) ? connection : null;
   }
 
+  /** Whether the request for the lock must wait on this connection until the claim is a record. */
+  boolean awaitsRecord(Connection connection) {
+    return claim != null && !claimIsRecord && connection.supports("value");
+  }
+
   boolean precedes(Acquire acquire) {
     return acquiresBefore < acquire.number();
   }
@@ -195,7 +203,9 @@ final class Release extends FollowUp {
       return; // Another caller may have resumed the lock.
     }
     Connection connection = route(origin, now);
-    if (connection != null) {
+    if (connection != null && claim != null && awaitsRecord(connection)) {
+      pending = claim.sendRecord(connection, this, now);
+    } else if (connection != null) {
       copies++;
       pending = connection.send(line, key, proof, this, now);
       if (firstCopy == null) {
@@ -224,14 +234,58 @@ final class Release extends FollowUp {
 
   @Override
   public void answered(Request request, Answer answer, long now) {
-    decide(request, answer, now);
-    changed(now);
-  }
-
-  private void decide(Request request, Answer answer, long now) {
     if (request == pending) {
       pending = null;
     }
+    if (answer.requestOp() == 'F') {
+      recordAnswered(request, answer, now);
+    } else {
+      decide(request, answer, now);
+    }
+    changed(now);
+  }
+
+  /** Handles an answer in the first step of the release of a resumed lock: SPEC.md 13.22. */
+  private void recordAnswered(Request request, Answer answer, long now) {
+    boolean owed = machine.owed.contains(this);
+    if (claimIsRecord || (isDone() && !owed)) {
+      return;
+    }
+    if (isDeclined(answer)) {
+      boolean hasLead = declined(request, answer, now);
+      if (!owed) {
+        retrySoon(now);
+      } else if (hasLead) {
+        timer.set(now + RESEND_EVERY);
+      }
+    } else if (answer.op() == 'F') {
+      claimIsRecord = true;
+      nextStep(request.connection, now);
+    } else if (answer.isError("unknown-op")) {
+      request.connection.refusedValue(request, now);
+      nextStep(request.connection, now);
+    } else {
+      fail(
+          answer.isError("not-held")
+              ? notHeld(copies > 0)
+              : answer.toException(toString(), copies > 0));
+      settle();
+    }
+  }
+
+  /** Goes on at once, with the connection that has just answered. */
+  private void nextStep(Connection connection, long now) {
+    origin = connection;
+    pending = null;
+    forgetFailures();
+    deliver(now);
+  }
+
+  private LeaseLostException notHeld(boolean mayHaveHappened) {
+    return new LeaseLostException(this + ": the lock was no longer held", mayHaveHappened);
+  }
+
+  private void decide(Request request, Answer answer, long now) {
     boolean confirmed = answer.op() == 'R' || answer.isError("not-held");
     delivered |= !isDeclined(answer);
     if (confirmed && request == firstCopy) {
@@ -259,7 +313,7 @@ final class Release extends FollowUp {
     } else if (copies > 1 && now < leaseEnd) {
       succeed(null); // An earlier copy released it.
     } else {
-      fail(new LeaseLostException(this + ": the lock was no longer held", copies > 1));
+      fail(notHeld(copies > 1));
     }
   }
 

@@ -28,7 +28,7 @@ public final class Wire {
   private static final int MAX_VALUE = 255;
   static final int MAX_NAME = 64;
   private static final int MAX_SECRET = 255;
-  private static final Duration MAX_DURATION = Duration.ofMillis(999_999_999_999L);
+  static final Duration MAX_DURATION = Duration.ofMillis(999_999_999_999L);
 
   private Wire() {}
 

@@ -4,6 +4,7 @@ import static io.github.stilelock.internal.Timers.SECOND;
 import static org.assertj.core.api.Assertions.assertThat;
 
 import io.github.stilelock.LeaseLostException;
+import io.github.stilelock.UndeliveredException;
 import java.time.Duration;
 import java.util.concurrent.CompletableFuture;
 import org.junit.jupiter.api.Test;
@@ -11,6 +12,7 @@ import org.junit.jupiter.api.Test;
 /** The claim of a resumed lock, in virtual time: SPEC.md 13.22. */
 class ClaimTest {
   private static final String CLAIM = "door#resumed-7";
+  private static final String CLAIM_RECORD = "F " + CLAIM + " 101 60 =released";
   private static final String CLAIM_RELEASED = "R " + CLAIM + " 101";
 
   private final World world = new World(1);
@@ -52,7 +54,7 @@ class ClaimTest {
     server.ignore("R");
     world.release(lock);
     world.run(500);
-    assertThat(server.received("R")).containsExactly("R door 7");
+    assertThat(server.received("FR")).containsExactly(CLAIM_RECORD, "R door 7");
     world.say(lock.connection(), "R door 7");
     world.run(10);
     assertThat(server.received("R")).containsExactly("R door 7", CLAIM_RELEASED);
@@ -164,5 +166,84 @@ class ClaimTest {
     world.run(60_000);
     assertThat(server.received("KR")).hasSize(sent);
     assertThat(world.machine.grants).isEmpty();
+  }
+
+  @Test
+  void releaseSendsNothingForTheLockIfTheClaimIsNotHeld() {
+    Grant lock = resume();
+    server.answer("F", "E F " + CLAIM + " not-held");
+    var release = world.release(lock);
+    world.run(60_000);
+    assertThat(World.failure(release)).isInstanceOf(LeaseLostException.class);
+    assertThat(server.received("FR")).containsExactly(CLAIM_RECORD);
+  }
+
+  @Test
+  void copiesOfTheRecordAreNoCopiesOfTheRelease() {
+    Grant lock = resume();
+    server.ignore("F");
+    var release = world.release(lock);
+    world.run(10);
+    server.recover();
+    server.on(
+        "R",
+        (connection, line) -> world.say(connection, "E R " + line.split(" ")[1] + " not-held"));
+    lock.connection().fail("connection reset", world.now);
+    world.run(300);
+    assertThat(World.failure(release)).isInstanceOf(LeaseLostException.class);
+    assertThat(server.received("FR"))
+        .containsExactly(CLAIM_RECORD, CLAIM_RECORD, "R door 7", CLAIM_RELEASED);
+  }
+
+  @Test
+  void recordOfTheClaimIsOwedLikeARelease() {
+    Grant lock = resume();
+    server.answer("F", "E F " + CLAIM + " no-active");
+    var release = world.release(lock);
+    world.run(5010);
+    assertThat(World.failure(release)).isInstanceOf(UndeliveredException.class);
+    assertThat(server.received("R")).isEmpty();
+    server.recover();
+    world.run(3000);
+    assertThat(server.received("FR")).endsWith(CLAIM_RECORD, "R door 7", CLAIM_RELEASED);
+  }
+
+  @Test
+  void releaseLeavesTheRecordOutWhereTheServerLacksValues() {
+    Grant lock = resume();
+    server.answer("F", "E F " + CLAIM + " unknown-op");
+    var release = world.release(lock);
+    world.run(10);
+    assertThat(release).isCompleted();
+    assertThat(server.received("FR")).containsExactly(CLAIM_RECORD, "R door 7", CLAIM_RELEASED);
+  }
+
+  @Test
+  void fastReleaseWaitsForAResumedLock() {
+    Grant lock = resume();
+    server.ignore("R");
+    var blockEnd = new CompletableFuture<Void>();
+    lock.releaseFast(lock.newRelease(), blockEnd, world.now);
+    world.run(500);
+    assertThat(blockEnd).isNotDone();
+  }
+
+  @Test
+  void closingGetsAllStepsOfTheReleaseThrough() {
+    world.release(resume());
+    world.machine.close(world.now);
+    world.run(5);
+    assertThat(world.machine.isDrained()).isFalse();
+    world.run(5);
+    assertThat(world.machine.isDrained()).isTrue();
+    assertThat(server.received("FR")).containsExactly(CLAIM_RECORD, "R door 7", CLAIM_RELEASED);
+  }
+
+  @Test
+  void nextAcquireOfTheKeyFollowsTheReleaseOfTheLock() {
+    world.release(resume());
+    world.start(new Terms("door", Wire.NO_QUEUE, 30_000, 1, true, false));
+    world.run(10);
+    assertThat(server.received("AR")).containsSubsequence("R door 7", "A door -1 30 n2");
   }
 }
