@@ -28,8 +28,8 @@ public interface Period {
    * @param waitedUntil the end of an earlier record that the call has waited for, or else the call
    */
   default Instant untilAtGrant(Instant called, Instant waitedUntil, Instant granted) {
-    Instant until = until(called);
-    return granted.isBefore(until) ? until : until(granted);
+    // The record of a machine whose clock is ahead ends early: SPEC.md 13.23.
+    return until(granted);
   }
 
   /** A duration. */

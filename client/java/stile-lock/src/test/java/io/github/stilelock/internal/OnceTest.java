@@ -109,6 +109,19 @@ class OnceTest implements Once.Host {
     assertThat(seconds).isBetween(44.0, 46.0);
   }
 
+  @Test
+  void alignedPeriodIsComputedAnewWithTheKey() throws InterruptedException {
+    server.on("ARKCWF", table::receive);
+    world.run(54_000);
+    // The key becomes free 4 s before the end of the minute.
+    world.start(new Terms("job", Wire.NO_LIMIT, 2000, 1, false, false));
+    world.run(10);
+    Once once = once();
+    assertThat(once.claim()).isNull();
+    await(once.finish());
+    assertThat(server.received("F").get(0)).contains("until=1970-01-01T00:02:00.000Z");
+  }
+
   /** Loses requests and answers, and delivers copies much later. */
   private void receive(Connection connection, String line) {
     int fate = random.nextInt(30);
