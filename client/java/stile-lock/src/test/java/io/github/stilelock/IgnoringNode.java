@@ -8,7 +8,9 @@ import java.io.InputStreamReader;
 import java.net.InetAddress;
 import java.net.ServerSocket;
 import java.net.Socket;
+import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.atomic.AtomicLong;
 
 /** A server that grants every key, never answers one op, and tells how its lifeline has ended. */
@@ -16,6 +18,16 @@ final class IgnoringNode implements AutoCloseable {
   final CompletableFuture<String> ignored = new CompletableFuture<>();
   final CompletableFuture<Boolean> lifelineWasReset = new CompletableFuture<>();
 
+  /** The tie of each X, in order. Those of the probes alternate with those of the lifelines. */
+  final List<String> ties = new CopyOnWriteArrayList<>();
+
+  /** The ties of the connections that the client has reset. */
+  final List<String> resetTies = new CopyOnWriteArrayList<>();
+
+  /** How many more X are answered "direct". */
+  final AtomicLong directAnswers = new AtomicLong(Long.MAX_VALUE);
+
+  private final List<Socket> sockets = new CopyOnWriteArrayList<>();
   private final ServerSocket listener = new ServerSocket(0, 0, InetAddress.getByName("127.0.0.1"));
   private final AtomicLong tokens = new AtomicLong();
   private final String ignoredOp;
@@ -29,10 +41,17 @@ final class IgnoringNode implements AutoCloseable {
     return "127.0.0.1:" + listener.getLocalPort();
   }
 
+  void closeConnections() throws IOException {
+    for (Socket socket : sockets) {
+      socket.close();
+    }
+  }
+
   private void accept() {
     try {
       while (true) {
         Socket socket = listener.accept();
+        sockets.add(socket);
         new Thread(() -> serve(socket)).start();
       }
     } catch (IOException expected) {
@@ -41,12 +60,15 @@ final class IgnoringNode implements AutoCloseable {
   }
 
   private void serve(Socket socket) {
-    boolean isLifeline = false;
+    String tie = "";
     boolean wasReset = false;
     try (socket) {
       var input = new BufferedReader(new InputStreamReader(socket.getInputStream(), UTF_8));
       for (String line = input.readLine(); line != null; line = input.readLine()) {
-        isLifeline |= line.startsWith("X");
+        if (line.startsWith("X")) {
+          tie = line.split(" ")[2];
+          ties.add(tie);
+        }
         if (line.startsWith(ignoredOp)) {
           ignored.complete(line);
         } else {
@@ -56,7 +78,10 @@ final class IgnoringNode implements AutoCloseable {
     } catch (IOException e) {
       wasReset = true;
     }
-    if (isLifeline) {
+    if (wasReset) {
+      resetTies.add(tie);
+    }
+    if (ties.indexOf(tie) == 1) {
       lifelineWasReset.complete(wasReset);
     }
   }
@@ -65,7 +90,7 @@ final class IgnoringNode implements AutoCloseable {
     String key = request.split(" ")[1];
     return switch (request.charAt(0)) {
       case 'H' -> "H 1 " + address() + " core,keep,ping,hello,resume,share,value,exit";
-      case 'X' -> "X " + key + " direct";
+      case 'X' -> "X " + key + (directAnswers.getAndDecrement() > 0 ? " direct" : " indirect");
       case 'W' -> "E W " + key + " not-held";
       case 'A' -> "A " + key + " " + tokens.incrementAndGet() + " 3600";
       default -> request;

@@ -61,6 +61,9 @@ final class Lifeline {
   private @Nullable Route untriedIps;
   private @Nullable Transport transport;
 
+  /** While the connection is a probe: the route that the lifeline takes after it. */
+  private @Nullable Route probed;
+
   Lifeline(Lifelines all, Pool pool) {
     this.all = all;
     this.pool = pool;
@@ -77,7 +80,7 @@ final class Lifeline {
 
   private void onTimer(long now) {
     switch (state) {
-      case PAUSED -> onWorker(() -> all.dialer.prepare(pool, all.driver.workers()), this::connect);
+      case PAUSED -> onWorker(() -> all.dialer.prepare(pool, all.driver.workers()), this::probe);
       case IDLE -> {
         state = State.PINGED;
         timer.set(now + ANSWER_WITHIN);
@@ -117,17 +120,23 @@ final class Lifeline {
     }
   }
 
-  private void connect(Route route, long now) {
+  /** One match of the ports is no proof, so a probe with a tie that no nonce has comes first. */
+  private void probe(Route route, long now) {
+    probed = route;
+    connect(route, Driver.randomTie(), now);
+  }
+
+  private void connect(Route route, String tie, long now) {
     untriedIps = route.isLast() ? null : route.rest();
     // Other dials that no call waits for have the same time: SPEC.md 13.2.
     long timeout = all.machine.settings.connectTimeout().toNanos();
     timer.set(now + (route.isLast() ? Math.max(timeout, MAX_PAUSE) : timeout));
     onWorker(
         () -> all.dialer.open(pool.address, route, true),
-        (opened, at) -> greet(opened, route.secret(), at));
+        (opened, at) -> greet(opened, route.secret(), tie, at));
   }
 
-  private void greet(Transport opened, String secret, long now) {
+  private void greet(Transport opened, String secret, String tie, long now) {
     transport = opened;
     input = new LineReader();
     Settings settings = all.machine.settings;
@@ -136,8 +145,7 @@ final class Lifeline {
       opened.channel.configureBlocking(false).register(all.selector, 0, this);
       updateLinger(now);
       send(
-          Wire.hello(settings.name(), secret)
-              + Wire.exit(own, all.tie, settings.freeAfterExitMillis()),
+          Wire.hello(settings.name(), secret) + Wire.exit(own, tie, settings.freeAfterExitMillis()),
           now);
     } catch (IOException e) {
       fail(e.toString(), now);
@@ -146,8 +154,8 @@ final class Lifeline {
 
   /** While an untie is owed, the end of the process must be a reset, which proves nothing. */
   void updateLinger(long now) {
-    if (transport == null) {
-      return;
+    if (transport == null || probed != null) {
+      return; // A probe always ends by a reset.
     }
     try {
       transport.channel.setOption(
@@ -224,13 +232,11 @@ final class Lifeline {
     } else if (answer.requestOp() == 'P' && state == State.PINGED) {
       idle(now);
     } else if (answer.op() == 'X' && answer.value().equals("direct")) {
-      all.machine.log(Level.DEBUG, pool.address + ": lifeline accepted");
-      pause = MIN_PAUSE;
-      untriedIps = null;
-      idle(now);
-      sendOwed(now);
+      accepted(now);
     } else if (answer.op() == 'X') {
-      refused("a proxy or NAT is between the client and the server", now);
+      reset();
+      all.giveUpForGood(pool);
+      all.warnOnce(pool.address, "a proxy or NAT is between the client and the server");
     } else if (answer.isError("unknown-op")) {
       refused("the server does not offer the profile exit", now);
     } else if (answer.isError("limit")) {
@@ -238,6 +244,20 @@ final class Lifeline {
     } else if (answer.op() != 'H') {
       fail("the server answered " + answer.explanation(), now);
     }
+  }
+
+  private void accepted(long now) {
+    Route route = probed;
+    if (route != null) {
+      reset();
+      connect(route, all.tie, now);
+      return;
+    }
+    all.machine.log(Level.DEBUG, pool.address + ": lifeline accepted");
+    pause = MIN_PAUSE;
+    untriedIps = null;
+    idle(now);
+    sendOwed(now);
   }
 
   private void idle(long now) {
@@ -272,7 +292,7 @@ final class Lifeline {
     reset();
     all.machine.log(Level.DEBUG, pool.address + ": no lifeline: " + reason);
     if (next != null) {
-      connect(next, now);
+      probe(next, now);
     } else {
       timer.set(now + pause);
       pause = Math.min(2 * pause, MAX_PAUSE);
@@ -295,6 +315,7 @@ final class Lifeline {
     resets++;
     state = State.PAUSED;
     untriedIps = null;
+    probed = null;
     unanswered.clear();
     timer.stop();
     resend.stop();

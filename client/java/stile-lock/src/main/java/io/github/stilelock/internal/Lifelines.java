@@ -31,6 +31,7 @@ final class Lifelines implements ExitListener {
   final Set<Untie> owed = new LinkedHashSet<>();
 
   private final Map<Pool, Lifeline> lifelines = new HashMap<>();
+  private final Set<Address> indirect = new HashSet<>();
   private final Set<Grant> owedRecords = new HashSet<>();
   private final List<Transport> leftOpen = new ArrayList<>();
   private boolean warned;
@@ -51,7 +52,7 @@ final class Lifelines implements ExitListener {
 
   @Override
   public void reached(Pool pool, long now) {
-    if (!closed) {
+    if (!closed && !indirect.contains(pool.address)) {
       lifelines.computeIfAbsent(pool, unused -> new Lifeline(this, pool)).check(now);
     }
   }
@@ -62,6 +63,12 @@ final class Lifelines implements ExitListener {
     if (lifeline != null) {
       lifeline.reset();
     }
+  }
+
+  /** After "indirect", enough further attempts would find ports that are equal by chance. */
+  void giveUpForGood(Pool pool) {
+    indirect.add(pool.address);
+    lifelines.remove(pool);
   }
 
   @Override
