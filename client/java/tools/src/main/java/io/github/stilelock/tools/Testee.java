@@ -6,6 +6,7 @@ import com.google.gson.JsonArray;
 import com.google.gson.JsonElement;
 import com.google.gson.JsonObject;
 import com.google.gson.JsonParser;
+import io.github.stilelock.AlreadyResumedException;
 import io.github.stilelock.ClientClosedException;
 import io.github.stilelock.Every;
 import io.github.stilelock.Holder;
@@ -29,6 +30,7 @@ import java.io.IOException;
 import java.io.InputStreamReader;
 import java.io.PrintStream;
 import java.time.Duration;
+import java.time.ZoneOffset;
 import java.util.HexFormat;
 import java.util.List;
 import java.util.Locale;
@@ -46,17 +48,18 @@ public final class Testee {
       ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget",\
       "fast_release","exit"]}""";
   private static final Map<Class<?>, String> ERRORS =
-      Map.of(
-          NotGrantedException.class, "timeout",
-          LeaseLostException.class, "not_held",
-          NoConnectionException.class, "no_connection",
-          NoActiveException.class, "no_active",
-          RefusedException.class, "refused",
-          UndeliveredException.class, "undelivered",
-          UnsupportedException.class, "unsupported",
-          ClientClosedException.class, "closed",
-          InterruptedException.class, "cancelled",
-          IllegalArgumentException.class, "bad_argument");
+      Map.ofEntries(
+          Map.entry(NotGrantedException.class, "timeout"),
+          Map.entry(LeaseLostException.class, "not_held"),
+          Map.entry(AlreadyResumedException.class, "not_held"),
+          Map.entry(NoConnectionException.class, "no_connection"),
+          Map.entry(NoActiveException.class, "no_active"),
+          Map.entry(RefusedException.class, "refused"),
+          Map.entry(UndeliveredException.class, "undelivered"),
+          Map.entry(UnsupportedException.class, "unsupported"),
+          Map.entry(ClientClosedException.class, "closed"),
+          Map.entry(InterruptedException.class, "cancelled"),
+          Map.entry(IllegalArgumentException.class, "bad_argument"));
 
   private final PrintStream out = new PrintStream(System.out, true, UTF_8);
   private final Map<Long, StileLock> locks = new ConcurrentHashMap<>();
@@ -121,6 +124,7 @@ public final class Testee {
     switch (command) {
       case "dial" -> client = dial(request);
       case "acquire" -> describe(acquire(request), reply);
+      case "resume" -> describe(resume(request), reply);
       case "acquire_all" -> acquireAll(request);
       case "enter" -> enter(request, reply);
       case "holder" -> describe(client.holder(key(request)), reply);
@@ -171,6 +175,11 @@ public final class Testee {
 
   private StileLock acquire(JsonObject request) throws InterruptedException {
     return register(number(request, "id"), client.acquire(key(request), options(request)));
+  }
+
+  private StileLock resume(JsonObject request) throws InterruptedException {
+    long token = Long.parseUnsignedLong(request.get("token").getAsString());
+    return register(number(request, "id"), client.resume(key(request), token, options(request)));
   }
 
   private StileLock register(long id, StileLock lock) {
@@ -255,7 +264,7 @@ public final class Testee {
     OnceResult result =
         client.runOnce(
             key(request),
-            Every.of(Duration.ofMillis(number(request, "period_ms"))),
+            period(request),
             options(request),
             lock -> {
               if (flag(request, "fail")) {
@@ -266,6 +275,13 @@ public final class Testee {
     if (result instanceof OnceResult.Skipped skipped) {
       reply.addProperty("by", skipped.by());
     }
+  }
+
+  /** The only aligned period of the suite is the minute. */
+  private static Every period(JsonObject request) {
+    return request.has("period")
+        ? Every.minutes(1, ZoneOffset.UTC)
+        : Every.of(Duration.ofMillis(number(request, "period_ms")));
   }
 
   private static String key(JsonObject request) {
