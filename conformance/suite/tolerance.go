@@ -41,6 +41,10 @@ const (
 	// profile ping, a ping on the same connection settles it exactly, instead.
 	Settle = 100 * time.Millisecond
 
+	// PollsApart is the pause between the requests that look for the start and the
+	// end of a lease. A server that is wrong by less may go unnoticed.
+	PollsApart = 5 * time.Millisecond
+
 	// SleepOff is how late the suite may wake up during a @timed scenario before the
 	// machine counts as busy. It is far below Late.
 	SleepOff = 20 * time.Millisecond

@@ -80,6 +80,18 @@ Feature: A failover keeps locks and queues
       Then door is held at the active
       And Ann can release door at the active
 
+  Rule: 7.1 No setting shortens a lease that was granted
+
+    @N-7.1-default-keep @keep @must @timed
+    Scenario: After a failover, a keep that asks for the default shortens no lease
+      The holder may count on a longer default, which the node before had.
+      Given a cluster that serves
+      And Ann holds door with a lease of 60 s at node one
+      And nothing happens for 1 s
+      When node one is killed
+      Then a node serves within the failover time
+      And Ann keeps door with the default lease, which ends no sooner than her lease before, at the active
+
   Rule: 12.5 A node that was paused does not serve until it knows that no other took over
 
     @N-12.5-woken @cluster @must @timed

@@ -179,6 +179,14 @@ Feature: Each request has one answer, in order
       Then Bob receives "T door"
       And Bob is granted door with a lease of at most 4 s
 
+    @S-3.3-pong-in-turn @ping @must
+    Scenario: The lease in a grant is not older than a pong that came before the grant
+      A client that has waited counts its lease from the last ping that was answered before the grant (13.11).
+      Given Ann holds door with a lease of 0.3 s
+      And Bob waits for door with a lease of 0.3 s
+      When Bob sends one ping after the other until he is granted door
+      Then Cid tries door again and again, and gets it only when the lease of Bob has passed since that ping
+
     @S-3.3-keeps-in-turn @keep @must
     Scenario: A refused keep does not overtake the one before it
       Given Ann holds door

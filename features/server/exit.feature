@@ -61,6 +61,12 @@ Feature: A dead holder's keys pass on, and a living holder keeps them
       When the lifeline of Ann closes in order
       Then door is held
 
+    @S-4.10-refusal-stays @exit @should
+    Scenario: A tie whose port has differed once is not accepted later
+      Behind a proxy that keeps only the address, a client that tries often enough finds equal ports by chance.
+      Given Ann states another port for a lifeline, and is told that it is indirect
+      Then Ann states the right port on a new connection, and is told that it is indirect
+
   Rule: 4.11 An untied grant outlives its client's process
 
     Background:

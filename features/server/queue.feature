@@ -276,3 +276,19 @@ Feature: A key is granted in the order of the requests
       And 0.2 s pass
       And Bob drops
       Then Dan is granted door within 100 ms
+
+    @S-6.6-told-elsewhere @resume @must
+    Scenario: A grant that another connection was told of is not undone
+      The answer to Bob is held back as above, but Cid asks with the same nonce and is told of the grant.
+      Given Ann holds door
+      And Cid waits for door under the nonce n1
+      And Bob waits for door
+      And Bob waits for door under the nonce n1
+      And Cid receives "E A door superseded"
+      And Dan waits for door
+      When Ann releases door
+      And Cid holds door under the nonce n1
+      And Bob drops
+      Then Dan receives nothing for 0.5 s
+      When Cid releases door
+      Then Dan is granted door

@@ -22,7 +22,7 @@ var digests = map[string]string{
 	"1.4.0": "10b46632b7f2b4897bef8aed3fe2f4935cadebe132b733968148747966d8d924",
 	"1.5.0": "14fdae956c7e67edd6c60cd88a8ec89218fc027a753804bd6c36cc292ffba5d8",
 	"1.6.0": "93e4c479bc3f7212de883a3e1a1e48ce3b6be982213617d93a1b1c9ee48ea2e5",
-	"1.7.0": "36f7ca2cddd53a64a2cc3e91c26f10eadde95c36b5628114358fb4ffd64b180b",
+	"1.7.0": "ac9bcad3086072290b46e93eb50b2b071d74bc0509cbcef5f078773293298fc9",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

@@ -174,6 +174,7 @@ type Faults struct {
 	WaitForEach         bool
 	KeepsSome           bool // after a failure
 	SomeNotRenewed      bool
+	LostKeyIgnored      bool
 	KeepForRecord       bool
 	FailureRecorded     bool
 	RecordIgnored       bool

@@ -177,6 +177,7 @@ var Mutants = []Mutant{
 	{Name: "a-wait-for-each-key", Clause: "13.21", Faults: Faults{WaitForEach: true}, Fails: []string{"C-13.21-one-wait"}},
 	{Name: "keeps-some-keys", Clause: "13.21", Faults: Faults{KeepsSome: true}, Fails: []string{"C-13.21-one-wait"}},
 	{Name: "some-keys-not-renewed", Clause: "13.21", Faults: Faults{SomeNotRenewed: true}, Fails: []string{"C-13.21-renewed"}},
+	{Name: "lost-key-ignored", Clause: "13.21", Faults: Faults{LostKeyIgnored: true}, Fails: []string{"C-13.21-renewed"}},
 	{Name: "keep-for-a-record", Clause: "13.23", Faults: Faults{KeepForRecord: true}, Fails: []string{"C-13.23-ran"}},
 	{Name: "failure-recorded", Clause: "13.23", Faults: Faults{FailureRecorded: true}, Fails: []string{"C-13.23-failed"}},
 	{Name: "record-ignored", Clause: "13.23", Faults: Faults{RecordIgnored: true}, Fails: []string{"C-13.23-skipped"}},

@@ -152,7 +152,7 @@ func (c *Client) acquireAll(ctx context.Context, keys []string, wait, lease time
 		held = append(held, l)
 		go func() {
 			for !c.f.SomeNotRenewed && !c.wait(time.Now().Add(lease/3), ctx.Done(), func() bool { return false }) && ctx.Err() == nil {
-				if f := l.keep(ctx, lease); f != nil {
+				if f := l.keep(ctx, lease); f != nil && !c.f.LostKeyIgnored {
 					lost(f)
 				}
 			}

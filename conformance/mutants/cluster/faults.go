@@ -48,6 +48,7 @@ const (
 	valuesForgotten    = "values-forgotten"
 	watchersNotTold    = "watchers-not-told"
 	needsNoMajority    = "needs-no-majority"
+	defaultShortens    = "default-shortens"
 )
 
 const (
@@ -236,6 +237,8 @@ func (f *front) toNode(r []string) []string {
 	switch {
 	case f.fault == noReplication && strings.Contains("ARKC", r[0]) && r[1] != "?":
 		r[1] += fmt.Sprintf("~%d", f.index)
+	case f.fault == defaultShortens && r[0] == "K" && len(r) == 4 && r[3] == "0":
+		r[3] = "30"
 	case f.fault == noncesForgotten && r[0] == "A" && len(r) == 5:
 		r[4] += fmt.Sprintf("-%d", f.index)
 	case f.fault == noncesForgotten && r[0] == "C" && len(r) == 3:

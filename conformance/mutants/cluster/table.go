@@ -46,6 +46,7 @@ var Mutants = []mutants.Mutant{
 	{Name: stopsSilently, Clause: "12.3", Fails: []string{"N-12.3-stopping-alone"}},
 	{Name: noncesForgotten, Clause: "12.4", Fails: []string{"N-12.4-places"}},
 	{Name: leaseRenewed, Clause: "12.4", Fails: []string{"N-12.4-lease"}},
+	{Name: defaultShortens, Clause: "7.1", Fails: []string{"N-7.1-default-keep"}},
 	{Name: wokenServes, Clause: "12.5", Fails: []string{"N-12.5-woken"}},
 	{Name: noReplication, Clause: "12.6", Fails: []string{"N-12.6-replicated"}},
 	{Name: neverStepsDown, Clause: "12.6", Fails: []string{"N-12.6-step-down"}},

@@ -353,6 +353,10 @@ var (
 		Fails: []string{"S-6.2-two-of-one"}})
 	bugNoUndo = add(Mutant{Name: "no-undo", Clause: "6.6", // an unsent grant is not undone
 		Fails: []string{"S-6.6-held-back"}})
+	bugUndoesTheKnown = add(Mutant{Name: "undoes-the-known", Clause: "6.6", // a grant is undone although another connection was told of it
+		Fails: []string{"S-6.6-told-elsewhere"}})
+	bugPongOvertakes = add(Mutant{Name: "pong-overtakes", Clause: "3.3", // a waiter's grant is written 30 ms late, with its whole lease
+		Fails: []string{"S-3.3-pong-in-turn"}})
 	bugLeasesInTicks = add(Mutant{Name: "leases-in-ticks", Clause: "7.2", // leases end at the next of a timer's ticks, each 40 ms
 		Fails: []string{"S-7.2-to-the-millisecond"}})
 	bugNoncePrefix = add(Mutant{Name: "nonce-prefix", Clause: "9.1", // nonces are compared by their first 16 bytes
@@ -389,6 +393,8 @@ var (
 		Fails: []string{"S-6.7-writer-gives-up"}})
 	bugOwnNumber = add(Mutant{Name: "own-number", Clause: "6.7", // only the number of the client that asks counts
 		Fails: []string{"S-6.7-smallest-number/holder"}})
+	bugHoldersNumber = add(Mutant{Name: "holders-number", Clause: "6.7", // only the numbers of the holders count
+		Fails: []string{"S-6.7-smallest-number/client"}})
 	bugReleaseEndsAll = add(Mutant{Name: "release-ends-all", Clause: "6.7", // a release ends the shares of all holders
 		Fails: []string{"S-6.7-own-grant"}})
 )

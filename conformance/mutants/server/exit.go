@@ -21,6 +21,7 @@ var (
 	bugExitEndsRecords  = exitBug("exit-ends-records", "4.10", "record")
 	bugResetIsExit      = exitBug("reset-is-exit", "4.10", "reset")
 	bugTrustsIndirect   = exitBug("trusts-indirect", "4.10", "indirect")
+	bugForgetsRefusal   = exitBug("forgets-a-refusal", "4.10", "refusal-stays")
 	bugStaysTied        = exitBug("stays-tied", "4.11", "untie")
 	bugUntiesAnyToken   = exitBug("unties-any-token", "4.11", "wrong-token")
 
@@ -37,9 +38,15 @@ func exitBug(name, clause, scenario string) string {
 func (s *Server) lifeline(req *request, r *protocol.Request) {
 	c := req.c
 	direct := string(r.Key) == c.nc.RemoteAddr().String()
+	tie := string(r.Nonce)
+	if slices.Contains(s.indirectTies, tie) && s.bug != bugForgetsRefusal {
+		direct = false
+	} else if !direct {
+		s.indirectTies = append(s.indirectTies, tie)
+	}
 	c.tie = ""
 	if direct || s.bug == bugTrustsIndirect {
-		c.tie, c.delay = string(r.Nonce), r.Lease
+		c.tie, c.delay = tie, r.Lease
 	}
 	req.end(protocol.AppendLifeline(nil, r.Key, direct))
 }

@@ -71,6 +71,8 @@ type Server struct {
 	spent   []func()
 
 	watchers []*watcher // by arrival
+
+	indirectTies []string // that were answered indirect
 }
 
 // key is one lock, with its holders and its queue.

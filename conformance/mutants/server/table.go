@@ -162,6 +162,9 @@ func (s *Server) fits(k *key, share uint16) bool {
 		return true
 	}
 	least := max(share, 1)
+	if s.bug == bugHoldersNumber && share > 1 {
+		least = protocol.MaxShare
+	}
 	for _, g := range k.holders() {
 		if s.bug != bugOwnNumber {
 			least = min(least, max(g.share, 1))
@@ -255,6 +258,11 @@ func (s *Server) grant(k *key, w *waiter) {
 	}
 	req.c.granted = append(req.c.granted, g)
 	told = req.heldBack()
+	if s.bug == bugPongOvertakes && w.queued && !told {
+		g.told = true
+		s.after(30*time.Millisecond, func() { req.endWith(answer) })
+		return
+	}
 	req.endWith(answer)
 }
 
@@ -576,7 +584,7 @@ func (s *Server) tellAgain(k *key, req *request, g *grant, lease time.Duration) 
 		g.token = s.token
 	}
 	req.endWith(func() []byte {
-		g.told = true
+		g.told = g.told || s.bug != bugUndoesTheKnown
 		left := max(time.Until(g.end), 0)
 		if s.bug == bugRepeatWholeLease {
 			left = lease

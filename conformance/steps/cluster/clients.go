@@ -258,6 +258,21 @@ func (s *scenario) keep(who, key, where, lease string) error {
 	return err
 }
 
+func (s *scenario) keepsByDefault(who, key, where string) error {
+	before := s.held[ask{who, s.w.Key(key)}]
+	keep := fmt.Sprintf("K %s {%s:%s}", key, who, key)
+	err := s.sends(who, keep+" 0", where)
+	if err != nil {
+		return err
+	}
+	a, err := s.expect(who, keep+" LEASE", where, suite.Answer)
+	if err != nil {
+		return err
+	}
+	left := (before.earliest + before.lease - a.At).Truncate(time.Millisecond)
+	return s.w.Expect(a.Lease >= left, fmt.Sprintf("a lease of at least the %v that were left", left), a.Text)
+}
+
 func (s *scenario) quiet(who, where string) error {
 	c, err := s.at(who, where)
 	if err != nil {

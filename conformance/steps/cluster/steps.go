@@ -61,6 +61,7 @@ func (s *scenario) steps(sc *godog.ScenarioContext) {
 	sc.Step(`^(\w+) can release the rest`+at, s.releaseRest)
 	sc.Step(`^(\w+) (?:releases|can release) (\S+)`+at, s.release)
 	sc.Step(`^(\w+) keeps (\S+) for ([\d.]+) s`+at, func(who, key, lease, where string) error { return s.keep(who, key, where, lease) })
+	sc.Step(`^(\w+) keeps (\S+) with the default lease, which ends no sooner than (?:his|her) lease before,`+at, s.keepsByDefault)
 	sc.Step(`^clients that take keys in turns$`, func() error { return s.work(s.t.FailoverWithin) })
 	sc.Step(`^clients that take keys in turns and try for 1 s only$`, func() error { return s.work(suite.HeldInHandoff) })
 

@@ -20,10 +20,13 @@ const behindAProxy = "the profile exit is not judged, because the server sees th
 // exitSteps has the steps of the profile exit.
 func (s *scenario) exitSteps(step func(string, any)) {
 	step(`^WHO has a lifeline with a delay of ([\d.]+) s$`, func(who, delay string) error {
-		return s.openLifeline(who, delay, protocol.Direct)
+		return s.openLifeline(who, delay, rightPort, protocol.Direct)
 	})
 	step(`^WHO states another port for a lifeline, and is told that it is indirect$`, func(who string) error {
-		return s.openLifeline(who, "0", protocol.Indirect)
+		return s.openLifeline(who, "0", anotherPort, protocol.Indirect)
+	})
+	step(`^WHO states the right port on a new connection, and is told that it is indirect$`, func(who string) error {
+		return s.openLifeline(who, "0", rightPort, protocol.Indirect)
 	})
 	step(`^the lifeline of WHO (closes in order|is reset)$`, s.endLifeline)
 	step(`^WHO is granted (\S+) ([\d.]+) s after that$`, func(who, key, delay string) error {
@@ -58,8 +61,19 @@ func (s *scenario) tie(who string) string {
 	return s.ties[who]
 }
 
-func (s *scenario) openLifeline(who, delay, verdict string) error {
+// statedPort says which port an X names.
+type statedPort int
+
+const (
+	rightPort statedPort = iota
+	anotherPort
+)
+
+func (s *scenario) openLifeline(who, delay string, port statedPort, verdict string) error {
 	name := who + "'s lifeline"
+	if s.lifelines[who] != nil {
+		name = who + "'s second lifeline"
+	}
 	nc, err := s.t.dial(s.w.Context())
 	if err != nil {
 		return s.w.Fail("the server to accept "+name, err.Error())
@@ -73,7 +87,7 @@ func (s *scenario) openLifeline(who, delay, verdict string) error {
 	if err != nil {
 		return err
 	}
-	if verdict == protocol.Indirect {
+	if port == anotherPort {
 		addr = netip.AddrPortFrom(addr.Addr(), addr.Port()^1)
 	}
 	if _, err := c.Send(fmt.Sprintf("X %s %s %s", addr, s.tie(who), delay)); err != nil {
