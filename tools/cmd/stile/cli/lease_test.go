@@ -32,7 +32,7 @@ func (s *servers) acquire(asked, wait, loss time.Duration) *lockOf {
 		from = time.Now()
 	}
 	l := &lockOf{s: s, lease: time.Until(ends).Truncate(time.Millisecond)}
-	l.expires = from.Add(l.lease)
+	l.expires = from.Add(l.lease - l.lease/100)
 	return l
 }
 
@@ -55,7 +55,7 @@ func (l *lockOf) Keep(ctx context.Context, asked time.Duration) error {
 	}
 	if l.s.failed == nil {
 		l.lease = min(asked, l.s.most)
-		l.expires = sent.Add(l.lease)
+		l.expires = sent.Add(l.lease - l.lease/100)
 	}
 	return l.s.failed
 }
