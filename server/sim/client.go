@@ -371,7 +371,8 @@ func (c *client) other(x *session) *session {
 
 func (c *client) actHold(k *call) {
 	s := c.s
-	if s.now >= k.until && k.style != sleeper {
+	oversleeps := k.style == sleeper && k.state == holding
+	if s.now >= k.until && !oversleeps {
 		if k.style == keeper || k.state == confirming {
 			s.count("locks lost to their lease")
 		}
