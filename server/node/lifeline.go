@@ -29,7 +29,7 @@ func (c *conn) becomeLifeline() {
 	// It is stored first, so that either sendForwardedAway finds it, or the new mode is seen below.
 	c.lifeline.Store(&admit.Exit{Tie: locktable.Tie(r.Nonce), Account: c.account.Load(), Delay: r.Lease})
 	code, text := c.lifelineRefusal()
-	seen := c.isSeenAs(r.Key)
+	seen := c.isSeenAs(r.Key, locktable.Tie(r.Nonce))
 	if code != 0 || !seen {
 		c.lifeline.Store(nil)
 	}
@@ -56,13 +56,17 @@ func (c *conn) lifelineRefusal() (code protocol.Code, text string) {
 }
 
 // isSeenAs reports whether the client has the address that it states, without a proxy in between.
-func (c *conn) isSeenAs(stated []byte) bool {
+func (c *conn) isSeenAs(stated []byte, tie locktable.Tie) bool {
 	if p, ok := c.base.(*proxied); ok && !p.Direct() {
 		return false
 	}
 	addr, err := netip.ParseAddrPort(string(stated))
 	remote, ok := c.base.RemoteAddr().(*net.TCPAddr)
-	return err == nil && ok && proxyproto.Plain(addr) == proxyproto.Plain(remote.AddrPort())
+	if err != nil || !ok {
+		return false
+	}
+	own, seen := proxyproto.Plain(addr), proxyproto.Plain(remote.AddrPort())
+	return own.Addr() == seen.Addr() && c.n.admit.MayBeDirect(tie, own.Port() == seen.Port())
 }
 
 // endLifeline is called when the connection is no longer read, and before this side is closed.

@@ -12,7 +12,7 @@ import (
 
 func TestOnlyAnOrderlyCloseByTheClientIsAProof(t *testing.T) {
 	const tie = "exit-0123456789abcdef"
-	for _, how := range []string{"close", "reset", "closed by the node", "another port", "header of a proxy"} {
+	for _, how := range []string{"close", "reset", "closed by the node", "another port", "a match after another port", "header of a proxy"} {
 		t.Run(how, func(t *testing.T) {
 			n := aloneNode(t, Config{Config: with(func(c *config.Config) { c.ProxyProtocol = true })})
 			l, err := net.Listen("tcp", "127.0.0.1:0")
@@ -28,12 +28,17 @@ func TestOnlyAnOrderlyCloseByTheClientIsAProof(t *testing.T) {
 			switch how {
 			case "another port":
 				own.Port, verdict = own.Port-1, "indirect"
+			case "a match after another port":
+				first, verdict = fmt.Sprintf("X 127.0.0.1:1 %s 0\n", tie), "indirect"
 			case "header of a proxy":
 				first, verdict = fmt.Sprintf("PROXY TCP4 127.0.0.1 127.0.0.1 %d 1\r\n", own.Port), "indirect"
 			}
 			_ = nc.SetDeadline(time.Now().Add(time.Minute))
 			_, _ = fmt.Fprintf(nc, "%sA k 0 600 %s1\nX %v %s 0\n", first, tie, &own, tie)
 			in := bufio.NewScanner(nc)
+			if how == "a match after another port" {
+				in.Scan()
+			}
 			for _, want := range []string{"A k 1 600", fmt.Sprint("X ", &own, " ", verdict)} {
 				if in.Scan(); in.Text() != want {
 					t.Fatalf("received %q, want %q", in.Text(), want)

@@ -39,6 +39,7 @@ type Node struct {
 	grantSlack                int
 	version                   clusterVersion
 	exits                     exits
+	indirect                  indirect
 }
 
 // New returns the admission of a node that knows the oldest cluster version only.
