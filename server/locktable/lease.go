@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
@@ -18,8 +19,9 @@ func (s *Shard) Keep(now Time, session Session, key []byte, token uint64, lease 
 
 // Keeper is who renews a lease.
 type Keeper struct {
-	Session Session
-	MaxHold time.Duration // how long after the grant its leases end at the latest (SPEC.md 10.5); 0: no limit
+	Session  Session
+	MaxLease time.Duration // the account's, if it has one
+	MaxHold  time.Duration // how long after the grant its leases end at the latest (SPEC.md 10.5); 0: no limit
 
 	// With Unties, the grant is untied unless it is that of Owner, which may be nil (SPEC.md 4.11).
 	Unties bool
@@ -42,15 +44,14 @@ func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.
 	if g == nil || g.record || g.revoked && !broken.Rule("revoked-is-renewed") {
 		return 0, false
 	}
-	lease = s.leaseFor(lease)
-	deadline := s.now + Time(lease)
+	limit := s.now + Time(s.maxLeaseOf(k))
 	if k.MaxHold > 0 && !broken.Rule("max-hold-ignored") {
-		// The holder counts on its present lease if this answer is lost, even if the limit was lowered since.
-		deadline = min(deadline, max(g.since+Time(k.MaxHold), s.ends(g)))
-		lease = time.Duration(deadline - s.now).Truncate(time.Millisecond)
-		if lease <= 0 {
-			return 0, false
-		}
+		limit = min(limit, g.since+Time(k.MaxHold))
+	}
+	deadline := s.renewedDeadline(g, lease, limit)
+	lease = time.Duration(deadline - s.now).Truncate(time.Millisecond)
+	if lease <= 0 {
+		return 0, false
 	}
 	if k.Unties && len(s.ties) > 0 && !k.Owner.same(s.ownerOfGrant(g)) {
 		s.untieGrant(g)
@@ -60,7 +61,26 @@ func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.
 	return lease, true
 }
 
-// leaseFor returns the lease that a client gets.
+func (s *Shard) maxLeaseOf(k Keeper) time.Duration {
+	if k.MaxLease == 0 {
+		return s.cfg.MaxLease
+	}
+	return min(k.MaxLease, s.cfg.MaxLease)
+}
+
+// renewedDeadline returns the deadline that a keep or a finish gets. Only the length that it asks for
+// shortens a lease, and no limit or setting does: if the answer is lost, the holder goes on counting on
+// the present lease (SPEC.md 7.1).
+func (s *Shard) renewedDeadline(g *grant, asked time.Duration, limit Time) Time {
+	present := s.ends(g)
+	wanted := s.now + Time(cmp.Or(asked, s.cfg.DefaultLease))
+	if asked == 0 && s.inherited(g) { // the node that made the grant may have had a longer default
+		wanted = max(wanted, present)
+	}
+	return min(wanted, max(limit, present))
+}
+
+// leaseFor returns the lease that an acquire gets.
 func (s *Shard) leaseFor(asked time.Duration) time.Duration {
 	if asked == 0 {
 		asked = s.cfg.DefaultLease

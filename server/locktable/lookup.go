@@ -22,6 +22,12 @@ func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
 	return s.valueOfRequest(s.requestOf(id)), true
 }
 
+// Granted reports whether the acquire with this nonce holds the key.
+func (s *Shard) Granted(key []byte, nonce Nonce) bool {
+	id := s.findRequestID(fingerprintOf(key, &nonce))
+	return s.matches(id, &nonce) && s.grantOf(id) != nil
+}
+
 // Knows reports whether an acquire with this nonce waits for the key, holds it, or has ended lately.
 func (s *Shard) Knows(key []byte, nonce Nonce) bool {
 	fp := fingerprintOf(key, &nonce)

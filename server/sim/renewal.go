@@ -11,6 +11,15 @@ import (
 // Two rules end a holder's renewals: a soft break, and the max-hold of its account. Neither may shorten its lease, so the
 // checks for two holders apply as ever.
 
+// maxLease is the node's setting. One node's is below many leases that the others grant, as in the middle of a
+// rollout that lowers it.
+func (n *node) maxLease() time.Duration {
+	if n.id == 1 {
+		return 2 * time.Second
+	}
+	return 24 * time.Hour
+}
+
 // faultSoftBreak has an operator revoke the grants of a key.
 func (s *Sim) faultSoftBreak() {
 	n, key := s.active(), s.drawKey()
@@ -63,6 +72,10 @@ func (sh *shard) renewed(r *request) locktable.Holder {
 func (p *process) checkRenewal(r *request, before locktable.Holder, lease time.Duration) {
 	if before.Revoked {
 		p.s.fail("n%d renews %d after a soft break", p.n.id, r.token)
+	}
+	counted := min(p.Now()+locktable.Time(r.lease), before.Until)
+	if p.Now()+locktable.Time(lease+time.Millisecond) < counted {
+		p.s.fail("n%d shortens the lease of %d by a limit", p.n.id, r.token)
 	}
 	if p.rules == nil {
 		return

@@ -36,20 +36,17 @@ func (r *Request) farOverMaxWaiting(by int) bool {
 	return rules != nil && rules.MaxWaiting > 0 && r.Account.Waiting.Load()+r.Account.Deferred.Load() > rules.MaxWaiting+int64(by)
 }
 
-// leaseOf returns the lease of a request, cut to the maximum of its account (SPEC.md 10.5).
+// leaseOf returns the lease of an acquire, cut to the maximum of its account (SPEC.md 10.5).
 func (n *Node) leaseOf(r *Request, rules *accounts.Rules) time.Duration {
 	if rules == nil {
 		return r.Lease
 	}
 	most := rules.MaxLease
-	if rules.MaxHold > 0 && r.Op == protocol.OpAcquire && !r.checksMaximum() {
+	if rules.MaxHold > 0 && !r.checksMaximum() {
 		most = min(cmp.Or(most, rules.MaxHold), rules.MaxHold)
 	}
 	if most == 0 {
 		return r.Lease
-	}
-	if r.Op == protocol.OpFinish {
-		most += most / 12
 	}
 	return min(cmp.Or(r.Lease, n.DefaultLease), most.Truncate(time.Millisecond))
 }

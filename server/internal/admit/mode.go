@@ -49,7 +49,7 @@ func (m *ByMode) apply(now locktable.Time, who locktable.Keeper, r *protocol.Req
 	case protocol.OpKeep:
 		lease, held = m.Table.KeepAs(now, who, r.Key, r.Token, r.Lease)
 	case protocol.OpFinish:
-		lease, held = m.Table.Finish(now, who.Session, r.Key, r.Token, r.Lease, unescaped(r.Value))
+		lease, held = m.Table.FinishAs(now, who, r.Key, r.Token, r.Lease, unescaped(r.Value))
 	case protocol.OpUntie:
 		held = m.Table.Untie(now, r.Key, r.Token)
 	case protocol.OpCancel:

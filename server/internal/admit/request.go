@@ -130,7 +130,10 @@ func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 	if wait > 0 { // the time for which it was held or deferred counts
 		wait -= time.Duration(now - r.Read)
 		if wait <= 0 {
-			return s.answer(now, r, plain, locktable.TimedOut, 0)
+			if !s.Table.Granted(r.Key, locktable.MakeNonce(r.Nonce)) {
+				return s.answer(now, r, plain, locktable.TimedOut, 0)
+			}
+			wait = protocol.NoQueue // T would hide the grant of an earlier request from its client
 		}
 	}
 	if s.Mode == contract.Redirect {
@@ -201,11 +204,10 @@ func (s *Shard) Change(now locktable.Time, r *Request) Changed {
 		code, why := s.passing(r)
 		return Changed{Code: code, Tag: why.tag(r.Tag)}
 	}
-	r.Lease = s.node.leaseOf(r, rules)
 	isEarly := r.Op == protocol.OpCancel && s.isBarrierBehindDeferred(r)
 	who := locktable.Keeper{Session: r.Session, Unties: s.marks == offered, Owner: r.Owner}
 	if rules != nil {
-		who.MaxHold = rules.MaxHold
+		who.MaxLease, who.MaxHold = rules.MaxLease.Truncate(time.Millisecond), rules.MaxHold
 	}
 	lease, code := s.apply(now, who, &r.Request)
 	if r.Op == protocol.OpCancel && code == 0 {
