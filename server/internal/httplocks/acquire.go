@@ -114,6 +114,7 @@ func (q *acquire) obtain(ctx context.Context) (grant, *problem) {
 		switch {
 		case a.Op == protocol.OpTimeout:
 			perhapsHeld := wait > 0 && time.Since(a.sent) < heldFor
+			q.unsettled = q.unsettled && wait > 0 // only a T without a wait settles earlier requests (SPEC.md 13.6)
 			p = q.timedOut(ctx, perhapsHeld, func() bool { return !decided || a.repeated || isClosed(changed) })
 		case p != nil:
 			p = q.refused(ctx, p)
@@ -156,7 +157,6 @@ func (q *acquire) timedOut(ctx context.Context, perhapsHeld bool, roleMoved func
 		q.until, q.unsettled = time.Now(), true
 		return nil
 	}
-	q.unsettled = false
 	p := &problem{Title: "Conflict", Status: http.StatusConflict, Code: "timeout", Detail: "others hold the key or wait for it: give a longer wait"}
 	if failed == nil {
 		p.Holder = &h

@@ -84,9 +84,9 @@ func TestAGrantThatWasOnItsWayForLong(t *testing.T) {
 		want        []string
 		renewed     string // instead, without an Idempotency-Key
 	}{
-		{"not at all", "3", 0, []string{"200", `{"token":"2","lease":3,"safe_for":3.999,`}, ""},
-		{"for a part of the lease", "3", 2100 * time.Millisecond, []string{"200", `{"token":"2","lease":1,"safe_for":4.496,`}, `{"token":"2","lease":3,"safe_for":6.496,`},
-		{"for longer than the lease", "1", 2100 * time.Millisecond, []string{"503", "repeat the request"}, `{"token":"3","lease":1,"safe_for":4.496,`},
+		{"not at all", "3", 0, []string{"200", `{"token":"2","lease":3,"safe_for":3.96,`}, ""},
+		{"for a part of the lease", "3", 2100 * time.Millisecond, []string{"200", `{"token":"2","lease":1,"safe_for":4.455,`}, `{"token":"2","lease":3,"safe_for":6.435,`},
+		{"for longer than the lease", "1", 2100 * time.Millisecond, []string{"503", "repeat the request"}, `{"token":"3","lease":1,"safe_for":4.455,`},
 		{"until the connection is given up", "3", 20 * time.Second, []string{"200", `{"token":"3","lease":3,`}, ""},
 	} {
 		for _, header := range []string{"", "\nIdempotency-Key: n"} {
@@ -113,16 +113,16 @@ func TestAnswersThatAlwaysTakeLong(t *testing.T) {
 	run(t, func(w *world) {
 		w.route("far:1")
 		w.link.set(func() { w.link.delay = 500 * time.Millisecond })
-		w.send("POST /v1/locks/k?lease=2").want("200", `{"token":"1","lease":1.5,"safe_for":2.999,`)
-		w.send("PUT /v1/locks/k?token=1&lease=10").want("200", `"lease":10,"safe_for":10.499,`)
-		w.send("PUT /v1/locks/k?token=1&lease=2").want("200", `"lease":1.5,"safe_for":2.999,`)
-		w.send("POST /v1/locks/named?lease=2\nIdempotency-Key: n").want("200", `{"token":"2","lease":1,"safe_for":2.499,`)
+		w.send("POST /v1/locks/k?lease=2").want("200", `{"token":"1","lease":1.5,"safe_for":2.97,`)
+		w.send("PUT /v1/locks/k?token=1&lease=10").want("200", `"lease":10,"safe_for":10.395,`)
+		w.send("PUT /v1/locks/k?token=1&lease=2").want("200", `"lease":1.5,"safe_for":2.97,`)
+		w.send("POST /v1/locks/named?lease=2\nIdempotency-Key: n").want("200", `{"token":"2","lease":1,"safe_for":2.475,`)
 		w.send("POST /v1/locks/short?lease=0.3").want("503", "longer than the lease")
 	})
 }
 
 func TestARenewalThatWasOnItsWayForLong(t *testing.T) {
-	for lease, want := range map[string][]string{"3": {"200", `"lease":3,"safe_for":4.998`}, "1": {"410"}} {
+	for lease, want := range map[string][]string{"3": {"200", `"lease":3,"safe_for":4.95`}, "1": {"410"}} {
 		run(t, func(w *world) {
 			w.far()
 			w.link.set(func() { w.link.loses, w.link.then = "K ", func() { w.link.stall(2 * time.Second) } })
@@ -204,7 +204,7 @@ func TestPolling(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		w.send("DELETE /v1/locks/k?token=1").want("200")
 		time.Sleep(400 * time.Millisecond)
-		poll(w, "49").want("200", `{"token":"2","lease":29.6,"safe_for":29.6,`)
+		poll(w, "49").want("200", `{"token":"2","lease":29.6,"safe_for":29.304,`)
 		w.send("DELETE /v1/locks/k?token=2").want("200")
 		cid.want("200", `"token":"3"`)
 	})

@@ -232,7 +232,7 @@ func TestALock(t *testing.T) {
 	run(t, func(w *world) {
 		w.send("GET /v1/locks/door").want("200 application/json", `{"holder":null,"key":"door"}`)
 		watcher := w.send("GET /v1/locks/door?after=0&wait=60")
-		w.send("POST /v1/locks/door?lease=2.5&value=two+%3Cwords%3E").want("200 application/json", `{"token":"1","lease":2.5,"safe_for":2.5,"key":"door"}`)
+		w.send("POST /v1/locks/door?lease=2.5&value=two+%3Cwords%3E").want("200 application/json", `{"token":"1","lease":2.5,"safe_for":2.475,"key":"door"}`)
 		const holder = `"holder":{"token":"1","lease":2.5,"holders":1,"value":"two \u003cwords\u003e","by":"http@192.0.2.3","held_for":0,"waiting":0}`
 		watcher.want("200", holder)
 		w.send("POST /v1/locks/door").want("409 application/problem+json", `"status":409,"code":"timeout"`, holder)
@@ -240,11 +240,11 @@ func TestALock(t *testing.T) {
 			t.Errorf("the wait took %v", took)
 		}
 		waiter := w.send("POST /v1/locks/door\nContent-Type: application/json\n\n" + `{"wait": 60, "value": "é\n"}`)
-		w.send("PUT /v1/locks/door\nContent-Type: application/x-www-form-urlencoded\n\ntoken=1&lease=20").want("200", `{"token":"1","lease":20,"safe_for":20,"key":"door"}`)
+		w.send("PUT /v1/locks/door\nContent-Type: application/x-www-form-urlencoded\n\ntoken=1&lease=20").want("200", `{"token":"1","lease":20,"safe_for":19.8,"key":"door"}`)
 		time.Sleep(15 * time.Second) // longer than a request may take to arrive
 		synctest.Wait()              // safe_for counts from the ping that is due at this very instant
 		w.send("DELETE /v1/locks/door?token=1").want("200", `{"token":"1","key":"door"}`)
-		waiter.want("200", `{"token":"2","lease":30,"safe_for":44.985,"key":"door"}`)
+		waiter.want("200", `{"token":"2","lease":30,"safe_for":44.55,"key":"door"}`)
 		w.send("GET /v1/locks/door?after=2&wait=1").want("200", `"token":"2","lease":29,"holders":1,"value":"é\n"`)
 		w.send("DELETE /v1/locks/door?token=1").want("410", `"code":"not-held"`)
 		w.send("PUT /v1/locks/door?token=1").want("410", `"code":"not-held"`)
@@ -371,7 +371,7 @@ func TestIdempotencyKey(t *testing.T) {
 		second := w.send(bob)
 		third := w.send(strings.Replace(bob, "Key: ", `Key: "`, 1) + `"`)
 		second.want("409", "superseded")
-		w.send(ann).want("200", `{"token":"1","lease":29.5,"safe_for":29.5,`)
+		w.send(ann).want("200", `{"token":"1","lease":29.5,"safe_for":29.205,`)
 		w.send("DELETE /v1/locks/k?token=1").want("200")
 		third.want("200", `"token":"2"`)
 		w.send(ann).want("409", `"code":"spent"`, `"holder":{"token":"2"`)

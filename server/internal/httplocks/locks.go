@@ -93,9 +93,9 @@ func seconds(d time.Duration) float64 { return float64(d.Milliseconds()) / 1000 
 
 // grantOf returns the grant in an answer, of which lease is left now.
 func (c *call) grantOf(a *answer, lease time.Duration) grant {
-	waited := a.from.Sub(c.received)
-	waited -= waited / 1000 // the caller's clock may run a little slower than this one
-	return grant{a.Token, seconds(lease), seconds(waited + a.Lease), c.subject()}
+	safeFor := a.from.Sub(c.received) + a.Lease
+	safeFor -= safeFor / 100 // the caller's clock may run 1 % slower than the nodes' (SPEC.md 7.4)
+	return grant{a.Token, seconds(lease), seconds(safeFor), c.subject()}
 }
 
 func (c *call) ask(ctx context.Context, r protocol.Request) (answer, *problem) {
