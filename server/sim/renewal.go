@@ -14,7 +14,7 @@ import (
 // maxLease is the node's setting. One node's is below many leases that the others grant, as in the middle of a
 // rollout that lowers it.
 func (n *node) maxLease() time.Duration {
-	if n.id == 1 {
+	if n.id == 1 && !n.s.plan.scripted {
 		return 2 * time.Second
 	}
 	return 24 * time.Hour
