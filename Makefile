@@ -18,6 +18,7 @@
 #   make test-deps    install databases, a browser, the clients' toolchains, …
 #   make test-slow    the Go tests that start programs or wait in real time
 #   make test-seeds   more seeds of the simulator: 2,000 of priority failover, 500 of partitions, 500 of quorum mode
+#   make test-model   check the model of the contract with SPIN
 #   make verify       format, vet, tidy, generated files, and stilevet: misuse of the Go client
 #   make lint         the linters of all languages, on new files
 #   make site         the manual as a site with search, into bin/site/; fails on a broken link
@@ -114,7 +115,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 	-X main.commit=$(COMMIT) $(if $(VERSION),-X main.release=$(VERSION))
 
 .DEFAULT_GOAL := build
-.PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
+.PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build release-check \
 	publish-pypi publish-npm publish-maven publish-crates lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
@@ -212,7 +213,7 @@ test-all: export CI = true
 test-all: test-deps
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint nice-site
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
-	$(MAKE) $(call JOBS,4) test-in-turn nice-api nice-test-seeds
+	$(MAKE) $(call JOBS,5) test-in-turn nice-api nice-test-seeds nice-test-model
 
 # These would disturb each other. Each leaves the processors idle at times, which the checks that yield can use.
 .PHONY: test-in-turn
@@ -231,6 +232,9 @@ test-slow:
 
 test-seeds:
 	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions|OfQuorum)?$$' -seed 101 -runs 2000
+
+test-model:
+	$(PYTHON) protocol/model/check.py
 
 .PHONY: test-faults faults $(CLIENTS:%=testee-%)
 test-faults:
