@@ -63,7 +63,7 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 		return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: err}
 	}
 	if ctx.Err() != nil {
-		return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: contextError(ctx)}
+		return l.unsentKeep(ctx)
 	}
 	c.mu.Lock()
 	if l.keepTurn == nil {
@@ -74,9 +74,7 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 	case l.keepTurn <- struct{}{}:
 		defer func() { <-l.keepTurn }()
 	case <-ctx.Done():
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: l.withRefusal(contextError(ctx)), Addrs: c.addrErrors(nil)}
+		return l.unsentKeep(ctx)
 	}
 
 	c.mu.Lock()
@@ -123,6 +121,13 @@ func (l *Lock) send(ctx context.Context, k *keep) error {
 		return nil
 	}
 	return &Error{Op: "keep", Key: l.key, Outcome: k.outcome, Err: k.err, Addrs: addrs}
+}
+
+// unsentKeep returns the error of a keep whose context has ended before its turn.
+func (l *Lock) unsentKeep(ctx context.Context) error {
+	l.c.mu.Lock()
+	defer l.c.mu.Unlock()
+	return &Error{Op: "keep", Key: l.key, Outcome: DidNotHappen, Err: l.withRefusal(contextError(ctx)), Addrs: l.c.addrErrors(nil)}
 }
 
 // step does what can be done now, and returns when to look again: below 0

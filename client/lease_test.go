@@ -234,6 +234,21 @@ func TestLeaseIsWhatWasGranted(t *testing.T) {
 	})
 }
 
+// A short timeout can pass before the keep begins. The error then names the addresses too.
+func TestKeepWithEndedContextNamesAddresses(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.server("n0:5625", granting(silent))
+		l := w.must(w.client("n0:5625"), "k", Lease(time.Minute))
+		ctx, cancel := context.WithTimeout(bg, 0)
+		defer cancel()
+		err := l.Keep(ctx, 0)
+		wantErr(t, err, context.DeadlineExceeded, DidNotHappen)
+		if len(err.(*Error).Addrs) != 1 {
+			t.Errorf("no address in %v", err)
+		}
+	})
+}
+
 // While a shortening keep is unanswered, the end may already be nearer.
 func TestUnansweredKeepMayHaveShortened(t *testing.T) {
 	virtual(t, func(w *world) {
