@@ -347,6 +347,31 @@ func TestCloseFinishesTheReleaseOfAResumedLock(t *testing.T) {
 	})
 }
 
+// The R goes out after the answer to the F, so the try is ahead of it even on the same connection.
+func TestTryAfterTheReleaseOfAResumedLock(t *testing.T) {
+	virtual(t, func(w *world) {
+		var released atomic.Bool
+		_, l, _ := resumed(w, func(c *sconn, r request4) {
+			switch {
+			case r.op == opF:
+				time.AfterFunc(100*time.Millisecond, func() { recorded(c, r) })
+			case r.op == opA && r.key == "k" && !released.Load():
+				c.send("T k")
+			case r.op == opR && r.key == "k":
+				released.Store(true)
+				obliging(c, r)
+			default:
+				obliging(c, r)
+			}
+		})
+		ended, cancel := context.WithCancel(bg)
+		cancel()
+		wantErr(t, l.Release(ended), context.Canceled, MayHaveHappened)
+		_, err := l.c.TryAcquire(bg, "k")
+		check(t, err)
+	})
+}
+
 // The record of a machine whose clock is 4 s ahead ends 4 s before the period, and the waiter gets the key.
 func TestOnceComputesItsPeriodAnew(t *testing.T) {
 	virtual(t, func(w *world) {

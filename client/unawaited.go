@@ -67,7 +67,10 @@ func (c *Client) owesUnawaited(key string, now time.Time) bool {
 // cameFirst reports whether the release certainly took effect before the call was refused.
 func (own *ownReleases) cameFirst() bool {
 	d := own.only
-	return d != nil && d.done && d.copies == 1 && d.last == own.refusedOn && (d.err == nil || errors.Is(d.err, ErrNotHeld))
+	if d == nil || d.lock.resumed() {
+		return false // the R of a resumed lock waits for its claim's record, so the call may have passed it
+	}
+	return d.done && d.copies == 1 && d.last == own.refusedOn && (d.err == nil || errors.Is(d.err, ErrNotHeld))
 }
 
 // mayBeOwnLock reports whether the client's own released lock may be why the call has failed with err.
