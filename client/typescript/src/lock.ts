@@ -270,7 +270,9 @@ export class Lock implements AsyncDisposable {
 				reject(error);
 			};
 			const { fastReleases } = this.#driver.machine;
-			const delivery = isFast ? new FastRelease(fastReleases, this.#grant, notify) : this.#grant.delivery(notify);
+			// The R of a resumed lock waits for its claim's record, so the next acquire can't follow it (SPEC.md 13.22).
+			const mayBePassed = isFast || this.#grant instanceof ResumedGrant;
+			const delivery = mayBePassed ? new FastRelease(fastReleases, this.#grant, notify) : this.#grant.delivery(notify);
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
 		});
 		if (!held) {

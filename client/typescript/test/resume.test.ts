@@ -208,6 +208,16 @@ test("the release of a detached lock sends nothing", async () => {
 	assert.equal((await locks.holder("door"))?.token, lock.token);
 });
 
+test("a resumed lock whose release is not awaited does not refuse the next try", async () => {
+	await using server = await startTestServer();
+	await using locks = connect(server.address, { log: () => {}, connectTimeoutMs: 30_000 });
+	const { key, token } = (await locks.acquire("door", { leaseMs: 600_000 })).detach();
+	const lock = await locks.resume(key, token, { leaseMs: 600_000 });
+	const released = lock.release();
+	assert.ok(await locks.tryAcquire("door"));
+	await released;
+});
+
 test("after a stall beyond the claim's lease, nothing more is sent for the lock", () => {
 	for (const op of ["K", "R"]) {
 		const { world, caller, sent } = resume(but(`${op} door `, () => `E ${op} door no-active`));
