@@ -259,9 +259,9 @@ func (k *lockCommand) Run(a *app) error {
 		}
 		a.warn("%s", text)
 	case errors.Is(releaseErr, context.DeadlineExceeded):
-		a.warn("the release reached no server: the lease has just expired, so the lock is free")
+		a.warn("the release reached no server: the lease is about to expire, and then the lock is free")
 	case releaseErr != nil:
-		a.warn("the lock could not be released: it becomes free at the end of its lease, in %v at most: %v", time.Until(lock.Expires()).Round(time.Second/10), releaseErr)
+		a.warn("the lock could not be released: it becomes free at the end of its lease, in about %v: %v", time.Until(lock.Expires()).Round(time.Second/10), releaseErr)
 	}
 	if out.TimeUp {
 		return &exitError{status: ExitTimeUp}
