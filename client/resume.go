@@ -15,7 +15,8 @@ const claimWait = time.Second
 // Only one caller at a time can resume a lock, so a job that a queue delivers twice
 // gets one worker. The other call fails after a second with [ErrAlreadyResumed]. For
 // that, Resume also holds the key KEY#resumed-TOKEN, its claim. If a worker dies, its
-// claim ends with its lease, as the lock does.
+// claim ends with its lease, as the lock does. The release of a resumed lock takes several
+// round trips, so wait for it, or call [Client.Close], before the program exits.
 //
 // Without [Lease] the lock gets the server's default lease. Don't resume with a
 // longer lease than the first process used: a delayed renewal from that process
