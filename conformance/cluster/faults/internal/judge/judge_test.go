@@ -98,6 +98,11 @@ func endedAgain(s story) {
 	s.AddLine(l)
 }
 
+// endsAsDone adds the line of a grant that has become a record.
+func endsAsDone(key string) func(story) {
+	return func(s story) { s.AddLine(ending(&Grant{Caller: "ann", Key: key, Token: 20}, "done", 42.1)) }
+}
+
 // with combines changes of a story.
 func with(changes ...func(story)) func(story) {
 	return func(s story) {
@@ -198,6 +203,9 @@ var cases = []struct {
 	}, ""},
 	{"an uncertain line with a quorum", Quorum, func(s story) { s.lines[0].Uncertain = true }, WrongEnding},
 	{"a release is called expired", Quorum, func(s story) { s.lines[0].Ended = "expired" }, WrongEnding},
+	{"the claim of a resumed lock is called done", Quorum, endsAsDone("export#resumed-9"), ""},
+	{"the claim of a lock that nobody resumed is called done", Quorum, endsAsDone("export#resumed-8"), WrongEnding},
+	{"a resumed lock is called done", Quorum, endsAsDone("export"), WrongEnding},
 	{"a lock is called done", Async, with(throughout(^0), func(s story) { s.lines[0].Ended = "done" }), WrongEnding},
 	{"an expiry is called released", Quorum, func(s story) {
 		*s.ann = Grant{Caller: "ann", Key: "door", Token: 1, Value: "ann", Asked: at(9), Got: at(10), LeaseEnd: at(12), Abandoned: true}

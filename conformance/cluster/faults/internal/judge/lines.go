@@ -12,9 +12,13 @@ const justThen = 750 * time.Millisecond
 
 // checkLines compares the audit logs and the history with what the callers saw (docs/accounts.md).
 func (c *checker) checkLines() {
-	onceKeys := map[string]bool{}
+	recordKeys := map[string]bool{}
 	for _, o := range c.onces {
-		onceKeys[o.Key] = true
+		recordKeys[o.Key] = true
+	}
+	// The release of a resumed lock makes its claim a record (SPEC.md 13.22).
+	for _, r := range c.resumes {
+		recordKeys[r.claimKey()] = true
 	}
 	// Each answer of /history repeats earlier ones, so an entry is judged when it is first seen.
 	judged := map[Line]bool{}
@@ -23,7 +27,7 @@ func (c *checker) checkLines() {
 		same.Seen = time.Time{}
 		if l.Event == "grant" && !judged[same] {
 			judged[same] = true
-			c.checkEnding(l, onceKeys[l.Key])
+			c.checkEnding(l, recordKeys[l.Key])
 		}
 	}
 
@@ -37,14 +41,14 @@ func (c *checker) checkLines() {
 func (c *checker) allLines() []Line { return slices.Concat(c.lines, slices.Concat(c.listings...)) }
 
 // checkEnding compares one line with the grants of its key.
-func (c *checker) checkEnding(l Line, ofOnce bool) {
+func (c *checker) checkEnding(l Line, mayBeRecord bool) {
 	g := c.byToken[l.Token]
 	if g != nil && (g.Key != l.Key || g.Value != l.Value) {
 		c.find(about(WrongValue, g, l.Seen, "%v with the value %q, but that is %v with %q", l, l.Value, g, g.Value), 0)
 	}
 	// The test breaks only the locks that it marks, and with a quorum no two nodes are active.
 	marked := g != nil && g.SoftlyBroken
-	impossible := l.Ended == "broken" && !marked || l.Ended == "done" && !ofOnce ||
+	impossible := l.Ended == "broken" && !marked || l.Ended == "done" && !mayBeRecord ||
 		c.Mode == Quorum && (l.Uncertain || l.Ended == "lost-in-merge")
 	if impossible {
 		c.find(Finding{Rule: WrongEnding, From: l.Seen, To: l.Seen, Text: fmt.Sprintf("%v, uncertain: %v", l, l.Uncertain)}, 0)
