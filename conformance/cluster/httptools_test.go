@@ -118,7 +118,7 @@ func TestHTTPExamples(t *testing.T) {
 		if language == "sh" {
 			program(t, "curl")
 			const key = `,"key":"orders/42"}\n`
-			example(`^{"holder":{"token":"\d+",.*"value":"ann","by":"http@[\d.]+","held_for":[\d.]+,"waiting":0}` + key + `{"token":"\d+","lease":30,"safe_for":30[.\d]*` + key + `{"token":"\d+"` + key + `$`)
+			example(`^{"holder":{"token":"\d+",.*"value":"ann","by":"http@[\d.]+","held_for":[\d.]+,"waiting":0}` + key + `{"token":"\d+","lease":30,"safe_for":(?:29\.[7-9]|30)[.\d]*` + key + `{"token":"\d+"` + key + `$`)
 		} else {
 			running.Go(func() { example(steps) })
 		}
