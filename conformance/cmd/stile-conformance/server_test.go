@@ -187,18 +187,9 @@ func TestServerWithSecretAndLimits(t *testing.T) {
 // nothingLeft fails if the node still has what the suite held or waited for.
 func nothingLeft(t *testing.T, admin string) {
 	t.Helper()
-	var s struct{ Held, Waiting int }
 	// A waiter with a nonce stays for a second after its connection.
 	for end := time.Now().Add(2 * time.Second); ; time.Sleep(50 * time.Millisecond) {
-		resp, err := http.Get("http://" + admin + "/status")
-		if err != nil {
-			t.Fatal(err)
-		}
-		err = json.NewDecoder(resp.Body).Decode(&s)
-		resp.Body.Close()
-		if err != nil {
-			t.Fatal(err)
-		}
+		s := statusOf(t, admin)
 		if s.Held == 0 && s.Waiting == 0 {
 			return
 		}
@@ -206,6 +197,33 @@ func nothingLeft(t *testing.T, admin string) {
 			t.Fatalf("left behind: %d held, %d waiting", s.Held, s.Waiting)
 		}
 	}
+}
+
+// awaitHeldKey returns when scenarios run. Before that, the suite may not handle signals yet.
+func awaitHeldKey(t *testing.T, admin string) {
+	t.Helper()
+	for end := time.Now().Add(time.Minute); time.Now().Before(end); time.Sleep(20 * time.Millisecond) {
+		if statusOf(t, admin).Held > 0 {
+			return
+		}
+	}
+	t.Error("the suite holds no key")
+}
+
+type nodeStatus struct{ Held, Waiting int }
+
+func statusOf(t *testing.T, admin string) (s nodeStatus) {
+	t.Helper()
+	resp, err := http.Get("http://" + admin + "/status")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	err = json.NewDecoder(resp.Body).Decode(&s)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return s
 }
 
 // A cluster of the reference node is launched, broken and judged.
@@ -249,7 +267,7 @@ func TestInterrupt(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	time.Sleep(time.Second)
+	awaitHeldKey(t, admin)
 	start := time.Now()
 	cmd.Process.Signal(os.Interrupt)
 	cmd.Wait()
