@@ -22,5 +22,6 @@
 //   - limits.go: the limits of the node, its memory and its disk
 //   - deferred.go: acquires that wait for a place behind an older acquire of their connection
 //   - exit.go: clients whose processes have ended
+//   - indirect.go: the ties of clients that were seen behind a proxy
 //   - reason.go: the texts of refusals
 package admit
