@@ -199,13 +199,15 @@ func TestSince(t *testing.T) {
 		t.Fatal("no stile_wait_seconds_sum")
 		return 0
 	}
+	// The metric counts from the node's own copy of the waiter's age, which check has judged.
+	copied, _ := look(1)
 	waited := sum()
 	from := time.Now()
 	ok(t, lock.Release(ctx))
 	ok(t, <-waiting)
 	to := time.Now()
 	waited = sum() - waited
-	if least, most := from.Sub(inLine)-slack, to.Sub(granted)+slack; waited < least.Seconds() || waited > most.Seconds() {
+	if least, most := from.Sub(copied.waits)-slack, to.Sub(copied.waits)+slack; waited < least.Seconds() || waited > most.Seconds() {
 		t.Errorf("stile_wait_seconds has observed %v s, and the wait was from %v to %v", waited, least, most)
 	}
 }
