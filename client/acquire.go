@@ -172,6 +172,10 @@ func (a *acquire) limitReached(now time.Time) time.Duration {
 			a.note(a.req.conn.endpoint, "no answer in time")
 		}
 	}
+	if a.awaitsServer && a.unservedAtEnd {
+		a.unservedAtEnd = false
+		return answerWay
+	}
 	a.giveUp(ErrTimeout)
 	return 0
 }

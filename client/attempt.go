@@ -177,7 +177,7 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 			a.c.route(a, now) // to join the queue
 			return
 		}
-		if a.refused && now.Sub(r.sent) <= heldTop {
+		if a.refused && now.Sub(r.sent) <= heldTop && !a.awaitsServer {
 			// A node that holds a request says T too when the limit passes.
 			a.note(n.endpoint, "answered that the wait is over, but may not have served")
 			a.unservedAtEnd = true

@@ -108,11 +108,12 @@ func (cl *claim) keep(ctx context.Context, lease time.Duration) error {
 	return cl.lock.send(ctx, &keep{lease: lease, setsAsked: lease > 0})
 }
 
-// releaseClaims lets others resume the locks that a closing client leaves held.
+// releaseClaims detaches the resumed locks that a closing client leaves held (SPEC.md 13.31).
 func (c *Client) releaseClaims(now time.Time) {
 	for _, l := range c.held {
 		if l.resumed() {
 			l.end(ErrClosed)
+			c.lifelines.owe(l)
 			l.claim.release(now)
 		}
 	}

@@ -68,6 +68,7 @@ type Client struct {
 
 	lastRedirect redirect
 	lifelines    *lifelines
+	afterClose   *lateReleases
 
 	endpoints []*endpoint // the rotation: listed in the caller's order, then unlisted
 	further   []*endpoint // outside the rotation, while its connections are full
@@ -169,6 +170,7 @@ func newClient(cfg config, list []address) *Client {
 	c.ctx, c.cancel = context.WithCancel(context.Background())
 	c.due.init(c)
 	c.lifelines = newLifelines(c)
+	c.afterClose = newLateReleases(cfg, slices.Clip(list))
 	if len(list) == 1 {
 		list = append(list, list[0]) // two connections to a single address
 	}
@@ -196,7 +198,8 @@ func (c *Client) markReady() {
 // "?"; they are compared byte by byte, and [KeyOf] makes one from any text. The
 // calls of one client for a key are granted in the order in which they were made.
 //
-// The errors: [ErrTimeout] when the limit on waiting ended, [ErrNoConnection]
+// The errors: [ErrTimeout] when the limit on waiting ended, which also matches
+// [ErrBusy] if a server has said that others hold the key; [ErrNoConnection]
 // and [ErrNoActive] when no server could be reached or none serves, a
 // [*ServerError], [ErrClosed], [ErrBadKey], [ErrInvalid], [ErrTooManyCalls], the
 // context's error, or [errors.ErrUnsupported] for an option that the servers
@@ -210,12 +213,12 @@ func (c *Client) Acquire(ctx context.Context, key string, opts ...AcquireOption)
 }
 
 // TryAcquire is an Acquire that does not wait: the caller holds the lock, or
-// the error is [ErrTimeout] or another of Acquire's. It returns within 200 ms,
+// the error is [ErrBusy] or another of Acquire's. It returns within 200 ms,
 // whatever happens on the way: that is also all the time it has to find a
 // server that serves, whatever [RetryFor] says. If nobody answers within it,
-// the error is ErrTimeout with [Error.Unserved] set, which says nothing about
-// who holds the key. Where that is too short, as during a failover, use Acquire
-// with a short [Wait]. Wait among the options of TryAcquire has no effect. Only
+// the error is an [ErrTimeout] that does not match ErrBusy, and says nothing about
+// who holds the key. Where that is too short, as during a failover, use
+// [Client.RunIfFree], or Acquire with a short [Wait]. Wait among the options of TryAcquire has no effect. Only
 // this client's own unanswered [FastRelease] of the key can make the call take longer.
 func (c *Client) TryAcquire(ctx context.Context, key string, opts ...AcquireOption) (*Lock, error) {
 	p := c.paramsOf(opts)
@@ -256,83 +259,6 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	}
 	c.calls.putAcquire(a)
 	return lock, err
-}
-
-// Close ends every pending call with [ErrClosed], closes every connection and
-// returns within a second. It cancels what waits in a queue, as far as the
-// last lines can still be delivered. It releases no held lock, whose work may
-// still be going on: their contexts end, and their leases run out. Another
-// client can resume a lock that this one has resumed. Closing again, also at the
-// same time, only waits for the first. The error is always nil.
-//
-// Close waits up to 0.6 seconds for the answer to a [FastRelease], or to the release
-// of a claim of [Client.Resume].
-func (c *Client) Close() error {
-	timer := time.NewTimer(closeBound)
-	defer timer.Stop()
-	c.settleReleases()
-	c.mu.Lock()
-	if !c.closed {
-		c.shutDown()
-	}
-	c.mu.Unlock()
-	select {
-	case <-c.closeDone:
-	case <-timer.C: // a Dialer that does not return
-	}
-	return nil
-}
-
-// endAcquires ends every acquire, and refuses new ones.
-func (c *Client) endAcquires() {
-	c.closing = true
-	for a := c.active.head; a != nil; a = c.active.head {
-		a.giveUp(ErrClosed) // leaves its C behind, if there is a way for it
-	}
-}
-
-func (c *Client) shutDown() {
-	now := time.Now()
-	c.endAcquires()
-	c.closed = true
-	c.lifelines.end()
-	c.due.closeAll()
-	for k := range c.keeps {
-		k.finish(ErrClosed, MayHaveHappened)
-	}
-	for _, l := range c.held {
-		l.end(ErrClosed)
-	}
-	if c.sweep.timer != nil {
-		c.sweep.timer.Stop()
-	}
-	if c.longWaits.timer != nil {
-		c.longWaits.timer.Stop()
-	}
-	c.cancel()
-	c.markReady()
-	all := slices.Concat(c.endpoints, c.further)
-	for _, s := range all {
-		s.stopTimers()
-		s.kick()
-		if n := s.conn; n != nil {
-			n.closeSoon(now)
-		}
-	}
-	last := time.AfterFunc(closeFlush+50*time.Millisecond, func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		for _, s := range all {
-			if n := s.conn; n != nil {
-				n.fail(ErrClosed)
-			}
-		}
-	})
-	go func() {
-		c.wg.Wait()
-		last.Stop()
-		close(c.closeDone)
-	}()
 }
 
 // Connected returns nil while the client has a connection to some server. Otherwise

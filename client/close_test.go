@@ -54,7 +54,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		_, err := c.Acquire(bg, "k")
 		wantErr(t, err, ErrClosed, DidNotHappen)
 		wantErr(t, l.Keep(bg, time.Second), ErrClosed, DidNotHappen)
-		wantErr(t, l.Release(bg), ErrClosed, DidNotHappen)
+		wantErr(t, l.Release(bg), ErrClosed, MayHaveHappened) // it is sent, and this server answers no release
 		if n := len(s.seen("C")); n != 1 {
 			t.Errorf("%d cancels; want that of the waiting acquire", n)
 		}

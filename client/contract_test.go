@@ -126,7 +126,7 @@ func TestTimeoutAfterALostRequest(t *testing.T) {
 			synctest.Wait()
 			_, err := c.Acquire(bg, "k", Wait(wait))
 			wantErr(t, err, ErrTimeout, want.outcome)
-			if !isBusy(err) {
+			if !errors.Is(err, ErrBusy) {
 				t.Errorf("the key does not count as busy: %v", err)
 			}
 			synctest.Wait()

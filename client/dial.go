@@ -15,11 +15,11 @@ import (
 // connection ends. The credentials and the lookup have limits of their own (SPEC.md 13.2).
 func (s *endpoint) try() {
 	c := s.c
-	creds := c.asking.get(c)
+	creds := c.asking.get(c.ctx, c)
 	var targets []string
 	err := creds.err
 	if err == nil {
-		targets, err = s.lookUp()
+		targets, err = s.lookUp(c.ctx)
 	}
 	for i, target := range targets {
 		failure := s.connect(target, creds, i == len(targets)-1)
@@ -40,12 +40,12 @@ func (s *endpoint) try() {
 }
 
 // lookUp returns what to dial, beginning with what worked last.
-func (s *endpoint) lookUp() ([]string, error) {
+func (s *endpoint) lookUp(ctx context.Context) ([]string, error) {
 	c := s.c
 	if s.addr.ip.IsValid() || c.cfg.lookUp == nil {
 		return []string{s.addr.text}, nil
 	}
-	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
+	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
 	ips, err := c.cfg.lookUp(ctx, s.addr.host)
 	if err != nil {
@@ -143,7 +143,7 @@ type sharedCredentials struct {
 	next *credentials // nil unless a dial is asking
 }
 
-func (s *sharedCredentials) get(c *Client) *credentials {
+func (s *sharedCredentials) get(ctx context.Context, c *Client) *credentials {
 	s.mu.Lock()
 	if x := s.next; x != nil {
 		s.mu.Unlock()
@@ -154,7 +154,7 @@ func (s *sharedCredentials) get(c *Client) *credentials {
 	s.next = x
 	s.mu.Unlock()
 
-	ctx, cancel := context.WithTimeout(c.ctx, lookupLimit)
+	ctx, cancel := context.WithTimeout(ctx, lookupLimit)
 	defer cancel()
 	x.secret, x.tls, x.err = c.cfg.current(ctx)
 	s.mu.Lock()

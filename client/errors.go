@@ -21,6 +21,10 @@ var (
 	// ErrTimeout: the key was not granted within the limit on waiting.
 	ErrTimeout = errors.New("not granted within the limit on waiting")
 
+	// ErrBusy matches an [ErrTimeout] for a key that others hold or wait for. It does not
+	// match if no server has answered in time, which says nothing about the key.
+	ErrBusy = errors.New("the key is busy")
+
 	// ErrNotHeld: the server knows no such grant, or its lease has ended.
 	ErrNotHeld = errors.New("not held")
 
@@ -212,6 +216,11 @@ func (e *Error) Error() string {
 // Unwrap returns the reason.
 func (e *Error) Unwrap() error { return e.Err }
 
+// Is matches [ErrBusy].
+func (e *Error) Is(target error) bool {
+	return target == ErrBusy && errors.Is(e.Err, ErrTimeout) && !e.Unserved
+}
+
 // ServerError is an error that a server answered with.
 type ServerError struct {
 	// Code is the code of the registry, [protocol.CodeUnknown] for one that
@@ -275,12 +284,6 @@ func outcomeOfCode(c protocol.Code) Outcome {
 		return DidNotHappen
 	}
 	return MayHaveHappened
-}
-
-// isBusy reports whether a server has said that others hold the key of an acquire.
-func isBusy(err error) bool {
-	e, ok := errors.AsType[*Error](err)
-	return ok && errors.Is(e.Err, ErrTimeout) && !e.Unserved
 }
 
 // lasting reports whether no later try can mend err.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"sync"
 	"time"
 )
 
@@ -15,8 +16,8 @@ const untiesTop = 10_000
 // of [Client.RunOnce] and detached locks stay.
 //
 // The client keeps one idle connection more to each address, which only the kernel closes in order,
-// at the end of the process. A process that is paused or cut off keeps its locks for their leases,
-// and so does a process that has called [Client.Close]. Behind a proxy, with a [Dialer], or with
+// at the end of the process. These connections outlast [Client.Close] while a lock is neither released
+// nor expired. A process that is paused or cut off keeps its locks for their leases. Behind a proxy, with a [Dialer], or with
 // servers without the profile "exit", the [Logger] gets one warning and the lease decides.
 //
 // Choose a delay that covers work that outlives the process, such as a child process or an SQL
@@ -41,9 +42,15 @@ func dialBound(ctx context.Context, network, addr string) (net.Conn, error) {
 // lifelines has the lifelines of a client, and the unties that it owes (SPEC.md 13.29). It is nil
 // without [FreeAfterExit]. Guarded by Client.mu.
 type lifelines struct {
-	c    *Client
-	all  map[string]*lifeline // by address
-	owed map[grantID]struct{} // while it has any, the end of the process resets the lifelines
+	c      *Client
+	ctx    context.Context // ends with the lifelines, which may be long after Close
+	cancel context.CancelFunc
+	wg     sync.WaitGroup
+	all    map[string]*lifeline // by address
+	owed   map[grantID]struct{} // while it has any, the end of the process resets the lifelines
+	// outstanding has the locks that the client no longer holds, and whose grants may still stand. Each
+	// timer removes its lock at the end of the count. They keep a closed client's lifelines (SPEC.md 13.31).
+	outstanding map[*Lock]*time.Timer
 	// indirect has the addresses that were seen to be behind a proxy.
 	indirect map[string]bool
 	warned   bool
@@ -60,6 +67,8 @@ func newLifelines(c *Client) *lifelines {
 		ls.warnOnce(errors.New("the client has a Dialer, and a lifeline needs a socket of the client's own"))
 		return nil
 	}
+	ls.ctx, ls.cancel = context.WithCancel(context.Background())
+	ls.outstanding = map[*Lock]*time.Timer{}
 	return ls
 }
 
@@ -76,9 +85,9 @@ func (ls *lifelines) open(s *endpoint) {
 		return
 	}
 	l := &lifeline{set: ls, endpoint: s, verify: make(chan struct{}, 1), owes: make(chan struct{}, 1)}
-	l.ctx, l.cancel = context.WithCancel(ls.c.ctx)
+	l.ctx, l.cancel = context.WithCancel(ls.ctx)
 	ls.all[s.addr.text] = l
-	ls.c.wg.Go(l.run)
+	ls.wg.Go(l.run)
 }
 
 // connected is called when an ordinary connection has become live. again says that it was down before.
@@ -114,6 +123,42 @@ func (ls *lifelines) end() {
 	for _, l := range ls.all {
 		ls.drop(l.endpoint)
 	}
+	ls.cancel()
+}
+
+// addOutstanding keeps the lifelines for a lock, until removeOutstanding or the end of its count.
+func (ls *lifelines) addOutstanding(lock *Lock) {
+	if ls == nil || ls.outstanding[lock] != nil {
+		return
+	}
+	left := time.Until(lock.expires)
+	if left <= 0 {
+		return
+	}
+	ls.outstanding[lock] = time.AfterFunc(left, func() {
+		ls.c.mu.Lock()
+		defer ls.c.mu.Unlock()
+		ls.removeOutstanding(lock)
+	})
+}
+
+// removeOutstanding takes note that the end of the process need not free a lock, which may be nil.
+func (ls *lifelines) removeOutstanding(lock *Lock) {
+	if ls == nil || ls.outstanding[lock] == nil {
+		return
+	}
+	ls.outstanding[lock].Stop()
+	delete(ls.outstanding, lock)
+	ls.endIfUnneeded()
+}
+
+// endIfUnneeded ends the lifelines of a closed client without outstanding locks, and reports whether it did.
+func (ls *lifelines) endIfUnneeded() bool {
+	if ls == nil || !ls.c.closed || len(ls.outstanding) > 0 {
+		return false
+	}
+	ls.end()
+	return true
 }
 
 // untie lets a grant outlive the process, from the moment when it returns. It locks Client.mu itself.
@@ -123,7 +168,16 @@ func (ls *lifelines) untie(lock *Lock) {
 	}
 	ls.c.mu.Lock()
 	defer ls.c.mu.Unlock()
-	if ls.ended || lock.state == lockReleased {
+	ls.owe(lock)
+}
+
+// owe is untie for a caller that holds Client.mu.
+func (ls *lifelines) owe(lock *Lock) {
+	if ls == nil || lock.state == lockReleased {
+		return
+	}
+	ls.removeOutstanding(lock)
+	if ls.ended {
 		return
 	}
 	ls.owed[lock.id()] = struct{}{}

@@ -89,6 +89,9 @@ func withLifelines(t *testing.T, f func(w *exitWorld), opts ...Option) {
 		}
 		w.c = w.client("a:1", append(opts, FreeAfterExit(2*time.Second), Name("me"), w.log.option(), func(c *config) { c.dialLifeline = dial })...)
 		f(w)
+		w.c.mu.Lock()
+		defer w.c.mu.Unlock()
+		w.c.lifelines.end() // they would outlast Close for the locks that the test has left
 	})
 }
 

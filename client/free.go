@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"slices"
 
 	"github.com/stile-lock/stile/protocol"
@@ -11,15 +12,16 @@ import (
 // error, without calling fn. It does not queue, unless [Wait] is among the options.
 //
 // ran tells whether fn was called. Any error of fn is returned, also an [ErrTimeout]
-// for another key. A call that no server has served fails, because that says nothing
-// about who holds the key; see [Client.TryAcquire].
+// for another key. The call waits for a server as [Client.Acquire] does, see [RetryFor].
+// It fails if no server has served it, because that says nothing about who holds the key.
 func (c *Client) RunIfFree(ctx context.Context, key string, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
 	p := c.paramsOf(opts)
 	if !slices.ContainsFunc(opts, func(o AcquireOption) bool { return o.kind == optWait }) {
 		p.wait = protocol.NoQueue
 	}
+	p.awaitsServer = p.wait < 0
 	l, err := c.acquireTraced(ctx, key, p)
-	if isBusy(err) {
+	if errors.Is(err, ErrBusy) {
 		return false, nil
 	}
 	if err != nil {

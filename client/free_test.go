@@ -1,6 +1,7 @@
 package client
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -24,8 +25,83 @@ func TestRunIfFreeWaitsOnlyIfToldTo(t *testing.T) {
 		}
 		s.script(refusing)
 		ran, err := c.RunIfFree(bg, "k", noWork)
-		if ran || !timedOutUnserved(err) {
+		if ran || !errors.Is(err, ErrNoActive) {
 			t.Errorf("without an active node: %v, %v", ran, err)
+		}
+	})
+}
+
+func TestRunIfFreeWaitsForANodeAndNotForTheKey(t *testing.T) {
+	const outage = 8 * time.Second
+	for name, breakDown := range map[string]func(s *server, d *node) (mend func()){
+		"a restart": func(s *server, _ *node) func() {
+			s.stop()
+			return s.listen
+		},
+		"no active node": func(s *server, d *node) func() {
+			s.script(refusing)
+			return func() { s.script(d.handle) }
+		},
+		"a lost answer": func(s *server, d *node) func() {
+			s.script(func(c *sconn, r request4) {
+				s.stop()
+				d.handle(c, r)
+			})
+			return func() {
+				s.script(d.handle)
+				s.listen()
+			}
+		},
+	} {
+		for key, free := range map[string]bool{"free": true, "busy": false} {
+			t.Run(name+"/"+key, func(t *testing.T) {
+				virtual(t, func(w *world) {
+					d := newNode()
+					s := w.nodeServer("n0:5625", d)
+					c := w.client("n0:5625", RetryFor(20*time.Second))
+					w.must(c, "busy")
+					time.AfterFunc(outage, breakDown(s, d))
+					ran, err := c.RunIfFree(bg, key, noWork)
+					late := time.Since(w.start) - outage
+					if ran != free || err != nil || late < 0 || late > time.Second {
+						t.Errorf("ran: %v, %v, %v after the outage", ran, err, late)
+					}
+				})
+			})
+		}
+	}
+}
+
+func TestRunIfFreeDoesNotWaitBehindAnOwnCall(t *testing.T) {
+	virtual(t, func(w *world) {
+		w.nodeServer("n0:5625", newNode())
+		c := w.client("n0:5625")
+		w.must(c, "k")
+		for range 3 { // on both connections
+			go func() { _, _ = c.Acquire(bg, "k") }() // Close ends it
+			time.Sleep(time.Millisecond)
+		}
+		ran, err := c.RunIfFree(bg, "k", noWork)
+		if ran || err != nil || w.ms() > 300 {
+			t.Errorf("ran: %v, %v, at %d ms", ran, err, w.ms())
+		}
+	})
+}
+
+func TestErrBusyIsTheWordOfAServer(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.nodeServer("n0:5625", newNode())
+		c := w.client("n0:5625")
+		w.must(c, "k")
+		for _, served := range []bool{true, false} {
+			_, tried := c.TryAcquire(bg, "k")
+			_, waited := c.Acquire(bg, "k", Wait(time.Second))
+			for _, err := range []error{tried, waited} {
+				if !errors.Is(err, ErrTimeout) || errors.Is(err, ErrBusy) != served {
+					t.Errorf("served: %v, and the error is %v", served, err)
+				}
+			}
+			s.script(refusing)
 		}
 	})
 }

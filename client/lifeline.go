@@ -100,11 +100,11 @@ func (l *lifeline) giveUpAddress() {
 
 // try connects to each IP address until one decides, and returns when that connection has ended.
 func (l *lifeline) try() (accepted bool, err error) {
-	creds := l.set.c.asking.get(l.set.c)
+	creds := l.set.c.asking.get(l.set.ctx, l.set.c)
 	if creds.err != nil {
 		return false, creds.err
 	}
-	targets, err := l.endpoint.lookUp()
+	targets, err := l.endpoint.lookUp(l.ctx)
 	for i, target := range targets {
 		limit := l.set.c.cfg.connectTimeout
 		if i == len(targets)-1 {
@@ -240,7 +240,7 @@ func (n *lifelineConn) greet(secret string, tie []byte, deadline time.Time) erro
 func (n *lifelineConn) maintain() error {
 	l := n.line
 	pongs, failed := make(chan struct{}, 1), make(chan error, 1)
-	l.set.c.wg.Go(func() { failed <- n.read(pongs) })
+	l.set.wg.Go(func() { failed <- n.read(pongs) })
 	pings := time.NewTicker(idlePing)
 	defer pings.Stop()
 	var silent, resend <-chan time.Time

@@ -51,7 +51,7 @@ type Lock struct {
 	// adopting: no server has told of the lease yet, and expires is only how
 	// long [Client.Adopt] tries.
 	adopting bool
-	// revoked: it was lost by its limit or by a refused keep, and its grant may still stand.
+	// revoked: it was lost by its limit, by a refused keep or by Close, and its grant may still stand.
 	revoked bool
 	// passedOn: Detach was called, perhaps after the loss.
 	passedOn bool
@@ -189,6 +189,9 @@ func (l *Lock) end(cause error) {
 	case ErrDetached:
 		l.state = lockDetached
 	}
+	if l.state == lockLost {
+		l.c.lifelines.addOutstanding(l)
+	}
 	l.leave()
 	l.removeLimit()
 	l.traceEnd()
@@ -248,8 +251,9 @@ func (l *Lock) giveBack(now time.Time) {
 // clock. If ctx ends, the call ends with its error while the release goes on
 // in the background. Other errors are [ErrClosed] and a [*ServerError].
 //
-// Release a lost lock too: if its grant still stands, as after [MaxHold] or a soft break, that
-// passes the key on. The error is then ErrLeaseLost with the outcome [Happened].
+// Release a lost lock too: if its grant still stands, as after [MaxHold], a soft break or
+// [Client.Close], that passes the key on. The error is then ErrLeaseLost or ErrClosed, with the
+// outcome [Happened].
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error {
@@ -280,7 +284,10 @@ func (l *Lock) startRelease(now time.Time) *delivery {
 		}
 		l.end(ErrReleased)
 		c.past.add(l.key, l.token)
+		mayStand := l.revoked && now.Before(l.expires)
 		switch {
+		case c.closed && mayStand && !l.resumed() && !l.passedOn:
+			go c.afterClose.deliver(d)
 		case c.closed, l.cause == ErrClosed:
 			d.end(ErrClosed, DidNotHappen)
 		case l.mayBeAnothers(now):

@@ -84,16 +84,19 @@ func TestOnceFails(t *testing.T) {
 			defer func() { recover() }()
 			c.Once(bg, "nightly", time.Hour, func(context.Context, *Lock) error { panic("bug") })
 		}()
-		lost := make(chan error)
+		lost, awake := make(chan error), make(chan struct{})
 		go func() {
-			_, err := c.Once(bg, "nightly", time.Hour, func(ctx context.Context, _ *Lock) error { <-ctx.Done(); return nil })
+			_, err := c.Once(bg, "nightly", time.Hour, func(context.Context, *Lock) error { <-awake; return nil })
 			lost <- err
 		}()
 		time.Sleep(time.Second)
 		c.Close() // as far as the server sees, it is dead
-		if err := <-lost; err == nil {
-			t.Error("nobody was told that the key is not held for the period")
-		}
+		defer func() {
+			close(awake)
+			if err := <-lost; err == nil {
+				t.Error("nobody was told that the key is not held for the period")
+			}
+		}()
 		if n := w.crons(3, time.Hour, func() error { return nil }); n != 0 {
 			t.Error("it ran beside one that may go on")
 		}

@@ -298,7 +298,9 @@ type params struct {
 	quiet       bool          // a long wait is normal, and not logged
 	renew       bool
 	lastTry     bool // it follows a call that has waited for the client's own releases
-	invalid     error
+	// awaitsServer: it does not queue, and its 200 ms don't end it while no server has served it (SPEC.md 13.7).
+	awaitsServer bool
+	invalid      error
 }
 
 func newParams(opts []AcquireOption) (p params) {

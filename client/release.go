@@ -204,6 +204,15 @@ func (q *deliveries) resendOwed(all bool, now time.Time) {
 	}
 }
 
+// releases returns the unanswered releases of locks.
+func (q *deliveries) releases() []*delivery {
+	all := slices.Clone(q.owed)
+	for d := q.head; d != nil; d = d.next {
+		all = append(all, d)
+	}
+	return slices.DeleteFunc(all, func(d *delivery) bool { return d.done || d.lock == nil })
+}
+
 func (q *deliveries) closeAll() {
 	if q.owed = nil; q.owedTimer != nil {
 		q.owedTimer.Stop()
@@ -312,6 +321,9 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 		defer d.c.releaseEnded(r, now) // after the next copy, which a follower then follows
 	}
 	d.owing--
+	if r.op == opR && (a.Op == opR || a.Op == protocol.OpError && a.Code == protocol.CodeNotHeld) {
+		d.c.lifelines.removeOutstanding(d.lock)
+	}
 	ofEarlierStep := r.op == opF && !d.recordsClaim
 	if d.done || ofEarlierStep {
 		return // an older copy's answer: the first one counts

@@ -76,7 +76,7 @@ func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Durati
 		e.Outcome = DidNotHappen // nothing was sent for the lock
 		unserved := e.Unserved || errors.Is(err, ErrNoConnection) || errors.Is(err, ErrNoActive)
 		switch {
-		case isBusy(err):
+		case errors.Is(err, ErrBusy):
 			return nil, &Error{Outcome: DidNotHappen, Err: ErrAlreadyResumed}
 		case !unserved:
 			return nil, err

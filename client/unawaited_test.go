@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"errors"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -131,7 +132,7 @@ func TestTryAfterAFastReleaseIsRepeatedOnlyInDoubt(t *testing.T) {
 			c := w.client("n0:5625", FastRelease())
 			check(t, c.Do(bg, "k", noWork))
 			_, err := c.TryAcquire(bg, "k")
-			if !isBusy(err) || len(s.seen("A")) != 1+tries {
+			if !errors.Is(err, ErrBusy) || len(s.seen("A")) != 1+tries {
 				t.Errorf("after %d refusals: %v, %v", refusals, err, s.seen("A"))
 			}
 			time.Sleep(time.Second)
