@@ -119,6 +119,8 @@ inline serve(r, other) {
 /* 4.10: the lifeline of client c has closed in order. */
 inline serveExit() {
   WHEN(holder && CLIENT_OF(holder) == c && !isUntied && (!isRecord || !RULE(R_record_exit))) endGrantEarly() END;
+  /* A resumed lock ends with its claim. The server also asks who has renewed it last, which only frees less. */
+  WHEN(HAS_CLAIM && !claimIsRecord && token && token == passedOn) endGrantEarly() END;
   WHEN(STRAY.stage == Queued) clear(STRAY) END
 }
 

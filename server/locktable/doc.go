@@ -15,6 +15,7 @@
 //   - value.go: the values of grants, and records
 //   - owner.go: who has asked for a grant, and what each account uses
 //   - tie.go: the grants and waiters that end after their client's process
+//   - resumed.go: who has renewed a grant last, and the end of a resumed lock after that process
 //   - mark.go: the soft break, and how that and an untie reach the standbys
 //   - ending.go: tells of grants that have ended
 //   - watch.go: tells who holds a key, and when that changes

@@ -56,6 +56,7 @@ func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.
 	if k.Unties && len(s.ties) > 0 && !k.Owner.same(s.ownerOfGrant(g)) {
 		s.untieGrant(g)
 	}
+	s.noteKeeper(g, k.Owner)
 	s.extend(g, deadline)
 	g.notify(k.Session)
 	return lease, true
@@ -298,6 +299,9 @@ func (s *Shard) clearGrant(g *grant) *requestID {
 	s.clearTermsOfGrant(g)
 	if g.revoked {
 		delete(s.revokedBy, g.token)
+	}
+	if len(s.keepers) > 0 {
+		delete(s.keepers, g.token)
 	}
 	if len(s.watchers.byKey) > 0 && s.oldest(lock) == g {
 		s.watchers.wake(s.key(lock))

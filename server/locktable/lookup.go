@@ -80,7 +80,7 @@ func (s *Shard) InTheWay(key []byte) (token uint64, h protocol.Holding) {
 	}
 	g := s.oldest(lock)
 	h.HeldFor = time.Duration(s.now - g.since).Truncate(time.Millisecond)
-	if o := s.ownerOfGrant(g); o != nil {
+	if o := s.namedHolder(g); o != nil {
 		h.By = o.Client
 	}
 	if q := s.queue(lock); q != nil {

@@ -23,6 +23,7 @@ func (s *Shard) Follow(now Time) {
 		defer s.check()
 	}
 	s.standby, s.standbySince = true, s.now
+	clear(s.keepers) // this node sees no more keeps
 	s.reservedUntil, s.replicasUntil = Time(-1<<63), Time(-1<<63)
 	for _, lock := range s.reservedKeys {
 		lock.isReserved = false

@@ -33,6 +33,7 @@ type store struct {
 	extras        slab.Slab[grantExtras]
 	owners        slab.Shared[Owner]
 	revokedBy     map[uint64][]byte // by token
+	keepers       map[uint64]keeper // by token
 
 	// See recentExtrasWith.
 	recentValues [256]slab.Ref
@@ -40,7 +41,7 @@ type store struct {
 }
 
 func newStore(seed uint64) *store {
-	s := &store{idHash: newPairHash(seed), ties: map[Tie]slab.Ref{}, revokedBy: map[uint64][]byte{}}
+	s := &store{idHash: newPairHash(seed), ties: map[Tie]slab.Ref{}, revokedBy: map[uint64][]byte{}, keepers: map[uint64]keeper{}}
 	s.keys = hashtable.New[slab.Ref](locksByKey{s})
 	s.requestIDs = hashtable.New[slab.Ref](idsByFingerprint{s})
 	s.leases.store = s

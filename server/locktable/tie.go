@@ -75,6 +75,9 @@ func (s *Shard) Untie(now Time, key []byte, token uint64) bool {
 	g := s.holderWith(lock, token)
 	if g != nil {
 		s.untieGrant(g)
+		k := s.keepers[token]
+		k.detached = true
+		s.keepers[token] = k
 	}
 	return g != nil
 }

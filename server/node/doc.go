@@ -14,6 +14,7 @@
 //   - conn.go: reading a connection, and closing it
 //   - request.go, watch.go: what each op does
 //   - lifeline.go: the connections that prove the end of a client's process
+//   - resumed.go: the name and the end of a lock that another process has resumed
 //   - shard.go: the shards of the lock table: their locks, timers and effects
 //   - outbound.go: writing answers, and undoing grants that were not sent
 //   - commit.go, turns.go: answers that wait for other nodes, and how many may

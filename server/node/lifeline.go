@@ -88,6 +88,7 @@ func (n *Node) applyExit(e admit.Exit, client string) {
 	var t toFlush
 	locks := 0
 	for _, sh := range n.shards {
+		n.exitResumed(e, sh)
 		n.waitForLoop()
 		sh.lock(&t)
 		locks += sh.admit.Exit(n.now(), e)

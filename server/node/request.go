@@ -117,7 +117,17 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 func (c *conn) change(now locktable.Time) {
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
 	now = c.lockShard(sh, now)
-	defer sh.unlock()
+	c.changeIn(sh, now)
+	mayBeResumed := r.Op == protocol.OpKeep && sh.table.MayBeResumed(r.Token)
+	sh.unlock()
+	if mayBeResumed {
+		c.n.lookForClaim(sh, r.Key, r.Token)
+	}
+}
+
+// changeIn is change while the shard is locked.
+func (c *conn) changeIn(sh *shard, now locktable.Time) {
+	r := &c.req
 	changed := sh.admit.Change(now, r)
 	if changed.Moved {
 		c.redirect(sh)

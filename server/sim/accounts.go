@@ -29,6 +29,7 @@ type accountsFile struct {
 
 // allows reports whether a client with the account, "" for none, may use the key.
 func (f *accountsFile) allows(account, key string, watch bool) bool {
+	key, _, _ = strings.Cut(key, claimMark) // the file has prefixes
 	return account == "" || f.rules[account].keys[key] || watch && f.rules[account].watch[key]
 }
 

@@ -57,6 +57,7 @@ type call struct {
 	patience          Time // until when it waits
 	state             callState
 	probe             bool
+	resumes           *call // not nil: it asks for the claim of this detached lock
 
 	open      []*request // acquires that are not answered
 	redirects int
@@ -95,11 +96,12 @@ type hold struct {
 	since      Time // the grant was asked for
 	until      Time // by the holder's own clock
 	granted    Time
-	from, ends Time   // the node has said that it holds the lock in that time, unless it is released
-	term       uint64 // number of the term that granted or last kept it
-	over       bool   // it was released, or may have been
-	released   Time   // when the release was sent, 0: it was not
-	outlives   bool   // its process: a node has confirmed an untie or a finish
+	from, ends Time    // the node has said that it holds the lock in that time, unless it is released
+	term       uint64  // number of the term that granted or last kept it
+	over       bool    // it was released, or may have been
+	released   Time    // when the release was sent, 0: it was not
+	outlives   bool    // its process: a node has confirmed an untie or a finish
+	resumedBy  *client // nil unless it was resumed, and not detached again
 }
 
 // free is a lock being released, or finished.
@@ -479,6 +481,7 @@ func (c *client) answered(r *request, a answer) {
 		if h := r.call.hold; a.kind == protocol.OpUntie && (s.plan.quorum || a.term == h.term) {
 			s.count("grants untied")
 			h.outlives = true
+			s.passOn(r.call)
 		}
 	case protocol.OpAcquire:
 		k := r.call
@@ -634,5 +637,8 @@ func (c *client) use(k *call) {
 		k.holdEnd = s.now + s.between(0, 50*time.Millisecond)
 	case sleeper:
 		k.holdEnd = k.until + s.between(0, time.Second)
+	}
+	if k.resumes != nil {
+		c.resume(k)
 	}
 }

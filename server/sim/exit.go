@@ -42,6 +42,50 @@ func (c *client) detach(k *call) {
 	}
 }
 
+// passOn delivers a detached lock to some clients, which ask for its claim (SPEC.md 13.22).
+func (s *Sim) passOn(k *call) {
+	k.hold.resumedBy = nil
+	if strings.Contains(k.key, claimMark) {
+		return
+	}
+	for _, c := range s.clients {
+		if c != k.c && c.tie() != "" && s.chance(0.7) {
+			s.later(s.between(0, 200*time.Millisecond), func() { c.deliver(func() { c.claim(k) }) })
+		}
+	}
+}
+
+const claimMark = "#resumed-"
+
+func (c *client) claim(detached *call) {
+	c.nonces++
+	k := &call{
+		c: c, key: fmt.Sprint(detached.key, claimMark, detached.token), nonce: c.tie() + fmt.Sprintf("c%d-%d", c.id, c.nonces),
+		wait: time.Second, lease: detached.lease, begun: c.s.now, patience: c.s.now + 1200*time.Millisecond,
+		preferred: -1, style: keeper, resumes: detached,
+	}
+	c.calls = append(c.calls, k)
+	c.actCall(k)
+}
+
+// resume renews a detached lock for as long as the client holds its claim. The process may end in that time.
+func (c *client) resume(claim *call) {
+	s, detached := c.s, claim.resumes
+	if detached.hold.over || s.now >= detached.hold.until {
+		return
+	}
+	s.count("locks resumed")
+	detached.hold.resumedBy = c
+	k := &call{
+		c: c, key: detached.key, token: detached.token, share: detached.share, lease: detached.lease, hold: detached.hold,
+		state: holding, style: keeper, by: claim.by, until: detached.hold.until, holdEnd: claim.holdEnd, keepAt: s.now,
+	}
+	c.calls = append(c.calls, k)
+	if s.chance(0.5) {
+		s.later(s.between(0, 500*time.Millisecond), func() { c.deliver(c.exit) })
+	}
+}
+
 // exit ends the process. The checks go on counting its locks as held: the tied ones for the delay, and the others for their leases.
 func (c *client) exit() {
 	s, tie := c.s, c.tie()
@@ -49,7 +93,7 @@ func (c *client) exit() {
 	s.logf("c%d: exits as %s, with the delay %v", c.id, tie, delay)
 	for _, holds := range s.holds { // in any order
 		for _, h := range holds {
-			if h.c == c && !h.outlives {
+			if h.c == c && !h.outlives || h.resumedBy == c {
 				h.until, h.ends = min(h.until, s.now+delay), min(h.ends, s.now+delay)
 			}
 		}
@@ -75,6 +119,14 @@ func (p *process) seeExit(c *client, tie string, delay time.Duration) {
 	p.exits = append(p.exits, e)
 	p.admit.NoteExit(e)
 	for _, sh := range p.shards {
+		for _, claim := range sh.admit.ClaimsOf(e) {
+			ofLock := p.shardOf(string(claim.Key))
+			if ofLock.admit.ExitResumed(p.Now(), e, claim, sh.admit) {
+				p.s.count("resumed locks freed after an exit")
+			}
+			ofLock.Settle()
+			ofLock.arm()
+		}
 		if sh.admit.Exit(p.Now(), e) > 0 {
 			p.s.count("leases shortened after an exit")
 		}

@@ -82,7 +82,7 @@ func TestSimulationOfPartitions(t *testing.T) {
 var inEveryMode = []string{
 	"answers: forbidden", "answers: over-quota", "answers: no-room", "answers: queue-full", "answers: unsupported",
 	"deferred acquires resumed", "waiters that return at a limit", "owners checked", "handoffs asked for", "accounts reloaded while the table stands still",
-	"leases shortened after an exit", "grants untied", "renewals refused after a soft break",
+	"leases shortened after an exit", "grants untied", "resumed locks freed after an exit", "renewals refused after a soft break",
 }
 
 // simulate runs n seeds. If these are enough, what they are for must happen in them.

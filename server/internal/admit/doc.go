@@ -22,6 +22,7 @@
 //   - limits.go: the limits of the node, its memory and its disk
 //   - deferred.go: acquires that wait for a place behind an older acquire of their connection
 //   - exit.go: clients whose processes have ended
+//   - resumed.go: the locks that such a client has resumed
 //   - indirect.go: the ties of clients that were seen behind a proxy
 //   - reason.go: the texts of refusals
 package admit

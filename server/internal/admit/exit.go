@@ -7,7 +7,6 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/broken"
-	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -56,15 +55,18 @@ func (n *Node) NoteExit(e Exit) {
 // Exit ends what is tied to a process, as far as its account has the right. It returns the number of leases that
 // it has shortened. It does nothing unless the shard serves.
 func (s *Shard) Exit(now locktable.Time, e Exit) (shortened int) {
-	if s.Mode != contract.Serve || s.marks != offered {
+	if !s.heedsExits() {
 		return 0
 	}
-	return s.Table.Exit(now, e.Tie, e.At+locktable.Time(e.Delay), func(o *locktable.Owner, key []byte) bool {
-		if e.Account == nil {
-			return o == nil || o.Account == ""
-		}
-		return o != nil && o.Account == e.Account.Name && e.Account.Rules().Allows(key, false)
-	})
+	return s.Table.Exit(now, e.Tie, e.At+locktable.Time(e.Delay), e.applies)
+}
+
+// applies reports whether the lifeline's account has the right to end what the owner has asked for.
+func (e Exit) applies(o *locktable.Owner, key []byte) bool {
+	if e.Account == nil {
+		return o == nil || o.Account == ""
+	}
+	return o != nil && o.Account == e.Account.Name && e.Account.Rules().Allows(key, false)
 }
 
 // repeatExits is called when the shard begins to serve: no node may have served when a client ended.
