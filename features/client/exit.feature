@@ -99,3 +99,26 @@ Feature: A client's lifeline closes in order only when its process ends
       And the client has a lifeline
       When the program is killed
       Then the lifeline closes in order
+
+  Rule: 13.31 A closed client's key passes on when its work or its process has ended
+
+    Background:
+      Given the client frees its keys 0 s after its exit
+      And the client is connected to server 1
+      And Ann holds door
+      And the client has a lifeline
+
+    @C-13.31-exit @exit @must @timed
+    Scenario: Closing releases nothing, and leaves the lifeline for the end of the process
+      When the client is closed
+      And 0.5 s pass
+      And the program is killed
+      Then the lifeline closes in order
+      And server 1 has received exactly 0 R
+
+    @C-13.31-release @exit @must @timed
+    Scenario: A release after the closing is sent, and then the lifeline is reset
+      When the client is closed
+      And Ann releases the lock
+      Then the lifeline is reset
+      And server 1 has received exactly 1 R

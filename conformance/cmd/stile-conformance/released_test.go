@@ -23,6 +23,7 @@ var digests = map[string]string{
 	"1.5.0": "14fdae956c7e67edd6c60cd88a8ec89218fc027a753804bd6c36cc292ffba5d8",
 	"1.6.0": "93e4c479bc3f7212de883a3e1a1e48ce3b6be982213617d93a1b1c9ee48ea2e5",
 	"1.7.0": "ac9bcad3086072290b46e93eb50b2b071d74bc0509cbcef5f078773293298fc9",
+	"1.8.0": "86fd4ba1b02f446a3c5f7fb6cccae890e14c034e060d3811e0653ae288cef0a9",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

@@ -48,6 +48,17 @@ func hold(key, step string) error {
 	if err != nil {
 		return err
 	}
+	if step == "resume" {
+		_, token := lock.Detach()
+		worker, err := client.DialEnv(context.Background(), client.FreeAfterExit(0), client.Logger(log.With("by", "worker")), client.Name("worker"))
+		if err != nil {
+			return err
+		}
+		_, err = worker.Resume(context.Background(), key, token, client.Lease(time.Hour))
+		if err != nil {
+			return err
+		}
+	}
 	log.Info("holding")
 	<-goOn
 	switch step {
@@ -55,6 +66,10 @@ func hold(key, step string) error {
 		lock.Detach()
 		log.Info("step taken")
 		return nil
+	case "close and exit":
+		err = c.Close()
+		log.Info("step taken")
+		return err
 	case "close":
 		err = c.Close()
 	case "fork":
@@ -159,6 +174,8 @@ func tryExits(t *testing.T, addr string, cfg *tls.Config, env ...string) {
 		"proxied":    {"", syscall.SIGKILL, false},
 		"dropped":    {},
 		"closed":     {step: "close"},
+		"stopped":    {step: "close and exit", freed: true},
+		"resumed":    {"resume", syscall.SIGKILL, true},
 		"forked":     {step: "fork"},
 		"detached":   {step: "detach and exit"},
 	} {
@@ -174,6 +191,13 @@ func tryExits(t *testing.T, addr string, cfg *tls.Config, env ...string) {
 			t.Cleanup(func() { _ = cmd.Wait() })
 			log.await(t, "holding")
 			log.await(t, verdict)
+			if key == "resumed" {
+				log.await(t, `"stile: lifeline accepted" by=worker`)
+				holder, err := next.Holder(t.Context(), key)
+				if err != nil || holder.By != "worker" {
+					t.Errorf("the holder is %+v, %v", holder, err)
+				}
+			}
 			must(t, cmd.Process.Signal(syscall.SIGUSR1))
 			log.await(t, "step taken")
 			if key == "detached" {

@@ -34,6 +34,7 @@ type driver struct {
 	calls map[int]context.CancelFunc
 	locks map[int]*lock
 
+	closed   bool
 	lifeline lifeline
 }
 
@@ -152,11 +153,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		cancel()
 		return testee.Reply{OK: true}
 	case "close":
-		d.lifeline.end(d.f.exit != closesInOrder)
-		if !d.f.StaysOpen {
-			c.awaitFastReleases()
-			c.close()
-		}
+		d.close(c)
 		return testee.Reply{OK: true}
 	case "block":
 		d.block(c, time.Duration(r.MS)*time.Millisecond)
@@ -195,6 +192,9 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		}
 		return either(testee.Reply{OK: true}, f)
 	case "release":
+		if d.isClosed() {
+			return d.releaseAfterClose(ctx, c, l)
+		}
 		if d.f.ExplicitIsFast {
 			return either(testee.Reply{OK: true}, l.leave(ctx))
 		}

@@ -31,6 +31,10 @@ const (
 	probesWithTheTie
 	probeClosesInOrder
 	retriesIndirect
+	closeResets
+	closeReleases
+	noReleaseAfterClose
+	outlastsTheRelease
 )
 
 // lifeline has as much of SPEC.md 13.29 as the scenarios need: one address, and one untie at a time.

@@ -234,6 +234,10 @@ var Mutants = []Mutant{
 	{Name: "period-of-the-call", Clause: "13.23", Faults: Faults{PeriodOfTheCall: true}, Fails: []string{"C-13.23-anew"}},
 	{Name: "no-probe", Clause: "13.29", Faults: Faults{exit: noProbe}, Fails: []string{"C-13.29-probe"}},
 	{Name: "probes-with-the-tie", Clause: "13.29", Faults: Faults{exit: probesWithTheTie}, Fails: []string{"C-13.29-probe"}},
+	{Name: "close-ends-the-lifeline", Clause: "13.31", Faults: Faults{exit: closeResets}, Fails: []string{"C-13.31-exit"}},
+	{Name: "close-releases", Clause: "13.31", Faults: Faults{exit: closeReleases}, Fails: []string{"C-13.31-exit"}},
+	{Name: "no-release-after-close", Clause: "13.31", Faults: Faults{exit: noReleaseAfterClose}, Fails: []string{"C-13.31-release"}},
+	{Name: "lifeline-outlasts-the-release", Clause: "13.31", Faults: Faults{exit: outlastsTheRelease}, Fails: []string{"C-13.31-release"}},
 	{Name: "probe-closed-in-order", Clause: "13.29", Faults: Faults{exit: probeClosesInOrder}, Fails: []string{"C-13.29-probe"}},
 	{Name: "retries-after-indirect", Clause: "13.29", Faults: Faults{exit: retriesIndirect}, Fails: []string{"C-13.29-indirect"}},
 }
