@@ -1,20 +1,23 @@
 // Package job runs a command while a lock is held, for `stile lock`.
 //
-// The job is the command and all its descendants, except those that have left
-// the session (setsid, a daemon). The command runs in its own process group, but
-// timeout(1) and shells with job control create further groups. So the members of
-// the job are looked up in the process table. A member is a process of the
-// session that
+// The job is the command and all its descendants, except daemons. The command runs in
+// its own process group, but timeout(1) and shells with job control create further
+// groups, and su, sudo and script create further sessions. So the descendants are
+// looked up in the process table. A descendant is a process that
 //
-//   - is in the group of the command or of a member, or is a member's child;
-//   - was a member at the previous search; or
+//   - is in the group or the new session of a descendant, or is a descendant's child;
+//   - was a descendant at the previous search; or
 //   - is an orphan of the job. On Linux the process of Run adopts these orphans. On
 //     macOS, and after that process has died, they are recognized by a variable
 //     that they inherit in their environment.
 //
+// A daemon is a session for whose leader no process of the job waits. A signal can
+// make any session look like that, so the sessions of the job are pinned before it
+// is sent.
+//
 // On other systems than these two, the job is the command's process group.
 //
-// Three mechanisms end the job:
+// Three mechanisms end the job, and only the first that acts sends SIGTERM:
 //
 //   - Run passes signals on and follows the terminal's job control. When the
 //     lease is about to end it sends SIGTERM to the job, and SIGKILL before
@@ -22,9 +25,8 @@
 //   - The guard, a watchdog process in its own session, is told when the
 //     lease ends. It does the same, a little later, if Run does not: because
 //     it was stopped (SIGSTOP), or killed.
-//   - On Linux the kernel sends SIGTERM to the command itself, not to its
-//     children, when the process of Run dies: for the case that both are
-//     killed.
+//   - On Linux the kernel sends SIGTERM to the command's group when both
+//     processes have died.
 //
 // After the death of Run, the guard releases the lock as soon as the job is gone.
 // Run ends the guard before it returns, so the guard can't release a record that
@@ -33,6 +35,6 @@
 // The command starts only after the guard knows it, so it never runs
 // unsupervised.
 //
-// None of the three helps if a process leaves the session, or if the whole
+// None of the three helps against a daemon, or if the whole
 // machine is paused. Only the fencing token protects the resource then.
 package job

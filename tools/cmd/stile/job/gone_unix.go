@@ -7,49 +7,14 @@ import (
 	"slices"
 	"syscall"
 	"time"
-
-	"golang.org/x/sys/unix"
 )
-
-const (
-	// anySession makes processesOf list the processes of all sessions.
-	anySession = -1
-	// eachSession is cheaper: the list has at least one process of each session, and all leaders.
-	eachSession = -2
-)
-
-// followSessions notes the sessions that the members of the latest search have started. `su -` and sudo run
-// their command in such a session and without the mark, so only a living parent tells whose it is.
-func (m *members) followSessions() {
-	table, err := processesOf(eachSession)
-	if err != nil {
-		return
-	}
-	sessions := map[int]bool{}
-	for _, p := range table {
-		if m.sessions[p.session] || p.pid == p.session && m.hasStarted(p) {
-			sessions[p.session] = true
-		}
-	}
-	m.sessions = sessions
-}
-
-// hasStarted reports whether the job has started a process of another session.
-func (m *members) hasStarted(p process) bool {
-	if p.parent == 0 || p.pid == os.Getpid() || p.olderThan(m.command) {
-		return false
-	}
-	_, isChild := m.known[p.parent]
-	session, err := unix.Getsid(p.parent)
-	return isChild || p.parent == m.adopter || err == nil && m.sessions[session]
-}
 
 // running is live without zombies. After the death of Run, an init that doesn't reap, as in
 // some containers, keeps the job's zombies for ever.
 func (m *members) running() bool {
 	m.search()
 	ended := map[int]bool{}
-	for _, p := range m.known {
+	for _, p := range m.members() {
 		if !p.zombie {
 			return true
 		}
@@ -62,13 +27,13 @@ func (m *members) running() bool {
 }
 
 // mayRun reports to the guard whether any process runs that the command may have started. A release
-// must never come early, so this also counts processes that get no signal: those that have left the
-// session, and orphans of the session whose origin is unknown. run is the pid that Run had.
+// must never come early, so this also counts processes that get no signal: daemons,
+// and orphans of the session whose origin is unknown. run is the pid that Run had.
 func (m *members) mayRun(run int) bool {
 	if m.running() {
 		return true
 	}
-	table, err := processesOf(anySession)
+	table, err := processesOf(func(int) bool { return true })
 	older := m.olderGroups(table)
 	return err != nil || slices.ContainsFunc(table, func(p process) bool {
 		if p.zombie || p.started < m.command.started {
@@ -76,7 +41,7 @@ func (m *members) mayRun(run int) bool {
 		}
 		// The guard is an orphan of Run too, and so has the same new parent as the job's orphans.
 		orphan := p.parent == run || p.parent == os.Getppid()
-		return orphan && p.session == m.session && !older[p.group] || m.sessions[p.session] || m.hasMark(p.pid)
+		return orphan && p.session == m.session && !older[p.group] || m.daemons[p.session] || m.hasMark(p.pid)
 	})
 }
 

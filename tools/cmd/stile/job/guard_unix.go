@@ -21,6 +21,7 @@ import (
 //	release PID                  releaseFD has Options.Release; PID is that of Run
 //	lease TERM KILL GRACE: JOB   what is due unless another line comes; see members.encode
 //	ending KILL                  SIGTERM was sent
+//	pin SESSION                  see members.pin
 //	done                         nothing is left to guard
 //
 // The end of the input without done means that Run has died.
@@ -37,10 +38,11 @@ type guard struct {
 	// acted means that an earlier guard has sent a signal.
 	acted   bool
 	release []byte // Options.Release
+	stop    *stopRight
 }
 
-func startGuard(release []byte) (*guard, error) {
-	g := &guard{release: release}
+func startGuard(release []byte, stop *stopRight) (*guard, error) {
+	g := &guard{release: release, stop: stop}
 	return g, g.start()
 }
 
@@ -70,7 +72,7 @@ func (g *guard) start() error {
 	pid, err := syscall.ForkExec(program, []string{os.Args[0], GuardArg}, &syscall.ProcAttr{
 		Dir:   "/",
 		Env:   append(os.Environ(), "GOMAXPROCS=1"),
-		Files: []uintptr{out.Fd(), null.Fd(), 2, releaseFD: release.Fd()},
+		Files: []uintptr{out.Fd(), null.Fd(), 2, releaseFD: release.Fd(), stopFD: uintptr(g.stop.ends[0]), uintptr(g.stop.ends[1])},
 		Sys:   &syscall.SysProcAttr{Setsid: true},
 	})
 	if err != nil {
@@ -95,6 +97,12 @@ func (g *guard) leaseEnds(job *members, s schedule, grace time.Duration) bool {
 
 func (g *guard) ending(killAt time.Time) {
 	g.tell(fmt.Sprintf("ending %d\n", int64((machineClock() + time.Until(killAt)).Round(time.Millisecond))))
+}
+
+func (g *guard) pin(sessions []int) {
+	for _, session := range sessions {
+		g.tell(fmt.Sprintln("pin", session))
+	}
 }
 
 func (g *guard) tell(line string) bool {
@@ -175,7 +183,8 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 		}
 	}()
 	var (
-		job                 members
+		job                 = newMembers()
+		stop                = &stopRight{ends: [2]int{stopFD, stopFD + 1}}
 		started             bool
 		termAt, killAt, gce int64
 		ending, dead, acted bool
@@ -203,7 +212,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 				if job.running() {
 					wait = min(wait, pollEvery)
 				} else if dead && !job.running() { // one search can miss a process that forks and exits
-					release.after(&job, stderr)
+					release.after(job, stderr)
 					return status()
 				} else if dead {
 					wait = 0
@@ -226,6 +235,12 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 				release.leaseEnds = time.Duration(killAt)
 				started = started || job.decode(identity) == nil
 				ending = false // the lease was renewed for a command that could not be signalled
+			case kind == "pin":
+				var session int
+				_, _ = fmt.Sscan(line, &kind, &session) // Run has written the line
+				job.pinned[session] = true
+				delete(job.daemons, session)
+				delete(job.unrelated, session)
 			case kind == "ending" && !acted:
 				fmt.Sscan(line, &kind, &killAt)
 				ending = true
@@ -234,10 +249,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			case !more:
 				lines, dead = nil, true
 				job.adopter = 0
-				job.search()
-				job.followSessions() // before SIGTERM ends their parents
 				if !ending {
-					fmt.Fprintln(stderr, "stile: the stile process was killed while its command runs: sending SIGTERM to the command")
 					termAt = 0
 					killAt = min(killAt, int64(machineClock())+gce)
 				}
@@ -246,8 +258,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 		case <-searches.C:
 			if started {
 				// If Run dies, only this search tells of an orphan that has cleared its environment.
-				job.search()
-				job.followSessions()
+				job.findDaemons()
 			}
 		}
 		if !started {
@@ -255,11 +266,20 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 		}
 		now := int64(machineClock())
 		if !ending && now >= termAt {
+			cause := "was killed while its command runs"
 			if !dead {
-				fmt.Fprintln(stderr, "stile: the stile process is not responding (was it stopped?) and its lease is about to end: sending SIGTERM to the command")
+				cause = "is not responding (was it stopped?) and its lease is about to end"
 			}
 			ending, acted = true, true
-			if job.signal(syscall.SIGTERM) == syscall.EPERM {
+			job.findDaemons()
+			job.pin()
+			if stop.take() {
+				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: sending SIGTERM to the command\n", cause)
+				_ = job.ask(syscall.SIGTERM) // a job of another user is reported below
+			} else {
+				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: the command has had SIGTERM, and SIGKILL follows\n", cause)
+			}
+			if job.foreign() {
 				acted = false
 				fmt.Fprintf(stderr, "stile: the command can't be ended, as it runs as another user (by sudo?): it keeps running WITHOUT the lock when the lease has ended. To end it: sudo kill -- %s\n", job.killArgs())
 			}
@@ -271,7 +291,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			}
 			_ = job.signal(syscall.SIGKILL) // a process may have made a new group meanwhile
 			if dead {
-				release.after(&job, stderr)
+				release.after(job, stderr)
 				return status()
 			}
 			killAt = now + int64(time.Second) // repeat it for processes that were forked meanwhile

@@ -20,9 +20,12 @@ import (
 // process is an entry of the system's process table.
 type process struct {
 	pid, parent, group int
-	started            int64 // in a unit of the system; with pid, it identifies the process
-	session            int   // set by processesOf
-	zombie             bool  // all its threads have ended
+	started            int64  // in a unit of the system; with pid, it identifies the process
+	session            int    // set by processesOf
+	zombie             bool   // all its threads have ended
+	busy               bool   // it runs, or waits for a disk
+	cpu                string // changes when it has used the processor
+	isGuard            bool   // of any stile; set by search
 }
 
 // olderThan orders processes by their start. The pid decides within one tick of the clock.
@@ -41,8 +44,16 @@ type members struct {
 	mark string
 
 	groupEnded bool            // the number of the command's group may be reused now
-	known      map[int]process // the result of the latest search, by pid
-	sessions   map[int]bool    // see followSessions
+	known      map[int]process // the command's descendants at the latest search, by pid; daemons too
+
+	// These are sets of sessions.
+	unrelated map[int]bool // no descendant is in them, so searches skip them
+	daemons   map[int]bool // see findDaemons
+	pinned    map[int]bool // see pin
+}
+
+func newMembers() *members {
+	return &members{session: -1, unrelated: map[int]bool{}, daemons: map[int]bool{}, pinned: map[int]bool{}}
 }
 
 const markPrefix = "_STILE_JOB_"
@@ -57,7 +68,9 @@ func newMark() string {
 // membersOf returns the members of a command that this process has just started.
 // After an error they are still usable, and cover the command's process group.
 func membersOf(pid int, mark string, adopts bool) (*members, error) {
-	m := &members{command: process{pid: pid}, mark: mark, session: -1}
+	m := newMembers()
+	m.command.pid = pid
+	m.mark = mark
 	command, err := readProcess(pid)
 	if err != nil {
 		return m, err
@@ -84,17 +97,66 @@ func (m *members) decode(text string) error {
 	return err
 }
 
-// search reads the process table, and remembers the members.
+// search reads the process table, and remembers the descendants.
 func (m *members) search() {
 	m.groupEnded = m.groupEnded || syscall.Kill(-m.command.pid, 0) == syscall.ESRCH
 	if m.session < 0 {
 		return
 	}
-	table, err := processesOf(m.session)
+	listed := map[int]bool{}
+	table, err := processesOf(func(session int) bool {
+		if !listed[session] && !m.unrelated[session] && m.isOlder(session) {
+			m.unrelated[session] = true
+		}
+		listed[session] = true
+		return !m.unrelated[session]
+	})
 	if err != nil {
 		return // the members of the latest search are the best answer
 	}
 	m.known = m.among(table, m.hasMark)
+	m.noteSessions(listed)
+}
+
+// isOlder reports whether another session than the job's own began before the command.
+func (m *members) isOlder(session int) bool {
+	if session == m.session {
+		return false
+	}
+	leader, err := readProcess(session)
+	return session == 0 || err == nil && leader.olderThan(m.command)
+}
+
+// noteSessions updates the sets of sessions after a search, which has seen the listed ones.
+func (m *members) noteSessions(listed map[int]bool) {
+	related := map[int]bool{m.session: true}
+	for pid, p := range m.known {
+		related[p.session] = true
+		if pid == p.session && bytes.Contains(argumentsOf(pid), []byte("\x00"+GuardArg+"\x00")) {
+			p.isGuard = true
+			m.known[pid] = p
+			m.daemons[p.session] = true // the guard of an inner stile must outlive that stile
+		}
+	}
+	for session := range listed {
+		if !related[session] && !m.pinned[session] {
+			m.unrelated[session] = true
+		}
+	}
+	for _, sessions := range []map[int]bool{m.unrelated, m.daemons, m.pinned} {
+		maps.DeleteFunc(sessions, func(session int, _ bool) bool { return !listed[session] }) // its number may be reused
+	}
+}
+
+// members returns the processes of the job at the latest search, by ascending pid.
+func (m *members) members() []process {
+	var members []process
+	for _, pid := range slices.Sorted(maps.Keys(m.known)) {
+		if !m.daemons[m.known[pid].session] {
+			members = append(members, m.known[pid])
+		}
+	}
+	return members
 }
 
 // olderGroups returns the groups with an older process than the command, which are not the job's.
@@ -109,16 +171,21 @@ func (m *members) olderGroups(table []process) map[int]bool {
 	return older
 }
 
-// among selects the members from the processes of the session.
+// among selects the command's descendants from the table.
 func (m *members) among(table []process, hasMark func(pid int) bool) map[int]process {
 	older := m.olderGroups(table)
 	found := map[int]process{}
 	groups := map[int]bool{m.command.pid: !m.groupEnded}
+	sessions := map[int]bool{}
+	maps.Copy(sessions, m.pinned)
+	maps.Copy(sessions, m.daemons)
 	belongs := func(p process) bool {
 		_, isChild := found[p.parent]
 		before, wasMember := m.known[p.pid]
 		switch {
-		case isChild, groups[p.group], wasMember && before.started == p.started:
+		case p.pid == os.Getpid():
+			return false // the guard
+		case isChild, groups[p.group], p.session != m.session && sessions[p.session], wasMember && before.started == p.started:
 			return true
 		case m.adopter != 0:
 			return p.parent == m.adopter
@@ -131,6 +198,7 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 			_, isFound := found[p.pid]
 			if !isFound && !older[p.group] && belongs(p) {
 				found[p.pid], groups[p.group] = p, true
+				sessions[p.session] = true
 			}
 		}
 	}
@@ -147,7 +215,7 @@ func (m *members) groups() []int {
 	if !m.groupEnded {
 		groups[m.command.pid] = true
 	}
-	for _, p := range m.known {
+	for _, p := range m.members() {
 		// kill(2) would take 0 for the caller's group, and -1 for all processes.
 		if p.group > 1 {
 			groups[p.group] = true
@@ -190,9 +258,9 @@ func (m *members) probe() error {
 	if !m.groupEnded && syscall.Kill(-m.command.pid, 0) == nil {
 		return nil
 	}
-	for pid := range m.known {
-		session, err := unix.Getsid(pid)
-		if err == nil && session == m.session && syscall.Kill(pid, 0) == nil {
+	for _, p := range m.members() {
+		session, err := unix.Getsid(p.pid)
+		if err == nil && session == p.session && syscall.Kill(p.pid, 0) == nil {
 			m.groupEnded = m.groupEnded || syscall.Kill(-m.command.pid, 0) == syscall.ESRCH
 			return nil
 		}

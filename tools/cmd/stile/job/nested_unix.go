@@ -14,13 +14,24 @@ import (
 // take a second signal as the order to stop at once.
 func (m *members) ask(s syscall.Signal) error {
 	m.search()
+	inner := m.innerGroups()
+	return signalGroups(slices.DeleteFunc(m.groups(), func(group int) bool { return inner[group] }), s)
+}
+
+// withoutInnerJobs leaves out the processes that ask would leave out.
+func (m *members) withoutInnerJobs(processes []process) []process {
+	inner := m.innerGroups()
+	return slices.DeleteFunc(slices.Clone(processes), func(p process) bool { return inner[p.group] })
+}
+
+func (m *members) innerGroups() map[int]bool {
 	inner := map[int]bool{}
-	for _, p := range m.known {
+	for _, p := range m.members() {
 		if !inner[p.group] && m.hasInnerMark(p.pid) {
 			inner[p.group] = true
 		}
 	}
-	return signalGroups(slices.DeleteFunc(m.groups(), func(group int) bool { return inner[group] }), s)
+	return inner
 }
 
 // hasInnerMark reports whether a process has the mark of a stile that is a member itself.

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
-	"runtime"
 	"slices"
 	"strings"
 	"syscall"
@@ -23,9 +22,6 @@ const Supported = true
 // Run runs the command while the lease lasts, and returns when it has ended. The
 // process must have no other children, because Run reaps them all.
 func Run(c Command, lease Lease, o Options) (Outcome, error) {
-	// The parent-death signal is tied to the thread that started the command.
-	runtime.LockOSThread()
-	defer runtime.UnlockOSThread()
 	r := &run{lease: lease, o: o, held: lease.Context(), tty: openTerminal(), child: -1, continued: make(chan os.Signal, 1)}
 	defer r.tty.close()
 	if !time.Now().Before(scheduleOf(lease.Expires(), o.Grace).term) || r.held.Err() != nil {
@@ -36,7 +32,12 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	signal.Notify(children, syscall.SIGCHLD)
 	defer signal.Stop(children)
 	var err error
-	if r.guard, err = startGuard(o.Release); err != nil {
+	r.stop, err = newStopRight()
+	if err != nil {
+		return r.out, fmt.Errorf("can't start the command's watchdog: %w", err)
+	}
+	defer r.stop.close()
+	if r.guard, err = startGuard(o.Release, r.stop); err != nil {
 		return r.out, fmt.Errorf("can't start the command's watchdog: %w", err)
 	}
 	defer r.guard.kill()
@@ -44,7 +45,7 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	foreground := r.tty.interactive()
 	defer r.tty.take()
 	mark := newMark()
-	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), mark), Files: []uintptr{0, 1, 2}, Sys: groupOfItsOwn()}
+	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), mark), Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setpgid: true}}
 	if foreground {
 		attr.Sys.Foreground, attr.Sys.Ctty = true, r.tty.fd
 	}
@@ -56,6 +57,10 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	r.job, err = membersOf(child, mark, adopts)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		o.Warn("warning: only the command's own process group is supervised, because the process table can't be read: %v", err)
+	}
+	err = r.stop.signalAtClose(child)
+	if err != nil {
+		o.Warn("warning: nothing ends the command if both stile and its watchdog are killed: %v", err)
 	}
 	s := scheduleOf(lease.Expires(), o.Grace)
 	if !r.guard.leaseEnds(r.job, s, o.Grace) {
@@ -140,6 +145,8 @@ type run struct {
 	guard *guard
 	child int // the process, and its group
 	job   *members
+	stop  *stopRight
+	left  leftovers
 	out   Outcome
 
 	// continued is the only channel for SIGCONT, so the command is resumed exactly
@@ -153,6 +160,7 @@ type run struct {
 	killed   bool
 	said     string // the latest warning about a command that can't be ended
 	lookedAt time.Time
+	passedAt map[syscall.Signal]time.Time
 }
 
 // pollEvery is how often Run checks for leftover processes. Not all of them are
@@ -165,6 +173,10 @@ func (r *run) loop(children <-chan os.Signal) {
 	defer timer.Stop()
 	held := r.held.Done()
 	r.lookedAt = time.Now()
+	r.passedAt = map[syscall.Signal]time.Time{}
+	// When the command is interrupted, only the daemons that were found before stay outside the job.
+	searches := time.NewTicker(time.Second)
+	defer searches.Stop()
 	for {
 		r.reap()
 		if r.exited {
@@ -177,6 +189,12 @@ func (r *run) loop(children <-chan os.Signal) {
 		lost, due, continued := false, false, false
 		select {
 		case <-children:
+			continue
+		case <-searches.C:
+			r.reap()
+			if !r.exited || r.left.settled {
+				r.job.findDaemons()
+			}
 			continue
 		case got = <-r.o.Signals:
 		case <-r.continued:
@@ -268,7 +286,7 @@ func (r *run) timeUp(now time.Time) {
 		return
 	}
 	r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-	r.o.Warn("--max-hold is over: sending SIGTERM to the command, and SIGKILL in %v", r.killAt.Sub(now).Round(time.Millisecond))
+	r.announce("--max-hold is over", now)
 	r.terminate()
 }
 
@@ -289,9 +307,18 @@ func (r *run) end(why string) {
 		r.killAt = now.Add(r.o.Grace) // the lease is already over
 	}
 	if !r.exited {
-		r.o.Warn("%s: sending SIGTERM to the command, and SIGKILL in %v", why, r.killAt.Sub(now).Round(time.Millisecond))
+		r.announce(why, now)
 	}
 	r.terminate()
+}
+
+// announce tells the user what terminate is about to do.
+func (r *run) announce(why string, now time.Time) {
+	action := "sending SIGTERM to the command, and SIGKILL"
+	if r.stop.taken {
+		action = "the command has had SIGTERM, and gets SIGKILL"
+	}
+	r.o.Warn("%s: %s in %v", why, action, r.killAt.Sub(now).Round(time.Millisecond))
 }
 
 // letRun handles a command that must end but can't be signalled. It warns the
@@ -312,24 +339,47 @@ func (r *run) letRun(why string) {
 	r.guard.ending(time.Now().Add(r.o.Grace)) // the guard can't signal the command either
 }
 
+// sameSignal is the time within which two requests to stop count as one. timeout(1) signals both
+// its child and the child's group.
+const sameSignal = 100 * time.Millisecond
+
 // pass hands a signal on to the job.
 func (r *run) pass(s syscall.Signal) {
 	if !Ends(s) {
 		_ = r.signal(s) // only a signal that should end the job is worth a warning
 		return
 	}
-	if r.job.ask(s) == syscall.EPERM {
+	isStop := s == syscall.SIGTERM || s == syscall.SIGINT
+	if isStop && time.Since(r.passedAt[s]) < sameSignal {
+		return
+	}
+	r.pinJob()
+	if s == syscall.SIGTERM {
+		r.stop.take()
+	}
+	err := r.job.ask(s)
+	r.passedAt[s] = time.Now()
+	if err == syscall.EPERM {
 		name := unix.SignalName(s)
 		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- %s", name, strings.TrimPrefix(name, "SIG"), r.job.killArgs())
 	}
 }
 
-// terminate sends SIGTERM, after which killAt counts.
+// pinJob comes before a signal that may end the job.
+func (r *run) pinJob() {
+	r.job.findDaemons()
+	r.guard.pin(r.job.pin())
+}
+
+// terminate sends SIGTERM, unless the job has had it. From now on killAt counts.
 func (r *run) terminate() {
 	r.ending = true
+	r.pinJob()
 	r.guard.ending(r.killAt)
-	_ = r.job.ask(syscall.SIGTERM) // the callers report a job of another user
-	r.signal(syscall.SIGCONT)      // a stopped process can't handle SIGTERM
+	if r.stop.take() {
+		_ = r.job.ask(syscall.SIGTERM) // the callers report a job of another user
+	}
+	r.signal(syscall.SIGCONT) // a stopped process can't handle SIGTERM
 }
 
 // over reports whether nothing is left to wait for once the command itself
@@ -338,7 +388,12 @@ func (r *run) over() bool {
 	if !r.job.live() {
 		return true
 	}
+	if !r.ending && r.o.Leftover != LeaveThem && !r.settle() {
+		return false
+	}
 	switch {
+	case !r.job.live(): // only daemons are left
+		return true
 	case (r.ending || r.o.Leftover != LeaveThem) && r.job.foreign():
 		text := "the lock is held until they have ended"
 		if r.lost {
@@ -359,9 +414,7 @@ func (r *run) over() bool {
 	case r.o.Leftover == LeaveThem:
 		return true
 	case r.o.Leftover == EndThem:
-		r.o.Warn("the command has ended and left processes behind: sending them SIGTERM, see --leftover")
-		r.killAt = killAfter(time.Now(), r.lease.Expires(), r.o.Grace)
-		r.terminate()
+		r.endLeftovers()
 	}
 	return false
 }
@@ -388,10 +441,10 @@ func (r *run) reap() {
 		case ws.Stopped():
 			r.stopped(ws.StopSignal())
 		case ws.Signaled():
-			r.exited, r.out.Status = true, 128+int(ws.Signal())
+			r.commandEnded(Status(ws.Signal()))
 			r.out.Interrupted = ws.Signal() == syscall.SIGINT && r.tty.has(r.child)
 		default:
-			r.exited, r.out.Status = true, ws.ExitStatus()
+			r.commandEnded(ws.ExitStatus())
 		}
 	}
 }

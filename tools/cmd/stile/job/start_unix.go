@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"os/signal"
-	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -119,9 +118,6 @@ func Start(args []string) error {
 	if files[0].Read(b[:]); b[0] != goAhead {
 		os.Exit(1) // Run has died or given up
 	}
-	// The parent-death signal must be set on the thread that calls exec.
-	runtime.LockOSThread()
-	endWithParent()
 	// This process's runtime has installed handlers too, so ignore the signals again.
 	for n := range strings.SplitSeq(args[2], ",") {
 		if s, err := strconv.Atoi(n); err == nil {

@@ -11,13 +11,22 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// groupOfItsOwn has the kernel end the command itself when its parent dies.
-func groupOfItsOwn() *syscall.SysProcAttr {
-	return &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+// signalAtClose has the kernel send SIGTERM to a process group when no process holds the sockets any
+// more. The socket that closes first wakes the other one, see O_ASYNC in fcntl(2).
+func (s *stopRight) signalAtClose(group int) error {
+	settings := []struct{ command, value int }{
+		{unix.F_SETOWN, -group}, {unix.F_SETSIG, int(syscall.SIGTERM)}, {unix.F_SETFL, unix.O_ASYNC},
+	}
+	for _, fd := range s.ends {
+		for _, set := range settings {
+			_, err := unix.FcntlInt(uintptr(fd), set.command, set.value)
+			if err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
-
-// endWithParent sets the parent-death signal of the calling thread.
-func endWithParent() { unix.Prctl(unix.PR_SET_PDEATHSIG, uintptr(syscall.SIGTERM), 0, 0, 0) }
 
 // becomeSubreaper adopts the command's orphans, so that their exit raises SIGCHLD
 // here. It reports whether that succeeded.

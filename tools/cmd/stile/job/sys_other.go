@@ -9,9 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-func groupOfItsOwn() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
-
-func endWithParent() {}
+// signalAtClose does nothing here, because only Linux lets a socket choose its signal.
+func (*stopRight) signalAtClose(int) error { return nil }
 
 func becomeSubreaper() bool { return false }
 

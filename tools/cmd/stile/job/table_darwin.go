@@ -2,8 +2,8 @@ package job
 
 import "golang.org/x/sys/unix"
 
-// processesOf lists the processes of a session.
-func processesOf(session int) ([]process, error) {
+// processesOf lists the processes of the wanted sessions.
+func processesOf(wanted func(session int) bool) ([]process, error) {
 	all, err := unix.SysctlKinfoProcSlice("kern.proc.all")
 	if err != nil {
 		return nil, err
@@ -12,7 +12,7 @@ func processesOf(session int) ([]process, error) {
 	for i := range all {
 		p := processFrom(&all[i])
 		itsSession, err := unix.Getsid(p.pid)
-		if err == nil && p.pid > 0 && (itsSession == session || session == anySession || session == eachSession) {
+		if err == nil && p.pid > 0 && wanted(itsSession) {
 			p.session = itsSession
 			table = append(table, p)
 		}
@@ -35,6 +35,7 @@ func processFrom(info *unix.KinfoProc) process {
 		parent:  int(info.Eproc.Ppid),
 		group:   int(info.Eproc.Pgid),
 		started: info.Proc.P_starttime.Nano(),
+		busy:    true, // so that all leftovers get a moment, as readsPipe can't tell the readers
 	}
 }
 
@@ -44,3 +45,11 @@ func environOf(pid int) []byte {
 	text, _ := unix.SysctlRaw("kern.procargs2", pid)
 	return text
 }
+
+func argumentsOf(pid int) []byte { return environOf(pid) }
+
+func readsPipe(int) bool { return false }
+
+func hasClosedInput(int) bool { return false }
+
+func transfersOf(int) string { return "" }

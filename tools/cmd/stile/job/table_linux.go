@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"strconv"
 	"strings"
@@ -11,8 +12,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// processesOf lists the processes of a session.
-func processesOf(session int) ([]process, error) {
+// processesOf lists the processes of the wanted sessions.
+func processesOf(wanted func(session int) bool) ([]process, error) {
 	dir, err := os.Open("/proc")
 	if err != nil {
 		return nil, err
@@ -23,21 +24,19 @@ func processesOf(session int) ([]process, error) {
 		return nil, err
 	}
 	var table []process
-	listed := map[int]bool{}
 	for _, name := range names {
 		pid, err := strconv.Atoi(name)
 		if err != nil {
 			continue
 		}
 		// This system call is much cheaper than reading the file of each process.
-		itsSession, err := unix.Getsid(pid)
-		wanted := itsSession == session || session == anySession || session == eachSession && (pid == itsSession || !listed[itsSession])
-		if err != nil || !wanted {
+		session, err := unix.Getsid(pid)
+		if err != nil || !wanted(session) {
 			continue
 		}
 		p, err := readStat(pid)
 		if err == nil { // otherwise the process has ended
-			p.session, listed[itsSession] = itsSession, true
+			p.session = session
 			table = append(table, p)
 		}
 	}
@@ -65,12 +64,14 @@ func readStat(pid int) (process, error) {
 	}
 	// The program's name comes before these fields, and may contain any byte.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	const state, parent, group, threads, started = 0, 1, 2, 17, 19
+	const state, parent, group, cpu, threads, started = 0, 1, 2, 11, 17, 19
 	if len(fields) <= started {
 		return process{}, fmt.Errorf("%s has too few fields", name)
 	}
 	// The state is that of the first thread, which may end before the others.
 	p := process{pid: pid, zombie: fields[state] == "Z" && fields[threads] == "1"}
+	p.busy = fields[state] == "R" || fields[state] == "D"
+	p.cpu = strings.Join(fields[cpu:cpu+4], " ") // its own times, and those of the children that it has reaped
 	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started], &p.parent, &p.group, &p.started)
 	return p, err
 }
@@ -80,4 +81,33 @@ func readStat(pid int) (process, error) {
 func environOf(pid int) []byte {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/environ", pid))
 	return text
+}
+
+// argumentsOf returns the arguments of a process, with a NUL after each.
+func argumentsOf(pid int) []byte {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+	return text
+}
+
+// readsPipe reports whether the standard input of a process is a pipe that it has not inherited from this process.
+func readsPipe(pid int) bool {
+	input, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", pid))
+	if err != nil {
+		return false
+	}
+	own, err := os.Stdin.Stat()
+	isInherited := err == nil && os.SameFile(input, own)
+	return input.Mode().Type() == fs.ModeNamedPipe && !isInherited
+}
+
+// hasClosedInput reports whether a process has no standard input.
+func hasClosedInput(pid int) bool {
+	_, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", pid))
+	return errors.Is(err, fs.ErrNotExist)
+}
+
+// transfersOf returns a text that changes when a process reads or writes. It is empty if the system hides that.
+func transfersOf(pid int) string {
+	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
+	return string(text)
 }

@@ -7,8 +7,16 @@ import "errors"
 // The process table is not read on these systems, so the job is the command's
 // process group.
 
-func processesOf(int) ([]process, error) { return nil, errors.ErrUnsupported }
+func processesOf(func(int) bool) ([]process, error) { return nil, errors.ErrUnsupported }
 
 func readProcess(int) (process, error) { return process{}, errors.ErrUnsupported }
 
 func environOf(int) []byte { return nil }
+
+func argumentsOf(int) []byte { return nil }
+
+func readsPipe(int) bool { return false }
+
+func hasClosedInput(int) bool { return false }
+
+func transfersOf(int) string { return "" }

@@ -1,0 +1,107 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+)
+
+// A process that only finishes its input does so under the lock, and nothing is said of it.
+func TestReadersFinishUnderTheLock(t *testing.T) {
+	n := startNode(t)
+	for name, c := range map[string]struct{ line, warning string }{
+		"just-forked":  {line: `echo done > >(cat >$OUT)`},
+		"a-pipeline":   {line: `echo done | tee >(gzip | (sleep 0.3; gunzip >$OUT)) >/dev/null`},
+		"exec":         {line: `exec > >(sleep 0.3; tee $OUT); echo done`},
+		"closed-input": {line: `echo done > >(read -r line; exec <&-; sleep 0.3; echo $line >$OUT)`},
+		"past-grace":   {line: `echo done > >(for i in $(seq 30); do sleep 0.1; done; cat >$OUT)`},
+		"a-writer-is-left": {
+			line:    `exec > >(sort >$OUT); echo done; sleep 60 &`,
+			warning: "sending them SIGTERM",
+		},
+		"a-deaf-writer-is-left": {
+			line:    `exec > >(sort >$OUT); echo done; trap '' TERM; sleep 60 &`,
+			warning: "sending them SIGTERM",
+		},
+		"a-server-reads-a-pipe": {
+			line:    `echo done >$OUT; echo settings > >(exec sleep 60)`,
+			warning: "have done nothing for 2s",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "out")
+			// The standard output of stile stays open in no leftover, so the run ends with stile.
+			r := run(t, append(n.env(), "OUT="+file), "lock", name, "--grace", "2s", "--", "bash", "-c", "exec >/dev/null 2>&1; "+c.line)
+			r.want(t, 0, c.warning)
+			text, _ := os.ReadFile(file)
+			if string(text) != "done\n" || c.warning == "" && r.stderr != "" {
+				t.Errorf("the output is %q\n%s", text, r.stderr)
+			}
+		})
+	}
+}
+
+// Every leftover inherits the input of stile, which makes no reader of it.
+func TestAnInheritedPipeMakesNoReader(t *testing.T) {
+	n := startNode(t)
+	line := "echo | " + stile + " lock inner --lease 1h --grace 10m -- bash -c 'sleep 60 <&0 &'"
+	run(t, n.env(), "lock", "outer", "-c", line).want(t, 0, "sending them SIGTERM")
+}
+
+// A job that cleans up after SIGTERM gets no second one, whatever else happens to stile.
+func TestOneStopIsOneSIGTERM(t *testing.T) {
+	n := startNode(t)
+	send := func(signals ...syscall.Signal) func(*testing.T, int) {
+		return func(t *testing.T, pid int) {
+			for _, s := range signals {
+				signalTo(t, pid, s)
+			}
+		}
+	}
+	killBoth := func(t *testing.T, pid int) {
+		guard := guardOf(t, pid)
+		signalTo(t, pid, syscall.SIGSTOP) // so that it starts no other watchdog
+		signalTo(t, guard, syscall.SIGKILL)
+		signalTo(t, pid, syscall.SIGKILL)
+	}
+	term, kill, nothing := send(syscall.SIGTERM), send(syscall.SIGKILL), send()
+	for name, c := range map[string]struct {
+		line        string
+		first, then func(*testing.T, int)
+	}{
+		"killed":           {"-- sh", kill, nothing},
+		"both-killed":      {"-- sh", killBoth, nothing},
+		"then-killed":      {"-- sh", term, kill},
+		"then-both-killed": {"-- sh", term, killBoth},
+		"then-max-hold":    {"--max-hold 3s -- sh", term, nothing},
+		"stopped":          {"--lease 4s -- sh", send(syscall.SIGSTOP), send(syscall.SIGCONT)},
+		"nested":           {"-- " + stile + " lock nested/inner -- sh", kill, nothing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "job")
+			noError(t, os.WriteFile(file, []byte(stubbornJob), 0o600))
+			signals := func() int {
+				text, _ := os.ReadFile(file + ".signals") // it is missing before the first one
+				return strings.Count(string(text), "TERM")
+			}
+			p := begin(t, n.env(), strings.Fields("lock "+name+" --grace 2s "+c.line+" "+file)...)
+			job := awaitJob(t, file+".pid")
+			c.first(t, p.cmd.Process.Pid)
+			within(t, 10*time.Second, "the job gets SIGTERM", func() bool { return signals() > 0 })
+			c.then(t, p.cmd.Process.Pid)
+			if strings.Contains(name, "both") {
+				time.Sleep(500 * time.Millisecond) // for a signal that must not come
+			} else {
+				within(t, 20*time.Second, "the job is killed", func() bool { return !alive(job) })
+			}
+			if signals() != 1 {
+				t.Errorf("the job has got SIGTERM %d times\n%s", signals(), p.stderr())
+			}
+		})
+	}
+}
