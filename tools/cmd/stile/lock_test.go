@@ -157,14 +157,14 @@ func TestLockWithoutServer(t *testing.T) {
 	run(t, env, "lock", "k", "--retry-for", "100ms", "--", "touch", started).want(t, 122, addr, "--addrs")
 	run(t, env, "lock", "k", "--retry-for", "100ms", "--no-server-exit-code", "9", "--", "touch", started).want(t, 9)
 	run(t, env, "lock", "k", "--wait", "200ms", "--", "touch", started).want(t, 122)
-	run(t, env, "lock", "k", "--no-wait", "--", "touch", started).want(t, 122)
+	run(t, env, "lock", "k", "--no-wait", "--retry-for", "100ms", "--", "touch", started).want(t, 122)
 	run(t, env, "acquire", "k", "--retry-for", "100ms").want(t, 122)
 	// The wait ends first, in a pause between two tries or in one.
 	run(t, env, "lock", "k", "--wait", "1s", "--retry-for", "1m", "--", "touch", started).want(t, 122, addr, "--addrs")
 	silent := startNode(t)
 	silent.stop(t)
 	run(t, silent.env(), "lock", "k", "--wait", "300ms", "--", "touch", started).want(t, 122, silent.addr)
-	r := run(t, silent.env(), "lock", "k", "--no-wait", "--", "touch", started)
+	r := run(t, silent.env(), "lock", "k", "--no-wait", "--retry-for", "100ms", "--", "touch", started)
 	r.want(t, 122, silent.addr)
 	if strings.Contains(r.stderr, "end of the wait") || strings.Contains(r.stderr, "limit on waiting") {
 		t.Errorf("nobody asked to wait: %s", r.stderr)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"net/http"
 	"slices"
 	"strings"
 
@@ -212,8 +213,12 @@ func whyUnanswered(nodes []Answer[Status], unanswered []string, one bool) string
 }
 
 // Failure describes a failed request in two words: a server that does not answer is
-// not unreachable, and may resume at any time.
+// not unreachable, and may resume at any time. Neither is one that refuses the secret.
 func Failure(err error) string {
+	refusal, answered := errors.AsType[*Error](err)
+	if answered && refusal.Status == http.StatusUnauthorized {
+		return "secret refused"
+	}
 	if TimedOut(err) {
 		return "no answer"
 	}

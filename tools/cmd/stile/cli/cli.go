@@ -138,7 +138,7 @@ func New(c *CLI, opts ...kong.Option) (*kong.Kong, error) {
 	return kong.New(c, append([]kong.Option{
 		kong.Name("stile"),
 		kong.Description(description),
-		kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 100}),
+		kong.ConfigureHelp(kong.HelpOptions{Compact: true, FlagsLast: true, WrapUpperBound: 100}),
 		kong.Vars{"version": version()},
 		kong.KindMapper(reflect.String, kong.MapperFunc(asGiven)),
 		kong.KindMapper(reflect.Int, kong.MapperFunc(readNumber)),
@@ -222,7 +222,7 @@ func run(args []string, s Streams) (status int, err error) {
 	if err != nil {
 		panic(err) // the tags are wrong
 	}
-	command, err := parser.Parse(args)
+	command, err := parser.Parse(withHelpFlag(args))
 	if done >= 0 {
 		return done, nil // help or version was printed
 	}
@@ -234,7 +234,7 @@ func run(args []string, s Streams) (status int, err error) {
 		return ExitFailure, nil // Run prints the error
 	}
 	if err != nil {
-		fmt.Fprintf(s.Err, "stile: %v\n", err)
+		fmt.Fprintf(s.Err, "stile: %v\n", withOwnWord(err))
 		var parse *kong.ParseError
 		help := "stile --help"
 		if errors.As(err, &parse) && parse.Context != nil && parse.Context.Selected() != nil {
@@ -332,7 +332,7 @@ func noServer(text string, e *client.Error) (int, string) {
 			if hasUnusableRedirect(e) { // its sender has accepted the secret
 				return ExitFailure, text + "\n" + redirectHint
 			}
-			return ExitFailure, text + "\n" + secretHint
+			return ExitFailure, worded(e, "the secret is missing or wrong") + "\n" + secretHint
 		case errors.As(a.Err, &refused) && refused.Code == protocol.CodeBadRequest: // a TLS server's answer to clear text
 			return ExitFailure, text + "\nIf the servers use TLS, give --tls or --tls-ca."
 		case errors.As(a.Err, &certificate):

@@ -25,7 +25,10 @@ import (
 // waiting has the flags for the wait.
 type waiting struct {
 	Wait   *time.Duration `short:"w" placeholder:"DURATION" help:"Wait at most this long, like 10s. Default: no limit."`
-	NoWait bool           `short:"n" help:"Don't wait: acquire KEY at once, or fail."`
+	NoWait bool           `short:"n" help:"Don't wait for KEY: fail at once if it is busy."`
+
+	awaitsNode bool // also with NoWait, see triesAgain
+	quiet      bool // nothing is said of an outage
 }
 
 // sharing has the flags for shared locks.
@@ -107,6 +110,9 @@ func releaseWithinLease(ctx context.Context, lock *client.Locks) error {
 // hintAfter is how long an acquire waits before it prints a hint on a terminal.
 const hintAfter = 3 * time.Second
 
+// tryPause lies between the tries of --no-wait during an outage.
+const tryPause = 50 * time.Millisecond
+
 // acquire acquires the keys. A signal cancels it.
 func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Duration, signals <-chan os.Signal, opts ...client.AcquireOption) (*client.Locks, error) {
 	ctx, cancel := context.WithCancel(a.ctx)
@@ -126,7 +132,20 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 			a.warn("still waiting for %q: `stile keys` shows the holder, and `stile status` shows whether a node is active", strings.Join(keys, " "))
 		}
 	})
-	lock, err := c.AcquireAll(ctx, keys, append(opts, client.Wait(w.limit()), client.Lease(lease))...)
+	stopSaying := func() {}
+	if !w.quiet {
+		stopSaying = a.sayIfNoServer(c)
+	}
+	opts = append(opts, client.Wait(w.limit()), client.Lease(lease))
+	began := time.Now()
+	lock, err := c.AcquireAll(ctx, keys, opts...)
+	mayHold := false
+	for w.NoWait && w.awaitsNode && a.triesAgain(err, began, mayHold) {
+		mayHold = mayHold || client.OutcomeOf(err) == client.MayHaveHappened
+		time.Sleep(tryPause)
+		lock, err = c.AcquireAll(ctx, keys, opts...)
+	}
+	stopSaying()
 	hint.Stop()
 	close(granted)
 	<-watched
@@ -137,7 +156,7 @@ func (a *app) acquire(c *client.Client, keys []string, w waiting, lease time.Dur
 		return nil, &exitError{status: job.Status(got), interrupted: got == os.Interrupt}
 	}
 	var e *client.Error
-	if errors.Is(err, client.ErrTimeout) && errors.As(err, &e) && !e.Unserved {
+	if errors.Is(err, client.ErrBusy) && errors.As(err, &e) {
 		how := "at once"
 		if !w.NoWait {
 			how = "within " + w.limit().String()

@@ -27,7 +27,7 @@ type running struct {
 	leasing
 	Grace    time.Duration `short:"k" placeholder:"DURATION" help:"Time from SIGTERM to SIGKILL when the lock is about to be lost (a third of the lease, at most 10s)."`
 	Shell    string        `short:"c" placeholder:"COMMAND" help:"Run this command line with $$SHELL, or with /bin/sh if SHELL is unset, nologin or false."`
-	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them, wait for them while holding KEY, or leave them running without the lock (${default})."`
+	Leftover string        `enum:"end,wait,leave" default:"end" help:"What to do with processes that the command leaves behind: end them (those that read a pipe finish first), wait for them while holding KEY, or leave them running without the lock (${default})."`
 }
 
 type lockCommand struct {
@@ -52,9 +52,9 @@ func (*lockCommand) Help() string {
     stile lock backup -- tar cf /backup/new.tar /data
     stile lock backup --no-wait -c 'tar cf - /data | ssh other dd of=new.tar'
 
-The job is the command and all its descendants, also those that timeout(1) or a shell puts into another process group. stile passes signals to the whole job and gives the command the terminal, so Ctrl+C and Ctrl+Z work. Signals that stile inherited as ignored (nohup, trap) stay ignored. After Ctrl+Z the lease is not renewed, and fg resumes the command only if the lock is still held. If only the command is stopped (kill -STOP), stile keeps the lock.
+The job is the command and all its descendants, also those that timeout(1), su(1) or a shell puts into another process group or session. stile passes signals to the whole job and gives the command the terminal, so Ctrl+C and Ctrl+Z work. Signals that stile inherited as ignored (nohup, trap) stay ignored. After Ctrl+Z the lease is not renewed, and fg resumes the command only if the lock is still held. If only the command is stopped (kill -STOP), stile keeps the lock.
 
-If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is stopped or killed, a watchdog process does this. After a kill, the watchdog releases KEY as soon as no process of the job is left. Neither stile nor its watchdog can help if a process leaves the job with setsid (a daemon) or the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
+If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is stopped or killed, a watchdog process does this. After a kill, the watchdog releases KEY as soon as no process of the job is left. Neither stile nor its watchdog can help if a process leaves the job as a daemon, or the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
 stile can't send signals to a command that runs as another user, as with sudo. If a signal fails, stile warns and holds KEY until the command exits. Run stile under sudo instead: sudo stile lock KEY -- COMMAND.
 
@@ -229,6 +229,8 @@ func (k *lockCommand) Run(a *app) error {
 	}
 	defer c.Close()
 	keys := append([]string{k.Key}, k.Also...)
+	k.awaitsNode = true
+	k.quiet = k.Quiet
 	lock, err := a.acquire(c, keys, k.waiting, k.Lease, signals, k.sharing.option(), client.Value(k.Value), client.Renewed())
 	if err != nil {
 		return k.withStatus(err)

@@ -77,7 +77,9 @@ func (k *onceCommand) Run(a *app) error {
 	var out job.Outcome
 	var runErr error
 	ran := false
+	stopSaying := a.sayIfNoServer(c)
 	result, err := c.RunOnce(signals.ctx, k.Key, period, func(ctx context.Context, lock *client.Lock) error {
+		stopSaying()
 		ran = signals.during(func(signals chan os.Signal) {
 			out, runErr = k.run(a, command, lock, []*client.Lock{lock}, k.MaxHold, signals)
 		})
@@ -92,6 +94,7 @@ func (k *onceCommand) Run(a *app) error {
 		context.AfterFunc(signals.ctx, func() { time.AfterFunc(hurriedRelease, func() { _ = c.Close() }) })
 		return nil
 	}, client.Wait(wait), client.Lease(k.Lease))
+	stopSaying()
 
 	switch {
 	case !ran && signals.ctx.Err() != nil:

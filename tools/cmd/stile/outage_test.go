@@ -1,0 +1,58 @@
+//go:build unix
+
+package main
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+// Without a terminal, stile says that it has no server. --no-wait waits for the node, and not for the key.
+func TestCommandsRideOutAnOutage(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	n.kill()
+	all := []*process{
+		begin(t, n.env(), "lock", "a", "--", "echo", "ran"),
+		begin(t, n.env(), "lock", "b", "--no-wait", "--", "echo", "ran"),
+		begin(t, n.env(), "once", "c", "--every", "1h", "--", "echo", "ran"),
+	}
+	quiet := begin(t, n.env(), "lock", "d", "--no-wait", "--quiet", "--", "echo", "ran")
+	for _, p := range all {
+		within(t, 20*time.Second, "stile says that it has no server", func() bool { return strings.Contains(p.stderr(), "no server answers") })
+	}
+	n.start(t, t.TempDir())
+	for _, p := range all {
+		p.end(t, 20*time.Second).result().want(t, 0, "ran\n", n.addr, "--retry-for 30s")
+	}
+	quiet.end(t, 20*time.Second).result().want(t, 0, "ran\n")
+	if quiet.stderr() != "" {
+		t.Errorf("--quiet has said: %s", quiet.stderr())
+	}
+}
+
+func TestRefusedSecretIsNoOutage(t *testing.T) {
+	t.Parallel()
+	n := startNode(t, "--secret-file", secretFile(t, "operators"))
+	wrong := secretFile(t, "guess")
+	for say, args := range map[string][]string{
+		"secret refused":                 {"status", "--secret-file", wrong},
+		"the secret is missing or wrong": {"lock", "k", "--no-wait", "--", "true"},
+	} {
+		r := run(t, n.env(), args...)
+		r.want(t, 125, say)
+		said := r.stdout + r.stderr
+		if strings.Contains(said, "unreachable") || strings.Contains(said, "no connection") {
+			t.Errorf("%v: %s", args, said)
+		}
+	}
+}
+
+func TestHelpListsTheCommandsFirst(t *testing.T) {
+	help := run(t, nil, "--help").stdout
+	commands := strings.Index(help, "\nCommands:")
+	if commands < 0 || commands > strings.Index(help, "\nFlags:") {
+		t.Error(help)
+	}
+}
