@@ -38,6 +38,7 @@
 #   make faults-on-disks   power cuts on ext4 and xfs, with sudo: SEED= SEEDS=
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
 #   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
+#   make released-tests    each release's own tests of its clients against today's clients
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 2 minutes each;
 #                     CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
@@ -117,7 +118,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 .DEFAULT_GOAL := build
 .PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build release-check \
-	publish-pypi publish-npm publish-maven publish-crates lint api installs stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
+	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 PROGRAMS = ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet ./conformance/cmd/stile-conformance
 build:
@@ -289,7 +290,8 @@ verify: stilevet
 	cd protocol && $(GO) run ./internal/gencodes -check && $(GO) run ./internal/genvectors -check
 
 # Cargo would look for the job server in MAKEFLAGS, which only other makes inherit.
-lint api installs:
+released-tests: build
+lint api installs released-tests:
 	MAKEFLAGS= .ci/$@
 
 .PHONY: site

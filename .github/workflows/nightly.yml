@@ -1,4 +1,4 @@
-# Fuzzing, the long matrices, Kubernetes, and many seeds of the simulator and of the fault test.
+# Fuzzing, the long matrices, Kubernetes, the tests of the releases, and many seeds of the simulator and of the fault test.
 name: nightly
 on:
   schedule:
@@ -63,6 +63,24 @@ jobs:
         with:
           name: fault-logs
           path: /tmp/stile-faults-*
+  released-tests:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.11"
+      - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
+        with:
+          node-version: "20"
+      - run: make test-deps
+      - run: make released-tests
   # Only root can mount ext4 and xfs, so the job above skips these clusters.
   file-systems:
     runs-on: ubuntu-latest
