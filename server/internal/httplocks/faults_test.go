@@ -6,6 +6,7 @@ import (
 	"net"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -162,6 +163,28 @@ func TestAReleaseGoesOnAfterAHangUp(t *testing.T) {
 		w.route("")
 		w.wantTable(0, 0)
 	})
+}
+
+// A T answers only for its own request (SPEC.md 13.6).
+func TestATimeoutAfterALostRequestIsCancelled(t *testing.T) {
+	for _, isLost := range []bool{false, true} {
+		run(t, func(w *world) {
+			w.send("POST /v1/locks/k?lease=60").want("200")
+			w.route("far:1")
+			if isLost {
+				w.link.set(func() { w.link.loses = "P " })
+			}
+			waiter := w.send("POST /v1/locks/k?wait=20")
+			time.Sleep(10 * time.Second)
+			var cancelled atomic.Bool
+			w.link.set(func() { w.link.loses, w.link.then = "C ", func() { cancelled.Store(true) } })
+			waiter.want("409")
+			time.Sleep(time.Second)
+			if cancelled.Load() != isLost {
+				t.Errorf("a request was lost: %v; the nonce was cancelled: %v", isLost, cancelled.Load())
+			}
+		})
+	}
 }
 
 func TestANonceThatTheFirstTryHasSpent(t *testing.T) {
