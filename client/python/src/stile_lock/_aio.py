@@ -144,7 +144,7 @@ class AsyncHold(BaseHold):
         If the caller stops waiting, the release continues in the background for up to 5 seconds. In the client's own
         thread, where the garbage collector may run a finalizer, the call does not wait, and a failure is logged.
 
-        Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
+        Raises LeaseLost if the lock was already lost, as after close(); also Undelivered, Refused or Closed.
         """
         await self._release(None, False)
 
@@ -164,13 +164,18 @@ class AsyncHold(BaseHold):
             answer = ask(self._driver, attempt)
             if attempt.left or (answer and await answer):
                 return
-            waiter = Waiter()
-            self._driver.join(attempt, waiter.notify)
-            in_time = await waiter.wait(within or RELEASE_BACKSTOP)
-        except BaseException:  # the lock is lost, or a cancellation
+            in_time = await self._wait_for(attempt, within)
+        except BaseException as error:  # the lock is lost, or a cancellation
             self._go_on(attempt)
+            if self._waits_despite(error):
+                await self._wait_for(attempt, within)
             raise
         self._end_release(attempt, in_time, must_confirm=within is None)
+
+    async def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
+        waiter = Waiter()
+        self._driver.join(attempt, waiter.notify)
+        return await waiter.wait(within or RELEASE_BACKSTOP)
 
     async def __aenter__(self) -> Self:
         self._enter()
@@ -685,10 +690,10 @@ class AsyncClient(BaseClient):
         return call.result
 
     async def close(self) -> None:
-        """Closes the connections and fails pending calls with Closed.
+        """Fails pending and later calls with Closed, and reports the locks as lost. See Client.close.
 
-        A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
-        may still be running: they count as lost, and their leases expire.
+        That cancels each block, whose end then releases its lock. A thread or a child process that the block was
+        awaiting goes on without the lock, unless the block waits for it in a `finally`.
         """
         if in_own_thread():
             self._close()

@@ -335,6 +335,7 @@ class BaseClient:
 
     def _start_driver(self) -> None:
         driver = Driver(self._settings, self._hook)
+        _drivers.add(driver)
         weakref.finalize(self, driver.retire).atexit = False
         if self._driver or self._closed:  # by a finalizer or a signal handler in the meantime
             driver.retire()
@@ -401,10 +402,11 @@ class BaseClient:
 
 
 _clients: weakref.WeakSet[BaseClient] = weakref.WeakSet()
+_drivers: weakref.WeakSet[Driver] = weakref.WeakSet()  # a driver outlives its client while a lock is outstanding
 
 
 def _before_fork() -> None:
-    fork.prepare(driver.hand_over for client in list(_clients) if (driver := client._driver))
+    fork.prepare(driver.hand_over for driver in list(_drivers))
 
 
 def _after_fork() -> None:
@@ -412,12 +414,17 @@ def _after_fork() -> None:
     for client in list(_clients):
         client._mutexes.clear()
         client._disown()
+    for driver in list(_drivers):
+        driver.abandon()
+    _drivers.clear()
 
 
 def _at_exit() -> None:
     """Sends pending releases and cancels before the program exits."""
     for client in list(_clients):
-        if driver := client._stop():
+        client._stop()
+    for driver in list(_drivers):
+        if not driver.inherited:
             driver.wind_down()
 
 
@@ -486,6 +493,7 @@ class BaseHold(Guarded):
             NotHeld, LeaseLost: The lock was released or lost.
         """
         span = transaction_of(database)
+        self._grants[0].in_block = True
         self._check_held()
         self._spans += (span,)
 
@@ -503,6 +511,7 @@ class BaseHold(Guarded):
 
     def _enter(self) -> None:
         """Refuses a block that would run, or continue, without the lock."""
+        self._grants[0].in_block = True  # only a resumed lock needs it, which has one grant
         if self._released or not self._lasts():
             self._check_held()
         if self._entered:
@@ -568,6 +577,15 @@ class BaseHold(Guarded):
         """Leaves the release to the I/O thread."""
         if not self._driver.inherited:
             self._driver.post(attempt.go_on)
+
+    def _waits_despite(self, error: BaseException) -> bool:
+        """Whether a release waits for its answer before it reports the loss.
+
+        It does after close(), because the process is probably about to end (SPEC.md 13.31).
+        """
+        if not (self._client._closed and isinstance(error, LeaseLost)):
+            return False
+        return not (self._driver.inherited or self._driver.needs_this_thread())
 
     def _leave_behind(self, attempt: Releasing) -> None:
         """Leaves the release to the I/O thread, which logs its failure."""

@@ -125,7 +125,7 @@ class Hold(BaseHold):
         If the caller stops waiting, the release continues in the background for up to 5 seconds. In the client's own
         thread, where the garbage collector may run a finalizer, the call does not wait, and a failure is logged.
 
-        Raises LeaseLost if the lock was already lost; also Undelivered, Refused or Closed.
+        Raises LeaseLost if the lock was already lost, as after close(); also Undelivered, Refused or Closed.
         """
         self._release(None, False)
 
@@ -145,13 +145,18 @@ class Hold(BaseHold):
             loan = self._driver.loan
             if loan and loan.send(attempt) and (attempt.left or loan.wait(attempt)):
                 return
-            waiter = Waiter()
-            self._driver.join(attempt, waiter.notify)
-            in_time = waiter.wait(within or RELEASE_BACKSTOP)
-        except BaseException:  # the lock is lost, or an interrupt
+            in_time = self._wait_for(attempt, within)
+        except BaseException as error:  # the lock is lost, or an interrupt
             self._go_on(attempt)
+            if self._waits_despite(error):
+                self._wait_for(attempt, within)
             raise
         self._end_release(attempt, in_time, must_confirm=within is None)
+
+    def _wait_for(self, attempt: Releasing, within: float | None) -> bool:
+        waiter = Waiter()
+        self._driver.join(attempt, waiter.notify)
+        return waiter.wait(within or RELEASE_BACKSTOP)
 
     def _release_after_span(self) -> None:
         self._release(RELEASE_WAIT, self._fast)
@@ -564,7 +569,8 @@ class Client(BaseClient):
         lock.shared.
 
         Only one caller at a time can resume a lock. The client ensures that with a second lock, the claim, on the key
-        KEY#resumed-TOKEN. If a process dies with the lock, its claim stays until the lease ends.
+        KEY#resumed-TOKEN. If a process dies with the lock, its claim stays until the lease ends, or until
+        free_after_exit frees both.
 
         Raises AlreadyResumed, after 1 second, if another caller has the lock; NotHeld if the lock is gone; and the
         errors of acquire.
@@ -727,10 +733,12 @@ class Client(BaseClient):
         return call.result
 
     def close(self) -> None:
-        """Closes the connections and fails pending calls with Closed.
+        """Fails pending and later calls with Closed, and reports the locks as lost (SPEC.md 13.31).
 
         A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
-        may still be running: they count as lost, and their leases expire.
+        may still be running. They are no longer renewed, but the end of a block and release() still free the key, and
+        then raise LeaseLost. The client keeps its connections until no such lock is left. That does not keep the
+        process from exiting.
         """
         self._close()
 

@@ -62,8 +62,10 @@ class Driver:
         self._woke = self._timers_rest = monotonic()
         self._rested = False
         self.ident = 0  # of the thread that runs the machine
+        self._closing = False
         self._close_by = NEVER  # the end of the present phase of closing
         self._resigned = False  # closing no longer waits for leaders
+        self._lingers = False  # close() has done its part, and the thread stays for outstanding locks
         self._sockets: dict[Conn, socket.socket] = {}
         self.loan: Loan | None = None
         self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
@@ -165,10 +167,10 @@ class Driver:
         return self._selector.fileno()
 
     def close(self, wait: bool) -> None:
-        """Closes the connections, and waits for that if asked to."""
+        """Closes the client, and waits for that if asked to. The connections stay while a lock is outstanding."""
         self.post(self._start_close)
         if wait and not sys.is_finalizing():
-            self._wait_for(lambda: self._gone, RESIGN_WITHIN + FLUSH_WITHIN + 1)
+            self._wait_for(lambda: self._gone or self._lingers, RESIGN_WITHIN + FLUSH_WITHIN + 1)
 
     def wind_down(self) -> None:
         """Ends the calls and the leaders when the program exits, and lets their releases go out.
@@ -204,6 +206,7 @@ class Driver:
             self._poll()
             self._apply_effects()
         if self._busy():
+            self.machine.lifelines = None  # they stay open, so that the end of the process frees the locks
             self._shut_down()
         self.ident = 0
 
@@ -232,7 +235,7 @@ class Driver:
             self._selector.register(self._woken, selectors.EVENT_READ)  # here, since gevent's hubs are per thread
             while not self.inherited:  # under eventlet this is a greenlet, which survives a fork
                 self._apply_effects()
-                if self._close_by < NEVER and self._continue_close(monotonic()):
+                if self._closing and self._continue_close(monotonic()):
                     break
                 self._poll()
         except Exception:
@@ -272,7 +275,7 @@ class Driver:
     def _lend(self) -> None:
         if len(self.machine.routed) > 1:  # several callers at once are faster in batches
             self._lend_from = self._woke + TERM
-        if self._posted or not self.machine.idle or self._close_by < NEVER or not may_poll():
+        if self._posted or not self.machine.idle or self._closing or not may_poll():
             return
         if self.machine.lifelines and self.machine.lifelines.expect_answers:
             return  # nobody would read them during the loan
@@ -412,7 +415,8 @@ class Driver:
         reset(sock)
 
     def _start_close(self, machine: Machine, now: float) -> None:
-        if self._close_by == NEVER:
+        if not self._closing:
+            self._closing = True
             self._close_by = now + RESIGN_WITHIN
             self._resign()
 
@@ -422,7 +426,7 @@ class Driver:
                 grant.notify_lost()
 
     def _continue_close(self, now: float) -> bool:
-        """Waits for leaders and fast releases, then for the servers to hang up. Returns True when it is done."""
+        """Waits for leaders, fast releases, outstanding locks, and the servers' hang-up. Returns True at the end."""
         machine = self.machine
         if not machine.closed:
             if not self._resigned:
@@ -431,7 +435,11 @@ class Driver:
                 self._resigned, self._close_by = True, now + FLUSH_WITHIN
                 machine.begin_close(now)
                 self._apply_effects()
-            if now < self._close_by and any(d.hurried and not d.owed for d in machine.deliveries):
+            if not self._lingers and now < self._close_by and machine.flushing:
+                return False
+            if machine.has_outstanding(now):
+                self._lingers = True
+                self._close_by = NEVER
                 return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN

@@ -24,6 +24,7 @@ MAX_NOTICE = 10.0  # the longest warning that a leader gets before its lease end
 FAST_LEFT = 1.0  # with less of the lease left, a fast release waits for its answer after all
 FAST_AGE = 1.0  # so it does if the last answer for the lock is older, since the active role may have moved
 
+CLIENT_CLOSED = "the client was closed"
 CLAIM_LOST = "its claim has ended, so another caller may have resumed it"
 
 # These errors had no effect, and a retry may succeed.
@@ -33,7 +34,9 @@ RETRYABLE = frozenset(["no-active", "stopping", "limit", "queue-full"])
 class GrantHost(CallHost, Protocol):
     """What grants, releases and keeps need of the machine."""
 
+    closing: bool
     grants: dict[int, Grant]
+    lost: dict[Grant, None]
     deliveries: dict[Delivery, None]
     keeps: dict[Keep, None]
     lines: dict[bytes, Line]
@@ -42,6 +45,7 @@ class GrantHost(CallHost, Protocol):
     troubles: int
 
     def forget(self, token: int) -> None: ...
+    def untie(self, key: bytes, token: int, now: float) -> None: ...
 
 
 class Claimed(Protocol):
@@ -77,6 +81,7 @@ class Grant:
     renews = False
     leads = False  # a leader is notified before the lease ends
     dropped = False  # the handle was garbage-collected; set from any thread
+    in_block = False  # a block or a transaction will release it; set from any thread
     # The shortest lease of keeps whose answer was lost. A server may read such a line later than a newer one.
     least = NEVER
     read_at = 0.0  # when the client read the grant, or the answer to its last keep
@@ -183,8 +188,17 @@ class Grant:
             self.notify_lost()  # first, so that the caller of a keep finds the lock lost
         self.machine.forget(self.token)
         self.machine.timers.cancel(self._timer)
+        if lost and not self.released:
+            self.machine.lost[self] = None
+            self._timer = self.machine.timers.at(self.expires, self._expect_no_release)
         for keep in list(self.keeps):
             keep.end(LeaseLost(f"keep {wire.show(self.key)}: {why}", may_have_happened=keep.unsure))
+
+    def _expect_no_release(self, now: float = 0.0) -> None:
+        """A closed client no longer stays for the release of this lock (SPEC.md 13.31)."""
+        if self in self.machine.lost:
+            del self.machine.lost[self]
+            self.machine.timers.cancel(self._timer)
 
     def renewed(self, begins: float, lease: float, now: float) -> None:
         self.set_lease(begins, lease)
@@ -223,7 +237,9 @@ class Grant:
         self.watch()
 
     def leave(self, keep: Keep, now: float) -> None:
-        """Renews the lease a last time and then lets it expire."""
+        """Renews the lease a last time and then lets it expire. A lock that has just been lost is released."""
+        if not self.held:
+            self.release(self.delivery(), now)
         self.renews, keep.last = False, True
         self._hold_until = NEVER  # the job has ended
         self.released = True  # so that a reconnect does not check it (SPEC.md 13.18)
@@ -232,6 +248,7 @@ class Grant:
     def detach(self) -> None:
         """Forgets the lock without a word to the server or the holder (SPEC.md 13.22)."""
         self.released = True
+        self._expect_no_release()
         if self.held:
             self._over("it was detached")
 
@@ -245,10 +262,14 @@ class Grant:
         return self.why or "its lease is about to end"
 
     def client_closes(self, now: float) -> None:
-        """Is the last chance to send something for a lock that stays held."""
+        """Reports the lock as lost, unless its job is done and the record is on its way (SPEC.md 13.23, 13.31)."""
+        if not self.released:
+            self.end(CLIENT_CLOSED)
 
     def may_hurry(self, now: float) -> bool:
         """Whether the end of a block need not wait for the answer to its release (SPEC.md 13.24)."""
+        if self.machine.closing:
+            return False  # no later close() would wait for the answer
         recent = now - self.read_at <= FAST_AGE
         return recent and self.expires - now >= FAST_LEFT and self._troubles == self.machine.troubles
 
@@ -258,6 +279,7 @@ class Grant:
     def release(self, delivery: Delivery, now: float) -> None:
         """The renewal ends before the release is sent."""
         self.released = True
+        self._expect_no_release()
         if self.check(now):
             self._over("it was released")
         delivery.grant, delivery.expires = self, self.expires
@@ -503,7 +525,8 @@ class Owed(Delivery):
 
     def __init__(self, first: Delivery) -> None:
         super().__init__(first.machine, b"R", first._key, first._token, b"", first._origin)
-        self._ends, self._turns = first.expires, first._turns
+        self.expires = self._ends = first.expires
+        self._turns = first._turns
         self.hurried, self.claimed, self._first = first.hurried, first.claimed, first._first
 
     def start(self, now: float) -> None:

@@ -66,6 +66,11 @@ class Lifelines:
     def expect_answers(self) -> bool:
         return any(line.expects_answer for line in self._lines.values())
 
+    @property
+    def untying(self) -> bool:
+        """Whether an untie is owed, and there is a lifeline to send it on."""
+        return bool(self.owed) and any(line.link and line.probed_ip for line in self._lines.values())
+
     def use(self, address: Address, listed: bool, now: float) -> None:
         if address not in self._lines and address not in self._indirect and not self._closed:
             self._lines[address] = Lifeline(self, address, listed, now)

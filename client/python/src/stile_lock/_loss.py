@@ -64,7 +64,7 @@ class Loss:
         return self._generator is not None and asyncio._get_running_loop() is not None
 
     def _cancel(self) -> None:
-        if self._loop is None:
+        if self._loop is None or self.cancelled:  # each key of a set reports its own loss
             return
         if self._generator:
             # Between two items no task is in the block. Cancelling the consumer would end it without a word.

@@ -21,7 +21,7 @@ from ._endpoint import CONNECT_TIMEOUT, Endpoint
 from ._errors import Closed
 from ._events import Hook
 from ._further import Queue
-from ._held import Delivery, Grant, Keep
+from ._held import CLIENT_CLOSED, Delivery, Grant, Keep
 from ._lifeline import Lifelines
 from ._line import Line
 from ._pool import Pool
@@ -64,6 +64,7 @@ class Machine:
         self._nonce_form = b"%b%d"
         self._nonces = itertools.count(1)
         self.grants: dict[int, Grant] = {}  # held locks, by token
+        self.lost: dict[Grant, None] = {}  # those whose users may still release them, until their counts end
         self._past: OrderedDict[int, None] = OrderedDict()  # the latest tokens that were released or lost
         self.calls: dict[Call, None] = {}  # all that begin() has started
         self.routed: dict[Routed, None] = {}
@@ -177,6 +178,11 @@ class Machine:
         if len(self._past) > PAST_GRANTS:
             self._past.popitem(last=False)
 
+    def untie(self, key: bytes, token: int, now: float) -> None:
+        if self.lifelines:
+            self.lifelines.owe(key, token)
+            self.lifelines.settle(now)
+
     def released_on(self, key: bytes) -> Conn | None:
         """Returns the connection on which an acquire follows an unanswered release of its key (SPEC.md 13.17)."""
         for request in reversed(self.releasing.get(key, ())):
@@ -205,10 +211,23 @@ class Machine:
                 call.give_up(Closed, "the client was closed", now)
 
     def begin_close(self, now: float) -> None:
-        """Stops the calls, and releases the claims of resumed locks. The driver should wait for fast releases."""
+        """Stops the calls, and reports the locks as lost. Their releases are still sent (SPEC.md 13.31)."""
         self.stop_calls(now)
-        for grant in list(self.grants.values()):
+        for grant in reversed(list(self.grants.values())):  # a resumed lock before its claim
             grant.client_closes(now)
+
+    @property
+    def flushing(self) -> bool:
+        """Whether closing should wait for an answer that no caller waits for: to a fast release, or to an untie."""
+        if self.lifelines and self.lifelines.untying:
+            return True
+        return any(delivery.hurried and not delivery.owed for delivery in self.deliveries)
+
+    def has_outstanding(self, now: float) -> bool:
+        """Whether a release or the end of the process can still free a lock before its lease does (SPEC.md 13.31)."""
+        if self.grants or any(now < delivery.expires for delivery in self.deliveries):
+            return True
+        return any(self.lifelines or not grant.dropped for grant in self.lost if not grant.released)
 
     def close(self, now: float) -> None:
         """Fails every call. The driver should still flush the connections."""
@@ -222,4 +241,4 @@ class Machine:
         for call in calls:
             call.end(Closed("the client was closed", may_have_happened=True))
         for grant in list(self.grants.values()):
-            grant.end("the client was closed")
+            grant.end(CLIENT_CLOSED)

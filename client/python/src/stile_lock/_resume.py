@@ -87,7 +87,7 @@ class Resumed(Grant):
         if self.may_send(now):
             super().release(delivery, now)
         else:
-            self.released = True
+            self.detach()
             delivery.end(LeaseLost(f"release {wire.show(self.key)}: {self.why}"))
 
     def send_record(self, conn: Conn, release: Delivery, now: float) -> bool:
@@ -116,8 +116,15 @@ class Resumed(Grant):
         return self._release_claim(now)
 
     def client_closes(self, now: float) -> None:
-        self.end("the client was closed")
-        self._release_claim(now)
+        """Keeps the claim for a block, whose work may still run, and whose end releases the lock (SPEC.md 13.31)."""
+        super().client_closes(now)  # before the look at in_block: a block that begins later finds the lock lost
+        if not self.in_block:
+            self.untie_and_pass_on(now)
+
+    def untie_and_pass_on(self, now: float) -> None:
+        """Detaches the lock without its user. The end of this process then no longer frees it (SPEC.md 13.29)."""
+        self.machine.untie(self.key, self.token, now)
+        self.pass_on(now)
 
     def _release_claim(self, now: float) -> Delivery | None:
         if self._unclaimed:
@@ -250,4 +257,4 @@ class Resume(Script):
             claim.on_lost = None
             release_claim(claim, now)
         if self.grant:
-            self.grant.pass_on(now)
+            self.grant.untie_and_pass_on(now)
