@@ -58,6 +58,7 @@ class Acquire(Routed):
     _place: Place
     part_of: Call | None = None  # the call of the user, if that takes several acquires
     _first: Conn | None = None
+    until_served = False  # it tries once, and waits for a node beyond the 200 ms (SPEC.md 13.7)
     trying = False  # its requests do not queue, whatever its wait
     _releases: Sequence[Delivery] = ()  # the fast releases of its key that were under way at its start
     _second_try: SecondTry | None = None
@@ -304,8 +305,10 @@ class Acquire(Routed):
                 # A node that holds requests knows nothing of the other requests with this nonce (SPEC.md 13.6).
                 others = self._request_lost or bool(self._asked)
                 self._dangling = self._lost = others and not self.tries_once
-            # A node that is not active also answers T when the wait ends.
-            unserved = self._refused and now <= request.sent + HELD_BY_SERVER
+            if self.until_served:  # without a nonce, the holder may be this call's own lost grant
+                unserved = self._lost and not request.nonce
+            else:  # a node that is not active also answers T when the wait ends
+                unserved = self._refused and now <= request.sent + HELD_BY_SERVER
             self._time_out(request, now, unserved, parse_holding(answer.line))
         elif answer.op == b"M" or answer.code in NOT_SERVING:
             self._not_served(request, answer, now)
@@ -488,7 +491,10 @@ class Acquire(Routed):
         request = self._request
         refused = self._refused and (not request or now <= request.sent + HELD_BY_SERVER)
         refused = refused or self._place.refused_at is not None
-        unserved = not self._unconfirmed and (refused or not self._behind())
+        if self.until_served and (refused or not self._waits_for_key()):
+            self._limit_try(now)
+            return
+        unserved = not (self._unconfirmed or self.until_served) and (refused or not self._behind())
         if request and unserved and not refused:
             self._note(request.conn, "no answer in time")
         self._time_out(request, now, unserved)
@@ -510,6 +516,15 @@ class Acquire(Routed):
         if first is self._place or not (first and first.request and first.request.conn.usable):
             return False
         return self._request is None or bool(self._before())
+
+    def _waits_for_key(self) -> bool:
+        """Whether a try gets no answer until a waiting call of this client has the key (SPEC.md 3.3, 13.17)."""
+        if self._request:
+            return any(older.owner and older.deadline > self._deadline for older in self._before())
+        ahead = self._place.before and self._place.before.request
+        if not (ahead and ahead.conn.usable and ahead.deadline > self._deadline):
+            return False
+        return not (ahead.conn.resumes or ahead.conn.has_room)  # otherwise it follows, or passes after a barrier
 
     def _time_out(self, last: Request | None, now: float, unserved: bool, holding: Holding | None = None) -> None:
         may_have_happened = self._lost or self._request is not None
@@ -544,6 +559,7 @@ class Acquire(Routed):
             self._value,
         )
         call.max_hold = self.max_hold
+        call.until_served = self.until_served
         self.machine.begin(call, now)
         call._releases = ()  # there is no third try
         return call

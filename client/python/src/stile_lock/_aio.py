@@ -53,7 +53,7 @@ from ._once import OnceResult
 from ._resume import Resume
 from ._runtime import in_own_thread, monotonic
 from ._several import AcquireAll
-from ._skip import SkipIfBusy
+from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
 
 log = logging.getLogger("stile_lock")
@@ -364,8 +364,8 @@ class AsyncClient(BaseClient):
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
         to_max_hold(max_hold)
-        if skip_if_busy and wait is None:
-            wait = 0
+        if skip_if_busy:
+            wait = skipping_wait(wait or 0)
 
         def decorate(func: F) -> F:
             check_coroutine(func)
@@ -433,12 +433,14 @@ class AsyncClient(BaseClient):
         driver, loss = self._drive(), Loss()
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
+        attempt.until_served = wait is UNTIL_SERVED
         hook = self._hook
         began = monotonic() if hook else 0.0
         try:
             answer = ask(driver, attempt)
             if not (answer and await answer):
-                waiter, within = Waiter(), self._backstop(wait_ms)
+                waiter = Waiter()
+                within = None if attempt.until_served else self._backstop(wait_ms)
                 driver.join(attempt, waiter.notify)
                 if not await waiter.wait(within):
                     raise stalled(within or 0)
@@ -504,7 +506,7 @@ class AsyncClient(BaseClient):
         check_not_generator(work)
         with SkipIfBusy() as skip:
             async with self.lock(
-                key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
             ) as lock:
                 skip.granted = True
                 await run(work, lock)

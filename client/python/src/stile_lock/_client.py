@@ -49,7 +49,7 @@ from ._once import OnceResult
 from ._resume import Resume
 from ._runtime import Waiter, for_this_thread, monotonic
 from ._several import AcquireAll
-from ._skip import SkipIfBusy
+from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import Unfinished, check_result, check_synchronous
 
 log = logging.getLogger("stile_lock")
@@ -340,8 +340,8 @@ class Client(BaseClient):
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
         to_max_hold(max_hold)
-        if skip_if_busy and wait is None:
-            wait = 0
+        if skip_if_busy:
+            wait = skipping_wait(wait or 0)
 
         def decorate(func: F) -> F:
             check_synchronous(func)
@@ -423,12 +423,14 @@ class Client(BaseClient):
         driver, loss = self._drive(), Loss()
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
+        attempt.until_served = wait is UNTIL_SERVED
         hook = self._hook
         began = monotonic() if hook else 0.0
         try:
             loan = driver.loan
             if not (loan and loan.send(attempt) and loan.wait(attempt)):
-                waiter, within = Waiter(), self._backstop(wait_ms)
+                waiter = Waiter()
+                within = None if attempt.until_served else self._backstop(wait_ms)
                 driver.join(attempt, waiter.notify)
                 if not waiter.wait(within):
                     raise stalled(within or 0)
@@ -488,11 +490,14 @@ class Client(BaseClient):
     ) -> bool:
         """Runs work(lock) under the lock, unless the key is busy. Returns whether the work ran (SPEC.md 13.25).
 
-        The call queues only if wait is given. A busy key is no error. Raises what lock and the work raise, and
-        NotGranted if no server answered in time, since the key may then be free.
+        The call queues only if wait is given. Without wait, it looks for a server as long as any call does: see
+        retry_for of the client. A busy key is no error. Raises what lock and the work raise, and NotGranted if no server
+        answered within the wait, since the key may then be free.
         """
         check_synchronous(work)
-        block = self.lock(key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold)
+        block = self.lock(
+            key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+        )
         with SkipIfBusy() as skip, block as lock:
             skip.granted = True
             run(work, lock)

@@ -91,6 +91,7 @@ class Acquiring(Attempt):
     """An acquire. Its fields are those of Acquire."""
 
     nonce = b""
+    until_served = False
     grant: Grant | None = None  # as the caller has read it
     calls: Sequence[Acquire]
 
@@ -135,6 +136,7 @@ class Acquiring(Attempt):
             self.value,
         )
         call.max_hold = self.max_hold
+        call.until_served = self.until_served
         if self.link:
             call.begin_on(self.link.conn, self.nonce)
         self.calls = (call,)
