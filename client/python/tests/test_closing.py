@@ -263,6 +263,7 @@ def test_a_closed_client_keeps_nothing_without_an_outstanding_lock(stile_node: s
     until(lambda: driver._gone)
     assert time.monotonic() >= lock.expires
     assert driver._lifeline_sockets
-    assert not (driver._sockets or driver._lifeline_sockets.open)
+    assert not driver._sockets
+    assert not driver._lifeline_sockets.open
     with pytest.raises(stile.LeaseLost):
         lock.release()

@@ -8,10 +8,11 @@ import functools
 import io
 import threading
 from collections.abc import AsyncIterator, Callable, Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 import pytest
+import redis.asyncio
 from test_direct import until
 
 import stile_lock as stile
@@ -163,4 +164,33 @@ def test_a_lock_is_held_until_a_task_is_done(node: Server) -> None:
         with stile.Client(node.addresses, retry_for=60) as threads, pytest.raises(TypeError, match="AsyncClient"):
             threads.once("door", 3600, lambda lock: asyncio.get_running_loop().create_future())
 
+    asyncio.run(main())
+
+
+def test_a_block_returns_a_future_without_holding_the_lock(node: Server) -> None:
+    def start() -> Future[None]:
+        with locks.lock("door"):
+            return Future()
+
+    with stile.Client(node.addresses, retry_for=60) as locks:
+        future = start()
+        until(lambda: not node.is_held("door"))
+        assert not future.done()
+
+
+def test_a_value_that_can_be_awaited_is_returned(stile_node: str) -> None:
+    cache = redis.asyncio.Redis()  # it does not connect
+
+    async def connect() -> object:
+        return cache
+
+    async def main() -> None:
+        async with stile.AsyncClient(stile_node, retry_for=60) as locks:
+            for decorate in decorators(locks):
+                assert await decorate(connect)() is cache
+
+    with stile.Client(stile_node, retry_for=60) as locks:
+        for decorate in decorators(locks):
+            assert decorate(lambda: cache)() is cache
+        assert locks.once("job", 3600, lambda lock: cache)
     asyncio.run(main())

@@ -29,6 +29,7 @@ from ._base import (
     Seconds,
     check_arguments,
     lease_to_ms,
+    newer_options,
     stalled,
     to_key,
     to_keys,
@@ -315,7 +316,7 @@ class AsyncClient(BaseClient):
         """
         return AsyncBlock(
             lambda: self.acquire(
-                key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             (key,),
         )
@@ -374,7 +375,7 @@ class AsyncClient(BaseClient):
             def block(args: Sequence[Any], kwargs: dict[str, Any]) -> AsyncBlock[AsyncLock]:
                 key = keys.key(args, kwargs)
                 return self.lock(
-                    key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                    key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
                 )
 
             @functools.wraps(func)
@@ -483,7 +484,7 @@ class AsyncClient(BaseClient):
         """
         try:
             return await self.acquire(
-                key, wait=0, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                key, wait=0, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             )
         except NotGranted as error:
             if error.unserved:
@@ -506,7 +507,7 @@ class AsyncClient(BaseClient):
         check_not_generator(work)
         with SkipIfBusy() as skip:
             async with self.lock(
-                key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ) as lock:
                 skip.granted = True
                 await run(work, lock)
@@ -527,7 +528,7 @@ class AsyncClient(BaseClient):
         listed = list(to_keys(keys).values())
         return AsyncBlock(
             lambda: self.acquire_all(
-                listed, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                listed, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             listed,
         )
@@ -647,7 +648,9 @@ class AsyncClient(BaseClient):
     ) -> bool:
         """Runs work(lock) on one machine per period, and returns whether it ran here. See run_once."""
         return bool(
-            await self.run_once(key, period, work, wait=wait, lease=lease, share=share, zone=zone, max_hold=max_hold)
+            await self.run_once(
+                key, period, work, wait=wait, lease=lease, share=share, zone=zone, **newer_options("", max_hold)
+            )
         )
 
     async def run_once(

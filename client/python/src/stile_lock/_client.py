@@ -28,6 +28,7 @@ from ._base import (
     Seconds,
     check_arguments,
     lease_to_ms,
+    newer_options,
     stalled,
     to_key,
     to_keys,
@@ -276,7 +277,7 @@ class Client(BaseClient):
         """
         return Block(
             lambda: self.acquire(
-                key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             (key,),
         )
@@ -334,8 +335,9 @@ class Client(BaseClient):
         With skip_if_busy, a call returns None without running the function if the key is busy, as in run_if_free. Such
         a call queues only if wait is given.
 
-        If the function returns a future, the lock is held until the future is done. If it returns a coroutine, a
-        generator or the result of @contextmanager, whose work would begin after the release, the call raises TypeError.
+        If the function returns a future, the lock is held until the future is done; to avoid that, use `with` inside
+        the function instead. If it returns a coroutine, a generator or the result of @contextmanager, whose work would
+        begin after the release, the call raises TypeError.
         """
         template.check_template(key)
         check_arguments(wait, lease, share, shared, value)
@@ -350,7 +352,7 @@ class Client(BaseClient):
             def block(args: Sequence[Any], kwargs: dict[str, Any]) -> Block[Lock]:
                 key = keys.key(args, kwargs)
                 return self.lock(
-                    key, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                    key, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
                 )
 
             @functools.wraps(func)
@@ -470,7 +472,7 @@ class Client(BaseClient):
         Raises the errors of acquire, and NotGranted if a connected server did not answer within 200 ms.
         """
         try:
-            return self.acquire(key, wait=0, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold)
+            return self.acquire(key, wait=0, lease=lease, share=share, shared=shared, **newer_options(value, max_hold))
         except NotGranted as error:
             if error.unserved:
                 raise
@@ -491,12 +493,12 @@ class Client(BaseClient):
         """Runs work(lock) under the lock, unless the key is busy. Returns whether the work ran (SPEC.md 13.25).
 
         The call queues only if wait is given. Without wait, it looks for a server as long as any call does: see
-        retry_for of the client. A busy key is no error. Raises what lock and the work raise, and NotGranted if no server
-        answered within the wait, since the key may then be free.
+        retry_for of the client. A busy key is no error. Raises what lock and the work raise, and NotGranted if no
+        server answered within the wait, since the key may then be free.
         """
         check_synchronous(work)
         block = self.lock(
-            key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+            key, wait=skipping_wait(wait), lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
         )
         with SkipIfBusy() as skip, block as lock:
             skip.granted = True
@@ -518,7 +520,7 @@ class Client(BaseClient):
         listed = list(to_keys(keys).values())
         return Block(
             lambda: self.acquire_all(
-                listed, wait=wait, lease=lease, share=share, shared=shared, value=value, max_hold=max_hold
+                listed, wait=wait, lease=lease, share=share, shared=shared, **newer_options(value, max_hold)
             ),
             listed,
         )
@@ -678,7 +680,11 @@ class Client(BaseClient):
         max_hold: Seconds | None = None,
     ) -> bool:
         """Runs work(lock) on one machine per period, and returns whether it ran here. See run_once."""
-        return bool(self.run_once(key, period, work, wait=wait, lease=lease, share=share, zone=zone, max_hold=max_hold))
+        return bool(
+            self.run_once(
+                key, period, work, wait=wait, lease=lease, share=share, zone=zone, **newer_options("", max_hold)
+            )
+        )
 
     def run_once(
         self,

@@ -9,7 +9,7 @@ import asyncio
 import concurrent.futures
 import contextlib
 import inspect
-from collections.abc import AsyncGenerator, Awaitable, Callable, Coroutine, Generator
+from collections.abc import AsyncGenerator, Callable, Coroutine, Generator
 from typing import Any
 
 from ._span import Span
@@ -43,12 +43,12 @@ def check_not_generator(func: Callable[..., object]) -> None:
 def check_result(func: Callable[..., object], result: object, awaited: bool) -> None:
     """Refuses a result whose work would begin after the release.
 
-    After an await, other awaitables than coroutines count as values: asynchronous libraries have many of those.
+    Other awaitables than coroutines count as values: asynchronous libraries have many of those, such as their clients.
     """
     if type(result) in _PLAIN or isinstance(result, FUTURES):
         return
     statement = "`async with`" if awaited else "`with`"
-    if isinstance(result, Coroutine if awaited else Awaitable):
+    if isinstance(result, Coroutine):
         if inspect.iscoroutine(result) and inspect.getcoroutinestate(result) == inspect.CORO_CREATED:
             result.close()  # or Python would warn of it, too
         kind, advice = "a coroutine", "await it inside the function" if awaited else "use AsyncClient"
