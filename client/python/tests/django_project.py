@@ -55,6 +55,19 @@ with transaction.atomic():
 assert at_release == [1, 2, 2, 2], at_release
 
 with contextlib.suppress(ZeroDivisionError), transaction.atomic():
+    with contextlib.suppress(ZeroDivisionError), transaction.atomic():
+        first = add()
+        raise ZeroDivisionError
+    assert add().token == first.token, "a retry after a savepoint was rolled back"
+    assert locks.run_if_free("a", lambda lock: None)
+    raise ZeroDivisionError
+assert not first.held
+
+with locks.lock("a") as lock:
+    lock.hold_until_commit(connection)
+    assert not locks.run_if_free("a", lambda lock: None), "in autocommit mode there is no transaction"
+
+with contextlib.suppress(ZeroDivisionError), transaction.atomic():
     lock = add()
     raise ZeroDivisionError
 assert not lock.held

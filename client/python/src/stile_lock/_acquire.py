@@ -403,8 +403,7 @@ class Acquire(Routed):
 
     def _granted(self, request: Request, answer: wire.Answer, now: float) -> None:
         conn = request.conn
-        shared = self.share != 1
-        grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, shared)
+        grant = Grant(self.machine, conn, self.key, answer.token, self.lease_ms, answer.lease_ms, self.share)
         self.machine.grants[grant.token] = grant
         for doubted in self._doubted:
             if doubted.token == grant.token:  # a server may still read that keep (SPEC.md 13.11)

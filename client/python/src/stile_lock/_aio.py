@@ -28,6 +28,7 @@ from ._base import (
     LeadPauses,
     Seconds,
     check_arguments,
+    held_by_transaction,
     lease_to_ms,
     newer_options,
     stalled,
@@ -154,6 +155,9 @@ class AsyncHold(BaseHold):
             return
         if self._spans and self._postpone():
             self._check_not_lost()
+            return
+        if self._outers:
+            self._release_reentered()
             return
         attempt = Releasing(self._grants, fast)
         try:
@@ -435,6 +439,8 @@ class AsyncClient(BaseClient):
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
         attempt.until_served = wait is UNTIL_SERVED
+        if not leads and (outer := held_by_transaction(driver, data, share)):
+            return AsyncLock._reenter({data: key}, {data: outer}, loss)
         hook = self._hook
         began = monotonic() if hook else 0.0
         try:
@@ -546,11 +552,33 @@ class AsyncClient(BaseClient):
     ) -> AsyncLockSet:
         """Acquires 1 to 1,000 keys, all or none, within one wait. See Client.acquire_all."""
         named, wait_ms, lease_ms = to_keys(keys), wait_to_ms(wait), lease_to_ms(lease)
-        driver, loss = self._drive(), Loss()
-        call = AcquireAll(
-            driver.machine, named, wait_ms, lease_ms, to_share(share, shared), to_value(value), loss.notify
-        )
-        call.max_hold = self._limit(max_hold)
+        permits, data, limit = to_share(share, shared), to_value(value), self._limit(max_hold)
+        driver = self._drive()
+        outers = {key: outer for key in named if (outer := held_by_transaction(driver, key, permits))}
+        missing = {key: name for key, name in named.items() if key not in outers}
+        if not missing:
+            return AsyncLockSet._reenter(named, outers, Loss())
+        acquired = await self._acquire_all(driver, missing, wait_ms, lease_ms, permits, data, limit)
+        if not outers:
+            return acquired
+        try:
+            return AsyncLockSet._reenter(named, outers | dict.fromkeys(missing, acquired), Loss())
+        finally:
+            acquired._release_later()  # that waits for the release of the whole set
+
+    async def _acquire_all(
+        self,
+        driver: Driver,
+        named: dict[bytes, str | bytes],
+        wait_ms: int,
+        lease_ms: int,
+        share: int,
+        value: bytes,
+        max_hold: float | None,
+    ) -> AsyncLockSet:
+        loss = Loss()
+        call = AcquireAll(driver.machine, named, wait_ms, lease_ms, share, value, loss.notify)
+        call.max_hold = max_hold
         began = monotonic() if self._hook else 0.0
         try:
             return await perform(

@@ -33,10 +33,11 @@ from ._loan import Releasing
 from ._machine import Machine
 from ._once import OnceCall
 from ._periods import NAMES, length_of, period_end
+from ._reentry import Reentries, note, noted_lock
 from ._runtime import Waiter, monotonic
 from ._settings import Secret, Settings
 from ._span import Span
-from ._transaction import transaction_of
+from ._transaction import Transaction, transaction_of
 from ._work import Unfinished, spans_of
 
 log = logging.getLogger("stile_lock")
@@ -452,6 +453,9 @@ class BaseHold(Guarded):
     _released = _entered = False
     _grants: Sequence[Grant] = ()
     _spans: tuple[Span, ...] = ()
+    _transactions: tuple[Transaction, ...] = ()  # those that may acquire its keys again, one for each database
+    _reentries: Reentries | None = None
+    _outers: tuple[BaseHold, ...] = ()  # if a transaction has acquired its keys again: the locks that own the grants
 
     def __init__(
         self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
@@ -459,7 +463,7 @@ class BaseHold(Guarded):
         self._client = client  # keeps the client from being garbage-collected
         self._driver, self._grants, self._keys, self._loss = driver, grants, keys, loss
         self._leases = grants  # those that must last: a resumed lock adds its claim
-        self.shared = grants[0].shared
+        self.shared = grants[0].share != 1
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
 
@@ -497,6 +501,8 @@ class BaseHold(Guarded):
         is none, the lock is released as usual. If the lock is lost before the transaction's commit, that commit raises
         LeaseLost and commits nothing.
 
+        Until the transaction ends, this thread or task can acquire the same keys again, and gets them at once.
+
         Args:
             database: A connection of Django; or a Session, scoped_session or Connection of SQLAlchemy, also an
                 asynchronous one.
@@ -504,13 +510,88 @@ class BaseHold(Guarded):
         Raises:
             TypeError: The database is something else.
             NotHeld, LeaseLost: The lock was released or lost.
+            NotGranted: This thread or task has got the lock only because it holds the key for another transaction.
+            RuntimeError: The client does not support this version of Django or SQLAlchemy.
         """
         span = transaction_of(database)
         self._grants[0].in_block = True
         self._check_held()
+        if not self._spans:
+            self._check_same_transaction(span)
         self._spans += (span,)
+        for lock in self._outers or (self,):
+            lock._allow_reentry(span)
+
+    def _belongs_to(self, transaction: Transaction) -> bool:
+        return any(known.database is transaction.database for known in self._transactions)
+
+    def _check_same_transaction(self, transaction: Transaction) -> None:
+        for outer in self._outers:
+            if outer._transactions and not outer._belongs_to(transaction):
+                raise NotGranted(
+                    f"{outer._name} is held until the commit of another session or connection, which this thread or "
+                    "task has left open: end that transaction first"
+                )
+
+    def _allow_reentry(self, transaction: Transaction) -> None:
+        if not self._belongs_to(transaction):
+            self._transactions += (transaction,)
+        for grant in self._grants:
+            note(self._driver, grant.key, self)
+
+    def _in_transaction(self) -> bool:
+        if self._released:
+            return False
+        postponed = any(span.watched for span in self._spans)
+        return any(t.is_open() or (t.begins_by_itself and not postponed) for t in self._transactions)
+
+    @classmethod
+    def _reenter(cls, keys: dict[bytes, str | bytes], outers: dict[bytes, BaseHold], loss: Any) -> Self:
+        """Returns a lock that uses the grants of the outer locks, and keeps these from being released."""
+        owners = tuple(dict.fromkeys(outers.values()))
+        grants = {grant.key: grant for outer in owners for grant in outer._grants}
+        lock = cls(owners[0]._client, owners[0]._driver, [grants[key] for key in keys], tuple(keys.values()), loss)
+        lock._outers = owners
+        lock._leases = [grant for outer in owners for grant in outer._leases]
+        try:
+            for outer in owners:
+                outer._add_reentry(loss.notify)
+            lock._check_held()
+        except BaseException:
+            lock._leave_outers()
+            raise
+        return lock
+
+    def _add_reentry(self, on_lost: Callable[[], None]) -> None:
+        if self._reentries is None:
+            self._reentries = Reentries()
+            self._spans += (self._reentries,)
+            self._loss.also = self._reentries.notify_lost
+        self._reentries.over = False
+        self._reentries.losses[on_lost] = None
+
+    def _end_reentry(self, on_lost: Callable[[], None]) -> None:
+        if reentries := self._reentries:
+            reentries.losses.pop(on_lost, None)
+            if reentries.watched and not reentries.is_open():
+                self._span_ended(reentries)
+
+    def _leave_outers(self) -> None:
+        """Releases a lock that a transaction has acquired again. Only the outer locks send anything."""
+        self._released = True
+        for outer in self._outers:
+            outer._end_reentry(self._loss.notify)
+
+    def _release_reentered(self) -> None:
+        try:
+            self._check_not_lost()
+        finally:
+            self._leave_outers()
 
     def _lost_error(self) -> LeaseLost:
+        for outer in self._outers:
+            if not outer._lasts():
+                return outer._lost_error()
         pairs = list(zip(self._keys, self._grants, strict=True))
         key, grant = next((pair for pair in pairs if not pair[1].held or monotonic() >= pair[1].expires), pairs[0])
         why = "it belongs to the parent process" if self._driver.inherited else grant.why_not_held()
@@ -620,6 +701,9 @@ class BaseHold(Guarded):
         """Releases the lock in the background, unless its release has begun. A failure is logged."""
         if self._released or (self._spans and self._postpone()):
             return
+        if self._outers:
+            self._leave_outers()
+            return
         attempt = Releasing(self._grants, False)
         try:
             self._released = True
@@ -635,11 +719,24 @@ class BaseHold(Guarded):
         self._release_later()
 
     def __del__(self) -> None:
-        for grant in self._grants:
+        for grant in () if self._outers else self._grants:
             grant.dropped = True
 
     def __reduce__(self) -> NoReturn:
         raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")
+
+
+def held_by_transaction(driver: Driver, key: bytes, share: int) -> BaseHold | None:
+    """Returns the lock with which the caller's open transaction holds the key. share is as on the wire."""
+    outer: BaseHold | None = noted_lock(driver, key)
+    if outer is None or not outer._in_transaction():
+        return None
+    if (share or math.inf) < (outer._grants[0].share or math.inf):
+        raise RuntimeError(
+            f"this transaction shares {wire.show(key)} with more holders than it now asks for, and would wait for its "
+            "own commit: acquire the stricter lock first"
+        )
+    return outer
 
 
 class BaseBlock(Guarded, Generic[H]):
@@ -700,9 +797,11 @@ class BaseLock(BaseHold):
 
         The client stops renewing it. The end of its block and close() do nothing to it. A resumed lock can be detached
         again: the call then sends the release of its claim before it returns, so the process may end at once. Raises
-        NotHeld or LeaseLost.
+        NotHeld or LeaseLost, and RuntimeError for a lock that a transaction has acquired again.
         """
         self._check_held()
+        if self._outers:
+            raise RuntimeError(f"{self._name} can't be detached: a transaction holds its key until the commit")
         self._driver.untie(self._grant.key, self.token)
         waits = self._grant.claim is not None and not self._driver.needs_this_thread()
         waiter = Waiter() if waits else None

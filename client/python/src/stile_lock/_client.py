@@ -27,6 +27,7 @@ from ._base import (
     LeadPauses,
     Seconds,
     check_arguments,
+    held_by_transaction,
     lease_to_ms,
     newer_options,
     stalled,
@@ -94,9 +95,12 @@ class Loss:
         self._lost = False
         self._events: list[threading.Event] = []  # if two threads each create one, the first counts
         self._set: Callable[[], None] | None = None
+        self.also: Callable[[], None] | None = None
 
     def notify(self) -> None:
         self._lost = True
+        if self.also:
+            self.also()
         if self._set:
             self._set()
 
@@ -135,6 +139,9 @@ class Hold(BaseHold):
             return
         if self._spans and self._postpone():
             self._check_not_lost()
+            return
+        if self._outers:
+            self._release_reentered()
             return
         attempt = Releasing(self._grants, fast)
         try:
@@ -389,7 +396,8 @@ class Client(BaseClient):
     ) -> Lock:
         """Waits for the lock and returns it. You must release it (SPEC.md 13.6).
 
-        The queue is first in, first out. Locks are not reentrant: a holder that acquires its key again waits.
+        The queue is first in, first out. Locks are not reentrant: a holder that acquires its key again waits. The
+        exception is a key that the caller's transaction holds: see Lock.hold_until_commit.
 
         Args:
             key: 1 to 255 bytes without spaces or control characters.
@@ -426,6 +434,8 @@ class Client(BaseClient):
         limit = self._max_hold if max_hold is None and not leads else to_max_hold(max_hold)
         attempt = Acquiring(data, wait_ms, lease_ms, renew, loss.notify, share, leads, to_value(value), limit)
         attempt.until_served = wait is UNTIL_SERVED
+        if not leads and (outer := held_by_transaction(driver, data, share)):
+            return Lock._reenter({data: key}, {data: outer}, loss)
         hook = self._hook
         began = monotonic() if hook else 0.0
         try:
@@ -542,11 +552,33 @@ class Client(BaseClient):
         and LeaseLost if a key is lost while it waits for another.
         """
         named, wait_ms, lease_ms = to_keys(keys), wait_to_ms(wait), lease_to_ms(lease)
-        driver, loss = self._drive(), Loss()
-        call = AcquireAll(
-            driver.machine, named, wait_ms, lease_ms, to_share(share, shared), to_value(value), loss.notify
-        )
-        call.max_hold = self._limit(max_hold)
+        permits, data, limit = to_share(share, shared), to_value(value), self._limit(max_hold)
+        driver = self._drive()
+        outers = {key: outer for key in named if (outer := held_by_transaction(driver, key, permits))}
+        missing = {key: name for key, name in named.items() if key not in outers}
+        if not missing:
+            return LockSet._reenter(named, outers, Loss())
+        acquired = self._acquire_all(driver, missing, wait_ms, lease_ms, permits, data, limit)
+        if not outers:
+            return acquired
+        try:
+            return LockSet._reenter(named, outers | dict.fromkeys(missing, acquired), Loss())
+        finally:
+            acquired._release_later()  # that waits for the release of the whole set
+
+    def _acquire_all(
+        self,
+        driver: Driver,
+        named: dict[bytes, str | bytes],
+        wait_ms: int,
+        lease_ms: int,
+        share: int,
+        value: bytes,
+        max_hold: float | None,
+    ) -> LockSet:
+        loss = Loss()
+        call = AcquireAll(driver.machine, named, wait_ms, lease_ms, share, value, loss.notify)
+        call.max_hold = max_hold
         began = monotonic() if self._hook else 0.0
         try:
             return perform(

@@ -91,11 +91,11 @@ class Grant:
     _timer: Timer | None = None
 
     def __init__(
-        self, machine: GrantHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, shared: bool = False
+        self, machine: GrantHost, conn: Conn, key: bytes, token: int, asked_ms: int, lease_ms: int, share: int = 1
     ) -> None:
         self.machine, self.conn, self.key, self.token = machine, conn, key, token
         self.asked_ms = asked_ms  # 0: the server's default
-        self.shared = shared  # others may hold the key, too
+        self.share = share  # how many may hold the key; 0: any number
         self.lease = lease_ms / 1000
         self.keeps: list[Keep] = []  # the first one is under way
         self._troubles = machine.troubles

@@ -338,8 +338,8 @@ class Loan:
             return False
         if token in self._grants or token in self._released or self.machine.knows(token):
             return False
-        asked.grant = grant = Grant(self.machine, link.conn, asked.key, token, asked.lease_ms, lease_ms)
-        grant.shared, grant.renews, grant.leads = asked.share != 1, asked.renews, asked.leads
+        asked.grant = grant = Grant(self.machine, link.conn, asked.key, token, asked.lease_ms, lease_ms, asked.share)
+        grant.renews, grant.leads = asked.renews, asked.leads
         grant.on_lost, grant.read_at = asked.on_lost, now
         grant.set_lease(asked.sent, grant.lease)
         if asked.max_hold:

@@ -7,6 +7,7 @@ import contextlib
 import gc
 import inspect
 import sys
+from collections.abc import Callable
 from types import FrameType
 from typing import Any
 
@@ -25,6 +26,7 @@ class Loss:
         self._generator: FrameType | None = None
         self.cancelled = False  # the loss has cancelled the block
         self._cancelling = 0
+        self.also: Callable[[], None] | None = None
 
     def event(self) -> asyncio.Event:
         """Returns the event of the running loop. An event works in one loop only."""
@@ -47,7 +49,10 @@ class Loss:
                 else:
                     event.set()
         if loop := self._loop:
-            loop.call_soon_threadsafe(self._cancel)
+            with contextlib.suppress(RuntimeError):
+                loop.call_soon_threadsafe(self._cancel)
+        if self.also:
+            self.also()
 
     def enter(self) -> bool:
         """Watches the block that begins, unless the lock is lost already."""

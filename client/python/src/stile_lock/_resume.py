@@ -188,7 +188,8 @@ class Resume(Script):
     ) -> None:
         super().__init__(machine)
         self._key, self._token, self._lease_ms = key, token, lease_ms
-        self._shared, self._on_lost = shared, on_lost
+        self._share = 0 if shared else 1
+        self._on_lost = on_lost
         self._name = f"resume {wire.show(key)}"
         self.grant: Resumed | None = None
 
@@ -203,7 +204,7 @@ class Resume(Script):
         if self._token in self.machine.grants:
             raise NotHeld(f"{self._name}: this client has that lock already: detach it first")
         self._check_claim()
-        grant = Resumed(self.machine, keep.conn, self._key, self._token, self._lease_ms, keep.lease_ms, self._shared)
+        grant = Resumed(self.machine, keep.conn, self._key, self._token, self._lease_ms, keep.lease_ms, self._share)
         grant.on_lost = self._on_lost
         if keep.copy_lost:  # with 0, that copy has asked for the lease in this answer (SPEC.md 13.11)
             grant.least = (self._lease_ms or keep.lease_ms) / 1000

@@ -13,7 +13,7 @@ from ._span import Span
 _HOLDERS = "_stile_lock_holders"  # the attribute of a connection or session that lists its postponed releases
 
 
-def transaction_of(database: Any) -> Span:
+def transaction_of(database: Any) -> Transaction:
     if hasattr(database, "vendor") and hasattr(database, "ops"):
         return _Django(database.ops.connection)  # django.db.connection is a proxy for that of the present thread
     if hasattr(database, "session_factory") and callable(database):
@@ -35,17 +35,19 @@ class _Holder(NamedTuple):
     ended: Callable[[], None]
 
 
-class _Transaction(Span):
+class Transaction(Span):
     """Whichever transaction a connection or session has when the lock would be released."""
 
+    begins_by_itself = True  # with its first statement, so it counts as the caller's transaction before that
+
     def __init__(self, database: Any) -> None:
-        self._database = database
+        self.database = database
 
     def watch(self, check: Callable[[], None], ended: Callable[[], None]) -> None:
-        if _HOLDERS not in vars(self._database):
-            vars(self._database)[_HOLDERS] = []
+        if _HOLDERS not in vars(self.database):
+            vars(self.database)[_HOLDERS] = []
             self._listen()
-        vars(self._database)[_HOLDERS].append(_Holder(check, ended))
+        vars(self.database)[_HOLDERS].append(_Holder(check, ended))
 
     def _listen(self) -> None:
         raise NotImplementedError
@@ -65,17 +67,17 @@ def _end(holders: list[_Holder]) -> None:
             raise
 
 
-class _Session(_Transaction):
+class _Session(Transaction):
     """Its listeners stay with the session, since SQLAlchemy can't remove a listener during its event."""
 
     def is_open(self) -> bool:
-        return bool(self._database.in_transaction())
+        return bool(self.database.in_transaction())
 
     def _listen(self) -> None:
         listen = sys.modules["sqlalchemy.event"].listen
-        listen(self._database, "before_commit", _check)
-        listen(self._database, "after_flush", _check)  # a commit flushes after before_commit, which may take long
-        listen(self._database, "after_transaction_end", self._ended)
+        listen(self.database, "before_commit", _check)
+        listen(self.database, "after_flush", _check)  # a commit flushes after before_commit, which may take long
+        listen(self.database, "after_transaction_end", self._ended)
 
     @staticmethod
     def _ended(session: object, transaction: Any) -> None:
@@ -83,7 +85,7 @@ class _Session(_Transaction):
             _end(vars(session)[_HOLDERS])
 
 
-class _Intercepted(_Transaction):
+class _Intercepted(Transaction):
     """A connection without events for the end of a transaction. Until that end, its methods are wrapped."""
 
     commit: str
@@ -93,18 +95,18 @@ class _Intercepted(_Transaction):
     ends_by_failing = False
 
     def _listen(self) -> None:
-        attributes = vars(self._database)
+        attributes = vars(self.database)
         self._names = (self.commit, *self.ends, *self.may_end)
         self._shadowed = {name: attributes[name] for name in self._names if name in attributes}
         for name in self._names:
-            attributes[name] = functools.partial(self._call, name, getattr(self._database, name))
+            attributes[name] = functools.partial(self._call, name, getattr(self.database, name))
 
     def _call(self, name: str, method: Callable[..., Any], *args: Any, **kwargs: Any) -> Any:
-        if name == self.commit and _HOLDERS in vars(self._database):
+        if name == self.commit and _HOLDERS in vars(self.database):
             try:
-                _check(self._database)
+                _check(self.database)
             except LeaseLost:
-                getattr(self._database, self.rollback)()  # neither library does that after such an error of a commit
+                getattr(self.database, self.rollback)()  # neither library does that after such an error of a commit
                 raise
         over = self.ends_by_failing
         try:
@@ -116,7 +118,7 @@ class _Intercepted(_Transaction):
                 self._stop()
 
     def _stop(self) -> None:
-        attributes = vars(self._database)
+        attributes = vars(self.database)
         if (holders := attributes.pop(_HOLDERS, None)) is not None:
             for name in self._names:
                 attributes.pop(name, None)
@@ -127,12 +129,13 @@ class _Intercepted(_Transaction):
 class _Django(_Intercepted):
     """on_commit would not do: Django tells nobody of a rollback, or that a commit is about to begin."""
 
+    begins_by_itself = False
     commit, rollback = "commit", "rollback"
     ends = ("rollback",)
     may_end = ("close", "savepoint_commit", "set_autocommit")
 
     def is_open(self) -> bool:
-        connection = self._database
+        connection = self.database
         if connection.connection is None or connection.closed_in_transaction:
             return False
         if connection.atomic_blocks:  # those of a TestCase last for the whole test, and never commit
@@ -148,4 +151,4 @@ class _Connection(_Intercepted):
     ends_by_failing = True
 
     def is_open(self) -> bool:
-        return bool(self._database.in_transaction())
+        return bool(self.database.in_transaction())
