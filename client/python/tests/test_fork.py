@@ -19,6 +19,7 @@ from typing import Any
 import billiard
 import pytest
 from test_client import certificate
+from test_hosts import run
 
 import stile_lock as stile
 from stile_lock import _dial
@@ -238,7 +239,6 @@ def test_gunicorn_with_a_preloaded_application(stile_node: str, tmp_path: Path) 
 
 
 def test_a_fork_under_gevent(stile_node: str) -> None:
-    """There the I/O thread is a greenlet, and goes on in the child."""
     program = """
 from gevent import monkey; monkey.patch_all()
 import os, sys, time, stile_lock
@@ -252,3 +252,23 @@ with locks.lock("parent"):
     result = subprocess.run([sys.executable, "-c", program, stile_node], capture_output=True, text=True, timeout=60)
     assert result.returncode == 0, result.stderr
     assert "Traceback" not in result.stderr
+
+
+@pytest.mark.parametrize("patch", ["import gevent.monkey as m; m.patch_all()", "import eventlet as m; m.monkey_patch()"])
+def test_the_parent_keeps_its_client_under_green_threads(stile_node: str, patch: str) -> None:
+    """Parent and child share the epoll instance of eventlet, so each is told of the other's descriptors."""
+    program = """
+import os, sys, time, stile_lock
+locks = stile_lock.Client(sys.argv[1], retry_for=60, free_after_exit=0)
+with locks.lock("parent") as lock:
+    for _ in range(5):
+        if (child := os.fork()) == 0:
+            for _ in range(20):
+                locks.acquire("child").release()
+            os._exit(0)
+        while not (ended := os.waitpid(child, os.WNOHANG))[0]:
+            time.sleep(0.02)
+        assert ended[1] == 0
+        lock.keep()
+"""
+    run(patch + program, stile_node)

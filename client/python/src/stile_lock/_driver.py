@@ -266,7 +266,9 @@ class Driver:
             elif key.data:
                 self._read(key.data)
             else:
-                self._woken.recv(256)
+                # After a fork, eventlet also reports a descriptor when the other process can read one of that number.
+                with contextlib.suppress(BlockingIOError):
+                    self._woken.recv(256)
         if began >= self._timers_rest:
             self._rested = False
             self.machine.tick(monotonic(), began)
