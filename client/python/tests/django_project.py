@@ -93,6 +93,11 @@ transaction.set_autocommit(True)
 assert balance() == 3
 assert "commit" not in vars(connections["default"]), "the connection is as it was"
 
+with pytest.MonkeyPatch.context() as patch, locks.lock("b") as lock:
+    patch.delattr(connections["default"], "atomic_blocks")
+    with pytest.raises(RuntimeError, match="this version of Django, whose DatabaseWrapper lacks atomic_blocks"):
+        lock.hold_until_commit(connection)
+
 
 class Tests(TestCase):  # type: ignore[misc]
     def test_the_transaction_of_the_test_does_not_count(self) -> None:

@@ -118,6 +118,14 @@ def test_a_lock_waits_for_each_of_its_databases(node: Server, path: Path) -> Non
             held.hold_until_commit(one)
 
 
+def test_a_version_without_a_private_part_is_refused(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    engine = sqlalchemy.create_engine("sqlite://")
+    with stile.Client(stile_node, retry_for=60) as locks, locks.lock("a") as lock, engine.connect() as connection:
+        monkeypatch.delattr(sqlalchemy.engine.Connection, "_commit_impl")
+        with pytest.raises(RuntimeError, match="this version of SQLAlchemy, whose Connection lacks _commit_impl"):
+            lock.hold_until_commit(connection)
+
+
 def test_sqlalchemy_with_asyncio(node: Server, path: Path) -> None:
     async def main() -> None:
         engine = aio.create_async_engine(f"sqlite+aiosqlite:///{path}")

@@ -254,16 +254,13 @@ class AsyncBlock(BaseBlock[H], contextlib.AsyncContextDecorator):
         self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
 
-    def _recreate_cm(self) -> AsyncBlock[H]:
-        return AsyncBlock(self._acquire)
-
     def __call__(self, func: F) -> F:
         check_coroutine(func)
         template.warn_of_fields(self._keys, func)
 
         @functools.wraps(func)
         async def call(*args: Any, **kwargs: Any) -> Any:
-            async with self._recreate_cm() as lock:
+            async with AsyncBlock(self._acquire) as lock:
                 return lock._outlast(func, await settle(func(*args, **kwargs)), awaited=True)
 
         return cast(F, call)

@@ -7,6 +7,8 @@ import sys
 from collections.abc import Coroutine, Generator
 from typing import Any
 
+from ._private import require, unsupported
+
 # These versions of TaskGroup cancel their own task when a child fails at the end of the block, and never uncancel it.
 GROUPS_FORGET = sys.version_info < (3, 13)
 
@@ -41,10 +43,15 @@ class Cancellable(Generator[Any, Any, None]):
 
     def _note_group(self, error: asyncio.CancelledError) -> None:
         caught = error.__traceback__  # it begins with the frame that has caught the error
-        if caught and caught.tb_frame.f_code is asyncio.TaskGroup.__aexit__.__code__:
-            names = caught.tb_frame.f_locals
-            if names["et"] is None and names["self"]._parent_cancel_requested:
-                self._groups.add(names["self"])
+        if not (caught and caught.tb_frame.f_globals.get("__name__") == asyncio.TaskGroup.__module__):
+            return
+        names = caught.tb_frame.f_locals
+        if "et" not in names:
+            raise unsupported("Python", "TaskGroup", "the variable et")
+        group = names["self"]
+        require("Python", group, "_parent_cancel_requested")
+        if names["et"] is None and group._parent_cancel_requested:
+            self._groups.add(group)
 
 
 def _cancelling() -> int:

@@ -220,16 +220,13 @@ class Block(BaseBlock[H], contextlib.ContextDecorator):
         self._acquire, self._keys = acquire, keys
         self._in_use = threading.Lock()
 
-    def _recreate_cm(self) -> Block[H]:
-        return Block(self._acquire)
-
     def __call__(self, func: F) -> F:
         check_synchronous(func)
         template.warn_of_fields(self._keys, func)
 
         @functools.wraps(func)
         def call(*args: Any, **kwargs: Any) -> Any:
-            with self._recreate_cm() as lock:
+            with Block(self._acquire) as lock:
                 return lock._outlast(func, func(*args, **kwargs), awaited=False)
 
         return cast(F, call)

@@ -12,6 +12,7 @@ from typing import Protocol
 from . import _wire as wire
 from ._address import Address
 from ._endpoint import RECONNECT_EVERY
+from ._private import require
 from ._timers import NEVER, Timer, Timers
 
 FIRST_PAUSE = 0.25
@@ -60,6 +61,7 @@ class Lifelines:
         self._lines: dict[Address, Lifeline] = {}
         self._indirect: set[Address] = set()  # enough tries would find a port that matches by chance
         self._closed = self._warned = False
+        require("Python", _thread, "RLock")
         self._arming = _thread.RLock()  # gevent does not replace this kind
 
     @property

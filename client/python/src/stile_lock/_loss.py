@@ -9,10 +9,29 @@ import inspect
 import sys
 from collections.abc import Callable
 from types import FrameType
-from typing import Any
+from typing import Any, Literal
+
+from ._private import unsupported
 
 LOOK_AGAIN = 0.02  # how often to look for a task that runs a generator whose lock is lost
 _ASYNCHRONOUS = inspect.CO_COROUTINE | inspect.CO_ASYNC_GENERATOR
+
+
+class _Event(asyncio.Event):
+    """Knows the loop of its waiters, also if it was created outside of a loop."""
+
+    loop: asyncio.AbstractEventLoop | None = None
+
+    async def wait(self) -> Literal[True]:
+        self.loop = asyncio.get_running_loop()
+        return await super().wait()
+
+
+def _running_loop() -> asyncio.AbstractEventLoop | None:
+    try:
+        return asyncio.get_running_loop()
+    except RuntimeError:
+        return None
 
 
 class Loss:
@@ -20,7 +39,7 @@ class Loss:
 
     def __init__(self) -> None:
         self.lost = False
-        self._events: dict[asyncio.AbstractEventLoop | None, asyncio.Event] = {}
+        self._events: dict[asyncio.AbstractEventLoop | None, _Event] = {}
         self._loop: asyncio.AbstractEventLoop | None = None  # that of the block
         self._task: asyncio.Task[Any] | None = None
         self._generator: FrameType | None = None
@@ -30,11 +49,7 @@ class Loss:
 
     def event(self) -> asyncio.Event:
         """Returns the event of the running loop. An event works in one loop only."""
-        try:
-            loop = asyncio.get_running_loop()
-        except RuntimeError:
-            loop = None
-        event = self._events.setdefault(loop, asyncio.Event())
+        event = self._events.setdefault(_running_loop(), _Event())
         if self.lost:
             event.set()
         return event
@@ -44,7 +59,7 @@ class Loss:
         self.lost = True
         for loop, event in list(self._events.items()):
             with contextlib.suppress(RuntimeError):  # the loop is closed
-                if loop := loop or getattr(event, "_loop", None):
+                if loop := loop or event.loop:
                     loop.call_soon_threadsafe(event.set)
                 else:
                     event.set()
@@ -66,7 +81,7 @@ class Loss:
 
     def may_await(self) -> bool:
         """Whether the block may await while it is being closed: a generator may, inside of its loop."""
-        return self._generator is not None and asyncio._get_running_loop() is not None
+        return self._generator is not None and _running_loop() is not None
 
     def _cancel(self) -> None:
         if self._loop is None or self.cancelled:  # each key of a set reports its own loss
@@ -109,7 +124,15 @@ def runs(task: asyncio.Task[Any], generator: FrameType) -> bool:
         elif hasattr(step, "cr_await"):
             step = step.cr_await
         elif type(step).__name__ in ("async_generator_asend", "async_generator_athrow", "anext_awaitable"):
-            step = gc.get_referents(step)[0]  # these have no attribute for what they wrap
+            step = _wrapped_by(step)
         else:
             break
     return False
+
+
+def _wrapped_by(step: object) -> object:
+    """Returns the generator or awaitable behind the result of anext(). CPython has no attribute for it."""
+    for part in gc.get_referents(step):
+        if inspect.isasyncgen(part) or inspect.isawaitable(part):
+            return part
+    raise unsupported("Python", type(step).__name__, "a reference to its generator")

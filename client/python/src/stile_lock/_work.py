@@ -20,6 +20,18 @@ FUTURES = (asyncio.Future, concurrent.futures.Future)
 _PLAIN = frozenset([type(None), bool, int, float, str, bytes, tuple, list, dict])  # faster than isinstance with an ABC
 
 
+def _generator() -> Generator[None, None, None]:
+    yield
+
+
+async def _async_generator() -> AsyncGenerator[None, None]:
+    yield
+
+
+# contextlib has no public names for these classes.
+_MANAGERS = (type(contextlib.contextmanager(_generator)()), type(contextlib.asynccontextmanager(_async_generator)()))
+
+
 def check_synchronous(func: Callable[..., object]) -> None:
     if inspect.iscoroutinefunction(func) or inspect.isgeneratorfunction(func) or inspect.isasyncgenfunction(func):
         raise TypeError(f"{func!r} would run after the release: use AsyncClient, or `with` inside the function")
@@ -54,7 +66,7 @@ def check_result(func: Callable[..., object], result: object, awaited: bool) -> 
         kind, advice = "a coroutine", "await it inside the function" if awaited else "use AsyncClient"
     elif isinstance(result, (Generator, AsyncGenerator)):
         kind, advice = "a generator", f"return a list, or take the lock with {statement} inside the generator"
-    elif isinstance(result, contextlib._GeneratorContextManagerBase):
+    elif isinstance(result, _MANAGERS):
         kind, advice = "a context manager", f"take the lock with {statement} around its yield"
     else:
         return
