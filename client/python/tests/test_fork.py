@@ -254,7 +254,9 @@ with locks.lock("parent"):
     assert "Traceback" not in result.stderr
 
 
-@pytest.mark.parametrize("patch", ["import gevent.monkey as m; m.patch_all()", "import eventlet as m; m.monkey_patch()"])
+@pytest.mark.parametrize(
+    "patch", ["import gevent.monkey as m; m.patch_all()", "import eventlet as m; m.monkey_patch()"]
+)
 def test_the_parent_keeps_its_client_under_green_threads(stile_node: str, patch: str) -> None:
     """Parent and child share the epoll instance of eventlet, so each is told of the other's descriptors."""
     program = """
