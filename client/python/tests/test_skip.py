@@ -201,7 +201,7 @@ def test_every_form_outlasts_a_restart(node: Server) -> None:
     async def work(*_: object) -> bool:
         return True
 
-    async def main() -> list[object]:
+    async def main() -> object:
         calls: list[Any] = [
             asyncio.to_thread(threads.run_if_free, "a", lambda lock: None),
             asyncio.to_thread(threads.locked("b", skip_if_busy=True)(lambda: True)),

@@ -19,16 +19,11 @@ from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
-    BaseBlock,
     BaseClient,
-    BaseHold,
-    BaseLock,
-    BaseLockSet,
     LeadLog,
     LeadPauses,
     Seconds,
     check_arguments,
-    held_by_transaction,
     lease_to_ms,
     newer_options,
     stalled,
@@ -45,6 +40,7 @@ from ._cancels import Cancellable
 from ._driver import Driver
 from ._ear import ask
 from ._errors import Closed, NotGranted, StileError, for_caller
+from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
 from ._interrupt import guarded
@@ -463,7 +459,7 @@ class AsyncClient(BaseClient):
         self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss, began: float | None
     ) -> AsyncLock:
         assert grant
-        return self._reported(AsyncLock(self, driver, (grant,), (key,), loss), began)
+        return AsyncLock(self, driver, (grant,), (key,), loss)._reported(began)
 
     async def _pause(self, seconds: float) -> None:
         """Returns after that time, or when the client is closed."""
@@ -581,9 +577,7 @@ class AsyncClient(BaseClient):
             return await perform(
                 driver,
                 call,
-                lambda: self._reported(
-                    AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss), began
-                ),
+                lambda: AsyncLockSet(self, driver, tuple(call.grants), tuple(named.values()), loss)._reported(began),
                 self._backstop(wait_ms, len(named)),
             )
         except BaseException as error:

@@ -1,4 +1,4 @@
-"""The parts that Client and AsyncClient have in common."""
+"""The parts that Client and AsyncClient have in common. Those of their locks are in _handle.py."""
 
 from __future__ import annotations
 
@@ -14,9 +14,9 @@ import threading
 import time
 import weakref
 import zoneinfo
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable
 from datetime import timedelta, tzinfo
-from typing import Any, Generic, NamedTuple, NoReturn, Self, TypeVar
+from typing import Any, NamedTuple, NoReturn, Self
 
 from . import _fork as fork
 from . import _wire as wire
@@ -25,20 +25,15 @@ from ._address import parse_addresses
 from ._driver import Driver
 from ._endpoint import CONNECT_TIMEOUT, RECONNECT_EVERY
 from ._environment import read_environment
-from ._errors import Closed, Forbidden, LeaseLost, NotGranted, NotHeld, StileError, Undelivered, Unsupported, for_caller
-from ._events import Event, Hook, Tenure
-from ._held import DELIVER_FOR, Grant, Keep
-from ._interrupt import Guarded, is_interrupt
-from ._loan import Releasing
-from ._machine import Machine
+from ._errors import Closed, Forbidden, NotGranted, StileError, Unsupported
+from ._events import Event, Hook
+from ._held import DELIVER_FOR
+from ._interrupt import is_interrupt
 from ._once import OnceCall
 from ._periods import NAMES, length_of, period_end
-from ._reentry import Reentries, note, noted_lock
-from ._runtime import Waiter, monotonic
+from ._runtime import monotonic
 from ._settings import Secret, Settings
-from ._span import Span
-from ._transaction import Transaction, transaction_of
-from ._work import Unfinished, spans_of
+from ._work import Unfinished
 
 log = logging.getLogger("stile_lock")
 
@@ -51,8 +46,6 @@ MAX_KEYS = 1000
 ONCE_WAIT = 5.0  # allows for machines that start a job at slightly different times
 
 Seconds = float | timedelta
-T = TypeVar("T")
-H = TypeVar("H", bound="BaseHold")
 
 
 def to_ms(value: Seconds, what: str) -> int:
@@ -388,12 +381,6 @@ class BaseClient:
         lease_ms, permits, offset = lease_to_ms(lease), to_share(share, False), time.time() - monotonic()
         return OnceCall(driver.machine, to_key(key), every, place, within, lease_ms, permits, offset, on_lost)
 
-    def _reported(self, lock: H, began: float | None) -> H:
-        """Tells the hook of a new lock. Call it where an interrupt in the hook still undoes the call."""
-        if self._hook:
-            lock._report(self._hook, began)
-        return lock
-
     def _not_run(self, key: str | bytes, began: float, call: OnceCall) -> None:
         if self._hook:
             self._hook.failed(key, began, NotGranted(f"once {key!r}: {call.result.status}"))
@@ -447,395 +434,8 @@ if hasattr(os, "register_at_fork"):
     os.register_at_fork(before=_before_fork, after_in_parent=fork.end_in_parent, after_in_child=_after_fork)
 
 
-class BaseHold(Guarded):
-    """What one lock and a set of locks have in common."""
-
-    _released = _entered = False
-    _grants: Sequence[Grant] = ()
-    _spans: tuple[Span, ...] = ()
-    _transactions: tuple[Transaction, ...] = ()  # those that may acquire its keys again, one for each database
-    _reentries: Reentries | None = None
-    _outers: tuple[BaseHold, ...] = ()  # if a transaction has acquired its keys again: the locks that own the grants
-
-    def __init__(
-        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
-    ) -> None:
-        self._client = client  # keeps the client from being garbage-collected
-        self._driver, self._grants, self._keys, self._loss = driver, grants, keys, loss
-        self._leases = grants  # those that must last: a resumed lock adds its claim
-        self.shared = grants[0].share != 1
-        """Whether this is a permit or a read lock. Pass it to fence.update."""
-        self._fast = client._fast_release
-
-    @property
-    def _name(self) -> str:
-        return f"lock {self._keys[0]!r}" + (f" and {len(self._keys) - 1} more" if len(self._keys) > 1 else "")
-
-    @property
-    def expires(self) -> float:
-        """When the lease ends, by time.monotonic(). It is never later than the server's own end."""
-        return min(grant.expires for grant in self._leases)
-
-    @property
-    def held(self) -> bool:
-        """Whether the lock is held: neither released nor lost."""
-        return not self._released and self._lasts()
-
-    def _lasts(self) -> bool:
-        now = monotonic()
-        for grant in self._leases:
-            if not grant.held or grant.released or now >= grant.expires:
-                return False
-        return not self._driver.inherited
-
-    def hold_until_commit(self, database: Any) -> None:
-        """Postpones the release until the database's transaction has committed or rolled back.
-
-            with transaction.atomic():
-                with locks.lock("account/7") as lock:
-                    lock.hold_until_commit(django.db.connection)
-                    withdraw(7)
-                send_receipt(7)  # the lock is still held
-
-        The transaction that counts is the one that is open when the block ends, or when release() is called. If there
-        is none, the lock is released as usual. If the lock is lost before the transaction's commit, that commit raises
-        LeaseLost and commits nothing.
-
-        Until the transaction ends, this thread or task can acquire the same keys again, and gets them at once.
-
-        Args:
-            database: A connection of Django; or a Session, scoped_session or Connection of SQLAlchemy, also an
-                asynchronous one.
-
-        Raises:
-            TypeError: The database is something else.
-            NotHeld, LeaseLost: The lock was released or lost.
-            NotGranted: This thread or task has got the lock only because it holds the key for another transaction.
-            RuntimeError: The client does not support this version of Django or SQLAlchemy.
-        """
-        span = transaction_of(database)
-        self._grants[0].in_block = True
-        self._check_held()
-        if not self._spans:
-            self._check_same_transaction(span)
-        self._spans += (span,)
-        for lock in self._outers or (self,):
-            lock._allow_reentry(span)
-
-    def _belongs_to(self, transaction: Transaction) -> bool:
-        return any(known.database is transaction.database for known in self._transactions)
-
-    def _check_same_transaction(self, transaction: Transaction) -> None:
-        for outer in self._outers:
-            if outer._transactions and not outer._belongs_to(transaction):
-                raise NotGranted(
-                    f"{outer._name} is held until the commit of another session or connection, which this thread or "
-                    "task has left open: end that transaction first"
-                )
-
-    def _allow_reentry(self, transaction: Transaction) -> None:
-        if not self._belongs_to(transaction):
-            self._transactions += (transaction,)
-        for grant in self._grants:
-            note(self._driver, grant.key, self)
-
-    def _in_transaction(self) -> bool:
-        if self._released:
-            return False
-        postponed = any(span.watched for span in self._spans)
-        return any(t.is_open() or (t.begins_by_itself and not postponed) for t in self._transactions)
-
-    @classmethod
-    def _reenter(cls, keys: dict[bytes, str | bytes], outers: dict[bytes, BaseHold], loss: Any) -> Self:
-        """Returns a lock that uses the grants of the outer locks, and keeps these from being released."""
-        owners = tuple(dict.fromkeys(outers.values()))
-        grants = {grant.key: grant for outer in owners for grant in outer._grants}
-        lock = cls(owners[0]._client, owners[0]._driver, [grants[key] for key in keys], tuple(keys.values()), loss)
-        lock._outers = owners
-        lock._leases = [grant for outer in owners for grant in outer._leases]
-        try:
-            for outer in owners:
-                outer._add_reentry(loss.notify)
-            lock._check_held()
-        except BaseException:
-            lock._leave_outers()
-            raise
-        return lock
-
-    def _add_reentry(self, on_lost: Callable[[], None]) -> None:
-        if self._reentries is None:
-            self._reentries = Reentries()
-            self._spans += (self._reentries,)
-            self._loss.also = self._reentries.notify_lost
-        self._reentries.over = False
-        self._reentries.losses[on_lost] = None
-
-    def _end_reentry(self, on_lost: Callable[[], None]) -> None:
-        if reentries := self._reentries:
-            reentries.losses.pop(on_lost, None)
-            if reentries.watched and not reentries.is_open():
-                self._span_ended(reentries)
-
-    def _leave_outers(self) -> None:
-        """Releases a lock that a transaction has acquired again. Only the outer locks send anything."""
-        self._released = True
-        for outer in self._outers:
-            outer._end_reentry(self._loss.notify)
-
-    def _release_reentered(self) -> None:
-        try:
-            self._check_not_lost()
-        finally:
-            self._leave_outers()
-
-    def _lost_error(self) -> LeaseLost:
-        for outer in self._outers:
-            if not outer._lasts():
-                return outer._lost_error()
-        pairs = list(zip(self._keys, self._grants, strict=True))
-        key, grant = next((pair for pair in pairs if not pair[1].held or monotonic() >= pair[1].expires), pairs[0])
-        why = "it belongs to the parent process" if self._driver.inherited else grant.why_not_held()
-        return LeaseLost(f"lock {key!r} was lost: {why}")
-
-    def _check_held(self) -> None:
-        if self._released:
-            raise NotHeld(f"{self._name} was released: acquire it again")
-        if not self.held:
-            raise self._lost_error()
-
-    def _enter(self) -> None:
-        """Refuses a block that would run, or continue, without the lock."""
-        self._grants[0].in_block = True  # only a resumed lock needs it, which has one grant
-        if self._released or not self._lasts():
-            self._check_held()
-        if self._entered:
-            raise RuntimeError(f"{self._name} is already used by another block, which will release it")
-        self._entered = True
-
-    def _outlast(self, func: Callable[..., object], result: T, awaited: bool) -> T:
-        """Returns the result of a decorated function, unless its work would run without the lock."""
-        self._spans += spans_of(func, result, awaited)
-        return result
-
-    def _postpone(self) -> bool:
-        """Leaves the release to the end of the spans that are open. Returns False if there are none."""
-        spans = [span for span in self._spans if not span.over and (span.watched or span.is_open())]
-        for span in spans:
-            if not span.watched:
-                span.watch(self._check_not_lost, functools.partial(self._span_ended, span))
-                span.watched = True
-        return bool(spans)
-
-    def _check_not_lost(self) -> None:
-        if not (self._released or self.held):
-            raise self._lost_error()
-
-    def _span_ended(self, span: Span) -> None:
-        span.over = True
-        try:
-            self._release_after_span()
-        except StileError as lost:  # the work is done, so an exception would mislead
-            log.warning("after the end of its block: %s", lost)
-
-    def _release_after_span(self) -> None:
-        self._release_later()
-
-    def _begin_release(self) -> None:
-        """Raises if the lock is lost."""
-        held = self._lasts()
-        if self._client._hook:
-            self._report_end()
-        if not held:
-            raise self._lost_error()
-
-    def _report(self, hook: Hook, began: float | None) -> None:
-        """Reports the waits, if there were any, and begins the holds."""
-        now = monotonic()
-        for key, grant in zip(self._keys, self._grants, strict=True):
-            try:
-                if began is not None:
-                    hook.emit(Event("wait", key, grant.token, now - began))
-            finally:
-                grant.tenure = Tenure(hook, key, grant.token, now)
-            if not grant.held:  # the I/O thread may have found no tenure
-                grant.tenure.lost(self._lost_error())
-
-    def _report_end(self) -> None:
-        for grant in () if self._driver.inherited else self._grants:
-            if grant.tenure and not (grant.held and monotonic() < grant.expires):
-                grant.tenure.lost(self._lost_error())
-            elif grant.tenure:
-                grant.tenure.ended()
-
-    def _go_on(self, attempt: Releasing) -> None:
-        """Leaves the release to the I/O thread."""
-        if not self._driver.inherited:
-            self._driver.post(attempt.go_on)
-
-    def _waits_despite(self, error: BaseException) -> bool:
-        """Whether a release waits for its answer before it reports the loss.
-
-        It does after close(), because the process is probably about to end (SPEC.md 13.31).
-        """
-        if not (self._client._closed and isinstance(error, LeaseLost)):
-            return False
-        return not (self._driver.inherited or self._driver.needs_this_thread())
-
-    def _leave_behind(self, attempt: Releasing) -> None:
-        """Leaves the release to the I/O thread, which logs its failure."""
-        attempt.left = True
-        self._go_on(attempt)
-
-    def _end_release(self, attempt: Releasing, in_time: bool, must_confirm: bool) -> None:
-        """Raises the first error of the releases, with the others as its notes."""
-        if must_confirm and not in_time:
-            raise Undelivered(f"release of {self._name}: the client's thread does not run", may_have_happened=True)
-        if not in_time:
-            log.warning("no server has confirmed the release of %s yet; retrying in the background", self._name)
-        if errors := [delivery.error for delivery in attempt.calls if delivery.error and not delivery.left]:
-            for other in errors[1:]:
-                errors[0].add_note(str(other))
-            raise for_caller(errors[0])
-
-    def _release_later(self) -> None:
-        """Releases the lock in the background, unless its release has begun. A failure is logged."""
-        if self._released or (self._spans and self._postpone()):
-            return
-        if self._outers:
-            self._leave_outers()
-            return
-        attempt = Releasing(self._grants, False)
-        try:
-            self._released = True
-            self._begin_release()
-            attempt.left = True
-        except LeaseLost as lost:
-            log.warning("after the end of its block: %s", lost)
-        finally:
-            self._go_on(attempt)
-
-    def _cut_short(self, _: object = None) -> None:
-        """Ends the block of the lock, whose beginning or end an exception has interrupted."""
-        self._release_later()
-
-    def __del__(self) -> None:
-        for grant in () if self._outers else self._grants:
-            grant.dropped = True
-
-    def __reduce__(self) -> NoReturn:
-        raise TypeError("a lock can't be pickled: pass its key and token instead, as detach() returns them")
-
-
-def held_by_transaction(driver: Driver, key: bytes, share: int) -> BaseHold | None:
-    """Returns the lock with which the caller's open transaction holds the key. share is as on the wire."""
-    outer: BaseHold | None = noted_lock(driver, key)
-    if outer is None or not outer._in_transaction():
-        return None
-    if (share or math.inf) < (outer._grants[0].share or math.inf):
-        raise RuntimeError(
-            f"this transaction shares {wire.show(key)} with more holders than it now asks for, and would wait for its "
-            "own commit: acquire the stricter lock first"
-        )
-    return outer
-
-
-class BaseBlock(Guarded, Generic[H]):
-    """What the results of lock() have in common. One block at a time may use such a result."""
-
-    _in_use: threading.Lock
-    _lock: H | None = None
-
-    def _begin(self) -> None:
-        if not self._in_use.acquire(False):
-            raise RuntimeError("another block is using this result of lock(): call lock() for each block")
-
-    def _cut_short(self, lock: H | None, _: object = None) -> None:
-        """Ends a block that has failed to begin or to end. The next block may have begun meanwhile."""
-        if self._lock is lock:
-            self._lock = None
-            self._in_use.release()
-        if lock:
-            lock._cut_short()
-
-
 class Detached(NamedTuple):
     """What resume needs."""
 
     key: str | bytes
     token: int
-
-
-class BaseLockSet(BaseHold):
-    @property
-    def tokens(self) -> dict[str | bytes, int]:
-        """The fencing token of each key."""
-        return {key: grant.token for key, grant in zip(self._keys, self._grants, strict=True)}
-
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.tokens} {'held' if self.held else 'not held'}>"
-
-
-class BaseLock(BaseHold):
-    _may_block = False  # whether a method may make its thread wait for a server
-
-    def __init__(
-        self, client: BaseClient, driver: Driver, grants: Sequence[Grant], keys: Sequence[str | bytes], loss: Any
-    ) -> None:
-        BaseHold.__init__(self, client, driver, grants, keys, loss)
-        self._grant = grants[0]
-        self.key = keys[0]
-        self.token = self._grant.token
-        """The fencing token: greater than that of every earlier grant (SPEC.md 8)."""
-
-    def _count_claim(self) -> Self:
-        assert self._grant.claim
-        self._leases = (self._grant, self._grant.claim)
-        return self
-
-    def detach(self) -> Detached:
-        """Gives the lock up without a release, so that another process can resume it before its lease ends.
-
-        The client stops renewing it. The end of its block and close() do nothing to it. A resumed lock can be detached
-        again: the call then sends the release of its claim before it returns, so the process may end at once. Raises
-        NotHeld or LeaseLost, and RuntimeError for a lock that a transaction has acquired again.
-        """
-        self._check_held()
-        if self._outers:
-            raise RuntimeError(f"{self._name} can't be detached: a transaction holds its key until the commit")
-        self._driver.untie(self._grant.key, self.token)
-        waits = self._grant.claim is not None and not self._driver.needs_this_thread()
-        waiter = Waiter() if waits else None
-        try:
-            self._released = True
-            self._report_end()
-        finally:
-            self._driver.post(functools.partial(self._pass_on, waiter))
-        if waiter:
-            waiter.wait(RELEASE_WAIT)  # at worst the claim ends with its lease
-        return Detached(self.key, self.token)
-
-    def _pass_on(self, waiter: Waiter | None, machine: Machine, now: float) -> None:
-        release = self._grant.pass_on(now)
-        if waiter is None:
-            return
-        if release and self._may_block and not release.done:
-            release.notify = waiter.notify
-        else:
-            machine.callbacks.append(waiter.notify)  # callbacks come after the writes
-
-    def _begin_keep(self, keep: Keep, last: bool, notify: Callable[[], None]) -> None:
-        """Sends a renewal, or raises. After the last one the key stays held, even if the program exits."""
-        self._check_held()
-        self._driver.check_may_wait()
-        if last and keep.op == b"K":  # a record needs no untie
-            self._driver.untie(self._grant.key, self.token)
-        keep.notify, send = notify, self._grant.leave if last else self._grant.begin
-        try:
-            if last:
-                self._released = True
-                self._report_end()
-        finally:
-            self._driver.post(lambda machine, now: send(keep, now))
-
-    def __repr__(self) -> str:
-        return f"<{type(self).__name__} {self.key!r} token={self.token} {'held' if self.held else 'not held'}>"

@@ -18,16 +18,11 @@ from ._base import (
     ONCE_WAIT,
     RELEASE_BACKSTOP,
     RELEASE_WAIT,
-    BaseBlock,
     BaseClient,
-    BaseHold,
-    BaseLock,
-    BaseLockSet,
     LeadLog,
     LeadPauses,
     Seconds,
     check_arguments,
-    held_by_transaction,
     lease_to_ms,
     newer_options,
     stalled,
@@ -42,6 +37,7 @@ from ._base import (
 from ._call import Call, Pause
 from ._driver import Driver
 from ._errors import Closed, NotGranted, StileError, for_caller
+from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
 from ._held import Grant, Keep
 from ._holder import Change, Holder, Look
 from ._interrupt import guarded
@@ -456,7 +452,7 @@ class Client(BaseClient):
 
     def _lock(self, driver: Driver, grant: Grant | None, key: str | bytes, loss: Loss, began: float | None) -> Lock:
         assert grant
-        return self._reported(Lock(self, driver, (grant,), (key,), loss), began)
+        return Lock(self, driver, (grant,), (key,), loss)._reported(began)
 
     def _pause(self, seconds: float) -> None:
         """Returns after that time, or when the client is closed."""
@@ -581,7 +577,7 @@ class Client(BaseClient):
             return perform(
                 driver,
                 call,
-                lambda: self._reported(LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss), began),
+                lambda: LockSet(self, driver, tuple(call.grants), tuple(named.values()), loss)._reported(began),
                 self._backstop(wait_ms, len(named)),
             )
         except BaseException as error:

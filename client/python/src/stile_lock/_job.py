@@ -5,8 +5,8 @@ from __future__ import annotations
 import logging
 import time
 
-from ._base import BaseLock
 from ._errors import StileError
+from ._handle import BaseLock
 from ._held import Keep
 from ._once import OnceCall
 from ._runtime import monotonic
