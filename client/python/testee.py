@@ -177,7 +177,10 @@ class Testee:
             async with block_of(self.client, request, wait, lease) as lock:
                 entered = True
                 self.entered(number, lock)
-                await asyncio.shield(leave)
+                try:
+                    await asyncio.shield(leave)
+                finally:
+                    await leave  # like work that takes its time to stop, after a loss or close has cancelled it
         finally:
             if entered:
                 request.update(await leave)
@@ -227,6 +230,8 @@ class Testee:
                 leave.set_result(request)
             else:
                 self.say(id=request["id"], failed=f"no block of request {request['lock']}")
+        for leave in self.blocks.values():  # or the testee could not exit
+            leave.set_result({})
 
 
 def block_of(client: Any, request: dict[str, Any], wait: float | None, lease: float | None) -> Any:
