@@ -1,0 +1,24 @@
+# shellcheck shell=bash disable=SC2154 # lib.sh sets root and work
+
+# released_python DIR runs the Python tests of the release in DIR against today's client and server.
+released_python() {
+  local release=${1##*/} tests=$1/client/python lib=$work/python-client tool commits test options=()
+  if [ ! -d "$tests" ]; then
+    echo "$release has no Python client."
+    return 0
+  fi
+  tool=$(tool_python) || return
+  # Installed, because pytest finds the fixtures by the package's metadata.
+  if [ ! -d "$lib" ]; then
+    quiet "$tool/bin/pip" install --no-deps --no-build-isolation --target "$lib" "$root/client/python"
+  fi
+  while read -r commits test _; do
+    [[ ,$commits, == *,$release,* ]] || continue
+    if [[ $test == *::* ]]; then options+=(--deselect "tests/$test"); else options+=(--ignore "tests/$test"); fi
+  done <"$root/.ci/released-tests.d/python.txt"
+  (
+    cd "$tests" &&
+      PYTHONPATH=$lib STILED=$root/bin/stiled \
+        "$tool/bin/python" -m pytest -p no:cacheprovider --basetemp "$work/python-$release" "${options[@]}"
+  )
+}
