@@ -62,21 +62,22 @@ finally:
     say("closed")
 """,
     "asyncio.run cancels the tasks": """
-async def job(locks):
+async def job(locks, main_task):
     async with locks.lock("door", lease=600):
         try:
             begin()
             await asyncio.sleep(600)
         finally:
-            with contextlib.suppress(asyncio.CancelledError):
-                await asyncio.sleep(600)  # until main has ended
+            while not main_task.done():  # the cancellations by close and by asyncio.run may come as one
+                with contextlib.suppress(asyncio.CancelledError):
+                    await asyncio.sleep(0.01)
             say("closed")
             finish()
 async def main():
     stop = asyncio.Event()
     asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
     async with stile_lock.AsyncClient(address, **options) as locks:
-        task = asyncio.create_task(job(locks))
+        task = asyncio.create_task(job(locks, asyncio.current_task()))
         await stop.wait()
 asyncio.run(main())
 """,
