@@ -81,6 +81,22 @@ jobs:
           node-version: "20"
       - run: make test-deps
       - run: make released-tests
+  # The Python client relies on private parts of CPython, Django and SQLAlchemy.
+  python-versions:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - run: make test-deps build
+      # The runner has Miniconda.
+      - run: |
+          "$CONDA/bin/conda" create -qy -p "$RUNNER_TEMP/mamba" --override-channels -c conda-forge micromamba
+          PATH=$PATH:$RUNNER_TEMP/mamba/bin client/python/check-versions
   # Only root can mount ext4 and xfs, so the job above skips these clusters.
   file-systems:
     runs-on: ubuntu-latest
