@@ -28,7 +28,7 @@ final class Hook {
           TimeUnit.SECONDS,
           new LinkedBlockingQueue<>(),
           task -> Driver.daemon("stile-events", task),
-          (task, closedPool) -> task.run());
+          (task, closedPool) -> Driver.daemon("stile-events", task).start());
 
   Hook(Consumer<StileEvent> listener, System.Logger logger) {
     this.listener = listener;

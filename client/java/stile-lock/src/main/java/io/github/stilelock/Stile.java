@@ -777,10 +777,17 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Ends all calls with a {@link ClientClosedException}, and closes the connections. Releases under
-   * way get one second, and so do {@linkplain #lead leaders} to stop and resign, and the holders of
-   * {@linkplain #asLock views} to unlock. Other locks that are still held are not released, since
-   * their work may be running: they count as lost, and their leases run out.
+   * Ends all calls with a {@link ClientClosedException}, and stops all renewals. Releases under way
+   * get one second, and so do {@linkplain #lead leaders} to stop and resign, and the holders of
+   * {@linkplain #asLock views} to unlock. The call does not wait for other work.
+   *
+   * <p>Closing releases no lock, since its work may be running. Each held lock counts as lost,
+   * which interrupts a block such as {@link #runLocked}. The end of the block, or {@link
+   * StileLock#close}, still releases the lock, and throws {@link LeaseLostException}. A {@linkplain
+   * #resume resumed} lock is detached instead, so that another caller can resume it.
+   *
+   * <p>The connections and a daemon thread stay until each lock is released or its lease has ended.
+   * So {@link StileBuilder#freeAfterExit} still applies (SPEC.md 13.31).
    */
   @Override
   public void close() {

@@ -229,8 +229,8 @@ public final class StileBuilder {
    *
    * <p>The client keeps one more idle connection to each server (SPEC.md 13.29). Behind a proxy or
    * NAT, or with older servers, it logs a warning and the lease decides. The lease also decides
-   * after {@link StileLock#detach}, {@link StileLock#releaseAfter}, and a {@link Stile#close}
-   * before the JVM has begun to shut down.
+   * after {@link StileLock#detach} and {@link StileLock#releaseAfter}. The option still applies
+   * after {@link Stile#close}.
    *
    * <p><b>Work can outlive the process</b>, such as a child process or a running SQL statement. A
    * transparent proxy that keeps the client's address and port can also make a living process look

@@ -27,7 +27,8 @@ import org.jspecify.annotations.Nullable;
  *
  * <p>A lock is <em>lost</em> when its lease ends without a renewal, the server no longer knows it,
  * its {@linkplain LockOptions#withMaxHold maxHold} has passed, or the client is closed. A lost lock
- * stays lost (SPEC.md 13.11).
+ * stays lost (SPEC.md 13.11). Close it all the same when its work has stopped, because the server
+ * may still hold the key. That also works after the client was closed.
  */
 public final class StileLock implements AutoCloseable {
   private static final Duration CLOSE_TIMEOUT = Duration.ofSeconds(1);
@@ -188,8 +189,12 @@ public final class StileLock implements AutoCloseable {
   }
 
   private void end(Supplier<CompletableFuture<@Nullable Void>> call) {
-    if (!released.getAndSet(true)
-        && !Futures.awaitUninterruptibly(endHold(call), RELEASE_TIMEOUT)) {
+    if (released.getAndSet(true)) {
+      return;
+    }
+    boolean confirmed = Futures.awaitUninterruptibly(endHold(call), RELEASE_TIMEOUT);
+    checkNotLost();
+    if (!confirmed) {
       throw new UndeliveredException(
           "release of %s: no server confirmed it within %d seconds"
               .formatted(grant, RELEASE_TIMEOUT.toSeconds()));
@@ -214,7 +219,7 @@ public final class StileLock implements AutoCloseable {
   boolean awaitClose(CompletableFuture<@Nullable Void> confirmation) {
     boolean confirmed = Futures.awaitUninterruptibly(confirmation, CLOSE_TIMEOUT);
     if (!confirmed) {
-      logFailureOf(confirmation);
+      stopWaitingFor(confirmation);
     }
     return confirmed;
   }
@@ -232,13 +237,25 @@ public final class StileLock implements AutoCloseable {
         .thenApply(
             confirmed -> {
               if (!confirmed) {
-                logFailureOf(confirmation);
+                stopWaitingFor(confirmation);
               }
               return confirmed;
             });
   }
 
-  private void logFailureOf(CompletableFuture<@Nullable Void> confirmation) {
+  /** After the client's close, the release of a lost lock waits too: SPEC.md 13.31. */
+  private void checkNotLost() {
+    if (isLost()) {
+      throw loss();
+    }
+  }
+
+  private LeaseLostException loss() {
+    return new LeaseLostException(lost().getNow(grant + " was lost"), false);
+  }
+
+  private void stopWaitingFor(CompletableFuture<@Nullable Void> confirmation) {
+    checkNotLost();
     confirmation.whenCompleteAsync(
         (result, error) -> {
           if (error != null) {
@@ -343,7 +360,7 @@ public final class StileLock implements AutoCloseable {
       boolean lost = isLost();
       T result = AsyncBlock.closeAfter(value, driver, this::closeAsync);
       if (lost) {
-        throw new LeaseLostException(lost().getNow(grant + " was lost"), false);
+        throw loss();
       }
       return result;
     } catch (InterruptedException e) {

@@ -129,8 +129,10 @@ class AcquireTest extends WithServer {
     assertThatThrownBy(waiter::get).hasCauseInstanceOf(ClientClosedException.class);
     assertThatThrownBy(locks.acquireAsync("gate", DEFAULTS)::get)
         .hasCauseInstanceOf(ClientClosedException.class);
-    assertThatThrownBy(held::close).isInstanceOf(LeaseLostException.class);
+    assertThat(locks.isConnected()).isFalse();
     assertThat(node.isHeld("door")).as("its work may still run").isTrue();
+    assertThatThrownBy(held::close).isInstanceOf(LeaseLostException.class);
+    awaitFree("door");
     await().until(() -> clientThreads().isEmpty());
   }
 
@@ -144,9 +146,10 @@ class AcquireTest extends WithServer {
             () -> assertThat(clientThreads()).hasSizeBetween(1, 4).allMatch(Thread::isDaemon));
   }
 
-  private static List<Thread> clientThreads() {
+  private List<Thread> clientThreads() {
     return Thread.getAllStackTraces().keySet().stream()
         .filter(thread -> thread.getName().startsWith("stile-"))
+        .filter(thread -> !threadsOfEarlierTests.contains(thread))
         .toList();
   }
 }

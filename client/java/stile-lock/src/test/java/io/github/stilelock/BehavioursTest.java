@@ -73,7 +73,6 @@ class BehavioursTest {
     };
   }
 
-  /** The client is closed, so that the test need not wait 5 seconds for the release to fail. */
   private String serverDies(String key) throws Exception {
     try (var node = new TestServer();
         var client = Stile.builder(node.addresses()).retryFor(HOUR).logger(log).connect()) {
@@ -84,7 +83,9 @@ class BehavioursTest {
           };
       assertThat(client.callLocked(key, work)).isEqualTo(42);
     }
-    await().until(() -> log.messages.stream().anyMatch(text -> text.startsWith("release of")));
+    await()
+        .atMost(Duration.ofSeconds(60))
+        .until(() -> log.messages.stream().anyMatch(text -> text.startsWith("release of")));
     return "returns-and-warns";
   }
 

@@ -26,6 +26,7 @@ import org.junit.jupiter.api.condition.EnabledOnOs;
 import org.junit.jupiter.api.condition.OS;
 import org.junit.jupiter.api.io.TempDir;
 import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 
 /** Holders with freeAfterExit that die, and others that only look dead: SPEC.md 13.29. */
@@ -34,8 +35,8 @@ import org.junit.jupiter.params.provider.ValueSource;
 class ExitTest {
   private static final Duration HOUR = Duration.ofHours(1);
   private static final Duration PATIENCE = Duration.ofSeconds(60);
-  private static final String[] TIED = {"plain", "interrupted", "collected"};
-  private static final String[] UNTIED = {"closed", "once", "releaseAfter", "detached"};
+  private static final String[] TIED = {"plain", "interrupted", "collected", "closed"};
+  private static final String[] UNTIED = {"once", "releaseAfter", "detached"};
 
   private final List<Process> holders = new ArrayList<>();
 
@@ -129,6 +130,20 @@ class ExitTest {
     }
   }
 
+  /** Passes a resumed lock on and exits, while another lock keeps the lifeline open. */
+  static final class Resuming {
+    public static void main(String[] calls) throws Exception {
+      Stile locks = Program.connect();
+      locks.acquire("other");
+      StileLock lock = locks.resume("job", 77, LockOptions.defaults().withLease(HOUR));
+      if (calls[0].equals("detach")) {
+        lock.detach();
+      } else {
+        locks.close();
+      }
+    }
+  }
+
   /** Calls {@code once} or detaches a lock, and has a shutdown hook that closes the client. */
   static final class Owing {
     public static void main(String[] ops) throws Exception {
@@ -142,6 +157,56 @@ class ExitTest {
         locks.acquire("job", options).detach();
       }
       Thread.sleep(HOUR.toMillis());
+    }
+  }
+
+  /**
+   * Closes its client while a worker is in a block. The work ignores the interrupt, and ends with a
+   * line of input. The arguments are the way to close, and whether the client has freeAfterExit.
+   */
+  static final class ShuttingDown {
+    public static void main(String[] args) throws Exception {
+      Stile locks =
+          Boolean.parseBoolean(args[1])
+              ? Program.connect()
+              : Stile.fromEnv().retryFor(PATIENCE).connectTimeout(PATIENCE).connect();
+      var working = new Semaphore(0);
+      var worker = new Thread(() -> work(locks, working));
+      worker.start();
+      working.acquire();
+      if (args[0].equals("hook")) {
+        Runtime.getRuntime().addShutdownHook(new Thread(() -> closeAndJoin(locks, worker)));
+        System.out.println("ready");
+        return;
+      }
+      try (locks) {
+        System.out.println("ready");
+      }
+      System.out.println("closed");
+    }
+
+    private static void work(Stile locks, Semaphore working) {
+      try {
+        locks.runLocked(
+            "job",
+            LockOptions.defaults().withLease(HOUR),
+            lock -> {
+              working.release();
+              new Scanner(System.in, UTF_8).hasNext();
+            });
+      } catch (LeaseLostException | InterruptedException e) {
+        System.out.println(e.getMessage());
+      }
+    }
+
+    private static void closeAndJoin(Stile locks, Thread worker) {
+      locks.close();
+      System.out.println("closed");
+      try {
+        worker.join();
+      } catch (InterruptedException e) {
+        throw new AssertionError(e);
+      }
     }
   }
 
@@ -209,7 +274,7 @@ class ExitTest {
       Process holder = start(variables, "plain", "closed");
       assertStayHeld(node, "plain", "closed");
       signal(holder, "TERM");
-      awaitFree(node, "plain");
+      awaitFree(node, "plain", "closed");
     }
   }
 
@@ -233,6 +298,46 @@ class ExitTest {
       Process holder = start(Owing.class, Map.of("STILE_ADDRS", node.address()), op);
       assertThat(node.ignored).succeedsWithin(PATIENCE);
       signal(holder, "TERM");
+      assertThat(node.lifelineWasReset).succeedsWithin(PATIENCE).isEqualTo(true);
+    }
+  }
+
+  @ParameterizedTest
+  @CsvSource({"hook, false", "hook, true", "main, false", "main, true"})
+  void blockThatEndsAfterTheCloseReleases(String closer, String freeAfterExit) throws Exception {
+    try (var node = new TestServer()) {
+      var variables = Map.of("STILE_ADDRS", node.addresses());
+      Process holder = start(ShuttingDown.class, variables, closer, freeAfterExit);
+      if (closer.equals("hook")) {
+        signal(holder, "TERM");
+      }
+      assertThat(holder.inputReader().readLine()).isEqualTo("closed");
+      assertStayHeld(node, "job");
+      holder.getOutputStream().close();
+      assertThat(holder.inputReader().readLine()).endsWith("was lost: the client was closed");
+      assertThat(holder.onExit()).succeedsWithin(PATIENCE);
+      awaitFree(node, "job");
+    }
+  }
+
+  @Test
+  void exitAfterTheCloseFreesTheKeyOfUnfinishedWork() throws Exception {
+    try (var node = new TestServer()) {
+      var variables = Map.of("STILE_ADDRS", node.addresses());
+      Process holder = start(ShuttingDown.class, variables, "main", "true");
+      assertThat(holder.inputReader().readLine()).isEqualTo("closed");
+      signal(holder, "TERM");
+      awaitFree(node, "job");
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"detach", "close"})
+  void exitProvesNothingUntilAResumedLockIsUntied(String call) throws Exception {
+    try (var node = new IgnoringNode("U")) {
+      Process holder = start(Resuming.class, Map.of("STILE_ADDRS", node.address()), call);
+      assertThat(node.ignored).succeedsWithin(PATIENCE).isEqualTo("U job 77");
+      assertThat(holder.onExit()).succeedsWithin(PATIENCE);
       assertThat(node.lifelineWasReset).succeedsWithin(PATIENCE).isEqualTo(true);
     }
   }

@@ -5,6 +5,7 @@ import static org.awaitility.Awaitility.await;
 
 import io.github.stilelock.testing.TestServer;
 import java.time.Duration;
+import java.util.Set;
 import java.util.concurrent.Callable;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AutoClose;
@@ -18,6 +19,9 @@ import org.junit.jupiter.api.extension.ExtendWith;
 abstract class WithServer {
   static final LockOptions DEFAULTS = LockOptions.defaults();
   static final Duration HOUR = Duration.ofHours(1);
+
+  /** A closed client keeps a thread while one of its locks is outstanding. */
+  final Set<Thread> threadsOfEarlierTests = Thread.getAllStackTraces().keySet();
 
   @AutoClose final TestServer node = new TestServer();
   @AutoClose final Stile locks = Stile.builder(node.addresses()).retryFor(HOUR).connect();

@@ -42,7 +42,7 @@ public final class Driver {
 
   private final long origin = System.nanoTime();
   private final Queue<LongConsumer> commands = new ConcurrentLinkedQueue<>();
-  private final CompletableFuture<@Nullable Void> terminated = new CompletableFuture<>();
+  private final CompletableFuture<@Nullable Void> closingEnded = new CompletableFuture<>();
   private final ExecutorService workers =
       new ThreadPoolExecutor(
           0,
@@ -73,7 +73,6 @@ public final class Driver {
   private final Machine machine;
   private final Sockets sockets;
   private final @Nullable Lifelines lifelines;
-  private long stopAt = NEVER;
 
   private Driver(Settings settings, Dialer dialer, System.Logger logger) throws IOException {
     this.logger = logger;
@@ -125,7 +124,7 @@ public final class Driver {
     return System.nanoTime() - origin;
   }
 
-  /** Returns the threads for work that may block. After the close, tasks run on their caller. */
+  /** Returns the threads for work that may block. Once they have ended, the caller runs tasks. */
   public ExecutorService workers() {
     return workers;
   }
@@ -240,15 +239,21 @@ public final class Driver {
     return release.result;
   }
 
-  /** Ends all calls, gives releases a second, and closes the connections. */
+  /**
+   * Ends all calls, and gives releases and leaders a second. The I/O thread and the connections
+   * stay until no lock is outstanding: SPEC.md 13.31.
+   */
   public void close() {
     execute(
         now -> {
           machine.close(now);
-          stopAt = Math.min(stopAt, now + CLOSE_WITHIN);
-          selector.wakeup();
+          machine.timers.create(at -> endClosing()).set(now + CLOSE_WITHIN);
         });
-    terminated.join();
+    closingEnded.join();
+  }
+
+  private void endClosing() {
+    machine.completions.add(() -> closingEnded.complete(null));
   }
 
   /**
@@ -264,7 +269,9 @@ public final class Driver {
       return;
     }
     try {
-      if (step()) {
+      boolean dueSooner = step();
+      // The command may have ended the last lock of a closed client.
+      if (dueSooner || machine.isClosed()) {
         selector.wakeup();
       }
     } finally {
@@ -298,9 +305,24 @@ public final class Driver {
         wakeAt = NEVER;
       }
       step();
-      return !machine.isDrained() && now() < stopAt;
+      if (machine.isDrained()) {
+        return false;
+      }
+      if (machine.isClosed()) {
+        windDown();
+      }
+      return true;
     } finally {
       unlockAndComplete();
+    }
+  }
+
+  private void windDown() {
+    if (lifelines != null && !machine.hasOutstandingLock()) {
+      lifelines.close();
+    }
+    if (!closingEnded.isDone() && machine.mayEndClosing()) {
+      endClosing();
     }
   }
 
@@ -323,10 +345,10 @@ public final class Driver {
       logWriter.execute(() -> logger.log(entry.level(), entry.message()));
     }
     idle = machine.calls.size() == machine.unawaited;
-    connected = machine.rotation.isConnected();
+    connected = machine.rotation.isConnected() && !machine.isClosed();
     // The alarm is never postponed: one early wakeup costs less than a wakeup for every call.
     long before = wakeAt;
-    wakeAt = Math.min(before, Math.min(machine.timers.next(), stopAt));
+    wakeAt = Math.min(before, machine.timers.next());
     return wakeAt < before;
   }
 
@@ -348,7 +370,7 @@ public final class Driver {
       execute(
           now -> {
             if (lifelines != null) {
-              lifelines.clientClosed(now);
+              lifelines.close();
             }
             sockets.close();
           });
@@ -357,7 +379,7 @@ public final class Driver {
     } finally {
       workers.shutdown();
       logWriter.shutdown();
-      terminated.complete(null);
+      closingEnded.complete(null);
     }
   }
 }

@@ -86,9 +86,11 @@ final class Endpoint {
     return lostAt;
   }
 
-  /** Dials in the background. */
+  /** Dials in the background. A closed client dials only for a release. */
   void connect(long now) {
-    dial(false, now);
+    if (!machine.isClosed()) {
+      dial(false, now);
+    }
   }
 
   /** Dials for a call that waits, unless there is a connection. */

@@ -14,9 +14,8 @@ interface ExitListener {
   /** A grant must outlive the process, which may exit straight after this call. */
   default void untie(String key, String token, long now) {}
 
-  /** The job of a {@code once} is done, and its grant is to become a record. */
-  default void recordOwed(Grant grant, long now) {}
-
-  /** A server has confirmed the final keep or the record of a grant. */
-  default void finished(Grant grant) {}
+  /** Whether an unanswered untie keeps the exit from freeing the other keys. */
+  default boolean awaitsUntie() {
+    return false;
+  }
 }

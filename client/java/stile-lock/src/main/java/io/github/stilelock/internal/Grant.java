@@ -172,6 +172,7 @@ public final class Grant {
     }
     shownAt = now;
     answeredAt = now;
+    machine.unreleased.add(this);
     schedule();
   }
 
@@ -230,6 +231,10 @@ public final class Grant {
   }
 
   private void onTimer(long now) {
+    if (ended) {
+      machine.unreleased.remove(this); // The count of a lost lock has ended.
+      return;
+    }
     if (!checkLease(now)) {
       return;
     }
@@ -275,9 +280,17 @@ public final class Grant {
   void lose(String reason) {
     announceLoss(reason);
     end();
+    if (machine.unreleased.contains(this)) {
+      timer.set(leaseEnd);
+    }
   }
 
-  /** The grant of a leader or a thread stays, so that the closing client waits for its release. */
+  /** Whether closing waits for the release. Leader elections such as Spring's hold a view. */
+  boolean mayLead() {
+    return terms.leads() || owner != null;
+  }
+
+  /** Asks the work to stop, and leaves the release to the holder: SPEC.md 13.31. */
   void clientClosed(long now) {
     if (onClaimLoss != null) {
       return; // A claim ends with its lock.
@@ -290,9 +303,7 @@ public final class Grant {
     }
     announceLoss("the client was closed");
     if (claim != null) {
-      handOn(now);
-    } else if (!terms.leads() && owner == null) {
-      end();
+      handOn(now); // The API has no block that holds a resumed lock.
     }
   }
 
@@ -334,10 +345,12 @@ public final class Grant {
   void keep(Keep keep, long now) {
     if (keep.purpose == Keep.Purpose.FINAL && keep.record.isEmpty()) {
       machine.exitListener.untie(terms.key(), token, now);
-    } else if (keep.purpose == Keep.Purpose.FINAL) {
-      machine.exitListener.recordOwed(this, now);
     }
-    if (!checkLease(now)) {
+    if (keep.releases()) {
+      machine.unreleased.remove(this);
+    }
+    boolean renewsAfterClose = machine.isClosed() && lossAnnounced && !keep.releases();
+    if (!checkLease(now) || renewsAfterClose) {
       keep.fail(notHeld(false));
       return;
     }
@@ -393,7 +406,6 @@ public final class Grant {
 
   void kept(Keep keep, Request request, long millis, long now) {
     if (keep.purpose == Keep.Purpose.FINAL) {
-      machine.exitListener.finished(this);
       keep.succeed(null);
       forget();
       return;
@@ -475,14 +487,40 @@ public final class Grant {
     return Release.ofToken(machine, terms.key(), token).before(claim);
   }
 
-  /** Ends the renewal and releases the lock. The caller does not wait for a lock that is lost. */
+  private boolean isHeld(long now) {
+    return checkLease(now) && endReason == null;
+  }
+
+  /** Ends the renewal and releases the lock. */
   void release(Release release, long now) {
-    if (checkLease(now) && endReason == null) {
+    if (isHeld(now)) {
       forget();
       release.start(connection, leaseEnd, now);
     } else {
-      release.fail(notHeld(false));
-      releaseInBackground(now);
+      releaseLost(release, now);
+    }
+  }
+
+  /** Sends the final keep of a job. A loss has asked the job to stop, so it may be half done. */
+  void finish(Keep keep, long now) {
+    if (isHeld(now)) {
+      keep(keep, now);
+    } else {
+      releaseLost(keep, now);
+    }
+  }
+
+  /**
+   * Releases a lost lock, and fails the holder's call with the loss: SPEC.md 13.28. The call waits
+   * for the answer only after the close, because the process is then about to exit: SPEC.md 13.31.
+   */
+  private void releaseLost(Call<?> call, long now) {
+    Release release = releaseInBackground(now);
+    LeaseLostException loss = notHeld(false);
+    if (release != null && machine.isClosed() && now < leaseEnd) {
+      release.result.whenComplete((none, error) -> call.result.completeExceptionally(loss));
+    } else {
+      call.fail(loss);
     }
   }
 
@@ -499,8 +537,7 @@ public final class Grant {
 
   /** Leaves the lock to another client: SPEC.md 13.22. */
   void detach(CompletableFuture<@Nullable Void> result, long now) {
-    if (checkLease(now) && endReason == null) {
-      machine.exitListener.untie(terms.key(), token, now);
+    if (isHeld(now)) {
       handOn(now);
       machine.completions.add(() -> result.complete(null));
     } else {
@@ -511,6 +548,7 @@ public final class Grant {
 
   /** Ends the grant here, and lets another caller resume it at once. */
   private void handOn(long now) {
+    machine.exitListener.untie(terms.key(), token, now);
     forget();
     if (claim != null) {
       claim.release(now);
@@ -520,16 +558,22 @@ public final class Grant {
   /** Ends the grant here, and sends nothing more for it. */
   void forget() {
     released = true;
+    machine.unreleased.remove(this);
+    timer.stop();
     end();
   }
 
-  void releaseInBackground(long now) {
-    end();
+  /** Returns the release, or null if none may be sent. */
+  @Nullable Release releaseInBackground(long now) {
     boolean mayBeResumedElsewhere = claim != null && claim.remaining(now) == 0;
-    if (!released && !mayBeResumedElsewhere) {
-      released = true;
-      newRelease().start(connection, leaseEnd, now);
+    boolean sends = !released && !mayBeResumedElsewhere;
+    forget();
+    if (!sends) {
+      return null;
     }
+    Release release = newRelease();
+    release.start(connection, leaseEnd, now);
+    return release;
   }
 
   @Override

@@ -299,17 +299,6 @@ final class Lifeline {
     }
   }
 
-  /** Gives up an accepted connection without closing it. Resets any other, and returns null. */
-  @Nullable Transport leaveOpen() {
-    Transport accepted = null;
-    if (state == State.IDLE || state == State.PINGED) {
-      accepted = transport;
-      transport = null;
-    }
-    reset();
-    return accepted;
-  }
-
   /** Ends the dial or the connection, and plans no other. */
   void reset() {
     resets++;

@@ -2,14 +2,11 @@ package io.github.stilelock.internal;
 
 import java.lang.System.Logger.Level;
 import java.nio.channels.Selector;
-import java.util.ArrayList;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.LinkedHashSet;
-import java.util.List;
 import java.util.Map;
 import java.util.Set;
-import java.util.concurrent.ConcurrentHashMap;
 
 /**
  * The connections whose orderly close proves that this process has ended, and the grants that must
@@ -17,9 +14,6 @@ import java.util.concurrent.ConcurrentHashMap;
  */
 final class Lifelines implements ExitListener {
   private static final int MAX_OWED = 10_000;
-
-  /** Keeps sockets reachable, because a JVM that closed them as garbage would send a FIN. */
-  private static final Set<Lifelines> AWAITING_EXIT = ConcurrentHashMap.newKeySet();
 
   record Untie(String key, String token) {}
 
@@ -32,8 +26,6 @@ final class Lifelines implements ExitListener {
 
   private final Map<Pool, Lifeline> lifelines = new HashMap<>();
   private final Set<Address> indirect = new HashSet<>();
-  private final Set<Grant> owedRecords = new HashSet<>();
-  private final List<Transport> leftOpen = new ArrayList<>();
   private boolean warned;
   private boolean closed;
 
@@ -74,7 +66,6 @@ final class Lifelines implements ExitListener {
   @Override
   public void untie(String key, String token, long now) {
     if (closed) {
-      resetLeftOpen();
       return;
     }
     var untie = new Untie(key, token);
@@ -100,22 +91,8 @@ final class Lifelines implements ExitListener {
   }
 
   @Override
-  public void recordOwed(Grant grant, long now) {
-    if (closed) {
-      resetLeftOpen();
-    } else {
-      forgetExpiredRecords(now);
-      owedRecords.add(grant);
-    }
-  }
-
-  @Override
-  public void finished(Grant grant) {
-    owedRecords.remove(grant);
-  }
-
-  private void forgetExpiredRecords(long now) {
-    owedRecords.removeIf(grant -> now >= grant.leaseEnd());
+  public boolean awaitsUntie() {
+    return !owed.isEmpty() && !lifelines.isEmpty();
   }
 
   void warnOnce(Address address, String reason) {
@@ -126,43 +103,8 @@ final class Lifelines implements ExitListener {
     }
   }
 
-  /**
-   * A shutdown hook, such as Spring's, closes the client just before the exit. The kernel then gets
-   * to close the lifelines, unless that could free a key which is meant to stay held.
-   */
-  void clientClosed(long now) {
-    forgetExpiredRecords(now);
-    if (owed.isEmpty() && owedRecords.isEmpty() && isJvmShuttingDown()) {
-      AWAITING_EXIT.add(this);
-      for (Lifeline lifeline : lifelines.values()) {
-        Transport accepted = lifeline.leaveOpen();
-        if (accepted != null) {
-          leftOpen.add(accepted);
-        }
-      }
-    }
-    close();
-  }
-
-  /** The JDK has no query for this, but refuses changes to the hooks during its shutdown. */
-  private static boolean isJvmShuttingDown() {
-    try {
-      Runtime.getRuntime().removeShutdownHook(Thread.currentThread());
-      return false;
-    } catch (IllegalStateException shuttingDown) {
-      return true;
-    } catch (SecurityException unknown) {
-      return false;
-    }
-  }
-
-  /** No server can be told any more that a key is to stay held, so its lease must decide. */
-  private void resetLeftOpen() {
-    leftOpen.forEach(Transport::reset);
-    leftOpen.clear();
-  }
-
-  private void close() {
+  /** Resets the lifelines for good, so that the exit of the process proves nothing. */
+  void close() {
     closed = true;
     lifelines.values().forEach(Lifeline::reset);
     lifelines.clear();

@@ -4,6 +4,7 @@ import java.lang.System.Logger.Level;
 import java.util.ArrayDeque;
 import java.util.Deque;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.LinkedHashMap;
 import java.util.LinkedHashSet;
 import java.util.List;
@@ -69,6 +70,9 @@ final class Machine {
 
   /** The grants that are held, by token. */
   final Map<String, Grant> grants = new LinkedHashMap<>();
+
+  /** The locks that their holders have not given up, also lost ones until their count ends. */
+  final Set<Grant> unreleased = new HashSet<>();
 
   /** Gets the address and the outage of a connection that is back, as a completion. */
   @Nullable ObjLongConsumer<String> onReconnect;
@@ -136,7 +140,7 @@ final class Machine {
   /** A server is reachable again. The last connection of its endpoint ended at {@code lostAt}. */
   void reconnected(Connection connection, long lostAt, boolean afterFailedDials, long now) {
     ObjLongConsumer<String> listener = onReconnect;
-    if (listener != null && lostAt >= 0) {
+    if (listener != null && lostAt >= 0 && !closed) {
       completions.add(() -> listener.accept(connection.endpoint.address.toString(), now - lostAt));
     }
     if (afterFailedDials) {
@@ -152,7 +156,7 @@ final class Machine {
     return closed;
   }
 
-  /** Ends all calls and locks. Releases and cancels go on until {@link #stop}. */
+  /** Ends all calls but releases and cancels, and reports all locks as lost: SPEC.md 13.31. */
   void close(long now) {
     closed = true;
     for (Call<?> call : List.copyOf(calls)) {
@@ -165,9 +169,24 @@ final class Machine {
     }
   }
 
+  /** Whether the exit of the process could still free a key: SPEC.md 13.31. */
+  boolean hasOutstandingLock() {
+    return !unreleased.isEmpty()
+        || !owed.isEmpty()
+        || calls.stream().anyMatch(Release.class::isInstance);
+  }
+
+  /** Whether the call that closes the client has nothing to wait for. Other work may go on. */
+  boolean mayEndClosing() {
+    return closed
+        && calls.isEmpty()
+        && !exitListener.awaitsUntie()
+        && unreleased.stream().noneMatch(Grant::mayLead);
+  }
+
   /** Whether a closed client has nothing left to release. */
   boolean isDrained() {
-    return closed && calls.isEmpty() && grants.isEmpty();
+    return closed && calls.isEmpty() && !hasOutstandingLock();
   }
 
   /** Ends everything, since the connections are gone. */

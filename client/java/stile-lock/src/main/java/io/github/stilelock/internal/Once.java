@@ -216,7 +216,7 @@ public final class Once {
         "once until=%s at=%s by=%s"
             .formatted(TIME.format(until), TIME.format(now), machine.settings.name());
     var keep = new Keep(machine, held, left, Keep.Purpose.FINAL, records ? record : "");
-    executor.accept(at -> held.keep(keep.countedFrom(at), at));
+    executor.accept(at -> held.finish(keep.countedFrom(at), at));
     return keep.result;
   }
 

@@ -72,9 +72,9 @@ final class Pool {
     return failure;
   }
 
-  /** Logs a warning unless it repeats the last one for this address. */
+  /** Logs a warning unless it repeats the last one for this address, or the client is closed. */
   void warn(String warning) {
-    if (!warning.equals(lastWarning)) {
+    if (!warning.equals(lastWarning) && !machine.isClosed()) {
       lastWarning = warning;
       machine.log(Level.WARNING, address + ": " + warning);
     }

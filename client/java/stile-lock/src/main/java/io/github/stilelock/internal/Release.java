@@ -185,7 +185,7 @@ final class Release extends FollowUp {
 
   private void deliver(long now) {
     if (isDone()) {
-      if (now >= leaseEnd || machine.isClosed()) {
+      if (now >= leaseEnd) {
         settle();
         return;
       }

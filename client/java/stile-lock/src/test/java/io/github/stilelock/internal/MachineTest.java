@@ -124,7 +124,7 @@ class MachineTest {
     world.machine.close(world.now);
     world.run(500);
     assertThat(grant.lost()).isDone();
-    assertThat(world.machine.isDrained()).isFalse();
+    assertThat(world.machine.mayEndClosing()).isFalse();
 
     world.release(grant);
     world.run(10);

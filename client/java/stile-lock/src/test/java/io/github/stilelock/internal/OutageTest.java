@@ -211,7 +211,7 @@ class OutageTest {
     grant.renewWhileAlive(Thread.currentThread());
     world.machine.close(world.now);
     world.run(500);
-    assertThat(world.machine.isDrained()).isFalse();
+    assertThat(world.machine.mayEndClosing()).isFalse();
     world.release(grant);
     world.run(10);
     assertThat(first.received("R")).hasSize(1);

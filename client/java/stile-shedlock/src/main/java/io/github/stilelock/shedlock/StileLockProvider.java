@@ -139,32 +139,15 @@ public final class StileLockProvider implements ExtensibleLockProvider {
       Duration rest =
           Duration.between(ClockProvider.now(), lockConfiguration.getLockAtLeastUntil());
       try {
-        releaseAfter(rest.isNegative() ? Duration.ZERO : rest);
-      } catch (StileException | InterruptedException e) {
-        restoreInterrupt(e);
+        lock.releaseAfter(rest.isNegative() ? Duration.ZERO : rest);
+      } catch (StileException e) {
+        if (e instanceof LeaseLostException && client.isClosed()) {
+          return; // A closed client reports every lock as lost, but still unlocks it.
+        }
         // ShedLock unlocks in a finally block, where an exception would hide that of the task.
         LOGGER.log(
             Level.WARNING,
             "cannot unlock \"" + lockConfiguration.getName() + "\": " + e.getMessage());
-      }
-    }
-
-    private void releaseAfter(Duration rest) throws InterruptedException {
-      try {
-        lock.releaseAfter(rest);
-      } catch (StileException e) {
-        if (!client.isClosed()) {
-          throw e;
-        }
-        boolean interrupted = Thread.interrupted(); // A shutdown may have interrupted the task.
-        try (Stile late = client.newClient()) {
-          var options = LockOptions.defaults().withLease(rest.plus(FAILOVER_TIMEOUT));
-          late.resume(lock.key(), lock.token(), options).releaseAfter(rest);
-        } finally {
-          if (interrupted) {
-            Thread.currentThread().interrupt();
-          }
-        }
       }
     }
 
