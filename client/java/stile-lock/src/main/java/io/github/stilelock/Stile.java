@@ -425,19 +425,32 @@ public final class Stile implements AutoCloseable {
 
   /**
    * Like {@link #runLocked(String, LockOptions, LockedRunnable)}, but skips the work if the key is
-   * busy. It waits only if the options have a wait (SPEC.md 13.25).
+   * busy. It waits for the key only if the options have a wait. Without one, it rides out a
+   * failover like {@link #acquire(String)}: see {@link StileBuilder#retryFor} (SPEC.md 13.25).
    *
    * @return whether the work ran
-   * @throws NotGrantedException if no active server answers in time, so that the key may be free
+   * @throws NotGrantedException if the wait ends before an active server has answered, so that the
+   *     key may be free
+   * @throws StileException as {@link #acquire(String, LockOptions)} does
    */
   public <E extends Exception> boolean runIfFree(
       String key, LockOptions options, LockedRunnable<E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
-    Optional<StileLock> lock = tryAcquire(key, options);
+    Optional<StileLock> lock = acquireIfFree(key, options);
     if (lock.isPresent()) {
       lock.get().runAndClose(work);
     }
     return lock.isPresent();
+  }
+
+  private Optional<StileLock> acquireIfFree(String key, LockOptions options)
+      throws InterruptedException {
+    Terms terms = options.terms(key);
+    try {
+      return Optional.of(acquire(key, terms.waitMillis() > 0 ? terms : terms.ifFree()));
+    } catch (NotGrantedException e) {
+      return emptyIfTaken(e);
+    }
   }
 
   /** Calls {@link #callIfFree(String, LockOptions, LockedCallable)} with the default options. */
@@ -456,7 +469,7 @@ public final class Stile implements AutoCloseable {
       String key, LockOptions options, LockedCallable<? extends @Nullable T, E> work)
       throws E, InterruptedException {
     requireNonNull(work, "work");
-    Optional<StileLock> lock = tryAcquire(key, options);
+    Optional<StileLock> lock = acquireIfFree(key, options);
     return lock.isPresent() ? Optional.ofNullable(lock.get().callAndClose(work)) : Optional.empty();
   }
 

@@ -122,6 +122,15 @@ class AcquireTest extends WithServer {
   }
 
   @Test
+  void onlyABlockThatSkipsWaitsForARestart() throws Exception {
+    node.kill(0);
+    var block = Threads.start(() -> locks.runIfFree("door", lock -> {})).waiting();
+    assertThatThrownBy(() -> locks.tryAcquire("gate")).isInstanceOf(NotGrantedException.class);
+    node.start(0);
+    assertThat(block.get()).isTrue();
+  }
+
+  @Test
   void closingTheClientEndsCallsAndLosesLocks() throws Exception {
     StileLock held = locks.acquire("door");
     var waiter = locks.acquireAsync("door", DEFAULTS);

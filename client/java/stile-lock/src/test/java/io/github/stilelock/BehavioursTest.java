@@ -161,7 +161,7 @@ class BehavioursTest {
   private String runIfFree(String key) throws Exception {
     Stile client = client();
     var runs = new ArrayList<StileLock>();
-    boolean ran = WithServer.served(() -> client.runIfFree(key, runs::add));
+    boolean ran = client.runIfFree(key, runs::add);
     assertThat(runs).hasSize(ran ? 1 : 0);
     if (ran) {
       return "ran";

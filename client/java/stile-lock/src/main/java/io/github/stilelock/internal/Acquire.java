@@ -247,6 +247,12 @@ public final class Acquire extends Seeker<Grant> {
     return line().ahead(this) != null;
   }
 
+  /** The key may be busy with this call's own grant, which must not make the call skip. */
+  @Override
+  boolean needsPromptAnswer() {
+    return terms.awaitsNode() && answerLost;
+  }
+
   private void send(Connection connection, long now) {
     long waitMillis = batch != null ? Wire.NO_QUEUE : terms.waitMillis();
     if (waitMillis > 0) {
@@ -357,7 +363,9 @@ public final class Acquire extends Seeker<Grant> {
       search.restartAt(request.connection);
       proceed(now);
     } else {
-      timeOut(search.mayHaveBeenHeld(request, now), holding, now);
+      // A node that only holds requests never answers a wait of -1 like this: SPEC.md 13.6.
+      boolean unserved = !terms.awaitsNode() && search.mayHaveBeenHeld(request, now);
+      timeOut(unserved, holding, now);
     }
   }
 
@@ -536,7 +544,11 @@ public final class Acquire extends Seeker<Grant> {
       limit.set(deadline + ANSWER_GRACE);
       return;
     }
-    boolean unserved = !isBehindAnotherAcquire();
+    if (terms.awaitsNode() && !isBehindWaitingAcquire()) {
+      limit.set(now + ANSWER_GRACE); // The search ends the call if it finds no node.
+      return;
+    }
+    boolean unserved = !isBehindAnotherAcquire() || (needsPromptAnswer() && !isBehindOwnKey());
     if (pending != null) {
       search.unanswered(pending, "no answer in time", now);
     }
@@ -550,6 +562,12 @@ public final class Acquire extends Seeker<Grant> {
     }
     Request ahead = line().ahead(this);
     return ahead != null && ahead.connection.isUsable() && ahead.barrier != Request.Barrier.SENT;
+  }
+
+  /** Whether that older acquire queues, so that the answer would have to wait for the key. */
+  private boolean isBehindWaitingAcquire() {
+    Request last = pending != null ? pending : line().ahead(this);
+    return last != null && last.latestDeadline > deadline && isBehindAnotherAcquire();
   }
 
   private boolean hasOlderAcquire(Connection connection) {

@@ -161,8 +161,8 @@ final class Search {
         bestFit = fit;
       }
     }
-    boolean wanted = unsuited < MAX_UNSUITED && (bestFit == Fit.FULL || call.isBehindOwnKey());
-    Connection dial = wanted ? pool.dialFurther(now) : null;
+    boolean wanted = bestFit == Fit.FULL || call.isBehindOwnKey() || call.needsPromptAnswer();
+    Connection dial = wanted && unsuited < MAX_UNSUITED ? pool.dialFurther(now) : null;
     if (dial != null) {
       call.waitIn(dial.backlog);
     } else if (bestFit != Fit.FULL) {

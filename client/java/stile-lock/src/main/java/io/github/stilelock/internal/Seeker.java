@@ -72,6 +72,11 @@ public abstract class Seeker<T> extends Call<T> {
     return false;
   }
 
+  /** Whether the call would rather open a connection than stand behind a request of its key. */
+  boolean needsPromptAnswer() {
+    return false;
+  }
+
   /** The caller no longer wants the result. */
   void abandon(long now) {
     giveUp(new CancellationException(), now);

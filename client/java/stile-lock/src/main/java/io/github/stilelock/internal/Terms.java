@@ -12,6 +12,8 @@ package io.github.stilelock.internal;
  *     time
  * @param value the bytes of the value, or ""
  * @param maxHoldMillis the longest hold, {@link Wire#NO_LIMIT} or {@link #CLIENTS_MAX_HOLD}
+ * @param awaitsNode whether a call that does not queue looks for a node as long as any other call
+ *     does: SPEC.md 13.7
  */
 public record Terms(
     String key,
@@ -21,8 +23,21 @@ public record Terms(
     boolean renews,
     boolean leads,
     String value,
-    long maxHoldMillis) {
+    long maxHoldMillis,
+    boolean awaitsNode) {
   public static final long CLIENTS_MAX_HOLD = -1;
+
+  public Terms(
+      String key,
+      long waitMillis,
+      long leaseMillis,
+      int share,
+      boolean renews,
+      boolean leads,
+      String value,
+      long maxHoldMillis) {
+    this(key, waitMillis, leaseMillis, share, renews, leads, value, maxHoldMillis, false);
+  }
 
   Terms(
       String key,
@@ -40,6 +55,13 @@ public record Terms(
   }
 
   public Terms withWait(long millis) {
-    return new Terms(key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis);
+    return new Terms(
+        key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis, awaitsNode);
+  }
+
+  /** Returns the terms of a block that is skipped if its key is busy. */
+  public Terms ifFree() {
+    return new Terms(
+        key, Wire.NO_QUEUE, leaseMillis, share, renews, leads, value, maxHoldMillis, true);
   }
 }

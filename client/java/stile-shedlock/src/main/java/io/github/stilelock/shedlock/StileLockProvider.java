@@ -11,9 +11,11 @@ import io.github.stilelock.StileLock;
 import java.lang.System.Logger.Level;
 import java.time.Duration;
 import java.util.Optional;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.concurrent.atomic.AtomicReference;
 import net.javacrumbs.shedlock.core.AbstractSimpleLock;
 import net.javacrumbs.shedlock.core.ClockProvider;
 import net.javacrumbs.shedlock.core.ExtensibleLockProvider;
@@ -30,16 +32,16 @@ import net.javacrumbs.shedlock.support.LockException;
  * this program ends. With the client's {@code freeAfterExit}, that holds only for a task that has
  * ended: a crash during the task frees its key after the delay.
  *
- * <p>A task is skipped only if its lock is taken. During a failover the provider waits up to 10
- * seconds; if no server is available, it throws a {@link LockException}. So does an extension,
- * except that of a {@link KeepAliveLockProvider}, which goes on in the background.
+ * <p>A task is skipped only if its lock is taken. The provider waits for an active server as {@link
+ * Stile#runIfFree} does, and throws a {@link LockException} if it finds none. An extension throws
+ * after 10 seconds, except that of a {@link KeepAliveLockProvider}, which goes on in the
+ * background.
  *
  * <p>A task that ends after the client was closed, as in a shutdown, is still unlocked.
  */
 public final class StileLockProvider implements ExtensibleLockProvider {
   private static final System.Logger LOGGER = System.getLogger(StileLockProvider.class.getName());
   private static final Duration FAILOVER_TIMEOUT = Duration.ofSeconds(10);
-  private static final Duration RETRY_WAIT = Duration.ofMillis(250);
   private static final Duration KEEP_ALIVE_TIMEOUT = Duration.ofSeconds(1);
 
   private final Stile client;
@@ -60,7 +62,7 @@ public final class StileLockProvider implements ExtensibleLockProvider {
   public Optional<SimpleLock> lock(LockConfiguration task) {
     long start = System.nanoTime();
     try {
-      Optional<StileLock> lock = tryAcquire(task, start);
+      Optional<StileLock> lock = acquireIfFree(task, start);
       if (lock.isPresent() && isCutShort(lock.get(), task, start)) {
         lock.get().close();
         throw tooLong(lock.get(), task);
@@ -71,20 +73,31 @@ public final class StileLockProvider implements ExtensibleLockProvider {
     }
   }
 
-  private Optional<StileLock> tryAcquire(LockConfiguration task, long start)
+  private Optional<StileLock> acquireIfFree(LockConfiguration task, long start)
       throws InterruptedException {
     String key = Stile.keyOf(keyPrefix + task.getName());
     var options = LockOptions.defaults().withLease(task.getLockAtMostFor()).withoutRenewal();
+    var granted = new AtomicReference<StileLock>();
     while (true) {
       try {
-        return client.tryAcquire(key, options);
-      } catch (NotGrantedException unserved) {
-
-        if (since(start).compareTo(FAILOVER_TIMEOUT) > 0) {
-          throw unserved;
+        // Unlike tryAcquire, a block waits for a node. This one leaves the release to unlock,
+        // because its future never completes.
+        client.callIfFree(
+            key,
+            options,
+            lock -> {
+              granted.set(lock);
+              return new CompletableFuture<Void>();
+            });
+        return Optional.ofNullable(granted.get());
+      } catch (LeaseLostException | NotGrantedException e) {
+        // A lease of a few milliseconds can end before this call does.
+        if (granted.get() != null) {
+          return Optional.of(granted.get());
         }
-        // The server may still grant the failed try. A short wait outlasts its cancellation.
-        options = options.withWait(RETRY_WAIT);
+        if (since(start).compareTo(FAILOVER_TIMEOUT) > 0) {
+          throw e;
+        }
       }
     }
   }

@@ -98,6 +98,21 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
   }
 
   @Test
+  void taskWaitsForARestartAndThenSkipsOnlyABusyKey() {
+    try (var patient = Stile.builder(node.addresses()).retryFor(Duration.ofHours(1)).connect()) {
+      var provider = new StileLockProvider(patient);
+      node.kill(0);
+      var task = CompletableFuture.supplyAsync(() -> provider.lock(lockConfig("job")));
+      await().during(Duration.ofMillis(400)).until(() -> !task.isDone());
+      node.start(0);
+      assertThat(task.join()).isPresent();
+      assertThat(provider.lock(lockConfig("job"))).isEmpty();
+      task.join().orElseThrow().unlock();
+      assertUnlocked("job");
+    }
+  }
+
+  @Test
   void taskThatOutlivesTheClientIsUnlocked() {
     Duration hour = Duration.ofHours(1);
     var brief = getLockProvider().lock(lockConfig("brief", hour, Duration.ZERO)).orElseThrow();

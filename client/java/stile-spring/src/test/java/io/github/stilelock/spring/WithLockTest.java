@@ -371,7 +371,7 @@ class WithLockTest {
   @Test
   void busyKeySkipsTheMethodSilently() throws Exception {
     StileLock blocker = client.acquire("sweep");
-    await().ignoreException(NotGrantedException.class).untilAsserted(shop::sweepAtOnce);
+    shop.sweepAtOnce();
     assertThat(served(() -> shop.sweep(WithLockTest::sell))).isEmpty();
     assertThat(sold()).isZero();
     blocker.release();
