@@ -17,8 +17,8 @@ import org.jspecify.annotations.Nullable;
 /**
  * A block whose work ends with a future. Its locks are closed when that future is done.
  *
- * <p>The caller gets a future of its own, because cancelling a {@link CompletableFuture} completes
- * it at once, and does not stop the work behind it.
+ * <p>The caller gets a future of its own, which completes after the release and reports a loss. A
+ * timeout on that future does not stop the work, so it must not end the block.
  */
 final class AsyncBlock<T extends @Nullable Object> {
   private final CompletableFuture<T> result;
@@ -87,7 +87,9 @@ final class AsyncBlock<T extends @Nullable Object> {
       F future, Driver driver, Supplier<CompletableFuture<@Nullable Void>> close) {
     var block = new AsyncBlock<@Nullable Object>(new CompletableFuture<>(), driver, close);
     boolean replaceable = future.getClass() == CompletableFuture.class;
-    if (!replaceable) {
+    if (replaceable) {
+      block.forwardCancelTo((Future<?>) future);
+    } else {
       block.result.cancel(false); // Nobody gets it, so a loss is logged.
     }
     if (future instanceof CompletionStage<?> stage) {
@@ -96,6 +98,16 @@ final class AsyncBlock<T extends @Nullable Object> {
       driver.workers().execute(() -> block.await((Future<?>) future));
     }
     return replaceable ? (F) block.result : future;
+  }
+
+  /** The caller takes the result for the work's own future, which it could cancel itself. */
+  private void forwardCancelTo(Future<?> work) {
+    result.whenComplete(
+        (value, error) -> {
+          if (result.isCancelled()) {
+            work.cancel(true);
+          }
+        });
   }
 
   private void await(Future<?> future) {

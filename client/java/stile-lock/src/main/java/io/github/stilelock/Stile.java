@@ -367,9 +367,14 @@ public final class Stile implements AutoCloseable {
    *
    * <p>If the result is a {@link java.util.concurrent.Future} or a {@link CompletionStage} that is
    * not done, the call returns at once, and the lock is held until that future is done. In place of
-   * a plain {@link CompletableFuture} the caller gets one like that of {@link #callLockedAsync}. A
-   * future of another class is returned as it is: cancelling it releases the lock, and a loss is
-   * only logged. Other lazy results, such as streams and publishers, run without the lock.
+   * a plain {@link CompletableFuture} the caller gets one that completes after the release, and
+   * reports a loss. A future of another class is returned as it is, and a loss is only logged.
+   * Other lazy results, such as streams and publishers, run without the lock.
+   *
+   * <p>Cancelling the returned future cancels the work's future, which releases the lock. <b>The
+   * task behind a cancelled future may go on</b>, as that of {@link CompletableFuture#supplyAsync}
+   * does. Use {@link #callLockedAsync} for such work. To return a future without holding the lock,
+   * start the work in a {@code try} block with {@link #acquire(String)}.
    *
    * @throws E if the work throws it; the work's own exception always wins
    * @throws LeaseLostException if the lock was lost while the work ran

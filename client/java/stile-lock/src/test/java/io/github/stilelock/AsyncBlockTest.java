@@ -13,7 +13,9 @@ import java.util.Random;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.CompletionStage;
 import java.util.concurrent.ConcurrentLinkedQueue;
+import java.util.concurrent.Future;
 import java.util.concurrent.FutureTask;
+import java.util.concurrent.TimeoutException;
 import java.util.concurrent.locks.LockSupport;
 import org.junit.jupiter.api.Test;
 
@@ -114,16 +116,31 @@ class AsyncBlockTest extends WithServer {
   }
 
   @Test
+  void cancellingTheResultOfABlockingCallCancelsTheWorkAndReleases() throws Exception {
+    var options = DEFAULTS.withLease(HOUR);
+    var single = new CompletableFuture<String>();
+    var several = new CompletableFuture<String>();
+    var ifFree = new CompletableFuture<String>();
+    var task = new FutureTask<>(() -> "done");
+    locks.callLocked("single", options, lock -> single).cancel(true);
+    locks.callAllLocked(List.of("a", "b"), options, group -> several).cancel(false);
+    locks.callIfFree("free", options, lock -> ifFree).orElseThrow().cancel(true);
+    locks.callLocked("task", options, lock -> task).cancel(true);
+    assertThat(List.of(single, several, ifFree, task)).allMatch(Future::isCancelled);
+    List.of("single", "a", "b", "free", "task").forEach(this::awaitFree);
+  }
+
+  @Test
   void blockingCallsHoldTheLockUntilAReturnedFutureIsDone() throws Exception {
     var work = new CompletableFuture<String>();
     var task = new FutureTask<>(() -> "done");
     CompletableFuture<String> plain = locks.callLocked("plain", lock -> work);
-    locks.callLocked("cancelled", lock -> work).cancel(true);
+    locks.callLocked("timeout", lock -> work).completeExceptionally(new TimeoutException());
     locks.callLocked("minimal", lock -> work.minimalCompletionStage());
     locks.callAllLocked(List.of("a", "b"), DEFAULTS, group -> work);
     locks.callIfFree("free", DEFAULTS.withWait(HOUR), lock -> work);
     assertThat(locks.<Object, Exception>callLocked("task", lock -> task)).isSameAs(task);
-    List<String> keys = List.of("plain", "cancelled", "minimal", "a", "b", "free", "task");
+    List<String> keys = List.of("plain", "timeout", "minimal", "a", "b", "free", "task");
     assertThat(keys).allMatch(node::isHeld);
     work.complete("done");
     task.run();

@@ -268,6 +268,15 @@ class WithLockTest {
   }
 
   @Test
+  void cancellingTheFutureCancelsTheWorkAndReleases() throws Exception {
+    var work = new CompletableFuture<String>();
+    var result = (CompletableFuture<?>) shop.withoutTransaction("cancelled", () -> work);
+    result.cancel(true);
+    assertThat(work).isCancelled();
+    await().until(() -> !server.isHeld("cancelled"));
+  }
+
+  @Test
   void futureOfAReentrantCallKeepsTheLock() throws Exception {
     var later = CompletableFuture.delayedExecutor(100, TimeUnit.MILLISECONDS);
     var held = new AtomicReference<CompletableFuture<Boolean>>();
