@@ -8,9 +8,9 @@ import java.lang.annotation.Target;
 
 /**
  * Skips a {@link WithLock} method, without an exception or a log line, if its key is busy. The call
- * waits for the key only if there is a {@link WithLock#waitFor}. Without one, it looks for an active
- * server as long as other calls do, which {@code stile.retry-for} sets. If no active server answers
- * in time, the call throws (SPEC.md 13.25).
+ * waits for the key only if there is a {@link WithLock#waitFor}. Without one, it looks for an
+ * active server as long as other calls do, which {@code stile.retry-for} sets. If no active server
+ * answers in time, the call throws (SPEC.md 13.25).
  *
  * <p>A skipped call returns null, or an empty {@code Optional} if that is its return type. The bean
  * fails to start if the method has a primitive result, or lacks {@code @WithLock}.

@@ -45,6 +45,7 @@ import org.springframework.jdbc.datasource.DriverManagerDataSource;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.EnableAsync;
 import org.springframework.transaction.PlatformTransactionManager;
+import org.springframework.transaction.TransactionDefinition;
 import org.springframework.transaction.annotation.EnableTransactionManagement;
 import org.springframework.transaction.annotation.Transactional;
 import org.springframework.transaction.support.TransactionSynchronization;
@@ -114,6 +115,12 @@ class WithLockTest {
     @WithLock(key = "'sweep'")
     @SkipIfBusy
     public void sweepAtOnce() {
+      sell();
+    }
+
+    @WithLock(key = "'orders/' + #id")
+    @SkipIfBusy
+    public void sellIfFree(int id) {
       sell();
     }
 
@@ -386,6 +393,26 @@ class WithLockTest {
     blocker.release();
     assertThat(served(() -> shop.sweep(WithLockTest::sell))).contains(1);
     assertThat(warnings.lines).isEmpty();
+  }
+
+  @Test
+  void transactionGetsItsKeyAgainAfterARolledBackSavepoint(
+      @Autowired PlatformTransactionManager transactions) throws Exception {
+    var savepoint = new TransactionTemplate(transactions);
+    savepoint.setPropagationBehavior(TransactionDefinition.PROPAGATION_NESTED);
+    Runnable retry =
+        () -> {
+          savepoint.executeWithoutResult(
+              status -> {
+                shop.sellIfFree(7);
+                status.setRollbackOnly();
+              });
+          shop.sellIfFree(7);
+        };
+    shop.inTransaction(7, Executors.callable(retry));
+    assertThat(sold()).as("under the transaction's lock").isOne();
+    new TransactionTemplate(transactions).executeWithoutResult(status -> retry.run());
+    assertThat(sold()).as("with a lock for each call").isEqualTo(2);
   }
 
   /** Repeats a call that a busy machine has not answered in time. */
