@@ -1,7 +1,7 @@
 /** A resumed lock, and the claim which shows that no other caller has resumed it (SPEC.md 13.22). */
 import type { Conn, Request } from "./conn.js";
 import { LeaseLostError } from "./errors.js";
-import { type ClaimRecord, type Delivery, Grant } from "./held.js";
+import { CLOSED, type ClaimRecord, type Delivery, Grant } from "./held.js";
 import * as wire from "./wire.js";
 
 const KEY_IN_CLAIM = 226; // leaves room for the suffix with the longest token
@@ -49,10 +49,7 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 
 	private claimLost(): void {
 		this.lose(CLAIM_LOST);
-		// Closing the client ends every grant, but lets the releases go on.
-		if (!this.machine.closed) {
-			this.releasing?.end(new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`, true));
-		}
+		this.releasing?.end(new LeaseLostError(`${this.name} was lost: ${CLAIM_LOST}`, true));
 	}
 
 	protected override over(why: string): void {
@@ -64,6 +61,7 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 	override release(delivery: Delivery, now: number): void {
 		if (!this.claim.check(now)) {
 			this.lose(CLAIM_LOST);
+			this.machine.unreleased.delete(this);
 			delivery.end(new LeaseLostError(`${this.name} was lost: ${this.why}`));
 			return;
 		}
@@ -108,8 +106,10 @@ export class ResumedGrant extends Grant implements ClaimRecord {
 		return wasHeld;
 	}
 
+	/** The client can't know of a block that holds a resumed lock, so it leaves the lock to the next caller (SPEC.md 13.31). */
 	override close(now: number): void {
-		super.close(now);
+		this.lose(CLOSED);
+		this.machine.untie(this, now);
 		this.releaseClaim(now);
 	}
 

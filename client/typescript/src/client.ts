@@ -692,10 +692,11 @@ export class Client implements AsyncDisposable {
 	}
 
 	/**
-	 * Closes the connections and fails pending calls with ClosedError.
+	 * Fails pending and later calls with ClosedError, and waits up to a second for releases under way (SPEC.md 13.31).
 	 *
-	 * A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work may still be
-	 * running: they count as lost, and their leases expire.
+	 * A leader first gets 5 seconds to stop. The call releases no other lock, because its work may still be running. Each lock
+	 * counts as lost and is not renewed any more, but `release` or the end of its block still releases it. A resumed lock is
+	 * detached instead. The connections and lifelines stay until the last lock is released or its lease has ended.
 	 */
 	async close(): Promise<void> {
 		this.#closing.abort(new ClosedError("the client was closed"));

@@ -38,7 +38,7 @@ interface Link {
 
 export class Driver {
 	readonly machine: Machine;
-	/** The locks whose work is running. They are not garbage-collected, and they keep the process alive. */
+	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
 	readonly working = new Set<object>();
 	private readonly links = new Map<Conn, Link>();
 	private readonly dialling = new Map<Endpoint, Link>();
@@ -52,9 +52,11 @@ export class Driver {
 	/** Keeps the process alive during calls. All other timers and sockets are unref'd. */
 	private readonly alive = setInterval(() => {}, LONGEST_SLEEP).unref();
 	private isAlive = false;
-	private onIdle: (() => void) | undefined;
+	/** A closed client calls this after each input. */
+	private afterInput: (() => void) | undefined;
 	private closing: Promise<void> | undefined;
-	private isClosed = false;
+	private stopping: Promise<unknown> | undefined;
+	private isStopped = false;
 
 	constructor(
 		settings: Settings,
@@ -83,7 +85,7 @@ export class Driver {
 		return result;
 	}
 
-	/** Ends all calls, then the connections. Releases under way get a moment. */
+	/** Ends all calls. Releases under way get a moment. The connections end with the last outstanding lock (SPEC.md 13.31). */
 	close(): Promise<void> {
 		this.closing ??= this.closeOnce();
 		return this.closing;
@@ -91,22 +93,50 @@ export class Driver {
 
 	private async closeOnce(): Promise<void> {
 		this.act((machine, now) => machine.close(now));
-		if (this.machine.isBusy) {
-			await new Promise<void>((resolve) => {
-				this.onIdle = resolve;
-				setTimeout(resolve, CLOSE_WITHIN).unref();
-			});
+		const deliveries = [...this.machine.deliveries];
+		if (this.machine.unreleased.size > 0) {
+			// Work that stops at once releases its lock first, because the process may exit next.
+			await new Promise((resolve) => setImmediate(resolve));
 		}
+		await this.untilSettled();
 		this.flush();
-		this.act((machine) => machine.abandonDeliveries());
-		this.isClosed = true;
+		this.afterInput = () => this.stopIfFinished();
+		this.act((machine, now) => machine.abandon(deliveries, now));
+		await this.stopping;
+	}
+
+	private untilSettled(): Promise<void> {
+		return new Promise((resolve) => {
+			const timer = setTimeout(resolve, CLOSE_WITHIN);
+			this.afterInput = () => {
+				if (!this.machine.isBusy && !this.awaitsLifelines) {
+					clearTimeout(timer);
+					resolve();
+				}
+			};
+			this.afterInput();
+		});
+	}
+
+	/** Whether an exit right now would leave an untie unsent, or an outstanding lock to its lease. */
+	private get awaitsLifelines(): boolean {
+		const { lifelines, hasOutstanding } = this.machine;
+		return lifelines?.areOpening === true && (hasOutstanding || lifelines.owed.size > 0);
+	}
+
+	private stopIfFinished(): void {
+		if (this.machine.isBusy || this.machine.hasOutstanding) {
+			return;
+		}
+		this.afterInput = undefined;
+		this.isStopped = true;
 		clearTimeout(this.timer);
+		clearInterval(this.alive);
+		this.machine.lifelines?.close();
 		for (const link of this.dialling.values()) {
 			reset(link);
 		}
-		this.alive.ref();
-		await Promise.all([...this.links.values()].map(end));
-		clearInterval(this.alive);
+		this.stopping = Promise.all([...this.links.values()].map(end));
 	}
 
 	log(level: Level, message: string): void {
@@ -135,13 +165,12 @@ export class Driver {
 				}
 			});
 		}
-		if ((machine.isBusy || this.working.size > 0) !== this.isAlive) {
+		const isWorking = this.working.size > 0 && !machine.closed;
+		if ((machine.isBusy || isWorking) !== this.isAlive) {
 			this.isAlive = !this.isAlive;
 			this.alive[this.isAlive ? "ref" : "unref"]();
 		}
-		if (this.onIdle && !machine.isBusy) {
-			this.onIdle();
-		}
+		this.afterInput?.();
 		this.sleep();
 	}
 
@@ -216,7 +245,7 @@ export class Driver {
 	/** Sets the timer, unless it comes early enough. */
 	private sleep(): void {
 		const next = this.machine.next();
-		if (next < this.wakesAt && !this.isClosed) {
+		if (next < this.wakesAt && !this.isStopped) {
 			clearTimeout(this.timer);
 			this.wakesAt = next;
 			const wait = Math.min(Math.max(0, next - monotonic()), LONGEST_SLEEP);
@@ -243,7 +272,7 @@ export class Driver {
 	// Dials
 
 	private dial({ endpoint, attempt, target }: Dial): void {
-		if (attempt !== endpoint.attempt || this.isClosed) {
+		if (attempt !== endpoint.attempt || this.isStopped) {
 			return;
 		}
 		if (target) {
@@ -295,7 +324,7 @@ export class Driver {
 		try {
 			const link = await this.open(endpoint, ip, received, fail);
 			conn = this.machine.dialled(endpoint, attempt, peerOf(link.socket), secret, monotonic());
-			if (conn) {
+			if (conn && !this.isStopped) {
 				this.links.set(conn, link);
 				this.settle();
 			} else {

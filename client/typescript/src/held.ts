@@ -23,6 +23,8 @@ const FAST_RELEASE_NEEDS = 1000; // of the lease
 const FAST_RELEASE_WITHIN = 1000; // of the last answer: a node does not announce that the active role has moved
 const MAX_NOTICE = 10_000; // the longest warning that a leader gets before its lease ends
 
+export const CLOSED = "the client was closed";
+
 // These errors had no effect, and a retry may succeed.
 const RETRYABLE = new Set(["no-active", "stopping", "limit", "queue-full"]);
 
@@ -40,6 +42,7 @@ export interface HeldHost {
 	readonly leases: Timers;
 	readonly callbacks: (() => void)[];
 	readonly grants: Map<string, Grant>;
+	readonly unreleased: Set<Grant>;
 	readonly deliveries: Set<Delivery>;
 	readonly owed: Set<Delivery>;
 	readonly keeps: Set<Keep>;
@@ -47,6 +50,7 @@ export interface HeldHost {
 	readonly troubles: number;
 	log(level: Level, message: string): void;
 	forget(token: string): void;
+	untie(grant: Grant, now: number): void;
 	wake(now: number): void;
 }
 
@@ -90,8 +94,8 @@ export class Grant {
 	since = 0;
 	/** Called once, when it is no longer held. */
 	onOver: (() => void) | undefined;
-	/** It is lost, but its lease protects the work until the user's release (SPEC.md 13.28). */
-	awaitsRelease = false;
+	/** It is the claim of a resumed lock, and outlasts the closing of the client for that lock's release (SPEC.md 13.22). */
+	isClaim = false;
 
 	private maxHoldMs: number | undefined;
 	private leastNotice = 0; // a leader's notice before the leases began to shrink
@@ -122,6 +126,11 @@ export class Grant {
 
 	get name(): string {
 		return `lock "${wire.show(this.key)}"`;
+	}
+
+	/** It is lost, but its lease protects the work until the user's release (SPEC.md 13.28). */
+	get awaitsRelease(): boolean {
+		return this.machine.unreleased.has(this);
 	}
 
 	/** Until when the caller can rely on the lock. */
@@ -202,6 +211,10 @@ export class Grant {
 	}
 
 	private onTimer(now: number): void {
+		if (!this.held) {
+			this.machine.unreleased.delete(this);
+			return;
+		}
 		if (this.check(now) && now >= this.notice) {
 			this.notifyLost();
 		}
@@ -236,8 +249,7 @@ export class Grant {
 		if (this.held && this.holdEnds <= Math.min(now, this.expires)) {
 			const why = `it was held for longer than its maxHoldMs of ${this.maxHoldMs}`;
 			this.machine.log("warn", `${this.name} is no longer renewed: ${why}`);
-			this.awaitsRelease = true;
-			this.lose(why);
+			this.loseUntilRelease(why);
 		}
 		if (now >= this.expires) {
 			this.lose("its lease ended before it was renewed");
@@ -252,9 +264,21 @@ export class Grant {
 		}
 	}
 
-	/** The client is closed. The lease is left to expire. */
+	/** Reports the loss. The lock stays outstanding until its release, or until its count ends (SPEC.md 13.31). */
+	loseUntilRelease(why: string): void {
+		if (this.held) {
+			this.lose(why);
+			this.machine.unreleased.add(this);
+			this.timer.set(this.expires);
+		}
+	}
+
+	/** The client is closed. The record of a job that is done is still sent. */
 	close(_now: number): void {
-		this.lose("the client was closed");
+		const isRecording = this.keeps.some(({ record, done }) => record && !done);
+		if (!this.isClaim && !isRecording) {
+			this.loseUntilRelease(CLOSED);
+		}
 	}
 
 	protected over(why: string): void {
@@ -372,6 +396,12 @@ export class Grant {
 	release(delivery: Delivery, now: number): void {
 		if (this.check(now)) {
 			this.over("it was released");
+		} else if (this.awaitsRelease) {
+			this.machine.unreleased.delete(this);
+			this.timer.stop();
+		} else if (this.machine.closed) {
+			delivery.end(); // the lease is over, and the connections may be gone
+			return;
 		}
 		delivery.start(now, this.expires);
 	}
@@ -454,13 +484,20 @@ export class Delivery extends Call implements Owner {
 			this.remind(now);
 		} else if (now >= this.ends) {
 			const why = `not confirmed within 5 seconds (${this.machine.pool.reasons()})`;
-			this.end(new UndeliveredError(`${this.name}: ${why}`, true));
-			this.machine.owed.add(this);
-			this.rest(now);
+			this.giveUp(new UndeliveredError(`${this.name}: ${why}`, true), now);
 		} else if (this.isUndelivered) {
 			this.write(now);
 		} else {
 			this.again(RESEND, now);
+		}
+	}
+
+	/** Ends the call. A release is still owed. */
+	giveUp(error: StileError, now: number): void {
+		if (!this.done) {
+			this.end(error);
+			this.machine.owed.add(this);
+			this.rest(now);
 		}
 	}
 
@@ -479,7 +516,7 @@ export class Delivery extends Call implements Owner {
 
 	/** Schedules the next reminder. Returns false if the release is owed no longer. */
 	private rest(now: number): boolean {
-		if (now >= this.expires || this.machine.closed) {
+		if (now >= this.expires) {
 			this.end();
 			return false;
 		}
@@ -776,8 +813,7 @@ export class Keep extends Call implements Owner {
 	}
 
 	private notHeld(): void {
-		this.grant.awaitsRelease = true;
-		this.grant.lose("the server no longer has it");
+		this.grant.loseUntilRelease("the server no longer has it");
 	}
 
 	silent(_request: Request, now: number): void {

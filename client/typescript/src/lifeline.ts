@@ -52,6 +52,11 @@ export class Lifelines {
 		readonly dial: (line: Lifeline) => Link,
 	) {}
 
+	/** Whether a lifeline is on its way that has not failed so far. None is open while an untie is owed. */
+	get areOpening(): boolean {
+		return [...this.lines.values()].some((line) => line.failures === 0 && !line.isOpen);
+	}
+
 	use(address: Address, listed: boolean, now: number): void {
 		if (!this.lines.has(address.id) && !this.indirect.has(address.id) && !this.isClosed) {
 			this.lines.set(address.id, new Lifeline(this, address, listed, now));
@@ -155,6 +160,10 @@ export class Lifeline {
 		this.timer = new Timer(owner.host.timers, (now) => this.step(now));
 		this.dialAt = now;
 		this.step(now);
+	}
+
+	get isOpen(): boolean {
+		return this.session?.isAnnounced === true && !this.session.deadlines.has("X");
 	}
 
 	check(now: number): void {

@@ -54,6 +54,7 @@ export class Lock implements AsyncDisposable {
 	readonly #grant: Grant;
 	readonly #loss: Loss;
 	#released: Promise<void> | undefined;
+	#wasLostAtRelease = false;
 
 	/** @internal */
 	constructor(driver: Driver, grant: Grant, key: string, shared: boolean, renew: boolean, leads: boolean, maxHoldMs?: number) {
@@ -144,6 +145,15 @@ export class Lock implements AsyncDisposable {
 	}
 
 	/**
+	 * The error of the release, if the lock was lost before. It is known before a closed client has its answer.
+	 *
+	 * @internal
+	 */
+	get lossAtRelease(): LeaseLostError | undefined {
+		return this.#wasLostAtRelease ? this.#loss.reason : undefined;
+	}
+
+	/**
 	 * Sets a final lease, perhaps with a record, and gives up the handle. The key stays held even if the program exits.
 	 *
 	 * @internal
@@ -186,7 +196,8 @@ export class Lock implements AsyncDisposable {
 
 	/**
 	 * Releases the lock and waits for the server to confirm. A second call returns the same promise. The release is retried for
-	 * 5 seconds, whether or not you wait for it (SPEC.md 13.12).
+	 * 5 seconds, whether or not you wait for it (SPEC.md 13.12). After `close()` the lock counts as lost, but the call still
+	 * releases it before it throws.
 	 *
 	 * @throws LeaseLostError if the lock was already lost; also UndeliveredError, RefusedError or ClosedError
 	 */
@@ -194,9 +205,8 @@ export class Lock implements AsyncDisposable {
 		return this.#releaseOnce(false);
 	}
 
-	/** Lets the grant outlive the process, from now on (SPEC.md 13.29). */
 	#untie(): void {
-		this.#driver.act(({ lifelines }, now) => lifelines?.owe(this.#grant.key, this.#grant.token, now));
+		this.#driver.act((machine, now) => machine.untie(this.#grant, now));
 	}
 
 	#releaseOnce(isFast: boolean): Promise<void> {
@@ -275,12 +285,15 @@ export class Lock implements AsyncDisposable {
 			const delivery = mayBePassed ? new FastRelease(fastReleases, this.#grant, notify) : this.#grant.delivery(notify);
 			this.#driver.act((_, now) => this.#grant.release(delivery, now));
 		});
-		if (!held) {
-			released.catch(() => {}); // the caller does not wait for the release of a lost lock
-			this.#driver.flush(); // the error may end the process
-			return Promise.reject(this.#loss.reason);
+		if (held) {
+			return released;
 		}
-		return released;
+		this.#wasLostAtRelease = true;
+		this.#driver.flush(); // the error may end the process
+		const attempted = released.catch(() => {});
+		const reportLoss = () => Promise.reject(this.#loss.reason);
+		// The caller of a closed client waits, because its process is about to exit (SPEC.md 13.31).
+		return this.#driver.machine.closed ? attempted.then(reportLoss) : reportLoss();
 	}
 
 	/**
@@ -294,7 +307,10 @@ export class Lock implements AsyncDisposable {
 	}
 }
 
-type Held = Pick<Lock, "held" | "signal" | "release"> & { endBlock(): Promise<void> };
+type Held = Pick<Lock, "held" | "signal" | "release"> & {
+	readonly lossAtRelease: LeaseLostError | undefined;
+	endBlock(): Promise<void>;
+};
 
 export const endBlock = (lock: Held): Promise<void> => lock.endBlock();
 
@@ -327,6 +343,9 @@ export async function runAndRelease<L extends Held, T>(
 		driver.settle();
 	}
 	await driver.within(RELEASE_WAIT, release(lock));
+	if (lock.lossAtRelease) {
+		throw lock.lossAtRelease;
+	}
 	return result;
 }
 

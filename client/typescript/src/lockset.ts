@@ -39,6 +39,11 @@ export class LockSet implements AsyncDisposable {
 		return this.#locks.every((lock) => lock.held);
 	}
 
+	/** @internal */
+	get lossAtRelease(): LeaseLostError | undefined {
+		return this.#locks.find((lock) => lock.lossAtRelease)?.lossAtRelease;
+	}
+
 	/**
 	 * Releases all locks, even if some fail.
 	 *

@@ -75,6 +75,7 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	readonly fastReleases = new FastReleases();
 	readonly keeps = new Set<Keep>(); // only those that a caller waits for
 	grants = new Map<string, Grant>(); // held locks, by token
+	readonly unreleased = new Set<Grant>(); // lost locks whose release is still to come
 
 	// The tokens of recently ended grants, in two generations: removing the oldest entry of a Set is slow.
 	private past = new Set<string>();
@@ -126,6 +127,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 	/** Whether a call or a release is pending. */
 	get isBusy(): boolean {
 		return this.searches.size > 0 || this.deliveries.size > 0 || this.keeps.size > 0;
+	}
+
+	/** Whether a lock is outstanding, apart from the releases that make the machine busy (SPEC.md 13.31). */
+	get hasOutstanding(): boolean {
+		return this.grants.size + this.unreleased.size + this.owed.size > 0;
 	}
 
 	/** Registers a new connection and sends the hello, unless the dial has timed out. */
@@ -227,6 +233,11 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		}
 	}
 
+	/** Lets the grant outlive the process, from now on (SPEC.md 13.29). */
+	untie({ key, token }: Grant, now: number): void {
+		this.lifelines?.owe(key, token, now);
+	}
+
 	/**
 	 * Replaces the tables that change with every call by copies. V8 rehashes a long-lived Set or Map inside its old generation,
 	 * where each discarded table keeps finished calls alive. Under load, a third of the time went to collecting them.
@@ -264,21 +275,26 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		}
 	}
 
-	/** Ends the releases and cancels that are still unanswered when the connections close. */
-	abandonDeliveries(): void {
-		for (const delivery of [...this.deliveries]) {
-			delivery.end(new ClosedError("the client was closed before a server confirmed the release", true));
-		}
-	}
-
-	/** Ends every call and every lock. Releases under way go on. */
+	/** Ends every call, and reports every lock as lost. Releases and records under way go on (SPEC.md 13.31). */
 	close(now: number): void {
 		this.closed = true;
-		this.lifelines?.close();
 		for (const search of [...this.searches]) {
 			search.giveUp(new ClosedError("the client was closed", search.mayHaveHappened), now);
 		}
-		for (const keep of [...this.keeps]) {
+		const renewals = [...this.keeps].filter(({ record }) => !record);
+		this.closeLocks(renewals, now);
+	}
+
+	/** Ends the calls that the closing has waited for in vain: these releases and cancels, and all records. */
+	abandon(deliveries: readonly Delivery[], now: number): void {
+		for (const delivery of deliveries) {
+			delivery.giveUp(new ClosedError("the client was closed before a server confirmed the release", true), now);
+		}
+		this.closeLocks([...this.keeps], now);
+	}
+
+	private closeLocks(keeps: readonly Keep[], now: number): void {
+		for (const keep of keeps) {
 			keep.end(new ClosedError("the client was closed", true));
 		}
 		for (const grant of [...this.grants.values()]) {

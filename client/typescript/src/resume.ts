@@ -101,6 +101,7 @@ export class Resume {
 		const next = () => this.host.act((_, now) => this.lockAnswered(claim, query, now));
 		const line = wire.keep(this.key, this.token, this.leaseMs);
 		const query: Query = new FirstKeep(claim, this.host.machine, "K", this.key, this.token, line, next);
+		claim.isClaim = true;
 		claim.hold(true, () => this.host.act((_, now) => this.giveUp(claimLost(this.name), now)));
 		this.begin(query, now);
 	}

@@ -97,7 +97,7 @@ export class Tries {
 		const released = () => --pending === 0 && onReleased();
 		for (const call of rest) {
 			call.giveUp(new ClosedError("an earlier key was not granted"), now);
-			if (call.grant?.held) {
+			if (call.grant?.held || call.grant?.awaitsRelease) {
 				pending++;
 				call.grant.release(call.grant.delivery(released), now);
 			}

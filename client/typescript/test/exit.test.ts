@@ -64,7 +64,9 @@ for (const hasTls of [false, true]) {
 			assert.ok(await passesOn(signal));
 		}
 		const code = `
-			(await locks.acquire("passed")).detach();
+			const { token } = (await locks.acquire("passed")).detach();
+			await logged();
+			(await locks.resume("passed", token)).detach();
 			await logged();
 			await Promise.all([logged(), locks.once("job", 600_000, () => {}, { share: 2 })]);
 			done();

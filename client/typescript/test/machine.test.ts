@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as errors from "../src/errors.js";
-import { Keep } from "../src/held.js";
+import { type Grant, Keep } from "../src/held.js";
 import { but, type Received, type Script, serve, World } from "./world.js";
 
 const silent: Script = () => undefined;
@@ -803,6 +803,48 @@ test("a closed client ends what waits, and releases what it was asked to", () =>
 	assert.equal(world.seen("C").length, 1);
 	assert.ok(!world.machine.isBusy);
 	assert.ok(world.acquire("door").error instanceof errors.ClosedError);
+});
+
+test("a lock of a closed client is outstanding until its release is answered, or its count ends", () => {
+	const world = new World(1);
+	const released = world.acquire("released", { renews: true, lease: 60_000 });
+	const forgotten = world.acquire("forgotten", { renews: true });
+	world.run(10);
+	world.act(() => world.machine.close(world.now));
+	world.run(29_000);
+	assert.deepEqual(world.seen("KR"), []);
+	world.server(1).down();
+	world.release(released);
+	world.run(6000);
+	assert.ok(!world.machine.isBusy && world.machine.hasOutstanding);
+	world.server(1).dials = "accepts";
+	world.run(4000);
+	assert.ok(!world.machine.hasOutstanding);
+	world.release(forgotten);
+	world.run(10);
+	assert.deepEqual(world.seen("KR"), [`1: R released ${released.grant?.token}`]);
+});
+
+test("closing lets a record under way go on, until it is abandoned", () => {
+	for (const isServed of [true, false]) {
+		const world = new World(1);
+		const { call } = world.acquire("job");
+		world.run(10);
+		const grant = call.grant as Grant;
+		world.server(1).script = but("F", () => "E F job no-active");
+		const record = new Keep(grant, 60_000, () => {}, "once");
+		world.act(() => grant.finish(record, world.now));
+		world.act(() => world.machine.close(world.now));
+		world.run(100);
+		if (isServed) {
+			world.server(1).script = serve;
+		}
+		world.run(900);
+		world.act(() => world.machine.abandon([], world.now));
+		assert.ok(record.done && !world.machine.isBusy);
+		assert.equal(record.error?.name, isServed ? undefined : "ClosedError");
+		assert.equal(world.machine.hasOutstanding, !isServed);
+	}
 });
 
 test("a leader is told in time to stop", () => {

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { claimKey, ResumedGrant } from "../src/claim.js";
 import { AlreadyResumedError, ClosedError, connect, LeaseLostError, NotGrantedError, UndeliveredError } from "../src/index.js";
+import { Lifelines } from "../src/lifeline.js";
 import type { Machine } from "../src/machine.js";
 import { toKey } from "../src/options.js";
 import { Resume } from "../src/resume.js";
@@ -103,6 +104,19 @@ test("a detach and the end of the client release only the claim", () => {
 		world.run(60_000);
 		assert.deepEqual(sent(), [`R ${CLAIM}`]);
 	}
+});
+
+test("closing unties a resumed lock, and its release then sends nothing", () => {
+	const { world, caller, sent } = resume(serve);
+	const lifelines = new Lifelines(world.machine, { name: "test", tie: "exit-tie", delayMs: 0 }, () => assert.fail());
+	world.machine.lifelines = lifelines;
+	sent();
+	world.act(() => world.machine.close(world.now));
+	assert.deepEqual([...lifelines.owed], [["7", "door"]]);
+	assert.ok(world.release(caller).error instanceof LeaseLostError);
+	world.run(10);
+	assert.deepEqual(sent(), [`R ${CLAIM}`]);
+	assert.ok(!world.machine.hasOutstanding);
 });
 
 test("when the claim is lost, the lock is lost, and nothing more is sent for it", () => {

@@ -1,0 +1,156 @@
+/** The usual shutdowns of a program, with real processes (SPEC.md 13.31). */
+import assert from "node:assert/strict";
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { createInterface } from "node:readline";
+import { describe, type TestContext, test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
+import { connect, LeaseLostError } from "../src/index.js";
+import { startRealServer, startTestServer } from "../src/testing.js";
+
+const skip = process.platform !== "linux" && "only a server on Linux offers the profile exit";
+const PATIENT = { connectTimeoutMs: 30_000, retryForMs: 60_000 };
+
+/** What each program begins with. Its `work` ignores the loss of the lock, and ends with the standard input. */
+const PRELUDE = `
+	import { subscribe } from "node:diagnostics_channel";
+	import { once } from "node:events";
+	import { setTimeout as sleep } from "node:timers/promises";
+	import { connect } from ${JSON.stringify(new URL("../src/index.js", import.meta.url).href)};
+	const until = async (isDone) => { while (!isDone()) await sleep(5); };
+	const sockets = [];
+	subscribe("net.client.socket", ({ socket }) => sockets.push(socket));
+	const options = JSON.parse(process.env.OPTIONS);
+	let isProtected = options.freeAfterExitMs === undefined;
+	const log = (_, message) => { isProtected ||= message.includes("the lifeline is open"); };
+	const locks = connect(process.env.ADDRESSES, { ...options, log });
+	await until(() => isProtected);
+	const inputEnded = once(process.stdin.resume(), "end");
+	let started = 0;
+	const work = () => { started++; return inputEnded; };`;
+
+async function start(t: TestContext, freeAfterExitMs: number | undefined) {
+	const server = await startRealServer({ flags: ["--default-lease=10m"] });
+	const other = connect(server.addresses, PATIENT);
+	t.after(() => Promise.all([other.close(), server.close()]));
+	const run = (code: string) => {
+		const env = { ADDRESSES: server.addresses.join(), OPTIONS: JSON.stringify({ ...PATIENT, freeAfterExitMs }) };
+		const child = spawn(process.execPath, ["--input-type=module", "-e", PRELUDE + code], {
+			env,
+			stdio: ["pipe", "pipe", "inherit"],
+		});
+		t.after(() => void child.kill("SIGKILL"));
+		const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]();
+		const says = async (line: string) => assert.equal((await lines.next()).value, line);
+		const exited = once(child, "exit");
+		const exits = async () => assert.deepEqual(await exited, [0, null]);
+		return { child, says, exits };
+	};
+	const assertStayHeld = async (...keys: string[]) => {
+		await sleep(200); // on a slow machine, the pause can only miss a fault
+		for (const key of keys) {
+			assert.ok(await server.isHeld(key), key);
+		}
+	};
+	const assertPassOn = (...keys: string[]) => other.lockAll(keys, () => {}, { waitMs: 30_000 });
+	return { other, run, assertStayHeld, assertPassOn };
+}
+
+describe("after SIGTERM and close", { concurrency: true, skip }, () => {
+	for (const freeAfterExitMs of [undefined, 0]) {
+		const mode = freeAfterExitMs === undefined ? "without freeAfterExitMs" : "with freeAfterExitMs";
+
+		test(`${mode}, each kind of block keeps its key until it ends, and the process then exits by itself`, async (t) => {
+			const { run, assertStayHeld, assertPassOn } = await start(t, freeAfterExitMs);
+			const { child, says, exits } = run(`
+				process.once("SIGTERM", () => locks.close().then(() => console.log("closed")));
+				const byHand = async (key, end) => {
+					const lock = await locks.acquire(key);
+					await work();
+					await lock[end]();
+				};
+				const blocks = [
+					locks.lock("lock", work),
+					locks.runIfFree("if-free", work),
+					locks.lockAll(["one", "two"], work),
+					locks.once("once", 60_000, work),
+					byHand("release", "release"),
+					byHand("using", Symbol.asyncDispose),
+					locks.lead("lead", work),
+				];
+				await until(() => started === blocks.length);
+				console.log("working");
+				console.log((await Promise.allSettled(blocks)).map(({ reason }) => reason?.name ?? "ok").join());
+				await until(() => sockets.every((socket) => socket.destroyed));
+				console.log("no connection is left");`);
+			const keys = ["lock", "if-free", "one", "two", "once", "release", "using", "lead"];
+			await says("working");
+			child.kill("SIGTERM");
+			await says("closed");
+			await assertStayHeld(...keys);
+			child.stdin.end();
+			await says(`${"LeaseLostError,".repeat(5)}ok,ok`);
+			await says("no connection is left");
+			await exits();
+			await assertPassOn(...keys);
+		});
+
+		test(`${mode}, process.exit is no slower than a kill, and frees the key of work that stops at once`, async (t) => {
+			const { run, assertStayHeld, assertPassOn } = await start(t, freeAfterExitMs);
+			const { child, says, exits } = run(`
+				process.once("SIGTERM", async () => {
+					await locks.close();
+					process.exit(0);
+				});
+				const stopping = ({ signal }) => { started++; return sleep(600_000, undefined, { signal }); };
+				locks.lock("stops", stopping).catch(() => {});
+				locks.lock("goes-on", work);
+				await until(() => started === 2);
+				console.log("working");`);
+			await says("working");
+			child.kill("SIGTERM");
+			await exits();
+			await assertPassOn("stops");
+			await (freeAfterExitMs === undefined ? assertStayHeld : assertPassOn)("goes-on");
+		});
+	}
+
+	test("a release is delivered before Node exits, even if it needs a new connection", async (t) => {
+		const { run, assertPassOn } = await start(t, undefined);
+		const { child, says, exits } = run(`
+			const lock = await locks.acquire("door");
+			await inputEnded;
+			await locks.close();
+			for (const socket of sockets) socket.destroy();
+			await lock.release().catch(({ name }) => console.log(name));`);
+		child.stdin.end();
+		await says("LeaseLostError");
+		await exits();
+		await assertPassOn("door");
+	});
+
+	test("work that never ends does not keep the process alive, whose end frees all but a resumed lock", async (t) => {
+		const { other, run, assertStayHeld, assertPassOn } = await start(t, 0);
+		const { key, token } = (await other.acquire("passed")).detach();
+		const { child, exits } = run(`
+			globalThis.resumed = await locks.resume("${key}", "${token}");
+			locks.lock("stuck", () => new Promise(() => started++));
+			await until(() => started === 1);
+			await locks.close();`);
+		child.stdin.end();
+		await exits();
+		await assertPassOn("stuck");
+		await assertStayHeld(key);
+		await (await other.resume(key, token)).release();
+	});
+
+	test("a block reports its loss although no server confirms the release", async () => {
+		await using server = await startTestServer();
+		const locks = connect(server.address, { ...PATIENT, log: () => {} });
+		const work = async () => {
+			await locks.close();
+			await server.close();
+		};
+		await assert.rejects(locks.lockAll(["one", "two"], work), LeaseLostError);
+	});
+});
