@@ -6,7 +6,7 @@ import { AwaitableDelivery } from "./fast.js";
 import { Delivery, Grant, type Notify, refused } from "./held.js";
 import { describe, factsOf, type Holding, parseHolding } from "./holding.js";
 import { type Caller, Order } from "./order.js";
-import { ANSWER_GRACE, HELD_BY_SERVER, Search, type SearchHost } from "./search.js";
+import { ANSWER_GRACE, HELD_BY_SERVER, RETRY_FOR, Search, type SearchHost } from "./search.js";
 import { Timer } from "./timers.js";
 import * as wire from "./wire.js";
 
@@ -35,6 +35,8 @@ const CLASHES = 1;
 const HOLDS_BACK = 2; // an earlier request with a longer wait would delay the answer (SPEC.md 3.3)
 const SUITS = 3;
 
+const isQueued = ({ conn, barrier }: Request): boolean => conn.isUsable && (barrier === "passed" || !conn.resumes);
+
 const placeOf = ({ chain, order }: Request): Place => ({ chain, order });
 
 /**
@@ -48,6 +50,8 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 	number = ++this.machine.calls;
 	/** Set for one of several tries in one write. It is sent once, on this connection, and never moves on. */
 	only: Conn | undefined;
+	/** Set for a try that waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7). */
+	awaitsNode = false;
 	/** The connection that has answered the call, or else the one that was asked last. */
 	askedOn: Conn | undefined;
 	/** Set if the call has failed while a server may have its nonce. */
@@ -353,8 +357,9 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 				this.answerLost = hasOthers && !this.triesOnce;
 				this.dangling = this.answerLost || this.asked.size > 0;
 			}
-			// A node that is not active also answers T when the wait ends.
-			this.timeOut(this.declined && now <= request.sent + HELD_BY_SERVER, now, parseHolding(answer.line));
+			// A node that is not active also answers T when the wait ends. A try has no wait that could end (SPEC.md 12.3).
+			const mayBeHeld = this.declined && now <= request.sent + HELD_BY_SERVER && !this.awaitsNode;
+			this.timeOut(mayBeHeld, now, parseHolding(answer.line));
 		} else if (answer.op === "M") {
 			this.moved(request, answer, now);
 		} else if (answer.code === "superseded" && this.dangling) {
@@ -548,6 +553,10 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 
 	/** Ends the wait. A pending answer gets a little more time to arrive. */
 	private onLimit(now: number): void {
+		if (this.awaitsNode && this.stillAwaitsNode(now)) {
+			this.limit.set(now + ANSWER_GRACE);
+			return;
+		}
 		const extended = this.machine.unblockedAt + ANSWER_GRACE;
 		if (now < extended && (this.request || this.triesOnce) && !this.isExtended) {
 			// The request may have left only when the event loop came back. Only once, so that the call ends.
@@ -568,8 +577,27 @@ export class Acquire extends Search<AcquireHost> implements Caller {
 				return;
 			}
 		}
-		const isQueued = ({ conn, barrier }: Request) => conn.isUsable && (barrier === "passed" || !conn.resumes);
 		this.timeOut(!this.request && !this.order.before(this).some(isQueued), now);
+	}
+
+	/** The search ends such a call. The limit here is only for a node that answers pings, and never the request. */
+	private stillAwaitsNode(now: number): boolean {
+		const limit = this.unservedSince + Math.max(this.machine.retryForMs ?? 0, RETRY_FOR) + HELD_BY_SERVER;
+		return now < limit && !this.isBehindOwnWait(now);
+	}
+
+	/** Whether an earlier call of this client waits for the key, and so holds this one back (SPEC.md 3.3). */
+	private isBehindOwnWait(now: number): boolean {
+		const { request } = this;
+		if (!request) {
+			return this.order.before(this).some(isQueued);
+		}
+		if (this.unconfirmed || now < request.sent + ANSWER_GRACE) {
+			return false;
+		}
+		const older = request.conn.acquires(this.key).filter(({ order }) => order < request.order);
+		// Without resume, a call that was given up stays in the queue.
+		return older.some(({ owner }) => owner instanceof Acquire && !owner.triesOnce && !(owner.done && request.conn.resumes));
 	}
 
 	private timeOut(isUnserved: boolean, now: number, holding?: Holding): void {

@@ -138,6 +138,28 @@ export interface Holder {
 /** What `runIfFree` found: the work ran and returned `value`, or the key was taken. */
 export type IfFreeResult<T> = { outcome: "ran"; value: T } | { outcome: "busy" };
 
+/** What an acquire is for, beyond the user's options. */
+interface Purpose {
+	leads?: boolean;
+	/** Whether the lock is the user's, so that the hook hears of it and the client's maxHoldMs applies. */
+	isReported?: boolean;
+	awaitsNode?: boolean;
+	partOf?: Wait;
+	/** The call's place among the calls for the key, if it has one already. */
+	number?: number | undefined;
+}
+
+async function unlessBusy(acquiring: Promise<Lock>): Promise<Lock | null> {
+	try {
+		return await acquiring;
+	} catch (error) {
+		if (error instanceof NotGrantedError && !error.unserved) {
+			return null;
+		}
+		throw error;
+	}
+}
+
 /** The backoff before a candidate queues again. It grows while terms are short. */
 export class LeadPauses {
 	private next = LEAD_PAUSE_MIN;
@@ -214,10 +236,11 @@ export class Client implements AsyncDisposable {
 	 * the reason of the signal; TypeError or RangeError for invalid arguments
 	 */
 	async acquire(key: string, options: AcquireOptions = {}): Promise<Lock> {
-		return await this.#acquire(key, options, false);
+		return await this.#acquire(key, options);
 	}
 
-	async #acquire(key: string, options: AcquireOptions, leads: boolean, isReported = true, partOf?: Wait): Promise<Lock> {
+	async #acquire(key: string, options: AcquireOptions, purpose: Purpose = {}): Promise<Lock> {
+		const { leads = false, isReported = true } = purpose;
 		checkOptions(options, ACQUIRE_OPTIONS);
 		const bytes = toKey(key);
 		const wait = toWait(options.waitMs);
@@ -225,7 +248,7 @@ export class Client implements AsyncDisposable {
 		const emit = isReported ? this.#emit : undefined;
 		const began = emit ? monotonic() : 0;
 		try {
-			const lock = await this.#take(key, bytes, wait, terms, options, leads, leads ? QUIET : partOf);
+			const lock = await this.#take(key, bytes, wait, terms, options, purpose);
 			if (emit) {
 				lock.observe(emit, began);
 			}
@@ -236,16 +259,13 @@ export class Client implements AsyncDisposable {
 		}
 	}
 
-	/** `number` is the call's place among the calls for the key, if it has one already. */
 	#take(
 		key: string,
 		bytes: string,
 		wait: number,
 		{ leaseMs, share, value, maxHoldMs }: Terms,
 		{ signal, renew = true }: AcquireOptions,
-		leads: boolean,
-		partOf: Wait | undefined,
-		number?: number,
+		{ leads = false, awaitsNode = false, partOf, number }: Purpose,
 	): Promise<Lock> {
 		const { machine } = this.#driver;
 		const releases = wait === 0 ? undefined : machine.fastReleases.of(bytes); // without a limit there is no timeout
@@ -257,6 +277,7 @@ export class Client implements AsyncDisposable {
 				call = new Acquire(machine, bytes, wait, leaseMs, notify, share, value);
 				call.number = number ?? call.number;
 				call.partOf = partOf;
+				call.awaitsNode = awaitsNode;
 				return call;
 			},
 			toLock,
@@ -264,8 +285,12 @@ export class Client implements AsyncDisposable {
 		if (!releases) {
 			return taking;
 		}
-		const tryOnce = () =>
-			this.#call(signal, (notify) => new Acquire(machine, bytes, wire.NO_QUEUE, leaseMs, notify, share, value), toLock);
+		const makeTry = (notify: Notify) => {
+			const again = new Acquire(machine, bytes, wire.NO_QUEUE, leaseMs, notify, share, value);
+			again.awaitsNode = awaitsNode;
+			return again;
+		};
+		const tryOnce = () => this.#call(signal, makeTry, toLock);
 		return taking.catch((error) =>
 			retryAfterReleases({ error, conn: call?.askedOn, cancel: call?.cancel, releases }, signal, tryOnce),
 		);
@@ -296,18 +321,7 @@ export class Client implements AsyncDisposable {
 	 * @throws the errors of `acquire`, and NotGrantedError if a connected server did not answer within 200 ms
 	 */
 	async tryAcquire(key: string, options: TryOptions = {}): Promise<Lock | null> {
-		return await this.#acquireIfFree(key, { ...options, waitMs: 0 });
-	}
-
-	async #acquireIfFree(key: string, options: AcquireOptions): Promise<Lock | null> {
-		try {
-			return await this.acquire(key, options);
-		} catch (error) {
-			if (error instanceof NotGrantedError && !error.unserved) {
-				return null;
-			}
-			throw error;
-		}
+		return await unlessBusy(this.acquire(key, { ...options, waitMs: 0 }));
 	}
 
 	/**
@@ -320,12 +334,13 @@ export class Client implements AsyncDisposable {
 	 */
 	async lock<T>(key: string, work: (lock: Lock) => T | Promise<T>, options: AcquireOptions = {}): Promise<T> {
 		checkWork(work);
-		const lock = await this.#acquire(key, options, false);
+		const lock = await this.#acquire(key, options);
 		return await runAndRelease(this.#driver, lock, work, endBlock);
 	}
 
 	/**
-	 * Like `lock`, but skips `work` if the key is taken. It queues only if you set `waitMs` (SPEC.md 13.25).
+	 * Like `lock`, but skips `work` if the key is taken. It queues only if you set `waitMs`. Without a wait it still rides out a
+	 * failover or `retryForMs`, as `lock` does (SPEC.md 13.25).
 	 *
 	 * @throws what `lock` throws. A NotGrantedError comes from `work`, or means that no server answered in time
 	 */
@@ -336,7 +351,8 @@ export class Client implements AsyncDisposable {
 	): Promise<IfFreeResult<T>> {
 		checkWork(work);
 		checkOptions(options, ACQUIRE_OPTIONS);
-		const lock = await this.#acquireIfFree(key, { ...options, waitMs: options.waitMs ?? 0 });
+		const waitMs = options.waitMs ?? 0;
+		const lock = await unlessBusy(this.#acquire(key, { ...options, waitMs }, { awaitsNode: waitMs === 0 }));
 		if (!lock) {
 			return { outcome: "busy" };
 		}
@@ -403,7 +419,7 @@ export class Client implements AsyncDisposable {
 				if (waitMs && left === 0) {
 					throw new NotGrantedError(`acquire of "${key}": the wait had ended before its turn`, false, true);
 				}
-				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, false, whole, number);
+				const taking = this.#take(key, bytes, toWait(left), terms, { renew, signal: stop.signal }, { partOf: whole, number });
 				refusal = number = undefined;
 				yieldTurn();
 				all.add(await taking);
@@ -591,7 +607,7 @@ export class Client implements AsyncDisposable {
 		while (!stop.aborted) {
 			let began: number | undefined;
 			try {
-				const lock = await this.#acquire(key, options, true);
+				const lock = await this.#acquire(key, options, { leads: true, partOf: QUIET });
 				began = monotonic();
 				// The term is registered before the work starts, which may call close().
 				const term = Promise.resolve().then(() => lock.run(observedWork, stop));
@@ -670,7 +686,7 @@ export class Client implements AsyncDisposable {
 			holder: () => this.holder(key, { signal }),
 			// The job's probe of the longest lease has a key of its own, and is not the user's lock.
 			acquire: (which: string, options: AcquireOptions) =>
-				this.#acquire(which, options, false, which === key, which === key ? whole : QUIET),
+				this.#acquire(which, options, which === key ? { partOf: whole } : { isReported: false, partOf: QUIET }),
 			remove: (token: bigint) =>
 				ended<void>((resolve, reject) => {
 					signal?.throwIfAborted(); // the sleep was cut short

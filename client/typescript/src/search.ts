@@ -42,7 +42,7 @@ export abstract class Search<Host extends SearchHost = SearchHost> extends Call<
 	private rounds = 0;
 	private roundDials = 0; // Machine.dialsEnded at the start of the round
 	private readonly again = new Timer(this.machine.timers, (now) => this.nextRound(now));
-	private unservedSince = 0; // the start of the call, or when it last left a server's queue
+	protected unservedSince = 0; // the start of the call, or when it last left a server's queue
 	private notes: Map<string, string> | undefined;
 	private waitsAt: Set<Waiter> | undefined; // for a further connection
 	private isCrowded = false; // in this round a further connection could not be opened

@@ -173,7 +173,7 @@ export class World {
 
 	acquire(
 		key: string,
-		{ wait = 0, lease = 30_000, renews = false, share = 1, leads = false } = {},
+		{ wait = 0, lease = 30_000, renews = false, share = 1, leads = false, awaitsNode = false } = {},
 	): Caller & { call: Acquire } {
 		const caller = new Caller();
 		const onEnd = (error: StileError | undefined) => {
@@ -186,6 +186,7 @@ export class World {
 			call.grant?.hold(renews, onLost, leads);
 		};
 		const call = new Acquire(this.machine, key, wait, lease, onEnd, share);
+		call.awaitsNode = awaitsNode;
 		this.act(() => this.machine.begin(call, this.now));
 		return Object.assign(caller, { call });
 	}
