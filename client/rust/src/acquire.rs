@@ -58,6 +58,7 @@ impl<C> Acquire<C> {
             renew: true,
             leader: false,
             scoped: false,
+            awaits_node: false,
             observed: true,
             is_claim: false,
             purpose: Purpose::Lock,
@@ -133,6 +134,9 @@ impl<C> Acquire<C> {
 impl Acquire {
     /// Returns the lock, or `None` if others hold it. Queues only if you set a [`wait`](Self::wait).
     ///
+    /// Without a wait, the call still rides out a failover or [`retry_for`](crate::Builder::retry_for),
+    /// as other calls do. For a try that ends after 200 ms, await the request with a wait of zero.
+    ///
     /// ```no_run
     /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
     /// if let Some(lock) = locks.acquire("report").if_free().await? {
@@ -146,11 +150,14 @@ impl Acquire {
     /// Those of [`Acquire`] except `NotGranted`. Servers that don't answer are an error, not `None`.
     #[doc(alias("try_acquire", "try_lock"))]
     pub async fn if_free(mut self) -> Result<Option<Lock>> {
-        self.options.wait.get_or_insert_default();
-        match self.await {
-            Err(error) if error.kind() == ErrorKind::NotGranted => Ok(None),
-            result => result.map(Some),
-        }
+        self.skip_if_busy();
+        unless_busy(self.await)
+    }
+
+    pub(crate) fn skip_if_busy(&mut self) {
+        let wait = self.options.wait.unwrap_or_default();
+        self.options.wait = Some(wait);
+        self.options.awaits_node = wait.is_zero();
     }
 
     pub(crate) fn start(&self) -> Result<Call> {
@@ -178,6 +185,13 @@ impl Acquire {
         }
         self.options.max_hold.map_or(Ok(()), |limit| validate_duration("max_hold", limit))?;
         self.options.lease.map_or(Ok(()), |lease| validate_duration("lease", lease))
+    }
+}
+
+pub(crate) fn unless_busy<T>(acquired: Result<T>) -> Result<Option<T>> {
+    match acquired {
+        Err(error) if error.kind() == ErrorKind::NotGranted => Ok(None),
+        result => result.map(Some),
     }
 }
 

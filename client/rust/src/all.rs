@@ -7,10 +7,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::acquire::unless_busy;
 use crate::event::Wait;
 use crate::lock::any_lost;
 use crate::release::{self, end_block};
-use crate::scoped::unless;
+use crate::scoped::{unless, until_lost};
 use crate::shared::Call;
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Result};
 
@@ -91,11 +92,8 @@ impl<C> AcquireAll<C> {
 impl AcquireAll {
     /// Returns the locks, or `None` if others hold one of them, as [`Acquire::if_free`] does.
     pub async fn if_free(mut self) -> Result<Option<Locks>> {
-        self.each.options.wait.get_or_insert_default();
-        match self.await {
-            Err(error) if error.kind() == ErrorKind::NotGranted => Ok(None),
-            result => result.map(Some),
-        }
+        self.each.skip_if_busy();
+        unless_busy(self.await)
     }
 
     /// Runs `work` under the locks, as [`Acquire::run`] does. The loss of any one stops it.
@@ -208,7 +206,7 @@ impl<'a> Tries<'a> {
         // A call that waits while it holds later keys could deadlock.
         self.give_back();
         match error.kind() {
-            _ if is_first => Err(error),
+            _ if is_first || options.awaits_node => Err(error),
             ErrorKind::NotGranted if options.wait == Some(Duration::ZERO) => Err(error),
             ErrorKind::Unanswered => Err(error),
             _ => Ok(None),
@@ -274,7 +272,7 @@ impl Locks {
         mut self,
         work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
     ) -> Result<T, E> {
-        let result = unless(self.lost(), async { work(&self).await }).await?;
+        let result = until_lost(self.lost(), async { work(&self).await }).await;
         end_block(result, &mut self.0).await
     }
 }

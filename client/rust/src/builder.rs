@@ -206,7 +206,7 @@ impl Builder {
     ///
     /// The client keeps one more thread, and an idle connection to each server (SPEC.md 13.29).
     /// Behind a proxy or NAT, or with older servers, it logs a warning and the lease decides. The
-    /// lease also decides for detached locks, and once the client is closed.
+    /// lease also decides for detached locks.
     ///
     /// **Work can outlive the process**: a child process, a running SQL statement, or the program
     /// that `exec` starts. A transparent proxy that keeps the client's address and port can also make
@@ -234,7 +234,8 @@ impl Builder {
     ///
     /// With `false` the client is a task on the current Tokio runtime, if there is one. That saves
     /// a thread switch per call. But code that blocks any worker can delay the task, and a delay
-    /// of two thirds of a lease loses the lock (one third for a leader).
+    /// of two thirds of a lease loses the lock (one third for a leader). A guard that outlives
+    /// the runtime can't release its lock.
     pub fn dedicated_thread(mut self, dedicated_thread: bool) -> Self {
         self.dedicated_thread = Some(dedicated_thread);
         self

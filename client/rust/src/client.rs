@@ -63,17 +63,21 @@ impl Client {
 
     /// Closes the client and all its clones. Waits up to a second for pending releases.
     ///
-    /// Waiting calls fail with [`Closed`](crate::ErrorKind::Closed). Held locks are not released,
-    /// because their work may still be running: they count as lost, and their leases run out.
-    /// `run`, `lead` and `once` do release their locks if their work stops within that second. A
-    /// lock that this client has [resumed](Acquire::resume) can be resumed again.
+    /// Waiting calls fail with [`Closed`](crate::ErrorKind::Closed). The call releases no held lock,
+    /// because its work may still be running. Each lock counts as lost and is not renewed any more,
+    /// but releasing or dropping its guard still releases it. The connections and lifelines stay
+    /// until the last lock is released or its lease has ended (SPEC.md 13.31).
+    ///
+    /// The async `run`, `lead` and `once` drop their work and release their locks, so see
+    /// [work that outlives its future](Acquire::run#work-that-outlives-its-future). A lock that this
+    /// client has [resumed](Acquire::resume) is detached, so that it can be resumed again.
     ///
     /// # Cancel safety
     ///
     /// After the first poll, the client closes even if the future is dropped.
     pub async fn close(&self) {
         self.shared().input(|machine| machine.close(CLOSE_GRACE));
-        self.shared().stopped.wait().await;
+        self.shared().closed.wait().await;
     }
 
     pub(crate) fn new(shared: Arc<Shared>, thread: Option<JoinHandle<()>>) -> Self {
@@ -86,6 +90,10 @@ impl Client {
 
     pub(crate) fn now(&self) -> Time {
         self.shared().now()
+    }
+
+    pub(crate) fn is_closed(&self) -> bool {
+        self.shared().lock().machine.is_closed()
     }
 
     /// Sleeps on the driver's timer, so the caller needs no runtime. Fails when the client closes.
@@ -103,7 +111,7 @@ impl fmt::Debug for Client {
 impl Drop for Inner {
     fn drop(&mut self) {
         let grace = if self.thread.is_some() { CLOSE_GRACE } else { DELIVER_FOR };
-        self.shared.input(|machine| machine.close(grace));
+        self.shared.input(|machine| machine.close_for_good(grace));
         // The process may exit next, which would kill the thread before it sends the releases.
         if let Some(driver) = self.thread.take()
             && driver.thread().id() != thread::current().id()

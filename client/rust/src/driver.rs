@@ -13,7 +13,7 @@ use tokio::task::coop::unconstrained;
 use tokio::time::{Instant, Sleep};
 
 use crate::Event;
-use crate::machine::{ConnId, Effect, Machine};
+use crate::machine::{ConnId, Effect, Machine, Stage};
 use crate::shared::{Shared, State};
 use crate::transport::{Dial, Dialling, Preparing, Stream};
 
@@ -150,13 +150,16 @@ impl Driver {
         if timer_fired {
             state.machine.tick();
         }
-        if state.machine.may_stop() {
-            state.machine.give_up_releases();
+        let lifelines = shared.lifelines.as_ref().filter(|_| state.machine.is_closed());
+        let is_untying = lifelines.is_some_and(|lifelines| lifelines.poll_untied(cx).is_pending());
+        let stage = state.machine.advance_stage(is_untying);
+        if stage == Stage::Finished {
             return Poll::Ready(());
         }
         self.take_outputs(&mut links, &mut state);
         state.driver.get_or_insert_with(|| cx.waker().clone());
-        let due = state.machine.next_deadline().min(shared.now() + MAX_SLEEP);
+        let due = state.machine.next_deadline().min(state.machine.finishes_at());
+        let due = due.min(shared.now() + MAX_SLEEP);
         // A timer that fires too early costs less than moving it, or waking up, with every call.
         let moves_timer = timer_fired || Instant::from_std(shared.epoch + due) < timer.deadline();
         if moves_timer {
@@ -174,6 +177,9 @@ impl Driver {
         }
         self.apply_effects(cx);
         self.poll_writes(cx);
+        if stage == Stage::Closed {
+            _ = shared.closed.set(());
+        }
         if timer.poll(cx).is_ready() || yields {
             cx.waker().wake_by_ref();
         }
@@ -258,6 +264,12 @@ impl Driver {
                         lifelines.give_up(&address);
                     }
                 }
+                Effect::Untie { key, token } => {
+                    if let Some(lifelines) = &self.shared.lifelines {
+                        lifelines.untie(&key, token);
+                    }
+                    cx.waker().wake_by_ref();
+                }
                 Effect::Log(level, message) => log::log!(target: "stile_lock", level, "{message}"),
             }
         }
@@ -268,14 +280,12 @@ impl Driver {
 /// dropped at the end of `main` still goes out.
 impl Drop for Driver {
     fn drop(&mut self) {
-        if let Some(lifelines) = &self.shared.lifelines {
-            lifelines.close();
-        }
         let shared = Arc::clone(&self.shared);
         let mut links = shared.links();
         let mut state = shared.lock_now();
-        let was_closed = state.machine.is_closed();
+        let is_finished = !state.machine.can_release();
         state.machine.stop();
+        let outstanding_for = state.machine.outstanding_for();
         self.take_outputs(&mut links, &mut state);
         drop(state);
         links.iter_mut().for_each(|link| _ = link.write_now());
@@ -285,13 +295,21 @@ impl Drop for Driver {
         if !thread::panicking() {
             self.apply_effects(cx); // The panic may have come from the logger.
         }
+        if let Some(lifelines) = &shared.lifelines {
+            // After a panic, an untie may be missing.
+            lifelines.close_after(if thread::panicking() {
+                Duration::ZERO
+            } else {
+                outstanding_for
+            });
+        }
         // A runtime drops its tasks in any order, so guards may still have releases to send.
-        if was_closed {
+        if is_finished {
             for mut link in shared.links().drain(..) {
                 _ = Pin::new(&mut link.stream).poll_shutdown(cx);
             }
         }
         self.wake_callers();
-        _ = shared.stopped.set(());
+        _ = shared.closed.set(());
     }
 }

@@ -141,7 +141,8 @@ impl Lock {
     ///
     /// [`LeaseLost`](crate::ErrorKind::LeaseLost) if the lock was not held any more, so your work
     /// may have overlapped with the next holder's. [`Undelivered`](crate::ErrorKind::Undelivered)
-    /// if no server answers for 5 seconds.
+    /// if no server answers for 5 seconds. [`Closed`](crate::ErrorKind::Closed) after
+    /// [`Client::close`], although the call still releases the lock and waits for the answer.
     ///
     /// # Cancel safety
     ///
@@ -149,7 +150,7 @@ impl Lock {
     #[doc(alias = "unlock")]
     pub async fn release(mut self) -> Result<()> {
         let shared = Arc::clone(self.client.shared());
-        let released = shared.call(|machine, call| self.release_as(call, machine)).await;
+        let released = shared.releasing_call(|machine, call| self.release_as(call, machine)).await;
         released.inspect_err(|_| shared.flush())
     }
 

@@ -4,9 +4,10 @@ use std::time::{Duration, SystemTime};
 
 use humantime::{format_rfc3339_millis, parse_rfc3339};
 
+use crate::acquire::unless_busy;
 use crate::machine::DELIVER_FOR;
 use crate::period::{Span, earliest_start};
-use crate::scoped::{release_after, unless};
+use crate::scoped::{release_after, unless, until_lost};
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Period, Result, wire};
 
 /// Every server allows a lease of this length (SPEC.md 7.1).
@@ -83,6 +84,12 @@ impl Acquire {
     /// }
     /// # Ok(()) }
     /// ```
+    ///
+    /// # Cancel safety
+    ///
+    /// That of `run_once`. The client can't know of
+    /// [a thread, task or process that goes on](Self::run#work-that-outlives-its-future) after `work`
+    /// is dropped.
     pub async fn once<T, E: From<Error>>(
         self,
         period: Duration,
@@ -150,6 +157,10 @@ impl Acquire {
     /// Dropping the future releases the lock, unless `work` has succeeded. `work` that is dropped
     /// is not done, and neither is `work` that returns after [`Client::close`]. The client can't see
     /// other requests to stop, so `work` that stops early for a signal must return an error.
+    ///
+    /// The client also can't know of
+    /// [a thread, task or process that goes on](Self::run#work-that-outlives-its-future) after `work`
+    /// is dropped. The next caller would run the job beside it.
     pub async fn run_once<T, E: From<Error>>(
         mut self,
         period: impl Into<Period>,
@@ -171,7 +182,7 @@ impl Acquire {
         }
         let needed = client.time_until(span.until).min(span.longest);
         unless(lock.lost(), check_max_lease(&lock, needed, self.options.is_shared())).await??;
-        let output = match unless(lock.lost(), async { work(&lock).await }).await? {
+        let output = match until_lost(lock.lost(), async { work(&lock).await }).await {
             Ok(output) => output,
             Err(error) => {
                 return release_after(Err(error), client, &self.key, lock.release()).await;
@@ -191,6 +202,9 @@ impl Acquire {
     /// Keeps the key locked for the rest of the period of a job that is done.
     async fn record(&self, lock: Lock, until: SystemTime, has_records: bool) -> Result<()> {
         let client = &self.client;
+        if client.is_closed() {
+            return release_after(Err(Error::closed()), client, &self.key, lock.release()).await;
+        }
         let rest = client.time_until(until);
         if rest.is_zero() {
             return release_after(Ok(()), client, &self.key, lock.release()).await;
@@ -300,7 +314,7 @@ impl Acquire {
         let spare = (self.client.time_until(span.until) / 2).saturating_sub(span.wait);
         let give_up = self.client.now() + retry_for.min(spare);
         loop {
-            match self.clone().wait(span.wait).if_free().await {
+            match unless_busy(self.clone().wait(span.wait).await) {
                 Ok(Some(lock)) => return Ok(Turn::Ours { lock, has_records: false }),
                 Ok(None) => return Ok(Turn::Busy),
                 Err(error)

@@ -11,7 +11,7 @@ use crate::{Error, Lock, Result};
 fn register(locks: &mut [Lock], machine: &mut Machine) -> Vec<Id> {
     locks
         .iter_mut()
-        .map(|lock| machine.call(|machine, call| lock.release_as(call, machine)))
+        .map(|lock| machine.releasing_call(|machine, call| lock.release_as(call, machine)))
         .collect()
 }
 

@@ -20,8 +20,7 @@ const MAX_LEAD_RETRY: Duration = Duration::from_secs(3);
 impl Acquire {
     /// Acquires the lock, runs `work`, and releases the lock.
     ///
-    /// If the lock is lost, `work` is dropped at its current `.await`. Tasks that it has spawned
-    /// go on. After `work` the call waits at most a second for a server to confirm the release,
+    /// If the lock is lost, `work` is dropped at its current `.await`. After `work` the call waits at most a second for a server to confirm the release,
     /// unless the client has [`fast_release`](crate::Builder::fast_release). If no server confirms
     /// it, the call logs a warning and returns the result.
     ///
@@ -33,6 +32,25 @@ impl Acquire {
     /// async fn handle(locks: &stile_lock::Client) -> Result<(), Box<dyn std::error::Error>> {
     ///     locks.acquire("orders/42").run(async |lock| Ok(ship(lock.token()).await?)).await
     /// }
+    /// ```
+    ///
+    /// # Work that outlives its future
+    ///
+    /// The client releases the lock as soon as `work` is dropped: by `select!`, a timeout or the end
+    /// of `main`, by [`Client::close`], or at the loss of the lock. It can't know that `work` has
+    /// started something that goes on, such as `spawn_blocking`, a task or a child process. **That
+    /// then runs beside the next holder.** Acquire a guard instead, and move it into such work:
+    ///
+    /// ```no_run
+    /// # fn write_report(token: u64) {}
+    /// # async fn example(locks: stile_lock::Client) -> Result<(), Box<dyn std::error::Error>> {
+    /// let lock = locks.acquire("report").await?;
+    /// tokio::task::spawn_blocking(move || {
+    ///     write_report(lock.token());
+    ///     drop(lock);
+    /// })
+    /// .await?;
+    /// # Ok(()) }
     /// ```
     ///
     /// # Errors
@@ -68,6 +86,12 @@ impl Acquire {
     ///
     /// Those of [`if_free`](Self::if_free), in which case `work` has not run. Otherwise those of
     /// `run`: an error of `work` is never taken for a busy lock.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops `work` first, and then releases the lock. The client can't know of
+    /// [a thread, task or process that goes on](Self::run#work-that-outlives-its-future): move the
+    /// guard of `if_free` into such work instead.
     pub async fn run_if_free<T, E: From<Error>>(
         mut self,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
@@ -105,7 +129,9 @@ impl Acquire {
     ///
     /// # Cancel safety
     ///
-    /// Drop the future to resign. That drops `work` first, and then releases the lock.
+    /// Drop the future to resign. That drops `work` first, and then releases the lock. The client
+    /// can't know of [a thread, task or process that goes on](Self::run#work-that-outlives-its-future),
+    /// which would run beside the next leader.
     #[doc(alias("campaign", "election"))]
     pub async fn lead<E: Display>(
         mut self,
@@ -125,6 +151,12 @@ impl Acquire {
                     }
                     if self.client.now() - began > MAX_LEAD_PAUSE {
                         pause = MIN_LEAD_PAUSE;
+                    }
+                    if self.client.is_closed() {
+                        // The program may exit next. The loss of the lock is no error of a leader.
+                        let release = term.release();
+                        _ = release_after(Result::<()>::Ok(()), &self.client, &self.key, release)
+                            .await;
                     }
                 }
                 Err(error) => match error.kind() {
@@ -156,7 +188,7 @@ impl Lock {
         mut self,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<T, E> {
-        let result = unless(self.lost(), async { work(&self).await }).await?;
+        let result = until_lost(self.lost(), async { work(&self).await }).await;
         end_block(result, std::slice::from_mut(&mut self)).await
     }
 }
@@ -174,6 +206,14 @@ pub(crate) async fn unless<T, S>(
     .await
 }
 
+/// Runs `work`, or drops it and fails with the loss of its lock.
+pub(crate) async fn until_lost<T, E: From<Error>>(
+    lost: impl Future<Output = Error>,
+    work: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    unless(lost, work).await?
+}
+
 /// Waits briefly for the release, as the program may exit next. An error of the work wins.
 pub(crate) async fn release_after<T, E: From<Error>>(
     result: Result<T, E>,
@@ -181,8 +221,11 @@ pub(crate) async fn release_after<T, E: From<Error>>(
     key: &str,
     release: impl Future<Output = Result<()>>,
 ) -> Result<T, E> {
-    let released = match unless(release, client.sleep(RELEASE_WAIT)).await {
+    let was_closed = client.is_closed();
+    let limit = client.shared().releasing_call(|machine, call| machine.sleep(call, RELEASE_WAIT));
+    let released = match unless(release, limit).await {
         Err(released) => released.inspect_err(|_| client.shared().flush()),
+        Ok(_) if was_closed => Err(Error::closed().context("lock", key)),
         Ok(Ok(())) => {
             let problem = "no server confirmed it within a second: the client goes on sending it";
             log::warn!(target: "stile_lock", "release {key:?}: {problem}");

@@ -17,8 +17,8 @@ use crate::machine::{Id, IdMap, Machine, Time};
 pub(crate) struct Shared {
     /// The zero of the machine's time.
     pub epoch: Instant,
-    /// Is set when the driver has closed its connections.
-    pub stopped: SetOnce<()>,
+    /// Is set when `close` has nothing more to wait for.
+    pub closed: SetOnce<()>,
     pub wall_clock: fn() -> SystemTime,
     pub fast_release: bool,
     pub hook: Option<Hook>,
@@ -65,7 +65,7 @@ impl Shared {
         });
         Arc::new(Self {
             epoch: clock(),
-            stopped: SetOnce::new(),
+            closed: SetOnce::new(),
             wall_clock,
             fast_release,
             hook,
@@ -123,7 +123,7 @@ impl Shared {
         if *pid != process {
             // No driver would end a call here, and the connections are the parent's (SPEC.md 9.8).
             machine.forked();
-            _ = self.stopped.set(());
+            _ = self.closed.set(());
         }
         let (finished, events) = (machine.finished.len(), machine.events.len());
         let output = input(machine);
@@ -156,6 +156,11 @@ impl Shared {
 
     pub fn call(self: &Arc<Self>, start: impl FnOnce(&mut Machine, Id)) -> Call {
         self.adopt(self.input(|machine| machine.call(start)))
+    }
+
+    /// Starts a call that a closed client still serves (SPEC.md 13.31).
+    pub fn releasing_call(self: &Arc<Self>, start: impl FnOnce(&mut Machine, Id)) -> Call {
+        self.adopt(self.input(|machine| machine.releasing_call(start)))
     }
 
     /// Returns the future of a call that the machine has registered.

@@ -7,6 +7,7 @@ mod connection;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use std::{io, process, thread};
 
@@ -48,6 +49,8 @@ struct State {
     indirect: BTreeSet<Address>,
     sockets: Vec<Arc<TcpSocket>>,
     owed: BTreeSet<Untie>,
+    /// The driver of a closing client, which waits for the unties.
+    driver: Option<Waker>,
 }
 
 impl Lifelines {
@@ -136,9 +139,35 @@ impl Lifelines {
     fn untied(&self, untie: &Untie) {
         let Some(mut state) = self.state() else { return };
         state.owed.remove(untie);
-        if state.owed.is_empty() {
-            state.sockets.iter().for_each(|socket| end_in_order(socket));
+        if !state.owed.is_empty() {
+            return;
         }
+        state.sockets.iter().for_each(|socket| end_in_order(socket));
+        let driver = state.driver.take();
+        drop(state);
+        driver.into_iter().for_each(Waker::wake);
+    }
+
+    /// Is ready when no untie is owed, or no lifeline could send one.
+    pub fn poll_untied(&self, cx: &Context<'_>) -> Poll<()> {
+        let Some(mut state) = self.state() else { return Poll::Ready(()) };
+        if state.owed.is_empty() || state.sockets.is_empty() {
+            return Poll::Ready(());
+        }
+        state.driver = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// Stays for the locks that are still outstanding, so that an exit frees them (SPEC.md 13.31).
+    pub fn close_after(self: &Arc<Self>, outstanding_for: Duration) {
+        if outstanding_for.is_zero() || self.state().is_none() {
+            return self.close();
+        }
+        let lifelines = Arc::clone(self);
+        self.runtime.spawn(async move {
+            tokio::time::sleep(outstanding_for).await;
+            lifelines.close();
+        });
     }
 
     /// From the return on, an exit proves nothing.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use super::acquire::Acquire;
 use super::delivery::Delivery;
 use super::grant::{Grant, Lease};
-use super::{Id, Machine, Options, Purpose, Time, sorted_ids};
+use super::{Effect, Id, Machine, Options, Purpose, Time, sorted_ids};
 use crate::error::{Error, Result};
 use crate::wire::{Command, MAX_DURATION};
 
@@ -86,12 +86,15 @@ impl Machine {
         }
     }
 
-    /// Lets other callers resume the locks that a closed client leaves held.
+    /// Lets other callers resume the locks that a closed client leaves held. No block can hold a
+    /// resumed lock, so this applies to all of them (SPEC.md 13.31).
     pub(super) fn release_claims(&mut self) {
         for id in sorted_ids(&self.grants) {
-            if let Some(claim) = self.grants.get(&id).and_then(Grant::claim) {
-                self.release_claim(claim);
-            }
+            let Some(lock) = self.grants.get(&id) else { continue };
+            let Some(claim) = lock.claim() else { continue };
+            self.effects
+                .push(Effect::Untie { key: Arc::clone(&lock.key), token: lock.lease.token });
+            self.release_claim(claim);
         }
     }
 

@@ -25,6 +25,8 @@ pub(super) struct Delivery {
     pub is_observed: bool,
     /// Not even the log hears of a failure.
     pub is_quiet: bool,
+    /// For a release after the closing: what the caller hears, whatever the answer (SPEC.md 13.31).
+    pub loss: Option<Error>,
     /// For a resumed lock: its claim, which becomes a record before it and is released after it.
     claim: Option<Box<Claim>>,
     /// For a cancel: the acquire that hears of its end.
@@ -65,28 +67,22 @@ impl Machine {
         command: Command,
         origin: Option<ConnId>,
     ) {
-        if self.now < self.stop_at {
-            let id = Id(self.next_number());
-            let delivery = Delivery::new(id, key, command, origin, Time::ZERO, self);
-            self.start(delivery.under_claim(claim));
-        }
+        let id = Id(self.next_number());
+        let delivery = Delivery::new(id, key, command, origin, Time::ZERO, self);
+        self.start(delivery.under_claim(claim));
     }
 
-    /// Cancels the nonce of an acquire. Returns `false` if the client has stopped.
+    /// Cancels the nonce of an acquire.
     pub(super) fn cancel_nonce(
         &mut self,
         acquire: Id,
         key: &Arc<str>,
         nonce: Nonce,
         origin: Option<ConnId>,
-    ) -> bool {
-        if self.now >= self.stop_at {
-            return false;
-        }
+    ) {
         let id = Id(self.next_number());
         let cancel = Delivery::new(id, key, Command::Cancel(nonce), origin, Time::ZERO, self);
         self.start(Delivery { acquire: Some(acquire), ..cancel });
-        true
     }
 
     /// Releases a grant of another client.
@@ -126,6 +122,7 @@ impl Delivery {
             conn: None,
             is_observed: false,
             is_quiet: false,
+            loss: None,
             claim: None,
             acquire: None,
             id,
@@ -158,6 +155,11 @@ impl Delivery {
 
     pub fn is_owed(&self) -> bool {
         self.is_owed
+    }
+
+    /// Returns the end of the lease, or zero if the caller held no lock.
+    pub fn outstanding_until(&self) -> Time {
+        self.expires
     }
 
     /// Whether this is the release of a lock that the program held, and no caller waits for it.
@@ -324,7 +326,12 @@ impl Delivery {
         let servers = m.pool.describe(&BTreeMap::new());
         let limit = if self.claim.is_some() { "in time" } else { "within 5 seconds" };
         let message = format!("no server confirmed it {limit} ({servers})");
-        let error = Error::new(ErrorKind::Undelivered, message).uncertain_if(true);
+        self.give_up(Error::new(ErrorKind::Undelivered, message), m);
+    }
+
+    /// Ends the call. The release is still owed while the lease lasts.
+    fn give_up(&mut self, error: Error, m: &mut Machine) {
+        let error = error.uncertain_if(true);
         if m.now >= self.expires {
             return self.finish(Err(error), ReleaseEnd::Undelivered, m);
         }
@@ -337,12 +344,17 @@ impl Delivery {
         }
     }
 
-    /// Logs the release unless a caller waits for it, who hears that the client is closed.
-    pub fn give_up(&mut self, m: &mut Machine) {
-        if self.is_unattended(m) && !self.is_owed {
-            let problem = "no server confirmed it before the client closed: it ends with its lease";
-            let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
-            self.finish(Err(error), ReleaseEnd::Undelivered, m);
+    /// Logs the release unless a caller waits for it, who hears that the client is closed. A release
+    /// that began after the closing has its own 5 seconds, as long as the client exists.
+    pub fn end_grace(&mut self, m: &mut Machine) {
+        if self.is_owed || (self.loss.is_some() && !m.is_dropped) {
+            return;
+        }
+        if self.is_unattended(m) {
+            let problem = "no server confirmed it before the client closed: its lease may end it";
+            self.give_up(Error::new(ErrorKind::Undelivered, problem), m);
+        } else {
+            self.give_up(Error::closed(), m);
         }
     }
 
@@ -377,9 +389,9 @@ impl Delivery {
             // The caller dropped a lock that it held, so only the log can report the failure.
             Err(error) if self.is_unattended(m) && !self.is_quiet => {
                 m.log(log::Level::Warn, error.to_string());
-                m.finish(self.id, Ok(()));
+                m.finish(self.id, self.loss.clone().map_or(Ok(()), Err));
             }
-            result => m.finish(self.id, result),
+            result => m.finish(self.id, self.loss.clone().map_or(result, Err)),
         }
     }
 }

@@ -88,8 +88,8 @@ pub(crate) struct Grant {
     pub expires: Time,
     /// For a claim: the resumed lock, or the call that resumes it.
     pub(super) claimed: Option<Id>,
+    pub(super) key: Arc<str>,
     id: Id,
-    key: Arc<str>,
     options: Options,
     /// What a renewal asks for. It is never the server's default, whose length the client doesn't know.
     renewal_lease: Duration,
@@ -150,6 +150,17 @@ impl Grant {
 
     pub(super) fn is_scoped(&self) -> bool {
         self.options.scoped && !self.is_detached
+    }
+
+    /// Whether the record of a job that is done is on its way.
+    pub(super) fn is_recording(&self) -> bool {
+        self.keeps.front().is_some_and(|keep| keep.record.is_some())
+    }
+
+    /// Whether the end of the guard would send a release. A claim counts as a part of its lock.
+    pub(super) fn awaits_release(&self, m: &Machine) -> bool {
+        let has_claim = self.claim().is_none_or(|claim| m.grants.contains_key(&claim));
+        has_claim && !self.is_left && !self.options.is_claim
     }
 
     pub(super) fn is_sure(&self, m: &Machine) -> bool {
@@ -226,7 +237,7 @@ impl Grant {
 
     /// A record is sent until the lease ends (SPEC.md 13.23).
     fn give_up_record(&mut self, m: &mut Machine) {
-        if self.keeps.front().is_some_and(|keep| keep.record.is_some()) {
+        if self.is_recording() {
             let servers = m.pool.describe(&Default::default());
             let problem = format!("no server confirmed it before the lease ended ({servers})");
             let error = Error::new(ErrorKind::Undelivered, problem).uncertain_if(true);
@@ -344,11 +355,12 @@ impl Grant {
 
     pub(super) fn release(&mut self, call: Option<Id>, m: &mut Machine) {
         let held = self.check(m);
+        let closed = m.is_closed().then(|| Error::closed().context("lock", &self.key));
         let was_observed = self.is_observed;
         self.report_end(m);
         self.end(m);
         if self.is_left {
-            call.into_iter().for_each(|call| m.finish(call, Ok(())));
+            call.into_iter().for_each(|call| m.finish(call, closed.clone().map_or(Ok(()), Err)));
             // The last keep goes on without the guard.
             return self.watchers.drain(..).for_each(|call| m.finish(call, Err(released())));
         }
@@ -362,8 +374,10 @@ impl Grant {
         }
         let (command, origin) =
             (Command::Release { token: self.lease.token }, Some(self.lease.conn));
-        if held.is_ok() {
+        // The caller of a closed client waits, because its process is about to exit.
+        if held.is_ok() || (closed.is_some() && m.now < self.expires) {
             let mut delivery = Delivery::new(call, &self.key, command, origin, self.expires, m);
+            delivery.loss = closed;
             delivery.is_observed = was_observed;
             delivery.is_quiet = self.options.is_claim;
             m.start(delivery.under_claim(claim));

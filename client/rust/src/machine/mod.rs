@@ -8,6 +8,7 @@
 
 mod acquire;
 mod claim;
+mod closing;
 mod conn;
 mod delivery;
 mod endpoint;
@@ -26,6 +27,7 @@ use std::time::Duration;
 
 use self::acquire::{Acquire, LongWaits};
 pub(crate) use self::acquire::{Options, Purpose};
+pub(crate) use self::closing::Stage;
 pub(crate) use self::conn::ConnId;
 pub(crate) use self::delivery::DELIVER_FOR;
 use self::delivery::Delivery;
@@ -70,6 +72,11 @@ pub(crate) enum Effect {
     },
     /// The client no longer uses a redirect's address.
     Retired(Address),
+    /// A resumed lock that the closing has detached must outlive the process (SPEC.md 13.29).
+    Untie {
+        key: Arc<str>,
+        token: u64,
+    },
     Log(log::Level, String),
 }
 
@@ -123,8 +130,9 @@ pub(crate) struct Machine {
     /// The tokens of current and recent grants. None is handed out twice (SPEC.md 13.13).
     tokens: HashSet<u64>,
     past_tokens: VecDeque<u64>,
-    /// Once the client is closed: until when releases may go on.
-    stop_at: Time,
+    stage: Stage,
+    /// The program has no client and no guard any more.
+    is_dropped: bool,
     is_forked: bool,
 }
 
@@ -153,7 +161,8 @@ impl Machine {
             connecting: None,
             tokens: HashSet::new(),
             past_tokens: VecDeque::new(),
-            stop_at: NEVER,
+            stage: Stage::Open,
+            is_dropped: false,
             is_forked: false,
             settings,
         }
@@ -166,15 +175,21 @@ impl Machine {
 
     /// Registers a call and starts it, unless the client is closed.
     pub fn call(&mut self, start: impl FnOnce(&mut Self, Id)) -> Id {
+        self.call_if(!self.is_closed(), start)
+    }
+
+    /// Does the same for a release or for its time limit, which a closed client still serves.
+    pub fn releasing_call(&mut self, start: impl FnOnce(&mut Self, Id)) -> Id {
+        self.call_if(self.can_release(), start)
+    }
+
+    fn call_if(&mut self, is_served: bool, start: impl FnOnce(&mut Self, Id)) -> Id {
         let call = Id(self.next_number());
-        if self.is_forked {
-            let problem = "the client belongs to the parent process: create a new one after a fork";
-            self.calls.insert(call, Some(Err(Error::new(ErrorKind::Closed, problem))));
-        } else if self.is_closed() {
-            self.calls.insert(call, Some(Err(Error::closed())));
-        } else {
+        if is_served {
             self.calls.insert(call, None);
             start(self, call);
+        } else {
+            self.calls.insert(call, Some(Err(self.closed_error())));
         }
         call
     }
@@ -308,30 +323,6 @@ impl Machine {
         self.deliveries.get_mut(&call).map_or(!is_closed, Delivery::let_go)
     }
 
-    /// Ends all calls and declares all locks lost. Releases may go on for `grace`.
-    pub fn close(&mut self, grace: Duration) {
-        self.end_calls(grace);
-        self.release_claims();
-    }
-
-    fn end_calls(&mut self, grace: Duration) {
-        for id in sorted_ids(&self.acquires) {
-            self.update(id, Acquire::abort);
-        }
-        for id in sorted_ids(&self.grants) {
-            if let Some(result) = self.calls.get_mut(&id) {
-                // The caller has not seen this grant yet, so no work runs under it.
-                *result = Some(Err(Error::closed()));
-                self.release(id, None);
-            }
-            self.update(id, Grant::close);
-        }
-        for id in sorted_ids(&self.sleeps) {
-            self.finish(id, Err(Error::closed()));
-        }
-        self.stop_at = self.stop_at.min(self.now + grace);
-    }
-
     /// Returns how long an acquire retries while no server is active.
     pub fn retry_for(&self) -> Duration {
         self.settings.retry_for.unwrap_or(DEFAULT_RETRY_FOR)
@@ -344,42 +335,6 @@ impl Machine {
 
     pub fn name(&self) -> &str {
         &self.settings.name
-    }
-
-    pub fn is_closed(&self) -> bool {
-        self.stop_at != NEVER
-    }
-
-    /// Whether the driver has nothing more to do.
-    pub fn may_stop(&self) -> bool {
-        let is_idle = || {
-            self.deliveries.values().all(Delivery::is_owed)
-                && !self.grants.values().any(Grant::is_scoped)
-        };
-        self.is_closed() && (self.now >= self.stop_at || is_idle())
-    }
-
-    /// Reports the releases that are still unanswered when the time for them is over.
-    pub fn give_up_releases(&mut self) {
-        for id in sorted_ids(&self.deliveries) {
-            self.update(id, Delivery::give_up);
-        }
-    }
-
-    /// Ends every remaining call, because the driver is gone.
-    pub fn stop(&mut self) {
-        // The claims stay, because guards may still release their locks.
-        self.end_calls(DELIVER_FOR);
-        for id in sorted_ids(&self.calls) {
-            self.finish(id, Err(Error::closed().uncertain_if(true)));
-        }
-    }
-
-    /// Closes the copy of the client in a child process. It sends nothing.
-    pub fn forked(&mut self) {
-        self.is_forked = true;
-        self.stop();
-        self.pool.endpoints.clear();
     }
 
     /// Gives a call its result, unless it has one or its caller is gone.

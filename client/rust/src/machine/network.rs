@@ -16,7 +16,8 @@ impl Machine {
     /// Returns when [`tick`](Self::tick) has work to do.
     pub fn next_deadline(&self) -> Time {
         let endpoints = self.pool.endpoints.iter().map(Endpoint::due);
-        endpoints.fold(self.timers.next().min(self.stop_at).min(self.long_waits.due), Time::min)
+        endpoints
+            .fold(self.timers.next().min(self.grace_ends()).min(self.long_waits.due), Time::min)
     }
 
     pub fn has_output(&self) -> bool {

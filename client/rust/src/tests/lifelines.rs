@@ -1,4 +1,4 @@
-//! The probe before a lifeline, against a scripted node on loopback (SPEC.md 13.29).
+//! The probe before a lifeline and its end, against a scripted node on loopback (SPEC.md 13.29).
 
 use std::io;
 use std::sync::Arc;
@@ -8,7 +8,9 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 
-use super::ms;
+use super::cluster::Cluster;
+use super::{HOUR, ms};
+use crate::Client;
 use crate::address::Address;
 use crate::lifelines::Lifelines;
 use crate::machine::Settings;
@@ -46,14 +48,7 @@ impl Node {
 
     /// Answers the `X` of the next connection. Returns that connection and its tie.
     async fn answer(&self, verdict: &str) -> (BufReader<TcpStream>, String) {
-        let (stream, _) = timeout(PATIENCE, self.listener.accept()).await.unwrap().unwrap();
-        let mut stream = BufReader::new(stream);
-        assert_eq!(read(&mut stream).await.unwrap(), "H 1 test\n");
-        let line = read(&mut stream).await.unwrap();
-        let fields: Vec<_> = line.split(' ').collect();
-        let answers = format!("H 1 {} exit\nX {} {verdict}\n", self.address, fields[1]);
-        stream.write_all(answers.as_bytes()).await.unwrap();
-        (stream, fields[2].into())
+        answer(&self.listener, verdict).await
     }
 
     /// Answers a connection that the client must then reset, without a further line.
@@ -72,6 +67,18 @@ impl Drop for Node {
     fn drop(&mut self) {
         self.lifelines.close();
     }
+}
+
+async fn answer(listener: &TcpListener, verdict: &str) -> (BufReader<TcpStream>, String) {
+    let (stream, _) = timeout(PATIENCE, listener.accept()).await.unwrap().unwrap();
+    let mut stream = BufReader::new(stream);
+    assert_eq!(read(&mut stream).await.unwrap(), "H 1 test\n");
+    let line = read(&mut stream).await.unwrap();
+    let fields: Vec<_> = line.split(' ').collect();
+    let address = listener.local_addr().unwrap();
+    let answers = format!("H 1 {address} exit\nX {} {verdict}\n", fields[1]);
+    stream.write_all(answers.as_bytes()).await.unwrap();
+    (stream, fields[2].into())
 }
 
 async fn read(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
@@ -107,5 +114,48 @@ async fn address_is_never_tried_again_after_indirect() {
         node.lifelines.give_up(&node.address);
         node.lifelines.check(node.address.clone(), false);
         node.assert_no_dial().await;
+    }
+}
+
+#[tokio::test]
+async fn closed_client_unties_a_resumed_lock_and_resets_its_lifeline_with_the_last_lock() {
+    for detaches in [true, false] {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let (cluster, _) = Cluster::start().await;
+        cluster.state().active = Some(address.port());
+        let builder = Client::builder(address.to_string()).name("test");
+        let builder = builder.retry_for(PATIENCE).connect_timeout(PATIENCE);
+        let first = cluster.connect(builder.clone()).await;
+        let (key, token) = first.acquire("door").lease(HOUR).await.unwrap().detach().unwrap();
+
+        let second = cluster.connect(builder.free_after_exit(Duration::ZERO)).await;
+        let _probe = answer(&listener, "direct").await;
+        let (mut lifeline, _) = answer(&listener, "direct").await;
+        let resumed = second.acquire(key).lease(HOUR).resume(token).await.unwrap();
+        let outstanding = second.acquire("gate").lease(HOUR).await.unwrap();
+        if detaches {
+            resumed.detach().unwrap();
+        }
+        let untie = async {
+            let line = read(&mut lifeline).await.unwrap();
+            assert_eq!(line, format!("U door {token}\n"));
+            lifeline.write_all(line.as_bytes()).await.unwrap();
+        };
+        tokio::join!(second.close(), untie);
+
+        // On a slow machine, the untie is repeated.
+        let mut reset = std::pin::pin!(async {
+            loop {
+                match read(&mut lifeline).await {
+                    Ok(line) => assert!(line.starts_with('U'), "{line:?}"),
+                    Err(error) => return error.kind(),
+                }
+            }
+        });
+        assert!(timeout(ms(200), &mut reset).await.is_err());
+        drop(outstanding);
+        assert_eq!(reset.await, io::ErrorKind::ConnectionReset);
+        assert_eq!((cluster.holder("door"), cluster.holder("gate")), (Some(token), None));
     }
 }

@@ -1,6 +1,7 @@
 //! All but the vectors and the lifelines run the whole client on Tokio's paused clock, without sockets.
 
 mod cancellation;
+mod closing;
 mod cluster;
 mod connecting;
 mod count;
@@ -17,6 +18,7 @@ mod own_release;
 mod resume;
 mod round_trips;
 mod scoped;
+mod skipping;
 mod stuck;
 mod table;
 mod values;

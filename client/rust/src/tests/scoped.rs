@@ -236,6 +236,6 @@ async fn block_is_skipped_only_if_others_hold_its_key() {
     assert!(takes(1000, waiting).await.unwrap().is_some());
     assert!(all().await.unwrap().is_some());
     cluster.state().active = None;
-    assert_eq!(kind(client.acquire("door").run_if_free(token).await), ErrorKind::Unanswered);
-    assert_eq!(kind(all().await), ErrorKind::Unanswered);
+    assert_eq!(kind(client.acquire("door").run_if_free(token).await), ErrorKind::NoActive);
+    assert_eq!(kind(all().await), ErrorKind::NoActive);
 }

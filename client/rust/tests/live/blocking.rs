@@ -62,6 +62,20 @@ fn close_wakes_a_sleeping_leader() {
 }
 
 #[test]
+fn block_that_ends_after_close_has_released_its_locks() {
+    let node = Node::start();
+    let locks = node.client();
+    let result = locks.acquire_all(["door", "gate"]).lease(HOUR).run(|_| {
+        locks.close();
+        assert!(node.server.is_held("door")? && node.server.is_held("gate")?);
+        Result::<()>::Ok(())
+    });
+    assert_eq!(result.unwrap_err().kind(), ErrorKind::Closed);
+    node.assert_released("door");
+    node.assert_released("gate");
+}
+
+#[test]
 fn watch_follows_a_lock_that_is_passed_on() -> Result<()> {
     let node = Node::start();
     let (locks, other) = (node.client(), node.client());

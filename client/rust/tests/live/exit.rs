@@ -66,6 +66,12 @@ fn program() -> Result<()> {
         request.share(2).once(HOUR, |_| Result::<()>::Ok(()))?;
         process::exit(0);
     }
+    if key == "exit-in-block" {
+        return request.run(|_| {
+            locks.close();
+            process::exit(0)
+        });
+    }
     let lock = request.lock()?;
     match &*key {
         "detach" => {
@@ -138,7 +144,9 @@ fn assert_stay_held(node: &Node, keys: &[&str]) {
 #[test]
 fn death_frees_the_key() {
     for (node, variables) in [(Node::start(), ""), (secure_node(), SECURE)] {
-        for (key, signal) in [("blocking", "KILL"), ("async", "TERM"), ("fork", "KILL")] {
+        let open = [("blocking", "KILL"), ("async", "TERM"), ("fork", "KILL")];
+        let closed = [("close", "TERM"), ("runtime-ends", "KILL")];
+        for (key, signal) in open.into_iter().chain(closed) {
             let holder = Holder::start(&node, key, variables);
             assert_stay_held(&node, &[key]);
             holder.signal(signal);
@@ -149,6 +157,13 @@ fn death_frees_the_key() {
             }
         }
     }
+}
+
+#[test]
+fn exit_after_close_frees_the_key_of_a_block() {
+    let node = Node::start();
+    drop(Holder::start(&node, "exit-in-block", ""));
+    node.assert_released("exit-in-block");
 }
 
 #[test]

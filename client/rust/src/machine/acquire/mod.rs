@@ -25,7 +25,7 @@ use super::endpoint::Endpoint;
 use super::grant::{Grant, Lease};
 use super::order::Place;
 use super::timers::MAX_BACKOFF;
-use super::{Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
+use super::{DEFAULT_RETRY_FOR, Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
 use crate::address::Address;
 use crate::error::{Error, ErrorKind};
 use crate::holding::Holding;
@@ -49,6 +49,8 @@ pub(crate) struct Options {
     pub leader: bool,
     /// The work stops when the lock is lost, so a closing client waits for the release.
     pub scoped: bool,
+    /// The try waits for a node beyond its 200 ms, but still never for the key (SPEC.md 13.7).
+    pub awaits_node: bool,
     /// The hook hears of the call and its lock.
     pub observed: bool,
     /// The lock is the claim of a resumed lock, so the user hears nothing of it.
@@ -95,6 +97,8 @@ pub(super) struct Acquire {
     value: Arc<[u8]>,
     options: Options,
     deadline: Time,
+    /// For a try that waits for a node: when its present 200 ms began.
+    grace_from: Time,
     /// When the client asks who is in the way.
     warn_at: Time,
     /// For that question: the call that waits.
@@ -131,6 +135,7 @@ impl Acquire {
             value,
             options,
             deadline: options.wait.map_or(NEVER, |wait| m.now + wait),
+            grace_from: Time::ZERO,
             warn_at,
             explains: None,
             set: None,
@@ -218,8 +223,9 @@ impl Acquire {
                     self.attempt = Attempt::default();
                     return self.route(m);
                 }
-                // A server that merely holds requests answers with a timeout, too.
-                let is_contended = !self.declined || m.now > request.sent + MAX_HELD;
+                // A server that merely holds requests answers with a timeout, too, when a wait ends.
+                let is_contended =
+                    !self.declined || m.now > request.sent + MAX_HELD || self.options.awaits_node;
                 let holding =
                     if let Reply::TimedOut(holding) = reply { holding.as_ref() } else { None };
                 self.time_out(is_contended, Some(request.position), holding, m);
@@ -399,13 +405,18 @@ impl Acquire {
         if self.second_try.is_waiting() {
             NEVER // The release and the cancel have limits of their own.
         } else if self.pending().is_some() || self.options.wait == Some(Duration::ZERO) {
-            self.set.as_ref().map_or(self.deadline, |set| set.deadline).saturating_add(ANSWER_GRACE)
+            let deadline = self.set.as_ref().map_or(self.deadline, |set| set.deadline);
+            deadline.max(self.grace_from).saturating_add(ANSWER_GRACE)
         } else {
             self.deadline
         }
     }
 
     fn limit_passed(&mut self, m: &mut Machine) {
+        if self.options.awaits_node && self.still_awaits_node(m) {
+            self.grace_from = m.now;
+            return;
+        }
         let State::Asking(position) = self.state else {
             return self.time_out(self.is_passing && !self.declined, None, None, m);
         };
@@ -416,6 +427,23 @@ impl Acquire {
         });
         self.note(position.conn, "no answer in time".into(), m);
         self.time_out(is_held_back, Some(position), None, m);
+    }
+
+    /// The search ends such a call. The limit here is only for a node that answers pings, and never
+    /// the request.
+    fn still_awaits_node(&self, m: &mut Machine) -> bool {
+        let limit = m.retry_for().max(DEFAULT_RETRY_FOR).saturating_add(MAX_HELD);
+        m.now - self.unserved_since < limit && !self.is_behind_own_wait(m)
+    }
+
+    /// Whether an earlier call of this client waits for the key, and so holds this one back.
+    fn is_behind_own_wait(&self, m: &mut Machine) -> bool {
+        let State::Asking(position) = self.state else { return self.is_passing && !self.declined };
+        m.pool.open(position.conn).acquires(&self.key).any(|older| {
+            let Some(Owner::Acquire(id)) = older.owner else { return false };
+            let waits = |call: &Self| call.options.wait != Some(Duration::ZERO);
+            older.position.index < position.index && m.acquires.get(&id).is_some_and(waits)
+        })
     }
 
     fn time_out(
@@ -462,7 +490,8 @@ impl Acquire {
         } else if let Some(nonce) = self.attempt.nonce
             && (self.attempt.dangling || pending.is_some())
         {
-            return m.cancel_nonce(self.id, &self.key, nonce, pending.map(|request| request.conn));
+            m.cancel_nonce(self.id, &self.key, nonce, pending.map(|request| request.conn));
+            return true;
         }
         false
     }

@@ -341,6 +341,9 @@ impl Acquire {
         let is_prompt = !self.has_asked && m.now <= self.unserved_since + ANSWER_GRACE / 2;
         let wait = if is_prompt { self.options.wait } else { wait };
         self.has_asked = true;
+        if self.options.awaits_node {
+            self.grace_from = m.now;
+        }
         let conn = m.pool.open(id);
         let last = conn.acquires(&self.key).next_back().cloned();
         let nonce = conn.profiles.resume.then(|| self.nonce_behind(last.as_ref(), m));

@@ -54,8 +54,11 @@ impl Machine {
         let mut later = calls[1..].to_vec();
         for (&call, key) in calls.iter().zip(keys) {
             let mut acquire = Acquire::new(call, Arc::clone(key), Arc::clone(value), options, self);
-            acquire.set =
-                Some(Set { wait, deadline: whole.deadline, later: mem::take(&mut later) });
+            // Tries that never queue can't deadlock, so each may keep its nonce through an outage.
+            if !options.awaits_node {
+                acquire.set =
+                    Some(Set { wait, deadline: whole.deadline, later: mem::take(&mut later) });
+            }
             acquire.send(conn, self);
             self.start(acquire);
         }

@@ -1,0 +1,146 @@
+//! The end of a client. It outlasts the call of `close` while a lock is outstanding (SPEC.md 13.31).
+
+use std::time::Duration;
+
+use super::{Acquire, Delivery, Effect, Grant, Machine, NEVER, Time, sorted_ids};
+use crate::error::{Error, ErrorKind};
+
+#[derive(Clone, Copy, PartialEq)]
+pub(crate) enum Stage {
+    Open,
+    /// The client waits for the releases under way, until this time at the latest.
+    Closing(Time),
+    /// The client only sends the releases of its outstanding locks.
+    Closed,
+    /// The driver has nothing more to do.
+    Finished,
+    /// The driver's runtime has ended before the client.
+    Orphaned,
+}
+
+impl Machine {
+    /// Ends all calls and declares all locks lost. Releases under way have `grace`.
+    pub fn close(&mut self, grace: Duration) {
+        if self.stage == Stage::Open {
+            self.end_calls();
+            self.release_claims();
+            self.stage = Stage::Closing(self.now + grace);
+        }
+    }
+
+    /// Closes a client that the program has dropped, with all its guards. It ends after `grace`.
+    pub fn close_for_good(&mut self, grace: Duration) {
+        self.is_dropped = true;
+        self.close(grace);
+        if matches!(self.stage, Stage::Closing(_) | Stage::Closed) {
+            self.stage = Stage::Closing(self.now + grace);
+        }
+    }
+
+    fn end_calls(&mut self) {
+        for id in sorted_ids(&self.acquires) {
+            self.update(id, Acquire::abort);
+        }
+        for id in sorted_ids(&self.grants) {
+            if let Some(result) = self.calls.get_mut(&id) {
+                // The caller has not seen this grant yet, so no work runs under it.
+                *result = Some(Err(Error::closed()));
+                self.release(id, None);
+            }
+            if self.grants.get(&id).is_some_and(|grant| !grant.is_recording()) {
+                self.update(id, Grant::close);
+            }
+        }
+        for id in sorted_ids(&self.sleeps) {
+            self.finish(id, Err(Error::closed()));
+        }
+    }
+
+    pub fn is_closed(&self) -> bool {
+        self.stage != Stage::Open
+    }
+
+    /// Whether a driver would send a release and read its answer.
+    pub fn can_release(&self) -> bool {
+        !matches!(self.stage, Stage::Finished | Stage::Orphaned)
+    }
+
+    /// Moves a closed client on to the stage that it has reached, and returns that stage.
+    pub fn advance_stage(&mut self, is_untying: bool) -> Stage {
+        if let Stage::Closing(until) = self.stage
+            && (self.now >= until || (!is_untying && self.is_idle()))
+        {
+            self.end_grace();
+            self.stage = Stage::Closed;
+        }
+        if self.stage == Stage::Closed && (self.is_dropped || self.outstanding_for().is_zero()) {
+            self.stage = Stage::Finished;
+        }
+        self.stage
+    }
+
+    fn is_idle(&self) -> bool {
+        self.deliveries.values().all(Delivery::is_owed)
+            && !self.grants.values().any(Grant::is_scoped)
+            && !self.effects.iter().any(|effect| matches!(effect, Effect::Untie { .. }))
+    }
+
+    /// Reports the releases and records that the closing has waited for in vain.
+    fn end_grace(&mut self) {
+        for id in sorted_ids(&self.deliveries) {
+            self.update(id, Delivery::end_grace);
+        }
+        for id in sorted_ids(&self.grants) {
+            self.update(id, Grant::close);
+        }
+    }
+
+    /// Returns the time until the count of the last outstanding lock ends.
+    pub fn outstanding_for(&self) -> Duration {
+        let held = self.grants.values().filter(|grant| grant.awaits_release(self));
+        let released = self.deliveries.values().map(Delivery::outstanding_until);
+        let last = held.map(|grant| grant.expires).chain(released).max();
+        last.unwrap_or_default().saturating_sub(self.now)
+    }
+
+    pub(super) fn grace_ends(&self) -> Time {
+        if let Stage::Closing(until) = self.stage { until } else { NEVER }
+    }
+
+    /// Returns when a closed client finishes by itself. That takes a look at every lock, so it is
+    /// no part of [`next_deadline`](Self::next_deadline), which each input asks for.
+    pub fn finishes_at(&self) -> Time {
+        if self.stage == Stage::Closed { self.now + self.outstanding_for() } else { NEVER }
+    }
+
+    /// Ends every remaining call, because the driver is gone.
+    pub fn stop(&mut self) {
+        // The claims stay, because guards may still release their locks.
+        self.end_calls();
+        for id in sorted_ids(&self.grants) {
+            self.update(id, Grant::close);
+        }
+        for id in sorted_ids(&self.calls) {
+            self.finish(id, Err(Error::closed().uncertain_if(true)));
+        }
+        if self.stage != Stage::Finished {
+            self.stage = Stage::Orphaned;
+        }
+    }
+
+    /// Closes the copy of the client in a child process. It sends nothing.
+    pub fn forked(&mut self) {
+        self.is_forked = true;
+        self.stop();
+        self.pool.endpoints.clear();
+    }
+
+    /// Returns the error of a call that comes too late.
+    pub(super) fn closed_error(&self) -> Error {
+        if self.is_forked {
+            let problem = "the client belongs to the parent process: create a new one after a fork";
+            return Error::new(ErrorKind::Closed, problem);
+        }
+        Error::closed()
+    }
+}
