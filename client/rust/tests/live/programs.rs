@@ -1,9 +1,12 @@
 //! What a new user does: add the packaged crate to an empty project, and run its examples.
 
+use std::io::{BufRead, BufReader};
 use std::path::Path;
+use std::process::{Child, Stdio};
+use std::time::Duration;
 use std::{fs, thread};
 
-use crate::support::{Node, run};
+use crate::support::{Dir, Node, PATIENCE, run};
 
 const PACKAGE: &str = concat!("stile-lock-", env!("CARGO_PKG_VERSION"));
 
@@ -23,13 +26,19 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     run(dir.command("tar", "-xzf").arg(target.join(format!("package/{PACKAGE}.crate"))));
     run(&mut cargo("init --name readme --vcs none"));
     run(&mut cargo(&format!("add --path {PACKAGE}")));
-    run(&mut cargo("add tokio --features macros,rt-multi-thread"));
+    run(&mut cargo("add tokio --features macros,rt-multi-thread,signal"));
 
     let (package, src) = (dir.0.join(PACKAGE), dir.0.join("src"));
     let readme = fs::read_to_string(package.join("README.md")).unwrap();
-    let program = readme.split("```").find_map(|block| block.strip_prefix("rust,no_run")).unwrap();
-    fs::write(src.join("main.rs"), program).unwrap();
+    let program = |name: &str| {
+        let mut blocks = readme.split("```").filter_map(|block| block.strip_prefix("rust,no_run"));
+        blocks.find(|block| block.contains(name)).unwrap()
+    };
+    fs::write(src.join("main.rs"), program("src/main.rs")).unwrap();
     fs::create_dir(src.join("bin")).unwrap();
+    let shutdown = program("src/bin/shutdown.rs");
+    fs::write(src.join("bin/shutdown.rs"), shutdown).unwrap();
+    fs::write(src.join("bin/variants.rs"), with_switches(shutdown)).unwrap();
     fs::copy(package.join("examples/orders.rs"), src.join("bin/orders.rs")).unwrap();
     run(&mut cargo("build"));
 
@@ -41,4 +50,77 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     let outputs =
         thread::scope(|scope| [(); 3].map(|()| scope.spawn(worker)).map(|w| w.join().unwrap()));
     assert_eq!(outputs.concat().lines().count(), 10, "{outputs:?}");
+
+    let variants =
+        [("shutdown", ""), ("variants", ""), ("variants", "exit"), ("variants", "exit close")];
+    thread::scope(|scope| {
+        for (name, args) in variants {
+            let program = target.join("debug").join(name);
+            scope.spawn(move || check_shutdown(&program, args));
+        }
+    });
+}
+
+/// The argument `exit` turns on `free_after_exit`. Without `close`, `main` just ends.
+fn with_switches(program: &str) -> String {
+    let (builder, close) = ("stile_lock::Builder::from_env()", "locks.close().await;");
+    assert!(program.contains(builder) && program.contains(close));
+    let has = |word: &str| format!("std::env::args().any(|arg| arg == {word:?})");
+    let tied = format!("{builder}.free_after_exit(std::time::Duration::ZERO)");
+    program
+        .replace(builder, &format!("(if {} {{ {tied} }} else {{ {builder} }})", has("exit")))
+        .replace(close, &format!("if {} {{ {close} }}", has("close")))
+}
+
+struct Worker(Child);
+
+impl Drop for Worker {
+    fn drop(&mut self) {
+        _ = self.0.kill();
+        _ = self.0.wait();
+    }
+}
+
+/// Stops the program while its thread blocks on a pipe, and then while its child process runs.
+fn check_shutdown(program: &Path, args: &str) {
+    let node = Node::start_in(Dir::new(), "--default-lease=10m");
+    let (dir, report) = (&node.dir, node.dir.0.join("report.txt"));
+    run(&mut dir.command("mkfifo", "report.txt"));
+    fs::write(dir.0.join("publish.sh"), "echo publishing; cat").unwrap();
+    let assert_stays_held = || {
+        thread::sleep(Duration::from_millis(200)); // On a slow machine, this can only miss a fault.
+        assert!(node.server.is_held("report").unwrap(), "{args}");
+    };
+    for stops_in_child in [false, true] {
+        let mut command = dir.command(program, args);
+        command.env("STILE_ADDRS", &node.address).env("STILE_RETRY_FOR", "1m");
+        let mut worker =
+            Worker(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
+        let kill = format!("kill -TERM {}", worker.0.id());
+        let terminate = || run(dir.command("sh", "-c").arg(&kill));
+
+        let pipe = open_when_read(&report);
+        if !stops_in_child {
+            terminate();
+            assert_stays_held();
+        }
+        drop(pipe);
+        let mut lines = BufReader::new(worker.0.stdout.take().unwrap()).lines();
+        assert_eq!(lines.next().unwrap().unwrap(), "publishing");
+        if stops_in_child {
+            terminate();
+        }
+        assert_stays_held();
+        drop(worker.0.stdin.take());
+        assert!(worker.0.wait().unwrap().success(), "{args}");
+        node.assert_released("report");
+    }
+}
+
+/// Opens a named pipe for writing, which blocks until the program reads it.
+fn open_when_read(pipe: &Path) -> fs::File {
+    let (sender, opened) = std::sync::mpsc::channel();
+    let pipe = pipe.to_owned();
+    thread::spawn(move || sender.send(fs::File::create(pipe)));
+    opened.recv_timeout(PATIENCE).unwrap().unwrap()
 }
