@@ -69,8 +69,8 @@ impl Client {
     /// until the last lock is released or its lease has ended (SPEC.md 13.31).
     ///
     /// The async `run`, `lead` and `once` drop their work and release their locks, so see
-    /// [work that outlives its future](Acquire::run#work-that-outlives-its-future). A lock that this
-    /// client has [resumed](Acquire::resume) is detached, so that it can be resumed again.
+    /// [work that outlives its future](Acquire::run). A lock that this client has
+    /// [resumed](Acquire::resume) is detached, so that it can be resumed again.
     ///
     /// # Cancel safety
     ///

@@ -87,9 +87,8 @@ impl Acquire {
     ///
     /// # Cancel safety
     ///
-    /// That of `run_once`. The client can't know of
-    /// [a thread, task or process that goes on](Self::run#work-that-outlives-its-future) after `work`
-    /// is dropped.
+    /// The rules of `run_once` apply. The client can't know of
+    /// [a thread, task or process that goes on](Self::run) after `work` is dropped.
     pub async fn once<T, E: From<Error>>(
         self,
         period: Duration,
@@ -158,9 +157,8 @@ impl Acquire {
     /// is not done, and neither is `work` that returns after [`Client::close`]. The client can't see
     /// other requests to stop, so `work` that stops early for a signal must return an error.
     ///
-    /// The client also can't know of
-    /// [a thread, task or process that goes on](Self::run#work-that-outlives-its-future) after `work`
-    /// is dropped. The next caller would run the job beside it.
+    /// The client also can't know of [a thread, task or process that goes on](Self::run) after
+    /// `work` is dropped. The next caller would run the job beside it.
     pub async fn run_once<T, E: From<Error>>(
         mut self,
         period: impl Into<Period>,

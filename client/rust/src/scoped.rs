@@ -90,8 +90,8 @@ impl Acquire {
     /// # Cancel safety
     ///
     /// Dropping the future drops `work` first, and then releases the lock. The client can't know of
-    /// [a thread, task or process that goes on](Self::run#work-that-outlives-its-future): move the
-    /// guard of `if_free` into such work instead.
+    /// [a thread, task or process that goes on](Self::run): move the guard of `if_free` into such
+    /// work instead.
     pub async fn run_if_free<T, E: From<Error>>(
         mut self,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
@@ -130,8 +130,8 @@ impl Acquire {
     /// # Cancel safety
     ///
     /// Drop the future to resign. That drops `work` first, and then releases the lock. The client
-    /// can't know of [a thread, task or process that goes on](Self::run#work-that-outlives-its-future),
-    /// which would run beside the next leader.
+    /// can't know of [a thread, task or process that goes on](Self::run), which would run beside the
+    /// next leader.
     #[doc(alias("campaign", "election"))]
     pub async fn lead<E: Display>(
         mut self,
