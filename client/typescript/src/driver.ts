@@ -400,7 +400,13 @@ function reset(link: Link | undefined): void {
 	}
 	const { plain, socket } = link;
 	const close = () => {
-		plain.resetAndDestroy();
+		// A reset fails while Node shuts the socket down, and the socket then never closes. It has nothing left to write by then.
+		const isShuttingDown = socket.writableEnded && socket.writableLength === 0 && !socket.writableFinished;
+		if (isShuttingDown) {
+			plain.destroy();
+		} else {
+			plain.resetAndDestroy();
+		}
 		socket.destroy();
 	};
 	if (socket === plain) {

@@ -136,7 +136,9 @@ describe("after SIGTERM and close", { concurrency: true, skip }, () => {
 			globalThis.resumed = await locks.resume("${key}", "${token}");
 			locks.lock("stuck", () => new Promise(() => started++));
 			await until(() => started === 1);
-			await locks.close();`);
+			isProtected = false; // the untie of the resumed lock replaces the lifeline
+			await locks.close();
+			await until(() => isProtected);`);
 		child.stdin.end();
 		await exits();
 		await assertPassOn("stuck");

@@ -38,6 +38,21 @@ test("a call that waits keeps the process alive, and so does a release", async (
 	await locks.lock("door", () => {}, { waitMs: 10_000 });
 });
 
+test("close returns although the event loop stalls while the connections shut down", async () => {
+	await using server = await startTestServer();
+	const { stdout } = await run(
+		server.address,
+		`await locks.lock("door", () => {});
+		await new Promise((resolve) => setImmediate(resolve));
+		const closed = locks.close();
+		for (let i = 0; i < 5; i++) await new Promise((resolve) => process.nextTick(resolve));
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 300);
+		await closed;
+		console.log("closed");`,
+	);
+	assert.equal(stdout, "closed\n");
+});
+
 test("the error of a release that nobody waits for ends no process", async () => {
 	await using server = await startTestServer();
 	const { stdout } = await run(
