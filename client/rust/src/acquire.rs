@@ -134,8 +134,7 @@ impl<C> Acquire<C> {
 impl Acquire {
     /// Returns the lock, or `None` if others hold it. Queues only if you set a [`wait`](Self::wait).
     ///
-    /// Without a wait, the call still rides out a failover or [`retry_for`](crate::Builder::retry_for),
-    /// as other calls do. For a try that ends after 200 ms, await the request with a wait of zero.
+    /// Without a wait, the call has 200 ms in all. [`run_if_free`](Self::run_if_free) waits for a node.
     ///
     /// ```no_run
     /// # async fn example(locks: stile_lock::Client) -> stile_lock::Result<()> {
@@ -150,14 +149,14 @@ impl Acquire {
     /// Those of [`Acquire`] except `NotGranted`. Servers that don't answer are an error, not `None`.
     #[doc(alias("try_acquire", "try_lock"))]
     pub async fn if_free(mut self) -> Result<Option<Lock>> {
-        self.skip_if_busy();
+        self.options.wait.get_or_insert_default();
         unless_busy(self.await)
     }
 
-    pub(crate) fn skip_if_busy(&mut self) {
-        let wait = self.options.wait.unwrap_or_default();
-        self.options.wait = Some(wait);
-        self.options.awaits_node = wait.is_zero();
+    /// Lets a call that does not queue look for a node as long as other calls do (SPEC.md 13.7).
+    pub(crate) fn awaiting_node(mut self) -> Self {
+        self.options.awaits_node = self.options.wait.unwrap_or_default().is_zero();
+        self
     }
 
     pub(crate) fn start(&self) -> Result<Call> {

@@ -92,7 +92,7 @@ impl<C> AcquireAll<C> {
 impl AcquireAll {
     /// Returns the locks, or `None` if others hold one of them, as [`Acquire::if_free`] does.
     pub async fn if_free(mut self) -> Result<Option<Locks>> {
-        self.each.skip_if_busy();
+        self.each.options.wait.get_or_insert_default();
         unless_busy(self.await)
     }
 
@@ -111,8 +111,13 @@ impl AcquireAll {
         work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
     ) -> Result<Option<T>, E> {
         self.each.options.scoped = true;
-        let Some(locks) = self.if_free().await? else { return Ok(None) };
+        let Some(locks) = self.awaiting_node().if_free().await? else { return Ok(None) };
         locks.run(work).await.map(Some)
+    }
+
+    pub(crate) fn awaiting_node(mut self) -> Self {
+        self.each = self.each.awaiting_node();
+        self
     }
 
     async fn acquire(self) -> Result<Locks> {

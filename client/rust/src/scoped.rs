@@ -71,7 +71,8 @@ impl Acquire {
     }
 
     /// Runs `work` as [`run`](Self::run) does, or skips it and returns `None` if others hold the
-    /// lock. Queues only if you set a [`wait`](Self::wait).
+    /// lock. Queues only if you set a [`wait`](Self::wait). Without a wait, the call still rides out
+    /// a failover or [`retry_for`](crate::Builder::retry_for), as other calls do.
     ///
     /// ```no_run
     /// # async fn rebuild() -> stile_lock::Result<()> { Ok(()) }
@@ -97,7 +98,7 @@ impl Acquire {
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<Option<T>, E> {
         self.options.scoped = true;
-        let Some(lock) = self.if_free().await? else { return Ok(None) };
+        let Some(lock) = self.awaiting_node().if_free().await? else { return Ok(None) };
         lock.run(work).await.map(Some)
     }
 

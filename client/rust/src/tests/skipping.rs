@@ -1,4 +1,5 @@
-//! `if_free` and `run_if_free` wait for a node, but never for the key (SPEC.md 13.7).
+//! `run_if_free` waits for a node, but never for the key (SPEC.md 13.7). These tests
+//! run its acquire alone, so that they can look at the guards.
 
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
@@ -28,8 +29,8 @@ async fn grants_whose_answers_an_outage_has_lost_are_handed_out() {
         cluster.state().down.clear();
     };
     let lease = ms(30_000);
-    let one = client.acquire("door").lease(lease).if_free();
-    let all = client.acquire_all(["a", "b"]).lease(lease).if_free();
+    let one = client.acquire("door").lease(lease).awaiting_node().if_free();
+    let all = client.acquire_all(["a", "b"]).lease(lease).awaiting_node().if_free();
     let (one, all, ()) = tokio::join!(one, all, outage);
     let (one, all) = (one.unwrap().unwrap(), all.unwrap().unwrap());
     assert!([&one, &all[0], &all[1]].iter().all(|lock| lock.token() <= 3));
@@ -45,7 +46,7 @@ async fn busy_key_is_skipped_after_a_failover() {
         sleep(ms(2000)).await;
         cluster.state().active = Some(2);
     };
-    let (lock, ()) = tokio::join!(client.acquire("door").if_free(), failover);
+    let (lock, ()) = tokio::join!(client.acquire("door").awaiting_node().if_free(), failover);
     assert!(lock.unwrap().is_none());
 }
 
@@ -53,10 +54,16 @@ async fn busy_key_is_skipped_after_a_failover() {
 async fn outage_that_lasts_ends_the_call() {
     let (cluster, client, _) = start().await;
     cluster.state().ignored = "A";
-    assert_eq!(kind(takes(23_000, client.acquire("door").if_free()).await), ErrorKind::Unanswered);
+    assert_eq!(
+        kind(takes(23_000, client.acquire("door").awaiting_node().if_free()).await),
+        ErrorKind::Unanswered
+    );
     cluster.kill_all();
     let began = Instant::now();
-    assert_eq!(kind(client.acquire("gate").if_free().await), ErrorKind::NoConnection);
+    assert_eq!(
+        kind(client.acquire("gate").awaiting_node().if_free().await),
+        ErrorKind::NoConnection
+    );
     assert!((ms(19_000)..=ms(20_000)).contains(&began.elapsed()));
 }
 
@@ -69,7 +76,7 @@ async fn call_does_not_wait_behind_the_waiting_calls_of_its_client() {
         let _waiters: JoinSet<_> = (0..4).map(|_| client.acquire("door").into_future()).collect();
         sleep(ms(100)).await;
         let began = Instant::now();
-        assert!(client.acquire("door").if_free().await.unwrap().is_none());
+        assert!(client.acquire("door").awaiting_node().if_free().await.unwrap().is_none());
         assert!(began.elapsed() < ms(250));
     }
 }
