@@ -17,7 +17,18 @@ func TestReadersFinishUnderTheLock(t *testing.T) {
 		"a-pipeline":   {line: `echo done | tee >(gzip | (sleep 0.3; gunzip >$OUT)) >/dev/null`},
 		"exec":         {line: `exec > >(sleep 0.3; tee $OUT); echo done`},
 		"closed-input": {line: `echo done > >(read -r line; exec <&-; sleep 0.3; echo $line >$OUT)`},
-		"past-grace":   {line: `echo done > >(for i in $(seq 30); do sleep 0.1; done; cat >$OUT)`},
+		"past-grace": {
+			line:    `echo done > >(SECONDS=0; while ((SECONDS < 4)); do :; done; cat >$OUT)`,
+			warning: "has finished its input",
+		},
+		"a-loop-has-inherited-a-pipe": {
+			line:    `echo done >$OUT; echo a | while read -r line; do (while :; do sleep 1; done) & done`,
+			warning: "were idle for 2s",
+		},
+		"a-daemon-writes-to-the-pipe": {
+			line:    `echo done >$OUT; exec > >(cat >/dev/null); setsid -f sh -c 'while echo tick; do sleep 1; done'`,
+			warning: "were idle for 2s",
+		},
 		"a-writer-is-left": {
 			line:    `exec > >(sort >$OUT); echo done; sleep 60 &`,
 			warning: "sending them SIGTERM",
@@ -28,7 +39,7 @@ func TestReadersFinishUnderTheLock(t *testing.T) {
 		},
 		"a-server-reads-a-pipe": {
 			line:    `echo done >$OUT; echo settings > >(exec sleep 60)`,
-			warning: "have done nothing for 2s",
+			warning: "were idle for 2s",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -15,6 +15,7 @@ import (
 // wrapper starts the shell script "$JOB".
 type wrapper struct {
 	line     string
+	before   string
 	terminal bool
 	root     bool
 	relays   bool // it sends its child a SIGTERM of its own
@@ -25,6 +26,8 @@ var wrappers = map[string]wrapper{
 	"su":                   {line: `su nobody -s /bin/sh -c "sh $JOB; :"`, root: true},
 	"su-login":             {line: `su - root -s /bin/sh -c "sh $JOB; :"`, root: true},
 	"runuser":              {line: `runuser nobody -s /bin/sh -c "sh $JOB; :"`, root: true},
+	"su-in-the-background": {line: `su nobody -s /bin/sh -c "sh $JOB; :" & wait`, root: true},
+	"su-and-a-trap":        {line: `su nobody -s /bin/sh -c "sh $JOB; :"`, before: "trap 'exit 1' INT TERM;", root: true},
 	"sudo":                 {line: `sudo -u nobody sh -c "sh $JOB; :"`, root: true},
 	"sudo-with-a-terminal": {line: `sudo -u nobody sh -c "sh $JOB; :"`, root: true, terminal: true, relays: true},
 	"setpriv":              {line: `setpriv --reuid=65534 --regid=65534 --clear-groups sh $JOB`, root: true},
@@ -72,7 +75,10 @@ var endings = map[string]ending{
 		token := strings.TrimSpace(run(t, j.n.env(), "holder", j.key).stdout)
 		run(t, j.n.env(), "break", j.key, "--token", token, "--soft", "--yes", "--admin-secret-file", j.secret).want(t, 0)
 	}},
-	"Ctrl+C": {terminal: true, end: func(_ *testing.T, j *wrappedJob) { j.terminal.send("\x03") }},
+	"Ctrl+C": {terminal: true, end: func(_ *testing.T, j *wrappedJob) {
+		time.Sleep(1500 * time.Millisecond) // stile looks for the job's sessions five times a second
+		j.terminal.send("\x03")
+	}},
 }
 
 // Whatever wraps a job and whatever ends it, the job is gone before the next holder begins.
@@ -138,7 +144,7 @@ func (j *wrappedJob) start(t *testing.T, w wrapper, e ending) (said func() strin
 		"":      stubbornJob,
 		".list": j.file + "\n",
 		".mk":   "all:\n\tsh " + j.file + "\n",
-		".run":  fmt.Sprintf("JOB=%s; echo $PPID >$JOB.stile; %s; :\n", j.file, w.line),
+		".run":  fmt.Sprintf("JOB=%s; echo $PPID >$JOB.stile; %s %s; :\n", j.file, w.before, w.line),
 	} {
 		noError(t, os.WriteFile(j.file+suffix, []byte(text), 0o644))
 	}
@@ -159,11 +165,13 @@ func (j *wrappedJob) start(t *testing.T, w wrapper, e ending) (said func() strin
 func TestDaemonsStayOutsideTheJob(t *testing.T) {
 	n := startNode(t)
 	for name, line := range map[string]string{
-		"setsid-f":          "setsid -f sh %s",
-		"in-the-background": "setsid sh %s &",
-		"double-fork":       "setsid sh -c 'sh %s &'",
-		"with-a-pipe":       "echo settings | setsid -f sh %s",
-		"inner-stile":       stile + " lock $STILE_KEY/inner -c 'setsid -f sh %s; sleep 60; :' &",
+		"setsid-f":                "setsid -f sh %s",
+		"in-the-background":       "setsid sh %s &",
+		"double-fork":             "setsid sh -c 'sh %s &'",
+		"double-fork-with-a-pipe": "echo settings | setsid bash -c 'sh %s <&0 &'",
+		"before-an-exec":          "setsid sh %s &\nexec \\",
+		"with-a-pipe":             "echo settings | setsid -f sh %s",
+		"inner-stile":             stile + " lock $STILE_KEY/inner -c 'setsid -f sh %s; sleep 60; :' &",
 	} {
 		for _, s := range []syscall.Signal{syscall.SIGTERM, syscall.SIGKILL} {
 			key := fmt.Sprintf("%s/%d", name, s)
@@ -181,5 +189,28 @@ func TestDaemonsStayOutsideTheJob(t *testing.T) {
 				}
 			})
 		}
+	}
+}
+
+// A script that stops a service for its work often starts the service again in a trap.
+func TestADaemonOfTheCleanUpStays(t *testing.T) {
+	n := startNode(t)
+	for name, flags := range map[string]string{"SIGTERM": "", "max-hold": "--max-hold 2s"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			script, pidFile := jobScript(t, "")
+			work, workFile := jobScript(t, "")
+			line := fmt.Sprintf("trap 'setsid -f sh %s; until [ -s %s ]; do sleep 0.01; done' EXIT; sh %s; :", script, pidFile, work)
+			p := begin(t, n.env(), append(strings.Fields("lock "+name+" "+flags+" -- bash -c"), line)...)
+			awaitJob(t, workFile)
+			if flags == "" {
+				signalTo(t, p.cmd.Process.Pid, syscall.SIGTERM)
+			}
+			daemon := awaitJob(t, pidFile)
+			p.end(t, 20*time.Second)
+			if !alive(daemon) {
+				t.Errorf("the daemon was ended\n%s", p.stderr())
+			}
+		})
 	}
 }

@@ -5,21 +5,30 @@ package job
 import (
 	"maps"
 	"slices"
+	"syscall"
+	"time"
 )
 
-// findDaemons searches, and takes the sessions that have left the job out of it for good.
+// findDaemons searches, and takes the sessions that have left the job out of it.
 func (m *members) findDaemons() {
 	m.search()
-	kept := m.sessionsOfJob(readsPipe)
+	kept := m.sessionsOfJob()
+	now := time.Now()
 	for _, p := range m.known {
 		if !kept[p.session] {
 			m.daemons[p.session] = true
+			continue
+		}
+		m.inJobAt[p.session] = now
+		// After Ctrl+C, su kills its shell, and reaps that only two seconds later.
+		if p.pid == p.session && p.zombie && p.signalled {
+			m.pinned[p.session] = true
 		}
 	}
 }
 
 // sessionsOfJob returns the sessions among the known processes that belong to the job.
-func (m *members) sessionsOfJob(readsPipe func(pid int) bool) map[int]bool {
+func (m *members) sessionsOfJob() map[int]bool {
 	kept := map[int]bool{m.session: true}
 	maps.Copy(kept, m.pinned)
 	members := m.members()
@@ -31,27 +40,15 @@ func (m *members) sessionsOfJob(readsPipe func(pid int) bool) map[int]bool {
 			}
 		}
 	}
-	// The shell of su -c may have ended before the gzip of its >(gzip). A daemon is no such reader.
-	hasOthers := map[int]bool{}
-	for _, p := range members {
-		if !kept[p.session] && (p.pid == p.session || !m.isReader(p, readsPipe)) {
-			hasOthers[p.session] = true
-		}
-	}
-	for _, p := range members {
-		if !hasOthers[p.session] {
-			kept[p.session] = true
-		}
-	}
 	return kept
 }
 
 // isAwaited reports whether the parent of a session's leader seems to wait for it, as su, sudo and
-// script do. A parent that has started another command since then does not. Neither does an inner
-// stile, which only adopts orphans.
+// script do. A parent that has put it into the background does not, and neither does one that has
+// started another command since then. An inner stile only adopts orphans.
 func (m *members) isAwaited(leader process) bool {
 	parent, lives := m.known[leader.parent]
-	if !lives {
+	if !lives || isInBackground(leader, parent) {
 		return false
 	}
 	for _, p := range m.known {
@@ -63,11 +60,35 @@ func (m *members) isAwaited(leader process) bool {
 	return true
 }
 
-// pin keeps the sessions of the latest search in the job for good, and returns them. A signal may end
-// su before the processes under it, which would then look like a daemon.
-func (m *members) pin() []int {
-	for _, p := range m.members() {
-		m.pinned[p.session] = true
+// isInBackground reports whether the parent has started its child with the & of a script, which makes
+// the child ignore SIGINT and SIGQUIT. A wrapper that is in the background itself passes that state on,
+// but the wrapper then ignores SIGINT too, or handles SIGQUIT.
+func isInBackground(child, parent process) bool {
+	isMarked := child.ignores.has(syscall.SIGINT) && child.ignores.has(syscall.SIGQUIT)
+	mayBeInherited := parent.ignores.has(syscall.SIGINT) || parent.handles.has(syscall.SIGQUIT)
+	return isMarked && !mayBeInherited
+}
+
+// signalSet has a bit for each signal, beginning with 1.
+type signalSet uint64
+
+func (set signalSet) has(s syscall.Signal) bool { return set&(1<<(s-1)) != 0 }
+
+// pin keeps the sessions in the job for good that were in it at or after a time, and returns all pinned ones.
+// A signal may end su before the processes under it, which would then look like a daemon.
+func (m *members) pin(since time.Time) []int {
+	for session, at := range m.inJobAt {
+		if !at.Before(since) {
+			m.pinned[session] = true
+			delete(m.daemons, session)
+		}
 	}
 	return slices.Collect(maps.Keys(m.pinned))
+}
+
+// pinPresent finds the daemons, and pins all other sessions. It comes before a signal that may end the job.
+func (m *members) pinPresent() []int {
+	now := time.Now()
+	m.findDaemons()
+	return m.pin(now)
 }

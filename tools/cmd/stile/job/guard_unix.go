@@ -271,8 +271,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 				cause = "is not responding (was it stopped?) and its lease is about to end"
 			}
 			ending, acted = true, true
-			job.findDaemons()
-			job.pin()
+			job.pinPresent()
 			if stop.take() {
 				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: sending SIGTERM to the command\n", cause)
 				_ = job.ask(syscall.SIGTERM) // a job of another user is reported below
@@ -286,6 +285,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			job.signal(syscall.SIGCONT)
 		}
 		if ending && now >= killAt {
+			job.pinPresent()
 			if job.signal(syscall.SIGKILL) == nil {
 				acted = acted || dead
 			}

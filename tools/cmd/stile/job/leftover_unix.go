@@ -3,7 +3,6 @@
 package job
 
 import (
-	"fmt"
 	"slices"
 	"syscall"
 	"time"
@@ -20,8 +19,9 @@ type leftovers struct {
 
 	killAt time.Time // of those that are no readers; zero until they have had SIGTERM
 
-	activity string    // of the readers
-	activeAt time.Time // when that last changed
+	readers progress
+	// awaitsDaemons: only the readers in the sessions of daemons are left. skipsDaemons: that wait is over.
+	awaitsDaemons, skipsDaemons bool
 }
 
 // stopStatuses tell that a command was interrupted, perhaps by a signal that did not pass through Run.
@@ -34,10 +34,18 @@ func (r *run) commandEnded(status int) {
 	r.exited = true
 	r.out.Status = status
 	r.left.since = time.Now()
-	if slices.Contains(stopStatuses, status) {
-		r.job.search()
-		r.guard.pin(r.job.pin())
+	if slices.Contains(stopStatuses, status) && !r.askedToStop {
+		// The signal came by another way, such as Ctrl+C, and has ended the wrappers of that moment.
+		r.guard.pin(r.job.pin(r.left.since.Add(-2 * r.searchEvery())))
 	}
+}
+
+// searchEvery is how often Run looks for the sessions of the job. Ctrl+C reaches the job without Run.
+func (r *run) searchEvery() time.Duration {
+	if r.tty != nil {
+		return 200 * time.Millisecond
+	}
+	return time.Second
 }
 
 // settle reports whether the daemons among the leftovers are known, and finds them when it is time.
@@ -85,63 +93,45 @@ func (r *run) endLeftovers() {
 		signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
 		signalEach(others, syscall.SIGCONT)
 	case len(others) > 0 && now.Before(left.killAt):
-		left.activeAt = now // the readers may be waiting for these
+		left.readers = progress{} // they may be waiting for the others
 	default:
 		signalEach(others, syscall.SIGKILL)
-		r.endIdleReaders(readers, now)
+		if r.readersWork(readers) {
+			return
+		}
+		r.o.Warn("the command has left processes behind that read from a pipe, and were idle for %v: sending them SIGTERM, see --leftover and --grace", r.o.Grace)
+		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
+		r.terminate()
 	}
 }
 
-// endIdleReaders ends readers that have done nothing for the grace period, such as a server that got its settings through a pipe.
-func (r *run) endIdleReaders(readers []process, now time.Time) {
-	activity := ""
-	for _, p := range readers {
-		activity += fmt.Sprintln(p.pid, p.cpu, transfersOf(p.pid))
+// readersWork reports whether the readers get more time. It warns when they outlast the first grace period.
+func (r *run) readersWork(readers []process) bool {
+	p := &r.left.readers
+	before := p.periods
+	if p.isOver(readers, time.Now(), r.o.Grace) {
+		return false
 	}
-	if activity != r.left.activity {
-		r.left.activity = activity
-		r.left.activeAt = now
+	if before == 0 && p.periods == 1 {
+		r.o.Warn("the command has ended, and the lock is held until process %d has finished its input", readers[0].pid)
 	}
-	if now.Sub(r.left.activeAt) < r.o.Grace {
-		return
+	return true
+}
+
+// awaitsDaemons is polled when no process of the job is left, and reports whether Run still waits for daemonReaders.
+func (r *run) awaitsDaemons() bool {
+	left := &r.left
+	if r.ending || r.stop.taken || left.skipsDaemons || r.o.Leftover == LeaveThem {
+		left.awaitsDaemons = false
+		return false
 	}
-	r.o.Warn("the command has left processes behind that read from a pipe, and have done nothing for %v: sending them SIGTERM, see --leftover and --grace", r.o.Grace)
-	r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-	r.terminate()
+	readers := r.job.daemonReaders()
+	left.awaitsDaemons = len(readers) > 0 && r.readersWork(readers)
+	return left.awaitsDaemons
 }
 
 func signalEach(processes []process, s syscall.Signal) {
 	for _, p := range processes {
 		_ = syscall.Kill(p.pid, s) // it has ended, or Run will report it as foreign
 	}
-}
-
-// splitReaders searches, and returns the members that read what the job has written, and the other members.
-func (m *members) splitReaders() (readers, others []process) {
-	m.search()
-	// A process that has closed its input may have read all of it, as sort has before it writes.
-	readsInput := func(pid int) bool { return readsPipe(pid) || hasClosedInput(pid) }
-	for _, p := range m.members() {
-		if m.isReader(p, readsInput) {
-			readers = append(readers, p)
-		} else {
-			others = append(others, p)
-		}
-	}
-	return readers, others
-}
-
-// isReader reports whether a process reads input from the job, or works for an ancestor that does.
-func (m *members) isReader(p process, readsInput func(pid int) bool) bool {
-	for range m.known { // the table is no snapshot, so parents could form a circle
-		if p.zombie || readsInput(p.pid) {
-			return true
-		}
-		parent, isKnown := m.known[p.parent]
-		if !isKnown {
-			break
-		}
-		p = parent
-	}
-	return false
 }

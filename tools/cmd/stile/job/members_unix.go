@@ -20,12 +20,13 @@ import (
 // process is an entry of the system's process table.
 type process struct {
 	pid, parent, group int
-	started            int64  // in a unit of the system; with pid, it identifies the process
-	session            int    // set by processesOf
-	zombie             bool   // all its threads have ended
-	busy               bool   // it runs, or waits for a disk
-	cpu                string // changes when it has used the processor
-	isGuard            bool   // of any stile; set by search
+	started            int64     // in a unit of the system; with pid, it identifies the process
+	session            int       // set by processesOf
+	zombie             bool      // all its threads have ended
+	busy               bool      // it runs, or waits for a disk
+	signalled          bool      // a signal has ended it, as far as the system tells
+	ignores, handles   signalSet // to block a signal counts as handling it
+	isGuard            bool      // of any stile; set by search
 }
 
 // olderThan orders processes by their start. The pid decides within one tick of the clock.
@@ -50,10 +51,12 @@ type members struct {
 	unrelated map[int]bool // no descendant is in them, so searches skip them
 	daemons   map[int]bool // see findDaemons
 	pinned    map[int]bool // see pin
+
+	inJobAt map[int]time.Time // by session: when findDaemons last found it in the job
 }
 
 func newMembers() *members {
-	return &members{session: -1, unrelated: map[int]bool{}, daemons: map[int]bool{}, pinned: map[int]bool{}}
+	return &members{session: -1, unrelated: map[int]bool{}, daemons: map[int]bool{}, pinned: map[int]bool{}, inJobAt: map[int]time.Time{}}
 }
 
 const markPrefix = "_STILE_JOB_"
@@ -146,6 +149,7 @@ func (m *members) noteSessions(listed map[int]bool) {
 	for _, sessions := range []map[int]bool{m.unrelated, m.daemons, m.pinned} {
 		maps.DeleteFunc(sessions, func(session int, _ bool) bool { return !listed[session] }) // its number may be reused
 	}
+	maps.DeleteFunc(m.inJobAt, func(session int, _ time.Time) bool { return !listed[session] })
 }
 
 // members returns the processes of the job at the latest search, by ascending pid.

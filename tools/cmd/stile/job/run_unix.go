@@ -153,14 +153,15 @@ type run struct {
 	// once. A second resume could undo the user's next Ctrl+Z.
 	continued chan os.Signal
 
-	lost     bool // the lock's context has ended
-	exited   bool // the command itself
-	ending   bool // SIGTERM was sent to the job
-	killAt   time.Time
-	killed   bool
-	said     string // the latest warning about a command that can't be ended
-	lookedAt time.Time
-	passedAt map[syscall.Signal]time.Time
+	lost        bool // the lock's context has ended
+	exited      bool // the command itself
+	ending      bool // SIGTERM was sent to the job
+	askedToStop bool // by a signal that Run has sent
+	killAt      time.Time
+	killed      bool
+	said        string // the latest warning about a command that can't be ended
+	lookedAt    time.Time
+	passedAt    map[syscall.Signal]time.Time
 }
 
 // pollEvery is how often Run checks for leftover processes. Not all of them are
@@ -174,8 +175,7 @@ func (r *run) loop(children <-chan os.Signal) {
 	held := r.held.Done()
 	r.lookedAt = time.Now()
 	r.passedAt = map[syscall.Signal]time.Time{}
-	// When the command is interrupted, only the daemons that were found before stay outside the job.
-	searches := time.NewTicker(time.Second)
+	searches := time.NewTicker(r.searchEvery())
 	defer searches.Stop()
 	for {
 		r.reap()
@@ -194,6 +194,7 @@ func (r *run) loop(children <-chan os.Signal) {
 			r.reap()
 			if !r.exited || r.left.settled {
 				r.job.findDaemons()
+				r.guard.pin(r.job.pin(time.Now()))
 			}
 			continue
 		case got = <-r.o.Signals:
@@ -207,7 +208,7 @@ func (r *run) loop(children <-chan os.Signal) {
 		// This process may have been stopped. If the command exited meanwhile, don't
 		// signal it or warn.
 		r.reap()
-		if r.exited && !r.job.live() {
+		if r.exited && !r.left.awaitsDaemons && !r.job.live() {
 			return
 		}
 		switch {
@@ -243,6 +244,7 @@ func (r *run) look() time.Duration {
 	switch {
 	case r.killed:
 	case r.ending && !now.Before(r.killAt):
+		r.pinJob()
 		r.signal(syscall.SIGKILL)
 		r.killed = true
 	case r.ending:
@@ -260,6 +262,7 @@ func (r *run) look() time.Duration {
 		r.out.Lost = true
 		r.o.Warn("the lease has ended and could not be renewed: the command is killed")
 		r.ending, r.killed, r.killAt = true, true, now
+		r.pinJob()
 		r.signal(syscall.SIGKILL)
 		r.o.NotRenewed()
 	default:
@@ -354,6 +357,8 @@ func (r *run) pass(s syscall.Signal) {
 		return
 	}
 	r.pinJob()
+	r.askedToStop = r.askedToStop || isStop
+	r.left.skipsDaemons = r.exited
 	if s == syscall.SIGTERM {
 		r.stop.take()
 	}
@@ -366,14 +371,12 @@ func (r *run) pass(s syscall.Signal) {
 }
 
 // pinJob comes before a signal that may end the job.
-func (r *run) pinJob() {
-	r.job.findDaemons()
-	r.guard.pin(r.job.pin())
-}
+func (r *run) pinJob() { r.guard.pin(r.job.pinPresent()) }
 
 // terminate sends SIGTERM, unless the job has had it. From now on killAt counts.
 func (r *run) terminate() {
 	r.ending = true
+	r.askedToStop = true
 	r.pinJob()
 	r.guard.ending(r.killAt)
 	if r.stop.take() {
@@ -385,15 +388,12 @@ func (r *run) terminate() {
 // over reports whether nothing is left to wait for once the command itself
 // has ended.
 func (r *run) over() bool {
-	if !r.job.live() {
-		return true
-	}
-	if !r.ending && r.o.Leftover != LeaveThem && !r.settle() {
+	if r.job.live() && (r.ending || r.o.Leftover != LeaveThem) && !r.settle() {
 		return false
 	}
 	switch {
-	case !r.job.live(): // only daemons are left
-		return true
+	case !r.job.live():
+		return !r.awaitsDaemons()
 	case (r.ending || r.o.Leftover != LeaveThem) && r.job.foreign():
 		text := "the lock is held until they have ended"
 		if r.lost {

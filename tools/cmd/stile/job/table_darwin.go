@@ -35,7 +35,7 @@ func processFrom(info *unix.KinfoProc) process {
 		parent:  int(info.Eproc.Ppid),
 		group:   int(info.Eproc.Pgid),
 		started: info.Proc.P_starttime.Nano(),
-		busy:    true, // so that all leftovers get a moment, as readsPipe can't tell the readers
+		busy:    true, // so that all leftovers get a moment, as inputOf can't tell the readers
 	}
 }
 
@@ -48,8 +48,6 @@ func environOf(pid int) []byte {
 
 func argumentsOf(pid int) []byte { return environOf(pid) }
 
-func readsPipe(int) bool { return false }
+func inputOf(int) input { return otherInput }
 
-func hasClosedInput(int) bool { return false }
-
-func transfersOf(int) string { return "" }
+func bytesMovedBy(int) int64 { return 0 }

@@ -8,6 +8,7 @@ import (
 	"os"
 	"strconv"
 	"strings"
+	"syscall"
 
 	"golang.org/x/sys/unix"
 )
@@ -64,14 +65,20 @@ func readStat(pid int) (process, error) {
 	}
 	// The program's name comes before these fields, and may contain any byte.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	const state, parent, group, cpu, threads, started = 0, 1, 2, 11, 17, 19
-	if len(fields) <= started {
+	const state, parent, group, threads, started, blocked, ignored, caught, exitCode = 0, 1, 2, 17, 19, 29, 30, 31, 49
+	if len(fields) <= exitCode {
 		return process{}, fmt.Errorf("%s has too few fields", name)
 	}
 	// The state is that of the first thread, which may end before the others.
 	p := process{pid: pid, zombie: fields[state] == "Z" && fields[threads] == "1"}
 	p.busy = fields[state] == "R" || fields[state] == "D"
-	p.cpu = strings.Join(fields[cpu:cpu+4], " ") // its own times, and those of the children that it has reaped
+	number := func(field int) uint64 {
+		n, _ := strconv.ParseUint(fields[field], 10, 64) // 0 tells nothing
+		return n
+	}
+	p.ignores = signalSet(number(ignored))
+	p.handles = signalSet(number(blocked) | number(caught))
+	p.signalled = syscall.WaitStatus(number(exitCode)).Signaled()
 	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started], &p.parent, &p.group, &p.started)
 	return p, err
 }
@@ -89,25 +96,23 @@ func argumentsOf(pid int) []byte {
 	return text
 }
 
-// readsPipe reports whether the standard input of a process is a pipe that it has not inherited from this process.
-func readsPipe(pid int) bool {
-	input, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", pid))
+func inputOf(pid int) input {
+	file, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", pid))
 	if err != nil {
-		return false
+		return unknownInput
 	}
 	own, err := os.Stdin.Stat()
-	isInherited := err == nil && os.SameFile(input, own)
-	return input.Mode().Type() == fs.ModeNamedPipe && !isInherited
+	isInherited := err == nil && os.SameFile(file, own)
+	if file.Mode().Type() == fs.ModeNamedPipe && !isInherited {
+		return pipeInput
+	}
+	return otherInput
 }
 
-// hasClosedInput reports whether a process has no standard input.
-func hasClosedInput(pid int) bool {
-	_, err := os.Stat(fmt.Sprintf("/proc/%d/fd/0", pid))
-	return errors.Is(err, fs.ErrNotExist)
-}
-
-// transfersOf returns a text that changes when a process reads or writes. It is empty if the system hides that.
-func transfersOf(pid int) string {
+// bytesMovedBy returns how much a process has read and written, or 0 if the system hides that.
+func bytesMovedBy(pid int) int64 {
 	text, _ := os.ReadFile(fmt.Sprintf("/proc/%d/io", pid))
-	return string(text)
+	var read, written int64
+	_, _ = fmt.Sscanf(string(text), "rchar: %d\nwchar: %d", &read, &written)
+	return read + written
 }

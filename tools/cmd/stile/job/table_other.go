@@ -15,8 +15,6 @@ func environOf(int) []byte { return nil }
 
 func argumentsOf(int) []byte { return nil }
 
-func readsPipe(int) bool { return false }
+func inputOf(int) input { return otherInput }
 
-func hasClosedInput(int) bool { return false }
-
-func transfersOf(int) string { return "" }
+func bytesMovedBy(int) int64 { return 0 }
