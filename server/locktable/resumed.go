@@ -37,6 +37,17 @@ func (s *store) noteKeeper(g *grant, by *Owner) {
 	s.keepers[g.token] = keeper{owner: by, resumed: before.resumed && by.same(before.owner)}
 }
 
+// noteDetach is called for each untie. That of an earlier holder may arrive after the next one has resumed the lock.
+func (s *store) noteDetach(g *grant, by *Owner) {
+	k := s.keepers[g.token]
+	isOfEarlierHolder := by != nil && k.owner != nil && !by.same(k.owner)
+	if isOfEarlierHolder {
+		return
+	}
+	k.detached = true
+	s.keepers[g.token] = k
+}
+
 // MayBeResumed reports whether another client than its owner renews a grant, and is not known to hold its claim.
 func (s *Shard) MayBeResumed(token uint64) bool {
 	k := s.keepers[token]

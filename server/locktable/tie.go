@@ -62,6 +62,11 @@ func (s *store) untie(id *requestID) bool {
 
 // Untie lets a grant outlive its client's process (SPEC.md 4.11). It returns false if the key isn't held with this token.
 func (s *Shard) Untie(now Time, key []byte, token uint64) bool {
+	return s.UntieAs(now, nil, key, token)
+}
+
+// UntieAs is Untie for a client, which may be nil.
+func (s *Shard) UntieAs(now Time, by *Owner, key []byte, token uint64) bool {
 	s.begin(now)
 	s.mustServe()
 	if invariants.Enabled {
@@ -75,9 +80,7 @@ func (s *Shard) Untie(now Time, key []byte, token uint64) bool {
 	g := s.holderWith(lock, token)
 	if g != nil {
 		s.untieGrant(g)
-		k := s.keepers[token]
-		k.detached = true
-		s.keepers[token] = k
+		s.noteDetach(g, by)
 	}
 	return g != nil
 }

@@ -51,7 +51,7 @@ func (m *ByMode) apply(now locktable.Time, who locktable.Keeper, r *protocol.Req
 	case protocol.OpFinish:
 		lease, held = m.Table.FinishAs(now, who, r.Key, r.Token, r.Lease, unescaped(r.Value))
 	case protocol.OpUntie:
-		held = m.Table.Untie(now, r.Key, r.Token)
+		held = m.Table.UntieAs(now, who.Owner, r.Key, r.Token)
 	case protocol.OpCancel:
 		m.Table.Cancel(now, r.Key, locktable.MakeNonce(r.Nonce))
 	}

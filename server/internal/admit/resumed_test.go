@@ -35,6 +35,7 @@ func TestAResumedLockEndsWithItsClaim(t *testing.T) {
 		"after a detach":              {[]string{"first: U k 1", claim, keep}, 2},
 		"under the first name":        {[]string{"first: U k 1", "first: A k#resumed-1 0 30 " + tie, "first: K k 1 30"}, 2},
 		"with a shorter lease":        {[]string{claim, "worker: K k 1 1"}, 1},
+		"a late untie of the first":   {[]string{claim, keep, "first: U k 1"}, 2},
 		"not yet renewed":             {[]string{claim}, 30},
 		"detached again":              {[]string{claim, keep, "worker: U k 1"}, 30},
 		"renewed by another":          {[]string{claim, keep, "script: K k 1 30"}, 30},
