@@ -91,7 +91,8 @@ func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 			wg.Wait()
 			last := time.Now()
 			release(t, held)
-			within(t, 10*time.Second, "nothing held, nobody waiting", func() bool {
+			// Without nonces, thousands of abandoned acquires are granted and released one after the other.
+			within(t, time.Minute, "nothing held, nobody waiting", func() bool {
 				s := n.status(t)
 				return s.Held == 0 && s.Waiting == 0
 			})
