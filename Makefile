@@ -39,6 +39,7 @@
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
 #   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
 #   make released-tests    each release's own tests of its clients against today's clients
+#   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 2 minutes each;
 #                     CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
@@ -171,6 +172,10 @@ client-python: build
 	bin/python/bin/pip install -q --no-deps --force-reinstall bin/wheels/*.whl
 	cd client/python && ../../bin/python/bin/ruff format --check && ../../bin/python/bin/ruff check && \
 	  ../../bin/python/bin/mypy && ../../bin/python/bin/pytest
+
+.PHONY: python-versions
+python-versions: build
+	client/python/check-versions
 
 client-typescript: build
 	cd client/typescript && npm ci --no-audit --no-fund && STILED=../../bin/stiled npm run check

@@ -92,11 +92,8 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
-      - run: make test-deps build
-      # The runner has Miniconda.
-      - run: |
-          "$CONDA/bin/conda" create -qy -p "$RUNNER_TEMP/mamba" --override-channels -c conda-forge micromamba
-          PATH=$PATH:$RUNNER_TEMP/mamba/bin client/python/check-versions
+      - run: make test-deps
+      - run: make python-versions
   # Only root can mount ext4 and xfs, so the job above skips these clusters.
   file-systems:
     runs-on: ubuntu-latest
