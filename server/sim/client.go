@@ -102,6 +102,7 @@ type hold struct {
 	released   Time    // when the release was sent, 0: it was not
 	outlives   bool    // its process: a node has confirmed an untie or a finish
 	resumedBy  *client // nil unless it was resumed, and not detached again
+	givenUp    int     // by so many of the clients that have held it
 }
 
 // free is a lock being released, or finished.
@@ -383,6 +384,7 @@ func (c *client) actHold(k *call) {
 	}
 	if k.state == holding && s.now >= k.holdEnd {
 		s.write(k)
+		k.hold.givenUp++
 		if k.style <= keeper && !k.probe && s.chance(0.15) {
 			c.finish(k)
 		} else if k.style != dead {
@@ -492,7 +494,7 @@ func (c *client) answered(r *request, a answer) {
 			if f.key == r.key && f.token == r.token {
 				if f.finish != nil {
 					c.finished(f, r, &a)
-				} else if a.code == protocol.CodeNotHeld && f.copies == 1 && f.hold != nil {
+				} else if a.code == protocol.CodeNotHeld && f.copies == 1 && f.hold != nil && f.hold.givenUp <= 1 {
 					s.checkLease(f.hold, &a)
 				}
 				if f.done = f.done || a.ofTable(); !f.done {
@@ -520,8 +522,10 @@ func (c *client) answered(r *request, a answer) {
 			k.by, k.keepAt = c.target, s.now
 		case a.code == protocol.CodeNotHeld && !c.stopsRenewing(k, &a):
 			s.count("locks lost: a keep says not-held")
-			s.checkNotHeld(k.hold)
-			s.checkLease(k.hold, &a)
+			if k.hold.givenUp == 0 { // else the client that had resumed it before has ended it
+				s.checkNotHeld(k.hold)
+				s.checkLease(k.hold, &a)
+			}
 			k.hold.over = true
 			c.done(k)
 		}
