@@ -583,7 +583,10 @@ func TestIgnoredSignalsStayIgnored(t *testing.T) {
 func TestMaxHold(t *testing.T) {
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
-	for _, test := range []struct {
+	// The limit includes the start of the command, which is slow on a busy machine.
+	const limit = 3 * time.Second
+	var jobs []*process
+	for i, test := range []struct {
 		line string
 		more []string
 	}{
@@ -591,9 +594,12 @@ func TestMaxHold(t *testing.T) {
 		{`trap '' TERM; echo $$ >>%s; while :; do sleep 0.02; done`, []string{"--grace", "100ms"}}, // has to be killed
 		{`sleep 1000 & echo $! >>%s`, []string{"--leftover", "wait"}},
 	} {
-		p := begin(t, n.env(), append(append([]string{"lock", "k", "--max-hold", "300ms"}, test.more...), "-c", fmt.Sprintf(test.line, file))...)
+		args := append([]string{"lock", fmt.Sprint("k", i), "--max-hold", limit.String()}, test.more...)
+		jobs = append(jobs, begin(t, n.env(), append(args, "-c", fmt.Sprintf(test.line, file))...))
+	}
+	for _, p := range jobs {
 		p.end(t, 20*time.Second).result().want(t, 124, "--max-hold is over")
-		if p.took < 300*time.Millisecond {
+		if p.took < limit {
 			t.Errorf("ended after %v", p.took)
 		}
 	}

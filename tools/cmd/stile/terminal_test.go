@@ -99,6 +99,22 @@ func (s *shell) expect(text string) {
 	}
 }
 
+// expectOnScreen waits for a text of a program that draws only what has changed. It
+// makes the program draw everything again and again, so wide that no line is folded.
+func (s *shell) expectOnScreen(text string) {
+	s.t.Helper()
+	end := time.Now().Add(15 * time.Second)
+	for round := uint16(0); !strings.Contains(s.all()[s.read:], text); round++ {
+		if time.Now().After(end) {
+			s.t.Fatalf("no %q on the screen:\n%s", text, s.all())
+		}
+		if err := pty.Setsize(s.tty, &pty.Winsize{Rows: 30, Cols: 300 + round%2}); err != nil {
+			s.t.Fatal(err)
+		}
+		time.Sleep(100 * time.Millisecond)
+	}
+}
+
 func TestControlC(t *testing.T) {
 	n := startNode(t)
 	s := startShell(t, n.env())
@@ -372,8 +388,8 @@ func TestTopSilentActive(t *testing.T) {
 	s.send("$STILE top --every 100ms; echo status $?\n")
 	s.expect("the/key")
 	c.nodes[0].stop(t)
-	s.expect("no answer within 1s, was active")
-	s.expect("(reported by " + c.nodes[1].addr + " and " + c.nodes[2].addr + ")") // another one has taken over
+	s.expectOnScreen("no answer within 1s, was active")
+	s.expectOnScreen("(reported by " + c.nodes[1].addr + " and " + c.nodes[2].addr + ")") // another one has taken over
 	signalTo(t, c.nodes[0].cmd.Process.Pid, syscall.SIGCONT)
 	s.send("q")
 	s.expect("status 0")
