@@ -72,7 +72,7 @@ func TestJobInAnotherGroup(t *testing.T) {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()
 			script, pidFile := jobScript(t, test.first)
-			p := begin(t, n.env(), test.command, key, "--lease", "2s", "--", "bash", "-c", fmt.Sprintf(test.line, script))
+			p := begin(t, n.env(), test.command, key, "--lease", "4s", "--", "bash", "-c", fmt.Sprintf(test.line, script))
 			pid := awaitJob(t, pidFile)
 			if test.end != nil {
 				test.end(t, p, key)

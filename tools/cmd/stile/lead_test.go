@@ -17,7 +17,7 @@ func TestLead(t *testing.T) {
 	candidates := map[string]*process{}
 	for _, name := range []string{"a", "b", "c"} {
 		candidates[name] = begin(t, n.env(), "lead", "boss", "--lease", lease.String(), "-c",
-			`echo leads $STILE_TOKEN; trap 'exit 0' TERM; trap 'exit 5' USR1; while :; do sleep 0.02; done`)
+			`trap 'exit 0' TERM; trap 'exit 5' USR1; echo leads $STILE_TOKEN; while :; do sleep 0.02; done`)
 	}
 	terms := func() (all int) {
 		for _, p := range candidates {

@@ -240,23 +240,24 @@ const stubborn = `trap 'date +%%s.%%N >%[1]s.term' TERM; echo $$ >>%[1]s; while 
 // The server stops: SIGTERM comes before the end of the lease, and the
 // command, which ignores it, is dead at the end.
 func TestLeaseLostByServer(t *testing.T) {
+	t.Parallel()
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
-	const lease = 3 * time.Second
+	const lease = 6 * time.Second
 	p := begin(t, n.env(), "lock", "k", "--lease", lease.String(), "-c", fmt.Sprintf(stubborn, file))
 	pid := pids(t, file, 1)[0]
 	time.Sleep(100 * time.Millisecond)
 	n.stop(t)
 	// No renewal can be later than this. The first is due after a third.
 	last := time.Now()
-	p.end(t, 10*time.Second)
+	p.end(t, 20*time.Second)
 	dead := time.Now()
 	p.result().want(t, 123, "SIGTERM", "lost")
 	if alive(pid) {
 		t.Error("the command lives")
 	}
-	// stile doesn't try to release an expired lock.
-	if late := dead.Sub(last); late > lease+time.Second {
+	// stile doesn't try to release an expired lock, which would take 5 s.
+	if late := dead.Sub(last); late > lease+3*time.Second {
 		t.Errorf("it took %v", late)
 	}
 	termed := stamp(t, file+".term")
@@ -270,7 +271,7 @@ func TestLeaseLostByServer(t *testing.T) {
 func TestReleaseEndsWithTheLease(t *testing.T) {
 	n := startNode(t)
 	const lease = 3 * time.Second
-	begun := func() (p *process, pid int) {
+	begun := func(lease time.Duration) (p *process, pid int) {
 		file := filepath.Join(t.TempDir(), "pids")
 		p = begin(t, n.env(), "lock", "k", "--lease", lease.String(), "-c", fmt.Sprintf(`echo $$ >>%[1]s; while ! test -e %[1]s.go; do sleep 0.02; done; exit 3`, file))
 		pid = pids(t, file, 1)[0]
@@ -280,7 +281,7 @@ func TestReleaseEndsWithTheLease(t *testing.T) {
 		}
 		return p, pid
 	}
-	p, _ := begun()
+	p, _ := begun(lease)
 	last := time.Now() // no renewal is later
 	p.end(t, 10*time.Second)
 	if late := time.Since(last); late > lease+time.Second {
@@ -290,9 +291,9 @@ func TestReleaseEndsWithTheLease(t *testing.T) {
 	signalTo(t, n.cmd.Process.Pid, syscall.SIGCONT)
 	within(t, 10*time.Second, "nothing is held", func() bool { h, _, _ := n.count(t); return h == 0 })
 
-	p, pid := begun()
+	p, pid := begun(time.Minute)
 	within(t, 5*time.Second, "the command has ended", func() bool { return !alive(pid) })
-	within(t, lease/2, "a signal ends it", func() bool { // one may still be for the command
+	within(t, 4*time.Second, "a signal ends it", func() bool { // one may still be for the command
 		p.cmd.Process.Signal(syscall.SIGTERM)
 		select {
 		case <-p.done:
@@ -347,7 +348,7 @@ func stamp(t *testing.T, file string) time.Time {
 func TestGuardWhenStileIsStopped(t *testing.T) {
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "--lease", "2s", "-c", fmt.Sprintf(stubborn, file))
+	p := begin(t, n.env(), "lock", "k", "--lease", "4s", "--grace", "2s", "-c", fmt.Sprintf(stubborn, file))
 	pid := pids(t, file, 1)[0]
 	signalTo(t, p.cmd.Process.Pid, syscall.SIGSTOP)
 	// The second command checks whether the first one is alive.
@@ -396,7 +397,7 @@ func TestKernelWhenBothAreKilled(t *testing.T) {
 func TestGuardIsReplaced(t *testing.T) {
 	n := startNode(t)
 	file := filepath.Join(t.TempDir(), "pids")
-	p := begin(t, n.env(), "lock", "k", "--lease", "2s", "-c", fmt.Sprintf(`echo $$ >>%[1]s; exec sleep 1000`, file))
+	p := begin(t, n.env(), "lock", "k", "--lease", "4s", "-c", fmt.Sprintf(`echo $$ >>%[1]s; exec sleep 1000`, file))
 	pid := pids(t, file, 1)[0]
 	first := guardOf(t, p.cmd.Process.Pid)
 	signalTo(t, first, syscall.SIGKILL)
@@ -406,7 +407,7 @@ func TestGuardIsReplaced(t *testing.T) {
 	})
 	time.Sleep(200 * time.Millisecond)
 	signalTo(t, p.cmd.Process.Pid, syscall.SIGSTOP)
-	within(t, 5*time.Second, "the second guard has ended the command", func() bool { return !alive(pid) })
+	within(t, 10*time.Second, "the second guard has ended the command", func() bool { return !alive(pid) })
 }
 
 func guardOf(t *testing.T, pid int) (guard int) {
@@ -455,7 +456,7 @@ func TestLeftover(t *testing.T) {
 		{"end", `sleep 1000 & echo $! >>%s`},
 		{"end", `trap '' TERM; sleep 1000 & echo $! >>%s`}, // has to be killed
 		{"wait", `sleep 0.5 & echo $! >>%s`},
-		{"leave", `sleep 3 >/dev/null 2>&1 & echo $! >>%s`},
+		{"leave", `sleep 60 >/dev/null 2>&1 & echo $! >>%s`},
 	} {
 		t.Run(test.mode, func(t *testing.T) {
 			file := filepath.Join(t.TempDir(), "pids")

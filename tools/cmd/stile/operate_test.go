@@ -53,8 +53,8 @@ func TestScripts(t *testing.T) {
 		Expires   time.Time
 	}
 	var g grant
-	run(t, n.env(), "acquire", "k", "--lease", "5s", "--json").json(t, &g)
-	if left := time.Until(g.Expires); g.Key != "k" || g.TokenText != strconv.FormatUint(g.Token, 10) || g.Lease > 5 || g.Lease < 4 || left > 5*time.Second || left < 2*time.Second {
+	run(t, n.env(), "acquire", "k", "--lease", "40s", "--json").json(t, &g)
+	if left := time.Until(g.Expires); g.Key != "k" || g.TokenText != strconv.FormatUint(g.Token, 10) || g.Lease > 40 || g.Lease < 35 || left > 40*time.Second || left < 30*time.Second {
 		t.Errorf("%+v", g)
 	}
 	token := g.TokenText

@@ -278,7 +278,7 @@ func TestStoppedTooLong(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pids")
 	// A command of the shell itself: one that is just about to start a program
 	// (vfork) can't be stopped.
-	s.send("$STILE lock k --lease 2s -- sh -c 'echo $$ >>" + file + "; echo be''gun; read a; echo went on'\n")
+	s.send("$STILE lock k --lease 4s -- sh -c 'echo $$ >>" + file + "; echo be''gun; read a; echo went on'\n")
 	s.expect("begun")
 	pid := pids(t, file, 1)[0]
 	s.send("\x1a")

@@ -74,7 +74,7 @@ func TestCommandOfAnotherUser(t *testing.T) {
 	}
 
 	// None ever does: the command goes on, and nobody says that it was ended.
-	p = beginAs(t, nobody, n.env(), "lock", "k", "--lease", "1s", "--", sudo, asRoot, line)
+	p = beginAs(t, nobody, n.env(), "lock", "k", "--lease", "3s", "--", sudo, asRoot, line)
 	pid = pids(t, file, 2)[1]
 	n.stop(t)
 	within(t, 30*time.Second, "it says that the lock is lost", func() bool { return strings.Contains(p.stderr(), "WITHOUT the lock") })
@@ -107,7 +107,7 @@ func TestLeftoverOfAnotherUser(t *testing.T) {
 
 	// A script of nobody's is ended for its lease, and what it had sudo run is
 	// not.
-	p = beginAs(t, nobody, n.env(), "lock", "k", "--lease", "1s", "-c", fmt.Sprintf(`%s %s 'echo $$ >>%s; exec sleep 1000 >/dev/null 2>&1'; true`, sudo, asRoot, file))
+	p = beginAs(t, nobody, n.env(), "lock", "k", "--lease", "3s", "-c", fmt.Sprintf(`%s %s 'echo $$ >>%s; exec sleep 1000 >/dev/null 2>&1'; true`, sudo, asRoot, file))
 	pid = pids(t, file, 2)[1]
 	n.stop(t)
 	p.end(t, 20*time.Second).result().want(t, 123, "they keep running WITHOUT the lock")

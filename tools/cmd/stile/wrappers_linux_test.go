@@ -66,7 +66,7 @@ func signalToStile(s syscall.Signal) func(*testing.T, *wrappedJob) {
 }
 
 var endings = map[string]ending{
-	"exit":     {end: func(t *testing.T, j *wrappedJob) { noError(t, os.WriteFile(j.file+".end", nil, 0o644)) }},
+	"exit":     {flags: "--grace 10s", end: func(t *testing.T, j *wrappedJob) { noError(t, os.WriteFile(j.file+".end", nil, 0o644)) }},
 	"SIGTERM":  {end: signalToStile(syscall.SIGTERM)},
 	"SIGKILL":  {end: signalToStile(syscall.SIGKILL)},
 	"SIGSTOP":  {end: signalToStile(syscall.SIGSTOP), flags: "--lease 4s"},
@@ -195,7 +195,7 @@ func TestDaemonsStayOutsideTheJob(t *testing.T) {
 // A script that stops a service for its work often starts the service again in a trap.
 func TestADaemonOfTheCleanUpStays(t *testing.T) {
 	n := startNode(t)
-	for name, flags := range map[string]string{"SIGTERM": "", "max-hold": "--max-hold 2s"} {
+	for name, flags := range map[string]string{"SIGTERM": "", "max-hold": "--max-hold 4s"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			script, pidFile := jobScript(t, "")
