@@ -96,23 +96,48 @@ func TestOneStopIsOneSIGTERM(t *testing.T) {
 			t.Parallel()
 			file := filepath.Join(t.TempDir(), "job")
 			noError(t, os.WriteFile(file, []byte(stubbornJob), 0o600))
-			signals := func() int {
-				text, _ := os.ReadFile(file + ".signals") // it is missing before the first one
-				return strings.Count(string(text), "TERM")
-			}
 			p := begin(t, n.env(), strings.Fields("lock "+name+" --grace 2s "+c.line+" "+file)...)
 			job := awaitJob(t, file+".pid")
 			c.first(t, p.cmd.Process.Pid)
-			within(t, 10*time.Second, "the job gets SIGTERM", func() bool { return signals() > 0 })
+			within(t, 10*time.Second, "the job gets SIGTERM", func() bool { return signalsOf(file) > 0 })
 			c.then(t, p.cmd.Process.Pid)
 			if strings.Contains(name, "both") {
 				time.Sleep(500 * time.Millisecond) // for a signal that must not come
 			} else {
 				within(t, 20*time.Second, "the job is killed", func() bool { return !alive(job) })
 			}
-			if signals() != 1 {
-				t.Errorf("the job has got SIGTERM %d times\n%s", signals(), p.stderr())
+			if signalsOf(file) != 1 {
+				t.Errorf("the job has got SIGTERM %d times\n%s", signalsOf(file), p.stderr())
 			}
 		})
 	}
+}
+
+// A leftover that has had SIGTERM gets no second one while stile waits for a reader.
+func TestALeftoverBesideAReaderGetsOneSIGTERM(t *testing.T) {
+	n := startNode(t)
+	for name, flags := range map[string]string{"killed": "", "max-hold": "--max-hold 4s"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			file := filepath.Join(t.TempDir(), "job")
+			noError(t, os.WriteFile(file, []byte(stubbornJob), 0o600))
+			line := `exec > >(cat >/dev/null); sh $0 & until [ -s $0.pid ]; do sleep 0.01; done`
+			p := begin(t, n.env(), append(strings.Fields("lock "+name+" --grace 5s "+flags+" -- bash -c"), line, file)...)
+			job := awaitJob(t, file+".pid")
+			within(t, 10*time.Second, "the leftover gets SIGTERM", func() bool { return signalsOf(file) > 0 })
+			if flags == "" {
+				signalTo(t, p.cmd.Process.Pid, syscall.SIGKILL)
+			}
+			within(t, 20*time.Second, "the leftover is killed", func() bool { return !alive(job) })
+			if signalsOf(file) != 1 {
+				t.Errorf("the leftover has got SIGTERM %d times\n%s", signalsOf(file), p.stderr())
+			}
+		})
+	}
+}
+
+// signalsOf returns how often the stubbornJob in a file has got SIGTERM.
+func signalsOf(file string) int {
+	text, _ := os.ReadFile(file + ".signals") // it is missing before the first one
+	return strings.Count(string(text), "TERM")
 }

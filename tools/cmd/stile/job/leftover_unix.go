@@ -24,6 +24,9 @@ type leftovers struct {
 	awaitsDaemons, skipsDaemons bool
 }
 
+// sparesReaders reports whether only the other leftovers have been told to end.
+func (l *leftovers) sparesReaders() bool { return !l.killAt.IsZero() }
+
 // stopStatuses tell that a command was interrupted, perhaps by a signal that did not pass through Run.
 var stopStatuses = []int{
 	Status(syscall.SIGHUP), Status(syscall.SIGINT), Status(syscall.SIGQUIT), Status(syscall.SIGKILL), Status(syscall.SIGTERM),
@@ -67,30 +70,29 @@ func (r *run) settle() bool {
 // leftovers have ended.
 func (r *run) endLeftovers() {
 	now, left := time.Now(), &r.left
-	if r.stop.taken {
+	if r.hadSIGTERM {
 		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
 		r.o.Warn("the command has ended and left processes behind, which have had SIGTERM: SIGKILL follows in %v", r.killAt.Sub(now).Round(time.Millisecond))
 		r.terminate()
 		return
 	}
 	readers, others := r.job.splitReaders()
-	mustAsk := left.killAt.IsZero() && (len(others) > 0 || len(readers) == 0)
-	if mustAsk && !r.job.live() {
-		return
-	}
-	if mustAsk {
-		r.o.Warn("the command has ended and left processes behind: sending them SIGTERM, see --leftover")
-		left.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-	}
+	const leftBehind = "the command has ended and left processes behind: sending them SIGTERM, see --leftover"
 	switch {
-	case len(readers) == 0:
-		if !mustAsk {
-			r.stop.take() // they have had their SIGTERM
-		}
+	case len(readers) == 0 && left.sparesReaders():
 		r.killAt = left.killAt
 		r.terminate()
-	case mustAsk:
-		signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
+	case len(readers) == 0 && !r.job.live():
+	case len(readers) == 0:
+		r.o.Warn(leftBehind)
+		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
+		r.terminate()
+	case len(others) > 0 && !left.sparesReaders():
+		r.o.Warn(leftBehind)
+		left.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
+		if r.stop.take() {
+			signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
+		}
 		signalEach(others, syscall.SIGCONT)
 	case len(others) > 0 && now.Before(left.killAt):
 		left.readers = progress{} // they may be waiting for the others
@@ -121,7 +123,7 @@ func (r *run) readersWork(readers []process) bool {
 // awaitsDaemons is polled when no process of the job is left, and reports whether Run still waits for daemonReaders.
 func (r *run) awaitsDaemons() bool {
 	left := &r.left
-	if r.ending || r.stop.taken || left.skipsDaemons || r.o.Leftover == LeaveThem {
+	if r.hadSIGTERM || r.ending || left.skipsDaemons || r.o.Leftover == LeaveThem {
 		left.awaitsDaemons = false
 		return false
 	}

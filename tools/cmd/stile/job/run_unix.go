@@ -155,7 +155,8 @@ type run struct {
 
 	lost        bool // the lock's context has ended
 	exited      bool // the command itself
-	ending      bool // SIGTERM was sent to the job
+	ending      bool // SIGKILL follows at killAt
+	hadSIGTERM  bool // the whole job
 	askedToStop bool // by a signal that Run has sent
 	killAt      time.Time
 	killed      bool
@@ -318,7 +319,7 @@ func (r *run) end(why string) {
 // announce tells the user what terminate is about to do.
 func (r *run) announce(why string, now time.Time) {
 	action := "sending SIGTERM to the command, and SIGKILL"
-	if r.stop.taken {
+	if r.hadSIGTERM {
 		action = "the command has had SIGTERM, and gets SIGKILL"
 	}
 	r.o.Warn("%s: %s in %v", why, action, r.killAt.Sub(now).Round(time.Millisecond))
@@ -361,6 +362,7 @@ func (r *run) pass(s syscall.Signal) {
 	r.left.skipsDaemons = r.exited
 	if s == syscall.SIGTERM {
 		r.stop.take()
+		r.hadSIGTERM = true
 	}
 	err := r.job.ask(s)
 	r.passedAt[s] = time.Now()
@@ -379,9 +381,14 @@ func (r *run) terminate() {
 	r.askedToStop = true
 	r.pinJob()
 	r.guard.ending(r.killAt)
-	if r.stop.take() {
+	switch {
+	case r.stop.take():
 		_ = r.job.ask(syscall.SIGTERM) // the callers report a job of another user
+	case r.left.sparesReaders() && !r.hadSIGTERM:
+		readers, _ := r.job.splitReaders()
+		signalEach(r.job.withoutInnerJobs(readers), syscall.SIGTERM)
 	}
+	r.hadSIGTERM = true
 	r.signal(syscall.SIGCONT) // a stopped process can't handle SIGTERM
 }
 

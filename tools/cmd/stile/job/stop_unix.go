@@ -13,8 +13,7 @@ import (
 // order to stop at once. Run and the guard share a pair of sockets with one byte in it, and whoever
 // reads that byte sends the signal. If both processes die first, the kernel sends it, see signalAtClose.
 type stopRight struct {
-	ends  [2]int
-	taken bool // as far as this process knows
+	ends [2]int
 }
 
 // stopFD is the guard's descriptor of the first socket. The second one follows.
@@ -39,7 +38,6 @@ func newStopRight() (*stopRight, error) {
 
 // take reports whether the caller is the first, and so has to send SIGTERM.
 func (s *stopRight) take() bool {
-	s.taken = true
 	for _, fd := range s.ends {
 		_, _ = unix.FcntlInt(uintptr(fd), unix.F_SETFL, unix.O_NONBLOCK) // clears O_ASYNC; fails only for a closed descriptor
 	}
