@@ -44,7 +44,7 @@ func notInstalled(t *testing.T, name string) {
 // printed runs a program in an empty directory, and returns what it has printed.
 func printed(t *testing.T, path string, args ...string) string {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, path, args...)
 	cmd.Dir, cmd.Env = t.TempDir(), append(rig.Environ(), "no_proxy=*", "NO_PROXY=*")

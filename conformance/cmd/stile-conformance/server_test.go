@@ -257,9 +257,8 @@ func launch(flags string) string {
 }
 
 // An interrupt ends the run, releases the keys, and reports that nothing was
-// judged.
+// judged. It is timed, so it runs alone.
 func TestInterrupt(t *testing.T) {
-	t.Parallel()
 	addr, admin := startNode(t)
 	var out bytes.Buffer
 	cmd := exec.Command(self, "server", "--addr", addr, "--concurrency", "32")

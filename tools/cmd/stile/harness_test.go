@@ -244,15 +244,15 @@ func (r result) want(t *testing.T, status int, in ...string) {
 	}
 }
 
-// within polls until ok.
+// within polls until ok, less often as time passes, because many conditions start a program.
 func within(t *testing.T, d time.Duration, what string, ok func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(d)
-	for !ok() {
+	for pause := 2 * time.Millisecond; !ok(); pause = min(pause*3/2, 100*time.Millisecond) {
 		if time.Now().After(deadline) {
 			t.Fatalf("not within %v: %s", d, what)
 		}
-		time.Sleep(2 * time.Millisecond)
+		time.Sleep(pause)
 	}
 }
 
