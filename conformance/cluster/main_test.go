@@ -1,6 +1,8 @@
 package cluster
 
 import (
+	"context"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -119,6 +121,10 @@ func (c *cluster) stop(id int) {
 func (c *cluster) status(id int) rig.Status {
 	c.t.Helper()
 	s, err := c.Node(id).Status()
+	// One request has only a second, and a busy machine can stall a node for longer.
+	for began := time.Now(); errors.Is(err, context.DeadlineExceeded) && time.Since(began) < rig.Patience; {
+		s, err = c.Node(id).Status()
+	}
 	ok(c.t, err)
 	return s
 }

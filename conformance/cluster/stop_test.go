@@ -50,8 +50,8 @@ func TestStandbyWithoutData(t *testing.T) {
 	c.hold(1, 50, time.Minute)
 	for id, ready := range map[int]bool{1: true, 2: false} {
 		_, err := rig.Until(rig.Patience, fmt.Sprintf("problem of node %d", id), func() (bool, error) {
-			s, err := c.Node(id).Status()
-			return s.Ready == ready && strings.Contains(strings.Join(s.Problems, "\n"), "receives no data"), err
+			s := c.status(id)
+			return s.Ready == ready && strings.Contains(strings.Join(s.Problems, "\n"), "receives no data"), nil
 		})
 		ok(t, err)
 	}
