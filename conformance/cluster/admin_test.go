@@ -23,7 +23,7 @@ func TestOperator(t *testing.T) {
 	t.Parallel()
 	secret := filepath.Join(t.TempDir(), "secret")
 	ok(t, os.WriteFile(secret, []byte("for-admins\n"), 0o600))
-	c := startCluster(t, 3, false, "--replication=sync", "--admin-secret-file="+secret)
+	c := startCluster(t, 3, false, "--replication=sync", "--admin-secret-file="+secret, longTimeout)
 	_, err := rig.Until(rig.Patience, "both standbys are in sync", func() (bool, error) {
 		return strings.Contains(c.page(1, "/metrics"), "\nstile_in_sync_standbys 2\n"), nil
 	})
@@ -115,7 +115,7 @@ func (c *cluster) page(id int, path string) string {
 // The ages of holders and waiters survive renewals, snapshots and failovers.
 func TestSince(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, false)
+	c := startCluster(t, 3, false, longTimeout, longGrace)
 	ctx := t.Context()
 	cl := c.client()
 	type since struct{ held, waits time.Time }

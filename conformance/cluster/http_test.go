@@ -153,7 +153,7 @@ func TestHTTPWaitersKeepTheirOrder(t *testing.T) {
 	for name, mode := range map[string]string{"kill": "async", "kill with a quorum": "quorum", "stop": "quorum", "pause": "async"} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			c := newCluster(t, 3, false, "--replication", mode)
+			c := newCluster(t, 3, false, "--replication", mode, longGrace)
 			w := c.startWeb(nil)
 			fault := c.Node(1).Kill
 			switch name {

@@ -76,7 +76,7 @@ http {
 func TestHTTPBehindNginx(t *testing.T) {
 	t.Parallel()
 	nginx, dir, addr := program(t, "nginx"), t.TempDir(), freeAddr(t, "127.0.0.1")
-	c := newCluster(t, 3, false)
+	c := newCluster(t, 3, false, longGrace)
 	w := c.startWeb(nil)
 	servers := ""
 	for _, url := range w.urls {
@@ -99,7 +99,7 @@ func TestHTTPExamples(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/http.md")
 	ok(t, err)
-	c := newCluster(t, 3, false)
+	c := newCluster(t, 3, false, longTimeout)
 	url := c.startWeb(nil).urls[1]
 	const steps = `^step 1 with token (\d+)\nstep 2 with token \d+\nstep 3 with token \d+\nstep 4 with token \d+\n$`
 	var running sync.WaitGroup

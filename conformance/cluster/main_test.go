@@ -47,6 +47,13 @@ const (
 
 var fast = []string{"--heartbeat=100ms", "--failure-timeout=500ms", "--startup-timeout=500ms", "--failback-delay=500ms"}
 
+// These flags override fast in tests that don't depend on the timer, so that a stalled process causes no
+// failover, and costs no waiter its place.
+const (
+	longTimeout = "--failure-timeout=3s"
+	longGrace   = "--reattach-grace=10s"
+)
+
 // cluster is one that ends with the test.
 type cluster struct {
 	*rig.Cluster

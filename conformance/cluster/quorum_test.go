@@ -10,7 +10,7 @@ import (
 // Clients that wait keep their order when the active node is killed, and when it gets its role back.
 func TestQuorumKeepsTheQueue(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, true, "--replication=quorum")
+	c := startCluster(t, 3, true, "--replication=quorum", longGrace)
 	held := c.hold(1, 1, time.Hour)
 	line := c.wait(1, held[0].key, 10)
 	ask(t, c.dial(1), "A other -1 1") // its answer says that all earlier changes are committed

@@ -66,7 +66,7 @@ func TestReborn(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			t.Parallel()
-			c := startCluster(t, 3, true)
+			c := startCluster(t, 3, true, longGrace)
 			held := c.hold(1, 200, time.Minute)
 			line := c.wait(1, held[0].key, 10)
 			p := c.ProbeEvery(5 * time.Millisecond)
@@ -99,7 +99,7 @@ func TestReborn(t *testing.T) {
 // A node that comes back becomes active again once, and nobody's request fails.
 func TestFailback(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, true)
+	c := startCluster(t, 3, true, longGrace)
 	c.Node(1).Kill()
 	c.active(2)
 	held := c.hold(2, 200, time.Minute)
@@ -188,7 +188,7 @@ func (c *cluster) availableWhileFlapping(p *rig.Prober) float64 {
 // Nobody notices.
 func TestRollingRestart(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, true)
+	c := startCluster(t, 3, true, longTimeout, longGrace)
 	held := c.hold(1, 200, time.Minute)
 	line := c.wait(1, held[0].key, 10)
 	l := c.load()

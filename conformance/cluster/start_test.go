@@ -232,7 +232,7 @@ func TestNames(t *testing.T) {
 // The running nodes are not affected.
 func TestOtherList(t *testing.T) {
 	t.Parallel()
-	c := newCluster(t, 3, false)
+	c := newCluster(t, 3, false, longTimeout)
 	c.start(1)
 	c.start(2)
 	c.active(1)
@@ -262,7 +262,7 @@ func TestOtherList(t *testing.T) {
 // A duplicate node exits, and the older one is not affected.
 func TestOneIdentityTwice(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, true)
+	c := startCluster(t, 3, true, longTimeout)
 	p := c.ProbeEvery(10 * time.Millisecond)
 	from := time.Now()
 	one := c.Node(1)
@@ -279,7 +279,7 @@ func TestOneIdentityTwice(t *testing.T) {
 	c.settled(1)
 	c.remains(p, from, 0)
 	p.Stop()
-	if gap := rig.Gap(p.Grants(), from, time.Now()); gap > failureTimeout {
+	if gap := rig.Gap(p.Grants(), from, time.Now()); gap > tooLong {
 		t.Errorf("%v without a grant", gap)
 	}
 	if n := c.BecameActive(); n != 1 {

@@ -227,7 +227,10 @@ func startCluster(t *testing.T, nodes int, flags ...string) *rig.Cluster {
 	t.Helper()
 	c, err := rig.New(rig.Options{
 		Binary: stiled, Nodes: nodes, Dir: t.TempDir(),
-		Flags: append([]string{"--heartbeat=100ms", "--failure-timeout=500ms", "--startup-timeout=500ms", "--failback-delay=500ms"}, flags...),
+		// A browser can starve the nodes. That must cause no failover, and cost no waiter its place.
+		Flags: append([]string{
+			"--heartbeat=100ms", "--failure-timeout=5s", "--reattach-grace=10s", "--startup-timeout=500ms", "--failback-delay=500ms",
+		}, flags...),
 	})
 	ok(t, err)
 	t.Cleanup(func() {
