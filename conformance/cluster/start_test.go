@@ -30,6 +30,9 @@ func TestColdStart(t *testing.T) {
 	for _, n := range c.Nodes() {
 		ok(t, n.Launch())
 	}
+	for _, n := range c.Nodes() {
+		ok(t, n.WaitListens(rig.Patience))
+	}
 	took := c.active(1)
 	c.settled(1)
 	t.Logf("active after %v", took)
@@ -67,10 +70,10 @@ func TestAloneAtStart(t *testing.T) {
 		c.Net.Partition([]int{2}, []int{1, 3})
 		start := time.Now()
 		c.start(2)
-		c.active(2)
+		sinceListening := c.active(2)
 		took := time.Since(start)
 		t.Logf("active after %v", took)
-		if took < 800*time.Millisecond || took > 800*time.Millisecond+4*failureTimeout {
+		if took < 800*time.Millisecond || sinceListening > 800*time.Millisecond+4*failureTimeout {
 			t.Errorf("active after %v with a startup timeout of 0.8 s", took)
 		}
 	})
