@@ -136,6 +136,16 @@ func (w *waiters) inOrder(t *testing.T) {
 	}
 }
 
+// fewestCalls is how many calls judge needs.
+const fewestCalls = 40
+
+// stopWithEnough stops a load that has run only briefly, but not before it has made enough calls to judge by.
+func stopWithEnough(t *testing.T, l *rig.Load) []rig.Op {
+	t.Helper()
+	until(t, "the load has made enough calls", func() bool { return l.Done() >= fewestCalls })
+	return l.Stop()
+}
+
 // judge checks the calls of a load as strictly as asked.
 func judge(t *testing.T, l *rig.Load, ops []rig.Op, strict bool) {
 	t.Helper()
@@ -147,7 +157,7 @@ func judge(t *testing.T, l *rig.Load, ops []rig.Op, strict bool) {
 		t.Errorf("%d writes with a token lower than an earlier one were accepted", counts.Backwards)
 	}
 	t.Logf("%d calls; %+v", len(ops), counts)
-	if len(ops) < 40 {
+	if len(ops) < fewestCalls {
 		t.Errorf("only %d calls to judge by", len(ops))
 	}
 	if !strict {

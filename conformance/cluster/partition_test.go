@@ -165,7 +165,7 @@ func TestResets(t *testing.T) {
 	if n := c.BecameActive(); n != 1 {
 		t.Errorf("nodes became active %d times", n)
 	}
-	ops := l.Stop()
+	ops := stopWithEnough(t, l)
 	noneFailed(t, ops)
 	judge(t, l, ops, true)
 }

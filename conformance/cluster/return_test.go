@@ -197,7 +197,7 @@ func TestRollingRestart(t *testing.T) {
 		c.start(id)
 		c.settled(1)
 	}
-	ops := l.Stop()
+	ops := stopWithEnough(t, l)
 	noneFailed(t, ops)
 	judge(t, l, ops, true)
 	c.stillHeld(1, held)

@@ -81,7 +81,7 @@ func TestStopInterrupted(t *testing.T) {
 		}
 		c.settled(2)
 		c.stillHeld(2, held)
-		ops := l.Stop()
+		ops := stopWithEnough(t, l)
 		noneFailed(t, ops)
 		judge(t, l, ops, true)
 		c.released(2, held)

@@ -14,9 +14,11 @@ func TestSyncKill(t *testing.T) {
 	c := startCluster(t, 3, true, "--replication=sync")
 	l := c.load()
 	for id := 1; id <= 2; id++ {
+		before := c.status(id).Held
 		b, err := rig.StartBulk(c.Node(id), "bulk", 3, 32)
 		ok(t, err)
 		time.Sleep(500 * time.Millisecond)
+		until(t, "there are enough grants to judge by", func() bool { return c.status(id).Held > before+300 })
 		c.Node(id).Kill()
 		b.Wait()
 		c.active(id + 1)
