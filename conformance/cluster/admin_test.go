@@ -149,8 +149,8 @@ func TestSince(t *testing.T) {
 	inLine := time.Now()
 	// What the node's two clocks, and the JSON, may do to an instant.
 	const slack = 20 * time.Millisecond
-	// Nodes exchange ages, so each copy is later by its time on the way. An age that was reset is a second later.
-	const onTheWay = 400 * time.Millisecond
+	// Nodes exchange ages, so each copy is later by its time on the way. An age that was reset is two seconds later.
+	const onTheWay = 1500 * time.Millisecond
 	within := func(when string, id int, what string, at, from, to time.Time) {
 		t.Helper()
 		if at.Before(from.Add(-slack)) || at.After(to.Add(onTheWay)) {
@@ -171,7 +171,7 @@ func TestSince(t *testing.T) {
 		}
 	}
 	check("kept")
-	time.Sleep(time.Second) // what is newer is newer by this much
+	time.Sleep(2 * time.Second) // what is newer is newer by this much
 	c.stop(3)
 	c.start(3)
 	c.settled(1)

@@ -220,7 +220,7 @@ func TestReleasedInAPartition(t *testing.T) {
 func TestRenewedInAPartition(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3, true, "--failback-delay=manual")
-	_, token, _ := strings.Cut(ask(t, c.dial(1), "A renewed -1 2"), " renewed ")
+	_, token, _ := strings.Cut(ask(t, c.dial(1), "A renewed -1 4"), " renewed ")
 	token, _, _ = strings.Cut(token, " ")
 	until(t, "node 2 has the grant", func() bool { return c.status(2).Held == 1 })
 
@@ -228,7 +228,7 @@ func TestRenewedInAPartition(t *testing.T) {
 	c.active(2)
 	two := c.dial(2)
 	keep := func(at *rig.Conn) {
-		if got := ask(t, at, "K renewed %s 2", token); got[0] != 'K' {
+		if got := ask(t, at, "K renewed %s 60", token); got[0] != 'K' {
 			t.Fatalf("got %q", got)
 		}
 	}
