@@ -280,12 +280,12 @@ func TestMigratePausedWithinTransaction(t *testing.T) {
 			db, url := newDatabase(t)
 			do(t, db, `CREATE TABLE migration (number BIGINT PRIMARY KEY)`)
 			do(t, db, slow(when, "migration", "NEW.number = 2", 3)...)
-			instance := func(name string) *program {
-				return start(t, "migrate", "-stile", stile, "-db", url(name), "-lease", "500ms")
+			instance := func(name, lease string) *program {
+				return start(t, "migrate", "-stile", stile, "-db", url(name), "-lease", lease)
 			}
-			first := instance("first")
+			first := instance("first", "2s") // the lease ends while the database sleeps
 			pauseThere(t, db, first)
-			if second := instance("second"); !second.wait(t) {
+			if second := instance("second", "1m"); !second.wait(t) {
 				t.Errorf("the second failed: %s", second.text())
 			}
 			if n, ann := number(t, db, `SELECT count(*) FROM migration`), number(t, db, `SELECT count(email) FROM customer`); n != 3 || ann != 1 {
