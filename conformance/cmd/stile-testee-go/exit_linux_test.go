@@ -163,6 +163,9 @@ func tryExits(t *testing.T, addr string, cfg *tls.Config, env ...string) {
 	next, err := client.Dial(t.Context(), addr, client.TLS(cfg), client.RetryFor(time.Minute))
 	must(t, err)
 	defer func() { _ = next.Close() }()
+	// The client connects at its first call, and the short waits below leave no time for that.
+	_, err = next.Acquire(t.Context(), "connected", client.Wait(time.Minute))
+	must(t, err)
 	for key, c := range map[string]struct {
 		step   string
 		signal syscall.Signal
