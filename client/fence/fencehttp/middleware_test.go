@@ -12,6 +12,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stile-lock/stile/client/fence"
@@ -170,32 +171,34 @@ func TestPausedUpload(t *testing.T) {
 // A TimeoutHandler around the middleware answers early, and the next holder
 // still comes after the handler, which goes on.
 func TestTimeoutHandlerAround(t *testing.T) {
-	entered, quit := make(chan string, 2), make(chan struct{})
-	guarded := fencehttp.Middleware{Guard: new(fence.Guard), Key: onlyKey}.Wrap(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
-		grant := r.Header.Get(fencehttp.Header)
-		entered <- grant
-		if grant == "7 k" {
-			<-quit
+	synctest.Test(t, func(t *testing.T) {
+		entered, quit := make(chan string, 2), make(chan struct{})
+		guarded := fencehttp.Middleware{Guard: new(fence.Guard), Key: onlyKey}.Wrap(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+			grant := r.Header.Get(fencehttp.Header)
+			entered <- grant
+			if grant == "7 k" {
+				<-quit
+			}
+		}))
+		first := httptest.NewRecorder()
+		http.TimeoutHandler(guarded, 10*time.Millisecond, "").ServeHTTP(first, request(t, "/", "7 k", ""))
+		if first.Code != 503 || <-entered != "7 k" {
+			t.Fatalf("status %d", first.Code)
 		}
-	}))
-	first := httptest.NewRecorder()
-	http.TimeoutHandler(guarded, 10*time.Millisecond, "").ServeHTTP(first, request(t, "/", "7 k", ""))
-	if first.Code != 503 || <-entered != "7 k" {
-		t.Fatalf("status %d", first.Code)
-	}
-	second := make(chan int)
-	go func() {
-		w := httptest.NewRecorder()
-		guarded.ServeHTTP(w, request(t, "/", "9 k", ""))
-		second <- w.Code
-	}()
-	select {
-	case grant := <-entered:
-		t.Errorf("%s entered while 7 k was inside", grant)
-	case <-time.After(50 * time.Millisecond):
-	}
-	close(quit)
-	if code := <-second; code != 200 || <-entered != "9 k" {
-		t.Errorf("the second got %d", code)
-	}
+		second := make(chan int)
+		go func() {
+			w := httptest.NewRecorder()
+			guarded.ServeHTTP(w, request(t, "/", "9 k", ""))
+			second <- w.Code
+		}()
+		select {
+		case grant := <-entered:
+			t.Errorf("%s entered while 7 k was inside", grant)
+		case <-time.After(50 * time.Millisecond):
+		}
+		close(quit)
+		if code := <-second; code != 200 || <-entered != "9 k" {
+			t.Errorf("the second got %d", code)
+		}
+	})
 }
