@@ -71,6 +71,7 @@ func ask(t *testing.T, nc net.Conn, r *bufio.Reader, line, want string) {
 // Answers that the kernel does not take at once arrive whole and in order, and a client that was
 // slow once is still served.
 func TestSecureSlowReader(t *testing.T) {
+	t.Parallel()
 	_, _, dial := secureNode(t, func(c *Config) { c.WriteTimeout, c.MaxOutbound = 2*time.Second, 64<<20 })
 	nc := dial()
 	const pings = 60_000
@@ -96,6 +97,7 @@ func TestSecureSlowReader(t *testing.T) {
 // A client over TLS that does not read is cut off, and the key of its unread grant goes to the
 // next waiter.
 func TestSecureClientThatDoesNotRead(t *testing.T) {
+	t.Parallel()
 	n, _, dial := secureNode(t, func(c *Config) { c.WriteTimeout, c.MaxOutbound = 8*time.Second, 64<<20 })
 	holder, slow, next := dial(), dial(), dial()
 	hr, nr := bufio.NewReader(holder), bufio.NewReader(next)
@@ -182,7 +184,8 @@ func TestPlainTellsSecureClients(t *testing.T) {
 
 // Unfinished handshakes are ended in time, and delay no other client.
 func TestSecureUnfinishedHandshakes(t *testing.T) {
-	n, addr, dial := secureNode(t, func(c *Config) { c.HandshakeTimeout = 300 * time.Millisecond })
+	t.Parallel()
+	n, addr, dial := secureNode(t, func(c *Config) { c.HandshakeTimeout = 2 * time.Second })
 	hello := append([]byte{22, 3, 1, 1, 252, 1, 0, 1, 248, 3, 3}, make([]byte, 40)...)
 	begin := time.Now()
 	for _, says := range [][]byte{nil, {22}, hello} {
@@ -197,7 +200,7 @@ func TestSecureUnfinishedHandshakes(t *testing.T) {
 			if _, err := io.ReadAll(nc); err != nil {
 				t.Errorf("%d bytes: %v", len(says), err)
 			}
-			if took := time.Since(begin); took < 300*time.Millisecond {
+			if took := time.Since(begin); took < 2*time.Second {
 				t.Errorf("%d bytes: closed after %v", len(says), took)
 			}
 		}()

@@ -12,8 +12,9 @@ import (
 // A client that was slow once, and then caught up, is still served: the deadline of one write does
 // not end a later one.
 func TestServedOnAfterASlowRead(t *testing.T) {
+	t.Parallel()
 	last := uint64(0)
-	n := New(Config{Config: with(), Tokens: func() (uint64, bool) { last++; return last, true }, WriteTimeout: 200 * time.Millisecond, MaxOutbound: 64 << 20})
+	n := New(Config{Config: with(), Tokens: func() (uint64, bool) { last++; return last, true }, WriteTimeout: 2 * time.Second, MaxOutbound: 64 << 20})
 	defer n.Shutdown(context.Background())
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -38,7 +39,7 @@ func TestServedOnAfterASlowRead(t *testing.T) {
 			t.Fatalf("answer %d of %d: %.20q, %v", i, pings, got, err)
 		}
 	}
-	time.Sleep(400 * time.Millisecond)
+	time.Sleep(2200 * time.Millisecond) // past the deadline of the last slow write
 	nc.Write([]byte("P later\n"))
 	if got, err := r.ReadString('\n'); got != "P later\n" {
 		t.Errorf("got %q, %v", got, err)
