@@ -7,7 +7,7 @@ import contextlib
 import contextvars
 import gc
 from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from typing import Any
 
 import pytest
@@ -91,6 +91,39 @@ def test_the_key_is_held_until_the_last_block_ends(node: Server, locks: stile.Cl
     session.commit()
     assert not node.is_held("a")
     assert not inner.held
+
+
+def test_a_later_transaction_waits_for_a_future_of_the_first(
+    node: Server, locks: stile.Client, session: orm.Session
+) -> None:
+    @locks.locked("a")
+    def start() -> Future[None]:
+        locks.current_lock().hold_until_commit(session)
+        session.execute(SELECT)
+        return Future()
+
+    future = start()
+    session.commit()
+    assert is_busy(locks)
+    session.execute(SELECT)
+    assert is_busy(locks)
+    session.commit()
+    future.set_result(None)
+    assert not node.is_held("a")
+
+
+def test_a_later_transaction_gets_the_key_only_if_it_holds_it(locks: stile.Client, session: orm.Session) -> None:
+    first = hold(locks, session)
+    with locks.lock("a", wait=10) as inner:
+        hold(locks, session)
+        session.commit()
+        session.execute(SELECT)
+        assert is_busy(locks), "another thread may be working under the inner lock"
+        inner.hold_until_commit(session)
+        assert hold(locks, session).token == first.token
+    assert hold(locks, session).token == first.token
+    session.commit()
+    assert not first.held
 
 
 def test_a_set_acquires_only_the_missing_keys(node: Server, locks: stile.Client, session: orm.Session) -> None:

@@ -36,7 +36,6 @@ class BaseHold(Guarded):
     _released = _entered = False
     _grants: Sequence[Grant] = ()
     _spans: tuple[Span, ...] = ()
-    _transactions: tuple[Transaction, ...] = ()  # those that may acquire its keys again, one for each database
     _reentries: Reentries | None = None
     _outers: tuple[BaseHold, ...] = ()  # if a transaction has acquired its keys again: the locks that own the grants
 
@@ -46,6 +45,7 @@ class BaseHold(Guarded):
         self._client = client  # keeps the client from being garbage-collected
         self._driver, self._grants, self._keys, self._loss = driver, grants, keys, loss
         self._leases = grants  # those that must last: a resumed lock adds its claim
+        self._transactions: dict[Transaction, None] = {}  # those that may acquire its keys again
         self.shared = grants[0].share != 1
         """Whether this is a permit or a read lock. Pass it to fence.update."""
         self._fast = client._fast_release
@@ -106,7 +106,7 @@ class BaseHold(Guarded):
             lock._allow_reentry(span)
 
     def _belongs_to(self, transaction: Transaction) -> bool:
-        return any(known.database is transaction.database for known in self._transactions)
+        return any(known.database is transaction.database for known in list(self._transactions))
 
     def _check_same_transaction(self, transaction: Transaction) -> None:
         for outer in self._outers:
@@ -117,16 +117,21 @@ class BaseHold(Guarded):
                 )
 
     def _allow_reentry(self, transaction: Transaction) -> None:
-        if not self._belongs_to(transaction):
-            self._transactions += (transaction,)
+        self._transactions[transaction] = None
         for grant in self._grants:
             note(self._driver, grant.key, self)
+
+    def _forbid_reentry(self, span: Span) -> None:
+        """Makes the next transaction of that database wait, since a future or a block may still use the lock."""
+        if isinstance(span, Transaction):
+            for lock in self._outers or (self,):
+                lock._transactions.pop(span, None)
 
     def _in_transaction(self) -> bool:
         if self._released:
             return False
         postponed = any(span.watched for span in self._spans)
-        return any(t.is_open() or (t.begins_by_itself and not postponed) for t in self._transactions)
+        return any(t.is_open() or (t.begins_by_itself and not postponed) for t in list(self._transactions))
 
     @classmethod
     def _reenter(cls, keys: dict[bytes, str | bytes], outers: dict[bytes, BaseHold], loss: Any) -> Self:
@@ -162,6 +167,8 @@ class BaseHold(Guarded):
     def _leave_outers(self) -> None:
         """Releases a lock that a transaction has acquired again. Only the outer locks send anything."""
         self._released = True
+        for span in self._spans:
+            self._forbid_reentry(span)
         for outer in self._outers:
             outer._end_reentry(self._loss.notify)
 
@@ -215,6 +222,7 @@ class BaseHold(Guarded):
 
     def _span_ended(self, span: Span) -> None:
         span.over = True
+        self._forbid_reentry(span)
         try:
             self._release_after_span()
         except StileError as lost:  # the work is done, so an exception would mislead
