@@ -16,6 +16,7 @@ import { Timer } from "./timers.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
+const IDLE_DIAL = 1000; // how long a dial may keep the process of a closed client alive
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
 const PREPARE_WITHIN = 30_000; // for the lookup of a name, and for the secret
 const LONGEST_SLEEP = 3_600_000;
@@ -335,6 +336,20 @@ export class Driver {
 		}
 	}
 
+	/**
+	 * A socket keeps the process alive until it has connected, even if it is unref'd. So a closed client ends a dial that hangs,
+	 * unless a release needs it (SPEC.md 13.31).
+	 */
+	watchDial(plain: net.Socket): void {
+		const timer = setInterval(() => {
+			if (this.machine.closed && !this.machine.isBusy) {
+				plain.destroy(new Error("no connection in time"));
+			}
+		}, IDLE_DIAL).unref();
+		const stop = () => clearInterval(timer);
+		plain.once("connect", stop).once("close", stop);
+	}
+
 	/** Connects, and completes the TLS handshake. The endpoint's next dial aborts one that hangs. */
 	private async open(
 		endpoint: Endpoint,
@@ -344,6 +359,7 @@ export class Driver {
 	): Promise<Link> {
 		const { host, port } = endpoint.address;
 		const plain = net.connect({ host: ip, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
+		this.watchDial(plain);
 		const link = { plain, socket: plain };
 		reset(this.dialling.get(endpoint));
 		this.dialling.set(endpoint, link);

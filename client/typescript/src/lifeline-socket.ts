@@ -28,6 +28,7 @@ export function whyNoLifelines(versions: NodeJS.Dict<string> = process.versions)
 export interface SocketHost {
 	readonly tls: (() => tls.ConnectionOptions) | undefined;
 	targetsOf(address: Address, listed: boolean): Promise<Target[]>;
+	watchDial(plain: net.Socket): void;
 	act(what: (machine: unknown, now: number) => void): void;
 }
 
@@ -96,6 +97,7 @@ export class LifelineSocket implements Link {
 		// Without allowHalfOpen, Node answers the end of input with a FIN. With localAddress, it binds before it connects.
 		const options = { allowHalfOpen: true, localAddress: net.isIPv6(ip) ? "::" : "0.0.0.0", noDelay: true };
 		const plain = net.connect({ host: ip, port: this.line.address.port, ...options }).unref();
+		this.host.watchDial(plain);
 		const fail = (error: unknown) => this.plain === plain && this.moveOn(messageOf(error));
 		const closed = () => fail(new Error("closed by the server"));
 		this.plain = plain.on("error", fail).on("end", closed);

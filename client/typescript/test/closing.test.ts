@@ -2,9 +2,11 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import * as net from "node:net";
 import { createInterface } from "node:readline";
 import { describe, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
+import { Worker } from "node:worker_threads";
 import { connect, LeaseLostError } from "../src/index.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
 
@@ -29,12 +31,32 @@ const PRELUDE = `
 	let started = 0;
 	const work = () => { started++; return inputEnded; };`;
 
+/** Returns an address that neither accepts nor refuses a connection, because the queue of its listener is full. */
+async function deafAddress(t: TestContext): Promise<string> {
+	const code = `const server = require("node:net").createServer().listen({ host: "127.0.0.1", port: 0, backlog: 1 }, () => {
+		require("node:worker_threads").parentPort.postMessage(server.address().port);
+		Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0);
+	});`;
+	const listener = new Worker(code, { eval: true });
+	const [port] = await once(listener, "message");
+	const queued = [1, 2].map(() => net.connect(port, "127.0.0.1"));
+	t.after(async () => {
+		for (const socket of queued) {
+			socket.destroy();
+		}
+		await listener.terminate();
+	});
+	await Promise.all(queued.map((socket) => once(socket, "connect")));
+	return `127.0.0.1:${port}`;
+}
+
 async function start(t: TestContext, freeAfterExitMs: number | undefined) {
 	const server = await startRealServer({ flags: ["--default-lease=10m"] });
 	const other = connect(server.addresses, PATIENT);
 	t.after(() => Promise.all([other.close(), server.close()]));
-	const run = (code: string) => {
-		const env = { ADDRESSES: server.addresses.join(), OPTIONS: JSON.stringify({ ...PATIENT, freeAfterExitMs }) };
+	const run = (code: string, ...moreAddresses: string[]) => {
+		const addresses = [...server.addresses, ...moreAddresses].join();
+		const env = { ADDRESSES: addresses, OPTIONS: JSON.stringify({ ...PATIENT, freeAfterExitMs }) };
 		const child = spawn(process.execPath, ["--input-type=module", "-e", PRELUDE + code], {
 			env,
 			stdio: ["pipe", "pipe", "inherit"],
@@ -112,6 +134,14 @@ describe("after SIGTERM and close", { concurrency: true, skip }, () => {
 			await exits();
 			await assertPassOn("stops");
 			await (freeAfterExitMs === undefined ? assertStayHeld : assertPassOn)("goes-on");
+		});
+
+		test(`${mode}, a dial that hangs does not keep the process alive`, { timeout: 60_000 }, async (t) => {
+			const { run } = await start(t, freeAfterExitMs);
+			const code = `globalThis.lock = await locks.acquire("door"); await locks.close();`;
+			const { child, exits } = run(code, await deafAddress(t));
+			child.stdin.end();
+			await exits();
 		});
 	}
 
