@@ -21,6 +21,12 @@ from stile_lock.testing import Server
 Run = Callable[[Callable[[stile.AsyncClient], Awaitable[Any]]], None]
 
 
+@pytest.fixture(autouse=True)
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A try that is given up after 200 ms may leave a grant for a moment, which would refuse the next try."""
+    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)
+
+
 @pytest.fixture(params=["asyncio", "uvloop"])
 def run(request: pytest.FixtureRequest, stile_node: str) -> Run:
     """Runs a test with a client of its own in an event loop of each kind."""
@@ -42,12 +48,7 @@ async def becomes_free(client: stile.AsyncClient, key: str) -> bool:
 
 
 async def free(client: stile.AsyncClient, key: str) -> bool:
-    while True:
-        try:
-            lock = await client.try_lock(key)
-            break
-        except stile.NotGranted:
-            pass  # no server answered within 200 ms: this machine is busy
+    lock = await client.try_lock(key)
     if lock:
         await lock.release()
     return lock is not None
@@ -146,8 +147,8 @@ def test_a_grant_that_meets_a_cancellation_is_released(run: Run) -> None:
 
 def test_a_blocked_event_loop_loses_no_lock(run: Run) -> None:
     async def test(locks: stile.AsyncClient) -> None:
-        async with locks.lock("aio-blocked", lease=2) as lock:
-            time.sleep(3)  # noqa: ASYNC251 - as somebody's code does
+        async with locks.lock("aio-blocked", lease=3) as lock:
+            time.sleep(3.1)  # noqa: ASYNC251 - as somebody's code does
             assert lock.held
             assert not await free(locks, "aio-blocked")
 

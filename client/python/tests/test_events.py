@@ -26,7 +26,8 @@ def told(events: list[stile.Event]) -> list[str]:
     return texts
 
 
-def test_waits_and_holds(stile_node: str) -> None:
+def test_waits_and_holds(stile_node: str, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stile_lock._acquire.ANSWER_GRACE", 60.0)  # a late grant of "a" must not end the call for three
     events: list[stile.Event] = []
     threads = set()
 
@@ -34,7 +35,7 @@ def test_waits_and_holds(stile_node: str) -> None:
         events.append(event)
         threads.add(threading.get_ident())
 
-    with stile.Client(stile_node, on_event=hook) as locks:
+    with stile.Client(stile_node, retry_for=60, on_event=hook) as locks:
         with locks.lock("b") as lock:
             assert events[0].token == lock.token
             with pytest.raises(stile.NotGranted):
@@ -73,9 +74,10 @@ def test_tasks(stile_node: str) -> None:
     assert told(events) == [*first, "wait b", "wait c", "hold b", "hold c", "wait job", "hold job"]
 
 
-def test_losses(node: Server) -> None:
+def test_losses(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr("stile_lock._held.FAST_AGE", 60.0)
     events: list[stile.Event] = []
-    with stile.Client(node.addresses, on_event=events.append, fast_release=True) as locks:
+    with stile.Client(node.addresses, retry_for=60, on_event=events.append, fast_release=True) as locks:
         with pytest.raises(stile.LeaseLost), locks.lock("a") as lock:
             node.break_lock("a")
             lock.keep()

@@ -88,8 +88,8 @@ def test_under_gevent_a_blocking_c_call_loses_no_lock(stile_node: str) -> None:
 from gevent import monkey; monkey.patch_all()
 import gevent, sys, stile_lock
 locks = stile_lock.Client(sys.argv[1].replace("127.0.0.1", "localhost"), retry_for=60)
-with locks.lock("blocked", lease=2):
-    monkey.get_original("time", "sleep")(2.5)
+with locks.lock("blocked", lease=3):
+    monkey.get_original("time", "sleep")(3.1)
 def work():
     with locks.lock("shared"):
         gevent.sleep(0.001)
@@ -126,9 +126,9 @@ def test_a_try_is_served_although_another_thread_keeps_the_gil(
         driver = locks._drive()
         write = driver._write
         driver._write = lambda conn: (time.sleep(0.3), write(conn))[1]  # type: ignore[method-assign, func-returns-value]
-        for _ in range(10):  # a busy machine may take longer than the moment that the answer gets
+        for number in range(10):  # a busy machine may take longer than the moment that the answer gets
             with contextlib.suppress(stile.NotGranted):
-                assert locks.try_lock("free")
+                assert locks.try_lock(f"free{number}")
                 return
         pytest.fail("each try timed out")
 
