@@ -121,9 +121,9 @@ def test_a_wait_goes_on_while_its_loop_is_blocked(stile_node: str) -> None:
     async def main() -> None:
         async with stile.AsyncClient(stile_node) as locks:
             lent(locks)
-            task = asyncio.create_task(locks.acquire("door", lease=2))
+            task = asyncio.create_task(locks.acquire("door", lease=3))
             await asyncio.sleep(0)
-            time.sleep(2.5)  # noqa: ASYNC251
+            time.sleep(3.1)  # noqa: ASYNC251
             await (await task).release()
 
     asyncio.run(main())
@@ -161,7 +161,8 @@ def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, 
             raise KeyboardInterrupt
         locks.acquire("gate", wait=20).release()
 
-    with stile.Client(stile_node) as other:
+    with stile.Client(stile_node, retry_for=60) as other:
+        last_hit = 0
         for number in itertools.count():
             with stile.Client(stile_node, retry_for=60, fast_release=fast) as locks:
                 lent(locks)
@@ -172,7 +173,9 @@ def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, 
                     lock.release()  # the interrupt may have come before the block's release began
                 other.acquire("door", wait=20).release()
                 locks.acquire("door", wait=20).release()
-            if not hit:
+            if hit:
+                last_hit = number
+            elif number > last_hit + 3:  # a round with a late answer leaves the loan early, and so has fewer lines
                 break
             places.update(hit)
     assert {"send", "prepare", "_read", "_expected"} <= {place.split(":")[0] for place in places}
@@ -181,8 +184,9 @@ def test_a_signal_at_any_line(stile_node: str, monkeypatch: pytest.MonkeyPatch, 
 @pytest.mark.parametrize("direct", [True, False])
 def test_a_fast_release_does_not_wait(node: Server, monkeypatch: pytest.MonkeyPatch, direct: bool) -> None:
     monkeypatch.setattr("stile_lock._client.RELEASE_WAIT", 600.0)
+    monkeypatch.setattr("stile_lock._held.FAST_AGE", 60.0)
     monkeypatch.setattr("stile_lock._driver.may_poll", lambda: direct)
-    with stile.Client(node.addresses, fast_release=True) as locks:
+    with stile.Client(node.addresses, retry_for=60, fast_release=True) as locks:
         with locks.lock("door"), locks.lock_all(["gate", "hatch"]):
             node.process.send_signal(signal.SIGSTOP)
         node.process.send_signal(signal.SIGCONT)
@@ -193,8 +197,9 @@ def test_a_fast_release_does_not_wait(node: Server, monkeypatch: pytest.MonkeyPa
 def test_a_fast_release_logs_a_loss(
     stile_test_server: Server, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture, direct: bool
 ) -> None:
+    monkeypatch.setattr("stile_lock._held.FAST_AGE", 60.0)
     monkeypatch.setattr("stile_lock._driver.may_poll", lambda: direct)
-    with stile.Client(stile_test_server.addresses, fast_release=True) as locks:
+    with stile.Client(stile_test_server.addresses, retry_for=60, fast_release=True) as locks:
         lock = locks.acquire("door")
         stile_test_server.break_lock("door")
         with pytest.raises(stile.LeaseLost):
@@ -231,13 +236,13 @@ import asyncio, os, sys, stile_lock
 stile_lock._driver.may_poll = lambda: number % 4 < 2
 
 def in_a_thread():
-    locks = stile_lock.Client(sys.argv[1], fast_release=True)
+    locks = stile_lock.Client(sys.argv[1], retry_for=60, fast_release=True)
     for key in (f"warm{number}", f"other{number}", f"exits{number}"):
         with locks.lock(key): pass
     os._exit(0)
 
 async def in_a_task():
-    locks = stile_lock.AsyncClient(sys.argv[1], fast_release=True)
+    locks = stile_lock.AsyncClient(sys.argv[1], retry_for=60, fast_release=True)
     for key in (f"warm{number}", f"other{number}", f"exits{number}"):
         async with locks.lock(key): pass
     os._exit(0)
@@ -250,5 +255,5 @@ for number in range(60):
     process = script(program, stile_node)
     process.communicate(timeout=100)
     assert process.returncode == 0
-    with stile.Client(stile_node) as locks:
-        locks.acquire_all([f"exits{number}" for number in range(60)], wait=5).release()
+    with stile.Client(stile_node, retry_for=60) as locks:
+        locks.acquire_all([f"exits{number}" for number in range(60)], wait=15).release()

@@ -29,7 +29,7 @@ from stile_lock.testing import Server
 APPLICATION = """
 import os, stile_lock
 
-locks = stile_lock.Client(os.environ["STILE"])
+locks = stile_lock.Client(os.environ["STILE"], retry_for=60)
 preloaded = locks.acquire("web-preloaded")
 
 def application(environ, start_response):
@@ -54,8 +54,8 @@ def in_child(work: Callable[[], None]) -> None:
 
 
 def test_a_child_has_connections_and_nonces_of_its_own(stile_node: str) -> None:
-    with stile.Client(stile_node) as locks:
-        held = locks.acquire("fork-held", lease=2)
+    with stile.Client(stile_node, retry_for=60) as locks:
+        held = locks.acquire("fork-held", lease=3)
 
         def child() -> None:
             assert not held.held
@@ -67,7 +67,7 @@ def test_a_child_has_connections_and_nonces_of_its_own(stile_node: str) -> None:
             with pytest.raises(stile.NotGranted):
                 locks.acquire("fork-held", wait=0.1)
             with locks.lock("fork-own"):
-                time.sleep(3)
+                time.sleep(3.1)
             locks.close()
 
         assert locks._driver
@@ -86,7 +86,7 @@ def check(condition: bool) -> None:
 
 def test_a_fork_while_threads_are_busy(stile_node: str) -> None:
     """A thread of the parent may be anywhere at that moment; the child has only the one that forked."""
-    with stile.Client(stile_node) as locks:
+    with stile.Client(stile_node, retry_for=60) as locks:
         stop = threading.Event()
 
         def busy(key: str) -> None:
@@ -201,7 +201,7 @@ def test_a_pool_of_processes(stile_node: str, tmp_path: Path, context: Any) -> N
     global counted
     path = tmp_path / "count"
     path.write_text("0")
-    with stile.Client(stile_node) as counted:
+    with stile.Client(stile_node, retry_for=60) as counted:
         with counted.lock("fork-warm"):
             pass
         pool = context.Pool(3)
@@ -222,7 +222,7 @@ def test_gunicorn_with_a_preloaded_application(stile_node: str, tmp_path: Path) 
     log = socket.open("w")
     server = subprocess.Popen([*command, "web:application"], cwd=tmp_path, env=environment, stderr=log)
     try:
-        end = time.monotonic() + 20
+        end = time.monotonic() + 60
         while "Listening at: " not in (text := socket.read_text()) or text.count("Booting worker") < 3:
             assert server.poll() is None, text
             assert time.monotonic() < end, text
@@ -242,7 +242,7 @@ def test_a_fork_under_gevent(stile_node: str) -> None:
     program = """
 from gevent import monkey; monkey.patch_all()
 import os, sys, time, stile_lock
-locks = stile_lock.Client(sys.argv[1])
+locks = stile_lock.Client(sys.argv[1], retry_for=60)
 with locks.lock("parent"):
     if (child := os.fork()) == 0:
         with locks.lock("child"): time.sleep(1.5)

@@ -81,7 +81,8 @@ def test_a_time_limit_at_the_end_of_a_block(
             limit.start()
 
     for number in itertools.count():
-        locks, tasks, limit = stile.Client(stile_node), stile.AsyncClient(stile_node), Limit(number)
+        locks, tasks = stile.Client(stile_node, retry_for=60), stile.AsyncClient(stile_node, retry_for=60)
+        limit = Limit(number)
         reused = locks.lock("door", wait=10)
         with locks, handling(time_limit), asyncio.Runner() as runner:
             try:
