@@ -1,6 +1,5 @@
 /** The hook, and the recipe for OpenTelemetry. */
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { metrics, trace } from "@opentelemetry/api";
@@ -130,11 +129,11 @@ test("the recipe gives OpenTelemetry its metrics, and spans under the caller's",
 	await using world = await start({ onEvent });
 
 	const parent = await trace.getTracer("test").startActiveSpan("request", async (span) => {
-		const lock = await world.locks.acquire("door", { leaseMs: 900 });
+		const lock = await world.locks.acquire("door");
 		await assert.rejects(world.locks.acquire("door", { waitMs: 20 }), NotGrantedError);
 		await assert.rejects(world.locks.acquire("door", { signal: AbortSignal.abort() }));
 		world.server.breakLock("door");
-		await (lock.signal.aborted || once(lock.signal, "abort"));
+		await assert.rejects(lock.keep(), LeaseLostError);
 		return span.spanContext().spanId;
 	});
 	onEvent({ kind: "reconnect", address: "a:1", durationMs: 5 });
