@@ -104,7 +104,7 @@ func TestLies(t *testing.T) {
 		`echo '{"id":1,"error":"refused","outcome":"no"}'`: `needs the "code"`,
 		`echo '{"event":"found","lock":1}'`:                "the only event",
 	} {
-		s := open(t, "read a; "+script+"; sleep 5")
+		s := open(t, "read a; "+script+"; read b")
 		c := call(t, s, "acquire")
 		if err := wait(t, s, c); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v; want %q", script, err, want)
@@ -113,7 +113,7 @@ func TestLies(t *testing.T) {
 }
 
 func TestSecondReplyIsFatal(t *testing.T) {
-	s := open(t, `read a; echo '{"id":1,"ok":true}'; echo '{"id":1,"ok":true}'; sleep 5`)
+	s := open(t, `read a; echo '{"id":1,"ok":true}'; echo '{"id":1,"ok":true}'; read b`)
 	call(t, s, "dial")
 	<-s.Ended()
 	if err := s.Err(); !strings.Contains(err.Error(), "a second time") {
@@ -164,7 +164,7 @@ func TestHangIsEndedWithItsChildren(t *testing.T) {
 }
 
 func TestPartialLineIsTold(t *testing.T) {
-	s := open(t, `read a; printf '{"id":1,"ok"'; sleep 5`)
+	s := open(t, `read a; printf '{"id":1,"ok"'; read b`)
 	c := call(t, s, "acquire")
 	for range 100 {
 		if strings.Contains(s.Hung(c, time.Second), "12 bytes of a line") {
