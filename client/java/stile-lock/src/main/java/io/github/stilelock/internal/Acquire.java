@@ -544,11 +544,14 @@ public final class Acquire extends Seeker<Grant> {
       limit.set(deadline + ANSWER_GRACE);
       return;
     }
-    if (terms.awaitsNode() && !isBehindWaitingAcquire()) {
-      limit.set(now + ANSWER_GRACE); // The search ends the call if it finds no node.
+    boolean awaitsNode = terms.awaitsNode() && !isBehindWaitingAcquire();
+    // The search ends the call if it finds no node, but not if a node answers only the pings.
+    if (awaitsNode && (pending == null || !search.isOverdue(now))) {
+      limit.set(now + ANSWER_GRACE);
       return;
     }
-    boolean unserved = !isBehindAnotherAcquire() || (needsPromptAnswer() && !isBehindOwnKey());
+    boolean unserved =
+        awaitsNode || !isBehindAnotherAcquire() || (needsPromptAnswer() && !isBehindOwnKey());
     if (pending != null) {
       search.unanswered(pending, "no answer in time", now);
     }

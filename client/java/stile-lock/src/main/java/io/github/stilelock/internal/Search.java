@@ -325,6 +325,12 @@ final class Search {
     }
   }
 
+  /** Whether the time for the search is over, and that for a last held request as well. */
+  boolean isOverdue(long now) {
+    long retryFor = Math.max(RETRY_FOR, machine.settings.retryForOrDefault().toNanos());
+    return now - startedAt >= retryFor + MAX_HOLD;
+  }
+
   /** Whether a timeout may come from a server that only held the request. */
   boolean mayHaveBeenHeld(Request request, long now) {
     return declined && now <= request.sentAt + MAX_HOLD;

@@ -6,6 +6,7 @@ import static org.assertj.core.api.Assertions.assertThat;
 import io.github.stilelock.NoActiveException;
 import io.github.stilelock.NoConnectionException;
 import io.github.stilelock.NotGrantedException;
+import java.util.List;
 import org.junit.jupiter.api.Test;
 
 /** A block that is skipped waits for a node, and never for its key: SPEC.md 13.7. */
@@ -64,6 +65,22 @@ class IfFreeTest {
     Acquire unconnected = ifFree();
     world.run(100);
     assertThat(failure(unconnected.result)).isInstanceOf(NoConnectionException.class);
+  }
+
+  @Test
+  void nodeThatAnswersOnlyPingsEndsTheCallsAsUnserved() {
+    server.ignore("A");
+    Acquire first = ifFree();
+    Acquire second = ifFree();
+    world.run(12_900);
+    assertThat(first.result).isNotDone();
+    world.run(400);
+    for (Acquire call : List.of(first, second)) {
+      assertThat(failure(call.result))
+          .isInstanceOfSatisfying(
+              NotGrantedException.class, error -> assertThat(error.isUnserved()).isTrue());
+    }
+    assertThat(server.received("C")).contains("C door n1");
   }
 
   @Test
