@@ -67,7 +67,14 @@ public final class StileLockProvider implements ExtensibleLockProvider {
         lock.get().close();
         throw tooLong(lock.get(), task);
       }
-      return lock.map(held -> new TaskLock(held, task));
+      if (lock.isPresent() && isTooLateForKeepAlive(task)) {
+        lock.get().close();
+        throw new LockException(
+            ("cannot lock \"%s\": a server answered only after a third of lockAtMostFor,"
+                    + " so the KeepAliveLockProvider might not extend the lock")
+                .formatted(task.getName()));
+      }
+      return lock.map(held -> new TaskLock(held, startingNow(task)));
     } catch (StileException | IllegalArgumentException | InterruptedException e) {
       throw failure("lock", task, e);
     }
@@ -100,6 +107,22 @@ public final class StileLockProvider implements ExtensibleLockProvider {
         }
       }
     }
+  }
+
+  /** The wait for a node must not use up {@code lockAtLeastFor}. */
+  private static LockConfiguration startingNow(LockConfiguration task) {
+    return new LockConfiguration(
+        ClockProvider.now(), task.getName(), task.getLockAtMostFor(), task.getLockAtLeastFor());
+  }
+
+  /**
+   * ShedLock's keep-alive first extends half a lease after the grant. It stops silently if {@code
+   * lockAtMostFor} has passed by then, which it counts from before the wait for a node.
+   */
+  private static boolean isTooLateForKeepAlive(LockConfiguration task) {
+    Duration left = Duration.between(ClockProvider.now(), task.getLockAtMostUntil());
+    Duration needed = task.getLockAtMostFor().dividedBy(3).multipliedBy(2);
+    return left.compareTo(needed) < 0 && isCalledByKeepAlive();
   }
 
   /** The server tells what is left of the lease, in whole milliseconds. */

@@ -12,6 +12,8 @@ import java.util.concurrent.ScheduledFuture;
 import java.util.concurrent.ScheduledThreadPoolExecutor;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.atomic.AtomicReference;
+import net.javacrumbs.shedlock.core.ClockProvider;
+import net.javacrumbs.shedlock.core.LockConfiguration;
 import net.javacrumbs.shedlock.core.SimpleLock;
 import net.javacrumbs.shedlock.support.KeepAliveLockProvider;
 import net.javacrumbs.shedlock.support.LockException;
@@ -110,6 +112,34 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
       task.join().orElseThrow().unlock();
       assertUnlocked("job");
     }
+  }
+
+  /** Returns a task that has waited so long for a node. */
+  private static LockConfiguration afterWaiting(Duration waited, Duration most, Duration least) {
+    return new LockConfiguration(ClockProvider.now().minus(waited), "job", most, least);
+  }
+
+  /** Otherwise all machines that have waited out an outage could run a short task in turn. */
+  @Test
+  void waitForANodeDoesNotUseUpLockAtLeastFor() {
+    var task = afterWaiting(Duration.ofMinutes(11), Duration.ofHours(1), Duration.ofMinutes(10));
+    getLockProvider().lock(task).orElseThrow().unlock();
+    assertLocked("job");
+  }
+
+  /** The keep-alive would find its own count ended after 30 minutes, and never extend the lock. */
+  @Test
+  void keepAliveGetsNoLockThatItWouldNotExtend() {
+    var task = afterWaiting(Duration.ofMinutes(31), Duration.ofHours(1), Duration.ZERO);
+    var executor = new ScheduledThreadPoolExecutor(0);
+    try {
+      assertThatThrownBy(() -> new KeepAliveLockProvider(getLockProvider(), executor).lock(task))
+          .isInstanceOf(LockException.class)
+          .hasMessageContaining("KeepAliveLockProvider");
+    } finally {
+      executor.shutdownNow();
+    }
+    assertThat(getLockProvider().lock(task)).isPresent();
   }
 
   @Test
