@@ -2,7 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;
-use std::process::{Child, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{fs, thread};
 
@@ -42,8 +42,8 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     fs::copy(package.join("examples/orders.rs"), src.join("bin/orders.rs")).unwrap();
     run(&mut cargo("build"));
 
-    let output =
-        run(dir.command(target.join("debug/readme"), "").env("STILE_ADDRS", &node.address));
+    let variables = [("STILE_ADDRS", &*node.address), ("STILE_RETRY_FOR", "1m")];
+    let output = run(dir.command(target.join("debug/readme"), "").envs(variables));
     assert!(output.contains("holding orders/42 with token"), "{output}");
 
     let worker = || run(dir.command(target.join("debug/orders"), &node.address).arg("receipts"));
@@ -52,8 +52,9 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     assert_eq!(outputs.concat().lines().count(), 10, "{outputs:?}");
 
     let variants =
-        [("shutdown", ""), ("variants", ""), ("variants", "exit"), ("variants", "exit close")];
+        [("shutdown", ""), ("variants", "close"), ("variants", "exit"), ("variants", "exit close")];
     thread::scope(|scope| {
+        scope.spawn(|| check_renewal_after_sigterm(&target.join("debug/shutdown")));
         for (name, args) in variants {
             let program = target.join("debug").join(name);
             scope.spawn(move || check_shutdown(&program, args));
@@ -61,18 +62,30 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     });
 }
 
-/// The argument `exit` turns on `free_after_exit`. Without `close`, `main` just ends.
+/// The argument `exit` turns on `free_after_exit`. With `close`, `main` closes the client.
 fn with_switches(program: &str) -> String {
-    let (builder, close) = ("stile_lock::Builder::from_env()", "locks.close().await;");
-    assert!(program.contains(builder) && program.contains(close));
+    let (builder, end) = ("stile_lock::Builder::from_env()", "Ok(()) //");
+    assert!(program.contains(builder) && program.contains(end));
     let has = |word: &str| format!("std::env::args().any(|arg| arg == {word:?})");
     let tied = format!("{builder}.free_after_exit(std::time::Duration::ZERO)");
     program
         .replace(builder, &format!("(if {} {{ {tied} }} else {{ {builder} }})", has("exit")))
-        .replace(close, &format!("if {} {{ {close} }}", has("close")))
+        .replace(end, &format!("if {} {{ locks.close().await; }} {end}", has("close")))
 }
 
 struct Worker(Child);
+
+impl Worker {
+    fn start(node: &Node, program: &Path, args: &str) -> Self {
+        let mut command = node.dir.command(program, args);
+        command.env("STILE_ADDRS", &node.address).env("STILE_RETRY_FOR", "1m");
+        Self(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap())
+    }
+
+    fn terminate(&self) {
+        run(Command::new("sh").args(["-c", &format!("kill -TERM {}", self.0.id())]));
+    }
+}
 
 impl Drop for Worker {
     fn drop(&mut self) {
@@ -92,29 +105,42 @@ fn check_shutdown(program: &Path, args: &str) {
         assert!(node.server.is_held("report").unwrap(), "{args}");
     };
     for stops_in_child in [false, true] {
-        let mut command = dir.command(program, args);
-        command.env("STILE_ADDRS", &node.address).env("STILE_RETRY_FOR", "1m");
-        let mut worker =
-            Worker(command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap());
-        let kill = format!("kill -TERM {}", worker.0.id());
-        let terminate = || run(dir.command("sh", "-c").arg(&kill));
-
+        let mut worker = Worker::start(&node, program, args);
         let pipe = open_when_read(&report);
         if !stops_in_child {
-            terminate();
+            worker.terminate();
             assert_stays_held();
         }
         drop(pipe);
         let mut lines = BufReader::new(worker.0.stdout.take().unwrap()).lines();
         assert_eq!(lines.next().unwrap().unwrap(), "publishing");
         if stops_in_child {
-            terminate();
+            worker.terminate();
         }
         assert_stays_held();
         drop(worker.0.stdin.take());
         assert!(worker.0.wait().unwrap().success(), "{args}");
         node.assert_released("report");
     }
+}
+
+/// The work may take longer than a lease, so the program must go on renewing its lock.
+fn check_renewal_after_sigterm(program: &Path) {
+    let node = Node::start_in(Dir::new(), "--default-lease=6s");
+    run(&mut node.dir.command("mkfifo", "report.txt"));
+    let (worker, locks) = (Worker::start(&node, program, ""), node.client());
+    let _pipe = open_when_read(&node.dir.0.join("report.txt"));
+    worker.terminate();
+    let mut last = Duration::MAX;
+    loop {
+        let left = locks.holder("report").unwrap().expect("the lease has ended").lease;
+        if left > last {
+            break;
+        }
+        last = left;
+        thread::sleep(Duration::from_millis(50));
+    }
+    drop(worker); // The work would go on when the pipe closes.
 }
 
 /// Opens a named pipe for writing, which blocks until the program reads it.
