@@ -6,7 +6,9 @@ import static org.awaitility.Awaitility.await;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.function.Consumer;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
 
@@ -44,15 +46,32 @@ class FastReleaseTest extends WithServer {
     }
   }
 
+  /** A release is fast only within a second of its grant, so a slow break gets a new grant. */
+  private <T> T freshlyBroken(String key, Callable<T> acquire, Consumer<T> discard)
+      throws Exception {
+    while (true) {
+      long start = System.nanoTime();
+      T held = acquire.call();
+      node.breakLock(key);
+      if (Duration.ofNanos(System.nanoTime() - start).toMillis() < 500) {
+        return held;
+      }
+      discard.accept(held);
+    }
+  }
+
   @Test
   void lossThatOnlyTheAnswerTellsIsLoggedAndReported() throws Exception {
     var options = DEFAULTS.withLease(HOUR);
-    StileLock lock = fast.acquire("a", options);
-    LockGroup group = fast.acquireAll(List.of("b", "c"), options);
-    node.breakLock("a");
-    node.breakLock("c");
-    lock.close();
-    group.close();
+    freshlyBroken("a", () -> fast.acquire("a", options), StileLock::detach).close();
+    freshlyBroken(
+            "c",
+            () -> fast.acquireAll(List.of("b", "c"), options),
+            group -> {
+              group.locks().get("c").detach();
+              group.close();
+            })
+        .close();
     await().until(() -> losses.size() == 2 && log.messages.size() == 2);
     assertThat(losses).map(StileEvent::key).containsExactlyInAnyOrder("a", "c");
     assertThat(log.messages).allMatch(text -> text.contains("no longer held"));

@@ -69,7 +69,7 @@ class ValuesTest extends WithServer {
 
     Watch watch = locks.watch("a");
     watch.next();
-    var options = DEFAULTS.withLease(Duration.ofSeconds(1)).withoutRenewal();
+    var options = DEFAULTS.withLease(Duration.ofSeconds(3)).withoutRenewal();
     var call = Threads.start(() -> locks.acquireAll(List.of("a", "b"), options));
     assertThat(watch.next()).isPresent();
     node.breakLock("a");

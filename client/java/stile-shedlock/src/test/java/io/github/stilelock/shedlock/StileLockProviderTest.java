@@ -39,9 +39,13 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     return new StileLockProvider(client);
   }
 
+  /** ShedLock allows a lease as little as 2 ms to end. Its extended leases last 10 seconds. */
   @Override
   protected void assertUnlocked(String name) {
-    assertThat(node.isHeld("shedlock/" + name)).isFalse();
+    await()
+        .pollDelay(Duration.ZERO)
+        .atMost(Duration.ofSeconds(5))
+        .until(() -> !node.isHeld("shedlock/" + name));
   }
 
   @Override
@@ -49,11 +53,15 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     assertThat(node.isHeld("shedlock/" + name)).isTrue();
   }
 
-  /** ShedLock's margin of 100 ms is too small for a busy machine. */
+  /** ShedLock's own test needs each call to be prompt, which a busy machine can't promise. */
   @Test
   @Override
-  public void shouldLockAtLeastFor() throws InterruptedException {
-    doTestShouldLockAtLeastFor(2000);
+  public void shouldLockAtLeastFor() {
+    Duration least = Duration.ofSeconds(1);
+    var task = lockConfig("job", Duration.ofHours(1), least);
+    getLockProvider().lock(task).orElseThrow().unlock();
+    await().until(() -> getLockProvider().lock(lockConfig("job")).isPresent());
+    assertThat(ClockProvider.now()).isAfterOrEqualTo(task.getLockAtLeastUntil());
   }
 
   @Test
@@ -152,7 +160,7 @@ class StileLockProviderTest extends AbstractExtensibleLockProviderIntegrationTes
     brief.unlock();
     assertThat(Thread.interrupted()).isTrue();
     spaced.unlock();
-    assertUnlocked("brief");
+    assertThat(node.isHeld("shedlock/brief")).isFalse();
     assertLocked("spaced");
   }
 

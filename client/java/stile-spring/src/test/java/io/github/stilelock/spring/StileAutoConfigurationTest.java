@@ -70,13 +70,28 @@ class StileAutoConfigurationTest {
   void fastReleaseDoesNotWaitForTheAnswer() {
     try (var node = new TestServer()) {
       unconfigured
-          .withPropertyValues("stile.addresses=" + node.addresses(), "stile.fast-release=true")
+          .withPropertyValues(
+              "stile.addresses=" + node.addresses(),
+              "stile.retry-for=60s",
+              "stile.fast-release=true")
           .run(
               context -> {
-                StileLock lock = context.getBean(Stile.class).acquire("door");
-                node.breakLock("door");
+                StileLock lock = freshlyBroken(context.getBean(Stile.class), node);
                 assertThatCode(lock::close).doesNotThrowAnyException();
               });
+    }
+  }
+
+  /** A release is fast only within a second of its grant, so a slow break gets a new grant. */
+  private static StileLock freshlyBroken(Stile client, TestServer node) throws Exception {
+    while (true) {
+      long start = System.nanoTime();
+      StileLock lock = client.acquire("door");
+      node.breakLock("door");
+      if (Duration.ofNanos(System.nanoTime() - start).toMillis() < 500) {
+        return lock;
+      }
+      lock.detach();
     }
   }
 

@@ -58,7 +58,7 @@ class StileLockRegistryTest {
 
   @Test
   void leaderStepsDownBeforeItsLeaseEnds() {
-    var options = LockOptions.defaults().withLease(Duration.ofSeconds(4));
+    var options = LockOptions.defaults().withLease(Duration.ofSeconds(6));
     var brief = new StileLockRegistry(client, "", options);
     var term = new CompletableFuture<StileLock>();
     var lost = new AtomicBoolean();

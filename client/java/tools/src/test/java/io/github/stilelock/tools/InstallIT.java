@@ -110,6 +110,7 @@ class InstallIT {
     builder.environment().put("MAVEN_OPTS", QUICK_START);
     builder.environment().keySet().removeIf(name -> name.startsWith("STILE_"));
     builder.environment().put("STILE_ADDRS", node.addresses());
+    builder.environment().put("STILE_RETRY_FOR", "1m");
     Process process = builder.start();
     processes.add(process);
     return process;
