@@ -114,10 +114,13 @@ fn calendar_period_is_recorded_if_the_servers_allow_it() -> Result<()> {
 fn try_finds_a_key_free_that_was_just_dropped() {
     let node = Node::start();
     let locks = node.client();
-    for _ in 0..1000 {
-        // On a busy machine, an attempt may get no answer in its 200 ms.
-        let lock = (0..100).find_map(|_| locks.acquire("door").if_free().ok()).unwrap();
-        drop(lock.expect("the key is free"));
+    let (mut answered, mut key) = (0, 0);
+    while answered < 1000 {
+        match locks.acquire(format!("door/{key}")).if_free() {
+            // A try that got no answer in its 200 ms may hold its key until the cancel arrives.
+            Err(error) if error.kind() == ErrorKind::Unanswered && key < 100 => key += 1,
+            lock => answered += lock.unwrap().map(|_| 1).expect("the key is free"),
+        }
     }
 }
 

@@ -94,14 +94,15 @@ async fn paused_clock_of_the_runtime_ends_no_lease() -> stile_lock::Result<()> {
 #[test]
 fn try_finds_a_key_free_that_was_just_dropped() {
     let node = Node::start();
+    let mut key = 0;
     for (runtime, builder) in setups(&node) {
         runtime.block_on(async {
             let (locks, mut answered) = (builder.connect().await.unwrap(), 0);
             while answered < 1000 {
-                match locks.acquire("door").if_free().await {
-                    // On a busy machine, an attempt may get no answer in its 200 ms.
-                    Err(error) => assert_eq!(error.kind(), ErrorKind::Unanswered),
-                    Ok(lock) => answered += lock.map(|_| 1).expect("the key is free"),
+                match locks.acquire(format!("door/{key}")).if_free().await {
+                    // A try that got no answer in its 200 ms may hold its key until the cancel arrives.
+                    Err(error) if error.kind() == ErrorKind::Unanswered => key += 1,
+                    lock => answered += lock.unwrap().map(|_| 1).expect("the key is free"),
                 }
             }
             locks.close().await;

@@ -28,10 +28,12 @@ fn recipe_makes_metrics_and_spans() -> Result<()> {
         _ = sender.send(event.kind);
     });
     let locks = builder.connect_blocking()?;
-    let wait = Duration::from_millis(50);
+    let hold = Duration::from_millis(50);
     let parent = tracers.tracer("app").in_span("order", |cx| {
         let lock = locks.acquire("door").lock()?;
-        assert!(locks.acquire("door").wait(wait).if_free()?.is_none());
+        // Unlike a short wait, this call waits for its answer.
+        assert!(locks.acquire("door").run_if_free(|_| Result::<()>::Ok(()))?.is_none());
+        std::thread::sleep(hold);
         locks.acquire("bad key").lock().unwrap_err();
         node.server.break_lock("door")?;
         lock.blocking_release().unwrap_err();
@@ -79,6 +81,6 @@ fn recipe_makes_metrics_and_spans() -> Result<()> {
         spans[3].attributes,
         [KeyValue::new("stile.key", std::sync::Arc::<str>::from("door"))]
     );
-    assert!(spans[3].end_time >= spans[3].start_time + wait);
+    assert!(spans[3].end_time >= spans[3].start_time + hold);
     Ok(())
 }
