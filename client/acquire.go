@@ -172,7 +172,7 @@ func (a *acquire) limitReached(now time.Time) time.Duration {
 			a.note(a.req.conn.endpoint, "no answer in time")
 		}
 	}
-	if a.awaitsServer && a.unservedAtEnd {
+	if a.awaitsServer && a.unservedAtEnd && !a.isIgnored(now) {
 		a.unservedAtEnd = false
 		return answerWay
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"time"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -28,4 +29,12 @@ func (c *Client) RunIfFree(ctx context.Context, key string, fn func(ctx context.
 		return false, err
 	}
 	return true, l.hold(ctx, fn, func() error { return l.endBlock(c.cfg.fastRelease) })
+}
+
+// ignoredAfter is the least time that a skipping block gives a node that answers only pings (SPEC.md 13.7).
+const ignoredAfter = 13 * time.Second
+
+// isIgnored reports whether a request is still unanswered when the search for a node would have ended.
+func (a *acquire) isIgnored(now time.Time) bool {
+	return a.req != nil && now.Sub(a.req.sent) >= max(ignoredAfter, a.c.cfg.retryFor+heldTop)
 }

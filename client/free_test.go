@@ -72,6 +72,23 @@ func TestRunIfFreeWaitsForANodeAndNotForTheKey(t *testing.T) {
 	}
 }
 
+func TestRunIfFreeGivesUpOnANodeThatAnswersOnlyPings(t *testing.T) {
+	virtual(t, func(w *world) {
+		d := newNode()
+		s := w.nodeServer("n0:5625", d)
+		s.script(func(c *sconn, r request4) {
+			if r.op != opA {
+				d.handle(c, r)
+			}
+		})
+		ran, err := w.client("n0:5625").RunIfFree(bg, "k", noWork)
+		if ran || !errors.Is(err, ErrTimeout) || errors.Is(err, ErrBusy) {
+			t.Errorf("%v, %v", ran, err)
+		}
+		w.wantMs("it returned", 13_000)
+	})
+}
+
 func TestRunIfFreeDoesNotWaitBehindAnOwnCall(t *testing.T) {
 	virtual(t, func(w *world) {
 		w.nodeServer("n0:5625", newNode())

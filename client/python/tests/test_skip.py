@@ -48,6 +48,16 @@ def test_the_call_looks_for_a_node_as_long_as_any_other(retry_for: float | None)
         assert world.ends(ordinary, 1) < 1
 
 
+def test_the_call_gives_up_on_a_node_that_answers_only_pings() -> None:
+    world = World("s1:1")
+    world.run(0.1)
+    world.servers["s1:1"].on["A"] = None
+    call = try_until_served(world)
+    assert 13 <= world.ends(call, 14) < 13.5
+    assert isinstance(call.error, stile.NotGranted)
+    assert call.error.unserved
+
+
 @pytest.mark.parametrize("answer", ["A door 7 30", "T door"])
 def test_after_a_failover_the_answer_decides(answer: str) -> None:
     world = World("s1:1")

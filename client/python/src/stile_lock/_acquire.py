@@ -13,7 +13,7 @@ from ._errors import NotGranted, StileError
 from ._held import Delivery, Grant, GrantHost
 from ._holding import Holding, parse_holding
 from ._line import Line, Place
-from ._route import GOOD, HELD_BY_SERVER, NOT_SERVING, Routed, RouteHost
+from ._route import GOOD, HELD_BY_SERVER, NOT_SERVING, RETRY_FOR, Routed, RouteHost
 from ._second_try import SecondTry
 from ._timers import NEVER, Timer
 
@@ -490,6 +490,10 @@ class Acquire(Routed):
         request = self._request
         refused = self._refused and (not request or now <= request.sent + HELD_BY_SERVER)
         refused = refused or self._place.refused_at is not None
+        if request and self.until_served and self._is_ignored(request, now):
+            self._note(request.conn, "no answer in time")
+            self._time_out(request, now, unserved=True)
+            return
         if self.until_served and (refused or not self._waits_for_key()):
             self._limit_try(now)
             return
@@ -497,6 +501,10 @@ class Acquire(Routed):
         if request and unserved and not refused:
             self._note(request.conn, "no answer in time")
         self._time_out(request, now, unserved)
+
+    def _is_ignored(self, request: Request, now: float) -> bool:
+        """Whether a node that answers pings has left the request unanswered for longer than a search takes."""
+        return now - request.sent >= max(RETRY_FOR, self.machine.retry_for or 0) + HELD_BY_SERVER
 
     def _before(self) -> list[Request]:
         """The older unanswered acquires of the key on the same connection."""
