@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.50.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20261229020913-dc3fac6664e3 // indirect
+require github.com/stile-lock/stile/client v0.0.0-20261229051140-543e6d32131e // indirect

@@ -5,7 +5,7 @@ go 1.26.0
 
 require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
-	github.com/stile-lock/stile/client v0.0.0-20261229020913-dc3fac6664e3
+	github.com/stile-lock/stile/client v0.0.0-20261229051140-543e6d32131e
 	github.com/stile-lock/stile/conformance v0.1.0
 	golang.org/x/net v0.61.0
 	golang.org/x/sys v0.49.0
