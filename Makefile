@@ -217,9 +217,9 @@ test-alloc:
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
 test-all: test-deps
-	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint nice-site
+	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint nice-site nice-test-seeds
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
-	$(MAKE) $(call JOBS,5) test-in-turn nice-api nice-test-seeds nice-test-model
+	$(MAKE) $(call JOBS,3) test-in-turn nice-api nice-test-model
 
 # These would disturb each other. Each leaves the processors idle at times, which the checks that yield can use.
 .PHONY: test-in-turn
@@ -234,7 +234,7 @@ certify-all:
 	$(CERTIFY) $(TESTEES)
 
 test-slow:
-	tools/test.sh slow -tags invariants -p 3
+	tools/test.sh slow -tags invariants -p 2
 
 test-seeds:
 	tools/test.sh ./server/sim -tags invariants -run 'TestSimulation(OfPartitions|OfQuorum)?$$' -seed 101 -runs 2000

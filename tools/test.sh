@@ -9,14 +9,16 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # The packages that start programs, wait in real time, or need more than Go. Every other
-# package is quick, a new one too. The longest are first, or they would run on alone. Load
-# disturbs conformance/cluster most, so the packages after it are those that only wait.
+# package is quick, a new one too. The longest is first, or it would run on alone. Its last
+# tests start many programs, so the last packages are those that depend least on time.
 slow=(
-  ./conformance/cluster ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron
-  ./conformance/mutants/cluster ./conformance/cmd/... ./tools/browser ./server/e2e ./tools/vet/...
-  ./tools/cmd/stilevet ./client/examples/... ./server/deploy/... ./tools/bench/cmd/... ./tools/bench/workload
-  ./tools/internal/manual ./tools/cmd/stile/shelldoc ./tools/bench/internal/relay ./tools/bench/internal/speed
+  ./tools/cmd/stile ./conformance/testee ./conformance/realnode ./client/stilecron ./conformance/mutants/cluster
+  ./conformance/cmd/... ./client/examples/... ./server/e2e ./tools/internal/manual ./tools/bench/cmd/...
+  ./tools/bench/workload ./tools/bench/internal/relay ./tools/bench/internal/speed ./tools/cmd/stile/shelldoc
+  ./tools/vet/... ./tools/cmd/stilevet ./server/deploy/...
 )
+# These are slow too. Each of them depends on time and can use up two processors, so it runs alone.
+alone=(./conformance/cluster ./tools/browser)
 # Its verdicts depend on time, so make test-all runs it apart from the others.
 certify=./conformance/certify
 # It needs the clients of all languages, so make test-all runs it after they are built.
@@ -27,11 +29,11 @@ tier=$1
 shift
 case $tier in
 quick)
-  others=$(tested "${slow[@]}" $certify $faults)
+  others=$(tested "${slow[@]}" "${alone[@]}" $certify $faults)
   packages=$(tested ./server/sim work | grep -vxF "$others")
   ;;
 slow) packages=$(tested "${slow[@]}") ;;
-all) packages=$(tested $certify "${slow[@]}" work) ;;
+all) packages=$(tested $certify "${slow[@]}" work | grep -vxF "$(tested "${alone[@]}")") ;;
 *) packages=$tier ;;
 esac
 
@@ -66,6 +68,11 @@ case $tier in slow | all | "$certify")
   ;;
 esac
 
+run() {
+  "$tools/gotestsum" --format "${GOTESTSUM_FORMAT:-pkgname}" --format-icons text -- -timeout 30m -count=1 -vet=off "$@"
+}
+status=0
+case $tier in slow | all) run "${alone[@]}" "$@" -p 1 || status=$? ;; esac
 # shellcheck disable=SC2086 # a word for each package
-"$tools/gotestsum" --format "${GOTESTSUM_FORMAT:-pkgname}" --format-icons text -- \
-  -timeout 30m -count=1 -vet=off $packages "$@"
+run $packages "$@" || status=$?
+exit $status
