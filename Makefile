@@ -319,6 +319,7 @@ tidy:
 
 generate:
 	cd protocol && $(GO) generate ./...
+	cp server/deploy/prometheus/alerts.yaml server/deploy/helm/stile/files/
 	$(GO) test -count=1 ./tools/cmd/stile/shelldoc -run TestReference -rewrite
 
 .PHONY: licenses

@@ -2,7 +2,9 @@ package deploy
 
 import (
 	"fmt"
+	"io/fs"
 	"os/exec"
+	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -19,6 +21,22 @@ func TestChartLint(t *testing.T) {
 		dir := t.TempDir()
 		writeFiles(t, dir, map[string]string{"values.yaml": "{" + values + "}"})
 		output(t, "helm", "lint", "--strict", chartDir, "--values="+dir+"/values.yaml")
+	}
+}
+
+// Some tools copy only the chart's folder, or drop links.
+func TestChartIsCompleteByItself(t *testing.T) {
+	err := filepath.WalkDir(chartDir, func(name string, entry fs.DirEntry, err error) error {
+		if err == nil && entry.Type()&fs.ModeSymlink != 0 {
+			t.Errorf("%s is a link", name)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if read(t, chartDir+"/files/alerts.yaml") != read(t, "prometheus/alerts.yaml") {
+		t.Error("the chart has other alerts than prometheus/alerts.yaml: edit that file, and run make generate")
 	}
 }
 

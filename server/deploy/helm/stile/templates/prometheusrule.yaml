@@ -1,6 +1,6 @@
 {{- if .Values.prometheusRule.enabled }}
 {{- $alerts := .Files.Get "files/alerts.yaml" | fromYaml }}
-{{- $groups := required "files/alerts.yaml has no rules: it must be a link to server/deploy/prometheus/alerts.yaml, or a copy" $alerts.groups }}
+{{- $groups := required "files/alerts.yaml has no rules: it must be a copy of server/deploy/prometheus/alerts.yaml" $alerts.groups }}
 {{- /* Each metric gets this release's job, or two releases would both raise every alert. */}}
 {{- $job := printf "job=%q" (include "stile.job" .) }}
 {{- range $groups }}
