@@ -120,6 +120,15 @@ serviceAccountName: ""
 dnsPolicy: ""
 dnsConfig: {}
 
+# Further entries for the pods, in the form that Kubernetes has for each. The first two go into the container stiled.
+extraEnv: []
+extraVolumeMounts: []
+extraVolumes: []
+extraContainers: []
+
+# Further labels for all objects of the chart, and for the pods.
+commonLabels: {}
+
 # The nodes always reach each other. The lists have the form of `from` in a NetworkPolicy.
 networkPolicy:
   enabled: true
@@ -136,3 +145,5 @@ serviceMonitor:
 prometheusRule:
   enabled: false
   labels: {}
+  # The names of alerts to leave out, such as StileLockHeldLong.
+  disabledAlerts: []

@@ -45,6 +45,20 @@
     {{- fail (printf "settings.%s is decided by the chart: remove it, and see the chart's own values in `helm show values`" $setting) -}}
   {{- end -}}
 {{- end -}}
+{{- $ownNames := dict
+  "commonLabels" `^(app\.kubernetes\.io/(name|instance|component|managed-by)|helm\.sh/chart)$`
+  "extraEnv" "^(POD_NAME|GOMEMLIMIT|SSL_CERT_FILE|STILE_((ADMIN_)?(ADDRS|SECRET_FILE)|TLS_.*))$"
+  "extraVolumes" "^(state|config|secrets|tls)$"
+  "extraContainers" "^stiled$" -}}
+{{- range $value, $pattern := $ownNames -}}
+  {{- range $key, $entry := get $.Values $value | default list -}}
+    {{- $given := $key -}}
+    {{- if kindIs "map" $entry }}{{ $given = $entry.name }}{{ end -}}
+    {{- if regexMatch $pattern $given -}}
+      {{- fail (printf "%s has %s, a name that the chart uses itself: remove it, or choose another name" $value $given) -}}
+    {{- end -}}
+  {{- end -}}
+{{- end -}}
 {{- if and .Values.leaving (ne .Values.mode "quorum") -}}
   {{- fail "leaving is only for quorum mode: set leaving=0, and lower replicas in one step" -}}
 {{- end -}}

@@ -7,13 +7,19 @@ app.kubernetes.io/name: stile
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{/* The namespace and the labels of an object. Further labels may follow. */}}
+{{/* The namespace and the labels of an object. */}}
 {{- define "stile.metadata" -}}
-namespace: {{ .Release.Namespace | quote }}
-labels:
-  {{- include "stile.selector" . | nindent 2 }}
-  app.kubernetes.io/managed-by: {{ .Release.Service }}
-  helm.sh/chart: {{ print "stile-" .Chart.Version | replace "+" "_" | quote }}
+{{- include "stile.metadataWith" (list . dict) -}}
+{{- end -}}
+
+{{/* The same with further labels. The arguments are the context and those labels. */}}
+{{- define "stile.metadataWith" -}}
+{{- $root := index . 0 -}}
+{{- $own := include "stile.selector" $root | fromYaml -}}
+{{- $_ := set $own "app.kubernetes.io/managed-by" $root.Release.Service -}}
+{{- $_ := set $own "helm.sh/chart" (print "stile-" $root.Chart.Version | replace "+" "_") -}}
+namespace: {{ $root.Release.Namespace | quote }}
+labels: {{- merge dict (index . 1 | default dict) $own ($root.Values.commonLabels | default dict) | toYaml | nindent 2 }}
 {{- end -}}
 
 {{- define "stile.secret" -}}

@@ -3,8 +3,7 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "stile.name" . }}-admin
-  {{- include "stile.metadata" . | nindent 2 }}
-    app.kubernetes.io/component: admin
+  {{- include "stile.metadataWith" (list . (dict "app.kubernetes.io/component" "admin")) | nindent 2 }}
 spec:
   clusterIP: None
   # Operators need the admin port most when no node is ready.

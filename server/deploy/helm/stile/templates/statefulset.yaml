@@ -20,7 +20,7 @@ spec:
     matchLabels: {{- include "stile.selector" . | nindent 6 }}
   template:
     metadata:
-      labels: {{- merge (include "stile.selector" . | fromYaml) .Values.podLabels | toYaml | nindent 8 }}
+      labels: {{- merge (include "stile.selector" . | fromYaml) .Values.podLabels (.Values.commonLabels | default dict) | toYaml | nindent 8 }}
       annotations:
         # A node reads its peers and settings only at its start. It reloads accounts, secrets and certificates.
         checksum/settings: {{ pick .Values "replicas" "settings" | toJson | sha256sum | quote }}
@@ -91,6 +91,9 @@ spec:
             {{- /* A single node would refuse STILE_TLS_CA, so the CA stands in for those of the system. */}}
             - {name: {{ ternary "STILE_TLS_CA" "SSL_CERT_FILE" $hasPeers }}, value: /etc/stile/tls/ca.crt}
             {{- end }}
+            {{- with .Values.extraEnv }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
           ports:
             - {name: stile, containerPort: 5625}
             - {name: admin, containerPort: 5626}
@@ -134,6 +137,12 @@ spec:
             {{- if .Values.tls.enabled }}
             - {name: tls, mountPath: /etc/stile/tls, readOnly: true}
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
+        {{- with .Values.extraContainers }}
+        {{- toYaml . | nindent 8 }}
+        {{- end }}
       volumes:
         - name: config
           configMap: {name: {{ $name }}}
@@ -142,6 +151,9 @@ spec:
         {{- if .Values.tls.enabled }}
         - name: tls
           secret: {secretName: {{ include "stile.tlsSecret" . | quote }}, defaultMode: 0440}
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
