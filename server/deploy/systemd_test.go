@@ -14,6 +14,7 @@ import (
 	"regexp"
 	"runtime"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -26,6 +27,19 @@ func read(t *testing.T, name string) string {
 		t.Fatal(err)
 	}
 	return string(text)
+}
+
+// stiled needs five descriptors for a connection if all its ports are on, and keeps 256 for itself.
+func TestUnitAllowsTheDefaultConnections(t *testing.T) {
+	limit := regexp.MustCompile(`(?m)^LimitNOFILE=(\d+)$`).FindStringSubmatch(read(t, "systemd/stiled.service"))
+	if limit == nil {
+		t.Fatal("the unit has no LimitNOFILE")
+	}
+	files, err := strconv.Atoi(limit[1])
+	needed := 5*settings(t, nil, nil, strings.NewReplacer()).MaxConnections + 256
+	if err != nil || files < needed {
+		t.Errorf("%s, want at least %d", limit[0], needed)
+	}
 }
 
 func TestExampleSettings(t *testing.T) {
