@@ -304,7 +304,7 @@ func (l *Log) run() {
 			}
 		}
 		if batch.Len() > 0 || ends && l.dropped.Load() > l.told {
-			l.write(batch.Bytes())
+			l.write(escapeInvisible(batch.Bytes()))
 		}
 	}
 }

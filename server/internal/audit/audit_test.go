@@ -44,6 +44,22 @@ func content(path string) string {
 	return string(b)
 }
 
+func TestInvisibleCharactersAreEscaped(t *testing.T) {
+	const text = "é\x7f\u009b2J\u202e\U000e0041\\🔒"
+	path := filepath.Join(t.TempDir(), "audit.log")
+	l := open(t, path)
+	l.Add([]byte(text), &Entry{Client: text, Value: text, Ended: "released"})
+	l.Close(time.Minute)
+	if strings.Count(content(path), `"é\u007f\u009b2J\u202e\udb40\udc41\\🔒"`) != 3 {
+		t.Errorf("%q", content(path))
+	}
+	var line Line
+	must(t, json.Unmarshal([]byte(content(path)), &line))
+	if line.Key != text || line.Client != text || line.Value != text {
+		t.Errorf("%+v", line)
+	}
+}
+
 func TestLinesAndRotation(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "audit.log")
 	l := open(t, path, "a/", "b")
