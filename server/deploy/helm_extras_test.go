@@ -63,3 +63,13 @@ func TestChartRefusesItsOwnNames(t *testing.T) {
 		wantTemplateError(t, chartDir, values, text)
 	}
 }
+
+func TestChartScrapesWithAnotherKey(t *testing.T) {
+	all := renderChart(t, "serviceMonitor: {enabled: true}", "serviceMonitor: {enabled: true, secretKey: scrape}")
+	for i, want := range []string{"read", "scrape"} {
+		got := all[i].monitor.Spec.Endpoints[0].Authorization.Credentials
+		if got.Name != "stile" || got.Key != want {
+			t.Errorf("Prometheus reads %v, want the key %s", got, want)
+		}
+	}
+}

@@ -141,6 +141,8 @@ networkPolicy:
 serviceMonitor:
   enabled: false
   interval: 15s
+  # The key of the Secret that Prometheus sends. It must contain one secret, and no line end.
+  secretKey: read
   labels: {}
 prometheusRule:
   enabled: false

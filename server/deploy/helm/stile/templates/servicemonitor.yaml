@@ -13,7 +13,7 @@ spec:
     - port: admin
       interval: {{ .Values.serviceMonitor.interval }}
       authorization:
-        credentials: {name: {{ include "stile.secret" . | quote }}, key: read}
+        credentials: {name: {{ include "stile.secret" . | quote }}, key: {{ .Values.serviceMonitor.secretKey | default "read" | quote }}}
       {{- if .Values.tls.enabled }}
       scheme: https
       tlsConfig:
