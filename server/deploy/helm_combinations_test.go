@@ -164,7 +164,8 @@ func (c combination) checkNode() {
 	c.want("HTTP", node.HTTP == ":5627", c.has("http"))
 	c.want("forwarding", slices.Contains(stiled.Args, "--listen-forward=:5628"), !c.has("service: {enabled: false"))
 	c.want("accounts", node.AccountsFile != "", c.has("accounts"))
-	c.want("further settings", node.MaxHeld == 20000000, c.has("settings"))
+	c.want("further settings", node.MaxHeld == 20000000, c.has("settings: {max-held"))
+	c.want("the audit log", node.AuditLog == "/dev/stdout", c.has("audit-log"))
 	c.want("generated secrets", c.secret != nil, !c.has("own-secrets"))
 	c.want("GOMEMLIMIT", env["GOMEMLIMIT"], fmt.Sprint(stiled.Resources.Limits.Memory().Value()/8*7))
 	toStop := *c.set.Spec.Template.Spec.TerminationGracePeriodSeconds - stiled.Lifecycle.PreStop.Sleep.Seconds
