@@ -228,6 +228,7 @@ type disk struct {
 	rewriting bool   // that is the write under way
 	rewriteAt uint64 // the rewrite needs a snapshot that begins after this entry: see awaitsSnapshot
 	compactTo uint64 // before the next write, remove the entries up to this one; 0: none
+	newFile   bool   // buf begins a snapshot. In a file of its own, it keeps no earlier entries on the disk.
 
 	// As last written, or about to be.
 	hard    *pb.HardState
@@ -252,6 +253,7 @@ func (d *disk) add(msg *pb.Message) {
 		}
 		d.buf = appendEntry(d.buf, e)
 		d.high = max(d.high, e.GetIndex())
+		d.newFile = d.newFile || kindOf(e) == entryBegin
 	}
 	if len(msg.GetResponses()) > 0 || len(msg.GetEntries()) > 0 {
 		d.waiting = append(d.waiting, msg)
@@ -271,6 +273,9 @@ func (m *Member) write() {
 		return
 	}
 	d.began = m.now
+	if d.newFile {
+		d.newFile, d.compactTo = false, max(d.compactTo, m.storage.base.GetIndex())
+	}
 	if d.rewrite && d.compactTo != math.MaxUint64 {
 		d.compactTo = 0 // all files go then
 	}
@@ -341,6 +346,7 @@ func (m *Member) written() {
 			m.storage.clear()
 			m.storage.setBase(snap.GetMetadata())
 			m.replaced(snap.GetMetadata())
+			d.compactTo = max(d.compactTo, snap.GetMetadata().GetIndex()) // the new log may need the space of the old one
 		}
 		for _, e := range msg.GetEntries() {
 			m.storage.add(e)

@@ -19,6 +19,7 @@ type voter struct {
 	synced    contract.Engine // what the node would know of the members after a power cut
 	interrupt func()          // what a crash does to the write under way; nil: there is none
 	filesLost bool            // and not written again yet
+	compacted uint64          // the index of the last Compact
 	woken     bool            // a call of Tick is due now
 }
 
@@ -73,7 +74,10 @@ func (p *process) Write(index uint64, batch []byte) {
 }
 
 func (p *process) Compact(index uint64, head []byte) {
-	p.s.count("compactions")
+	if index != p.compacted { // else it only begins a file
+		p.s.count("compactions")
+	}
+	p.compacted = index
 	p.writeLog(0.02, func() error { return p.wal.Compact(index, head) })
 }
 

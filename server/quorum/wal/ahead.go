@@ -73,7 +73,10 @@ func (f *aheadFile) Write(b []byte) (int, error) {
 		if err := f.checkSize(); err != nil {
 			return 0, err
 		}
-		unused = f.step + int64(len(filler))
+		unused = int64(len(filler))
+		if s.size > 0 { // the head of a file comes before the removal of the old ones, perhaps on a full disk
+			unused += f.step
+		}
 		b = appendFiller(b, s.size+int64(length), unused)
 	}
 	if _, err := f.file.WriteAt(b, s.size); err != nil {
