@@ -88,6 +88,17 @@ func (c *Change) KeyHash() uint64 {
 	return HashKey(c.Key)
 }
 
+// Subject identifies the grant or the request that a row of a snapshot describes. It is the same on every node.
+func (c *Change) Subject() [16]byte {
+	switch c.Kind {
+	case FinishedEarlier:
+		return c.Pair
+	case WaiterQueued:
+		return encodeFingerprint(fingerprintOf(c.Key, &c.Nonce))
+	}
+	return encodeFingerprint(tokenFingerprint(c.Key, c.Token))
+}
+
 // Changes returns the changes that the calls since the last Changes have made, in order.
 // The slice and its keys are valid until the next call of a method.
 func (s *Shard) Changes() []Change {

@@ -11,7 +11,8 @@
 //   - election.go: when to become a candidate, step down, or hand the role off, so that the order
 //     of the list of peers decides
 //   - request.go: the handoff that an operator asks for
-//   - table.go: the lock table as a product of the log, and snapshots of it within the log
+//   - table.go: the lock table as a product of the log
+//   - snapshot.go: snapshots of the table within the log
 //   - clock.go: how much of a lease is left when a node reads an old entry
 //   - storage.go: the log on the disk
 //   - tail.go, readback.go, enginelog.go: the part of it that is in memory, and how the rest is read

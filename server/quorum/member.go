@@ -220,6 +220,7 @@ func (m *Member) begin() {
 		Logger: logger{},
 	})
 	must(err)
+	m.table.begins, m.table.open = nil, false
 	// The engine passes on only what follows these.
 	m.committed(m.storage.older.controlEntries)
 	m.applied = max(m.applied, m.storage.older.last)
@@ -407,9 +408,8 @@ func (m *Member) committed(entries []*pb.Entry) {
 		m.table.noteClock(e)
 		if e.GetType() != pb.EntryNormal {
 			m.configure(e)
-		} else if kindOf(e) == entryBegin {
-			m.table.begins = &pb.SnapshotMetadata{Index: new(e.GetIndex() - 1), ConfState: m.conf}
 		}
+		m.noteSnapshot(e)
 	}
 }
 

@@ -84,8 +84,7 @@ func (m *Member) trimTail() {
 	if m.cfg.Read == nil || m.disk.repairs() {
 		return
 	}
-	// After a handoff, the table may be ahead of this node's disk, and so of the engine.
-	upTo := min(m.table.at, m.applied)
+	upTo := m.table.at
 	if m.readsBack() {
 		upTo = m.applied
 	}

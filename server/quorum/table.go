@@ -5,14 +5,12 @@ import (
 	"errors"
 	"log/slog"
 	"math"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/internal/contract"
-	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -39,14 +37,6 @@ const (
 	// changesLog is how many bytes of changes the shards can make before the next are proposed.
 	changesLog = 64 << 20
 
-	// maxParts is how many parts of a snapshot are under way, so that changes don't wait behind
-	// them for long. A part has the rows that are read under one hold of a shard's lock.
-	maxParts = 16
-
-	// partEvery paces a snapshot, so that it leaves the processors and the disks to the clients. A
-	// million locks take about 8 s.
-	partEvery = 2 * time.Millisecond
-
 	// applyAtOnce is how many bytes of entries are applied before other events get their turn.
 	applyAtOnce = 1 << 20
 )
@@ -66,19 +56,21 @@ type table struct {
 	term     uint64        // of that entry
 	complete bool          // all earlier entries, or a snapshot, are in it
 	clock    time.Duration // in the last committed entry: see clock.go
+	made     uint64        // it has the changes up to this entry already, as this node has made them
 
 	// A node that steps down with uncommitted changes reads its log again. The history must get each end
 	// of a grant once, and the audit log those that this node has made.
 	reported    uint64 // the last entry whose changes the table has reported as committed
 	doubtedTerm uint64 // in which this node has made such changes
 
-	// Snapshots within the log.
+	// Snapshots within the log: see snapshot.go.
 	begun  uint64               // the last entryBegin in the table
 	begins *pb.SnapshotMetadata // the position before the last committed entryBegin
+	open   bool                 // no committed entryEnd follows that entry
 	bytes  int                  // length of the log
 	before int                  // length of the log before that entry
 	size   int                  // length of the last snapshot
-	asked  uint64               // a member needs one that begins after this entry: see rewrite.go
+	asked  uint64               // a member needs one that begins after this entry: see askForSnapshot
 	row    int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
 
 	// Of the active node.
@@ -98,17 +90,6 @@ type table struct {
 }
 
 type sent struct{ index, pos uint64 }
-
-// snapshot is one that is being written into the log.
-type snapshot struct {
-	rows  replication.Source
-	buf   []byte // rows that are not proposed yet
-	at    uint64 // the position in the log of changes at which they were true
-	next  Time   // when the next part is due
-	more  bool
-	begun bool // its first entry is proposed
-	ended bool // and its last one
-}
 
 func (t *table) serves() bool { return t.log != nil }
 
@@ -139,7 +120,7 @@ func (m *Member) restart() {
 	base := m.base()
 	t.at, t.term = base.GetIndex(), base.GetTerm()
 	t.complete = t.at == firstIndex
-	t.begun, t.begins, t.bytes, t.before, t.size = 0, nil, 0, 0, 0
+	t.made, t.begun, t.bytes, t.before, t.size = 0, 0, 0, 0, 0
 	m.applied = max(m.applied, t.at)
 }
 
@@ -157,6 +138,7 @@ func (t *table) clear() {
 func (m *Member) replaced(base *pb.SnapshotMetadata) {
 	m.log(slog.LevelDebug, "log replaced by that of the active node", slog.Uint64("index", base.GetIndex()))
 	m.setConf(base.GetConfState())
+	m.table.begins, m.table.open = nil, false
 	m.table.clear()
 	m.restart()
 }
@@ -213,7 +195,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == entryVersion {
 		return m.applyVersion(e)
 	}
-	own := t.serves() && e.GetTerm() == m.ledTerm
+	own := t.serves() && e.GetTerm() == m.ledTerm || t.at <= t.made
 	if known := own || kind == entryRows && t.complete; !known {
 		if err := m.applyRecords(e); err != nil {
 			return err
@@ -258,28 +240,6 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 		}
 	}
 	return nil
-}
-
-// compact removes the log before the last snapshot, which is complete now.
-func (m *Member) compact() {
-	t := &m.table
-	if t.begins.GetIndex()+1 != t.begun {
-		return // the next snapshot has begun already
-	}
-	m.storage.compact(t.begins.GetIndex(), t.begins.GetConfState())
-	t.bytes -= t.before
-	t.before = 0
-	m.disk.compactTo = t.begins.GetIndex()
-}
-
-// newLearner reports whether the log begins before a learner was added. It refuses such a log.
-func (m *Member) newLearner() bool {
-	if len(m.conf.GetLearners()) == 0 {
-		return false
-	}
-	_, base, err := m.storage.InitialState()
-	must(err)
-	return slices.ContainsFunc(m.conf.GetLearners(), func(id uint64) bool { return !slices.Contains(base.GetLearners(), id) })
 }
 
 // promote makes this node active when it is the leader, and its table has all that was committed
@@ -344,7 +304,7 @@ func (m *Member) demote() (lost bool) {
 		t.clear()
 		m.restart()
 	} else {
-		t.at, t.term = t.last, m.ledTerm
+		t.made = min(t.last, m.commit) // a majority may be ahead of this node's disk
 	}
 	t.log, t.reader, t.snap = nil, nil, nil
 	t.to.Committed(math.MaxUint64)
@@ -399,58 +359,6 @@ func (m *Member) propose() {
 			return
 		}
 	}
-}
-
-// nextRows returns the snapshot if it has something to propose now.
-func (m *Member) nextRows() *snapshot {
-	t := &m.table
-	s := t.snap
-	if s == nil {
-		due := t.bytes > m.period() || m.newLearner() || t.asked > m.storage.base.GetIndex()
-		if !due || m.handoff != nil {
-			return nil
-		}
-		s = &snapshot{
-			rows: replication.NewSource(t.to.Shards(), t.to.With, t.log, t.to.Now, (*locktable.Shard).Snapshot),
-			at:   t.log.Pos(), next: m.now, more: true,
-		}
-		t.snap = s
-		return s
-	}
-	if len(s.buf) > 0 || !s.begun {
-		return s
-	}
-	if s.ended || len(t.pending)+len(t.sent) >= maxParts {
-		return nil
-	}
-	if m.now < s.next {
-		m.wake(s.next)
-		return nil
-	}
-	s.next = max(s.next, m.now-maxParts*partEvery) + partEvery
-	s.at = t.reader.Pos()
-	for len(s.buf) == 0 && s.more {
-		s.buf, s.at, s.more = s.rows.Rows(maxEntry-entryHeader, s.buf)
-	}
-	return s
-}
-
-// takeRows appends the next part of the snapshot to the entry in buf, and returns its kind.
-func (m *Member) takeRows(s *snapshot) (kind byte) {
-	t := &m.table
-	switch {
-	case !s.begun:
-		s.begun, t.versionDue = true, t.version >= versions.Agreed
-		// Rows don't have the epoch.
-		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epoch})
-		return entryBegin
-	case len(s.buf) > 0:
-		t.buf = append(t.buf, s.buf...)
-		s.buf = s.buf[:0]
-		return entryRows
-	}
-	s.ended = true
-	return entryEnd
 }
 
 // proposed learns the index of the entries that this node has proposed.

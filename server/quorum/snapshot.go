@@ -1,0 +1,222 @@
+package quorum
+
+import (
+	"math"
+	"slices"
+	"time"
+
+	pb "go.etcd.io/raft/v3/raftpb"
+
+	"github.com/stile-lock/stile/server/internal/versions"
+	"github.com/stile-lock/stile/server/locktable"
+	"github.com/stile-lock/stile/server/replication"
+)
+
+// A snapshot belongs to the log, and not to the node that has begun it. The next active node adds the rows that
+// are missing. So the log has each row once, however often the role moves (quorum.md 6).
+
+const (
+	// maxParts is how many parts of a snapshot are under way, so that changes don't wait behind
+	// them for long. A part has the rows that are read under one hold of a shard's lock.
+	maxParts = 16
+
+	// partEvery paces a snapshot, so that it leaves the processors and the disks to the clients. A
+	// million locks take about 8 s.
+	partEvery = 2 * time.Millisecond
+
+	// skipFaster is how much faster a snapshot passes rows that the log has already.
+	skipFaster = 16
+)
+
+// snapshot is one that this node is writing into the log.
+type snapshot struct {
+	rows  replication.Source
+	buf   []byte // rows that are not proposed yet
+	at    uint64 // the position in the log of changes at which they were true
+	next  Time   // when the next part is due
+	more  bool
+	begun bool // its first entry is proposed
+	ended bool // and its last one
+
+	// Of a snapshot that was begun in an earlier term. Changes keep its rows up to date, so none is needed twice.
+	earlier      map[row]struct{}
+	read, readTo uint64 // the entries after the first and up to the second may have further rows
+}
+
+// row identifies a row of a snapshot.
+type row struct {
+	kind    locktable.ChangeKind
+	subject [16]byte
+}
+
+// eachRow calls f with each row, and with its bytes. The rows are from the table, or from committed entries.
+func eachRow(part []byte, f func(id row, encoded []byte)) {
+	var rec replication.Record
+	for len(part) > 0 {
+		rest, err := replication.DecodeRecord(part, &rec)
+		must(err)
+		f(row{rec.Change.Kind, rec.Change.Subject()}, part[:len(part)-len(rest)])
+		part = rest
+	}
+}
+
+// lengthOfPart returns the bytes of the first rows that fit into an entry.
+func lengthOfPart(rows []byte) (length int) {
+	const most = maxEntry - entryHeader
+	if len(rows) <= most {
+		return len(rows)
+	}
+	end := 0
+	eachRow(rows, func(_ row, encoded []byte) {
+		end += len(encoded)
+		if end <= most {
+			length = end
+		}
+	})
+	return length
+}
+
+// noteSnapshot takes a committed entry.
+func (m *Member) noteSnapshot(e *pb.Entry) {
+	t := &m.table
+	switch kindOf(e) {
+	case entryBegin:
+		t.begins = &pb.SnapshotMetadata{Index: new(e.GetIndex() - 1), ConfState: m.conf}
+		t.open = true
+	case entryEnd:
+		t.open = false
+	}
+}
+
+// compact removes the log before the last snapshot, which is complete now.
+func (m *Member) compact() {
+	t := &m.table
+	if t.begins.GetIndex()+1 != t.begun {
+		return // the next snapshot has begun already
+	}
+	m.storage.compact(t.begins.GetIndex(), t.begins.GetConfState())
+	t.bytes -= t.before
+	t.before = 0
+	m.disk.compactTo = t.begins.GetIndex()
+}
+
+// newLearner reports whether the log begins before a learner was added. It refuses such a log.
+func (m *Member) newLearner() bool {
+	if len(m.conf.GetLearners()) == 0 {
+		return false
+	}
+	_, base, err := m.storage.InitialState()
+	must(err)
+	return slices.ContainsFunc(m.conf.GetLearners(), func(id uint64) bool { return !slices.Contains(base.GetLearners(), id) })
+}
+
+// dueSnapshot returns the snapshot that the active node is to write now, nil if there is none.
+func (m *Member) dueSnapshot() *snapshot {
+	t := &m.table
+	continues := t.open && !m.awaitsSnapshot() // the rows may be in lost files
+	due := t.bytes > m.period() || m.newLearner() || t.asked > m.storage.base.GetIndex()
+	if !continues && !due {
+		return nil
+	}
+	s := &snapshot{
+		rows: replication.NewSource(t.to.Shards(), t.to.With, t.log, t.to.Now, (*locktable.Shard).Snapshot),
+		at:   t.log.Pos(), next: m.now, more: true,
+	}
+	if continues {
+		s.begun, s.earlier = true, map[row]struct{}{}
+		s.read, s.readTo = t.begins.GetIndex(), t.at
+		t.versionDue = t.version >= versions.Agreed // the earlier term may have ended before that entry
+	}
+	return s
+}
+
+// nextRows returns the snapshot if it has something to propose now.
+func (m *Member) nextRows() *snapshot {
+	t := &m.table
+	s := t.snap
+	if s != nil && (len(s.buf) > 0 || !s.begun) {
+		return s
+	}
+	if m.handoff != nil {
+		return nil // the successor goes on with it
+	}
+	if s == nil || s.read < s.readTo && m.awaitsSnapshot() {
+		s = m.dueSnapshot()
+		t.snap = s
+	}
+	if s == nil || !s.begun {
+		return s
+	}
+	if s.ended || len(t.pending)+len(t.sent) >= maxParts {
+		return nil
+	}
+	s.next = max(s.next, m.now-maxParts*partEvery)
+	s.at = t.reader.Pos()
+	for len(s.buf) == 0 && s.more {
+		if m.now < s.next {
+			m.wake(s.next)
+			return nil
+		}
+		if s.read == s.readTo {
+			s.readTable()
+		} else if !m.readEarlierRows(s) {
+			return nil // until ReadEnded
+		}
+	}
+	return s
+}
+
+// readEarlierRows notes the rows in the next entries of earlier terms. It reports false if those are not in memory.
+func (m *Member) readEarlierRows(s *snapshot) bool {
+	entries, err := m.storage.Entries(s.read+1, s.readTo+1, 2*maxEntry)
+	must(err) // the log keeps an open snapshot
+	for _, e := range entries {
+		if kindOf(e) == entryRows {
+			eachRow(e.GetData()[entryHeader:], func(id row, _ []byte) { s.earlier[id] = struct{}{} })
+		}
+		s.read++
+	}
+	if len(entries) > 0 {
+		s.next += partEvery
+	}
+	return len(entries) > 0
+}
+
+// readTable puts the next rows into buf, except those that the log has.
+func (s *snapshot) readTable() {
+	// All that was true at one position: a change must not overtake any of these rows.
+	s.buf, s.at, s.more = s.rows.Rows(math.MaxInt, s.buf)
+	all := len(s.buf)
+	if all == 0 {
+		return
+	}
+	if len(s.earlier) > 0 {
+		missing := s.buf[:0]
+		eachRow(s.buf, func(id row, encoded []byte) {
+			if _, written := s.earlier[id]; !written {
+				missing = append(missing, encoded...)
+			}
+		})
+		s.buf = missing
+	}
+	s.next += max(partEvery*Time(len(s.buf))/Time(all), partEvery/skipFaster)
+}
+
+// takeRows appends the next part of the snapshot to the entry in buf, and returns its kind.
+func (m *Member) takeRows(s *snapshot) (kind byte) {
+	t := &m.table
+	switch {
+	case !s.begun:
+		s.begun, t.versionDue = true, t.version >= versions.Agreed
+		// Rows don't have the epoch.
+		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epoch})
+		return entryBegin
+	case len(s.buf) > 0:
+		length := lengthOfPart(s.buf)
+		t.buf = append(t.buf, s.buf[:length]...)
+		s.buf = slices.Delete(s.buf, 0, length)
+		return entryRows
+	}
+	s.ended = true
+	return entryEnd
+}
