@@ -36,6 +36,7 @@ func (l *engineLog) Snapshot() (*pb.Snapshot, error) {
 
 // Entries returns none if the first one must be read from the disk, and orders that. The engine asks for such
 // entries only to send them, as it has applied them. It then sends an empty message, and asks again later.
+// That is beyond the contract of raft.Storage, so enginelog_test.go pins it.
 func (l *engineLog) Entries(from, to, maxSize uint64) ([]*pb.Entry, error) {
 	switch {
 	case from <= l.base.GetIndex():
