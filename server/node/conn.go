@@ -87,6 +87,8 @@ type conn struct {
 	// pendingAt is when the sweep for idle connections last found a pending acquire. Only
 	// that sweep uses it.
 	pendingAt locktable.Time
+
+	inputEnded bool // only the reader uses it
 }
 
 const (
@@ -158,6 +160,9 @@ func (c *conn) serve() {
 	if graceful {
 		c.out.drain()
 		c.reach(answered)
+		if c.endTunnel(p) {
+			return
+		}
 		c.linger()
 	}
 	c.base.Close()
@@ -297,6 +302,7 @@ func (c *conn) read() (graceful bool) {
 			goOn = c.handleLines(now)
 		}
 		inputEnded := err != nil && errors.Is(err, io.EOF)
+		c.inputEnded = inputEnded
 		timedOut := err != nil && errors.Is(err, os.ErrDeadlineExceeded)
 		pauseEnds := timedOut && !c.closing.Load() && c.pause.until != 0
 		if goOn && (pauseEnds || inputEnded && len(c.pause.postponed) > 0) {

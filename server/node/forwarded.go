@@ -53,6 +53,18 @@ func (c *conn) acceptTunnel(line []byte) {
 	c.tunneled = c.n.forwarder.Accept(c.nc, line, onlyCertificates && !c.isOfANode())
 }
 
+// endTunnel closes the connection if it is a tunnel whose client has closed it, and reports that. p may be nil.
+func (c *conn) endTunnel(p *proxied) bool {
+	if p == nil || p.CloseSecond == nil || !c.inputEnded {
+		return false
+	}
+	if c.tls != nil {
+		_ = c.tls.CloseWrite() // the end of the tunnel tells the client the same
+	}
+	p.CloseSecond()
+	return true
+}
+
 // Released clients fail a call that loses its connections twice within 3 s, unless the call was refused in
 // between and has begun a new round (SPEC.md 13.7). So a young connection is refused for one round before it is closed.
 const (

@@ -81,11 +81,16 @@ func parseLine(line []byte, from string) (p purpose, caller netip.AddrPort, err 
 	if p != forClient && p != forDirectClient && p != forAdmin {
 		return "", caller, fmt.Errorf("the purpose %q is unknown: upgrade this node", p)
 	}
-	if p == forDirectClient && f[6] != from {
+	if p == forDirectClient && !isSeenAsItSays(line, from) {
 		p = forClient
 	}
 	caller, err = netip.ParseAddrPort(f[5])
 	return p, caller, err
+}
+
+// isSeenAsItSays reports whether a well-formed first line has the address that it comes from.
+func isSeenAsItSays(line []byte, from string) bool {
+	return strings.Split(string(line), " ")[6] == from
 }
 
 // plain formats one end of a connection as the other end sees it if no proxy is in between.
@@ -120,7 +125,9 @@ func (s *Server) dial(ctx context.Context, addr string, p purpose, caller netip.
 	if err != nil {
 		return nil, err
 	}
-	if p == forDirectClient && tcpOf(nc).SetLinger(0) != nil { // so that the death of this process is a reset
+	// So the death of this process is a reset. And a tunnel that it closes leaves no port occupied: see end.go.
+	resets := tcpOf(nc).SetLinger(0) == nil
+	if p == forDirectClient && !resets {
 		p = forClient
 	}
 	stop := context.AfterFunc(ctx, func() { reset(tcpOf(nc)) })
@@ -178,7 +185,10 @@ func (s *Server) Accept(nc net.Conn, line []byte, stranger bool) (client net.Con
 		return nil
 	}
 	s.hadClient.Store(true)
-	return proxyproto.From(caller, tcpOf(nc), p == forDirectClient)
+	tunnel := proxyproto.From(caller, tcpOf(nc), p == forDirectClient)
+	mayHaveProxy := !isSeenAsItSays(line, plain(nc.RemoteAddr()))
+	tunnel.CloseSecond = func() { go end(tunnel.TCPConn, mayHaveProxy) }
+	return tunnel
 }
 
 func (s *Server) acceptHandshake(nc net.Conn, line []byte, stranger bool) (p purpose, caller netip.AddrPort, err error) {

@@ -18,6 +18,9 @@ import (
 // https://www.haproxy.org/download/2.9/doc/proxy-protocol.txt
 type Conn struct {
 	*net.TCPConn
+	// CloseSecond takes the place of Close when the other side has closed first, unless it is nil. It does not block.
+	CloseSecond func()
+
 	rest     []byte                      // bytes that were read after the header
 	client   atomic.Pointer[net.TCPAddr] // nil: there is no proxy
 	indirect bool

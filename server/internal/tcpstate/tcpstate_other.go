@@ -4,8 +4,11 @@ package tcpstate
 
 import "syscall"
 
-// Known says whether this system can answer ClosedByPeer.
+// Known says whether this system can answer ClosedByPeer and Delivered.
 const Known = false
 
 // ClosedByPeer reports false, as this system can't tell.
 func ClosedByPeer(syscall.Conn) bool { return false }
+
+// Delivered reports false, as this system can't tell.
+func Delivered(syscall.Conn) bool { return false }
