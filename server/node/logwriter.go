@@ -166,11 +166,18 @@ func (w *logWriter) measure() error {
 	w.free.Store(free)
 	w.volume.Store(volume)
 	w.rt.post(func(now time.Duration) {
-		w.member.SetRoom(now, int(min(size+free, math.MaxInt)))
-		// The second test is for rows that are far longer than those before.
-		w.rt.node.admit.DiskFull.Store(w.member.Fill() > 1 || free < (size+free)/4)
+		w.member.SetSpace(now, int(min(size, math.MaxInt/2)), int(min(free, math.MaxInt/2)))
+		w.rt.node.admit.SetDiskFull(w.member.ShortOfSpace(), fillerOf(size, free, volume))
 	})
 	return nil
+}
+
+// fillerOf names what has taken most of a volume.
+func fillerOf(log, free, volume int64) string {
+	if others := volume - log - free; others > log+free {
+		return "other files"
+	}
+	return "the locks and their log"
 }
 
 // syncMark bounds how far the mark is behind after a loss of power. Beside the writes it does not delay them.
@@ -197,12 +204,13 @@ func (w *logWriter) problems() (all []string) {
 		}
 		all = append(all, fmt.Sprintf("at %s a file of the log was lost (%s), and this node %s; %s", l.at.UTC().Format(time.RFC3339), l.what, repair, keepAway))
 	}
-	free := w.free.Load()
-	space := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB", free>>20, w.files.state, w.size.Load()>>20)
+	size, free, volume := w.size.Load(), w.free.Load(), w.volume.Load()
+	space := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB; %s fill the volume of %d MiB",
+		free>>20, w.files.state, size>>20, fillerOf(size, free, volume), volume>>20)
 	switch {
 	case w.rt.node.admit.DiskFull.Load():
-		all = append(all, "the disk is too full for new locks, so this node refuses them when it is active: "+space+"; enlarge the volume, or release locks")
-	case w.member.Fill() > warnFill || free < min(lowSpace, w.volume.Load()/2):
+		all = append(all, "the disk is too full for new locks, so this node refuses them when it is active: "+space+"; enlarge the volume, remove other files, or release locks")
+	case w.member.Fill() > warnFill || free < min(lowSpace, volume/2):
 		all = append(all, "the disk is filling up: "+space+"; enlarge the volume before new locks are refused")
 	}
 	return all

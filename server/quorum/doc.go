@@ -10,6 +10,7 @@
 //   - links.go: which peers can be reached
 //   - election.go: when to become a candidate, step down, or hand the role off, so that the order
 //     of the list of peers decides
+//   - failback.go: when the role moves although nobody has asked for it
 //   - request.go: the handoff that an operator asks for
 //   - table.go: the lock table as a product of the log
 //   - snapshot.go: snapshots of the table within the log

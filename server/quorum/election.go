@@ -104,6 +104,9 @@ func (m *Member) turn() (wait Time) {
 			wait += electionStep
 		}
 	}
+	if m.space.short {
+		wait += Time(len(m.cfg.Peers)) * electionStep // after all that have room
+	}
 	if m.standsAside() {
 		wait += m.cfg.FailureTimeout // it is better than no active node
 	}
@@ -250,7 +253,8 @@ func (m *Member) changed(s raft.SoftState) {
 		m.tickedAt, m.ledTerm, m.resigned = m.now, m.term, ""
 		m.request = wish{keeps: m.now < m.request.offeredUntil}
 		for _, p := range m.peers {
-			p.acked, p.upToDate, p.readyFor, p.match = m.now, m.now, 0, 0
+			p.acked, p.upToDate, p.match = m.now, m.now, 0
+			p.failback = failback{tries: p.failback.tries, tryAfter: p.failback.tryAfter, pace: pace{entry: m.commit}}
 		}
 	case led && !leads:
 		m.lostTerm = m.ledTerm
@@ -301,6 +305,9 @@ func (m *Member) lead() {
 		if to == nil || m.now < m.handoffAfter {
 			return
 		}
+		if to != m.requested() && !m.stopping {
+			m.noteTry(to)
+		}
 		h = &handoff{to: to, why: why, began: m.now}
 		m.handoff = h
 		m.wake(m.now + handoffTimeout)
@@ -335,35 +342,29 @@ func (m *Member) eligible(p *peer) bool {
 // maxLag is how many entries a successor may lack when the handoff begins.
 const maxLag = 64
 
-// noteReady notes since when the nodes of higher priority could take the role back.
-func (m *Member) noteReady() {
-	for _, p := range m.peers {
-		switch {
-		case p.rank > m.rank:
-			return
-		case !m.eligible(p):
-			p.readyFor = 0
-		case p.readyFor == 0:
-			p.readyFor = m.now
-		}
-	}
-}
-
 // successor is the node that is to be active instead of this one.
 func (m *Member) successor() (to *peer, why string) {
 	if p := m.requested(); p != nil {
 		return p, "an operator asked for it"
 	}
+	if m.stopping {
+		return m.best(m.eligible), "this node stops"
+	}
+	if m.space.short {
+		return m.best(m.failbackDue), "its disk is too full"
+	}
+	return m.best(m.failbackDue), "a node of higher priority is back"
+}
+
+// best is the member of highest priority for which ok holds, nil if there is none. Those that are behind come last.
+func (m *Member) best(ok func(*peer) bool) (best *peer) {
 	for _, p := range m.peers {
-		switch {
-		case !slices.Contains(m.conf.GetVoters(), p.said.ID):
-		case m.stopping && m.eligible(p):
-			return p, "this node stops"
-		case !m.stopping && !m.request.keeps && p.rank < m.rank && p.readyFor != 0 && m.cfg.FailbackDelay >= 0 && m.now-p.readyFor >= m.cfg.FailbackDelay:
-			return p, "a node of higher priority is back"
+		better := best == nil || m.behind(best) && !m.behind(p)
+		if better && slices.Contains(m.conf.GetVoters(), p.said.ID) && ok(p) {
+			best = p
 		}
 	}
-	return nil, ""
+	return best
 }
 
 // answer returns how clients are answered, and the id of the active node for Redirect.

@@ -32,13 +32,14 @@ type peer struct {
 
 	heard        Time // when the last message came
 	said         heartbeat
+	saidAt       Time
 	incompatible Time     // when it last answered a dial and no link came of it
 	differs      []string // settings that should be the same
 	speaks       int      // the highest cluster version that it allows
 
 	acked    Time // active node: when it last answered in this term
 	upToDate Time // active node: when it last had all committed entries
-	readyFor Time // active node: since when it could take the role; 0: it can't
+	failback failback
 
 	// Leader: the last entry that it has acknowledged, and when it last did so or lacked nothing.
 	match     uint64
@@ -268,7 +269,10 @@ func (m *Member) hear(p *peer, said heartbeat) {
 	if said.ID != p.said.ID {
 		p.match = 0
 	}
-	p.said = said
+	if said.Role == contract.Active {
+		p.failback.tries, p.failback.tryAfter = 0, 0
+	}
+	p.said, p.saidAt = said, m.now
 	if said.ID == m.leader {
 		m.checkList(said.Applied)
 	}
@@ -393,9 +397,17 @@ func (m *Member) Hello() []byte {
 	return m.hello
 }
 
+// couldLead reports whether the active node may hand its role to this one.
+func (m *Member) couldLead() bool {
+	l := m.peerOf(m.leader)
+	// A learner must say so to get its vote. And renewals and releases are better than no active node.
+	anyDisk := !m.counts(m.id) || l != nil && l.said.Stopping
+	return (anyDisk || !m.space.short) && m.hasTable() && !m.cannotLead() && !m.standsAside() && m.hasMajority()
+}
+
 func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
-		ID: m.id, Empty: m.empty(), Eligible: m.hasTable() && !m.cannotLead() && !m.standsAside() && m.hasMajority(), Stalled: m.stalled,
+		ID: m.id, Empty: m.empty(), Eligible: m.couldLead(), Stalled: m.stalled,
 		Stopping: m.stopping, Role: m.Role(), Term: m.term,
 		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epoch.N)<<4 | uint64(m.epoch.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,

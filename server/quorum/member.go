@@ -101,7 +101,7 @@ type Member struct {
 	reading   *reading // under way
 	readAt    Time     // the next read is not before
 	conf      *pb.ConfState
-	room      int    // see SetRoom; 0: unknown
+	space     space
 	inDoubt   bool   // the log has lost its end: see resolveDoubt
 	stalled   bool   // see watchDisk
 	unchecked bool   // conf was not compared with the list of peers yet

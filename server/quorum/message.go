@@ -24,7 +24,7 @@ const (
 type heartbeat struct {
 	ID          uint64 // identity of the member
 	Empty       bool   // it was never part of a cluster
-	Eligible    bool   // it could be active: it has the lock table, a working disk, and a majority
+	Eligible    bool   // it could be active: it has the lock table, a working disk with room, and a majority
 	Stalled     bool   // a write of its log hangs, or the log has lost its end
 	Stopping    bool
 	Role        contract.Role

@@ -11,3 +11,8 @@ func (m *Member) StoredEpoch(Time, replication.Epoch, error) {}
 //
 // Deprecated: Next of this member never reports an overrun.
 func (m *Member) Overrun(Time, uint8, uint64) {}
+
+// SetRoom is SetSpace for a log that has all that room before it.
+//
+// Deprecated: call SetSpace.
+func (m *Member) SetRoom(now Time, bytes int) { m.SetSpace(now, 0, bytes) }

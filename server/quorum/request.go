@@ -29,20 +29,24 @@ func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 	case m.version < versions.Agreed:
 		return 0, contract.ErrOldCluster
 	}
-	const needs = "a successor must be a member, have the lock table and a working disk, and reach a majority"
+	const needs = "a successor must be a member, have the lock table and a working disk with room, and reach a majority"
 	err = fmt.Errorf("there is no node with the id %d in the active node's --peers: name a node of that list", to)
 	if to == contract.AnyNode {
 		err = errors.New("no other node can take the role: " + needs)
 	}
+	p := m.best(func(p *peer) bool {
+		return (to == contract.AnyNode || to == int(p.id)) && m.counts(p.said.ID) && m.eligible(p)
+	})
+	if p != nil {
+		m.request.to, m.request.until = p, m.now+contract.RequestLasts
+		return p.id, nil
+	}
 	for _, p := range m.peers {
 		switch {
-		case to != contract.AnyNode && to != int(p.id):
-		case m.counts(p.said.ID) && m.eligible(p):
-			m.request.to, m.request.until = p, m.now+contract.RequestLasts
-			return p.id, nil
-		case to != contract.AnyNode && !m.live(p):
+		case to != int(p.id):
+		case !m.live(p):
 			err = fmt.Errorf("node %d is unreachable", to)
-		case to != contract.AnyNode:
+		default:
 			err = fmt.Errorf("node %d can't take the role: %s", to, needs)
 		}
 	}

@@ -49,14 +49,21 @@ func (d *disk) repairs() bool { return d.rewrite || d.rewriting }
 // snapshot that begins after disk.rewriteAt makes that part needless. Meanwhile nothing leaves the tail.
 func (m *Member) awaitsSnapshot() bool { return m.disk.rewrite && !m.storage.older.empty() }
 
-// askForSnapshot is repeated with each heartbeat, as the active node may change.
+// askForSnapshot asks for one that replaces lost files, or that frees a disk with less room than that of the active
+// node. It is repeated with each heartbeat, as the active node may change.
 func (m *Member) askForSnapshot() {
-	if !m.awaitsSnapshot() {
+	var after uint64
+	switch {
+	case m.awaitsSnapshot():
+		after = m.disk.rewriteAt
+		m.table.asked = max(m.table.asked, after)
+	case !m.table.open && m.table.at == m.applied && m.outgrown():
+		after = m.storage.base.GetIndex() + 1
+	default:
 		return
 	}
-	m.table.asked = max(m.table.asked, m.disk.rewriteAt)
 	if l := m.liveLeader(); l != nil && l.speaks >= versions.LogOnDisk {
-		m.env.Send(l.id, binary.AppendUvarint([]byte{payloadSnapshot}, m.disk.rewriteAt))
+		m.env.Send(l.id, binary.AppendUvarint([]byte{payloadSnapshot}, after))
 	}
 }
 

@@ -10,8 +10,8 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// The disk has up to two periods of the log, and a period has changes and a snapshot. The active node
-// sizes the periods by the room on its own disk, and takes no more locks than fit (quorum.md 6).
+// The disk has one period of the log and the next snapshot, and a period has changes and a snapshot. Each node
+// sizes the periods by the room on its own disk. The active node takes no more locks than fit (quorum.md 6).
 
 const (
 	// minPeriod keeps a full disk from causing one snapshot after the other.
@@ -21,12 +21,30 @@ const (
 	usualRow, finishedRow = 128, 26
 )
 
-// SetRoom reports how many bytes the log may have: its present size and the free space.
-func (m *Member) SetRoom(now Time, bytes int) {
+// space is the disk of the log.
+type space struct {
+	room  int // the size of the log and the free space; 0: unknown
+	free  int
+	short bool // see ShortOfSpace
+}
+
+// SetSpace reports how many bytes the log has on its disk, and how many are free there.
+func (m *Member) SetSpace(now Time, used, free int) {
 	m.pass(now)
-	m.room = max(bytes, 1)
+	m.space.room, m.space.free = max(used+free, 1), free
+	// The second test is for rows that are far longer than those before, and for other programs' files.
+	m.space.short = m.Fill() > 1 || free < m.space.room/4
 	m.step()
 }
+
+// ShortOfSpace reports whether the disk had no room for further locks at the last SetSpace.
+func (m *Member) ShortOfSpace() bool { return m.space.short }
+
+// snapshotFits reports whether the disk could take a snapshot. One that fills the disk would free nothing.
+func (m *Member) snapshotFits() bool { return m.space.room == 0 || m.tableBytes() <= m.space.free }
+
+// outgrown reports whether the log is longer than a period, and a snapshot would help.
+func (m *Member) outgrown() bool { return m.table.bytes > m.period() && m.snapshotFits() }
 
 // period is how many bytes the log has when the next snapshot begins.
 func (m *Member) period() int {
@@ -36,7 +54,7 @@ func (m *Member) period() int {
 	if m.cfg.Read != nil && m.version >= versions.LogOnDisk {
 		inMemory = 0
 	}
-	for _, limit := range []int{m.room / 6, inMemory} {
+	for _, limit := range []int{m.space.room / 6, inMemory} {
 		if limit > 0 {
 			period = min(period, max(limit, 2*size+minPeriod))
 		}
@@ -58,11 +76,16 @@ func (t *table) sampleRow(e *pb.Entry) {
 // Fill is the size of the lock table, as a part of what the room is enough for. Above 1 releases and
 // renewals could soon not be stored any more.
 func (m *Member) Fill() float64 {
-	if m.room == 0 {
+	if m.space.room == 0 {
 		return 0
 	}
-	bytes, row := 0, cmp.Or(m.table.row, usualRow)
+	// A period has the table twice, and the next snapshot once more. The rest is for the changes meanwhile.
+	return float64(8*m.tableBytes()) / float64(m.space.room)
+}
+
+// tableBytes is about the length of a snapshot.
+func (m *Member) tableBytes() (bytes int) {
+	row := cmp.Or(m.table.row, usualRow)
 	m.table.each(func(s *locktable.Shard) { bytes += (s.Grants()+s.Waiting())*row + s.Finished()*finishedRow })
-	// Two periods have the table four times. The rest is for the changes during a snapshot.
-	return float64(8*bytes) / float64(m.room)
+	return bytes
 }

@@ -114,7 +114,7 @@ func (m *Member) newLearner() bool {
 func (m *Member) dueSnapshot() *snapshot {
 	t := &m.table
 	continues := t.open && !m.awaitsSnapshot() // the rows may be in lost files
-	due := t.bytes > m.period() || m.newLearner() || t.asked > m.storage.base.GetIndex()
+	due := m.outgrown() || m.newLearner() || t.asked > m.storage.base.GetIndex()
 	if !continues && !due {
 		return nil
 	}

@@ -93,6 +93,9 @@ func (m *Member) Status() contract.Status {
 		if v.Reachable && p.said.Stalled {
 			v.Problem = "its disk has stalled or has lost data, so it counts for no majority: see its problems"
 		}
+		if text := m.failbackProblem(p); text != "" {
+			s.Problems = append(s.Problems, text)
+		}
 		s.Peers = append(s.Peers, v)
 	}
 	return s

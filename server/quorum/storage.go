@@ -343,10 +343,12 @@ func (m *Member) written() {
 	d.writing = nil
 	for _, msg := range done {
 		if snap := msg.GetSnapshot(); snap != nil {
+			if m.storage.last() > 0 { // the new log may need the space of the old one
+				d.compactTo = max(d.compactTo, snap.GetMetadata().GetIndex())
+			}
 			m.storage.clear()
 			m.storage.setBase(snap.GetMetadata())
 			m.replaced(snap.GetMetadata())
-			d.compactTo = max(d.compactTo, snap.GetMetadata().GetIndex()) // the new log may need the space of the old one
 		}
 		for _, e := range msg.GetEntries() {
 			m.storage.add(e)

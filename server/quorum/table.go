@@ -56,7 +56,8 @@ type table struct {
 	term     uint64        // of that entry
 	complete bool          // all earlier entries, or a snapshot, are in it
 	clock    time.Duration // in the last committed entry: see clock.go
-	made     uint64        // it has the changes up to this entry already, as this node has made them
+	guess    guess
+	made     uint64 // it has the changes up to this entry already, as this node has made them
 
 	// A node that steps down with uncommitted changes reads its log again. The history must get each end
 	// of a grant once, and the audit log those that this node has made.
@@ -119,7 +120,7 @@ func (m *Member) restart() {
 	t := &m.table
 	base := m.base()
 	t.at, t.term = base.GetIndex(), base.GetTerm()
-	t.complete = t.at == firstIndex
+	t.complete, t.guess = t.at == firstIndex, guess{}
 	t.made, t.begun, t.bytes, t.before, t.size = 0, 0, 0, 0, 0
 	m.applied = max(m.applied, t.at)
 }
@@ -148,6 +149,9 @@ func (m *Member) catchUp() {
 	t := &m.table
 	if m.readsBack() && m.detached() {
 		return // the table begins with the new cluster
+	}
+	if m.awaitsClock() {
+		return
 	}
 	for applied := 0; t.at < m.applied; {
 		if applied >= applyAtOnce {

@@ -26,6 +26,7 @@ type disk struct {
 
 	files                *waltest.Disk
 	epochHangs, logHangs Time // a write that begins earlier ends only then
+	slowLog              Time // is added to each write of the log
 	backup               *waltest.Disk
 	backupID             uint64 // the identity in it
 	damaged              bool   // the files have lost data, and the node has not caught up since

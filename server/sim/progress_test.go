@@ -134,7 +134,7 @@ func TestLogStaysInItsRoom(t *testing.T) {
 	n.start()
 	w.calm()
 	m, held := n.proc.quorum, 0
-	m.SetRoom(n.proc.clock(), room)
+	m.SetSpace(n.proc.clock(), 0, room)
 	for i := range 20_000 {
 		lease := time.Millisecond
 		if i%10 == 0 && m.Fill() <= 1 {

@@ -124,7 +124,7 @@ func (p *process) writeLog(fails float64, write func() error) {
 		d.files.Fail = nil
 	}
 	members := p.quorum.Engine()
-	s.after(max(s.plan.slowLog, d.logHangs-s.now)+s.between(100*time.Microsecond, 2*time.Millisecond), func() {
+	s.after(max(s.plan.slowLog+d.slowLog, d.logHangs-s.now)+s.between(100*time.Microsecond, 2*time.Millisecond), func() {
 		if p.dead || s.mishap(p, fails, "disk: a write of the log failed") {
 			return
 		}

@@ -23,11 +23,11 @@ func (w *world) hold(count, keyLength int) (all []*request) {
 // beginSnapshot lets the active node find its log too long.
 func (w *world) beginSnapshot() {
 	n := w.serving()
-	n.proc.quorum.SetRoom(n.proc.clock(), 6)
+	n.setSpace(0, 1<<20)
 	if !n.status().Compacting {
 		w.t.Fatal("no snapshot begins")
 	}
-	n.proc.quorum.SetRoom(n.proc.clock(), 1<<40)
+	n.setSpace(0, 1<<30)
 }
 
 // restoreFromSnapshot restarts a standby, and checks that it reads the table of the active node from its log.

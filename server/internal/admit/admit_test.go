@@ -154,10 +154,14 @@ func (c circumstances) want() string {
 		return ""
 	case c.atQuota:
 		return "over-quota account a holds max-held (1)"
+	case waits && c.diskFull:
+		return "queue-full the disk of the active node is too full, as other files fill it"
 	case waits && full:
 		return "queue-full"
 	case waits:
 		return ""
+	case c.diskFull:
+		return "no-room the disk of the active node is too full, as other files fill it"
 	case full || c.atMaxHeld:
 		return "no-room too many locks"
 	}
@@ -190,7 +194,7 @@ func TestTheRulesApplyInTheirOrder(t *testing.T) {
 			g.node.Introduce(1, versions.Agreed)
 		}
 		g.setVersion(map[support]int{offered: versions.Values, unknown: versions.Oldest, lacking: versions.Agreed}[c.values])
-		g.node.DiskFull.Store(c.diskFull)
+		g.node.SetDiskFull(c.diskFull, "other files")
 		g.node.MemoryFull.Store(c.memoryFull)
 		g.setMode(c.mode)
 		got, want := g.ask(2, c.line), c.want()
@@ -199,7 +203,7 @@ func TestTheRulesApplyInTheirOrder(t *testing.T) {
 		}
 		seen[want] = true
 	}
-	if len(seen) != 12 {
+	if len(seen) != 14 {
 		t.Errorf("only these answers were tried: %v", seen)
 	}
 }

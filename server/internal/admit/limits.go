@@ -34,6 +34,7 @@ type Node struct {
 
 	// While one of these is true, the node takes no further holder or waiter.
 	DiskFull, MemoryFull atomic.Bool
+	diskFiller           atomic.Pointer[string]
 
 	grants, waiting, watching atomic.Int64 // in all shards; see Shard.Publish
 	grantSlack                int
@@ -48,6 +49,12 @@ func New(cfg Config) *Node {
 	n := &Node{Config: cfg, grantSlack: cfg.MaxHeld / cfg.Shards / 1024}
 	n.SetVersion(versions.Oldest)
 	return n
+}
+
+// SetDiskFull sets DiskFull. Refusals say what fills the disk.
+func (n *Node) SetDiskFull(full bool, filler string) {
+	n.diskFiller.Store(&filler)
+	n.DiskFull.Store(full)
 }
 
 // AtMaxHeld reports whether MaxHeld locks are held.

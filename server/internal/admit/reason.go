@@ -28,7 +28,10 @@ func TagOf(answer uint64) uint64 { return answer & (1<<reasonShift - 1) }
 // that of the answer.
 func (n *Node) Explain(a *accounts.Account, code protocol.Code, tag uint64) string {
 	why := reason(tag >> reasonShift)
+	filler := n.diskFiller.Load()
 	switch {
+	case (code == protocol.CodeNoRoom || code == protocol.CodeQueueFull) && n.DiskFull.Load() && filler != nil:
+		return "the disk of the active node is too full, as " + *filler + " fill it: see the problems in stile status"
 	case code == protocol.CodeNoRoom:
 		return "too many locks are held: see the problems in stile status"
 	case code == protocol.CodeNoActive && why == awaitsVersion:

@@ -1,0 +1,134 @@
+package quorum
+
+import (
+	"fmt"
+	"time"
+)
+
+// Clients wait during a handoff, and for half a second if it fails. So the active node gives up its role unasked
+// only to a standby that keeps up, and ever more rarely to one that has failed to take it (quorum.md 1).
+
+const (
+	// maxLate is how long after the commit a successor may confirm a change. The time of this node's own write is added.
+	maxLate = handoffTimeout / 2
+
+	// maxFailbackPause limits the time between two attempts, which doubles from the failure timeout on.
+	maxFailbackPause = time.Minute
+)
+
+// pace is how soon a standby confirms changes. The leader times one committed entry after the other.
+type pace struct {
+	entry uint64        // the last one that was timed, or passed over
+	since Time          // of its commit; 0: it is confirmed
+	late  time.Duration // the last result
+	timed bool          // there is one
+}
+
+// failback is what a node knows of a peer that could get the role unasked.
+type failback struct {
+	pace        pace
+	readySince  Time // 0: it could not take the role now
+	behindSince Time // it could, but does not keep up; 0: that is not so
+
+	tries    int // since it was last active
+	tryAfter Time
+}
+
+// timePace takes what the peer has confirmed by now.
+func (m *Member) timePace(p *peer) {
+	pace := &p.failback.pace
+	if pace.since == 0 && m.commit > pace.entry {
+		pace.entry, pace.since = m.commit, m.now
+	}
+	if pace.since != 0 && p.match >= pace.entry {
+		pace.late, pace.timed = m.now-pace.since, true
+		pace.entry, pace.since = p.match, 0
+	}
+}
+
+// lateness is how long after its commit the peer confirms a change.
+func (m *Member) lateness(p *peer) time.Duration {
+	pace := &p.failback.pace
+	if pace.since == 0 {
+		return pace.late
+	}
+	return max(pace.late, m.now-pace.since)
+}
+
+// behind reports whether a handoff to the peer would keep clients waiting for long.
+func (m *Member) behind(p *peer) bool { return m.lateness(p) > maxLate+m.writeTime() }
+
+// failbackDelay is for how long the peer must be ready to get the role unasked. It is negative if the peer never does.
+func (m *Member) failbackDelay(p *peer) time.Duration {
+	switch {
+	case m.space.short:
+		return m.cfg.FailureTimeout // a snapshot may free enough meanwhile
+	case p.rank > m.rank || m.request.keeps:
+		return -1
+	}
+	return m.cfg.FailbackDelay
+}
+
+// noteReady notes since when the standbys could take the role unasked.
+func (m *Member) noteReady() {
+	for _, p := range m.peers {
+		f := &p.failback
+		if !m.live(p) {
+			f.pace = pace{entry: m.commit}
+		}
+		m.timePace(p)
+		wanted := m.failbackDelay(p) >= 0 && m.eligible(p)
+		f.readySince = m.since(f.readySince, wanted && f.pace.timed && !m.behind(p))
+		f.behindSince = m.since(f.behindSince, m.failbackDelay(p) >= 0 && p.said.Eligible && m.behind(p))
+	}
+}
+
+// since returns when a state has begun, or 0 if it does not hold. before is the last result.
+func (m *Member) since(before Time, holds bool) Time {
+	switch {
+	case !holds:
+		return 0
+	case before == 0:
+		return m.now
+	}
+	return before
+}
+
+// awaitsFailback reports whether a standby is to get the role once it keeps up. Only changes can show that.
+func (m *Member) awaitsFailback() bool {
+	for _, p := range m.peers {
+		if m.failbackDelay(p) >= 0 && m.live(p) && p.said.Eligible && m.counts(p.said.ID) {
+			return true
+		}
+	}
+	return false
+}
+
+// failbackDue reports whether the peer is to get the role now.
+func (m *Member) failbackDue(p *peer) bool {
+	f := &p.failback
+	return f.readySince != 0 && m.now-f.readySince >= m.failbackDelay(p) && m.now >= f.tryAfter
+}
+
+// noteTry puts off the next attempt, unless the peer becomes active.
+func (m *Member) noteTry(p *peer) {
+	f := &p.failback
+	pause := min(m.cfg.FailureTimeout<<min(f.tries, 16), max(maxFailbackPause, m.cfg.FailureTimeout))
+	f.tries++
+	f.tryAfter = m.now + handoffTimeout + pause
+}
+
+// failbackProblem says why the peer does not get the role, if an operator should know.
+func (m *Member) failbackProblem(p *peer) string {
+	const hint = "check its disk and its network"
+	f := &p.failback
+	switch {
+	case !m.table.serves() || !m.live(p) || m.failbackDelay(p) < 0:
+		return ""
+	case f.behindSince != 0 && m.lasts(f.behindSince):
+		return fmt.Sprintf("node %d does not get the active role, because it confirms changes %.1f s late: %s", p.id, m.lateness(p).Seconds(), hint)
+	case f.tries > 2:
+		return fmt.Sprintf("node %d has failed to take the active role %d times: %s", p.id, f.tries-1, hint)
+	}
+	return ""
+}
