@@ -208,19 +208,32 @@ func errorOf(check func() error) error {
 // probe responds with 200 or 503 and a line with the reason.
 func (s *Server) probe(check func(*health, []finding) (text string, ok bool)) http.HandlerFunc {
 	return func(w http.ResponseWriter, _ *http.Request) {
-		err := errorOf(s.cfg.Responds)
-		if err != nil {
-			http.Error(w, "not ready: "+err.Error(), http.StatusServiceUnavailable)
-			return
-		}
-		h := s.health()
-		text, ok := check(&h, h.findings())
+		text, ok := s.judge(check)
 		if !ok {
 			http.Error(w, text, http.StatusServiceUnavailable)
 			return
 		}
 		w.Write([]byte(text + "\n"))
 	}
+}
+
+// judge runs the check of a probe.
+func (s *Server) judge(check func(*health, []finding) (text string, ok bool)) (text string, ok bool) {
+	err := errorOf(s.cfg.Responds)
+	if err != nil {
+		return "not ready: " + err.Error(), false
+	}
+	h := s.health()
+	return check(&h, h.findings())
+}
+
+// Unready returns why a load balancer is to send the node no requests, or "". The server need not listen.
+func (s *Server) Unready() string {
+	text, ok := s.judge((*health).takesRequests)
+	if ok {
+		return ""
+	}
+	return text
 }
 
 // health collects what readiness and problems are derived from.

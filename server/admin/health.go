@@ -118,6 +118,9 @@ func (h *health) ofCluster() (all []finding) {
 	case serves && c.Sync && len(c.InSync) == 0:
 		all = append(all, finding{problem: noneInSync})
 	case serves:
+	case redirects && c.CutOff:
+		cut := fmt.Sprintf("standby is cut off from the active node %d, and can only redirect clients there", c.Active)
+		all = append(all, finding{unready: cut, problem: cut + "; check the network between the two"})
 	case redirects && !c.Complete:
 		all = append(all, lasting(fmt.Sprintf("standby without a complete copy of the lock table; clients are redirected to node %d", c.Active)))
 	case redirects && c.NoData:
@@ -201,10 +204,14 @@ func (h *health) ready(all []finding) (text string, ready bool) {
 	return "ok: active", true
 }
 
+// takesRequests is ready for load balancers.
+func (h *health) takesRequests(all []finding) (text string, ready bool) {
+	return h.ready(slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.serves }))
+}
+
 // active reports whether the node serves clients itself, for load balancers.
 func (h *health) active(all []finding) (text string, active bool) {
-	all = slices.DeleteFunc(slices.Clone(all), func(f finding) bool { return f.serves })
-	text, ready := h.ready(all)
+	text, ready := h.takesRequests(all)
 	if ready && h.cluster.Mode == contract.Redirect.String() {
 		return "not active: " + strings.TrimPrefix(text, "ok: "), false
 	}

@@ -73,6 +73,15 @@ func (m *Member) witnessed() int {
 	return -1
 }
 
+// CutOff implements contract.Member.
+func (m *Member) CutOff() bool {
+	if m.answers.mode != Redirect {
+		return false
+	}
+	p := m.byID[m.answers.active]
+	return p != nil && p.reached != live && m.now-max(p.echo, m.resumedAt) > 2*m.cfg.FailureTimeout
+}
+
 // hasActiveTable reports whether this node has the table of the active node.
 func (m *Member) hasActiveTable() bool {
 	if m.role == Active {

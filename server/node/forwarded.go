@@ -40,7 +40,7 @@ func (g gateway) ServeHere(client net.Conn, tunnelFailed bool) {
 	switch {
 	case !ok || g.stopping.Load():
 		_ = client.Close()
-	case tunnelFailed:
+	case tunnelFailed || g.CutOff():
 		g.open(client, slot, addressOf(client), notForwarded)
 	default:
 		g.open(client, slot, addressOf(client), forwarded)

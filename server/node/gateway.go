@@ -26,8 +26,24 @@ func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 	sh := g.shards[shardCount-1] // which gets a new mode last
 	sh.mu.Lock()
 	defer sh.mu.Unlock()
-	_, active = sh.serving()
+	if !g.cutOff.Load() {
+		_, active = sh.serving()
+	}
 	return active, !sh.admit.Undecided(), sh.admissionChanged.next()
+}
+
+func (g gateway) CutOff() bool { return g.cutOff.Load() }
+
+// setCutOff notes whether the active node is out of reach. This node then refuses what it would pass on.
+func (n *Node) setCutOff(cutOff bool) {
+	if n.cutOff.Load() == cutOff {
+		return
+	}
+	sh := n.shards[shardCount-1]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	n.cutOff.Store(cutOff)
+	sh.admissionChanged.fire()
 }
 
 // pipe is the node's end of a connection in memory, which needs no TLS.

@@ -1,21 +1,8 @@
 package node
 
-import (
-	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/locktable"
-)
+import "github.com/stile-lock/stile/server/locktable"
 
 // What the HTTP server for locks reads from this node without asking the active one.
-
-func (g gateway) Unready() protocol.Code {
-	if g.stopping.Load() {
-		return protocol.CodeStopping
-	}
-	sh := g.shards[shardCount-1] // which gets a new mode last
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	return sh.admit.Refusal()
-}
 
 func (g gateway) Asked(key, nonce []byte) (value string, live bool) {
 	sh := g.shardOfKey(key)

@@ -135,6 +135,7 @@ type Node struct {
 	grantNext [64]histogram.Shared // by session, so that few connections share one
 
 	stopping atomic.Bool
+	cutOff   atomic.Bool   // see setCutOff
 	stopped  chan struct{} // closed when Shutdown begins
 
 	mu        sync.Mutex

@@ -312,6 +312,7 @@ func (rt *Runtime) pass(f func(time.Duration)) {
 	rt.node.Passed(rt.member.LastLook())
 	rt.noteVersion()
 	rt.noteSplit()
+	rt.node.setCutOff(rt.member.CutOff())
 	if rt.member.Role() != rt.role {
 		rt.noteRole()
 	}
@@ -469,6 +470,7 @@ func (rt *Runtime) next(id uint8, buf []byte) ([]byte, bool) {
 func (rt *Runtime) Status() (s cluster.Status) {
 	rt.call(func() {
 		s = rt.member.Status()
+		s.CutOff = rt.member.CutOff()
 		s.Version, s.Speaks = rt.member.Version(), maxVersion(rt.cfg.Config)
 		s.Problems = append(s.Problems, rt.roomProblems()...)
 		s.Problems = append(s.Problems, rt.clockProblems(s.KnownEpoch)...)

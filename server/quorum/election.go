@@ -418,6 +418,12 @@ func (m *Member) witnessed() *peer {
 	return nil
 }
 
+// CutOff implements contract.Member.
+func (m *Member) CutOff() bool {
+	active := m.byNode[m.modeAt]
+	return m.mode == contract.Redirect && active != nil && !m.live(active)
+}
+
 // paused reports whether this process was paused, and has not heard from a majority since: another node
 // may have been elected. It could not confirm an answer then, and its clients would have to be reset.
 func (m *Member) paused() bool {

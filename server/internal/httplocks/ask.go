@@ -29,6 +29,9 @@ func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		tried := time.Now()
 		addr, _, changed := ls.node.Route()
+		if ls.node.CutOff() {
+			return answer{repeated: repeated}, problemOf(protocol.CodeNoActive, "this node can't reach the active node: ask another node")
+		}
 		a, err := ls.tryAndLinger(ctx, addr, who, r, linger)
 		// This node refuses only after it has waited for an active one. What supersedes a request just
 		// after a failure is its own earlier try (SPEC.md 13.10).

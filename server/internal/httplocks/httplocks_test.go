@@ -33,6 +33,7 @@ type world struct {
 	secret  string
 	callers byte
 	unready protocol.Code
+	cutOff  atomic.Bool
 	live    string // the only nonce that this node knows
 	ended   bool   // this node knows that a lock has ended
 	crowded bool   // each address is at its limit
@@ -56,7 +57,7 @@ func run(t *testing.T, f func(w *world), flags ...string) {
 		w.node = node.New(node.Config{Config: cfg, Tokens: func() (uint64, bool) { return token.Add(1), true }})
 		w.server = httplocks.New(httplocks.Config{
 			Node: w, MaxConnections: 100, Named: func(host string) bool { return host == "lock1" }, Log: slog.New(slog.DiscardHandler),
-			TrustedProxies: cfg.TrustedProxies,
+			TrustedProxies: cfg.TrustedProxies, Unready: func() (protocol.Code, string) { return w.unready, "" },
 		})
 		go func() { _ = w.server.Serve(w, nil) }()
 		f(w)
@@ -136,7 +137,7 @@ func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 	return ours, nil
 }
 
-func (w *world) Unready() protocol.Code { return w.unready }
+func (w *world) CutOff() bool { return w.cutOff.Load() }
 
 // The table is that of a standby that lags.
 func (w *world) Asked(_, nonce []byte) (string, bool) { return "", string(nonce) == w.live }

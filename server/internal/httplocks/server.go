@@ -36,8 +36,8 @@ import (
 // Node is what the server needs of its node.
 type Node interface {
 	Table
-	// Unready returns why the node knows of no node that serves, or 0.
-	Unready() protocol.Code
+	// CutOff reports whether another node is active, and this one can't reach it. Route's channel tells of a change.
+	CutOff() bool
 	// Route returns the address of the active node, or "" if requests go to this one. known is false
 	// while the nodes decide. changed is closed when the result may be another.
 	Route() (active string, known bool, changed <-chan struct{})
@@ -70,6 +70,8 @@ type Table interface {
 type Config struct {
 	Node           Node
 	MaxConnections int
+	// Unready returns why a load balancer is to send the node no requests, or 0.
+	Unready func() (code protocol.Code, detail string)
 	// Named reports whether a host name is one of this node.
 	Named func(host string) bool
 	// TrustedProxies may name their clients in X-Forwarded-For.
@@ -239,9 +241,9 @@ func (c *call) protected(do func(*call)) *problem {
 }
 
 func (c *call) ready() {
-	code := c.cfg.Node.Unready()
+	code, detail := c.cfg.Unready()
 	if code != 0 {
-		c.fail(problemOf(code, ""))
+		c.fail(problemOf(code, detail))
 		return
 	}
 	c.respond(map[string]bool{"ready": true})

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/admin"
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/internal/httplocks"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
@@ -16,9 +18,10 @@ import (
 )
 
 // serveHTTP serves locks over HTTP until stop is called. Its error goes to failed.
-func serveHTTP(cfg *config.Config, n *node.Runtime, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
+func serveHTTP(cfg *config.Config, n *node.Runtime, probes *admin.Server, l net.Listener, log *slog.Logger, failed chan<- error) (stop func(context.Context) error) {
 	srv := httplocks.New(httplocks.Config{
-		Node: n.Gateway(), MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: log,
+		Node: n.Gateway(), Unready: unreadyOf(probes, n.Node()),
+		MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: log,
 	})
 	if cfg.ProxyProtocol {
 		l = proxyproto.Follow(l)
@@ -29,6 +32,20 @@ func serveHTTP(cfg *config.Config, n *node.Runtime, l net.Listener, log *slog.Lo
 	}
 	go func() { failed <- srv.Serve(l, secure) }()
 	return srv.Shutdown
+}
+
+// unreadyOf gives the HTTP port the readiness of the admin port.
+func unreadyOf(probes *admin.Server, n *node.Node) func() (protocol.Code, string) {
+	return func() (protocol.Code, string) {
+		if n.Stopping() {
+			return protocol.CodeStopping, ""
+		}
+		why := probes.Unready()
+		if why == "" {
+			return 0, ""
+		}
+		return protocol.CodeNoActive, why
+	}
 }
 
 // ownNames reports whether the machine, the settings or the certificate have a host name.

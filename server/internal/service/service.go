@@ -127,13 +127,13 @@ func (s *Service) start(host Host) error {
 		case <-alive.Done():
 		}
 	}()
+	srv := admin.New(s.adminConfig(cmp.Or(cfg.Advertise, l.Addr().String()), host))
 	if adminPort != nil {
-		srv := admin.New(s.adminConfig(cmp.Or(cfg.Advertise, l.Addr().String()), host))
 		s.atClose(func() { _ = srv.Close() })
 		go func() { s.failed <- srv.Serve(adminPort, https) }()
 	}
 	if web != nil {
-		s.stopHTTP = serveHTTP(cfg, s.runtime, web, s.log, s.failed)
+		s.stopHTTP = serveHTTP(cfg, s.runtime, srv, web, s.log, s.failed)
 	}
 	if s.forward != nil {
 		go s.runtime.Forwarder().Serve(s.forward)

@@ -11,6 +11,7 @@ import (
 	"net/url"
 	"time"
 
+	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/httplocks"
 )
 
@@ -48,6 +49,7 @@ func (h *caller) dial(c *command) reply {
 	h.node = newNode(c.Addrs, c.Secret)
 	server := httplocks.New(httplocks.Config{
 		Node: h.node, MaxConnections: 10_000, Named: func(string) bool { return false }, Log: slog.Default(),
+		Unready: func() (protocol.Code, string) { return 0, "" },
 	})
 	go func() { _ = server.Serve(l, nil) }() // until the process ends
 	h.url = "http://" + l.Addr().String() + "/v1/locks?"

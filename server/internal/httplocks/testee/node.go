@@ -105,7 +105,7 @@ func (n *node) NeedsSecret() bool                     { return n.secret != "" }
 func (*node) Local() (net.Conn, protocol.Code)        { return nil, protocol.CodeNoActive }
 func (*node) Enter(net.Addr) (func(), bool)           { return func() {}, true }
 func (*node) Refused(net.Addr, []byte, protocol.Code) {}
-func (*node) Unready() protocol.Code                  { return 0 }
+func (*node) CutOff() bool                            { return false }
 func (*node) Asked(_, _ []byte) (string, bool)        { return "", false }
 func (*node) Shares([]byte, int) []uint16             { return nil }
 func (*node) Ended([]byte, uint64) bool               { return false }
