@@ -22,6 +22,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/forward"
 	"github.com/stile-lock/stile/server/internal/httplimit"
+	"github.com/stile-lock/stile/server/internal/jsonescape"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
@@ -351,7 +352,7 @@ func writeIndented(w http.ResponseWriter, code int, v any, indent string) {
 	w.Header().Set("Cache-Control", "no-store")
 	w.Header().Set("X-Content-Type-Options", "nosniff")
 	w.WriteHeader(code)
-	enc := json.NewEncoder(w)
+	enc := json.NewEncoder(jsonescape.Writer{To: w})
 	enc.SetIndent("", indent)
 	enc.SetEscapeHTML(false)
 	enc.Encode(v)

@@ -115,6 +115,27 @@ func connect(t *testing.T, n *node.Node, answers int, lines string) {
 	ours.SetDeadline(time.Time{})
 }
 
+func TestInvisibleCharactersAreEscaped(t *testing.T) {
+	const text = "é\u009b2J\u202e"
+	n, h := newHandler(t)
+	connect(t, n, 4, fmt.Sprintf("H 1 %[1]s\nA %[1]s 0 600\nR %[1]s 1\nA %[1]s 0 600\n", text))
+	server := httptest.NewServer(h)
+	t.Cleanup(server.Close)
+	for _, path := range []string{"/keys", "/history", "/overview", "/events"} {
+		response, err := (&http.Client{Timeout: time.Minute}).Get(server.URL + path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		line := bufio.NewScanner(response.Body)
+		for line.Scan() && !strings.Contains(line.Text(), "é") {
+		}
+		if !strings.Contains(line.Text(), `"é\u009b2J\u202e"`) {
+			t.Errorf("%s: %+q", path, line.Text())
+		}
+		_ = response.Body.Close()
+	}
+}
+
 func TestHealthAndReadiness(t *testing.T) {
 	n, h := newHandler(t)
 	for path, want := range map[string]string{"/healthz": "ok\n", "/readyz": "ok: active\n"} {

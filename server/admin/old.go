@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/jsonescape"
 )
 
 type oldState struct {
@@ -164,7 +165,7 @@ func (s *Server) events(w http.ResponseWriter, r *http.Request) {
 			if err != nil || rc.SetWriteDeadline(time.Now().Add(eventTimeout)) != nil {
 				return
 			}
-			if _, err := fmt.Fprintf(w, "data: %s\n\n", data); err != nil || rc.Flush() != nil {
+			if _, err := fmt.Fprintf(w, "data: %s\n\n", jsonescape.Invisible(data)); err != nil || rc.Flush() != nil {
 				return
 			}
 		}

@@ -19,6 +19,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/jsonescape"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 )
 
@@ -304,7 +305,7 @@ func (l *Log) run() {
 			}
 		}
 		if batch.Len() > 0 || ends && l.dropped.Load() > l.told {
-			l.write(escapeInvisible(batch.Bytes()))
+			l.write(jsonescape.Invisible(batch.Bytes()))
 		}
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/jsonescape"
 )
 
 // writeFor is how long a client may take to read a response.
@@ -76,7 +77,7 @@ func writeJSON(w http.ResponseWriter, status int, contentType string, v any) (de
 	if err != nil {
 		panic(err) // all types are those of this package
 	}
-	return write(w, status, contentType, append(body, '\n'))
+	return write(w, status, contentType, append(jsonescape.Invisible(body), '\n'))
 }
 
 // write reports whether the kernel has taken the response.

@@ -34,6 +34,14 @@ func TestWhatLibrariesSend(t *testing.T) {
 	})
 }
 
+func TestInvisibleCharactersAreEscaped(t *testing.T) {
+	run(t, func(w *world) {
+		const sent, shown = "%C3%A9%C2%9B%E2%80%AE", `"é\u009b\u202e"`
+		w.send("POST /v1/locks?key="+sent+"&value="+sent+"&name="+sent).want("200", `"key":`+shown)
+		w.send("POST /v1/locks?key="+sent).want("409", `"key":`+shown, `"value":`+shown, `"by":`+shown)
+	})
+}
+
 func TestTheHealthRoute(t *testing.T) {
 	run(t, func(w *world) {
 		w.crowded = true

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/config"
+	"github.com/stile-lock/stile/server/internal/jsonescape"
 )
 
 // Level is the level of --log-level.
@@ -20,7 +21,7 @@ func Level(cfg *config.Config) (l slog.Level) {
 func Logger(cfg *config.Config, w io.Writer) *slog.Logger {
 	opts := &slog.HandlerOptions{Level: Level(cfg)}
 	if cfg.LogFormat == "json" {
-		return slog.New(slog.NewJSONHandler(w, opts))
+		return slog.New(slog.NewJSONHandler(jsonescape.Writer{To: w}, opts))
 	}
 	return slog.New(slog.NewTextHandler(w, opts))
 }

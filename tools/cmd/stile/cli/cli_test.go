@@ -91,12 +91,12 @@ func TestShort(t *testing.T) {
 func TestJSONIsPlain(t *testing.T) {
 	var out strings.Builder
 	a := &app{Streams: Streams{Out: &out}}
-	odd := "a\u009b2J\u0085é\x1b[2J\u00a0z"
+	odd := "a\u009b2J\u0085é\x1b[2J\u00a0z\u202e\x7f\U000e0041"
 	if err := a.json(odd); err != nil {
 		t.Fatal(err)
 	}
 	for _, r := range out.String() {
-		if unicode.IsControl(r) && r != '\n' {
+		if !unicode.IsPrint(r) && r != '\n' {
 			t.Errorf("%U in %q", r, out.String())
 		}
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/tools/cmd/stile/job"
+	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
 // waiting has the flags for the wait.
@@ -335,22 +336,6 @@ func (a *app) json(v any) error {
 	if err := enc.Encode(v); err != nil {
 		return err
 	}
-	_, err := a.Out.Write(plain(text.Bytes()))
+	_, err := a.Out.Write(shown.JSON(text.Bytes()))
 	return err
-}
-
-// plain escapes the control characters U+0080 to U+009F, which JSON allows and
-// terminals may execute.
-func plain(text []byte) (out []byte) {
-	if bytes.IndexByte(text, 0xc2) < 0 { // the first byte of each of them
-		return text
-	}
-	for i, r := range string(text) {
-		if r >= 0x80 && r < 0xa0 {
-			out = fmt.Appendf(out, `\u%04x`, r)
-		} else {
-			out = append(out, text[i:i+utf8.RuneLen(r)]...)
-		}
-	}
-	return out
 }

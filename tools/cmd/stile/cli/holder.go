@@ -97,7 +97,7 @@ func (k *holderCommand) print(a *app, h *client.Holder) error {
 		if err != nil {
 			return err
 		}
-		line = string(plain(text))
+		line = string(shown.JSON(text))
 	}
 	_, err := fmt.Fprintln(a.Out, line)
 	// Scripts take the rest of the line for the value, and each line for a holder.

@@ -113,7 +113,7 @@ func (k *keyJSON) print(page *adminapi.Page, _ time.Time, last bool) bool {
 		text = append(text, "\n  ],"...)
 		text = append(text, indented(summary, "")[len("{"):]...)
 	}
-	_, err := k.a.Out.Write(plain(text))
+	_, err := k.a.Out.Write(shown.JSON(text))
 	return err == nil
 }
 
