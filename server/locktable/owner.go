@@ -2,6 +2,7 @@ package locktable
 
 import (
 	"bytes"
+	"net/netip"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -12,7 +13,9 @@ type Owner struct {
 	Account string // "" if there is none
 	Client  string // the name in its hello
 	Number  int    // of the account on this node; 0 if there is none
-	label   []byte
+	// Addr is that of a caller over HTTP, whose connection is not its own. It is not replicated.
+	Addr  netip.Addr
+	label []byte
 }
 
 // MaxLabel is the greatest length of the Owner of a [Change].
@@ -20,7 +23,23 @@ const MaxLabel = 2*protocol.MaxName + 1
 
 // NewOwner returns an owner. Neither name has a space, or more than protocol.MaxName bytes.
 func NewOwner(account string, number int, client string) *Owner {
-	return &Owner{account, client, number, []byte(account + " " + client)}
+	return &Owner{Account: account, Client: client, Number: number, label: []byte(account + " " + client)}
+}
+
+// At returns an owner with the same names and this address.
+func (o *Owner) At(addr netip.Addr) *Owner {
+	moved := *o
+	moved.Addr = addr
+	return &moved
+}
+
+// learnAddr is called when the owner of a grant renews it. A grant from another node has no address until then.
+func (s *store) learnAddr(g *grant, owner, by *Owner) {
+	isNews := by != nil && by.Addr.IsValid() && !owner.Addr.IsValid()
+	if isNews && by.Number == owner.Number { // the grant counts for that number
+		s.owners.Free(g.owner)
+		g.owner = s.owners.Add(by)
+	}
 }
 
 // same reports whether both owners are known, and have the same names.

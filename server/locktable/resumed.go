@@ -31,6 +31,7 @@ func (s *store) noteKeeper(g *grant, by *Owner) {
 	owner := s.ownerOfGrant(g)
 	if by == owner || by.same(owner) {
 		delete(s.keepers, g.token)
+		s.learnAddr(g, owner, by)
 		return
 	}
 	before := s.keepers[g.token]

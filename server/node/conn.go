@@ -76,6 +76,8 @@ type conn struct {
 	lastRead atomic.Int64           // locktable.Time
 	name     atomic.Pointer[string] // from the client's hello
 
+	httpCaller atomic.Pointer[netip.Addr] // see noteCaller; nil: none
+
 	firstRefused    atomic.Int64  // locktable.Time; see refusedAgain
 	firstRefusedKey atomic.Uint64 // its hash
 

@@ -22,6 +22,7 @@
 //   - room.go: watching the memory, and reporting the limits that refuse new locks
 //   - secure.go, proxy.go, addresses.go: TLS, the PROXY protocol, limits per address
 //   - gateway.go, gatewayview.go: the node as the HTTP server for locks uses it
+//   - httpcaller.go: how the active node learns the address of a caller over HTTP
 //   - forwarded.go: the clients of --listen-forward, which are never redirected
 //   - account.go, record.go: which account a connection has; the history and the audit log
 //   - oldsecrets.go: the connections that use an old secret of their account

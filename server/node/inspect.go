@@ -45,7 +45,7 @@ type Waiter struct {
 // Client is a holder or a waiter.
 type Client struct {
 	Name string // from the hello before its acquire
-	Addr string // of its latest connection to this node; "" if it had none, or that was too long ago
+	Addr string // of a caller over HTTP, or of its latest connection to this node; "" if that is unknown
 	Gone bool   // it has disconnected, but still holds its locks
 }
 
@@ -120,13 +120,16 @@ func (n *Node) wall() wall { return wall{time.Now().Round(0).Add(-time.Duration(
 
 func (w wall) at(t locktable.Time) time.Time { return w.origin.Add(time.Duration(t)) }
 
-// client describes a holder or a waiter. The name belongs to the request: the connection may be gone, at another
-// node, or in use for other callers over HTTP. The owner is nil if the request came without a hello, or from
-// another node below cluster version 3.
+// client describes a holder or a waiter. The name and an HTTP caller's address belong to the request: the
+// connection may be gone, at another node, or in use for other callers over HTTP. The owner is nil if the request
+// came without a hello, or from another node below cluster version 3.
 func (n *Node) client(s locktable.Session, o *locktable.Owner) Client {
 	client := n.connected(s)
 	if o != nil && o.Client != "" {
 		client.Name = o.Client
+	}
+	if o != nil && o.Addr.IsValid() {
+		client.Addr = o.Addr.String()
 	}
 	return client
 }

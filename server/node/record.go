@@ -59,6 +59,9 @@ func entryOf(g *past.Grant, wall wall) audit.Entry {
 	}
 	if g.Owner != nil {
 		e.Account, e.Client = g.Owner.Account, g.Owner.Client
+		if g.Owner.Addr.IsValid() {
+			e.Remote = &g.Owner.Addr
+		}
 	}
 	return e
 }
@@ -83,6 +86,9 @@ func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
 	}
 	if name := c.name.Load(); name != nil {
 		e.Client = *name
+	}
+	if caller := c.httpCaller.Load(); caller != nil {
+		e.Remote = caller
 	}
 	return e
 }

@@ -45,6 +45,7 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 	}
 	switch r.Op {
 	case protocol.OpPing:
+		c.noteCaller(r.Key)
 		c.out.close(protocol.AppendPing(c.out.open(0), r.Key), &c.toFlush)
 		return true
 	case protocol.OpHello:
@@ -192,6 +193,7 @@ func (c *conn) lockShard(sh *shard, read locktable.Time) (now locktable.Time) {
 
 // hello checks the secret, if the node asks for one, and answers with the node's name.
 func (c *conn) hello() bool {
+	c.httpCaller.Store(nil)
 	account, ok, goOn := c.checkSecret()
 	if !ok {
 		return goOn

@@ -28,6 +28,7 @@ import (
 type Entry struct {
 	Time            time.Time
 	Account, Client string
+	Remote          fmt.Stringer // may be nil; a grant has it only from a caller over HTTP
 
 	// Of a grant.
 	Token        uint64
@@ -40,7 +41,6 @@ type Entry struct {
 	Op       protocol.Op
 	Break    bool // instead of Op
 	Code     protocol.Code
-	Remote   fmt.Stringer
 	Stranger bool // the client has not shown a valid secret or certificate
 }
 
@@ -88,10 +88,12 @@ func instant(t time.Time) time.Time { return t.UTC().Truncate(time.Microsecond) 
 func (e *Entry) Line(key []byte) Line {
 	l := Line{Time: instant(e.Time), Event: "grant", Account: e.Account, Client: e.Client, Uncertain: e.Uncertain}
 	l.Key, l.KeyHex = textOrHex(string(key))
+	if e.Remote != nil {
+		l.Remote = e.Remote.String()
+	}
 	if e.Code != 0 {
-		if l.Event, l.Op, l.Code = "refusal", e.Op.String(), e.Code.String(); e.Remote != nil {
-			l.Remote = e.Remote.String()
-		}
+		l.Event = "refusal"
+		l.Op, l.Code = e.Op.String(), e.Code.String()
 		if e.Break {
 			l.Op = "break"
 		}

@@ -43,9 +43,11 @@ func kindOf(e *Entry) kind {
 	if k.account != "" {
 		return k
 	}
-	tcp, ok := e.Remote.(*net.TCPAddr)
-	if ok {
-		k.addr = secrets.Source(tcp.AddrPort().Addr().Unmap())
+	switch remote := e.Remote.(type) {
+	case *net.TCPAddr:
+		k.addr = secrets.Source(remote.AddrPort().Addr())
+	case *netip.Addr:
+		k.addr = secrets.Source(*remote)
 	}
 	return k
 }

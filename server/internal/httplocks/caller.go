@@ -75,6 +75,15 @@ func nameOf(client net.Addr) string {
 	return "http"
 }
 
+// ipOf leaves the port out: proxies seldom tell it, and each new port would need an announcement.
+func ipOf(client net.Addr) netip.Addr {
+	tcp, ok := client.(*net.TCPAddr)
+	if !ok {
+		return netip.Addr{}
+	}
+	return tcp.AddrPort().Addr().Unmap().WithZone("")
+}
+
 // authorize checks the bearer token, and keeps it for the active node.
 func (c *call) authorize(client net.Addr) *problem {
 	if !c.cfg.Node.NeedsSecret() {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"net/netip"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -138,6 +139,8 @@ func (w *world) Dial(_ context.Context, addr string) (net.Conn, error) {
 }
 
 func (w *world) CutOff() bool { return w.cutOff.Load() }
+
+func (w *world) Announcement(caller netip.Addr) []byte { return []byte(caller.String()) }
 
 // The table is that of a standby that lags.
 func (w *world) Asked(_, nonce []byte) (string, bool) { return "", string(nonce) == w.live }

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"os"
 	"time"
 
@@ -26,8 +27,11 @@ var (
 	errOutOfStep = errors.New("an answer fits no request")
 )
 
-// caller is what a connection says in its hello.
-type caller struct{ name, secret string }
+// caller is what a connection says in its hello and in its announcement.
+type caller struct {
+	name, secret string
+	ip           netip.Addr
+}
 
 // line is a connection to the active node, with one request at a time.
 type line struct {
@@ -37,6 +41,10 @@ type line struct {
 	caller caller
 	usedAt time.Time // zero unless it is idle
 	pinged time.Time // when the unanswered ping was sent; zero without one
+
+	// announcement is the word of a ping that goes with the next request, so that it costs no round trip. It is
+	// nil again when that ping is answered.
+	announcement []byte
 }
 
 // answer is what became of a request. Its Op is 0 if no answer came.
@@ -62,7 +70,9 @@ func (l *line) abort() {
 }
 
 // inStep reports whether nothing more is to come, so that the connection can take another request.
-func (l *line) inStep() bool { return l.pinged.IsZero() && l.in.Pending() == 0 }
+func (l *line) inStep() bool {
+	return l.pinged.IsZero() && l.announcement == nil && l.in.Pending() == 0
+}
 
 // exchange sends a request and waits for its answer. After an error the connection is of no more use.
 func (l *line) exchange(ctx context.Context, r *protocol.Request) (answer, error) {
@@ -71,7 +81,11 @@ func (l *line) exchange(ctx context.Context, r *protocol.Request) (answer, error
 	}
 	now := time.Now()
 	stop := context.AfterFunc(ctx, l.abort)
-	err := l.write(protocol.AppendRequest(nil, r))
+	var text []byte
+	if l.announcement != nil {
+		text = protocol.AppendPing(text, l.announcement)
+	}
+	err := l.write(protocol.AppendRequest(text, r))
 	if err != nil {
 		stop()
 		return answer{}, err
@@ -107,6 +121,8 @@ func (l *line) await(r *protocol.Request, a *answer) error {
 		case err != nil:
 			return err
 		case !whole:
+		case a.For == protocol.OpPing && l.announcement != nil: // pings are answered in order
+			l.announcement = nil
 		case a.For == protocol.OpPing && !l.pinged.IsZero():
 			a.from, l.pinged = l.pinged, time.Time{}
 		case answers(&a.Answer, r):

@@ -101,12 +101,15 @@ func (ls *lines) take(ctx context.Context, addr string, who caller) (l *line, re
 	if l == nil || l.caller == who {
 		return l, refusal, err
 	}
-	a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)})
-	if a.Op != protocol.OpHello {
-		ls.put(l, false)
-		return nil, a.Answer, err
+	if l.caller.name != who.name { // a new connection has no name, and an idle one has the same secret
+		a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)})
+		if a.Op != protocol.OpHello {
+			ls.put(l, false)
+			return nil, a.Answer, err
+		}
 	}
 	l.caller = who
+	l.announcement = ls.node.Announcement(who.ip)
 	return l, refusal, nil
 }
 

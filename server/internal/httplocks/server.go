@@ -45,6 +45,8 @@ type Node interface {
 	Local() (net.Conn, protocol.Code)
 	// Dial opens a connection to another node.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
+	// Announcement returns the word of the ping that tells the active node a caller's address, or nil.
+	Announcement(caller netip.Addr) []byte
 	// Enter counts a request against the limit of its client's address, until leave is called.
 	Enter(client net.Addr) (leave func(), ok bool)
 	// NeedsSecret reports whether clients must give a secret, and Authorize checks one, or a certificate
@@ -218,6 +220,7 @@ func (c *call) serve(client net.Addr) *problem {
 		return p
 	}
 	c.caller.name = cmp.Or(c.name, nameOf(client))
+	c.caller.ip = ipOf(client)
 	if m.holders {
 		m.do(c)
 		return nil

@@ -117,6 +117,7 @@ var pure = map[string]map[string][]string{
 		"iter":           {"Seq"},
 		"math":           nil,
 		"math/bits":      nil,
+		"net/netip":      {"Addr"},
 		"slices":         nil,
 		"strconv":        nil,
 		"time":           {"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"},

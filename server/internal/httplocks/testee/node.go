@@ -5,6 +5,7 @@ import (
 	"context"
 	"crypto/x509"
 	"net"
+	"net/netip"
 	"regexp"
 	"slices"
 	"sync"
@@ -109,5 +110,8 @@ func (*node) CutOff() bool                            { return false }
 func (*node) Asked(_, _ []byte) (string, bool)        { return "", false }
 func (*node) Shares([]byte, int) []uint16             { return nil }
 func (*node) Ended([]byte, uint64) bool               { return false }
+
+// Announcement is nil, because the suite's servers are no nodes of the same cluster.
+func (*node) Announcement(netip.Addr) []byte { return nil }
 
 func (n *node) Reloaded() <-chan struct{} { return nil }
