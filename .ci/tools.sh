@@ -93,6 +93,10 @@ tool_griffe() { cached "tools/griffe-2.4.1-$(digest <(python3 -V))" from_pypi gr
 
 tool_schemathesis() { cached "tools/schemathesis-4.32.5-$(digest <(python3 -V))" from_pypi schemathesis==4.32.5; }
 
+tool_openapi_python_client() {
+  cached "tools/openapi-python-client-0.29.1-$(digest <(python3 -V))" from_pypi openapi-python-client==0.29.1
+}
+
 from_npm() {
   need npm
   npm install --silent --ignore-scripts --prefix . "$1"

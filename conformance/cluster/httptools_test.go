@@ -161,3 +161,26 @@ func TestHTTPKeepsToItsOpenAPIDocument(t *testing.T) {
 		t.Errorf("not all ten operations were tested:\n%s", out)
 	}
 }
+
+// Generators differ in what they understand. This one ignores the properties beside an allOf with one reference.
+func TestAGeneratedClientTakesALock(t *testing.T) {
+	t.Parallel()
+	generator, err := filepath.EvalSymlinks(program(t, "openapi-python-client"))
+	ok(t, err)
+	dir, addr := t.TempDir(), freeAddr(t, "127.0.0.1")
+	secret, settings := filepath.Join(dir, "secret"), filepath.Join(dir, "settings.yaml")
+	ok(t, os.WriteFile(secret, []byte("sesame\n"), 0o600))
+	ok(t, os.WriteFile(settings, []byte("post_hooks: []\n"), 0o600))
+	rig.Serve(t, rig.Command(stiled, t.TempDir(), "--http", addr, "--secret-file", secret))
+	printed(t, generator, "generate", "--url", "http://"+addr+"/v1/openapi.json", "--config", settings,
+		"--meta", "none", "--fail-on-warning", "--output-path", filepath.Join(dir, "generated"))
+	caller, err := filepath.Abs("testdata/generated_client.py")
+	ok(t, err)
+	// The generator's own Python has the packages that its clients need.
+	got := printed(t, filepath.Join(filepath.Dir(generator), "python"), caller, dir, "http://"+addr)
+	const want = "grant job True True\nbusy job timeout True\nwaiting job True\ncancelled job True\n" +
+		"holder True\nrenewed True\nreleased True\nholder None\n"
+	if got != want {
+		t.Errorf("the client prints\n%s", got)
+	}
+}
