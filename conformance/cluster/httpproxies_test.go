@@ -94,7 +94,7 @@ func startProxy(t *testing.T, name string, nodes []string) string {
 	return front
 }
 
-// The manual's recipes wait for a key that proxies would change in a path, for longer than one request lasts.
+// The examples in client/http wait for a key that proxies would change in a path, for longer than one request lasts.
 // Meanwhile the active node restarts, one caller dies, and one is interrupted.
 func TestHTTPRecipesBehindProxies(t *testing.T) {
 	t.Parallel()
@@ -107,7 +107,7 @@ func TestHTTPRecipesBehindProxies(t *testing.T) {
 }
 
 func recipesBehind(t *testing.T, proxy string) {
-	const key = "crawl/https://example.com/a/../b?c=d+e%2F"
+	const key = recipeKey
 	secret := filepath.Join(t.TempDir(), "secret")
 	ok(t, os.WriteFile(secret, []byte("sesame\n"), 0o600))
 	c := newCluster(t, 3, false, "--secret-file", secret, "--replication=quorum", "--failback-delay=manual")
@@ -116,18 +116,12 @@ func recipesBehind(t *testing.T, proxy string) {
 	front := startProxy(t, proxy, w.urls)
 	first, _ := w.insist(t.Context(), 0, "POST", "?lease=60&key="+url.QueryEscape(key), "")
 
-	calls := map[string]string{
-		"php":  `with_lock('` + key + `', 60, 30, fn ($token) => print $token);`,
-		"ruby": `with_lock("` + key + `", wait: 60, lease: 30) { print _1 }`,
-	}
 	const dies, interrupted = 0, 2
 	var callers [5]*rig.Process
 	var printed [5]bytes.Buffer
 	for i, language := range []string{"php", "ruby", "ruby", "php", "ruby"} {
-		file := filepath.Join(t.TempDir(), "caller")
-		ok(t, os.WriteFile(file, []byte(recipe(t, language, front)+"\n"+calls[language]), 0o600))
-		cmd := exec.Command(program(t, language), file)
-		cmd.Env, cmd.Stdout = append(rig.Environ(), "no_proxy=*", "LOCKS_SECRET=sesame"), &printed[i]
+		cmd := recipeCommand(t, language, front, key, recipeCase{lease: 30})
+		cmd.Stdout = &printed[i]
 		callers[i] = rig.Spawn(t, cmd)
 		until(t, "it waits", func() bool { return c.status(2).Waiting == i+1 })
 	}
@@ -146,7 +140,7 @@ func recipesBehind(t *testing.T, proxy string) {
 		status, err := caller.Wait(rig.Patience)
 		ok(t, err)
 		if i != dies && i != interrupted {
-			want = append(want, printed[i].String())
+			want = append(want, strings.TrimSuffix(printed[i].String(), " done"))
 			if status != 0 {
 				t.Errorf("caller %d ends with status %d: %s", i, status, &printed[i])
 			}

@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -94,50 +93,53 @@ func TestHTTPBehindNginx(t *testing.T) {
 	}
 }
 
-// The recipes of the manual run at the same time, for the same key. Each needs longer than its lease.
+// example returns the first example in a language on a page.
+func example(t *testing.T, page, language string) string {
+	t.Helper()
+	text, err := os.ReadFile(page)
+	ok(t, err)
+	found := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(text)
+	if found == nil {
+		t.Fatalf("%s has no example in %s", page, language)
+	}
+	return string(found[1])
+}
+
+// The manual's programs run at the same time, for the same key. Each needs longer than its lease.
 func TestHTTPExamples(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../docs/http.md")
-	ok(t, err)
 	c := newCluster(t, 3, false, longTimeout)
 	url := c.startWeb(nil).urls[1]
-	const steps = `^step 1 with token (\d+)\nstep 2 with token \d+\nstep 3 with token \d+\nstep 4 with token \d+\n$`
-	var running sync.WaitGroup
-	for _, language := range []string{"sh", "php", "ruby"} {
-		found := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(page)
-		if found == nil || strings.Count(string(found[1]), "\n") >= 60 {
-			t.Fatalf("the page has no example in %s of under 60 lines", language)
+	program(t, "curl")
+	// prepare saves a page's program beside a copy of the file that it loads, as a reader does.
+	prepare := func(page, language, key, want string) (run func()) {
+		dir, path := t.TempDir(), program(t, language)
+		ours := strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", key)
+		ok(t, os.WriteFile(filepath.Join(dir, "example"), []byte(ours.Replace(example(t, page, language))), 0o600))
+		if name, has := recipeFiles[language]; has {
+			recipe, err := os.ReadFile(filepath.Join("../../client/http", name))
+			ok(t, err)
+			ok(t, os.WriteFile(filepath.Join(dir, name), []byte(ours.Replace(string(recipe))), 0o600))
 		}
-		file, path := filepath.Join(t.TempDir(), "example"), program(t, language)
-		ok(t, os.WriteFile(file, bytes.ReplaceAll(found[1], []byte("http://127.0.0.1:5627"), []byte(url)), 0o600))
-		example := func(want string) {
-			if got := printed(t, path, file); !regexp.MustCompile(want).MatchString(got) {
-				t.Errorf("the example in %s prints\n%s", language, got)
+		return func() {
+			got := printed(t, path, filepath.Join(dir, "example"))
+			if !regexp.MustCompile(want).MatchString(got) {
+				t.Errorf("the example in %s of %s prints\n%s", language, page, got)
 			}
 		}
-		if language == "sh" {
-			program(t, "curl")
-			const key = `,"key":"orders/42"}\n`
-			example(`^{"holder":{"token":"\d+",.*"value":"ann","by":"http@[\d.]+","held_for":[\d.]+,"waiting":0}` + key + `{"token":"\d+","lease":30,"safe_for":(?:29\.[7-9]|30)[.\d]*` + key + `{"token":"\d+"` + key + `$`)
-		} else {
-			running.Go(func() { example(steps) })
-		}
 	}
-	// Programs have copied the recipes of the releases.
-	for _, release := range []string{thirdRelease, lastRelease} {
-		oldPage, err := os.ReadFile(filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md"))
-		ok(t, err)
-		ours := strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", "orders/"+release)
-		for _, language := range []string{"php", "ruby"} {
-			old := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(oldPage)[1]
-			file, path := filepath.Join(t.TempDir(), "example"), program(t, language)
-			ok(t, os.WriteFile(file, []byte(ours.Replace(string(old))), 0o600))
-			running.Go(func() {
-				got := printed(t, path, file)
-				if !regexp.MustCompile(steps).MatchString(got) {
-					t.Errorf("the example of %s in %s prints\n%s", release, language, got)
-				}
-			})
+	const page, key = "../../docs/http.md", `,"key":"orders/42"}\n`
+	prepare(page, "sh", "orders/42", `^{"holder":{"token":"\d+",.*"value":"ann","by":"http@[\d.]+","held_for":[\d.]+,"waiting":0}`+key+
+		`{"token":"\d+","lease":30,"safe_for":(?:29\.[7-9]|30)[.\d]*`+key+`{"token":"\d+"`+key+`$`)()
+
+	const steps = `^step 1 with token (\d+)\nstep 2 with token \d+\nstep 3 with token \d+\nstep 4 with token \d+\n$`
+	var running sync.WaitGroup
+	for language := range recipeFiles {
+		running.Go(prepare(page, language, "orders/42", steps))
+		// Programs have copied the recipes of the releases.
+		for _, release := range []string{thirdRelease, lastRelease} {
+			oldPage := filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md")
+			running.Go(prepare(oldPage, language, "orders/"+release, steps))
 		}
 	}
 	running.Wait()
