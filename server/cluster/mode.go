@@ -73,7 +73,7 @@ func (m *Member) witnessed() int {
 	return -1
 }
 
-// CutOff implements contract.Member.
+// CutOff reports whether the active node is out of reach; see contract.NodeMember.
 func (m *Member) CutOff() bool {
 	if m.answers.mode != Redirect {
 		return false

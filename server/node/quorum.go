@@ -33,7 +33,7 @@ func (env quorumEnvironment) Wake(after time.Duration) {
 }
 
 // newQuorumMember returns the member of a node that decides with a majority.
-func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) contract.Member {
+func (rt *Runtime) newQuorumMember(cfg cluster.Config, env environment, now time.Duration) contract.NodeMember {
 	q := rt.cfg.Quorum
 	w := &logWriter{rt: rt, log: q.log, files: q.files, writes: make(chan func(*wal.Log) error, 1), risen: make(chan struct{}, 1)}
 	w.reads = make(chan func(*wal.Log) error, 1)

@@ -75,7 +75,7 @@ type Runtime struct {
 	peers       cluster.List // with this node
 	self        cluster.Peer
 	node        *Node
-	member      contract.Member
+	member      contract.NodeMember
 	priority    *cluster.Member // the member, without a quorum
 	mesh        *transport.Mesh
 	writer      *logWriter // nil without a quorum

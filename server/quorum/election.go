@@ -418,7 +418,7 @@ func (m *Member) witnessed() *peer {
 	return nil
 }
 
-// CutOff implements contract.Member.
+// CutOff reports whether the active node is out of reach; see contract.NodeMember.
 func (m *Member) CutOff() bool {
 	active := m.byNode[m.modeAt]
 	return m.mode == contract.Redirect && active != nil && !m.live(active)

@@ -71,12 +71,17 @@ type Member interface {
 	Version() int
 	// Other returns the id and the term of another node that is active, or was so last.
 	Other() (id uint8, term replication.Epoch, ok bool)
-	// CutOff reports whether clients are redirected to a node that this one has not reached for about two failure
-	// timeouts. That is longer than a failover takes.
-	CutOff() bool
 	Status() Status
 	// Addr is the address of a node, also for clients. It is empty if it is unknown.
 	Addr(id uint8) string
+}
+
+// NodeMember is what a node needs of its member. Member itself is released as cluster.SharedMember, so it can't grow.
+type NodeMember interface {
+	Member
+	// CutOff reports whether clients are redirected to a node that this one has not reached for about two failure
+	// timeouts. That is longer than a failover takes.
+	CutOff() bool
 }
 
 // AnyNode lets HandOff choose the successor.

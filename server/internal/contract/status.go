@@ -41,7 +41,7 @@ type Status struct {
 	// peer yet. It can't tell whether another node is active.
 	Isolated bool `json:"-"`
 
-	// CutOff is what Member.CutOff reports. The owner of the member sets it.
+	// CutOff is what NodeMember.CutOff reports. The owner of the member sets it.
 	CutOff bool `json:"-"`
 
 	// Problems are further ones that an operator has to fix, each with its cause and what to do.
