@@ -115,14 +115,12 @@ class HttpLock
 
   def run(wait, &)
     acquire(wait)
-    result = work(&)
-    finished = true
-    result
+    work(&)
+  rescue Exception # rubocop:disable Lint/RescueException
+    failed = true
+    raise
   ensure
-    cancel unless @token
-    held_to_the_end = @token && release
-    # Without `finished`, an exception is already on its way, and must not be replaced.
-    raise LockLost, "#{@key}: #{@lost || 'the lease ended before the work did'}" if finished && !held_to_the_end
+    @token ? finish(failed) : cancel
   end
 
   private
@@ -199,6 +197,12 @@ class HttpLock
     end
   rescue StandardError => e
     @lost = e.message
+  end
+
+  # This also runs after `return` or `break` in the block. The exception of a failed block must not be replaced.
+  def finish(failed)
+    held_to_the_end = release
+    raise LockLost, "#{@key}: #{@lost || 'the lease ended before the work did'}" unless failed || held_to_the_end
   end
 
   # Returns whether the lock was held until now. A lost lock is released too: after a soft break, the next

@@ -15,6 +15,8 @@ begin
     rescue StandardError
       print 'swallowed '
     end
+    break 'done' if work == 'swallows' # so nothing after the block's call runs, except an ensure
+
     'done'
   end
   print result
