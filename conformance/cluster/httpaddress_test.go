@@ -76,6 +76,25 @@ func wantOwnAddress(t *testing.T, n *rig.Node, nc net.Conn) {
 	}
 }
 
+// While the cluster secret is rotated, a node's proof may be wrong. The address before it is another caller's.
+func TestAWrongProofEndsTheLastAddress(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 2, false, longTimeout)
+	const first = "http-caller/203.0.113.1/"
+	proof := hmac.New(sha256.New, nil)
+	proof.Write([]byte(first))
+	conn := c.dial(1)
+	for _, line := range []string{
+		"H 1 job", fmt.Sprintf("P %s%x", first, proof.Sum(nil)), "A first 0 60", "P http-caller/203.0.113.2/00", "A second 0 60",
+	} {
+		ask(t, conn, "%s", line)
+	}
+	got := addresses(t, c.Node(1), "first") + " " + addresses(t, c.Node(1), "second")
+	if want := "203.0.113.1 " + conn.LocalAddr().String(); got != want {
+		t.Errorf("the holders are shown at %q, want %q", got, want)
+	}
+}
+
 // All callers have the same name, and take turns on the connections to the active node.
 func TestTheAddressOfAnHTTPCaller(t *testing.T) {
 	t.Parallel()

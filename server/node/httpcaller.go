@@ -50,12 +50,17 @@ func parseAnnouncement(secret *secrets.Set, word []byte) (caller netip.Addr, ok 
 
 // noteCaller is called for each ping. The address counts until the next hello or announcement.
 func (c *conn) noteCaller(word []byte) {
-	caller, ok := parseAnnouncement(c.n.cfg.ClusterSecret, word)
-	if !ok || c.req.Owner == nil || !c.mayAnnounce() {
+	if c.req.Owner == nil || !bytes.HasPrefix(word, []byte(callerPrefix)) {
 		return
 	}
-	c.req.Owner = c.req.Owner.At(caller)
-	c.httpCaller.Store(new(caller))
+	caller, proved := parseAnnouncement(c.n.cfg.ClusterSecret, word)
+	switch {
+	case proved && c.mayAnnounce():
+		c.req.Owner = c.req.Owner.At(caller)
+		c.httpCaller.Store(new(caller))
+	case c.httpCaller.Swap(nil) != nil: // the secret is being rotated, and the last address is another caller's
+		c.req.Owner = c.req.Owner.At(netip.Addr{})
+	}
 }
 
 // mayAnnounce reports whether a right proof on this connection comes from a node. Without a cluster secret
