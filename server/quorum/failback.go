@@ -12,6 +12,9 @@ const (
 	// maxLate is how long after the commit a successor may confirm a change. The time of this node's own write is added.
 	maxLate = handoffTimeout / 2
 
+	// keepUpFor is the end of the failback delay, in which no change may be later than that.
+	keepUpFor = time.Second
+
 	// maxFailbackPause limits the time between two attempts, which doubles from the failure timeout on.
 	maxFailbackPause = time.Minute
 )
@@ -28,6 +31,7 @@ type pace struct {
 type failback struct {
 	pace        pace
 	readySince  Time // 0: it could not take the role now
+	inTimeSince Time // it keeps up; 0: it does not, or that is unknown
 	behindSince Time // it could, but does not keep up; 0: that is not so
 
 	tries    int // since it was last active
@@ -77,9 +81,10 @@ func (m *Member) noteReady() {
 			f.pace = pace{entry: m.commit}
 		}
 		m.timePace(p)
-		wanted := m.failbackDelay(p) >= 0 && m.eligible(p)
-		f.readySince = m.since(f.readySince, wanted && f.pace.timed && !m.behind(p))
-		f.behindSince = m.since(f.behindSince, m.failbackDelay(p) >= 0 && p.said.Eligible && m.behind(p))
+		wanted := m.failbackDelay(p) >= 0
+		f.readySince = m.since(f.readySince, wanted && m.eligible(p))
+		f.inTimeSince = m.since(f.inTimeSince, f.pace.timed && !m.behind(p))
+		f.behindSince = m.since(f.behindSince, wanted && p.said.Eligible && m.behind(p))
 	}
 }
 
@@ -107,7 +112,10 @@ func (m *Member) awaitsFailback() bool {
 // failbackDue reports whether the peer is to get the role now.
 func (m *Member) failbackDue(p *peer) bool {
 	f := &p.failback
-	return f.readySince != 0 && m.now-f.readySince >= m.failbackDelay(p) && m.now >= f.tryAfter
+	delay := m.failbackDelay(p)
+	ready := f.readySince != 0 && m.now-f.readySince >= delay
+	keepsUp := f.inTimeSince != 0 && m.now-f.inTimeSince >= min(delay, keepUpFor)
+	return ready && keepsUp && m.now >= f.tryAfter
 }
 
 // noteTry puts off the next attempt, unless the peer becomes active.

@@ -25,6 +25,7 @@ const (
 type space struct {
 	room  int // the size of the log and the free space; 0: unknown
 	free  int
+	table int  // tableBytes at that time
 	short bool // see ShortOfSpace
 }
 
@@ -32,6 +33,7 @@ type space struct {
 func (m *Member) SetSpace(now Time, used, free int) {
 	m.pass(now)
 	m.space.room, m.space.free = max(used+free, 1), free
+	m.space.table = m.tableBytes()
 	// The second test is for rows that are far longer than those before, and for other programs' files.
 	m.space.short = m.Fill() > 1 || free < m.space.room/4
 	m.step()
@@ -56,10 +58,19 @@ func (m *Member) period() int {
 	}
 	for _, limit := range []int{m.space.room / 6, inMemory} {
 		if limit > 0 {
-			period = min(period, max(limit, 2*size+minPeriod))
+			period = min(period, max(limit, 2*m.nextSize()+minPeriod))
 		}
 	}
 	return period
+}
+
+// nextSize is the length of the last snapshot, less the share by which the table has shrunk since.
+func (m *Member) nextSize() int {
+	t := &m.table
+	if m.space.room == 0 || m.space.table >= t.estimate {
+		return t.size
+	}
+	return int(float64(t.size) * float64(m.space.table) / float64(t.estimate))
 }
 
 // sampleRow lets the first row of a part of a snapshot count for the average.

@@ -115,7 +115,7 @@ func (m *Member) dueSnapshot() *snapshot {
 	t := &m.table
 	continues := t.open && !m.awaitsSnapshot() // the rows may be in lost files
 	due := m.outgrown() || m.newLearner() || t.asked > m.storage.base.GetIndex()
-	if !continues && !due {
+	if !continues && (!due || !m.snapshotFits()) {
 		return nil
 	}
 	s := &snapshot{

@@ -65,14 +65,15 @@ type table struct {
 	doubtedTerm uint64 // in which this node has made such changes
 
 	// Snapshots within the log: see snapshot.go.
-	begun  uint64               // the last entryBegin in the table
-	begins *pb.SnapshotMetadata // the position before the last committed entryBegin
-	open   bool                 // no committed entryEnd follows that entry
-	bytes  int                  // length of the log
-	before int                  // length of the log before that entry
-	size   int                  // length of the last snapshot
-	asked  uint64               // a member needs one that begins after this entry: see askForSnapshot
-	row    int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
+	begun    uint64               // the last entryBegin in the table
+	begins   *pb.SnapshotMetadata // the position before the last committed entryBegin
+	open     bool                 // no committed entryEnd follows that entry
+	bytes    int                  // length of the log
+	before   int                  // length of the log before that entry
+	size     int                  // length of the last snapshot
+	estimate int                  // what tableBytes said when it ended
+	asked    uint64               // a member needs one that begins after this entry: see askForSnapshot
+	row      int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
 
 	// Of the active node.
 	log     *replication.Log // nil: this node is not active
@@ -208,6 +209,8 @@ func (m *Member) apply(e *pb.Entry) error {
 	t.reported = max(t.reported, t.at)
 	if kind == entryEnd {
 		t.complete, t.snap = true, nil
+		t.estimate = m.tableBytes()
+		m.space.table = t.estimate
 		m.compact()
 		m.disk.rewriteAt = m.applied // if a repair still waits, this snapshot was too early for it
 	}

@@ -199,3 +199,52 @@ func TestSnapshotWaitsUntilItFits(t *testing.T) {
 		t.Error("no snapshot was written")
 	}
 }
+
+// A standby that asks for a snapshot does not know the disk of the active node.
+func TestAskedSnapshotMustFit(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, noSnapshots)
+	w.hold(1000, 200)
+	n := w.serving()
+	before := n.proc.wal.Size()
+	n.setSpace(int(before), 20<<10)
+	w.nodes[1].setSpace(0, 1<<20)
+	for end := w.now + failureTimeout/2; w.step(end); {
+		if grown := n.proc.wal.Size() - before; grown > 20<<10 {
+			t.Fatalf("the log of the active node has grown by %d bytes, and 20 KiB were free", grown)
+		}
+	}
+}
+
+// The last snapshot was large, other files have taken most of the free space, and then all locks end.
+func TestShortNodeDropsALogWithoutLocks(t *testing.T) {
+	w := startCluster(t, 1, 1, majority, noSnapshots)
+	n := w.nodes[0]
+	held := w.hold(2000, 200)
+	w.beginSnapshot()
+	w.run(time.Second)
+	room := int(n.proc.wal.Size()) + 600<<10
+	for _, r := range held {
+		n.release(r.key, r.answer.token)
+	}
+	for range 30 {
+		n.setSpace(int(n.proc.wal.Size()), room-int(n.proc.wal.Size()))
+		w.run(time.Second)
+	}
+	if n.proc.quorum.ShortOfSpace() || w.counts["compactions"] > 5 {
+		t.Errorf("after %d snapshots the log has %d of %d bytes", w.counts["compactions"], n.proc.wal.Size(), room)
+	}
+}
+
+// A long failback delay does not demand a disk without any hiccup.
+func TestFailbackDespiteHiccups(t *testing.T) {
+	w := withFirstAway(t, func(p *plan) { p.failback = 30 * time.Second })
+	n := w.nodes[0]
+	n.start()
+	for range 2 {
+		n.disk.logHangs = w.now + 600*time.Millisecond
+		w.run(20 * time.Second)
+	}
+	if w.serving() != n {
+		t.Error("the first node is not active")
+	}
+}
