@@ -83,7 +83,9 @@ nfpms:
     id: deb
     package_name: stile
     formats: [deb]
-    file_name_template: "{{ .ConventionalFileName }}"
+    # A pre-release has a version such as 1.1.0~rc.1 in the package. GitHub would store the file with
+    # a period for the tilde, under a name that checksums.txt doesn't list.
+    file_name_template: '{{ replace .ConventionalFileName "~" "-" }}'
     vendor: Stile
     maintainer: The Stile authors <stile-lock@users.noreply.github.com>
     homepage: https://github.com/stile-lock/stile

@@ -22,11 +22,20 @@ type releaseConfig struct {
 		Dir, Main    string
 		Goos, Goarch []string
 	}
-	Archives []struct{ Files []packedFile }
-	Nfpms    []struct {
+	Archives []struct {
+		Name  string `json:"name_template"`
+		Files []packedFile
+	}
+	Nfpms []struct {
 		ID       string
+		Name     string `json:"file_name_template"`
 		Contents []packedFile
 	}
+	Sboms    []struct{ Documents []string }
+	Checksum struct {
+		Name string `json:"name_template"`
+	}
+	Signs []struct{ Signature string }
 }
 
 type packedFile struct{ Src, Packager string }

@@ -2,8 +2,10 @@ package deploy
 
 import (
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
+	"text/template"
 )
 
 func TestOnlyReleasesBecomeLatest(t *testing.T) {
@@ -15,5 +17,47 @@ func TestOnlyReleasesBecomeLatest(t *testing.T) {
 		if got := strings.Contains(string(plan), "stile:latest"); got != latest {
 			t.Errorf("%s becomes the image latest: %t, want %t", tag, got, latest)
 		}
+	}
+}
+
+// GitHub renames an asset whose name has a special character, such as the tilde of a pre-release's package.
+// `sha256sum --check --ignore-missing` would then skip that file. make snapshot-test checks the real files.
+func TestGitHubKeepsTheNamesOfAPreRelease(t *testing.T) {
+	config := readReleaseConfig(t)
+	// These are the values of ConventionalFileName in nfpm 2.45.
+	conventional := map[string]string{"deb": "stile_1.1.0~rc.1_amd64.deb", "rpm": "stile-1.1.0~rc.1-1.x86_64.rpm"}
+	fields := map[string]string{"Version": "1.1.0-rc.1", "Os": "linux", "Arch": "amd64", "Binary": "stiled"}
+	var got []string
+	add := func(text string) {
+		var name strings.Builder
+		parsed := template.Must(template.New("").Funcs(template.FuncMap{"replace": strings.ReplaceAll}).Parse(text))
+		err := parsed.Execute(&name, fields)
+		if err != nil {
+			t.Fatal(err)
+		}
+		got = append(got, name.String())
+	}
+	for _, archive := range config.Archives {
+		add(archive.Name)
+	}
+	for _, pkg := range config.Nfpms {
+		fields["ConventionalFileName"] = conventional[pkg.ID]
+		add(pkg.Name)
+	}
+	for _, sbom := range config.Sboms {
+		for _, document := range sbom.Documents {
+			add(document)
+		}
+	}
+	add(config.Checksum.Name)
+	for _, sign := range config.Signs {
+		add(strings.ReplaceAll(sign.Signature, "${artifact}", config.Checksum.Name))
+	}
+	want := []string{
+		"stile_1.1.0-rc.1_linux_amd64", "stile_1.1.0-rc.1_amd64.deb", "stile-1.1.0-rc.1-1.x86_64.rpm",
+		"stile_1.1.0-rc.1_linux_amd64.stiled.cdx.json", "checksums.txt", "checksums.txt.sigstore.json",
+	}
+	if !slices.Equal(got, want) {
+		t.Errorf("the files of the release are\n%q, want\n%q", got, want)
 	}
 }

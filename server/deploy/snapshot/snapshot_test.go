@@ -311,6 +311,9 @@ func TestRPM(t *testing.T) {
 	}
 }
 
+// keptByGitHub matches the names that GitHub does not change when it stores a release's file.
+var keptByGitHub = regexp.MustCompile(`^[\w-]+(\.[\w-]+)*$`)
+
 // Every artifact has its sum in checksums.txt, and every program its bill of
 // materials, with the modules that the program itself names.
 func TestSums(t *testing.T) {
@@ -323,6 +326,9 @@ func TestSums(t *testing.T) {
 	for s := bufio.NewScanner(bytes.NewReader(text)); s.Scan(); {
 		fields := strings.Fields(s.Text())
 		sums[fields[1]] = fields[0]
+		if !keptByGitHub.MatchString(fields[1]) {
+			t.Errorf("GitHub would store %s under a name that checksums.txt doesn't list", fields[1])
+		}
 	}
 	entries, err := os.ReadDir(dir)
 	if err != nil {
