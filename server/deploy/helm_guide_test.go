@@ -63,7 +63,7 @@ func TestKubernetesGuideUpgrades(t *testing.T) {
 		set := renderInstall(t, args).set.Spec
 		got = append(got, fmt.Sprintf("%d of %s", *set.Replicas, path.Base(set.Template.Spec.Containers[0].Image)))
 	}
-	want := []string{"3 of stile:1", "3 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2"}
+	want := []string{"3 of stile:1", "3 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the pods after each upgrade are %q, want %q", got, want)
 	}

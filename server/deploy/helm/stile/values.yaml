@@ -78,7 +78,8 @@ settings:
   # becomes active after this time.
   startup-timeout: 30s
 
-# The volume of each node. Kubernetes can't change these values of an existing StatefulSet.
+# The volume of each node. Kubernetes can't change these values of an existing StatefulSet:
+# see "Enlarge the volumes" in the manual.
 storage:
   # In quorum mode, twice the memory limit is enough for as many locks as the memory holds.
   size: 2Gi

@@ -1,6 +1,7 @@
 package kubetest
 
 import (
+	"crypto/rand"
 	"fmt"
 	"os"
 	"regexp"
@@ -172,4 +173,35 @@ func TestUpgradeOfChart(t *testing.T) {
 		n.wantCluster(3)
 	})
 	n.kubectl("exec", "stile-1", "--", "stile", "acquire", "through-the-service", "--addrs=stile")
+}
+
+// The guide's steps to rotate a secret, to undo a resize and to enlarge the volumes restart no pod.
+func TestRollbackAndLargerVolumes(t *testing.T) {
+	n := newNamespace(t)
+	n.upgrade(n.imageValues(*image))
+	n.wantCluster(3)
+	pods := n.get("pods", ".items[*].metadata.uid")
+	n.kubectl("patch", "secret", "stile", `--patch={"stringData": {"read": "`+rand.Text()+`"}}`)
+	secrets := n.get("secret/stile", ".data")
+	n.upgrade(n.imageValues(*image)) // revision 2
+
+	// This claim gets no volume, so stile-4 stays pending while stile-3 runs.
+	n.run(`{"apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": {"name": "state-stile-4"}, "spec": {
+		"storageClassName": "missing", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "2Gi"}}}}`,
+		"kubectl", "create", "--filename=-")
+	n.run("", "helm", "upgrade", "stile", chart, "--reset-then-reuse-values", "--set=replicas=5")
+	n.kubectl("wait", "statefulset/stile", "--for=jsonpath={.status.readyReplicas}=4", "--timeout=5m")
+	n.run("", "helm", "rollback", "stile", "2", "--wait")
+	n.wantCluster(3)
+
+	n.kubectl("delete", "statefulset", "stile", "--cascade=orphan")
+	n.upgrade("storage.size=4Gi")
+	n.awaitRollout()
+	n.wantCluster(3)
+	if n.get("pods", ".items[*].metadata.uid") != pods {
+		t.Error("a pod has been replaced")
+	}
+	if n.get("secret/stile", ".data") != secrets {
+		t.Error("the rotated secret has not been kept")
+	}
 }
