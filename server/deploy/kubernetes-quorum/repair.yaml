@@ -6,12 +6,15 @@
 #
 #   kubectl scale statefulset stile --replicas=0
 #   kubectl apply -f repair.yaml      # with the claim and the command of the chosen node
-#   kubectl logs -f stile-repair
+#   kubectl wait pod/stile-repair --for=jsonpath='{.status.phase}'=Succeeded --timeout=5m
+#   kubectl logs stile-repair
 #   kubectl delete pod stile-repair
 #
-# Repeat the last three with --discard-log for each other claim that still has a log. Then:
+# Repeat the last four with --discard-log for each other claim that still has a log. Then:
 #
 #   kubectl scale statefulset stile --replicas=3
+#
+# With the Helm chart, don't use kubectl scale: "Repairs" in docs/kubernetes.md says how to stop and start the nodes.
 apiVersion: v1
 kind: Pod
 metadata:
