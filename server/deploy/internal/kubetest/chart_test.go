@@ -163,7 +163,7 @@ func TestUpgradeOfChart(t *testing.T) {
 		// That release has no chart, and no port for the Service.
 		n.upgrade(n.imageValues(*releasedImage), "service.enabled=false")
 	} else {
-		n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set="+n.imageValues(*releasedImage))
+		n.run("", "helm", "install", "stile", n.releasedFiles()+"/helm/stile", "--wait", "--set-string="+n.imageValues(*releasedImage))
 		n.wantCluster(3)
 		ways = append(ways, "service=stile")
 	}

@@ -7,7 +7,15 @@ import (
 )
 
 func upgradeArgs(values ...string) []string {
-	return []string{"upgrade", "stile", chart, "--install", "--reset-then-reuse-values", "--wait", "--set=" + strings.Join(values, ",")}
+	args := []string{"upgrade", "stile", chart, "--install", "--reset-then-reuse-values", "--wait"}
+	for _, value := range values {
+		option := "--set="
+		if strings.HasPrefix(value, "image.") {
+			option = "--set-string=" // --set would read the tag 1 as a number
+		}
+		args = append(args, option+value)
+	}
+	return args
 }
 
 func (n namespace) imageValues(image string) string {
