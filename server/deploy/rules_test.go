@@ -68,6 +68,11 @@ func TestRulesFire(t *testing.T) {
 			`up{job="stile", instance="a"} 1x10
 			up{job="stile", instance="b"} 0x10`, "10m", `{instance="b", job="stile"} 0`},
 
+		{"StileReplicationLag", "between two peaks",
+			`stile_replication_lag_seconds{job="stile", instance="a", peer="1"} 7 1 7 1 7 1`, "5m", `{instance="a", job="stile", peer="1"} 7`},
+		{"StileReplicationLag", "caught up",
+			`stile_replication_lag_seconds{job="stile", instance="a", peer="1"} 7 7 7 0 0 0`, "5m", ""},
+
 		// Counters restart with the process, so they can't show a crash loop.
 		{"StileRestartsOften", "a crash loop",
 			`stile_start_time_seconds{job="stile", instance="a"} 100+90x60

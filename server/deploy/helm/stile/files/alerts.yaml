@@ -67,8 +67,10 @@ groups:
           summary: "No standby of {{ $labels.instance }} is in sync"
           runbook: "New grants are lost if the active node fails. `stile status` shows whether the standbys run and are reachable, their LAG, and IN SYNC. Start those that are down. If one lags, check its CPU and the network to the active node; it is in sync again once it has caught up. Don't stop the active node meanwhile."
       - alert: StileReplicationLag
-        expr: stile_replication_lag_seconds > 5
-        for: 1m
+        # Without a quorum, the metric of a standby that is steadily 8 s behind rises from 0 to 8 again and again.
+        # `for` is longer than the range, so that a single peak raises no alert.
+        expr: max_over_time(stile_replication_lag_seconds[2m]) > 5
+        for: 3m
         labels: {severity: ticket}
         annotations:
           summary: "Node {{ $labels.peer }} is {{ $value | humanizeDuration }} behind {{ $labels.instance }}"
