@@ -90,8 +90,8 @@ type guess struct {
 
 // awaitsClock reports whether entries are left for later, because the cluster's clock may soon be known.
 //
-// After a failure timeout, or if no node is active, the node takes the clock that it has. If that turns out to have been behind, the node
-// reads its table again.
+// After a failure timeout, or if no node is active, the node takes the clock that it has. If that turns out to
+// have been behind, the node reads its table again.
 func (m *Member) awaitsClock() bool {
 	t, g := &m.table, &m.table.guess
 	offset := m.now - m.clusterClock()
