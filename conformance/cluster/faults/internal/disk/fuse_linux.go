@@ -4,7 +4,6 @@ import (
 	"context"
 	"slices"
 	"syscall"
-	"time"
 
 	"github.com/hanwen/go-fuse/v2/fs"
 	"github.com/hanwen/go-fuse/v2/fuse"
@@ -33,9 +32,6 @@ var _ interface {
 	fs.NodeRmdirer
 	fs.NodeRenamer
 } = (*node)(nil)
-
-// syncTakes is the duration of a sync. With instant syncs a power cut would rarely find unsynced data.
-const syncTakes = time.Millisecond
 
 // inode makes the inodes of a file and of all files below it.
 func (b *boot) inode(ctx context.Context, parent *fs.Inode, f *file, name string) *fs.Inode {
@@ -92,7 +88,7 @@ func (n *node) Setattr(ctx context.Context, _ fs.FileHandle, in *fuse.SetAttrIn,
 func (n *node) Statfs(_ context.Context, out *fuse.StatfsOut) syscall.Errno {
 	n.boot.mu.Lock()
 	defer n.boot.mu.Unlock()
-	free := uint64(max(0, n.boot.size-n.boot.cache.root.size()) / sector)
+	free := uint64(n.boot.free() / sector)
 	*out = fuse.StatfsOut{Bsize: sector, Frsize: sector, Blocks: uint64(n.boot.size / sector), Bfree: free, Bavail: free, NameLen: 255}
 	return 0
 }
@@ -106,15 +102,22 @@ func (n *node) Read(_ context.Context, _ fs.FileHandle, dest []byte, offset int6
 	n.boot.mu.Lock()
 	defer n.boot.mu.Unlock()
 	size := copy(dest, n.file.data[min(int(offset), len(n.file.data)):])
+	n.boot.health.countRead(size)
 	return fuse.ReadResultData(dest[:size]), 0
 }
 
 func (n *node) Write(_ context.Context, _ fs.FileHandle, data []byte, offset int64) (uint32, syscall.Errno) {
+	if !n.boot.hasSpace(n.file, int(offset)+len(data)) {
+		return 0, syscall.ENOSPC
+	}
 	return uint32(len(data)), n.change("write", n.name, func() { n.file.write(write{int(offset), slices.Clone(data)}) })
 }
 
 func (n *node) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
-	time.Sleep(syncTakes)
+	errno := n.boot.health.awaitSync()
+	if errno != 0 {
+		return errno
+	}
 	return n.change("sync", n.name, func() { n.boot.cache.sync(n.file) })
 }
 

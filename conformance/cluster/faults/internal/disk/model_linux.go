@@ -15,6 +15,7 @@ import (
 // model is the Disk of the kind Model.
 type model struct {
 	*boot
+	*health
 	mountPoint string
 	size       int
 	root       fs.Inode
@@ -22,12 +23,15 @@ type model struct {
 	boots      int
 }
 
+var _ Faulty = (*model)(nil)
+
 // boot is a disk from one power cut to the next. Each has a directory of its own in the mount, so
 // that the kernel's caches know nothing of an earlier one.
 type boot struct {
 	*supply
-	size  int
-	cache *cache
+	health *health
+	size   int
+	cache  *cache
 }
 
 func mountModel(mountPoint string, size int) (Disk, error) {
@@ -35,7 +39,7 @@ func mountModel(mountPoint string, size int) (Disk, error) {
 	if err != nil {
 		return nil, err
 	}
-	d := &model{mountPoint: mountPoint, size: size}
+	d := &model{health: newHealth(), mountPoint: mountPoint, size: size}
 	// Nothing changes the files behind the kernel's back, so it may remember their attributes.
 	remember := time.Hour
 	d.server, err = fs.Mount(mountPoint, &d.root, &fs.Options{
@@ -63,7 +67,7 @@ func (d *model) Replace() error {
 
 func (d *model) start(c *cache) {
 	d.boots++
-	d.boot = &boot{supply: newSupply(), size: d.size, cache: c}
+	d.boot = &boot{supply: newSupply(), health: d.health, size: d.size, cache: c}
 	d.root.AddChild(fmt.Sprint(d.boots), d.inode(context.Background(), &d.root, c.root, "."), false)
 }
 
