@@ -31,6 +31,9 @@ const (
 	NoEnding        Rule = "the audit logs lack a release"
 	NoHeldLine      Rule = "the audit logs lack a lock that was held at a stop"
 	WrongOwner      Rule = "a grant is shown with the wrong client or account"
+	LongStandstill  Rule = "clients stand still for long beside a healthy majority"
+	ManyStandstills Rule = "clients stand still again and again"
+	LateLease       Rule = "a lease ends much too late"
 )
 
 // The rules that observers apply, and give to Report.
@@ -43,6 +46,10 @@ const (
 	NotInHistory    Rule = "the history lacks a release"
 	MinorityServes  Rule = "a node serves without a majority"
 	ReadyAlone      Rule = "a node is ready that has not reached any peer"
+	ReadyButFails   Rule = "a node's HTTP port is ready, and fails a request"
+	SlowRefusal     Rule = "a node that is not ready is slow to refuse a request"
+	PortsOccupied   Rule = "ended connections occupy a standby's ports"
+	NoSpace         Rule = "a lock is refused for lack of space"
 	NoProgress      Rule = "the cluster or a caller does not recover"
 	NodeFailed      Rule = "a node ends, crashes or floods its log"
 )
@@ -88,6 +95,7 @@ func (r *Record) Judge() Verdict {
 	c.checkResumes()
 	c.checkLines()
 	c.checkOwners()
+	c.checkLiveness()
 	for _, f := range r.reported {
 		c.find(f, c.excusesOfReported(f.Rule))
 	}
@@ -103,6 +111,10 @@ func (c *checker) excusesOfReported(rule Rule) Event {
 		return c.losses() | RoleChange | Stall
 	case MinorityServes, ReadyAlone:
 		return Stall
+	case ReadyButFails, SlowRefusal:
+		return Stall | Overload | RoleChange
+	case NoSpace:
+		return FullDisk
 	}
 	return 0
 }

@@ -115,6 +115,10 @@ func with(changes ...func(story)) func(story) {
 // throughout adds an event that lasts for the whole story.
 func throughout(event Event) func(story) { return func(s story) { s.event(event, 0, 100) } }
 
+func reports(rule Rule) func(story) {
+	return func(s story) { s.Report(rule, "", origin, "node 1") }
+}
+
 func refuseAnn(s story) {
 	s.ann.Released = time.Time{}
 	s.ann.Refused = at(12.1)
@@ -128,12 +132,14 @@ func lateGrant(s story) {
 	s.ann.Released = time.Time{}
 }
 
-var cases = []struct {
+type storyCase struct {
 	name   string
 	mode   Mode
 	change func(story)
 	want   Rule // "": no finding
-}{
+}
+
+var cases = []storyCase{
 	{"the good story", Quorum, with(), ""},
 
 	{"two holders", Quorum, annHoldsOn, TooManyHolders},
@@ -208,7 +214,7 @@ var cases = []struct {
 	{"a resumed lock is called done", Quorum, endsAsDone("export"), WrongEnding},
 	{"a lock is called done", Async, with(throughout(^0), func(s story) { s.lines[0].Ended = "done" }), WrongEnding},
 	{"an expiry is called released", Quorum, func(s story) {
-		*s.ann = Grant{Caller: "ann", Key: "door", Token: 1, Value: "ann", Asked: at(9), Got: at(10), LeaseEnd: at(12), Abandoned: true}
+		*s.ann = Grant{Caller: "ann", Key: "door", Token: 1, Value: "ann", Asked: at(9), Got: at(10), LeaseEnd: at(12), Abandoned: true, Lease: 3 * time.Second}
 	}, WrongEnding},
 	{"a line has another value", Quorum, func(s story) { s.lines[0].Value = "eve" }, WrongValue},
 
@@ -240,11 +246,20 @@ var cases = []struct {
 	{"a line has another account", Quorum, func(s story) { s.lines[0].Account = "bob" }, WrongOwner},
 
 	{"an odd answer", Async, with(throughout(^0), func(s story) { s.Report(OddAnswer, "ann", origin, "E") }), OddAnswer},
+	{"a ready node fails", Quorum, reports(ReadyButFails), ReadyButFails},
+	{"a ready node fails in a failover", Quorum, with(throughout(RoleChange), reports(ReadyButFails)), ""},
+	{"a node refuses slowly", Quorum, reports(SlowRefusal), SlowRefusal},
+	{"ports stay occupied", Quorum, with(throughout(^0), reports(PortsOccupied)), PortsOccupied},
+	{"no space on a disk that has space", Quorum, reports(NoSpace), NoSpace},
+	{"no space on a full disk", Quorum, with(throughout(FullDisk), reports(NoSpace)), ""},
 	{"a node is ready alone", Async, func(s story) { s.Report(ReadyAlone, "", origin, "node 1") }, ReadyAlone},
 	{"a node is ready alone on a busy machine", Async, with(throughout(Stall), func(s story) { s.Report(ReadyAlone, "", origin, "node 1") }), ""},
 }
 
-func TestRules(t *testing.T) {
+func TestRules(t *testing.T) { runCases(t, cases) }
+
+func runCases(t *testing.T, cases []storyCase) {
+	t.Helper()
 	for _, c := range cases {
 		t.Run(c.name, func(t *testing.T) {
 			s := newStory(c.mode)

@@ -1,9 +1,9 @@
 // Package judge is the checker of the fault test. It compares what callers saw with
 // docs/guarantees.md, and the nodes' history and audit logs with what the callers saw.
 //
-// A busy machine must not cause a finding. So no rule says that something was quick. A time is
-// either taken before a request is sent or after its answer is read, and each rule uses the one
-// that favours the server.
+// A busy machine must not cause a finding. So only the rules of liveness.go say that something
+// was quick. A time is either taken before a request is sent or after its answer is read, and each
+// rule uses the one that favours the server.
 package judge
 
 import (
@@ -43,6 +43,8 @@ type Record struct {
 	holders  []Holder
 	windows  []Window
 	reported []Finding
+
+	standstills []Span
 }
 
 // Grant is a lock that a caller got. The caller updates it until the run ends.
@@ -51,7 +53,8 @@ type Grant struct {
 	Key     string
 	Token   uint64 // 0 if the caller is not told
 	Value   string
-	Permits int // of a semaphore; 0 for a lock
+	Permits int           // of a semaphore; 0 for a lock
+	Lease   time.Duration // of an abandoned grant
 
 	Asked       time.Time // before the first request
 	Got         time.Time // after the answer
@@ -204,6 +207,6 @@ func (r *Record) Summary() string {
 	for _, listing := range r.listings {
 		entries += len(listing)
 	}
-	return fmt.Sprintf("%d grants, %d looks, %d calls of once, %d resumed locks, %d calls of the load, %d audit lines, %d history entries, %d listed holders",
-		len(r.grants), len(r.looks), len(r.onces), len(r.resumes), len(r.Calls), len(r.lines), entries, len(r.holders))
+	return fmt.Sprintf("%d grants, %d looks, %d calls of once, %d resumed locks, %d calls of the load, %d audit lines, %d history entries, %d listed holders, %d standstills",
+		len(r.grants), len(r.looks), len(r.onces), len(r.resumes), len(r.Calls), len(r.lines), entries, len(r.holders), len(r.standstills))
 }

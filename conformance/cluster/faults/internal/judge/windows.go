@@ -10,13 +10,18 @@ type Event int
 
 // The events.
 const (
-	Crash        Event = 1 << iota // nodes are killed, or lose power
-	Split                          // two nodes may be active, or several have crashed
-	Outage                         // all nodes end
-	Pause                          // the test has stopped a process
-	Stall                          // the machine was too busy to keep the time
-	RoleChange                     // a node becomes active, or ceases to be
-	Unreplicated                   // what the window's nodes change may never reach the others
+	Crash           Event = 1 << iota // nodes are killed, or lose power
+	Split                             // two nodes may be active, or several have crashed
+	Outage                            // all nodes end
+	Pause                             // the test has stopped a process
+	Stall                             // the machine was too busy to keep the time
+	RoleChange                        // a node becomes active, or ceases to be
+	Unreplicated                      // what the window's nodes change may never reach the others
+	HealthyMajority                   // a majority of the nodes works, and its nodes reach each other and the clients
+	Quiet                             // all callers pause, except the one that measures standstills
+	HungDisk                          // a node's syncs don't return
+	FullDisk                          // a node's disk has little or no free space
+	Overload                          // many programs have waited for each CPU
 )
 
 // Window is the time of an event.

@@ -1,0 +1,126 @@
+package judge
+
+import (
+	"fmt"
+	"slices"
+	"time"
+)
+
+// The rules of this file say that something was quick. So that a busy machine causes no finding, they
+// don't count the time of its stalls, and their limits are several times what a healthy cluster needs.
+
+const (
+	// shortestStandstill is far more than a call needs, and less than the 500 ms for which a failed handoff holds it.
+	shortestStandstill = 350 * time.Millisecond
+	// longestStandstill allows for a failover of 1.2 s that needs several elections.
+	longestStandstill = 5 * time.Second
+	// hungDiskNoticed is how long a node waits for its disk before it steps down (docs/recovery.md).
+	hungDiskNoticed = 5 * time.Second
+	// mostStandstills allows for a failover, a failback, and a few failed tries with a back-off.
+	mostStandstills = 5
+	// mostLateness is how late a lease may end, beyond the time in which no node was active.
+	mostLateness = 4 * time.Second
+)
+
+// Span is a stretch of time.
+type Span struct{ From, To time.Time }
+
+func (s Span) String() string { return fmt.Sprintf("%s to %s", Clock(s.From), Clock(s.To)) }
+
+func (s Span) length() time.Duration { return s.To.Sub(s.From) }
+
+// within returns the part of a span that is in another one. Its length is negative if there is none.
+func (s Span) within(other Span) Span {
+	return Span{later(s.From, other.From), earlier(s.To, other.To)}
+}
+
+// without returns the length of what the other spans leave of a span. They may overlap.
+func (s Span) without(others []Span) time.Duration {
+	left := s.length()
+	for _, other := range slices.SortedFunc(slices.Values(others), func(a, b Span) int { return a.From.Compare(b.From) }) {
+		both := s.within(other)
+		if both.length() > 0 {
+			left -= both.length()
+			s.From = both.To
+		}
+	}
+	return left
+}
+
+// AddWait records how long a client has waited for a call that no other caller hinders, with all its retries.
+func (r *Record) AddWait(wait Span) {
+	if wait.length() >= shortestStandstill {
+		add(r, &r.standstills, wait)
+	}
+}
+
+// spansOf returns the times of events.
+func (r *Record) spansOf(events Event) (spans []Span) {
+	for _, w := range r.windows {
+		if w.Event&events != 0 {
+			spans = append(spans, Span{w.From, w.To})
+		}
+	}
+	return spans
+}
+
+func (c *checker) checkLiveness() {
+	for _, healthy := range c.spansOf(HealthyMajority) {
+		c.checkLongStandstills(healthy)
+	}
+	for _, quiet := range c.spansOf(Quiet) {
+		c.checkRepeatedStandstills(quiet)
+	}
+	c.checkLateLeases()
+}
+
+// checkLongStandstills demands that a healthy majority serves its clients, whatever the other nodes do.
+func (c *checker) checkLongStandstills(healthy Span) {
+	stalls := c.spansOf(Stall)
+	for _, whole := range c.standstills {
+		s := whole.within(healthy)
+		limit := longestStandstill
+		if c.happened(HungDisk, s.From, s.To) {
+			limit += hungDiskNoticed
+		}
+		if s.without(stalls) > limit {
+			text := fmt.Sprintf("a client has waited from %v, which is more than %v", s, limit)
+			c.find(Finding{Rule: LongStandstill, From: s.From, To: s.To, Text: text}, Overload)
+		}
+	}
+}
+
+// checkRepeatedStandstills finds a retry that holds all calls and never backs off. Under load a single slow call
+// proves nothing, so only the standstills of a quiet cluster count.
+func (c *checker) checkRepeatedStandstills(quiet Span) {
+	stalls := c.spansOf(Stall)
+	var counted []Span
+	for _, s := range c.standstills {
+		if s.within(quiet).without(stalls) >= shortestStandstill {
+			counted = append(counted, s)
+		}
+	}
+	if len(counted) > mostStandstills {
+		text := fmt.Sprintf("a client has waited %d times from %v: %v", len(counted), quiet, counted)
+		c.find(Finding{Rule: ManyStandstills, From: quiet.From, To: quiet.To, Text: text}, Overload)
+	}
+}
+
+// checkLateLeases demands that a lease ends late only by the time in which no node was active (docs/guarantees.md).
+// A client stands still for at least that time.
+func (c *checker) checkLateLeases() {
+	unserved := slices.Concat(c.standstills, c.spansOf(Stall))
+	found := map[uint64]bool{}
+	for _, l := range c.looks {
+		g := c.byToken[l.Token]
+		if g == nil || !g.Abandoned || found[g.Token] {
+			continue
+		}
+		late := Span{g.Got, l.Sent}.without(unserved) - g.Lease
+		if late > mostLateness {
+			found[g.Token] = true
+			f := about(LateLease, g, l.Done, "%v, although %v has ended %v earlier, not counting outages", l, g, late.Round(time.Millisecond))
+			c.find(f, c.losses()|Overload)
+		}
+	}
+}
