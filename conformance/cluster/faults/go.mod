@@ -7,6 +7,7 @@ require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/stile-lock/stile/client v0.0.0-20261229051140-543e6d32131e
 	github.com/stile-lock/stile/conformance v0.1.0
+	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
 	golang.org/x/net v0.61.0
 	golang.org/x/sys v0.49.0
 )
@@ -21,5 +22,4 @@ require (
 	github.com/hashicorp/go-memdb v1.3.5 // indirect
 	github.com/hashicorp/golang-lru v0.5.4 // indirect
 	github.com/spf13/pflag v1.0.10 // indirect
-	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818 // indirect
 )

@@ -21,8 +21,11 @@ func Dial(addr string) (*Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Conn{c, bufio.NewReaderSize(c, 64<<10)}, nil
+	return NewConn(c), nil
 }
+
+// NewConn is for a connection that is open already, such as one with TLS.
+func NewConn(c net.Conn) *Conn { return &Conn{c, bufio.NewReaderSize(c, 64<<10)} }
 
 // Send sends one or more lines, and adds the last LF.
 func (c *Conn) Send(format string, args ...any) error {

@@ -7,10 +7,12 @@ package callers
 import (
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
+	"github.com/stile-lock/stile/protocol/testca"
 )
 
 // Node has the addresses of a node.
@@ -28,6 +30,10 @@ type Target struct {
 	Record *judge.Record
 	// Balancer, if set, is the only address that the client libraries may use.
 	Balancer string
+	// CA, if set, has issued the nodes' certificate, and all connections have TLS.
+	CA *testca.CA
+	// LifelinesThroughStandby: each holder with free_after_exit knows only the Direct address of one standby.
+	LifelinesThroughStandby bool
 
 	began  time.Time
 	serial atomic.Int64
@@ -49,6 +55,16 @@ func (t *Target) addrs() (addrs []string) {
 		addrs = append(addrs, n.Addr)
 	}
 	return addrs
+}
+
+// reportOdd reports an answer that a healthy cluster never gives. A full disk explains some of them.
+func (t *Target) reportOdd(caller string, from time.Time, format string, args ...any) {
+	text := fmt.Sprintf(format, args...)
+	rule := judge.OddAnswer
+	if strings.Contains(text, "no-room") || strings.Contains(text, "queue-full") {
+		rule = judge.NoSpace
+	}
+	t.Record.Report(rule, caller, from, "%s", text)
 }
 
 // unique returns a text that no other call has, for a key or a value.

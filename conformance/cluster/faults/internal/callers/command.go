@@ -37,8 +37,7 @@ func (c *Command) Worker() Worker {
 
 func (c *Command) command(ctx context.Context, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, c.Program, args...)
-	cmd.Env = append(rig.Environ(),
-		"STILE_ADDRS="+strings.Join(c.addrs(), ","), "STILE_SECRET_FILE="+c.SecretFile, "STILE_NAME="+CommandCaller)
+	cmd.Env = append(rig.Environ(), c.environment(CommandCaller, c.SecretFile, c.addrs())...)
 	cmd.Stderr = new(bytes.Buffer)
 	cmd.WaitDelay = time.Second // the watchdog of a killed stile has its pipes too
 	return cmd
@@ -53,7 +52,7 @@ func (c *Command) succeeded(ctx context.Context, cmd *exec.Cmd, began time.Time,
 		return true
 	}
 	if ctx.Err() == nil && !slices.Contains(faultStatuses, cmd.ProcessState.ExitCode()) {
-		c.Record.Report(judge.OddAnswer, CommandCaller, began, "stile %s: %v: %s", cmd.Args[1], err, cmd.Stderr)
+		c.reportOdd(CommandCaller, began, "stile %s: %v: %s", cmd.Args[1], err, cmd.Stderr)
 	}
 	return false
 }

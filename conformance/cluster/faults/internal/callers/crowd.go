@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -30,6 +31,7 @@ type Crowd struct {
 	workers []Worker
 	cancel  context.CancelFunc
 	running sync.WaitGroup
+	paused  atomic.Bool
 
 	mu       sync.Mutex
 	calledAt time.Time       // of the last roll call
@@ -52,6 +54,10 @@ const yieldFor = time.Second
 
 func (c *Crowd) work(ctx context.Context, w Worker, random *rand.Rand) {
 	for turn := 0; ctx.Err() == nil; turn++ {
+		if c.paused.Load() {
+			time.Sleep(w.Pause)
+			continue
+		}
 		a := w.Activities[turn%len(w.Activities)]
 		missing := c.Missing()
 		if len(missing) > 0 && !slices.Contains(missing, w.name(a)) {
@@ -69,6 +75,13 @@ func (c *Crowd) work(ctx context.Context, w Worker, random *rand.Rand) {
 		time.Sleep(time.Duration(random.Int64N(int64(2 * w.Pause))))
 	}
 }
+
+// Pause keeps the workers from beginning further activities. It doesn't wait for those that run: a watch needs other
+// callers to end.
+func (c *Crowd) Pause() { c.paused.Store(true) }
+
+// Resume ends a pause.
+func (c *Crowd) Resume() { c.paused.Store(false) }
 
 // RollCall counts every activity as missing, until it begins again and succeeds.
 func (c *Crowd) RollCall() {

@@ -2,8 +2,8 @@ package callers
 
 import (
 	"context"
-	"fmt"
-	"log/slog"
+	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -13,6 +13,7 @@ import (
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 	"github.com/stile-lock/stile/conformance/cluster/internal/holder"
+	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
 // StuckCaller is the name of the caller whose holders are killed, or have their locks broken softly.
@@ -35,10 +36,9 @@ type tiedHolder struct {
 
 // OpenStuck connects the rival.
 func OpenStuck(ctx context.Context, t *Target, secretFile string) (*Stuck, error) {
-	c, err := client.Dial(ctx, strings.Join(t.addrs(), ","),
-		client.Name(StuckCaller), client.Secret(Secret(StuckCaller)), client.Logger(slog.New(slog.DiscardHandler)))
+	c, err := t.dialClient(ctx, StuckCaller)
 	if err != nil {
-		return nil, fmt.Errorf("the caller %s: %w", StuckCaller, err)
+		return nil, err
 	}
 	return &Stuck{Target: t, client: c, secretFile: secretFile}, nil
 }
@@ -59,16 +59,39 @@ func (s *Stuck) Workers() (workers []Worker) {
 	return workers
 }
 
-func (s *Stuck) directAddrs() (addrs []string) {
-	for _, n := range s.Nodes {
-		addrs = append(addrs, n.Direct)
+// holderAddrs returns the addresses for a new holder. There are none if it needs a standby, and no node is one.
+func (s *Stuck) holderAddrs(random *rand.Rand) (addrs []string) {
+	if !s.LifelinesThroughStandby {
+		for _, n := range s.Nodes {
+			addrs = append(addrs, n.Direct)
+		}
+		return addrs
 	}
-	return addrs
+	for _, i := range random.Perm(len(s.Nodes)) {
+		if isStandby(s.Nodes[i]) {
+			return []string{s.Nodes[i].Direct}
+		}
+	}
+	return nil
+}
+
+func isStandby(n Node) bool {
+	response, err := adminClient.Get("http://" + n.Admin + "/status")
+	if err != nil {
+		return false
+	}
+	defer func() { _ = response.Body.Close() }()
+	var status rig.Status
+	err = json.NewDecoder(response.Body).Decode(&status)
+	return err == nil && status.Cluster.Role == "standby"
 }
 
 func (s *Stuck) start(ctx context.Context, kind string, addrs []string) (tiedHolder, error) {
+	if len(addrs) == 0 {
+		return tiedHolder{}, errors.New("no node is a standby")
+	}
 	g := &judge.Grant{Caller: StuckCaller, Key: s.unique("new/" + strings.ReplaceAll(kind, " ", "-")), Asked: time.Now(), Tied: true}
-	p, err := holder.Start(ctx, g.Key, "STILE_ADDRS="+strings.Join(addrs, ","), "STILE_NAME="+StuckCaller, "STILE_SECRET_FILE="+s.secretFile)
+	p, err := holder.Start(ctx, g.Key, s.environment(StuckCaller, s.secretFile, addrs)...)
 	if err == nil {
 		g.Token, g.Got, g.LeaseEnd = p.Token, time.Now(), g.Asked.Add(holder.Lease)
 		s.Record.AddGrant(g)
@@ -111,16 +134,17 @@ func (s *Stuck) acquire(ctx context.Context, g *judge.Grant, wait time.Duration)
 }
 
 // killedHolder succeeds if the key passes on. A fault may prevent that, so only a roll call demands it.
-func (s *Stuck) killedHolder(ctx context.Context, _ *rand.Rand) bool {
+func (s *Stuck) killedHolder(ctx context.Context, random *rand.Rand) bool {
 	ctx, cancel := context.WithTimeout(ctx, retryFor)
 	defer cancel()
-	h, err := s.start(ctx, "killed", s.directAddrs())
+	addrs := s.holderAddrs(random)
+	h, err := s.start(ctx, "killed", addrs)
 	if err != nil {
 		return false
 	}
 	opening, stop := context.WithTimeout(ctx, soon)
 	defer stop()
-	_ = h.Await(opening, holder.Accepted, len(s.Nodes)) // a node may be down
+	_ = h.Await(opening, holder.Accepted, len(addrs)) // a node may be down
 	s.rivalGets(ctx, h.grant.Key, briefly)
 	h.kill()
 	return s.rivalGets(ctx, h.grant.Key, soon)
@@ -134,7 +158,7 @@ const (
 var livingKinds = []string{paused, holder.Fork, holder.Close, holder.DetachAndExit, proxied}
 
 // livingHolder replaces the oldest holder. So each fault meets one holder of each kind.
-func (s *Stuck) livingHolder(ctx context.Context, _ *rand.Rand) bool {
+func (s *Stuck) livingHolder(ctx context.Context, random *rand.Rand) bool {
 	ctx, endProxies := context.WithTimeout(ctx, retryFor)
 	defer endProxies()
 	if len(s.living) > len(livingKinds) {
@@ -142,7 +166,7 @@ func (s *Stuck) livingHolder(ctx context.Context, _ *rand.Rand) bool {
 		s.living[0].kill()
 		s.living = slices.Delete(s.living, 0, 1)
 	}
-	kind, addrs, verdict := livingKinds[s.turn%len(livingKinds)], s.directAddrs(), holder.Accepted
+	kind, addrs, verdict := livingKinds[s.turn%len(livingKinds)], s.holderAddrs(random), holder.Accepted
 	if kind == proxied {
 		verdict = holder.Refused
 		for i, node := range addrs {

@@ -33,7 +33,7 @@ type HTTP struct {
 func NewHTTP(t *Target) *HTTP {
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(HTTPSource)}}
 	// On a kept connection, net/http may repeat a request without telling.
-	transport := &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}
+	transport := &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true, TLSClientConfig: t.tlsConfig()}
 	return &HTTP{Target: t, client: http.Client{Transport: transport, Timeout: wait + 5*time.Second}}
 }
 
@@ -69,9 +69,13 @@ func (r response) leaseEnd() time.Time {
 }
 
 // exchange sends one copy of a request to the next node.
-func (h *HTTP) exchange(ctx context.Context, method, path, idempotencyKey string) (r response, err error) {
+func (h *HTTP) exchange(ctx context.Context, method, path, idempotencyKey string) (response, error) {
 	h.node = (h.node + 1) % len(h.Nodes)
-	request, err := http.NewRequestWithContext(ctx, method, "http://"+h.Nodes[h.node].HTTP+"/v1/"+path, nil)
+	return h.exchangeWith(ctx, h.node, method, path, idempotencyKey)
+}
+
+func (h *HTTP) exchangeWith(ctx context.Context, node int, method, path, idempotencyKey string) (r response, err error) {
+	request, err := http.NewRequestWithContext(ctx, method, h.url(node, "/v1/"+path), nil)
 	if err != nil {
 		return r, err
 	}
@@ -107,7 +111,7 @@ func (h *HTTP) askAs(ctx context.Context, idempotencyKey, method, path string) r
 			continue
 		}
 		if !slices.Contains([]int{http.StatusOK, http.StatusAccepted, http.StatusConflict, http.StatusGone}, r.status) {
-			h.Record.Report(judge.OddAnswer, HTTPCaller, r.sent, "node %d answered %s %s with %d %s", h.node+1, method, path, r.status, r.Code)
+			h.reportOdd(HTTPCaller, r.sent, "node %d answered %s %s with %d %s", h.node+1, method, path, r.status, r.Code)
 		}
 		r.id, r.repeated = idempotencyKey, repeated
 		return r

@@ -101,7 +101,7 @@ func (l *Library) call(ctx context.Context, request testee.Request) (r reply) {
 	case err != nil:
 		l.died.Do(func() { l.Record.Report(judge.OddAnswer, l.name, r.sent, "the testee %s: %v", l.name, err) })
 	case !expected:
-		l.Record.Report(judge.OddAnswer, l.name, r.sent, "%s's %s ended with %s %s: %s", l.name, request.Do, r.Error, r.Code, r.Text+r.Failed+r.Unsupported)
+		l.reportOdd(l.name, r.sent, "%s's %s ended with %s %s: %s", l.name, request.Do, r.Error, r.Code, r.Text+r.Failed+r.Unsupported)
 	}
 	return r
 }

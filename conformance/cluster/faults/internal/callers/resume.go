@@ -3,11 +3,8 @@ package callers
 import (
 	"context"
 	"errors"
-	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -30,11 +27,10 @@ type Resumer struct {
 func OpenResumer(ctx context.Context, t *Target) (*Resumer, error) {
 	r := &Resumer{Target: t}
 	for range 3 {
-		c, err := client.Dial(ctx, strings.Join(t.addrs(), ","),
-			client.Name(ResumeCaller), client.Secret(Secret(ResumeCaller)), client.Logger(slog.New(slog.DiscardHandler)))
+		c, err := t.dialClient(ctx, ResumeCaller)
 		if err != nil {
 			r.Close()
-			return nil, fmt.Errorf("the caller %s: %w", ResumeCaller, err)
+			return nil, err
 		}
 		r.clients = append(r.clients, c)
 	}
@@ -107,7 +103,7 @@ var resumeErrors = []error{client.ErrTimeout, client.ErrNotHeld, client.ErrNoCon
 func (r *Resumer) succeeded(ctx context.Context, began time.Time, err error) bool {
 	expected := err == nil || ctx.Err() != nil || slices.ContainsFunc(resumeErrors, func(e error) bool { return errors.Is(err, e) })
 	if !expected {
-		r.Record.Report(judge.OddAnswer, ResumeCaller, began, "%s: %v", ResumeCaller, err)
+		r.reportOdd(ResumeCaller, began, "%s: %v", ResumeCaller, err)
 	}
 	return err == nil
 }

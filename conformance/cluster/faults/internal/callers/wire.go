@@ -75,11 +75,9 @@ const silentAfter = 3 * time.Second
 
 // exchange sends one copy of a request.
 func (w *Wire) exchange(line string, waits time.Duration) (a answer, err error) {
-	if w.conn == nil {
-		err = w.connect()
-		if err != nil {
-			return a, err
-		}
+	err = w.connect()
+	if err != nil {
+		return a, err
 	}
 	a.sent = time.Now()
 	text, err := w.conn.Ask(waits+silentAfter, "%s", line)
@@ -88,12 +86,11 @@ func (w *Wire) exchange(line string, waits time.Duration) (a answer, err error) 
 	return a, err
 }
 
+// connect opens a connection, unless there is one.
 func (w *Wire) connect() (err error) {
-	w.conn, err = rig.Dial(w.Nodes[w.node].Addr)
-	if err != nil {
-		return err
+	if w.conn == nil {
+		w.conn, err = w.dialWire(w.Nodes[w.node].Addr)
 	}
-	_, err = w.conn.Ask(silentAfter, "H 1 %s %s", WireCaller, Secret(WireCaller))
 	return err
 }
 
@@ -131,7 +128,7 @@ func (w *Wire) ask(ctx context.Context, waits time.Duration, format string, args
 
 func (w *Wire) checkCode(line string, a answer) {
 	if a.is("E") && !a.refused("not-held") && !a.refused("spent") {
-		w.Record.Report(judge.OddAnswer, WireCaller, a.sent, "%s answered %q with %q", w.Nodes[w.node].Addr, line, strings.Join(a.fields, " "))
+		w.reportOdd(WireCaller, a.sent, "%s answered %q with %q", w.Nodes[w.node].Addr, line, strings.Join(a.fields, " "))
 	}
 }
 
@@ -195,6 +192,7 @@ func (w *Wire) lock(ctx context.Context, random *rand.Rand) bool {
 func (w *Wire) abandon(ctx context.Context, random *rand.Rand) bool {
 	g := w.newGrant(WireCaller, random)
 	g.Abandoned = true
+	g.Lease = abandonedLease
 	return w.acquire(ctx, g, abandonedLease)
 }
 
