@@ -26,7 +26,7 @@
 #   make installs     install each client as a user does, and try it with the latest release
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
 #   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
-#   make test-faults  one seed of the fault test, after make clients
+#   make test-faults  one seed of the fault test without its long faults, after make clients
 #   make bench-smoke  run every workload briefly, and check each answer
 #   make bench-peers-smoke   the same for bench-peers, after make clients
 #   make bench-page-smoke    the same for the other parts of bench-page
@@ -41,8 +41,8 @@
 #   make released-tests    each release's own tests of its clients against today's clients
 #   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
-#   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 2 minutes each;
-#                     CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
+#   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
+#                     LONG= (true; false takes 2 minutes) CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
 #   make test-kubernetes   the Helm chart and the manifests, on the cluster in KUBECONFIG: IMAGE= RELEASED_IMAGE= FLAGS=
 #   make test-kind    the same on a new kind cluster, with docker: FLAGS=
 #   make snapshot     build a release without publishing it, into dist/
@@ -65,6 +65,7 @@ FUZZTIME ?= 60s
 SEED     ?= 0
 RUNS     ?= 2000
 SEEDS    ?= 20
+LONG     ?= true
 ROUNDS   ?= 200
 MODULES  := $(shell sed -n 's,^	\./,,p' go.work 2>/dev/null)
 
@@ -249,7 +250,7 @@ test-faults:
 # Without the privileges that it needs, it must fail and not skip. A seed has time limits of its own.
 faults: export CI = true
 faults: $(CLIENTS:%=testee-%)
-	$(FAULT_TEST) -timeout 0 -run '^TestFaults$$' -seed $(SEED) -runs $(SEEDS) \
+	$(FAULT_TEST) -timeout 0 -run '^TestFaults$$' -seed $(SEED) -runs $(SEEDS) -long=$(LONG) \
 	  -clusters '$(CLUSTERS)' -faults '$(FAULTS)' -stiled '$(abspath $(PROGRAM))'
 
 # Only root can mount ext4 and xfs. The files of a failed run go back to the caller.

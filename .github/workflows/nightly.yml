@@ -42,6 +42,12 @@ jobs:
       - run: make sim SEED=${{github.run_number}}0000 RUNS=10000
   faults:
     runs-on: ubuntu-latest
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - {long: false, seeds: 60}
+          - {long: true, seeds: 20}
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with:
@@ -57,11 +63,11 @@ jobs:
         with:
           node-version: "20"
       - run: make test-deps
-      - run: make faults SEED=${{github.run_number}}00 SEEDS=60
+      - run: make faults SEED=${{github.run_number}}00 SEEDS=${{matrix.seeds}} LONG=${{matrix.long}}
       - if: failure()
         uses: actions/upload-artifact@043fb46d1a93c77aae656e7c1c64a875d1fc6a0a # v7.0.1
         with:
-          name: fault-logs
+          name: fault-logs-${{matrix.seeds}}-seeds
           path: /tmp/stile-faults-*
   released-tests:
     runs-on: ubuntu-latest

@@ -96,6 +96,7 @@ func (r *run) crashed(since time.Time, ids []int) {
 	events := judge.Crash | judge.Unreplicated
 	if len(ids) == r.plan.Nodes {
 		events |= judge.Outage
+		r.losesMajority = true
 	}
 	r.happened(events, since, ids...)
 }

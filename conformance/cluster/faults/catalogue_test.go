@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
@@ -15,39 +16,88 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// faults has each fault by its name. A fault finds a settled cluster, and returns when all nodes run
-// and all links work again.
-var faults = map[string]func(*run){
-	"kill":     (*run).killSome,
-	"kill-all": (*run).killAll,
-	"stop":     (*run).stopSome,
-	"stop-all": (*run).stopAll,
-	"pause":    (*run).pauseSome,
+// fault is an entry of the catalogue.
+type fault struct {
+	// cause finds a settled cluster, and returns when all nodes run and all links and disks work again.
+	cause func(*run)
+	needs func(layout) bool // nil: it applies to every cluster
+	long  bool              // only -long causes it
+}
 
-	"partition":       (*run).partition,
-	"one-way-cuts":    (*run).oneWayCuts,
-	"cut-one-link":    (*run).cutOneLink,
-	"cut-off-clients": (*run).cutOffClients,
-	"resets":          (*run).resets,
+// faults has each fault by its name.
+var faults = map[string]fault{
+	"kill":     {cause: (*run).killSome},
+	"kill-all": {cause: (*run).killAll},
+	"stop":     {cause: (*run).stopSome},
+	"stop-all": {cause: (*run).stopAll},
+	"pause":    {cause: (*run).pauseSome},
 
-	"lost-disk":           (*run).lostDisk,
-	"power-cut":           (*run).powerCutSome,
-	"power-cut-all":       (*run).powerCutAll,
-	"power-cut-torn":      (*run).powerCutTorn,
-	"power-cut-twice":     (*run).powerCutTwice,
-	"power-cut-lagging":   (*run).powerCutLagging,
-	"handoff":             (*run).handoff,
-	"handoff-pause":       (*run).handoffPause,
-	"handoff-restart":     (*run).handoffRestart,
-	"refused-connections": (*run).refusedConnections,
-	"failing-lookups":     (*run).failingLookups,
-	"slow-lookups":        (*run).slowLookups,
+	"partition":       {cause: (*run).partition},
+	"one-way-cuts":    {cause: (*run).oneWayCuts},
+	"cut-one-link":    {cause: (*run).cutOneLink},
+	"cut-off-clients": {cause: (*run).cutOffClients},
+	"resets":          {cause: (*run).resets},
+
+	"lost-disk":           {cause: (*run).lostDisk},
+	"power-cut":           {cause: (*run).powerCutSome},
+	"power-cut-all":       {cause: (*run).powerCutAll},
+	"power-cut-torn":      {cause: (*run).powerCutTorn},
+	"power-cut-twice":     {cause: (*run).powerCutTwice},
+	"power-cut-lagging":   {cause: (*run).powerCutLagging},
+	"handoff":             {cause: (*run).handoff},
+	"handoff-pause":       {cause: (*run).handoffPause},
+	"handoff-restart":     {cause: (*run).handoffRestart},
+	"refused-connections": {cause: (*run).refusedConnections},
+	"failing-lookups":     {cause: (*run).failingLookups},
+	"slow-lookups":        {cause: (*run).slowLookups},
+
+	"cut-off-standby":   {cause: (*run).cutOffStandby, needs: layout.hasQuorum},
+	"short-connections": {cause: (*run).shortConnections, needs: layout.forwards},
+
+	"long-failure":   {cause: (*run).longFailure, long: true},
+	"long-absence":   {cause: (*run).longAbsence, long: true},
+	"two-at-once":    {cause: (*run).twoAtOnce, needs: layout.hasFaultyLog, long: true},
+	"change-members": {cause: (*run).changeMembers, needs: layout.hasQuorum, long: true},
+
+	"slow-disk":              {cause: (*run).slowDisk, needs: layout.hasFaultyLog, long: true},
+	"slow-preferred-standby": {cause: (*run).slowPreferredStandby, needs: layout.hasFaultyLog, long: true},
+	"hung-disk":              {cause: (*run).hungDisk, needs: layout.hasFaultyLog, long: true},
+	"failing-disk":           {cause: (*run).failingDisk, needs: layout.hasFaultyLog, long: true},
+	"nearly-full-disk":       {cause: (*run).nearlyFullDisk, needs: layout.hasFaultyLog, long: true},
+	"full-disk":              {cause: (*run).fullDisk, needs: layout.hasFaultyLog, long: true},
+	"damaged-log":            {cause: (*run).damagedLog, needs: layout.hasQuorum, long: true},
+	"removed-log":            {cause: (*run).removedLog, needs: layout.hasQuorum, long: true},
+
+	"lagging-standby":       {cause: (*run).laggingStandby, needs: layout.hasLongLog, long: true},
+	"interrupted-snapshots": {cause: (*run).interruptedSnapshots, needs: layout.hasLongLog, long: true},
 }
 
 func faultNames() []string { return slices.Sorted(maps.Keys(faults)) }
 
 // diskFaults are the faults whose outcome depends on the file system.
 var diskFaults = []string{"lost-disk", "power-cut", "power-cut-all", "power-cut-lagging", "power-cut-torn", "power-cut-twice"}
+
+// faultsOf returns the faults that the flags ask for, and that apply to a cluster. A run on a real file system is
+// short: it has only the diskFaults, unless -faults names others.
+func faultsOf(l layout) []string {
+	var chosen []string
+	switch {
+	case *onlyFaults != "":
+		chosen = strings.Split(*onlyFaults, ",")
+	case l.Disk != disk.Model:
+		return diskFaults
+	default:
+		chosen = slices.DeleteFunc(faultNames(), func(name string) bool { return faults[name].long && !*long })
+	}
+	return l.applicable(chosen)
+}
+
+func (l layout) applicable(names []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool {
+		needs := faults[name].needs
+		return needs != nil && !needs(l)
+	})
+}
 
 func (r *run) killSome() {
 	ids := r.minority()
@@ -74,6 +124,7 @@ func (r *run) stopAll() {
 	began := time.Now()
 	r.stop(append(r.except(r.active), r.active)...)
 	r.happened(judge.Outage|judge.Unreplicated, began, r.ids()...)
+	r.losesMajority = true
 	r.firstCrash = began // an election follows
 	for _, g := range r.canaries {
 		g.HeldAtAStop = true
@@ -122,6 +173,7 @@ func (r *run) cutOneLink() {
 }
 
 func (r *run) cutOffClients() {
+	r.losesMajority = true
 	r.Net.Cut(rig.Clients, r.active)
 	time.Sleep(failureTimeout + r.away())
 	r.Net.Heal()

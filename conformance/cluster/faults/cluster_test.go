@@ -18,6 +18,7 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/names"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/protocol/testca"
 )
 
 const (
@@ -25,22 +26,22 @@ const (
 	failureTimeout = time.Second
 	// startupTimeout outlasts every fault. So a node that starts never has the right to serve alone.
 	startupTimeout = time.Minute
-	// diskSize, the free space of an empty disk, is so small that the log begins a new file every few seconds.
-	diskSize = 3 << 20
-	// stateDir is below the root of each disk, so that a node has to create it.
-	stateDir = "lib/state"
 )
 
 // cluster is a rig.Cluster in which each node has a disk, a DNS server, an HTTP port and an audit log.
 // The nodes know each other by names.
 type cluster struct {
 	*rig.Cluster
+	Net       links
+	ca        *testca.CA // nil without TLS
 	dir       string
 	disks     map[int]disk.Disk
 	resolvers map[int]*names.Server
 }
 
 func nodeIP(id int) string { return fmt.Sprint("127.0.1.", id) }
+
+func nodeName(id int) string { return fmt.Sprintf("node%d.stile.test", id) }
 
 func httpAddr(id int) string { return nodeIP(id) + ":5627" }
 
@@ -55,27 +56,37 @@ func newCluster(t *testing.T, p plan, accounts []string) *cluster {
 	c := &cluster{dir: p.Dir, disks: map[int]disk.Disk{}, resolvers: map[int]*names.Server{}}
 	var list strings.Builder
 	for _, name := range accounts {
-		fmt.Fprintf(&list, "%s: {secret-file: %s, keys: [%s]}\n", name, c.secretFile(t, name), strings.Join(callers.Prefixes, ", "))
+		fmt.Fprintf(&list, "%s: {secret-file: %s, keys: [%s, %s]}\n", name, c.secretFile(t, name), strings.Join(callers.Prefixes, ", "), callers.BallastPrefix)
 	}
 	flags := []string{
 		"--replication=" + string(p.Mode), fmt.Sprint("--startup-timeout=", startupTimeout), "--failback-delay=500ms",
 		"--accounts-file=" + c.write(t, "accounts.yaml", list.String()),
 		"--admin-secret-file=" + c.secretFile(t, "admin"), "--cluster-secret-file=" + c.secretFile(t, "cluster"),
 	}
+	if p.LongLog {
+		flags = append(flags, "--audit-prefixes="+strings.Join(callers.Prefixes, ",")) // all but the ballast
+	}
+	if p.TLS {
+		flags = append(flags, c.issueCertificate(t, p.Nodes)...)
+	}
 	var err error
 	c.Cluster, err = rig.New(rig.Options{
-		Nodes: p.Nodes, Relays: true, Dir: p.Dir, Flags: flags,
+		Nodes: p.Nodes, Relays: !p.NoRelays, Dir: p.Dir, Flags: flags,
 		Command: func(n *rig.Node) []string { return c.command(p, n) },
 	})
 	ok(t, err)
+	c.Net = c.Cluster.Net
+	if p.NoRelays {
+		c.Net = &firewall{t: t, cluster: c.Cluster}
+	}
 
 	hosts := map[string]netip.Addr{}
 	for _, n := range c.Nodes() {
-		name := fmt.Sprintf("node%d.stile.test", n.ID)
+		name := nodeName(n.ID)
 		hosts[name] = netip.MustParseAddr(nodeIP(n.ID))
 		n.Advertise = net.JoinHostPort(name, port(n))
 		c.write(t, fmt.Sprintf("node%d.resolv.conf", n.ID), resolverSettings(n.ID))
-		d, err := disk.Mount(p.Disk, n.StateDir(), diskSize)
+		d, err := disk.Mount(p.Disk, n.StateDir(), p.diskSize())
 		ok(t, err)
 		c.disks[n.ID] = d
 		t.Cleanup(func() { ok(t, d.Unmount()) })
@@ -90,6 +101,21 @@ func newCluster(t *testing.T, p plan, accounts []string) *cluster {
 	return c
 }
 
+// issueCertificate returns the flags for one certificate, which is valid for every node and for the proxies in front of them.
+func (c *cluster) issueCertificate(t *testing.T, nodes int) (flags []string) {
+	t.Helper()
+	hosts := []string{"127.0.0.1"}
+	for id := 1; id <= nodes; id++ {
+		hosts = append(hosts, nodeName(id), nodeIP(id))
+	}
+	c.ca = testca.New(t, "faults")
+	certificate, key := c.ca.Issue("node", hosts, nil)
+	return []string{"--tls-cert=" + certificate, "--tls-key=" + key, "--tls-ca=" + c.ca.File}
+}
+
+// stateDir is below the root of the node's disk, so that the node has to create it.
+func (c *cluster) stateDir(id int) string { return filepath.Join(c.disks[id].Dir(), "lib/state") }
+
 // port is the port at which peers and clients reach a node.
 func port(n *rig.Node) string { return n.Advertise[strings.LastIndex(n.Advertise, ":")+1:] }
 
@@ -97,7 +123,7 @@ func port(n *rig.Node) string { return n.Advertise[strings.LastIndex(n.Advertise
 func (c *cluster) command(p plan, n *rig.Node) []string {
 	const script = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
 	settings := filepath.Join(c.dir, fmt.Sprintf("node%d.resolv.conf", n.ID))
-	args := n.Args("--state-dir", filepath.Join(c.disks[n.ID].Dir(), stateDir), "--http", httpAddr(n.ID), "--audit-log", c.auditLog(n.ID))
+	args := n.Args("--state-dir", c.stateDir(n.ID), "--http", httpAddr(n.ID), "--audit-log", c.auditLog(n.ID))
 	if p.OneAddress {
 		args = append(args, "--listen-forward", forwardAddr(n.ID))
 	}

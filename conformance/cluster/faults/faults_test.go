@@ -14,7 +14,6 @@ import (
 	"testing"
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
-	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 	"github.com/stile-lock/stile/conformance/cluster/internal/holder"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
@@ -24,6 +23,7 @@ var (
 	runs         = flag.Uint64("runs", 1, "how many seeds to run")
 	onlyClusters = flag.String("clusters", "", "run only these clusters, separated by commas")
 	onlyFaults   = flag.String("faults", "", "cause only these faults, separated by commas")
+	long         = flag.Bool("long", false, "also run the clusters and the faults that take long")
 	stiledFlag   = flag.String("stiled", "", "the program under test, instead of the one in this checkout")
 	keepIn       = flag.String("keep", os.TempDir(), "the directory in which a failed run leaves its logs")
 	testees      = map[string]string{} // the commands, by language
@@ -46,28 +46,9 @@ func TestMain(m *testing.M) {
 	// The clusters mostly wait, so they run side by side also on two cores.
 	parallel := flag.Lookup("test.parallel")
 	if parallel.Value.String() == parallel.DefValue {
-		_ = parallel.Value.Set(fmt.Sprint(len(layouts) + 1)) // a number is valid
+		_ = parallel.Value.Set(fmt.Sprint(len(chosenLayouts()) + 1)) // a number is valid
 	}
 	m.Run()
-}
-
-// layout is a kind of cluster.
-type layout struct {
-	Name  string
-	Mode  judge.Mode
-	Nodes int
-	Disk  disk.Kind
-	// OneAddress: the client libraries know only a balancer in front of --listen-forward.
-	OneAddress bool
-}
-
-var layouts = []layout{
-	{"quorum", judge.Quorum, 3, disk.Model, true},
-	{"quorum-5", judge.Quorum, 5, disk.Model, false},
-	{"sync", judge.Sync, 3, disk.Model, true},
-	{"async", judge.Async, 3, disk.Model, false},
-	{"quorum-ext4", judge.Quorum, 3, disk.Ext4, false},
-	{"quorum-xfs", judge.Quorum, 3, disk.XFS, false},
 }
 
 // plan is all that decides one run.
@@ -93,22 +74,23 @@ func TestFaults(t *testing.T) {
 	if p.Stiled == "" {
 		p.Stiled = build(t, "server/cmd/stiled", builtAsTheTest()...)
 	}
-	p.Faults = choose(t, "fault", *onlyFaults, faultNames())
+	checkNames(t, "fault", *onlyFaults, faultNames())
 	var names []string
 	for _, l := range layouts {
 		names = append(names, l.Name)
 	}
-	names = choose(t, "cluster", *onlyClusters, names)
+	checkNames(t, "cluster", *onlyClusters, names)
+	chosen := slices.DeleteFunc(chosenLayouts(), func(l layout) bool { return len(faultsOf(l)) == 0 })
+	if len(chosen) == 0 {
+		t.Fatal("none of these faults applies to these clusters: see catalogue_test.go")
+	}
 	if len(testees) == 0 {
 		t.Log("*** LEFT OUT: the clients in other languages than Go. make faults runs them too.")
 	}
 
 	for seed := *firstSeed; seed < *firstSeed+*runs; seed++ {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
-			for _, l := range layouts {
-				if !slices.Contains(names, l.Name) {
-					continue
-				}
+			for _, l := range chosen {
 				t.Run(l.Name, func(t *testing.T) {
 					t.Parallel()
 					p := p.on(l)
@@ -129,16 +111,15 @@ func newPlan(t *testing.T) plan {
 	return p
 }
 
-// on returns the plan for a kind of cluster. A run on a real file system is short: it leaves out the
-// clients in other languages, and the faults that don't concern the disk unless -faults names them.
+// on returns the plan for a kind of cluster. The clusters that test the disk leave out the clients in other languages.
 func (p plan) on(l layout) plan {
 	p.layout = l
-	if l.Disk == disk.Model {
-		return p
-	}
-	p.Testees = map[string]string{"go": p.Testees["go"]}
-	if *onlyFaults == "" {
-		p.Faults = diskFaults
+	p.Faults = faultsOf(l)
+	switch {
+	case l.TLS:
+		p.Testees = nil
+	case l.Disk != disk.Model, l.LongLog:
+		p.Testees = map[string]string{"go": p.Testees["go"]}
 	}
 	return p
 }
@@ -164,6 +145,9 @@ func runAndReport(t *testing.T, p plan) {
 // command repeats the faults and the callers' choices of a run, though not the machine's timing.
 func (p plan) command() string {
 	command := fmt.Sprintf("make faults SEED=%d SEEDS=1 CLUSTERS=%s", p.Seed, p.Name)
+	if !*long {
+		command += " LONG=false"
+	}
 	if *onlyFaults != "" {
 		command += " FAULTS=" + *onlyFaults
 	}
@@ -173,19 +157,17 @@ func (p plan) command() string {
 	return command
 }
 
-// choose returns the names in a flag's list, or all if the list is empty.
-func choose(t *testing.T, what, list string, all []string) []string {
+// checkNames ends the test if a flag's list has an unknown name.
+func checkNames(t *testing.T, what, list string, all []string) {
 	t.Helper()
 	if list == "" {
-		return all
+		return
 	}
-	chosen := strings.Split(list, ",")
-	for _, name := range chosen {
+	for name := range strings.SplitSeq(list, ",") {
 		if !slices.Contains(all, name) {
 			t.Fatalf("there is no %s %q: choose from %s", what, name, strings.Join(all, ","))
 		}
 	}
-	return chosen
 }
 
 func build(t *testing.T, pkg string, flags ...string) string {

@@ -62,7 +62,7 @@ func isolate(t *testing.T, p plan) (output string, passed bool) {
 		if os.Getenv("CI") == "true" {
 			end = t.Fatalf
 		}
-		end("the fault test can't run here: %v\n%s\nIt needs user namespaces, /dev/fuse, ip and nft, and for ext4 and xfs loop devices and mkfs: see docs/internals/testing.md.", err, printed)
+		end("the fault test can't run here: %v\n%s\nIt needs user namespaces, /dev/fuse, ip, ss and nft, and for ext4 and xfs loop devices and mkfs: see docs/internals/testing.md.", err, printed)
 	}
 	return string(printed), cmd.ProcessState.Success()
 }
@@ -105,7 +105,7 @@ func setUpNamespaces(dir string, kind disk.Kind) error {
 	if err != nil {
 		return fmt.Errorf("making the mounts private: %w", err)
 	}
-	trial, err := disk.Mount(kind, filepath.Join(dir, "trial"), diskSize)
+	trial, err := disk.Mount(kind, filepath.Join(dir, "trial"), smallDisk)
 	if err != nil {
 		return err
 	}

@@ -11,7 +11,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/callers"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
@@ -26,9 +25,12 @@ type run struct {
 	stalls *stalls
 	began  time.Time
 
-	target *callers.Target
-	wire   *callers.Wire // for the canaries, as is http
-	http   *callers.HTTP
+	target  *callers.Target
+	wire    *callers.Wire // for the canaries, as is http
+	http    *callers.HTTP
+	crowd   *callers.Crowd
+	load    *rig.Load        // nil unless it runs
+	ballast *callers.Ballast // nil without a long log
 
 	rounds []*round
 	*round     // the present one
@@ -41,26 +43,28 @@ type round struct {
 	random   *rand.Rand
 	canaries []*judge.Grant // locks that are held throughout
 
-	from, to   time.Time
-	firstCrash time.Time
-	splits     bool // the fault may leave two nodes active
+	from, to      time.Time
+	firstCrash    time.Time
+	splits        bool // the fault may leave two nodes active
+	losesMajority bool // or cuts off the clients, so they may stand still for as long as it lasts
 }
-
-const loadCaller = "load"
 
 func runPlan(t *testing.T, p plan) {
 	if p.OneAddress && !hasFeature(t, p.Stiled, "--listen-forward") {
 		fmt.Println("*** LEFT OUT: the balancer, because this stiled has no --listen-forward.")
 		p.OneAddress = false
+		p.Faults = p.applicable(p.Faults)
 	}
 	languages := slices.Sorted(maps.Keys(p.Testees))
-	accounts := append([]string{callers.WireCaller, callers.HTTPCaller, callers.CommandCaller, callers.ResumeCaller, callers.StuckCaller, loadCaller}, languages...)
+	accounts := append([]string{callers.WireCaller, callers.HTTPCaller, callers.CommandCaller, callers.ResumeCaller, callers.StuckCaller, callers.ProbeCaller, loadCaller}, languages...)
 	r := &run{plan: p, t: t, cluster: newCluster(t, p, accounts), began: time.Now()}
 	r.record = &judge.Record{Mode: p.Mode, Clients: map[string]string{
 		callers.WireCaller: callers.WireCaller, callers.CommandCaller: callers.CommandCaller, callers.HTTPCaller: callers.HTTPSource,
 	}}
 	r.stalls = watchStalls(r.record)
 	r.target = callers.NewTarget(r.targetNodes(p.OneAddress), r.record)
+	r.target.CA = r.ca
+	r.target.LifelinesThroughStandby = p.NoRelays
 	if p.OneAddress {
 		r.target.Balancer = startBalancer(t, p.Nodes)
 	}
@@ -75,9 +79,12 @@ func runPlan(t *testing.T, p plan) {
 	r.start(r.ids()...)
 	r.settle()
 	lasting := r.holdCanaries(50)
-	crowd, stopCallers := r.startCallers(languages)
+	if p.LongLog {
+		r.holdBallast()
+	}
+	stopCallers := r.startCallers(languages)
 	defer stopCallers()
-	r.waitForCallers(crowd)
+	r.waitForCallers()
 	r.endRound()
 
 	order := slices.Clone(p.Faults)
@@ -87,8 +94,11 @@ func runPlan(t *testing.T, p plan) {
 	}
 
 	r.beginRound("end")
-	r.waitForCallers(crowd)
+	r.waitForCallers()
 	r.releaseCanaries(lasting)
+	if p.LongLog {
+		r.renewBallast(callers.BallastLocks)
+	}
 	stopCallers()
 	r.stop(r.ids()...) // which writes the rest of the audit logs
 }
@@ -102,7 +112,12 @@ func (r *run) beginRound(fault string) {
 	r.note("%s", fault)
 }
 
-func (r *run) endRound() { r.to = time.Now() }
+func (r *run) endRound() {
+	r.to = time.Now()
+	if overloaded() {
+		r.happened(judge.Overload, r.from)
+	}
+}
 
 func (r *run) note(format string, args ...any) {
 	fmt.Printf("%s %s\n", judge.Clock(time.Now()), fmt.Sprintf(format, args...))
@@ -114,10 +129,18 @@ func (r *run) cause(fault string) {
 	r.canaries = r.holdCanaries(3)
 	r.settle()
 	began := time.Now()
-	faults[fault](r)
+	healthySince := began
+	faults[fault].cause(r)
+	if r.losesMajority {
+		healthySince = time.Now()
+	}
 	r.settle()
 	if r.splits {
 		r.happened(judge.Split, began)
+	}
+	r.happened(judge.HealthyMajority, healthySince)
+	if r.LongLog {
+		r.checkBallast()
 	}
 	r.readHolders()
 	r.releaseCanaries(r.canaries)
@@ -129,57 +152,6 @@ func (r *run) cause(fault string) {
 // happened records an event that has lasted until now.
 func (r *run) happened(event judge.Event, since time.Time, nodes ...int) {
 	r.record.AddWindow(judge.Window{Event: event, From: since, To: time.Now(), Nodes: nodes})
-}
-
-// startCallers returns the running callers, and a function that stops them and may be called again.
-func (r *run) startCallers(languages []string) (*callers.Crowd, func()) {
-	command := &callers.Command{Target: r.target, Program: r.Stile, SecretFile: r.secretPath(callers.CommandCaller)}
-	workers := append(callers.Readers(r.target), callers.NewWire(r.target).Worker(), callers.NewHTTP(r.target).Worker(), command.Worker())
-	resumer, err := callers.OpenResumer(r.t.Context(), r.target)
-	ok(r.t, err)
-	r.t.Cleanup(resumer.Close)
-	workers = append(workers, resumer.Worker())
-	if hasFeature(r.t, r.Stiled, "/soft-break") {
-		stuck, err := callers.OpenStuck(r.t.Context(), r.target, r.secretPath(callers.StuckCaller))
-		ok(r.t, err)
-		r.t.Cleanup(stuck.Close)
-		workers = append(workers, stuck.Workers()...)
-	} else {
-		fmt.Println("*** LEFT OUT: lifelines and soft breaks, because this stiled has no /soft-break.")
-	}
-	for _, language := range languages {
-		library, err := callers.OpenLibrary(r.t.Context(), r.target, language, r.Testees[language])
-		ok(r.t, err)
-		r.t.Cleanup(library.Close)
-		workers = append(workers, library.Workers()...)
-	}
-
-	// The model of package history has no lost grants, so only quorum mode gets the load.
-	load := &rig.Load{
-		Addrs: r.Addrs(), Keys: 2, Prefix: "load/", Hold: 50 * time.Millisecond, Lease: 20 * time.Second,
-		RetryFor: 10 * time.Second, Options: []client.Option{client.Secret(callers.Secret(loadCaller))},
-	}
-	if r.Mode == judge.Quorum {
-		load.Workers = 4
-	}
-	ok(r.t, load.Start())
-	crowd := callers.Start(r.Seed, workers)
-	return crowd, func() {
-		crowd.Stop()
-		r.record.Calls = load.Stop()
-	}
-}
-
-// waitForCallers waits until every activity of every caller has succeeded again.
-func (r *run) waitForCallers(crowd *callers.Crowd) {
-	crowd.RollCall()
-	r.until("every caller succeeds", func() error {
-		missing := crowd.Missing()
-		if len(missing) > 0 {
-			return fmt.Errorf("not %q", missing)
-		}
-		return nil
-	})
 }
 
 const (
@@ -255,6 +227,15 @@ func (r *run) checkComplete() error {
 		return fmt.Errorf("only %v are in sync", status.Cluster.InSync)
 	}
 	return nil
+}
+
+// checkReady is what an operator waits for after a restart.
+func (r *run) checkReady(id int) error {
+	status, err := r.Node(id).Status()
+	if err == nil && !status.Ready {
+		return fmt.Errorf("node %d is not ready: %+v", id, status.Cluster)
+	}
+	return err
 }
 
 func (r *run) checkRunning(ids ...int) {

@@ -1,0 +1,138 @@
+//go:build linux
+
+package faults
+
+import (
+	"errors"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
+)
+
+// The faults of slow, full and damaged disks. docs/recovery.md says how a node must react to each.
+
+// slowestSync is longer than a handoff may take, and far from what counts as a hung disk.
+const slowestSync = 800 * time.Millisecond
+
+func (r *run) faultyDisk(id int) disk.Faulty { return r.disks[id].(disk.Faulty) }
+
+// withDisks gives the disks of nodes a fault, runs a function, and heals the disks.
+func (r *run) withDisks(ids []int, fault func(disk.Faulty), meanwhile func()) {
+	for _, id := range ids {
+		fault(r.faultyDisk(id))
+		defer r.faultyDisk(id).Heal() // also when the run gives up: a node can't be killed during a sync
+	}
+	meanwhile()
+}
+
+func (r *run) slowToSync(ids []int, meanwhile func()) {
+	by := slowestSync / time.Duration(1+r.random.IntN(8))
+	r.withDisks(ids, func(d disk.Faulty) { d.SlowSyncs(by) }, meanwhile)
+}
+
+func (r *run) slowDisk() {
+	r.slowToSync(r.minority(), func() { time.Sleep(outlasting) })
+}
+
+func (r *run) hungDisk() {
+	defer r.happened(judge.HungDisk, time.Now())
+	r.withDisks(r.minority(), func(d disk.Faulty) { d.SlowSyncs(time.Hour) }, func() { time.Sleep(5*time.Second + outlasting) })
+}
+
+// failingDisk demands that a node ends: it can't know what a failed sync has left on the disk.
+func (r *run) failingDisk() {
+	ids := r.minority()
+	began := time.Now()
+	r.withDisks(ids, disk.Faulty.FailSyncs, func() {
+		for _, id := range ids {
+			r.awaitEnd(id)
+		}
+	})
+	r.crashed(began, ids)
+	r.start(ids...)
+}
+
+// nearlyFullDisk leaves the active node too little space for new locks, while its standbys have enough.
+func (r *run) nearlyFullDisk() { r.fillDisks([]int{r.active}, r.diskSize()/50) }
+
+func (r *run) fullDisk() { r.fillDisks(r.minority(), 0) }
+
+// fillDisks lets another program take the free space for a time. A node may end when its log can't grow.
+func (r *run) fillDisks(ids []int, except int) {
+	began := time.Now()
+	r.withDisks(ids, func(d disk.Faulty) { d.Fill(except) }, func() { time.Sleep(outlasting) })
+	time.Sleep(2 * failureTimeout) // a node measures the space once a second
+	r.happened(judge.FullDisk, began)
+	for _, id := range ids {
+		if r.endedSaying(id, "no space left on device") {
+			r.crashed(began, []int{id})
+			r.start(id)
+		}
+	}
+}
+
+// endedSaying reports whether a node has ended for a reason that the fault explains. The node can then be started again.
+func (r *run) endedSaying(id int, reason string) bool {
+	n := r.Node(id)
+	if n.Running() || !n.Said(reason) {
+		return false
+	}
+	r.note("  node %d has ended, and said %q", id, reason)
+	r.awaitEnd(id)
+	return true
+}
+
+// inLogDir runs a script among the files of a node's log. This process must not touch them itself: see disk.Disk.
+func (r *run) inLogDir(id int, script string) {
+	ok(r.t, execute("sh", "-ec", `cd "$0"; `+script, filepath.Join(r.stateDir(id), "wal")))
+}
+
+// damages are scripts for inLogDir.
+var damages = []struct{ name, script string }{
+	{"has lost the end of its log", `for last in *.wal; do :; done; truncate --size=$(($(stat --format=%s "$last") / 8)) "$last"`},
+	{"has zeros in its log", `set -- *.wal; dd if=/dev/zero of="$1" bs=512 seek=1 count=1 conv=notrunc`},
+	{"has lost the first file of its log", `set -- *.wal; rm "$1"`},
+	{"has lost all files of its log", `rm -- *.wal`},
+}
+
+// damagedLog damages the log of a node that is down. The operator discards that log only if the node asks for it.
+func (r *run) damagedLog() {
+	id := r.minority()[0]
+	damage := damages[r.random.IntN(len(damages))]
+	r.kill(id)
+	r.note("  node %d %s", id, damage.name)
+	r.inLogDir(id, damage.script)
+	r.launch(id)
+	r.until("a node starts, or asks to discard its log", func() error {
+		if r.endedSaying(id, "--discard-log") {
+			ok(r.t, execute(r.Stiled, r.Node(id).Args("--state-dir", r.stateDir(id), "--discard-log")...))
+			r.inLogDir(id, "rm -r discarded-*")
+			r.launch(id)
+		}
+		return r.checkReady(id)
+	})
+}
+
+// removedLog is a clean-up job that removes the log of a running node. The kill shows that the new files are whole.
+func (r *run) removedLog() {
+	const noticed = "a file of the log was removed or cut"
+	id := r.minority()[0]
+	n := r.Node(id)
+	before := n.Count(noticed)
+	r.inLogDir(id, "rm -- *.wal")
+	r.until("a node writes its log again", func() error {
+		r.checkRunning(id)
+		if n.Count(noticed) == before {
+			return errors.New("it has not noticed the loss")
+		}
+		status, err := n.Status()
+		if err == nil && strings.Contains(strings.Join(status.Problems, " "), "is writing it again") {
+			return errors.New("it has not finished")
+		}
+		return err
+	})
+	r.killed([]int{id}, func() {})
+}
