@@ -61,6 +61,7 @@ var faults = map[string]fault{
 
 	"slow-disk":              {cause: (*run).slowDisk, needs: layout.hasFaultyLog, long: true},
 	"slow-preferred-standby": {cause: (*run).slowPreferredStandby, needs: layout.hasFaultyLog, long: true},
+	"power-cut-slow-disks":   {cause: (*run).powerCutSlowDisks, needs: layout.hasFaultyLog, long: true},
 	"hung-disk":              {cause: (*run).hungDisk, needs: layout.hasFaultyLog, long: true},
 	"failing-disk":           {cause: (*run).failingDisk, needs: layout.hasFaultyLog, long: true},
 	"nearly-full-disk":       {cause: (*run).nearlyFullDisk, needs: layout.hasFaultyLog, long: true},

@@ -37,6 +37,17 @@ func (r *run) slowDisk() {
 	r.slowToSync(r.minority(), func() { time.Sleep(outlasting) })
 }
 
+// powerCutSlowDisks finds an answer that is sent while its sync still runs. On a fast disk a power cut would rarely
+// come between the two.
+func (r *run) powerCutSlowDisks() {
+	r.withDisks(r.ids(), func(d disk.Faulty) { d.SlowSyncs(slowestSync / 4) }, func() {
+		time.Sleep(failureTimeout + r.away())
+		r.cutPower(r.activeFirst(), beforeSync(0), failureTimeout, disk.Everything)
+	})
+	r.Net.Heal()
+	r.start(r.ids()...)
+}
+
 func (r *run) hungDisk() {
 	defer r.happened(judge.HungDisk, time.Now())
 	r.withDisks(r.minority(), func(d disk.Faulty) { d.SlowSyncs(time.Hour) }, func() { time.Sleep(5*time.Second + outlasting) })
