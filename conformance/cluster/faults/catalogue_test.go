@@ -52,6 +52,7 @@ var faults = map[string]fault{
 	"slow-lookups":        {cause: (*run).slowLookups},
 
 	"cut-off-standby":   {cause: (*run).cutOffStandby, needs: layout.hasQuorum},
+	"kill-standbys":     {cause: (*run).killStandbys, needs: layout.forwardsLifelines},
 	"short-connections": {cause: (*run).shortConnections, needs: layout.forwards},
 
 	"long-failure":   {cause: (*run).longFailure, long: true},

@@ -72,6 +72,8 @@ func (l layout) hasQuorum() bool { return l.Mode == judge.Quorum }
 
 func (l layout) forwards() bool { return l.OneAddress }
 
+func (l layout) forwardsLifelines() bool { return l.OneAddress && l.NoRelays }
+
 func (l layout) hasFaultyLog() bool { return l.hasQuorum() && l.Disk == disk.Model }
 
 func (l layout) hasLongLog() bool { return l.LongLog }

@@ -22,6 +22,15 @@ func (r *run) cutOffStandby() {
 	})
 }
 
+// killStandbys ends every tunnel with a lifeline in it. The active node must not take that for the exit of a holder.
+func (r *run) killStandbys() {
+	r.waitForCallers() // so that a living holder has a lifeline through one of the present standbys
+	for _, id := range r.except(r.active) {
+		r.killed([]int{id}, func() { time.Sleep(r.away() / 2) })
+		r.settle()
+	}
+}
+
 // shortConnections counts the ports that ended tunnels occupy on a standby. Between two machines these ports would run
 // out, and all its callers would fail. On loopback Linux reuses them, so the callers notice nothing.
 func (r *run) shortConnections() {
