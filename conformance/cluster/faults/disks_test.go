@@ -66,7 +66,8 @@ func (r *run) failingDisk() {
 	r.start(ids...)
 }
 
-// nearlyFullDisk leaves the active node too little space for new locks, while its standbys have enough.
+// nearlyFullDisk leaves the active node too little space for new locks, while its standbys have enough. On a small
+// disk the log could then not grow even once.
 func (r *run) nearlyFullDisk() { r.fillDisks([]int{r.active}, r.diskSize()/50) }
 
 func (r *run) fullDisk() { r.fillDisks(r.minority(), 0) }

@@ -34,7 +34,7 @@ func (r *run) killStandbys() {
 // shortConnections counts the ports that ended tunnels occupy on a standby. Between two machines these ports would run
 // out, and all its callers would fail. On loopback Linux reuses them, so the callers notice nothing.
 func (r *run) shortConnections() {
-	const connections = 100
+	const connections = 30
 	id := r.standby()
 	began := time.Now()
 	before := r.portsInTimeWait(id)

@@ -3,7 +3,9 @@ package callers
 import (
 	"context"
 	cryptorand "crypto/rand"
+	"fmt"
 	"net/http"
+	"strings"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
@@ -49,6 +51,10 @@ func (t *Target) CallOnce(addr string) error {
 		return err
 	}
 	defer func() { _ = conn.Close() }()
-	_, err = conn.Ask(silentAfter, "W %s", *t.canary.Load())
+	text, err := conn.Ask(silentAfter, "W %s", *t.canary.Load())
+	a := answer{fields: strings.Fields(text)}
+	if err == nil && !a.is("W") && !a.refused("not-held") {
+		return fmt.Errorf("%s answers %q", addr, text)
+	}
 	return err
 }
