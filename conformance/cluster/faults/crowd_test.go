@@ -19,6 +19,7 @@ func (r *run) startCallers(languages []string) (stop func()) {
 	workers := r.openCallers(languages)
 	probe, err := callers.OpenProbe(r.t.Context(), r.target)
 	ok(r.t, err)
+	r.probe = probe
 	r.startLoad()
 	r.crowd = callers.Start(r.Seed, workers)
 	probing := callers.Start(r.Seed, []callers.Worker{probe.Worker()})
@@ -78,10 +79,12 @@ func (r *run) stopLoad() {
 func (r *run) quietly(meanwhile func()) {
 	r.crowd.Pause()
 	r.stopLoad()
+	r.probe.CallOften(true)
 	time.Sleep(failureTimeout) // for the activities that have begun
 	began := time.Now()
 	meanwhile()
 	r.happened(judge.Quiet, began)
+	r.probe.CallOften(false)
 	r.startLoad()
 	r.crowd.Resume()
 }

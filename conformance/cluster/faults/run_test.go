@@ -29,6 +29,7 @@ type run struct {
 	wire    *callers.Wire // for the canaries, as is http
 	http    *callers.HTTP
 	crowd   *callers.Crowd
+	probe   *callers.Probe
 	load    *rig.Load        // nil unless it runs
 	ballast *callers.Ballast // nil without a long log
 

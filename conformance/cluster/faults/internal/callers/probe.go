@@ -3,6 +3,7 @@ package callers
 import (
 	"context"
 	"math/rand/v2"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/client"
@@ -17,6 +18,7 @@ type Probe struct {
 	*Target
 	client *client.Client
 	since  time.Time // the beginning of the first call that was not served; zero if the last one was
+	often  atomic.Bool
 }
 
 // OpenProbe connects the client.
@@ -39,7 +41,14 @@ func (p *Probe) Worker() Worker {
 	return Worker{Caller: ProbeCaller, Pause: 75 * time.Millisecond, Activities: []Activity{{"lock", p.lock}}}
 }
 
+// CallOften makes the probe see even short standstills. Otherwise it leaves the CPU to the other callers.
+func (p *Probe) CallOften(often bool) { p.often.Store(often) }
+
 func (p *Probe) lock(ctx context.Context, _ *rand.Rand) bool {
+	const furtherPause = 300 * time.Millisecond
+	if !p.often.Load() && p.since.IsZero() {
+		time.Sleep(furtherPause)
+	}
 	p.beginWait()
 	lock, err := p.client.Acquire(ctx, p.unique("new/probe"), client.Wait(wait), client.Lease(onceLease))
 	if err != nil {
