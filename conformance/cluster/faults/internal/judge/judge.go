@@ -111,7 +111,9 @@ func (c *checker) excusesOfReported(rule Rule) Event {
 		return c.losses() | RoleChange | Stall
 	case MinorityServes, ReadyAlone:
 		return Stall
-	case ReadyButFails, SlowRefusal:
+	case ReadyButFails:
+		return Stall | RoleChange
+	case SlowRefusal:
 		return Stall | Overload | RoleChange
 	case NoSpace:
 		return FullDisk

@@ -120,7 +120,7 @@ func (c *checker) checkLateLeases() {
 		if late > mostLateness {
 			found[g.Token] = true
 			f := about(LateLease, g, l.Done, "%v, although %v has ended %v earlier, not counting outages", l, g, late.Round(time.Millisecond))
-			c.find(f, c.losses()|Overload)
+			c.find(f, c.losses())
 		}
 	}
 }

@@ -56,6 +56,7 @@ func TestLiveness(t *testing.T) {
 		{"a lease ends early", Quorum, abandoned(0, 65), WrongLook},
 		{"a lease ends a little late", Quorum, abandoned(7, 68), ""},
 		{"a lease ends much too late", Quorum, abandoned(7, 71), LateLease},
+		{"a lease is late on an overloaded machine", Quorum, with(throughout(Overload), abandoned(7, 71)), LateLease},
 		{"a lease is late by an outage", Quorum, with(waits(52, 62), abandoned(7, 77)), ""},
 		{"a lease is later than an outage explains", Quorum, with(waits(52, 54), abandoned(7, 77)), LateLease},
 		{"an outage before the grant explains nothing", Quorum, with(waits(30, 49), abandoned(7, 77)), LateLease},
