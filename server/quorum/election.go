@@ -472,7 +472,9 @@ func (m *Member) stop() {
 	another := !m.table.serves() && m.mode == contract.Redirect
 	possible := m.hasMajority() && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
 	awaitsSuccessor := !another && possible
-	if (awaitsSuccessor || m.disk.repairs()) && m.now < m.stopAt {
+	// The last active node tells the audit log which locks are held. It may have lost its table with its role.
+	awaitsTable := !another && m.lostTerm != 0 && m.table.at < m.applied
+	if (awaitsSuccessor || awaitsTable || m.disk.repairs()) && m.now < m.stopAt {
 		m.wake(min(m.stopAt, m.now+m.cfg.Heartbeat/4))
 		return
 	}

@@ -138,6 +138,23 @@ func TestStopWaitsForTheRepair(t *testing.T) {
 	held()
 }
 
+// A node that has stepped down with uncommitted changes has its whole table again when it stops.
+func TestStopWaitsForTheTable(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, longLog)
+	w.fill(100)
+	n := w.nodes[0]
+	p := n.proc
+	w.nodes[1].kill()
+	w.nodes[2].kill()
+	n.acquire("uncommitted", "")
+	w.until("the node steps down", func() bool { return p.mode != contract.Serve })
+	p.member.Stop(p.clock())
+	w.until("the node tells its clients that it stops", func() bool { return p.mode == contract.Ending })
+	if held := strings.Count(string(p.digest()), "\n"); held < 100 {
+		t.Errorf("its table has %d lines", held)
+	}
+}
+
 // A standby needs a snapshot of the active node for its repair. If it has to stop without that, it says so.
 func TestStopBeforeTheRepairIsLogged(t *testing.T) {
 	w := startCluster(t, 1, 3, majority, longLog)
