@@ -2,11 +2,13 @@ package locktable
 
 import (
 	"fmt"
+	"net/netip"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
 // list lists the table in portions, and compares it with the model.
@@ -62,7 +64,7 @@ func (g *rig) list(portion, most int) {
 				g.t.Fatalf("holder %d of %q is %+v, want %+v", i, m.key, got, want)
 			}
 		}
-		if diff := cmp.Diff(waiters, first, cmp.AllowUnexported(Owner{})); diff != "" {
+		if diff := cmp.Diff(waiters, first, cmp.AllowUnexported(Owner{}), cmpopts.EquateComparable(netip.Addr{})); diff != "" {
 			g.t.Fatalf("the queue of %q (-model +shard):\n%s", m.key, diff)
 		}
 	}
