@@ -25,7 +25,7 @@ const (
 type space struct {
 	room  int // the size of the log and the free space; 0: unknown
 	free  int
-	table int  // tableBytes at that time
+	table int  // what tableBytes said at the last SetSpace, or at the end of a later snapshot
 	short bool // see ShortOfSpace
 }
 

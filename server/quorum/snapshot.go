@@ -40,7 +40,7 @@ type snapshot struct {
 
 	// Of a snapshot that was begun in an earlier term. Changes keep its rows up to date, so none is needed twice.
 	earlier      map[row]struct{}
-	read, readTo uint64 // the entries after the first and up to the second may have further rows
+	read, readTo uint64 // the last entry whose rows are in earlier, and the last one of those terms
 }
 
 // row identifies a row of a snapshot.
@@ -140,7 +140,8 @@ func (m *Member) nextRows() *snapshot {
 	if m.handoff != nil {
 		return nil // the successor goes on with it
 	}
-	if s == nil || s.read < s.readTo && m.awaitsSnapshot() {
+	earlierRowsLost := s != nil && s.read < s.readTo && m.awaitsSnapshot()
+	if s == nil || earlierRowsLost {
 		s = m.dueSnapshot()
 		t.snap = s
 	}

@@ -69,9 +69,9 @@ type table struct {
 	begins   *pb.SnapshotMetadata // the position before the last committed entryBegin
 	open     bool                 // no committed entryEnd follows that entry
 	bytes    int                  // length of the log
-	before   int                  // length of the log before that entry
+	before   int                  // length of the log before the entry begun
 	size     int                  // length of the last snapshot
-	estimate int                  // what tableBytes said when it ended
+	estimate int                  // what tableBytes said when that snapshot ended
 	asked    uint64               // a member needs one that begins after this entry: see askForSnapshot
 	row      int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
 
@@ -200,7 +200,8 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == entryVersion {
 		return m.applyVersion(e)
 	}
-	own := t.serves() && e.GetTerm() == m.ledTerm || t.at <= t.made
+	ofThisTerm := t.serves() && e.GetTerm() == m.ledTerm
+	own := ofThisTerm || t.at <= t.made
 	if known := own || kind == entryRows && t.complete; !known {
 		if err := m.applyRecords(e); err != nil {
 			return err
