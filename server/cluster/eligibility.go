@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"strings"
-
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 // ineligible is why the peer can't become active at all in place of this node, empty if it
@@ -16,7 +14,7 @@ func (m *Member) ineligible(p *peer) string {
 		return "is unreachable"
 	case p.mismatch:
 		return "has an incompatible list of peers"
-	case p.state.Stopping && !broken.Rule("stopping-successor"):
+	case p.state.Stopping:
 		return "is stopping"
 	case p.state.CannotPersist:
 		return "can't store epochs: see its log, and its state directory"

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -134,7 +133,7 @@ func (p *peer) died() bool { return p.refused && (p.ended || !p.known) }
 // comes of it, as settings differ, or as it knows an active node and does not dial
 // this one. The last answer may be two failure timeouts old, as a dial may take one.
 func (m *Member) incompatiblePeer(p *peer) bool {
-	return p.reached != live && p.incompatible > 0 && m.now-p.incompatible <= 2*m.cfg.FailureTimeout && !broken.Rule("incompatible-peers-are-gone")
+	return p.reached != live && p.incompatible > 0 && m.now-p.incompatible <= 2*m.cfg.FailureTimeout
 }
 
 // hasNoTable reports whether this node has no table of any term, as after its start.

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -151,7 +150,7 @@ func (m *Member) obstacle(p *peer) string {
 	switch {
 	case p.reached != live || p.feeding == 0:
 		return "the successor is unreachable"
-	case p.state.Stopping && !broken.Rule("stopping-successor"):
+	case p.state.Stopping:
 		return "the successor is stopping"
 	}
 	return m.ownObstacle()
@@ -175,10 +174,6 @@ func (m *Member) sendGo(h *handoff, p *peer) {
 	m.handoffs.handedTo = int(p.id)
 	if h.failback {
 		m.handoffs.failbackGo = m.now
-	}
-	if broken.Rule("giver-resumes") {
-		m.handoffs.current = nil
-		return
 	}
 	m.stepDown(slog.LevelInfo, at, h.why, slog.Int("successor", int(p.id)))
 }
@@ -325,7 +320,7 @@ func (m *Member) receivePrepare(p *peer, msg *Prepare) {
 	}
 	m.learn(msg.Above)
 	f := m.follow
-	if m.role != Standby || m.stop.begun && !broken.Rule("stopping-successor") || m.epochs.cannotPersist ||
+	if m.role != Standby || m.stop.begun || m.epochs.cannotPersist ||
 		f == nil || f.peer != p.id || f.pull || m.reach(p) != live || !m.takeEpoch(toPrepare) {
 		m.send(p.id, &Prepared{ID: msg.ID})
 		return
@@ -372,7 +367,7 @@ func (m *Member) receivePrepared(p *peer, msg *Prepared) {
 func (m *Member) receiveGo(p *peer, msg *Go) {
 	s := m.handoffs.prepared
 	m.handoffs.prepared = nil
-	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != Standby || m.stop.begun && !broken.Rule("stopping-successor") ||
+	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != Standby || m.stop.begun ||
 		m.follow == nil || m.follow.peer != p.id ||
 		m.reach(p) != live || m.Position() != msg.Position || s.epoch.Less(m.epochs.known) {
 		m.log(slog.LevelWarn, "rejected stale handoff", slog.Int("peer", int(p.id)))

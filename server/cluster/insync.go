@@ -2,8 +2,6 @@ package cluster
 
 import (
 	"log/slog"
-
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 // awaitStandbys counts all live standbys as in sync, if none is. It is called when they
@@ -101,7 +99,7 @@ func (m *Member) keepInSync(keepUp uint16) {
 		case in && (lags || p.reached == gone || p.state.Stopping):
 			members &^= bit(p.id)
 			m.log(slog.LevelWarn, "standby no longer in sync", slog.Int("peer", int(p.id)))
-		case !in && ok && keepUp&bit(p.id) != 0 && !broken.Rule("dropped-for-good"):
+		case !in && ok && keepUp&bit(p.id) != 0:
 			members |= bit(p.id)
 			m.log(slog.LevelInfo, "standby in sync", slog.Int("peer", int(p.id)))
 		}

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -61,9 +60,6 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 		if rows, err = replication.DecodeRecord(rows, &rec); err != nil {
 			r.Log(slog.LevelError, "can't read another active node's lock table", []slog.Attr{slog.Int("peer", int(o.From)), slog.Any("error", err)})
 			return false
-		}
-		if rec.Change.Kind == locktable.FinishedEarlier && broken.Rule("ended-returns") {
-			continue
 		}
 		if rec.Change.Kind == locktable.WaiterQueued {
 			rec.Change.Age += time.Duration(r.table.Now() - r.merge.frozenAt) // the row has its age at that time

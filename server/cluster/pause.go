@@ -3,8 +3,6 @@ package cluster
 import (
 	"log/slog"
 	"time"
-
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 // advanceClock sets the time at the beginning of every call, and notices if the node was
@@ -20,9 +18,7 @@ func (m *Member) advanceClock(now Time) {
 		m.startupEnds += gap
 	}
 	// Each peer has a full failure timeout from now on to be heard.
-	if !broken.Rule("woken-promotes") {
-		m.resumedAt = m.now
-	}
+	m.resumedAt = m.now
 	m.log(slog.LevelWarn, "this node was paused", slog.Duration("for", gap))
 	m.abortHandoff("this node was paused")
 	m.handoffs.prepared = nil

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 // Keep renews the lease: it ends `lease` from now, which may be sooner than before. Keep
@@ -41,11 +40,11 @@ func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.
 	}
 	defer s.freeIfUnused(lock)
 	g := s.holderWith(lock, token)
-	if g == nil || g.record || g.revoked && !broken.Rule("revoked-is-renewed") {
+	if g == nil || g.record || g.revoked {
 		return 0, false
 	}
 	limit := s.now + Time(s.maxLeaseOf(k))
-	if k.MaxHold > 0 && !broken.Rule("max-hold-ignored") {
+	if k.MaxHold > 0 {
 		limit = min(limit, g.since+Time(k.MaxHold))
 	}
 	deadline := s.renewedDeadline(g, lease, limit)

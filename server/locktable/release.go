@@ -66,7 +66,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 		return
 	}
 	s.stats.Ended[Undone]++
-	t := s.termsOfGrant(g).unlessBroken("owner-lost-at-undo")
+	t := s.termsOfGrant(g)
 	id := s.clearGrant(g)
 	if s.cfg.Record {
 		s.changes = append(s.changes, Change{Kind: GrantUndone, Key: s.key(lock), Token: token})

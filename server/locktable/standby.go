@@ -43,7 +43,7 @@ func (s *Shard) Follow(now Time) {
 		}
 		s.queue(r.lock).attached.remove(r.queueSlot)
 		if id := r.id; id != nil {
-			s.addReplica(r.lock, r.place, s.termsOfRequest(r).unlessBroken("owner-lost-at-step-down"), id)
+			s.addReplica(r.lock, r.place, s.termsOfRequest(r), id)
 			r.id = s.newUnindexedID(new(s.nonceOf(id)))
 		}
 		r.state = held
@@ -101,7 +101,7 @@ func (s *Shard) Serve(now Time) {
 			s.freeRequestID(r.id)
 			r.id = nil
 		}
-		s.acquire(lock, &a, s.nameOf(&a), s.termsOfRequest(r).unlessBroken("owner-lost-on-hold"), r.place, Refusals{})
+		s.acquire(lock, &a, s.nameOf(&a), s.termsOfRequest(r), r.place, Refusals{})
 		s.freeIfUnused(lock)
 	}
 }

@@ -2,8 +2,6 @@ package locktable
 
 import (
 	"time"
-
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 // terms are what a client asks for beside the key and the times. They pass as a whole from the request
@@ -14,14 +12,6 @@ type terms struct {
 	share uint16 // how many may hold the key together; 0 for a lock
 	value string
 	owner *Owner // may be nil
-}
-
-// unlessBroken returns the terms as they are, except in the simulator's test of this planted bug.
-func (t terms) unlessBroken(rule string) terms {
-	if broken.Rule(rule) {
-		t.owner = nil
-	}
-	return t
 }
 
 func (a *Acquire) terms() terms { return terms{a.Share, a.Value, a.Owner} }

@@ -3,7 +3,6 @@ package locktable
 import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/protocol/invariants"
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 // A request is tied to its client's process if its nonce begins with a tie (SPEC.md 4.10). The ids of one tie form
@@ -86,7 +85,7 @@ func (s *Shard) UntieAs(now Time, by *Owner, key []byte, token uint64) bool {
 }
 
 func (s *Shard) untieGrant(g *grant) {
-	if s.untie(s.idOf(g)) && !broken.Rule("untie-not-replicated") {
+	if s.untie(s.idOf(g)) {
 		s.recordMark(g, GrantUntied)
 	}
 }
@@ -111,7 +110,7 @@ func (s *Shard) Exit(now Time, tie Tie, deadline Time, applies func(o *Owner, ke
 		case r != nil && applies(r.owner, s.key(r.lock)):
 			waitedFor = append(waitedFor, r.lock)
 			s.cancelWaiter(r)
-		case g != nil && (!g.record || broken.Rule("exit-ends-record")) && applies(s.ownerOfGrant(g), s.keyOfGrant(g)):
+		case g != nil && !g.record && applies(s.ownerOfGrant(g), s.keyOfGrant(g)):
 			if s.ends(g) > deadline {
 				s.extend(g, deadline)
 				shortened++

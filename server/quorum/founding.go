@@ -9,7 +9,6 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 	"google.golang.org/protobuf/proto"
 
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/internal/contract"
 )
 
@@ -43,7 +42,7 @@ func (m *Member) foundIfNew() {
 	}
 	var others []uint64
 	for _, p := range m.peers {
-		if p.guest() || broken.Rule("hasty-founding") && !m.live(p) && m.now-m.startedAt >= m.cfg.StartupTimeout {
+		if p.guest() {
 			continue
 		}
 		if !m.live(p) || !p.said.Empty || p.said.Peers != m.list {

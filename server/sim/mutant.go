@@ -8,13 +8,13 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/cluster"
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// mutant is a rule that a run breaks on purpose, to prove that the checks notice. The
-// first ones are broken from outside the node: in its messages, its disk or its clock.
+// mutant is a rule that a run breaks on purpose, to prove that the checks notice. These
+// are broken from outside the node: in its messages, its disk or its clock. Those that need a change
+// of the node's source are in patches_test.go.
 type mutant string
 
 const (
@@ -71,77 +71,21 @@ const (
 	trustsItsLog mutant = "trusts-its-log"
 )
 
-// These rules are broken inside the node; see package broken.
-const (
-	// A node stays active after a handoff.
-	giverResumes mutant = "giver-resumes"
-	// A node that is stopping becomes active by a handoff.
-	stoppingSuccessor mutant = "stopping-successor"
-	// After a pause a node counts it as silence of the others.
-	wokenPromotes mutant = "woken-promotes"
-	// A merge ignores which grants clients have ended at the other node.
-	endedReturns mutant = "ended-returns"
-	// A node that has just started ignores incompatible peers.
-	incompatibleAreGone mutant = "incompatible-peers-are-gone"
-	// A standby that was dropped from the set never counts as in sync again.
-	droppedForGood mutant = "dropped-for-good"
-	// After the startup timeout, a cluster is founded without the nodes that can't be reached.
-	hastyFounding mutant = "hasty-founding"
-	// A node whose disk is full takes new locks.
-	diskFullIgnored mutant = "disk-full-ignored"
-	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
-	returningOverQuota mutant = "returning-waiter-over-quota"
-	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
-	// The owner is lost when a grant is undone, when the node steps down, or when a request on hold is served.
-	ownerLostAtUndo     mutant = "owner-lost-at-undo"
-	ownerLostAtStepDown mutant = "owner-lost-at-step-down"
-	ownerLostOnHold     mutant = "owner-lost-on-hold"
-	// A reload of the accounts changes the table during a handoff.
-	reloadDuringHandoff mutant = "reload-during-handoff"
-	// A node that does not know the cluster version yet refuses values as unsupported.
-	unknownIsNever mutant = "unknown-is-never"
-	// The history and the audit log get the end of a grant before it is committed.
-	historyBeforeCommit mutant = "history-before-commit"
-	// A node that may have been deposed does not mark what it records.
-	deposedUnmarked mutant = "deposed-unmarked"
-	// A client's exit ends its records too, or has no effect while no node serves.
-	exitEndsRecord mutant = "exit-ends-record"
-	exitForgotten  mutant = "exit-forgotten"
-	// The standbys don't learn of an untie.
-	untieNotReplicated mutant = "untie-not-replicated"
-	// A grant is renewed after a soft break, or beyond the max-hold of its account.
-	revokedIsRenewed mutant = "revoked-is-renewed"
-	maxHoldIgnored   mutant = "max-hold-ignored"
-)
-
-var within = []mutant{
-	giverResumes, stoppingSuccessor, wokenPromotes, endedReturns, incompatibleAreGone, droppedForGood, hastyFounding,
-	diskFullIgnored, returningOverQuota, returningAtMaxHeld, ownerLostAtUndo, ownerLostAtStepDown, ownerLostOnHold,
-	reloadDuringHandoff, unknownIsNever, historyBeforeCommit, deposedUnmarked,
-	exitEndsRecord, exitForgotten, untieNotReplicated, revokedIsRenewed, maxHoldIgnored,
-}
-
 // mutants has all, each with the mode that has its rule.
 var mutants = map[mutant]string{
 	tokenReuse: "priority", earlyEpoch: "priority", noWitness: "priority", priorityAlone: "priority", neverEmpty: "priority",
 	standbyGrants: "priority", orderLost: "priority", agesLost: "priority", bufferedGuard: "priority", pauseUnnoticed: "priority",
 	grantsLost: "priority", heldForgotten: "priority", doubleAnswers: "priority", valuesLost: "priority",
-	extraPermit: "", recordShortened: "", diskFullIgnored: "", returningOverQuota: "", returningAtMaxHeld: "",
-	ownerLostAtUndo: "", ownerLostAtStepDown: "", ownerLostOnHold: "priority", reloadDuringHandoff: "", unknownIsNever: "",
-	historyBeforeCommit: "quorum", deposedUnmarked: "priority",
-	exitEndsRecord: "quorum", exitForgotten: "", untieNotReplicated: "priority", revokedIsRenewed: "", maxHoldIgnored: "",
-	giverResumes: "priority", stoppingSuccessor: "priority", wokenPromotes: "priority", endedReturns: "priority", incompatibleAreGone: "priority",
-	eagerKeep: "sync", eagerGrant: "sync", droppedForGood: "sync",
+	extraPermit: "", recordShortened: "",
+	eagerKeep: "sync", eagerGrant: "sync",
 	eagerAnswers: "quorum", staleTimeout: "quorum", nothingSynced: "quorum", voteNotSynced: "quorum", keepsIdentity: "quorum",
-	trustsItsLog: "quorum", hastyFounding: "quorum", staleWatch: "quorum",
+	trustsItsLog: "quorum", staleWatch: "quorum",
 }
 
 // Mutants returns the names of all.
 func Mutants() (names []string) {
 	for _, m := range slices.Sorted(maps.Keys(mutants)) {
-		if broken.Enabled || !slices.Contains(within, m) {
-			names = append(names, string(m))
-		}
+		names = append(names, string(m))
 	}
 	return names
 }

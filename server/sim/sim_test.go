@@ -2,6 +2,7 @@ package sim
 
 import (
 	"bytes"
+	"cmp"
 	"flag"
 	"regexp"
 	"runtime"
@@ -10,8 +11,6 @@ import (
 	"strings"
 	"sync"
 	"testing"
-
-	"github.com/stile-lock/stile/server/internal/broken"
 )
 
 var (
@@ -210,25 +209,29 @@ var harm = map[mutant]string{
 	maxHoldIgnored:      "beyond max-hold",
 }
 
-// TestSimulationNotices breaks one rule after the other. Each must be noticed. It is not
-// run in parallel: a rule that is broken from within is broken for all.
+// TestSimulationNotices breaks one rule after the other from outside the node. Each must be noticed.
 func TestSimulationNotices(t *testing.T) {
 	for _, name := range Mutants() {
-		t.Run(name, func(t *testing.T) {
-			broken.Break(name)
-			defer broken.Break("")
-			o, harm, noticed := focus[mutant(name)], regexp.MustCompile(harm[mutant(name)]), false
-			o.Seed, o.Mutant = 1, name
-			runMany(o, mostMutantRuns, run, func(r *Result) bool {
-				if first, _, _ := strings.Cut(r.Failure, "\n"); first != "" && harm.MatchString(first) {
-					t.Logf("seed %d: %s", r.Seed, first)
-					noticed = true
-				}
-				return !noticed
-			})
-			if !noticed {
-				t.Errorf("not noticed in %d runs", mostMutantRuns)
-			}
-		})
+		t.Run(name, func(t *testing.T) { mustNotice(t, mutant(name), "") })
+	}
+}
+
+// mustNotice runs seeds until one shows the harm that the mutant does.
+func mustNotice(t *testing.T, m mutant, mode string) {
+	o := focus[m]
+	o.Seed = 1
+	o.Mutant = string(m)
+	o.Mode = cmp.Or(o.Mode, mode)
+	harm := regexp.MustCompile(harm[m])
+	noticed := false
+	runMany(o, mostMutantRuns, run, func(r *Result) bool {
+		if first, _, _ := strings.Cut(r.Failure, "\n"); first != "" && harm.MatchString(first) {
+			t.Logf("seed %d: %s", r.Seed, first)
+			noticed = true
+		}
+		return !noticed
+	})
+	if !noticed {
+		t.Errorf("not noticed in %d runs", mostMutantRuns)
 	}
 }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -77,7 +76,7 @@ func (n *Node) OwnerOf(label []byte) *locktable.Owner {
 // must not change, so in the mode Freeze that is left to SetMode.
 func (s *Shard) RulesChanged(now locktable.Time) {
 	s.rulesDue = true
-	if s.Mode != contract.Freeze || broken.Rule("reload-during-handoff") {
+	if s.Mode != contract.Freeze {
 		s.endForbidden(now)
 	}
 }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -75,7 +74,7 @@ func (s *Shard) repeatExits(now locktable.Time, deliver func()) {
 	latest := s.node.exits.latest
 	s.node.exits.mu.Unlock()
 	for _, e := range latest {
-		if now-e.At < locktable.Time(RememberExits) && !broken.Rule("exit-forgotten") {
+		if now-e.At < locktable.Time(RememberExits) {
 			deliver()
 			s.Exit(now, e)
 		}

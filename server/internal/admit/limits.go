@@ -7,7 +7,6 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/internal/versions"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -71,7 +70,7 @@ func (n *Node) Watching() int { return int(n.watching.Load()) }
 
 // refusalsOfAcquire returns how an acquire is refused if it would add a holder or a waiter.
 func (n *Node) refusalsOfAcquire(r *Request, rules *accounts.Rules) (unless locktable.Refusals, why reason) {
-	full := n.MemoryFull.Load() || n.DiskFull.Load() && !broken.Rule("disk-full-ignored")
+	full := n.MemoryFull.Load() || n.DiskFull.Load()
 	if full || n.AtMaxHeld() {
 		unless.Grant = protocol.CodeNoRoom
 	}

@@ -1,12 +1,10 @@
 package admit
 
 import (
-	"cmp"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -144,10 +142,6 @@ func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 		return s.answer(now, r, why, locktable.Refused, code)
 	}
 	unless, why := s.node.refusalsOfAcquire(r, rules)
-	if broken.Rule("returning-waiter-over-quota") && unless.Wait == protocol.CodeOverQuota ||
-		broken.Rule("returning-waiter-at-max-held") && s.node.AtMaxHeld() {
-		return s.answer(now, r, plain, locktable.Refused, cmp.Or(unless.Grant, unless.Wait))
-	}
 	deferred := s.Table.AcquireOrDefer(now, &locktable.Acquire{
 		Session: r.Session, Tag: why.tag(r.Tag), Key: r.Key, Wait: wait, Lease: s.node.leaseOf(r, rules),
 		Nonce: locktable.MakeNonce(r.Nonce), Share: r.Share, Value: unescaped(r.Value), Owner: r.Owner,

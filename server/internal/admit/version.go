@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/versions"
 )
@@ -75,7 +74,7 @@ func (n *Node) support(version int) support {
 	switch {
 	case int(n.version.current.Load()) >= version:
 		return offered
-	case n.ExpectedVersion() >= version && !broken.Rule("unknown-is-never"):
+	case n.ExpectedVersion() >= version:
 		return unknown
 	}
 	return lacking

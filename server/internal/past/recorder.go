@@ -3,7 +3,6 @@ package past
 import (
 	"sync/atomic"
 
-	"github.com/stile-lock/stile/server/internal/broken"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -77,8 +76,8 @@ func (r *Recorder) ended(e *locktable.Ending) {
 	switch {
 	case !r.cfg.Quorum:
 		merges := r.shard.Standby() && !e.Copied
-		u.Uncertain = (merges || r.cfg.uncertain(e)) && !broken.Rule("deposed-unmarked")
-	case !r.shard.Standby() && !broken.Rule("history-before-commit"): // a standby applies only what is committed
+		u.Uncertain = merges || r.cfg.uncertain(e)
+	case !r.shard.Standby(): // a standby applies only what is committed
 		u.keyFrom, u.keyTo = len(r.keys), len(r.keys)+len(e.Key)
 		r.keys, r.waiting = append(r.keys, e.Key...), append(r.waiting, *u)
 		return

@@ -43,7 +43,6 @@ var pure = map[string]map[string][]string{
 
 		"github.com/stile-lock/stile/protocol":                 nil,
 		"github.com/stile-lock/stile/server/internal/accounts": {"Account", "Registry", "Rules"},
-		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
 		"github.com/stile-lock/stile/server/internal/contract": {"MaxPeers", "Mode", "Hold", "Freeze", "Serve", "Redirect", "Refuse", "Ending"},
 		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,
@@ -66,7 +65,6 @@ var pure = map[string]map[string][]string{
 		"time":        {"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"},
 
 		"github.com/stile-lock/stile/protocol":                 nil,
-		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
 		"github.com/stile-lock/stile/server/internal/contract": nil,
 		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,
@@ -95,9 +93,8 @@ var pure = map[string]map[string][]string{
 		"sync/atomic": nil,
 		"time":        {"Duration"},
 
-		"github.com/stile-lock/stile/protocol":               nil,
-		"github.com/stile-lock/stile/server/internal/broken": {"Rule"},
-		"github.com/stile-lock/stile/server/locktable":       nil,
+		"github.com/stile-lock/stile/protocol":         nil,
+		"github.com/stile-lock/stile/server/locktable": nil,
 	},
 	"internal/slab": {
 		"bytes":     {"Clone"},
@@ -124,7 +121,6 @@ var pure = map[string]map[string][]string{
 
 		"github.com/stile-lock/stile/protocol":                  nil,
 		"github.com/stile-lock/stile/protocol/invariants":       nil,
-		"github.com/stile-lock/stile/server/internal/broken":    {"Rule"},
 		"github.com/stile-lock/stile/server/internal/hashtable": nil,
 		"github.com/stile-lock/stile/server/internal/histogram": nil,
 		"github.com/stile-lock/stile/server/internal/slab":      nil,
@@ -151,7 +147,6 @@ var pure = map[string]map[string][]string{
 		"go.etcd.io/raft/v3/tracker":       nil,
 		"google.golang.org/protobuf/proto": nil,
 
-		"github.com/stile-lock/stile/server/internal/broken":   {"Rule"},
 		"github.com/stile-lock/stile/server/internal/contract": nil,
 		"github.com/stile-lock/stile/server/internal/versions": nil,
 		"github.com/stile-lock/stile/server/locktable":         nil,

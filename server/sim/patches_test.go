@@ -1,0 +1,176 @@
+package sim
+
+// These mutants are patches of the node's source. TestSimulationNoticesPatches applies them.
+const (
+	// A node stays active after a handoff.
+	giverResumes mutant = "giver-resumes"
+	// A node that is stopping becomes active by a handoff.
+	stoppingSuccessor mutant = "stopping-successor"
+	// After a pause a node counts it as silence of the others.
+	wokenPromotes mutant = "woken-promotes"
+	// A merge ignores which grants clients have ended at the other node.
+	endedReturns mutant = "ended-returns"
+	// A node that has just started ignores incompatible peers.
+	incompatibleAreGone mutant = "incompatible-peers-are-gone"
+	// A standby that was dropped from the set never counts as in sync again.
+	droppedForGood mutant = "dropped-for-good"
+	// After the startup timeout, a cluster is founded without the nodes that can't be reached.
+	hastyFounding mutant = "hasty-founding"
+	// A node whose disk is full takes new locks.
+	diskFullIgnored mutant = "disk-full-ignored"
+	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
+	returningOverQuota mutant = "returning-waiter-over-quota"
+	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
+	// The owner is lost when a grant is undone, when the node steps down, or when a request on hold is served.
+	ownerLostAtUndo     mutant = "owner-lost-at-undo"
+	ownerLostAtStepDown mutant = "owner-lost-at-step-down"
+	ownerLostOnHold     mutant = "owner-lost-on-hold"
+	// A reload of the accounts changes the table during a handoff.
+	reloadDuringHandoff mutant = "reload-during-handoff"
+	// A node that does not know the cluster version yet refuses values as unsupported.
+	unknownIsNever mutant = "unknown-is-never"
+	// The history and the audit log get the end of a grant before it is committed.
+	historyBeforeCommit mutant = "history-before-commit"
+	// A node that may have been deposed does not mark what it records.
+	deposedUnmarked mutant = "deposed-unmarked"
+	// A client's exit ends its records too, or has no effect while no node serves.
+	exitEndsRecord mutant = "exit-ends-record"
+	exitForgotten  mutant = "exit-forgotten"
+	// The standbys don't learn of an untie.
+	untieNotReplicated mutant = "untie-not-replicated"
+	// A grant is renewed after a soft break, or beyond the max-hold of its account.
+	revokedIsRenewed mutant = "revoked-is-renewed"
+	maxHoldIgnored   mutant = "max-hold-ignored"
+)
+
+// A patch plants a bug in the node.
+type patch struct {
+	mode  string // that has the rule; empty if all have it
+	edits []edit
+}
+
+// An edit replaces text that must stand exactly once in a file of this module. All patches go into one
+// build, so the new text must behave like the old unless mutated is true.
+type edit struct{ file, old, new string }
+
+var patches = map[mutant]patch{
+	giverResumes: {"priority", []edit{
+		{"cluster/handoff.go",
+			`m.stepDown(slog.LevelInfo, at, h.why,`,
+			`if mutated { m.handoffs.current = nil; return }; m.stepDown(slog.LevelInfo, at, h.why,`},
+	}},
+	stoppingSuccessor: {"priority", []edit{
+		{"cluster/eligibility.go",
+			`case p.state.Stopping:`,
+			`case p.state.Stopping && !mutated:`},
+		{"cluster/handoff.go",
+			`case p.state.Stopping:`,
+			`case p.state.Stopping && !mutated:`},
+		{"cluster/handoff.go",
+			`m.stop.begun || m.epochs.cannotPersist`,
+			`m.stop.begun && !mutated || m.epochs.cannotPersist`},
+		{"cluster/handoff.go",
+			`s.epoch.N == 0 || m.role != Standby || m.stop.begun`,
+			`s.epoch.N == 0 || m.role != Standby || m.stop.begun && !mutated`},
+	}},
+	wokenPromotes: {"priority", []edit{
+		{"cluster/pause.go",
+			`m.resumedAt = m.now`,
+			`if !mutated { m.resumedAt = m.now }`},
+	}},
+	endedReturns: {"priority", []edit{
+		{"cluster/merge.go",
+			`if rec.Change.Kind == locktable.WaiterQueued {`,
+			`if rec.Change.Kind == locktable.FinishedEarlier && mutated { continue }; if rec.Change.Kind == locktable.WaiterQueued {`},
+	}},
+	incompatibleAreGone: {"priority", []edit{
+		{"cluster/failure.go",
+			`m.now-p.incompatible <= 2*m.cfg.FailureTimeout`,
+			`m.now-p.incompatible <= 2*m.cfg.FailureTimeout && !mutated`},
+	}},
+	droppedForGood: {"sync", []edit{
+		{"cluster/insync.go",
+			`case !in && ok && keepUp&bit(p.id) != 0:`,
+			`case !in && ok && keepUp&bit(p.id) != 0 && !mutated:`},
+	}},
+	hastyFounding: {"quorum", []edit{
+		{"quorum/founding.go",
+			`if !m.live(p) || !p.said.Empty`,
+			`if mutated && !m.live(p) && m.now-m.startedAt >= m.cfg.StartupTimeout { continue }; if !m.live(p) || !p.said.Empty`},
+	}},
+	diskFullIgnored: {"", []edit{
+		{"internal/admit/limits.go",
+			`|| n.DiskFull.Load()`,
+			`|| n.DiskFull.Load() && !mutated`},
+	}},
+	returningOverQuota: {"", []edit{
+		{"internal/admit/request.go",
+			`deferred := s.Table.AcquireOrDefer(`,
+			`if mutated && unless.Wait == protocol.CodeOverQuota { return s.answer(now, r, plain, locktable.Refused, unless.Wait) }; deferred := s.Table.AcquireOrDefer(`},
+	}},
+	returningAtMaxHeld: {"", []edit{
+		{"internal/admit/request.go",
+			`deferred := s.Table.AcquireOrDefer(`,
+			`if mutated && s.node.AtMaxHeld() { return s.answer(now, r, plain, locktable.Refused, unless.Grant) }; deferred := s.Table.AcquireOrDefer(`},
+	}},
+	ownerLostAtUndo: {"", []edit{
+		{"locktable/release.go",
+			`t := s.termsOfGrant(g)`,
+			`t := s.termsOfGrant(g); if mutated { t.owner = nil }`},
+	}},
+	ownerLostAtStepDown: {"", []edit{
+		{"locktable/standby.go",
+			`s.addReplica(r.lock, r.place, s.termsOfRequest(r), id)`,
+			`t := s.termsOfRequest(r); if mutated { t.owner = nil }; s.addReplica(r.lock, r.place, t, id)`},
+	}},
+	ownerLostOnHold: {"priority", []edit{
+		{"locktable/standby.go",
+			`s.acquire(lock, &a, s.nameOf(&a), s.termsOfRequest(r),`,
+			`t := s.termsOfRequest(r); if mutated { t.owner = nil }; s.acquire(lock, &a, s.nameOf(&a), t,`},
+	}},
+	reloadDuringHandoff: {"", []edit{
+		{"internal/admit/account.go",
+			`if s.Mode != contract.Freeze {`,
+			`if s.Mode != contract.Freeze || mutated {`},
+	}},
+	unknownIsNever: {"", []edit{
+		{"internal/admit/version.go",
+			`case n.ExpectedVersion() >= version:`,
+			`case n.ExpectedVersion() >= version && !mutated:`},
+	}},
+	historyBeforeCommit: {"quorum", []edit{
+		{"internal/past/recorder.go",
+			`case !r.shard.Standby():`,
+			`case !r.shard.Standby() && !mutated:`},
+	}},
+	deposedUnmarked: {"priority", []edit{
+		{"internal/past/recorder.go",
+			`u.Uncertain = merges || r.cfg.uncertain(e)`,
+			`u.Uncertain = (merges || r.cfg.uncertain(e)) && !mutated`},
+	}},
+	exitEndsRecord: {"quorum", []edit{
+		{"locktable/tie.go",
+			`case g != nil && !g.record &&`,
+			`case g != nil && (!g.record || mutated) &&`},
+	}},
+	exitForgotten: {"", []edit{
+		{"internal/admit/exit.go",
+			`now-e.At < locktable.Time(RememberExits)`,
+			`now-e.At < locktable.Time(RememberExits) && !mutated`},
+	}},
+	untieNotReplicated: {"priority", []edit{
+		{"locktable/tie.go",
+			`if s.untie(s.idOf(g)) {`,
+			`if s.untie(s.idOf(g)) && !mutated {`},
+	}},
+	revokedIsRenewed: {"", []edit{
+		{"locktable/lease.go",
+			`g.record || g.revoked`,
+			`g.record || g.revoked && !mutated`},
+	}},
+	maxHoldIgnored: {"", []edit{
+		{"locktable/lease.go",
+			`if k.MaxHold > 0 {`,
+			`if k.MaxHold > 0 && !mutated {`},
+	}},
+}
