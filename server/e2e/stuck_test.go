@@ -14,9 +14,9 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 )
 
-// stuckHandOff takes the place of node/handoff.go. It plants a bug: the main loop never returns, and
+// stuckHandOff takes the place of clusterloop/handoff.go. It plants a bug: the main loop never returns, and
 // keeps the lock of a shard.
-const stuckHandOff = `package node
+const stuckHandOff = `package clusterloop
 
 import (
 	"context"
@@ -25,8 +25,8 @@ import (
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-func (rt *Runtime) HandOff(context.Context, int) (uint8, error) {
-	rt.post(func(time.Duration) { rt.node.Table().With(0, func(*locktable.Shard) { select {} }) })
+func (l *Loop) HandOff(context.Context, int) (uint8, error) {
+	l.post(func(time.Duration) { l.node.With(0, func(*locktable.Shard) { select {} }) })
 	return 0, nil
 }
 `
@@ -34,7 +34,7 @@ func (rt *Runtime) HandOff(context.Context, int) (uint8, error) {
 func buildStuck(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
-	original, err := filepath.Abs("../node/handoff.go")
+	original, err := filepath.Abs("../internal/clusterloop/handoff.go")
 	if err != nil {
 		t.Fatal(err)
 	}

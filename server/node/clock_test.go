@@ -41,6 +41,7 @@ func TestClocksThatDiffer(t *testing.T) {
 			var list cluster.List
 			var listeners [2]net.Listener
 			var dirs [2]string
+			var stores [2]*fencing.Store
 			for id := range 2 {
 				l, err := net.Listen("tcp", "127.0.0.1:0")
 				if err != nil {
@@ -55,6 +56,7 @@ func TestClocksThatDiffer(t *testing.T) {
 				if err != nil {
 					t.Fatal(err)
 				}
+				stores[id] = store
 				h = NewRuntime(RuntimeConfig{
 					Config: with(func(c *config.Config) {
 						c.PeerList, c.Self, c.Heartbeat, c.FailbackDelay = list, id, 100*time.Millisecond, config.FailbackManual
@@ -84,7 +86,7 @@ func TestClocksThatDiffer(t *testing.T) {
 						t.Fatalf("it is not active: %+v", h.Status())
 					}
 				}
-				token, ok := h.nextToken()
+				token, ok := h.loop.NextToken()
 				if !ok {
 					t.Fatal("it has no token")
 				}
@@ -100,7 +102,7 @@ func TestClocksThatDiffer(t *testing.T) {
 			}
 			// They know each other's clocks, and have stored that.
 			for begin := time.Now(); ; time.Sleep(5 * time.Millisecond) {
-				a, b := int64(first.cfg.Store.Second(first.cfg.Wall())), int64(second.cfg.Store.Second(second.cfg.Wall()))
+				a, b := int64(stores[0].Second(time.Now().Add(ahead[0]))), int64(stores[1].Second(time.Now().Add(ahead[1])))
 				if max(a, b)-min(a, b) < 5 {
 					break
 				}
@@ -108,8 +110,8 @@ func TestClocksThatDiffer(t *testing.T) {
 					t.Fatalf("their epochs are %d and %d", a, b)
 				}
 			}
-			for _, h := range []*Runtime{first, second} {
-				if err := h.cfg.Store.Remember(t.Context(), fencing.Pair{}); err != nil {
+			for _, store := range stores {
+				if err := store.Remember(t.Context(), fencing.Pair{}); err != nil {
 					t.Fatal(err)
 				}
 			}

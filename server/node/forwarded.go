@@ -25,9 +25,9 @@ const (
 func (rt *Runtime) Forwarder() *forward.Server { return rt.node.forwarder }
 
 func (rt *Runtime) newForwarder() *forward.Server {
-	cfg := rt.cfg
+	cfg := rt.node.cfg
 	return forward.New(forward.Config{
-		Node: gateway{rt.node, rt.mesh.DialAsClient}, Self: rt.self.ID, Secret: cfg.ClusterSecret,
+		Node: rt.gateway(), Self: rt.loop.Self(), Secret: cfg.ClusterSecret,
 		MaxConnections: cfg.MaxConnections + extraSlots, ProxyProtocol: cfg.ProxyProtocol,
 		Log: cfg.Log,
 	})

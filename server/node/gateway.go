@@ -20,7 +20,9 @@ type gateway struct {
 }
 
 // Gateway returns the node for the HTTP server for locks.
-func (rt *Runtime) Gateway() httplocks.Node { return gateway{rt.node, rt.mesh.DialAsClient} }
+func (rt *Runtime) Gateway() httplocks.Node { return rt.gateway() }
+
+func (rt *Runtime) gateway() gateway { return gateway{rt.node, rt.loop.Mesh().DialAsClient} }
 
 func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 	sh := g.shards[shardCount-1] // which gets a new mode last

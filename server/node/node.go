@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"log/slog"
 	"math"
 	"math/rand/v2"
@@ -19,6 +18,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/audit"
+	"github.com/stile-lock/stile/server/internal/clusterloop"
 	"github.com/stile-lock/stile/server/internal/forward"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/internal/past"
@@ -96,7 +96,7 @@ const (
 )
 
 // ErrStopped is returned by Serve after Shutdown.
-var ErrStopped = errors.New("node: stopped")
+var ErrStopped = clusterloop.ErrStopped
 
 // Node serves clients.
 type Node struct {
@@ -122,11 +122,9 @@ type Node struct {
 	conns      sync.WaitGroup
 
 	admit       *admit.Node
-	held        atomic.Int64   // connections whose reader waits in lockShard
-	connections atomic.Int64   // that have a place
-	generation  atomic.Uint64  // of sessions
-	version     atomic.Int32   // of the cluster
-	awaitedAt   locktable.Time // of the loop: when noteAwaited is due
+	held        atomic.Int64  // connections whose reader waits in lockShard
+	connections atomic.Int64  // that have a place
+	generation  atomic.Uint64 // of sessions
 
 	// Counts of events that are not a shard's.
 	refused   [maxCodes]atomic.Uint64 // by code

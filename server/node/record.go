@@ -39,11 +39,10 @@ func (n *Node) auditEnd(key []byte, g *past.Grant) {
 	}
 }
 
-// noteSplit has the node mark what it records while another node may be active too. Only the loop calls it.
-func (rt *Runtime) noteSplit() {
-	split := rt.priority != nil && rt.priority.MayBeSplit()
-	if split != rt.node.past.Split() {
-		rt.node.past.NoteSplit(rt.node.now(), split)
+// setSplit has the node mark what it records while another node may be active too.
+func (n *Node) setSplit(split bool) {
+	if split != n.past.Split() {
+		n.past.NoteSplit(n.now(), split)
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"log/slog"
 	"net"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -24,38 +23,6 @@ func set(secrets ...string) (all [][]byte) {
 		all = append(all, []byte(s))
 	}
 	return all
-}
-
-// Two nodes have a digest in common if a client can satisfy both.
-func TestClientAuth(t *testing.T) {
-	for _, tt := range []struct {
-		name               string
-		a, b               [][]byte
-		aMutual, bMutual   bool
-		otherBoot, differs bool
-	}{
-		{name: "none"},
-		{name: "the same", a: set("a"), b: set("a")},
-		{name: "one changes", a: set("a", "b"), b: set("a")},
-		{name: "both change", a: set("b", "a"), b: set("a", "c")},
-		{name: "certificates", a: set("a"), b: set("a"), aMutual: true, bMutual: true},
-		{name: "others", a: set("a"), b: set("b"), differs: true},
-		{name: "others twice", a: set("a", "b"), b: set("c", "d"), differs: true},
-		{name: "one has none", a: set("a"), differs: true},
-		{name: "one asks for a certificate", aMutual: true, differs: true},
-		// The digests of one process are of no use to another.
-		{name: "replayed", a: set("a"), b: set("a"), otherBoot: true, differs: true},
-	} {
-		a := clientAuth(secrets.NewSet(tt.a...), tt.aMutual, 7)
-		incarnation := uint64(7)
-		if tt.otherBoot {
-			incarnation++
-		}
-		b := clientAuth(secrets.NewSet(tt.b...), tt.bMutual, incarnation)
-		if shared := slices.ContainsFunc(a[:], func(d uint64) bool { return d != 0 && slices.Contains(b[:], d) }); shared == tt.differs {
-			t.Errorf("%s: %x and %x", tt.name, a, b)
-		}
-	}
 }
 
 // lines is a log that may be read while it is written.
@@ -139,13 +106,13 @@ func TestPeersThatAskForOtherSecrets(t *testing.T) {
 	if !hosts[0].PeerConnected() {
 		t.Error("no peer has connected")
 	}
-	hosts[0].cfg.Secrets.Replace(set("old", "new"))
+	hosts[0].node.cfg.Secrets.Replace(set("old", "new"))
 	see("")
-	hosts[1].cfg.Secrets.Replace(set("new", "newer"))
+	hosts[1].node.cfg.Secrets.Replace(set("new", "newer"))
 	see("")
-	hosts[0].cfg.Secrets.Replace(nil)
+	hosts[0].node.cfg.Secrets.Replace(nil)
 	see("another secret")
-	hosts[0].cfg.Secrets.Replace(set("newer"))
+	hosts[0].node.cfg.Secrets.Replace(set("newer"))
 	see("")
 	for id := range logs {
 		until("both are logged", func() bool { return logs[id].count(again) == 2 })

@@ -1,4 +1,4 @@
-package node
+package clusterloop
 
 import (
 	"context"
@@ -12,43 +12,43 @@ import (
 
 // wallSecond is cluster.Config.Clock. It has no lead: peers would add theirs to it, and the error of one
 // clock would echo between the nodes. It is never 0, which means that the clock is unknown.
-func (rt *Runtime) wallSecond() uint64 {
-	return uint64(max(rt.cfg.Wall().Unix()-fencing.Origin.Unix(), 1))
+func (l *Loop) wallSecond() uint64 {
+	return uint64(max(l.cfg.Wall().Unix()-fencing.Origin.Unix(), 1))
 }
 
 // metClock is cluster.Config.MetClock.
-func (rt *Runtime) metClock(second uint64) {
-	ahead := rt.cfg.Store.MetClock(second, rt.cfg.Wall())
+func (l *Loop) metClock(second uint64) {
+	ahead := l.cfg.Store.MetClock(second, l.cfg.Wall())
 	if ahead > 0 {
-		rt.log.Warn("a peer's clock is ahead: set the clocks of all nodes", slog.Duration("ahead", ahead.Round(time.Second)))
-		rt.storeClock()
+		l.cfg.Log.Warn("a peer's clock is ahead: set the clocks of all nodes", slog.Duration("ahead", ahead.Round(time.Second)))
+		l.storeClock()
 	}
 }
 
 // watchClock stores the clock when it was set, so that the next start has no lead from a corrected error.
-func (rt *Runtime) watchClock() {
-	if rt.cfg.Store.ClockWasSet() {
-		rt.storeClock()
+func (l *Loop) watchClock() {
+	if l.cfg.Store.ClockWasSet() {
+		l.storeClock()
 	}
 }
 
 // storeClock writes the epoch file again. If that fails, the clock is stored with the next epoch.
-func (rt *Runtime) storeClock() {
-	go func() { _ = rt.cfg.Store.Remember(context.Background(), fencing.Pair{}) }()
+func (l *Loop) storeClock() {
+	go func() { _ = l.cfg.Store.Remember(context.Background(), fencing.Pair{}) }()
 }
 
 // chooseEpoch is for any goroutine.
-func (rt *Runtime) chooseEpoch(above uint32) (fencing.Choice, error) {
-	if rt.cfg.Quorum != nil && len(rt.peers) > 1 {
-		return rt.cfg.Store.ChooseAgreed(above, rt.cfg.Wall())
+func (l *Loop) chooseEpoch(above uint32) (fencing.Choice, error) {
+	if l.cfg.RaftLog != nil && len(l.peers) > 1 {
+		return l.cfg.Store.ChooseAgreed(above, l.cfg.Wall())
 	}
-	return rt.cfg.Store.Choose(above, rt.cfg.Wall())
+	return l.cfg.Store.Choose(above, l.cfg.Wall())
 }
 
 // clockProblems reports epochs that are ahead of this node's clock. known is the highest known epoch.
-func (rt *Runtime) clockProblems(known uint32) []string {
-	now := rt.cfg.Wall()
-	next := max(known, rt.cfg.Store.Second(now))
+func (l *Loop) clockProblems(known uint32) []string {
+	now := l.cfg.Wall()
+	next := max(known, l.cfg.Store.Second(now))
 	lead := fencing.Origin.Add(time.Duration(next) * time.Second).Sub(now)
 	if lead <= epochclock.Notable {
 		return nil

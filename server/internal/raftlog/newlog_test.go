@@ -1,4 +1,4 @@
-package node
+package raftlog
 
 import (
 	"context"
@@ -9,7 +9,6 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/quorum"
 	"github.com/stile-lock/stile/server/quorum/wal"
@@ -18,7 +17,7 @@ import (
 // stateOnDisk is a state directory that a test takes through the life of a node.
 type stateOnDisk struct {
 	t   *testing.T
-	cfg *config.Config
+	cfg Config
 }
 
 func (s stateOnDisk) must(err error) {
@@ -40,11 +39,11 @@ func (s stateOnDisk) takeEpoch() {
 
 // start opens the log and closes it. It returns the member's identity.
 func (s stateOnDisk) start() (uint64, error) {
-	q, err := OpenQuorumLog(s.cfg, slog.New(slog.DiscardHandler))
+	q, err := Open(s.cfg)
 	if err != nil {
 		return 0, err
 	}
-	return q.state.ID, q.log.Close()
+	return q.state.ID, q.wal.Close()
 }
 
 // dying is a log whose first line ends the start. That line comes when the first file exists, and is empty.
@@ -60,7 +59,9 @@ func (s stateOnDisk) dieInStart() {
 			s.t.Fatal("the start was not interrupted")
 		}
 	}()
-	_, err := OpenQuorumLog(s.cfg, slog.New(dying{}))
+	cfg := s.cfg
+	cfg.Logger = slog.New(dying{})
+	_, err := Open(cfg)
 	s.must(err)
 }
 
@@ -68,11 +69,11 @@ func (s stateOnDisk) dieInStart() {
 var beforeANewLog = map[string]func(s stateOnDisk){
 	"a change to quorum mode": func(s stateOnDisk) { s.takeEpoch() },
 	"--discard-log": func(s stateOnDisk) {
-		q, err := OpenQuorumLog(s.cfg, slog.New(slog.DiscardHandler))
+		q, err := Open(s.cfg)
 		s.must(err)
-		s.must(errors.Join(q.log.Reopen(q.files.move), q.log.Close()))
+		s.must(errors.Join(q.wal.Reopen(q.files.move), q.wal.Close()))
 		s.takeEpoch()
-		_, err = DiscardQuorumLog(s.cfg.StateDir)
+		_, err = Discard(s.cfg.StateDir)
 		s.must(err)
 	},
 }
@@ -80,7 +81,7 @@ var beforeANewLog = map[string]func(s stateOnDisk){
 func forEachNewLog(t *testing.T, name string, test func(s stateOnDisk)) {
 	for way, prepare := range beforeANewLog {
 		t.Run(way+", "+name, func(t *testing.T) {
-			s := stateOnDisk{t, &config.Config{StateDir: t.TempDir(), Self: -1}}
+			s := stateOnDisk{t, alone(t)}
 			prepare(s)
 			test(s)
 		})

@@ -1,4 +1,4 @@
-package node
+package clusterloop
 
 import (
 	"sync"
@@ -30,7 +30,8 @@ type bootClock struct {
 
 // at returns the time since boot for a reading of the other two clocks.
 func (c *bootClock) at(monotonic, wall time.Duration) time.Duration {
-	if moved := wall - monotonic - time.Duration(c.wallOffset.Load()); moved.Abs() > time.Millisecond {
+	moved := wall - monotonic - time.Duration(c.wallOffset.Load())
+	if moved.Abs() > time.Millisecond {
 		c.mu.Lock()
 		c.offset.Store(max(c.offset.Load(), int64(c.measure())))
 		c.wallOffset.Store(int64(wall - monotonic)) // last, so that nobody uses the old offset meanwhile

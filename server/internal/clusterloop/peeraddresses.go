@@ -1,4 +1,4 @@
-package node
+package clusterloop
 
 import (
 	"encoding/json"
@@ -30,18 +30,18 @@ type peerAddresses struct {
 }
 
 // rememberAddresses gives the transport the stored addresses, and stores those that it reports.
-func (rt *Runtime) rememberAddresses(tc *transport.Config) {
-	if rt.cfg.Self < 0 {
+func (l *Loop) rememberAddresses(tc *transport.Config) {
+	if l.cfg.Self < 0 {
 		return
 	}
-	a := &peerAddresses{path: filepath.Join(rt.cfg.StateDir, peerAddressesFile), changed: make(chan struct{}, 1), last: map[string]netip.Addr{}}
-	stored, err := a.load(rt.peers)
+	a := &peerAddresses{path: filepath.Join(l.cfg.StateDir, peerAddressesFile), changed: make(chan struct{}, 1), last: map[string]netip.Addr{}}
+	stored, err := a.load(l.peers)
 	if err != nil {
-		rt.log.Warn("the peers' last addresses can't be read: they are stored again when the peers are reached",
+		l.cfg.Log.Warn("the peers' last addresses can't be read: they are stored again when the peers are reached",
 			slog.String("file", a.path), slog.Any("error", err))
 	}
 	tc.LastAddresses, tc.Reached = stored, a.note
-	rt.writers.Go(func() { a.storeChanges(rt.quit, rt.log) })
+	l.writers.Go(func() { a.storeChanges(l.quit, l.cfg.Log) })
 }
 
 // load reads the file, and forgets the nodes that are no longer listed.

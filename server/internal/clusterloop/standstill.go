@@ -1,4 +1,4 @@
-package node
+package clusterloop
 
 import (
 	"fmt"
@@ -14,18 +14,18 @@ const (
 	answerLimit = 2 * time.Second
 )
 
-// LoopBusyFor is how long the main loop has been in its present call, 0 if it is waiting for work.
-func (rt *Runtime) LoopBusyFor() time.Duration {
-	since := time.Duration(rt.busySince.Load())
+// BusyFor is how long the main loop has been in its present call, 0 if it is waiting for work.
+func (l *Loop) BusyFor() time.Duration {
+	since := time.Duration(l.busySince.Load())
 	if since == 0 {
 		return 0
 	}
-	return rt.cfg.Clock() - since
+	return l.cfg.Clock() - since
 }
 
 // Alive returns an error if the main loop stands still, so that only a restart helps.
-func (rt *Runtime) Alive() error {
-	busy := rt.LoopBusyFor()
+func (l *Loop) Alive() error {
+	busy := l.BusyFor()
 	if busy < standstillLimit {
 		return nil
 	}
@@ -35,22 +35,22 @@ func (rt *Runtime) Alive() error {
 
 // Responds returns an error if the main loop does not answer within a few seconds. Then Status and
 // HandOff would wait for it.
-func (rt *Runtime) Responds() error {
-	err := rt.Alive()
+func (l *Loop) Responds() error {
+	err := l.Alive()
 	if err != nil {
 		return err
 	}
 	late := time.NewTimer(answerLimit)
 	defer late.Stop()
 	answered := make(chan struct{})
-	posts := rt.posts
+	posts := l.posts
 	for {
 		select {
 		case posts <- func(time.Duration) { close(answered) }:
 			posts = nil
 		case <-answered:
 			return nil
-		case <-rt.ended:
+		case <-l.ended:
 			return nil
 		case <-late.C:
 			return fmt.Errorf("the node's main loop has not answered for %v: the node is overloaded or stuck; see /healthz", answerLimit)

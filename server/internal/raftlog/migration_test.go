@@ -1,22 +1,20 @@
-package node
+package raftlog
 
 import (
 	"errors"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"testing"
 
-	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/quorum"
 )
 
 // A move that was interrupted after any file is completed at the next start.
 func TestMoveOfTheLog(t *testing.T) {
 	for _, movedBefore := range []string{"", "0000000000000000", "0000000000000001"} {
-		cfg := &config.Config{StateDir: t.TempDir(), Self: -1}
-		open := func() *QuorumLog {
-			q, err := OpenQuorumLog(cfg, slog.New(slog.DiscardHandler))
+		cfg := alone(t)
+		open := func() *Log {
+			q, err := Open(cfg)
 			if err != nil {
 				t.Fatal(err)
 			}
@@ -24,18 +22,18 @@ func TestMoveOfTheLog(t *testing.T) {
 		}
 		q := open()
 		id := q.state.ID
-		err := errors.Join(q.log.Append(9, quorum.AppendID(nil, id)), q.log.Compact(1, quorum.AppendID(nil, id)), q.log.Close())
+		err := errors.Join(q.wal.Append(9, quorum.AppendID(nil, id)), q.wal.Compact(1, quorum.AppendID(nil, id)), q.wal.Close())
 		if movedBefore != "" {
 			to := filepath.Join(cfg.StateDir, "wal")
 			err = errors.Join(err, os.Mkdir(to, 0o700), os.Rename(filepath.Join(cfg.StateDir, "log", movedBefore+".log"), filepath.Join(to, movedBefore+".wal")))
 		}
 		q = open()
-		if err := errors.Join(err, q.log.Reopen(q.files.move), q.log.Append(10, quorum.AppendID(nil, id)), q.log.Check(), q.log.Close()); err != nil {
+		if err := errors.Join(err, q.wal.Reopen(q.files.move), q.wal.Append(10, quorum.AppendID(nil, id)), q.wal.Check(), q.wal.Close()); err != nil {
 			t.Fatal(err)
 		}
 		q = open()
 		moved, _ := filepath.Glob(filepath.Join(cfg.StateDir, "wal", "*.wal"))
-		if q.state.ID != id || len(moved) != 2 || !q.files.moved() || q.log.Close() != nil {
+		if q.state.ID != id || len(moved) != 2 || !q.files.moved() || q.wal.Close() != nil {
 			t.Errorf("%q was moved before: now the files are %v", movedBefore, q.files.paths)
 		}
 	}
@@ -49,19 +47,19 @@ func TestOtherFilesAreNoLog(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if HadQuorumLog(dir) || RefuseLaterLog(dir) != nil {
+	if Existed(dir) || RefuseLater(dir) != nil {
 		t.Error("a file passes for a log")
 	}
 }
 
 func TestMoveKeepsAnotherFileNamedWal(t *testing.T) {
-	cfg := &config.Config{StateDir: t.TempDir(), Self: -1}
+	cfg := alone(t)
 	other := filepath.Join(cfg.StateDir, "wal")
-	q, err := OpenQuorumLog(cfg, slog.New(slog.DiscardHandler))
+	q, err := Open(cfg)
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(os.WriteFile(other, []byte("output"), 0o600), q.log.Reopen(q.files.move), q.log.Check(), q.log.Close()); err != nil {
+	if err := errors.Join(os.WriteFile(other, []byte("output"), 0o600), q.wal.Reopen(q.files.move), q.wal.Check(), q.wal.Close()); err != nil {
 		t.Fatal(err)
 	}
 	if text, err := os.ReadFile(other); string(text) != "output" || !q.files.moved() {

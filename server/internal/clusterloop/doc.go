@@ -1,0 +1,18 @@
+// Package clusterloop runs a node's member of package cluster or quorum, and gives it links, a disk and clocks.
+//
+// One goroutine, the loop, calls the member; all others post to it. The loop also sends the heartbeats, and takes
+// the lock of every shard when the role changes: so a node whose loop or lock table hangs loses its role.
+//
+//   - start.go: the settings, and how the parts are joined
+//   - loop.go: the loop, what is posted to it, and its end
+//   - standstill.go: whether the loop still runs
+//   - environment.go, quorum.go: what the member does through the loop
+//   - links.go: the events of the links with the peers
+//   - peeraddresses.go: the file with the peers' last IP addresses
+//   - epochs.go: storing epochs, and using their tokens
+//   - wallclock.go: the clock that epochs come from
+//   - bootclock_*.go: the clock that tells of a pause, even if the machine has slept
+//   - handoff.go: the handoff that an operator asks for
+//   - clusterversion.go: passing on the cluster version, and who holds it back
+//   - status.go: the cluster as operators see it
+package clusterloop

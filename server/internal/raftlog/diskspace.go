@@ -1,0 +1,73 @@
+package raftlog
+
+import (
+	"fmt"
+	"sync/atomic"
+
+	"github.com/stile-lock/stile/server/internal/disk"
+)
+
+const (
+	// The free space is also measured after each measureEvery bytes: a burst can fill a small volume within a second.
+	measureEvery = 256 << 10
+
+	// Above warnFill of what the disk is enough for, there is a problem.
+	warnFill = 0.7
+	// lowSpace is a problem on any volume that is more than half full: others may be filling it.
+	lowSpace = 32 << 20
+)
+
+// Space has the sizes in bytes of the log, of the free space, and of their volume.
+type Space struct{ Log, Free, Volume int64 }
+
+// Filler names what has taken most of the volume.
+func (s Space) Filler() string {
+	others := s.Volume - s.Log - s.Free
+	if others > s.Log+s.Free {
+		return "other files"
+	}
+	return "the locks and their log"
+}
+
+func (s Space) problems(stateDir string, full bool, fill float64) []string {
+	sizes := fmt.Sprintf("%d MiB are free for the log in %s, which has %d MiB; %s fill the volume of %d MiB",
+		s.Free>>20, stateDir, s.Log>>20, s.Filler(), s.Volume>>20)
+	switch {
+	case full:
+		return []string{"the disk is too full for new locks, so this node refuses them when it is active: " + sizes +
+			"; enlarge the volume, remove other files, or release locks"}
+	case fill > warnFill || s.Free < min(lowSpace, s.Volume/2):
+		return []string{"the disk is filling up: " + sizes + "; enlarge the volume before new locks are refused"}
+	}
+	return nil
+}
+
+// spaceWatch has the last measurement. Any goroutine may read it.
+type spaceWatch struct{ last atomic.Pointer[Space] }
+
+func (s *spaceWatch) get() Space {
+	last := s.last.Load()
+	if last == nil {
+		return Space{}
+	}
+	return *last
+}
+
+// isOutdated reports whether the log has shrunk since the last measurement, or grown much.
+func (s *spaceWatch) isOutdated(logSize int64) bool {
+	grown := logSize - s.get().Log
+	return grown < 0 || grown >= measureEvery
+}
+
+// Space returns the last measurement.
+func (w *Writer) Space() Space { return w.space.get() }
+
+func (w *Writer) measure() {
+	free, volume, err := disk.Space(w.files.dir)
+	if err != nil {
+		return // the directory was removed, which check notices
+	}
+	space := Space{Log: w.wal.Size(), Free: free, Volume: volume}
+	w.space.last.Store(&space)
+	w.observer.Measured(space)
+}

@@ -1,0 +1,12 @@
+// Package raftlog keeps the Raft log of quorum mode in a node's state directory. Package wal has the
+// format of the files, and package quorum decides what is written.
+//
+//   - open.go: opening the log at a start, and the errors of a damaged one
+//   - newlog.go: how a new log is told from one that has lost its data
+//   - files.go: where the files are
+//   - migration.go: moving them from where release aa8c2a8 has them
+//   - writer.go: the goroutine that writes and reads the log
+//   - lostfiles.go: files that are removed or cut while the node runs
+//   - diskspace.go: watching the free space
+//   - discardlog.go, forcenewcluster.go: the two repairs of a stopped node
+package raftlog

@@ -1,0 +1,18 @@
+package raftlog
+
+import "math/rand/v2"
+
+// ForceNewCluster makes a stopped node found a new cluster with its locks when it starts again. It
+// returns the position at which the log ends.
+func ForceNewCluster(stateDir string) (position string, err error) {
+	l, err := read(stateDir, "use another node")
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = l.wal.Close() }() // Append has synced all that counts
+	batch, err := l.state.ForceNewCluster(rand.Uint64())
+	if err != nil {
+		return "", err
+	}
+	return l.state.Position(), l.wal.Append(0, batch)
+}
