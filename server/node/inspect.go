@@ -49,36 +49,9 @@ type Client struct {
 	Gone bool   // it has disconnected, but still holds its locks
 }
 
-// lookAtOnce is how many keys are read under one hold of a shard's lock.
-const lookAtOnce = 256
-
 // Key returns one key with its first waiters, and as many of its further holders. It reports
 // false if the key is not held.
 func (n *Node) Key(key []byte, waiters int) (Key, bool) { return n.look(key, waiters, n.wall()) }
-
-// eachHolding calls f for every held key, with its shard's lock held.
-func (n *Node) eachHolding(ctx context.Context, f func(*locktable.Holding)) error {
-	return n.eachHoldingBy(lookAtOnce, ctx.Err, f)
-}
-
-// eachHoldingBy reads so many keys under one hold of a lock. It calls before ahead of each portion, without a
-// lock, and ends with the first error of that.
-func (n *Node) eachHoldingBy(portion int, before func() error, f func(*locktable.Holding)) error {
-	for _, sh := range n.shards {
-		sh.mu.Lock()
-		list := sh.table.List()
-		sh.mu.Unlock()
-		for more := true; more; {
-			if err := before(); err != nil {
-				return err
-			}
-			sh.mu.Lock()
-			more = list.Next(portion, f)
-			sh.mu.Unlock()
-		}
-	}
-	return nil
-}
 
 // look returns a key. It reports false if the key is not held.
 func (n *Node) look(key []byte, waiters int, wall wall) (Key, bool) {

@@ -2,15 +2,13 @@ package node
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"iter"
-	"math"
 	"slices"
-	"sort"
-	"strings"
-	"sync"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/listing"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -28,162 +26,143 @@ type Query struct {
 	Only func(key []byte) bool // leaves other keys out; may be nil
 }
 
+// TopQuery says which keys Top returns.
+type TopQuery struct {
+	Prefix  []byte
+	Most    int // how many busiest and how many longest
+	Waiters int // how many waiters of each key
+
+	Only func(key []byte) bool // as in Query
+}
+
+// Viewer is who asks for keys that a background scan has chosen.
+type Viewer struct {
+	// Account names the Only of the query: queries with the same Account must select the same keys with it.
+	// It is "" if Only is nil.
+	Account string
+	// Wait makes the caller wait for a scan if there is no recent one.
+	Wait bool
+}
+
+// Scan tells how the keys of a result were chosen. It is zero for a small table, which is read for each caller.
+type Scan struct {
+	At      time.Time // when the scan began; zero if none has ended yet
+	Pending bool      // there is no recent scan, so keys may be missing; one is under way
+}
+
 // Keys returns a page of the held keys, in bytewise order. next is the After of the next page, nil
 // if there is none. A key that is granted after the first page was asked for may be missing.
 func (n *Node) Keys(ctx context.Context, q Query) (page []Key, next []byte, err error) {
-	if len(q.After) == 0 && n.isLarge() {
-		// Most listings end with their first page, which needs no index.
-		found, err := n.newSurvey(q.selection(), 0, min(q.Limit, math.MaxInt-spareKeys)+spareKeys).run(ctx)
-		if err != nil {
-			return nil, nil, err
-		}
-		page, next = n.pageOfFindings(found, q)
-		return page, next, nil
-	}
-	keys, err := n.index.sorted(ctx, n, q.After)
+	candidates, err := n.lister.Page(ctx, q.selection(), q.Limit)
 	if err != nil {
 		return nil, nil, err
 	}
-	prefix, after := string(q.Prefix), string(q.After)
-	keys = keys[sort.Search(len(keys), func(i int) bool { return keys[i] >= prefix && keys[i] > after }):]
-	page, next = n.pageOf(q, func(yield func([]byte) bool) {
-		for _, key := range keys {
-			if !strings.HasPrefix(key, prefix) || !yield([]byte(key)) {
-				return
-			}
-		}
-	})
-	if next != nil {
-		n.index.expect(next)
-	}
+	page, next = n.fillPage(q, candidates)
 	return page, next, nil
 }
 
 // RecentKeys is Keys for a viewer. In a large table a page of up to 100 keys is chosen by a recent scan, so it
 // lacks the keys that were granted since.
 func (n *Node) RecentKeys(ctx context.Context, q Query, by Viewer) (page []Key, next []byte, scan Scan, err error) {
-	if !n.sharesScans(q.selection(), q.Limit, by) {
-		page, next, err = n.Keys(ctx, q)
-		return page, next, Scan{}, err
-	}
-	found, scan, err := n.scans.recent(ctx, n, q.selection(), by)
+	candidates, chosenBy, err := n.lister.RecentPage(ctx, q.selection(), q.Limit, listing.Viewer(by))
 	if err != nil {
-		return nil, nil, scan, err
+		return nil, nil, Scan{}, err
 	}
-	page, next = n.pageOfFindings(found, q)
-	return page, next, scan, nil
+	page, next = n.fillPage(q, candidates)
+	return page, next, n.scanOf(chosenBy), nil
 }
 
-func (q *Query) selection() selection { return selection{q.Prefix, q.After, q.Only} }
+func (q *Query) selection() listing.Selection {
+	return listing.Selection{Prefix: q.Prefix, After: q.After, Only: q.Only}
+}
 
-// pageOfFindings returns a page of the first keys. It is short if many of them were released since.
-func (n *Node) pageOfFindings(found *findings, q Query) (page []Key, next []byte) {
-	page, next = n.pageOf(q, func(yield func([]byte) bool) {
-		for _, key := range found.first {
-			if !yield(bytes.Clone(key)) {
+func (n *Node) fillPage(q Query, candidates listing.Candidates) (page []Key, next []byte) {
+	waiters := 0
+	for k := range n.stillHeld(candidates.Keys, q.Waiters, n.wall()) {
+		hasAllWaiters := len(page) > 0 && waiters >= q.MaxWaiters
+		if len(page) == q.Limit || hasAllWaiters {
+			return page, candidates.Next(page[len(page)-1].Key)
+		}
+		page = append(page, k)
+		waiters += len(k.Waiters)
+	}
+	return page, candidates.Next(nil)
+}
+
+// Top returns the keys with the most waiters, and those that have been held for the longest
+// time. In a large table they are chosen by a recent scan, unless the query has Only or a Most above 100.
+func (n *Node) Top(ctx context.Context, q TopQuery) (busiest, longest []Key, err error) {
+	busiest, longest, _, err = n.RecentTop(ctx, q, Viewer{Wait: true})
+	return busiest, longest, err
+}
+
+// RecentTop is Top for a viewer. A scan only chooses the keys: what is told of each key is current.
+func (n *Node) RecentTop(ctx context.Context, q TopQuery, by Viewer) (busiest, longest []Key, scan Scan, err error) {
+	of := listing.Selection{Prefix: q.Prefix, Only: q.Only}
+	byQueue, byAge, chosenBy, err := n.lister.Top(ctx, of, q.Most, listing.Viewer(by))
+	if err != nil {
+		return nil, nil, Scan{}, err
+	}
+	wall := n.wall()
+	first := func(chosen iter.Seq[[]byte]) (keys []Key) {
+		for k := range n.stillHeld(chosen, q.Waiters, wall) {
+			if len(keys) >= q.Most {
+				break
+			}
+			keys = append(keys, k)
+		}
+		return keys
+	}
+	busiest, longest = first(byQueue), first(byAge)
+	slices.SortStableFunc(busiest, func(a, b Key) int { return cmp.Or(b.Waiting-a.Waiting, bytes.Compare(a.Key, b.Key)) })
+	slices.SortStableFunc(longest, func(a, b Key) int { return cmp.Or(a.Since.Compare(b.Since), bytes.Compare(a.Key, b.Key)) })
+	return busiest, longest, n.scanOf(chosenBy), nil
+}
+
+// stillHeld looks up each key, with so many of its waiters, and leaves out those that are free.
+func (n *Node) stillHeld(keys iter.Seq[[]byte], waiters int, wall wall) iter.Seq[Key] {
+	return func(yield func(Key) bool) {
+		for key := range keys {
+			k, held := n.look(key, waiters, wall)
+			if held && !yield(k) {
 				return
 			}
 		}
-	})
-	if next == nil && found.more {
-		next = bytes.Clone(found.first[len(found.first)-1])
-	}
-	return page, next
-}
-
-// pageOf returns the first keys that are still held. next is nil if there is no further one.
-func (n *Node) pageOf(q Query, keys iter.Seq[[]byte]) (page []Key, next []byte) {
-	wall, listed := n.wall(), 0
-	for key := range keys {
-		if q.Only != nil && !q.Only(key) {
-			continue
-		}
-		k, ok := n.look(key, q.Waiters, wall)
-		if !ok {
-			continue
-		}
-		if len(page) == q.Limit || listed >= q.MaxWaiters && len(page) > 0 {
-			return page, bytes.Clone(page[len(page)-1].Key)
-		}
-		page, listed = append(page, k), listed+len(k.Waiters)
-	}
-	return page, nil
-}
-
-const (
-	// spareKeys is how many more keys than its limit a first page collects, as some are released meanwhile.
-	spareKeys = 1000
-	// indexFor is how long an index that nobody uses is kept.
-	indexFor = 10 * time.Second
-	// maxContinued is how many listings can be under way with the same index.
-	maxContinued = 1024
-)
-
-// keyIndex has the held keys in order, while somebody lists them. The lock table has no order, which
-// would slow every acquire. So a listing sorts all keys once, and its further pages use that.
-type keyIndex struct {
-	mu        sync.Mutex
-	keys      []string // never changed, only replaced
-	additions uint64   // of the table before the keys were read
-	continued map[string]bool
-	forget    *time.Timer // nil: there is no index
-}
-
-// sorted returns the keys for a page after this key. They are up to date unless the page continues
-// a listing.
-func (x *keyIndex) sorted(ctx context.Context, n *Node, after []byte) ([]string, error) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if err := ctx.Err(); err != nil {
-		return nil, err
-	}
-	additions := uint64(0)
-	for _, sh := range n.shards {
-		sh.mu.Lock()
-		additions += sh.table.Additions()
-		sh.mu.Unlock()
-	}
-	if x.forget == nil {
-		x.forget, x.continued = time.AfterFunc(indexFor, x.clear), map[string]bool{}
-	} else if x.forget.Reset(indexFor); x.continued[string(after)] || additions == x.additions {
-		delete(x.continued, string(after))
-		return x.keys, nil
-	}
-	// This goes on if the caller gives up: its next try then has the result.
-	x.keys, x.additions = n.sortedKeys(), additions
-	x.forget.Reset(indexFor)
-	return x.keys, nil
-}
-
-// expect notes that a listing will continue after this key.
-func (x *keyIndex) expect(after []byte) {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	if len(x.continued) >= maxContinued {
-		clear(x.continued)
-	}
-	if x.continued != nil {
-		x.continued[string(after)] = true
 	}
 }
 
-func (x *keyIndex) clear() {
-	x.mu.Lock()
-	defer x.mu.Unlock()
-	x.keys, x.continued, x.forget = nil, nil, nil
+func (n *Node) scanOf(s listing.Scan) Scan {
+	scan := Scan{Pending: s.Pending}
+	if s.Ended {
+		scan.At = n.wall().at(s.Began)
+	}
+	return scan
 }
 
-func (n *Node) sortedKeys() []string {
-	keys := make([]string, 0, n.Status().Held)
-	var block strings.Builder // an allocation for each key would take longer than the sorting
-	_ = n.eachHolding(context.Background(), func(h *locktable.Holding) {
-		if block.Cap()-block.Len() < len(h.Key) {
-			block = strings.Builder{}
-			block.Grow(64 << 10)
-		}
-		block.Write(h.Key)
-		keys = append(keys, block.String()[block.Len()-len(h.Key):])
-	})
-	slices.Sort(keys)
-	return slices.Compact(keys) // a key that was released and granted again may be there twice
+// Ages tells how old the oldest grant that is no record is, and the oldest request at the head of a queue.
+// An age is 0 if there is no such grant or request, and nil if it is unknown.
+type Ages struct {
+	Grant, Waiter *time.Duration
+	// Scan is the time since the start of the scan that has found them: 0 for a small table.
+	Scan *time.Duration
+	// Job is like Grant, but leaves out shares, and keys that seem to have an elected leader.
+	Job *time.Duration
+}
+
+// Ages never waits for a scan of a large table. If the grant or request that the last scan has found is still
+// there, its age is current. Otherwise the age is the one that the scan has seen.
+func (n *Node) Ages() Ages { return Ages(n.lister.Ages()) }
+
+// Oldest returns the age of the oldest grant that is no record, and that of the oldest request at
+// the head of a queue; 0 if there is none. In a large table it waits for a scan if there is no recent one.
+func (n *Node) Oldest() (grant, waiter time.Duration) { return n.lister.Oldest() }
+
+// listedTable is the listing.Table of a node.
+type listedTable struct{ Table }
+
+func (t listedTable) Read(shard int, f func(*locktable.Shard)) {
+	sh := t.n.shards[shard]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	f(sh.table)
 }

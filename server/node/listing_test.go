@@ -1,12 +1,13 @@
 package node
 
 import (
-	"context"
 	"fmt"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/listing"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -17,91 +18,122 @@ func hold(n *Node, key string) {
 	})
 }
 
-// A listing reads the table once, however busy that is. The next one is up to date.
-func TestAListingSortsOnce(t *testing.T) {
+// fill makes the table large. Its keys come after all others.
+func fill(n *Node) {
+	for i := range listing.LargeTable {
+		hold(n, fmt.Sprintf("z/%05d", i))
+	}
+}
+
+func namesOf(keys []Key) string {
+	var names []string
+	for _, k := range keys {
+		names = append(names, string(k.Key))
+	}
+	return strings.Join(names, " ")
+}
+
+func TestAgesOfALargeTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := aloneNode(t, Config{})
-		for i := range 100 {
-			hold(n, fmt.Sprintf("k%02d", i))
-		}
-		list := func(after string) (page []Key, next []byte, index *string) {
+		want := func(when, ages string) {
 			t.Helper()
-			page, next, err := n.Keys(context.Background(), Query{After: []byte(after), Limit: 10, MaxWaiters: 1})
-			if err != nil {
-				t.Fatal(err)
+			a := n.Ages()
+			if got := fmt.Sprint(a.Grant, a.Waiter, a.Scan); got != ages {
+				t.Errorf("%s: grant, waiter and scan are %s old, want %s", when, got, ages)
 			}
-			n.index.mu.Lock()
-			defer n.index.mu.Unlock()
-			return page, next, &n.index.keys[0]
+			synctest.Wait() // for a scan that has begun
 		}
-		page, next, first := list("")
-		listed := len(page)
-		for next != nil {
-			hold(n, fmt.Sprint("a", listed))
-			var index *string
-			if page, next, index = list(string(next)); index != first {
-				t.Fatalf("the page after %d keys has read the table again", listed)
-			}
-			listed += len(page)
-		}
-		if listed != 100 {
-			t.Errorf("%d keys were listed, want 100", listed)
-		}
-		page, _, second := list("a5")
-		if string(page[0].Key) != "a50" {
-			t.Errorf("a new listing begins with %s, want a50", page[0].Key)
-		}
-		if _, _, third := list(""); third != second {
-			t.Error("the table was read again, although no key is new")
-		}
-		time.Sleep(indexFor)
-		synctest.Wait()
-		if n.index.keys != nil {
-			t.Error("the index is kept for ever")
-		}
+		holder, waiter := talkTo(t, n), talkTo(t, n)
+		want("an empty table", "0s 0s 0s")
+		holder.want("A hangs 0 600", "A hangs 1")
+		time.Sleep(time.Minute)
+		fill(n)
+		want("the last scan saw no key", "<nil> 0s 1m0s")
+		want("the first large scan", "1m0s 0s 0s")
+		waiter.say("A hangs 0 600")
+		time.Sleep(10 * time.Second)
+		want("the last scan saw no waiter", "1m10s <nil> 10s")
+		time.Sleep(10 * time.Second)
+		want("both are still there", "1m20s 20s 10s")
+		time.Sleep(10 * time.Second)
+		holder.want("R hangs 1", "R hangs 1")
+		waiter.hear(fmt.Sprintf("A hangs %d 600", listing.LargeTable+2))
+		want("both are gone", "1m20s 0s 10s")
+		want("the next scan", "30s 0s 0s")
 	})
 }
 
-func TestCallersShareTheScansOfALargeTable(t *testing.T) {
+func TestTheOldestJobIsNoLeaderAndNoRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := aloneNode(t, Config{})
-		for _, key := range []string{"oldest", "second"} {
+		want := func(when, age string) {
+			t.Helper()
+			time.Sleep(time.Minute)
+			got := fmt.Sprint(n.Ages().Job)
+			if got != age {
+				t.Errorf("%s: the oldest job is %s old, want %s", when, got, age)
+			}
+			synctest.Wait() // for a scan that has begun
+		}
+		holder, waiter := talkTo(t, n), talkTo(t, n)
+		holder.want("A elected 0 600", "A elected 1")
+		waiter.say("A elected 0 600")
+		holder.want("A published 0 600 =ann", "A published 2")
+		holder.want("A shared 0 600 /3", "A shared 3")
+		want("leaders and a share", "0s")
+		holder.want("A once 0 600", "A once 4")
+		want("a running job", "1m0s")
+		holder.want("F once 4 600 =done", "F once 4")
+		want("a finished job", "0s")
+		holder.want("A hangs 0 600", "A hangs 5")
+		waiter.say("A hangs 500 600")
+		want("the next run waits", "1m0s")
+		fill(n)
+		want("the table has become large", "2m0s")
+		want("after a scan", "3m0s")
+	})
+}
+
+func TestViewsOfALargeTable(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := aloneNode(t, Config{})
+		for _, key := range []string{"b/1", "a/2", "a/1"} {
 			hold(n, key)
 			time.Sleep(time.Second)
 		}
-		want := func(when, key string) {
+		fill(n)
+		if a := n.Ages(); a.Grant != nil || a.Scan != nil {
+			t.Errorf("before any scan, the ages are %v and %v", a.Grant, a.Scan)
+		}
+		synctest.Wait()
+		allowed := "a/"
+		only := func(key []byte) bool { return strings.HasPrefix(string(key), allowed) }
+		want := func(when string, q TopQuery, by Viewer, keys string, pending bool) {
 			t.Helper()
-			r, _, err := n.scans.recent(context.Background(), n, selection{}, Viewer{Wait: true})
-			if err != nil || string(r.longest[0]) != key {
-				t.Fatalf("%s: %+v, %v; want %s first", when, r, err, key)
+			q.Most = 2
+			_, longest, scan, err := n.RecentTop(t.Context(), q, by)
+			if err != nil || namesOf(longest) != keys || scan.Pending != pending {
+				t.Errorf("%s: %q, %+v, %v; want %q", when, namesOf(longest), scan, err, keys)
 			}
 			synctest.Wait()
 		}
-		release := func(key string, token uint64) {
-			if _, err := n.Break(context.Background(), []byte(key), token); err != nil {
-				t.Fatal(err)
-			}
-		}
-		want("the first caller waits for a scan", "oldest")
-		release("oldest", 1)
-		want("the next one shares it", "oldest")
-		time.Sleep(time.Second)
-		want("a scan is due, and the caller does not wait", "oldest")
-		want("it has ended", "second")
-		release("second", 2)
-		hold(n, "third")
+		want("the scan for the metrics", TopQuery{}, Viewer{}, "b/1 a/2", false)
+		want("a new prefix", TopQuery{Prefix: []byte("b")}, Viewer{}, "", true)
+		want("its scan has ended", TopQuery{Prefix: []byte("b")}, Viewer{}, "b/1", false)
+		want("an account that waits", TopQuery{Only: only}, Viewer{Account: "a", Wait: true}, "a/2 a/1", false)
+		allowed = "a/1"
+		want("it has lost a key", TopQuery{Only: only}, Viewer{Account: "a"}, "a/1", false)
 		time.Sleep(time.Minute)
-		want("the last scan is too old", "third")
-	})
-}
+		want("an old scan", TopQuery{Prefix: []byte("b")}, Viewer{}, "b/1", true)
 
-func BenchmarkSortedKeys(b *testing.B) {
-	n := New(Config{Config: with(), Tokens: counting()})
-	defer func() { _ = n.Shutdown(context.Background()) }()
-	for i := range 300_000 {
-		hold(n, fmt.Sprint("customers/orders/", i))
-	}
-	for b.Loop() {
-		n.sortedKeys()
-	}
+		page, next, _, err := n.RecentKeys(t.Context(), Query{After: []byte("a/1"), Limit: 3, MaxWaiters: 1}, Viewer{Wait: true})
+		if err != nil || namesOf(page) != "a/2 b/1 z/00000" || string(next) != "z/00000" {
+			t.Errorf("a page has %q, then %q: %v", namesOf(page), next, err)
+		}
+		page, next, err = n.Keys(t.Context(), Query{Prefix: []byte("z/1"), Limit: 2, MaxWaiters: 1})
+		if err != nil || namesOf(page) != "z/10000 z/10001" || string(next) != "z/10001" {
+			t.Errorf("a first page has %q, then %q: %v", namesOf(page), next, err)
+		}
+	})
 }

@@ -21,6 +21,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/clusterloop"
 	"github.com/stile-lock/stile/server/internal/forward"
 	"github.com/stile-lock/stile/server/internal/histogram"
+	"github.com/stile-lock/stile/server/internal/listing"
 	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/locktable"
@@ -115,8 +116,7 @@ type Node struct {
 	// sessions has the connection in each slot; see newSession.
 	sessions   []atomic.Pointer[conn]
 	departed   []atomic.Pointer[departed] // by slot, the last one there
-	index      keyIndex
-	scans      scans
+	lister     *listing.Lister
 	freeSlots  chan uint32
 	restricted restrictedConns
 	conns      sync.WaitGroup
@@ -199,6 +199,7 @@ func New(cfg Config) *Node {
 		n.freeSlots <- uint32(i)
 	}
 	n.turn <- struct{}{}
+	n.lister = listing.New(listedTable{n.Table()})
 	n.configurePast()
 	n.committed.Store(math.MaxUint64)
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())

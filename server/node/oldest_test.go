@@ -4,8 +4,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/stile-lock/stile/server/locktable"
 )
 
 // Oldest shows a job that hangs, and one that waits for it, while other keys come and go.
@@ -40,18 +38,4 @@ func TestOldest(t *testing.T) {
 		time.Sleep(time.Second)
 		want(time.Minute+time.Second, time.Minute+time.Second)
 	})
-}
-
-// BenchmarkOldest scans a table of a million keys each time.
-func BenchmarkOldest(b *testing.B) {
-	n := New(Config{Config: with(), Tokens: counting()})
-	for i := range 1 << 20 {
-		key := []byte{byte(i), byte(i >> 8), byte(i >> 16), 1}
-		sh := n.shardOfKey(key)
-		sh.table.Acquire(n.now(), locktable.Acquire{Session: 1, Key: key, Lease: time.Hour})
-		sh.table.Effects()
-	}
-	for b.Loop() {
-		_, _ = n.newSurvey(selection{}, sharedTop, sharedTop).run(b.Context())
-	}
 }

@@ -1,27 +1,15 @@
-package node
+package listing
 
 import (
-	"bytes"
 	"context"
 
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// selection says which keys a survey counts.
-type selection struct {
-	prefix, after []byte
-	only          func(key []byte) bool // may be nil
-}
-
-func (s *selection) has(key []byte) bool {
-	inRange := bytes.HasPrefix(key, s.prefix) && (len(s.after) == 0 || bytes.Compare(key, s.after) > 0)
-	return inRange && (s.only == nil || s.only(key))
-}
-
 // survey collects what operators want to know of the selected keys, while the lock table is read.
 type survey struct {
-	selection
-	n                   *Node
+	Selection
+	table               table
 	queues, ages, names ranking
 	found               findings
 }
@@ -37,11 +25,11 @@ type findings struct {
 }
 
 // newSurvey returns a survey for the given number of busiest and longest keys, and of first keys.
-func (n *Node) newSurvey(of selection, top, first int) *survey {
+func newSurvey(t table, of Selection, top, first int) *survey {
 	none := oldest{since: locktable.Never}
 	return &survey{
-		selection: of, n: n, queues: ranking{most: top}, ages: ranking{most: top}, names: ranking{most: first},
-		found: findings{began: n.now(), grant: none, job: none, waiter: none},
+		Selection: of, table: t, queues: ranking{most: top}, ages: ranking{most: top}, names: ranking{most: first},
+		found: findings{began: t.Now(), grant: none, job: none, waiter: none},
 	}
 }
 
@@ -57,26 +45,29 @@ func (s *survey) add(h *locktable.Holding) {
 		s.queues.offer(h.Key, int64(h.Waiting))
 	}
 	if !h.Record && h.Since < s.found.grant.since {
-		s.found.grant.replace(h.Key, h.Since, s.n.now())
+		s.found.grant.replace(h.Key, h.Since, s.table.Now())
 	}
 	if h.Since < s.found.job.since && looksLikeJob(h) {
-		s.found.job.replace(h.Key, h.Since, s.n.now())
+		s.found.job.replace(h.Key, h.Since, s.table.Now())
 	}
 	if h.WaitingSince < s.found.waiter.since {
-		s.found.waiter.replace(h.Key, h.WaitingSince, s.n.now())
+		s.found.waiter.replace(h.Key, h.WaitingSince, s.table.Now())
 	}
 }
 
 // finish ends the survey.
 func (s *survey) finish() *findings {
 	f := s.found
-	f.ended, f.more = s.n.now(), s.names.full()
-	f.busiest, f.longest, f.first = s.queues.keys(), s.ages.keys(), s.names.keys()
+	f.ended = s.table.Now()
+	f.more = s.names.full()
+	f.busiest = s.queues.keys()
+	f.longest = s.ages.keys()
+	f.first = s.names.keys()
 	return &f
 }
 
 // run reads all keys at once, for this survey alone.
 func (s *survey) run(ctx context.Context) (*findings, error) {
-	err := s.n.eachHolding(ctx, s.add)
+	err := s.table.each(ctx, s.add)
 	return s.finish(), err
 }
