@@ -1,70 +1,18 @@
 package node
 
 import (
-	"bytes"
-	"crypto/x509"
-	"net"
 	"slices"
 	"sync"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/accounts"
-	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
 // A connection without an account may do everything. Package admit keeps the others to the keys and
 // quotas of theirs (SPEC.md 10.5).
-
-// asAccount and the name of an account stand for a secret in the hello of a node that passes on a
-// request over HTTP, whose client has shown that account's certificate.
-const asAccount = "as:"
-
-func (n *Node) needsSecret() bool { return len(n.cfg.Secrets.All()) > 0 || n.cfg.Accounts != nil }
-
-// identify returns the account of a secret, which is nil for the node's own.
-func (n *Node) identify(secret []byte) (a *accounts.Account, ok bool) {
-	a = n.cfg.Accounts.BySecret(secret)
-	return a, a != nil || n.cfg.Secrets.Has(secret)
-}
-
-// identify is Node.identify, but also takes another node's word.
-func (c *conn) identify(secret []byte) (a *accounts.Account, ok bool) {
-	if a, ok = c.n.identify(secret); ok {
-		return a, true
-	}
-	name, passedOn := bytes.CutPrefix(secret, []byte(asAccount))
-	if !passedOn || !c.isOfANode() {
-		return nil, false
-	}
-	all := c.n.cfg.Accounts.All()
-	if i := slices.IndexFunc(all, func(a *accounts.Account) bool { return a.Name == string(name) && a.Rules() != nil }); i >= 0 {
-		return all[i], true
-	}
-	return nil, false
-}
-
-// isOfANode reports whether this node has opened the connection, or one with the certificate of a peer.
-func (c *conn) isOfANode() bool {
-	_, own := c.base.(pipe)
-	cert := c.certificate()
-	return own || cert != nil && slices.ContainsFunc(c.n.cfg.PeerList, func(p contract.Peer) bool {
-		host, _, _ := net.SplitHostPort(p.Addr)
-		return cert.VerifyHostname(host) == nil
-	})
-}
-
-// certificate returns the client's, if it has shown one that the node has verified.
-func (c *conn) certificate() *x509.Certificate {
-	if c.tls == nil {
-		return nil
-	}
-	if chains := c.tls.ConnectionState().VerifiedChains; len(chains) > 0 {
-		return chains[0][0]
-	}
-	return nil
-}
 
 // joinByCertificate is called after the handshake.
 func (c *conn) joinByCertificate() {
@@ -83,7 +31,7 @@ func (c *conn) join(a *accounts.Account, name string) {
 	} else {
 		c.req.Owner = locktable.NewOwner(a.Name, a.Number, name)
 	}
-	c.checkLimits()
+	c.limits.SetAccount(c.n.now(), a)
 }
 
 // explain counts a refusal for the connection's account, and returns its text. The tag is that of the answer.
@@ -92,10 +40,10 @@ func (c *conn) explain(code protocol.Code, tag uint64) string {
 	switch {
 	case a != nil && code == protocol.CodeForbidden:
 		a.Forbidden.Add(1)
-		c.toPace.Add(1)
+		c.limits.NoteRefusal()
 	case a != nil && code == protocol.CodeOverQuota:
 		a.OverQuota.Add(1)
-		c.toPace.Add(1)
+		c.limits.NoteRefusal()
 	}
 	return c.n.admit.Explain(a, code, tag)
 }
@@ -112,7 +60,7 @@ func (n *Node) enforceAccounts() {
 		sh.unlock()
 		t.flush()
 	}
-	n.eachConn(func(c *conn) {
+	n.slots.each(func(c *conn) {
 		if c.authorized.Load() && c.outdated() {
 			c.shut()
 		}
@@ -138,20 +86,22 @@ const maxOwners = 16 << 10
 
 // owners keeps a standby from allocating an owner for each grant.
 type owners struct {
+	admit   *admit.Node
 	mu      sync.Mutex
 	byLabel map[string]*locktable.Owner
 }
 
-func (n *Node) ownerOf(label []byte) *locktable.Owner {
-	n.owners.mu.Lock()
-	defer n.owners.mu.Unlock()
-	o := n.owners.byLabel[string(label)]
+// of is locktable.Config.Owner.
+func (s *owners) of(label []byte) *locktable.Owner {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	o := s.byLabel[string(label)]
 	if o == nil {
-		if n.owners.byLabel == nil || len(n.owners.byLabel) >= maxOwners {
-			n.owners.byLabel = map[string]*locktable.Owner{}
+		if s.byLabel == nil || len(s.byLabel) >= maxOwners {
+			s.byLabel = map[string]*locktable.Owner{}
 		}
-		o = n.admit.OwnerOf(label)
-		n.owners.byLabel[string(label)] = o
+		o = s.admit.OwnerOf(label)
+		s.byLabel[string(label)] = o
 	}
 	return o
 }

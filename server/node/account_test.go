@@ -11,6 +11,7 @@ import (
 
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/connlimit"
 	"github.com/stile-lock/stile/server/internal/secrets"
 )
 
@@ -224,7 +225,7 @@ func TestAFloodOfRefusalsIsPaced(t *testing.T) {
 			}()
 		}
 		time.Sleep(100 * time.Millisecond)
-		const allowed, chargedLater = 105_000, 20 * (maxPostponed + 200)
+		const allowed, chargedLater = 105_000, 20 * (connlimit.MaxPostponed + 200)
 		if refused := n.Accounts()[0].Forbidden.Load(); refused > allowed+chargedLater {
 			t.Errorf("%d refusals in 100 ms", refused)
 		}

@@ -46,35 +46,6 @@ func TestAddressOf(t *testing.T) {
 	}
 }
 
-func TestConnectionsPerAddress(t *testing.T) {
-	s := newAddresses(2, 0)
-	a, b, here := addressFrom("192.0.2.1"), addressFrom("192.0.2.2"), addressFrom("127.0.0.1")
-	for i, want := range []bool{true, true, false, false} {
-		if s.enter(a) != want {
-			t.Errorf("connection %d of an address: want %t", i, want)
-		}
-	}
-	if !s.enter(b) {
-		t.Error("another address is refused")
-	}
-	for range 10_000 {
-		if !s.enter(here) {
-			t.Fatal("this machine is refused")
-		}
-	}
-	s.leave(a)
-	if !s.enter(a) || s.enter(a) {
-		t.Error("after one has left, not one can enter")
-	}
-	s.leave(a)
-	s.leave(a)
-	s.leave(b)
-	s.leave(here)
-	if len(s.conns) > 0 {
-		t.Errorf("left behind: %v", s.conns)
-	}
-}
-
 // An address may have many clients. Those with an old secret, or an attacker who guesses, must
 // not lock out those with the right secret.
 func TestRightSecretAlwaysOpens(t *testing.T) {
@@ -87,7 +58,7 @@ func TestRightSecretAlwaysOpens(t *testing.T) {
 			t.Helper()
 			ours, theirs := net.Pipe()
 			defer ours.Close()
-			n.open(theirs, <-n.freeSlots, addressOf(from{addr: far}), direct)
+			n.open(theirs, <-n.slots.free, addressOf(from{addr: far}), direct)
 			go ours.Write([]byte("H 1 me " + secret + "\n"))
 			r := bufio.NewReader(ours)
 			if got, err := r.ReadString('\n'); err != nil || !strings.HasPrefix(got, want) {

@@ -1,8 +1,77 @@
 package node
 
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+
+	"github.com/stile-lock/stile/server/replication"
+)
+
 // In sync mode an answer that tells of a change leaves when the standbys have that
 // change. The answers of a connection stay in one buffer and in order: later ones leave
 // after it.
+
+// commits knows which changes the other nodes have, and who waits for them.
+type commits struct {
+	log        atomic.Pointer[replication.Log] // of the changes; nil: this node is not active
+	pos        atomic.Uint64                   // in that log, up to which answers may be sent
+	progressed signal                          // log or pos has changed
+
+	mu       sync.Mutex
+	awaiting []*conn // with answers that wait
+}
+
+func (c *commits) position() uint64 { return c.pos.Load() }
+
+func (c *commits) advance(pos uint64) {
+	c.pos.Store(pos)
+	c.progressed.fire()
+}
+
+// backlog is how many changes are uncommitted.
+func (c *commits) backlog() uint64 {
+	log, committed := c.log.Load(), c.pos.Load()
+	if log == nil {
+		return 0
+	}
+	end := log.Pos()
+	return end - min(committed, end)
+}
+
+// waitFor reports false if ctx ends before the position is committed.
+func (c *commits) waitFor(ctx context.Context, pos uint64) bool {
+	for progressed := c.progressed.next(); c.position() < pos; progressed = c.progressed.next() {
+		select {
+		case <-ctx.Done():
+			return false
+		case <-progressed:
+		}
+	}
+	return true
+}
+
+// await lists a connection with answers that wait. Called with the lock of its outbound held.
+func (c *commits) await(waiting *conn) {
+	waiting.out.awaiting = true
+	c.mu.Lock()
+	c.awaiting = append(c.awaiting, waiting)
+	c.mu.Unlock()
+}
+
+// takeAwaiting returns the connections that are listed, and empties the list.
+func (c *commits) takeAwaiting() []*conn {
+	c.mu.Lock()
+	conns := c.awaiting
+	c.awaiting = nil
+	c.mu.Unlock()
+	for _, waiting := range conns {
+		waiting.out.mu.Lock()
+		waiting.out.awaiting = false
+		waiting.out.mu.Unlock()
+	}
+	return conns
+}
 
 // uncommitted says that out.buf[start:] waits for the change at a position of the log.
 // The positions in a connection's list rise.
@@ -15,7 +84,7 @@ type uncommitted struct {
 // o.mu held.
 func (o *outbound) awaitCommit(pos uint64) {
 	last := len(o.uncommitted) - 1
-	if pos > o.c.n.committed.Load() && (last < 0 || o.uncommitted[last].pos < pos) {
+	if pos > o.c.n.commits.position() && (last < 0 || o.uncommitted[last].pos < pos) {
 		o.uncommitted = append(o.uncommitted, uncommitted{len(o.buf), pos})
 	}
 }
@@ -25,7 +94,7 @@ func (o *outbound) awaitCommit(pos uint64) {
 func (o *outbound) committed() int {
 	n := o.c.n
 	for {
-		at, committed := 0, n.committed.Load()
+		at, committed := 0, n.commits.position()
 		for at < len(o.uncommitted) && o.uncommitted[at].pos <= committed {
 			at++
 		}
@@ -36,12 +105,16 @@ func (o *outbound) committed() int {
 		case o.awaiting:
 			return o.uncommitted[0].start
 		}
-		o.awaiting = true
-		n.awaitingMu.Lock()
-		n.awaiting = append(n.awaiting, o.c)
-		n.awaitingMu.Unlock()
+		n.commits.await(o.c)
 		// Look again: Committed may have been called before the connection was listed.
 	}
+}
+
+// awaitsCommit reports whether answers wait for other nodes.
+func (o *outbound) awaitsCommit() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return len(o.uncommitted) > 0
 }
 
 // putBack returns the part of the answers before end, and puts the rest back into the
@@ -62,34 +135,19 @@ func (o *outbound) putBack(buf []byte, grants []pendingGrant, end int) ([]byte, 
 	return buf[:end], grants[:first]
 }
 
-// takeAwaiting returns the connections with answers that wait for the standbys.
-func (n *Node) takeAwaiting() []*conn {
-	n.awaitingMu.Lock()
-	conns := n.awaiting
-	n.awaiting = nil
-	n.awaitingMu.Unlock()
-	for _, c := range conns {
-		c.out.mu.Lock()
-		c.out.awaiting = false
-		c.out.mu.Unlock()
-	}
-	return conns
-}
-
 // Committed sends the answers to changes up to the position.
 func (t Table) Committed(pos uint64) {
-	t.n.committed.Store(pos)
-	t.n.progressed.fire()
+	t.n.commits.advance(pos)
 	t.n.recordCommitted() // first, so that a client finds in the history what it was told
-	answered := toFlush{conns: t.n.takeAwaiting()}
+	answered := toFlush{conns: t.n.commits.takeAwaiting()}
 	answered.flush()
 }
 
 // Abandon resets the connections whose answers still wait for the standbys: this node no
 // longer knows whether the changes will last.
 func (t Table) Abandon() {
-	committed := t.n.committed.Load()
-	for _, c := range t.n.takeAwaiting() {
+	committed := t.n.commits.position()
+	for _, c := range t.n.commits.takeAwaiting() {
 		o := &c.out
 		o.mu.Lock()
 		last := len(o.uncommitted) - 1

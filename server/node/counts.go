@@ -1,6 +1,8 @@
 package node
 
 import (
+	"sync/atomic"
+
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/locktable"
@@ -24,6 +26,13 @@ type Counts struct {
 	Reset    uint64 // connections whose answers were not read or could not be given
 }
 
+// nodeCounts are the counts of events that are not a shard's.
+type nodeCounts struct {
+	refused   [maxCodes]atomic.Uint64 // by code
+	resets    atomic.Uint64
+	grantNext [64]histogram.Shared // by session, so that few connections share one
+}
+
 // Counts adds up the counts of all shards. It takes the lock of one after the other.
 func (n *Node) Counts() *Counts {
 	c := &Counts{Refused: make(map[protocol.Code]uint64)}
@@ -39,13 +48,13 @@ func (n *Node) Counts() *Counts {
 		sh.mu.Unlock()
 	}
 	for _, code := range protocol.Codes() {
-		c.Refused[code] += n.refused[code].Load()
+		c.Refused[code] += n.counts.refused[code].Load()
 	}
-	for i := range n.grantNext {
-		n.grantNext[i].AddTo(&c.GrantNext)
+	for i := range n.counts.grantNext {
+		n.counts.grantNext[i].AddTo(&c.GrantNext)
 	}
-	c.Accepted = n.generation.Load()
-	c.Rejected = n.rejected.Load()
-	c.Reset = n.resets.Load()
+	c.Accepted = n.slots.opened.Load()
+	c.Rejected = n.limits.Rejected()
+	c.Reset = n.counts.resets.Load()
 	return c
 }

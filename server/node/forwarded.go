@@ -2,9 +2,11 @@ package node
 
 import (
 	"net"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/connlimit"
 	"github.com/stile-lock/stile/server/internal/forward"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -28,7 +30,7 @@ func (rt *Runtime) newForwarder() *forward.Server {
 	cfg := rt.node.cfg
 	return forward.New(forward.Config{
 		Node: rt.gateway(), Self: rt.loop.Self(), Secret: cfg.ClusterSecret,
-		MaxConnections: cfg.MaxConnections + extraSlots, ProxyProtocol: cfg.ProxyProtocol,
+		MaxConnections: cfg.MaxConnections + connlimit.ExtraSlots, ProxyProtocol: cfg.ProxyProtocol,
 		Log: cfg.Log,
 	})
 }
@@ -55,7 +57,7 @@ func (c *conn) acceptTunnel(line []byte) {
 
 // endTunnel closes the connection if it is a tunnel whose client has closed it, and reports that. p may be nil.
 func (c *conn) endTunnel(p *proxied) bool {
-	if p == nil || p.CloseSecond == nil || !c.inputEnded {
+	if p == nil || p.CloseSecond == nil || !c.in.ended {
 		return false
 	}
 	if c.tls != nil {
@@ -73,20 +75,27 @@ const (
 	manyRounds = locktable.Time(100 * time.Millisecond) // the first refused call may have been served elsewhere
 )
 
+// firstRefusal is the first request of a connection that the node could not serve in an outage. Any goroutine may use it.
+type firstRefusal struct {
+	at      atomic.Int64 // locktable.Time; 0: there is none
+	keyHash atomic.Uint64
+}
+
+// forget is called when the outage is over.
+func (r *firstRefusal) forget() {
+	r.at.Store(0)
+	r.keyHash.Store(0)
+}
+
 // refusedAgain notes that the node can't serve a request, and reports whether the first refused call has begun a
 // new round. Only its key tells that: the client's other calls come at any time.
 func (c *conn) refusedAgain(key []byte) bool {
-	hash := locktable.HashKey(key)
-	c.firstRefusedKey.CompareAndSwap(0, hash)
-	c.firstRefused.CompareAndSwap(0, int64(c.n.now()))
-	since := locktable.Time(c.lastRead.Load() - c.firstRefused.Load())
-	return since >= manyRounds || since >= oneRound && hash == c.firstRefusedKey.Load()
-}
-
-// forgetRefusals is called when an outage is over.
-func (c *conn) forgetRefusals() {
-	c.firstRefused.Store(0)
-	c.firstRefusedKey.Store(0)
+	first, hash := &c.firstRefusal, locktable.HashKey(key)
+	first.keyHash.CompareAndSwap(0, hash)
+	first.at.CompareAndSwap(0, int64(c.n.now()))
+	since := locktable.Time(c.lastRead.Load() - first.at.Load())
+	sameCallAgain := since >= oneRound && hash == first.keyHash.Load()
+	return sameCallAgain || since >= manyRounds
 }
 
 func (c *conn) isYoung() bool { return c.n.now()-c.opened < youngFor }
@@ -101,8 +110,9 @@ func (o *outbound) moved(sh *shard, op protocol.Op, key []byte) {
 		return
 	}
 	again := c.refusedAgain(key)
-	if again || c.arrival == forwarded && !c.isYoung() {
-		c.sendAway()
+	mayCloseAtOnce := c.arrival == forwarded && !c.isYoung()
+	if again || mayCloseAtOnce {
+		c.closeAfterFlush()
 		return
 	}
 	text := "the active role has moved: connect again"
@@ -113,20 +123,11 @@ func (o *outbound) moved(sh *shard, op protocol.Op, key []byte) {
 	o.close(protocol.AppendError(o.open(0), op, key, protocol.CodeNoActive, text), sh.toFlush)
 }
 
-// sendAway closes the connection after the answers that it has by now. The client would take a later answer for
-// that of an unanswered request.
-func (c *conn) sendAway() {
-	c.out.mu.Lock()
-	c.out.closed = true
-	c.out.mu.Unlock()
-	c.shut()
-}
-
-// sendForwardedAway lets idle clients find the active node before their next call.
-func (n *Node) sendForwardedAway() {
-	n.eachConn(func(c *conn) {
+// closeForwarded lets idle clients find the active node before their next call.
+func (n *Node) closeForwarded() {
+	n.slots.each(func(c *conn) {
 		if c.arrival != direct && (!c.isYoung() || c.lifeline.Load() != nil) {
-			c.sendAway()
+			c.closeAfterFlush()
 		}
 	})
 }

@@ -1,79 +1,64 @@
 package node
 
 import (
+	"bytes"
+	"cmp"
+	"math"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/audit"
+	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/locktable"
 )
 
-// Kinds of events.
-const (
-	EventRole   = "role"
-	EventActive = "active"
-	EventBreak  = "break"
-)
-
-// Event is something that operators should know of: the node's role has changed, another
-// node has become active, or an operator has broken a lock.
-type Event struct {
-	Time time.Time
-	Kind string
-
-	// EventRole: the new role, the reason, and the highest epoch that the node knows.
-	Role, Reason string
-	Epoch        uint32
-
-	// EventActive: the address of the node that became active. Epoch is that of its term.
-	Active string
-
-	// EventBreak: the grant that was ended and its holder, the token of the next holder (0:
-	// there is none), and the address of the operator.
-	Key              []byte
-	Token, NextToken uint64
-	Client, Addr     string
-	By               string
-	Account          string // whose secret has broken the lock; "" for that of an operator
-	Soft             bool   // see Node.BreakSoftly
-}
-
-// KeptEvents is how many events are kept: the latest ones, unless an account has more than its share.
-const KeptEvents = 100
-
-// History has the latest events. The zero value is ready to use.
-type History struct {
-	mu     sync.Mutex
-	events []Event // oldest first
-}
-
-// Add adds an event.
-func (l *History) Add(e Event) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if len(l.events) == KeptEvents {
-		i := l.dispensable()
-		l.events = slices.Delete(l.events, i, i+1)
+// configurePast is called before the shards are made.
+func (n *Node) configurePast() {
+	n.past.Quorum = n.cfg.Cluster != nil && n.cfg.Cluster.Quorum
+	n.past.NoHistory = n.cfg.History == "off"
+	if n.cfg.Audit != nil {
+		n.past.Audit = n.auditEnd
 	}
-	l.events = append(l.events, e)
 }
 
-// dispensable returns the oldest event of the account with the most events. The node's own count like an account's.
-// So an account that breaks many locks can't make the node forget a failover.
-func (l *History) dispensable() int {
-	counts, most := map[string]int{}, 0
-	for i := range l.events {
-		counts[l.events[i].Account]++
-		most = max(most, counts[l.events[i].Account])
+// HistoryOff reports whether the node is set to remember no grants, so that Past returns none.
+func (n *Node) HistoryOff() bool { return n.past.NoHistory }
+
+// Past returns the latest grants that have ended, of the keys that match, the last one first. more
+// tells that the node remembers more than `most`.
+func (n *Node) Past(match func(key []byte) bool, most int) (lines []audit.Line, more bool) {
+	type found struct {
+		key []byte
+		past.Grant
 	}
-	return slices.IndexFunc(l.events, func(e Event) bool { return counts[e.Account] == most })
+	var all []found
+	earliest := locktable.Time(math.MinInt64) // that may still be among the result
+	for _, sh := range n.shards {
+		sh.mu.Lock()
+		sh.past.Each(match, func(key []byte, g *past.Grant) {
+			if g.Until >= earliest {
+				all = append(all, found{bytes.Clone(key), *g})
+			}
+		})
+		sh.mu.Unlock()
+		slices.SortFunc(all, func(a, b found) int { return cmp.Or(cmp.Compare(b.Until, a.Until), cmp.Compare(b.Token, a.Token)) })
+		if len(all) > most {
+			all, earliest = all[:most+1], all[most].Until
+		}
+	}
+	wall, lines := n.wall(), []audit.Line{}
+	for _, f := range all[:min(most, len(all))] {
+		e := entryOf(&f.Grant, wall)
+		line := e.Line(f.key)
+		line.Approximate = n.sync && f.Copied && f.Until < readsLogUntil
+		lines = append(lines, line)
+	}
+	return lines, len(all) > most
 }
 
-// Last returns the events, the latest first.
-func (l *History) Last() []Event {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	last := make([]Event, 0, len(l.events))
-	for i := len(l.events) - 1; i >= 0; i-- {
-		last = append(last, l.events[i])
-	}
-	return last
-}
+// readsLogUntil is when a node that has started has read the log. The times in that come from a
+// clock that stands still during an outage.
+const readsLogUntil = locktable.Time(5 * time.Second)
+
+// Started is since when the node has seen grants end.
+func (n *Node) Started() time.Time { return n.wall().at(0) }

@@ -1,9 +1,6 @@
 package node
 
 import (
-	"context"
-	"errors"
-	"math"
 	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
@@ -97,7 +94,7 @@ func (w wall) at(t locktable.Time) time.Time { return w.origin.Add(time.Duration
 // connection may be gone, at another node, or in use for other callers over HTTP. The owner is nil if the request
 // came without a hello, or from another node below cluster version 3.
 func (n *Node) client(s locktable.Session, o *locktable.Owner) Client {
-	client := n.connected(s)
+	client := n.slots.clientOf(s)
 	if o != nil && o.Client != "" {
 		client.Name = o.Client
 	}
@@ -107,34 +104,8 @@ func (n *Node) client(s locktable.Session, o *locktable.Owner) Client {
 	return client
 }
 
-// connected describes the connection of a session, as far as it is known.
-func (n *Node) connected(s locktable.Session) Client {
-	if s == 0 {
-		return Client{}
-	}
-	if c := n.connOf(s); c != nil {
-		return c.client()
-	}
-	if slot := slotOf(s); int(slot) < len(n.departed) {
-		if d := n.departed[slot].Load(); d != nil && d.session == s {
-			return d.client
-		}
-	}
-	return Client{}
-}
-
-// departed is a client whose connection has ended. It was granted a key, and may still hold it.
-type departed struct {
-	session locktable.Session
-	client  Client
-}
-
 func (c *conn) client() Client {
-	client := Client{Addr: transport.Remote(c.nc)}
-	if name := c.name.Load(); name != nil {
-		client.Name = *name
-	}
-	return client
+	return Client{Name: c.clientName(), Addr: transport.Remote(c.nc)}
 }
 
 // Serving reports whether the node serves clients. If not, it returns the address of the
@@ -155,107 +126,4 @@ func (sh *shard) serving() (serves bool, active string) {
 		return false, string(sh.active)
 	}
 	return false, ""
-}
-
-var (
-	// ErrNotHeld: the key is not held.
-	ErrNotHeld = errors.New("node: the key is not held")
-	// ErrOtherToken: the key is held under another token.
-	ErrOtherToken = errors.New("node: the key is held under another token")
-	// ErrNotActive: another node is active.
-	ErrNotActive = errors.New("node: another node is active")
-	// ErrNoActive: the node can't change its lock table at the moment.
-	ErrNoActive = errors.New("node: the lock table can't be changed at the moment")
-	// ErrOldCluster: some node could not follow a soft break.
-	ErrOldCluster = errors.New("node: a soft break needs cluster version 4")
-	// ErrUncertain: the lock was broken, but the standbys have not confirmed that. If this
-	// node fails now, the old holder may have the lock again.
-	ErrUncertain = errors.New("node: the lock was broken, but the standbys have not confirmed that")
-)
-
-// Broken is the result of Break.
-type Broken struct {
-	Holder Client
-	Token  uint64 // of the holder; with ErrOtherToken: of the first one
-	Next   uint64 // of the next holder; 0: nobody was granted the key
-	Active string // with ErrNotActive: the address of the active node, if it is known
-
-	EndsIn time.Duration // after a soft break: what is left of the lease
-}
-
-// Break ends the grant with the token, as if its lease had ended. In sync mode it returns when
-// the standbys have that, or with ErrUncertain when ctx ends first or the node loses its role.
-func (n *Node) Break(ctx context.Context, key []byte, token uint64) (b Broken, err error) {
-	return n.BreakBy(ctx, key, token, "")
-}
-
-// BreakBy is Break, and tells the record who has asked for it.
-func (n *Node) BreakBy(ctx context.Context, key []byte, token uint64, by string) (b Broken, err error) {
-	return n.breakLock(ctx, key, token, by, false)
-}
-
-// BreakSoftly is BreakBy, but only refuses the holder's renewals. The key passes on when the holder releases it, or when
-// its lease ends.
-func (n *Node) BreakSoftly(ctx context.Context, key []byte, token uint64, by string) (b Broken, err error) {
-	return n.breakLock(ctx, key, token, by, true)
-}
-
-func (n *Node) breakLock(ctx context.Context, key []byte, token uint64, by string, soft bool) (b Broken, err error) {
-	n.waitForLoop()
-	now, sh := n.now(), n.shardOfKey(key)
-	var t toFlush
-	sh.lock(&t)
-	if soft && sh.admit.Mode == cluster.Serve && !sh.admit.CanRevoke() {
-		sh.unlock()
-		return b, ErrOldCluster
-	}
-	holders, end := sh.table.Holders(key, math.MaxInt), sh.admit.Break
-	if soft {
-		end = sh.admit.Revoke
-	}
-	holder, next, ok := end(now, key, token, by)
-	if !ok {
-		_, b.Active = sh.serving()
-	}
-	redirects := sh.admit.Mode == cluster.Redirect
-	sh.deliver()
-	log, pos := sh.log, sh.pos
-	sh.unlock()
-	t.flush()
-	b.Token, b.Next = holder, next
-	switch {
-	case redirects:
-		return b, ErrNotActive
-	case !ok:
-		return b, ErrNoActive
-	case holder == 0:
-		return b, ErrNotHeld
-	case holder != token:
-		return b, ErrOtherToken
-	}
-	for _, h := range holders {
-		if h.Token == token {
-			b.Holder = n.client(h.Session, h.Owner)
-			if soft && !h.Record {
-				b.EndsIn = max(0, time.Duration(h.Until-now))
-			}
-		}
-	}
-	if !n.sync {
-		return b, nil
-	}
-	for progressed := n.progressed.next(); n.committed.Load() < pos; progressed = n.progressed.next() {
-		select {
-		case <-ctx.Done():
-			return b, ErrUncertain
-		case <-progressed:
-		}
-	}
-	// A node that is no longer active counts everything as committed.
-	sh.mu.Lock()
-	defer sh.mu.Unlock()
-	if sh.log != log {
-		return b, ErrUncertain
-	}
-	return b, nil
 }

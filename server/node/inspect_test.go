@@ -288,8 +288,8 @@ func TestHolderThatIsGone(t *testing.T) {
 			}
 		}
 		remembered := 0
-		for i := range n.departed {
-			if n.departed[i].Load() != nil {
+		for i := range n.slots.departed {
+			if n.slots.departed[i].Load() != nil {
 				remembered++
 			}
 		}

@@ -26,7 +26,7 @@ func (c *conn) canBeLifeline() bool { return tcpstate.Known && c.raw != nil }
 // becomeLifeline handles an X.
 func (c *conn) becomeLifeline() {
 	r := &c.req
-	// It is stored first, so that either sendForwardedAway finds it, or the new mode is seen below.
+	// It is stored first, so that either closeForwarded finds it, or the new mode is seen below.
 	c.lifeline.Store(&admit.Exit{Tie: locktable.Tie(r.Nonce), Account: c.account.Load(), Delay: r.Lease})
 	code, text := c.lifelineRefusal()
 	seen := c.isSeenAs(r.Key, locktable.Tie(r.Nonce))
@@ -75,7 +75,8 @@ func (c *conn) endLifeline() {
 	if lifeline == nil || !tcpstate.ClosedByPeer(c.base.(syscall.Conn)) {
 		return
 	}
-	n, e, name := c.n, *lifeline, c.client().Name
+	n, name := c.n, c.clientName()
+	e := *lifeline
 	e.At = n.now()
 	n.admit.NoteExit(e)
 	n.applyExit(e, name)
@@ -96,6 +97,6 @@ func (n *Node) applyExit(e admit.Exit, client string) {
 		t.flush()
 	}
 	if locks > 0 {
-		n.exited.Log(n.cfg.Log, slog.LevelInfo, "a holder has exited", slog.String("client", client), slog.Int("locks", locks), slog.Duration("free_after", e.Delay))
+		n.logs.exited.Log(n.cfg.Log, slog.LevelInfo, "a holder has exited", slog.String("client", client), slog.Int("locks", locks), slog.Duration("free_after", e.Delay))
 	}
 }

@@ -48,7 +48,7 @@ func TestOnlyAnOrderlyCloseByTheClientIsAProof(t *testing.T) {
 			case "reset":
 				_ = nc.(*net.TCPConn).SetLinger(0)
 			case "closed by the node":
-				n.eachConn((*conn).shut)
+				n.slots.each((*conn).shut)
 				in.Scan()
 			}
 			_ = nc.Close()

@@ -19,13 +19,13 @@ import (
 	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/clusterloop"
+	"github.com/stile-lock/stile/server/internal/connlimit"
 	"github.com/stile-lock/stile/server/internal/forward"
-	"github.com/stile-lock/stile/server/internal/histogram"
 	"github.com/stile-lock/stile/server/internal/listing"
 	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/internal/ratelog"
+	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/locktable"
-	"github.com/stile-lock/stile/server/replication"
 )
 
 // The profiles that a node lists in its answer to a hello: Profiles if it runs alone,
@@ -92,7 +92,7 @@ const (
 	maxFinished = 65_536
 
 	// shardCount is a power of two far above the number of cores, so that two busy
-	// connections seldom need the same lock. Node.uncommitted has bits for no more.
+	// connections seldom need the same lock. Node.unrecorded has bits for no more.
 	shardCount = 64
 )
 
@@ -105,68 +105,53 @@ type Node struct {
 	sync   bool // cfg.Cluster.Sync
 	tls    *tls.Config
 	origin time.Time // of locktable.Time
-	seed   uint64    // of the hash that picks a shard
-	shards [shardCount]*shard
 
+	// The lock table.
+	shards      [shardCount]*shard
+	seed        uint64 // of the hash that picks a shard
+	tableConfig locktable.Config
+	admit       *admit.Node
+	lister      *listing.Lister
+	past        past.Config
+	unrecorded  atomic.Uint64 // a bit for each shard with events to record at a commit
 	// advancing lets half as many shards end leases at once as there are processors. If
 	// all processors were busy with that, the Go runtime would look for network input
 	// only every 10 ms.
 	advancing chan struct{}
 
-	// sessions has the connection in each slot; see newSession.
-	sessions   []atomic.Pointer[conn]
-	departed   []atomic.Pointer[departed] // by slot, the last one there
-	lister     *listing.Lister
-	freeSlots  chan uint32
-	restricted restrictedConns
-	conns      sync.WaitGroup
+	// The connections.
+	slots     *slots
+	limits    *connlimit.Limits
+	conns     sync.WaitGroup
+	turn      chan struct{}   // has a value unless a connection has the node's turn
+	onHold    atomic.Int64    // connections whose reader waits in lockShard
+	forwarder *forward.Server // nil without a Runtime
 
-	admit       *admit.Node
-	held        atomic.Int64  // connections whose reader waits in lockShard
-	connections atomic.Int64  // that have a place
-	generation  atomic.Uint64 // of sessions
+	// Who the clients are.
+	accounts        *accounts.Registry // those of the settings, and those that only other nodes have
+	accountsChanged signal
+	wrongSecrets    secrets.Wrong
 
-	// Counts of events that are not a shard's.
-	refused   [maxCodes]atomic.Uint64 // by code
-	rejected  atomic.Uint64
-	resets    atomic.Uint64
-	grantNext [64]histogram.Shared // by session, so that few connections share one
+	// The cluster.
+	commits    commits
+	loopRan    atomic.Int64 // when the cluster's loop last looked at the clock
+	loopPassed signal       // loopRan has changed
+	cutOff     atomic.Bool  // see setCutOff
+	strayPeers strayPeers
 
-	stopping atomic.Bool
-	cutOff   atomic.Bool   // see setCutOff
-	stopped  chan struct{} // closed when Shutdown begins
+	counts nodeCounts
+	logs   limitedLogs
 
+	stopping  atomic.Bool
+	stopped   chan struct{} // closed when Shutdown begins
 	mu        sync.Mutex
 	listeners map[net.Listener]struct{}
+}
 
-	tableConfig locktable.Config
-	forwarder   *forward.Server // nil without a Runtime
-
-	addrs    *addresses
-	accounts *accounts.Registry // those of the settings, and those that only other nodes have
-	owners   owners
-	past     past.Config
-
+// limitedLogs are the lines of the log that clients can cause, so each has a limit on its rate.
+type limitedLogs struct {
 	acceptFailed, badHandshake, barred, badProxy, exited ratelog.Line
 	unauthorized                                         ratelog.Line // once a minute: whole deployments can have an old secret
-
-	// For a node without a cluster.
-	dialedByPeers ratelog.Line
-	dialedUntil   atomic.Int64 // locktable.Time until which DialedByPeers is true
-
-	accountsChanged signal
-
-	// For a member of a cluster.
-	loopRan     atomic.Int64                    // when the cluster's loop last looked at the clock
-	loopPassed  signal                          // loopRan has changed
-	committed   atomic.Uint64                   // the position in the log up to which answers may be sent
-	changes     atomic.Pointer[replication.Log] // that log; nil: this node is not active
-	progressed  signal                          // committed or changes has changed
-	turn        chan struct{}                   // has a value unless a connection has its turn
-	company     company
-	uncommitted atomic.Uint64 // a bit for each shard with events to record at a commit
-	awaitingMu  sync.Mutex
-	awaiting    []*conn // with answers that wait for the standbys
 }
 
 // New returns a node that serves no connection yet.
@@ -174,40 +159,35 @@ func New(cfg Config) *Node {
 	cfg.MaxOutbound = cmp.Or(cfg.MaxOutbound, 4<<20)
 	cfg.WriteTimeout = cmp.Or(cfg.WriteTimeout, 10*time.Second)
 	cfg.Log = cmp.Or(cfg.Log, slog.New(slog.DiscardHandler))
-	slots := cfg.MaxConnections + extraSlots
 	n := &Node{
-		cfg:       cfg,
-		sync:      cfg.Cluster != nil && cfg.Cluster.Sync,
-		origin:    time.Now(),
-		seed:      rand.Uint64(),
-		sessions:  make([]atomic.Pointer[conn], slots),
-		freeSlots: make(chan uint32, slots),
-		departed:  make([]atomic.Pointer[departed], slots),
+		cfg:    cfg,
+		sync:   cfg.Cluster != nil && cfg.Cluster.Sync,
+		origin: time.Now(),
+		seed:   rand.Uint64(),
+		slots:  newSlots(cfg.MaxConnections + connlimit.ExtraSlots),
+		limits: connlimit.New(cfg.MaxConnections, cmp.Or(cfg.MaxConnectionsPerAddress, (cfg.MaxConnections+1)/2)),
 
 		stopped:   make(chan struct{}),
 		turn:      make(chan struct{}, 1),
 		advancing: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 		listeners: make(map[net.Listener]struct{}),
 
-		unauthorized:  ratelog.Line{Every: time.Minute},
-		dialedByPeers: ratelog.Line{Every: time.Minute},
+		wrongSecrets: secrets.Wrong{Max: cfg.MaxWrongSecrets},
+		logs:         limitedLogs{unauthorized: ratelog.Line{Every: time.Minute}},
+		strayPeers:   strayPeers{log: ratelog.Line{Every: time.Minute}},
 	}
 	if cfg.TLS != nil {
 		n.tls = cfg.TLS.Server()
 	}
-	for i := range slots {
-		n.freeSlots <- uint32(i)
-	}
 	n.turn <- struct{}{}
 	n.lister = listing.New(listedTable{n.Table()})
 	n.configurePast()
-	n.committed.Store(math.MaxUint64)
+	n.commits.advance(math.MaxUint64)
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{
 		MaxHeld: cfg.MaxHeld, MaxWaiters: cfg.MaxWaiters, MaxWatchers: cfg.MaxWatchers, MaxConnections: cfg.MaxConnections,
 		DefaultLease: cfg.DefaultLease, MaxVersion: maxVersion(cfg.Config), AwaitFor: awaitFor, Shards: shardCount, Accounts: n.accounts,
 	})
-	n.addrs = newAddresses(cmp.Or(cfg.MaxConnectionsPerAddress, (cfg.MaxConnections+1)/2), cfg.MaxWrongSecrets)
 	n.tableConfig = locktable.Config{
 		DefaultLease:     cfg.DefaultLease,
 		MaxLease:         cfg.MaxLease,
@@ -218,7 +198,7 @@ func New(cfg Config) *Node {
 		Seed:             rand.Uint64(),
 		NextToken:        cfg.Tokens,
 		Record:           cfg.Cluster != nil,
-		Owner:            n.ownerOf,
+		Owner:            (&owners{admit: n.admit}).of,
 	}
 	for i := range n.shards {
 		n.shards[i] = newShard(n, i)
@@ -245,14 +225,14 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	}
 	close(n.stopped)
 	n.loopPassed.fire()
-	n.progressed.fire()
+	n.commits.progressed.fire()
 	n.closeListeners()
 	var t toFlush
 	for _, sh := range n.shards {
 		sh.end(&t)
 		t.flush()
 	}
-	n.eachConn((*conn).shut)
+	n.slots.each((*conn).shut)
 	closed := make(chan struct{})
 	go func() {
 		n.conns.Wait()
@@ -268,10 +248,10 @@ func (n *Node) Shutdown(ctx context.Context) error {
 	case <-closed:
 		return nil
 	case <-ctx.Done():
-		if n.connections.Load() == 0 && n.restricted.none() {
+		if n.limits.Empty() {
 			return nil // both channels were ready, and no connection is left to reset
 		}
-		n.eachConn((*conn).cut)
+		n.slots.each((*conn).cut)
 		<-closed
 		return ctx.Err()
 	}
@@ -303,9 +283,9 @@ type Status struct {
 // Status returns the present numbers. It takes the lock of one shard after the other.
 func (n *Node) Status() Status {
 	s := Status{
-		Connections: int(n.connections.Load()),
+		Connections: n.limits.Places(),
 		Goroutines:  runtime.NumGoroutine(),
-		OnHold:      int(n.held.Load()),
+		OnHold:      int(n.onHold.Load()),
 		Stopping:    n.stopping.Load(),
 	}
 	for _, sh := range n.shards {

@@ -19,7 +19,7 @@ type OldSecretUse struct {
 // OldSecrets calls found for each connection to this node that uses an old secret of the account.
 // A nil account stands for all.
 func (n *Node) OldSecrets(of *accounts.Account, found func(OldSecretUse)) {
-	n.eachConn(func(c *conn) {
+	n.slots.each(func(c *conn) {
 		use, secret := c.oldSecret(of)
 		if secret != nil {
 			found(use)
@@ -30,7 +30,7 @@ func (n *Node) OldSecrets(of *accounts.Account, found func(OldSecretUse)) {
 // CloseOldSecrets is OldSecrets, but also closes these connections. As after any drop, their waiters
 // leave the queues and their locks stay (SPEC.md 6.5).
 func (n *Node) CloseOldSecrets(of *accounts.Account, closed func(OldSecretUse)) {
-	n.eachConn(func(c *conn) {
+	n.slots.each(func(c *conn) {
 		use, secret := c.oldSecret(of)
 		if secret == nil {
 			return
@@ -47,7 +47,8 @@ func (n *Node) CloseOldSecrets(of *accounts.Account, closed func(OldSecretUse)) 
 // oldSecret returns the connection's secret if that is an old one of the account, or else nil.
 func (c *conn) oldSecret(of *accounts.Account) (use OldSecretUse, secret *[]byte) {
 	a, secret := c.account.Load(), c.secret.Load()
-	if a == nil || of != nil && a != of || secret == nil {
+	otherAccount := of != nil && a != of
+	if a == nil || otherAccount || secret == nil {
 		return use, nil
 	}
 	byCertificate := len(*secret) == 0 || string(*secret) == asAccount+a.Name
@@ -60,12 +61,8 @@ func (c *conn) oldSecret(of *accounts.Account) (use OldSecretUse, secret *[]byte
 		return use, nil
 	}
 	use = OldSecretUse{
-		Account: a.Name, Addr: transport.Remote(c.nc), Accepted: owner != "",
+		Account: a.Name, Client: c.clientName(), Addr: transport.Remote(c.nc), Accepted: owner != "",
 		Opened: time.Now().Add(-time.Duration(c.n.now() - c.opened)),
-	}
-	name := c.name.Load()
-	if name != nil {
-		use.Client = *name
 	}
 	return use, secret
 }

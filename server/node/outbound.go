@@ -38,7 +38,7 @@ type outbound struct {
 
 	// In sync mode, see commit.go.
 	uncommitted []uncommitted
-	awaiting    bool // the connection is in Node.awaiting
+	awaiting    bool // the connection is in commits.awaiting
 }
 
 // pendingGrant is a grant whose line, buf[start:end], the kernel does not have yet. If
@@ -113,7 +113,7 @@ func (o *outbound) answer(sh *shard, e *locktable.Effect, at locktable.Time) boo
 		if !e.Repeat && !o.closed {
 			// The client may have died since it sent the request, unless its own reader is
 			// handling that right now.
-			waited := sh.toFlush != &o.c.toFlush || o.c.held
+			waited := sh.toFlush != &o.c.toFlush || o.c.delayed
 			o.grants = append(o.grants, pendingGrant{start, len(buf), e.Token, e.Place, e.Freed, waited})
 		}
 		return o.close(buf, sh.toFlush)
@@ -190,7 +190,7 @@ func (o *outbound) written(grants []pendingGrant) {
 			if now == locktable.Never {
 				now = o.c.n.now()
 			}
-			o.c.n.grantNext[o.c.session%64].Observe(time.Duration(now - freed))
+			o.c.n.counts.grantNext[o.c.session%64].Observe(time.Duration(now - freed))
 		}
 	}
 }
@@ -207,7 +207,7 @@ func (o *outbound) writeOut(buf []byte, grants []pendingGrant, written int, err 
 	for {
 		for err == nil && written < len(buf) {
 			var n int
-			n, err = o.c.write(buf[written:])
+			n, err = o.c.write(buf[written:], o.c.n.cfg.WriteTimeout)
 			written += n
 			if n > 0 && errors.Is(err, os.ErrDeadlineExceeded) {
 				err = nil // the client reads slowly, but it reads

@@ -16,7 +16,7 @@ func (n *Node) problems(memory int64) (all []string) {
 	if cfg.MaxWatchers > 0 && n.admit.Watching() >= cfg.MaxWatchers {
 		add("%d requests wait for a change of the holder, which is --max-watchers, so further ones are refused: raise the limit", cfg.MaxWatchers)
 	}
-	if n.connections.Load() >= int64(cfg.MaxConnections) {
+	if n.limits.Full() {
 		add("--max-connections (%d) are open, so further clients are refused: close some, or raise the limit", cfg.MaxConnections)
 	}
 	if n.admit.MemoryFull.Load() {

@@ -24,13 +24,10 @@ func (c *conn) readProxyHeader(p *proxied) bool {
 	err := p.ReadHeader()
 	c.deadline(time.Time{})
 	if err != nil {
-		c.n.badProxy.Log(c.n.cfg.Log, slog.LevelWarn, "client refused", slog.Any("error", err), slog.String("remote", transport.Remote(p)))
+		c.n.logs.badProxy.Log(c.n.cfg.Log, slog.LevelWarn, "client refused", slog.Any("error", err), slog.String("remote", transport.Remote(p)))
 		return false
 	}
-	addr := addressOf(p)
-	if c.hasPlace && !c.n.addrs.enter(addr) {
-		c.restrict(tooManyOfAddress)
-	}
-	c.addr = addr
+	c.addr = addressOf(p)
+	c.limits.SetAddress(c.n.now(), c.addr)
 	return true
 }

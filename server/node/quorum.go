@@ -2,7 +2,7 @@ package node
 
 // Reset implements quorum.Table.
 func (t Table) Reset() {
-	t.n.eachConn(func(c *conn) {
+	t.n.slots.each(func(c *conn) {
 		o := &c.out
 		o.mu.Lock()
 		o.closed = true
@@ -10,7 +10,7 @@ func (t Table) Reset() {
 		o.mu.Unlock()
 		c.cutOff("this node is no longer active, and no majority has confirmed its latest changes")
 	})
-	t.n.takeAwaiting()
+	t.n.commits.takeAwaiting()
 }
 
 // barrier has the next answer wait until this node has proved that it is still active, although the

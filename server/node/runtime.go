@@ -181,7 +181,7 @@ func (rt *Runtime) Shutdown(ctx context.Context) error {
 // Kill ends the node as the end of its process would: clients and peers are told nothing.
 func (rt *Runtime) Kill() {
 	rt.node.closeListeners()
-	rt.node.eachConn((*conn).cut)
+	rt.node.slots.each((*conn).cut)
 	rt.Close()
 	now, cancel := context.WithCancel(context.Background())
 	cancel()

@@ -35,7 +35,7 @@ func (n *Node) handshakeFailed(base net.Conn, err error) {
 		text := "this node speaks TLS"
 		if isProxyHeader(plain.RecordHeader[:]) {
 			text = proxyHint
-			n.badProxy.Log(n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", proxyHint), slog.String("remote", transport.Remote(base)))
+			n.logs.badProxy.Log(n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", proxyHint), slog.String("remote", transport.Remote(base)))
 		}
 		base.SetWriteDeadline(time.Now().Add(lingerFor))
 		base.Write(protocol.AppendError(nil, 0, nil, protocol.CodeBadRequest, text))
@@ -43,7 +43,7 @@ func (n *Node) handshakeFailed(base net.Conn, err error) {
 	case errors.Is(err, io.EOF), errors.Is(err, os.ErrDeadlineExceeded), errors.Is(err, errConnReset):
 		n.cfg.Log.Debug("TLS handshake not finished", slog.String("remote", transport.Remote(base)), slog.Any("error", err))
 	default:
-		n.badHandshake.Log(n.cfg.Log, slog.LevelWarn, "TLS handshake failed", slog.String("remote", transport.Remote(base)), slog.Any("error", err))
+		n.logs.badHandshake.Log(n.cfg.Log, slog.LevelWarn, "TLS handshake failed", slog.String("remote", transport.Remote(base)), slog.Any("error", err))
 	}
 	// A reset could lose the answer, so read what the client has sent.
 	if closeWrite(base) == nil {

@@ -40,7 +40,7 @@ type shard struct {
 	counts   counts
 	past     past.Recorder
 	refusals []uncommittedRefusal
-	bit      uint64 // of this shard in Node.uncommitted
+	bit      uint64 // of this shard in Node.unrecorded
 }
 
 // counts are the answers of a shard. They are guarded by its lock, so counting takes no
@@ -145,7 +145,7 @@ func (sh *shard) deliver() {
 		}
 		for i := range effects {
 			e := &effects[i]
-			c := sh.n.connOf(e.Session)
+			c := sh.n.slots.connOf(e.Session)
 			if (c == nil || !c.out.answer(sh, e, at)) && e.Kind == locktable.Granted && !e.Repeat {
 				sh.undo = append(sh.undo, *e)
 			}

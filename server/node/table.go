@@ -2,7 +2,6 @@ package node
 
 import (
 	"sync"
-	"time"
 
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/locktable"
@@ -46,14 +45,15 @@ func (t Table) NewShard(int) *locktable.Shard { return locktable.New(t.n.tableCo
 // sync mode, answers about changes of earlier terms wait until the standbys in sync have
 // the table that this log begins with.
 func (t Table) SetLog(log *replication.Log) {
-	t.n.changes.Store(log)
+	t.n.commits.log.Store(log)
 	for _, sh := range t.n.shards {
 		sh.mu.Lock()
-		sh.log, sh.pos, sh.refusals = log, 1, nil
+		sh.log, sh.pos = log, 1
+		sh.refusals = nil
 		sh.past.Discard()
 		sh.mu.Unlock()
 	}
-	t.n.progressed.fire()
+	t.n.commits.progressed.fire()
 }
 
 // SetMode changes how requests are answered. When it returns, no request is answered by
@@ -71,10 +71,10 @@ func (t Table) SetMode(mode cluster.Mode, active string) {
 		t.n.forwarder.NoteChange()
 	}
 	if mode == cluster.Redirect {
-		t.n.sendForwardedAway()
+		t.n.closeForwarded()
 	}
 	if mode == cluster.Serve {
-		t.n.eachConn((*conn).forgetRefusals)
+		t.n.slots.each(func(c *conn) { c.firstRefusal.forget() })
 	}
 }
 
@@ -82,10 +82,4 @@ func (t Table) SetMode(mode cluster.Mode, active string) {
 func (sh *shard) changeMode(mode cluster.Mode) {
 	sh.admit.SetMode(sh.n.now(), mode, sh.deliver)
 	sh.admissionChanged.fire()
-}
-
-// Passed notes when the cluster's loop last looked at the clock; see waitForLoop.
-func (n *Node) Passed(at time.Duration) {
-	n.loopRan.Store(int64(at))
-	n.loopPassed.fire()
 }

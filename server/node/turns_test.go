@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+
+	"github.com/stile-lock/stile/server/internal/connlimit"
 )
 
 // While nothing commits, floods add a bounded number of changes, and a light client gets in at once. Then the
@@ -30,7 +32,7 @@ func TestFloodsTakeTurns(t *testing.T) {
 		}
 		synctest.Wait()
 		flooded := log.Pos()
-		if flooded < maxBacklog || flooded > maxBacklog+floods*turnLines {
+		if flooded < connlimit.MaxBacklog || flooded > connlimit.MaxBacklog+floods*connlimit.TurnLines {
 			t.Fatalf("%d changes are uncommitted", flooded)
 		}
 		light := talkTo(t, n)
@@ -42,7 +44,7 @@ func TestFloodsTakeTurns(t *testing.T) {
 			committed := log.Pos()
 			n.Table().Committed(committed)
 			synctest.Wait()
-			if ahead := log.Pos() - committed; ahead == 0 || ahead > maxBacklog+floods*turnLines {
+			if ahead := log.Pos() - committed; ahead == 0 || ahead > connlimit.MaxBacklog+floods*connlimit.TurnLines {
 				t.Fatalf("%d changes are uncommitted", ahead)
 			}
 		}

@@ -70,7 +70,7 @@ func TestDeadWaitersAreSkipped(t *testing.T) {
 			}
 			waitFor(t, "the clients are waiting", func() bool { return n.Status().Waiting == dead })
 			var conns []*conn
-			n.eachConn(func(c *conn) {
+			n.slots.each(func(c *conn) {
 				if c.pending.Load() == 1 {
 					conns = append(conns, c)
 				}

@@ -43,6 +43,12 @@ func (n *Node) loopIsLate() bool {
 	return c != nil && c.Clock()-time.Duration(n.loopRan.Load()) > c.PauseLimit && !n.stopping.Load()
 }
 
+// Passed notes when the cluster's loop last looked at the clock; see waitForLoop.
+func (n *Node) Passed(at time.Duration) {
+	n.loopRan.Store(int64(at))
+	n.loopPassed.fire()
+}
+
 // signal wakes goroutines that wait for a condition. A waiter calls next, looks at the condition once
 // more, and then receives from the channel. Whoever changes the condition calls fire afterwards, which
 // costs next to nothing while nobody waits.

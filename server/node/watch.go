@@ -34,7 +34,7 @@ func (sh *shard) deliverSightings() {
 		sh.barrier()
 	}
 	for i := range sightings {
-		if c := sh.n.connOf(sightings[i].Session); c != nil {
+		if c := sh.n.slots.connOf(sightings[i].Session); c != nil {
 			c.out.tell(sh, &sightings[i])
 		}
 	}
@@ -68,7 +68,8 @@ func (o *outbound) withHolder(buf []byte, sh *shard, key []byte, token uint64) [
 		return buf
 	}
 	holder, h := sh.admit.InTheWay(o.c.account.Load(), key)
-	if holder == 0 || token != 0 && token != holder {
+	namesAnother := token != 0 && token != holder
+	if holder == 0 || namesAnother {
 		return buf
 	}
 	return protocol.WithHolding(buf, h)

@@ -70,6 +70,19 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/locktable":         nil,
 		"github.com/stile-lock/stile/server/replication":       nil,
 	},
+	"internal/connlimit": {
+		"bytes":          {"Clone"},
+		"container/list": nil,
+		"fmt":            {"Sprintf"},
+		"net/netip":      {"Addr"},
+		"sync":           {"Mutex"},
+		"sync/atomic":    nil,
+		"time":           {"Duration", "Millisecond", "Second"},
+
+		"github.com/stile-lock/stile/protocol":                 nil,
+		"github.com/stile-lock/stile/server/internal/accounts": {"Account"},
+		"github.com/stile-lock/stile/server/locktable":         {"Session", "Time"},
+	},
 	"internal/contract": {
 		"errors":    nil,
 		"fmt":       {"Sprintf", "Errorf", "Fprintf"},

@@ -2,12 +2,10 @@ package node
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"fmt"
 	"math"
 	"math/bits"
-	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -16,20 +14,8 @@ import (
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// The record of who held what: every node remembers the latest grants, and the node that ends a
-// grant or refuses a request writes that into its audit log. In quorum mode both wait for the commit.
-
-// configurePast is called before the shards are made.
-func (n *Node) configurePast() {
-	n.past.Quorum = n.cfg.Cluster != nil && n.cfg.Cluster.Quorum
-	n.past.NoHistory = n.cfg.History == "off"
-	if n.cfg.Audit != nil {
-		n.past.Audit = n.auditEnd
-	}
-}
-
-// HistoryOff reports whether the node is set to remember no grants, so that Past returns none.
-func (n *Node) HistoryOff() bool { return n.past.NoHistory }
+// The node that ends a grant or refuses a request writes that into its audit log. In quorum mode it waits for the
+// commit, because a line must not tell of what a later active node never learns.
 
 // auditEnd is past.Config.Audit. It is called with the lock of the key's shard held.
 func (n *Node) auditEnd(key []byte, g *past.Grant) {
@@ -83,9 +69,7 @@ func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
 	if a := c.account.Load(); a != nil {
 		e.Account = a.Name
 	}
-	if name := c.name.Load(); name != nil {
-		e.Client = *name
-	}
+	e.Client = c.clientName()
 	if caller := c.httpCaller.Load(); caller != nil {
 		e.Remote = caller
 	}
@@ -124,10 +108,10 @@ func (sh *shard) recordCommitted() {
 func (sh *shard) recordWaiting() {
 	// In this order, a commit is either seen here, or sees the mark.
 	n := sh.n
-	if n.uncommitted.Load()&sh.bit == 0 {
-		n.uncommitted.Or(sh.bit)
+	if n.unrecorded.Load()&sh.bit == 0 {
+		n.unrecorded.Or(sh.bit)
 	}
-	committed := n.committed.Load()
+	committed := n.commits.position()
 	sh.past.Committed(committed)
 	for ; len(sh.refusals) > 0 && sh.refusals[0].pos <= committed; sh.refusals = sh.refusals[1:] {
 		n.cfg.Audit.Add(sh.refusals[0].key, &sh.refusals[0].Entry)
@@ -139,7 +123,7 @@ func (n *Node) recordCommitted() {
 	if !n.past.Quorum {
 		return
 	}
-	for marked := n.uncommitted.Swap(0); marked != 0; marked &= marked - 1 {
+	for marked := n.unrecorded.Swap(0); marked != 0; marked &= marked - 1 {
 		sh := n.shards[bits.TrailingZeros64(marked)]
 		sh.mu.Lock()
 		sh.recordCommitted()
@@ -169,7 +153,7 @@ func (n *Node) auditHeld(ctx context.Context) {
 		}
 		var all []held
 		sh.mu.Lock()
-		now, uncommitted := n.now(), n.past.Quorum && sh.pos > n.committed.Load()
+		now, uncommitted := n.now(), n.past.Quorum && sh.pos > n.commits.position()
 		uncertain := sh.table.Standby() || uncommitted || n.past.Split()
 		sh.table.List().Next(math.MaxInt, func(k *locktable.Holding) {
 			for _, h := range sh.table.Holders(k.Key, k.Holders) {
@@ -187,45 +171,6 @@ func (n *Node) auditHeld(ctx context.Context) {
 		}
 	}
 }
-
-// Past returns the latest grants that have ended, of the keys that match, the last one first. more
-// tells that the node remembers more than `most`.
-func (n *Node) Past(match func(key []byte) bool, most int) (lines []audit.Line, more bool) {
-	type found struct {
-		key []byte
-		past.Grant
-	}
-	var all []found
-	earliest := locktable.Time(math.MinInt64) // that may still be among the result
-	for _, sh := range n.shards {
-		sh.mu.Lock()
-		sh.past.Each(match, func(key []byte, g *past.Grant) {
-			if g.Until >= earliest {
-				all = append(all, found{bytes.Clone(key), *g})
-			}
-		})
-		sh.mu.Unlock()
-		slices.SortFunc(all, func(a, b found) int { return cmp.Or(cmp.Compare(b.Until, a.Until), cmp.Compare(b.Token, a.Token)) })
-		if len(all) > most {
-			all, earliest = all[:most+1], all[most].Until
-		}
-	}
-	wall, lines := n.wall(), []audit.Line{}
-	for _, f := range all[:min(most, len(all))] {
-		e := entryOf(&f.Grant, wall)
-		line := e.Line(f.key)
-		line.Approximate = n.sync && f.Copied && f.Until < readsLogUntil
-		lines = append(lines, line)
-	}
-	return lines, len(all) > most
-}
-
-// readsLogUntil is when a node that has started has read the log. The times in that come from a
-// clock that stands still during an outage.
-const readsLogUntil = locktable.Time(5 * time.Second)
-
-// Started is since when the node has seen grants end.
-func (n *Node) Started() time.Time { return n.wall().at(0) }
 
 // NoteForbiddenBreak writes into the audit log that an account has tried to break another's lock.
 func (n *Node) NoteForbiddenBreak(key []byte, account string, remote fmt.Stringer) {

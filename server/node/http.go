@@ -11,6 +11,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/audit"
 	"github.com/stile-lock/stile/server/internal/httplocks"
+	"github.com/stile-lock/stile/server/locktable"
 )
 
 // gateway is the node as the HTTP server for locks and package forward use it.
@@ -69,7 +70,7 @@ func (g gateway) Local() (net.Conn, protocol.Code) {
 	case g.stopping.Load():
 		return nil, protocol.CodeStopping
 	case !ok:
-		g.rejected.Add(1)
+		g.limits.CountRejection()
 		return nil, protocol.CodeLimit
 	}
 	ours, theirs := net.Pipe()
@@ -81,7 +82,7 @@ func (g gateway) Dial(ctx context.Context, addr string) (net.Conn, error) { retu
 
 func (g gateway) Enter(client net.Addr) (leave func(), ok bool) {
 	addr := sourceOf(client)
-	return func() { g.addrs.leave(addr) }, g.addrs.enter(addr)
+	return func() { g.limits.LeaveAddress(addr) }, g.limits.EnterAddress(addr)
 }
 
 func (g gateway) NeedsSecret() bool { return g.needsSecret() }
@@ -96,15 +97,38 @@ func (g gateway) Authorize(client net.Addr, secret string, cert *x509.Certificat
 	} else if a := g.cfg.Accounts.ByCertificate(cert); a != nil {
 		return asAccount + a.Name, false
 	}
-	g.unauthorized.Log(g.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", reason), slog.String("remote", client.String()))
+	g.logs.unauthorized.Log(g.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", reason), slog.String("remote", client.String()))
 	return "", barred
 }
 
 func (g gateway) Reloaded() <-chan struct{} { return g.accountsChanged.next() }
 
 func (g gateway) Refused(client net.Addr, key []byte, code protocol.Code) {
-	g.refused[code].Add(1)
+	g.counts.refused[code].Add(1)
 	if g.cfg.Audit.Wants(key) {
 		g.cfg.Audit.Add(key, &audit.Entry{Time: time.Now(), Client: "http", Code: code, Remote: client, Stranger: true})
 	}
+}
+
+// What the HTTP server for locks reads from this node without asking the active one.
+
+func (g gateway) Asked(key, nonce []byte) (value string, live bool) {
+	sh := g.shardOfKey(key)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.table.Asked(key, locktable.MakeNonce(nonce))
+}
+
+func (g gateway) Shares(key []byte, most int) []uint16 {
+	sh := g.shardOfKey(key)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.table.Shares(key, most)
+}
+
+func (g gateway) Ended(key []byte, token uint64) bool {
+	sh := g.shardOfKey(key)
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.table.Ended(key, token)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stile-lock/stile/server/config"
 	"github.com/stile-lock/stile/server/internal/accounts"
+	"github.com/stile-lock/stile/server/internal/connlimit"
 )
 
 // tenants is a node with the accounts busy and calm, which allows 4 connections, 3 of them from one address.
@@ -51,6 +52,17 @@ func (w tenants) dial(host byte, secret string) *talk {
 	return c
 }
 
+// restricted counts the connections over a limit. The node must be at rest.
+func (w tenants) restricted() (count int) {
+	synctest.Wait()
+	w.n.slots.each(func(c *conn) {
+		if c.limits.OverLimit() {
+			count++
+		}
+	})
+	return count
+}
+
 func (c *talk) wantNext(begins ...string) {
 	c.t.Helper()
 	for _, begin := range begins {
@@ -69,9 +81,9 @@ func TestRenewalsAndReleasesPassEveryLimitOfConnections(t *testing.T) {
 	}{
 		{"account", "busy", []byte{1, 2}, 3, "account busy has max-connections (2)"},
 		{"account over HTTP", "busy", []byte{0, 2}, 0, "account busy has max-connections (2)"},
-		{"address", "calm", []byte{1, 1, 1}, 1, tooManyOfAddress},
-		{"node", "calm", []byte{1, 2, 3, 4}, 5, tooMany},
-		{"node over HTTP", "calm", []byte{1, 2, 3, 4}, 0, tooMany},
+		{"address", "calm", []byte{1, 1, 1}, 1, connlimit.TooManyOfAddress},
+		{"node", "calm", []byte{1, 2, 3, 4}, 5, connlimit.TooMany},
+		{"node over HTTP", "calm", []byte{1, 2, 3, 4}, 0, connlimit.TooMany},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
 			withTenants(t, func(w tenants) {
@@ -99,8 +111,8 @@ func TestRenewalsAndReleasesPassEveryLimitOfConnections(t *testing.T) {
 				_ = first.nc.Close()
 				synctest.Wait()
 				c.want("A "+k+" 0 30", "A "+k+" 2")
-				c.hearNothing(2 * afterChange)
-				if s := w.n.Status(); s.Connections != len(tc.open) || !w.n.restricted.none() {
+				c.hearNothing(2 * connlimit.AfterChange)
+				if s := w.n.Status(); s.Connections != len(tc.open) || w.restricted() > 0 {
 					w.t.Errorf("after a place became free: %+v", s)
 				}
 			})
@@ -113,7 +125,7 @@ func TestWhatEndsARestrictedConnection(t *testing.T) {
 		for range 3 {
 			w.dial(1, "calm")
 		}
-		const limit = "E ? ? limit " + tooManyOfAddress
+		const limit = "E ? ? limit " + connlimit.TooManyOfAddress
 		w.dial(1, "").wantNext(limit, "closed")
 		for _, line := range []string{"P x", "K calm/k 1 5", "A calm/k 0 0", "nonsense"} {
 			w.dial(1, "").want(line, limit)
@@ -123,7 +135,7 @@ func TestWhatEndsARestrictedConnection(t *testing.T) {
 		}
 		served := w.dial(1, "calm")
 		served.want("R calm/k 1", "E R calm/k not-held")
-		served.hearNothing(afterChange - time.Second)
+		served.hearNothing(connlimit.AfterChange - time.Second)
 		served.wantNext("closed")
 	})
 }
@@ -164,7 +176,7 @@ func TestOneRequestOverTheLimitGetsAPlaceThatBecomesFree(t *testing.T) {
 				_ = leaving.nc.Close()
 				c.wantNext(want)
 				if want[0] == 'A' {
-					c.hearNothing(2 * afterChange)
+					c.hearNothing(2 * connlimit.AfterChange)
 					c.want("A busy/next 0 30", "A busy/next 2")
 				} else if held := w.n.Status().Held; held != 0 {
 					w.t.Errorf("a refused request has taken %d locks", held)
@@ -182,14 +194,14 @@ func TestAnAccountOverItsLimitLeavesThePlacesToOthers(t *testing.T) {
 		// The node is full, so this holder is restricted too. The flood must replace its own connections.
 		holder, began := w.dial(2, "calm"), time.Now()
 		flood := func() {
-			for range 3 * extraSlots {
+			for range 3 * connlimit.ExtraSlots {
 				c := w.dial(2, "busy")
 				go func() { _, _ = io.Copy(io.Discard, c.in) }()
 			}
 		}
 		flood()
 		holder.want("R calm/k 1", "E R calm/k not-held")
-		w.n.eachConn(func(c *conn) { c.cut() })
+		w.n.slots.each(func(c *conn) { c.cut() })
 		synctest.Wait()
 
 		flood()
@@ -204,7 +216,7 @@ func TestAnAccountOverItsLimitLeavesThePlacesToOthers(t *testing.T) {
 
 func TestRestrictedConnectionsThatDoNotReadGiveUpTheirSlots(t *testing.T) {
 	withTenants(t, func(w tenants) {
-		for range 4 + extraSlots {
+		for range 4 + connlimit.ExtraSlots {
 			w.dial(1, "busy").say("P unread")
 		}
 		w.dial(0, "calm").want("A calm/k 0 30", "A calm/k 1")
@@ -219,7 +231,7 @@ func TestRenewalsAndReleasesPassAPause(t *testing.T) {
 		c.want("A other 0 0", "E A other forbidden")
 		began := time.Now()
 		c.want("H 1 next busy", "H 1")
-		c.say("A busy/next 0 30 n1\nC busy/next n1\n" + strings.Repeat("A other 0 0\n", maxPostponed-2) + "P x")
+		c.say("A busy/next 0 30 n1\nC busy/next n1\n" + strings.Repeat("A other 0 0\n", connlimit.MaxPostponed-2) + "P x")
 		c.wantNext("P x")
 		c.want("K busy/k 1 60", "K busy/k 1 60")
 		c.want("R busy/k 1", "R busy/k 1")
