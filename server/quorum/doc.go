@@ -12,6 +12,7 @@
 //     of the list of peers decides
 //   - failback.go: when the role moves although nobody has asked for it
 //   - request.go: the handoff that an operator asks for
+//   - epoch.go: the epoch of the next tokens
 //   - table.go: the lock table as a product of the log
 //   - snapshot.go: snapshots of the table within the log
 //   - clock.go: how much of a lease is left when a node reads an old entry

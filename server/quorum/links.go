@@ -276,7 +276,7 @@ func (m *Member) hear(p *peer, said heartbeat) {
 	if said.ID == m.leader {
 		m.checkList(said.Applied)
 	}
-	m.noteEpoch(said.epoch())
+	m.epochs.learn(said.epoch())
 	before := p.differs
 	p.differs = m.differences(&said)
 	for _, text := range p.differs {
@@ -409,7 +409,7 @@ func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
 		ID: m.id, Empty: m.empty(), Eligible: m.couldLead(), Stalled: m.stalled,
 		Stopping: m.stopping, Role: m.Role(), Term: m.term,
-		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epoch.N)<<4 | uint64(m.epoch.Node), Timeout: uint64(m.cfg.FailureTimeout),
+		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epochs.known.N)<<4 | uint64(m.epochs.known.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,
 	}
 }

@@ -121,8 +121,7 @@ type Member struct {
 	version  int // of the cluster
 	progress progress
 	table    table
-	epoch    replication.Epoch // the highest known
-	taking   taking
+	epochs   epochs
 
 	// election.go
 	leaderHeard   Time
@@ -160,17 +159,6 @@ type seen struct {
 	epoch replication.Epoch
 }
 
-// taking is the epoch for the next tokens.
-type taking struct {
-	op     uint64 // of the request under way; 0: none
-	ops    uint64
-	epoch  replication.Epoch // taken and not used yet
-	start  uint32
-	since  Time // of the first request after the last success; 0: none
-	again  Time // after a failure
-	failed bool
-}
-
 // New returns a member with the state that Load has read. The state must have an identity, and pass
 // its Check.
 func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
@@ -183,7 +171,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, idleAt: now, wakeAt: math.MaxInt64,
-		epoch: cfg.Known, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
+		epochs: epochs{known: cfg.Known}, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
 		inDoubt: state.LostEnd, stalled: state.LostEnd,
 	}
 	for rank, listed := range cfg.Peers {
@@ -330,7 +318,7 @@ func (m *Member) step() {
 	m.reconfigure()
 	m.recordClock()
 	m.agreeOnVersion()
-	if m.taking.failed && m.table.serves() {
+	if m.epochs.failed && m.table.serves() {
 		m.takeEpoch() // WantEpoch comes again only after many more grants
 	}
 	var rounds contract.Rounds
@@ -413,64 +401,8 @@ func (m *Member) committed(entries []*pb.Entry) {
 	}
 }
 
-func (m *Member) noteEpoch(e replication.Epoch) {
-	if m.epoch.Less(e) {
-		m.epoch = e
-	}
-}
-
 func (m *Member) log(level slog.Level, text string, attrs ...slog.Attr) {
 	m.env.Log(level, text, attrs)
-}
-
-// takeEpoch asks for an epoch above all known ones.
-func (m *Member) takeEpoch() {
-	t := &m.taking
-	if t.op == 0 && m.now >= t.again {
-		t.ops++
-		t.op = t.ops
-		if t.since == 0 {
-			t.since = m.now
-		}
-		m.env.TakeEpoch(t.op, m.epoch.N, false)
-	}
-}
-
-// TookEpoch answers Environment.TakeEpoch; see contract.Member.TookEpoch.
-func (m *Member) TookEpoch(now Time, op uint64, e replication.Epoch, start uint32, err error) {
-	m.pass(now)
-	defer m.step()
-	t := &m.taking
-	if op != t.op {
-		return
-	}
-	t.op = 0
-	if err != nil {
-		if t.again = m.now + time.Second; !t.failed {
-			m.log(slog.LevelError, "an epoch can't be stored", slog.Any("error", err))
-		}
-		t.failed = true
-		return
-	}
-	t.failed, t.since = false, 0
-	if !m.epoch.Less(e) {
-		return // another node has taken a higher one meanwhile
-	}
-	t.epoch, t.start = e, start
-	if m.table.serves() {
-		m.table.useAhead(e, start)
-		t.epoch = replication.Epoch{}
-		m.noteEpoch(e)
-	}
-}
-
-// WantEpoch reports that most tokens of the present epoch are used.
-func (m *Member) WantEpoch(now Time) {
-	m.pass(now)
-	if m.table.serves() {
-		m.takeEpoch()
-	}
-	m.step()
 }
 
 // logger drops what the engine logs: the member logs what concerns people.

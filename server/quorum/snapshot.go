@@ -210,7 +210,7 @@ func (m *Member) takeRows(s *snapshot) (kind byte) {
 	case !s.begun:
 		s.begun, t.versionDue = true, t.version >= versions.Agreed
 		// Rows don't have the epoch.
-		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epoch})
+		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epochs.known})
 		return entryBegin
 	case len(s.buf) > 0:
 		length := lengthOfPart(s.buf)

@@ -30,7 +30,8 @@ const whyCannotLead = "it can't write its state directory"
 // cannotLead reports whether the disk keeps this node from being active. One that only lacks an epoch
 // still votes.
 func (m *Member) cannotLead() bool {
-	return m.stalled || !m.table.serves() && m.taking.since != 0 && m.now-m.taking.since > stallAfter
+	lacksEpoch := !m.table.serves() && m.epochs.stalled(m.now)
+	return m.stalled || lacksEpoch
 }
 
 // hasMajority reports whether this node belongs to a majority that can store changes.

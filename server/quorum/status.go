@@ -18,7 +18,7 @@ func (m *Member) Status() contract.Status {
 	t := &m.table
 	s := contract.Status{
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
-		Epoch: m.epoch.String(), KnownEpoch: m.epoch.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.taking.failed || m.cannotLead(),
+		Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.epochs.failed || m.cannotLead(),
 		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handoffs, StepDowns: m.stepDowns,
 		Syncing: !m.hasTable() && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}

@@ -235,7 +235,7 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 		}
 		switch rec.Kind {
 		case replication.EpochTaken:
-			m.noteEpoch(rec.Epoch)
+			m.epochs.learn(rec.Epoch)
 		case replication.TableChange:
 			c := &rec.Change
 			backdate(c, age)
@@ -257,16 +257,14 @@ func (m *Member) promote() {
 	if t.serves() || !t.complete {
 		return
 	}
-	if !m.epoch.Less(m.taking.epoch) {
+	if !m.epochs.hasNext() {
 		m.takeEpoch() // a standby has the next one ready, as that takes some writes
 		return
 	}
 	if m.state != raft.StateLeader || t.at < m.applied || t.term != m.term {
 		return
 	}
-	epoch, start := m.taking.epoch, m.taking.start
-	m.taking.epoch = replication.Epoch{}
-	m.noteEpoch(epoch)
+	epoch, start := m.epochs.useNext()
 	log := replication.NewLog(epoch, replication.Position{}, changesLog)
 	log.Append(&replication.Record{Kind: replication.EpochTaken, Epoch: epoch})
 	reader, err := log.NewReader()
