@@ -42,7 +42,7 @@ func (t *table) noteClock(e *pb.Entry) {
 // recordClock adds an empty change if there was no other for clockEvery.
 func (m *Member) recordClock() {
 	t := &m.table
-	if !t.serves() || m.handoff != nil || m.now < t.clockAt {
+	if !t.serves() || m.handoffs.underWay() || m.now < t.clockAt {
 		return
 	}
 	t.clockAt = m.now + clockEvery

@@ -8,10 +8,9 @@
 //
 //   - member.go: the state of a node, and how it drives the engine
 //   - links.go: which peers can be reached
-//   - election.go: when to become a candidate, step down, or hand the role off, so that the order
-//     of the list of peers decides
+//   - election.go: when to become a candidate or step down, so that the order of the list of peers decides
 //   - failback.go: when the role moves although nobody has asked for it
-//   - request.go: the handoff that an operator asks for
+//   - handoff.go: how the role is passed on, and to whom; the handoff that an operator asks for
 //   - epoch.go: the epoch of the next tokens
 //   - table.go: the lock table as a product of the log
 //   - snapshot.go: snapshots of the table within the log

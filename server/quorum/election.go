@@ -8,7 +8,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-	"go.etcd.io/raft/v3/tracker"
 
 	"github.com/stile-lock/stile/server/internal/contract"
 )
@@ -21,9 +20,6 @@ const (
 	// stepDownSlack is how much longer than the failure timeout an active node waits for a
 	// majority: answers that are on their way arrive in it.
 	stepDownSlack = 90 * time.Millisecond
-
-	// handoffTimeout is for how long clients are kept waiting for a handoff at most.
-	handoffTimeout = 500 * time.Millisecond
 )
 
 // receive passes a message to the engine.
@@ -251,7 +247,7 @@ func (m *Member) changed(s raft.SoftState) {
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:
 		m.tickedAt, m.ledTerm, m.resigned = m.now, m.term, ""
-		m.request = wish{keeps: m.now < m.request.offeredUntil}
+		m.handoffs.elected(m.now)
 		for _, p := range m.peers {
 			p.acked, p.upToDate, p.match = m.now, m.now, 0
 			p.failback = failback{tries: p.failback.tries, tryAfter: p.failback.tryAfter, pace: pace{entry: m.commit}}
@@ -264,15 +260,14 @@ func (m *Member) changed(s raft.SoftState) {
 
 // stepDown ends the role of the active node.
 func (m *Member) stepDown() {
-	gave := m.handoff != nil && m.handoff.sent
-	m.handoff = nil
+	gave := m.handoffs.end()
 	if !m.table.serves() {
 		return
 	}
 	why := cmp.Or(m.resigned, "another node is being elected, or was")
 	switch {
 	case gave:
-		m.handoffs++
+		m.handedOff++
 		why = "it handed off the role"
 	case m.leader != 0:
 		why = "another node was elected"
@@ -285,88 +280,6 @@ func (m *Member) stepDown() {
 	m.log(slog.LevelInfo, "this node is no longer active", slog.String("reason", why), slog.Bool("clients_reset", lost))
 }
 
-// handoff is the passing of the role to another node.
-type handoff struct {
-	to    *peer
-	why   string
-	began Time
-	sent  bool // the engine was told
-}
-
-// lead lets an active node pass its role on.
-func (m *Member) lead() {
-	if !m.table.serves() {
-		return
-	}
-	m.noteReady()
-	h := m.handoff
-	if h == nil {
-		to, why := m.successor()
-		if to == nil || m.now < m.handoffAfter {
-			return
-		}
-		if to != m.requested() && !m.stopping {
-			m.noteTry(to)
-		}
-		h = &handoff{to: to, why: why, began: m.now}
-		m.handoff = h
-		m.wake(m.now + handoffTimeout)
-		m.setMode() // nothing changes the table from here on
-	}
-	switch {
-	case m.now-h.began >= handoffTimeout || !h.sent && !m.eligible(h.to):
-		m.raft.TransferLeader(m.id) // this ends the attempt
-		m.handoff, m.handoffAfter = nil, m.now+m.cfg.FailureTimeout
-		m.log(slog.LevelWarn, "handoff aborted", slog.Int("peer", int(h.to.id)))
-	case !h.sent && m.table.settled():
-		h.sent = true
-		if h.to == m.requested() {
-			m.env.Send(h.to.id, []byte{payloadKeep})
-		}
-		m.raft.TransferLeader(h.to.said.ID)
-	}
-}
-
-// eligible reports whether the peer has the table, and can do at once what a member does.
-func (m *Member) eligible(p *peer) bool {
-	if !m.live(p) || m.now-p.heard > m.cfg.Heartbeat*5/2 || p.said.Stopping || !p.said.Eligible {
-		return false
-	}
-	ready := false
-	m.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
-		ready = ready || id == p.said.ID && pr.State == tracker.StateReplicate && pr.Match+maxLag >= m.commit
-	})
-	return ready
-}
-
-// maxLag is how many entries a successor may lack when the handoff begins.
-const maxLag = 64
-
-// successor is the node that is to be active instead of this one.
-func (m *Member) successor() (to *peer, why string) {
-	if p := m.requested(); p != nil {
-		return p, "an operator asked for it"
-	}
-	if m.stopping {
-		return m.best(m.eligible), "this node stops"
-	}
-	if m.space.short {
-		return m.best(m.failbackDue), "its disk is too full"
-	}
-	return m.best(m.failbackDue), "a node of higher priority is back"
-}
-
-// best is the member of highest priority for which ok holds, nil if there is none. Those that are behind come last.
-func (m *Member) best(ok func(*peer) bool) (best *peer) {
-	for _, p := range m.peers {
-		better := best == nil || m.behind(best) && !m.behind(p)
-		if better && slices.Contains(m.conf.GetVoters(), p.said.ID) && ok(p) {
-			best = p
-		}
-	}
-	return best
-}
-
 // answer returns how clients are answered, and the id of the active node for Redirect.
 func (m *Member) answer() (contract.Mode, uint8) {
 	if m.finished {
@@ -376,7 +289,7 @@ func (m *Member) answer() (contract.Mode, uint8) {
 		if m.stalled {
 			return contract.Refuse, 0 // a single node, which keeps its role
 		}
-		if m.handoff != nil || m.paused() {
+		if m.handoffs.underWay() || m.paused() {
 			return contract.Freeze, 0
 		}
 		return contract.Serve, 0

@@ -67,7 +67,7 @@ func (m *Member) failbackDelay(p *peer) time.Duration {
 	switch {
 	case m.space.short:
 		return m.cfg.FailureTimeout // a snapshot may free enough meanwhile
-	case p.rank > m.rank || m.request.keeps:
+	case p.rank > m.rank || m.handoffs.chosen:
 		return -1
 	}
 	return m.cfg.FailbackDelay

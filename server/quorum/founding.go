@@ -78,7 +78,7 @@ func nodesOf(conf *pb.ConfState) (nodes []uint8) {
 // Then it becomes a member, and an earlier identity of the same node is removed in the same step: so a
 // member that has forgotten what it acknowledged never counts.
 func (m *Member) reconfigure() {
-	if !m.table.serves() || m.handoff != nil || m.now < m.replaceAt || len(m.conf.GetVotersOutgoing()) > 0 {
+	if !m.table.serves() || m.handoffs.underWay() || m.now < m.replaceAt || len(m.conf.GetVotersOutgoing()) > 0 {
 		return
 	}
 	m.replaceAt = m.now + m.cfg.Heartbeat/4 // not with every message

@@ -243,7 +243,7 @@ func (m *Member) Receive(now Time, id uint8, payload []byte) {
 	if payload[0] == payloadRaft {
 		err = decodeRaft(payload, func(msg *pb.Message) { m.receive(p, msg) })
 	} else if payload[0] == payloadKeep {
-		m.request.offeredUntil = m.now + contract.RequestLasts
+		m.handoffs.offer(m.now)
 	} else if payload[0] == payloadSnapshot {
 		err = m.askedForSnapshot(payload)
 	} else {

@@ -130,9 +130,7 @@ type Member struct {
 	campaignAt    Time
 	backoff       int  // how often the time between two campaigns has doubled
 	quietUntil    Time // not to be a candidate before
-	handoff       *handoff
-	handoffAfter  Time
-	request       wish
+	handoffs      handoffs
 	stopping      bool
 	stopAt        Time
 	finished      bool // clients are told that this node stops
@@ -143,8 +141,8 @@ type Member struct {
 	modeSet bool
 	idleAt  Time // since when clients are neither served nor redirected; 0: they are
 
-	why, resigned                   string // the reasons for the role, and for giving it up
-	promotions, handoffs, stepDowns uint64
+	why, resigned                    string // the reasons for the role, and for giving it up
+	promotions, handedOff, stepDowns uint64
 
 	seen    seen
 	told    heartbeat // as last sent to all
@@ -329,7 +327,7 @@ func (m *Member) step() {
 		}
 		m.elect()
 		m.catchUp()
-		m.lead()
+		m.advanceHandoff()
 		m.propose()
 		if !m.raft.HasReady() {
 			break

@@ -137,7 +137,7 @@ func (m *Member) nextRows() *snapshot {
 	if s != nil && (len(s.buf) > 0 || !s.begun) {
 		return s
 	}
-	if m.handoff != nil {
+	if m.handoffs.underWay() {
 		return nil // the successor goes on with it
 	}
 	earlierRowsLost := s != nil && s.read < s.readTo && m.awaitsSnapshot()

@@ -281,7 +281,7 @@ func (m *Member) promote() {
 	m.why = "it was elected by a majority"
 	if len(m.peers) == 0 {
 		m.why = "it is the only node"
-	} else if m.request.keeps {
+	} else if m.handoffs.chosen {
 		m.why = "an operator chose this node"
 	}
 	m.log(slog.LevelInfo, "this node is active", slog.String("reason", m.why), slog.String("epoch", epoch.String()))
@@ -331,7 +331,7 @@ func (m *Member) propose() {
 		return
 	}
 	var rounds contract.Rounds
-	for t.serves() && m.state == raft.StateLeader && (m.handoff == nil || !m.handoff.sent) {
+	for t.serves() && m.state == raft.StateLeader && !m.handoffs.sent() {
 		if m.spins(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
 			return
 		}
