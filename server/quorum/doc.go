@@ -11,6 +11,7 @@
 //   - election.go: when to become a candidate or step down, so that the order of the list of peers decides
 //   - failback.go: when the role moves although nobody has asked for it
 //   - handoff.go: how the role is passed on, and to whom; the handoff that an operator asks for
+//   - stop.go: what a node waits for before its process ends
 //   - epoch.go: the epoch of the next tokens
 //   - table.go: the lock table as a product of the log
 //   - snapshot.go: snapshots of the table within the log

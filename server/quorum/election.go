@@ -3,7 +3,6 @@ package quorum
 import (
 	"cmp"
 	"log/slog"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -181,7 +180,7 @@ func (m *Member) elect() {
 	if m.leaderlessAt == 0 {
 		m.noLeader()
 	}
-	if !m.hasMajority() || m.cannotLead() || m.stopping && len(m.peers) > 0 {
+	if !m.hasMajority() || m.cannotLead() || m.stop.begun() && len(m.peers) > 0 {
 		m.campaignAt, m.backoff = 0, 0
 		return
 	}
@@ -282,7 +281,7 @@ func (m *Member) stepDown() {
 
 // answer returns how clients are answered, and the id of the active node for Redirect.
 func (m *Member) answer() (contract.Mode, uint8) {
-	if m.finished {
+	if m.stop.endedAlone() {
 		return contract.Ending, 0
 	}
 	if m.table.serves() {
@@ -375,35 +374,6 @@ func (m *Member) useMode(mode contract.Mode, at uint8) {
 		addr = m.Addr(at)
 	}
 	m.table.to.SetMode(mode, addr)
-}
-
-// stop lets the process end when another node is active, or none can be. It also waits for the repair of lost files.
-func (m *Member) stop() {
-	if !m.stopping || m.done {
-		return
-	}
-	another := !m.table.serves() && m.mode == contract.Redirect
-	possible := m.hasMajority() && slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && !p.said.Stopping })
-	awaitsSuccessor := !another && possible
-	// The last active node tells the audit log which locks are held. It may have lost its table with its role.
-	awaitsTable := !another && m.lostTerm != 0 && m.table.at < m.applied
-	if (awaitsSuccessor || awaitsTable || m.disk.repairs()) && m.now < m.stopAt {
-		m.wake(min(m.stopAt, m.now+m.cfg.Heartbeat/4))
-		return
-	}
-	if m.disk.repairs() {
-		m.log(slog.LevelError, "stopping before the lost files of the log are written again",
-			slog.String("hint", "the next start will report a damaged log, and says what to do: "+whatADiscardCosts))
-	}
-	if !another {
-		m.finished = true
-		m.setMode()
-		if len(m.peers) > 0 {
-			m.log(slog.LevelWarn, "no node can take over", slog.String("reason", "no majority is left without this node; the locks stay on the disks"))
-		}
-	}
-	m.done = true
-	m.env.Done()
 }
 
 // silence is for how long no active node with a majority was heard: clients could not renew leases.

@@ -171,7 +171,7 @@ func (m *Member) beginHandoff() {
 	if to == nil || !m.handoffs.mayBegin(m.now) {
 		return
 	}
-	if to != m.requestedSuccessor() && !m.stopping {
+	if to != m.requestedSuccessor() && !m.stop.begun() {
 		m.noteTry(to)
 	}
 	m.handoffs.begin(to, why, m.now)
@@ -198,7 +198,7 @@ func (m *Member) successor() (to *peer, why string) {
 	if p := m.requestedSuccessor(); p != nil {
 		return p, "an operator asked for it"
 	}
-	if m.stopping {
+	if m.stop.begun() {
 		return m.best(m.eligible), "this node stops"
 	}
 	if m.space.short {

@@ -131,10 +131,7 @@ type Member struct {
 	backoff       int  // how often the time between two campaigns has doubled
 	quietUntil    Time // not to be a candidate before
 	handoffs      handoffs
-	stopping      bool
-	stopAt        Time
-	finished      bool // clients are told that this node stops
-	done          bool
+	stop          stop
 
 	mode    contract.Mode
 	modeAt  uint8
@@ -265,15 +262,6 @@ func (m *Member) Tick(now Time) {
 // KickAll reports that the log of changes has grown. It is safe for concurrent use.
 func (m *Member) KickAll() { m.env.Wake(0) }
 
-// Stop makes the node hand off its role; Environment.Done follows.
-func (m *Member) Stop(now Time) {
-	m.pass(now)
-	if !m.stopping {
-		m.stopping, m.stopAt = true, m.now+m.cfg.StopTimeout
-	}
-	m.step()
-}
-
 // pass sets the time. After a pause of the process, each peer gets a full failure timeout to be
 // heard again: its messages may be waiting.
 func (m *Member) pass(now Time) {
@@ -339,7 +327,7 @@ func (m *Member) step() {
 	m.trimTail()
 	m.read()
 	m.setMode()
-	m.stop()
+	m.advanceStop()
 	m.tell()
 }
 

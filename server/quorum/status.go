@@ -19,7 +19,7 @@ func (m *Member) Status() contract.Status {
 	s := contract.Status{
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
 		Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.epochs.failed || m.cannotLead(),
-		Sync: len(m.peers) > 0, Stopping: m.stopping, Promotions: m.promotions, Handoffs: m.handedOff, StepDowns: m.stepDowns,
+		Sync: len(m.peers) > 0, Stopping: m.stop.begun(), Promotions: m.promotions, Handoffs: m.handedOff, StepDowns: m.stepDowns,
 		Syncing: !m.hasTable() && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}
 	if m.idleAt != 0 {

@@ -35,7 +35,7 @@ func (s *State) Version() int { return max(s.version, versions.Oldest) }
 // member that is down or stops may come back with any release.
 func (m *Member) agreeOnVersion() {
 	t := &m.table
-	if !t.serves() || t.version >= m.cfg.MaxVersion || m.stopping || m.handoffs.underWay() {
+	if !t.serves() || t.version >= m.cfg.MaxVersion || m.stop.begun() || m.handoffs.underWay() {
 		return
 	}
 	for _, id := range slices.Concat(identities(m.conf), m.conf.GetVotersOutgoing()) {
