@@ -12,6 +12,7 @@
 //   - failback.go: when the role moves although nobody has asked for it
 //   - handoff.go: how the role is passed on, and to whom; the handoff that an operator asks for
 //   - stop.go: what a node waits for before its process ends
+//   - mode.go: whether clients are served, redirected, held or refused
 //   - epoch.go: the epoch of the next tokens
 //   - table.go: the lock table as a product of the log
 //   - snapshot.go: snapshots of the table within the log

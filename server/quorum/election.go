@@ -7,8 +7,6 @@ import (
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
-
-	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 const (
@@ -279,32 +277,6 @@ func (m *Member) stepDown() {
 	m.log(slog.LevelInfo, "this node is no longer active", slog.String("reason", why), slog.Bool("clients_reset", lost))
 }
 
-// answer returns how clients are answered, and the id of the active node for Redirect.
-func (m *Member) answer() (contract.Mode, uint8) {
-	if m.stop.endedAlone() {
-		return contract.Ending, 0
-	}
-	if m.table.serves() {
-		if m.stalled {
-			return contract.Refuse, 0 // a single node, which keeps its role
-		}
-		if m.handoffs.underWay() || m.paused() {
-			return contract.Freeze, 0
-		}
-		return contract.Serve, 0
-	}
-	if l := m.liveLeader(); l != nil && !l.said.Stopping {
-		return contract.Redirect, l.id
-	}
-	if l := m.witnessed(); l != nil {
-		return contract.Redirect, l.id
-	}
-	if m.hasMajority() || m.now-m.startedAt < m.cfg.StartupTimeout {
-		return contract.Hold, 0
-	}
-	return contract.Refuse, 0
-}
-
 // liveLeader is the other node that this one follows, nil if there is none or no connection with it.
 func (m *Member) liveLeader() *peer {
 	if l := m.peerOf(m.leader); l != nil && m.live(l) {
@@ -314,67 +286,6 @@ func (m *Member) liveLeader() *peer {
 }
 
 func (m *Member) reachesLeader() bool { return m.leader == m.id || m.liveLeader() != nil }
-
-// witnessed is the leader that a live peer follows, nil if there is none. This node may have lost only its
-// own connection with it, or not be a member yet.
-func (m *Member) witnessed() *peer {
-	// If the leader has ended, the others have noticed it by then.
-	if m.now-max(m.leaderReached, m.resumedAt) < m.cfg.FailureTimeout {
-		return nil
-	}
-	for _, p := range m.peers {
-		if l := m.byNode[nodeOf(p.said.Leader)]; p.said.Leader != 0 && m.live(p) && l != nil && !(m.live(l) && l.said.Stopping) {
-			return l
-		}
-	}
-	return nil
-}
-
-// CutOff reports whether the active node is out of reach; see contract.NodeMember.
-func (m *Member) CutOff() bool {
-	active := m.byNode[m.modeAt]
-	return m.mode == contract.Redirect && active != nil && !m.live(active)
-}
-
-// paused reports whether this process was paused, and has not heard from a majority since: another node
-// may have been elected. It could not confirm an answer then, and its clients would have to be reset.
-func (m *Member) paused() bool {
-	if len(m.peers) == 0 {
-		return false
-	}
-	// What had arrived during the pause is read in that time.
-	return m.now < m.resumedAt+m.cfg.Heartbeat/4 || !m.majority(func(p *peer) bool { return p.acked > m.resumedAt })
-}
-
-// upToDate reports whether this node has the lock table, and gets each change of it.
-func (m *Member) upToDate() bool {
-	return m.hasTable() && (m.counts(m.id) || m.isGuest()) && m.reachesLeader()
-}
-
-func (m *Member) setMode() {
-	if m.reachesLeader() {
-		m.leaderReached = m.now
-	}
-	mode, at := m.answer()
-	if mode == contract.Serve || mode == contract.Redirect && m.upToDate() {
-		m.idleAt = 0
-	} else if m.idleAt == 0 {
-		m.idleAt = m.now
-	}
-	m.useMode(mode, at)
-}
-
-func (m *Member) useMode(mode contract.Mode, at uint8) {
-	if m.modeSet && mode == m.mode && at == m.modeAt {
-		return
-	}
-	m.mode, m.modeAt, m.modeSet = mode, at, true
-	addr := ""
-	if mode == contract.Redirect {
-		addr = m.Addr(at)
-	}
-	m.table.to.SetMode(mode, addr)
-}
 
 // silence is for how long no active node with a majority was heard: clients could not renew leases.
 func (m *Member) silence() time.Duration { return m.now - m.leaderHeard }

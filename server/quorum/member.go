@@ -133,10 +133,7 @@ type Member struct {
 	handoffs      handoffs
 	stop          stop
 
-	mode    contract.Mode
-	modeAt  uint8
-	modeSet bool
-	idleAt  Time // since when clients are neither served nor redirected; 0: they are
+	clients clientMode
 
 	why, resigned                    string // the reasons for the role, and for giving it up
 	promotions, handedOff, stepDowns uint64
@@ -165,7 +162,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	// A majority that runs must not wait long for a node that doesn't.
 	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
 	m := &Member{
-		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, idleAt: now, wakeAt: math.MaxInt64,
+		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, clients: clientMode{idleSince: now}, wakeAt: math.MaxInt64,
 		epochs: epochs{known: cfg.Known}, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
 		inDoubt: state.LostEnd, stalled: state.LostEnd,
 	}

@@ -17,16 +17,14 @@ import (
 func (m *Member) Status() contract.Status {
 	t := &m.table
 	s := contract.Status{
-		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.mode.String(), Position: m.position(),
+		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.clients.mode.String(), Position: m.position(),
 		Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.epochs.failed || m.cannotLead(),
 		Sync: len(m.peers) > 0, Stopping: m.stop.begun(), Promotions: m.promotions, Handoffs: m.handedOff, StepDowns: m.stepDowns,
 		Syncing: !m.hasTable() && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}
-	if m.idleAt != 0 {
-		s.Idle = m.now - m.idleAt
-	}
-	if m.mode == contract.Redirect {
-		s.Active = int(m.modeAt)
+	s.Idle = m.clients.idleFor(m.now)
+	if m.clients.redirected() {
+		s.Active = int(m.clients.active)
 	}
 	if m.handoffs.underWay() {
 		s.Handoff = m.handoffs.current.why
@@ -124,7 +122,7 @@ func (m *Member) whyNoLeader() string {
 	switch {
 	case len(m.conf.GetVoters()) == 0:
 		return m.whyNoCluster()
-	case m.mode == contract.Redirect:
+	case m.clients.redirected():
 		return "another node is active, and sends this node no changes"
 	case m.hasMajority():
 		return "it waits for the election of an active node"

@@ -3,8 +3,6 @@ package quorum
 import (
 	"log/slog"
 	"slices"
-
-	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // stopStage is how far the stop of the node has come.
@@ -57,7 +55,7 @@ func (m *Member) advanceStop() {
 	if !m.stop.waits() {
 		return
 	}
-	hasSuccessor := !m.table.serves() && m.mode == contract.Redirect
+	hasSuccessor := !m.table.serves() && m.clients.redirected()
 	staysUp := func(p *peer) bool { return m.live(p) && !p.said.Stopping }
 	awaitsSuccessor := !hasSuccessor && m.hasMajority() && slices.ContainsFunc(m.peers, staysUp)
 	// The last active node tells the audit log which locks are held. It may have lost its table with its role.
