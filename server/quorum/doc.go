@@ -8,6 +8,7 @@
 //
 //   - member.go: the state of a node, and how it drives the engine
 //   - links.go: which peers can be reached
+//   - heartbeat.go: what a node tells its peers of itself, and when
 //   - election.go: when to become a candidate or step down, so that the order of the list of peers decides
 //   - failback.go: when the role moves although nobody has asked for it
 //   - handoff.go: how the role is passed on, and to whom; the handoff that an operator asks for

@@ -138,11 +138,8 @@ type Member struct {
 	why, resigned                    string // the reasons for the role, and for giving it up
 	promotions, handedOff, stepDowns uint64
 
-	seen    seen
-	told    heartbeat // as last sent to all
-	tellAt  Time
-	greeted heartbeat
-	hello   []byte
+	seen       seen
+	heartbeats heartbeats
 }
 
 // seen is the last other node that became active.
@@ -325,7 +322,7 @@ func (m *Member) step() {
 	m.read()
 	m.setMode()
 	m.advanceStop()
-	m.tell()
+	m.sendHeartbeats()
 }
 
 // spins counts a round of a loop, and ends the process if the loop has long made no progress. From then
