@@ -9,7 +9,8 @@
 //   - member.go: the state of a node, and how it drives the engine
 //   - links.go: which peers can be reached
 //   - heartbeat.go: what a node tells its peers of itself, and when
-//   - election.go: when to become a candidate or step down, so that the order of the list of peers decides
+//   - election.go: when to become a candidate, so that the order of the list of peers decides
+//   - stepdown.go: when the active node steps down, and why it says so
 //   - failback.go: when the role moves although nobody has asked for it
 //   - handoff.go: how the role is passed on, and to whom; the handoff that an operator asks for
 //   - stop.go: what a node waits for before its process ends

@@ -1,23 +1,15 @@
 package quorum
 
 import (
-	"cmp"
-	"log/slog"
 	"time"
 
 	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-const (
-	// electionStep is how much longer a node waits before it becomes a candidate than the next
-	// one above it in the list. That one has been elected by then, if it can be.
-	electionStep = 30 * time.Millisecond
-
-	// stepDownSlack is how much longer than the failure timeout an active node waits for a
-	// majority: answers that are on their way arrive in it.
-	stepDownSlack = 90 * time.Millisecond
-)
+// electionStep is how much longer a node waits before it becomes a candidate than the next
+// one above it in the list. That one has been elected by then, if it can be.
+const electionStep = 30 * time.Millisecond
 
 // receive passes a message to the engine.
 func (m *Member) receive(p *peer, msg *pb.Message) {
@@ -143,25 +135,7 @@ func (m *Member) majority(f func(p *peer) bool) bool {
 func (m *Member) elect() {
 	switch {
 	case m.state == raft.StateLeader:
-		if m.now-m.tickedAt >= m.cfg.Heartbeat || m.tickedAt < m.resumedAt {
-			m.tickedAt = m.now
-			// After a snapshot the engine sends a member nothing until it learns the outcome. A
-			// snapshot is only a position here, so sending it again costs nothing.
-			for _, id := range identities(m.conf) {
-				m.raft.ReportSnapshot(id, raft.SnapshotFailure)
-			}
-			m.raft.Tick()
-		}
-		if m.majority(func(p *peer) bool { return m.now-p.acked <= m.cfg.Heartbeat*5/2 }) {
-			m.leaderHeard = m.now
-		}
-		if !m.majority(func(p *peer) bool { return !p.gone && m.now-p.acked <= m.cfg.FailureTimeout+stepDownSlack }) {
-			m.resign("it reaches no majority")
-		} else if m.cannotLead() && len(m.conf.GetVoters()) > 1 {
-			m.resign(whyCannotLead)
-		} else if m.lasts(m.progress.at) {
-			m.standAside()
-		}
+		m.checkLeadership()
 		return
 	case m.leader != 0:
 		l := m.peerOf(m.leader)
@@ -208,15 +182,6 @@ func (m *Member) elect() {
 	_ = m.raft.Campaign()
 }
 
-// resign makes the engine give up the role of the leader.
-func (m *Member) resign(why string) {
-	m.resigned = why
-	// The first check only begins a period of the engine, in which nobody has answered yet.
-	for range 2 {
-		_ = m.raft.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
-	}
-}
-
 // allHeard reports whether there is a connection to each node of higher priority, or its process
 // does not run.
 func (m *Member) allHeard() bool {
@@ -243,7 +208,8 @@ func (m *Member) changed(s raft.SoftState) {
 	}
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:
-		m.tickedAt, m.ledTerm, m.resigned = m.now, m.term, ""
+		m.tickedAt, m.ledTerm = m.now, m.term
+		m.roles.elected()
 		m.handoffs.elected(m.now)
 		for _, p := range m.peers {
 			p.acked, p.upToDate, p.match = m.now, m.now, 0
@@ -253,28 +219,6 @@ func (m *Member) changed(s raft.SoftState) {
 		m.lostTerm = m.ledTerm
 		m.stepDown()
 	}
-}
-
-// stepDown ends the role of the active node.
-func (m *Member) stepDown() {
-	gave := m.handoffs.end()
-	if !m.table.serves() {
-		return
-	}
-	why := cmp.Or(m.resigned, "another node is being elected, or was")
-	switch {
-	case gave:
-		m.handedOff++
-		why = "it handed off the role"
-	case m.leader != 0:
-		why = "another node was elected"
-	}
-	if !gave {
-		m.stepDowns++
-	}
-	m.why = ""
-	lost := m.demote()
-	m.log(slog.LevelInfo, "this node is no longer active", slog.String("reason", why), slog.Bool("clients_reset", lost))
 }
 
 // liveLeader is the other node that this one follows, nil if there is none or no connection with it.

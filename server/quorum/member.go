@@ -135,8 +135,7 @@ type Member struct {
 
 	clients clientMode
 
-	why, resigned                    string // the reasons for the role, and for giving it up
-	promotions, handedOff, stepDowns uint64
+	roles roleChanges
 
 	seen       seen
 	heartbeats heartbeats

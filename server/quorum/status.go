@@ -19,7 +19,7 @@ func (m *Member) Status() contract.Status {
 	s := contract.Status{
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.clients.mode.String(), Position: m.position(),
 		Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.epochs.failed || m.cannotLead(),
-		Sync: len(m.peers) > 0, Stopping: m.stop.begun(), Promotions: m.promotions, Handoffs: m.handedOff, StepDowns: m.stepDowns,
+		Sync: len(m.peers) > 0, Stopping: m.stop.begun(), Promotions: m.roles.promotions, Handoffs: m.roles.handoffs, StepDowns: m.roles.stepDowns,
 		Syncing: !m.hasTable() && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}
 	s.Idle = m.clients.idleFor(m.now)
@@ -33,7 +33,7 @@ func (m *Member) Status() contract.Status {
 	l := m.liveLeader()
 	switch {
 	case t.serves():
-		s.Active, s.Reason = int(m.cfg.Self), m.why
+		s.Active, s.Reason = int(m.cfg.Self), m.roles.whyActive
 		m.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
 	case l != nil:
 		s.Active, s.Reason = int(l.id), "another node is active"

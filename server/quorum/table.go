@@ -277,14 +277,14 @@ func (m *Member) promote() {
 	t.to.SetLog(log)
 	now, gap := t.to.Now(), m.silence()
 	t.each(func(s *locktable.Shard) { s.Promote(now, gap) })
-	m.promotions++
-	m.why = "it was elected by a majority"
+	why := "it was elected by a majority"
 	if len(m.peers) == 0 {
-		m.why = "it is the only node"
+		why = "it is the only node"
 	} else if m.handoffs.chosen {
-		m.why = "an operator chose this node"
+		why = "an operator chose this node"
 	}
-	m.log(slog.LevelInfo, "this node is active", slog.String("reason", m.why), slog.String("epoch", epoch.String()))
+	m.roles.promoted(why)
+	m.log(slog.LevelInfo, "this node is active", slog.String("reason", why), slog.String("epoch", epoch.String()))
 	m.noteReady()
 }
 

@@ -1,0 +1,91 @@
+package quorum
+
+import (
+	"cmp"
+	"log/slog"
+	"time"
+
+	"go.etcd.io/raft/v3"
+	pb "go.etcd.io/raft/v3/raftpb"
+)
+
+// stepDownSlack is how much longer than the failure timeout an active node waits for a
+// majority: answers that are on their way arrive in it.
+const stepDownSlack = 90 * time.Millisecond
+
+// roleChanges is what operators learn of the times in which this node was active. Each end of such a time
+// counts once, as a handoff or as a step-down.
+type roleChanges struct {
+	whyActive   string // empty unless the node is active
+	whyResigned string // empty unless the node has resigned since its last election
+
+	promotions, handoffs, stepDowns uint64
+}
+
+func (r *roleChanges) elected()            { r.whyResigned = "" }
+func (r *roleChanges) resigned(why string) { r.whyResigned = why }
+
+func (r *roleChanges) promoted(why string) {
+	r.promotions++
+	r.whyActive = why
+}
+
+// demoted counts the end of the active role, and returns its reason.
+func (r *roleChanges) demoted(handedOff, anotherLeads bool) (why string) {
+	r.whyActive = ""
+	if handedOff {
+		r.handoffs++
+		return "it handed off the role"
+	}
+	r.stepDowns++
+	if anotherLeads {
+		return "another node was elected"
+	}
+	return cmp.Or(r.whyResigned, "another node is being elected, or was")
+}
+
+// checkLeadership has the leader send the engine's heartbeats, and resign if it can't commit changes. Safety does
+// not rest on that, as no answer leaves without a majority. But its clients would wait in vain.
+func (m *Member) checkLeadership() {
+	if m.now-m.tickedAt >= m.cfg.Heartbeat || m.tickedAt < m.resumedAt {
+		m.tickedAt = m.now
+		// After a snapshot the engine sends a member nothing until it learns the outcome. A
+		// snapshot is only a position here, so sending it again costs nothing.
+		for _, id := range identities(m.conf) {
+			m.raft.ReportSnapshot(id, raft.SnapshotFailure)
+		}
+		m.raft.Tick()
+	}
+	if m.majority(func(p *peer) bool { return m.now-p.acked <= m.cfg.Heartbeat*5/2 }) {
+		m.leaderHeard = m.now
+	}
+	answers := func(p *peer) bool { return !p.gone && m.now-p.acked <= m.cfg.FailureTimeout+stepDownSlack }
+	switch {
+	case !m.majority(answers):
+		m.resign("it reaches no majority")
+	case m.cannotLead() && len(m.conf.GetVoters()) > 1:
+		m.resign(whyCannotLead)
+	case m.lasts(m.progress.at):
+		m.standAside()
+	}
+}
+
+// resign makes the engine give up the role of the leader.
+func (m *Member) resign(why string) {
+	m.roles.resigned(why)
+	// The first check only begins a period of the engine, in which nobody has answered yet.
+	for range 2 {
+		_ = m.raft.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
+	}
+}
+
+// stepDown ends the role of the active node.
+func (m *Member) stepDown() {
+	handedOff := m.handoffs.end()
+	if !m.table.serves() {
+		return
+	}
+	why := m.roles.demoted(handedOff, m.leader != 0)
+	clientsReset := m.demote()
+	m.log(slog.LevelInfo, "this node is no longer active", slog.String("reason", why), slog.Bool("clients_reset", clientsReset))
+}
