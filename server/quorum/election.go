@@ -11,6 +11,66 @@ import (
 // one above it in the list. That one has been elected by then, if it can be.
 const electionStep = 30 * time.Millisecond
 
+// campaignTimer says when a node without a leader becomes a candidate. It is set once for each loss of a
+// leader, so that later events can't put the election off for ever.
+type campaignTimer struct {
+	leaderlessAt Time // since when no leader is known; 0: one is
+	at           Time // of the next campaign; 0: the node could not win one
+	backoff      int  // how often the time between two campaigns has doubled
+	quietUntil   Time // the successor of a handoff is being elected until then
+}
+
+func (c *campaignTimer) leaderless() bool { return c.leaderlessAt != 0 }
+
+// leaderLost sets the timer to the node's turn, unless it had no leader before.
+func (c *campaignTimer) leaderLost(now, turn Time) {
+	if !c.leaderless() {
+		c.leaderlessAt = now
+		c.at = now + turn
+	}
+}
+
+func (c *campaignTimer) leaderFound() {
+	c.leaderlessAt = 0
+	c.quietUntil = 0
+	c.backoff = 0
+}
+
+// suspend stops the timer while the node could not win.
+func (c *campaignTimer) suspend() { c.at, c.backoff = 0, 0 }
+
+// resume returns the time of the next campaign. After suspend the node waits for its turn again.
+func (c *campaignTimer) resume(now, turn Time) Time {
+	if c.at == 0 {
+		c.at = now + turn
+	}
+	return max(c.at, c.quietUntil)
+}
+
+// keepQuiet allows no campaign before that time.
+func (c *campaignTimer) keepQuiet(until Time) { c.quietUntil = max(c.quietUntil, until) }
+
+// bringForward has the next campaign begin by that time.
+func (c *campaignTimer) bringForward(to Time) { c.at = min(c.at, to) }
+
+// skipOneTurn takes the turn of one node off the wait for the first campaign.
+func (c *campaignTimer) skipOneTurn(now Time) {
+	if c.backoff == 0 && c.at > now {
+		c.at -= electionStep
+	}
+}
+
+// postpone gives the election under way time to end. That time doubles with each attempt, up to about the
+// limit: a vote takes longer with slow disks or distant nodes.
+func (c *campaignTimer) postpone(now, round, turn, limit Time) (next Time) {
+	// Without the turn, two nodes that began at the same time would do so for ever.
+	c.at = now + (round+turn)<<c.backoff
+	if round<<c.backoff < limit {
+		c.backoff++
+	}
+	return c.at
+}
+
 // receive passes a message to the engine.
 func (m *Member) receive(p *peer, msg *pb.Message) {
 	if msg.GetTo() != m.id || nodeOf(msg.GetFrom()) != p.id {
@@ -46,7 +106,7 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 			}
 		}
 	case pb.MsgTimeoutNow:
-		m.quietUntil = m.now + handoffTimeout
+		m.campaign.keepQuiet(m.now + handoffTimeout)
 	case pb.MsgPreVote, pb.MsgVote:
 		handoff := len(msg.GetContext()) > 0 // then the candidate has the whole log
 		if !handoff && m.awaitsLogCheck() {
@@ -60,7 +120,7 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		if msg.GetType() == pb.MsgVote && msg.GetTerm() > m.term {
 			m.postponeCampaign() // a majority is about to elect the sender
 			if handoff {
-				m.quietUntil = m.now + handoffTimeout
+				m.campaign.keepQuiet(m.now + handoffTimeout)
 			}
 		}
 	}
@@ -76,10 +136,7 @@ func (m *Member) forgetLeader() {
 
 func (m *Member) noLeader() {
 	m.leader = 0
-	if m.leaderlessAt == 0 {
-		m.leaderlessAt = m.now
-		m.campaignAt = m.now + m.turn()
-	}
+	m.campaign.leaderLost(m.now, m.turn())
 }
 
 // turn is how long this node leaves the election to the live nodes above it in the list.
@@ -90,7 +147,7 @@ func (m *Member) turn() (wait Time) {
 		}
 	}
 	if m.space.short {
-		wait += Time(len(m.cfg.Peers)) * electionStep // after all that have room
+		wait += m.allTurns() // after all that have room
 	}
 	if m.standsAside() {
 		wait += m.cfg.FailureTimeout // it is better than no active node
@@ -98,21 +155,18 @@ func (m *Member) turn() (wait Time) {
 	return wait
 }
 
-// postponeCampaign gives the election under way time to end. That time doubles with each attempt, up to
-// about the failure timeout: a vote takes longer with slow disks or distant nodes.
-func (m *Member) postponeCampaign() {
-	round := Time(len(m.cfg.Peers)) * electionStep
-	// Without the turn, two nodes that began at the same time would do so for ever.
-	m.campaignAt = m.now + (round+m.turn())<<m.backoff
-	if round<<m.backoff < m.cfg.FailureTimeout {
-		m.backoff++
-	}
+// allTurns is the time in which each node of the list has had its turn.
+func (m *Member) allTurns() Time { return Time(len(m.cfg.Peers)) * electionStep }
+
+// postponeCampaign gives the election under way time to end, and returns the time of the next one.
+func (m *Member) postponeCampaign() Time {
+	return m.campaign.postpone(m.now, m.allTurns(), m.turn(), m.cfg.FailureTimeout)
 }
 
 // refusedVote ends the turn of a candidate whose log is older than this node's.
 func (m *Member) refusedVote(p *peer) {
-	if m.leader == 0 && p.rank < m.rank && m.backoff == 0 && m.campaignAt > m.now {
-		m.campaignAt -= electionStep
+	if m.leader == 0 && p.rank < m.rank {
+		m.campaign.skipOneTurn(m.now)
 	}
 }
 
@@ -146,14 +200,15 @@ func (m *Member) elect() {
 		m.forgetLeader()
 		if lost {
 			// It may have handed the role off: its successor needs a moment to be elected.
-			m.quietUntil = max(m.quietUntil, m.now+Time(len(m.cfg.Peers))*electionStep)
+			m.campaign.keepQuiet(m.now + m.allTurns())
 		}
 	}
-	if m.leaderlessAt == 0 {
+	if !m.campaign.leaderless() {
 		m.noLeader()
 	}
-	if !m.hasMajority() || m.cannotLead() || m.stop.begun() && len(m.peers) > 0 {
-		m.campaignAt, m.backoff = 0, 0
+	leavesCluster := m.stop.begun() && len(m.peers) > 0
+	if !m.hasMajority() || m.cannotLead() || leavesCluster {
+		m.campaign.suspend()
 		return
 	}
 	if !m.disk.idle() {
@@ -161,14 +216,11 @@ func (m *Member) elect() {
 		// leave nodes that are no longer empty, while none knows the members.
 		return
 	}
-	if m.campaignAt == 0 {
-		m.campaignAt = m.now + m.turn()
-	}
-	if at := max(m.campaignAt, m.quietUntil); m.now < at {
+	if at := m.campaign.resume(m.now, m.turn()); m.now < at {
 		m.wake(at)
 		return
 	}
-	if m.readsBack() && len(m.peers) > 0 && m.now-m.leaderlessAt < m.cfg.FailureTimeout {
+	if m.readsBack() && len(m.peers) > 0 && m.now-m.campaign.leaderlessAt < m.cfg.FailureTimeout {
 		return // a node that has the table could serve at once
 	}
 	if m.now-m.startedAt < m.cfg.StartupTimeout && !m.allHeard() {
@@ -177,8 +229,7 @@ func (m *Member) elect() {
 	if m.awaitsLogCheck() {
 		return
 	}
-	m.postponeCampaign()
-	m.wake(m.campaignAt)
+	m.wake(m.postponeCampaign())
 	_ = m.raft.Campaign()
 }
 
@@ -204,7 +255,7 @@ func (m *Member) changed(s raft.SoftState) {
 		if s.Lead != m.id {
 			m.leaderHeard = m.now
 		}
-		m.leaderlessAt, m.quietUntil, m.backoff = 0, 0, 0
+		m.campaign.leaderFound()
 	}
 	switch leads := s.RaftState == raft.StateLeader; {
 	case leads && !led:

@@ -262,9 +262,9 @@ func (m *Member) hear(p *peer, said heartbeat) {
 	if said.Role == contract.Active && p.said.Role != contract.Active {
 		m.seen = seen{said.ID, said.epoch()}
 	}
-	if m.leaderlessAt != 0 && said.Leader == 0 && p.said.Leader != 0 {
+	if m.campaign.leaderless() && said.Leader == 0 && p.said.Leader != 0 {
 		// It may have refused to vote, as it had not noticed the end of the leader.
-		m.campaignAt = min(m.campaignAt, m.now+m.turn())
+		m.campaign.bringForward(m.now + m.turn())
 	}
 	if said.ID != p.said.ID {
 		p.match = 0

@@ -126,10 +126,7 @@ type Member struct {
 	// election.go
 	leaderHeard   Time
 	leaderReached Time // when this node last was the leader, or had a connection with it
-	leaderlessAt  Time // since when no leader is known; 0: one is
-	campaignAt    Time
-	backoff       int  // how often the time between two campaigns has doubled
-	quietUntil    Time // not to be a candidate before
+	campaign      campaignTimer
 	handoffs      handoffs
 	stop          stop
 
@@ -159,7 +156,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, clients: clientMode{idleSince: now}, wakeAt: math.MaxInt64,
-		epochs: epochs{known: cfg.Known}, leaderlessAt: now, campaignAt: now, version: versions.Oldest, disk: disk{version: state.version},
+		epochs: epochs{known: cfg.Known}, campaign: campaignTimer{leaderlessAt: now, at: now}, version: versions.Oldest, disk: disk{version: state.version},
 		inDoubt: state.LostEnd, stalled: state.LostEnd,
 	}
 	for rank, listed := range cfg.Peers {
