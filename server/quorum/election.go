@@ -76,7 +76,7 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 	if msg.GetTo() != m.id || nodeOf(msg.GetFrom()) != p.id {
 		return // for an earlier identity of this node
 	}
-	if m.stalled {
+	if m.health.failed() {
 		return // see watchDisk
 	}
 	switch msg.GetType() {

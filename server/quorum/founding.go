@@ -37,7 +37,7 @@ func (m *Member) found(conf *pb.ConfState) {
 // the list does so, or the one that an operator has chosen. It waits for a late node, because that node
 // may know a cluster.
 func (m *Member) foundIfNew() {
-	if founder := m.empty() && m.rank == 0 || m.detached(); !founder || m.inDoubt {
+	if founder := m.empty() && m.rank == 0 || m.detached(); !founder || m.health.inDoubt() {
 		return
 	}
 	var others []uint64

@@ -61,7 +61,7 @@ func (m *Member) couldLead() bool {
 
 func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
-		ID: m.id, Empty: m.empty(), Eligible: m.couldLead(), Stalled: m.stalled,
+		ID: m.id, Empty: m.empty(), Eligible: m.couldLead(), Stalled: m.health.failed(),
 		Stopping: m.stop.begun(), Role: m.Role(), Term: m.term,
 		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epochs.known.N)<<4 | uint64(m.epochs.known.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,

@@ -102,8 +102,7 @@ type Member struct {
 	readAt    Time     // the next read is not before
 	conf      *pb.ConfState
 	space     space
-	inDoubt   bool   // the log has lost its end: see resolveDoubt
-	stalled   bool   // see watchDisk
+	health    logHealth
 	unchecked bool   // conf was not compared with the list of peers yet
 	checkAt   uint64 // it is when this entry is applied; 0: unknown
 	replaceAt Time   // when the members may be changed again
@@ -157,7 +156,7 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	m := &Member{
 		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, clients: clientMode{idleSince: now}, wakeAt: math.MaxInt64,
 		epochs: epochs{known: cfg.Known}, campaign: campaignTimer{leaderlessAt: now, at: now}, version: versions.Oldest, disk: disk{version: state.version},
-		inDoubt: state.LostEnd, stalled: state.LostEnd,
+		health: healthOf(state),
 	}
 	for rank, listed := range cfg.Peers {
 		id := listed.ID
@@ -257,7 +256,7 @@ func (m *Member) KickAll() { m.env.Wake(0) }
 func (m *Member) pass(now Time) {
 	if now-m.now > m.cfg.Heartbeat {
 		m.resumedAt = now
-		if !m.stalled {
+		if !m.health.failed() {
 			m.disk.began += now - m.now // the write may have ended during the pause
 		}
 	}

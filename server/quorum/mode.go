@@ -73,7 +73,7 @@ func (m *Member) modeForClients() (contract.Mode, uint8) {
 		return contract.Ending, 0
 	}
 	if m.table.serves() {
-		if m.stalled {
+		if m.health.failed() {
 			return contract.Refuse, 0 // a single node, which keeps its role
 		}
 		if m.handoffs.underWay() || m.paused() {

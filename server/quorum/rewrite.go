@@ -17,13 +17,13 @@ const whyInDoubt = "its log has lost its end, so it does not vote before an acti
 // resolveDoubt discards a log that has lost its end, when another node is active without this one. The
 // lost part may have had a vote, or changes that only this node and the active one had.
 func (m *Member) resolveDoubt() {
-	if !m.inDoubt {
+	if !m.health.inDoubt() {
 		return
 	}
 	for _, p := range m.peers {
 		// A node that needs this one for its majority has stepped down by then.
 		if m.live(p) && p.said.Role == contract.Active && p.heard-m.startedAt > 2*m.cfg.FailureTimeout {
-			m.inDoubt, m.stalled = false, false
+			m.health.endDoubt()
 			m.discard()
 			return
 		}
@@ -34,7 +34,7 @@ func (m *Member) resolveDoubt() {
 // Config.Rewrite, as soon as it has all of it in memory.
 func (m *Member) FilesLost(now Time) {
 	m.pass(now)
-	m.disk.rewrite = !m.inDoubt // a new file would pass for a whole log
+	m.disk.rewrite = !m.health.inDoubt() // a new file would pass for a whole log
 	m.disk.rewriteAt = m.applied
 	m.askForSnapshot()
 	m.step()

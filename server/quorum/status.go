@@ -38,14 +38,14 @@ func (m *Member) Status() contract.Status {
 	case l != nil:
 		s.Active, s.Reason = int(l.id), "another node is active"
 		behind := l.said.Applied - min(l.said.Applied, t.at)
-		s.Lag, s.NoData = &behind, m.lasts(m.progress.appliedAt) && !m.stalled
+		s.Lag, s.NoData = &behind, m.lasts(m.progress.appliedAt) && !m.health.failed()
 	default:
 		s.Reason = m.whyNoLeader()
 	}
 	s.RoleReason = s.Reason
-	if m.inDoubt {
+	if m.health.inDoubt() {
 		s.Reason, s.CannotPersist, s.Problems = whyInDoubt, false, []string{whyInDoubt}
-	} else if m.stalled {
+	} else if m.health.failed() {
 		s.Reason = whyCannotLead
 	} else if m.removed() {
 		s.Reason, s.Problems = whyRemoved, []string{whyRemoved}
@@ -164,6 +164,6 @@ func (m *Member) Engine() contract.Engine {
 	return contract.Engine{
 		ID: m.id, Term: m.disk.hard.GetTerm(), Vote: m.disk.hard.GetVote(), Leader: m.leader, Commit: m.commit, Applied: m.applied,
 		Voters: m.conf.GetVoters(), Learners: m.conf.GetLearners(), Changing: len(m.conf.GetVotersOutgoing()) > 0,
-		Settled: m.table.serves() && m.table.settled(), InDoubt: m.inDoubt,
+		Settled: m.table.serves() && m.table.settled(), InDoubt: m.health.inDoubt(),
 	}
 }
