@@ -21,7 +21,8 @@
 //   - clock.go: how much of a lease is left when a node reads an old entry
 //   - storage.go: the log on the disk
 //   - tail.go, readback.go, enginelog.go: the part of it that is in memory, and how the rest is read
-//   - founding.go: the first configuration of a cluster, and members that have lost their disks
+//   - founding.go: the first configuration of a cluster, and the lists of peers that fit a log
+//   - membership.go: how members are added, replaced and removed
 //   - recovery.go: logs that have lost entries, and clusters that have lost their majority
 //   - rewrite.go, room.go: files that have lost data, and disks that are small
 //   - version.go: the cluster version

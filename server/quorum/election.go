@@ -181,7 +181,7 @@ func (m *Member) majority(f func(p *peer) bool) bool {
 		}
 		return len(voters) == 0 || count > len(voters)/2
 	}
-	return len(m.conf.GetVoters()) > 0 && most(m.conf.GetVoters()) && most(m.conf.GetVotersOutgoing())
+	return m.members.known() && most(m.members.conf.GetVoters()) && most(m.members.conf.GetVotersOutgoing())
 }
 
 // elect drives the engine's elections. Only a leader gets its ticks, so it never begins one by

@@ -102,7 +102,7 @@ func (m *Member) since(before Time, holds bool) Time {
 // awaitsFailback reports whether a standby is to get the role once it keeps up. Only changes can show that.
 func (m *Member) awaitsFailback() bool {
 	for _, p := range m.peers {
-		if m.failbackDelay(p) >= 0 && m.live(p) && p.said.Eligible && m.counts(p.said.ID) {
+		if m.failbackDelay(p) >= 0 && m.live(p) && p.said.Eligible && m.members.counts(p.said.ID) {
 			return true
 		}
 	}

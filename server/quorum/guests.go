@@ -34,7 +34,7 @@ func (p *peer) guest() bool { return p.guestAddr != "" }
 // dismiss forgets the guests that are silent and no members.
 func (m *Member) dismiss() {
 	m.peers = slices.DeleteFunc(m.peers, func(p *peer) bool {
-		if !p.guest() || m.now-p.heard < 2*m.cfg.FailureTimeout || slices.Contains(nodesOf(m.conf), p.id) {
+		if !p.guest() || m.now-p.heard < 2*m.cfg.FailureTimeout || slices.Contains(nodesOf(m.members.conf), p.id) {
 			return false
 		}
 		m.cut(p)
@@ -46,13 +46,13 @@ func (m *Member) dismiss() {
 // awaited reports whether the identity is that of a guest that waits to be listed.
 func (m *Member) awaited(id uint64) bool {
 	p := m.peerOf(id)
-	return p != nil && m.live(p) && slices.Contains(m.conf.GetLearners(), id)
+	return p != nil && m.live(p) && m.members.isLearner(id)
 }
 
 // isGuest reports whether this node is a learner that the active node does not list.
 func (m *Member) isGuest() bool {
 	l := m.liveLeader()
-	if l == nil || l.said.Peers == m.list || !slices.Contains(m.conf.GetLearners(), m.id) {
+	if l == nil || l.said.Peers == m.list || !m.members.isLearner(m.id) {
 		return false
 	}
 	theirs, _ := contract.Parse(l.said.Peers) // LinkUp has checked it

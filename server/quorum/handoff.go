@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -109,7 +108,7 @@ func (m *Member) HandOff(now Time, to int) (id uint8, err error) {
 		err = errors.New("no other node can take the role: " + needs)
 	}
 	p := m.best(func(p *peer) bool {
-		return (to == contract.AnyNode || to == int(p.id)) && m.counts(p.said.ID) && m.eligible(p)
+		return (to == contract.AnyNode || to == int(p.id)) && m.members.counts(p.said.ID) && m.eligible(p)
 	})
 	if p != nil {
 		m.handoffs.request(p, m.now)
@@ -211,7 +210,7 @@ func (m *Member) successor() (to *peer, why string) {
 func (m *Member) best(ok func(*peer) bool) (best *peer) {
 	for _, p := range m.peers {
 		better := best == nil || (m.behind(best) && !m.behind(p))
-		if better && slices.Contains(m.conf.GetVoters(), p.said.ID) && ok(p) {
+		if better && m.members.isVoter(p.said.ID) && ok(p) {
 			best = p
 		}
 	}

@@ -55,7 +55,7 @@ func (m *Member) couldLead() bool {
 	l := m.peerOf(m.leader)
 	// A learner must say so to get its vote. And renewals and releases are better than no active node.
 	leaderStops := l != nil && l.said.Stopping
-	anyDisk := !m.counts(m.id) || leaderStops
+	anyDisk := !m.members.counts(m.id) || leaderStops
 	return (anyDisk || !m.space.short) && m.hasTable() && !m.cannotLead() && !m.standsAside() && m.hasMajority()
 }
 

@@ -100,13 +100,10 @@ type Member struct {
 	disk      disk
 	reading   *reading // under way
 	readAt    Time     // the next read is not before
-	conf      *pb.ConfState
+	members   membership
 	space     space
 	health    logHealth
-	unchecked bool   // conf was not compared with the list of peers yet
-	checkAt   uint64 // it is when this entry is applied; 0: unknown
-	replaceAt Time   // when the members may be changed again
-	ignoredAt Time   // since when ignored is true; 0: it is false
+	ignoredAt Time // since when ignored is true; 0: it is false
 
 	// As the engine last said.
 	state   raft.StateType
@@ -183,7 +180,8 @@ func (m *Member) begin() {
 	ticks := int(2 * m.cfg.FailureTimeout / m.cfg.Heartbeat)
 	hard, conf, err := m.storage.InitialState()
 	must(err)
-	m.conf, m.term, m.commit = conf, hard.GetTerm(), hard.GetCommit()
+	m.members.load(conf)
+	m.term, m.commit = hard.GetTerm(), hard.GetCommit()
 	m.raft, err = raft.NewRawNode(&raft.Config{
 		ID: m.id, ElectionTick: max(ticks, 2), HeartbeatTick: 1,
 		Storage: m.storage, Applied: m.storage.older.last, AsyncStorageWrites: true,
@@ -207,7 +205,7 @@ func must(err error) {
 
 // empty reports whether the member was never part of a cluster.
 func (m *Member) empty() bool {
-	return len(m.conf.GetVoters())+len(m.conf.GetLearners()) == 0 && m.term == 0
+	return len(m.members.conf.GetVoters())+len(m.members.conf.GetLearners()) == 0 && m.term == 0
 }
 
 // Addr is the address of a node, also for clients. It is empty if it is unknown.
@@ -228,7 +226,7 @@ func (m *Member) Role() contract.Role {
 		return contract.Active
 	case m.state == raft.StateLeader:
 		return contract.Candidate
-	case len(m.conf.GetVoters()) == 0:
+	case !m.members.known():
 		return contract.Joining
 	}
 	return contract.Standby

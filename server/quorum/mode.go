@@ -130,5 +130,5 @@ func (m *Member) paused() bool {
 
 // upToDate reports whether this node has the lock table, and gets each change of it.
 func (m *Member) upToDate() bool {
-	return m.hasTable() && (m.counts(m.id) || m.isGuest()) && m.reachesLeader()
+	return m.hasTable() && (m.members.counts(m.id) || m.isGuest()) && m.reachesLeader()
 }

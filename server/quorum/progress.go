@@ -3,7 +3,6 @@ package quorum
 import (
 	"fmt"
 	"log/slog"
-	"slices"
 	"time"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -54,7 +53,7 @@ func (m *Member) noteAcknowledged(p *peer, msg *pb.Message) {
 	if msg.GetReject() || msg.GetIndex() <= p.match {
 		return
 	}
-	if p.match <= m.commit && slices.Contains(m.conf.GetVoters(), p.said.ID) {
+	if p.match <= m.commit && m.members.isVoter(p.said.ID) {
 		m.progress.at = m.now
 	}
 	p.match, p.matchedAt = msg.GetIndex(), m.now

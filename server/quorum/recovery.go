@@ -85,7 +85,7 @@ func (s *State) detach() {
 
 // detached reports whether the member has a log from ForceNewCluster, and no cluster yet.
 func (m *Member) detached() bool {
-	if len(m.conf.GetVoters()) > 0 {
+	if m.members.known() {
 		return false
 	}
 	last, err := m.storage.LastIndex()

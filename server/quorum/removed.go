@@ -29,7 +29,7 @@ func (m *Member) removed() bool {
 // recognizesCluster reports whether an identity in this node's log is the active node, or follows that node.
 // Identities are random, so no other cluster has them.
 func (m *Member) recognizesCluster() bool {
-	return slices.ContainsFunc(identities(m.conf), func(id uint64) bool {
+	return slices.ContainsFunc(identities(m.members.conf), func(id uint64) bool {
 		p := m.peerOf(id)
 		return p != nil && m.live(p) && p.said.Leader != 0
 	})
@@ -38,7 +38,7 @@ func (m *Member) recognizesCluster() bool {
 // dispensable reports whether nobody can need the log of this removed node: it has no entries yet, or it has no
 // vote and its cluster still serves.
 func (m *Member) dispensable() bool {
-	voters := slices.Concat(m.conf.GetVoters(), m.conf.GetVotersOutgoing())
+	voters := slices.Concat(m.members.conf.GetVoters(), m.members.conf.GetVotersOutgoing())
 	return len(voters) == 0 || !slices.Contains(voters, m.id) && m.recognizesCluster()
 }
 

@@ -81,7 +81,7 @@ func (m *Member) noteSnapshot(e *pb.Entry) {
 	t := &m.table
 	switch kindOf(e) {
 	case entryBegin:
-		t.begins = &pb.SnapshotMetadata{Index: new(e.GetIndex() - 1), ConfState: m.conf}
+		t.begins = &pb.SnapshotMetadata{Index: new(e.GetIndex() - 1), ConfState: m.members.conf}
 		t.open = true
 	case entryEnd:
 		t.open = false
@@ -102,12 +102,12 @@ func (m *Member) compact() {
 
 // newLearner reports whether the log begins before a learner was added. It refuses such a log.
 func (m *Member) newLearner() bool {
-	if len(m.conf.GetLearners()) == 0 {
+	if len(m.members.conf.GetLearners()) == 0 {
 		return false
 	}
 	_, base, err := m.storage.InitialState()
 	must(err)
-	return slices.ContainsFunc(m.conf.GetLearners(), func(id uint64) bool { return !slices.Contains(base.GetLearners(), id) })
+	return slices.ContainsFunc(m.members.conf.GetLearners(), func(id uint64) bool { return !slices.Contains(base.GetLearners(), id) })
 }
 
 // dueSnapshot returns the snapshot that the active node is to write now, nil if there is none.

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"fmt"
-	"slices"
 	"time"
 
 	"go.etcd.io/raft/v3"
@@ -20,7 +19,7 @@ func (m *Member) Status() contract.Status {
 		ID: m.cfg.Self, Rank: m.rank, Role: m.Role().String(), Mode: m.clients.mode.String(), Position: m.position(),
 		Epoch: m.epochs.known.String(), KnownEpoch: m.epochs.known.N, Active: -1, Complete: m.upToDate(), CannotPersist: m.epochs.failed || m.cannotLead(),
 		Sync: len(m.peers) > 0, Stopping: m.stop.begun(), Promotions: m.roles.promotions, Handoffs: m.roles.handoffs, StepDowns: m.roles.stepDowns,
-		Syncing: !m.hasTable() && len(m.conf.GetVoters()) > 0, Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
+		Syncing: !m.hasTable() && m.members.known(), Compacting: t.snap != nil, Peers: []contract.PeerStatus{},
 	}
 	s.Idle = m.clients.idleFor(m.now)
 	if m.clients.redirected() {
@@ -62,7 +61,7 @@ func (m *Member) Status() contract.Status {
 			silent := (m.now - p.heard).Round(time.Millisecond).Seconds()
 			v.SilentSeconds = &silent
 		}
-		if v.Reachable && !p.said.Empty && s.Active >= 0 && m.leader != 0 && !slices.Contains(m.conf.GetVoters(), p.said.ID) && !slices.Contains(m.conf.GetLearners(), p.said.ID) {
+		if v.Reachable && !p.said.Empty && s.Active >= 0 && m.leader != 0 && !m.members.isVoter(p.said.ID) && !m.members.isLearner(p.said.ID) {
 			v.Problem = "its log is that of a member that was replaced, or of another cluster: stop it, run stiled --discard-log, and start it again"
 			if p.guest() {
 				v.Problem = "it is no member, and not in --peers: stop it"
@@ -74,7 +73,7 @@ func (m *Member) Status() contract.Status {
 				behind = (m.now - p.upToDate).Round(time.Millisecond).Seconds()
 			}
 			v.LagSeconds = &behind
-			v.Replicating, v.Lag = v.Reachable && !p.said.Stalled && m.counts(p.said.ID), &lag
+			v.Replicating, v.Lag = v.Reachable && !p.said.Stalled && m.members.counts(p.said.ID), &lag
 			if v.Reachable && !v.Replicating {
 				v.Problem = "it has a new disk, and counts for no majority until it has the log"
 				if p.guest() {
@@ -120,7 +119,7 @@ func (m *Member) whyNoLeader() string {
 		incompatible = incompatible || m.incompatiblePeer(p)
 	}
 	switch {
-	case len(m.conf.GetVoters()) == 0:
+	case !m.members.known():
 		return m.whyNoCluster()
 	case m.clients.redirected():
 		return "another node is active, and sends this node no changes"
@@ -153,17 +152,11 @@ func (m *Member) whyNoCluster() string {
 	return "it waits for an active node that lists it, or for every node of --peers to begin a new cluster"
 }
 
-// counts reports whether the member can take part in any majority. During a change of the
-// configuration none can be sure to: the members before and after it must both agree.
-func (m *Member) counts(id uint64) bool {
-	return slices.Contains(m.conf.GetVoters(), id) && len(m.conf.GetVotersOutgoing()) == 0
-}
-
 // Engine returns the state of the consensus, for the simulator.
 func (m *Member) Engine() contract.Engine {
 	return contract.Engine{
 		ID: m.id, Term: m.disk.hard.GetTerm(), Vote: m.disk.hard.GetVote(), Leader: m.leader, Commit: m.commit, Applied: m.applied,
-		Voters: m.conf.GetVoters(), Learners: m.conf.GetLearners(), Changing: len(m.conf.GetVotersOutgoing()) > 0,
+		Voters: m.members.conf.GetVoters(), Learners: m.members.conf.GetLearners(), Changing: m.members.changing(),
 		Settled: m.table.serves() && m.table.settled(), InDoubt: m.health.inDoubt(),
 	}
 }

@@ -51,7 +51,7 @@ func (m *Member) checkLeadership() {
 		m.tickedAt = m.now
 		// After a snapshot the engine sends a member nothing until it learns the outcome. A
 		// snapshot is only a position here, so sending it again costs nothing.
-		for _, id := range identities(m.conf) {
+		for _, id := range identities(m.members.conf) {
 			m.raft.ReportSnapshot(id, raft.SnapshotFailure)
 		}
 		m.raft.Tick()
@@ -63,7 +63,7 @@ func (m *Member) checkLeadership() {
 	switch {
 	case !m.majority(answers):
 		m.resign("it reaches no majority")
-	case m.cannotLead() && len(m.conf.GetVoters()) > 1:
+	case m.cannotLead() && len(m.members.conf.GetVoters()) > 1:
 		m.resign(whyCannotLead)
 	case m.lasts(m.progress.at):
 		m.standAside()

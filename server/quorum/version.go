@@ -38,7 +38,7 @@ func (m *Member) agreeOnVersion() {
 	if !t.serves() || t.version >= m.cfg.MaxVersion || m.stop.begun() || m.handoffs.underWay() {
 		return
 	}
-	for _, id := range slices.Concat(identities(m.conf), m.conf.GetVotersOutgoing()) {
+	for _, id := range slices.Concat(identities(m.members.conf), m.members.conf.GetVotersOutgoing()) {
 		if p := m.peerOf(id); id != m.id && (p == nil || !m.live(p) || p.said.Stopping) {
 			return
 		}
