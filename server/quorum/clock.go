@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/internal/contract"
@@ -55,7 +54,7 @@ func (m *Member) recordClock() {
 
 // clusterClock is the latest time on the cluster's clock that this node knows of.
 func (m *Member) clusterClock() time.Duration {
-	if l := m.peerOf(m.leader); l != nil {
+	if l := m.peerOf(m.engine.leader); l != nil {
 		return max(m.table.clock, time.Duration(l.said.Clock)*time.Second)
 	}
 	return m.table.clock
@@ -63,7 +62,7 @@ func (m *Member) clusterClock() time.Duration {
 
 // knowsClock reports whether clusterClock is up to date. After a start or a pause it lacks the time that has passed.
 func (m *Member) knowsClock() bool {
-	if m.state == raft.StateLeader {
+	if m.engine.leads() {
 		return !m.paused()
 	}
 	l := m.liveLeader()

@@ -7,6 +7,7 @@
 // consensus itself is that of go.etcd.io/raft, which the comments call the engine. This package adds
 //
 //   - member.go: the state of a node, and how it drives the engine
+//   - engine.go: the engine, and what it last said
 //   - links.go: which peers can be reached
 //   - heartbeat.go: what a node tells its peers of itself, and when
 //   - election.go: when to become a candidate, so that the order of the list of peers decides

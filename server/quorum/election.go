@@ -89,19 +89,19 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		}
 	case pb.MsgApp, pb.MsgHeartbeat, pb.MsgSnap:
 		// Only these are signs of a leader.
-		if msg.GetTerm() >= m.term {
+		if msg.GetTerm() >= m.engine.term {
 			m.leaderHeard = m.now
 		}
 		if msg.GetType() == pb.MsgHeartbeat && !m.checkLog(msg) {
 			return
 		}
 	case pb.MsgAppResp, pb.MsgHeartbeatResp:
-		if msg.GetTerm() == m.term {
+		if msg.GetTerm() == m.engine.term {
 			p.acked = m.now
 			if msg.GetType() == pb.MsgAppResp {
 				m.noteAcknowledged(p, msg)
 			}
-			if msg.GetType() == pb.MsgAppResp && msg.GetIndex() >= m.commit {
+			if msg.GetType() == pb.MsgAppResp && msg.GetIndex() >= m.engine.commit {
 				p.upToDate = m.now
 			}
 		}
@@ -114,30 +114,26 @@ func (m *Member) receive(p *peer, msg *pb.Message) {
 		}
 		// The engine refuses to vote while it has a leader. So look again if that one is there:
 		// the candidate may have noticed its end first. And a leader that asks for votes is none.
-		if l := m.peerOf(m.leader); l == p || l != nil && l.ended {
+		if l := m.peerOf(m.engine.leader); l == p || l != nil && l.ended {
 			m.forgetLeader()
 		}
-		if msg.GetType() == pb.MsgVote && msg.GetTerm() > m.term {
+		if msg.GetType() == pb.MsgVote && msg.GetTerm() > m.engine.term {
 			m.postponeCampaign() // a majority is about to elect the sender
 			if handoff {
 				m.campaign.keepQuiet(m.now + handoffTimeout)
 			}
 		}
 	}
-	_ = m.raft.Step(msg) // an error says that the message is outdated
+	_ = m.engine.Step(msg) // an error says that the message is outdated
 }
 
 func (m *Member) forgetLeader() {
-	if m.state == raft.StateFollower && m.leader != 0 {
-		_ = m.raft.ForgetLeader()
+	if m.engine.forgetLeader() {
 		m.noLeader()
 	}
 }
 
-func (m *Member) noLeader() {
-	m.leader = 0
-	m.campaign.leaderLost(m.now, m.turn())
-}
+func (m *Member) noLeader() { m.campaign.leaderLost(m.now, m.turn()) }
 
 // turn is how long this node leaves the election to the live nodes above it in the list.
 func (m *Member) turn() (wait Time) {
@@ -165,7 +161,7 @@ func (m *Member) postponeCampaign() Time {
 
 // refusedVote ends the turn of a candidate whose log is older than this node's.
 func (m *Member) refusedVote(p *peer) {
-	if m.leader == 0 && p.rank < m.rank {
+	if m.engine.leader == 0 && p.rank < m.rank {
 		m.campaign.skipOneTurn(m.now)
 	}
 }
@@ -188,12 +184,12 @@ func (m *Member) majority(f func(p *peer) bool) bool {
 // itself, and chance decides nothing.
 func (m *Member) elect() {
 	switch {
-	case m.state == raft.StateLeader:
+	case m.engine.leads():
 		m.checkLeadership()
 		return
-	case m.leader != 0:
-		l := m.peerOf(m.leader)
-		lost := l != nil && l.said.Lost >= m.term
+	case m.engine.leader != 0:
+		l := m.peerOf(m.engine.leader)
+		lost := l != nil && l.said.Lost >= m.engine.term
 		if l != nil && !l.gone && !lost && m.now-m.leaderHeard < m.cfg.FailureTimeout {
 			return
 		}
@@ -230,7 +226,7 @@ func (m *Member) elect() {
 		return
 	}
 	m.wake(m.postponeCampaign())
-	_ = m.raft.Campaign()
+	_ = m.engine.Campaign()
 }
 
 // allHeard reports whether there is a connection to each node of higher priority, or its process
@@ -246,8 +242,7 @@ func (m *Member) allHeard() bool {
 
 // changed takes the new role in the engine.
 func (m *Member) changed(s raft.SoftState) {
-	led := m.state == raft.StateLeader
-	m.state, m.leader = s.RaftState, s.Lead
+	elected, deposed := m.engine.noteRole(s, m.now)
 	switch {
 	case s.Lead == 0:
 		m.noLeader()
@@ -257,30 +252,29 @@ func (m *Member) changed(s raft.SoftState) {
 		}
 		m.campaign.leaderFound()
 	}
-	switch leads := s.RaftState == raft.StateLeader; {
-	case leads && !led:
-		m.tickedAt, m.ledTerm = m.now, m.term
+	switch {
+	case elected:
 		m.roles.elected()
 		m.handoffs.elected(m.now)
 		for _, p := range m.peers {
-			p.acked, p.upToDate, p.match = m.now, m.now, 0
-			p.failback = failback{tries: p.failback.tries, tryAfter: p.failback.tryAfter, pace: pace{entry: m.commit}}
+			p.acked, p.upToDate = m.now, m.now
+			p.match = 0
+			p.failback = failback{tries: p.failback.tries, tryAfter: p.failback.tryAfter, pace: pace{entry: m.engine.commit}}
 		}
-	case led && !leads:
-		m.lostTerm = m.ledTerm
+	case deposed:
 		m.stepDown()
 	}
 }
 
 // liveLeader is the other node that this one follows, nil if there is none or no connection with it.
 func (m *Member) liveLeader() *peer {
-	if l := m.peerOf(m.leader); l != nil && m.live(l) {
+	if l := m.peerOf(m.engine.leader); l != nil && m.live(l) {
 		return l
 	}
 	return nil
 }
 
-func (m *Member) reachesLeader() bool { return m.leader == m.id || m.liveLeader() != nil }
+func (m *Member) reachesLeader() bool { return m.engine.leader == m.id || m.liveLeader() != nil }
 
 // silence is for how long no active node with a majority was heard: clients could not renew leases.
 func (m *Member) silence() time.Duration { return m.now - m.leaderHeard }

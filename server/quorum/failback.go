@@ -41,8 +41,8 @@ type failback struct {
 // timePace takes what the peer has confirmed by now.
 func (m *Member) timePace(p *peer) {
 	pace := &p.failback.pace
-	if pace.since == 0 && m.commit > pace.entry {
-		pace.entry, pace.since = m.commit, m.now
+	if pace.since == 0 && m.engine.commit > pace.entry {
+		pace.entry, pace.since = m.engine.commit, m.now
 	}
 	if pace.since != 0 && p.match >= pace.entry {
 		pace.late, pace.timed = m.now-pace.since, true
@@ -78,7 +78,7 @@ func (m *Member) noteReady() {
 	for _, p := range m.peers {
 		f := &p.failback
 		if !m.live(p) {
-			f.pace = pace{entry: m.commit}
+			f.pace = pace{entry: m.engine.commit}
 		}
 		m.timePace(p)
 		wanted := m.failbackDelay(p) >= 0

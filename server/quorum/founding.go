@@ -23,7 +23,7 @@ func (m *Member) found(conf *pb.ConfState) {
 	base.ConfState = conf
 	state := m.storage.State
 	m.disk.buf = appendBase(m.disk.buf, itemBase, base)
-	m.disk.add(&pb.Message{Term: new(m.term + 1), Commit: new(max(base.GetIndex(), state.older.last))})
+	m.disk.add(&pb.Message{Term: new(m.engine.term + 1), Commit: new(max(base.GetIndex(), state.older.last))})
 	m.disk.flush()
 	state.base, state.hard = base, m.disk.hard
 	m.setStorage(state)

@@ -151,7 +151,7 @@ func (m *Member) advanceHandoff() {
 	lostSuccessor := !h.sent && !m.eligible(h.to)
 	switch {
 	case timedOut || lostSuccessor:
-		m.raft.TransferLeader(m.id) // this ends the attempt
+		m.engine.TransferLeader(m.id) // this ends the attempt
 		m.handoffs.abort(m.now + m.cfg.FailureTimeout)
 		m.log(slog.LevelWarn, "handoff aborted", slog.Int("peer", int(h.to.id)))
 	case !h.sent && m.table.settled():
@@ -160,7 +160,7 @@ func (m *Member) advanceHandoff() {
 		if h.to == m.requestedSuccessor() {
 			m.env.Send(h.to.id, []byte{payloadKeep})
 		}
-		m.raft.TransferLeader(h.to.said.ID)
+		m.engine.TransferLeader(h.to.said.ID)
 	}
 }
 
@@ -184,9 +184,9 @@ func (m *Member) eligible(p *peer) bool {
 		return false
 	}
 	caughtUp := false
-	m.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
+	m.engine.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) {
 		if id == p.said.ID {
-			caughtUp = pr.State == tracker.StateReplicate && pr.Match+maxLag >= m.commit
+			caughtUp = pr.State == tracker.StateReplicate && pr.Match+maxLag >= m.engine.commit
 		}
 	})
 	return caughtUp

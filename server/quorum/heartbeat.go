@@ -52,7 +52,7 @@ func (m *Member) Hello() []byte { return m.heartbeats.helloOf(m.heartbeat()) }
 
 // couldLead reports whether the active node may hand its role to this one.
 func (m *Member) couldLead() bool {
-	l := m.peerOf(m.leader)
+	l := m.peerOf(m.engine.leader)
 	// A learner must say so to get its vote. And renewals and releases are better than no active node.
 	leaderStops := l != nil && l.said.Stopping
 	anyDisk := !m.members.counts(m.id) || leaderStops
@@ -62,8 +62,8 @@ func (m *Member) couldLead() bool {
 func (m *Member) heartbeat() heartbeat {
 	return heartbeat{
 		ID: m.id, Empty: m.empty(), Eligible: m.couldLead(), Stalled: m.health.failed(),
-		Stopping: m.stop.begun(), Role: m.Role(), Term: m.term,
-		Leader: m.leader, Lost: m.lostTerm, Applied: m.table.at, Epoch: uint64(m.epochs.known.N)<<4 | uint64(m.epochs.known.Node), Timeout: uint64(m.cfg.FailureTimeout),
+		Stopping: m.stop.begun(), Role: m.Role(), Term: m.engine.term,
+		Leader: m.engine.leader, Lost: m.engine.lostTerm, Applied: m.table.at, Epoch: uint64(m.epochs.known.N)<<4 | uint64(m.epochs.known.Node), Timeout: uint64(m.cfg.FailureTimeout),
 		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,
 	}
 }

@@ -112,7 +112,7 @@ func (m *Member) lost(p *peer, l *link) {
 	q.buf = bytes.Buffer{}
 	q.mu.Unlock()
 	if p.said.ID != 0 {
-		m.raft.ReportUnreachable(p.said.ID)
+		m.engine.ReportUnreachable(p.said.ID)
 	}
 }
 
@@ -273,7 +273,7 @@ func (m *Member) hear(p *peer, said heartbeat) {
 		p.failback.tries, p.failback.tryAfter = 0, 0
 	}
 	p.said, p.saidAt = said, m.now
-	if said.ID == m.leader {
+	if said.ID == m.engine.leader {
 		m.checkList(said.Applied)
 	}
 	m.epochs.learn(said.epoch())
@@ -306,7 +306,7 @@ func (m *Member) differences(said *heartbeat) (all []string) {
 func (m *Member) send(msg *pb.Message) {
 	p := m.peerOf(msg.GetTo())
 	if p == nil || !p.out.up {
-		m.raft.ReportUnreachable(msg.GetTo())
+		m.engine.ReportUnreachable(msg.GetTo())
 		return
 	}
 	if msg.GetType() == pb.MsgPreVoteResp && msg.GetReject() {
@@ -335,7 +335,7 @@ func (m *Member) send(msg *pb.Message) {
 	}
 	q.mu.Unlock()
 	if !fits {
-		m.raft.ReportUnreachable(msg.GetTo())
+		m.engine.ReportUnreachable(msg.GetTo())
 		return
 	}
 	m.env.Kick(p.id)

@@ -2,7 +2,6 @@ package quorum
 
 import (
 	"cmp"
-	"fmt"
 	"iter"
 	"log/slog"
 	"math"
@@ -90,12 +89,11 @@ type Member struct {
 
 	now       Time
 	startedAt Time
-	tickedAt  Time // of the engine
 	resumedAt Time // the end of the last pause of the process
 	wakeAt    Time // the earliest time for which Wake was called
 	spun      bool // see spins
 
-	raft      *raft.RawNode
+	engine    engine
 	storage   *engineLog
 	disk      disk
 	reading   *reading // under way
@@ -105,14 +103,7 @@ type Member struct {
 	health    logHealth
 	ignoredAt Time // since when ignored is true; 0: it is false
 
-	// As the engine last said.
-	state   raft.StateType
-	term    uint64
-	leader  uint64 // identity, 0: none
-	commit  uint64
-	applied uint64 // entries that it has passed on as committed
-
-	ledTerm, lostTerm uint64 // the last term in which this member was the leader, and stepped down
+	applied uint64 // entries that the engine has passed on as committed
 
 	version  int // of the cluster
 	progress progress
@@ -181,15 +172,13 @@ func (m *Member) begin() {
 	hard, conf, err := m.storage.InitialState()
 	must(err)
 	m.members.load(conf)
-	m.term, m.commit = hard.GetTerm(), hard.GetCommit()
-	m.raft, err = raft.NewRawNode(&raft.Config{
+	m.engine.start(hard, &raft.Config{
 		ID: m.id, ElectionTick: max(ticks, 2), HeartbeatTick: 1,
 		Storage: m.storage, Applied: m.storage.older.last, AsyncStorageWrites: true,
 		MaxSizePerMsg: maxEntry, MaxCommittedSizePerReady: 1 << 20, MaxInflightMsgs: 256, MaxInflightBytes: 4 << 20,
 		CheckQuorum: true, PreVote: true, DisableProposalForwarding: true, StepDownOnRemoval: true,
 		Logger: logger{},
 	})
-	must(err)
 	m.table.begins, m.table.open = nil, false
 	// The engine passes on only what follows these.
 	m.committed(m.storage.older.controlEntries)
@@ -205,7 +194,7 @@ func must(err error) {
 
 // empty reports whether the member was never part of a cluster.
 func (m *Member) empty() bool {
-	return len(m.members.conf.GetVoters())+len(m.members.conf.GetLearners()) == 0 && m.term == 0
+	return len(m.members.conf.GetVoters())+len(m.members.conf.GetLearners()) == 0 && m.engine.term == 0
 }
 
 // Addr is the address of a node, also for clients. It is empty if it is unknown.
@@ -224,7 +213,7 @@ func (m *Member) Role() contract.Role {
 	switch {
 	case m.table.serves():
 		return contract.Active
-	case m.state == raft.StateLeader:
+	case m.engine.leads():
 		return contract.Candidate
 	case !m.members.known():
 		return contract.Joining
@@ -304,10 +293,10 @@ func (m *Member) step() {
 		m.catchUp()
 		m.advanceHandoff()
 		m.propose()
-		if !m.raft.HasReady() {
+		if !m.engine.HasReady() {
 			break
 		}
-		m.ready(m.raft.Ready())
+		m.ready(m.engine.Ready())
 		m.write()
 	}
 	m.write()
@@ -332,12 +321,12 @@ func (m *Member) spins(rounds *contract.Rounds, progress uint64, loop string) bo
 // ready does what the engine asks for.
 func (m *Member) ready(rd raft.Ready) {
 	if rd.HardState != nil {
-		m.term, m.commit = rd.GetTerm(), rd.GetCommit()
+		m.engine.noteHard(rd.HardState)
 	}
 	if rd.SoftState != nil {
 		m.changed(*rd.SoftState)
 	}
-	m.table.proposed(m.term, rd.Entries)
+	m.table.proposed(m.engine.term, rd.Entries)
 	for _, msg := range rd.Messages {
 		m.route(msg)
 	}
@@ -355,7 +344,7 @@ func (m *Member) route(msg *pb.Message) {
 			m.route(r)
 		}
 	case m.id:
-		_ = m.raft.Step(msg) // an error says that the message is outdated
+		_ = m.engine.Step(msg) // an error says that the message is outdated
 	default:
 		m.send(msg)
 	}
@@ -377,21 +366,3 @@ func (m *Member) committed(entries []*pb.Entry) {
 func (m *Member) log(level slog.Level, text string, attrs ...slog.Attr) {
 	m.env.Log(level, text, attrs)
 }
-
-// logger drops what the engine logs: the member logs what concerns people.
-type logger struct{}
-
-func (logger) Debug(...any)            {}
-func (logger) Debugf(string, ...any)   {}
-func (logger) Info(...any)             {}
-func (logger) Infof(string, ...any)    {}
-func (logger) Warning(...any)          {}
-func (logger) Warningf(string, ...any) {}
-func (logger) Error(...any)            {}
-func (logger) Errorf(string, ...any)   {}
-func (logger) Fatal(v ...any)          { panic(fmt.Sprint(v...)) }
-func (logger) Fatalf(s string, v ...any) {
-	panic(fmt.Sprintf(s, v...))
-}
-func (logger) Panic(v ...any)            { panic(fmt.Sprint(v...)) }
-func (logger) Panicf(s string, v ...any) { panic(fmt.Sprintf(s, v...)) }

@@ -108,7 +108,7 @@ func (m *Member) reconfigure() {
 		m.removeMember(&change)
 	}
 	if !change.empty() {
-		_ = m.raft.ProposeConfChange(&change.ConfChangeV2) // if it is dropped, the next try follows
+		_ = m.engine.ProposeConfChange(&change.ConfChangeV2) // if it is dropped, the next try follows
 		m.members.delayChange(m.now + m.cfg.FailureTimeout)
 	}
 }
@@ -173,7 +173,7 @@ func (m *Member) configure(e *pb.Entry) {
 		m.env.Fail(err.Error())
 		return
 	}
-	m.setConf(m.raft.ApplyConfChange(change))
+	m.setConf(m.engine.ApplyConfChange(change))
 	m.disk.flush() // after a power cut, the members of the old configuration may be gone
 	m.members.allowChange(m.now + m.cfg.Heartbeat/4)
 }
@@ -197,7 +197,7 @@ func (m *Member) setConf(conf *pb.ConfState) {
 	shrunk := len(conf.GetVoters()) < len(m.members.conf.GetVoters())
 	settled := len(conf.GetLearners())+len(conf.GetVotersOutgoing()) == 0
 	m.members.set(conf)
-	if m.leader != 0 && (shrunk || settled) {
+	if m.engine.leader != 0 && (shrunk || settled) {
 		voters := nodesOf(&pb.ConfState{Voters: conf.GetVoters()})
 		m.log(slog.LevelInfo, "members changed", slog.String("ids", fmt.Sprintf("%d", voters)))
 	}

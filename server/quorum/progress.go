@@ -53,7 +53,7 @@ func (m *Member) noteAcknowledged(p *peer, msg *pb.Message) {
 	if msg.GetReject() || msg.GetIndex() <= p.match {
 		return
 	}
-	if p.match <= m.commit && m.members.isVoter(p.said.ID) {
+	if p.match <= m.engine.commit && m.members.isVoter(p.said.ID) {
 		m.progress.at = m.now
 	}
 	p.match, p.matchedAt = msg.GetIndex(), m.now
@@ -64,14 +64,14 @@ func (m *Member) watchProgress() {
 	g := &m.progress
 	last, err := m.storage.LastIndex()
 	must(err)
-	if m.leader != m.id || m.commit != g.commit || last <= m.commit {
-		g.at, g.commit = m.now, m.commit
+	if m.engine.leader != m.id || m.engine.commit != g.commit || last <= m.engine.commit {
+		g.at, g.commit = m.now, m.engine.commit
 	}
 	if l := m.liveLeader(); l == nil || m.table.at != g.applied || m.table.at >= l.said.Applied {
 		g.appliedAt, g.applied = m.now, m.table.at
 	}
 	for _, p := range m.peers {
-		if m.leader != m.id || p.match >= m.commit || !m.live(p) {
+		if m.engine.leader != m.id || p.match >= m.engine.commit || !m.live(p) {
 			p.matchedAt = m.now
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"log/slog"
 	"slices"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
@@ -129,9 +128,8 @@ func (m *Member) ReadEnded(now Time) {
 	case !l.onlyOnDisk(from):
 	case len(r.entries) > 0:
 		l.addPage(r.entries, m.now+m.cfg.FailureTimeout)
-		if m.state == raft.StateLeader {
-			// The engine sends entries when a member answers.
-			_ = m.raft.Step(&pb.Message{Type: pb.MsgBeat.Enum(), From: new(raft.LocalAppendThread)})
+		if m.engine.leads() {
+			m.engine.beat() // it sends entries when a member answers
 		}
 	case m.table.at < from:
 		m.env.Fail("the files of the log have lost entries that this node needs for its lock table: " +

@@ -20,7 +20,7 @@ func (m *Member) checkLog(heartbeat *pb.Message) bool {
 	term, err := m.storage.Term(index)
 	differs := err == nil && heartbeat.LogTerm != nil && term != heartbeat.GetLogTerm()
 	switch {
-	case differs && index <= m.commit:
+	case differs && index <= m.engine.commit:
 		m.env.Fail(fmt.Sprintf("the cluster has lost changes that this node has as committed (entry %d), so locks may have two holders: "+
 			"another node's disk has lost data, or was restored from a backup; run stiled --discard-log here to join again", index))
 	case differs, errors.Is(err, raft.ErrUnavailable):

@@ -14,7 +14,7 @@ const whyRemoved = "another node is active, and does not count this node as a me
 
 // ignored reports whether a live peer is active, and this node has a log and follows no leader.
 func (m *Member) ignored() bool {
-	if m.leader != 0 || m.health.failed() || m.empty() || m.detached() {
+	if m.engine.leader != 0 || m.health.failed() || m.empty() || m.detached() {
 		return false
 	}
 	return slices.ContainsFunc(m.peers, func(p *peer) bool { return m.live(p) && p.said.Role == contract.Active })

@@ -73,7 +73,7 @@ func (m *Member) askedForSnapshot(payload []byte) error {
 	if n <= 0 {
 		return errMessage
 	}
-	if m.table.serves() && index <= m.commit {
+	if m.table.serves() && index <= m.engine.commit {
 		m.table.asked = max(m.table.asked, index)
 	}
 	return nil

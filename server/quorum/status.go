@@ -33,7 +33,7 @@ func (m *Member) Status() contract.Status {
 	switch {
 	case t.serves():
 		s.Active, s.Reason = int(m.cfg.Self), m.roles.whyActive
-		m.raft.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
+		m.engine.WithProgress(func(id uint64, _ raft.ProgressType, pr tracker.Progress) { match[id] = pr.Match })
 	case l != nil:
 		s.Active, s.Reason = int(l.id), "another node is active"
 		behind := l.said.Applied - min(l.said.Applied, t.at)
@@ -61,14 +61,14 @@ func (m *Member) Status() contract.Status {
 			silent := (m.now - p.heard).Round(time.Millisecond).Seconds()
 			v.SilentSeconds = &silent
 		}
-		if v.Reachable && !p.said.Empty && s.Active >= 0 && m.leader != 0 && !m.members.isVoter(p.said.ID) && !m.members.isLearner(p.said.ID) {
+		if v.Reachable && !p.said.Empty && s.Active >= 0 && m.engine.leader != 0 && !m.members.isVoter(p.said.ID) && !m.members.isLearner(p.said.ID) {
 			v.Problem = "its log is that of a member that was replaced, or of another cluster: stop it, run stiled --discard-log, and start it again"
 			if p.guest() {
 				v.Problem = "it is no member, and not in --peers: stop it"
 			}
 		}
 		if at, ok := match[p.said.ID]; ok {
-			lag, behind := m.commit-min(m.commit, at), 0.0
+			lag, behind := m.engine.commit-min(m.engine.commit, at), 0.0
 			if lag > 0 {
 				behind = (m.now - p.upToDate).Round(time.Millisecond).Seconds()
 			}
@@ -155,7 +155,7 @@ func (m *Member) whyNoCluster() string {
 // Engine returns the state of the consensus, for the simulator.
 func (m *Member) Engine() contract.Engine {
 	return contract.Engine{
-		ID: m.id, Term: m.disk.hard.GetTerm(), Vote: m.disk.hard.GetVote(), Leader: m.leader, Commit: m.commit, Applied: m.applied,
+		ID: m.id, Term: m.disk.hard.GetTerm(), Vote: m.disk.hard.GetVote(), Leader: m.engine.leader, Commit: m.engine.commit, Applied: m.applied,
 		Voters: m.members.conf.GetVoters(), Learners: m.members.conf.GetLearners(), Changing: m.members.changing(),
 		Settled: m.table.serves() && m.table.settled(), InDoubt: m.health.inDoubt(),
 	}

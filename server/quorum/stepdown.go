@@ -4,9 +4,6 @@ import (
 	"cmp"
 	"log/slog"
 	"time"
-
-	"go.etcd.io/raft/v3"
-	pb "go.etcd.io/raft/v3/raftpb"
 )
 
 // stepDownSlack is how much longer than the failure timeout an active node waits for a
@@ -47,14 +44,8 @@ func (r *roleChanges) demoted(handedOff, anotherLeads bool) (why string) {
 // checkLeadership has the leader send the engine's heartbeats, and resign if it can't commit changes. Safety does
 // not rest on that, as no answer leaves without a majority. But its clients would wait in vain.
 func (m *Member) checkLeadership() {
-	if m.now-m.tickedAt >= m.cfg.Heartbeat || m.tickedAt < m.resumedAt {
-		m.tickedAt = m.now
-		// After a snapshot the engine sends a member nothing until it learns the outcome. A
-		// snapshot is only a position here, so sending it again costs nothing.
-		for _, id := range identities(m.members.conf) {
-			m.raft.ReportSnapshot(id, raft.SnapshotFailure)
-		}
-		m.raft.Tick()
+	if m.engine.tickDue(m.now, m.cfg.Heartbeat, m.resumedAt) {
+		m.engine.tick(m.now, identities(m.members.conf))
 	}
 	if m.majority(func(p *peer) bool { return m.now-p.acked <= m.cfg.Heartbeat*5/2 }) {
 		m.leaderHeard = m.now
@@ -73,10 +64,7 @@ func (m *Member) checkLeadership() {
 // resign makes the engine give up the role of the leader.
 func (m *Member) resign(why string) {
 	m.roles.resigned(why)
-	// The first check only begins a period of the engine, in which nobody has answered yet.
-	for range 2 {
-		_ = m.raft.Step(&pb.Message{Type: pb.MsgCheckQuorum.Enum(), From: new(raft.LocalAppendThread)})
-	}
+	m.engine.resign()
 }
 
 // stepDown ends the role of the active node.
@@ -85,7 +73,7 @@ func (m *Member) stepDown() {
 	if !m.table.serves() {
 		return
 	}
-	why := m.roles.demoted(handedOff, m.leader != 0)
+	why := m.roles.demoted(handedOff, m.engine.leader != 0)
 	clientsReset := m.demote()
 	m.log(slog.LevelInfo, "this node is no longer active", slog.String("reason", why), slog.Bool("clients_reset", clientsReset))
 }

@@ -59,7 +59,7 @@ func (m *Member) advanceStop() {
 	staysUp := func(p *peer) bool { return m.live(p) && !p.said.Stopping }
 	awaitsSuccessor := !hasSuccessor && m.hasMajority() && slices.ContainsFunc(m.peers, staysUp)
 	// The last active node tells the audit log which locks are held. It may have lost its table with its role.
-	awaitsTable := !hasSuccessor && m.lostTerm != 0 && m.table.at < m.applied
+	awaitsTable := !hasSuccessor && m.engine.lostTerm != 0 && m.table.at < m.applied
 	if (awaitsSuccessor || awaitsTable || m.disk.repairs()) && m.now < m.stop.deadline {
 		m.wake(min(m.stop.deadline, m.now+m.cfg.Heartbeat/4))
 		return

@@ -7,7 +7,6 @@ import (
 	"math"
 	"time"
 
-	"go.etcd.io/raft/v3"
 	pb "go.etcd.io/raft/v3/raftpb"
 
 	"github.com/stile-lock/stile/server/internal/contract"
@@ -200,7 +199,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == entryVersion {
 		return m.applyVersion(e)
 	}
-	ofThisTerm := t.serves() && e.GetTerm() == m.ledTerm
+	ofThisTerm := t.serves() && e.GetTerm() == m.engine.ledTerm
 	own := ofThisTerm || t.at <= t.made
 	if known := own || kind == entryRows && t.complete; !known {
 		if err := m.applyRecords(e); err != nil {
@@ -261,7 +260,7 @@ func (m *Member) promote() {
 		m.takeEpoch() // a standby has the next one ready, as that takes some writes
 		return
 	}
-	if m.state != raft.StateLeader || t.at < m.applied || t.term != m.term {
+	if !m.engine.leads() || t.at < m.applied || t.term != m.engine.term {
 		return
 	}
 	epoch, start := m.epochs.useNext()
@@ -305,12 +304,12 @@ func (m *Member) demote() (lost bool) {
 	t.to.SetLog(nil)
 	lost = !t.settled()
 	if lost {
-		t.doubtedTerm = m.ledTerm
+		t.doubtedTerm = m.engine.ledTerm
 		t.to.Reset()
 		t.clear()
 		m.restart()
 	} else {
-		t.made = min(t.last, m.commit) // a majority may be ahead of this node's disk
+		t.made = min(t.last, m.engine.commit) // a majority may be ahead of this node's disk
 	}
 	t.log, t.reader, t.snap = nil, nil, nil
 	t.to.Committed(math.MaxUint64)
@@ -331,7 +330,7 @@ func (m *Member) propose() {
 		return
 	}
 	var rounds contract.Rounds
-	for t.serves() && m.state == raft.StateLeader && !m.handoffs.sent() {
+	for t.serves() && m.engine.leads() && !m.handoffs.sent() {
 		if m.spins(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
 			return
 		}
@@ -358,7 +357,7 @@ func (m *Member) propose() {
 			kind = m.takeRows(s)
 		}
 		t.buf[0], t.clockAt = kind, m.now+clockEvery
-		err = m.raft.Propose(append([]byte(nil), t.buf...))
+		err = m.engine.Propose(append([]byte(nil), t.buf...))
 		t.pending = append(t.pending, pos)
 		if err != nil {
 			// The engine has lost the role, and says so next. These changes are lost: see demote.
@@ -388,7 +387,7 @@ func (t *table) proposed(term uint64, entries []*pb.Entry) {
 func (m *Member) release() {
 	t := &m.table
 	done := 0
-	for done < len(t.sent) && t.sent[done].index <= m.commit {
+	for done < len(t.sent) && t.sent[done].index <= m.engine.commit {
 		done++
 	}
 	if done > 0 && t.serves() {
