@@ -11,8 +11,8 @@ import (
 // one above it in the list. That one has been elected by then, if it can be.
 const electionStep = 30 * time.Millisecond
 
-// campaignTimer says when a node without a leader becomes a candidate. It is set once for each loss of a
-// leader, so that later events can't put the election off for ever.
+// campaignTimer says when a node without a leader becomes a candidate. Nodes take turns in the order of the
+// list, so that the first one wins. Raft is safe whenever they begin: the timer decides only who is elected, and how soon.
 type campaignTimer struct {
 	leaderlessAt Time // since when no leader is known; 0: one is
 	at           Time // of the next campaign; 0: the node could not win one

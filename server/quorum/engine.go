@@ -7,8 +7,8 @@ import (
 	pb "go.etcd.io/raft/v3/raftpb"
 )
 
-// engine is the node of go.etcd.io/raft, with what it last said of itself in a Ready. The rules read this copy,
-// so they never act on a role or a commit whose other effects the member has not seen yet.
+// engine is the node of go.etcd.io/raft, with what it last said of itself in a Ready. The Raft node may be
+// ahead of this copy. The rules read the copy, because the table has followed only what a Ready has said.
 type engine struct {
 	*raft.RawNode
 

@@ -91,38 +91,39 @@ type Member struct {
 	startedAt Time
 	resumedAt Time // the end of the last pause of the process
 	wakeAt    Time // the earliest time for which Wake was called
-	spun      bool // see spins
+	livelock  bool // a loop has exceeded its rounds, and the process is ending
 
-	engine    engine
-	storage   *engineLog
-	disk      disk
-	reading   *reading // under way
-	readAt    Time     // the next read is not before
-	members   membership
-	space     space
-	health    logHealth
-	ignoredAt Time // since when ignored is true; 0: it is false
-
+	// The consensus.
+	engine  engine
+	members membership
 	applied uint64 // entries that the engine has passed on as committed
+	version int    // of the cluster
 
-	version  int // of the cluster
-	progress progress
-	table    table
-	epochs   epochs
+	// The log.
+	storage *engineLog
+	disk    disk
+	reading *reading // under way
+	readAt  Time     // the next read is not before
+	space   space
+	health  logHealth
 
-	// election.go
+	// The role.
 	leaderHeard   Time
 	leaderReached Time // when this node last was the leader, or had a connection with it
+	ignoredAt     Time // since when ignored is true; 0: it is false
 	campaign      campaignTimer
+	progress      progress
 	handoffs      handoffs
 	stop          stop
+	roles         roleChanges
 
+	// What clients get.
+	table   table
+	epochs  epochs
 	clients clientMode
 
-	roles roleChanges
-
-	seen       seen
 	heartbeats heartbeats
+	seen       seen
 }
 
 // seen is the last other node that became active.
@@ -142,9 +143,14 @@ func New(cfg Config, env Environment, t Table, state State, now Time) *Member {
 	// A majority that runs must not wait long for a node that doesn't.
 	cfg.StartupTimeout = min(cfg.StartupTimeout, 2*cfg.FailureTimeout)
 	m := &Member{
-		cfg: cfg, list: cfg.Peers.String(), env: env, id: state.ID, now: now, startedAt: now, leaderHeard: now, leaderReached: now, clients: clientMode{idleSince: now}, wakeAt: math.MaxInt64,
-		epochs: epochs{known: cfg.Known}, campaign: campaignTimer{leaderlessAt: now, at: now}, version: versions.Oldest, disk: disk{version: state.version},
-		health: healthOf(state),
+		cfg: cfg, env: env, id: state.ID, list: cfg.Peers.String(), version: versions.Oldest,
+		now: now, startedAt: now, leaderHeard: now, leaderReached: now, wakeAt: math.MaxInt64,
+
+		disk:     disk{version: state.version},
+		health:   healthOf(state),
+		campaign: campaignTimer{leaderlessAt: now, at: now},
+		epochs:   epochs{known: cfg.Known},
+		clients:  clientMode{idleSince: now},
 	}
 	for rank, listed := range cfg.Peers {
 		id := listed.ID
@@ -286,7 +292,7 @@ func (m *Member) step() {
 	var rounds contract.Rounds
 	for {
 		// A long log takes many rounds, and each of them applies more of the log.
-		if m.spins(&rounds, m.applied, "the rules of quorum mode") {
+		if m.inLivelock(&rounds, m.applied, "the rules of quorum mode") {
 			return
 		}
 		m.elect()
@@ -307,15 +313,15 @@ func (m *Member) step() {
 	m.sendHeartbeats()
 }
 
-// spins counts a round of a loop, and ends the process if the loop has long made no progress. From then
+// inLivelock counts a round of a loop, and ends the process if the loop has long made no progress. From then
 // on it reports true for every loop.
-func (m *Member) spins(rounds *contract.Rounds, progress uint64, loop string) bool {
+func (m *Member) inLivelock(rounds *contract.Rounds, progress uint64, loop string) bool {
 	exceeded := rounds.Exceeded(progress)
-	if exceeded && !m.spun {
-		m.spun = true
+	if exceeded && !m.livelock {
+		m.livelock = true
 		m.env.Fail(contract.Spinning(loop))
 	}
-	return m.spun
+	return m.livelock
 }
 
 // ready does what the engine asks for.

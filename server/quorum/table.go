@@ -331,7 +331,7 @@ func (m *Member) propose() {
 	}
 	var rounds contract.Rounds
 	for t.serves() && m.engine.leads() && !m.handoffs.sent() {
-		if m.spins(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
+		if m.inLivelock(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
 			return
 		}
 		kind, last, pos := byte(entryRecords), uint64(math.MaxUint64), uint64(0)
