@@ -4,34 +4,46 @@
 // locks survive the death of all processes.
 //
 // A [Member] takes the place of that of package cluster, which decides by priority alone. The
-// consensus itself is that of go.etcd.io/raft, which the comments call the engine. This package adds
+// consensus itself is that of go.etcd.io/raft, which the comments call the engine. This package adds the rest:
 //
 //   - member.go: the state of a node, and how it drives the engine
 //   - engine.go: the engine, and what it last said
-//   - links.go: which peers can be reached
-//   - heartbeat.go: what a node tells its peers of itself, and when
+//   - links.go, heartbeat.go: which peers can be reached; what a node tells them of itself
+//   - message.go, status.go: messages between nodes; what operators see
+//   - version.go: the cluster version
+//   - old.go: names of an earlier release
+//
+// Who is active (quorum.md 1):
+//
 //   - election.go: when to become a candidate, so that the order of the list of peers decides
-//   - stepdown.go: when the active node steps down, and why it says so
-//   - failback.go: when the role moves although nobody has asked for it
+//   - stepdown.go, progress.go: when the active node steps down; changes that don't commit
 //   - handoff.go: how the role is passed on, and to whom; the handoff that an operator asks for
+//   - failback.go: when the role moves although nobody has asked for it
 //   - stop.go: what a node waits for before its process ends
+//
+// Answers and leases (quorum.md 2):
+//
+//   - table.go: the lock table as a product of the log
 //   - mode.go: whether clients are served, redirected, held or refused
 //   - epoch.go: the epoch of the next tokens
-//   - table.go: the lock table as a product of the log
-//   - snapshot.go: snapshots of the table within the log
 //   - clock.go: how much of a lease is left when a node reads an old entry
-//   - storage.go: the log on the disk
-//   - tail.go, readback.go, enginelog.go: the part of it that is in memory, and how the rest is read
+//
+// Members (quorum.md 4):
+//
 //   - founding.go: the first configuration of a cluster, and the lists of peers that fit a log
 //   - membership.go: how members are added, replaced and removed
-//   - recovery.go: logs that have lost entries, and clusters that have lost their majority
-//   - rewrite.go, room.go: files that have lost data, and disks that are small
-//   - version.go: the cluster version
-//   - guests.go: nodes that are being added or removed
+//   - guests.go: nodes that list this one, and that it does not list
 //   - removed.go: a removed node that comes back with its log
-//   - stall.go, progress.go: disks that hang, and changes that don't commit
-//   - message.go, status.go: messages between nodes; what operators see
-//   - old.go: names of an earlier release
+//
+// The log (quorum.md 3, and its sections from 5 on):
+//
+//   - storage.go, stall.go: the log on the disk; disks that hang
+//   - recovery.go: restored disks, and clusters that have lost their majority
+//   - lostend.go: a log that has lost its end
+//   - lostfiles.go, rewrite.go: files that were removed or cut; how the log is written again
+//   - snapshot.go, room.go: snapshots of the table within the log; how often the room on the disk needs one
+//   - diskspace.go: when a node is short of space
+//   - tail.go, readback.go, enginelog.go: the part of the log that is in memory, and how the rest is read
 //
 // Like cluster it is pure: it does no I/O, reads no clock and starts no goroutine.
 //
