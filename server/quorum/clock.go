@@ -102,7 +102,7 @@ func (m *Member) awaitsClock() bool {
 		*g = guess{}
 		return false
 	}
-	g.since = m.since(g.since, t.at < m.applied)
+	g.since = m.holdsSince(g.since, t.at < m.applied)
 	if g.since == 0 {
 		return false
 	}

@@ -9,8 +9,8 @@ import (
 // only to a standby that keeps up, and ever more rarely to one that has failed to take it (quorum.md 1).
 
 const (
-	// maxLate is how long after the commit a successor may confirm a change. The time of this node's own write is added.
-	maxLate = handoffTimeout / 2
+	// maxLateness is how long after the commit a successor may confirm a change. The time of this node's own write is added.
+	maxLateness = handoffTimeout / 2
 
 	// keepUpFor is the end of the failback delay, in which no change may be later than that.
 	keepUpFor = time.Second
@@ -38,8 +38,8 @@ type failback struct {
 	tryAfter Time
 }
 
-// timePace takes what the peer has confirmed by now.
-func (m *Member) timePace(p *peer) {
+// measurePace takes what the peer has confirmed by now.
+func (m *Member) measurePace(p *peer) {
 	pace := &p.failback.pace
 	if pace.since == 0 && m.engine.commit > pace.entry {
 		pace.entry, pace.since = m.engine.commit, m.now
@@ -60,7 +60,7 @@ func (m *Member) lateness(p *peer) time.Duration {
 }
 
 // behind reports whether a handoff to the peer would keep clients waiting for long.
-func (m *Member) behind(p *peer) bool { return m.lateness(p) > maxLate+m.writeTime() }
+func (m *Member) behind(p *peer) bool { return m.lateness(p) > maxLateness+m.writeTime() }
 
 // failbackDelay is for how long the peer must be ready to get the role unasked. It is negative if the peer never does.
 func (m *Member) failbackDelay(p *peer) time.Duration {
@@ -73,23 +73,23 @@ func (m *Member) failbackDelay(p *peer) time.Duration {
 	return m.cfg.FailbackDelay
 }
 
-// noteReady notes since when the standbys could take the role unasked.
-func (m *Member) noteReady() {
+// watchStandbys notes since when the standbys could take the role unasked.
+func (m *Member) watchStandbys() {
 	for _, p := range m.peers {
 		f := &p.failback
 		if !m.live(p) {
 			f.pace = pace{entry: m.engine.commit}
 		}
-		m.timePace(p)
+		m.measurePace(p)
 		wanted := m.failbackDelay(p) >= 0
-		f.readySince = m.since(f.readySince, wanted && m.eligible(p))
-		f.inTimeSince = m.since(f.inTimeSince, f.pace.timed && !m.behind(p))
-		f.behindSince = m.since(f.behindSince, wanted && p.said.Eligible && m.behind(p))
+		f.readySince = m.holdsSince(f.readySince, wanted && m.eligible(p))
+		f.inTimeSince = m.holdsSince(f.inTimeSince, f.pace.timed && !m.behind(p))
+		f.behindSince = m.holdsSince(f.behindSince, wanted && p.said.Eligible && m.behind(p))
 	}
 }
 
-// since returns when a state has begun, or 0 if it does not hold. before is the last result.
-func (m *Member) since(before Time, holds bool) Time {
+// holdsSince returns when a state has begun, or 0 if it does not hold. before is the last result.
+func (m *Member) holdsSince(before Time, holds bool) Time {
 	switch {
 	case !holds:
 		return 0
@@ -118,8 +118,8 @@ func (m *Member) failbackDue(p *peer) bool {
 	return ready && keepsUp && m.now >= f.tryAfter
 }
 
-// noteTry puts off the next attempt, unless the peer becomes active.
-func (m *Member) noteTry(p *peer) {
+// postponeFailback puts off the next attempt, unless the peer becomes active.
+func (m *Member) postponeFailback(p *peer) {
 	f := &p.failback
 	pause := min(m.cfg.FailureTimeout<<min(f.tries, 16), max(maxFailbackPause, m.cfg.FailureTimeout))
 	f.tries++
@@ -133,7 +133,7 @@ func (m *Member) failbackProblem(p *peer) string {
 	switch {
 	case !m.table.serves() || !m.live(p) || m.failbackDelay(p) < 0:
 		return ""
-	case f.behindSince != 0 && m.lasts(f.behindSince):
+	case f.behindSince != 0 && m.stuckSince(f.behindSince):
 		return fmt.Sprintf("node %d does not get the active role, because it confirms changes %.1f s late: %s", p.id, m.lateness(p).Seconds(), hint)
 	case f.tries > 2:
 		return fmt.Sprintf("node %d has failed to take the active role %d times: %s", p.id, f.tries-1, hint)

@@ -12,11 +12,12 @@ import (
 // lists it. One that is removed counts for majorities until the active node makes it a learner. So the lists
 // can change one node at a time, without an outage.
 
-// admit returns a new peer for a node that has connected with the list, nil if it can't be a guest. The
+// admitGuest returns a new peer for a node that has connected with the list, nil if it can't be a guest. The
 // oldest version counts learners as members when it checks its list, and would end.
-func (m *Member) admit(id uint8, list string) *peer {
+func (m *Member) admitGuest(id uint8, list string) *peer {
 	theirs, err := contract.Parse(list)
-	if err != nil || m.version < versions.Agreed || len(m.cfg.Peers) == 1 || id == m.cfg.Self || contract.Compatible(m.cfg.Peers, theirs) != nil {
+	takesGuests := m.version >= versions.Agreed && len(m.cfg.Peers) != 1
+	if err != nil || !takesGuests || id == m.cfg.Self || contract.Compatible(m.cfg.Peers, theirs) != nil {
 		return nil
 	}
 	i, listsItself := theirs.Index(id)
@@ -31,8 +32,8 @@ func (m *Member) admit(id uint8, list string) *peer {
 
 func (p *peer) guest() bool { return p.guestAddr != "" }
 
-// dismiss forgets the guests that are silent and no members.
-func (m *Member) dismiss() {
+// forgetGuests forgets the guests that are silent and no members.
+func (m *Member) forgetGuests() {
 	m.peers = slices.DeleteFunc(m.peers, func(p *peer) bool {
 		if !p.guest() || m.now-p.heard < 2*m.cfg.FailureTimeout || slices.Contains(nodesOf(m.members.conf), p.id) {
 			return false
@@ -43,8 +44,8 @@ func (m *Member) dismiss() {
 	})
 }
 
-// awaited reports whether the identity is that of a guest that waits to be listed.
-func (m *Member) awaited(id uint64) bool {
+// awaitsListing reports whether the identity is that of a guest that waits to be listed.
+func (m *Member) awaitsListing(id uint64) bool {
 	p := m.peerOf(id)
 	return p != nil && m.live(p) && m.members.isLearner(id)
 }

@@ -139,7 +139,7 @@ func (m *Member) advanceHandoff() {
 	if !m.table.serves() {
 		return
 	}
-	m.noteReady()
+	m.watchStandbys()
 	if !m.handoffs.underWay() {
 		m.beginHandoff()
 	}
@@ -171,7 +171,7 @@ func (m *Member) beginHandoff() {
 		return
 	}
 	if to != m.requestedSuccessor() && !m.stop.begun() {
-		m.noteTry(to)
+		m.postponeFailback(to)
 	}
 	m.handoffs.begin(to, why, m.now)
 	m.wake(m.now + handoffTimeout)

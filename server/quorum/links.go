@@ -123,7 +123,7 @@ func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) 
 	said, err := decodeHeartbeat(hello)
 	p := m.byNode[id]
 	if p == nil && err == nil && !out {
-		p = m.admit(id, said.Peers)
+		p = m.admitGuest(id, said.Peers)
 	}
 	if p == nil {
 		m.env.Cut(id)

@@ -37,7 +37,7 @@ func (m *Member) askForSnapshot() {
 	case m.awaitsSnapshot():
 		after = m.disk.rewriteAt
 		m.table.asked = max(m.table.asked, after)
-	case !m.table.open && m.table.at == m.applied && m.outgrown():
+	case !m.table.open && m.table.at == m.applied && m.exceedsPeriod():
 		after = m.storage.base.GetIndex() + 1
 	default:
 		return

@@ -280,7 +280,7 @@ func (m *Member) step() {
 	m.rejoin()
 	m.watchDisk()
 	m.watchProgress()
-	m.dismiss()
+	m.forgetGuests()
 	m.links()
 	m.foundIfNew()
 	m.reconfigure()

@@ -153,7 +153,7 @@ func (m *Member) mayRemoveMember() bool {
 // removeMember removes the first member that is not listed.
 func (m *Member) removeMember(change *memberChange) {
 	for _, id := range identities(m.members.conf) {
-		if _, listed := m.cfg.Peers.Index(nodeOf(id)); listed || m.awaited(id) {
+		if _, listed := m.cfg.Peers.Index(nodeOf(id)); listed || m.awaitsListing(id) {
 			continue
 		}
 		m.log(slog.LevelInfo, "removing a member", slog.Int("id", int(nodeOf(id))))

@@ -34,9 +34,9 @@ type progress struct {
 	aside      time.Duration
 }
 
-// patience is how long a node waits for progress. The time of its own writes stands for that of the
+// progressTimeout is how long a node waits for progress. The time of its own writes stands for that of the
 // other nodes' disks.
-func (m *Member) patience() time.Duration {
+func (m *Member) progressTimeout() time.Duration {
 	return max(3*m.cfg.FailureTimeout, 3*time.Second) + 2*m.writeTime()
 }
 
@@ -77,8 +77,10 @@ func (m *Member) watchProgress() {
 	}
 }
 
-// lasts reports whether nothing has advanced since then for too long. A pause of this process does not count.
-func (m *Member) lasts(since Time) bool { return m.now-max(since, m.resumedAt) > m.patience() }
+// stuckSince reports whether nothing has advanced since then for too long. A pause of this process does not count.
+func (m *Member) stuckSince(since Time) bool {
+	return m.now-max(since, m.resumedAt) > m.progressTimeout()
+}
 
 // standAside gives up the role because changes don't commit.
 func (m *Member) standAside() {

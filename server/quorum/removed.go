@@ -36,10 +36,14 @@ func (m *Member) recognizesCluster() bool {
 }
 
 // dispensable reports whether nobody can need the log of this removed node: it has no entries yet, or it has no
-// vote and its cluster still serves.
+// vote and its cluster still serves. The log of a voter may be part of the only majority that has a committed
+// change, and that of an unknown cluster may be the last copy of its locks.
 func (m *Member) dispensable() bool {
 	voters := slices.Concat(m.members.conf.GetVoters(), m.members.conf.GetVotersOutgoing())
-	return len(voters) == 0 || !slices.Contains(voters, m.id) && m.recognizesCluster()
+	if len(voters) == 0 {
+		return true
+	}
+	return !slices.Contains(voters, m.id) && m.recognizesCluster()
 }
 
 // rejoin discards the log of a removed node if it is dispensable. Only an operator discards any other log.

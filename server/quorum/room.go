@@ -8,8 +8,8 @@ import "github.com/stile-lock/stile/server/internal/versions"
 // minPeriod keeps a full disk from causing one snapshot after the other.
 const minPeriod = 64 << 10
 
-// outgrown reports whether the log is longer than a period, and a snapshot would help.
-func (m *Member) outgrown() bool { return m.table.bytes > m.period() && m.snapshotFits() }
+// exceedsPeriod reports whether the log is longer than a period, and a snapshot would help.
+func (m *Member) exceedsPeriod() bool { return m.table.bytes > m.period() && m.snapshotFits() }
 
 // period is how many bytes the log has when the next snapshot begins.
 func (m *Member) period() int {

@@ -114,7 +114,7 @@ func (m *Member) newLearner() bool {
 func (m *Member) dueSnapshot() *snapshot {
 	t := &m.table
 	continues := t.open && !m.awaitsSnapshot() // the rows may be in lost files
-	due := m.outgrown() || m.newLearner() || t.asked > m.storage.base.GetIndex()
+	due := m.exceedsPeriod() || m.newLearner() || t.asked > m.storage.base.GetIndex()
 	if !continues && (!due || !m.snapshotFits()) {
 		return nil
 	}

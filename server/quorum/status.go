@@ -37,7 +37,7 @@ func (m *Member) Status() contract.Status {
 	case l != nil:
 		s.Active, s.Reason = int(l.id), "another node is active"
 		behind := l.said.Applied - min(l.said.Applied, t.at)
-		s.Lag, s.NoData = &behind, m.lasts(m.progress.appliedAt) && !m.health.failed()
+		s.Lag, s.NoData = &behind, m.stuckSince(m.progress.appliedAt) && !m.health.failed()
 	default:
 		s.Reason = m.whyNoLeader()
 	}
@@ -80,7 +80,7 @@ func (m *Member) Status() contract.Status {
 					v.Problem = "it is not in --peers of the active node, and counts for no majority until it is"
 				}
 			}
-			if v.Replicating && m.lasts(p.matchedAt) {
+			if v.Replicating && m.stuckSince(p.matchedAt) {
 				v.NoData, v.Problem = true, "heartbeats arrive, but it acknowledges no changes: "+hintData
 			}
 			if v.Replicating && lag <= maxLag && !v.NoData {

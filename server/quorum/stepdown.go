@@ -56,7 +56,7 @@ func (m *Member) checkLeadership() {
 		m.resign("it reaches no majority")
 	case m.cannotLead() && len(m.members.conf.GetVoters()) > 1:
 		m.resign(whyCannotLead)
-	case m.lasts(m.progress.at):
+	case m.stuckSince(m.progress.at):
 		m.standAside()
 	}
 }

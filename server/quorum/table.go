@@ -284,7 +284,7 @@ func (m *Member) promote() {
 	}
 	m.roles.promoted(why)
 	m.log(slog.LevelInfo, "this node is active", slog.String("reason", why), slog.String("epoch", epoch.String()))
-	m.noteReady()
+	m.watchStandbys()
 }
 
 // useAhead continues with a further epoch when the tokens of the present one are used up.

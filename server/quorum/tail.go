@@ -116,7 +116,10 @@ func (s *State) add(e *pb.Entry) {
 	s.tailBytes += sizeOf(e)
 }
 
-func (s *State) clear() { s.older, s.entries, s.tailBytes = older{}, nil, 0 }
+func (s *State) clear() {
+	s.older = older{}
+	s.entries, s.tailBytes = nil, 0
+}
 
 // keep forgets the entries outside a range.
 func (s *State) keep(first, last uint64) {

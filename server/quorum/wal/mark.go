@@ -39,7 +39,10 @@ type position struct {
 }
 
 func (p position) less(q position) bool {
-	return p.segment < q.segment || p.segment == q.segment && p.offset < q.offset
+	if p.segment != q.segment {
+		return p.segment < q.segment
+	}
+	return p.offset < q.offset
 }
 
 func (p position) encode() []byte {
