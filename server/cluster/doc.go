@@ -10,12 +10,12 @@
 //   - election.go, start.go: which node becomes active (priority-failover.md 1)
 //   - failure.go, heartbeat.go: which peers are reachable (priority-failover.md 2)
 //   - pause.go: what a node does after it was paused (priority-failover.md 3)
-//   - deposed.go: whether another node may be active too, for the history
+//   - uncertain.go: whether another node may be active too, which makes the history uncertain
 //   - epoch.go: which epochs are known, stored and taken (priority-failover.md 4)
 //   - mode.go: whether clients are answered (priority-failover.md 5)
 //   - handoff.go, eligibility.go: the handoff of the role, at a stop or to a
 //     node of higher priority (priority-failover.md 6)
-//   - request.go: the handoff that an operator asks for
+//   - handoffrequest.go: the handoff that an operator asks for
 //   - splitbrain.go, merge.go: two active nodes that meet (priority-failover.md 7)
 //   - standbys.go: which standbys are sent changes (priority-failover.md 8)
 //   - insync.go: which standbys must have applied a change before it is

@@ -9,7 +9,7 @@
 //
 //   - token.go: the layout, and the allocator that every grant uses
 //   - store.go: how the next epoch is chosen, and the file with the highest one
-//   - file.go: the format of that file
+//   - epochfile.go: the format of that file
 package fencing
 
 import "sync/atomic"

@@ -21,7 +21,7 @@
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
 //   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records
-//   - exit.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
+//   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
 //   - partition.go: what must hold without a quorum where nothing fails but links
 //   - settle.go: what must hold in the end
 //   - mutant.go: rules broken on purpose, to prove that the checks notice

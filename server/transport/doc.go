@@ -8,7 +8,7 @@
 //
 //   - mesh.go: settings, events, and what both directions share
 //   - out.go, in.go: a connection's life, by who dialed it
-//   - names.go: name lookups, and the last addresses of the peers
+//   - hostnames.go: name lookups, and the last addresses of the peers
 //   - handshake.go: the handshake below
 //   - version.go: which versions two nodes speak
 //   - frames.go: frames on a connection

@@ -1,6 +1,10 @@
 // Package accounts has the accounts of a node: who a client is, which keys it may use, and how
-// much (SPEC.md 10.5). file.go parses the accounts file, and load.go decides which account gets a
-// secret or a certificate.
+// much (SPEC.md 10.5).
+//
+//   - accounts.go: the accounts that are in force, and their rules
+//   - file.go, yaml.go: parse the accounts file
+//   - credentials.go: which account gets a secret or a certificate
+//   - overlaps.go: the warning about accounts with the same keys
 package accounts
 
 import (

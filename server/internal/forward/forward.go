@@ -4,7 +4,7 @@
 //
 //   - forward.go: the listener, and where a connection is served
 //   - relay.go: passing the bytes through, and when that ends
-//   - end.go: how the active node ends a tunnel
+//   - reset.go: how the active node ends a tunnel
 //   - stop.go: the stop of a node
 //   - tunnel.go: the handshake of a tunnel
 //   - admin.go: tunnels between admin servers

@@ -125,7 +125,7 @@ func (s *Server) dial(ctx context.Context, addr string, p purpose, caller netip.
 	if err != nil {
 		return nil, err
 	}
-	// So the death of this process is a reset. And a tunnel that it closes leaves no port occupied: see end.go.
+	// So the death of this process is a reset. And a tunnel that it closes leaves no port occupied: see reset.go.
 	resets := tcpOf(nc).SetLinger(0) == nil
 	if p == forDirectClient && !resets {
 		p = forClient

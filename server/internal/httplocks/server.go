@@ -7,8 +7,8 @@
 //   - params.go, body.go: read the parameters of a request
 //   - locks.go, acquire.go: what each method does
 //   - idempotency.go: what the header Idempotency-Key stands for
-//   - ask.go: asks the active node, and again after a failover
-//   - lines.go, line.go: the connections to the active node, and one request on one of them
+//   - retry.go: asks the active node, and again after a failover
+//   - pool.go, conn.go: the connections to the active node, and one request on one of them
 //   - problem.go: responses
 //
 // The program in testee lets the conformance suite judge it as a client.
