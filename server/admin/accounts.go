@@ -70,8 +70,13 @@ func (s scope) viewer(wait bool) node.Viewer {
 // state replaces what tells of the locks and clients of others.
 func (s scope) state(st state) state {
 	if a := s.account; a != nil {
-		st.Held, st.Waiting, st.Connections, st.Watching = int(a.Held.Load()), int(a.Waiting.Load()), int(a.Connections.Load()), 0
-		st.Account, st.Counts, st.Problems = a.Name, countsOf(new(node.Counts)), []string{}
+		st.Account = a.Name
+		st.Held = int(a.Held.Load())
+		st.Waiting = int(a.Waiting.Load())
+		st.Connections = int(a.Connections.Load())
+		st.Watching = 0
+		st.Counts = countsOf(new(node.Counts))
+		st.Problems = []string{}
 	}
 	return st
 }

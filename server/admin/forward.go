@@ -79,7 +79,8 @@ func (s *Server) forward(w http.ResponseWriter, r *http.Request, tunnel net.Conn
 	}
 	proxy := httputil.ReverseProxy{
 		Rewrite: func(p *httputil.ProxyRequest) {
-			p.Out.URL.Scheme, p.Out.URL.Host, p.Out.URL.RawQuery = "http", "node", r.URL.RawQuery
+			p.Out.URL.Scheme, p.Out.URL.Host = "http", "node"
+			p.Out.URL.RawQuery = r.URL.RawQuery
 			p.Out.Header = header
 		},
 		Transport: &http.Transport{

@@ -8,7 +8,7 @@ import (
 	"github.com/stile-lock/stile/server/internal/versions"
 )
 
-// request is an operator's wish for a handoff.
+// request is the handoff that an operator has asked for.
 type request struct {
 	to    *peer
 	until Time

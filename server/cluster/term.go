@@ -25,7 +25,9 @@ func Start(term replication.Epoch, start uint32) replication.Position {
 
 func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, why string) {
 	m.counts.promotions++
-	m.role, m.why, m.term = Active, why, term{epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
+	// The term is made from the state of a standby, so the role changes after it.
+	m.term = term{epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
+	m.role, m.why = Active, why
 	if m.actions.Diverged() {
 		m.term.forkPoint = replication.Position{}
 	}
@@ -35,7 +37,8 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.split, m.follow = split{}, nil
 	m.do().Promote(e, start, m.term.forkPoint, m.now-m.election.lastActive)
 	for _, p := range m.peers {
-		p.eligible, p.behind, p.acked = 0, 0, replication.Position{}
+		p.eligible, p.behind = 0, 0
+		p.acked = replication.Position{}
 		m.stopStream(p)
 		if p.reached == live {
 			p.renewedFor = p.incarnation
@@ -64,7 +67,11 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 
 // stepDown makes an active node a standby at the position.
 func (m *Member) stepDown(level slog.Level, at replication.Position, why string, attrs ...slog.Attr) {
-	m.role, m.term.unconfirmed, m.split.merging, m.handoffs.current, m.election.deciding = Standby, false, nil, nil, false
+	m.role = Standby
+	m.term.unconfirmed = false
+	m.split.merging = nil
+	m.handoffs.current = nil
+	m.election.deciding = false
 	if m.handoffs.handedTo < 0 {
 		m.counts.stepDowns++
 	} else {

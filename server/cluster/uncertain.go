@@ -14,9 +14,12 @@ func (m *Member) MayBeSplit() bool {
 	for _, p := range m.peers {
 		heard := p.usable() && m.now-p.echo <= recently
 		ended := p.reached == gone && p.died() && m.now-p.refusedAt <= recently
-		if heard && p.state.Role == Active || !heard && !ended {
+		saysActive := heard && p.state.Role == Active
+		unknown := !heard && !ended
+		if saysActive || unknown {
 			mayBeActive++
 		}
 	}
-	return mayBeActive > 1 || m.role == Active && m.term.isolated
+	servesIsolated := m.role == Active && m.term.isolated
+	return mayBeActive > 1 || servesIsolated
 }

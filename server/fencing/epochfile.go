@@ -51,7 +51,9 @@ func decodeEpoch(text string) (r record, version int, err error) {
 		body += " 0 0" // 37bce33 stored only the epoch and the node
 	}
 	_, err = fmt.Sscanf(body, epochMark+"%d %d %d %d %d", &v, &r.N, &r.Node, &r.at, &r.ahead)
-	if err != nil || text != line+"\n" || encodeEpoch(r, version) != withChecksum(body) || r.N == 0 || r.N > maxEpoch || r.Node >= MaxNodes {
+	asWritten := err == nil && text == line+"\n" && encodeEpoch(r, version) == withChecksum(body)
+	inRange := r.N > 0 && r.N <= maxEpoch && r.Node < MaxNodes
+	if !asWritten || !inRange {
 		return record{}, 0, errNoEpochFile
 	}
 	return r, version, nil

@@ -81,7 +81,8 @@ func parseIntroduction(text []byte) (introduction, error) {
 // tooOld returns an error if one of two nodes can't speak the cluster version of the other one.
 func tooOld(a uint8, ofA introduction, b uint8, ofB introduction) error {
 	if ofB.speaks < ofA.needs {
-		a, ofA, b, ofB = b, ofB, a, ofA
+		a, b = b, a
+		ofA, ofB = ofB, ofA
 	}
 	if ofA.speaks >= ofB.needs {
 		return nil

@@ -47,7 +47,13 @@ func (ps prefixes) cover(key []byte) bool {
 // Allows reports whether the account may lock the key, or with watch at least ask who holds it. A
 // removed account has nil rules, which allow nothing.
 func (r *Rules) Allows(key []byte, watch bool) bool {
-	return r != nil && (r.keys.cover(key) || watch && r.watch.cover(key))
+	if r == nil {
+		return false
+	}
+	if r.keys.cover(key) {
+		return true
+	}
+	return watch && r.watch.cover(key)
 }
 
 // Account is the state of an account. It stays when its rules are replaced or removed.

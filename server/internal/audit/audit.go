@@ -101,7 +101,9 @@ func (e *Entry) Line(key []byte) Line {
 	}
 	seconds := func(d time.Duration) *float64 { return new(float64(d.Microseconds()) / 1e6) }
 	l.Value, l.ValueHex = textOrHex(e.Value)
-	l.Token, l.Waited, l.Held, l.Ended, l.By = e.Token, seconds(e.Waited), seconds(e.Held), e.Ended, e.By
+	l.Token = e.Token
+	l.Waited, l.Held = seconds(e.Waited), seconds(e.Held)
+	l.Ended, l.By = e.Ended, e.By
 	if e.Ended == "" {
 		l.Event = "held"
 	}
@@ -306,7 +308,8 @@ func (l *Log) run() {
 				endPeriod()
 			}
 		}
-		if batch.Len() > 0 || ends && l.dropped.Load() > l.told {
+		endsWithGap := ends && l.dropped.Load() > l.told
+		if batch.Len() > 0 || endsWithGap {
 			l.write(jsonescape.Invisible(batch.Bytes()))
 		}
 	}

@@ -127,6 +127,7 @@ func (of *sum) line(k kind) Line {
 	if k.others { // the last client must not be blamed for all
 		l = Line{Time: l.Time, Event: l.Event, Op: l.Op, Code: l.Code}
 	}
-	l.Count, l.Since, l.Uncertain = of.count, instant(of.since), of.uncertain
+	l.Count, l.Since = of.count, instant(of.since)
+	l.Uncertain = of.uncertain
 	return l
 }

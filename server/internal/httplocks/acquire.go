@@ -149,11 +149,12 @@ func (q *acquire) obtain(ctx context.Context) (grant, *problem) {
 // is active answers T too, although the key may be free, or granted to an earlier copy (SPEC.md 13.7).
 func (q *acquire) timedOut(ctx context.Context, perhapsHeld bool, roleMoved func() bool) *problem {
 	h, failed := q.holder(ctx, protocol.NoQueue)
+	free := failed == nil && h == nil
 	switch {
 	case !perhapsHeld:
 	case failed != nil && (failed.code == protocol.CodeNoActive || failed.code == protocol.CodeStopping):
 		return failed
-	case q.spare != nil && (failed == nil && h == nil || roleMoved()):
+	case q.spare != nil && (free || roleMoved()):
 		q.until, q.unsettled = time.Now(), true
 		return nil
 	}
@@ -177,7 +178,8 @@ func (q *acquire) refused(ctx context.Context, p *problem) *problem {
 	case spentHere && q.idempotencyKey != nil && !q.mayBeUndone():
 		return problemOf(protocol.CodeNoActive, "the acquire ended while this node could not reach the active node: repeat the request, and use a new Idempotency-Key if that gets 409 spent")
 	case spentHere && q.spare != nil:
-		q.nonce, q.spare, q.unsettled = q.spare, nil, false
+		q.nonce, q.spare = q.spare, nil
+		q.unsettled = false
 		return nil
 	case spentHere && q.idempotencyKey == nil:
 		return problemOf(protocol.CodeNoActive, tooSlow)

@@ -56,7 +56,9 @@ func parseForwarded(entry string) (from netip.AddrPort, ok bool) {
 func (s *Server) foreign(r *http.Request) *problem {
 	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
 	from, err := url.Parse(origin)
-	if origin != "" && (err != nil || from.Host == "" || !strings.EqualFold(from.Host, r.Host)) || site == "cross-site" || site == "same-site" {
+	sameHost := err == nil && from.Host != "" && strings.EqualFold(from.Host, r.Host)
+	otherOrigin := origin != "" && !sameHost
+	if otherOrigin || site == "cross-site" || site == "same-site" {
 		return newProblem(http.StatusForbidden, protocol.CodeUnauthorized, "web pages of other origins can't use locks: send the request from a server")
 	}
 	host := strings.ToLower(strings.TrimSuffix((&url.URL{Host: r.Host}).Hostname(), "."))

@@ -121,31 +121,39 @@ func (p *params) set(name, text string) (want string) {
 			return fmt.Sprintf("1 to %d characters without spaces and control characters, like backup@db1:417", protocol.MaxName)
 		}
 	case "poll":
-		if p.poll = duration; !(number >= 1 && number <= most) {
+		p.poll = duration
+		if !(number >= 1 && number <= most) {
 			return "seconds, like 5, from 1 to 999999999"
 		}
 	case "wait":
-		if p.wait = duration; !(number >= 0 && number <= most) {
+		p.wait = duration
+		if !(number >= 0 && number <= most) {
 			return "seconds, like 10 or 0.5, from 0 to 999999999"
 		}
 	case "lease":
-		if p.lease = duration; !(number >= 0.001 && number <= most) {
+		p.lease = duration
+		if !(number >= 0.001 && number <= most) {
 			return "seconds, like 30 or 0.5, from 0.001 to 999999999; leave it out for the default"
 		}
 	case "share":
 		if !(number >= 0 && number <= protocol.MaxShare) || number != math.Trunc(number) {
 			return "how many may hold the key together, 1 to 9999, or 0 for any number"
 		}
-		if p.share = uint16(number); p.share == 0 {
+		p.share = uint16(number)
+		if p.share == 0 {
 			p.share = protocol.AnyShare
 		}
 	case "value":
-		if p.value = protocol.AppendEscaped(nil, text); len(text) > protocol.MaxValue {
+		p.value = protocol.AppendEscaped(nil, text)
+		if len(text) > protocol.MaxValue {
 			return fmt.Sprintf("at most %d bytes, not %d", protocol.MaxValue, len(text))
 		}
 	default:
 		token, err := strconv.ParseUint(text, 10, 64)
-		if p.token, p.hasToken = token, true; err != nil || token == 0 && name == "token" || strconv.FormatUint(token, 10) != text {
+		p.token, p.hasToken = token, true
+		canonical := err == nil && strconv.FormatUint(token, 10) == text
+		zeroToken := token == 0 && name == "token" // after may be 0
+		if !canonical || zeroToken {
 			return "the digits of a token, exactly as the server has sent them"
 		}
 	}

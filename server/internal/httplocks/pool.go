@@ -53,7 +53,9 @@ func (ls *lines) tend() {
 	for {
 		active, known, changed := ls.node.Route()
 		ls.closeIf(func(l *line) bool {
-			return known && l.addr != "" && l.addr != active || !l.usedAt.IsZero() && time.Since(l.usedAt) >= idleFor
+			toFormerActive := known && l.addr != "" && l.addr != active
+			idleTooLong := !l.usedAt.IsZero() && time.Since(l.usedAt) >= idleFor
+			return toFormerActive || idleTooLong
 		})
 		select {
 		case <-changed:

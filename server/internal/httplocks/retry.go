@@ -33,12 +33,14 @@ func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger
 			return answer{repeated: repeated}, problemOf(protocol.CodeNoActive, "this node can't reach the active node: ask another node")
 		}
 		a, err := ls.tryAndLinger(ctx, addr, who, r, linger)
-		// This node refuses only after it has waited for an active one. What supersedes a request just
-		// after a failure is its own earlier try (SPEC.md 13.10).
-		again := err != nil || a.Op == protocol.OpMoved || ofAHolder && a.Code == protocol.CodeLimit ||
-			addr != "" && (a.Code == protocol.CodeNoActive || a.Code == protocol.CodeStopping) ||
-			a.Code == protocol.CodeSuperseded && repeated && time.Now().Before(giveUp)
-		repeated = repeated || err != nil && !a.sent.IsZero()
+		closedUnread := ofAHolder && a.Code == protocol.CodeLimit
+		// This node refuses only after it has waited for an active one.
+		peerNotServing := addr != "" && (a.Code == protocol.CodeNoActive || a.Code == protocol.CodeStopping)
+		// What supersedes a request just after a failure is its own earlier try (SPEC.md 13.10).
+		supersededByItself := a.Code == protocol.CodeSuperseded && repeated && time.Now().Before(giveUp)
+		again := err != nil || a.Op == protocol.OpMoved || closedUnread || peerNotServing || supersededByItself
+		unanswered := err != nil && !a.sent.IsZero()
+		repeated = repeated || unanswered
 		a.repeated = repeated
 		if !again {
 			return a, refusalIn(&a.Answer)

@@ -135,7 +135,8 @@ func parseProxyLine(b []byte) (client netip.AddrPort, size int, err error) {
 	if f[1] == "UNKNOWN" {
 		return client, size, nil
 	}
-	if len(f) != 6 || f[1] != "TCP4" && f[1] != "TCP6" {
+	isTCP := f[1] == "TCP4" || f[1] == "TCP6"
+	if len(f) != 6 || !isTCP {
 		return client, 0, errProxyHeader
 	}
 	ip, err1 := netip.ParseAddr(f[2])

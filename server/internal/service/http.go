@@ -61,6 +61,9 @@ func ownNames(cfg *config.Config) func(host string) bool {
 		names = append(names, strings.ToLower(strings.TrimSuffix(host, ".")))
 	}
 	return func(host string) bool {
-		return host != "" && slices.Contains(names, host) || cfg.TLS != nil && cfg.TLS.Leaf().VerifyHostname(host) == nil
+		if host != "" && slices.Contains(names, host) {
+			return true
+		}
+		return cfg.TLS != nil && cfg.TLS.Leaf().VerifyHostname(host) == nil
 	}
 }

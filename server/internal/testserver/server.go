@@ -60,7 +60,9 @@ func (s *Server) configure(nodes int, flags []string) (err error) {
 	if s.dir, err = os.MkdirTemp("", "stile-test-"); err != nil {
 		return fmt.Errorf("no directory for the test server: %w", err)
 	}
-	s.nodes, s.stores, s.addrs = make([]*service.Service, nodes), make([]*fencing.Store, nodes), make([]string, nodes)
+	s.nodes = make([]*service.Service, nodes)
+	s.stores = make([]*fencing.Store, nodes)
+	s.addrs = make([]string, nodes)
 	for i := range s.addrs {
 		if s.addrs[i], err = s.network.Reserve(); err != nil {
 			return err
@@ -77,8 +79,9 @@ func (s *Server) configure(nodes int, flags []string) (err error) {
 		}
 		args = append(args, flags...)
 		cfg, err := config.ParseFlags(args, io.Discard)
+		isCommand := err == nil && (cfg.Check != "" || cfg.DiscardLog || cfg.ForceNewCluster)
 		switch {
-		case errors.Is(err, config.ErrHelp) || err == nil && (cfg.Check != "" || cfg.DiscardLog || cfg.ForceNewCluster):
+		case errors.Is(err, config.ErrHelp) || isCommand:
 			return fmt.Errorf("the flags %q start no node: give only settings", flags)
 		case err != nil:
 			return err
@@ -89,7 +92,9 @@ func (s *Server) configure(nodes int, flags []string) (err error) {
 		case inMemory && (cfg.Listen != addr || cfg.Admin != "" || cfg.HTTP != "" || cfg.ListenForward != ""):
 			return errors.New("on virtual time a test server has no ports: leave out --listen, --listen-forward, --admin and --http")
 		}
-		s.addrs[i], s.args, s.quorum = cfg.Listen, append(s.args, args), cfg.Replication == "quorum"
+		s.addrs[i] = cfg.Listen
+		s.args = append(s.args, args)
+		s.quorum = cfg.Replication == "quorum"
 	}
 	return nil
 }

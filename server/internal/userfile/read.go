@@ -235,7 +235,8 @@ func (p *pipeReader) Read(b []byte) (int, error) {
 		if n > 0 {
 			p.awaitsWriter = false
 		}
-		nothingYet := errors.Is(err, syscall.EAGAIN) || errors.Is(err, os.ErrDeadlineExceeded) || errors.Is(err, io.EOF) && p.awaitsWriter
+		noWriterYet := errors.Is(err, io.EOF) && p.awaitsWriter
+		nothingYet := errors.Is(err, syscall.EAGAIN) || errors.Is(err, os.ErrDeadlineExceeded) || noWriterYet
 		if !nothingYet {
 			return n, err
 		}
