@@ -17,27 +17,27 @@ const (
 	loggedBreaks = 20
 )
 
-// tenant is what the server keeps for an account, so that its requests can't crowd out those of others.
-type tenant struct {
+// accountUsage is what the server keeps for an account, so that its requests can't crowd out those of others.
+type accountUsage struct {
 	requests atomic.Int32
 	listing  chan struct{} // has an element from the begin of a listing until the client has read it
 	top      top           // guarded by listing
 	logBreak ratelog.Line
 }
 
-func (s *Server) tenantOf(a *accounts.Account) *tenant {
-	t, known := s.tenants.Load(a)
+func (s *Server) usageOf(a *accounts.Account) *accountUsage {
+	u, known := s.usage.Load(a)
 	if !known {
-		t, _ = s.tenants.LoadOrStore(a, &tenant{listing: make(chan struct{}, 1), logBreak: ratelog.Line{Burst: loggedBreaks}})
+		u, _ = s.usage.LoadOrStore(a, &accountUsage{listing: make(chan struct{}, 1), logBreak: ratelog.Line{Burst: loggedBreaks}})
 	}
-	return t.(*tenant)
+	return u.(*accountUsage)
 }
 
 // serveAccount serves a request of an account, unless that has too many under way.
 func (s *Server) serveAccount(w http.ResponseWriter, r *http.Request, a *accounts.Account, h http.HandlerFunc) {
-	t := s.tenantOf(a)
-	defer t.requests.Add(-1)
-	if t.requests.Add(1) > maxRequestsOfAccount {
+	u := s.usageOf(a)
+	defer u.requests.Add(-1)
+	if u.requests.Add(1) > maxRequestsOfAccount {
 		w.Header().Set("Retry-After", "1")
 		fail(w, http.StatusTooManyRequests, "limit", fmt.Sprintf("account %s has %d requests under way at this admin port: try again when one has ended", a.Name, maxRequestsOfAccount))
 		return
@@ -63,7 +63,7 @@ func (s *Server) list(r *http.Request, kind turns, scan, respond func()) {
 		})
 		return
 	}
-	inTurn(r, s.tenantOf(a).listing, func() {
+	inTurn(r, s.usageOf(a).listing, func() {
 		scanned := inTurn(r, kind.accounts, scan)
 		if scanned {
 			respond()

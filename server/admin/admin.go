@@ -101,7 +101,7 @@ type Server struct {
 	old        oldRoutes
 	http       *http.Server
 
-	tenants sync.Map // of *tenant, by account
+	usage sync.Map // of *accountUsage, by account
 }
 
 // New returns a server that does not listen yet.

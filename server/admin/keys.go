@@ -339,7 +339,7 @@ func (s *Server) breakLock(w http.ResponseWriter, r *http.Request) {
 			s.cfg.Log.LogAttrs(ctx, slog.LevelWarn, event, attrs...)
 		} else {
 			account = scope.account.Name
-			s.tenantOf(scope.account).logBreak.Log(s.cfg.Log, slog.LevelWarn, event, attrs...)
+			s.usageOf(scope.account).logBreak.Log(s.cfg.Log, slog.LevelWarn, event, attrs...)
 		}
 		s.cfg.History.Add(node.Event{
 			Time: time.Now(), Kind: node.EventBreak, Key: k, Token: token, NextToken: b.Next,

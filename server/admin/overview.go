@@ -55,7 +55,7 @@ func (s *Server) overview(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	// The top keys of the whole node may all be those of another account.
-	t := &s.tenantOf(scope.account).top
+	t := &s.usageOf(scope.account).top
 	scan := func() { t.refresh(r.Context(), s.cfg.Node, scope) }
 	s.list(r, s.quickReads, scan, func() {
 		o.Busiest, o.Longest, o.TopTime = scope.entries(entriesOf(t.busiest)), scope.entries(entriesOf(t.longest)), t.time()

@@ -17,12 +17,12 @@ import (
 // process that leaves /healthz unanswered. Everything else gets 503. The listener is free for Serve when
 // the returned function has returned.
 func Starting(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
-	return starting(l, borrowed{l}, tlsConfig)
+	return starting(l, keptOpen{l}, tlsConfig)
 }
 
 // StartingBehindProxy is Starting for a server with Config.ProxyProtocol.
 func StartingBehindProxy(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
-	return starting(l, proxyproto.Skip(borrowed{l}), tlsConfig)
+	return starting(l, proxyproto.Skip(keptOpen{l}), tlsConfig)
 }
 
 func starting(l *net.TCPListener, accepts net.Listener, tlsConfig *tls.Config) (started func()) {
@@ -56,12 +56,12 @@ func starting(l *net.TCPListener, accepts net.Listener, tlsConfig *tls.Config) (
 	}
 }
 
-// borrowed is a listener that stays open when its server ends, which it does at a deadline.
-type borrowed struct{ net.Listener }
+// keptOpen is a listener that stays open when its server ends, which it does at a deadline.
+type keptOpen struct{ net.Listener }
 
-func (borrowed) Close() error { return nil }
+func (keptOpen) Close() error { return nil }
 
-func (b borrowed) Accept() (net.Conn, error) {
+func (b keptOpen) Accept() (net.Conn, error) {
 	c, err := b.Listener.Accept()
 	if errors.Is(err, os.ErrDeadlineExceeded) {
 		return nil, net.ErrClosed

@@ -32,9 +32,9 @@ func withCheckValue(args []string) []string {
 	return args
 }
 
-// doubts returns the warnings that only --check gives: about what may be meant, and about what a
+// checkWarnings returns the warnings that only --check gives: about what may be meant, and about what a
 // running node finds out later.
-func (c *Config) doubts() (all []string) {
+func (c *Config) checkWarnings() (all []string) {
 	short := func(whose string, secrets [][]byte) {
 		if slices.ContainsFunc(secrets, func(s []byte) bool { return len(s) < minSecret }) {
 			all = append(all, fmt.Sprintf("%s has a secret of fewer than %d bytes, which can be guessed: use 24 random bytes", whose, minSecret))

@@ -252,7 +252,7 @@ func parseWith(args []string, out io.Writer, environ []string, variables kong.Op
 	counts, warnings := from.environment(parser.Model)
 	c.Environment, c.Warnings = counts, slices.Concat(c.Warnings, warnings, from.file.lostIDs(), c.ignoredVariables(parser.Model, environ))
 	if c.Check == CheckConfig {
-		c.Warnings = append(c.Warnings, c.doubts()...)
+		c.Warnings = append(c.Warnings, c.checkWarnings()...)
 	}
 	return &c, nil
 }

@@ -24,7 +24,7 @@ func linksAmong(files []userfile.File) map[int]int {
 			continue
 		}
 		for _, other := range withContent[string(f.Raw)] {
-			if os.SameFile(f.Info, files[other].Info) && borrows(f.Path, files[other].Path) {
+			if os.SameFile(f.Info, files[other].Info) && takesFrom(f.Path, files[other].Path) {
 				linksTo[i] = other
 				break
 			}
@@ -33,24 +33,24 @@ func linksAmong(files []userfile.File) map[int]int {
 	return linksTo
 }
 
-// borrows reports whether a link gets its file from another name of that file. The other name may be a
+// takesFrom reports whether a link gets its file from another name of that file. The other name may be a
 // link too, which is how Kubernetes and many secret managers deliver a file.
-func borrows(link, other []string) bool {
+func takesFrom(link, other []string) bool {
 	switch {
 	case other == nil, slices.Contains(link[1:], other[0]):
 		return true
 	case slices.Contains(other[1:], link[0]):
 		return false
 	}
-	return depthAtHome(link) < depthAtHome(other)
+	return directoryDepth(link) < directoryDepth(other)
 }
 
-// depthAtHome is 0 for a link whose file lies outside the link's directory. Otherwise it is greater the deeper
+// directoryDepth is 0 for a link whose file lies outside the link's directory. Otherwise it is greater the deeper
 // that directory is.
-func depthAtHome(path []string) int {
-	home, _ := filepath.Split(path[0])
-	if !strings.HasPrefix(path[len(path)-1], home) {
+func directoryDepth(path []string) int {
+	dir, _ := filepath.Split(path[0])
+	if !strings.HasPrefix(path[len(path)-1], dir) {
 		return 0
 	}
-	return len(home)
+	return len(dir)
 }

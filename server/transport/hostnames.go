@@ -33,9 +33,9 @@ type lookup struct {
 // route is where a dial goes.
 type route struct {
 	addrs []string // to try in this order
-	// doubt is why the name was not resolved, if addrs is only the peer's last address. Another process
+	// lookupErr is why the name was not resolved, if addrs is only the peer's last address. Another process
 	// may have that address by now.
-	doubt error
+	lookupErr error
 }
 
 // findRoute resolves a peer's address. A lookup outlasts the dial that began it, so that a slow resolver
@@ -62,7 +62,7 @@ func (m *Mesh) findRoute(ctx context.Context, addr string) (route, error) {
 		return route{}, err
 	}
 	if err != nil {
-		ips, r.doubt = []netip.Addr{n.last}, err
+		ips, r.lookupErr = []netip.Addr{n.last}, err
 	}
 	for _, ip := range m.inOrder(ips, n.last) {
 		r.addrs = append(r.addrs, net.JoinHostPort(ip.String(), port))

@@ -203,9 +203,9 @@ func (m *Mesh) connect(o *out) (nc net.Conn, theirs greeting, refused bool, err 
 	if errors.Is(err, errNoAnswer) {
 		nc, theirs, refused, err = m.try(ctx, o, r)
 	}
-	if err != nil && r.doubt != nil {
+	if err != nil && r.lookupErr != nil {
 		// Neither a refusal nor an answer at that address says anything about the peer.
-		err = fmt.Errorf("%w; at its last address, %s: %s", r.doubt, r.addrs[0], peererr.Cause(err))
+		err = fmt.Errorf("%w; at its last address, %s: %s", r.lookupErr, r.addrs[0], peererr.Cause(err))
 		return nil, greeting{}, false, &peererr.Error{ID: o.peer, Err: err}
 	}
 	return nc, theirs, refused, err

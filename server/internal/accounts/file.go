@@ -51,7 +51,7 @@ var (
 	fields    = []string{"secret-file", "certificate", "keys", "watch", "max-held", "max-waiting", "max-connections", "max-lease", "max-hold"}
 )
 
-func at(n *yaml.Node, format string, args ...any) error {
+func errorAt(n *yaml.Node, format string, args ...any) error {
 	return fmt.Errorf("line %d: "+format, append([]any{n.Line}, args...)...)
 }
 
@@ -101,11 +101,11 @@ func (p *parser) addAccount(name, settings *yaml.Node) error {
 	case strings.HasPrefix(name.Value, ".") && settings.Anchor != "":
 		return nil // a template: it counts where it is merged
 	case strings.HasPrefix(name.Value, "."):
-		return at(name, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name.Value)
+		return errorAt(name, "%.80q begins with a dot, so it is a template, but it has no anchor: write one like &defaults after the colon", name.Value)
 	case !validName.MatchString(name.Value):
-		return at(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
+		return errorAt(name, "%.80q is no name for an account: want 1 to 64 letters, digits, dots, hyphens and underscores", name.Value)
 	case len(p.list.entries) == maxAccounts:
-		return at(name, "there are more than %d accounts", maxAccounts)
+		return errorAt(name, "there are more than %d accounts", maxAccounts)
 	}
 	e := entry{name: name.Value, rules: new(Rules)}
 	err := p.eachPair(settings, "the settings of "+e.name+", indented: "+strings.Join(fields, ", "), func(field, value *yaml.Node) error {
@@ -115,9 +115,9 @@ func (p *parser) addAccount(name, settings *yaml.Node) error {
 	case err != nil:
 		return err
 	case e.secretFile == "" && e.certificate == "":
-		return at(name, "nobody could use %s: give it secret-file or certificate", e.name)
+		return errorAt(name, "nobody could use %s: give it secret-file or certificate", e.name)
 	case len(e.rules.keys)+len(e.rules.watch) == 0:
-		return at(name, "%s may do nothing: give it keys or watch, or remove it", e.name)
+		return errorAt(name, "%s may do nothing: give it keys or watch, or remove it", e.name)
 	}
 	p.list.entries = append(p.list.entries, e)
 	return nil
@@ -135,10 +135,10 @@ func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
 		return err
 	}
 	if !slices.Contains(fields, field.Value) {
-		return at(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
+		return errorAt(field, "an account has no setting %.80q: want %s", field.Value, strings.Join(fields, ", "))
 	}
 	if !isText(n) {
-		return at(field, "%s takes a single value", field.Value)
+		return errorAt(field, "%s takes a single value", field.Value)
 	}
 	switch field.Value {
 	case "secret-file":
@@ -162,7 +162,7 @@ func (p *parser) set(e *entry, field, n *yaml.Node) (err error) {
 		r.MaxHold, err = durationOf(n.Value, time.Second, "1s")
 	}
 	if err != nil {
-		return at(field, "%s: %w", field.Value, err)
+		return errorAt(field, "%s: %w", field.Value, err)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (p *parser) prefixesOf(n *yaml.Node) (prefixes, error) {
 	}
 	list := itemsOf(n)
 	if len(list) > maxPrefixes {
-		return nil, at(n, "a list has at most %d prefixes", maxPrefixes)
+		return nil, errorAt(n, "a list has at most %d prefixes", maxPrefixes)
 	}
 	var all []string
 	for _, item := range list {
@@ -198,11 +198,11 @@ func (p *parser) prefixesOf(n *yaml.Node) (prefixes, error) {
 			return nil, err
 		}
 		if !isText(prefix) {
-			return nil, at(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
+			return nil, errorAt(prefix, "want a prefix like billing/; an empty one would allow all keys, which is for the node's --secret-file")
 		}
 		err = CheckPrefix(prefix.Value, "[billing/, reports/], with the brackets")
 		if err != nil {
-			return nil, at(prefix, "%w", err)
+			return nil, errorAt(prefix, "%w", err)
 		}
 		all = append(all, prefix.Value)
 	}

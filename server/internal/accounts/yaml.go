@@ -27,7 +27,7 @@ func (w *walker) visit(n *yaml.Node) (*yaml.Node, error) {
 	}
 	w.expanded += len(target.Value) + bytesPerNode
 	if w.expanded > maxExpanded {
-		return nil, at(n, "with its aliases written out, the file would have more than %d MiB: share shorter lists", maxExpanded>>20)
+		return nil, errorAt(n, "with its aliases written out, the file would have more than %d MiB: share shorter lists", maxExpanded>>20)
 	}
 	return target, nil
 }
@@ -57,9 +57,9 @@ func (w *walker) eachPair(n *yaml.Node, want string, f func(name, value *yaml.No
 func (w *walker) eachMergedPair(n *yaml.Node, want string, depth int, f func(name, value *yaml.Node) error) error {
 	switch {
 	case n.Kind != yaml.MappingNode:
-		return at(n, "want %s", want)
+		return errorAt(n, "want %s", want)
 	case depth > maxMergeDepth:
-		return at(n, "merges are nested more than %d deep: does this entry merge itself?", maxMergeDepth)
+		return errorAt(n, "merges are nested more than %d deep: does this entry merge itself?", maxMergeDepth)
 	}
 	lines := map[string]int{}
 	var merged []*yaml.Node
@@ -76,9 +76,9 @@ func (w *walker) eachMergedPair(n *yaml.Node, want string, depth int, f func(nam
 		lines[name.Value] = pair[0].Line
 		switch {
 		case twice && name.Tag == "!!merge":
-			err = at(pair[0], "<< is in line %d already: merge several as <<: [*first, *second]", line)
+			err = errorAt(pair[0], "<< is in line %d already: merge several as <<: [*first, *second]", line)
 		case twice:
-			err = at(pair[0], "%.80q is in line %d already", name.Value, line)
+			err = errorAt(pair[0], "%.80q is in line %d already", name.Value, line)
 		case name.Tag == "!!merge":
 			merged = itemsOf(value)
 		default:

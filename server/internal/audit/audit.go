@@ -158,10 +158,10 @@ type Log struct {
 	failure   atomic.Pointer[string] // of the last write
 
 	// Of the writer.
-	file   *os.File
-	torn   bool   // the file ends within a line
-	told   uint64 // how many dropped lines the file tells of
-	logged ratelog.Line
+	file         *os.File
+	torn         bool   // the file ends within a line
+	dropsWritten uint64 // how many dropped lines the file reports
+	logged       ratelog.Line
 }
 
 // Open starts a log for the keys with these prefixes, or for all if there are none.
@@ -308,7 +308,7 @@ func (l *Log) run() {
 				endPeriod()
 			}
 		}
-		endsWithGap := ends && l.dropped.Load() > l.told
+		endsWithGap := ends && l.dropped.Load() > l.dropsWritten
 		if batch.Len() > 0 || endsWithGap {
 			l.write(jsonescape.Invisible(batch.Bytes()))
 		}
@@ -321,8 +321,8 @@ func (l *Log) write(lines []byte) {
 	if l.torn {
 		head = []byte("\n")
 	}
-	if dropped > l.told {
-		gap, _ := json.Marshal(Line{Time: instant(time.Now()), Event: "dropped", Lines: dropped - l.told})
+	if dropped > l.dropsWritten {
+		gap, _ := json.Marshal(Line{Time: instant(time.Now()), Event: "dropped", Lines: dropped - l.dropsWritten})
 		head = append(append(head, gap...), '\n')
 		l.logged.Log(l.log, slog.LevelWarn, "audit lines dropped", slog.Uint64("dropped", dropped), slog.String("file", l.path))
 	}
@@ -334,7 +334,7 @@ func (l *Log) write(lines []byte) {
 		l.torn = all[written-1] != '\n'
 	}
 	if written >= len(head) {
-		l.told = dropped
+		l.dropsWritten = dropped
 	}
 	if err == nil {
 		l.failure.Store(nil)

@@ -71,7 +71,7 @@ const (
 // Server is both ends of a node's tunnels.
 type Server struct {
 	cfg       Config
-	places    chan struct{} // has an element for each client that is being passed on
+	slots     chan struct{} // has an element for each client that is being passed on
 	admin     atomic.Pointer[adminListener]
 	hadClient atomic.Bool               // from the listener or through a tunnel
 	changed   atomic.Pointer[time.Time] // see NoteChange
@@ -84,7 +84,7 @@ type Server struct {
 
 // New returns a server without a listener.
 func New(cfg Config) *Server {
-	s := &Server{cfg: cfg, places: make(chan struct{}, cfg.MaxConnections)}
+	s := &Server{cfg: cfg, slots: make(chan struct{}, cfg.MaxConnections)}
 	s.life, s.end = context.WithCancel(context.Background())
 	return s
 }
@@ -102,10 +102,10 @@ func (s *Server) Serve(l net.Listener) {
 			continue
 		}
 		s.hadClient.Store(true)
-		s.places <- struct{}{}
+		s.slots <- struct{}{}
 		go func() {
 			s.serve(&proxyproto.Conn{TCPConn: client.(*net.TCPConn)})
-			<-s.places
+			<-s.slots
 		}()
 	}
 }

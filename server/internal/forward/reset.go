@@ -18,8 +18,8 @@ const (
 	throughProxy = 250 * time.Millisecond
 )
 
-// end resets a tunnel that the standby has closed, when that node has all answers.
-func end(tunnel *net.TCPConn, mayHaveProxy bool) {
+// resetWhenDelivered resets a tunnel that the standby has closed, when that node has all answers.
+func resetWhenDelivered(tunnel *net.TCPConn, mayHaveProxy bool) {
 	if !tcpstate.Known {
 		_ = tunnel.Close()
 		return

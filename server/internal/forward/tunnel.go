@@ -81,15 +81,15 @@ func parseLine(line []byte, from string) (p purpose, caller netip.AddrPort, err 
 	if p != forClient && p != forDirectClient && p != forAdmin {
 		return "", caller, fmt.Errorf("the purpose %q is unknown: upgrade this node", p)
 	}
-	if p == forDirectClient && !isSeenAsItSays(line, from) {
+	if p == forDirectClient && !namesItsSource(line, from) {
 		p = forClient
 	}
 	caller, err = netip.ParseAddrPort(f[5])
 	return p, caller, err
 }
 
-// isSeenAsItSays reports whether a well-formed first line has the address that it comes from.
-func isSeenAsItSays(line []byte, from string) bool {
+// namesItsSource reports whether a well-formed first line has the address that it comes from.
+func namesItsSource(line []byte, from string) bool {
 	return strings.Split(string(line), " ")[6] == from
 }
 
@@ -186,8 +186,8 @@ func (s *Server) Accept(nc net.Conn, line []byte, stranger bool) (client net.Con
 	}
 	s.hadClient.Store(true)
 	tunnel := proxyproto.From(caller, tcpOf(nc), p == forDirectClient)
-	mayHaveProxy := !isSeenAsItSays(line, plain(nc.RemoteAddr()))
-	tunnel.CloseSecond = func() { go end(tunnel.TCPConn, mayHaveProxy) }
+	mayHaveProxy := !namesItsSource(line, plain(nc.RemoteAddr()))
+	tunnel.CloseSecond = func() { go resetWhenDelivered(tunnel.TCPConn, mayHaveProxy) }
 	return tunnel
 }
 

@@ -65,7 +65,7 @@ func (c *call) acquire() {
 	}
 	// Nobody else knows this nonce, so nobody could ever ask for the grant or release it.
 	if c.idempotencyKey == nil && q.unsettled {
-		c.lines.later(q.cancel)
+		c.pool.later(q.cancel)
 	}
 }
 
@@ -97,7 +97,7 @@ func (q *acquire) send(ctx context.Context, wait time.Duration, token uint64) (a
 	} else if token != 0 {
 		r = protocol.Request{Op: protocol.OpKeep, Key: q.key, Token: token, Lease: q.lease}
 	}
-	a, p := q.lines.ask(ctx, q.caller, r, linger)
+	a, p := q.pool.ask(ctx, q.caller, r, linger)
 	q.unsettled = q.unsettled || a.repeated
 	return a, p
 }
@@ -217,7 +217,7 @@ func (q *acquire) cancel() {
 	defer cancel()
 	for ; ctx.Err() == nil; time.Sleep(longestPause) {
 		_, p := q.ask(ctx, protocol.Request{Op: protocol.OpCancel, Nonce: q.nonce})
-		if p == nil || q.lines.life.Err() != nil {
+		if p == nil || q.pool.running.Err() != nil {
 			return
 		}
 	}

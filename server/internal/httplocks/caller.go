@@ -51,9 +51,9 @@ func parseForwarded(entry string) (from netip.AddrPort, ok bool) {
 	return netip.AddrPortFrom(ip.Unmap().WithZone(""), from.Port()), err == nil
 }
 
-// foreign refuses what a web page may have sent through its user's browser: from another origin,
+// refuseWebPage refuses what a web page may have sent through its user's browser: from another origin,
 // or from its own after its name was made to resolve to this machine. A page can't know a secret.
-func (s *Server) foreign(r *http.Request) *problem {
+func (s *Server) refuseWebPage(r *http.Request) *problem {
 	origin, site := r.Header.Get("Origin"), r.Header.Get("Sec-Fetch-Site")
 	from, err := url.Parse(origin)
 	sameHost := err == nil && from.Host != "" && strings.EqualFold(from.Host, r.Host)

@@ -33,8 +33,8 @@ type caller struct {
 	ip           netip.Addr
 }
 
-// line is a connection to the active node, with one request at a time.
-type line struct {
+// conn is a connection to the active node, with one request at a time.
+type conn struct {
 	net.Conn
 	in     protocol.Lines
 	addr   string // "" for this node
@@ -58,8 +58,8 @@ type answer struct {
 }
 
 // abort closes the connection so that no request in it is delivered later (SPEC.md 11.3).
-func (l *line) abort() {
-	nc := l.Conn
+func (c *conn) abort() {
+	nc := c.Conn
 	if over, ok := nc.(interface{ NetConn() net.Conn }); ok {
 		nc = over.NetConn()
 	}
@@ -70,28 +70,28 @@ func (l *line) abort() {
 }
 
 // inStep reports whether nothing more is to come, so that the connection can take another request.
-func (l *line) inStep() bool {
-	return l.pinged.IsZero() && l.announcement == nil && l.in.Pending() == 0
+func (c *conn) inStep() bool {
+	return c.pinged.IsZero() && c.announcement == nil && c.in.Pending() == 0
 }
 
 // exchange sends a request and waits for its answer. After an error the connection is of no more use.
-func (l *line) exchange(ctx context.Context, r *protocol.Request) (answer, error) {
+func (c *conn) exchange(ctx context.Context, r *protocol.Request) (answer, error) {
 	if ctx.Err() != nil {
 		return answer{}, ctx.Err()
 	}
 	now := time.Now()
-	stop := context.AfterFunc(ctx, l.abort)
+	stop := context.AfterFunc(ctx, c.abort)
 	var text []byte
-	if l.announcement != nil {
-		text = protocol.AppendPing(text, l.announcement)
+	if c.announcement != nil {
+		text = protocol.AppendPing(text, c.announcement)
 	}
-	err := l.write(protocol.AppendRequest(text, r))
+	err := c.write(protocol.AppendRequest(text, r))
 	if err != nil {
 		stop()
 		return answer{}, err
 	}
 	a := answer{sent: now, from: now}
-	err = l.await(r, &a)
+	err = c.await(r, &a)
 	if !stop() {
 		err = ctx.Err()
 	}
@@ -101,30 +101,30 @@ func (l *line) exchange(ctx context.Context, r *protocol.Request) (answer, error
 	return a, err
 }
 
-func (l *line) write(text []byte) error {
-	_ = l.SetWriteDeadline(time.Now().Add(pingAfter + resetAfter)) // if this fails, so does Write
-	_, err := l.Write(text)
+func (c *conn) write(text []byte) error {
+	_ = c.SetWriteDeadline(time.Now().Add(pingAfter + resetAfter)) // if this fails, so does Write
+	_, err := c.Write(text)
 	return err
 }
 
-func (l *line) await(r *protocol.Request, a *answer) error {
+func (c *conn) await(r *protocol.Request, a *answer) error {
 	limit := a.sent.Add(max(r.Wait, 0) + answerWithin)
 	for {
-		text, whole, err := l.in.Next()
+		text, whole, err := c.in.Next()
 		if err == nil && whole {
 			a.line = bytes.Clone(text)
 			err = protocol.ParseAnswer(a.line, &a.Answer)
 		} else if err == nil {
-			err = l.read(limit)
+			err = c.read(limit)
 		}
 		switch {
 		case err != nil:
 			return err
 		case !whole:
-		case a.For == protocol.OpPing && l.announcement != nil: // pings are answered in order
-			l.announcement = nil
-		case a.For == protocol.OpPing && !l.pinged.IsZero():
-			a.from, l.pinged = l.pinged, time.Time{}
+		case a.For == protocol.OpPing && c.announcement != nil: // pings are answered in order
+			c.announcement = nil
+		case a.For == protocol.OpPing && !c.pinged.IsZero():
+			a.from, c.pinged = c.pinged, time.Time{}
 		case answers(&a.Answer, r):
 			return nil
 		default:
@@ -142,21 +142,21 @@ func answers(a *protocol.Answer, r *protocol.Request) bool {
 }
 
 // read waits for more bytes, or sends a ping if none come for a while.
-func (l *line) read(limit time.Time) error {
+func (c *conn) read(limit time.Time) error {
 	patience := pingAfter
-	if !l.pinged.IsZero() {
+	if !c.pinged.IsZero() {
 		patience = resetAfter
 	}
-	_ = l.SetReadDeadline(time.Now().Add(min(patience, time.Until(limit)))) // if this fails, so does Read
-	n, err := l.Read(l.in.Free())
-	l.in.Fed(n)
+	_ = c.SetReadDeadline(time.Now().Add(min(patience, time.Until(limit)))) // if this fails, so does Read
+	n, err := c.Read(c.in.Free())
+	c.in.Fed(n)
 	now := time.Now()
 	switch {
 	case n > 0:
 		return nil
-	case errors.Is(err, os.ErrDeadlineExceeded) && l.pinged.IsZero() && now.Before(limit):
-		l.pinged = now
-		return l.write(ping)
+	case errors.Is(err, os.ErrDeadlineExceeded) && c.pinged.IsZero() && now.Before(limit):
+		c.pinged = now
+		return c.write(ping)
 	}
 	return err
 }

@@ -100,7 +100,7 @@ func (c *call) grantOf(a *answer, lease time.Duration) grant {
 
 func (c *call) ask(ctx context.Context, r protocol.Request) (answer, *problem) {
 	r.Key = c.key
-	return c.lines.ask(ctx, c.caller, r, 0)
+	return c.pool.ask(ctx, c.caller, r, 0)
 }
 
 // waiting returns the context of a request that may wait. It ends when the caller hangs up or loses its account, or the
@@ -115,7 +115,7 @@ func (c *call) waiting() (ctx context.Context, end func()) {
 	if c.byCertificate != nil {
 		go c.watchCertificate(ctx, cancelWith)
 	}
-	stop := context.AfterFunc(c.lines.life, func() {
+	stop := context.AfterFunc(c.pool.running, func() {
 		left := c.wait - time.Since(c.received)
 		if left > repeatWithin {
 			cancel()

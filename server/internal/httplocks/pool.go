@@ -17,124 +17,124 @@ const (
 	idleFor = 5 * time.Second
 )
 
-// lines has the connections to the active node. Each has one request at a time. So no answer waits
+// pool has the connections to the active node. Each has one request at a time. So no answer waits
 // behind another (SPEC.md 3.3), and closing a connection takes its request out of the queue.
-type lines struct {
+type pool struct {
 	node       Node
-	life       context.Context // ends when the server begins to stop
+	running    context.Context // ends when the server begins to stop
 	closed     chan struct{}
 	background sync.WaitGroup
 
 	mu   sync.Mutex
-	open map[*line]bool
-	idle []*line // the most recently used one last
+	open map[*conn]bool
+	idle []*conn // the most recently used one last
 }
 
-func newLines(life context.Context, node Node) *lines {
-	ls := &lines{node: node, life: life, closed: make(chan struct{}), open: map[*line]bool{}}
-	go ls.tend()
-	return ls
+func newPool(running context.Context, node Node) *pool {
+	pl := &pool{node: node, running: running, closed: make(chan struct{}), open: map[*conn]bool{}}
+	go pl.closeOutdated()
+	return pl
 }
 
 // later does something in the background, which close waits for.
-func (ls *lines) later(f func()) { ls.background.Go(f) }
+func (pl *pool) later(f func()) { pl.background.Go(f) }
 
-func (ls *lines) close() {
-	ls.background.Wait()
-	close(ls.closed)
-	ls.closeIf(func(*line) bool { return true })
+func (pl *pool) close() {
+	pl.background.Wait()
+	close(pl.closed)
+	pl.closeIf(func(*conn) bool { return true })
 }
 
-// tend closes idle connections, and those to a node that is no longer active: if that is cut off or
+// closeOutdated closes idle connections, and those to a node that is no longer active: if that is cut off or
 // hangs, its silence would tell the requests that wait there only seconds later.
-func (ls *lines) tend() {
+func (pl *pool) closeOutdated() {
 	tick := time.NewTicker(idleFor)
 	defer tick.Stop()
 	for {
-		active, known, changed := ls.node.Route()
-		ls.closeIf(func(l *line) bool {
-			toFormerActive := known && l.addr != "" && l.addr != active
-			idleTooLong := !l.usedAt.IsZero() && time.Since(l.usedAt) >= idleFor
+		active, known, changed := pl.node.Route()
+		pl.closeIf(func(c *conn) bool {
+			toFormerActive := known && c.addr != "" && c.addr != active
+			idleTooLong := !c.usedAt.IsZero() && time.Since(c.usedAt) >= idleFor
 			return toFormerActive || idleTooLong
 		})
 		select {
 		case <-changed:
 		case <-tick.C:
-		case <-ls.closed:
+		case <-pl.closed:
 			return
 		}
 	}
 }
 
-func (ls *lines) closeIf(outdated func(*line) bool) {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for l := range ls.open {
-		if outdated(l) {
-			delete(ls.open, l)
-			go l.abort()
+func (pl *pool) closeIf(outdated func(*conn) bool) {
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	for c := range pl.open {
+		if outdated(c) {
+			delete(pl.open, c)
+			go c.abort()
 		}
 	}
-	ls.idle = slices.DeleteFunc(ls.idle, func(l *line) bool { return !ls.open[l] })
+	pl.idle = slices.DeleteFunc(pl.idle, func(c *conn) bool { return !pl.open[c] })
 }
 
 // try sends a request once, to the node at addr. If callerGone is closed by then, the connection is not
 // kept: the caller's next request has taken another one, and both would count for its account.
-func (ls *lines) try(ctx context.Context, addr string, who caller, r *protocol.Request, callerGone <-chan struct{}) (answer, error) {
-	l, refusal, err := ls.take(ctx, addr, who)
+func (pl *pool) try(ctx context.Context, addr string, who caller, r *protocol.Request, callerGone <-chan struct{}) (answer, error) {
+	c, refusal, err := pl.take(ctx, addr, who)
 	a := answer{Answer: refusal}
-	if l != nil {
-		a, err = l.exchange(ctx, r)
-		ls.put(l, err == nil && a.For == r.Op && l.inStep() && !isClosed(callerGone))
+	if c != nil {
+		a, err = c.exchange(ctx, r)
+		pl.put(c, err == nil && a.For == r.Op && c.inStep() && !isClosed(callerGone))
 	}
 	if err != nil && ctx.Err() == nil { // the idle connections have probably shared its fate
-		ls.closeIf(func(l *line) bool { return l.addr == addr && !l.usedAt.IsZero() })
+		pl.closeIf(func(c *conn) bool { return c.addr == addr && !c.usedAt.IsZero() })
 	}
 	return a, err
 }
 
 // take returns a connection that has said hello for the caller; or else an error, or the answer that
 // refuses it. Callers with one secret share connections, as idle ones count for their account too.
-func (ls *lines) take(ctx context.Context, addr string, who caller) (l *line, refusal protocol.Answer, err error) {
-	l = ls.takeIdle(addr, who.secret)
-	if l == nil {
-		l, refusal, err = ls.connect(ctx, addr)
+func (pl *pool) take(ctx context.Context, addr string, who caller) (c *conn, refusal protocol.Answer, err error) {
+	c = pl.takeIdle(addr, who.secret)
+	if c == nil {
+		c, refusal, err = pl.connect(ctx, addr)
 	}
-	if l == nil || l.caller == who {
-		return l, refusal, err
+	if c == nil || c.caller == who {
+		return c, refusal, err
 	}
-	if l.caller.name != who.name { // a new connection has no name, and an idle one has the same secret
-		a, err := l.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)})
+	if c.caller.name != who.name { // a new connection has no name, and an idle one has the same secret
+		a, err := c.exchange(ctx, &protocol.Request{Op: protocol.OpHello, Name: []byte(who.name), Secret: []byte(who.secret)})
 		if a.Op != protocol.OpHello {
-			ls.put(l, false)
+			pl.put(c, false)
 			return nil, a.Answer, err
 		}
 	}
-	l.caller = who
-	l.announcement = ls.node.Announcement(who.ip)
-	return l, refusal, nil
+	c.caller = who
+	c.announcement = pl.node.Announcement(who.ip)
+	return c, refusal, nil
 }
 
-func (ls *lines) takeIdle(addr, secret string) *line {
-	ls.mu.Lock()
-	defer ls.mu.Unlock()
-	for i, l := range slices.Backward(ls.idle) {
-		if l.addr == addr && l.caller.secret == secret {
-			ls.idle, l.usedAt = slices.Delete(ls.idle, i, i+1), time.Time{}
-			return l
+func (pl *pool) takeIdle(addr, secret string) *conn {
+	pl.mu.Lock()
+	defer pl.mu.Unlock()
+	for i, c := range slices.Backward(pl.idle) {
+		if c.addr == addr && c.caller.secret == secret {
+			pl.idle, c.usedAt = slices.Delete(pl.idle, i, i+1), time.Time{}
+			return c
 		}
 	}
 	return nil
 }
 
-func (ls *lines) connect(ctx context.Context, addr string) (l *line, refusal protocol.Answer, err error) {
-	l = &line{addr: addr}
+func (pl *pool) connect(ctx context.Context, addr string) (c *conn, refusal protocol.Answer, err error) {
+	c = &conn{addr: addr}
 	if addr == "" {
-		l.Conn, refusal.Code = ls.node.Local()
+		c.Conn, refusal.Code = pl.node.Local()
 	} else {
 		dial, cancel := context.WithTimeout(ctx, dialFor)
 		defer cancel()
-		l.Conn, err = ls.node.Dial(dial, addr)
+		c.Conn, err = pl.node.Dial(dial, addr)
 	}
 	if refusal.Code != 0 {
 		refusal.Op = protocol.OpError
@@ -142,23 +142,23 @@ func (ls *lines) connect(ctx context.Context, addr string) (l *line, refusal pro
 	} else if err != nil {
 		return nil, refusal, err
 	}
-	ls.mu.Lock()
-	ls.open[l] = true
-	ls.mu.Unlock()
-	return l, refusal, nil
+	pl.mu.Lock()
+	pl.open[c] = true
+	pl.mu.Unlock()
+	return c, refusal, nil
 }
 
 // put keeps a connection for the next request, or closes it.
-func (ls *lines) put(l *line, usable bool) {
-	ls.mu.Lock()
-	keep := usable && ls.open[l] && len(ls.idle) < maxIdle
+func (pl *pool) put(c *conn, usable bool) {
+	pl.mu.Lock()
+	keep := usable && pl.open[c] && len(pl.idle) < maxIdle
 	if keep {
-		ls.idle, l.usedAt = append(ls.idle, l), time.Now()
+		pl.idle, c.usedAt = append(pl.idle, c), time.Now()
 	} else {
-		delete(ls.open, l)
+		delete(pl.open, c)
 	}
-	ls.mu.Unlock()
+	pl.mu.Unlock()
 	if !keep {
-		l.abort()
+		c.abort()
 	}
 }

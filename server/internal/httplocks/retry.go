@@ -21,18 +21,18 @@ const (
 // ask sends a request to the active node, and again after a failover. Every request that this package
 // sends can be repeated. Without a problem the answer is the request's good one, or T.
 // When ctx ends, a request that was sent stays for linger, but is not sent again.
-func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger time.Duration) (answer, *problem) {
+func (pl *pool) ask(ctx context.Context, who caller, r protocol.Request, linger time.Duration) (answer, *problem) {
 	until, giveUp := time.Now().Add(r.Wait), time.Time{}
 	repeated := false
 	// A node at a limit still serves these, but may close a connection before it has read them (SPEC.md 11.5).
 	ofAHolder := r.Op != protocol.OpAcquire && r.Op != protocol.OpWho
 	for pause := firstPause; ; pause = min(2*pause, longestPause) {
 		tried := time.Now()
-		addr, _, changed := ls.node.Route()
-		if ls.node.CutOff() {
+		addr, _, changed := pl.node.Route()
+		if pl.node.CutOff() {
 			return answer{repeated: repeated}, problemOf(protocol.CodeNoActive, "this node can't reach the active node: ask another node")
 		}
-		a, err := ls.tryAndLinger(ctx, addr, who, r, linger)
+		a, err := pl.tryAndLinger(ctx, addr, who, r, linger)
 		closedUnread := ofAHolder && a.Code == protocol.CodeLimit
 		// This node refuses only after it has waited for an active one.
 		peerNotServing := addr != "" && (a.Code == protocol.CodeNoActive || a.Code == protocol.CodeStopping)
@@ -58,7 +58,7 @@ func (ls *lines) ask(ctx context.Context, who caller, r protocol.Request, linger
 		case <-ctx.Done():
 		}
 		switch {
-		case ls.life.Err() != nil:
+		case pl.running.Err() != nil:
 			return a, problemOf(protocol.CodeStopping, "")
 		case a.Code == protocol.CodeLimit && !time.Now().Before(giveUp):
 			return a, refusalIn(&a.Answer)
@@ -118,9 +118,9 @@ func reasonOf(a *protocol.Answer) string {
 }
 
 // tryAndLinger is try, but leaves the request at the node for linger after ctx has ended.
-func (ls *lines) tryAndLinger(ctx context.Context, addr string, who caller, r protocol.Request, linger time.Duration) (answer, error) {
+func (pl *pool) tryAndLinger(ctx context.Context, addr string, who caller, r protocol.Request, linger time.Duration) (answer, error) {
 	if linger == 0 || ctx.Err() != nil {
-		return ls.try(ctx, addr, who, &r, nil)
+		return pl.try(ctx, addr, who, &r, nil)
 	}
 	var a answer
 	var err error
@@ -129,7 +129,7 @@ func (ls *lines) tryAndLinger(ctx context.Context, addr string, who caller, r pr
 	go func() {
 		defer close(done)
 		defer leave()
-		a, err = ls.try(stay, addr, who, &r, ctx.Done())
+		a, err = pl.try(stay, addr, who, &r, ctx.Done())
 	}()
 	select {
 	case <-done:
@@ -141,7 +141,7 @@ func (ls *lines) tryAndLinger(ctx context.Context, addr string, who caller, r pr
 		select {
 		case <-done:
 		case <-time.After(linger):
-		case <-ls.life.Done():
+		case <-pl.running.Done():
 		}
 	}()
 	return answer{}, ctx.Err()

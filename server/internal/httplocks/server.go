@@ -103,10 +103,10 @@ type Server struct {
 	cfg   Config
 	http  *http.Server
 	conns *httplimit.Waiting
-	lines *lines
+	pool  *pool
 	stop  context.CancelFunc
 
-	asking atomic.Int64 // the requests under way that count for MaxConnections
+	underWay atomic.Int64 // the requests under way that count for MaxConnections
 }
 
 type connKey struct{}
@@ -115,8 +115,8 @@ func connOf(r *http.Request) net.Conn { return r.Context().Value(connKey{}).(net
 
 // New returns a server that does not listen yet. Shutdown must follow.
 func New(cfg Config) *Server {
-	life, stop := context.WithCancel(context.Background())
-	s := &Server{cfg: cfg, conns: httplimit.NewWaiting(cfg.MaxConnections + spareConnections), lines: newLines(life, cfg.Node), stop: stop}
+	running, stop := context.WithCancel(context.Background())
+	s := &Server{cfg: cfg, conns: httplimit.NewWaiting(cfg.MaxConnections + spareConnections), pool: newPool(running, cfg.Node), stop: stop}
 	s.http = &http.Server{
 		Handler:           s,
 		ReadHeaderTimeout: readFor,
@@ -142,7 +142,7 @@ func (s *Server) Serve(l net.Listener, tlsConfig *tls.Config) error {
 // Shutdown answers requests that would wait for long with 503, lets the others finish, and returns when all connections are closed.
 func (s *Server) Shutdown(ctx context.Context) error {
 	s.stop()
-	defer s.lines.close()
+	defer s.pool.close()
 	if err := s.http.Shutdown(ctx); err != nil {
 		return errors.Join(err, s.http.Close())
 	}
@@ -189,7 +189,7 @@ func (c *call) serve(client net.Addr) *problem {
 		}
 		defer leave()
 	}
-	if p := c.foreign(c.r); p != nil {
+	if p := c.refuseWebPage(c.r); p != nil {
 		return p
 	}
 	switch {
@@ -231,8 +231,8 @@ func (c *call) serve(client net.Addr) *problem {
 // protected runs a request that may wait. There are at most MaxConnections of those, and each keeps its
 // connection when the port is full.
 func (c *call) protected(do func(*call)) *problem {
-	defer c.asking.Add(-1)
-	if c.asking.Add(1) <= int64(c.cfg.MaxConnections) {
+	defer c.underWay.Add(-1)
+	if c.underWay.Add(1) <= int64(c.cfg.MaxConnections) {
 		end, ok := c.conns.Protect(connOf(c.r))
 		if ok {
 			defer end()

@@ -26,8 +26,8 @@ func Logger(cfg *config.Config, w io.Writer) *slog.Logger {
 	return slog.New(slog.NewTextHandler(w, opts))
 }
 
-// logStart logs the warnings about the settings, and then that the node runs. admin and web may be nil.
-func (s *Service) logStart(l, admin, web net.Listener) {
+// logStart logs the warnings about the settings, and then that the node runs. admin and httpPort may be nil.
+func (s *Service) logStart(l, admin, httpPort net.Listener) {
 	cfg := s.cfg
 	attrs := []any{
 		slog.String("version", buildinfo.Version()), slog.String("commit", buildinfo.Commit()),
@@ -48,8 +48,8 @@ func (s *Service) logStart(l, admin, web net.Listener) {
 	if admin != nil {
 		attrs = append(attrs, slog.String("admin", admin.Addr().String()))
 	}
-	if web != nil {
-		attrs = append(attrs, slog.String("http", web.Addr().String()))
+	if httpPort != nil {
+		attrs = append(attrs, slog.String("http", httpPort.Addr().String()))
 	}
 	if s.forward != nil {
 		attrs = append(attrs, slog.String("forward", s.forward.Addr().String()))

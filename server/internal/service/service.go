@@ -91,7 +91,7 @@ func (s *Service) start(host Host) error {
 	if cfg.TLS != nil {
 		https = cfg.TLS.Admin()
 	}
-	var adminPort, web net.Listener
+	var adminPort, httpPort net.Listener
 	started := func() {}
 	if cfg.Admin != "" {
 		if adminPort, err = s.listen("--admin", cfg.Admin, "give another address, or --admin=off for none"); err != nil {
@@ -104,7 +104,7 @@ func (s *Service) start(host Host) error {
 		started = starting(adminPort.(*net.TCPListener), https)
 	}
 	if cfg.HTTP != "" {
-		web, err = s.listen("--http", cfg.HTTP, freeAddress)
+		httpPort, err = s.listen("--http", cfg.HTTP, freeAddress)
 	}
 	if err == nil && cfg.ListenForward != "" {
 		s.forward, err = s.listen("--listen-forward", cfg.ListenForward, freeAddress)
@@ -117,14 +117,14 @@ func (s *Service) start(host Host) error {
 		return err
 	}
 
-	alive, over := context.WithCancel(context.Background())
-	s.atClose(over)
+	running, cancel := context.WithCancel(context.Background())
+	s.atClose(cancel)
 	go func() { s.failed <- s.Node().Serve(l) }()
 	go func() {
 		select {
 		case err := <-s.runtime.Failed():
 			s.failed <- err
-		case <-alive.Done():
+		case <-running.Done():
 		}
 	}()
 	srv := admin.New(s.adminConfig(cmp.Or(cfg.Advertise, l.Addr().String()), host))
@@ -132,16 +132,16 @@ func (s *Service) start(host Host) error {
 		s.atClose(func() { _ = srv.Close() })
 		go func() { s.failed <- srv.Serve(adminPort, https) }()
 	}
-	if web != nil {
-		s.stopHTTP = serveHTTP(cfg, s.runtime, srv, web, s.log, s.failed)
+	if httpPort != nil {
+		s.stopHTTP = serveHTTP(cfg, s.runtime, srv, httpPort, s.log, s.failed)
 	}
 	if s.forward != nil {
 		go s.runtime.Forwarder().Serve(s.forward)
 	}
-	s.logStart(l, adminPort, web)
-	go s.watchFiles(alive)
+	s.logStart(l, adminPort, httpPort)
+	go s.watchFiles(running)
 	if cfg.TLS != nil {
-		go cfg.TLS.Watch(alive, s.log)
+		go cfg.TLS.Watch(running, s.log)
 	}
 	return nil
 }
