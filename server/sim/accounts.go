@@ -29,8 +29,12 @@ type accountsFile struct {
 
 // allows reports whether a client with the account, "" for none, may use the key.
 func (f *accountsFile) allows(account, key string, watch bool) bool {
+	if account == "" {
+		return true
+	}
 	key, _, _ = strings.Cut(key, claimMark) // the file has prefixes
-	return account == "" || f.rules[account].keys[key] || watch && f.rules[account].watch[key]
+	mayWatch := watch && f.rules[account].watch[key]
+	return f.rules[account].keys[key] || mayWatch
 }
 
 // drawAccounts draws a file of accounts, and reads it as a node does.

@@ -108,7 +108,8 @@ func (sh *shard) resume() {
 	p := sh.p
 	for line := sh.admit.Due(); line != nil; line = sh.admit.Due() {
 		r := p.s.requests[line.Tag]
-		r.situation, r.rules, r.decided = p.situationOf(r), p.rules, p.s.now
+		r.situation = p.situationOf(r)
+		r.rules, r.decided = p.rules, p.s.now
 		p.s.checkRequest(p, r)
 		p.admitting = r
 		if sh.admit.Resume(p.Now()) {

@@ -22,11 +22,13 @@ type situation struct {
 }
 
 func (v situation) refusesGrant() bool {
-	return v.forbidden || !v.returning && (v.accountAtMaxHeld || v.noRoomToHold)
+	atLimit := v.accountAtMaxHeld || v.noRoomToHold
+	return v.forbidden || (atLimit && !v.returning)
 }
 
 func (v situation) refusesWait() bool {
-	return v.forbidden || !v.returning && (v.accountAtMaxHeld || v.accountAtMaxWaiting || v.noRoomToWait)
+	atLimit := v.accountAtMaxHeld || v.accountAtMaxWaiting || v.noRoomToWait
+	return v.forbidden || (atLimit && !v.returning)
 }
 
 // situationOf counts in the tables, and not with the counters that admission uses.
@@ -35,7 +37,9 @@ func (p *process) situationOf(r *request) (v situation) {
 	account := r.session.c.account
 	for _, sh := range p.shards {
 		t := sh.admit.Table
-		grants, waiters, watchers = grants+t.Grants(), waiters+t.Waiting(), watchers+t.Watching()
+		grants += t.Grants()
+		waiters += t.Waiting()
+		watchers += t.Watching()
 		if a := r.line.Account; a != nil && a.Number < len(t.Uses()) {
 			held, waiting = held+t.Uses()[a.Number].Held, waiting+t.Uses()[a.Number].Waiting
 		}
@@ -84,11 +88,13 @@ func (s *Sim) checkRefusal(p *process, r *request, code protocol.Code) {
 			s.count("acquires refused with those behind them")
 			return
 		}
-		caused = v.accountAtMaxWaiting || v.accountAtMaxHeld && r.op == protocol.OpAcquire
+		overMaxHeld := v.accountAtMaxHeld && r.op == protocol.OpAcquire
+		caused = v.accountAtMaxWaiting || overMaxHeld
 	case protocol.CodeNoRoom:
 		caused = v.noRoomToHold
 	case protocol.CodeQueueFull:
-		caused = v.noRoomToWait && r.op != protocol.OpCancel || v.behindAcquire
+		cannotWait := v.noRoomToWait && r.op != protocol.OpCancel
+		caused = cannotWait || v.behindAcquire
 	case protocol.CodeBadRequest, protocol.CodeUnknownOp:
 		if !s.mayLackValues {
 			s.fail("n%d answers #%d as unsupported, and all nodes are of this release", p.n.id, r.id)

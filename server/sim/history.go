@@ -93,7 +93,8 @@ func (s *Sim) checkHistories() {
 				end := ending{g.Token, g.Finished}
 				line, audited := s.history.audited[end]
 				// Below cluster version 3, a standby sees every end as a release or an expiry.
-				if seen[end] || audited && (line.How == locktable.Expired) != (g.How == locktable.Expired) {
+				contradicts := audited && (line.How == locktable.Expired) != (g.How == locktable.Expired)
+				if seen[end] || contradicts {
 					s.fail("the history of n%d has two endings of %d: %v, and %v", n.id, g.Token, g.How, line.How)
 				}
 				seen[end] = true

@@ -93,7 +93,8 @@ func (c *client) exit() {
 	s.logf("c%d: exits as %s, with the delay %v", c.id, tie, delay)
 	for _, holds := range s.holds { // in any order
 		for _, h := range holds {
-			if h.c == c && !h.outlives || h.resumedBy == c {
+			tied := h.c == c && !h.outlives
+			if tied || h.resumedBy == c {
 				h.until, h.ends = min(h.until, s.now+delay), min(h.ends, s.now+delay)
 			}
 		}
@@ -150,7 +151,8 @@ func (p *process) checkExits(exits ...admit.Exit) {
 				grants = append(grants, listed{nonce: strings.Fields(waiter)[0]})
 			}
 			for _, g := range grants {
-				hasRight := e.Account == nil || p.s.owners[g.nonce] != "" && p.rules.allows(e.Account.Name, key, false)
+				hasOwner := p.s.owners[g.nonce] != ""
+				hasRight := e.Account == nil || (hasOwner && p.rules.allows(e.Account.Name, key, false))
 				if strings.HasPrefix(g.nonce, string(e.Tie[:])) && !g.outlives && hasRight {
 					p.s.fail("n%d: %s is still tied to a process that has ended: %s", p.n.id, g.nonce, line)
 				}

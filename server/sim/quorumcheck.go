@@ -55,6 +55,11 @@ func (s *Sim) holdsAt(h *hold, at Time) bool {
 	return h.from <= at && at < h.ends && (h.released == 0 || at < h.released) && !s.broken[h.token]
 }
 
+// tokenFalls reports whether the second grant is later than the first, and has a lower token.
+func tokenFalls(first, second *hold) bool {
+	return first.from < second.from && first.token > second.token
+}
+
 // checkHolders is called when a client learns of its grant. It may learn of it after others of later ones.
 func (s *Sim) checkHolders(h *hold) {
 	holds := s.holds[h.key]
@@ -63,7 +68,7 @@ func (s *Sim) checkHolders(h *hold) {
 			continue // it had ended when it was answered
 		}
 		if o.share == 0 || h.share == 0 {
-			if o.from < h.from && o.token > h.token || h.from < o.from && h.token > o.token {
+			if tokenFalls(o, h) || tokenFalls(h, o) {
 				s.fail("the token of %s falls: it is %d at %v, and %d at %v", h.key, o.token, o.from, h.token, h.from)
 			}
 		}
@@ -122,7 +127,9 @@ func (p *process) noteVote(payload []byte) {
 // checkVote fails if a node that starts could vote twice in a term.
 func (s *Sim) checkVote(p *process) {
 	e := p.quorum.Engine()
-	if v := s.agreed.votes[e.ID]; e.Term < v.term || e.Term == v.term && e.Vote != v.to {
+	v := s.agreed.votes[e.ID]
+	otherVote := e.Term == v.term && e.Vote != v.to
+	if e.Term < v.term || otherVote {
 		s.fail("n%d has forgotten its vote in term %d", p.n.id, v.term)
 	}
 }

@@ -158,7 +158,8 @@ func (s *Sim) damage(n *node, do func()) {
 		}
 		return when(n.proc.quorum.Engine().Applied < committed, "the damaged node has not caught up")
 	})
-	s.quiet, n.disk.damaged, n.disk.backup = quiet, false, nil
+	s.quiet = quiet
+	n.disk.damaged, n.disk.backup = false, nil
 	s.plan.chaos += (s.now - began) / 2
 }
 

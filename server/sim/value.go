@@ -22,7 +22,8 @@ func (c *client) watch() {
 	s := c.s
 	r := &request{op: protocol.OpWho, key: s.drawKey(), wait: protocol.NoQueue}
 	if c.seenKey != "" && s.chance(0.5) {
-		r.key, r.token, r.wait = c.seenKey, c.seen.token, s.between(time.Millisecond, 1500*time.Millisecond)
+		r.key, r.token = c.seenKey, c.seen.token
+		r.wait = s.between(time.Millisecond, 1500*time.Millisecond)
 	}
 	if x := c.session(pick(s, -1, s.rng.IntN(s.plan.nodes))); x != nil {
 		x.send(r)
@@ -70,7 +71,8 @@ func (c *client) finished(f *free, r *request, a *answer) {
 	if a.kind != protocol.OpFinish || f.done {
 		return
 	}
-	h.until, h.term, h.ends = r.sent+a.lease, a.term, max(h.ends, a.ends)
+	h.until, h.term = r.sent+a.lease, a.term
+	h.ends = max(h.ends, a.ends)
 	h.outlives = true
 	s.after(s.between(0, a.lease/2), func() {
 		x := c.session(pick(s, -1, s.rng.IntN(s.plan.nodes)))
@@ -115,10 +117,11 @@ func (s *Sim) checkRecord(p *process, r *request, a *answer) {
 		token = a.token
 	}
 	record, is := s.values.records[token]
+	mayBeLost := !s.plan.quorum && (a.term != record.term || a.made >= record.ends)
 	switch {
 	case !is && a.kind == protocol.OpFinish:
 		s.values.records[token] = *a
-	case !is || a.made <= record.made || !s.plan.quorum && (a.term != record.term || a.made >= record.ends):
+	case !is || a.made <= record.made || mayBeLost:
 	case a.kind == protocol.OpKeep, a.kind == protocol.OpWho && a.value != recordOf(token):
 		s.fail("n%d answers #%d with %c %q for %d, which is a record since %v", p.n.id, r.id, a.kind, a.value, token, record.made)
 	case r.op == protocol.OpKeep && a.code == protocol.CodeNotHeld && a.made < record.ends:
