@@ -153,8 +153,7 @@ func (t Table) Abandon() {
 		last := len(o.uncommitted) - 1
 		waits := last >= 0 && o.uncommitted[last].pos > committed
 		if waits {
-			o.closed = true
-			o.buf, o.grants, o.uncommitted = nil, nil, nil
+			o.discard()
 		}
 		o.mu.Unlock()
 		if waits {

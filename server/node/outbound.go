@@ -235,9 +235,8 @@ func (o *outbound) writeOut(buf []byte, grants []pendingGrant, written int, err 
 // did not take.
 func (o *outbound) fail(buf []byte, grants []pendingGrant, written int, err error) {
 	o.mu.Lock()
-	o.closed = true
 	rest, restGrants := o.buf, o.grants
-	o.buf, o.grants, o.uncommitted = nil, nil, nil
+	o.discard()
 	o.take() // nothing is left, so this ends the writing
 	reason := "write failed"
 	if errors.Is(err, os.ErrDeadlineExceeded) {
@@ -248,6 +247,14 @@ func (o *outbound) fail(buf []byte, grants []pendingGrant, written int, err erro
 	o.undo(rest, restGrants, 0, &t)
 	t.flush()
 	o.c.cutOff(reason)
+}
+
+// discard drops the answers, and takes no further ones. Called with o.mu held.
+func (o *outbound) discard() {
+	o.closed = true
+	o.buf = nil
+	o.grants = nil
+	o.uncommitted = nil
 }
 
 // skipDead undoes the grants in buf, and takes them out of it, if the client has closed

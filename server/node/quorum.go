@@ -5,8 +5,7 @@ func (t Table) Reset() {
 	t.n.slots.each(func(c *conn) {
 		o := &c.out
 		o.mu.Lock()
-		o.closed = true
-		o.buf, o.grants, o.uncommitted = nil, nil, nil
+		o.discard()
 		o.mu.Unlock()
 		c.cutOff("this node is no longer active, and no majority has confirmed its latest changes")
 	})
