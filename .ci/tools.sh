@@ -84,11 +84,6 @@ from_lock_file() {
   cp "$root"/client/typescript/package{,-lock}.json . && npm ci --silent --ignore-scripts --include=dev
 }
 
-tool_apidiff() {
-  local version=v0.0.0-20261121134650-e1094eeca1b5
-  cached tools/apidiff-$version from_go golang.org/x/exp/cmd/apidiff@$version
-}
-
 tool_griffe() { cached "tools/griffe-2.4.1-$(digest <(python3 -V))" from_pypi griffe==2.4.1; }
 
 tool_schemathesis() { cached "tools/schemathesis-4.32.5-$(digest <(python3 -V))" from_pypi schemathesis==4.32.5; }

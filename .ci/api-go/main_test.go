@@ -1,0 +1,82 @@
+package main
+
+import (
+	"os"
+	"strings"
+	"testing"
+	"testing/fstest"
+)
+
+const (
+	declarations = `
+type Status struct { Term int; Peer Peer }
+func (Status) String() string { return "" }
+type Peer struct { ID string }
+type Table interface { Len() int }
+`
+	aliases = `
+import "` + repository + `server/internal/moved"
+type (
+	Status = moved.Status
+	Peer   = moved.Peer
+	Table  = moved.Table
+)
+`
+	user = `
+import "` + repository + `server/node"
+func Show(node.Status, []node.Peer) {}
+`
+)
+
+// checkout writes a module with these sources of the packages node and internal/moved.
+func checkout(t *testing.T, node, moved string) string {
+	t.Helper()
+	dir := t.TempDir()
+	err := os.CopyFS(dir, fstest.MapFS{
+		"go.mod":                  {Data: []byte("module " + repository + "server\ngo 1.26\n")},
+		"admin/admin.go":          {Data: []byte("package admin\n" + user)},
+		"node/node.go":            {Data: []byte("package node\n" + node)},
+		"internal/moved/moved.go": {Data: []byte("package moved\n" + moved)},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return dir
+}
+
+func TestTypesBehindAliases(t *testing.T) {
+	releases := map[string]string{
+		"before the move": checkout(t, declarations, ""),
+		"after the move":  checkout(t, aliases, declarations),
+	}
+	for _, c := range []struct{ name, from, to, want string }{
+		{"no change", "", "", ""},
+		{"a new field", "Term int;", "Term, Index int;", ""},
+		{"a removed field", "Term int;", "", "Status.Term: removed"},
+		{"a changed field", "ID string", "ID int", "Peer.ID: changed from string to int"},
+		{"a changed method", "String()", "String(int)", "Status.String: changed from func() string to func(int) string"},
+		{"a new method of an interface", "Len() int", "Len() int; Cap() int", "Table.Cap: added"},
+	} {
+		today := checkout(t, aliases, strings.Replace(declarations, c.from, c.to, 1))
+		for when, release := range releases {
+			t.Run(c.name+" "+when, func(t *testing.T) {
+				found, err := breaks(release, today)
+				if err != nil {
+					t.Fatal(err)
+				}
+				got := strings.Join(found, "\n")
+				if (got == "") != (c.want == "") || !strings.Contains(got, c.want) {
+					t.Errorf("got %q, want %q", got, c.want)
+				}
+			})
+		}
+	}
+}
+
+func TestRemovedAlias(t *testing.T) {
+	without := strings.Replace(aliases, "Table  = moved.Table", "", 1)
+	found, err := breaks(checkout(t, aliases, declarations), checkout(t, without, declarations))
+	if err != nil || len(found) != 1 || found[0] != "Stile/server/node.Table: removed" {
+		t.Errorf("got %q, error %v", found, err)
+	}
+}
