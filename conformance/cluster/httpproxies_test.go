@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // proxies have only the settings without which they would not run here. The nodes are mounted below
@@ -81,7 +82,7 @@ func startProxy(t *testing.T, name string, nodes []string) string {
 	for _, node := range nodes {
 		list += fmt.Sprintf(proxy.node, strings.TrimPrefix(node, "http://"))
 	}
-	cmd := exec.Command(program(t, name), proxy.args...)
+	cmd := exec.Command(need.Program(t, name), proxy.args...)
 	cmd.Dir = t.TempDir()
 	settings := strings.NewReplacer("ADDR", addr, "NODES", list).Replace(proxy.settings)
 	ok(t, os.WriteFile(filepath.Join(cmd.Dir, "settings"), []byte(strings.TrimSpace(settings)+"\n"), 0o600))

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // recipeFiles are the examples in client/http, by the program that runs them.
@@ -192,7 +193,7 @@ func lastsAtLeast(least time.Duration) func(*testing.T, []time.Duration) {
 func recipeCommand(t *testing.T, language, url, key string, c recipeCase) *exec.Cmd {
 	t.Helper()
 	caller := "testdata/recipes/" + strings.Replace(recipeFiles[language], "with_lock", "caller", 1)
-	cmd := exec.Command(program(t, language), caller, key, fmt.Sprint(recipeWait), fmt.Sprint(cmp.Or(c.lease, 60)), c.work, fmt.Sprint(c.seconds))
+	cmd := exec.Command(need.Program(t, language), caller, key, fmt.Sprint(recipeWait), fmt.Sprint(cmp.Or(c.lease, 60)), c.work, fmt.Sprint(c.seconds))
 	cmd.Env = append(rig.Environ(), "no_proxy=*", "LOCKS_URL="+url, "LOCKS_SECRET=sesame")
 	if c.checksTypes {
 		cmd.Env = append(cmd.Env, "RUBYOPT=-rrbs/test/setup", "RBS_TEST_OPT=-I ../../client/http", "RBS_TEST_TARGET=HttpLock,LockServer,LockResponse")
@@ -246,10 +247,10 @@ func (c recipeCase) run(t *testing.T, language string, ids *sync.Map) {
 
 func TestTheShellExampleStopsAtARefusal(t *testing.T) {
 	t.Parallel()
-	program(t, "curl")
+	need.Program(t, "curl")
 	server := startScripted(t, recipeCase{acquire: []reply{conflict("timeout")}}, nil)
 	script := strings.ReplaceAll(example(t, "../../docs/http.md", "sh"), "http://127.0.0.1:5627", server.URL)
-	got := printed(t, program(t, "sh"), "-c", "(\n"+script+") 2>/dev/null; echo status $?")
+	got := printed(t, need.Program(t, "sh"), "-c", "(\n"+script+") 2>/dev/null; echo status $?")
 	if got != "status 22\n" || server.requests() != "POST " {
 		t.Errorf("it sends %q and prints %q", server.requests(), got)
 	}

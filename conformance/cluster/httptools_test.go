@@ -1,7 +1,6 @@
 package cluster
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -15,30 +14,8 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
-
-// program returns the path of a program that .ci/install installs.
-func program(t *testing.T, name string) string {
-	t.Helper()
-	cache := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
-	for _, file := range []string{filepath.Join(cache, "stile", "bin", name), name, "/usr/sbin/" + name} {
-		if path, err := exec.LookPath(file); err == nil {
-			return path
-		}
-	}
-	notInstalled(t, name)
-	return ""
-}
-
-// notInstalled ends a test that needs something that .ci/install installs.
-func notInstalled(t *testing.T, name string) {
-	t.Helper()
-	end := t.Skipf
-	if os.Getenv("CI") == "true" {
-		end = t.Fatalf
-	}
-	end("%s is missing. To install it: make test-deps", name)
-}
 
 // printed runs a program in an empty directory, and returns what it has printed.
 func printed(t *testing.T, path string, args ...string) string {
@@ -74,7 +51,7 @@ http {
 // nginx ends each wait after 2 s, and sends the next try to another node.
 func TestHTTPBehindNginx(t *testing.T) {
 	t.Parallel()
-	nginx, dir, addr := program(t, "nginx"), t.TempDir(), freeAddr(t, "127.0.0.1")
+	nginx, dir, addr := need.Program(t, "nginx"), t.TempDir(), freeAddr(t, "127.0.0.1")
 	c := newCluster(t, 3, false, longGrace)
 	w := c.startWeb(nil)
 	servers := ""
@@ -110,10 +87,10 @@ func TestHTTPExamples(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3, false, longTimeout)
 	url := c.startWeb(nil).urls[1]
-	program(t, "curl")
+	need.Program(t, "curl")
 	// prepare saves a page's program beside a copy of the file that it loads, as a reader does.
 	prepare := func(page, language, key, want string) (run func()) {
-		dir, path := t.TempDir(), program(t, language)
+		dir, path := t.TempDir(), need.Program(t, language)
 		ours := strings.NewReplacer("http://127.0.0.1:5627", url, "orders/42", key)
 		ok(t, os.WriteFile(filepath.Join(dir, "example"), []byte(ours.Replace(example(t, page, language))), 0o600))
 		if name, has := recipeFiles[language]; has {
@@ -151,7 +128,7 @@ func TestHTTPExamples(t *testing.T) {
 // Schemathesis makes valid and invalid requests from the document, and checks the responses against it.
 func TestHTTPKeepsToItsOpenAPIDocument(t *testing.T) {
 	t.Parallel()
-	schemathesis, secret := program(t, "schemathesis"), filepath.Join(t.TempDir(), "secret")
+	schemathesis, secret := need.Program(t, "schemathesis"), filepath.Join(t.TempDir(), "secret")
 	ok(t, os.WriteFile(secret, []byte("sesame\n"), 0o600))
 	addr := freeAddr(t, "127.0.0.1")
 	rig.Serve(t, rig.Command(stiled, t.TempDir(), "--http", addr, "--secret-file", secret))
@@ -167,7 +144,7 @@ func TestHTTPKeepsToItsOpenAPIDocument(t *testing.T) {
 // Generators differ in what they understand. This one ignores the properties beside an allOf with one reference.
 func TestAGeneratedClientTakesALock(t *testing.T) {
 	t.Parallel()
-	generator, err := filepath.EvalSymlinks(program(t, "openapi-python-client"))
+	generator, err := filepath.EvalSymlinks(need.Program(t, "openapi-python-client"))
 	ok(t, err)
 	dir, addr := t.TempDir(), freeAddr(t, "127.0.0.1")
 	secret, settings := filepath.Join(dir, "secret"), filepath.Join(dir, "settings.yaml")

@@ -17,6 +17,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -51,7 +52,7 @@ func startDocumentedProxy(t *testing.T, heading, nodePort string, nodes []string
 	if name == "nginx" {
 		rig.Spawn(t, nginxCommand(t, settings))
 	} else {
-		rig.Spawn(t, exec.Command(program(t, "haproxy"), "-db", "-f", fileWith(t, settings)))
+		rig.Spawn(t, exec.Command(need.Program(t, "haproxy"), "-db", "-f", fileWith(t, settings)))
 	}
 	until(t, name+" listens", func() bool {
 		conn, err := rig.Dial(addr)
@@ -66,12 +67,12 @@ func nginxCommand(t *testing.T, settings string) *exec.Cmd {
 	for _, module := range regexp.MustCompile(`load_module (.+);`).FindAllStringSubmatch(settings, -1) {
 		_, err := os.Stat(module[1])
 		if err != nil {
-			notInstalled(t, module[1])
+			need.SkipOrFail(t, module[1]+" is missing. To install it: make test-deps")
 		}
 	}
 	file := fileWith(t, strings.Replace(settings, "http {", `http { access_log off; client_body_temp_path body;
 		proxy_temp_path proxy; fastcgi_temp_path fastcgi; uwsgi_temp_path uwsgi; scgi_temp_path scgi;`, 1))
-	return exec.Command(program(t, "nginx"), "-p", filepath.Dir(file), "-c", file, "-e", "stderr",
+	return exec.Command(need.Program(t, "nginx"), "-p", filepath.Dir(file), "-c", file, "-e", "stderr",
 		"-g", "daemon off; master_process off; pid pid;")
 }
 

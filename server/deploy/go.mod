@@ -8,6 +8,7 @@ require (
 	github.com/google/go-cmp v0.7.0
 	github.com/moby/buildkit v0.26.3
 	github.com/sassoftware/go-rpmutils v0.4.0
+	github.com/stile-lock/stile/conformance v0.1.0
 	github.com/stile-lock/stile/server v0.1.0
 	go.yaml.in/yaml/v3 v3.0.6
 	k8s.io/api v0.37.2

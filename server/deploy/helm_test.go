@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 func TestChartLint(t *testing.T) {
@@ -80,7 +82,7 @@ func TestChartRestartsOnlyWhenNeeded(t *testing.T) {
 // wantTemplateError renders a chart. An empty text wants no error.
 func wantTemplateError(t *testing.T, dir, values, text string) {
 	t.Helper()
-	said, err := exec.CommandContext(t.Context(), program(t, "helm"), "template", "stile", dir, "--kube-version=1.30.0", "--set="+values).CombinedOutput()
+	said, err := exec.CommandContext(t.Context(), need.Program(t, "helm"), "template", "stile", dir, "--kube-version=1.30.0", "--set="+values).CombinedOutput()
 	if (err != nil) != (text != "") || !strings.Contains(string(said), text) {
 		t.Errorf("%s: want the error %q, got %v: %.500s", values, text, err, said)
 	}

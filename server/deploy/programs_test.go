@@ -1,7 +1,6 @@
 package deploy
 
 import (
-	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,30 +8,15 @@ import (
 	"testing"
 
 	"sigs.k8s.io/yaml"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
-// program returns the path of a program that .ci/install provides. Without it the test skips, but fails in CI.
-func program(t *testing.T, name string) string {
-	t.Helper()
-	cache := cmp.Or(os.Getenv("XDG_CACHE_HOME"), filepath.Join(os.Getenv("HOME"), ".cache"))
-	for _, file := range []string{filepath.Join(cache, "stile", "bin", name), name} {
-		if path, err := exec.LookPath(file); err == nil {
-			return path
-		}
-	}
-	end := t.Skipf
-	if os.Getenv("CI") == "true" {
-		end = t.Fatalf
-	}
-	end("%s is missing. To install it: make test-deps", name)
-	return ""
-}
-
-// output runs such a program, which must succeed, and returns its stdout.
+// output runs a program of .ci/install, which must succeed, and returns its stdout.
 func output(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	var stderr strings.Builder
-	cmd := exec.CommandContext(t.Context(), program(t, name), args...)
+	cmd := exec.CommandContext(t.Context(), need.Program(t, name), args...)
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
 	if err != nil {

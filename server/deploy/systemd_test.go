@@ -18,6 +18,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 func read(t *testing.T, name string) string {
@@ -175,9 +177,9 @@ func TestUserIsMade(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("systemd needs Linux")
 	}
-	sysusers := []string{program(t, "systemd-sysusers")}
+	sysusers := []string{need.Program(t, "systemd-sysusers")}
 	if os.Getuid() != 0 {
-		if os.Getenv("CI") != "true" {
+		if !need.InCI() {
 			t.Skip("systemd-sysusers needs root")
 		}
 		sysusers = []string{"sudo", "-n", sysusers[0]}
@@ -210,7 +212,7 @@ func TestUnitIsUnderstood(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("systemd needs Linux")
 	}
-	analyze := program(t, "systemd-analyze")
+	analyze := need.Program(t, "systemd-analyze")
 	program, err := os.Executable()
 	if err != nil {
 		t.Fatal(err)

@@ -10,7 +10,6 @@ import (
 	"io"
 	"math/rand/v2"
 	"net"
-	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -403,9 +403,7 @@ func TestOutOfDescriptors(t *testing.T) {
 // told so.
 func TestFewDescriptors(t *testing.T) {
 	t.Parallel()
-	if _, err := exec.LookPath("sh"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("there is no sh")
-	}
+	need.InPath(t, "sh")
 	dir := t.TempDir()
 	cmd := stiledCmd(stiled, dir)
 	sh := exec.Command("sh", append([]string{"-c", `ulimit -n 200 && exec "$0" "$@"`}, cmd.Args...)...)

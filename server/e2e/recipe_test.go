@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/server/certs"
 )
 
@@ -51,7 +52,7 @@ func TestRecipe(t *testing.T) {
 	t.Parallel()
 	if err := opensslIsThere(); err != nil {
 		// macOS has something else by that name.
-		if os.Getenv("CI") == "true" && runtime.GOOS == "linux" {
+		if need.InCI() && runtime.GOOS == "linux" {
 			t.Fatal(err)
 		}
 		t.Skip(err)

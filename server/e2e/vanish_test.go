@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // A machine that vanishes says nothing, not even that it is gone. To have one
@@ -206,12 +207,7 @@ func TestMachineThatVanishes(t *testing.T) {
 		t.Skip("takes half a minute")
 	}
 	t.Parallel()
-	if _, err := exec.LookPath("ip"); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("%v. To install it: make test-deps", err)
-		}
-		t.Skipf("NOT TESTED: that a machine which vanished is noticed: %v", err)
-	}
+	need.InPath(t, "ip")
 	probe := exec.Command("ip", "link", "add", "eth9", "type", "veth", "peer", "name", "eth8")
 	inNewNetwork(probe)
 	if out, err := probe.CombinedOutput(); err != nil {

@@ -19,6 +19,7 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 var screenshots = flag.String("screenshots", "", "a directory for pictures of the page")
@@ -53,11 +54,7 @@ func ok(t *testing.T, err error) {
 func newBrowser(t *testing.T) context.Context {
 	t.Helper()
 	if chromium == "" {
-		const missing = "there is no Chromium here: install Debian's package chromium, or Chrome"
-		if os.Getenv("CI") == "true" {
-			t.Fatal(missing)
-		}
-		t.Skip(missing)
+		need.SkipOrFail(t, "there is no Chromium here: install Debian's package chromium, or Chrome")
 	}
 	opts := append(chromedp.DefaultExecAllocatorOptions[:],
 		chromedp.ExecPath(chromium),

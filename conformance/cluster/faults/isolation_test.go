@@ -16,6 +16,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // A run mounts file systems, replaces the resolver's settings and sets firewall rules. So that none
@@ -58,11 +59,7 @@ func isolate(t *testing.T, p plan) (output string, passed bool) {
 	cmd.WaitDelay = time.Second
 	printed, err := cmd.CombinedOutput()
 	if cmd.ProcessState == nil || cmd.ProcessState.ExitCode() == lacksSomething {
-		end := t.Skipf
-		if os.Getenv("CI") == "true" {
-			end = t.Fatalf
-		}
-		end("the fault test can't run here: %v\n%s\nIt needs user namespaces, /dev/fuse, ip, ss and nft, and for ext4 and xfs loop devices and mkfs: see docs/internals/testing.md.", err, printed)
+		need.SkipOrFail(t, fmt.Sprintf("the fault test can't run here: %v\n%s\nIt needs user namespaces, /dev/fuse, ip, ss and nft, and for ext4 and xfs loop devices and mkfs: see docs/internals/testing.md.", err, printed))
 	}
 	return string(printed), cmd.ProcessState.Success()
 }

@@ -26,6 +26,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/sassoftware/go-rpmutils"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // programs are those that every archive and package has.
@@ -499,7 +501,7 @@ func TestPrograms(t *testing.T) {
 // this machine has what makes it.
 func checkGroup(t *testing.T, root string) {
 	t.Helper()
-	if _, err := exec.LookPath("systemd-sysusers"); err != nil && os.Getenv("CI") != "true" {
+	if _, err := exec.LookPath("systemd-sysusers"); err != nil && !need.InCI() {
 		t.Log("no systemd-sysusers here: nobody made the user")
 		return
 	}
@@ -520,12 +522,7 @@ func checkGroup(t *testing.T, root string) {
 // The deb can be installed and removed, in a root of its own.
 func TestInstallDeb(t *testing.T) {
 	name := one(t, "stile_*_"+debArch[runtime.GOARCH]+".deb")
-	if _, err := exec.LookPath("dpkg"); err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip("no dpkg here")
-	}
+	need.InPath(t, "dpkg")
 	if os.Getuid() != 0 {
 		t.Skip("dpkg --root needs root")
 	}

@@ -5,11 +5,10 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"os/exec"
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/tools/bench/load"
 )
 
@@ -31,9 +30,7 @@ func TestWrongAnswersOverHTTP(t *testing.T) {
 
 // The callers share one key, so each pair after the first shows that an unlock has worked.
 func TestEtcdGateway(t *testing.T) {
-	if _, err := exec.LookPath("etcd"); err != nil && os.Getenv("CI") == "" {
-		t.Skip(err)
-	}
+	need.InPath(t, "etcd")
 	r := round{Env: Env{Etcd: "etcd"}}
 	p := load.Plan{Connections: 2, Depth: 1, Contended: 1, HotKeys: 1}
 	err := new(trial).run(t.Context(), r.etcd(1), func(running *trial) error {

@@ -5,14 +5,13 @@ import (
 	"errors"
 	"io"
 	"math"
-	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/tools/bench/internal/fake"
 	"github.com/stile-lock/stile/tools/bench/load"
 )
@@ -98,9 +97,7 @@ func TestRedisAndEtcd(t *testing.T) {
 		driver
 	}{{r.redis(), raw(load.Redis{})}, {r.etcd(1), throughEtcd}} {
 		t.Run(c.program, func(t *testing.T) {
-			if _, err := exec.LookPath(c.program); err != nil && os.Getenv("CI") == "" {
-				t.Skip(err)
-			}
+			need.InPath(t, c.program)
 			p := load.Plan{Connections: 2, Depth: 2, Contended: 0.5, HotKeys: 1, Cancel: 0.5, Hold: 5 * time.Millisecond}
 			err := new(trial).run(t.Context(), c.server, func(running *trial) error {
 				// A busy machine may get nothing done in a short time.

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/conformance/ports"
 )
 
@@ -648,7 +649,7 @@ func TestLockWithoutProc(t *testing.T) {
 		return exec.Command("unshare", append([]string{"-m", "sh", "-c", `mount -t tmpfs none /proc && exec "$@"`, "sh"}, args...)...)
 	}
 	if out, err := hidden("true").CombinedOutput(); err != nil {
-		if errors.Is(err, exec.ErrNotFound) && os.Getenv("CI") == "true" {
+		if errors.Is(err, exec.ErrNotFound) && need.InCI() {
 			t.Fatal(err)
 		}
 		t.Skipf("NOT TESTED: a system without /proc. It can't be hidden here: %v: %s", err, out)

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/creack/pty"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // shell is an interactive bash in a terminal.
@@ -28,15 +30,10 @@ type shell struct {
 
 func startShell(t *testing.T, env []string) *shell {
 	t.Helper()
-	bash, err := exec.LookPath("bash")
-	if err != nil {
-		if os.Getenv("CI") == "true" {
-			t.Fatal(err)
-		}
-		t.Skip("there is no bash here to try job control with")
-	}
+	bash := need.InPath(t, "bash")
 	s := &shell{t: t, cmd: exec.Command(bash, "--norc", "--noprofile", "-i")}
 	s.cmd.Env = append(append(cleanEnv(), env...), "PS1=ready> ", "TERM=xterm", "STILE="+stile, "HISTFILE=")
+	var err error
 	if s.tty, err = pty.StartWithSize(s.cmd, &pty.Winsize{Rows: 30, Cols: 150}); err != nil {
 		t.Fatal(err)
 	}

@@ -3,13 +3,14 @@ package main
 import (
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // wrapper starts the shell script "$JOB".
@@ -130,11 +131,7 @@ func (j *wrappedJob) start(t *testing.T, w wrapper, e ending) (said func() strin
 	if w.root && os.Getuid() != 0 {
 		t.Skip("NOT TESTED: this wrapper needs root")
 	}
-	_, err := exec.LookPath(strings.Fields(w.line)[0])
-	if err != nil && os.Getenv("CI") != "true" {
-		t.Skip("NOT TESTED: ", err)
-	}
-	noError(t, err)
+	need.InPath(t, strings.Fields(w.line)[0])
 	dir, err := os.MkdirTemp("", "stile-job-") // t.TempDir is closed to other users
 	noError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })

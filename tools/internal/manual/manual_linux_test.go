@@ -19,6 +19,7 @@ import (
 	"github.com/creack/pty"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 var pages = []string{
@@ -149,11 +150,7 @@ func environment(t *testing.T, programs string) []string {
 }
 
 func cannotRun(t *testing.T, reason string) {
-	end := t.Skipf
-	if os.Getenv("CI") == "true" {
-		end = t.Fatalf
-	}
-	end("the examples can't run here: %s\nThey need user namespaces, bash, mount and ip: see docs/internals/testing.md.", reason)
+	need.SkipOrFail(t, fmt.Sprintf("the examples can't run here: %s\nThey need user namespaces, bash, mount and ip: see docs/internals/testing.md.", reason))
 }
 
 // check runs a step, and returns an error unless the output is what the page shows.

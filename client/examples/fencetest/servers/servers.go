@@ -20,6 +20,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/conformance/ports"
 )
 
@@ -320,21 +321,14 @@ func (s *Server) Close() {
 	}
 }
 
-// TB is what Need needs of a *testing.T.
-type TB interface {
-	Helper()
-	Skip(args ...any)
-	Fatal(args ...any)
-}
-
 // Need checks the error of a start. A missing program skips the test with a note
 // on stderr, or fails it if CI=true. Any other error fails the test.
-func Need(t TB, err error) {
+func Need(t need.TB, err error) {
 	t.Helper()
 	var missing *MissingError
 	switch {
 	case err == nil:
-	case errors.As(err, &missing) && os.Getenv("CI") != "true":
+	case errors.As(err, &missing) && !need.InCI():
 		fmt.Fprintf(os.Stderr, "\n*** SKIPPED, nothing was tested against it: %v\n\n", err)
 		t.Skip(err)
 	default:

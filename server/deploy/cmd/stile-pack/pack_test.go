@@ -10,6 +10,8 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/need"
 )
 
 // In place of the programs. It shows its arguments and input, or waits for a signal.
@@ -68,9 +70,7 @@ func TestWheelHasNoDataDescriptors(t *testing.T) {
 // nodeModules unpacks stile-server, and the platform's package if asked, and returns the folder of the former.
 func nodeModules(t *testing.T, withPlatform bool) string {
 	t.Helper()
-	if _, err := exec.LookPath("node"); err != nil && os.Getenv("CI") != "true" {
-		t.Skip("node is missing. To install it: make test-deps")
-	}
+	need.InPath(t, "node")
 	out := packed(t, "npm")
 	unpack := func(pattern, name string) string {
 		dir := filepath.Join(out, "node_modules", name)

@@ -11,6 +11,7 @@ import (
 
 	"github.com/alecthomas/kong"
 
+	"github.com/stile-lock/stile/conformance/need"
 	"github.com/stile-lock/stile/tools/cmd/stile/cli"
 	"github.com/stile-lock/stile/tools/cmd/stile/shelldoc"
 )
@@ -39,24 +40,10 @@ func every(app *kong.Application) (commands, flags []string) {
 	return commands, flags
 }
 
-// need skips the test if a program is missing, but fails it in CI.
-func need(t *testing.T, program string) {
-	t.Helper()
-	_, err := exec.LookPath(program)
-	if err == nil {
-		return
-	}
-	end := t.Skipf
-	if os.Getenv("CI") == "true" {
-		end = t.Fatalf
-	}
-	end("%s is missing. To install it: make test-deps", program)
-}
-
 // shell runs a script in a shell.
 func shell(t *testing.T, name, script string) string {
 	t.Helper()
-	need(t, name)
+	need.InPath(t, name)
 	cmd := exec.Command(name)
 	cmd.Stdin = strings.NewReader(script)
 	cmd.Env = append(os.Environ(), "HOME="+t.TempDir())
@@ -93,7 +80,7 @@ func TestCompletionsAreWhole(t *testing.T) {
 			if (strings.Count(text, "'")-strings.Count(text, `\'`))%2 != 0 {
 				t.Error("a quote is left open")
 			}
-			need(t, sh)
+			need.InPath(t, sh)
 			file := filepath.Join(t.TempDir(), "completion")
 			if err := os.WriteFile(file, []byte(text), 0o600); err != nil {
 				t.Fatal(err)
@@ -214,7 +201,7 @@ func TestManPage(t *testing.T) {
 	}
 	for _, tool := range [][]string{{"groff", "-ww", "-man", "-Tutf8", "-z"}, {"mandoc", "-T", "lint", "-W", "error"}} {
 		t.Run(tool[0], func(t *testing.T) {
-			need(t, tool[0])
+			need.InPath(t, tool[0])
 			cmd := exec.Command(tool[0], tool[1:]...)
 			cmd.Stdin = strings.NewReader(text)
 			if out, err := cmd.CombinedOutput(); err != nil || len(out) > 0 {
