@@ -51,7 +51,7 @@ func TestCancelledAcquiresLeaveNothing(t *testing.T) {
 			n := startNode(t)
 			addr := n.Addr
 			if peer == "core" {
-				addr = startProxy(t, n.Addr, coreOnly).Addr().String()
+				addr = startProxy(t, n.Addr, coreOnly).Addr
 			}
 			before := n.status(t)
 			goroutines, fds := runtime.NumGoroutine(), descriptors(t, os.Getpid())
@@ -171,7 +171,7 @@ func TestOneKeyManyCallers(t *testing.T) {
 func TestWaiterSurvivesACutConnection(t *testing.T) {
 	n := startNode(t)
 	p := startProxy(t, n.Addr, nil)
-	direct, c := dial(t, n.Addr), dial(t, p.Addr().String())
+	direct, c := dial(t, n.Addr), dial(t, p.Addr)
 	held := acquire(t, direct, "k", client.Lease(time.Minute))
 	got := make(chan error, 1)
 	go func() {
@@ -182,7 +182,7 @@ func TestWaiterSurvivesACutConnection(t *testing.T) {
 		got <- err
 	}()
 	within(t, 10*time.Second, "it waits", func() bool { return n.status(t).Waiting == 1 })
-	p.cut()
+	p.CloseConnections()
 	within(t, 20*time.Second, "it waits again", func() bool { s := n.status(t); return s.Waiting == 1 && s.Connections >= 3 })
 	release(t, held)
 	select {
@@ -206,13 +206,13 @@ func TestLateReleaseCopiesSpareTheNextGrant(t *testing.T) {
 		}
 		return line
 	})
-	c, other := dial(t, p.Addr().String()), dial(t, n.Addr)
+	c, other := dial(t, p.Addr), dial(t, n.Addr)
 	first := acquire(t, c, "k", client.Lease(time.Minute))
 	swallow.Store(true)
 	released := make(chan error, 1)
 	go func() { released <- first.Release(t.Context()) }()
 	second := acquire(t, other, "k", client.Wait(10*time.Second), client.Lease(time.Minute))
-	p.cut() // now it is undelivered, and copies go out on new connections
+	p.CloseConnections() // now it is undelivered, and copies go out on new connections
 	swallow.Store(false)
 	if err := <-released; err != nil {
 		t.Errorf("release: %v", err)
@@ -229,9 +229,9 @@ func TestLateReleaseCopiesSpareTheNextGrant(t *testing.T) {
 func TestBlackHole(t *testing.T) {
 	n := startNode(t)
 	p := startProxy(t, n.Addr, nil)
-	c := dial(t, p.Addr().String())
+	c := dial(t, p.Addr)
 	l := acquire(t, c, "k", client.Lease(2*time.Second))
-	p.setDeaf(true)
+	p.deaf.Store(true)
 	select {
 	case <-l.Context().Done():
 		if late := time.Since(l.Expires()); late > 2*time.Second {
@@ -247,7 +247,7 @@ func TestBlackHole(t *testing.T) {
 	if took := time.Since(start); took > 5*time.Second {
 		t.Errorf("an acquire with a limit of 0.5 s took %v", took)
 	}
-	p.setDeaf(false)
+	p.deaf.Store(false)
 	within(t, 20*time.Second, "the client works again", func() bool {
 		l, err := c.Acquire(t.Context(), "k", client.Wait(5*time.Second))
 		return err == nil && l.Release(t.Context()) == nil
@@ -300,7 +300,7 @@ func TestFlappingNetworkAndClose(t *testing.T) {
 	goroutines := runtime.NumGoroutine()
 	stop := time.Now().Add(4 * time.Second)
 	for time.Now().Before(stop) {
-		c, err := client.Dial(t.Context(), p.Addr().String())
+		c, err := client.Dial(t.Context(), p.Addr)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -320,7 +320,7 @@ func TestFlappingNetworkAndClose(t *testing.T) {
 		}
 		for range rand.N(4) {
 			time.Sleep(rand.N(200 * time.Millisecond))
-			p.cut()
+			p.CloseConnections()
 		}
 		time.Sleep(rand.N(100 * time.Millisecond))
 		start := time.Now()
@@ -332,7 +332,7 @@ func TestFlappingNetworkAndClose(t *testing.T) {
 			t.Fatalf("Close and all calls took %v", took)
 		}
 	}
-	p.cut()
+	p.CloseConnections()
 	within(t, 20*time.Second, "the goroutines are back", func() bool { return runtime.NumGoroutine() <= goroutines })
 	within(t, 20*time.Second, "the node is clean", func() bool { s := n.status(t); return s.Held == 0 && s.Waiting == 0 })
 }

@@ -9,11 +9,12 @@ import (
 	"net/http"
 	"os"
 	"strings"
-	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/relay"
 )
 
 // stiled is the binary under test, built once.
@@ -74,45 +75,25 @@ func within(t *testing.T, d time.Duration, what string, ok func() bool) {
 
 // proxy forwards lines between clients and a node.
 type proxy struct {
-	net.Listener
-	to string
-	// answer may change an answer; it returns "" to swallow it.
-	answer func(line string) string
-
-	mu    sync.Mutex
-	conns []net.Conn
-	deaf  bool // neither direction moves, nothing is closed
+	*relay.Relay
+	deaf atomic.Bool // neither direction moves, nothing is closed
 }
 
+// startProxy starts a proxy. The function answer may change an answer; it returns "" to swallow it.
 func startProxy(t *testing.T, to string, answer func(string) string) *proxy {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	p := new(proxy)
+	carry := func(client, node *net.TCPConn) error {
+		go p.copy(node, client, nil)
+		p.copy(client, node, answer)
+		return nil
+	}
+	var err error
+	p.Relay, err = relay.Start(relay.Config{Targets: []string{to}, Carry: carry})
 	if err != nil {
 		t.Fatal(err)
 	}
-	p := &proxy{Listener: l, to: to, answer: answer}
-	t.Cleanup(func() {
-		l.Close()
-		p.cut()
-	})
-	go func() {
-		for {
-			down, err := l.Accept()
-			if err != nil {
-				return
-			}
-			up, err := net.Dial("tcp", to)
-			if err != nil {
-				down.Close()
-				continue
-			}
-			p.mu.Lock()
-			p.conns = append(p.conns, down, up)
-			p.mu.Unlock()
-			go p.copy(up, down, nil)
-			go p.copy(down, up, answer)
-		}
-	}()
+	t.Cleanup(p.Close)
 	return p
 }
 
@@ -125,7 +106,7 @@ func (p *proxy) copy(dst, src net.Conn, change func(string) string) {
 		if err != nil {
 			return
 		}
-		if p.isDeaf() {
+		if p.deaf.Load() {
 			continue
 		}
 		if change != nil {
@@ -134,29 +115,6 @@ func (p *proxy) copy(dst, src net.Conn, change func(string) string) {
 		if _, err := io.WriteString(dst, line); err != nil {
 			return
 		}
-	}
-}
-
-func (p *proxy) isDeaf() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.deaf
-}
-
-func (p *proxy) setDeaf(deaf bool) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.deaf = deaf
-}
-
-// cut closes every connection there is.
-func (p *proxy) cut() {
-	p.mu.Lock()
-	conns := p.conns
-	p.conns = nil
-	p.mu.Unlock()
-	for _, c := range conns {
-		c.Close()
 	}
 }
 

@@ -4,10 +4,10 @@ package faults
 
 import (
 	"bytes"
-	"io"
-	"net"
 	"os/exec"
 	"testing"
+
+	"github.com/stile-lock/stile/conformance/relay"
 )
 
 func forwardAddr(id int) string { return nodeIP(id) + ":5628" }
@@ -24,33 +24,12 @@ func hasFeature(t *testing.T, stiled, name string) bool {
 // that accepts it.
 func startBalancer(t *testing.T, nodes int) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	ok(t, err)
-	t.Cleanup(func() { ok(t, l.Close()) })
-	go func() {
-		for turn := 0; ; turn++ {
-			client, err := l.Accept()
-			if err != nil {
-				return
-			}
-			go balance(client, turn, nodes)
-		}
-	}()
-	return l.Addr().String()
-}
-
-func balance(client net.Conn, turn, nodes int) {
-	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from) // the other side learns of any end by the close
-		_ = to.Close()
-	}
+	var targets []string
 	for i := range nodes {
-		node, err := net.Dial("tcp", forwardAddr(1+(turn+i)%nodes))
-		if err == nil {
-			go pass(node, client)
-			pass(client, node)
-			return
-		}
+		targets = append(targets, forwardAddr(1+i))
 	}
-	_ = client.Close()
+	balancer, err := relay.Start(relay.Config{Targets: targets})
+	ok(t, err)
+	t.Cleanup(balancer.Close)
+	return balancer.Addr
 }

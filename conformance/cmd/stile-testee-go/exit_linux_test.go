@@ -5,9 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -21,6 +19,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/relay"
 	"github.com/stile-lock/stile/protocol/testca"
 )
 
@@ -84,28 +83,10 @@ func hold(key, step string) error {
 
 // proxyTo passes connections on, and closes them in order.
 func proxyTo(t *testing.T, addr string) string {
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	proxy, err := relay.Start(relay.Config{Targets: []string{addr}})
 	must(t, err)
-	t.Cleanup(func() { _ = lis.Close() })
-	pass := func(to, from net.Conn) {
-		_, _ = io.Copy(to, from)
-		_ = to.Close()
-	}
-	go func() {
-		for {
-			from, err := lis.Accept()
-			if err != nil {
-				return
-			}
-			to, err := net.Dial("tcp", addr)
-			if err != nil {
-				return
-			}
-			go pass(to, from)
-			go pass(from, to)
-		}
-	}()
-	return lis.Addr().String()
+	t.Cleanup(proxy.Close)
+	return proxy.Addr
 }
 
 func must(t *testing.T, err error) {

@@ -7,8 +7,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
-	"net"
 	"os"
 	"os/exec"
 	"os/signal"
@@ -22,6 +20,7 @@ import (
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/conformance/ports"
+	"github.com/stile-lock/stile/conformance/relay"
 )
 
 // The programs under test, built once.
@@ -321,41 +320,13 @@ func (c *cluster) env() []string {
 	return []string{"STILE_ADDRS=" + strings.Join(addrs, ","), "STILE_ADMIN_ADDRS=" + strings.Join(admins, ","), "SHELL=/bin/sh"}
 }
 
-// relay passes connections on to a node, and cuts them all when it is told to.
-func relay(t *testing.T, to string) (addr string, cut func()) {
+// relayTo passes connections on to a node, and cuts them all when it is told to.
+func relayTo(t *testing.T, node string) (addr string, cut func()) {
 	t.Helper()
-	lis, err := net.Listen("tcp", "127.0.0.1:0")
+	r, err := relay.Start(relay.Config{Targets: []string{node}})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var mu sync.Mutex
-	var open []net.Conn
-	cut = func() {
-		mu.Lock()
-		defer mu.Unlock()
-		for _, c := range open {
-			c.Close()
-		}
-		open = nil
-	}
-	t.Cleanup(func() { lis.Close(); cut() })
-	go func() {
-		for {
-			from, err := lis.Accept()
-			if err != nil {
-				return
-			}
-			node, err := net.Dial("tcp", to)
-			if err != nil {
-				from.Close()
-				continue
-			}
-			mu.Lock()
-			open = append(open, from, node)
-			mu.Unlock()
-			go func() { io.Copy(from, node); from.Close() }()
-			go func() { io.Copy(node, from); node.Close() }()
-		}
-	}()
-	return lis.Addr().String(), cut
+	t.Cleanup(r.Close)
+	return r.Addr, r.CloseConnections
 }

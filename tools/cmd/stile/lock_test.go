@@ -514,7 +514,7 @@ func TestSecretChangesMeanwhile(t *testing.T) {
 			return ok
 		})
 	}
-	addr, cut := relay(t, n.addr)
+	addr, cut := relayTo(t, n.addr)
 	file := filepath.Join(t.TempDir(), "pids")
 	p := begin(t, append(n.env(), "STILE_ADDRS="+addr, "STILE_SECRET_FILE="+clients), "lock", "k", "--lease", "9s",
 		"-c", fmt.Sprintf(`echo $$ >>%[1]s; while ! test -e %[1]s.go; do sleep 0.05; done`, file))
@@ -533,7 +533,7 @@ func TestSecretChangesMeanwhile(t *testing.T) {
 func TestWhyNotRenewed(t *testing.T) {
 	secret := secretFile(t, "old")
 	n := startNode(t, "--secret-file", secret)
-	addr, cut := relay(t, n.addr)
+	addr, cut := relayTo(t, n.addr)
 	file := filepath.Join(t.TempDir(), "pids")
 	p := begin(t, append(n.env(), "STILE_ADDRS="+addr, "STILE_SECRET_FILE="+secretFile(t, "old")), "lock", "k", "--lease", "3s",
 		"-c", fmt.Sprintf(`echo $$ >>%s; exec sleep 1000`, file))

@@ -11,54 +11,37 @@ import (
 	"io"
 	"net"
 	"slices"
-	"sync"
 	"sync/atomic"
 	"syscall"
 	"time"
+
+	"github.com/stile-lock/stile/conformance/relay"
 )
 
 // Relay forwards connections to one address.
 type Relay struct {
-	Addr     string
+	*relay.Relay
 	Requests atomic.Int64 // bytes from the clients
 	Silent   atomic.Bool  // nothing of the clients reaches the target, not even their end
 
-	target string
-	delay  time.Duration
-	open   sync.Map // a context.CancelFunc for each connection
+	delay time.Duration
 }
 
 // Start starts a relay, which ends with ctx. It passes the errors of its own to fail.
 func Start(ctx context.Context, target string, delay time.Duration, fail func(error)) (*Relay, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return nil, err
-	}
-	context.AfterFunc(ctx, func() { _ = l.Close() })
-	r := &Relay{Addr: l.Addr().String(), target: target, delay: delay}
+	r := &Relay{delay: delay}
 	report := func(err error) {
-		if err != nil && ctx.Err() == nil {
+		if ctx.Err() == nil {
 			fail(err)
 		}
 	}
-	go func() {
-		for {
-			client, err := l.Accept()
-			if err != nil {
-				report(err)
-				return
-			}
-			go func() { report(r.forward(ctx, client.(*net.TCPConn))) }()
-		}
-	}()
-	return r, nil
-}
-
-// CloseConnections closes both sides of all connections in order, as the restart of a proxy does.
-func (r *Relay) CloseConnections() {
-	for _, cancel := range r.open.Range {
-		cancel.(context.CancelFunc)()
+	var err error
+	r.Relay, err = relay.Start(relay.Config{Targets: []string{target}, Carry: r.carry, Fail: report})
+	if err != nil {
+		return nil, err
 	}
+	context.AfterFunc(ctx, r.Close)
+	return r, nil
 }
 
 type conn interface {
@@ -66,19 +49,13 @@ type conn interface {
 	syscall.Conn
 }
 
-// forward serves a client until the server ends the connection. If either side fails, the other
+// carry serves a client until the server ends the connection. If either side fails, the other
 // sees the end of its connection.
-func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
-	ctx, cancel := context.WithCancel(ctx)
+func (r *Relay) carry(client, server *net.TCPConn) error {
+	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	context.AfterFunc(ctx, func() { _ = client.Close() })
-	server, err := new(net.Dialer).DialContext(ctx, "tcp", r.target)
-	if err != nil {
-		return err
-	}
-	context.AfterFunc(ctx, func() { _ = server.Close() })
 	front, frontErr := direct(client)
-	back, backErr := direct(server.(*net.TCPConn))
+	back, backErr := direct(server)
 	if err := errors.Join(frontErr, backErr); err != nil {
 		return err
 	}
@@ -86,8 +63,6 @@ func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
 	if err != nil {
 		return err
 	}
-	r.open.Store(client, cancel)
-	defer r.open.Delete(client)
 	go func() {
 		eachRead(front, func(data []byte) bool {
 			if r.Silent.Load() {
@@ -98,7 +73,7 @@ func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
 			return err == nil
 		})
 		if !r.Silent.Load() {
-			_ = server.(*net.TCPConn).CloseWrite()
+			_ = server.CloseWrite()
 		}
 	}()
 	return errors.Join(copyLate(ctx, front, back, r.delay, t.sleep), t.close())
@@ -108,7 +83,7 @@ func (r *Relay) forward(ctx context.Context, client *net.TCPConn) error {
 func eachRead(src io.Reader, use func([]byte) bool) {
 	buffer := make([]byte, 32<<10)
 	for {
-		if n, err := src.Read(buffer); n > 0 && !use(buffer[:n]) || err != nil {
+		if n, err := src.Read(buffer); (n > 0 && !use(buffer[:n])) || err != nil {
 			return
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 	"github.com/stile-lock/stile/conformance/cluster/internal/holder"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/conformance/relay"
 )
 
 // StuckCaller is the name of the caller whose holders are killed, or have their locks broken softly.
@@ -170,11 +171,12 @@ func (s *Stuck) livingHolder(ctx context.Context, random *rand.Rand) bool {
 	if kind == proxied {
 		verdict = holder.Refused
 		for i, node := range addrs {
-			proxy, err := startProxy(ctx, node)
+			proxy, err := relay.Start(relay.Config{Targets: []string{node}})
 			if err != nil {
 				return false
 			}
-			addrs[i] = proxy
+			context.AfterFunc(ctx, proxy.Close)
+			addrs[i] = proxy.Addr
 		}
 	}
 	h, err := s.start(ctx, kind, addrs)
