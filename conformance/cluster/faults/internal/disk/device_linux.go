@@ -1,60 +1,35 @@
 package disk
 
 import (
-	"context"
-	"syscall"
 	"time"
 
-	"github.com/hanwen/go-fuse/v2/fs"
-	"github.com/hanwen/go-fuse/v2/fuse"
 	"golang.org/x/sys/unix"
 )
 
-// device is the FUSE file behind a loop device, for one boot. The loop device turns each flush into an fsync.
+// device is the content of a loop device, for one boot.
 type device struct {
-	fs.Inode
 	*supply
-	size   uint64
 	blocks *blocks
 	// creations is a fanotify descriptor with an event for each new file, or 0. The blocks don't show a creation.
 	creations int
 }
 
-var _ interface {
-	fs.NodeGetattrer
-	fs.NodeOpener
-	fs.NodeReader
-	fs.NodeWriter
-	fs.NodeFsyncer
-} = (*device)(nil)
-
-func (d *device) Getattr(_ context.Context, _ fs.FileHandle, out *fuse.AttrOut) syscall.Errno {
-	out.Mode = 0o600
-	out.Size = d.size
-	return 0
-}
-
-// Open turns the kernel's page cache off, so that each write arrives at once.
-func (d *device) Open(context.Context, uint32) (fs.FileHandle, uint32, syscall.Errno) {
-	return nil, fuse.FOPEN_DIRECT_IO, 0
-}
-
-func (d *device) Read(_ context.Context, _ fs.FileHandle, dest []byte, offset int64) (fuse.ReadResult, syscall.Errno) {
+func (d *device) ReadAt(dest []byte, offset int64) (int, error) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.blocks.read(dest, offset)
-	return fuse.ReadResultData(dest), 0
+	return len(dest), nil
 }
 
-func (d *device) Write(_ context.Context, _ fs.FileHandle, data []byte, offset int64) (uint32, syscall.Errno) {
+func (d *device) WriteAt(data []byte, offset int64) (int, error) {
 	d.apply("write", func() { d.blocks.write(data, offset) })
-	return uint32(len(data)), 0
+	return len(data), nil
 }
 
-func (d *device) Fsync(context.Context, fs.FileHandle, uint32) syscall.Errno {
+func (d *device) Sync() error {
 	time.Sleep(syncTakes)
 	d.apply("sync", d.blocks.flush)
-	return 0
+	return nil
 }
 
 // apply makes a change. After a power cut it waits until the next boot has its copy of the blocks,

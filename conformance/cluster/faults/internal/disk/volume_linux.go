@@ -1,21 +1,15 @@
 package disk
 
 import (
-	"bufio"
-	"bytes"
-	"context"
 	"errors"
 	"fmt"
-	"math"
 	"math/rand/v2"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"syscall"
 
-	"github.com/hanwen/go-fuse/v2/fs"
-	"github.com/hanwen/go-fuse/v2/fuse"
-	"golang.org/x/sys/unix"
+	"github.com/stile-lock/stile/tools/loopdisk"
 )
 
 // formats says how to make and mount each real file system.
@@ -36,7 +30,7 @@ type volume struct {
 	mountPoint string
 	free       int
 	boots      int
-	unmount    func() error // of the present boot
+	loop       *loopdisk.Device // of the present boot
 }
 
 func mountVolume(kind Kind, mountPoint string, free int) (Disk, error) {
@@ -51,10 +45,6 @@ func mountVolume(kind Kind, mountPoint string, free int) (Disk, error) {
 // Dir implements Disk.
 func (v *volume) Dir() string { return filepath.Join(v.mountPoint, fmt.Sprint(v.boots)) }
 
-func (v *volume) deviceDir() string { return v.Dir() + "-device" }
-
-func (v *volume) deviceFile() string { return filepath.Join(v.deviceDir(), "blocks") }
-
 // Replace implements Disk.
 func (v *volume) Replace() error {
 	err := v.attach(newBlocks())
@@ -62,7 +52,7 @@ func (v *volume) Replace() error {
 		return err
 	}
 	mkfs := formats[v.kind].mkfs
-	err = execute(mkfs[0], append(mkfs[1:], v.deviceFile())...)
+	err = execute(mkfs[0], append(mkfs[1:], v.loop.File())...)
 	if err != nil {
 		return err
 	}
@@ -86,19 +76,15 @@ func (v *volume) Reboot(loss Loss, random *rand.Rand) error {
 	return v.mount()
 }
 
-// Unmount implements Disk. The mounts are only detached, because the namespaces of running nodes have copies.
+// Unmount implements Disk.
 func (v *volume) Unmount() error {
 	if v.device == nil {
 		return nil
 	}
 	close(v.over)
-	err := v.stopWatching()
-	if v.unmount != nil {
-		err = errors.Join(err, v.unmount())
-	}
+	err := errors.Join(v.stopWatching(), v.loop.Unmount())
 	v.device = nil
-	v.unmount = nil
-	return errors.Join(err, syscall.Unmount(v.deviceDir(), syscall.MNT_DETACH))
+	return err
 }
 
 // attach ends the present boot, and serves the device of the next.
@@ -108,53 +94,25 @@ func (v *volume) attach(content *blocks) error {
 		return err
 	}
 	v.boots++
-	err = errors.Join(os.MkdirAll(v.Dir(), 0o700), os.MkdirAll(v.deviceDir(), 0o700))
+	deviceDir := v.Dir() + "-device"
+	err = errors.Join(os.MkdirAll(v.Dir(), 0o700), os.MkdirAll(deviceDir, 0o700))
 	if err != nil {
 		return err
 	}
-	d := &device{supply: newSupply(), size: formats[v.kind].size, blocks: content}
-	root := new(fs.Inode)
-	_, err = fs.Mount(v.deviceDir(), root, &fs.Options{
-		MountOptions: fuse.MountOptions{DirectMountStrict: true, DisableXAttrs: true, Name: "stile-device"},
-		OnAdd: func(ctx context.Context) {
-			root.AddChild(filepath.Base(v.deviceFile()), root.NewPersistentInode(ctx, d, fs.StableAttr{}), false)
-		},
-	})
+	d := &device{supply: newSupply(), blocks: content}
+	v.loop, err = loopdisk.Serve(loopdisk.Config{Dir: deviceDir, Blocks: d, Size: formats[v.kind].size})
 	if err != nil {
-		return fmt.Errorf("mounting a FUSE file system: %w", err)
+		return err
 	}
 	v.device = d
-	// go-fuse lets children inherit its /dev/fuse. If this process were killed, a node would keep the
-	// device alive without a server, and wait for it for ever.
-	return unix.CloseRange(3, math.MaxUint32, unix.CLOSE_RANGE_CLOEXEC)
+	return nil
 }
 
-// mount leaves the mount to a shell, which unmounts when its input ends. If this process were killed
-// with the last reference to the mount, the kernel would wait for ever for the device that it serves.
 func (v *volume) mount() error {
-	const script = `mount -t "$0" -o "$1" "$2" "$3" && echo mounted && { read -r _; umount --lazy "$3"; }`
-	cmd := exec.Command("sh", "-c", script, string(v.kind), formats[v.kind].options, v.deviceFile(), v.Dir())
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true} // Ctrl+C must not end it
-	var complaints bytes.Buffer
-	cmd.Stderr = &complaints
-	in, inErr := cmd.StdinPipe()
-	out, outErr := cmd.StdoutPipe()
-	err := errors.Join(inErr, outErr, cmd.Start())
+	err := v.loop.Mount(string(v.kind), formats[v.kind].options, v.Dir())
 	if err != nil {
 		return err
 	}
-	end := func() error {
-		err := errors.Join(in.Close(), cmd.Wait())
-		if err != nil {
-			return fmt.Errorf("%s at %s: %w: %s", v.kind, v.Dir(), err, &complaints)
-		}
-		return nil
-	}
-	_, err = bufio.NewReader(out).ReadString('\n')
-	if err != nil {
-		return errors.Join(err, end())
-	}
-	v.unmount = end
 	err = v.watchCreations(v.Dir())
 	if err != nil {
 		return fmt.Errorf("watching %s with fanotify: %w", v.Dir(), err)
