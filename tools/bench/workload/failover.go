@@ -14,7 +14,7 @@ import (
 )
 
 const (
-	outage = "from kill -9 to a client's next lock, ms"
+	failoverTime = "from kill -9 to a client's next lock, ms"
 
 	// attempt limits each call. etcd drops requests during an election, and would report that only after 7 s.
 	attempt = 100 * time.Millisecond
@@ -35,7 +35,7 @@ func failover(r *round) {
 		r.step(system.name, func() error {
 			return new(trial).run(r.ctx, system.server, func(t *trial) error {
 				took, err := t.outage(system.server, system.library, r.Warmup+rand.N(r.Duration))
-				r.report(outage, way{name: system.name}, took.Seconds()*1000, Aim{})
+				r.report(failoverTime, way{name: system.name}, took.Seconds()*1000, Aim{})
 				return err
 			})
 		})

@@ -6,19 +6,16 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/tools/internal/outage"
 )
 
-// failure is something that happens to node 1, the active node.
-type failure struct {
-	name   string
-	relays bool
-	cause  func(*rig.Cluster)
-}
-
-var failures = []failure{
-	{"stopped (SIGTERM)", false, func(c *rig.Cluster) { c.Node(1).Terminate() }},
-	{"cut off by a network partition", true, func(c *rig.Cluster) { c.Net.Partition([]int{1}, []int{rig.Clients, 2, 3}) }},
-	{"paused (SIGSTOP)", false, func(c *rig.Cluster) { c.Node(1).Pause() }},
+var failures = []struct {
+	name string
+	outage.Failure
+}{
+	{"stopped (SIGTERM)", outage.Stop},
+	{"cut off by a network partition", outage.Partition},
+	{"paused (SIGSTOP)", outage.Pause},
 }
 
 // outages has the failures other than a crash, which the workload failover measures.
@@ -26,11 +23,11 @@ func outages(r *round) {
 	for _, f := range failures {
 		for _, mode := range []string{"async", "quorum"} {
 			nodes := r.stile(3, "--replication", mode)
-			nodes.relays = f.relays
+			nodes.relays = f.Relays
 			// The pause is random, so that it has nothing to do with the heartbeats.
 			pause := r.Warmup + rand.N(r.Warmup)
 			gap := r.queue(f.name+", "+mode, nodes, func(t *trial) (err error) {
-				t.each, err = t.longestGap(f, pause)
+				t.each, err = t.longestGap(f.Failure, pause)
 				return err
 			})
 			r.run()
@@ -39,37 +36,30 @@ func outages(r *round) {
 	}
 }
 
-// longestGap returns the milliseconds for which a Go client gets no lock. The client asks for a new
-// key every millisecond, and gives up no call.
-func (t *trial) longestGap(f failure, pause time.Duration) (float64, error) {
-	caller := &rig.Load{Addrs: t.cluster.Addrs(), Workers: 1, Keys: 1 << 30, Hold: time.Millisecond, Lease: time.Second}
-	err := caller.Start()
+// longestGap returns the milliseconds for which a Go client gets no lock.
+func (t *trial) longestGap(f outage.Failure, pause time.Duration) (float64, error) {
+	caller, err := outage.StartCaller(t.cluster, time.Millisecond)
 	if err != nil {
 		return math.NaN(), err
 	}
 	defer caller.Abort()
-	awaitGrant := func() error {
-		since := time.Now()
-		_, err := rig.Until(time.Minute, "the client gets a lock", func() (bool, error) {
-			grants := rig.Grants(caller.Ops())
-			return len(grants) > 0 && grants[len(grants)-1].Sent.After(since), t.ctx.Err()
-		})
-		return err
-	}
-	err = awaitGrant()
+	err = outage.AwaitGrants(t.ctx, time.Minute, caller)
 	if err != nil {
 		return math.NaN(), err
 	}
 	time.Sleep(pause)
 	failed := time.Now()
-	f.cause(t.cluster)
+	err = f.Cause(t.cluster)
+	if err != nil {
+		return math.NaN(), err
+	}
 	_, err = rig.Until(time.Minute, "another node serves", func() (bool, error) {
 		return serves(t.cluster.Node(2)) || serves(t.cluster.Node(3)), t.ctx.Err()
 	})
 	if err == nil {
-		err = awaitGrant()
+		err = outage.AwaitGrants(t.ctx, time.Minute, caller)
 	}
-	return milliseconds(rig.Gap(rig.Grants(caller.Ops()), failed, time.Now())), err
+	return milliseconds(rig.Gap(caller.Grants(), failed, time.Now())), err
 }
 
 func serves(n *rig.Node) bool {

@@ -104,13 +104,13 @@ func (p *page) systems() (table, svg string) {
 			row, last := chart.Row{Name: s.name, Colour: chart.Grey}, chart.Cell{Value: math.NaN()}
 			switch {
 			case i == 0:
-				row.Heading, row.Colour, last = group.heading, chart.Blue, ms(outage)
+				row.Heading, row.Colour, last = group.heading, chart.Blue, ms(failoverTime)
 			case i == 1:
 				row.Name, row.Colour = "with fast release", chart.Teal
 			case s == viaPostgres:
 				last.Label = "none"
 			default:
-				last = ms(outage)
+				last = ms(failoverTime)
 			}
 			row.Cells = []chart.Cell{count(far), count(many), count(hotFar), ms(group.worst(hotFar)), last}
 			rows = append(rows, row)

@@ -108,7 +108,7 @@ func allFigures() *Table {
 		}
 	}
 	for i, name := range []string{stileAlone, stileQuorum, "Redis", "etcd"} {
-		r.report(outage, way{name: name}, float64(10*(i+1)), Aim{})
+		r.report(failoverTime, way{name: name}, float64(10*(i+1)), Aim{})
 	}
 	return r.table
 }

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -11,6 +12,7 @@ import (
 
 	"github.com/stile-lock/stile/client"
 	"github.com/stile-lock/stile/conformance/cluster/rig"
+	"github.com/stile-lock/stile/tools/internal/outage"
 )
 
 // The nodes run with their defaults, which these are.
@@ -118,21 +120,15 @@ func (r *report) sometime() {
 // watch is both ways of looking at a cluster.
 type watch struct {
 	prober *rig.Prober
-	client *rig.Load
+	client outage.Caller
 	stalls *rig.Stalls
 }
 
 func watchCluster(c *rig.Cluster, interval time.Duration) (*watch, error) {
-	w := &watch{
-		stalls: rig.WatchStalls(),
-		prober: c.ProbeEvery(interval),
-		// Each acquire takes a new key, so that nothing but the service is seen.
-		client: &rig.Load{
-			Addrs: c.Addrs(), Workers: 1, Keys: 1 << 30, Prefix: "client/", Hold: interval, Lease: time.Second,
-			Options: []client.Option{client.Name("stile-failover")},
-		},
-	}
-	return w, w.client.Start()
+	w := &watch{stalls: rig.WatchStalls(), prober: c.ProbeEvery(interval)}
+	var err error
+	w.client, err = outage.StartCaller(c, interval, client.Name("stile-failover"))
+	return w, err
 }
 
 // measured is the figures of a time.
@@ -153,11 +149,8 @@ func (w *watch) measure(s *span, from time.Time) {
 }
 
 // after waits until both see grants again, and a moment longer.
-func (w *watch) after(event time.Time) error {
-	_, err := rig.Until(rig.Patience, "clients are granted locks again", func() (bool, error) {
-		g, o := w.prober.Grants(), rig.Grants(w.client.Ops())
-		return len(g) > 0 && g[len(g)-1].Sent.After(event) && len(o) > 0 && o[len(o)-1].Sent.After(event), nil
-	})
+func (w *watch) after() error {
+	err := outage.AwaitGrants(context.Background(), rig.Patience, w.prober, w.client)
 	time.Sleep(2 * heartbeat)
 	return err
 }
@@ -171,15 +164,15 @@ func (w *watch) end() {
 // rounds does the same again and again, each time to a new cluster: something
 // happens to node 1, node 2 serves, node 1 comes back and gets the role again.
 // In an old cluster it would get it later each time, as one that flaps.
-func (r *report) rounds(name string, a aims, relays bool, happen, mend func(*rig.Cluster) error) error {
+func (r *report) rounds(name string, a aims, f outage.Failure) error {
 	s, back := &span{name: name, aims: a}, &span{name: "  its return"}
 	r.spans = append(r.spans, s, back)
 	for range r.Rounds {
-		c, err := r.begin(relays, "--replication", r.Replication)
+		c, err := r.begin(f.Relays, "--replication", r.Replication)
 		if err != nil {
 			return err
 		}
-		if err := r.round(c, s, back, happen, mend); err != nil {
+		if err := r.round(c, s, back, f); err != nil {
 			return err
 		}
 		if err := r.keep(c, s, back); err != nil {
@@ -207,7 +200,7 @@ func (r *report) keep(c *rig.Cluster, s, back *span) error {
 	return os.WriteFile(filepath.Join(r.Logs, name), []byte(b.String()+c.Logs()+"\n"), 0o644)
 }
 
-func (r *report) round(c *rig.Cluster, s, back *span, happen, mend func(*rig.Cluster) error) error {
+func (r *report) round(c *rig.Cluster, s, back *span, f outage.Failure) error {
 	w, err := watchCluster(c, r.Interval)
 	if err != nil {
 		return err
@@ -215,39 +208,36 @@ func (r *report) round(c *rig.Cluster, s, back *span, happen, mend func(*rig.Clu
 	defer w.end()
 	r.sometime()
 	at := time.Now()
-	if err := happen(c); err != nil {
+	if err := f.Cause(c); err != nil {
 		return err
 	}
 	if _, err := c.WaitActive(2, rig.Patience); err != nil {
 		return err
 	}
-	if err := w.after(time.Now()); err != nil {
+	if err := w.after(); err != nil {
 		return err
 	}
 	w.measure(s, at)
 	at = time.Now()
-	if err := mend(c); err != nil {
+	if err := f.Mend(c); err != nil {
 		return err
 	}
 	if _, err := c.WaitSettled(1, rig.Patience); err != nil {
 		return err
 	}
-	if err := w.after(time.Now()); err != nil {
+	if err := w.after(); err != nil {
 		return err
 	}
 	w.measure(back, at)
 	return nil
 }
 
-func restart(c *rig.Cluster) error { return c.Node(1).Start() }
-
 func (r *report) kill() error {
 	a := aims{probe: aim{150 * time.Millisecond, 500 * time.Millisecond}, client: aim{median: 30 * time.Millisecond}}
 	if r.Replication == "quorum" {
 		a = aims{probe: aim{median: 50 * time.Millisecond}}
 	}
-	return r.rounds("kill -9 of the active", a, false,
-		func(c *rig.Cluster) error { c.Node(1).Kill(); return nil }, restart)
+	return r.rounds("kill -9 of the active", a, outage.Kill)
 }
 
 func (r *report) stop() error {
@@ -255,14 +245,7 @@ func (r *report) stop() error {
 	if r.Replication == "quorum" {
 		a = aims{probe: aim{median: 25 * time.Millisecond}}
 	}
-	return r.rounds("SIGTERM of the active", a, false,
-		func(c *rig.Cluster) error {
-			status, err := c.Node(1).Stop(rig.Patience)
-			if err == nil && status != 0 {
-				err = fmt.Errorf("the node ended with status %d", status)
-			}
-			return err
-		}, restart)
+	return r.rounds("SIGTERM of the active", a, outage.Stop)
 }
 
 // silenceAims are for failures that only the failure timeout detects.
@@ -274,18 +257,12 @@ func (r *report) silenceAims() aims {
 	return aims{probe: aim{worst: limit}, client: aim{median: limit}}
 }
 
-// pause stops the process of node 1. Its kernel still accepts connections and requests.
 func (r *report) pause() error {
-	return r.rounds("SIGSTOP of the active", r.silenceAims(), false,
-		func(c *rig.Cluster) error { c.Node(1).Pause(); return nil },
-		func(c *rig.Cluster) error { c.Node(1).Resume(); return nil })
+	return r.rounds("SIGSTOP of the active", r.silenceAims(), outage.Pause)
 }
 
-// partition silently drops all traffic to and from node 1.
 func (r *report) partition() error {
-	return r.rounds("silent cut of the active from all", r.silenceAims(), true,
-		func(c *rig.Cluster) error { c.Net.Partition([]int{1}, []int{rig.Clients, 2, 3}); return nil },
-		func(c *rig.Cluster) error { c.Net.Heal(); return nil })
+	return r.rounds("silent cut of the active from all", r.silenceAims(), outage.Partition)
 }
 
 // lose kills the active while it answers as fast as it can.
