@@ -45,14 +45,10 @@ func (l *Lock) passOn() {
 // that one should [Lock.Detach] it, or its own keeps may shorten the lease.
 //
 // Adopt does not renew the lock, and does not protect against a second taker: if two
-// callers adopt one grant, both hold it with one token. [Client.Resume] renews the
-// lock, and lets only one caller have it.
+// callers adopt one grant, both hold it with one token. The errors are those of
+// [Client.Resume], except [ErrAlreadyResumed].
 //
-// The errors: [ErrNotHeld] when the server knows no such grant (any more),
-// [ErrUndelivered] when no server answered within five seconds,
-// [errors.ErrUnsupported] when no server speaks keep, [ErrBadKey],
-// [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
-// those whose outcome is [MayHaveHappened] the lease may have been changed.
+// Deprecated: Call [Client.Resume], which renews the lock and lets only one caller have it.
 func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time.Duration) (*Lock, error) {
 	err := checkGrant(key, token)
 	if err != nil {

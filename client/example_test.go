@@ -82,13 +82,13 @@ func ExampleClient_Lead() {
 	// true
 }
 
-func ExampleClient_Once() {
+func ExampleClient_RunOnce() {
 	ctx := context.Background()
 	c := dial()
 	defer c.Close()
 
 	for range 5 { // in production, one call on each of five machines
-		_, err := c.Once(ctx, "nightly", 24*time.Hour, func(ctx context.Context, lock *client.Lock) error {
+		_, err := c.RunOnce(ctx, "nightly", client.Every(24*time.Hour), func(ctx context.Context, lock *client.Lock) error {
 			fmt.Println("working")
 			return nil
 		}, client.Wait(-1))

@@ -16,7 +16,7 @@ const watchWait = 30 * time.Second
 type Holder struct {
 	// Token is that of the grant; of several holders, that of the oldest.
 	Token uint64
-	// Value is what its acquire gave as [Value], or the record of [Client.Once]; "" for none.
+	// Value is what its acquire gave as [Value], or the record of [Client.RunOnce]; "" for none.
 	Value string
 	// Left is what was left of its lease.
 	Left time.Duration

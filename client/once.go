@@ -13,7 +13,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// onceWait is how long Once waits for a key that is held. It covers what the
+// onceWait is how long RunOnce waits for a key that is held. It covers what the
 // clocks and the starts of machines differ by.
 const onceWait = 5 * time.Second
 
@@ -37,12 +37,16 @@ type OnceResult struct {
 
 // Once is [Client.RunOnce] with a period of [Every]. If ran is false and err is nil,
 // another machine has done the work in this period, or is doing it now.
+//
+// Deprecated: Call [Client.RunOnce] with [Every]. Its result also tells why fn was not called.
 func (c *Client) Once(ctx context.Context, key string, period time.Duration, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (ran bool, err error) {
 	result, err := c.RunOnce(ctx, key, Every(period), fn, opts...)
 	return result.Ran, err
 }
 
 // OncePer is another name of [Client.RunOnce].
+//
+// Deprecated: Call [Client.RunOnce].
 func (c *Client) OncePer(ctx context.Context, key string, period Period, fn func(ctx context.Context, lock *Lock) error, opts ...AcquireOption) (result OnceResult, err error) {
 	return c.RunOnce(ctx, key, period, fn, opts...)
 }
@@ -128,7 +132,7 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	return result, err
 }
 
-// once is one call of OncePer (SPEC.md 13.23).
+// once is one call of RunOnce (SPEC.md 13.23).
 type once struct {
 	c   *Client
 	key string

@@ -277,7 +277,7 @@ func Shared() AcquireOption { return AcquireOption{kind: optShared} }
 // Renewed has the lease renewed in the background until the lock is released or
 // lost, or the client is closed; [Lock.Context] tells of a loss. A lock that the
 // program forgets to release stays held for as long as the program runs, or until its [MaxHold].
-// [Client.Do], [Client.Lead] and [Client.Once] renew without this option.
+// [Client.Do], [Client.Lead] and [Client.RunOnce] renew without this option.
 func Renewed() AcquireOption { return AcquireOption{kind: optRenewed} }
 
 // Value is kept with the grant, for [Client.Holder], [Client.Watch] and operators to

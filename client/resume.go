@@ -24,7 +24,11 @@ const claimWait = time.Second
 // which only sets [Lock.Shared]. Of the other options only [MaxHold] has an effect. If this client still
 // has a Lock for the grant, Resume detaches that Lock.
 //
-// The other errors are those of [Client.Adopt].
+// The other errors are [ErrNotHeld] when the server knows no such grant (any more),
+// [ErrUndelivered] when no server answered within five seconds,
+// [errors.ErrUnsupported] when no server speaks keep, [ErrBadKey],
+// [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
+// those whose outcome is [MayHaveHappened] the lease may have been changed.
 func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...AcquireOption) (*Lock, error) {
 	l, err := c.resume(ctx, key, token, c.paramsOf(opts))
 	e, failed := errors.AsType[*Error](err)

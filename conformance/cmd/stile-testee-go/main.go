@@ -193,7 +193,7 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		if r.Period == "minute" {
 			period = client.Minutes(1, time.UTC)
 		}
-		did, err := c.OncePer(ctx, r.Key, period, func(context.Context, *client.Lock) error {
+		did, err := c.RunOnce(ctx, r.Key, period, func(context.Context, *client.Lock) error {
 			if r.Fail {
 				return errors.New("the job failed")
 			}

@@ -288,7 +288,7 @@ func (k *keepCommand) Run(a *app) error {
 	}
 	defer c.Close()
 	// The lock is not released here: keep only renews it.
-	lock, err := c.Adopt(a.ctx, k.Key, k.Token, k.Lease)
+	lock, err := c.Adopt(a.ctx, k.Key, k.Token, k.Lease) //nolint:staticcheck // Resume would also take the claim
 	if err != nil {
 		return err
 	}
