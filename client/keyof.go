@@ -9,7 +9,7 @@ import (
 
 // KeyOf maps any text to a key: "orders/Acme Ltd" becomes "orders/Acme%20Ltd". A
 // text that is empty or too long ends in its SHA-256. Different texts get different
-// keys, and the clients of all languages make the same one (SPEC.md 13.19).
+// keys, and the clients of all languages make the same key of a text, so they exclude each other.
 func KeyOf(text string) string {
 	var key []byte
 	for i := 0; i < len(text) && len(key) <= protocol.MaxKey; i++ {

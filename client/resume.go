@@ -10,7 +10,7 @@ import (
 const claimWait = time.Second
 
 // Resume takes over a lock that another process has detached, and renews it until
-// the caller releases or detaches it (SPEC.md 13.22). ctx limits only the call.
+// the caller releases or detaches it. ctx limits only the call.
 //
 // Only one caller at a time can resume a lock, so a job that a queue delivers twice
 // gets one worker. The other call fails after a second with [ErrAlreadyResumed]. For

@@ -2,8 +2,8 @@
 //
 // A lock alone can't stop a holder that was paused past its lease and lost the
 // lock without noticing. A token can, because every later grant has a greater one.
-// The resource remembers the greatest token it has seen, and refuses lower ones
-// (SPEC.md 8.3). It accepts an equal token, so a holder may write repeatedly.
+// The resource remembers the greatest token it has seen, and refuses lower ones.
+// It accepts an equal token, so a holder may write repeatedly.
 //
 // Choose the guard by where the data is:
 //

@@ -67,7 +67,7 @@ import (
 const DefaultTable = "stile_fence"
 
 // ErrTokenRange reports a token of 2^63 or more, which doesn't fit a BIGINT. Stile
-// never grants one (SPEC.md 8.4).
+// never grants one, so such a token has come from elsewhere.
 var ErrTokenRange = errors.New("the token is greater than 2^63-1 and does not fit a BIGINT")
 
 // Guard is a table of greatest tokens. The zero value is the table
