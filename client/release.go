@@ -218,7 +218,7 @@ func (q *deliveries) closeAll() {
 		q.owedTimer.Stop()
 	}
 	for d := q.head; d != nil; d = q.head {
-		if d.owing > 0 && d.block.state.Load() == blockAhead {
+		if d.owing > 0 && d.block.state.Load() == blockReleasedFast {
 			q.remove(d) // its answer is read while the connection closes
 			continue
 		}
@@ -329,7 +329,7 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 		return // an older copy's answer: the first one counts
 	}
 	if d.block.fast && d.copies == 1 {
-		d.block.goAhead() // the answer may be read before the write returns
+		d.block.completeFastRelease() // the answer may be read before the write returns
 	}
 	switch {
 	case a.Op == d.op:
@@ -455,7 +455,7 @@ func (d *delivery) end(err error, outcome Outcome) {
 		}
 	}
 	blocks := d.block.state.CompareAndSwap(blockWaits, blockAnswered)
-	if err != nil && d.block.state.Load() == blockAhead && d.lock.claim == nil {
+	if err != nil && d.block.state.Load() == blockReleasedFast && d.lock.claim == nil {
 		d.c.cfg.log.Warn("stile: a fast release has failed", "key", d.key, "reason", d.err)
 		d.lock.traceLoss(d.err)
 	} else if d.lock != nil && !d.owed && errors.Is(err, ErrNotHeld) {

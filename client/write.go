@@ -14,14 +14,14 @@ const ownWriteTop = 16
 
 // output is what a connection has to write. Guarded by Client.mu.
 type output struct {
-	out    []byte        // lines that no writer has taken yet
-	blocks []*delivery   // the fast releases among them
-	writer bool          // somebody will write them
-	wake   chan struct{} // makes the flusher the writer; room for one
-	tcp    bool          // the lines go to a socket, also if through TLS
+	out          []byte        // lines that no writer has taken yet
+	fastReleases []*delivery   // those among the lines
+	writer       bool          // somebody will write them
+	wake         chan struct{} // makes the flusher the writer; room for one
+	tcp          bool          // the lines go to a socket, also if through TLS
 
-	spareOut    []byte
-	spareBlocks []*delivery
+	spareOut          []byte
+	spareFastReleases []*delivery
 }
 
 // lockToWrite locks the client for a caller that may write its requests itself.
@@ -91,24 +91,24 @@ func (n *conn) flush() {
 
 // write writes all of out in one call. It unlocks Client.mu meanwhile.
 func (n *conn) write() {
-	buf, blocks := n.out, n.blocks
-	n.out, n.blocks = n.spareOut[:0], n.spareBlocks[:0]
+	buf, releases := n.out, n.fastReleases
+	n.out, n.fastReleases = n.spareOut[:0], n.spareFastReleases[:0]
 	traces := n.c.mu.traces // no hook holds up a write
 	n.c.mu.traces = nil
 	n.c.mu.Unlock()
 	_, err := n.nc.Write(buf)
 	if err == nil {
 		// Backwards, so that the block of several keys wakes up once.
-		for _, d := range slices.Backward(blocks) {
-			d.block.goAhead()
+		for _, d := range slices.Backward(releases) {
+			d.block.completeFastRelease()
 		}
 	}
-	clear(blocks)
+	clear(releases)
 	if cap(buf) > 64<<10 {
 		buf = nil
 	}
 	n.c.mu.Lock()
-	n.c.mu.traces, n.spareOut, n.spareBlocks = traces, buf, blocks
+	n.c.mu.traces, n.spareOut, n.spareFastReleases = traces, buf, releases
 	if err != nil {
 		n.fail(err)
 	}

@@ -15,14 +15,14 @@ import (
 // stillHeld stands for a time that is longer than the waiter has waited.
 const stillHeld = -1
 
-// mishap is something that happens to the holder of a lock.
-type mishap struct {
+// holderFailure is something that happens to the holder of a lock.
+type holderFailure struct {
 	name    string
 	proxied bool
 	cause   func(*program, *relay.Relay)
 }
 
-var mishaps = []mishap{
+var holderFailures = []holderFailure{
 	{"the holder is killed", false, func(p *program, _ *relay.Relay) { _ = p.cmd.Process.Kill() }},
 	{"a proxy restarts while the holder keeps running", true, func(_ *program, r *relay.Relay) { r.CloseConnections() }},
 	{"the holder's network fails", true, func(_ *program, r *relay.Relay) { r.Silent.Store(true) }},
@@ -42,12 +42,12 @@ func failingHolders(r *round) {
 		{"etcd", "etcd", r.etcd(3)},
 	} {
 		addr, err := r.stage.address(system.library, system.server)
-		for _, m := range mishaps {
+		for _, f := range holderFailures {
 			took := new(math.NaN())
 			if err == nil {
-				err = r.befall(m, system.library, addr, &waits, took)
+				err = r.failHolder(f, system.library, addr, &waits, took)
 			}
-			reports = append(reports, func() { r.cell(system.name+", ms", m.name, *took) })
+			reports = append(reports, func() { r.cell(system.name+", ms", f.name, *took) })
 		}
 		if err != nil && excused(err, system.server) {
 			r.table.addMissing(fmt.Sprintf("%s: %s: %v", r.workload, system.name, err))
@@ -61,14 +61,14 @@ func failingHolders(r *round) {
 	}
 }
 
-// befall starts a holder and a waiter, and causes the mishap. It sets took in the background.
-func (r *round) befall(m mishap, library, addr string, waits *sync.WaitGroup, took *float64) error {
+// failHolder starts a holder and a waiter, and causes the failure. It sets took in the background.
+func (r *round) failHolder(f holderFailure, library, addr string, waits *sync.WaitGroup, took *float64) error {
 	proxy, err := relay.Start(r.stage.ctx, addr, 0, r.fail)
 	if err != nil {
 		return err
 	}
 	key, way := rand.Text(), addr
-	if m.proxied {
+	if f.proxied {
 		way = proxy.Addr
 	}
 	holder, err := r.stage.program([]string{r.Echo, "--hold", library + "," + way + "," + key})
@@ -92,7 +92,7 @@ func (r *round) befall(m mishap, library, addr string, waits *sync.WaitGroup, to
 	})
 	time.Sleep(r.Warmup) // until the waiter is queued
 	caused <- time.Now()
-	m.cause(holder, proxy)
+	f.cause(holder, proxy)
 	time.Sleep(r.Warmup) // a quick grant has the machine to itself
 	return nil
 }

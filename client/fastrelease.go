@@ -8,8 +8,8 @@ import (
 
 // The conditions of a fast release (SPEC.md 13.24).
 const (
-	fastLease = time.Second // the least that must be left of the lease
-	fastAge   = time.Second // of the last answer for the lock: no node announces that the active role has moved
+	fastReleaseLease = time.Second // the least that must be left of the lease
+	fastReleaseAge   = time.Second // of the last answer for the lock: no node announces that the active role has moved
 )
 
 // FastRelease lets [Client.Do] and [Client.DoAll] return as soon as their release is written to the
@@ -38,15 +38,15 @@ type blockWait struct {
 }
 
 const (
-	blockNone     = iota
-	blockWaits    // for the write or the answer
-	blockAhead    // it has gone on without the answer
-	blockAnswered // it gets the release's result
+	blockNone         = iota
+	blockWaits        // for the write or the answer
+	blockReleasedFast // it has gone on without the answer
+	blockAnswered     // it gets the release's result
 )
 
-// goAhead lets a block that still waits go on without the answer.
-func (b *blockWait) goAhead() {
-	if b.state.CompareAndSwap(blockWaits, blockAhead) {
+// completeFastRelease lets a block that still waits go on without the answer.
+func (b *blockWait) completeFastRelease() {
+	if b.state.CompareAndSwap(blockWaits, blockReleasedFast) {
 		b.done.Done()
 	}
 }
@@ -61,8 +61,8 @@ func (l *Lock) endBlock(fast bool) error {
 }
 
 func (l *Lock) mayReleaseFast(now time.Time) bool {
-	calm := l.troubles == l.c.troubles && now.Sub(l.granted)-l.confirmed <= fastAge
-	return calm && l.state == lockHeld && l.expires.Sub(now) >= fastLease && !l.c.closing
+	calm := l.troubles == l.c.troubles && now.Sub(l.granted)-l.confirmed <= fastReleaseAge
+	return calm && l.state == lockHeld && l.expires.Sub(now) >= fastReleaseLease && !l.c.closing
 }
 
 // releaseForBlock is startRelease for a block, which then calls waitInBlock.
@@ -79,7 +79,7 @@ func (d *delivery) beginBlockWait(fast bool) {
 	d.block.done.Add(1)
 	d.block.state.Store(blockWaits)
 	if fast && d.last != nil {
-		d.block.fast, d.last.blocks = true, append(d.last.blocks, d)
+		d.block.fast, d.last.fastReleases = true, append(d.last.fastReleases, d)
 		d.c.unawaited.add(d)
 	}
 }
@@ -88,7 +88,7 @@ func (d *delivery) waitInBlock() error {
 	if d == nil {
 		return nil
 	}
-	if d.block.done.Wait(); d.block.state.Load() == blockAhead {
+	if d.block.done.Wait(); d.block.state.Load() == blockReleasedFast {
 		return nil
 	}
 	return d.err
