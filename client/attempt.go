@@ -56,13 +56,18 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 	if own := n.endpoint.home.conn; own != nil {
 		a.tried.add(own.id)
 	}
-	a.state, a.target, a.crowded = acquireSent, nil, false
+	a.state = acquireSent
+	a.target = nil
+	a.crowded = false
 	if a.question != nil {
 		a.sendQuestion(n, now)
 		return
 	}
 	r := c.free.request()
-	r.op, r.key, r.owner, r.deadline = opA, a.key, a, a.deadline
+	r.op = opA
+	r.key = a.key
+	r.owner = a
+	r.deadline = a.deadline
 	if a.tries != nil {
 		wait, r.deadline = protocol.NoQueue, now
 	}
@@ -73,7 +78,9 @@ func (c *Client) sendAcquire(a *acquire, n *conn, now time.Time) {
 		if a.nonce.none() {
 			a.freshNonce()
 		}
-		r.nonce, r.from, r.fromOrder = a.nonce, a.from, a.fromOrder
+		r.nonce = a.nonce
+		r.from = a.from
+		r.fromOrder = a.fromOrder
 	}
 	n.out = protocol.AppendAcquire(n.out, []byte(a.key), wait, a.lease, r.nonce.bytes(), a.share)
 	if a.value != "" {
@@ -169,7 +176,10 @@ func (a *acquire) answered(r *request, ans *protocol.Answer, now time.Time) {
 		// request without a wait has no limit there (SPEC.md 13.6).
 		hadNoWait := a.wait < 0 || a.tries != nil
 		if !r.nonce.none() && hadNoWait {
-			a.dangling, a.moves, a.lost = false, false, false // the nonce is spent, wherever it was seen
+			// The nonce is spent, wherever it was seen.
+			a.dangling = false
+			a.moves = false
+			a.lost = false
 		}
 		if a.tries != nil && (a.wait == 0 || now.Before(a.deadline)) {
 			a.state, a.identity = acquireNew, identity{}
@@ -218,7 +228,9 @@ func (a *acquire) moved(r *request, addr []byte, now time.Time) {
 	n := r.conn
 	if !a.nonce.none() {
 		// A node that handed over has handed over its queue too.
-		a.known, a.from, a.fromOrder = true, r.chain, r.order
+		a.known = true
+		a.from = r.chain
+		a.fromOrder = r.order
 	}
 	s, err := a.c.follow(n, addr, now)
 	if err != nil {
@@ -329,7 +341,8 @@ func (a *acquire) noteRefusal(s *endpoint, reason error) {
 // askElsewhere is called when the connection of r fell silent. The same nonce
 // may be sent twice, so the acquire moves on, and r counts still.
 func (a *acquire) askElsewhere(r *request, now time.Time) {
-	if r != a.req || a.state != acquireSent || r.nonce.none() && a.question == nil {
+	repeatable := !r.nonce.none() || a.question != nil
+	if r != a.req || a.state != acquireSent || !repeatable {
 		return
 	}
 	a.note(r.conn.endpoint, "silent")

@@ -118,7 +118,9 @@ func (c *Client) who(ctx context.Context, key string, q *question) (*Holder, err
 
 func (a *acquire) sendQuestion(n *conn, now time.Time) {
 	a.req = a.c.free.request()
-	a.req.op, a.req.key, a.req.owner = opW, a.key, a
+	a.req.op = opW
+	a.req.key = a.key
+	a.req.owner = a
 	n.out = protocol.AppendWho(n.out, []byte(a.key), a.question.after, a.question.wait)
 	n.sent(a.req, now)
 }

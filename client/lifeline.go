@@ -317,7 +317,8 @@ func (n *lifelineConn) untieAnswered(a *protocol.Answer) error {
 	ls.c.mu.Lock()
 	defer ls.c.mu.Unlock()
 	i := slices.IndexFunc(n.unties, func(id grantID) bool { return id.key == string(a.Key) })
-	if a.For != protocol.OpUntie || i < 0 || a.Op == protocol.OpUntie && a.Token != n.unties[i].token {
+	pending := a.For == protocol.OpUntie && i >= 0
+	if !pending || (a.Op == protocol.OpUntie && a.Token != n.unties[i].token) {
 		return errors.New("the server sent an answer to a request that is not pending")
 	}
 	id := n.unties[i]

@@ -63,7 +63,7 @@ func (c *Client) keepOrder(a *acquire, m, n *conn, chosen bool, now time.Time) b
 		// The node may refuse p again, and begin to serve just before this one.
 		here, n = fitNot, m
 	}
-	better := n != nil && (a.fit(n) > here || chosen && !n.endpoint.addr.same(m.endpoint.addr))
+	better := n != nil && (a.fit(n) > here || (chosen && !n.endpoint.addr.same(m.endpoint.addr)))
 	switch {
 	case here != fitNot && (!better || !canLeave):
 		c.sendAcquire(a, m, now)
@@ -75,7 +75,10 @@ func (c *Client) keepOrder(a *acquire, m, n *conn, chosen bool, now time.Time) b
 		c.awaitRoom(a)
 	default:
 		r := c.free.request()
-		r.op, r.key, r.nonce, r.owner = opC, a.key, c.nonces.next(), (*barrier)(a)
+		r.op = opC
+		r.key = a.key
+		r.nonce = c.nonces.next()
+		r.owner = (*barrier)(a)
 		m.out = protocol.AppendCancel(m.out, []byte(a.key), r.nonce.bytes())
 		m.sent(r, now)
 		a.state, a.req = acquireBehind, r

@@ -118,7 +118,9 @@ func (c *Client) enterResumed(key string, token uint64, p params, proof *Lock) (
 		old.end(ErrDetached)
 	}
 	cl.lock = c.enterAdopted(key, token, p.lease, now)
-	cl.lock.claim, cl.lock.shared, cl.lock.origin = cl, p.share != 0, proof.origin
+	cl.lock.claim = cl
+	cl.lock.shared = p.share != 0
+	cl.lock.origin = proof.origin
 	cl.lock.limitHold(p.maxHold)
 	return cl.lock, nil
 }

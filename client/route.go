@@ -107,7 +107,7 @@ func (a *acquire) unsupported() error {
 // as every address was dialled in vain. A connection that comes up meanwhile is
 // asked at once. For a call that has waited, a dial that succeeded was not in vain.
 func (c *Client) unserved(a *acquire, now time.Time) {
-	connected, dialling, able, reached := false, false, false, false
+	var connected, dialling, able, reached bool
 	for _, s := range c.endpoints {
 		switch {
 		case s.conn != nil && s.conn.live:
@@ -134,9 +134,10 @@ func (c *Client) unserved(a *acquire, now time.Time) {
 		pause = retryMax // the connection may be the one that is needed
 	}
 	if a.again.IsZero() || a.again.Sub(now) > pause {
-		goOn := connected || (c.cfg.retryUnreachable || a.waited && reached) && !dialling && !c.unauthorized()
+		redials := c.cfg.retryUnreachable || (a.waited && reached)
+		retries := connected || (redials && !dialling && !c.unauthorized())
 		switch {
-		case goOn && now.Add(pause).Sub(a.unserved) <= c.cfg.retryFor:
+		case retries && now.Add(pause).Sub(a.unserved) <= c.cfg.retryFor:
 			a.askAgain(now, pause)
 		case dialling:
 		case connected && !a.crowded:
@@ -186,7 +187,10 @@ func (a *acquire) askAgain(now time.Time, pause time.Duration) {
 }
 
 func (a *acquire) newRound() {
-	a.tried, a.target, a.again, a.dials = a.tried[:0], nil, time.Time{}, a.c.dials
+	a.tried = a.tried[:0]
+	a.target = nil
+	a.again = time.Time{}
+	a.dials = a.c.dials
 }
 
 // wake lets every acquire that waits for a connection go on, oldest first,
@@ -217,9 +221,13 @@ func (c *Client) fill(now time.Time) {
 // unanswered for longer than a node holds a request while it does not know the
 // active one, it stood in the queue: the time for going on counts from here.
 func (a *search) unanswered(r *request, now time.Time) {
-	a.waited = a.waited || now.Sub(r.sent) > retryMax && !r.conn.overLimit
+	if now.Sub(r.sent) > retryMax && !r.conn.overLimit {
+		a.waited = true
+	}
 	if now.Sub(r.sent) > heldTop {
-		a.unserved, a.refused, a.rounds = now, false, 0
+		a.unserved = now
+		a.refused = false
+		a.rounds = 0
 	}
 }
 

@@ -55,7 +55,9 @@ func (l *Lock) leaveSweep() bool {
 	end := len(s.locks) - 1
 	last := s.locks[end]
 	s.locks[l.sweepPlace-1], last.sweepPlace = last, l.sweepPlace
-	s.locks[end], s.locks, l.sweepPlace = nil, s.locks[:end], 0
+	s.locks[end] = nil
+	s.locks = s.locks[:end]
+	l.sweepPlace = 0
 	return true
 }
 

@@ -38,7 +38,9 @@ func meantVariable(name string) (meant string) {
 	name = strings.ToUpper(name)
 	least, extends := variableTop, false
 	for _, known := range variables {
-		extends = extends || known != "STILE_TLS" && strings.HasPrefix(name, known)
+		if known != "STILE_TLS" && strings.HasPrefix(name, known) {
+			extends = true
+		}
 		d := editDistance([]rune(name), []rune(known))
 		if d < least {
 			least, meant = d, known

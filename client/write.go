@@ -108,7 +108,9 @@ func (n *conn) write() {
 		buf = nil
 	}
 	n.c.mu.Lock()
-	n.c.mu.traces, n.spareOut, n.spareFastReleases = traces, buf, releases
+	n.c.mu.traces = traces
+	n.spareOut = buf
+	n.spareFastReleases = releases
 	if err != nil {
 		n.fail(err)
 	}

@@ -68,7 +68,9 @@ func embeddedMethodOf(guard Guard) (do doFunc, unset bool) {
 			if do != nil {
 				return do, false
 			}
-			unset = unset || v.IsNil() && v.Type() == reflect.TypeFor[Guard]()
+			if v.IsNil() && v.Type() == reflect.TypeFor[Guard]() {
+				unset = true
+			}
 			v = v.Elem()
 		}
 		v = reflect.Indirect(v)

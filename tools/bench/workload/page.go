@@ -104,7 +104,9 @@ func (p *page) systems() (table, svg string) {
 			row, last := chart.Row{Name: s.name, Colour: chart.Grey}, chart.Cell{Value: math.NaN()}
 			switch {
 			case i == 0:
-				row.Heading, row.Colour, last = group.heading, chart.Blue, ms(failoverTime)
+				row.Heading = group.heading
+				row.Colour = chart.Blue
+				last = ms(failoverTime)
 			case i == 1:
 				row.Name, row.Colour = "with fast release", chart.Teal
 			case s == viaPostgres:
@@ -162,7 +164,9 @@ func (p *page) about() string {
 	var machines, versions, doubts []string
 	var trips []float64
 	for _, t := range p.tables {
-		machines, versions, doubts = union(machines, t.About[:min(1, len(t.About))]), union(versions, t.Versions), union(doubts, t.Doubts)
+		machines = union(machines, t.About[:min(1, len(t.About))])
+		versions = union(versions, t.Versions)
+		doubts = union(doubts, t.Doubts)
 		for _, row := range t.Figures {
 			if row.Name == relayFigure {
 				trips = append(trips, row.Median)

@@ -30,7 +30,10 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 	if f.Page != "" && f.Results == "" {
 		return errors.New("--page needs --results, where the figures are kept")
 	}
-	env.Postgres, env.Python, env.Rust, env.RoundTrip = f.Postgres, f.Python, f.Rust, f.RoundTrip
+	env.Postgres = f.Postgres
+	env.Python = f.Python
+	env.Rust = f.Rust
+	env.RoundTrip = f.RoundTrip
 	env.Stile, env.Baseline = f.Stile, f.Baseline
 	if f.PageOnly {
 		if f.Page == "" {

@@ -58,7 +58,7 @@ func MergeAccounts(answers []Answer[Accounts]) *Accounts {
 		if n.Got == nil {
 			continue
 		}
-		if best == nil || n.Got.Active && !best.Active {
+		if best == nil || (n.Got.Active && !best.Active) {
 			best = n.Got
 		}
 		for _, a := range n.Got.Accounts {

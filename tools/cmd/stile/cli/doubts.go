@@ -40,7 +40,9 @@ func (a *app) warnOfDoubts(command *kong.Context) {
 // looksLikeAnother reports whether a key has what an editor or another locale adds to it.
 func looksLikeAnother(key string) bool {
 	return !utf8.ValidString(key) || strings.ContainsFunc(key, func(r rune) bool {
-		return r == '\ufeff' || r == '\u200b' || r >= utf8.RuneSelf && unicode.IsSpace(r)
+		zeroWidth := r == '\ufeff' || r == '\u200b'
+		unusualSpace := r >= utf8.RuneSelf && unicode.IsSpace(r)
+		return zeroWidth || unusualSpace
 	})
 }
 

@@ -83,7 +83,9 @@ func (k *holderCommand) print(a *app, h *client.Holder) error {
 		who = protocol.Holding{By: h.By, HeldFor: h.HeldFor, Waiting: h.Waiting}
 		token := strconv.FormatUint(h.Token, 10)
 		out = holding{jsonKey: jsonKeyOf(k.Key), Held: true, Token: h.Token, TokenText: token, Lease: h.Left.Seconds(), Holders: h.Holders, Value: h.Value}
-		out.By, out.HeldFor, out.Waiting = h.By, h.HeldFor.Seconds(), h.Waiting
+		out.By = h.By
+		out.HeldFor = h.HeldFor.Seconds()
+		out.Waiting = h.Waiting
 		if !utf8.ValidString(h.Value) {
 			out.Value, out.ValueHex = "", hex.EncodeToString([]byte(h.Value))
 		}
@@ -101,7 +103,7 @@ func (k *holderCommand) print(a *app, h *client.Holder) error {
 	}
 	_, err := fmt.Fprintln(a.Out, line)
 	// Scripts take the rest of the line for the value, and each line for a holder.
-	forPeople := !k.JSON && (a.Verbose || onTerminal(a.Out) && onTerminal(a.Err))
+	forPeople := !k.JSON && (a.Verbose || (onTerminal(a.Out) && onTerminal(a.Err)))
 	if forPeople && who != (protocol.Holding{}) {
 		a.warn("%q is %v", k.Key, who)
 	}

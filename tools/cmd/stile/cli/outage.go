@@ -44,5 +44,5 @@ func (a *app) triesAgain(err error, began time.Time, mayHold bool) bool {
 	if !failed || !errors.Is(err, client.ErrTimeout) || time.Since(began) >= a.retryFor(defaultRetry) {
 		return false
 	}
-	return e.Unserved || mayHold && e.By == a.name()
+	return e.Unserved || (mayHold && e.By == a.name())
 }

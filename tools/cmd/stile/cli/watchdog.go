@@ -77,7 +77,9 @@ func (a *app) releaseOrder(locks []*client.Lock) (_ []byte, err error) {
 	u := &a.used
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	o.Secret, o.TLS, o.CAs = u.secret, u.tls != nil, u.cas
+	o.Secret = u.secret
+	o.TLS = u.tls != nil
+	o.CAs = u.cas
 	if o.TLS && len(u.tls.Certificates) > 0 {
 		o.Chain = u.tls.Certificates[0].Certificate
 		o.Key, err = x509.MarshalPKCS8PrivateKey(u.tls.Certificates[0].PrivateKey)

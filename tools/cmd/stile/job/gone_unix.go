@@ -41,7 +41,8 @@ func (m *members) mayRun(run int) bool {
 		}
 		// The guard is an orphan of Run too, and so has the same new parent as the job's orphans.
 		orphan := p.parent == run || p.parent == os.Getppid()
-		return orphan && p.session == m.session && !older[p.group] || m.daemons[p.session] || m.hasMark(p.pid)
+		orphanOfJob := orphan && p.session == m.session && !older[p.group]
+		return orphanOfJob || m.daemons[p.session] || m.hasMark(p.pid)
 	})
 }
 

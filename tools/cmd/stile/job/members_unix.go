@@ -127,7 +127,7 @@ func (m *members) isOlder(session int) bool {
 		return false
 	}
 	leader, err := readProcess(session)
-	return session == 0 || err == nil && leader.olderThan(m.command)
+	return session == 0 || (err == nil && leader.olderThan(m.command))
 }
 
 // noteSessions updates the sets of sessions after a search, which has seen the listed ones.
