@@ -1,36 +1,22 @@
-# Every change must pass these two, which .ci/run calls. docs/internals/testing.md says what is in each.
+# `make help` lists the targets that a contributor needs: those with ## in their rule. These are the others.
 #
-#   make test         the tests in memory and on virtual time, and the demo: two minutes, with only Go
-#   make test-all     all other tests and checks; installs what they need
-#
-# To build and try Stile, with Go, git and make:
-#
-#   make build        the binaries, into bin/
-#   make demo         see it work, in ten seconds
 #   make spec         what Stile does, on one page (features/stile.feature), checked with three nodes and the Go client
-#   make run          a node to try by hand
 #   make packages     this platform's packages for PyPI, npm, Maven and Cargo, into bin/packages/: LANG=python for one
-#   make fmt, make tidy, make generate   correct what make verify finds
 #   make licenses     write THIRD_PARTY_LICENSES again, after a change of dependencies
 #
-# The parts of test-all. Most need the programs that the first one installs.
+# The parts of test-all besides verify, lint, site and clients. Most need the programs that the first one installs.
 #
 #   make test-deps    install databases, a browser, the clients' toolchains, …
 #   make test-slow    the Go tests that start programs or wait in real time
 #   make test-seeds   more seeds of the simulator: 2,000 of priority failover, 500 of partitions, 500 of quorum mode
 #   make test-model   check the model of the contract with SPIN
-#   make verify       format, vet, tidy, generated files, and stilevet: misuse of the Go client
-#   make lint         the linters of all languages, on new files
-#   make site         the manual as a site with search, into bin/site/; fails on a broken link
 #   make api          compare the API of each language with the latest release
 #   make installs     install each client as a user does, and try it with the latest release
 #   make conformance  certify the node, the Go client and the examples, into bin/conformance/
-#   make clients      build, test and certify the clients in languages other than Go: LANG=python for one
 #   make test-faults  one seed of the fault test without its long faults, after make clients
 #   make bench-smoke  run every workload briefly, and check each answer
 #   make bench-peers-smoke   the same for bench-peers, after make clients
 #   make bench-page-smoke    the same for the other parts of bench-page
-#   make release-check   the part of installs that tries the checkout as a release: nothing is published
 #
 # Too long for .ci/run, or in need of docker. GitHub runs them:
 #
@@ -118,15 +104,19 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 	-X main.commit=$(COMMIT) $(if $(VERSION),-X main.release=$(VERSION))
 
 .DEFAULT_GOAL := build
-.PHONY: build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench clean sim failover-report conformance mutants \
-	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build release-check \
+.PHONY: help build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench sim failover-report conformance mutants \
+	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build \
 	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
+help:
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-10s %s\n", $$1, $$2 }' Makefile
+	@echo 'The head of the Makefile lists the other targets.'
+
 PROGRAMS = ./server/cmd/stiled ./tools/cmd/stile ./tools/cmd/stilevet ./conformance/cmd/stile-conformance
-build:
+build: ## build the programs, into bin/
 	$(GO) build -trimpath -ldflags '$(LDFLAGS)' -o bin/ $(PROGRAMS)
 
-demo: build
+demo: build ## see Stile work, in ten seconds
 	$(GO) run ./tools/cmd/stile-demo -stiled bin/stiled
 
 fence-demo:
@@ -136,7 +126,7 @@ spec:
 	$(GO) build -trimpath -o bin/ ./server/cmd/stiled ./conformance/cmd/...
 	@bin/stile-conformance client --profile basic --testee bin/stile-testee-go
 
-run: build
+run: build ## start a node to try by hand
 	@echo 'A node is about to listen on 127.0.0.1:5625. In another terminal:'
 	@echo
 	@if command -v nc >/dev/null; then echo '    nc 127.0.0.1 5625'; \
@@ -161,7 +151,7 @@ failover-report: build
 conformance:
 	$(CERTIFY)
 
-clients: $(CLIENTS:%=client-%)
+clients: $(CLIENTS:%=client-%) ## build, test and certify the clients in other languages than Go: LANG=python for one
 	$(CERTIFY) -run TestCertify/client_in_ $(TESTEES)
 
 # The tests run what a user installs: the wheel.
@@ -202,7 +192,7 @@ mutants:
 	    failed="$$failed $$half"; \
 	done; [ -z "$$failed" ] || { echo "failed:$$failed"; exit 1; }
 
-test:
+test: ## run the quick tests, in two minutes and with only Go; every change must pass them
 	@# Most of these tests allocate much and keep little, so collecting less often saves time.
 	GOGC=400 tools/test.sh quick -tags invariants -skip Alloc -p 3
 	@# The demo mostly waits, and needs only the node.
@@ -217,7 +207,7 @@ test-alloc:
 # In the first and the last step, tests that depend on time run beside work that only computes, and yields to them.
 # CI=true makes a test fail, not skip, if a program is missing.
 test-all: export CI = true
-test-all: test-deps
+test-all: test-deps ## run all other tests and checks, and install what they need; every change must pass them
 	$(MAKE) $(call JOBS,2) test-slow nice-verify nice-lint nice-site nice-test-seeds
 	$(MAKE) $(call JOBS,3) installs $(CLIENTS:%=client-%) bench-smoke
 	$(MAKE) $(call JOBS,3) test-in-turn nice-api nice-test-model
@@ -285,7 +275,7 @@ race:
 test-deps:
 	.ci/install
 
-verify: stilevet
+verify: stilevet ## check the format, go vet, stilevet, the go.mod files and the generated files
 	@unformatted=$$(gofmt -l $(MODULES)); \
 	if [ -n "$$unformatted" ]; then echo "make fmt would change:"; echo "$$unformatted"; exit 1; fi
 	@set -e; for m in $(MODULES); do \
@@ -297,11 +287,14 @@ verify: stilevet
 
 # Cargo would look for the job server in MAKEFLAGS, which only other makes inherit.
 released-tests: build
-lint api installs released-tests:
+api installs released-tests:
 	MAKEFLAGS= .ci/$@
 
+lint: ## run the linters of all languages on the newer files
+	MAKEFLAGS= .ci/lint
+
 .PHONY: site
-site:
+site: ## build the manual as a site, into bin/site/; a broken link fails it
 	mdbook=$$(MAKEFLAGS= bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_mdbook') && \
 	  $(PYTHON) tools/site/build.py "$$mdbook/bin/mdbook" bin/site
 
@@ -312,13 +305,13 @@ stilevet:
 	  echo "== $$m, stilevet"; (cd $$m && $(GO) vet -vettool='$(CURDIR)/bin/stilevet' ./...); \
 	done
 
-fmt:
+fmt: ## format the Go code
 	gofmt -w $(MODULES)
 
-tidy:
+tidy: ## tidy every go.mod
 	tools/tidy.sh
 
-generate:
+generate: ## write the generated files again
 	cd protocol && $(GO) generate ./...
 	cp server/deploy/prometheus/alerts.yaml server/deploy/helm/stile/files/
 	$(GO) test -count=1 ./tools/cmd/stile/shelldoc -run TestReference -rewrite
@@ -479,9 +472,3 @@ image-release: dist/checksums.txt
 	  --build-arg VERSION='$(TAG)' -t '$(REGISTRY)/stile:$(TAG)' \
 	  $(if $(findstring -,$(TAG)),,-t '$(REGISTRY)/stile:latest') .
 	.ci/sign '$(REGISTRY)/stile' "$$(jq -r '."containerimage.digest"' dist/image.json)"
-
-release-check:
-	.ci/installs release
-
-clean:
-	rm -rf bin dist
