@@ -276,7 +276,7 @@ test-deps:
 	.ci/install
 
 verify: stilevet ## check the format, go vet, stilevet, the go.mod files and the generated files
-	@unformatted=$$(gofmt -l $(MODULES)); \
+	@unformatted=$$(gofmt -l $(MODULES) .ci); \
 	if [ -n "$$unformatted" ]; then echo "make fmt would change:"; echo "$$unformatted"; exit 1; fi
 	@set -e; for m in $(MODULES); do \
 	  echo "== $$m"; (cd $$m && $(GO) vet ./... && $(GO) vet -tags invariants ./...); \
@@ -306,7 +306,7 @@ stilevet:
 	done
 
 fmt: ## format the Go code
-	gofmt -w $(MODULES)
+	gofmt -w $(MODULES) .ci
 
 tidy: ## tidy every go.mod
 	tools/tidy.sh

@@ -1,0 +1,147 @@
+# The default linters of golangci-lint, for the Go files that were added after the commit aa8c2a8.
+# Editors find this file. `make lint` uses it too, and also lints the builds for other systems.
+version: "2"
+
+run:
+  relative-path-mode: cfg
+  allow-parallel-runners: true
+
+issues:
+  max-issues-per-linter: 0
+  max-same-issues: 0
+
+linters:
+  exclusions:
+    paths:
+      # This code is wrong on purpose.
+      - (^|/)testdata/
+      # The files of `git ls-tree -r --name-only aa8c2a8`. Never add to this list. The option new-from-rev
+      # can't replace it, because that would also lint the changed lines of these files.
+      - ^client/(acquire|addr|adopt|client|conn|do|doc|endpoint|errors|keep|lead|lease|lists|lock|nonce|once)\.go$
+      - ^client/(options|pending|redirect|release|rotation|silence)\.go$
+      - ^client/(acquire|adopt|bench|close|conn|credentials|example|failover|harness|imports|lead|lease|node)_test\.go$
+      - ^client/(once|parts|redirect|release|rotation|share|tls)_test\.go$
+      - ^client/examples/(database_test|doc|examples_test)\.go$
+      - ^client/examples/cache/main\.go$
+      - ^client/examples/fencetest/(commit_test|create_test|doc|main_test|readme_test|redis_test|sql_test)\.go$
+      - ^client/examples/fencetest/lost/(counter_test|lost_test|run_test|sleeper_test)\.go$
+      - ^client/examples/fencetest/servers/(attributes_linux|attributes_other|servers|servers_test)\.go$
+      - ^client/examples/leader/main\.go$
+      - ^client/examples/licences/main\.go$
+      - ^client/examples/migrate/main\.go$
+      - ^client/examples/orders/main\.go$
+      - ^client/fence/(doc|grant|guard|guard_test)\.go$
+      - ^client/fence/fencehttp/(body|fencehttp|fencehttp_test|middleware_test|problem|transport_test)\.go$
+      - ^client/fence/fenceredis/fenceredis\.go$
+      - ^client/fence/fencesql/(create|fencesql)\.go$
+      - ^client/internal/memnet/memnet\.go$
+      - ^client/stilecron/(doc|elector|locker|stilecron_test)\.go$
+      - ^conformance/certify/(certify_test|doc)\.go$
+      - ^conformance/cluster/doc\.go$
+      - ^conformance/cluster/(admin|files_linux|kill|main|norace|partition|pause|quorum|race|return|start)_test\.go$
+      - ^conformance/cluster/(stop|stranger|sync|tls)_test\.go$
+      - ^conformance/cluster/history/(history|history_test)\.go$
+      - ^conformance/cluster/rig/(build|cluster|doc|group_linux|group_other|load|lost|network|probe|process)\.go$
+      - ^conformance/cluster/rig/(signals_other|signals_unix|stall|wire)\.go$
+      - ^conformance/cluster/rig/rig_test\.go$
+      - ^conformance/cmd/stile-conformance/(about|client|common|main|server|version)\.go$
+      - ^conformance/cmd/stile-conformance/(redirect|server|version)_test\.go$
+      - ^conformance/cmd/stile-testee-go/(main|main_test)\.go$
+      - ^conformance/lines/(bounded|bounded_test|client|conn)\.go$
+      - ^conformance/mutants/mutants\.go$
+      - ^conformance/mutants/client/(basic_test|calls|client|client_test|driver|faults|table)\.go$
+      - ^conformance/mutants/cluster/(child_linux|child_other|faults|front|mutants_test|table)\.go$
+      - ^conformance/mutants/server/(bugs|mutants_test|server|table)\.go$
+      - ^conformance/ports/(ports|ports_test)\.go$
+      - ^conformance/realnode/(client_test|doc|node_test|tls_test)\.go$
+      - ^conformance/report/(certificate|cucumber|html|junit|run|terminal)\.go$
+      - ^conformance/scripted/(doc|network|scripted_test|server)\.go$
+      - ^conformance/steps/client/(basic|calls|client_test|driver|half|scenario|seen|servers)\.go$
+      - ^conformance/steps/cluster/(clients|cluster_test|half|nodes|polls|steps|template)\.go$
+      - ^conformance/steps/server/(client|elsewhere|half|scenario|steps|text)\.go$
+      - ^conformance/suite/(doc|half|ledger|run|scenario|tolerance|tolerance_client|tolerance_cluster|watch|world)\.go$
+      - ^conformance/suite/suite_test\.go$
+      - ^conformance/testee/(contract|doc|group_other|group_unix|program|session|testee_test)\.go$
+      - ^features/features\.go$
+      - ^protocol/(answer|append|code|codes_gen|doc|fields|lines|message|request)\.go$
+      - ^protocol/(alloc|append|bench|code|fields|fuzz|lines|spec|vectors)_test\.go$
+      - ^protocol/internal/gencodes/(main|main_test)\.go$
+      - ^protocol/internal/genfile/genfile\.go$
+      - ^protocol/internal/genvectors/(answers|main|main_test|requests|streams)\.go$
+      - ^protocol/invariants/(off|on)\.go$
+      - ^protocol/testca/testca\.go$
+      - ^server/admin/(admin|auth|check|health|json|keys|limit|metrics|overview)\.go$
+      - ^server/admin/(admin|auth|health|keys|limit|metrics|overview|serve)_test\.go$
+      - ^server/admin/page/(page|page_test)\.go$
+      - ^server/admission/(admission|admission_test)\.go$
+      - ^server/buildinfo/buildinfo\.go$
+      - ^server/certs/(certs|certs_test|expiry|expiry_test)\.go$
+      - ^server/cluster/(codec|doc|election|eligibility|environment|epoch|failure|feed|handoff|heartbeat|insync)\.go$
+      - ^server/cluster/(member|merge|message|mode|pause|peers|replica|settings|splitbrain|standbys|status)\.go$
+      - ^server/cluster/(chaos|codec|incompatible|member|peers|rig|roles|script|splitbrain|view|world)_test\.go$
+      - ^server/cmd/stiled/(descriptors|main|notify|repair|secure|start|terminal)\.go$
+      - ^server/config/(cluster|config|duration|origin|secure|sources)\.go$
+      - ^server/config/(cluster|config|reference|secure)_test\.go$
+      - ^server/deploy/doc\.go$
+      - ^server/deploy/(container|documents|engine|kubernetes|metrics|rules|scripts|sections|settings|systemd)_test\.go$
+      - ^server/deploy/workflows_test\.go$
+      - ^server/deploy/cmd/stile-extras/(docs|docs_test|main|pages_test)\.go$
+      - ^server/deploy/snapshot/(doc|open_test|snapshot_test)\.go$
+      - ^server/e2e/(admin|check|doc|harness|hostile|limits|log|norace|notify_unix|queue|quorum|race|recipe)_test\.go$
+      - ^server/e2e/(restart|settings|stop|sys_linux|sys_other|terminal_linux|time|tls|values|vanish)_test\.go$
+      - ^server/fencing/(epoch_test|store|store_test|token|token_test)\.go$
+      - ^server/internal/broken/(doc|off|on)\.go$
+      - ^server/internal/hashtable/(hashtable|hashtable_test)\.go$
+      - ^server/internal/histogram/(histogram|histogram_test)\.go$
+      - ^server/internal/logqueue/(logqueue|logqueue_test)\.go$
+      - ^server/internal/purity/purity_test\.go$
+      - ^server/internal/ratelog/(ratelog|ratelog_test)\.go$
+      - ^server/internal/secrets/(secrets|secrets_test)\.go$
+      - ^server/locktable/(acquire|apply|change|check|dedup|digest|doc|fingerprint|finished|heap|lease|list)\.go$
+      - ^server/locktable/(lockstate|merge|promotion|queue|release|reply|request|session|shard|share|snapshot)\.go$
+      - ^server/locktable/(standby|stats)\.go$
+      - ^server/locktable/(bench|copies|cputime_linux|cputime_other|finished|list|merge|model|norace|observer)_test\.go$
+      - ^server/locktable/(promotion|race|rapid|rig|roles|roles_script|scale|script|since)_test\.go$
+      - ^server/node/(addresses|clock_linux|clock_other|commit|conn|counts|doc|environment|history|inspect|listen)\.go$
+      - ^server/node/(node|oldest|outbound|proxy|quorum|quorumlog|request|runtime|secure|shard|sockopt_linux)\.go$
+      - ^server/node/(sockopt_other|trywrite)\.go$
+      - ^server/node/(addresses|alloc|bench|clock|clock_linux|commit|history|hold|idle|inspect|lease|loop)_test\.go$
+      - ^server/node/(node|norace|oldest|pair|pause|peer|proxy|quorum|race|secure|settings|slow|transcript)_test\.go$
+      - ^server/node/(turn|vanished|with)_test\.go$
+      - ^server/quorum/(clock|doc|election|founding|links|member|message|recovery|stall|status|storage|table)\.go$
+      - ^server/quorum/(member|recovery|sim|simclient|simfault|simnet|simnode|stall|storage)_test\.go$
+      - ^server/quorum/wal/(dir|dir_test|wal|wal_test)\.go$
+      - ^server/quorum/wal/waltest/disk\.go$
+      - ^server/replication/(codec|doc|log|position|reader|source|stream)\.go$
+      - ^server/replication/(bench|codec|log|norace|race|reader|receiver|stream|table)_test\.go$
+      - ^server/sim/(ages|check|client|disk|doc|faults|journal|link|mutant|net|node|order|partition|plan|queue)\.go$
+      - ^server/sim/(session|settle|sim|table)\.go$
+      - ^server/sim/sim_test\.go$
+      - ^server/sim/cmd/stile-sim/main\.go$
+      - ^server/transport/(doc|frames|handshake|in|mesh|out|sockopt_linux|sockopt_other)\.go$
+      - ^server/transport/(dial|line|mesh|tls)_test\.go$
+      - ^tools/bench/cmd/stile-bench-compare/(main|main_test)\.go$
+      - ^tools/bench/internal/fake/(fake_test|server|testing|wrong)\.go$
+      - ^tools/bench/load/(answers|client|conn|ledger|library|pair|plan|raw|record|result|run|sleep_linux)\.go$
+      - ^tools/bench/load/(sleep_other|wires)\.go$
+      - ^tools/bench/load/(export|library|raw|wires)_test\.go$
+      - ^tools/bench/workload/(etcd|fill|queues|quorum|scale|servers|table|throughput|trial|ways|workload)\.go$
+      - ^tools/bench/workload/workload_test\.go$
+      - ^tools/browser/(doc|main_test|page_test|problems_test|proxy_test|report_test|standby_test|tabs_test)\.go$
+      - ^tools/cmd/stile/main\.go$
+      - ^tools/cmd/stile/(bench|environ|harness|keys_linux|lead|lock|once|operate|output|race|share|terminal)_test\.go$
+      - ^tools/cmd/stile/user_linux_test\.go$
+      - ^tools/cmd/stile-demo/(failover|main)\.go$
+      - ^tools/cmd/stile-failover/(main|measure)\.go$
+      - ^tools/cmd/stile/adminapi/(adminapi|adminapi_test|problems|problems_test)\.go$
+      - ^tools/cmd/stile/cli/(bench|cli|closed_other|closed_unix|docs|environ|grants|lead|lease|lock|nodes|once)\.go$
+      - ^tools/cmd/stile/cli/(output|security|signals|style|top)\.go$
+      - ^tools/cmd/stile/cli/(cli|lease|once)_test\.go$
+      - ^tools/cmd/stile/job/(doc|guard_unix|job|run_other|run_unix|schedule|start_unix|sys_linux|sys_other)\.go$
+      - ^tools/cmd/stile/job/terminal_unix\.go$
+      - ^tools/cmd/stile/job/schedule_test\.go$
+      - ^tools/cmd/stile/shelldoc/(completion|man|model|shelldoc_test)\.go$
+      - ^tools/cmd/stile/shown/(shown|shown_test|table|table_test)\.go$
+      - ^tools/cmd/stile/top/(model|model_test|top)\.go$
+      - ^tools/cmd/stilevet/(main|main_test)\.go$
+      - ^tools/vet/(deadrelease|lostlock|unusedtoken|vet|vet_test)\.go$
