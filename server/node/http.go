@@ -20,6 +20,8 @@ type gateway struct {
 	dial func(ctx context.Context, addr string) (net.Conn, error)
 }
 
+var _ httplocks.Backend = gateway{}
+
 // Gateway returns the node for the HTTP server for locks.
 func (rt *Runtime) Gateway() httplocks.Node { return rt.gateway() }
 
@@ -33,6 +35,16 @@ func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 		_, active = sh.serving()
 	}
 	return active, !sh.admit.Undecided(), sh.admissionChanged.next()
+}
+
+func (g gateway) Unready() protocol.Code {
+	if g.stopping.Load() {
+		return protocol.CodeStopping
+	}
+	sh := g.shards[shardCount-1]
+	sh.mu.Lock()
+	defer sh.mu.Unlock()
+	return sh.admit.Refusal()
 }
 
 func (g gateway) CutOff() bool { return g.cutOff.Load() }

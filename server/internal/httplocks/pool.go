@@ -20,7 +20,7 @@ const (
 // pool has the connections to the active node. Each has one request at a time. So no answer waits
 // behind another (SPEC.md 3.3), and closing a connection takes its request out of the queue.
 type pool struct {
-	node       Node
+	node       Backend
 	running    context.Context // ends when the server begins to stop
 	closed     chan struct{}
 	background sync.WaitGroup
@@ -30,7 +30,7 @@ type pool struct {
 	idle []*conn // the most recently used one last
 }
 
-func newPool(running context.Context, node Node) *pool {
+func newPool(running context.Context, node Backend) *pool {
 	pl := &pool{node: node, running: running, closed: make(chan struct{}), open: map[*conn]bool{}}
 	go pl.closeOutdated()
 	return pl

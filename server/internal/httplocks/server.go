@@ -10,6 +10,7 @@
 //   - retry.go: asks the active node, and again after a failover
 //   - pool.go, conn.go: the connections to the active node, and one request on one of them
 //   - problem.go: responses
+//   - old.go: an interface that a release has handed out
 //
 // The program in testee lets the conformance suite judge it as a client.
 package httplocks
@@ -33,11 +34,18 @@ import (
 	"github.com/stile-lock/stile/server/internal/httplimit"
 )
 
-// Node is what the server needs of its node.
-type Node interface {
-	Table
+// Backend is what the server needs of its node.
+type Backend interface {
+	base
 	// CutOff reports whether another node is active, and this one can't reach it. Route's channel tells of a change.
 	CutOff() bool
+	// Announcement returns the word of the ping that tells the active node a caller's address, or nil.
+	Announcement(caller netip.Addr) []byte
+}
+
+// base is what Backend and Node have in common.
+type base interface {
+	Table
 	// Route returns the address of the active node, or "" if requests go to this one. known is false
 	// while the nodes decide. changed is closed when the result may be another.
 	Route() (active string, known bool, changed <-chan struct{})
@@ -45,8 +53,6 @@ type Node interface {
 	Local() (net.Conn, protocol.Code)
 	// Dial opens a connection to another node.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
-	// Announcement returns the word of the ping that tells the active node a caller's address, or nil.
-	Announcement(caller netip.Addr) []byte
 	// Enter counts a request against the limit of its client's address, until leave is called.
 	Enter(client net.Addr) (leave func(), ok bool)
 	// NeedsSecret reports whether clients must give a secret, and Authorize checks one, or a certificate
@@ -70,7 +76,7 @@ type Table interface {
 
 // Config has the settings of a Server. All but TrustedProxies are required.
 type Config struct {
-	Node           Node
+	Node           Backend
 	MaxConnections int
 	// Unready returns why a load balancer is to send the node no requests, or 0.
 	Unready func() (code protocol.Code, detail string)
