@@ -4,8 +4,8 @@
 //
 // The rules are those of apidiff. Its own command compares one package at a time, and knows a type
 // of another package only by its name. It would report a type that has moved behind an alias, and
-// would miss every later change of that type. So apidiff gets each checkout as one package.
-// It still reports the move of a generic type, which it takes for a change.
+// would miss every change of an internal type that an alias or a result hands out. So apidiff gets each
+// checkout as one package. It still reports the move of a generic type, which it takes for a change.
 package main
 
 import (
@@ -16,7 +16,6 @@ import (
 	"log"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 
 	"golang.org/x/exp/apidiff"
@@ -55,9 +54,8 @@ func breaks(oldDir, newDir string) ([]string, error) {
 	if err != nil {
 		return nil, err
 	}
-	aliased := aliasedPackages(slices.Concat(before, after))
 	var found []string
-	for _, change := range apidiff.Changes(merge(before, aliased), merge(after, aliased)).Changes {
+	for _, change := range apidiff.Changes(merge(before), merge(after)).Changes {
 		if !change.Compatible {
 			found = append(found, methodPackage.ReplaceAllString(change.Message, ""))
 		}
@@ -91,41 +89,16 @@ func load(dir string) ([]*packages.Package, error) {
 	return libraries, err
 }
 
-// aliasedPackages returns the paths of the packages whose types users can name through an alias.
-func aliasedPackages(libraries []*packages.Package) map[string]bool {
-	aliased := map[string]bool{}
-	for _, p := range libraries {
-		if internal.MatchString(p.PkgPath) {
-			continue
-		}
-		for _, name := range p.Types.Scope().Names() {
-			alias, isType := p.Types.Scope().Lookup(name).(*types.TypeName)
-			if !isType || !alias.Exported() || !alias.IsAlias() {
-				continue
-			}
-			target, isNamed := types.Unalias(alias.Type()).(*types.Named)
-			if isNamed && target.Obj().Pkg() != nil {
-				aliased[target.Obj().Pkg().Path()] = true
-			}
-		}
-	}
-	return aliased
-}
-
-// merge moves the declarations of the public and the aliased packages into one package, under names
-// that have their paths. The types of the other internal packages are compared by name.
+// merge moves the declarations of all packages into one package, under names that have their paths.
 //
 // A name that users can write begins with "Stile/", which makes it exported, so it has to stay. Any
 // other name begins with "stile/". apidiff lets such a type change its name and its place, and
 // compares its fields and methods wherever an exported declaration leads to it.
-func merge(libraries []*packages.Package, aliased map[string]bool) *types.Package {
+func merge(libraries []*packages.Package) *types.Package {
 	merged := types.NewPackage("", "stile")
 	for _, p := range libraries {
 		path := strings.TrimPrefix(p.PkgPath, repository)
 		public := !internal.MatchString(p.PkgPath)
-		if !public && !aliased[p.PkgPath] {
-			continue
-		}
 		if public {
 			// A package that exports nothing can be imported too.
 			merged.Scope().Insert(types.NewVar(token.NoPos, merged, "Stile/"+path, types.Typ[types.Bool]))

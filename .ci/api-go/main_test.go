@@ -80,3 +80,12 @@ func TestRemovedAlias(t *testing.T) {
 		t.Errorf("got %q, error %v", found, err)
 	}
 }
+
+func TestInternalTypeInAResult(t *testing.T) {
+	node := "import \"" + repository + "server/internal/moved\"\ntype Status int\ntype Peer int\nfunc Table() moved.Table { return nil }"
+	without := strings.Replace(declarations, "Len() int", "", 1)
+	found, err := breaks(checkout(t, node, declarations), checkout(t, node, without))
+	if err != nil || len(found) != 1 || !strings.HasSuffix(found[0], "Table.Len: removed") {
+		t.Errorf("got %q, error %v", found, err)
+	}
+}
