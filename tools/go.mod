@@ -15,7 +15,7 @@ require (
 	github.com/hanwen/go-fuse/v2 v2.12.1
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/stile-lock/stile/client v0.0.0-20261229051140-543e6d32131e
+	github.com/stile-lock/stile/client v0.0.0-20261229114536-bc93ab6571f1
 	github.com/stile-lock/stile/conformance v0.1.0
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
 	go.etcd.io/etcd/client/v3 v3.6.16

@@ -7,7 +7,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/lib/pq v1.12.3
 	github.com/redis/go-redis/v9 v9.23.0
-	github.com/stile-lock/stile/client v0.0.0-20261229051140-543e6d32131e
+	github.com/stile-lock/stile/client v0.0.0-20261229114536-bc93ab6571f1
 	github.com/stile-lock/stile/conformance v0.1.0
 	modernc.org/sqlite v1.62.0
 )

@@ -10,4 +10,4 @@ require (
 	golang.org/x/sys v0.50.0
 )
 
-require github.com/stile-lock/stile/client v0.0.0-20261229051140-543e6d32131e // indirect
+require github.com/stile-lock/stile/client v0.0.0-20261229114536-bc93ab6571f1 // indirect
