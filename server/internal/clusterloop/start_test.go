@@ -1,11 +1,13 @@
 package clusterloop
 
 import (
+	"fmt"
 	"io"
 	"log/slog"
 	"net"
 	"os"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -25,10 +27,11 @@ import (
 // patience is for busy machines. It only matters for how long a failing test takes.
 const patience = 20 * time.Second
 
-// emptyNode is a Node with one shard and no clients.
+// emptyNode is a Node with one shard and no clients. It remembers what it is told.
 type emptyNode struct {
 	began  time.Time
 	passed atomic.Int64
+	events sync.Map
 
 	mu    sync.Mutex
 	shard *locktable.Shard
@@ -53,19 +56,52 @@ func (n *emptyNode) NewShard(int) *locktable.Shard {
 	})
 }
 
-func (n *emptyNode) SetMode(cluster.Mode, string)     {}
-func (n *emptyNode) SetLog(*replication.Log)          {}
-func (n *emptyNode) Committed(uint64)                 {}
-func (n *emptyNode) Abandon()                         {}
-func (n *emptyNode) Reset()                           {}
-func (n *emptyNode) Passed(at time.Duration)          { n.passed.Store(int64(at)) }
-func (n *emptyNode) SetVersion(int)                   {}
-func (n *emptyNode) SetCutOff(bool)                   {}
-func (n *emptyNode) SetSplit(bool)                    {}
-func (n *emptyNode) LinkLost()                        {}
-func (n *emptyNode) RoleChanged(cluster.Status)       {}
-func (n *emptyNode) OtherBecameActive(string, uint32) {}
-func (n *emptyNode) Problems() []string               { return nil }
+func (n *emptyNode) note(event ...any) { n.events.Store(fmt.Sprint(event...), true) }
+
+func (n *emptyNode) was(event string) bool {
+	_, told := n.events.Load(event)
+	return told
+}
+
+const limitReached = "a limit of the node is reached"
+
+func (n *emptyNode) SetLog(*replication.Log)                 {}
+func (n *emptyNode) Committed(uint64)                        {}
+func (n *emptyNode) Abandon()                                {}
+func (n *emptyNode) Reset()                                  {}
+func (n *emptyNode) SetCutOff(bool)                          {}
+func (n *emptyNode) SetSplit(bool)                           {}
+func (n *emptyNode) Passed(at time.Duration)                 { n.passed.Store(int64(at)) }
+func (n *emptyNode) SetMode(mode cluster.Mode, _ string)     { n.note("mode ", mode) }
+func (n *emptyNode) SetVersion(version int)                  { n.note("version ", version) }
+func (n *emptyNode) LinkLost()                               { n.note("link lost") }
+func (n *emptyNode) RoleChanged(s cluster.Status)            { n.note("role ", s.Role) }
+func (n *emptyNode) OtherBecameActive(addr string, _ uint32) { n.note("active ", addr) }
+func (n *emptyNode) Problems() []string                      { return []string{limitReached} }
+
+// lines is a log that may be read while it is written.
+type lines struct {
+	mu  sync.Mutex
+	out strings.Builder
+}
+
+func (l *lines) logger() *slog.Logger {
+	return slog.New(slog.NewTextHandler(l, &slog.HandlerOptions{Level: slog.LevelDebug}))
+}
+
+func (l *lines) Write(b []byte) (int, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.out.Write(b)
+}
+
+func (l *lines) String() string {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.out.String()
+}
+
+func (l *lines) count(text string) int { return strings.Count(l.String(), text) }
 
 // unreachablePeers is a cluster in which nobody listens.
 var unreachablePeers = cluster.List{{ID: 0, Addr: "127.0.0.1:1"}, {ID: 1, Addr: "127.0.0.1:2"}}

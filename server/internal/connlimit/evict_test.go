@@ -19,7 +19,7 @@ func (w *world) wantEvicted(when string, want ...*Conn) {
 			wanted = append(wanted, c.session)
 		}
 	}
-	if !slices.Equal(got, wanted) || len(wanted) != len(want) {
+	if !slices.Equal(got, wanted) || len(wanted) != len(want) || slices.Contains(got, 0) {
 		w.t.Errorf("%s: the sessions %v are evicted, want %d: %v", when, got, len(want), wanted)
 	}
 }

@@ -3,6 +3,8 @@ package connlimit
 import (
 	"strings"
 	"testing"
+
+	"github.com/stile-lock/stile/server/internal/accounts"
 )
 
 func TestEachLimitRestrictsAndIsNamed(t *testing.T) {
@@ -36,6 +38,12 @@ func TestAnotherHelloNeedsNoSecondPlace(t *testing.T) {
 	w.want("the same account", c, Placed, 0)
 	c.SetAccount(w.now, w.calm)
 	w.want("another account", c, Placed, 0)
+}
+
+// A reload may remove the account between the check of a hello's secret and this call.
+func TestARemovedAccountHasNoLimit(t *testing.T) {
+	w := newWorld(t)
+	w.want("a removed account", w.open(1, accounts.NewRegistry().Named("removed")), Placed, 0)
 }
 
 func TestAProxyNamesAnAddressOverItsLimit(t *testing.T) {

@@ -93,6 +93,9 @@ func TestAFreePlaceEndsARestriction(t *testing.T) {
 	look("it has asked for nothing", asksLater, "[] false")
 	look("a place is free", asksNow, "[A calm/k 0 30] true")
 	w.want("it has that place", asksNow, Placed, 0)
+	if told := asksNow.Reject(); told != "" {
+		t.Errorf("at its end it is told %q", told)
+	}
 
 	w.screen(asksLater, "K calm/k 1 30")
 	placed[1].Close()

@@ -87,3 +87,19 @@ func TestOldestWaitsForAScan(t *testing.T) {
 		}
 	})
 }
+
+func TestAgesOfATableThatIsLargeFromTheStart(t *testing.T) {
+	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
+		table.fill()
+		for i := range LargeTable {
+			table.finish(fmt.Sprintf("z/%05d", i))
+		}
+		for _, want := range []string{"<nil> <nil>", "0s 0s"} {
+			a := l.Ages()
+			if got := fmt.Sprint(a.Grant, a.Job); got != want {
+				t.Errorf("among records, the oldest grant and job are %s old, want %s", got, want)
+			}
+			synctest.Wait()
+		}
+	})
+}

@@ -99,6 +99,27 @@ func TestAListingSortsOnce(t *testing.T) {
 	})
 }
 
+func TestListingsUnderWayShareTheIndex(t *testing.T) {
+	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
+		table.hold("a", "b", "c")
+		_, afterOne := page(t, l, Selection{}, 1)
+		_, afterTwo := page(t, l, Selection{}, 2)
+		table.hold("d")
+		one, _ := page(t, l, Selection{After: afterOne}, 9)
+		two, _ := page(t, l, Selection{After: afterTwo}, 9)
+		if one != "b c" || two != "c" {
+			t.Errorf("the listings go on with %q and %q", one, two)
+		}
+		for i := range 20 { // in all shards
+			key := fmt.Sprint("e", i)
+			table.hold(key)
+			if keys, _ := page(t, l, Selection{Prefix: []byte(key)}, 1); keys != key {
+				t.Errorf("a new listing lacks %s", key)
+			}
+		}
+	})
+}
+
 func TestListingsThatAreNotContinuedAreForgotten(t *testing.T) {
 	withTable(t, func(t *testing.T, _ *testTable, l *Lister) {
 		c, _ := l.Page(t.Context(), Selection{}, 1)

@@ -25,3 +25,12 @@ func TestARankingHasTheFirstOfASortedList(t *testing.T) {
 		}
 	}
 }
+
+func TestAKeyThatIsReadTwiceIsRankedOnce(t *testing.T) {
+	r := ranking{most: 3}
+	r.offer([]byte("again"), 1)
+	r.offer([]byte("again"), 2)
+	if keys := r.keys(); len(keys) != 1 {
+		t.Errorf("the keys are %q", keys)
+	}
+}

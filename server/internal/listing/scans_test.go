@@ -107,6 +107,56 @@ func TestScansLeaveTheProcessorToClients(t *testing.T) {
 	})
 }
 
+// A view that comes during a scan gets the next one without being asked for again. Meanwhile it keeps its room.
+func TestViewsThatComeDuringAScan(t *testing.T) {
+	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
+		table.perRead = time.Millisecond
+		ask := func(view int) (known bool) {
+			found, _ := l.scans.ask(Selection{Prefix: fmt.Append(nil, view)}, "a", topShare)
+			return found != nil
+		}
+		for view := range accountViews + 1 {
+			ask(view)
+			synctest.Wait()
+		}
+		time.Sleep(minScanPause)
+		for view := range accountViews + 1 {
+			if known := ask(view); known != (view < accountViews) {
+				t.Errorf("view %d was scanned: %t", view, known)
+			}
+		}
+	})
+}
+
+func TestFindingsAreOutdatedAfterTwoPauses(t *testing.T) {
+	for age, want := range map[time.Duration]bool{7*time.Second - 1: false, 7 * time.Second: true} {
+		withTable(t, func(t *testing.T, _ *testTable, l *Lister) {
+			l.scans.ask(Selection{}, "", topShare)
+			time.Sleep(age)
+			if _, pending := l.scans.ask(Selection{}, "", topShare); pending != want {
+				t.Errorf("after %v a scan is pending: %t", age, pending)
+			}
+		})
+	}
+}
+
+func TestAShardIsLockedEquallyLongForManyViews(t *testing.T) {
+	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
+		const keys, views = 4 * readAtOnce, 16
+		for i := range keys {
+			table.hold(fmt.Sprint(i))
+		}
+		var surveys []*survey
+		for range views {
+			surveys = append(surveys, newSurvey(l.table, Selection{}, 0, 0))
+		}
+		l.table.scanSlowly(surveys)
+		if table.reads < keys*views/readAtOnce {
+			t.Errorf("%d keys were read for %d views in %d portions", keys, views, table.reads)
+		}
+	})
+}
+
 func TestAnAccountReplacesOnlyItsOwnIdleViews(t *testing.T) {
 	var vs views
 	of := func(i int) Selection { return Selection{Prefix: fmt.Append(nil, i)} }
