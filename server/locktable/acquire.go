@@ -184,7 +184,7 @@ func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *r
 	}
 	waited := time.Duration(s.now - p.since)
 	s.setGrant(lock, token, session, s.leaseFor(p.lease), 0, waited, t, id)
-	if u := s.count(t.owner, 0, 0); u != nil {
+	if u := s.usage.add(t.owner, 0, 0); u != nil {
 		u.Grants, u.Waited = u.Grants+1, u.Waited+waited
 	}
 	return token

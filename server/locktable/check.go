@@ -224,7 +224,7 @@ func (s *Shard) checkExtras() {
 			s.broken("the value of an ended request was kept")
 		}
 	}
-	use := make([]Use, len(s.use))
+	use := make([]Use, len(s.usage.byAccount))
 	add := func(o *Owner, held, waiting int) {
 		if o != nil && o.Number != 0 {
 			use[o.Number].Held, use[o.Number].Waiting = use[o.Number].Held+held, use[o.Number].Waiting+waiting
@@ -249,7 +249,7 @@ func (s *Shard) checkExtras() {
 		add(it.v.owner, 0, 1)
 	}
 	for account, u := range use {
-		if got := s.use[account]; got.Held != u.Held || got.Waiting != u.Waiting {
+		if got := s.usage.byAccount[account]; got.Held != u.Held || got.Waiting != u.Waiting {
 			s.broken("account %d holds %d keys and waits for %d, but %+v is counted", account, u.Held, u.Waiting, got)
 		}
 	}

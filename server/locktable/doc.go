@@ -13,7 +13,8 @@
 //   - finished.go: how long finished requests are remembered
 //   - terms.go: the share, value and owner that pass from a request to its grant
 //   - value.go: the values of grants, and records
-//   - owner.go: who has asked for a grant, and what each account uses
+//   - owner.go: who has asked for a grant, and the waiters that lose their permission
+//   - usage.go: counts what each account holds and waits for
 //   - tie.go: the grants and waiters that end after their client's process
 //   - resumed.go: who has renewed a grant last, and the end of a resumed lock after that process
 //   - mark.go: the soft break, and how that and an untie reach the standbys

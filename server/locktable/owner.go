@@ -3,7 +3,6 @@ package locktable
 import (
 	"bytes"
 	"net/netip"
-	"time"
 
 	"github.com/stile-lock/stile/protocol"
 )
@@ -72,64 +71,6 @@ func (s *Shard) ownerOf(c *Change) *Owner {
 	}
 	account, client := ParseOwner(c.Owner)
 	return NewOwner(account, 0, client)
-}
-
-// Use is what an account has in a shard.
-type Use struct {
-	Held    int
-	Waiting int // acquires and watches, also those whose reply waits for an older one
-
-	// Since the shard was made, as in Stats.Wait.
-	Grants uint64
-	Waited time.Duration
-
-	changed bool
-}
-
-// count changes the use of the owner's account. It returns nil if there is none.
-func (s *Shard) count(o *Owner, held, waiting int) *Use {
-	if o == nil || o.Number == 0 {
-		return nil
-	}
-	return s.countFor(o.Number, held, waiting)
-}
-
-func (s *Shard) countFor(account, held, waiting int) *Use {
-	if account >= len(s.use) {
-		s.use = append(s.use, make([]Use, account+1-len(s.use))...)
-	}
-	u := &s.use[account]
-	if u.Held, u.Waiting = u.Held+held, u.Waiting+waiting; !u.changed {
-		u.changed, s.changedUse = true, append(s.changedUse, account)
-	}
-	return u
-}
-
-// Uses returns the use of each account by its number. It may be shorter than the greatest one.
-func (s *Shard) Uses() []Use { return s.use }
-
-// ChangedUses returns the numbers of the accounts whose use may have changed since its last call.
-// The slice is valid until the next call of a method.
-func (s *Shard) ChangedUses() []int {
-	out := s.changedUse
-	for _, account := range out {
-		s.use[account].changed = false
-	}
-	s.changedUse = out[:0]
-	return out
-}
-
-// installUse replaces the counts by those of another table, and of the watchers that stay.
-func (s *Shard) installUse(staged *Shard) {
-	for account, u := range s.use {
-		s.countFor(account, -u.Held, -u.Waiting)
-	}
-	for account, u := range staged.use {
-		s.countFor(account, u.Held, u.Waiting)
-	}
-	for _, it := range s.watchers.deadlines.items {
-		s.count(it.v.owner, 0, 1)
-	}
 }
 
 // EndForbidden refuses the waiting acquires and watches whose owners have lost the right to them.

@@ -80,8 +80,7 @@ type Shard struct {
 	watchers      watchers
 	sightings     []Sighting
 
-	use          []Use // by the number of the account
-	changedUse   []int
+	usage        usage
 	sharesOwners bool
 	merging      bool // during Merge and EndMerge
 	onEnd        func(*Ending)

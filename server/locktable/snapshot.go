@@ -138,7 +138,10 @@ func (s *Shard) Install(staged *Shard, now Time) {
 	s.store, s.waiters, s.sharing, s.finished = staged.store, staged.waiters, staged.sharing, staged.finished
 	s.lastArrival, s.highestToken = max(s.lastArrival, staged.lastArrival), staged.highestToken
 	s.additions++
-	s.installUse(staged)
+	s.usage.replace(&staged.usage)
+	for _, it := range s.watchers.deadlines.items { // they stay
+		s.usage.add(it.v.owner, 0, 1)
+	}
 	values := s.requestValues
 	s.requestValues = staged.requestValues
 	orders := s.replyOrders
@@ -152,7 +155,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 				r.id = s.newUnindexedID(new(old.nonceOf(r.id)))
 			}
 			s.setValueOfRequest(r, values[r])
-			s.count(r.owner, 0, 1)
+			s.usage.add(r.owner, 0, 1)
 			q.pendingReplies++
 		}
 		s.addYoungest(last)

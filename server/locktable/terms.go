@@ -26,21 +26,21 @@ func (s *Shard) termsOfChange(c *Change) terms { return terms{c.Share, c.Value, 
 
 // setTermsOfRequest also moves the request to the count of the new owner's account.
 func (s *Shard) setTermsOfRequest(r *request, t terms) {
-	s.count(r.owner, 0, -1)
-	s.count(t.owner, 0, 1)
+	s.usage.add(r.owner, 0, -1)
+	s.usage.add(t.owner, 0, 1)
 	r.share, r.owner = t.share, t.owner
 	s.setValueOfRequest(r, t.value)
 }
 
 // setTermsOfGrant is for a new grant. clearTermsOfGrant reverses it.
 func (s *Shard) setTermsOfGrant(g *grant, t terms, waited time.Duration) {
-	s.count(t.owner, 1, 0)
+	s.usage.add(t.owner, 1, 0)
 	g.share, g.owner = t.share, s.owners.Add(t.owner)
 	s.setExtras(g, t.value, waited)
 }
 
 func (s *Shard) clearTermsOfGrant(g *grant) {
-	s.count(s.ownerOfGrant(g), -1, 0)
+	s.usage.add(s.ownerOfGrant(g), -1, 0)
 	s.owners.Free(g.owner)
 	g.owner = 0
 	s.setExtras(g, "", 0)

@@ -101,7 +101,7 @@ func (s *Shard) takeWatcher(session Session, key string) *watcher {
 		delete(ws.byKey, key)
 	}
 	w.at = nil
-	s.count(w.owner, 0, -1)
+	s.usage.add(w.owner, 0, -1)
 	return w
 }
 
@@ -155,7 +155,7 @@ func (s *Shard) WatchUnless(now Time, w *Watch, unless Refusals) {
 			until = s.now + Time(w.Wait)
 		}
 		s.watchers.add(&watcher{session: w.Session, tag: w.Tag, key: v.Key, owner: w.Owner}, until)
-		s.count(w.Owner, 0, 1)
+		s.usage.add(w.Owner, 0, 1)
 	}
 }
 
