@@ -155,7 +155,7 @@ func (s *Shard) advanceLocks(most int) (more bool) {
 
 // Next returns when Advance is due, [Never] if nothing has a deadline.
 func (s *Shard) Next() Time {
-	next := min(s.nextFinishedExpiry(), s.nextWatcher())
+	next := min(s.nextFinishedExpiry(), s.watchers.next(s.now, s.standby))
 	if s.heldRequests.len() > 0 {
 		next = min(next, Time(s.heldRequests.items[0].at))
 	}
@@ -271,7 +271,7 @@ func (s *Shard) setGrant(lock *lockState, token uint64, session Session, lease, 
 	g, ref, share := &lock.first, grantRef(lock.ref()), t.share
 	if lock.limit == 0 { // the key was free
 		lock.limit = share
-		if len(s.watchers.byKey) > 0 {
+		if s.watchers.anyAsleep() {
 			s.watchers.wake(s.key(lock))
 		}
 	} else {
@@ -302,7 +302,7 @@ func (s *Shard) clearGrant(g *grant) *requestID {
 	if len(s.keepers) > 0 {
 		delete(s.keepers, g.token)
 	}
-	if len(s.watchers.byKey) > 0 && s.oldest(lock) == g {
+	if s.watchers.anyAsleep() && s.oldest(lock) == g {
 		s.watchers.wake(s.key(lock))
 	}
 	if lock.limit > 0 {

@@ -76,11 +76,7 @@ func (s *Shard) ownerOf(c *Change) *Owner {
 // EndForbidden refuses the waiting acquires and watches whose owners have lost the right to them.
 func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch bool) bool) {
 	s.begin(now)
-	for _, w := range s.watchers.byArrival() {
-		if w.at != nil && !allowed(w.owner, []byte(w.key), true) {
-			s.endWatcher(w, Sighting{Key: w.key, Kind: Refused, Code: protocol.CodeForbidden})
-		}
-	}
+	s.watchers.endForbidden(allowed)
 	for _, r := range s.heldByArrival() {
 		if lock := r.lock; !allowed(r.owner, s.key(lock), false) {
 			s.heldRequests.remove(r.waitSlot)

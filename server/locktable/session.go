@@ -14,7 +14,7 @@ func (s *Shard) Drop(now Time, session Session) {
 	if invariants.Enabled {
 		defer s.check()
 	}
-	s.dropWatchers(session)
+	s.watchers.drop(session)
 	// All requests leave the queues first, so that nothing below is granted to this
 	// session. The field prev is unused then, and links them.
 	var first, last *request
@@ -63,10 +63,7 @@ func (s *Shard) EndSessions(now Time, kind Kind, code protocol.Code) {
 	if invariants.Enabled {
 		defer s.check()
 	}
-	for _, w := range s.watchers.byArrival() {
-		s.endWatcher(w, Sighting{Key: w.key, Kind: kind, Code: code})
-	}
-	s.watchers.due = nil
+	s.watchers.endAll(kind, code)
 	all := s.heldByArrival()
 	if !s.standby {
 		for _, it := range s.waiters.items {

@@ -78,7 +78,6 @@ type Shard struct {
 
 	requestValues map[*request]string
 	watchers      watchers
-	sightings     []Sighting
 
 	usage        usage
 	sharesOwners bool
@@ -119,7 +118,7 @@ const maxPooled = 1024
 
 // New returns an empty shard, which serves.
 func New(cfg Config) *Shard {
-	return &Shard{
+	s := &Shard{
 		cfg:      cfg,
 		now:      math.MinInt64, // the clock may start below 0
 		hashMask: math.MaxUint64,
@@ -137,6 +136,8 @@ func New(cfg Config) *Shard {
 
 		requestValues: make(map[*request]string),
 	}
+	s.watchers.usage = &s.usage
+	return s
 }
 
 // begin starts a call: it sets the time.

@@ -62,13 +62,22 @@ type watchers struct {
 	bySession map[Session]map[string][]*watcher // by arrival
 	deadlines heap[*watcher]
 	arrivals  uint64
+
+	usage     *usage     // of the shard; a watcher counts as waiting
+	sightings []Sighting // the replies that the caller has not taken yet
 }
+
+func (ws *watchers) len() int { return ws.deadlines.len() }
+
+// anyAsleep reports whether wake could find a watcher. It spares most grants the look at their key.
+func (ws *watchers) anyAsleep() bool { return len(ws.byKey) > 0 }
 
 func (ws *watchers) add(w *watcher, until Time) {
 	if ws.byKey == nil {
 		ws.byKey, ws.bySession = map[string]*list.List{}, map[Session]map[string][]*watcher{}
 	}
-	if w.in = ws.byKey[w.key]; w.in == nil {
+	w.in = ws.byKey[w.key]
+	if w.in == nil {
 		w.in = list.New()
 		ws.byKey[w.key] = w.in
 	}
@@ -79,29 +88,31 @@ func (ws *watchers) add(w *watcher, until Time) {
 	w.arrival, w.at = ws.arrivals, w.in.PushBack(w)
 	ws.bySession[w.session][w.key] = append(ws.bySession[w.session][w.key], w)
 	ws.deadlines.push(int64(until), w.arrival, w)
+	ws.usage.add(w.owner, 0, 1)
 }
 
-// takeWatcher removes the oldest watcher of the session and key. It returns nil if there is none.
-func (s *Shard) takeWatcher(session Session, key string) *watcher {
-	ws := &s.watchers
+// take removes the oldest watcher of the session and key. It returns nil if there is none.
+func (ws *watchers) take(session Session, key string) *watcher {
 	keys := ws.bySession[session]
 	all := keys[key]
 	if len(all) == 0 {
 		return nil
 	}
 	w := all[0]
-	if keys[key] = all[1:]; len(all) == 1 {
+	keys[key] = all[1:]
+	if len(all) == 1 {
 		delete(keys, key)
 	}
 	if len(keys) == 0 {
 		delete(ws.bySession, session)
 	}
 	ws.deadlines.remove(w.slot)
-	if w.in.Remove(w.at); w.in.Len() == 0 && ws.byKey[key] == w.in {
+	w.in.Remove(w.at)
+	if w.in.Len() == 0 && ws.byKey[key] == w.in {
 		delete(ws.byKey, key)
 	}
 	w.at = nil
-	s.usage.add(w.owner, 0, -1)
+	ws.usage.add(w.owner, 0, -1)
 	return w
 }
 
@@ -128,11 +139,82 @@ func (ws *watchers) byArrival() (all []*watcher) {
 	return all
 }
 
-func (s *Shard) dropWatchers(session Session) {
-	for key := range s.watchers.bySession[session] { // in any order
-		for s.takeWatcher(session, key) != nil {
+// drop forgets the watchers of a session.
+func (ws *watchers) drop(session Session) {
+	for key := range ws.bySession[session] { // in any order
+		for ws.take(session, key) != nil {
 		}
 	}
+}
+
+// replyAtOnce replies to a new request, and before that to the older ones of its session and key.
+func (ws *watchers) replyAtOnce(session Session, tag uint64, toOlder, v Sighting) {
+	for w := ws.take(session, v.Key); w != nil; w = ws.take(session, v.Key) {
+		ws.send(w.session, w.tag, toOlder)
+	}
+	ws.send(session, tag, v)
+}
+
+// end replies to a watcher, and before that to the older ones of its session and key.
+func (ws *watchers) end(last *watcher, v Sighting) {
+	for w := (*watcher)(nil); w != last; {
+		w = ws.take(last.session, last.key)
+		ws.send(w.session, w.tag, v)
+	}
+}
+
+// endAll replies to all watchers, in the order of their arrival.
+func (ws *watchers) endAll(kind Kind, code protocol.Code) {
+	for _, w := range ws.byArrival() {
+		ws.end(w, Sighting{Key: w.key, Kind: kind, Code: code})
+	}
+	ws.due = nil
+}
+
+// endForbidden refuses the watchers whose owners have lost the right to them.
+func (ws *watchers) endForbidden(allowed func(o *Owner, key []byte, watch bool) bool) {
+	for _, w := range ws.byArrival() {
+		if w.at != nil && !allowed(w.owner, []byte(w.key), true) {
+			ws.end(w, Sighting{Key: w.key, Kind: Refused, Code: protocol.CodeForbidden})
+		}
+	}
+}
+
+func (ws *watchers) send(session Session, tag uint64, v Sighting) {
+	v.Session, v.Tag = session, tag
+	ws.sightings = append(ws.sightings, v)
+}
+
+func (ws *watchers) takeSightings() []Sighting {
+	out := ws.sightings
+	ws.sightings = ws.sightings[:0]
+	return out
+}
+
+// next returns when a watcher needs a reply. On a standby, watchers wait until it is known
+// which node is active.
+func (ws *watchers) next(now Time, standby bool) Time {
+	switch {
+	case len(ws.due) > 0 && !standby:
+		return now
+	case ws.deadlines.len() > 0:
+		return Time(ws.deadlines.items[0].at)
+	}
+	return Never
+}
+
+// first returns the watcher that next has announced. It returns nil if all watchers of the first due
+// key have ended meanwhile, and the caller asks next again.
+func (ws *watchers) first(standby bool) *watcher {
+	switch {
+	case standby || len(ws.due) == 0:
+		return ws.deadlines.items[0].v
+	case ws.due[0].Len() > 0:
+		return ws.due[0].Front().Value.(*watcher)
+	}
+	ws.due[0] = nil
+	ws.due = ws.due[1:]
+	return nil
 }
 
 // WatchUnless tells the holder of a key. It causes exactly one sighting, now or later, unless its
@@ -146,16 +228,15 @@ func (s *Shard) WatchUnless(now Time, w *Watch, unless Refusals) {
 	v := s.sight(string(w.Key))
 	switch {
 	case w.Wait < 0 || v.Token != w.Token:
-		s.replyToWatch(w.Session, w.Tag, v, v)
+		s.watchers.replyAtOnce(w.Session, w.Tag, v, v)
 	case unless.Wait != 0:
-		s.replyToWatch(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: unless.Wait})
+		s.watchers.replyAtOnce(w.Session, w.Tag, v, Sighting{Key: v.Key, Kind: Refused, Code: unless.Wait})
 	default:
 		until := Never
 		if w.Wait > 0 {
 			until = s.now + Time(w.Wait)
 		}
 		s.watchers.add(&watcher{session: w.Session, tag: w.Tag, key: v.Key, owner: w.Owner}, until)
-		s.usage.add(w.Owner, 0, 1)
 	}
 }
 
@@ -163,32 +244,11 @@ func (s *Shard) WatchUnless(now Time, w *Watch, unless Refusals) {
 func (s *Shard) RefuseWatch(now Time, session Session, tag uint64, key []byte, code protocol.Code) {
 	s.begin(now)
 	v := Sighting{Key: string(key), Kind: Refused, Code: code}
-	if code == protocol.CodeForbidden {
-		s.replyToWatch(session, tag, v, v)
+	if code == protocol.CodeForbidden { // the older watchers must not learn the holder either
+		s.watchers.replyAtOnce(session, tag, v, v)
 	} else {
-		s.replyToWatch(session, tag, s.sight(v.Key), v)
+		s.watchers.replyAtOnce(session, tag, s.sight(v.Key), v)
 	}
-}
-
-// replyToWatch replies to a new request, and before that to the older ones of its session and key.
-func (s *Shard) replyToWatch(session Session, tag uint64, toOlder, v Sighting) {
-	for w := s.takeWatcher(session, v.Key); w != nil; w = s.takeWatcher(session, v.Key) {
-		s.tell(w.session, w.tag, toOlder)
-	}
-	s.tell(session, tag, v)
-}
-
-// endWatcher replies to a watcher, and before that to the older ones of its session and key.
-func (s *Shard) endWatcher(last *watcher, v Sighting) {
-	for w := (*watcher)(nil); w != last; {
-		w = s.takeWatcher(last.session, last.key)
-		s.tell(w.session, w.tag, v)
-	}
-}
-
-func (s *Shard) tell(session Session, tag uint64, v Sighting) {
-	v.Session, v.Tag = session, tag
-	s.sightings = append(s.sightings, v)
 }
 
 // sight returns the present holder of a key. A shard that does not serve can't know it.
@@ -213,46 +273,22 @@ func (s *Shard) sight(key string) Sighting {
 // advanceWatchers replies to at most `most` watchers that are due or whose wait is over, and
 // reports whether there are more.
 func (s *Shard) advanceWatchers(most int) (more bool) {
-	for ws := &s.watchers; s.nextWatcher() <= s.now; {
-		var w *watcher
-		switch {
-		case most <= 0:
+	for s.watchers.next(s.now, s.standby) <= s.now {
+		if most <= 0 {
 			return true
-		case s.standby || len(ws.due) == 0:
-			w = ws.deadlines.items[0].v
-		case ws.due[0].Len() > 0:
-			w = ws.due[0].Front().Value.(*watcher)
-		default:
-			ws.due[0] = nil
-			ws.due = ws.due[1:]
-			continue
 		}
-		s.endWatcher(w, s.sight(w.key))
-		most--
+		if w := s.watchers.first(s.standby); w != nil {
+			s.watchers.end(w, s.sight(w.key))
+			most--
+		}
 	}
 	return false
 }
 
-// nextWatcher returns when advanceWatchers is due. On a standby, watchers wait until it is known
-// which node is active.
-func (s *Shard) nextWatcher() Time {
-	switch ws := &s.watchers; {
-	case len(ws.due) > 0 && !s.standby:
-		return s.now
-	case ws.deadlines.len() > 0:
-		return Time(ws.deadlines.items[0].at)
-	}
-	return Never
-}
-
 // Watching returns the number of watchers.
-func (s *Shard) Watching() int { return s.watchers.deadlines.len() }
+func (s *Shard) Watching() int { return s.watchers.len() }
 
 // Sightings returns the replies to watches that the calls since the last Sightings have caused.
 // They tell of the table after all changes so far. The slice is valid until the next call of a
 // method.
-func (s *Shard) Sightings() []Sighting {
-	out := s.sightings
-	s.sightings = s.sightings[:0]
-	return out
-}
+func (s *Shard) Sightings() []Sighting { return s.watchers.takeSightings() }
