@@ -15,7 +15,7 @@ func (s *Shard) AcquireOrDefer(now Time, a *Acquire, unless Refusals) (deferred 
 }
 
 func (s *Shard) refuseAtLimit(lock *lockState, a *Acquire, code protocol.Code, p Place) {
-	a.deferred = a.mayDefer && lock.queue != 0 && s.youngest(a.Session, lock) != nil
+	a.deferred = a.mayDefer && lock.queue != 0 && s.replyOrder.youngest(a.Session, lock) != nil
 	if !a.deferred {
 		s.reply(lock, a, Refused, code, 0, false, p)
 	}
@@ -42,7 +42,7 @@ func (s *Shard) HoldsBack(session Session, key []byte) bool {
 	if lock == nil {
 		return false
 	}
-	r := s.youngest(session, lock)
+	r := s.replyOrder.youngest(session, lock)
 	return r != nil && r.state == ended
 }
 
@@ -58,7 +58,7 @@ func (s *Shard) RefuseWaiters(now Time, session Session, key []byte, code protoc
 		return
 	}
 	// The oldest comes last, because its end frees the others.
-	for r := s.youngest(session, lock); r != nil; {
+	for r := s.replyOrder.youngest(session, lock); r != nil; {
 		older := r.older
 		if r.state == queued {
 			s.refuseWaiter(r, code)

@@ -10,13 +10,13 @@ import (
 // check panics if an invariant does not hold. Test builds call it after every change. As it
 // reads the whole shard, it skips calls in proportion to the size of that.
 func (s *Shard) check() {
-	size := s.waiters.len() + s.leases.len() + s.requestIDs.Len() + s.finished.span() + s.replyOrders.Len() + s.Watching()
+	size := s.waiters.len() + s.leases.len() + s.requestIDs.Len() + s.finished.span() + s.replyOrder.byKey.Len() + s.Watching()
 	if s.callsUnchecked++; size > 64 && s.callsUnchecked < size {
 		return
 	}
 	s.callsUnchecked = 0
 	keys, grants, attached, detachedN, pending, ids := 0, 0, 0, 0, 0, 0
-	for _, err := range []error{s.keys.Check(), s.requestIDs.Check(), s.replyOrders.Check()} {
+	for _, err := range []error{s.keys.Check(), s.requestIDs.Check(), s.replyOrder.byKey.Check()} {
 		if err != nil {
 			s.broken("%v", err)
 		}
@@ -127,7 +127,7 @@ func (s *Shard) check() {
 		}
 	}
 	unreplied, orders := 0, 0
-	for session, first := range s.sessions {
+	for session, first := range s.replyOrder.bySession {
 		for r := first; ; r = r.next {
 			unreplied++
 			if r.session != session || r.state == detached {
@@ -135,7 +135,7 @@ func (s *Shard) check() {
 			}
 			if r.younger == nil {
 				orders++
-				if s.youngest(r.session, r.lock) != r {
+				if s.replyOrder.youngest(r.session, r.lock) != r {
 					s.broken("the newest request for %q is not in the reply order", s.key(r.lock))
 				}
 			}
@@ -156,8 +156,8 @@ func (s *Shard) check() {
 	if unreplied != pending {
 		s.broken("sessions have %d pending requests, queues %d", unreplied, pending)
 	}
-	if orders != s.replyOrders.Len() {
-		s.broken("there are %d reply orders, want %d", s.replyOrders.Len(), orders)
+	if orders != s.replyOrder.byKey.Len() {
+		s.broken("there are %d reply orders, want %d", s.replyOrder.byKey.Len(), orders)
 	}
 	if ids != s.requestIDs.Len() {
 		s.broken("%d request ids are in use, but %d are indexed", ids, s.requestIDs.Len())
@@ -197,7 +197,7 @@ func (s *Shard) checkStore() {
 			unindexed++
 		}
 	}
-	for _, first := range s.sessions {
+	for _, first := range s.replyOrder.bySession {
 		for r := first; ; r = r.next {
 			if s.locks.At(r.lock.ref()) != r.lock {
 				s.broken("a request of session %d has a key of another store", r.session)
@@ -238,7 +238,7 @@ func (s *Shard) checkExtras() {
 			add(it.v.owner, 0, 1)
 		}
 	}
-	for _, first := range s.sessions {
+	for _, first := range s.replyOrder.bySession {
 		for r := first; ; r = r.next {
 			if add(r.owner, 0, 1); r.next == first {
 				break

@@ -20,7 +20,7 @@
 //   - mark.go: the soft break, and how that and an untie reach the standbys
 //   - ending.go: tells of grants that have ended
 //   - watch.go: tells who holds a key, and when that changes
-//   - reply.go: replies, and their order
+//   - reply.go, replyorder.go: replies, and their order
 //   - behind.go: requests whose reply would wait for an older one
 //   - session.go: what happens when a connection drops
 //   - change.go, apply.go: how changes get to the standbys

@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
-	"github.com/stile-lock/stile/server/internal/hashtable"
 )
 
 // Kind is the kind of reply to an acquire.
@@ -65,37 +64,6 @@ func (s *Shard) Effects() []Effect {
 	return out
 }
 
-func replyOrderHash(session Session, lock *lockState) uint32 {
-	return uint32(uint64(session)*0x9e3779b97f4a7c15>>32) ^ lock.hash
-}
-
-type requestsBySessionAndKey struct{}
-
-func (requestsBySessionAndKey) Link(r *request) **request { return &r.nextInBucket }
-func (requestsBySessionAndKey) Hash(r *request) uint32    { return replyOrderHash(r.session, r.lock) }
-
-func newReplyOrders() hashtable.Table[*request] {
-	return hashtable.New[*request](requestsBySessionAndKey{})
-}
-
-func (s *Shard) addYoungest(r *request) {
-	s.replyOrders.Add(r, replyOrderHash(r.session, r.lock), &r.nextInBucket)
-}
-
-func (s *Shard) removeYoungest(r *request) {
-	s.replyOrders.Remove(r, replyOrderHash(r.session, r.lock), &r.nextInBucket)
-}
-
-// youngest returns the newest pending request of the session and key, or nil.
-func (s *Shard) youngest(session Session, lock *lockState) *request {
-	for r := s.replyOrders.First(replyOrderHash(session, lock)); r != nil; r = r.nextInBucket {
-		if r.session == session && r.lock == lock {
-			return r
-		}
-	}
-	return nil
-}
-
 // addPending creates a request whose reply comes after those to all older requests of the
 // session and key.
 func (s *Shard) addPending(lock *lockState, session Session, tag uint64) *request {
@@ -103,45 +71,14 @@ func (s *Shard) addPending(lock *lockState, session Session, tag uint64) *reques
 	r.session, r.tag, r.lock = session, tag, lock
 	q := s.queueOf(lock)
 	q.pendingReplies++
-	if last := s.youngest(session, lock); last != nil {
-		r.older, last.younger = last, r
-		s.removeYoungest(last)
-	}
-	s.addYoungest(r)
-	if first := s.sessions[session]; first != nil {
-		// The requests of a session are a ring: first.prev is the newest.
-		r.prev, r.next = first.prev, first
-		first.prev.next, first.prev = r, r
-	} else {
-		r.prev, r.next = r, r
-		s.sessions[session] = r
-	}
+	s.replyOrder.add(r)
 	return r
 }
 
 // removePending removes the request from the reply order and from its session. The caller
 // frees or detaches it.
 func (s *Shard) removePending(r *request) {
-	if r.younger != nil {
-		r.younger.older = r.older
-	} else {
-		s.removeYoungest(r)
-		if r.older != nil {
-			s.addYoungest(r.older)
-		}
-	}
-	if r.older != nil {
-		r.older.younger = r.younger
-	}
-	if r.next == r {
-		delete(s.sessions, r.session)
-	} else {
-		r.prev.next, r.next.prev = r.next, r.prev
-		if s.sessions[r.session] == r {
-			s.sessions[r.session] = r.next
-		}
-	}
-	r.older, r.younger, r.prev, r.next = nil, nil, nil, nil
+	s.replyOrder.remove(r)
 	s.queue(r.lock).pendingReplies--
 }
 
@@ -168,7 +105,7 @@ func (s *Shard) sendInOrder(r *request) {
 func (s *Shard) reply(lock *lockState, a *Acquire, kind Kind, code protocol.Code, token uint64, repeat bool, p Place) {
 	r := a.held
 	if r == nil {
-		if lock.queue == 0 || s.youngest(a.Session, lock) == nil {
+		if lock.queue == 0 || s.replyOrder.youngest(a.Session, lock) == nil {
 			s.emit(lock, a.Session, a.Tag, kind, code, token, repeat, p)
 			return
 		}

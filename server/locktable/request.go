@@ -37,7 +37,7 @@ type request struct {
 
 	older, younger *request // pending requests of the same session and key
 	prev, next     *request // a ring of all pending requests of the session; next also links the pool
-	nextInBucket   *request // in Shard.replyOrders
+	nextInBucket   *request // in replyOrder.byKey
 }
 
 type state uint8

@@ -293,7 +293,7 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 			fmt.Fprintf(&b, "  waiting: %s, limit %s%s%s\n", who, instant(r.place.until), withNonce(s, r.id), withShare(r.share))
 		}
 		for _, session := range live {
-			for r := s.sessions[session]; r != nil; r = r.next {
+			for r := s.replyOrder.oldest(session); r != nil; r = r.next {
 				if r.lock == lock && r.state == ended {
 					kind := map[Kind]string{Granted: "grant", TimedOut: "timeout", Refused: "refusal", Moved: "redirect"}[r.kind]
 					fmt.Fprintf(&b, "  reply pending: %s of %s #%d\n", kind, names[session], r.tag)
@@ -302,7 +302,7 @@ func stateOf(s *Shard, names map[Session]string, live []Session) string {
 					fmt.Fprintf(&b, "  held: %s #%d until %s%s\n", names[session], r.tag,
 						instant(Time(s.heldRequests.items[r.waitSlot].at)), withNonce(s, r.id))
 				}
-				if r.next == s.sessions[session] {
+				if r.next == s.replyOrder.oldest(session) {
 					break
 				}
 			}

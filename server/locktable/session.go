@@ -18,7 +18,7 @@ func (s *Shard) Drop(now Time, session Session) {
 	// All requests leave the queues first, so that nothing below is granted to this
 	// session. The field prev is unused then, and links them.
 	var first, last *request
-	for r := s.sessions[session]; r != nil; r = s.sessions[session] {
+	for r := s.replyOrder.oldest(session); r != nil; r = s.replyOrder.oldest(session) {
 		switch r.state {
 		case queued:
 			s.removeFromQueue(r)

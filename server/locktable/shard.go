@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
-	"github.com/stile-lock/stile/server/internal/hashtable"
 )
 
 // Time is an instant in nanoseconds on a monotonic clock of the caller; its origin doesn't
@@ -72,9 +71,8 @@ type Shard struct {
 	waiters      heap[*request] // queued and detached requests, by deadline
 	heldRequests heap[*request] // by deadline
 
-	replyOrders hashtable.Table[*request] // the newest pending request of each session and key
-	sessions    map[Session]*request      // the oldest pending request of each session
-	finished    finishedIDs
+	replyOrder replyOrder
+	finished   finishedIDs
 
 	requestValues map[*request]string
 	watchers      watchers
@@ -129,10 +127,9 @@ func New(cfg Config) *Shard {
 		replicasUntil: math.MinInt64,
 		syncedUntil:   Never,
 
-		store:       newStore(cfg.Seed),
-		replyOrders: newReplyOrders(),
-		sessions:    make(map[Session]*request),
-		finished:    finishedIDs{hash: newPairHash(cfg.Seed)},
+		store:      newStore(cfg.Seed),
+		replyOrder: newReplyOrder(),
+		finished:   finishedIDs{hash: newPairHash(cfg.Seed)},
 
 		requestValues: make(map[*request]string),
 	}

@@ -144,9 +144,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 	}
 	values := s.requestValues
 	s.requestValues = staged.requestValues
-	orders := s.replyOrders
-	s.replyOrders = newReplyOrders()
-	orders.All(func(last *request) {
+	s.replyOrder.rehash(func(last *request) {
 		lock := s.findOrCreate(old.key(last.lock))
 		q := s.queueOf(lock)
 		for r := last; r != nil; r = r.older {
@@ -158,7 +156,6 @@ func (s *Shard) Install(staged *Shard, now Time) {
 			s.usage.add(r.owner, 0, 1)
 			q.pendingReplies++
 		}
-		s.addYoungest(last)
 	})
 	*staged = Shard{}
 }

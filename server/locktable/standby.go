@@ -56,14 +56,10 @@ func (s *Shard) Follow(now Time) {
 // nonce can ask there.
 func (s *Shard) FailUnsentGrants(now Time) {
 	s.begin(now)
-	for _, first := range s.sessions { // in any order
-		for r := first; ; r = r.next {
-			if r.state == ended && r.kind == Granted {
-				r.kind, r.code, r.token = Refused, protocol.CodeNoActive, 0
-			}
-			if r.next == first {
-				break
-			}
+	for r := range s.replyOrder.all() {
+		if r.state == ended && r.kind == Granted {
+			r.kind, r.code = Refused, protocol.CodeNoActive
+			r.token = 0
 		}
 	}
 }
