@@ -70,7 +70,7 @@ func (s *Shard) check() {
 				if !lock.isReserved {
 					s.broken("key %q is not granted to its first waiter", s.key(lock))
 				}
-				if s.now < s.reservedUntil && !s.reservedBefore(lock, uint64(q.attached.items[0].at)) {
+				if s.reservation.lasts(s.now) && !s.reservedBefore(lock, uint64(q.attached.items[0].at)) {
 					s.broken("key %q is neither granted nor reserved for an earlier waiter", s.key(lock))
 				}
 			}
@@ -114,11 +114,11 @@ func (s *Shard) check() {
 			s.broken("slot %d of the held requests is wrong", i)
 		}
 	}
-	if s.standby && len(s.reservedKeys) > 0 {
+	if s.standby && s.reservation.hasKeys() {
 		s.broken("a standby has reserved keys")
 	}
-	listed := make(map[*lockState]bool, len(s.reservedKeys))
-	for _, lock := range s.reservedKeys {
+	listed := make(map[*lockState]bool, len(s.reservation.keys))
+	for _, lock := range s.reservation.keys {
 		listed[lock] = true
 	}
 	for lock := range s.locks.All() {

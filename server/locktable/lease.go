@@ -124,19 +124,14 @@ func (s *Shard) advanceLocks(most int) (more bool) {
 		s.grantNext(lock)
 		s.freeIfUnused(lock)
 	}
-	if s.now < s.reservedUntil {
+	if s.reservation.lasts(s.now) {
 		return false
 	}
-	for ; len(s.reservedKeys) > 0; most-- {
+	for ; s.reservation.hasKeys(); most-- {
 		if most <= 0 {
 			return true
 		}
-		lock := s.reservedKeys[0]
-		if s.reservedKeys = s.reservedKeys[1:]; len(s.reservedKeys) == 0 {
-			s.reservedKeys = nil
-		}
-		if lock.isReserved { // else it was freed since
-			lock.isReserved = false
+		if lock := s.reservation.takeKey(); lock != nil {
 			s.grantNext(lock)
 			s.freeIfUnused(lock)
 		}
@@ -162,14 +157,14 @@ func (s *Shard) Next() Time {
 	if s.standby {
 		return next
 	}
-	if len(s.reservedKeys) > 0 {
-		next = min(next, max(s.now, s.reservedUntil))
+	if s.reservation.hasKeys() {
+		next = min(next, max(s.now, s.reservation.until))
 	}
 	if s.waiters.len() > 0 {
 		next = min(next, Time(s.waiters.items[0].at))
 	}
 	if s.leases.len() > 0 {
-		next = min(next, max(s.leases.at(0).deadline+s.leaseExtension, s.reservedUntil))
+		next = min(next, max(s.leases.at(0).deadline+s.leaseExtension, s.reservation.until))
 	}
 	return next
 }
@@ -199,14 +194,14 @@ func (s *Shard) expireOverdue(lock *lockState) {
 }
 
 // isOver reports whether the lease has run out.
-func (s *Shard) isOver(g *grant) bool { return s.ends(g) <= s.now && s.now >= s.reservedUntil }
+func (s *Shard) isOver(g *grant) bool { return s.ends(g) <= s.now && !s.reservation.lasts(s.now) }
 
 // endGrant ends the grant, as when its lease ran out, and grants the key to the next
 // waiters. by is who has broken it.
 func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	freed, lock := s.now, s.lockOf(g)
 	if how == Expired {
-		freed = max(s.ends(g), s.reservedUntil)
+		freed = max(s.ends(g), s.reservation.until)
 	}
 	if g.revoked && !g.record && how != Broken {
 		how, by = Broken, s.revokedBy[g.token]

@@ -16,7 +16,7 @@ type lockState struct {
 	hash       uint32
 	queue      slab.Ref // 0 without waiters, pending replies and further holders
 	limit      uint16   // the smallest share of the holders; 0 if the key is free or locked
-	isReserved bool     // it is in Shard.reservedKeys
+	isReserved bool     // it is in reservation.keys
 
 	first grant // the holder that got the key when it was free; unused when that has left
 }

@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"math"
 	"time"
 
 	"github.com/stile-lock/stile/protocol/invariants"
@@ -39,35 +40,78 @@ func (s *Shard) Promote(now Time, gap time.Duration) {
 		defer s.check()
 	}
 	s.standby = false
-	s.reservedUntil = s.now + Time(min(max(gap, ReserveFor), maxReserve))
+	s.reservation.begin(s.now, gap, max(s.cfg.ReattachGrace, PlaceFor))
 	s.leaseExtension += Time(gap)
 	s.term++
-	until := s.now + Time(s.replicaGrace())
-	s.replicasUntil = until
 	for i := range s.waiters.items {
 		it := &s.waiters.items[i]
-		it.at = int64(min(it.v.place.until, until))
+		it.at = int64(min(it.v.place.until, s.reservation.placesUntil))
 	}
 	s.waiters.reorder()
 	s.watchers.wakeAll() // the table may have been replaced
 }
 
-// replicaGrace is how long a replicated waiter stays queued without its client.
-func (s *Shard) replicaGrace() time.Duration { return max(s.cfg.ReattachGrace, PlaceFor) }
+// reservation protects the clients of the previous active node while they look for this one (SPEC.md 12.4). A
+// holder could not renew its lease meanwhile, and a waiter could not claim its place. So for a short time no
+// lease ends, and a free key waits for its first replicated waiter.
+type reservation struct {
+	until       Time
+	placesUntil Time // detached waiters stay queued at least until then
+
+	// keys are the free keys with waiters, which Advance grants when the reservation is over or the shard
+	// thaws. An entry counts only while its isReserved is set.
+	keys []*lockState
+}
+
+func noReservation() reservation {
+	return reservation{until: math.MinInt64, placesUntil: math.MinInt64}
+}
+
+// begin starts the reservation. gap is how long no node was active, and grace how long a replicated
+// waiter stays queued without its client.
+func (r *reservation) begin(now Time, gap, grace time.Duration) {
+	r.until = now + Time(min(max(gap, ReserveFor), maxReserve))
+	r.placesUntil = now + Time(grace)
+}
+
+// cancel ends the reservation without a grant, as the shard becomes a standby.
+func (r *reservation) cancel() {
+	for _, lock := range r.keys {
+		lock.isReserved = false
+	}
+	*r = noReservation()
+}
+
+func (r *reservation) lasts(now Time) bool { return now < r.until }
+
+// add lists a free key that has waiters.
+func (r *reservation) add(lock *lockState) {
+	if !lock.isReserved {
+		lock.isReserved = true
+		r.keys = append(r.keys, lock)
+	}
+}
+
+func (r *reservation) hasKeys() bool { return len(r.keys) > 0 }
+
+// takeKey removes the first key from the list. It returns nil if that key was freed since it was listed.
+func (r *reservation) takeKey() *lockState {
+	lock := r.keys[0]
+	r.keys = r.keys[1:]
+	if len(r.keys) == 0 {
+		r.keys = nil
+	}
+	if !lock.isReserved {
+		return nil
+	}
+	lock.isReserved = false
+	return lock
+}
 
 // reservedBefore reports whether the free key is reserved for a replicated waiter that came
 // before this arrival.
 func (s *Shard) reservedBefore(lock *lockState, arrival uint64) bool {
 	q := s.queue(lock)
-	return q != nil && s.now < s.reservedUntil &&
+	return q != nil && s.reservation.lasts(s.now) &&
 		q.replicas.len() > 0 && q.replicas.items[0].at < int64(arrival)
-}
-
-// reserve lists a free key that has waiters, so that Advance grants it when the reservation
-// ends.
-func (s *Shard) reserve(lock *lockState) {
-	if !lock.isReserved {
-		lock.isReserved = true
-		s.reservedKeys = append(s.reservedKeys, lock)
-	}
 }

@@ -57,7 +57,7 @@ func (s *Shard) enqueue(lock *lockState, a *Acquire, t terms, p Place, id *reque
 		s.recordWaiter(r)
 	}
 	if s.fits(lock, t.share) && s.reservedBefore(lock, p.arrival) {
-		s.reserve(lock)
+		s.reservation.add(lock)
 	}
 }
 
@@ -71,7 +71,7 @@ func (s *Shard) removeFromQueue(r *request) {
 func (s *Shard) grantNext(lock *lockState) {
 	for q := s.queue(lock); q != nil && q.attached.len() > 0 && !lock.isLocked(); {
 		if s.frozen {
-			s.reserve(lock)
+			s.reservation.add(lock)
 			return
 		}
 		r := q.attached.items[0].v.request
@@ -83,7 +83,7 @@ func (s *Shard) grantNext(lock *lockState) {
 			return
 		}
 		if s.reservedBefore(lock, r.place.arrival) {
-			s.reserve(lock)
+			s.reservation.add(lock)
 			return
 		}
 		id := r.id
@@ -148,7 +148,7 @@ func (s *Shard) endWaiter(r *request, kind Kind, code protocol.Code) {
 // detach keeps a request in the queue whose connection is gone, until its own deadline or
 // the end of the grace.
 func (s *Shard) detach(r *request) {
-	until := max(s.now+Time(s.cfg.ReattachGrace), s.replicasUntil)
+	until := max(s.now+Time(s.cfg.ReattachGrace), s.reservation.placesUntil)
 	r.session, r.tag, r.state = 0, 0, detached
 	s.queueOf(r.lock).detached++
 	s.waiters.push(int64(min(r.place.until, until)), r.place.arrival, r)

@@ -85,10 +85,10 @@ func (p *pair) after(node int, ends bool) {
 	changes := s.Changes()
 	for i := range changes {
 		c := &changes[i]
-		if c.Kind == GrantEnded && !ends && p.now < s.reservedUntil {
-			p.t.Fatalf("a lease ended %v before the reservation did", time.Duration(s.reservedUntil-p.now))
+		if c.Kind == GrantEnded && !ends && s.reservation.lasts(p.now) {
+			p.t.Fatalf("a lease ended %v before the reservation did", time.Duration(s.reservation.until-p.now))
 		}
-		if c.Kind == GrantMade && p.now < s.reservedUntil {
+		if c.Kind == GrantMade && s.reservation.lasts(p.now) {
 			p.mayHave(s, c)
 		}
 		p.nodes[1-node].Apply(p.now, c)
@@ -160,7 +160,7 @@ func TestRoles(t *testing.T) {
 			for node, s := range p.nodes {
 				more := s.Advance(p.now, genMost.Draw(t, "most"))
 				p.after(node, false)
-				if more || p.now < s.reservedUntil || s.standby {
+				if more || s.reservation.lasts(p.now) || s.standby {
 					continue
 				}
 				for lock := range s.locks.All() {

@@ -91,11 +91,7 @@ type Shard struct {
 	stats        Stats
 	freedAt      Time // during endGrant: when the key became free; else Never
 
-	// Until reservedUntil, leases don't expire and a free key waits for its first
-	// replicated waiter.
-	reservedUntil Time
-	reservedKeys  []*lockState // free keys with waiters; an entry counts only while its isReserved is set
-	replicasUntil Time         // detached waiters stay queued at least until then
+	reservation reservation
 
 	syncedUntil  Time     // all nodes have every change before it; Never: this is the only node
 	standbySince Time     // when the shard last became a standby
@@ -123,9 +119,8 @@ func New(cfg Config) *Shard {
 
 		freedAt: Never,
 
-		reservedUntil: math.MinInt64,
-		replicasUntil: math.MinInt64,
-		syncedUntil:   Never,
+		reservation: noReservation(),
+		syncedUntil: Never,
 
 		store:      newStore(cfg.Seed),
 		replyOrder: newReplyOrder(),

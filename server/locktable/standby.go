@@ -24,11 +24,7 @@ func (s *Shard) Follow(now Time) {
 	}
 	s.standby, s.standbySince = true, s.now
 	clear(s.keepers) // this node sees no more keeps
-	s.reservedUntil, s.replicasUntil = Time(-1<<63), Time(-1<<63)
-	for _, lock := range s.reservedKeys {
-		lock.isReserved = false
-	}
-	s.reservedKeys = nil
+	s.reservation.cancel()
 	waits := s.waiters.items
 	s.waiters = heap[*request]{}
 	for _, it := range waits {
