@@ -68,7 +68,7 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 		lock := s.peek(c.Key)
 		if c.Share > 0 || lock != nil && lock.limit > 0 {
 			if !theirs.ended {
-				s.mergeLater(&c)
+				s.pendingMerge.add(s.now, c)
 			}
 			return false
 		}
@@ -98,22 +98,53 @@ func (s *Shard) Merge(now Time, row *Change) (lost bool) {
 			}
 		}
 	case WaiterQueued, GrantUntied, GrantRevoked:
-		s.mergeLater(&c)
+		s.pendingMerge.add(s.now, c)
 		return false
 	}
 	s.applyAndRecord(&c)
 	return lost
 }
 
-// mergeLater keeps a row until EndMerge.
-func (s *Shard) mergeLater(c *Change) {
-	if len(s.toMerge) == 0 {
-		s.mergeStart = s.now
+// pendingMerge has the rows of the other side that can be merged only when all have arrived: waiters and
+// shares, which compete with the others of their key, and what unties a grant or breaks it softly.
+type pendingMerge struct {
+	rows  []Change // their ages are as of start
+	start Time     // when the first of them arrived
+}
+
+// add keeps a copy of the row.
+func (m *pendingMerge) add(now Time, c Change) {
+	if len(m.rows) == 0 {
+		m.start = now
 	}
 	c.Key, c.Owner = bytes.Clone(c.Key), bytes.Clone(c.Owner)
-	c.Age -= time.Duration(s.now - s.mergeStart) // as of mergeStart
-	s.toMerge = append(s.toMerge, *c)
+	c.Age -= m.elapsed(now)
+	m.rows = append(m.rows, c)
 }
+
+// elapsed returns by how much the rows have aged.
+func (m *pendingMerge) elapsed(now Time) time.Duration { return time.Duration(now - m.start) }
+
+// take removes all rows, and returns them in groups of one key and kind. The grants of a key come first, so
+// that the other rows find them.
+func (m *pendingMerge) take() (groups [][]Change) {
+	rows := m.rows
+	m.discard()
+	slices.SortFunc(rows, func(a, b Change) int {
+		return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Arrival, b.Arrival))
+	})
+	for len(rows) > 0 {
+		n := 1
+		for n < len(rows) && rows[n].Kind == rows[0].Kind && bytes.Equal(rows[n].Key, rows[0].Key) {
+			n++
+		}
+		groups = append(groups, rows[:n])
+		rows = rows[n:]
+	}
+	return groups
+}
+
+func (m *pendingMerge) discard() { m.rows = nil }
 
 // applyAndRecord applies a change to this standby, and records it for the others.
 func (s *Shard) applyAndRecord(c *Change) {
@@ -152,26 +183,20 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 	for _, g := range ended {
 		s.endByMerge(g)
 	}
-	slices.SortFunc(s.toMerge, func(a, b Change) int {
-		return cmp.Or(bytes.Compare(a.Key, b.Key), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Arrival, b.Arrival))
-	})
-	for len(s.toMerge) > 0 {
-		n := 1
-		for n < len(s.toMerge) && s.toMerge[n].Kind == s.toMerge[0].Kind && bytes.Equal(s.toMerge[n].Key, s.toMerge[0].Key) {
-			n++
-		}
-		if theirs := s.toMerge[:n]; theirs[0].Kind == WaiterQueued {
+	for _, theirs := range s.pendingMerge.take() {
+		switch theirs[0].Kind {
+		case GrantMade:
+			if s.mergeShares(theirs) {
+				lost++
+			}
+		case WaiterQueued:
 			s.mergeQueue(theirs)
-		} else if theirs[0].Kind != GrantMade { // marks, which are sorted behind their grants
+		default:
 			for i := range theirs {
 				s.applyAndRecord(&theirs[i])
 			}
-		} else if s.mergeShares(theirs) {
-			lost++
 		}
-		s.toMerge = s.toMerge[n:]
 	}
-	s.toMerge = nil
 	return lost
 }
 
@@ -242,7 +267,7 @@ func (s *Shard) mergeQueue(theirs []Change) {
 	lock := s.peekOrCreate(theirs[0].Key)
 	left, first := theirs[:0], map[*request]bool{}
 	for _, c := range theirs {
-		c.Age += time.Duration(s.now - s.mergeStart)
+		c.Age += s.pendingMerge.elapsed(s.now)
 		id := s.findRequestID(fingerprintOf(c.Key, &c.Nonce))
 		switch r := s.requestOf(id); {
 		case r != nil: // queued on both sides: the earlier time counts

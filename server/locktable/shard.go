@@ -93,10 +93,9 @@ type Shard struct {
 
 	reservation reservation
 
-	syncedUntil  Time     // all nodes have every change before it; Never: this is the only node
-	standbySince Time     // when the shard last became a standby
-	toMerge      []Change // waiters and shares from another active node, until EndMerge
-	mergeStart   Time     // when the first of them arrived
+	syncedUntil  Time // all nodes have every change before it; Never: this is the only node
+	standbySince Time // when the shard last became a standby
+	pendingMerge pendingMerge
 
 	callsUnchecked int // calls since the invariants were checked, in test builds
 

@@ -15,7 +15,7 @@ import (
 // refusing them would fail every waiter at a handoff, which is to redirect them.
 func (s *Shard) Follow(now Time) {
 	s.begin(now)
-	s.toMerge = nil // of a merge that was given up
+	s.pendingMerge.discard() // of a merge that was given up
 	if s.standby {
 		return
 	}
