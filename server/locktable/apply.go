@@ -133,7 +133,7 @@ func (s *Shard) waitUntil(wait time.Duration) Time {
 // addReplica adds a waiter that waits on another node, or did before this node became a
 // standby.
 func (s *Shard) addReplica(lock *lockState, p Place, t terms, id *requestID) {
-	r := s.newRequest()
+	r := s.requestPool.get()
 	r.lock, r.place = lock, p
 	s.setID(r, id)
 	s.setTermsOfRequest(r, t)

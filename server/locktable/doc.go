@@ -29,6 +29,7 @@
 //   - merge.go: merges the tables of two nodes that were active at the same time
 //   - shard.go, lockstate.go, share.go, request.go: the state itself
 //   - store.go, leaseheap.go: how keys, grants and leases are stored without pointers
+//   - pool.go: keeps unused requests and queues
 //   - list.go, stats.go: what operators see
 //   - lookup.go: what the HTTP server asks of any node's table
 //   - heap.go, fingerprint.go: a heap, and hashes of keys and nonces

@@ -76,9 +76,7 @@ func (s *Shard) freeIfUnused(lock *lockState) {
 		}
 		s.queues.Free(lock.queue)
 		lock.queue = 0
-		if len(s.freeQueues) < maxPooled && cap(q.attached.items) <= maxPooled && cap(q.replicas.items) <= maxPooled && cap(q.others) <= maxPooled {
-			s.freeQueues = append(s.freeQueues, q)
-		}
+		s.queuePool.put(q)
 	}
 	if lock.first.token != 0 || lock.ref() == 0 {
 		return

@@ -19,7 +19,7 @@ func (s *Shard) Asked(key []byte, nonce Nonce) (value string, live bool) {
 	case s.grantOf(id) != nil:
 		return s.valueOfGrant(s.grantOf(id)), true
 	}
-	return s.valueOfRequest(s.requestOf(id)), true
+	return s.requestValues.of(s.requestOf(id)), true
 }
 
 // Granted reports whether the acquire with this nonce holds the key.

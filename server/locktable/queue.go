@@ -33,11 +33,7 @@ func (s *Shard) queueOf(lock *lockState) *queue {
 	}
 	ref, q := s.queues.New()
 	lock.queue = ref
-	if n := len(s.freeQueues) - 1; n >= 0 {
-		*q, s.freeQueues = s.freeQueues[n], s.freeQueues[:n]
-	} else {
-		*q = new(queue)
-	}
+	*q = s.queuePool.get()
 	return *q
 }
 

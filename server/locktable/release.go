@@ -73,7 +73,7 @@ func (s *Shard) undo(lock *lockState, token uint64, session Session, p Place) {
 	}
 	if id != nil {
 		if p.until > s.now {
-			r := s.newRequest()
+			r := s.requestPool.get()
 			r.lock, r.place = lock, p
 			s.setID(r, id)
 			s.setTermsOfRequest(r, t)

@@ -67,7 +67,7 @@ func (s *Shard) Effects() []Effect {
 // addPending creates a request whose reply comes after those to all older requests of the
 // session and key.
 func (s *Shard) addPending(lock *lockState, session Session, tag uint64) *request {
-	r := s.newRequest()
+	r := s.requestPool.get()
 	r.session, r.tag, r.lock = session, tag, lock
 	q := s.queueOf(lock)
 	q.pendingReplies++

@@ -51,16 +51,6 @@ const (
 
 func (r *request) setSlot(i int32) { r.waitSlot = i }
 
-func (s *Shard) newRequest() *request {
-	r := s.freeRequests
-	if r == nil {
-		return new(request)
-	}
-	s.freeRequests, s.pooledRequests = r.next, s.pooledRequests-1
-	r.next = nil
-	return r
-}
-
 // freeRequest puts the request into the pool, with the id that it still has: one that is
 // not indexed.
 func (s *Shard) freeRequest(r *request) {
@@ -68,9 +58,5 @@ func (s *Shard) freeRequest(r *request) {
 	if r.id != nil {
 		s.freeRequestID(r.id)
 	}
-	if s.pooledRequests >= maxPooled {
-		return
-	}
-	*r = request{next: s.freeRequests}
-	s.freeRequests, s.pooledRequests = r, s.pooledRequests+1
+	s.requestPool.put(r)
 }

@@ -74,7 +74,7 @@ type Shard struct {
 	replyOrder replyOrder
 	finished   finishedIDs
 
-	requestValues map[*request]string
+	requestValues requestValues
 	watchers      watchers
 
 	usage        usage
@@ -99,15 +99,9 @@ type Shard struct {
 
 	callsUnchecked int // calls since the invariants were checked, in test builds
 
-	// Pools, so that a steady load does not allocate.
-	freeRequests   *request
-	pooledRequests int
-	freeQueues     []*queue
+	requestPool requestPool
+	queuePool   queuePool
 }
-
-// maxPooled is how many unused structs of a type are kept for reuse. The garbage collector
-// gets the rest after a burst.
-const maxPooled = 1024
 
 // New returns an empty shard, which serves.
 func New(cfg Config) *Shard {
@@ -125,7 +119,7 @@ func New(cfg Config) *Shard {
 		replyOrder: newReplyOrder(),
 		finished:   finishedIDs{hash: newPairHash(cfg.Seed)},
 
-		requestValues: make(map[*request]string),
+		requestValues: requestValues{},
 	}
 	s.watchers.usage = &s.usage
 	return s

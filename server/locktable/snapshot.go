@@ -152,7 +152,7 @@ func (s *Shard) Install(staged *Shard, now Time) {
 			if r.id != nil {
 				r.id = s.newUnindexedID(new(old.nonceOf(r.id)))
 			}
-			s.setValueOfRequest(r, values[r])
+			s.requestValues.set(r, values[r])
 			s.usage.add(r.owner, 0, 1)
 			q.pendingReplies++
 		}

@@ -16,7 +16,9 @@ type terms struct {
 
 func (a *Acquire) terms() terms { return terms{a.Share, a.Value, a.Owner} }
 
-func (s *Shard) termsOfRequest(r *request) terms { return terms{r.share, s.valueOfRequest(r), r.owner} }
+func (s *Shard) termsOfRequest(r *request) terms {
+	return terms{r.share, s.requestValues.of(r), r.owner}
+}
 
 func (s *Shard) termsOfGrant(g *grant) terms {
 	return terms{g.share, s.valueOfGrant(g), s.ownerOfGrant(g)}
@@ -29,7 +31,7 @@ func (s *Shard) setTermsOfRequest(r *request, t terms) {
 	s.usage.add(r.owner, 0, -1)
 	s.usage.add(t.owner, 0, 1)
 	r.share, r.owner = t.share, t.owner
-	s.setValueOfRequest(r, t.value)
+	s.requestValues.set(r, t.value)
 }
 
 // setTermsOfGrant is for a new grant. clearTermsOfGrant reverses it.

@@ -72,18 +72,21 @@ func (s *store) recentExtrasWith(value string, waited time.Duration) *slab.Ref {
 	return &s.recentValues[xxh3.HashString(value)%uint64(len(s.recentValues))]
 }
 
-func (s *Shard) valueOfRequest(r *request) string {
+// requestValues has the values of the requests whose flag hasValue is set. The flag spares the others a lookup.
+type requestValues map[*request]string
+
+func (v requestValues) of(r *request) string {
 	if !r.hasValue {
 		return ""
 	}
-	return s.requestValues[r]
+	return v[r]
 }
 
-func (s *Shard) setValueOfRequest(r *request, value string) {
+func (v requestValues) set(r *request, value string) {
 	if value != "" {
-		s.requestValues[r] = value
+		v[r] = value
 	} else if r.hasValue {
-		delete(s.requestValues, r)
+		delete(v, r)
 	}
 	r.hasValue = value != ""
 }
