@@ -57,20 +57,6 @@ func (s *Shard) AcquireUnless(now Time, a *Acquire, unless Refusals) {
 	s.freeIfUnused(lock)
 }
 
-// requestName is the fingerprint of an acquire. The zero value is that of an acquire without a nonce.
-type requestName struct {
-	fp    fingerprint
-	known bool // it was live or finished, so the request may be a repeated one
-}
-
-func (s *Shard) nameOf(a *Acquire) requestName {
-	if a.Nonce.none() {
-		return requestName{}
-	}
-	fp := fingerprintOf(a.Key, &a.Nonce)
-	return requestName{fp, s.findRequestID(fp) != nil || s.isFinished(fp)}
-}
-
 func (s *Shard) acquire(lock *lockState, a *Acquire, name requestName, t terms, p Place, unless Refusals) {
 	s.mustServe()
 	fp := name.fp
@@ -127,55 +113,6 @@ func (s *Shard) acquire(lock *lockState, a *Acquire, name requestName, t terms, 
 	}
 }
 
-// newRequestIDFor returns a new request id, or nil for an acquire without a nonce.
-func (s *Shard) newRequestIDFor(a *Acquire, fp fingerprint) *requestID {
-	if a.Nonce.none() {
-		return nil
-	}
-	return s.newRequestID(fp, &a.Nonce)
-}
-
-// repeat checks whether the client repeats a request. If that holds the key or is finished,
-// repeat replies and returns true. If it still waits, the new request takes over its place
-// and its id.
-func (s *Shard) repeat(lock *lockState, a *Acquire, p *Place, fp fingerprint) (id *requestID, done bool) {
-	id = s.findRequestID(fp)
-	if r := s.requestOf(id); r != nil && s.overdue(r) {
-		at := r.lock
-		s.timeOut(r)
-		s.grantNext(at)
-		if at != lock {
-			s.freeIfUnused(at)
-		}
-		id = s.findRequestID(fp)
-	}
-	switch {
-	case id == nil && !s.isFinished(fp):
-		return nil, false
-	case s.isGrantOf(id, lock) && s.matches(id, &a.Nonce):
-		// The client asks again, as after a lost reply: it gets the same grant.
-		g := s.grantOf(id)
-		g.notify(a.Session)
-		if s.inherited(g) {
-			// The promotion extended the lease on this node only. The standbys must
-			// learn the end that the client gets.
-			s.extend(g, s.ends(g))
-		}
-		s.stats.Granted[Repeated]++
-		s.reply(lock, a, Granted, 0, g.token, true, *p)
-		return nil, true
-	case !s.isWaiterFor(id, lock) || !s.matches(id, &a.Nonce):
-		// The request is finished, or another one has the same fingerprint.
-		s.reply(lock, a, Refused, protocol.CodeSpent, 0, false, *p)
-		return nil, true
-	}
-	old := s.requestOf(id)
-	old.id = nil
-	p.arrival, p.since = old.place.arrival, min(p.since, old.place.since)
-	s.endWaiter(old, Refused, protocol.CodeSuperseded)
-	return id, false
-}
-
 // grant grants the key under a new token. It returns 0 if there is no token left.
 func (s *Shard) grant(lock *lockState, session Session, p *Place, t terms, id *requestID) (token uint64) {
 	token, ok := s.cfg.NextToken()
@@ -200,48 +137,4 @@ func (s *Shard) Refuse(now Time, session Session, tag uint64, key []byte, code p
 // Refuse, it does nothing else.
 func (s *Shard) TimeOut(now Time, session Session, tag uint64, key []byte) {
 	s.Answer(now, &Acquire{Session: session, Tag: tag, Key: key}, TimedOut, 0)
-}
-
-// Cancel ends the acquire with this nonce, whether it waits or holds the key, and makes the
-// nonce unusable.
-func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
-	s.begin(now)
-	s.mustServe()
-	if invariants.Enabled {
-		defer s.check()
-	}
-	lock := s.findOrCreate(key)
-	defer s.freeIfUnused(lock)
-	fp := fingerprintOf(key, &nonce)
-	id := s.findRequestID(fp)
-	switch {
-	case id == nil:
-		switch v := s.finished.find(fp); {
-		case v == nil:
-			s.finishAndRecord(fp, lock, &nonce, false) // the acquire may still arrive
-		case v.expired:
-			v.expired = false
-			if s.cfg.Record {
-				s.changes = append(s.changes, Change{Kind: FinishedEarlier, Pair: encodeFingerprint(fp), Age: time.Duration(s.now - v.at)})
-			}
-		}
-	case s.isGrantOf(id, lock) && s.matches(id, &nonce):
-		if g := s.grantOf(id); !g.record {
-			s.endGrant(g, Cancelled, nil)
-		}
-	case s.isWaiterFor(id, lock) && s.matches(id, &nonce):
-		s.cancelWaiter(s.requestOf(id))
-		s.grantNext(lock) // removing the first waiter may unblock the next
-	}
-}
-
-// cancelWaiter ends a waiter that has a nonce. The caller calls grantNext.
-func (s *Shard) cancelWaiter(r *request) {
-	id := r.id
-	r.id = nil
-	s.finishRequestID(id, r.lock, false)
-	if r.state == queued {
-		s.stats.TimedOut[ByCancel]++
-	}
-	s.endWaiter(r, TimedOut, 0)
 }

@@ -110,7 +110,7 @@ func (s *Shard) apply(c *Change) {
 		// If it is finished already, it moves to the new end of the ring: the active
 		// node may have forgotten it in between.
 		s.forgetNonce(fp)
-		s.addFinished(fp, s.now, c.Expired)
+		s.finished.add(s.now, fp, s.now, c.Expired)
 	}
 	s.freeIfUnused(lock)
 }
@@ -150,7 +150,7 @@ func (s *Shard) forgetNonce(fp fingerprint) {
 	id := s.findRequestID(fp)
 	switch {
 	case id == nil:
-		s.removeFinished(fp)
+		s.finished.remove(fp)
 	case s.requestOf(id) != nil:
 		r := s.requestOf(id)
 		s.removeDetached(r)

@@ -168,7 +168,7 @@ func BenchmarkMemory(b *testing.B) {
 	measure("waiters", "bytes/waiter", func(s *Shard) { queueUp(s, keyOf(0), n, false) })
 	measure("waiters/nonce", "bytes/waiter", func(s *Shard) { queueUp(s, keyOf(0), n, true) })
 	measure("finished", "bytes/id", func(s *Shard) {
-		s.cfg.MaxFinished = n
+		s.finished.most = n
 		for i := range n {
 			s.Cancel(0, []byte("k"), nonceOf(i))
 			s.Effects()
@@ -192,7 +192,7 @@ func BenchmarkManyFinished(b *testing.B) {
 	for i := range shards {
 		shards[i] = New(cfg)
 		for n := range uint64(2 * cfg.MaxFinished) {
-			shards[i].addFinished(fingerprint{Lo: n}, 0, false)
+			shards[i].finished.add(shards[i].now, fingerprint{Lo: n}, 0, false)
 		}
 	}
 	key := []byte("key")

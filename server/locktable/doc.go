@@ -9,8 +9,8 @@
 //   - release.go: ends a grant
 //   - lease.go: renews leases, and what happens when one ends
 //   - queue.go: the waiters of a key, and who is next
-//   - dedup.go: recognizes repeated requests by their nonce
-//   - finished.go: how long finished requests are remembered
+//   - nonce.go: repeated and cancelled requests, which their nonce names
+//   - spent.go: how long the nonces of finished requests are remembered
 //   - terms.go: the share, value and owner that pass from a request to its grant
 //   - value.go: the values of grants, and records
 //   - owner.go: who has asked for a grant, and the waiters that lose their permission

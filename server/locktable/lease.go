@@ -104,7 +104,7 @@ func (s *Shard) Advance(now Time, most int) (more bool) {
 }
 
 func (s *Shard) advanceLocks(most int) (more bool) {
-	s.forgetOldFinished()
+	s.finished.forgetOld(s.now)
 	for ; s.heldRequests.len() > 0 && Time(s.heldRequests.items[0].at) <= s.now; most-- {
 		if most <= 0 {
 			return true
@@ -150,7 +150,7 @@ func (s *Shard) advanceLocks(most int) (more bool) {
 
 // Next returns when Advance is due, [Never] if nothing has a deadline.
 func (s *Shard) Next() Time {
-	next := min(s.nextFinishedExpiry(), s.watchers.next(s.now, s.standby))
+	next := min(s.finished.nextExpiry(), s.watchers.next(s.now, s.standby))
 	if s.heldRequests.len() > 0 {
 		next = min(next, Time(s.heldRequests.items[0].at))
 	}
@@ -232,9 +232,9 @@ func (s *Shard) finishGrant(g *grant, expired bool) {
 	if id := s.clearGrant(g); id != nil {
 		fp := id.fp
 		s.removeRequestID(id)
-		s.addFinished(fp, s.now, expired)
-	} else if !expired && s.cfg.Record && s.syncedUntil != Never {
-		s.addFinished(tokenFingerprint(s.key(lock), token), s.now, false)
+		s.finished.add(s.now, fp, s.now, expired)
+	} else if !expired && s.cfg.Record && s.finished.hasPeers() {
+		s.finished.add(s.now, tokenFingerprint(s.key(lock), token), s.now, false)
 	}
 }
 

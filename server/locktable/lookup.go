@@ -31,7 +31,7 @@ func (s *Shard) Granted(key []byte, nonce Nonce) bool {
 // Knows reports whether an acquire with this nonce waits for the key, holds it, or has ended lately.
 func (s *Shard) Knows(key []byte, nonce Nonce) bool {
 	fp := fingerprintOf(key, &nonce)
-	return s.findRequestID(fp) != nil || s.finished.find(fp) != nil
+	return s.findRequestID(fp) != nil || s.finished.has(fp)
 }
 
 // Shares returns the different shares among the first holders and the first waiters of a key. It looks at

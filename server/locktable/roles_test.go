@@ -383,7 +383,7 @@ func TestStandbyForgetsLater(t *testing.T) {
 	}
 	// The oldest are forgotten first, the repeated one last.
 	s.Advance(Time(cfg.RememberFinished)+50, math.MaxInt)
-	if last := s.isFinished(fingerprintOf(key, &n)); !last || s.finished.n != 1 {
+	if last := s.finished.has(fingerprintOf(key, &n)); !last || s.finished.n != 1 {
 		t.Errorf("%d requests are finished, the last one: %v", s.finished.n, last)
 	}
 }

@@ -72,7 +72,7 @@ type Shard struct {
 	heldRequests heap[*request] // by deadline
 
 	replyOrder replyOrder
-	finished   finishedIDs
+	finished   finishedRequests
 
 	requestValues requestValues
 	watchers      watchers
@@ -93,7 +93,6 @@ type Shard struct {
 
 	reservation reservation
 
-	syncedUntil  Time // all nodes have every change before it; Never: this is the only node
 	standbySince Time // when the shard last became a standby
 	pendingMerge pendingMerge
 
@@ -113,11 +112,10 @@ func New(cfg Config) *Shard {
 		freedAt: Never,
 
 		reservation: noReservation(),
-		syncedUntil: Never,
 
 		store:      newStore(cfg.Seed),
 		replyOrder: newReplyOrder(),
-		finished:   finishedIDs{hash: newPairHash(cfg.Seed)},
+		finished:   newFinishedRequests(&cfg),
 
 		requestValues: requestValues{},
 	}

@@ -135,7 +135,9 @@ func (s *Shard) Install(staged *Shard, now Time) {
 	}
 	s.now = max(s.now, staged.now)
 	old := s.store
-	s.store, s.waiters, s.sharing, s.finished = staged.store, staged.waiters, staged.sharing, staged.finished
+	s.store, s.sharing = staged.store, staged.sharing
+	s.waiters = staged.waiters
+	s.finished.replace(&staged.finished)
 	s.lastArrival, s.highestToken = max(s.lastArrival, staged.lastArrival), staged.highestToken
 	s.additions++
 	s.usage.replace(&staged.usage)

@@ -2,75 +2,112 @@ package locktable
 
 import "time"
 
-func (s *Shard) isFinished(fp fingerprint) bool { return s.finished.find(fp) != nil }
+// finishedRequests remembers the requests that have ended. Their nonces are spent (SPEC.md 9.7): a late copy of
+// such an acquire is refused, because it would take a lock that no client waits for.
+type finishedRequests struct {
+	finishedIDs
 
-// finishAndRecord adds a finished request. If it only expired, the client may still
-// continue it at another active node.
-func (s *Shard) finishAndRecord(fp fingerprint, lock *lockState, nonce *Nonce, expired bool) {
-	s.addFinished(fp, s.now, expired)
-	if s.cfg.Record && !s.standby {
-		s.changes = append(s.changes, Change{Kind: RequestFinished, Key: s.key(lock), Nonce: *nonce, Expired: expired})
+	remember    Time // see Config.RememberFinished
+	most        int  // see Config.MaxFinished
+	syncedUntil Time // all nodes have every change before it; Never: this is the only node
+}
+
+func newFinishedRequests(cfg *Config) finishedRequests {
+	return finishedRequests{
+		finishedIDs: finishedIDs{hash: newPairHash(cfg.Seed)},
+		remember:    Time(cfg.RememberFinished),
+		most:        cfg.MaxFinished,
+		syncedUntil: Never,
 	}
 }
 
-// addFinished adds a request that finished at the given time.
-func (s *Shard) addFinished(fp fingerprint, at Time, expired bool) {
-	s.forgetOldFinished()
-	if s.finished.n > 0 && s.finished.span() >= s.cfg.MaxFinished {
-		s.finished.pop()
+func (f *finishedRequests) has(fp fingerprint) bool { return f.find(fp) != nil }
+
+// add adds a request that is not among them, and finished at the given time.
+func (f *finishedRequests) add(now Time, fp fingerprint, at Time, expired bool) {
+	f.forgetOld(now)
+	if f.n > 0 && f.span() >= f.most {
+		f.pop()
 	}
-	s.finished.push(fp, at, expired)
+	f.push(fp, at, expired)
 }
 
-// removeFinished forgets a finished request, as the active node did before.
-func (s *Shard) removeFinished(fp fingerprint) {
-	if v := s.finished.find(fp); v != nil {
-		s.finished.drop(v)
-	}
-}
-
-// applyFinished adds a request that finished on another node.
-func (s *Shard) applyFinished(pair [16]byte, age time.Duration, expired bool) {
-	fp, at := decodeFingerprint(pair), s.now-Time(max(0, age))
-	if s.canForget(at) || s.findRequestID(fp) != nil {
+// addEarlier adds a request that finished on another node. If a client has ended it on either node, it
+// does not count as expired.
+func (f *finishedRequests) addEarlier(now Time, fp fingerprint, at Time, expired bool) {
+	if f.canForget(now, at) {
 		return
 	}
-	if v := s.finished.find(fp); v != nil {
+	if v := f.find(fp); v != nil {
 		v.expired = v.expired && expired
 		return
 	}
-	s.addFinished(fp, at, expired)
+	f.add(now, fp, at, expired)
 }
 
-func (s *Shard) forgetOldFinished() {
-	for s.finished.n > 0 && s.canForget(s.finished.at(s.finished.first).at) {
-		s.finished.pop()
+// remove forgets a request, as the active node did before.
+func (f *finishedRequests) remove(fp fingerprint) {
+	if v := f.find(fp); v != nil {
+		f.drop(v)
 	}
-	s.finished.shrink()
+}
+
+// replace takes over the requests of another table. What the other nodes have stays as it is.
+func (f *finishedRequests) replace(other *finishedRequests) { f.finishedIDs = other.finishedIDs }
+
+// hasPeers reports whether another node may have to learn of a finished request.
+func (f *finishedRequests) hasPeers() bool { return f.syncedUntil != Never }
+
+func (f *finishedRequests) setSynced(now, until Time) {
+	f.syncedUntil = until
+	f.forgetOld(now)
+}
+
+func (f *finishedRequests) forgetOld(now Time) {
+	for f.n > 0 && f.canForget(now, f.at(f.first).at) {
+		f.pop()
+	}
+	f.shrink()
 }
 
 // canForget reports whether a request that finished at this time can be forgotten: its
 // client no longer repeats it, and every node knows that it is finished. A node that does
 // not know may still have the grant.
-func (s *Shard) canForget(at Time) bool {
-	return at+Time(s.cfg.RememberFinished) <= s.now && at < s.syncedUntil
+func (f *finishedRequests) canForget(now, at Time) bool {
+	return at+f.remember <= now && at < f.syncedUntil
+}
+
+// nextExpiry returns when forgetOld is due. It is later than necessary, so that one call forgets
+// many and a busy shard is not woken for each.
+func (f *finishedRequests) nextExpiry() Time {
+	if f.n == 0 || f.at(f.first).at >= f.syncedUntil {
+		return Never
+	}
+	return f.at(f.first).at + f.remember + f.remember/8
 }
 
 // Shared tells the shard that every node has the changes made before `until`, a time on the
 // clock of this node. A shard that never gets this call has no standbys.
 func (s *Shard) Shared(now, until Time) {
 	s.begin(now)
-	s.syncedUntil = until
-	s.forgetOldFinished()
+	s.finished.setSynced(s.now, until)
 }
 
-// nextFinishedExpiry returns when forgetOldFinished is due. It is later than necessary, so
-// that one call forgets many and a busy shard is not woken for each.
-func (s *Shard) nextFinishedExpiry() Time {
-	if s.finished.n == 0 || s.finished.at(s.finished.first).at >= s.syncedUntil {
-		return Never
+// finishAndRecord adds a finished request. If it only expired, the client may still
+// continue it at another active node.
+func (s *Shard) finishAndRecord(fp fingerprint, lock *lockState, nonce *Nonce, expired bool) {
+	s.finished.add(s.now, fp, s.now, expired)
+	if s.cfg.Record && !s.standby {
+		s.changes = append(s.changes, Change{Kind: RequestFinished, Key: s.key(lock), Nonce: *nonce, Expired: expired})
 	}
-	return s.finished.at(s.finished.first).at + Time(s.cfg.RememberFinished+s.cfg.RememberFinished/8)
+}
+
+// applyFinished adds a request that finished on another node.
+func (s *Shard) applyFinished(pair [16]byte, age time.Duration, expired bool) {
+	fp, at := decodeFingerprint(pair), s.now-Time(max(0, age))
+	if s.findRequestID(fp) == nil {
+		s.finished.addEarlier(s.now, fp, at, expired)
+	}
 }
 
 // finishedIDs are the ids of finished requests, oldest first. Each has a number, counted
@@ -153,7 +190,8 @@ func (q *finishedIDs) find(fp fingerprint) *finishedID {
 		if v.fp == fp && !v.forgotten {
 			return v
 		}
-		if number = v.older; uint32(q.next)-number <= age {
+		number = v.older
+		if uint32(q.next)-number <= age {
 			break
 		}
 	}

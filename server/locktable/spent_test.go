@@ -32,8 +32,8 @@ func TestFinishedIDs(t *testing.T) {
 				number := uint64(0)
 				for step, most := range []int{3, 200, 3000, 100, 2000, 0} {
 					for range 4000 {
-						switch {
-						case len(list) < most && random.IntN(3) > 0 || len(list) == 0 && most > 0:
+						switch grows := len(list) < most && random.IntN(3) > 0; {
+						case grows, len(list) == 0 && most > 0:
 							q.push(fp(number), Time(step), false)
 							list = append(list, number)
 							number++
