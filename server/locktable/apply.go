@@ -78,9 +78,15 @@ func (s *Shard) apply(c *Change) {
 			s.reportApplied(g, how, false, c.Owner, c)
 			s.finishGrant(g, c.Expired)
 		}
-	case GrantUntied, GrantRevoked:
+	case GrantUntied:
 		if g != nil {
-			s.applyMark(g, c)
+			g.updatedAt = second(s.now)
+			s.untie(s.idOf(g))
+		}
+	case GrantRevoked:
+		if g != nil {
+			g.updatedAt = second(s.now)
+			s.breakSoftly(g, c.Owner)
 		}
 	case GrantUndone:
 		if g != nil {

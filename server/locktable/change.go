@@ -34,9 +34,9 @@ const (
 	// LeasesExtended: Lease, which is added to all leases; no Key. It follows a merge, and is
 	// for every shard. Applied twice, it makes leases end late, never early.
 	LeasesExtended
-	// GrantUntied: Token. See mark.go.
+	// GrantUntied: Token. The grant outlives the lifeline of its client.
 	GrantUntied
-	// GrantRevoked: Token, and in Owner who has broken it.
+	// GrantRevoked is a soft break: Token, and in Owner who has broken it.
 	GrantRevoked
 )
 
@@ -111,6 +111,15 @@ func (s *Shard) Changes() []Change {
 func (s *Shard) recordWaiter(r *request) {
 	if s.cfg.Record && !s.standby {
 		s.changes = append(s.changes, s.waiterChange(r))
+	}
+}
+
+// recordIrreversible records an untie or a soft break, which last as long as the grant.
+func (s *Shard) recordIrreversible(g *grant, c Change) {
+	g.updatedAt = second(s.now) // so that a merge has the grant
+	g.severalSessions = true    // an undone grant would go to its waiter again, without the change
+	if s.cfg.Record {
+		s.changes = append(s.changes, c)
 	}
 }
 

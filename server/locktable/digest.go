@@ -46,7 +46,7 @@ func (s *Shard) Digest(buf []byte) []byte {
 			if s.isUntied(g) {
 				buf = append(buf, " untied"...)
 			}
-			if g.revoked {
+			if g.softBroken {
 				buf = append(buf, " revoked"...)
 			}
 		}

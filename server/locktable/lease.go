@@ -8,7 +8,8 @@ import (
 )
 
 // Keep renews the lease: it ends `lease` from now, which may be sooner than before. Keep
-// returns the new lease, or false if the key isn't held with this token, or that is a record or revoked.
+// returns the new lease, or false if the key isn't held with this token, or the grant is a record or
+// has had a soft break.
 //
 // The session becomes the holder. It knows the token, so that a lost reply to another
 // session must not undo the grant.
@@ -40,7 +41,7 @@ func (s *Shard) KeepAs(now Time, k Keeper, key []byte, token uint64, lease time.
 	}
 	defer s.freeIfUnused(lock)
 	g := s.holderWith(lock, token)
-	if g == nil || g.record || g.revoked {
+	if g == nil || g.record || g.softBroken {
 		return 0, false
 	}
 	limit := s.now + Time(s.maxLeaseOf(k))
@@ -203,8 +204,8 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	if how == Expired {
 		freed = max(s.ends(g), s.reservation.until)
 	}
-	if g.revoked && !g.record && how != Broken {
-		how, by = Broken, s.revokedBy[g.token]
+	if g.softBroken && !g.record && how != Broken {
+		how, by = Broken, s.softBrokenBy[g.token]
 	}
 	counts := how
 	if g.record && how == Expired {
@@ -291,8 +292,8 @@ func (s *Shard) clearGrant(g *grant) *requestID {
 	lock, id, ref := s.lockOf(g), s.idOf(g), s.leases.at(int(g.leaseSlot)).grant
 	s.leases.remove(g.leaseSlot)
 	s.clearTermsOfGrant(g)
-	if g.revoked {
-		delete(s.revokedBy, g.token)
+	if g.softBroken {
+		delete(s.softBrokenBy, g.token)
 	}
 	if len(s.keepers) > 0 {
 		delete(s.keepers, g.token)

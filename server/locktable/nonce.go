@@ -50,7 +50,7 @@ const nonceHeadLen = 22
 type nonceTail struct {
 	rest [protocol.MaxNonce - nonceHeadLen]byte
 
-	tied         bool     // see tie.go
+	tied         bool     // see lifeline.go
 	older, newer slab.Ref // ids of the same tie
 }
 

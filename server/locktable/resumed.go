@@ -65,13 +65,13 @@ func (s *Shard) NoteClaim(token uint64, client string) {
 	}
 }
 
-// TiedGrant is a grant that the exit of its process would free.
+// TiedGrant is a grant that the close of its lifeline would free.
 type TiedGrant struct {
 	Key   []byte
 	Token uint64
 }
 
-// TiedGrants returns the grants of a process whose keys match.
+// TiedGrants returns the grants of a lifeline whose keys match.
 func (s *Shard) TiedGrants(tie Tie, match func(key []byte) bool) []TiedGrant {
 	var all []TiedGrant
 	for ref := s.ties[tie]; ref != 0; {
@@ -110,6 +110,8 @@ func (s *Shard) peekGrant(key []byte, token uint64) *grant {
 
 // ExitResumed ends the lease of a resumed lock by the deadline, if the process that has ended was the last to
 // renew it and has not detached it. It reports whether that has shortened the lease.
+//
+// After a keep or an untie under another name, a living process may rely on the lock, so the lease stays.
 func (s *Shard) ExitResumed(now Time, key []byte, token uint64, ended *Owner, deadline Time) bool {
 	s.begin(now)
 	s.mustServe()

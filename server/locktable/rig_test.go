@@ -370,7 +370,7 @@ func nothingLeft(t tb, s *Shard) {
 	for what, n := range map[string]int{
 		"keys": s.keys.Len(), "leases": s.leases.len(), "waits": s.waiters.len(), "reply orders": s.replyOrder.byKey.Len(),
 		"sessions": len(s.replyOrder.bySession), "request ids": s.requestIDs.Len(), "finished requests": s.finished.n,
-		"records": s.locks.Len() + s.keyTexts.Len() + s.furtherGrants.Len() + s.ids.Len() + s.nonceTails.Len() + s.queues.Len() + s.waitersWithID.Len() + s.owners.Len() + len(s.ties) + len(s.revokedBy) + len(s.keepers),
+		"records": s.locks.Len() + s.keyTexts.Len() + s.furtherGrants.Len() + s.ids.Len() + s.nonceTails.Len() + s.queues.Len() + s.waitersWithID.Len() + s.owners.Len() + len(s.ties) + len(s.softBrokenBy) + len(s.keepers),
 		"values":  s.extras.Len() + len(s.requestValues), "watchers": s.Watching() + len(s.watchers.byKey) + len(s.watchers.bySession),
 	} {
 		if n != 0 {

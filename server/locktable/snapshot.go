@@ -102,7 +102,14 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 	if n.partial && (s.ends(g) <= at || unchanged) {
 		return rows
 	}
-	return s.appendMarks(append(rows, s.grantChange(g, at)), g)
+	rows = append(rows, s.grantChange(g, at))
+	if s.isUntied(g) {
+		rows = append(rows, s.untieChange(g))
+	}
+	if g.softBroken {
+		rows = append(rows, s.softBreakChange(g))
+	}
+	return rows
 }
 
 // grantChange returns the row of a grant, with what was left of its lease at that time.

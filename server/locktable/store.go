@@ -32,7 +32,7 @@ type store struct {
 	waitersWithID slab.Slab[*request]
 	extras        slab.Slab[grantExtras]
 	owners        slab.Shared[Owner]
-	revokedBy     map[uint64][]byte // by token
+	softBrokenBy  map[uint64][]byte // by token
 	keepers       map[uint64]keeper // by token
 
 	// See recentExtrasWith.
@@ -41,7 +41,7 @@ type store struct {
 }
 
 func newStore(seed uint64) *store {
-	s := &store{idHash: newPairHash(seed), ties: map[Tie]slab.Ref{}, revokedBy: map[uint64][]byte{}, keepers: map[uint64]keeper{}}
+	s := &store{idHash: newPairHash(seed), ties: map[Tie]slab.Ref{}, softBrokenBy: map[uint64][]byte{}, keepers: map[uint64]keeper{}}
 	s.keys = hashtable.New[slab.Ref](locksByKey{s})
 	s.requestIDs = hashtable.New[slab.Ref](idsByFingerprint{s})
 	s.leases.store = s

@@ -5,7 +5,6 @@ import (
 
 	"github.com/zeebo/xxh3"
 
-	"github.com/stile-lock/stile/protocol/invariants"
 	"github.com/stile-lock/stile/server/internal/slab"
 )
 
@@ -89,44 +88,4 @@ func (v requestValues) set(r *request, value string) {
 		delete(v, r)
 	}
 	r.hasValue = value != ""
-}
-
-// Finish turns the grant into a record with this value, which must not be empty (SPEC.md 4.8).
-// It returns the new lease, or false if the key isn't held with this token.
-func (s *Shard) Finish(now Time, session Session, key []byte, token uint64, lease time.Duration, value string) (time.Duration, bool) {
-	return s.FinishAs(now, Keeper{Session: session}, key, token, lease, value)
-}
-
-// FinishAs is Finish with the maximum of who asks.
-func (s *Shard) FinishAs(now Time, k Keeper, key []byte, token uint64, lease time.Duration, value string) (time.Duration, bool) {
-	s.begin(now)
-	s.mustServe()
-	if invariants.Enabled {
-		defer s.check()
-	}
-	lock := s.find(key)
-	if lock == nil {
-		return 0, false
-	}
-	defer s.freeIfUnused(lock)
-	g := s.holderWith(lock, token)
-	if g == nil {
-		return 0, false
-	}
-	if !g.record && !s.inherited(g) {
-		s.stats.Hold.Observe(time.Duration(s.now - g.since))
-	}
-	most := s.maxLeaseOf(k)
-	most = (most + most/12).Truncate(time.Millisecond)
-	deadline := s.renewedDeadline(g, lease, s.now+Time(most))
-	lease = time.Duration(deadline - s.now).Truncate(time.Millisecond)
-	s.setDeadline(g, deadline)
-	s.setValueOfGrant(g, value)
-	s.report(g, Released, true, nil)
-	g.record = true
-	g.notify(k.Session)
-	if s.cfg.Record {
-		s.changes = append(s.changes, s.grantChange(g, s.now))
-	}
-	return lease, true
 }

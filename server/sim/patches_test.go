@@ -149,7 +149,7 @@ var patches = map[mutant]patch{
 			`u.Uncertain = (merges || r.cfg.uncertain(e)) && !mutated`},
 	}},
 	exitEndsRecord: {"quorum", []edit{
-		{"locktable/tie.go",
+		{"locktable/lifeline.go",
 			`case g != nil && !g.record &&`,
 			`case g != nil && (!g.record || mutated) &&`},
 	}},
@@ -159,14 +159,14 @@ var patches = map[mutant]patch{
 			`now-e.At < locktable.Time(RememberExits) && !mutated`},
 	}},
 	untieNotReplicated: {"priority", []edit{
-		{"locktable/tie.go",
+		{"locktable/lifeline.go",
 			`if s.untie(s.idOf(g)) {`,
 			`if s.untie(s.idOf(g)) && !mutated {`},
 	}},
 	revokedIsRenewed: {"", []edit{
 		{"locktable/lease.go",
-			`g.record || g.revoked`,
-			`g.record || g.revoked && !mutated`},
+			`g.record || g.softBroken`,
+			`g.record || g.softBroken && !mutated`},
 	}},
 	maxHoldIgnored: {"", []edit{
 		{"locktable/lease.go",

@@ -48,7 +48,7 @@ func TestAnExitFindsItsGrants(t *testing.T) {
 	}
 }
 
-func TestMarksSurviveASnapshotAndAMerge(t *testing.T) {
+func TestAnUntieAndASoftBreakSurviveASnapshotAndAMerge(t *testing.T) {
 	const later = Time(5 * time.Second)
 	s := New(roomy())
 	for token, share := range []uint16{0, 2} {
@@ -74,7 +74,7 @@ func TestMarksSurviveASnapshotAndAMerge(t *testing.T) {
 	}
 	merged.EndMerge(later)
 	for name, table := range map[string]*Shard{"copied": copied, "merged": merged} {
-		if got := string(table.Digest(nil)); strings.Count(got, " untied revoked") != 2 || string(table.revokedBy[2]) != "ann" {
+		if got := string(table.Digest(nil)); strings.Count(got, " untied revoked") != 2 || string(table.softBrokenBy[2]) != "ann" {
 			t.Errorf("the %s table is:\n%s", name, got)
 		}
 	}

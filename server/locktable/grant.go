@@ -28,37 +28,14 @@ type grant struct {
 	share           uint16 // how many may hold the key together; 0 for a lock
 	term            uint16 // Shard.term at the time of the grant
 	severalSessions bool   // several sessions know the token: a lost reply does not undo the grant
-	record          bool   // see Finish
-	revoked         bool   // see Revoke
+	record          bool   // see record.go
+	softBroken      bool   // see softbreak.go
 }
 
 // notify records that the session knows the token.
 func (g *grant) notify(session Session) {
 	g.severalSessions = g.severalSessions || g.holder != session
 	g.holder = session
-}
-
-// holderCount returns how many hold the key.
-func (s *store) holderCount(lock *lockState) (n int) {
-	if lock.queue != 0 {
-		n = len(s.queue(lock).others)
-	}
-	if lock.first.token != 0 {
-		n++
-	}
-	return n
-}
-
-// isLocked reports whether the holder allows nobody else.
-func (lock *lockState) isLocked() bool { return lock.first.token != 0 && lock.limit == 0 }
-
-// fits reports whether one more can hold the key who asks for this share: together they must
-// be no more than any of them allows.
-func (s *store) fits(lock *lockState, share uint16) bool {
-	if lock.limit == 0 {
-		return lock.first.token == 0
-	}
-	return s.holderCount(lock) < int(min(share, lock.limit))
 }
 
 // grants iterates over the holders, lowest token first.
@@ -68,7 +45,8 @@ func (s *store) grants(lock *lockState) iter.Seq[*grant] {
 		if lock.queue != 0 {
 			for _, g := range s.queue(lock).others {
 				if first != 0 && first < g.token {
-					if first = 0; !yield(&lock.first) {
+					first = 0
+					if !yield(&lock.first) {
 						return
 					}
 				}
@@ -112,41 +90,3 @@ func (s *store) otherGrant(lock *lockState, token uint64) *grant {
 }
 
 func byToken(g *grant, token uint64) int { return cmp.Compare(g.token, token) }
-
-// addHolder returns an unused grant for a further holder. They are sorted by token.
-func (s *Shard) addHolder(lock *lockState, token uint64) (*grant, grantRef) {
-	ref, g := s.furtherGrants.New()
-	s.sharing++
-	q := s.queueOf(lock)
-	i, _ := slices.BinarySearchFunc(q.others, token, byToken)
-	q.others = slices.Insert(q.others, i, g)
-	return g, grantRef(ref) | further
-}
-
-// removeHolder removes one of several holders, whose token is still set.
-func (s *Shard) removeHolder(g *grant, ref grantRef) {
-	lock, share := s.lockOf(g), g.share
-	if g == &lock.first {
-		g.token, g.id = 0, 0
-	} else {
-		q := s.queue(lock)
-		i, _ := slices.BinarySearchFunc(q.others, g.token, byToken)
-		q.others = slices.Delete(q.others, i, i+1)
-		s.furtherGrants.Free(slab.Ref(ref &^ further))
-	}
-	if s.holderCount(lock) > 0 {
-		s.sharing--
-	}
-	if share > lock.limit {
-		return
-	}
-	lock.limit = 0
-	for g := range s.grants(lock) {
-		if lock.limit == 0 || g.share < lock.limit {
-			lock.limit = g.share
-		}
-		if lock.limit == share {
-			return // none allows fewer
-		}
-	}
-}

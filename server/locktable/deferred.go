@@ -14,6 +14,8 @@ func (s *Shard) AcquireOrDefer(now Time, a *Acquire, unless Refusals) (deferred 
 	return a.deferred
 }
 
+// refuseAtLimit defers the acquire if its refusal would wait behind an older reply. By the time that refusal arrived, the
+// limit might be long gone, and the client would have waited without a place in the queue.
 func (s *Shard) refuseAtLimit(lock *lockState, a *Acquire, code protocol.Code, p Place) {
 	a.deferred = a.mayDefer && lock.queue != 0 && s.replyOrder.youngest(a.Session, lock) != nil
 	if !a.deferred {

@@ -5,10 +5,13 @@ import (
 	"github.com/stile-lock/stile/protocol/invariants"
 )
 
-// A request is tied to its client's process if its nonce begins with a tie (SPEC.md 4.10). The ids of one tie form
-// a list. Every node builds these lists from the nonces alone, so only the untying has to be replicated.
+// A lifeline is a connection whose orderly close proves the exit of its client's process (SPEC.md 4.10). The node
+// then frees the locks of that process, which is the clients' option free_after_exit.
+//
+// The lifeline names a tie, and a request is tied to the lifeline if its nonce begins with that tie. The ids of one tie
+// form a list. Every node builds these lists from the nonces alone, so only an untie has to be replicated.
 
-// Tie is the beginning that the nonces of one process have in common.
+// Tie names a lifeline. It is the beginning that the nonces of one process have in common.
 type Tie [protocol.TieLen]byte
 
 func (id *requestID) hasTie() bool {
@@ -59,7 +62,8 @@ func (s *store) untie(id *requestID) bool {
 	return true
 }
 
-// Untie lets a grant outlive its client's process (SPEC.md 4.11). It returns false if the key isn't held with this token.
+// Untie lets a grant outlive its client's lifeline (SPEC.md 4.11), as another process may rely on it. It returns
+// false if the key isn't held with this token.
 func (s *Shard) Untie(now Time, key []byte, token uint64) bool {
 	return s.UntieAs(now, nil, key, token)
 }
@@ -86,15 +90,20 @@ func (s *Shard) UntieAs(now Time, by *Owner, key []byte, token uint64) bool {
 
 func (s *Shard) untieGrant(g *grant) {
 	if s.untie(s.idOf(g)) {
-		s.recordMark(g, GrantUntied)
+		s.recordIrreversible(g, s.untieChange(g))
 	}
 }
 
-// Exit is called when the process with this tie has ended. It cancels the tied waiters, and ends the leases of the
-// tied grants by the deadline. It leaves out records, and whatever `applies` does not accept. It returns the number of
-// leases that it has shortened.
+func (s *store) untieChange(g *grant) Change {
+	return Change{Kind: GrantUntied, Key: s.keyOfGrant(g), Token: g.token}
+}
+
+// Exit is called when the lifeline with this tie has proved the exit of its process. It cancels the tied waiters, and
+// ends the leases of the tied grants by the deadline. It returns the number of leases that it has shortened.
 //
-// The grants are untied, so a second call does not cut a lease that another process has renewed meanwhile.
+// It leaves out whatever `applies` does not accept. It also leaves out records: they say that the work is done, which
+// stays true after the exit. The grants are untied, so a second call does not cut a lease that another process has
+// renewed meanwhile.
 func (s *Shard) Exit(now Time, tie Tie, deadline Time, applies func(o *Owner, key []byte) bool) (shortened int) {
 	s.begin(now)
 	s.mustServe()

@@ -1,0 +1,47 @@
+package locktable
+
+import (
+	"bytes"
+
+	"github.com/stile-lock/stile/protocol/invariants"
+)
+
+// A soft break (SPEC.md 7.6) takes a lock away without a moment of two holders. The grant stays until it is released or its
+// lease ends, and only its renewals are refused. So the holder's own count of the lease stays true, and it stops in time.
+//
+// The exported names call a soft break Revoke. Older nodes can't read its change, so the caller checks the cluster version.
+
+// Revoke is the soft break: the grant can't be renewed any more, and counts as broken when it ends. A record
+// has no holder that must stop, so it ends at once. The results are those of [Shard.Break].
+func (s *Shard) Revoke(now Time, key []byte, token uint64, by string) (holder, next uint64) {
+	s.begin(now)
+	s.mustServe()
+	var g *grant
+	if lock := s.peek(key); lock != nil {
+		g = s.holderWith(lock, token)
+	}
+	if g == nil || g.record || s.isOver(g) {
+		return s.BreakBy(now, key, token, by)
+	}
+	if invariants.Enabled {
+		defer s.check()
+	}
+	if by == "" {
+		by = "?" // a change can't have an empty name
+	}
+	s.breakSoftly(g, []byte(by[:min(len(by), MaxLabel)]))
+	s.recordIrreversible(g, s.softBreakChange(g))
+	return token, 0
+}
+
+// breakSoftly keeps the name of whoever has broken the grant first.
+func (s *store) breakSoftly(g *grant, by []byte) {
+	if !g.softBroken {
+		g.softBroken = true
+		s.softBrokenBy[g.token] = bytes.Clone(by)
+	}
+}
+
+func (s *store) softBreakChange(g *grant) Change {
+	return Change{Kind: GrantRevoked, Key: s.keyOfGrant(g), Token: g.token, Owner: s.softBrokenBy[g.token]}
+}
