@@ -24,8 +24,8 @@ type Ending struct {
 // not call the shard, nor keep its argument or the bytes in that.
 func (s *Shard) OnEnd(f func(*Ending)) { s.onEnd = f }
 
-// report calls onEnd for a grant that ends here and now.
-func (s *Shard) report(g *grant, how EndKind, finished bool, by []byte) {
+// reportEnd calls onEnd for a grant that ends here and now.
+func (s *Shard) reportEnd(g *grant, how EndKind, finished bool, by []byte) {
 	s.reportAt(g, how, finished, by, s.now, false)
 }
 
@@ -37,14 +37,21 @@ func (s *Shard) reportApplied(g *grant, how EndKind, finished bool, by []byte, c
 }
 
 func (s *Shard) reportAt(g *grant, how EndKind, finished bool, by []byte, at Time, copied bool) {
-	if s.onEnd == nil || g.record && how != Broken { // a record was reported when it became one
+	if s.onEnd == nil {
 		return
 	}
-	lock, extras, e := s.lockOf(g), s.extrasOf(g), &s.ending
-	e.Key, e.Hash, e.Token = s.key(lock), lock.hash, g.token
-	e.Owner, e.Value, e.Waited = s.ownerOfGrant(g), extras.value, extras.waited
-	e.Since, e.Renewed, e.Until = g.since, g.since, max(g.since, at)
-	e.How, e.Finished, e.By, e.Copied = how, finished, by, copied
+	if g.record && how != Broken {
+		return // it was reported when it became a record
+	}
+	lock, extras := s.lockOf(g), s.extrasOf(g)
+	e := &s.ending // on the stack, it would escape to onEnd
+	e.Key, e.Hash = s.key(lock), lock.hash
+	e.Token, e.Owner = g.token, s.ownerOfGrant(g)
+	e.Value, e.Waited = extras.value, extras.waited
+	e.Since, e.Until = g.since, max(g.since, at)
+	e.How, e.By = how, by
+	e.Finished, e.Copied = finished, copied
+	e.Renewed = g.since
 	if how == Expired && g.holder != 0 { // else another node has last set the lease
 		e.Renewed = max(g.since, s.now-Time(second(s.now)-g.updatedAt+1)*Time(time.Second))
 	}
@@ -61,8 +68,8 @@ func (s *Shard) reportLost(c *Change) {
 	}
 }
 
-// ended returns the change that ends a grant.
-func (s *Shard) ended(key []byte, token uint64, how EndKind, by []byte) Change {
+// endChange returns the change that ends a grant.
+func (s *Shard) endChange(key []byte, token uint64, how EndKind, by []byte) Change {
 	c := Change{Kind: GrantEnded, Key: key, Token: token, Expired: how == Expired || how == EndedByMerge}
 	if s.sharesOwners && how != Expired {
 		c.How, c.Owner = how, by

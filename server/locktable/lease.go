@@ -213,9 +213,9 @@ func (s *Shard) endGrant(g *grant, how EndKind, by []byte) {
 	}
 	s.stats.end(counts, time.Duration(s.now-g.since), s.inherited(g) || g.record)
 	if s.cfg.Record {
-		s.changes = append(s.changes, s.ended(s.key(lock), g.token, how, by))
+		s.changes = append(s.changes, s.endChange(s.key(lock), g.token, how, by))
 	}
-	s.report(g, how, false, by)
+	s.reportEnd(g, how, false, by)
 	s.finishGrant(g, how == Expired)
 	if lock.queue == 0 {
 		return

@@ -32,7 +32,7 @@ const (
 )
 
 func (a *leaseItem) before(b *leaseItem) bool {
-	return a.deadline < b.deadline || a.deadline == b.deadline && a.seq < b.seq
+	return a.deadline < b.deadline || (a.deadline == b.deadline && a.seq < b.seq)
 }
 
 func (h *leaseHeap) len() int { return h.n }

@@ -203,7 +203,7 @@ func (s *Shard) EndMerge(now Time) (lost int) {
 // endByMerge ends a grant of this side.
 func (s *Shard) endByMerge(g *grant) {
 	s.stats.Ended[EndedByMerge]++
-	s.applyAndRecord(new(s.ended(bytes.Clone(s.keyOfGrant(g)), g.token, EndedByMerge, nil)))
+	s.applyAndRecord(new(s.endChange(bytes.Clone(s.keyOfGrant(g)), g.token, EndedByMerge, nil)))
 }
 
 // mergeShares decides between the holders of a key on both sides. In the order of their

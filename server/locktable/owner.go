@@ -88,7 +88,8 @@ func (s *Shard) EndForbidden(now Time, allowed func(o *Owner, key []byte, watch 
 	var keys [][]byte
 	for _, it := range s.waiters.items {
 		if r := it.v; r.state == queued && !allowed(r.owner, s.key(r.lock), false) {
-			ending, keys = append(ending, r), append(keys, bytes.Clone(s.key(r.lock)))
+			ending = append(ending, r)
+			keys = append(keys, bytes.Clone(s.key(r.lock)))
 		}
 	}
 	// All leave first, so that none of them is granted below.

@@ -41,7 +41,7 @@ func (s *Shard) FinishAs(now Time, k Keeper, key []byte, token uint64, lease tim
 	lease = time.Duration(deadline - s.now).Truncate(time.Millisecond)
 	s.setDeadline(g, deadline)
 	s.setValueOfGrant(g, value)
-	s.report(g, Released, true, nil)
+	s.reportEnd(g, Released, true, nil)
 	g.record = true
 	g.notify(k.Session)
 	if s.cfg.Record {

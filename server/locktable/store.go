@@ -141,7 +141,8 @@ func (s *store) setID(r *request, id *requestID) {
 func (s *store) setIDOfGrant(g *grant, ref grantRef, id *requestID) {
 	if id != nil {
 		s.unlink(id)
-		g.id, id.to, id.belongsTo = id.ref, slab.Ref(ref), aGrant
+		g.id = id.ref
+		id.to, id.belongsTo = slab.Ref(ref), aGrant
 	}
 }
 

@@ -63,7 +63,7 @@ func TestLeaseHeap(t *testing.T) {
 			deadline = Time(step) // as leases mostly do: the newest end last
 		}
 		switch n := random.IntN(8); {
-		case len(all) == 0 || n < 5 && len(all) < size:
+		case len(all) == 0, n < 5 && len(all) < size:
 			ref, g := s.furtherGrants.New()
 			g.token = uint64(step)
 			it := leaseItem{deadline, uint32(step), grantRef(ref) | further}

@@ -49,5 +49,6 @@ func (s *Shard) clearTermsOfGrant(g *grant) {
 }
 
 func (s *Shard) setTermsOfChange(c *Change, t terms) {
-	c.Share, c.Value, c.Owner = t.share, t.value, s.labelOf(t.owner)
+	c.Share, c.Value = t.share, t.value
+	c.Owner = s.labelOf(t.owner)
 }

@@ -44,7 +44,8 @@ func (s *store) setExtras(g *grant, value string, waited time.Duration) {
 	recent := s.recentExtrasWith(value, waited)
 	if *recent == 0 || s.extras.At(*recent).value != value || s.extras.At(*recent).waited != waited {
 		ref, extras := s.extras.New()
-		*recent, extras.value, extras.waited = ref, value, waited
+		extras.value, extras.waited = value, waited
+		*recent = ref
 	}
 	g.extras = *recent
 	s.extras.At(g.extras).uses++

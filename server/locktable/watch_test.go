@@ -33,7 +33,8 @@ func TestWatchers(t *testing.T) {
 		changed bool
 	}
 	rapid.Check(t, func(t *rapid.T) {
-		s, now, tag := valueShard(0), Time(0), uint64(0)
+		s := valueShard(0)
+		now, tag := Time(0), uint64(0)
 		var waiting []*pending
 		key := func() []byte { return []byte(rapid.SampledFrom(allKeys[:2]).Draw(t, "key")) }
 		session := func() Session { return Session(rapid.IntRange(1, 3).Draw(t, "session")) }
@@ -191,7 +192,8 @@ func TestSizes(t *testing.T) {
 func TestAMergeReportsWhatIsLost(t *testing.T) {
 	for _, share := range []uint16{0, 2} {
 		for _, ourTokens := range []uint64{0, 200} {
-			key, ours, theirs := []byte("k"), valueShard(ourTokens), valueShard(100)
+			key := []byte("k")
+			ours, theirs := valueShard(ourTokens), valueShard(100)
 			var lost []Ending
 			ours.OnEnd(func(e *Ending) { lost = append(lost, *e) })
 			for s, share := range map[*Shard]uint16{ours: 0, theirs: share} {
