@@ -154,7 +154,7 @@ var patches = map[mutant]patch{
 			`case g != nil && (!g.record || mutated) &&`},
 	}},
 	exitForgotten: {"", []edit{
-		{"internal/admit/exit.go",
+		{"internal/admit/lifeline.go",
 			`now-e.At < locktable.Time(RememberExits)`,
 			`now-e.At < locktable.Time(RememberExits) && !mutated`},
 	}},

@@ -10,26 +10,6 @@ import (
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// want checks the codes of the answers that a line causes at once.
-func (g *rig) want(session locktable.Session, line, want string) {
-	g.t.Helper()
-	g.ask(session, line)
-	g.wantAnswers(line, want)
-}
-
-func (g *rig) wantAnswers(after, want string) {
-	g.t.Helper()
-	var codes []string
-	for _, answer := range g.answers {
-		code, _, _ := strings.Cut(answer, " ")
-		codes = append(codes, code)
-	}
-	if got := strings.Join(codes, " "); got != want {
-		g.t.Errorf("after %s: %q, want %q", after, got, want)
-	}
-	g.answers = nil
-}
-
 func (g *rig) wantNothingDeferred() {
 	g.t.Helper()
 	d, counted := &g.deferrals, g.node.Accounts.Named("a").Deferred.Load()

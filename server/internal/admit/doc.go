@@ -16,13 +16,15 @@
 // The files:
 //
 //   - request.go: the order of the rules, for each kind of request
-//   - mode.go: what each mode of the node allows
+//   - refusal.go: permanent and transient refusals, and their texts
+//   - mode.go: what each mode of the node allows, and how long a request is held
 //   - version.go: what the cluster version allows
-//   - account.go: the permissions and quotas of accounts
+//   - account.go: the permissions of accounts
+//   - quota.go: an account's max-held and max-waiting
+//   - maxhold.go: an account's max-hold and max-lease
 //   - limits.go: the limits of the node, its memory and its disk
 //   - deferred.go: acquires that wait for a place behind an older acquire of their connection
-//   - exit.go: clients whose processes have ended
-//   - resumed.go: the locks that such a client has resumed
-//   - indirect.go: the ties of clients that were seen behind a proxy
-//   - reason.go: the texts of refusals
+//   - softbreak.go: the break that waits for the holder
+//   - lifeline.go: which connections may be lifelines, and what the exit of their process frees
+//   - resumed.go: the locks that such a process has resumed
 package admit

@@ -71,15 +71,6 @@ func (m *ByMode) Break(now locktable.Time, key []byte, token uint64, by string) 
 	return holder, next, true
 }
 
-// Revoke is Break for a soft break; see [locktable.Shard.Revoke]. The caller has asked [Shard.CanRevoke].
-func (m *ByMode) Revoke(now locktable.Time, key []byte, token uint64, by string) (holder, next uint64, ok bool) {
-	if m.Mode != contract.Serve {
-		return 0, 0, false
-	}
-	holder, next = m.Table.Revoke(now, key, token, by)
-	return holder, next, true
-}
-
 // SetMode changes the mode, and answers waiting clients if they can't be granted their keys in the new
 // one.
 func (m *ByMode) SetMode(now locktable.Time, mode contract.Mode) {
@@ -108,4 +99,43 @@ func (m *ByMode) Next() locktable.Time {
 		return locktable.Never
 	}
 	return m.Table.Next()
+}
+
+// SetMode is that of ByMode. It first does what had to wait for the end of the mode Freeze.
+func (s *Shard) SetMode(now locktable.Time, mode contract.Mode, deliver func()) {
+	if s.rulesUnchecked && mode != contract.Freeze {
+		s.endForbidden(now)
+		deliver()
+	}
+	if mode == contract.Serve && s.Mode != contract.Serve {
+		s.agreeBy = now + locktable.Time(agreeWithin)
+	}
+	s.ByMode.SetMode(now, mode)
+	if mode == contract.Serve {
+		s.repeatExits(now, deliver)
+	}
+	s.deferrals.markAllDue()
+}
+
+// HoldUntil returns until when the request waits at its connection, and all later lines with it, so that
+// their answers keep their order. A time that has passed means that it is admitted now. The answer may
+// change with each SetMode and NoteVersion.
+func (s *Shard) HoldUntil(r *Request) locktable.Time {
+	if s.Mode == contract.Serve && s.values == offered {
+		return r.Read
+	}
+	until := r.Read + locktable.Time(s.node.HoldFor)
+	if r.Op == protocol.OpAcquire && r.Wait > 0 {
+		until = min(until, r.Read+locktable.Time(r.Wait))
+	}
+	switch values := s.supportOf(r); {
+	case values == lacking:
+	case s.Undecided():
+		return until
+	case values == unknown && s.Mode == contract.Serve:
+		// A node that is down may stay so for hours. Holding every request for it would delay the
+		// renewals behind them.
+		return min(until, s.agreeBy)
+	}
+	return r.Read
 }

@@ -28,12 +28,13 @@ type Shard struct {
 	ByMode
 	node *Node
 
-	values    support        // as of the last NoteVersion
-	marks     support        // likewise
-	agreeBy   locktable.Time // see HoldUntil
-	rulesDue  bool           // the rules of the accounts have changed, and the waiters were not checked yet
-	published published
-	deferrals deferrals
+	values         support        // as of the last NoteVersion
+	lifelines      support        // likewise
+	softBreaks     support        // likewise
+	agreeBy        locktable.Time // see HoldUntil
+	rulesUnchecked bool           // the rules of the accounts have changed, and the waiters were not checked yet
+	published      published
+	deferrals      deferrals
 }
 
 // NewShard returns the admission to a shard of this node, in the mode Serve.
@@ -43,50 +44,11 @@ func (n *Node) NewShard(table *locktable.Shard) *Shard {
 	return s
 }
 
-// SetMode is that of ByMode. It first does what had to wait for the end of the mode Freeze.
-func (s *Shard) SetMode(now locktable.Time, mode contract.Mode, deliver func()) {
-	if s.rulesDue && mode != contract.Freeze {
-		s.endForbidden(now)
-		deliver()
-	}
-	if mode == contract.Serve && s.Mode != contract.Serve {
-		s.agreeBy = now + locktable.Time(agreeWithin)
-	}
-	s.ByMode.SetMode(now, mode)
-	if mode == contract.Serve {
-		s.repeatExits(now, deliver)
-	}
-	s.deferrals.markAllDue()
-}
-
-// HoldUntil returns until when the request waits at its connection, and all later lines with it, so that
-// their answers keep their order. A time that has passed means that it is admitted now. The answer may
-// change with each SetMode and NoteVersion.
-func (s *Shard) HoldUntil(r *Request) locktable.Time {
-	if s.Mode == contract.Serve && s.values == offered {
-		return r.Read
-	}
-	until := r.Read + locktable.Time(s.node.HoldFor)
-	if r.Op == protocol.OpAcquire && r.Wait > 0 {
-		until = min(until, r.Read+locktable.Time(r.Wait))
-	}
-	switch values := s.supportOf(r); {
-	case values == lacking:
-	case s.Undecided():
-		return until
-	case values == unknown && s.Mode == contract.Serve:
-		// A node that is down may stay so for hours. Holding every request for it would delay the
-		// renewals behind them.
-		return min(until, s.agreeBy)
-	}
-	return r.Read
-}
-
 // Acquire admits an acquire, defers it or refuses it; its answer is an effect of the table. It reports false if the
 // client is to be redirected: then the table has no effect, and no other answer of the session is pending
 // either.
 func (s *Shard) Acquire(now locktable.Time, r *Request) (ok bool) {
-	if len(s.deferrals.byNonce) > 0 && s.lasting(r, r.rules()) == 0 {
+	if len(s.deferrals.byNonce) > 0 && s.permanentRefusal(r, r.rules()) == 0 {
 		s.deferrals.settleNonce(r, locktable.Refused, protocol.CodeSuperseded)
 	}
 	result := isDeferred
@@ -121,7 +83,7 @@ const (
 
 func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 	rules := r.rules()
-	code, wait := s.lasting(r, rules), r.Wait
+	code, wait := s.permanentRefusal(r, rules), r.Wait
 	if code != 0 {
 		return s.answer(now, r, plain, locktable.Refused, code)
 	}
@@ -137,7 +99,7 @@ func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 	if s.Mode == contract.Redirect {
 		return isRedirected
 	}
-	code, why := s.passing(r)
+	code, why := s.transientRefusal(r)
 	if code != 0 {
 		return s.answer(now, r, why, locktable.Refused, code)
 	}
@@ -161,12 +123,12 @@ func (s *Shard) answer(now locktable.Time, r *Request, why reason, kind locktabl
 // is to be redirected, as Acquire does.
 func (s *Shard) Watch(now locktable.Time, r *Request) (ok bool) {
 	rules := r.rules()
-	code, why := s.lasting(r, rules), plain
+	code, why := s.permanentRefusal(r, rules), plain
 	if code == 0 && s.Mode == contract.Redirect {
 		return false
 	}
 	if code == 0 {
-		code, why = s.passing(r)
+		code, why = s.transientRefusal(r)
 	}
 	if code != 0 {
 		s.Table.RefuseWatch(now, r.Session, why.tag(r.Tag), r.Key, code)
@@ -188,51 +150,25 @@ type Changed struct {
 // Change does what a release, keep, cancel, finish or untie asks for. No quota and no limit keeps these from their effect.
 func (s *Shard) Change(now locktable.Time, r *Request) Changed {
 	rules := r.rules()
-	code := s.lasting(r, rules)
+	code := s.permanentRefusal(r, rules)
 	switch {
 	case code != 0:
 		return Changed{Code: code}
 	case s.Mode == contract.Redirect:
 		return Changed{Moved: true}
 	case s.supportOf(r) == unknown:
-		code, why := s.passing(r)
+		code, why := s.transientRefusal(r)
 		return Changed{Code: code, Tag: why.tag(r.Tag)}
 	}
-	isEarly := r.Op == protocol.OpCancel && s.isBarrierBehindDeferred(r)
-	who := locktable.Keeper{Session: r.Session, Unties: s.marks == offered, Owner: r.Owner}
-	if rules != nil {
-		who.MaxLease, who.MaxHold = rules.MaxLease.Truncate(time.Millisecond), rules.MaxHold
-	}
-	lease, code := s.apply(now, who, &r.Request)
+	isEarlyBarrier := r.Op == protocol.OpCancel && s.isBarrierBehindDeferred(r)
+	lease, code := s.apply(now, s.keeperOf(r, rules), &r.Request)
 	if r.Op == protocol.OpCancel && code == 0 {
 		s.deferrals.settleNonce(r, locktable.TimedOut, 0)
-		if isEarly {
+		if isEarlyBarrier {
 			code = protocol.CodeQueueFull
 		}
 	}
 	return Changed{Code: code, Lease: lease}
-}
-
-// lasting returns the code of a refusal that every node would give, also later. It is 0 if there is none.
-func (s *Shard) lasting(r *Request, rules *accounts.Rules) protocol.Code {
-	switch lacks := s.supportOf(r) == lacking; {
-	case lacks && r.Op == protocol.OpAcquire:
-		return protocol.CodeBadRequest
-	case lacks:
-		return protocol.CodeUnknownOp
-	case r.Account != nil && !rules.Allows(r.Key, r.Op == protocol.OpWho):
-		return protocol.CodeForbidden
-	}
-	return 0
-}
-
-// passing returns the code of a refusal that holds for this node at the moment. It is 0 if there is none.
-func (s *Shard) passing(r *Request) (protocol.Code, reason) {
-	code := s.Refusal()
-	if code == 0 && s.supportOf(r) == unknown {
-		return protocol.CodeNoActive, awaitsVersion
-	}
-	return code, plain
 }
 
 func unescaped(value []byte) string {

@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"unicode/utf8"
 
-	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -17,27 +16,27 @@ type Claim struct {
 	grant locktable.TiedGrant
 }
 
-const claimMark = "#resumed-"
+const claimInfix = "#resumed-"
 
-// claimKeyTop leaves room for the suffix with the longest token.
-const claimKeyTop = 226
+// maxKeyInClaim leaves room for the suffix with the longest token.
+const maxKeyInClaim = 226
 
 // ClaimKey returns the key of a lock's claim.
 func ClaimKey(key []byte, token uint64) []byte {
-	end := min(len(key), claimKeyTop)
+	end := min(len(key), maxKeyInClaim)
 	for end > 0 && end < len(key) && !utf8.RuneStart(key[end]) {
 		end--
 	}
-	return fmt.Appendf(nil, "%s%s%d", key[:end], claimMark, token)
+	return fmt.Appendf(nil, "%s%s%d", key[:end], claimInfix, token)
 }
 
 // parseClaim returns the lock that a key claims. The token is 0 for any other key.
 func parseClaim(claim []byte) (key []byte, token uint64) {
-	at := bytes.LastIndex(claim, []byte(claimMark))
+	at := bytes.LastIndex(claim, []byte(claimInfix))
 	if at < 1 {
 		return nil, 0
 	}
-	digits := string(claim[at+len(claimMark):])
+	digits := string(claim[at+len(claimInfix):])
 	token, err := strconv.ParseUint(digits, 10, 64)
 	if err != nil || digits[0] == '0' {
 		return nil, 0
@@ -64,14 +63,12 @@ func (s *Shard) ClaimsOf(e Exit) []Claim {
 // that has shortened its lease. The caller has locked both shards: once the claim has ended, the
 // lock may belong to the next process.
 func (s *Shard) ExitResumed(now locktable.Time, e Exit, c Claim, ofClaim *Shard) bool {
-	if !s.heedsExits() || !ofClaim.heedsExits() {
+	if !s.appliesExits() || !ofClaim.appliesExits() {
 		return false
 	}
 	ended := ofClaim.Table.TiedOwner(now, c.grant)
-	if ended == nil || !e.applies(ended, c.grant.Key) || !e.applies(ended, c.Key) {
+	if ended == nil || !e.mayEnd(ended, c.grant.Key) || !e.mayEnd(ended, c.Key) {
 		return false
 	}
 	return s.Table.ExitResumed(now, c.Key, c.Token, ended, e.At+locktable.Time(e.Delay))
 }
-
-func (s *Shard) heedsExits() bool { return s.Mode == contract.Serve && s.marks == offered }

@@ -122,7 +122,7 @@ func FuzzParseClaim(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, claim []byte) {
 		key, token := parseClaim(claim)
-		if token != 0 && len(key) <= claimKeyTop && string(ClaimKey(key, token)) != string(claim) {
+		if token != 0 && len(key) <= maxKeyInClaim && string(ClaimKey(key, token)) != string(claim) {
 			t.Errorf("%q is taken for the claim of %q with the token %d", claim, key, token)
 		}
 	})

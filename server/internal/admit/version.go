@@ -82,7 +82,9 @@ func (n *Node) support(version int) support {
 
 // NoteVersion makes the shard follow the cluster version of its node.
 func (s *Shard) NoteVersion() {
-	s.values, s.marks = s.node.support(versions.Values), s.node.support(versions.Marks)
+	s.values = s.node.support(versions.Values)
+	s.lifelines = s.node.support(versions.Marks)
+	s.softBreaks = s.node.support(versions.Marks)
 	if s.values == offered {
 		s.Table.ShareOwners()
 	}
@@ -94,10 +96,7 @@ func (s *Shard) supportOf(r *Request) support {
 		return s.values
 	}
 	if r.Op == protocol.OpUntie {
-		return s.marks
+		return s.lifelines
 	}
 	return offered
 }
-
-// CanRevoke reports whether all nodes can follow a soft break.
-func (s *Shard) CanRevoke() bool { return s.marks == offered }

@@ -7,6 +7,30 @@ import (
 	"github.com/stile-lock/stile/server/internal/accounts"
 )
 
+// permanentRefusal returns the code of a refusal that every node would give, also later. It is 0 if
+// there is none. It comes before the node's mode, as a redirect or a retry would end in the same answer.
+func (s *Shard) permanentRefusal(r *Request, rules *accounts.Rules) protocol.Code {
+	switch lacks := s.supportOf(r) == lacking; {
+	case lacks && r.Op == protocol.OpAcquire:
+		return protocol.CodeBadRequest
+	case lacks:
+		return protocol.CodeUnknownOp
+	case r.Account != nil && !rules.Allows(r.Key, r.Op == protocol.OpWho):
+		return protocol.CodeForbidden
+	}
+	return 0
+}
+
+// transientRefusal returns the code of a refusal that holds for this node at the moment. It is 0 if
+// there is none.
+func (s *Shard) transientRefusal(r *Request) (protocol.Code, reason) {
+	code := s.Refusal()
+	if code == 0 && s.supportOf(r) == unknown {
+		return protocol.CodeNoActive, awaitsVersion
+	}
+	return code, plain
+}
+
 // reason tells apart refusals with the same code. The lock table may keep an answer until those to
 // earlier requests are sent, so the reason travels with it, in the highest bits of its tag.
 type reason uint64

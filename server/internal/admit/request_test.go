@@ -1,0 +1,103 @@
+package admit
+
+import (
+	"math/rand/v2"
+	"strings"
+	"testing"
+
+	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/contract"
+	"github.com/stile-lock/stile/server/internal/versions"
+)
+
+// circumstances are all that can stand against a request.
+type circumstances struct {
+	line                  string
+	mode                  contract.Mode
+	values                support
+	atMaxHeld, atQuota    bool
+	diskFull, memoryFull  bool
+	forbidden, needsValue bool
+}
+
+// want applies the rules in the order of the package's documentation.
+func (c circumstances) want() string {
+	op, full := protocol.Op(c.line[0]), c.diskFull || c.memoryFull
+	changes := op != protocol.OpAcquire && op != protocol.OpWho
+	waits := strings.Contains(c.line, "held")
+	switch {
+	case c.needsValue && c.values == lacking && op == protocol.OpAcquire:
+		return "bad-request"
+	case c.needsValue && c.values == lacking:
+		return "unknown-op"
+	case c.forbidden:
+		return "forbidden account a has no right"
+	case c.mode == contract.Redirect:
+		return "moved"
+	case c.mode == contract.Ending && (!changes || c.needsValue && c.values == unknown):
+		return "stopping"
+	case c.mode != contract.Serve && c.mode != contract.Ending:
+		return "no-active"
+	case c.needsValue && c.values == unknown:
+		return "no-active the nodes have not agreed"
+	case changes:
+		return "granted"
+	case op == protocol.OpWho && c.memoryFull:
+		return "queue-full"
+	case op == protocol.OpWho:
+		return ""
+	case c.atQuota:
+		return "over-quota account a holds max-held (1)"
+	case waits && c.diskFull:
+		return "queue-full the disk of the active node is too full, as other files fill it"
+	case waits && full:
+		return "queue-full"
+	case waits:
+		return ""
+	case c.diskFull:
+		return "no-room the disk of the active node is too full, as other files fill it"
+	case full || c.atMaxHeld:
+		return "no-room too many locks"
+	}
+	return "granted"
+}
+
+func TestTheRulesApplyInTheirOrder(t *testing.T) {
+	rng := rand.New(rand.NewPCG(4, 2))
+	sometimes := func() bool { return rng.IntN(4) == 0 }
+	lines := []string{"A kfree 0 30", "A kfree 0 30 =v", "A kheld 0 30", "W kheld 1 0", "K kheld 1 30", "R kheld 1", "F kheld 1 30 =v"}
+	seen := map[string]bool{}
+	for range 3000 {
+		c := circumstances{
+			line: lines[rng.IntN(len(lines))], mode: contract.Serve, values: support(rng.IntN(3)),
+			atMaxHeld: sometimes(), atQuota: sometimes(), diskFull: sometimes(), memoryFull: sometimes(), forbidden: sometimes(),
+		}
+		c.needsValue = c.line[0] == 'W' || strings.Contains(c.line, "=")
+		if rng.IntN(2) == 0 {
+			c.mode = contract.Mode(rng.IntN(6))
+		}
+		g := newRig(t, map[bool]string{true: ", max-held: 1"}[c.atQuota])
+		g.ask(1, "A kheld 0 30")
+		if c.forbidden {
+			g.setAccounts("keys: other")
+		}
+		if c.atMaxHeld {
+			g.node.MaxHeld = 1
+		}
+		if c.values == lacking {
+			g.node.Introduce(1, versions.Agreed)
+		}
+		g.setVersion(map[support]int{offered: versions.Values, unknown: versions.Oldest, lacking: versions.Agreed}[c.values])
+		g.node.SetDiskFull(c.diskFull, "other files")
+		g.node.MemoryFull.Store(c.memoryFull)
+		g.setMode(c.mode)
+		got, want := g.ask(2, c.line), c.want()
+		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+			t.Fatalf("%+v: the answer is %q, want %q", c, got, want)
+		}
+		seen[want] = true
+	}
+	if len(seen) != 14 {
+		t.Errorf("only these answers were tried: %v", seen)
+	}
+}

@@ -1,0 +1,32 @@
+package admit
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/server/locktable"
+)
+
+func TestASoftBreakWaitsForTheHolder(t *testing.T) {
+	for name, end := range map[string]func(*rig){
+		"release": func(g *rig) { g.want(1, "R k 1", "granted granted") },
+		"lease":   func(g *rig) { g.pass(30 * time.Second); g.wantAnswers("the lease", "granted") },
+	} {
+		g, ended := newestRig(t, ""), ""
+		g.Table.OnEnd(func(e *locktable.Ending) { ended += e.How.String() + " by " + string(e.By) })
+		g.want(1, "A k 0 30", "granted")
+		g.want(2, "A k 0 30", "")
+		g.Revoke(g.now, []byte("k"), 1, "ann")
+		g.Revoke(g.now, []byte("k"), 1, "bob")
+		g.want(1, "K k 1 60", "not-held")
+		g.wantLeft("k", 30)
+		end(g)
+		g.want(2, "K k 2 60", "granted")
+		if ended != "broken by ann" {
+			t.Errorf("%s: the grant has ended as %q", name, ended)
+		}
+		g.want(2, "F k 2 60 =done", "granted")
+		g.Revoke(g.now, []byte("k"), 2, "ann")
+		g.want(1, "W k", "not-held")
+	}
+}
