@@ -19,7 +19,8 @@ func (r *Request) rules() *accounts.Rules {
 
 // InTheWay is that of the lock table, as far as this node knows the holder and the account, which may be nil, may see it.
 func (s *Shard) InTheWay(a *accounts.Account, key []byte) (token uint64, h protocol.Holding) {
-	if s.Mode != contract.Serve || a != nil && !a.Rules().Allows(key, true) {
+	forbidden := a != nil && !a.Rules().Allows(key, true)
+	if s.Mode != contract.Serve || forbidden {
 		return 0, h
 	}
 	return s.Table.InTheWay(key)

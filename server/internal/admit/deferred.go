@@ -53,8 +53,15 @@ func (d *deferrals) backlogOf(session locktable.Session, key []byte) *backlog {
 
 func (d *deferrals) markDue(b *backlog) {
 	if b != nil && !b.due {
-		b.due, d.due = true, append(d.due, b)
+		b.due = true
+		d.due = append(d.due, b)
 	}
+}
+
+func (d *deferrals) removeFirstDue() {
+	d.due[0].due = false
+	d.due[0] = nil
+	d.due = d.due[1:]
 }
 
 // add copies the request to the end of its backlog. The code is that of a malformed request, or 0.
@@ -65,7 +72,10 @@ func (d *deferrals) add(r *Request, code protocol.Code) {
 		b = d.newBacklog(r)
 	}
 	q := &deferred{Request: *r}
-	q.Key, q.Nonce, q.Value, q.Name, q.Secret = b.key, bytes.Clone(r.Nonce), bytes.Clone(r.Value), nil, nil
+	// The fields of r point into the connection's read buffer, which the next lines overwrite.
+	q.Key = b.key
+	q.Nonce, q.Value = bytes.Clone(r.Nonce), bytes.Clone(r.Value)
+	q.Name, q.Secret = nil, nil
 	b.requests = append(b.requests, q)
 	if code != 0 {
 		q.kind, q.code = locktable.Refused, code
@@ -92,7 +102,8 @@ func (d *deferrals) newBacklog(r *Request) *backlog {
 
 func (d *deferrals) removeFirst(b *backlog) {
 	q := b.requests[0]
-	b.requests[0], b.requests = nil, b.requests[1:]
+	b.requests[0] = nil
+	b.requests = b.requests[1:]
 	d.settle(q, locktable.TimedOut, 0)
 	if q.Account != nil {
 		q.Account.Deferred.Add(-1)
@@ -159,7 +170,7 @@ func (s *Shard) Due() *Request {
 		if len(d.due[0].requests) > 0 {
 			return &d.due[0].requests[0].Request
 		}
-		d.due[0], d.due = nil, d.due[1:]
+		d.removeFirstDue()
 	}
 	return nil
 }
@@ -176,7 +187,7 @@ func (s *Shard) Resume(now locktable.Time) (admitted bool) {
 	}
 	switch s.acquire(now, &q.Request) {
 	case isDeferred:
-		b.due, d.due[0], d.due = false, nil, d.due[1:]
+		d.removeFirstDue()
 		return false
 	case isRedirected:
 		s.answer(now, &q.Request, plain, locktable.Moved, 0)
@@ -199,9 +210,11 @@ func (s *Shard) Drop(now locktable.Time, session locktable.Session) {
 // the session's waiters for the key: only then can the answers behind them leave (SPEC.md 6.4). Closing the
 // connection instead would lose the renewals on it.
 func (s *Shard) limitBacklog(now locktable.Time, r *Request) {
-	b, code := s.deferrals.backlogOf(r.Session, r.Key), protocol.CodeOverQuota
+	b := s.deferrals.backlogOf(r.Session, r.Key)
+	var code protocol.Code
 	switch {
 	case r.farOverMaxWaiting(s.node.MaxBehind) && (b != nil || s.Table.HoldsBack(r.Session, r.Key)):
+		code = protocol.CodeOverQuota
 	case b != nil && len(b.requests) > longBacklog && s.node.MemoryFull.Load():
 		code = protocol.CodeQueueFull
 	default:

@@ -90,7 +90,8 @@ func (n *Node) refusalsOfAcquire(r *Request, rules *accounts.Rules) (unless lock
 // connections that have nothing else pending, so that no client can take them all.
 func (n *Node) refusalsOfWatch(r *Request, rules *accounts.Rules) (unless locktable.Refusals) {
 	free := n.MaxWatchers - n.Watching()
-	hasPlace := free > n.MaxWatchers/10 || free > 0 && r.Pending == 1
+	mayUseReserve := free > 0 && r.Pending == 1
+	hasPlace := free > n.MaxWatchers/10 || mayUseReserve
 	switch {
 	case r.atMaxWaiting(rules):
 		unless.Wait = protocol.CodeOverQuota
@@ -112,7 +113,10 @@ func (n *Node) reserve() int {
 // connections as the node takes, so that no client can leave the others without a place.
 func (n *Node) mayQueue(pending int) bool {
 	free := n.MaxWaiters - int(n.waiting.Load())
-	return free > n.reserve() || free > 0 && pending <= max(1, n.reserve()/n.MaxConnections)
+	if free > n.reserve() {
+		return true
+	}
+	return free > 0 && pending <= max(1, n.reserve()/n.MaxConnections)
 }
 
 // published is what a shard has added to the counts of its node.

@@ -17,7 +17,11 @@ func (r *Request) atMaxWaiting(rules *accounts.Rules) bool {
 // farOverMaxWaiting reports whether the account has so many more acquires without an answer than may wait.
 func (r *Request) farOverMaxWaiting(by int) bool {
 	rules := r.rules()
-	return rules != nil && rules.MaxWaiting > 0 && r.Account.Waiting.Load()+r.Account.Deferred.Load() > rules.MaxWaiting+int64(by)
+	if rules == nil || rules.MaxWaiting <= 0 {
+		return false
+	}
+	unanswered := r.Account.Waiting.Load() + r.Account.Deferred.Load()
+	return unanswered > rules.MaxWaiting+int64(by)
 }
 
 // use is what an account has in a shard.
@@ -31,7 +35,8 @@ func (s *Shard) publishUse() {
 		if number >= len(s.published.use) {
 			s.published.use = append(s.published.use, make([]use, number+1-len(s.published.use))...)
 		}
-		a, is, was := s.node.Accounts.All()[number-1], &s.Table.Uses()[number], &s.published.use[number]
+		a := s.node.Accounts.All()[number-1]
+		is, was := &s.Table.Uses()[number], &s.published.use[number]
 		publish(&a.Held, &was.held, is.Held, 0)
 		publish(&a.Waiting, &was.waiting, is.Waiting, 0)
 	}

@@ -53,14 +53,16 @@ func TagOf(answer uint64) uint64 { return answer & (1<<reasonShift - 1) }
 func (n *Node) Explain(a *accounts.Account, code protocol.Code, tag uint64) string {
 	why := reason(tag >> reasonShift)
 	filler := n.diskFiller.Load()
+	atLimitOfNode := code == protocol.CodeNoRoom || code == protocol.CodeQueueFull
+	concernsAccount := code == protocol.CodeForbidden || code == protocol.CodeOverQuota
 	switch {
-	case (code == protocol.CodeNoRoom || code == protocol.CodeQueueFull) && n.DiskFull.Load() && filler != nil:
+	case atLimitOfNode && n.DiskFull.Load() && filler != nil:
 		return "the disk of the active node is too full, as " + *filler + " fill it: see the problems in stile status"
 	case code == protocol.CodeNoRoom:
 		return "too many locks are held: see the problems in stile status"
 	case code == protocol.CodeNoActive && why == awaitsVersion:
 		return n.explainVersion()
-	case a == nil || code != protocol.CodeForbidden && code != protocol.CodeOverQuota:
+	case a == nil || !concernsAccount:
 		return ""
 	}
 	switch rules := a.Rules(); {

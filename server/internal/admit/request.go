@@ -83,10 +83,10 @@ const (
 
 func (s *Shard) acquire(now locktable.Time, r *Request) outcome {
 	rules := r.rules()
-	code, wait := s.permanentRefusal(r, rules), r.Wait
-	if code != 0 {
+	if code := s.permanentRefusal(r, rules); code != 0 {
 		return s.answer(now, r, plain, locktable.Refused, code)
 	}
+	wait := r.Wait
 	if wait > 0 { // the time for which it was held or deferred counts
 		wait -= time.Duration(now - r.Read)
 		if wait <= 0 {

@@ -25,6 +25,7 @@ func (c circumstances) want() string {
 	op, full := protocol.Op(c.line[0]), c.diskFull || c.memoryFull
 	changes := op != protocol.OpAcquire && op != protocol.OpWho
 	waits := strings.Contains(c.line, "held")
+	awaitsValues := c.needsValue && c.values == unknown
 	switch {
 	case c.needsValue && c.values == lacking && op == protocol.OpAcquire:
 		return "bad-request"
@@ -34,11 +35,11 @@ func (c circumstances) want() string {
 		return "forbidden account a has no right"
 	case c.mode == contract.Redirect:
 		return "moved"
-	case c.mode == contract.Ending && (!changes || c.needsValue && c.values == unknown):
+	case c.mode == contract.Ending && (!changes || awaitsValues):
 		return "stopping"
 	case c.mode != contract.Serve && c.mode != contract.Ending:
 		return "no-active"
-	case c.needsValue && c.values == unknown:
+	case awaitsValues:
 		return "no-active the nodes have not agreed"
 	case changes:
 		return "granted"
@@ -92,7 +93,7 @@ func TestTheRulesApplyInTheirOrder(t *testing.T) {
 		g.node.MemoryFull.Store(c.memoryFull)
 		g.setMode(c.mode)
 		got, want := g.ask(2, c.line), c.want()
-		if !strings.HasPrefix(got, want) || want == "" && got != "" {
+		if !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Fatalf("%+v: the answer is %q, want %q", c, got, want)
 		}
 		seen[want] = true
