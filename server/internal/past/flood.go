@@ -59,7 +59,9 @@ type ringEntry struct {
 func (r *ring) add(key []byte, hash uint32, g *Grant) {
 	i := r.next % ringKeys
 	e := &r.entries[i]
-	r.hashes[i], e.grant, e.keyLen = hash, *g, uint8(copy(e.key[:], key))
+	r.hashes[i] = hash
+	e.grant = *g
+	e.keyLen = uint8(copy(e.key[:], key))
 	r.next++
 }
 

@@ -110,17 +110,20 @@ func (s *set) largest(newcomer group) places {
 		if differ&level == 0 {
 			continue
 		}
-		most, largest, keepsNewcomer := 0, places(0), false
+		most := 0
+		largest, keepsNewcomer := places(0), false
 		for uncounted := left; uncounted != 0; {
 			g := s.groups[uncounted.first()]
-			same, joined := s.matching(g, level)&left, withNewcomer && (g^newcomer)&level == 0
+			same := s.matching(g, level) & left
+			joined := withNewcomer && (g^newcomer)&level == 0
 			uncounted &^= same
 			size := same.count()
 			if joined {
 				size++
 			}
 			if size > most {
-				most, largest, keepsNewcomer = size, same, joined
+				most = size
+				largest, keepsNewcomer = same, joined
 			} else if size == most {
 				largest, keepsNewcomer = largest|same, keepsNewcomer || joined
 			}

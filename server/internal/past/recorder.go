@@ -34,7 +34,11 @@ func (c *Config) Split() bool { return c.split.Load() }
 // uncertain reports whether another node may tell otherwise of an ending. That includes a lease that was not
 // renewed since a split: the other side may have ended it long ago.
 func (c *Config) uncertain(e *locktable.Ending) bool {
-	return c.Split() || e.How == locktable.Expired && !e.Copied && int64(e.Renewed) < c.splitUntil.Load()
+	if c.Split() {
+		return true
+	}
+	expiredHere := e.How == locktable.Expired && !e.Copied
+	return expiredHere && int64(e.Renewed) < c.splitUntil.Load()
 }
 
 // Recorder decides when the end of a grant enters the history and the audit log, for one shard of the lock
@@ -131,7 +135,8 @@ func (r *Recorder) Committed(pos uint64) {
 // Discard forgets the endings that are not committed, as the node is no longer active. If a majority has one
 // of them after all, the node finds it when it reads its log again; see locktable.Change.Own.
 func (r *Recorder) Discard() {
-	r.waiting, r.keys, r.first, r.unplaced = r.waiting[:0], r.keys[:0], 0, 0
+	r.waiting, r.keys = r.waiting[:0], r.keys[:0]
+	r.first, r.unplaced = 0, 0
 	if cap(r.waiting) > maxKept {
 		r.waiting, r.keys = nil, nil
 	}

@@ -1,8 +1,8 @@
-// Package past remembers the latest grants of the latest keys, in a fixed amount of memory. Like the
+// Package past keeps the history: the latest grants of the latest keys, in a fixed amount of memory. Like the
 // lock table it is pure: it does no I/O, reads no clock and starts nothing.
 //
-//   - recorder.go: when the end of a grant counts
-//   - past.go: the memory
+//   - recorder.go: when the end of a grant enters the history and the audit log
+//   - history.go: the memory
 //   - group.go: which key is forgotten for a new one
 //   - flood.go: the keys that come too fast to get a place
 package past
@@ -47,15 +47,18 @@ func (g *Grant) account() int {
 // set makes the grant a copy of what an Ending tells. Field by field is faster than a literal, which the
 // compiler would build elsewhere and then copy.
 func (g *Grant) set(e *locktable.Ending) {
-	g.Token, g.Owner, g.Value, g.By = e.Token, e.Owner, e.Value, ""
+	g.Token, g.Owner = e.Token, e.Owner
+	g.Value, g.Waited = e.Value, e.Waited
+	g.By = ""
 	if len(e.By) > 0 {
 		g.By = string(e.By)
 	}
-	g.Waited, g.Since, g.Until = e.Waited, e.Since, e.Until
-	g.How, g.Finished, g.Copied, g.Uncertain = e.How, e.Finished, e.Copied, false
+	g.Since, g.Until = e.Since, e.Until
+	g.How, g.Finished = e.How, e.Finished
+	g.Copied, g.Uncertain = e.Copied, false
 }
 
-// Table is the past of one shard. The zero value is empty. In the steady state it does not allocate.
+// Table is the history of one shard. The zero value is empty. In the steady state it does not allocate.
 type Table struct {
 	hashes   [sets][ways]uint32 // side by side, so that they stay in the processor's caches
 	arrivals arrivals
@@ -150,7 +153,8 @@ func (p *place) has(g *Grant) bool {
 }
 
 func (p *place) reuse(key []byte) {
-	p.keyLen, p.count, p.next = uint8(copy(p.key[:], key)), 0, 0
+	p.keyLen = uint8(copy(p.key[:], key))
+	p.count, p.next = 0, 0
 }
 
 // Each calls f for the grants of the keys that match.
