@@ -104,7 +104,8 @@ func TestPairHash(t *testing.T) {
 	}
 	// The seeds are independent: fingerprints that collide with one seed do not
 	// collide with another.
-	a, b, met := newPairHash(1), newPairHash(2), 0
+	a, b := newPairHash(1), newPairHash(2)
+	met := 0
 	first := map[uint32]uint64{}
 	for i := range uint64(n) {
 		fp := fingerprint{Lo: i}

@@ -125,7 +125,7 @@ func TestTheLargestGroupLosesItsOldestKey(t *testing.T) {
 		checked++
 		victim := s.victim(all[ways])
 		for i, g := range s.groups {
-			if s.groups[victim] != left[0] || g == left[0] && s.usedAt[i] < s.usedAt[victim] {
+			if s.groups[victim] != left[0] || (g == left[0] && s.usedAt[i] < s.usedAt[victim]) {
 				t.Fatalf("of %x used at %v, the victim is %d, and the largest group %x", all, s.usedAt, victim, left[0])
 			}
 		}

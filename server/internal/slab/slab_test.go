@@ -45,11 +45,12 @@ func checkPages[T any](t *testing.T, p *pages[T]) {
 			t.Fatalf("page %d has the slots %b in use, and %d items", i, pg.used, len(pg.items))
 		}
 		full := pg.used == p.full
-		if full != (p.fullPages[i/64]>>(i%64)&1 != 0) || i < p.firstOpen && !full {
+		if full != (p.fullPages[i/64]>>(i%64)&1 != 0) || (i < p.firstOpen && !full) {
 			t.Fatalf("page %d has the slots %b in use, but is noted otherwise", i, pg.used)
 		}
 	}
-	if len(p.spare) > maxSpare || p.n == 0 && (len(p.all) > keptPages || cap(p.all) > 4*maxSpare) {
+	keepsMany := len(p.all) > keptPages || cap(p.all) > 4*maxSpare
+	if len(p.spare) > maxSpare || (p.n == 0 && keepsMany) {
 		t.Fatalf("%d records have %d pages of %d, and %d spare ones", p.n, len(p.all), cap(p.all), len(p.spare))
 	}
 }
@@ -192,7 +193,7 @@ func TestTexts(t *testing.T) {
 func TestEachLengthGetsTheSmallestWidth(t *testing.T) {
 	for n := range maxWidth + 1 {
 		class := classes[(n+7)/8]
-		if widths[class] < n || class > 0 && widths[class-1] >= n {
+		if widths[class] < n || (class > 0 && widths[class-1] >= n) {
 			t.Errorf("%d bytes get a slot of %d", n, widths[class])
 		}
 	}
@@ -225,7 +226,7 @@ func TestShared(t *testing.T) {
 				}
 				s.Free(r.ref)
 			}
-			if s.Len() > size || n == 2 && s.Len() > 1 {
+			if s.Len() > size || (n == 2 && s.Len() > 1) {
 				t.Fatalf("%d references to %d objects have %d entries", size, n-1, s.Len())
 			}
 		}
