@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -152,4 +153,141 @@ func TestBacklogsAreShortWhileTheMemoryIsFull(t *testing.T) {
 	}
 	g.want(2, "A k 0 30", "queue-full"+strings.Repeat(" queue-full", longBacklog+1))
 	g.wantNothingDeferred()
+}
+
+// deferredByAFullDisk has session 1 hold k with token 1. Each of the sessions has a waiter, and a deferred acquire
+// behind it. The disk has room again.
+func deferredByAFullDisk(t *testing.T, line string, sessions ...locktable.Session) *rig {
+	g := newestRig(t, "")
+	g.want(1, "A k 0 30", "granted")
+	for _, session := range sessions {
+		g.want(session, "A k 0 30", "")
+	}
+	g.node.DiskFull.Store(true)
+	for _, session := range sessions {
+		g.want(session, line, "")
+	}
+	g.node.DiskFull.Store(false)
+	g.wantQueue("k", sessions...)
+	return g
+}
+
+// The rig overwrites each line after its call, as the next read of a connection does.
+func TestADeferredAcquireOutlivesItsLine(t *testing.T) {
+	g := deferredByAFullDisk(t, "A k 0 30 mine =value", 2)
+	g.want(1, "R k 1", "granted granted")
+	g.want(2, "R k 2", "granted granted")
+	value, live := g.Table.Asked([]byte("k"), locktable.MakeNonce([]byte("mine")))
+	if !live || value != "value" {
+		t.Errorf("the nonce is known: %v, with the value %q", live, value)
+	}
+	g.wantNothingDeferred()
+}
+
+func TestBacklogsAreRetriedInTheirOrderAfterAChangeOfMode(t *testing.T) {
+	sessions := []locktable.Session{9, 2, 8, 3, 7, 4, 6, 5, 12, 11, 10}
+	g := deferredByAFullDisk(t, "A k 0 30", sessions...)
+	g.setMode(contract.Freeze)
+	g.wantQueue("k", sessions...)
+	g.setMode(contract.Serve)
+	g.wantQueue("k", slices.Concat(sessions, sessions)...)
+	g.wantNothingDeferred()
+}
+
+func TestALaterAcquireRetriesItsBacklog(t *testing.T) {
+	g := deferredByAFullDisk(t, "A k 0 30", 2)
+	g.want(2, "A k 0 30", "")
+	g.wantQueue("k", 2, 2, 2)
+	g.wantNothingDeferred()
+}
+
+func TestOnlyAnAdmittedRequestEndsADeferredAcquire(t *testing.T) {
+	for name, event := range map[string]func(g *rig){
+		"an acquire of an account without the right": func(g *rig) {
+			r := g.request(3, "A k 0 30 mine")
+			r.Account = g.node.Accounts.Named("b")
+			g.wantFor(r, "forbidden")
+		},
+		"a cancel that the mode refuses": func(g *rig) {
+			g.setMode(contract.Freeze)
+			g.want(3, "C k mine", "no-active")
+			g.setMode(contract.Serve)
+		},
+		"a keep of its connection": func(g *rig) { g.want(2, "K k 1 30", "granted") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			g := deferredByAFullDisk(t, "A k 0 30 mine", 2)
+			event(g)
+			g.want(1, "R k 1", "granted granted")
+			g.want(2, "R k 2", "granted granted")
+		})
+	}
+}
+
+func TestAnAcquireWithoutANonceSupersedesNone(t *testing.T) {
+	g := deferredByAFullDisk(t, "A k 0 30", 2)
+	g.want(3, "A k -1 30", "timed")
+	g.want(1, "R k 1", "granted granted")
+	g.wantQueue("k", 2)
+}
+
+func TestADropEndsTheWaitersBeforeTheDeferredAcquiresToo(t *testing.T) {
+	g := deferredByAFullDisk(t, "A k 0 30", 2, 3)
+	g.Drop(g.now, 2)
+	g.wantQueue("k", 3)
+}
+
+func TestABacklogMayBeLongWithinTheLimits(t *testing.T) {
+	g := newRig(t, "")
+	g.node.MaxBehind = 1 // it counts only beyond a max-waiting
+	g.want(1, "A k 0 30", "granted")
+	g.want(2, "A k 0 30", "")
+	g.node.DiskFull.Store(true)
+	for range 2 * longBacklog {
+		g.want(2, "A k 0 30", "")
+	}
+}
+
+// refuseMalformed checks the answers that a malformed acquire of k causes at once.
+func (g *rig) refuseMalformed(session locktable.Session, want string) {
+	g.t.Helper()
+	g.RefuseAcquire(g.now, g.request(session, "A k 0 0"), protocol.CodeBadRequest)
+	g.deliver()
+	g.wantAnswers("a malformed acquire", want)
+}
+
+func TestMalformedAcquiresCountTowardsTheBacklog(t *testing.T) {
+	g := behindAWaiter(t)
+	g.node.MaxBehind = 3
+	g.refuseMalformed(3, "bad-request")
+	g.refuseMalformed(2, "")
+	g.refuseMalformed(2, "over-quota over-quota over-quota bad-request bad-request")
+	g.wantNothingDeferred()
+}
+
+func TestTheLimitOfBacklogsSparesAWaiterThatHoldsNothingBack(t *testing.T) {
+	g := behindAWaiter(t)
+	g.node.MaxBehind = 1
+	// It takes over the place of session 2, whose deferred acquires then meet the quota.
+	g.want(3, "A k 0 30 n0", "superseded over-quota over-quota")
+	g.wantQueue("k", 3)
+}
+
+func TestTheLimitOfBacklogsLeavesAFrozenTableAlone(t *testing.T) {
+	g := behindAWaiter(t)
+	g.node.MaxBehind = 1
+	g.setMode(contract.Freeze)
+	g.want(2, "A k 0 30", "")
+	g.wantQueue("k", 2)
+}
+
+// Otherwise the work after a pause would grow with the square of a backlog's length.
+func TestABacklogIsDueOnlyOnce(t *testing.T) {
+	g := behindAWaiter(t)
+	g.setMode(contract.Hold)
+	g.want(2, "A k 0 30", "")
+	g.want(2, "A k 0 30", "")
+	if n := len(g.deferrals.due); n != 1 {
+		t.Errorf("the backlog is to be retried %d times", n)
+	}
 }

@@ -2,6 +2,7 @@ package admit
 
 import (
 	"encoding/binary"
+	"slices"
 	"testing"
 	"time"
 
@@ -97,4 +98,53 @@ func TestAnotherPortSettlesATie(t *testing.T) {
 	if remembered > 2*indirectTies {
 		t.Errorf("%d ties are remembered", remembered)
 	}
+}
+
+func TestAnExitEndsOnlyTheLocksOfItsAccount(t *testing.T) {
+	for account, shortened := range map[string][]string{"a": {"k-a"}, "": {"k-no-account", "k-no-hello"}} {
+		g := newestRig(t, "")
+		g.want(1, "A k-a 0 30 "+tie, "granted")
+		g.wantFor(g.withoutAccount(2, "A k-no-account 0 30 "+tie), "granted")
+		g.wantFor(g.withoutOwner(3, "A k-no-hello 0 30 "+tie), "granted")
+		ofB := g.withoutAccount(4, "A k-b 0 30 "+tie) // a key that both accounts may lock
+		ofB.Owner = g.node.OwnerOf([]byte("b client"))
+		g.wantFor(ofB, "granted")
+
+		g.exit(account)
+		for _, key := range []string{"k-a", "k-b", "k-no-account", "k-no-hello"} {
+			if slices.Contains(shortened, key) {
+				g.wantLeft(key, 2)
+			} else {
+				g.wantLeft(key, 30)
+			}
+		}
+	}
+}
+
+func TestAnExitIsRememberedForTenSeconds(t *testing.T) {
+	for after, left := range map[time.Duration]time.Duration{9 * time.Second: 0, 10 * time.Second: 20} {
+		g := newestRig(t, "")
+		g.pass(time.Hour)
+		g.want(1, "A k 0 30 "+tie, "granted")
+		g.setMode(contract.Freeze)
+		g.exit("a")
+		g.pass(after)
+		g.setMode(contract.Serve)
+		g.wantLeft("k", left)
+	}
+}
+
+func TestEachRememberedExitIsApplied(t *testing.T) {
+	const otherTie = "exit-fedcba9876543210"
+	g := newestRig(t, "")
+	g.want(1, "A k 0 30", "granted")
+	g.want(2, "A k 0 30 "+tie, "")
+	g.want(3, "A k 0 30 "+otherTie, "")
+	g.setMode(contract.Freeze)
+	e := g.exit("a")
+	e.Tie = locktable.Tie([]byte(otherTie))
+	g.node.NoteExit(e)
+	g.setMode(contract.Serve)
+	g.wantAnswers("the handoff", "timed timed")
+	g.exit("a") // the node goes on taking exits
 }

@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -48,6 +49,27 @@ func TestALoweredLimitShortensNoLease(t *testing.T) {
 				t.Errorf("the answer has %v", answered)
 			}
 			g.wantLeft("k", test.left)
+		})
+	}
+}
+
+func TestTheLeaseOfAnAcquireWithinTheQuotas(t *testing.T) {
+	for _, tt := range []struct {
+		quotas, key, rest string
+		left              time.Duration // in seconds
+	}{
+		{", max-lease: 2m", "k", "600", 120},
+		{", max-lease: 2m", "k", "0", 60},
+		{", max-lease: 2m, max-hold: 3m", "k", "600", 120},
+		{", max-lease: 2m, max-hold: 90s", "k", "600", 90},
+		{", max-lease: 2m, max-hold: 90s", "k#max", "600 /0", 120},
+		{", max-hold: 90s", "k#max", "600", 90},
+		{", max-hold: 90s", "k", "600 /0", 90},
+	} {
+		t.Run(fmt.Sprint(tt), func(t *testing.T) {
+			g := newestRig(t, tt.quotas)
+			g.want(1, "A "+tt.key+" 0 "+tt.rest, "granted")
+			g.wantLeft(tt.key, tt.left)
 		})
 	}
 }

@@ -93,6 +93,9 @@ func TestTheRulesApplyInTheirOrder(t *testing.T) {
 		g.node.MemoryFull.Store(c.memoryFull)
 		g.setMode(c.mode)
 		got, want := g.ask(2, c.line), c.want()
+		if strings.Contains(got, "|") {
+			t.Fatalf("%+v: there are several answers: %q", c, got)
+		}
 		if !strings.HasPrefix(got, want) || (want == "" && got != "") {
 			t.Fatalf("%+v: the answer is %q, want %q", c, got, want)
 		}
@@ -100,5 +103,15 @@ func TestTheRulesApplyInTheirOrder(t *testing.T) {
 	}
 	if len(seen) != 14 {
 		t.Errorf("only these answers were tried: %v", seen)
+	}
+}
+
+func TestAValueIsStoredWithoutItsEscapes(t *testing.T) {
+	g := newestRig(t, "")
+	for _, tt := range []struct{ line, want string }{{"A k 0 30 =a~`b", "a b"}, {"F k 1 30 =c~>d", "c~d"}} {
+		g.want(1, tt.line, "granted")
+		if h, _, _ := g.Table.Look([]byte("k"), 0); h.Value != tt.want {
+			t.Errorf("after %s the value is %q, want %q", tt.line, h.Value, tt.want)
+		}
 	}
 }

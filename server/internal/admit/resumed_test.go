@@ -1,6 +1,7 @@
 package admit
 
 import (
+	"bytes"
 	"encoding/json"
 	"os"
 	"strconv"
@@ -8,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -126,4 +128,36 @@ func FuzzParseClaim(f *testing.F) {
 			t.Errorf("%q is taken for the claim of %q with the token %d", claim, key, token)
 		}
 	})
+}
+
+func TestAResumedLockAndItsClaimInTwoShards(t *testing.T) {
+	for name, tt := range map[string]struct {
+		event func(ofLock, ofClaim *rig)
+		left  time.Duration
+	}{
+		"nothing is in the way":          {func(_, _ *rig) {}, 2},
+		"the lock's shard is frozen":     {func(ofLock, _ *rig) { ofLock.setMode(contract.Freeze) }, 30},
+		"the claim's shard is frozen":    {func(_, ofClaim *rig) { ofClaim.setMode(contract.Freeze) }, 30},
+		"the account has lost its right": {func(_, ofClaim *rig) { ofClaim.setAccounts("keys: other") }, 30},
+	} {
+		t.Run(name, func(t *testing.T) {
+			ofLock, ofClaim := newestRig(t, ""), newestRig(t, "")
+			ofLock.as("first", "A k 0 30")
+			ofClaim.as("worker", "A k#resumed-1 0 30 "+tie)
+			ofLock.as("worker", "K k 1 30")
+			tt.event(ofLock, ofClaim)
+			e := Exit{Tie: locktable.Tie([]byte(tie)), Delay: 2 * time.Second, Account: ofClaim.node.Accounts.Named("a")}
+			for _, claim := range ofClaim.ClaimsOf(e) {
+				ofLock.ExitResumed(0, e, claim, ofClaim.Shard)
+			}
+			ofLock.wantLeft("k", tt.left)
+		})
+	}
+}
+
+func TestTheClaimOfALongKeyThatIsNoText(t *testing.T) {
+	key := bytes.Repeat([]byte{0x80}, protocol.MaxKey)
+	if got := string(ClaimKey(key, 7)); got != "#resumed-7" {
+		t.Errorf("the claim is %q", got)
+	}
 }

@@ -1,6 +1,8 @@
 package admit
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -93,7 +95,12 @@ func (g *rig) request(session locktable.Session, line string) *Request {
 
 // ask returns the answers that a line causes at once.
 func (g *rig) ask(session locktable.Session, line string) string {
-	r, moved := g.request(session, line), false
+	return g.send(g.request(session, line))
+}
+
+// send returns the answers that a request causes at once. Like a connection, it then reuses the memory of the line.
+func (g *rig) send(r *Request) string {
+	moved := false
 	g.answers = nil
 	switch r.Op {
 	case protocol.OpAcquire:
@@ -111,7 +118,24 @@ func (g *rig) ask(session locktable.Session, line string) string {
 		g.note(locktable.Moved, 0, 0)
 	}
 	g.deliver()
+	clear(r.Key)
+	clear(r.Nonce)
+	clear(r.Value)
 	return strings.Join(g.answers, "|")
+}
+
+// withoutAccount returns a request of a client that may do everything.
+func (g *rig) withoutAccount(session locktable.Session, line string) *Request {
+	r := g.request(session, line)
+	r.Account, r.Owner = nil, locktable.NewOwner("", 0, "client")
+	return r
+}
+
+// withoutOwner returns a request of a client that has not said hello.
+func (g *rig) withoutOwner(session locktable.Session, line string) *Request {
+	r := g.withoutAccount(session, line)
+	r.Owner = nil
+	return r
 }
 
 func newestRig(t *testing.T, quotas string) *rig {
@@ -152,4 +176,25 @@ func (g *rig) wantAnswers(after, want string) {
 		g.t.Errorf("after %s: %q, want %q", after, got, want)
 	}
 	g.answers = nil
+}
+
+// wantFor is want for a request that differs from those of the rig's connections.
+func (g *rig) wantFor(r *Request, want string) {
+	g.t.Helper()
+	line := fmt.Sprintf("%c %s of session %d", r.Op, r.Key, r.Session)
+	g.send(r)
+	g.wantAnswers(line, want)
+}
+
+// wantQueue checks the sessions of the waiters for a held key.
+func (g *rig) wantQueue(key string, want ...locktable.Session) {
+	g.t.Helper()
+	_, waiters, _ := g.Table.Look([]byte(key), 1000)
+	var got []locktable.Session
+	for _, w := range waiters {
+		got = append(got, w.Session)
+	}
+	if !slices.Equal(got, want) {
+		g.t.Errorf("the sessions %v wait for %s, want %v", got, key, want)
+	}
 }

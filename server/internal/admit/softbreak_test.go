@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -28,5 +29,26 @@ func TestASoftBreakWaitsForTheHolder(t *testing.T) {
 		g.want(2, "F k 2 60 =done", "granted")
 		g.Revoke(g.now, []byte("k"), 2, "ann")
 		g.want(1, "W k", "not-held")
+	}
+}
+
+func TestOnlyANodeThatServesBreaksALock(t *testing.T) {
+	key := []byte("k")
+	for mode := contract.Hold; mode <= contract.Ending; mode++ {
+		g, serves := newestRig(t, ""), mode == contract.Serve
+		g.want(1, "A k 0 30", "granted")
+		g.setMode(mode)
+
+		_, _, ok := g.Revoke(g.now, key, 1, "ann")
+		h, _, _ := g.Table.Look(key, 0)
+		if ok != serves || h.Revoked != serves {
+			t.Errorf("%v: a soft break reports %v, and leaves %+v", mode, ok, h)
+		}
+
+		holder, _, ok := g.Break(g.now, key, 1, "ann")
+		_, _, held := g.Table.Look(key, 0)
+		if ok != serves || (holder == 1) != serves || held == serves {
+			t.Errorf("%v: a break reports %v and the holder %d; the key is held: %v", mode, ok, holder, held)
+		}
 	}
 }
