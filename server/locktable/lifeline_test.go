@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/protocol"
 )
 
 func tieOf(process int) string { return fmt.Sprintf("exit-%016d", process) }
@@ -76,6 +78,108 @@ func TestAnUntieAndASoftBreakSurviveASnapshotAndAMerge(t *testing.T) {
 	for name, table := range map[string]*Shard{"copied": copied, "merged": merged} {
 		if got := string(table.Digest(nil)); strings.Count(got, " untied revoked") != 2 || string(table.softBrokenBy[2]) != "ann" {
 			t.Errorf("the %s table is:\n%s", name, got)
+		}
+	}
+}
+
+// exit reports the exit of process 1, with a delay of 2 s. It returns the number of shortened leases.
+func (x *table) exit(applies func(*Owner, []byte) bool) int {
+	return x.Exit(x.at(), Tie([]byte(tieOf(1))), x.clock+Time(2*sec), applies)
+}
+
+func TestAnExitEndsOnlyWhatItMay(t *testing.T) {
+	x := newTable(t)
+	other := []byte("other")
+	x.take(Acquire{Session: 1, Owner: eve, Nonce: named(tieOf(1) + "a"), Share: 2})
+	x.take(Acquire{Session: 1, Owner: ann, Nonce: named(tieOf(1) + "b"), Key: other})
+	x.ask(Acquire{Session: 2, Owner: ann, Nonce: named(tieOf(1) + "c")})
+	x.ask(Acquire{Session: 3, Owner: eve, Nonce: named(tieOf(1) + "d"), Share: 2})
+	x.ask(Acquire{Session: 4, Owner: ann, Nonce: named(tieOf(1) + "e"), Share: 2})
+
+	wantEqual(t, "shortened leases", x.exit(func(o *Owner, _ []byte) bool { return o == ann }), 1)
+	x.wantReplies("4 timed out", "2 timed out", "3 granted")
+	x.wantLeft(30 * sec)
+	x.pass(2 * sec)
+	x.wantEnded("2 expired")
+	x.ask(Acquire{Session: 2, Nonce: named(tieOf(1) + "c")})
+	x.wantReplies("2 spent")
+}
+
+func TestAnExitMakesNoLeaseLonger(t *testing.T) {
+	for _, lease := range []time.Duration{sec, 2 * sec} {
+		x := newTable(t)
+		x.take(Acquire{Session: 1, Nonce: named(tieOf(1)), Lease: lease})
+		wantEqual(t, "shortened leases", x.exit(always), 0)
+		x.wantLeft(lease)
+	}
+}
+
+func TestAnExitWhoseDelayIsOverEndsTheLeaseAtOnce(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1, Nonce: named(tieOf(1))})
+	x.late(10 * sec)
+	x.Exit(x.at(), Tie([]byte(tieOf(1))), 0, always)
+	x.wantLeft(0)
+}
+
+func TestWhatUntiesAGrant(t *testing.T) {
+	for name, tt := range map[string]struct {
+		event func(x *table)
+		left  time.Duration
+	}{
+		"a keep of its owner":          {func(x *table) { x.keepAs(NewOwner("a", 1, "ann"), 1) }, 2 * sec},
+		"a keep under another name":    {func(x *table) { x.keepAs(bob, 1) }, 30 * sec},
+		"a keep of another account":    {func(x *table) { x.keepAs(NewOwner("b", 2, "ann"), 1) }, 30 * sec},
+		"a keep without a hello":       {func(x *table) { x.keepAs(nil, 1) }, 30 * sec},
+		"a keep in an older cluster":   {func(x *table) { x.KeepAs(x.at(), Keeper{Owner: bob}, keyK, 1, 0) }, 2 * sec},
+		"an untie":                     {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), keyK, 1), true) }, 30 * sec},
+		"an untie with another token":  {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), keyK, 2), false) }, 2 * sec},
+		"an untie of another key":      {func(x *table) { wantEqual(x.t, "held", x.Untie(x.at(), []byte("other"), 1), false) }, 2 * sec},
+		"an earlier exit, then a keep": {func(x *table) { x.exit(always); x.keepAs(ann, 1) }, 30 * sec},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTable(t)
+			x.take(Acquire{Session: 1, Owner: ann, Nonce: named(tieOf(1))})
+			tt.event(x)
+			x.exit(always)
+			x.wantLeft(tt.left)
+		})
+	}
+}
+
+func TestOnlyANonceThatBeginsWithATieIsTied(t *testing.T) {
+	for nonce, want := range map[string]int{tieOf(1): 1, tieOf(1)[:protocol.TieLen-1]: 0, "a-nonce-that-is-as-long-as-a-tie": 0} {
+		x := newTable(t)
+		x.take(Acquire{Session: 1, Nonce: named(nonce)})
+		wantEqual(t, nonce+": the ties", len(x.ties), want)
+		x.Untie(x.at(), keyK, 1)
+		wantEqual(t, nonce+": the changes of an untie", len(x.changes), want)
+	}
+}
+
+func TestASnapshotUntiesNothing(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1, Nonce: named(tieOf(1))})
+	rows, _ := x.Snapshot().Next(x.at(), 10, nil)
+	x.install(rows...)
+	x.Promote(x.at(), 0)
+	wantEqual(t, "shortened leases", x.exit(always), 1)
+}
+
+// The lease was last set long before, so only the change itself can bring the grant into a merge.
+func TestAMergeGetsALateUntieOrSoftBreak(t *testing.T) {
+	for kind, event := range map[ChangeKind]func(x *table){
+		GrantUntied:  func(x *table) { x.Untie(x.at(), keyK, 1) },
+		GrantRevoked: func(x *table) { x.Revoke(x.at(), keyK, 1, "ann") },
+	} {
+		x := newTable(t)
+		x.take(Acquire{Session: 1, Nonce: named(tieOf(1))})
+		x.pass(10 * sec)
+		event(x)
+		x.Follow(x.at())
+		for _, s := range []*Shard{x.Shard, x.follower} {
+			rows, _ := s.SnapshotSince(Time(5*sec)).Next(x.at(), 10, nil)
+			wantEqual(t, "the last row", rows[len(rows)-1].Kind, kind)
 		}
 	}
 }

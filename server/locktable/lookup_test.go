@@ -4,6 +4,8 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stile-lock/stile/protocol"
 )
 
 func TestLookups(t *testing.T) {
@@ -36,4 +38,37 @@ func TestLookups(t *testing.T) {
 			t.Errorf("the grant %d has ended: %t", token, got)
 		}
 	}
+}
+
+func TestWhatIsKnownOfANonce(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1, Nonce: named("holds")})
+	x.ask(Acquire{Session: 2, Nonce: named("waits")})
+	x.Cancel(x.at(), keyK, named("spent"))
+	for _, nonce := range []string{"holds", "waits", "spent", "unknown"} {
+		wantEqual(t, nonce+" is known", x.Knows(keyK, named(nonce)), nonce != "unknown")
+		wantEqual(t, nonce+" is granted", x.Granted(keyK, named(nonce)), nonce == "holds")
+	}
+}
+
+func TestWhoIsInTheWay(t *testing.T) {
+	x := newTable(t)
+	wantInTheWay := func(token uint64, want protocol.Holding) {
+		t.Helper()
+		gotToken, got := x.InTheWay(keyK)
+		wantEqual(t, "the token", gotToken, token)
+		wantEqual(t, "the holding", got, want)
+	}
+	wantInTheWay(0, protocol.Holding{})
+	x.pass(time.Hour)
+	x.take(Acquire{Session: 1, Owner: ann, Share: 2})
+	x.take(Acquire{Session: 2, Share: 2})
+	x.ask(Acquire{Session: 3, Nonce: named("n")})
+	x.Drop(x.at(), 3)
+	x.pass(500*ms + ms/2)
+	wantInTheWay(1, protocol.Holding{HeldFor: 500 * ms, Waiting: 1, By: "ann"})
+	x.Release(x.at(), keyK, 1)
+	wantInTheWay(2, protocol.Holding{HeldFor: 500 * ms, Waiting: 1})
+	x.Release(x.at(), keyK, 2)
+	wantInTheWay(0, protocol.Holding{}) // the detached waiter is still there
 }

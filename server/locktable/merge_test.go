@@ -200,3 +200,106 @@ func TestMergeCommutes(t *testing.T) {
 		}
 	})
 }
+
+// mergeRows merges rows of another node, and returns how many locks are lost. A second passes after each row.
+func (x *table) mergeRows(rows ...Change) (lost int) {
+	x.Follow(x.at())
+	for _, row := range rows {
+		if x.Merge(x.at(), &row) {
+			lost++
+		}
+		x.late(sec)
+	}
+	lost += x.EndMerge(x.at())
+	x.at()
+	return lost
+}
+
+func theirGrant(token uint64, nonce string, share uint16) Change {
+	return Change{Kind: GrantMade, Key: keyK, Token: token, Nonce: named(nonce), Share: share, Lease: time.Minute}
+}
+
+func theirEnd(fp fingerprint) Change {
+	return Change{Kind: FinishedEarlier, Pair: encodeFingerprint(fp)}
+}
+
+func TestWhatAMergeKeepsAndCounts(t *testing.T) {
+	ours := named("ours")
+	for name, tt := range map[string]struct {
+		our            Acquire // it gets the token 2
+		before         func(x *table)
+		theirs         []Change
+		holders        []uint64
+		lost           int
+		adopted, ended uint64
+	}{
+		"their greater token": {theirs: []Change{theirGrant(9, "", 0)}, holders: []uint64{9}, lost: 1, adopted: 1, ended: 1},
+		"our greater token":   {theirs: []Change{theirGrant(1, "", 0)}, holders: []uint64{2}, lost: 1},
+		"the same grant":      {theirs: []Change{theirGrant(2, "", 0)}, holders: []uint64{2}},
+		"ours has run out": {
+			before: func(x *table) { x.late(30 * sec) },
+			theirs: []Change{theirGrant(1, "", 0)}, holders: []uint64{1}, adopted: 1,
+		},
+		"ours was released there": {
+			our: Acquire{Nonce: ours}, theirs: []Change{theirEnd(fingerprintOf(keyK, &ours))}, ended: 1,
+		},
+		"ours was released there, and has no nonce": {
+			theirs: []Change{theirEnd(tokenFingerprint(keyK, 2)), theirGrant(1, "", 0)}, holders: []uint64{1}, adopted: 1, ended: 1,
+		},
+		"theirs was cancelled here": {
+			before: func(x *table) { x.Cancel(x.at(), keyK, named("theirs")) },
+			theirs: []Change{theirGrant(9, "theirs", 0)}, holders: []uint64{2},
+		},
+		"shares that fit": {
+			our: Acquire{Share: 2}, theirs: []Change{theirGrant(9, "", 2)}, holders: []uint64{2, 9}, adopted: 1,
+		},
+		"shares that don't fit": {
+			our: Acquire{Share: 2}, theirs: []Change{theirGrant(8, "", 2), theirGrant(9, "", 2)},
+			holders: []uint64{8, 9}, lost: 1, adopted: 2, ended: 1,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTable(t)
+			x.take(Acquire{Session: 1, Key: []byte("other")})
+			tt.our.Session = 1
+			x.take(tt.our)
+			if tt.before != nil {
+				tt.before(x)
+			}
+			wantEqual(t, "lost locks", x.mergeRows(tt.theirs...), tt.lost)
+			var holders []uint64
+			for _, h := range x.Holders(keyK, 9) {
+				holders = append(holders, h.Token)
+			}
+			if !slices.Equal(holders, tt.holders) {
+				t.Errorf("the holders are %v, want %v", holders, tt.holders)
+			}
+			wantEqual(t, "adopted grants", x.Stats().Granted[Adopted], tt.adopted)
+			wantEqual(t, "ended grants", x.Stats().Ended[EndedByMerge], tt.ended)
+		})
+	}
+}
+
+// The ages of their waiters count from the arrival of each row, however long the merge takes.
+func TestAMergeOrdersTheWaitersOfBothSidesByAge(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1, Lease: time.Hour})
+	for _, nonce := range []string{"at0", "at10", "at20", "at30", "at40", "at50"} {
+		x.ask(Acquire{Session: 2, Nonce: named(nonce)})
+		x.pass(10 * sec)
+	}
+	theirWaiter := func(nonce string, arrival uint64, age time.Duration) Change {
+		return Change{Kind: WaiterQueued, Key: keyK, Nonce: named(nonce), Arrival: arrival, Age: age, Wait: Forever}
+	}
+	cancelled := named("at10")
+	x.mergeRows(theirWaiter("at5", 1, 55*sec), theirWaiter("at35", 2, 26*sec), theirEnd(fingerprintOf(keyK, &cancelled)))
+
+	_, waiters, _ := x.Look(keyK, 9)
+	var since []time.Duration
+	for _, w := range waiters {
+		since = append(since, time.Duration(w.Since)/sec)
+	}
+	if want := []time.Duration{0, 5, 20, 30, 35, 40, 50}; !slices.Equal(since, want) {
+		t.Errorf("the waiters came at the seconds %d, want %d", since, want)
+	}
+}

@@ -158,3 +158,29 @@ func TestReleasesAreRememberedOnlyForPeers(t *testing.T) {
 		}
 	}
 }
+
+// A node that does not know of the end may still have the grant, and a merge would bring it back.
+func TestANonceStaysSpentUntilAllNodesKnow(t *testing.T) {
+	x := newTable(t)
+	x.Cancel(x.at(), keyK, named("n"))
+	x.Shared(x.at(), 0)
+	x.late(time.Hour)
+	x.Shared(x.at(), 0)
+	wantEqual(t, "spent nonces", x.Finished(), 1)
+	wantEqual(t, "when Advance is due", x.Next(), Never)
+	x.Shared(x.at(), 1)
+	wantEqual(t, "spent nonces", x.Finished(), 0)
+}
+
+func TestARequestThatAClientEndedOnAnyNodeHasNotExpired(t *testing.T) {
+	nonce := named("n")
+	fp := fingerprintOf(keyK, &nonce)
+	for _, expired := range [][2]bool{{false, true}, {true, false}, {true, true}} {
+		x, row := newTable(t), theirEnd(fp)
+		x.install()
+		for _, row.Expired = range expired {
+			x.Apply(x.at(), &row)
+		}
+		wantEqual(t, fmt.Sprint("expired after ", expired), x.finished.find(fp).expired, expired[0] && expired[1])
+	}
+}

@@ -84,6 +84,9 @@ func TestLeaseHeap(t *testing.T) {
 		if h.len() != len(all) || !h.ordered() {
 			t.Fatalf("%d items, want %d, in order: %v", h.len(), len(all), h.ordered())
 		}
+		if len(h.pages) > 2 {
+			t.Fatalf("%d items have %d pages", h.len(), len(h.pages))
+		}
 		if len(all) > 0 && h.first() != all[first()].grant {
 			t.Fatalf("%v is first, want %v", h.at(0), all[first()].item)
 		}

@@ -214,3 +214,51 @@ func TestAMergeReportsWhatIsLost(t *testing.T) {
 		}
 	}
 }
+
+// watch makes a session wait for another holder of k.
+func (x *table) watch(session Session, o *Owner) {
+	x.WatchUnless(x.at(), &Watch{Session: session, Key: keyK, Token: x.holder().Token, Owner: o}, Refusals{})
+}
+
+func TestWatchersAreAnsweredInPortions(t *testing.T) {
+	x := newTable(t)
+	x.watch(2, nil)
+	x.watch(3, nil)
+	x.take(Acquire{Session: 1})
+	wantEqual(t, "more is due", x.Advance(x.at(), 1), true)
+	x.wantReplies("2 seen")
+	x.Advance(x.at(), 1)
+	x.wantReplies("3 seen")
+}
+
+func TestARefusedWatchFollowsTheOlderOnes(t *testing.T) {
+	for code, toOlder := range map[protocol.Code]string{protocol.CodeBadRequest: "2 seen", protocol.CodeForbidden: "2 forbidden"} {
+		x := newTable(t)
+		x.take(Acquire{Session: 1})
+		x.watch(2, nil)
+		x.RefuseWatch(x.at(), 2, 0, keyK, code)
+		x.wantReplies(toOlder, "2 "+code.String())
+	}
+}
+
+func TestAFrozenShardTellsNoHolder(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1})
+	x.watch(2, nil)
+	x.Freeze(true)
+	x.RefuseWatch(x.at(), 2, 0, keyK, protocol.CodeBadRequest)
+	x.wantReplies("2 no-active", "2 bad-request")
+}
+
+func TestWatchersLeaveNothingBehind(t *testing.T) {
+	x := newTable(t)
+	x.watch(2, nil)
+	x.Drop(x.at(), 2)
+	nothingLeft(t, x.Shard)
+
+	x.watch(2, nil)
+	x.take(Acquire{Session: 1})
+	x.EndSessions(x.at(), Moved, 0)
+	x.wantReplies("2 moved")
+	wantEqual(t, "when Advance is due", x.Next(), Time(30*sec))
+}

@@ -1,0 +1,37 @@
+package locktable
+
+import (
+	"testing"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// Two requests have the same fingerprint only by a rare chance. Even then, neither gets or ends what the other has.
+func TestRequestsWithTheSameFingerprint(t *testing.T) {
+	for name, other := range map[string]Acquire{
+		"another nonce": {Session: 3, Key: keyK, Nonce: named("other")},
+		"another key":   {Session: 3, Key: []byte("other"), Nonce: named("n")},
+	} {
+		for _, waits := range []bool{false, true} {
+			s, nonce := New(roomy()), named("n")
+			if waits {
+				s.AcquireUnless(0, &Acquire{Session: 1, Key: keyK}, Refusals{})
+				s.Effects()
+			}
+			s.AcquireUnless(0, &Acquire{Session: 2, Key: keyK, Nonce: nonce}, Refusals{})
+			s.Effects()
+			id := s.findRequestID(fingerprintOf(keyK, &nonce))
+			s.requestIDs.Remove(id.ref, s.idHash.of(id.fp), &id.next)
+			id.fp = fingerprintOf(other.Key, &other.Nonce)
+			s.requestIDs.Add(id.ref, s.idHash.of(id.fp), &id.next)
+			before := string(s.Digest(nil))
+
+			s.AcquireUnless(0, &other, Refusals{})
+			if got := s.Effects(); len(got) != 1 || got[0].Code != protocol.CodeSpent {
+				t.Errorf("%s: the acquire causes %v", name, show(got))
+			}
+			s.Cancel(0, other.Key, other.Nonce)
+			wantEqual(t, name+": the table", string(s.Digest(nil)), before)
+		}
+	}
+}

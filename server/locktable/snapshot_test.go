@@ -1,0 +1,21 @@
+package locktable
+
+import (
+	"testing"
+	"time"
+)
+
+func TestASnapshotLeavesOutWhatIsForgottenMeanwhile(t *testing.T) {
+	x := newTable(t)
+	for i := range 3 {
+		x.Cancel(x.at(), keyK, nonceOf(i))
+	}
+	snapshot := x.Snapshot()
+	rows, _ := snapshot.Next(x.at(), 3, nil)
+	wantEqual(t, "the last row of the first portion", rows[len(rows)-1].Kind, FinishedEarlier)
+	x.pass(time.Hour)
+	rows, more := snapshot.Next(x.at(), 10, nil)
+	if len(rows) > 0 || more {
+		t.Errorf("the rest is %+v, more: %v", rows, more)
+	}
+}
