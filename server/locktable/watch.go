@@ -49,7 +49,7 @@ type watcher struct {
 	arrival uint64
 	slot    int32
 	in      *list.List    // of watchers.byKey or watchers.due
-	at      *list.Element // nil when it has ended
+	at      *list.Element // in that list
 }
 
 func (w *watcher) setSlot(i int32) { w.slot = i }
@@ -111,7 +111,6 @@ func (ws *watchers) take(session Session, key string) *watcher {
 	if w.in.Len() == 0 && ws.byKey[key] == w.in {
 		delete(ws.byKey, key)
 	}
-	w.at = nil
 	ws.usage.add(w.owner, 0, -1)
 	return w
 }
@@ -171,10 +170,11 @@ func (ws *watchers) endAll(kind Kind, code protocol.Code) {
 	ws.due = nil
 }
 
-// endForbidden refuses the watchers whose owners have lost the right to them.
+// endForbidden refuses the watchers whose owners have lost the right to them. Ending a watcher also ends
+// older ones only, so the loop never meets one that has ended.
 func (ws *watchers) endForbidden(allowed func(o *Owner, key []byte, watch bool) bool) {
 	for _, w := range ws.byArrival() {
-		if w.at != nil && !allowed(w.owner, []byte(w.key), true) {
+		if !allowed(w.owner, []byte(w.key), true) {
 			ws.end(w, Sighting{Key: w.key, Kind: Refused, Code: protocol.CodeForbidden})
 		}
 	}
