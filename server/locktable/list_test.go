@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"bytes"
 	"fmt"
 	"net/netip"
 	"slices"
@@ -263,4 +264,14 @@ func BenchmarkList(b *testing.B) {
 		}
 	}
 	b.ReportMetric(float64(longest.Nanoseconds()), "ns-longest")
+}
+
+func TestAListingTellsOfEachKeysOwnWaiters(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1})
+	x.ask(Acquire{Session: 2})
+	x.take(Acquire{Session: 1, Key: []byte("other")})
+	x.List().Next(10, func(h *Holding) {
+		wantEqual(t, string(h.Key)+" has a waiter without a limit", h.WaitsForever, bytes.Equal(h.Key, keyK))
+	})
 }

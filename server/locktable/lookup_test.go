@@ -32,6 +32,9 @@ func TestLookups(t *testing.T) {
 			t.Errorf("the acquire %s has the value %q, and is live: %t", nonce, value, live)
 		}
 	}
+	if !s.Ended([]byte("unused"), 1) {
+		t.Error("the grant of an unused key has not ended")
+	}
 	// A standby may not have the token 3 yet.
 	for token, want := range map[uint64]bool{1: true, 2: false, 3: false} {
 		if got := s.Ended(key, token); got != want {

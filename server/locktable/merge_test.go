@@ -303,3 +303,11 @@ func TestAMergeOrdersTheWaitersOfBothSidesByAge(t *testing.T) {
 		t.Errorf("the waiters came at the seconds %d, want %d", since, want)
 	}
 }
+
+func TestAMergeKeepsTheLongerLeaseOfAGrant(t *testing.T) {
+	x := newTable(t)
+	x.pass(time.Hour)
+	x.take(Acquire{Session: 1, Lease: 100 * sec})
+	x.mergeRows(theirGrant(1, "", 0))
+	x.wantLeft(99*sec + 100*ms) // with the allowance for the drift of clocks
+}

@@ -26,6 +26,7 @@ func TestRequestsWithTheSameFingerprint(t *testing.T) {
 			s.requestIDs.Add(id.ref, s.idHash.of(id.fp), &id.next)
 			before := string(s.Digest(nil))
 
+			wantEqual(t, name+": it is granted", s.Granted(keyK, named("other")), false)
 			s.AcquireUnless(0, &other, Refusals{})
 			if got := s.Effects(); len(got) != 1 || got[0].Code != protocol.CodeSpent {
 				t.Errorf("%s: the acquire causes %v", name, show(got))
@@ -34,4 +35,14 @@ func TestRequestsWithTheSameFingerprint(t *testing.T) {
 			wantEqual(t, name+": the table", string(s.Digest(nil)), before)
 		}
 	}
+}
+
+// The client knows the token from the first reply, so the loss of the second one must not take its lock.
+func TestADropBeforeARepeatedGrantIsSentUndoesNothing(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1, Nonce: named("n")})
+	x.ask(Acquire{Session: 1})
+	x.ask(Acquire{Session: 1, Nonce: named("n")}) // its reply waits for the older one
+	x.Drop(x.at(), 1)
+	x.wantLeft(30 * sec)
 }

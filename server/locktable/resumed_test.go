@@ -65,6 +65,7 @@ func TestWhoIsNamedAsTheHolderOfAResumedLock(t *testing.T) {
 	wantNamed("ann", "ann", false)
 	x.keepAs(bob, 1)
 	x.NoteClaim(1, "eve")
+	x.keepAs(bob, 1)
 	wantNamed("ann", "ann", true)
 	x.NoteClaim(1, "bob")
 	x.keepAs(bob, 1)

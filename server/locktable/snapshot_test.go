@@ -19,3 +19,15 @@ func TestASnapshotLeavesOutWhatIsForgottenMeanwhile(t *testing.T) {
 		t.Errorf("the rest is %+v, more: %v", rows, more)
 	}
 }
+
+func TestASnapshotForAMergeHasOnlyWhatEndedSinceTheSplit(t *testing.T) {
+	x := newTable(t)
+	x.Cancel(x.at(), keyK, named("before"))
+	x.pass(2 * sec)
+	x.Cancel(x.at(), keyK, named("after"))
+	x.Follow(x.at())
+	rows, _ := x.SnapshotSince(Time(sec)).Next(x.at(), 10, nil)
+	if len(rows) != 2 || rows[1].Kind != FinishedEarlier || rows[1].Age != 0 {
+		t.Errorf("the rows are %+v", rows)
+	}
+}

@@ -76,4 +76,17 @@ func TestOnlyTestBuildsPanicAtACallInTheWrongRole(t *testing.T) {
 	wantPanic("Apply", false, func(s *Shard) { s.Apply(0, &Change{Kind: TokenSeen}) })
 	wantPanic("Promote", false, func(s *Shard) { s.Promote(0, 0) })
 	wantPanic("Install", false, func(s *Shard) { s.Install(New(roomy()), 0) })
+	wantPanic("Install of a table that serves", true, func(s *Shard) { s.Install(New(roomy()), 0) })
+}
+
+// Another node may have told the client of the grant meanwhile.
+func TestAGrantFromBeforeAPromotionIsNeverUndone(t *testing.T) {
+	x := newTable(t)
+	x.take(Acquire{Session: 1})
+	x.Follow(x.at())
+	x.Promote(x.at(), 0)
+	x.Undo(x.at(), 1, keyK, 1, Place{})
+	x.wantLeft(30 * sec)
+	x.Release(x.at(), keyK, 1)
+	wantEqual(t, "the holds that are counted", x.Stats().Hold.Count(), 0)
 }
