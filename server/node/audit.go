@@ -10,15 +10,15 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/audit"
-	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
 // The node that ends a grant or refuses a request writes that into its audit log. In quorum mode it waits for the
 // commit, because a line must not tell of what a later active node never learns.
 
-// auditEnd is past.Config.Audit. It is called with the lock of the key's shard held.
-func (n *Node) auditEnd(key []byte, g *past.Grant) {
+// auditEnd is history.Config.Audit. It is called with the lock of the key's shard held.
+func (n *Node) auditEnd(key []byte, g *history.Grant) {
 	if n.cfg.Audit.Wants(key) {
 		entry := entryOf(g, n.wall())
 		n.cfg.Audit.Add(key, &entry)
@@ -27,12 +27,12 @@ func (n *Node) auditEnd(key []byte, g *past.Grant) {
 
 // setSplit has the node mark what it records while another node may be active too.
 func (n *Node) setSplit(split bool) {
-	if split != n.past.Split() {
-		n.past.NoteSplit(n.now(), split)
+	if split != n.history.Split() {
+		n.history.NoteSplit(n.now(), split)
 	}
 }
 
-func entryOf(g *past.Grant, wall wall) audit.Entry {
+func entryOf(g *history.Grant, wall wall) audit.Entry {
 	e := audit.Entry{
 		Time: wall.at(g.Until), Token: g.Token, Value: g.Value, Waited: g.Waited, Held: time.Duration(g.Until - g.Since),
 		Ended: g.How.String(), By: g.By, Uncertain: g.Uncertain,
@@ -65,7 +65,7 @@ func (c *conn) audit(op protocol.Op, key []byte, code protocol.Code) {
 
 func (c *conn) entryOf(op protocol.Op, code protocol.Code) audit.Entry {
 	e := audit.Entry{Time: time.Now(), Op: op, Code: code, Remote: c.nc.RemoteAddr(), Stranger: !c.authorized.Load()}
-	e.Uncertain = tellsOfTable(code) && c.n.past.Split()
+	e.Uncertain = tellsOfTable(code) && c.n.history.Split()
 	if a := c.account.Load(); a != nil {
 		e.Account = a.Name
 	}
@@ -89,7 +89,7 @@ func (sh *shard) refused(c *conn, op protocol.Op, key []byte, code protocol.Code
 	if c.arrival != direct && code == sh.admit.Refusal() && c.refusedAgain(key) {
 		c.shut() // behind the same address, another node may serve
 	}
-	awaitsCommit := sh.n.past.Quorum && sh.log != nil && tellsOfTable(code)
+	awaitsCommit := sh.n.history.Quorum && sh.log != nil && tellsOfTable(code)
 	if awaitsCommit && sh.n.cfg.Audit.Wants(key) {
 		sh.refusals = append(sh.refusals, uncommittedRefusal{c.entryOf(op, code), bytes.Clone(key), sh.pos})
 	} else {
@@ -100,7 +100,7 @@ func (sh *shard) refused(c *conn, op protocol.Op, key []byte, code protocol.Code
 // recordCommitted records the shard's events that are committed by now, and has Table.Committed come back for
 // the others. Called with the lock held.
 func (sh *shard) recordCommitted() {
-	if sh.past.Waits() || len(sh.refusals) > 0 { // inlined into each request
+	if sh.history.Waits() || len(sh.refusals) > 0 { // inlined into each request
 		sh.recordWaiting()
 	}
 }
@@ -112,7 +112,7 @@ func (sh *shard) recordWaiting() {
 		n.unrecorded.Or(sh.bit)
 	}
 	committed := n.commits.position()
-	sh.past.Committed(committed)
+	sh.history.Committed(committed)
 	for ; len(sh.refusals) > 0 && sh.refusals[0].pos <= committed; sh.refusals = sh.refusals[1:] {
 		n.cfg.Audit.Add(sh.refusals[0].key, &sh.refusals[0].Entry)
 	}
@@ -120,7 +120,7 @@ func (sh *shard) recordWaiting() {
 
 // recordCommitted does that for all shards with events that wait.
 func (n *Node) recordCommitted() {
-	if !n.past.Quorum {
+	if !n.history.Quorum {
 		return
 	}
 	for marked := n.unrecorded.Swap(0); marked != 0; marked &= marked - 1 {
@@ -149,16 +149,16 @@ func (n *Node) auditHeld(ctx context.Context) {
 		}
 		type held struct {
 			key []byte
-			past.Grant
+			history.Grant
 		}
 		var all []held
 		sh.mu.Lock()
-		now, uncommitted := n.now(), n.past.Quorum && sh.pos > n.commits.position()
-		uncertain := sh.table.Standby() || uncommitted || n.past.Split()
+		now, uncommitted := n.now(), n.history.Quorum && sh.pos > n.commits.position()
+		uncertain := sh.table.Standby() || uncommitted || n.history.Split()
 		sh.table.List().Next(math.MaxInt, func(k *locktable.Holding) {
 			for _, h := range sh.table.Holders(k.Key, k.Holders) {
 				if !h.Record && n.cfg.Audit.Wants(k.Key) { // a record has its line already
-					g := past.Grant{Token: h.Token, Owner: h.Owner, Value: h.Value, Waited: h.Waited, Since: h.Since, Until: now, Uncertain: uncertain}
+					g := history.Grant{Token: h.Token, Owner: h.Owner, Value: h.Value, Waited: h.Waited, Since: h.Since, Until: now, Uncertain: uncertain}
 					all = append(all, held{bytes.Clone(k.Key), g})
 				}
 			}

@@ -113,7 +113,7 @@ func TestEventsAreMarkedWhileTwoNodesMayBeActive(t *testing.T) {
 		n.Table().SetMode(cluster.Serve, "")
 		c := talkTo(t, n)
 		for i, key := range []string{"a", "b"} {
-			n.past.NoteSplit(n.now(), key == "b")
+			n.history.NoteSplit(n.now(), key == "b")
 			c.say("A " + key + " 0 30")
 			c.hear(fmt.Sprintf("A %s %d 30", key, i+1))
 			release := fmt.Sprintf("R %s %d", key, i+1)
@@ -136,7 +136,7 @@ func TestALeaseFromBeforeASplitEndsUncertainly(t *testing.T) {
 		c.want("A renewed 0 30", "A renewed 2")
 		for _, split := range []bool{true, false} {
 			time.Sleep(time.Second)
-			n.past.NoteSplit(n.now(), split)
+			n.history.NoteSplit(n.now(), split)
 		}
 		c.want("A fresh 0 30", "A fresh 3")
 		time.Sleep(2 * time.Second)

@@ -80,13 +80,13 @@ func (n *Node) breakLock(ctx context.Context, key []byte, token uint64, by strin
 
 // breakLock changes the table. Called with the lock held.
 func (sh *shard) breakLock(now locktable.Time, key []byte, token uint64, by string, soft bool) (b Broken, err error) {
-	if soft && sh.admit.Mode == cluster.Serve && !sh.admit.CanRevoke() {
+	if soft && sh.admit.Mode == cluster.Serve && !sh.admit.CanSoftBreak() {
 		return b, ErrOldCluster
 	}
 	holders := sh.table.Holders(key, math.MaxInt)
 	end := sh.admit.Break
 	if soft {
-		end = sh.admit.Revoke
+		end = sh.admit.SoftBreak
 	}
 	var served bool
 	b.Token, b.Next, served = end(now, key, token, by)

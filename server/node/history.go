@@ -8,34 +8,34 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/audit"
-	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// configurePast is called before the shards are made.
-func (n *Node) configurePast() {
-	n.past.Quorum = n.cfg.Cluster != nil && n.cfg.Cluster.Quorum
-	n.past.NoHistory = n.cfg.History == "off"
+// configureHistory is called before the shards are made.
+func (n *Node) configureHistory() {
+	n.history.Quorum = n.cfg.Cluster != nil && n.cfg.Cluster.Quorum
+	n.history.NoHistory = n.cfg.History == "off"
 	if n.cfg.Audit != nil {
-		n.past.Audit = n.auditEnd
+		n.history.Audit = n.auditEnd
 	}
 }
 
 // HistoryOff reports whether the node is set to remember no grants, so that Past returns none.
-func (n *Node) HistoryOff() bool { return n.past.NoHistory }
+func (n *Node) HistoryOff() bool { return n.history.NoHistory }
 
 // Past returns the latest grants that have ended, of the keys that match, the last one first. more
 // tells that the node remembers more than `most`.
 func (n *Node) Past(match func(key []byte) bool, most int) (lines []audit.Line, more bool) {
 	type found struct {
 		key []byte
-		past.Grant
+		history.Grant
 	}
 	var all []found
 	earliest := locktable.Time(math.MinInt64) // that may still be among the result
 	for _, sh := range n.shards {
 		sh.mu.Lock()
-		sh.past.Each(match, func(key []byte, g *past.Grant) {
+		sh.history.Each(match, func(key []byte, g *history.Grant) {
 			if g.Until >= earliest {
 				all = append(all, found{bytes.Clone(key), *g})
 			}

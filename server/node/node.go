@@ -21,8 +21,8 @@ import (
 	"github.com/stile-lock/stile/server/internal/clusterloop"
 	"github.com/stile-lock/stile/server/internal/connlimit"
 	"github.com/stile-lock/stile/server/internal/forward"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/internal/listing"
-	"github.com/stile-lock/stile/server/internal/past"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
 	"github.com/stile-lock/stile/server/locktable"
@@ -112,7 +112,7 @@ type Node struct {
 	tableConfig locktable.Config
 	admit       *admit.Node
 	lister      *listing.Lister
-	past        past.Config
+	history     history.Config
 	unrecorded  atomic.Uint64 // a bit for each shard with events to record at a commit
 	// advancing lets half as many shards end leases at once as there are processors. If
 	// all processors were busy with that, the Go runtime would look for network input
@@ -181,7 +181,7 @@ func New(cfg Config) *Node {
 	}
 	n.turn <- struct{}{}
 	n.lister = listing.New(listedTable{n.Table()})
-	n.configurePast()
+	n.configureHistory()
 	n.commits.advance(math.MaxUint64)
 	n.accounts = cmp.Or(cfg.Accounts, accounts.NewRegistry())
 	n.admit = admit.New(admit.Config{

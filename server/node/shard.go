@@ -8,7 +8,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/cluster"
 	"github.com/stile-lock/stile/server/internal/admit"
-	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -38,7 +38,7 @@ type shard struct {
 	armed locktable.Time // when the timer fires; Never: it is not set
 
 	counts   counts
-	past     past.Recorder
+	history  history.Recorder
 	refusals []uncommittedRefusal
 	bit      uint64 // of this shard in Node.unrecorded
 }
@@ -82,7 +82,7 @@ func (t *toFlush) kick() {
 func newShard(n *Node, index int) *shard {
 	sh := &shard{n: n, table: locktable.New(n.tableConfig), armed: locktable.Never, bit: 1 << index}
 	sh.admit = n.admit.NewShard(sh.table)
-	sh.past.Watch(sh.table, &n.past)
+	sh.history.Watch(sh.table, &n.history)
 	sh.timer = time.AfterFunc(time.Hour, sh.advance)
 	sh.timer.Stop()
 	return sh
@@ -136,7 +136,7 @@ func (sh *shard) deliver() {
 		changes := sh.table.Changes()
 		if len(changes) > 0 && sh.log != nil {
 			sh.pos = sh.log.AppendChanges(changes)
-			sh.past.Logged(changes, sh.pos)
+			sh.history.Logged(changes, sh.pos)
 			sh.toFlush.logGrew = sh.n
 		}
 		effects, at := sh.admit.Effects(), sh.table.Now()

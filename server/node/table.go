@@ -50,7 +50,7 @@ func (t Table) SetLog(log *replication.Log) {
 		sh.mu.Lock()
 		sh.log, sh.pos = log, 1
 		sh.refusals = nil
-		sh.past.Discard()
+		sh.history.Discard()
 		sh.mu.Unlock()
 	}
 	t.n.commits.progressed.fire()

@@ -12,7 +12,7 @@ import (
 
 // gated has the profiles that need a cluster version above the oldest, with that version. A
 // profile that adds a record or a message belongs here: an older node could not follow it.
-var gated = map[string]int{"value": versions.Values, "exit": versions.Marks}
+var gated = map[string]int{"value": versions.Values, "exit": versions.Lifelines}
 
 // offered returns those of the profiles that a cluster of the version can provide.
 func offered(profiles string, version int, gated map[string]int) string {

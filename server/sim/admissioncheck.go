@@ -126,7 +126,7 @@ func (s *Sim) checkAdmitted(p *process, c *locktable.Change) {
 			}
 		}
 	}
-	if c.Kind >= locktable.GrantUntied && p.n.version < versions.Marks {
+	if c.Kind >= locktable.GrantUntied && p.n.version < versions.Lifelines {
 		s.fail("n%d replicates a mark at cluster version %d", p.n.id, p.n.version)
 	}
 	r := p.admitting

@@ -9,7 +9,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/contract"
-	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -30,7 +30,7 @@ type checks struct {
 	ages     ages
 	promises promises
 	values   values
-	history  history
+	history  historyChecks
 	agreed   agreed
 	owners   map[string]string // by nonce, as in a digest; "": standbys may not know it
 
@@ -84,7 +84,7 @@ func (s *Sim) initChecks() {
 	s.broken = make(map[uint64]bool)
 	s.holds = make(map[string][]*hold)
 	s.owners = make(map[string]string)
-	s.history = history{audited: make(map[ending]past.Grant), standing: make(map[uint64]*process), enders: make(map[uint64][]*process)}
+	s.history = historyChecks{audited: make(map[ending]history.Grant), standing: make(map[uint64]*process), enders: make(map[uint64][]*process)}
 	s.ages.init()
 	s.initPromises()
 	s.values = values{of: make(map[uint64]string), records: make(map[uint64]answer)}

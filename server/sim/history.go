@@ -3,15 +3,15 @@ package sim
 import (
 	"slices"
 
-	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-// history is the state of the checks of the history and the audit log.
-type history struct {
-	audited  map[ending]past.Grant // the line of each in the audit logs, in quorum mode
-	standing map[uint64]*process   // by token, without a quorum: who has audited its end, if nobody has renewed it since
-	enders   map[uint64][]*process // by token: those that have ended the grant in their table
+// historyChecks is the state of the checks of the history and the audit log.
+type historyChecks struct {
+	audited  map[ending]history.Grant // the line of each in the audit logs, in quorum mode
+	standing map[uint64]*process      // by token, without a quorum: who has audited its end, if nobody has renewed it since
+	enders   map[uint64][]*process    // by token: those that have ended the grant in their table
 }
 
 // ending names the end of a grant. A record may have a second one, by an operator.
@@ -21,7 +21,7 @@ type ending struct {
 }
 
 // audit takes a line of the audit log.
-func (p *process) audit(key []byte, g *past.Grant) {
+func (p *process) audit(key []byte, g *history.Grant) {
 	s := p.s
 	s.logf("n%d: audit: %s as %d is %v, finished %v, uncertain %v", p.n.id, key, g.Token, g.How, g.Finished, g.Uncertain)
 	if !s.plan.quorum {
@@ -44,7 +44,7 @@ func (p *process) audit(key []byte, g *past.Grant) {
 
 // checkMarked fails if a node records an ending as certain while a node of a later term serves, or the expiry of a
 // grant that has ended before.
-func (s *Sim) checkMarked(p *process, g *past.Grant) {
+func (s *Sim) checkMarked(p *process, g *history.Grant) {
 	// A process that has died may have taken its last changes with it.
 	if first := s.history.standing[g.Token]; first != nil && !first.dead && g.How == locktable.Expired && !g.Uncertain {
 		s.fail("n%d records the expiry of %d as certain, and n%d has recorded its end before", p.n.id, g.Token, first.n.id)
@@ -89,7 +89,7 @@ func (s *Sim) checkHistories() {
 	for _, n := range s.alive() {
 		seen := make(map[ending]bool)
 		for _, sh := range n.proc.shards {
-			sh.past.Each(func([]byte) bool { return true }, func(_ []byte, g *past.Grant) {
+			sh.history.Each(func([]byte) bool { return true }, func(_ []byte, g *history.Grant) {
 				end := ending{g.Token, g.Finished}
 				line, audited := s.history.audited[end]
 				// Below cluster version 3, a standby sees every end as a release or an expiry.

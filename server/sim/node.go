@@ -152,7 +152,7 @@ func (p *process) deliver(f func()) {
 func (p *process) passed() {
 	p.noteVersion()
 	if p.priority != nil {
-		p.past.NoteSplit(p.Now(), p.priority.MayBeSplit())
+		p.history.NoteSplit(p.Now(), p.priority.MayBeSplit())
 	}
 }
 

@@ -39,8 +39,8 @@ const (
 	// The standbys don't learn of an untie.
 	untieNotReplicated mutant = "untie-not-replicated"
 	// A grant is renewed after a soft break, or beyond the max-hold of its account.
-	revokedIsRenewed mutant = "revoked-is-renewed"
-	maxHoldIgnored   mutant = "max-hold-ignored"
+	softBrokenIsRenewed mutant = "soft-broken-is-renewed"
+	maxHoldIgnored      mutant = "max-hold-ignored"
 )
 
 // A patch plants a bug in the node.
@@ -139,12 +139,12 @@ var patches = map[mutant]patch{
 			`case n.ExpectedVersion() >= version && !mutated:`},
 	}},
 	historyBeforeCommit: {"quorum", []edit{
-		{"internal/past/recorder.go",
+		{"internal/history/recorder.go",
 			`case !r.shard.Standby():`,
 			`case !r.shard.Standby() && !mutated:`},
 	}},
 	deposedUnmarked: {"priority", []edit{
-		{"internal/past/recorder.go",
+		{"internal/history/recorder.go",
 			`u.Uncertain = merges || r.cfg.uncertain(e)`,
 			`u.Uncertain = (merges || r.cfg.uncertain(e)) && !mutated`},
 	}},
@@ -163,7 +163,7 @@ var patches = map[mutant]patch{
 			`if s.untie(s.idOf(g)) {`,
 			`if s.untie(s.idOf(g)) && !mutated {`},
 	}},
-	revokedIsRenewed: {"", []edit{
+	softBrokenIsRenewed: {"", []edit{
 		{"locktable/lease.go",
 			`g.record || g.softBroken`,
 			`g.record || g.softBroken && !mutated`},

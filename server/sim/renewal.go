@@ -30,10 +30,10 @@ func (s *Sim) faultSoftBreak() {
 	p.deliver(func() {
 		sh := p.shardOf(key)
 		for _, h := range sh.admit.Table.Holders([]byte(key), math.MaxInt) {
-			if h.Record || !sh.admit.CanRevoke() {
+			if h.Record || !sh.admit.CanSoftBreak() {
 				continue
 			}
-			if holder, _, _ := sh.admit.Revoke(p.Now(), []byte(key), h.Token, "operator"); holder == h.Token {
+			if holder, _, _ := sh.admit.SoftBreak(p.Now(), []byte(key), h.Token, "operator"); holder == h.Token {
 				s.logf("n%d: %s as %d is broken softly", n.id, key, holder)
 				s.revoked[holder] = true
 			}

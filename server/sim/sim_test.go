@@ -178,7 +178,7 @@ var focus = map[mutant]Options{
 	exitEndsRecord:      {Faults: []string{"exit"}},
 	exitForgotten:       {Faults: []string{"exit", "crash"}},
 	untieNotReplicated:  {Faults: []string{"exit"}},
-	revokedIsRenewed:    {Faults: []string{"soft-break"}},
+	softBrokenIsRenewed: {Faults: []string{"soft-break"}},
 }
 
 const (
@@ -205,7 +205,7 @@ var harm = map[mutant]string{
 	exitEndsRecord:      lostLock,
 	exitForgotten:       "still tied",
 	untieNotReplicated:  "is not that of its active",
-	revokedIsRenewed:    "after a soft break",
+	softBrokenIsRenewed: "after a soft break",
 	maxHoldIgnored:      "beyond max-hold",
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/admit"
 	"github.com/stile-lock/stile/server/internal/contract"
-	"github.com/stile-lock/stile/server/internal/past"
+	"github.com/stile-lock/stile/server/internal/history"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
@@ -28,7 +28,7 @@ type table struct {
 	log         *replication.Log
 	alloc       *fencing.Allocator
 	committed   uint64
-	past        past.Config
+	history     history.Config
 	logReplaced bool // by that of the active node, after this one had stepped down
 
 	// Answers that wait for standbys, or until the table is no longer frozen, in
@@ -53,7 +53,7 @@ type shard struct {
 	p       *process
 	id      int
 	admit   *admit.Shard
-	past    past.Recorder
+	history history.Recorder
 	armed   locktable.Time
 	undo    []undoGrant
 	pos     uint64 // in the log, of its last change
@@ -80,11 +80,11 @@ type heldAnswer struct {
 func (p *process) initTable() {
 	p.sessions = make(map[locktable.Session]*session)
 	p.committed = 1<<64 - 1
-	p.past.Quorum, p.past.Audit = p.s.plan.quorum, p.audit
+	p.history.Quorum, p.history.Audit = p.s.plan.quorum, p.audit
 	for i := range p.shards {
 		sh := &shard{p: p, id: i, armed: locktable.Never}
 		sh.admit = p.admit.NewShard(p.NewShard(i))
-		sh.past.Watch(sh.admit.Table, &p.past)
+		sh.history.Watch(sh.admit.Table, &p.history)
 		p.shards[i] = sh
 	}
 	p.view.init()
@@ -143,7 +143,7 @@ func (p *process) SetLog(l *replication.Log) {
 	p.log = l
 	for _, sh := range p.shards {
 		sh.pos = 1
-		sh.past.Discard()
+		sh.history.Discard()
 		// In a real node, a request may arrive between any two calls of the table.
 		if l == nil && p.quorum != nil && (p.mode == contract.Serve || !sh.admit.Table.Standby()) {
 			p.s.fail("n%d serves without a log", p.n.id)
@@ -249,7 +249,7 @@ func (p *process) UseTokens(e replication.Epoch, start uint32, ahead bool) {
 func (p *process) Committed(pos uint64) {
 	p.committed = pos
 	for _, sh := range p.shards {
-		sh.past.Committed(pos)
+		sh.history.Committed(pos)
 	}
 	p.release()
 }
@@ -321,7 +321,7 @@ func (sh *shard) Settle() {
 		changes := sh.admit.Table.Changes()
 		if sh.changed = p.log != nil && len(changes) > 0; sh.changed {
 			sh.pos = p.log.AppendChanges(changes)
-			sh.past.Logged(changes, sh.pos)
+			sh.history.Logged(changes, sh.pos)
 		}
 		effects := sh.admit.Effects()
 		for i := range effects {

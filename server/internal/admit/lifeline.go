@@ -38,7 +38,7 @@ type exits struct {
 
 // LifelineRefusal returns the code with which the cluster version refuses a lifeline, or 0.
 func (n *Node) LifelineRefusal() protocol.Code {
-	switch n.support(versions.Marks) {
+	switch n.support(versions.Lifelines) {
 	case lacking:
 		return protocol.CodeUnknownOp
 	case unknown:

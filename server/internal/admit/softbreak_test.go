@@ -17,8 +17,8 @@ func TestASoftBreakWaitsForTheHolder(t *testing.T) {
 		g.Table.OnEnd(func(e *locktable.Ending) { ended += e.How.String() + " by " + string(e.By) })
 		g.want(1, "A k 0 30", "granted")
 		g.want(2, "A k 0 30", "")
-		g.Revoke(g.now, []byte("k"), 1, "ann")
-		g.Revoke(g.now, []byte("k"), 1, "bob")
+		g.SoftBreak(g.now, []byte("k"), 1, "ann")
+		g.SoftBreak(g.now, []byte("k"), 1, "bob")
 		g.want(1, "K k 1 60", "not-held")
 		g.wantLeft("k", 30)
 		end(g)
@@ -27,7 +27,7 @@ func TestASoftBreakWaitsForTheHolder(t *testing.T) {
 			t.Errorf("%s: the grant has ended as %q", name, ended)
 		}
 		g.want(2, "F k 2 60 =done", "granted")
-		g.Revoke(g.now, []byte("k"), 2, "ann")
+		g.SoftBreak(g.now, []byte("k"), 2, "ann")
 		g.want(1, "W k", "not-held")
 	}
 }
@@ -39,7 +39,7 @@ func TestOnlyANodeThatServesBreaksALock(t *testing.T) {
 		g.want(1, "A k 0 30", "granted")
 		g.setMode(mode)
 
-		_, _, ok := g.Revoke(g.now, key, 1, "ann")
+		_, _, ok := g.SoftBreak(g.now, key, 1, "ann")
 		h, _, _ := g.Table.Look(key, 0)
 		if ok != serves || h.Revoked != serves {
 			t.Errorf("%v: a soft break reports %v, and leaves %+v", mode, ok, h)

@@ -83,8 +83,8 @@ func (n *Node) support(version int) support {
 // NoteVersion makes the shard follow the cluster version of its node.
 func (s *Shard) NoteVersion() {
 	s.values = s.node.support(versions.Values)
-	s.lifelines = s.node.support(versions.Marks)
-	s.softBreaks = s.node.support(versions.Marks)
+	s.lifelines = s.node.support(versions.Lifelines)
+	s.softBreaks = s.node.support(versions.SoftBreaks)
 	if s.values == offered {
 		s.Table.ShareOwners()
 	}

@@ -99,7 +99,7 @@ var pure = map[string]map[string][]string{
 		"github.com/stile-lock/stile/server/replication": nil,
 	},
 	"internal/epochclock": {"time": {"Duration", "Second", "Minute", "Hour"}},
-	"internal/past": {
+	"internal/history": {
 		"bytes":       nil,
 		"math/bits":   nil,
 		"slices":      nil,

@@ -18,8 +18,11 @@ const (
 	// LogOnDisk is the first version whose quorum log has space written ahead, and only its tail in memory.
 	LogOnDisk = 4
 
-	// Marks is the first version whose grants can be untied, and broken softly.
-	Marks = 4
+	// Lifelines is the first version whose grants can be untied from a lifeline.
+	Lifelines = 4
+
+	// SoftBreaks is the first version whose grants can be broken softly.
+	SoftBreaks = 4
 
 	// Newest is the highest version that this release can read and write.
 	Newest = LogOnDisk

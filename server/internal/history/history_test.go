@@ -1,4 +1,4 @@
-package past
+package history
 
 import (
 	"fmt"
@@ -45,11 +45,11 @@ var jobs = []string{"jobs/nightly", "jobs/nightly/s3-sync", "jobs/nightly/export
 func TestFloodsLeaveANightlyJobAlone(t *testing.T) {
 	for name, key := range floods {
 		for _, times := range []uint64{1, 2} { // that each key of the flood is used
-			var past Table
+			var table Table
 			token := uint64(0)
 			use := func(key string) uint64 {
 				token++
-				past.add(ending(key, token, 1))
+				table.add(ending(key, token, 1))
 				return token
 			}
 			runs := map[string][]uint64{}
@@ -66,11 +66,11 @@ func TestFloodsLeaveANightlyJobAlone(t *testing.T) {
 				}
 			}
 			for job, want := range runs {
-				if got := past.tokens(job); !slices.Equal(got, want) {
+				if got := table.tokens(job); !slices.Equal(got, want) {
 					t.Errorf("after %s, used %d times, %s has %v, want %v", name, times, job, got, want)
 				}
 			}
-			if all := past.tokens(""); len(all) > Keys*PerKey || all[len(all)-1] != token {
+			if all := table.tokens(""); len(all) > Keys*PerKey || all[len(all)-1] != token {
 				t.Errorf("after %s there are %d grants, the last one %d", name, len(all), all[len(all)-1])
 			}
 		}
@@ -80,15 +80,15 @@ func TestFloodsLeaveANightlyJobAlone(t *testing.T) {
 // Names can't tell these keys from the job.
 func TestFloodsOfLikeKeysLeaveAJobAlone(t *testing.T) {
 	for name, account := range map[string]int{"that has run twice": 1, "of another account": 2} {
-		var past Table
+		var table Table
 		want := []uint64{1, 2}[account-1:]
 		for _, token := range want {
-			past.add(ending("jobs/nightly", token, 1))
+			table.add(ending("jobs/nightly", token, 1))
 		}
 		for i := range uint64(20_000) {
-			past.add(ending(fmt.Sprintf("jobs/%07x", i), i+3, account))
+			table.add(ending(fmt.Sprintf("jobs/%07x", i), i+3, account))
 		}
-		if got := past.tokens("jobs/nightly"); !slices.Equal(got, want) {
+		if got := table.tokens("jobs/nightly"); !slices.Equal(got, want) {
 			t.Errorf("the job %s has %v", name, got)
 		}
 	}
@@ -136,13 +136,13 @@ func TestTheLargestGroupLosesItsOldestKey(t *testing.T) {
 }
 
 func TestAKeyHasItsLatestGrantsOnce(t *testing.T) {
-	var past Table
+	var table Table
 	for _, token := range []uint64{1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 11, 12} {
 		e := ending("k", token, 0)
 		e.Copied = true
-		past.add(e)
+		table.add(e)
 	}
-	if got := past.tokens("k"); !slices.Equal(got, []uint64{3, 4, 5, 6, 7, 8, 9, 10, 11, 12}) {
+	if got := table.tokens("k"); !slices.Equal(got, []uint64{3, 4, 5, 6, 7, 8, 9, 10, 11, 12}) {
 		t.Errorf("the tokens are %v", got)
 	}
 }

@@ -1,11 +1,11 @@
-// Package past keeps the history: the latest grants of the latest keys, in a fixed amount of memory. Like the
+// Package history keeps the latest grants of the latest keys, in a fixed amount of memory. Like the
 // lock table it is pure: it does no I/O, reads no clock and starts nothing.
 //
 //   - recorder.go: when the end of a grant enters the history and the audit log
 //   - history.go: the memory
 //   - group.go: which key is forgotten for a new one
 //   - flood.go: the keys that come too fast to get a place
-package past
+package history
 
 import (
 	"bytes"
