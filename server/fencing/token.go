@@ -8,7 +8,8 @@
 // tokens is that of the later grant.
 //
 //   - token.go: the layout, and the allocator that every grant uses
-//   - store.go: how the next epoch is chosen, and the file with the highest one
+//   - nextepoch.go: how the next epoch follows from the highest known one and the clock
+//   - store.go: the file with the highest one
 //   - epochfile.go: the format of that file
 package fencing
 

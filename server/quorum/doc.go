@@ -30,7 +30,8 @@
 //
 // Members (quorum.md 4):
 //
-//   - founding.go: the first configuration of a cluster, and the lists of peers that fit a log
+//   - founding.go: the first configuration of a cluster
+//   - peerlist.go: the lists of peers that fit a log
 //   - membership.go: how members are added, replaced and removed
 //   - guests.go: nodes that list this one, and that it does not list
 //   - removed.go: a removed node that comes back with its log

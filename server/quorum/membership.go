@@ -202,14 +202,3 @@ func (m *Member) setConf(conf *pb.ConfState) {
 		m.log(slog.LevelInfo, "members changed", slog.String("ids", fmt.Sprintf("%d", voters)))
 	}
 }
-
-// checkList ends the process if the list of peers is not the one that the cluster has. The leader has
-// applied the entries up to that index.
-func (m *Member) checkList(leaderApplied uint64) {
-	if !m.members.takeCheck(m.applied, leaderApplied) {
-		return
-	}
-	if err := checkList(m.cfg.Peers, m.members.conf); err != nil {
-		m.env.Fail(err.Error())
-	}
-}

@@ -3,8 +3,8 @@
 //
 //   - accounts.go: the accounts that are in force, and their rules
 //   - file.go, yaml.go: parse the accounts file
-//   - credentials.go: which account gets a secret or a certificate
-//   - overlaps.go: the warning about accounts with the same keys
+//   - secrets.go: which account gets a secret or a certificate
+//   - sharedkeys.go: the warning about accounts with the same keys
 package accounts
 
 import (

@@ -3,7 +3,8 @@
 // limits and metrics.
 //
 //   - server.go: the routes and their limits
-//   - caller.go: where a request comes from, and whether it is served
+//   - caller.go: where a request comes from
+//   - origin.go, auth.go: whether it is served: not for web pages, and only with a secret or a certificate
 //   - params.go, body.go: read the parameters of a request
 //   - locks.go, acquire.go: what each method does
 //   - idempotency.go: what the header Idempotency-Key stands for

@@ -7,12 +7,8 @@ import (
 	"github.com/stile-lock/stile/server/locktable"
 )
 
-const (
-	// LargeTable is how many grants take too long to read for every caller.
-	LargeTable = 50_000
-	// readAtOnce is how many keys are read under one hold of a shard's lock.
-	readAtOnce = 256
-)
+// readAtOnce is how many keys are read under one hold of a shard's lock.
+const readAtOnce = 256
 
 // Table is the shards of a lock table.
 type Table interface {
@@ -66,9 +62,6 @@ func (t table) sum(of func(*locktable.Shard) int) (sum int) {
 	}
 	return sum
 }
-
-// isLarge reports whether the table is left to background scans.
-func (t table) isLarge() bool { return t.sum((*locktable.Shard).Grants) >= LargeTable }
 
 // each calls f for every held key, with its shard's lock held.
 func (t table) each(ctx context.Context, f func(*locktable.Holding)) error {

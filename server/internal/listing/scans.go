@@ -14,6 +14,8 @@ import (
 // that were asked for since their last scan. It runs only when a caller has found its view missing or due.
 
 const (
+	// LargeTable is how many grants take too long to read for every caller.
+	LargeTable = 50_000
 	// sharedTop is how many keys of each kind a scan of a large table finds for a view.
 	sharedTop = 100
 
@@ -52,6 +54,9 @@ type scans struct {
 	ended   chan struct{}  // closed when the next scan ends
 	small   *findings      // see keepSmall
 }
+
+// isLarge reports whether the table is left to background scans.
+func (t table) isLarge() bool { return t.sum((*locktable.Shard).Grants) >= LargeTable }
 
 // sharesScans reports whether a request for so many keys is answered from a background scan. Views are told apart by
 // their account, so a selection with an Only of its own can't share one.
