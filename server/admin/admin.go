@@ -1,11 +1,13 @@
 // Package admin is the HTTP server for operators: health checks, status, metrics
 // and the lock table, and the requests that break a lock, move the active role or close connections.
+//
+// admin.go has the routes, and most routes have a file of their own name. probes.go answers /healthz, /readyz and
+// /active from the findings in health.go. auth.go and loopback.go decide who may ask.
 package admin
 
 import (
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"log/slog"
 	"net"
 	"net/http"
@@ -13,16 +15,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/prometheus/client_golang/prometheus/promhttp"
-
 	"github.com/stile-lock/stile/server/admin/page"
-	"github.com/stile-lock/stile/server/buildinfo"
 	"github.com/stile-lock/stile/server/certs"
 	"github.com/stile-lock/stile/server/internal/accounts"
 	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/internal/forward"
 	"github.com/stile-lock/stile/server/internal/httplimit"
-	"github.com/stile-lock/stile/server/internal/jsonescape"
 	"github.com/stile-lock/stile/server/internal/proxyproto"
 	"github.com/stile-lock/stile/server/internal/ratelog"
 	"github.com/stile-lock/stile/server/internal/secrets"
@@ -82,7 +80,6 @@ type Config struct {
 }
 
 const (
-	maxScrapes     = 4 // at the same time
 	maxConnections = 256
 	// writeTimeout is how long a client may take to read a response.
 	writeTimeout = 30 * time.Second
@@ -162,8 +159,7 @@ func (s *Server) handler() http.Handler {
 	mux.Handle("GET /old-secrets", s.scoped(s.reader, s.listOldSecrets))
 	mux.Handle("POST /old-secrets/close", s.unscoped(s.changer, s.closeOldSecrets))
 	mux.Handle("GET /events", s.unscoped(s.reader, s.events))
-	scrape := promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
-	mux.Handle("GET /metrics", s.unscoped(s.reader, s.ifResponds(scrape.ServeHTTP)))
+	mux.Handle("GET /metrics", s.unscoped(s.reader, s.ifResponds(s.scrapeHandler().ServeHTTP)))
 	mux.Handle("POST /break", s.scoped(s.changer, s.orForwarded(s.breakLock)))
 	mux.Handle("POST "+softBreakPath, s.scoped(s.changer, s.orForwarded(s.breakLock)))
 	if s.cfg.HandOff != nil {
@@ -175,195 +171,4 @@ func (s *Server) handler() http.Handler {
 		http.NewResponseController(w).SetWriteDeadline(time.Now().Add(writeTimeout))
 		mux.ServeHTTP(w, r)
 	})
-}
-
-func (s *Server) healthz(w http.ResponseWriter, _ *http.Request) {
-	err := errorOf(s.cfg.Alive)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusServiceUnavailable)
-		return
-	}
-	w.Write([]byte("ok\n"))
-}
-
-// ifResponds guards a handler that needs the node's main loop. Without the loop, no state is known to be true.
-func (s *Server) ifResponds(next http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		err := errorOf(s.cfg.Responds)
-		if err != nil {
-			fail(w, http.StatusServiceUnavailable, "unresponsive", err.Error())
-			return
-		}
-		next(w, r)
-	}
-}
-
-// errorOf runs a check that may be nil.
-func errorOf(check func() error) error {
-	if check == nil {
-		return nil
-	}
-	return check()
-}
-
-// probe responds with 200 or 503 and a line with the reason.
-func (s *Server) probe(check func(*health, []finding) (text string, ok bool)) http.HandlerFunc {
-	return func(w http.ResponseWriter, _ *http.Request) {
-		text, ok := s.judge(check)
-		if !ok {
-			http.Error(w, text, http.StatusServiceUnavailable)
-			return
-		}
-		w.Write([]byte(text + "\n"))
-	}
-}
-
-// judge runs the check of a probe.
-func (s *Server) judge(check func(*health, []finding) (text string, ok bool)) (text string, ok bool) {
-	err := errorOf(s.cfg.Responds)
-	if err != nil {
-		return "not ready: " + err.Error(), false
-	}
-	h := s.health()
-	return check(&h, h.findings())
-}
-
-// Unready returns why a load balancer is to send the node no requests, or "". The server need not listen.
-func (s *Server) Unready() string {
-	text, ok := s.judge((*health).takesRequests)
-	if ok {
-		return ""
-	}
-	return text
-}
-
-// health collects what readiness and problems are derived from.
-func (s *Server) health() health {
-	h := health{now: time.Now(), stopping: s.cfg.Node.Stopping(), cluster: s.cfg.Cluster()}
-	h.barred = append(s.cfg.Node.Barred(), s.wrong.Barred(h.now)...)
-	h.dialed = s.cfg.Node.DialedByPeers()
-	h.usedUp = s.cfg.TokensUsedUp != nil && s.cfg.TokensUsedUp()
-	if s.cfg.Unreachable != nil {
-		h.unreachable = s.cfg.Unreachable()
-	}
-	if s.cfg.Certificates != nil {
-		h.certificates = s.cfg.Certificates()
-	}
-	if s.cfg.FailedReloads != nil {
-		h.reloads = s.cfg.FailedReloads()
-	}
-	h.accounts = s.cfg.Accounts.Problem()
-	return h
-}
-
-// snapshot returns the state of the node and its problems.
-func (s *Server) snapshot() (snapshot, []string) {
-	h := s.health()
-	found := h.findings()
-	_, ready := h.ready(found)
-	serving, _ := s.cfg.Node.Serving()
-	var logLines uint64
-	if s.cfg.DroppedLogLines != nil {
-		logLines = s.cfg.DroppedLogLines()
-	}
-	refused := map[string]uint64{}
-	for kind, name := range refusalNames {
-		refused[name] = s.refused[kind].Load()
-	}
-	return snapshot{
-		AdminRefused: refused,
-		Started:      s.cfg.Started, LogLines: logLines, Certificates: h.certificates, FailedReloads: len(h.reloads),
-		Status: s.cfg.Node.Status(), Counts: s.cfg.Node.Counts(), Epoch: s.cfg.Epoch(),
-		Problems: len(problems(found)), Ready: ready, Serving: serving, Cluster: h.cluster,
-	}, problems(found)
-}
-
-// scraped returns the state for Prometheus.
-func (s *Server) scraped() snapshot {
-	snap, _ := s.snapshot()
-	snap.Ages = s.cfg.Node.Ages()
-	snap.Accounts, snap.AuditLines = s.cfg.Node.Accounts(), s.cfg.Node.AuditDropped()
-	if s.cfg.Disk != nil {
-		snap.Disk = s.cfg.Disk()
-	}
-	return snap
-}
-
-// state has the fields that /status and /overview share.
-type state struct {
-	node.Status
-	Role   string `json:"role"`
-	Ready  bool   `json:"ready"`
-	Epoch  uint32 `json:"epoch"` // of the tokens that this node grants
-	Counts counts `json:"counts"`
-	// Problems of this node that an operator has to fix.
-	Problems []string       `json:"problems"`
-	Cluster  clusterWithOld `json:"cluster"`
-	// The version at which the cluster works, and the highest one that this node allows.
-	ClusterVersion    int `json:"cluster_version"`
-	MaxClusterVersion int `json:"max_cluster_version"`
-	// Replication is async, sync or quorum.
-	Replication string `json:"replication,omitempty"`
-	// Account is set for the secret of one: the numbers are its own, without Counts and Problems.
-	Account string `json:"account,omitempty"`
-	oldState
-}
-
-func (s *Server) state() state {
-	snap, problems := s.snapshot()
-	return state{
-		Problems: problems, Replication: s.cfg.Replication,
-		Status: snap.Status, Role: snap.Cluster.Role, Ready: snap.Ready, Epoch: snap.Epoch,
-		Counts: countsOf(snap.Counts), Cluster: withOld(snap.Cluster),
-		ClusterVersion: snap.Cluster.Version, MaxClusterVersion: snap.Cluster.Speaks,
-		oldState: oldState{Kept: snap.Status.OnHold},
-	}
-}
-
-type status struct {
-	state
-	Version  string    `json:"version"`
-	Commit   string    `json:"commit"`
-	Addr     string    `json:"addr"`
-	StateDir string    `json:"state_dir"`
-	Started  time.Time `json:"started"`
-	Now      time.Time `json:"now"`
-	Changes  []change  `json:"changes"` // the newest first
-}
-
-func (s *Server) status(w http.ResponseWriter, r *http.Request) {
-	writeJSON(w, http.StatusOK, status{
-		state:    scopeOf(r).state(s.state()),
-		Version:  buildinfo.Version(),
-		Commit:   buildinfo.Commit(),
-		Addr:     s.cfg.Addr,
-		StateDir: s.cfg.StateDir,
-		Started:  s.cfg.Started.UTC(),
-		Now:      instant(time.Now()),
-		Changes:  scopeOf(r).changes(s.changes()),
-	})
-}
-
-// writeJSON responds with an indented value.
-func writeJSON(w http.ResponseWriter, code int, v any) { writeIndented(w, code, v, "  ") }
-
-func writeIndented(w http.ResponseWriter, code int, v any, indent string) {
-	w.Header().Set("Content-Type", "application/json")
-	w.Header().Set("Cache-Control", "no-store")
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.WriteHeader(code)
-	enc := json.NewEncoder(jsonescape.Writer{To: w})
-	enc.SetIndent("", indent)
-	enc.SetEscapeHTML(false)
-	enc.Encode(v)
-}
-
-// failure is the response to a request that failed.
-type failure struct {
-	Error   string `json:"error"` // a code for programs
-	Message string `json:"message"`
-}
-
-func fail(w http.ResponseWriter, code int, name, message string) {
-	writeJSON(w, code, failure{name, message})
 }

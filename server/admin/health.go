@@ -217,3 +217,22 @@ func (h *health) active(all []finding) (text string, active bool) {
 	}
 	return text, ready
 }
+
+// health collects what readiness and problems are derived from.
+func (s *Server) health() health {
+	h := health{now: time.Now(), stopping: s.cfg.Node.Stopping(), cluster: s.cfg.Cluster()}
+	h.barred = append(s.cfg.Node.Barred(), s.wrong.Barred(h.now)...)
+	h.dialed = s.cfg.Node.DialedByPeers()
+	h.usedUp = s.cfg.TokensUsedUp != nil && s.cfg.TokensUsedUp()
+	if s.cfg.Unreachable != nil {
+		h.unreachable = s.cfg.Unreachable()
+	}
+	if s.cfg.Certificates != nil {
+		h.certificates = s.cfg.Certificates()
+	}
+	if s.cfg.FailedReloads != nil {
+		h.reloads = s.cfg.FailedReloads()
+	}
+	h.accounts = s.cfg.Accounts.Problem()
+	return h
+}

@@ -2,10 +2,13 @@ package admin
 
 import (
 	"encoding/hex"
+	"encoding/json"
+	"net/http"
 	"time"
 	"unicode/utf8"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/internal/jsonescape"
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/node"
 )
@@ -119,3 +122,27 @@ type client struct {
 }
 
 func clientOf(c node.Client) client { return client(c) }
+
+// writeJSON responds with an indented value.
+func writeJSON(w http.ResponseWriter, code int, v any) { writeIndented(w, code, v, "  ") }
+
+func writeIndented(w http.ResponseWriter, code int, v any, indent string) {
+	w.Header().Set("Content-Type", "application/json")
+	w.Header().Set("Cache-Control", "no-store")
+	w.Header().Set("X-Content-Type-Options", "nosniff")
+	w.WriteHeader(code)
+	enc := json.NewEncoder(jsonescape.Writer{To: w})
+	enc.SetIndent("", indent)
+	enc.SetEscapeHTML(false)
+	enc.Encode(v)
+}
+
+// failure is the response to a request that failed.
+type failure struct {
+	Error   string `json:"error"` // a code for programs
+	Message string `json:"message"`
+}
+
+func fail(w http.ResponseWriter, code int, name, message string) {
+	writeJSON(w, code, failure{name, message})
+}

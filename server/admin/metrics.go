@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"net/http"
 	"reflect"
 	"runtime"
 	"strconv"
@@ -9,6 +10,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/buildinfo"
@@ -224,4 +226,22 @@ func (m *metric) collect(out chan<- prometheus.Metric, value any, labels ...stri
 	default:
 		out <- prometheus.MustNewConstMetric(desc, typ, v.Convert(reflect.TypeFor[float64]()).Float(), labels...)
 	}
+}
+
+// scraped returns the state for Prometheus.
+func (s *Server) scraped() snapshot {
+	snap, _ := s.snapshot()
+	snap.Ages = s.cfg.Node.Ages()
+	snap.Accounts, snap.AuditLines = s.cfg.Node.Accounts(), s.cfg.Node.AuditDropped()
+	if s.cfg.Disk != nil {
+		snap.Disk = s.cfg.Disk()
+	}
+	return snap
+}
+
+// maxScrapes is how many scrapes are served at the same time.
+const maxScrapes = 4
+
+func (s *Server) scrapeHandler() http.Handler {
+	return promhttp.HandlerFor(newMetrics(s.scraped), promhttp.HandlerOpts{MaxRequestsInFlight: maxScrapes})
 }

@@ -13,8 +13,8 @@
 //   - uncertain.go: whether another node may be active too, which makes the history uncertain
 //   - epoch.go: which epochs are known, stored and taken (priority-failover.md 4)
 //   - mode.go: whether clients are answered (priority-failover.md 5)
-//   - handoff.go, eligibility.go: the handoff of the role, at a stop or to a
-//     node of higher priority (priority-failover.md 6)
+//   - handoff.go, eligibility.go: the handoff of the role (priority-failover.md 6)
+//   - stop.go, failback.go: the handoff at a stop, and to a node of higher priority
 //   - handoffrequest.go: the handoff that an operator asks for
 //   - splitbrain.go, merge.go: two active nodes that meet (priority-failover.md 7)
 //   - standbys.go: which standbys are sent changes (priority-failover.md 8)

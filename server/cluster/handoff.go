@@ -17,13 +17,6 @@ const (
 
 	firstHandoffPause = 100 * time.Millisecond
 	maxHandoffPause   = 5 * time.Second
-
-	// If the node fails within failbackTrial of a failback, the next failback
-	// waits longer.
-	failbackTrial    = 10 * time.Second
-	minFailbackWait  = time.Second
-	maxFailbackWait  = time.Minute
-	failbackForgiven = 5 * time.Minute
 )
 
 // handoffs is a node's part in the passing of the role, as the giver and as the successor.
@@ -53,30 +46,6 @@ func (h *handoffs) begin() { h.giver, h.prepared = giver{handedTo: -1}, nil }
 func (g *giver) backOff(now Time) {
 	g.pause = min(max(2*g.pause, firstHandoffPause), maxHandoffPause)
 	g.notBefore = now + g.pause
-}
-
-// dampFailback is called when this node becomes active without a handoff. If it
-// handed off its role in a failback a moment ago, the other node has failed, and the
-// next failback waits longer.
-func (h *handoffs) dampFailback(now Time, delay time.Duration) {
-	if h.failbackGo == 0 {
-		return
-	}
-	switch since := now - h.failbackGo; {
-	case since < failbackTrial:
-		h.failbackWait = min(max(2*h.failbackWait, minFailbackWait), max(maxFailbackWait, delay))
-	case since > failbackForgiven:
-		h.failbackWait = delay
-	}
-	h.failbackGo = 0
-}
-
-// stop is how far a node is with its end.
-type stop struct {
-	begun    bool
-	since    Time
-	finished bool // no other node can take over
-	done     bool // the process may end
 }
 
 // handoff is the state of the active node. It can abort the handoff until it sends
@@ -220,97 +189,6 @@ func (m *Member) best(ok func(*peer) bool) *peer {
 // closeBehind reports whether the peer has nearly the whole table.
 func (m *Member) closeBehind(p *peer) bool { return m.lacks(p) == "" }
 
-// stopSuccessor is the successor of a node that is stopping. It waits for one that
-// still receives its table.
-func (m *Member) stopSuccessor() *peer {
-	if m.stop.finished {
-		return nil
-	}
-	ready := m.best(m.closeBehind)
-	if ready != nil && !m.stopTimedOut() {
-		return ready
-	}
-	left := m.stop.since + m.cfg.StopTimeout - m.now
-	if left > 0 && left < m.cfg.StopTimeout/2 {
-		// Half of the time is over. The standby may catch up while requests are on
-		// hold.
-		at := m.Position()
-		if far := m.best(func(p *peer) bool { return p.feeding != 0 && p.acked.Term == at.Term }); far != nil {
-			return far
-		}
-	}
-	if left > 0 && m.best(func(*peer) bool { return true }) != nil {
-		return nil // it may still catch up
-	}
-	for _, p := range m.peers {
-		if left > 0 && p.reached == undecided && m.now-m.stop.since <= m.cfg.FailureTimeout {
-			return nil
-		}
-	}
-	m.stop.finished = true
-	lost := "all locks are lost"
-	if m.best(func(p *peer) bool { return p.state.Position.Term == m.Position().Term }) != nil {
-		lost = "locks that no standby has are lost"
-	}
-	m.log(slog.LevelWarn, "no node can take over: "+lost, slog.String("reason", m.noSuccessor()))
-	return nil
-}
-
-// stopTimedOut reports whether this node is stopping and has no time left for a handoff.
-func (m *Member) stopTimedOut() bool {
-	return m.stop.begun && m.now-m.stop.since >= m.cfg.StopTimeout
-}
-
-// failbackSuccessor is the node of highest priority, if it has been ready for long
-// enough. A node of lower priority does not become active in the meantime.
-func (m *Member) failbackSuccessor() *peer {
-	reach := m.reachable()
-	for _, p := range m.peers {
-		if p.rank >= m.rank || m.notReady(p, reach) != "" {
-			p.eligible = 0
-		} else if p.eligible == 0 {
-			p.eligible = m.now
-		}
-	}
-	p := m.best(func(p *peer) bool { return p.rank < m.rank })
-	if p == nil || p.eligible == 0 || m.now-p.eligible < m.handoffs.failbackWait {
-		return nil
-	}
-	return p
-}
-
-// notReady is why there can be no failback to the peer now. reach has the nodes that
-// it must be able to reach.
-func (m *Member) notReady(p *peer, reach uint16) string {
-	if b := m.ineligible(p); b != "" {
-		return b
-	}
-	if p.state.Paused {
-		return "was paused, and waits for answers from all nodes"
-	}
-	if b := m.lacks(p); b != "" {
-		return b
-	}
-	if there := p.state.Reach | bit(p.id); there|reach != there {
-		return "can't reach all nodes that this one can reach"
-	}
-	if m.cfg.Sync && m.epochs.cannotPersist {
-		return "waits until this node can store epochs, and so follow it"
-	}
-	return ""
-}
-
-// reachable has the ids of this node and of those that it can reach.
-func (m *Member) reachable() uint16 {
-	reach := bit(m.cfg.Self)
-	for _, p := range m.peers {
-		if p.usable() {
-			reach |= bit(p.id)
-		}
-	}
-	return reach
-}
-
 func (m *Member) receivePrepare(p *peer, msg *Prepare) {
 	if msg.ID == 0 {
 		if m.handoffs.prepared != nil && m.handoffs.prepared.from == p.id {
@@ -378,20 +256,5 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 	m.becomeActive(s.epoch, s.start, true, "the active node handed off its role")
 	if m.handoffs.keepsRole = s.keep; s.keep {
 		m.why = "an operator chose this node"
-	}
-}
-
-// finishStop decides when a node that was told to stop may end.
-func (m *Member) finishStop() {
-	if !m.stop.begun || m.stop.done {
-		return
-	}
-	switch {
-	case m.answers.set && m.answers.mode == Ending, m.answers.set && m.answers.mode == Redirect && m.role != Active:
-		// The mode was set before, so all clients have been answered by it.
-		m.stop.done = true
-		m.do().Done()
-	case m.role != Active && (m.handoffs.handedTo < 0 || m.now-max(m.stop.since, m.election.lastActive) > m.cfg.FailureTimeout+time.Second):
-		m.stop.finished = m.knownActive() < 0
 	}
 }

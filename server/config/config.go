@@ -5,7 +5,6 @@ package config
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -297,54 +296,8 @@ func (c *Config) check() error {
 			return fmt.Errorf("--advertise %s is the unspecified address: give the one at which clients reach this node", c.Advertise)
 		}
 	}
-	for _, d := range []struct {
-		name     string
-		is       time.Duration
-		min, max time.Duration
-	}{
-		{"--max-lease", c.MaxLease, time.Minute, protocol.MaxSeconds},
-		{"--default-lease", c.DefaultLease, time.Millisecond, c.MaxLease},
-		{"--reattach-grace", c.ReattachGrace, time.Millisecond, time.Hour},
-		{"--stop-timeout", c.StopTimeout, 0, time.Hour},
-		{"--idle-timeout", c.IdleTimeout, 0, 365 * 24 * time.Hour},
-		{"--hello-timeout", c.HelloTimeout, time.Minute, 365 * 24 * time.Hour},
-		{"--handshake-timeout", c.HandshakeTimeout, time.Second, time.Minute},
-		{"--failback-delay", max(c.FailbackDelay, 0), 0, 24 * time.Hour},
-		{"--heartbeat", c.Heartbeat, 10 * time.Millisecond, 10 * time.Second},
-		{"--failure-timeout", c.FailureTimeout, 30 * time.Millisecond, time.Minute},
-		{"--startup-timeout", c.StartupTimeout, 0, time.Minute},
-	} {
-		if d.is < d.min || d.is > d.max {
-			return fmt.Errorf("%s %v is out of range: want %v to %v", d.name, d.is, d.min, d.max)
-		}
-		if d.is%time.Millisecond != 0 {
-			return fmt.Errorf("%s %v has a fraction of a millisecond: want whole milliseconds", d.name, d.is)
-		}
-	}
-	if c.IdleTimeout > 0 && c.IdleTimeout < time.Minute {
-		return fmt.Errorf("--idle-timeout %v is out of range: want at least 1m, or 0 for never; clients ping every 15 s", c.IdleTimeout)
-	}
-	if c.FailureTimeout < 3*c.Heartbeat {
-		return fmt.Errorf("--failure-timeout %v is less than three times --heartbeat %v: so one late heartbeat would count as a failure; give at least %v, or a shorter --heartbeat", c.FailureTimeout, c.Heartbeat, 3*c.Heartbeat)
-	}
-	for _, n := range []struct {
-		name     string
-		is       int
-		min, max int
-	}{
-		{"--max-cluster-version", c.MaxClusterVersion, 0, 1 << 20},
-		{"--max-connections", c.MaxConnections, 1, 1 << 20},
-		{"--max-connections-per-address", c.MaxConnectionsPerAddress, 0, 1 << 20},
-		{"--max-wrong-secrets", c.MaxWrongSecrets, 0, 1 << 30},
-		{"--max-held", c.MaxHeld, 1, 1 << 30},
-		{"--max-waiters", c.MaxWaiters, 1, 1 << 30},
-		{"--max-waiters-per-key", c.MaxWaitersPerKey, 1, 1 << 30},
-		{"--max-watchers", c.MaxWatchers, 1, 1 << 30},
-		{"--max-unanswered", c.MaxUnanswered, 1024, 1 << 20},
-	} {
-		if n.is < n.min || n.is > n.max {
-			return fmt.Errorf("%s %d is out of range: want %d to %d", n.name, n.is, n.min, n.max)
-		}
+	if err := c.checkRanges(); err != nil {
+		return err
 	}
 	if _, err := os.Stat(c.StateDir); err != nil && c.Replication == "quorum" && !filepath.IsAbs(c.StateDir) {
 		c.Warnings = append(c.Warnings, "--state-dir "+c.StateDir+" is relative and new: a start from another working directory does not find its locks; give an absolute path")
@@ -359,15 +312,8 @@ func (c *Config) check() error {
 	if err := cmp.Or(c.checkTLS(), c.checkAudit(), c.openAccounts()); err != nil {
 		return err
 	}
-	hasAdminSecret := c.AdminSecrets != nil || c.ReadSecrets != nil
-	if c.Admin != "" && c.AdminRequireSecret && !hasAdminSecret {
-		return errors.New("--admin-require-secret needs a secret to ask for: give --admin-secret-file, --read-secret-file or --secret-file")
-	}
-	if c.Admin != "" && !admin.loopback && !hasAdminSecret {
-		if !c.Insecure {
-			return fmt.Errorf("--admin %s is reachable from other machines, and the admin server would need no secret: give --admin-secret-file, --read-secret-file or --secret-file, use a loopback address, or --insecure if the network is private", c.Admin)
-		}
-		c.Warnings = append(c.Warnings, "INSECURE: the admin server at "+c.Admin+" is reachable from other machines and needs no secret: everybody who reaches it sees all keys and clients")
+	if err := c.checkAdminProtected(admin); err != nil {
+		return err
 	}
 	if err := c.checkProtected("--listen", c.Listen, listen); err != nil {
 		return err
@@ -383,70 +329,4 @@ func (c *Config) check() error {
 		return err
 	}
 	return c.openTLS()
-}
-
-// checkProtected refuses an address at which everybody could take locks. addr is empty if there is none.
-func (c *Config) checkProtected(flag, addr string, h host) error {
-	if addr == "" || h.loopback || c.Secrets != nil || c.Accounts != nil || c.TLSClientCA != "" {
-		return nil
-	}
-	if !c.Insecure {
-		return fmt.Errorf("%s %s is reachable from other machines, and clients need neither a secret nor a certificate: give --secret-file or --tls-client-ca, or --insecure if the network is private", flag, addr)
-	}
-	c.Warnings = append(c.Warnings, "INSECURE: "+addr+" is reachable from other machines, and clients need no secret and no certificate")
-	return nil
-}
-
-// host is the host of an address to listen on.
-type host struct {
-	name string     // as written; empty: all addresses of this machine
-	ip   netip.Addr // that the port is opened at; not valid without a name
-	// loopback: all addresses of the name are loopback addresses.
-	loopback bool
-}
-
-// address checks a host:port to listen on and resolves the host, once, so that all
-// checks see the same addresses.
-func address(flag, addr string) (h host, err error) {
-	name, port, err := net.SplitHostPort(addr)
-	if err != nil {
-		return h, fmt.Errorf("%s %q is not an address: want host:port, :port or [ipv6]:port", flag, addr)
-	}
-	if _, err := net.LookupPort("tcp", port); err != nil || port == "" {
-		return h, fmt.Errorf("%s %q has no valid port: want 0 to 65535", flag, addr)
-	}
-	if h.name = name; name == "" {
-		return h, nil
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), lookupTimeout)
-	defer cancel()
-	ips, err := lookup(ctx, name)
-	if err != nil {
-		return h, Temporary{fmt.Errorf("%s %q can't be resolved: %w", flag, addr, err)}
-	}
-	h.ip, h.loopback = ips[0], !slices.ContainsFunc(ips, beyondLoopback)
-	if i := slices.IndexFunc(ips, func(ip netip.Addr) bool { return ip.Unmap().Is4() }); i >= 0 {
-		h.ip = ips[i] // like package net
-	}
-	return h, nil
-}
-
-func beyondLoopback(ip netip.Addr) bool { return !ip.Unmap().IsLoopback() }
-
-// lookupTimeout limits the lookup of --listen, of --admin, and of all peers together.
-const lookupTimeout = 2 * time.Second
-
-// Tests replace lookupIP.
-var lookupIP = net.DefaultResolver.LookupNetIP
-
-// lookup returns the addresses of a host, at least one.
-func lookup(ctx context.Context, host string) ([]netip.Addr, error) {
-	if ip, err := netip.ParseAddr(host); err == nil {
-		return []netip.Addr{ip}, nil
-	}
-	ips, err := lookupIP(ctx, "ip", host)
-	if err == nil && len(ips) == 0 {
-		err = errors.New("no such host")
-	}
-	return ips, err
 }

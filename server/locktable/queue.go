@@ -141,15 +141,6 @@ func (s *Shard) endWaiter(r *request, kind Kind, code protocol.Code) {
 	s.endRequest(r, kind, code)
 }
 
-// detach keeps a request in the queue whose connection is gone, until its own deadline or
-// the end of the grace.
-func (s *Shard) detach(r *request) {
-	until := max(s.now+Time(s.cfg.ReattachGrace), s.reservation.placesUntil)
-	r.session, r.tag, r.state = 0, 0, detached
-	s.queueOf(r.lock).detached++
-	s.waiters.push(int64(min(r.place.until, until)), r.place.arrival, r)
-}
-
 // removeDetached removes a detached request from the queue. The caller frees it.
 func (s *Shard) removeDetached(r *request) {
 	s.queue(r.lock).detached--

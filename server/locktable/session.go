@@ -87,3 +87,13 @@ func (s *Shard) EndSessions(now Time, kind Kind, code protocol.Code) {
 		s.freeIfUnused(lock)
 	}
 }
+
+// detach keeps a request in the queue whose connection is gone, until its own deadline or
+// the end of the grace.
+func (s *Shard) detach(r *request) {
+	until := max(s.now+Time(s.cfg.ReattachGrace), s.reservation.placesUntil)
+	r.session, r.tag = 0, 0
+	r.state = detached
+	s.queueOf(r.lock).detached++
+	s.waiters.push(int64(min(r.place.until, until)), r.place.arrival, r)
+}

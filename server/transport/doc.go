@@ -10,6 +10,7 @@
 //   - out.go, in.go: a connection's life, by who dialed it
 //   - hostnames.go: name lookups, and the last addresses of the peers
 //   - handshake.go: the handshake below
+//   - tls.go: the certificates of peers
 //   - version.go: which versions two nodes speak
 //   - frames.go: frames on a connection
 //   - errno_*.go, sockopt_*.go: what differs between systems

@@ -23,7 +23,8 @@ func parseVersion(text string) (version, error) {
 	if m == nil {
 		return version{}, fmt.Errorf("%q is not a version for all registries; write vX.Y.Z, or add -alpha.N, -beta.N or -rc.N", text)
 	}
-	base, stage, n, commit := m[1], m[2], m[3], m[4]
+	base, commit := m[1], m[4]
+	stage, n := m[2], m[3]
 	switch {
 	case stage != "":
 		return version{base + "-" + stage + "." + n, base + map[string]string{"alpha": "a", "beta": "b", "rc": "rc"}[stage] + n}, nil
