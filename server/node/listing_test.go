@@ -137,3 +137,25 @@ func TestViewsOfALargeTable(t *testing.T) {
 		}
 	})
 }
+
+func TestAPageWhoseKeysAreGoneLeadsToTheNext(t *testing.T) {
+	n := aloneNode(t, Config{})
+	fill(n)
+	q := Query{Limit: 1}
+	candidates, err := n.lister.Page(t.Context(), q.selection(), q.Limit)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var last []byte
+	for last = range candidates.Keys {
+		k, _ := n.Key(last, 0)
+		_, err = n.Break(t.Context(), last, k.Token)
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	page, next := n.fillPage(q, candidates)
+	if len(page) != 0 || len(next) == 0 || string(next) != string(last) {
+		t.Errorf("the page has %q, then %q; want nothing, then %q", namesOf(page), next, last)
+	}
+}
