@@ -23,6 +23,11 @@ func TestSimulationNoticesPatches(t *testing.T) {
 		return
 	}
 	program := buildPatched(t)
+	// A patch that had an effect while it is not chosen would get the others noticed.
+	control := exec.CommandContext(t.Context(), program, "-test.run=^TestSimulation(OfQuorum)?$", "-test.timeout=10m")
+	if out, err := control.CombinedOutput(); err != nil {
+		t.Fatalf("the patched simulator fails without a mutant: %v\n%s", err, out)
+	}
 	filter := "-test.run=^" + t.Name() + "$"
 	for _, m := range slices.Sorted(maps.Keys(patches)) {
 		t.Run(string(m), func(t *testing.T) {
