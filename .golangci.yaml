@@ -15,15 +15,15 @@ linters:
     paths:
       # This code is wrong on purpose.
       - (^|/)testdata/
-      # The files of `git ls-tree -r --name-only aa8c2a8`. Never add to this list. The option new-from-rev
-      # can't replace it, because that would also lint the changed lines of these files.
+      # The files of `git ls-tree -r --name-only aa8c2a8` that still exist. Never add to this list. The option
+      # new-from-rev can't replace it, because that would also lint the changed lines of these files.
       - ^client/(acquire|addr|adopt|client|conn|do|doc|endpoint|errors|keep|lead|lease|lists|lock|nonce|once)\.go$
       - ^client/(options|pending|redirect|release|rotation|silence)\.go$
       - ^client/(acquire|adopt|bench|close|conn|credentials|example|failover|harness|imports|lead|lease|node)_test\.go$
       - ^client/(once|parts|redirect|release|rotation|share|tls)_test\.go$
       - ^client/examples/(database_test|doc|examples_test)\.go$
       - ^client/examples/cache/main\.go$
-      - ^client/examples/fencetest/(commit_test|create_test|doc|main_test|readme_test|redis_test|sql_test)\.go$
+      - ^client/examples/fencetest/(commit_test|create_test|doc|main_test|redis_test|sql_test)\.go$
       - ^client/examples/fencetest/lost/(counter_test|lost_test|run_test|sleeper_test)\.go$
       - ^client/examples/fencetest/servers/(attributes_linux|attributes_other|servers|servers_test)\.go$
       - ^client/examples/leader/main\.go$
@@ -49,7 +49,7 @@ linters:
       - ^conformance/cmd/stile-testee-go/(main|main_test)\.go$
       - ^conformance/lines/(bounded|bounded_test|client|conn)\.go$
       - ^conformance/mutants/mutants\.go$
-      - ^conformance/mutants/client/(basic_test|calls|client|client_test|driver|faults|table)\.go$
+      - ^conformance/mutants/client/(calls|client|client_test|driver|faults|table)\.go$
       - ^conformance/mutants/cluster/(child_linux|child_other|faults|front|mutants_test|table)\.go$
       - ^conformance/mutants/server/(bugs|mutants_test|server|table)\.go$
       - ^conformance/ports/(ports|ports_test)\.go$
@@ -70,46 +70,45 @@ linters:
       - ^protocol/internal/genvectors/(answers|main|main_test|requests|streams)\.go$
       - ^protocol/invariants/(off|on)\.go$
       - ^protocol/testca/testca\.go$
-      - ^server/admin/(admin|auth|check|health|json|keys|limit|metrics|overview)\.go$
+      - ^server/admin/(admin|auth|check|health|json|keys|metrics|overview)\.go$
       - ^server/admin/(admin|auth|health|keys|limit|metrics|overview|serve)_test\.go$
       - ^server/admin/page/(page|page_test)\.go$
       - ^server/admission/(admission|admission_test)\.go$
       - ^server/buildinfo/buildinfo\.go$
       - ^server/certs/(certs|certs_test|expiry|expiry_test)\.go$
       - ^server/cluster/(codec|doc|election|eligibility|environment|epoch|failure|feed|handoff|heartbeat|insync)\.go$
-      - ^server/cluster/(member|merge|message|mode|pause|peers|replica|settings|splitbrain|standbys|status)\.go$
-      - ^server/cluster/(chaos|codec|incompatible|member|peers|rig|roles|script|splitbrain|view|world)_test\.go$
-      - ^server/cmd/stiled/(descriptors|main|notify|repair|secure|start|terminal)\.go$
-      - ^server/config/(cluster|config|duration|origin|secure|sources)\.go$
+      - ^server/cluster/(member|merge|message|mode|pause|replica|settings|splitbrain|standbys|status)\.go$
+      - ^server/cluster/(chaos|codec|incompatible|roles|script|view|world)_test\.go$
+      - ^server/cmd/stiled/(descriptors|main|notify|repair|terminal)\.go$
+      - ^server/config/(cluster|config|duration|origin|sources)\.go$
       - ^server/config/(cluster|config|reference|secure)_test\.go$
       - ^server/deploy/doc\.go$
-      - ^server/deploy/(container|documents|engine|kubernetes|metrics|rules|scripts|sections|settings|systemd)_test\.go$
+      - ^server/deploy/(container|documents|kubernetes|metrics|rules|scripts|sections|settings|systemd)_test\.go$
       - ^server/deploy/workflows_test\.go$
       - ^server/deploy/cmd/stile-extras/(docs|docs_test|main|pages_test)\.go$
       - ^server/deploy/snapshot/(doc|open_test|snapshot_test)\.go$
       - ^server/e2e/(admin|check|doc|harness|hostile|limits|log|norace|notify_unix|queue|quorum|race|recipe)_test\.go$
       - ^server/e2e/(restart|settings|stop|sys_linux|sys_other|terminal_linux|time|tls|values|vanish)_test\.go$
       - ^server/fencing/(epoch_test|store|store_test|token|token_test)\.go$
-      - ^server/internal/broken/(doc|off|on)\.go$
       - ^server/internal/hashtable/(hashtable|hashtable_test)\.go$
       - ^server/internal/histogram/(histogram|histogram_test)\.go$
       - ^server/internal/logqueue/(logqueue|logqueue_test)\.go$
       - ^server/internal/purity/purity_test\.go$
       - ^server/internal/ratelog/(ratelog|ratelog_test)\.go$
       - ^server/internal/secrets/(secrets|secrets_test)\.go$
-      - ^server/locktable/(acquire|apply|change|check|dedup|digest|doc|fingerprint|finished|heap|lease|list)\.go$
-      - ^server/locktable/(lockstate|merge|promotion|queue|release|reply|request|session|shard|share|snapshot)\.go$
+      - ^server/locktable/(acquire|apply|change|check|digest|doc|fingerprint|heap|lease|list)\.go$
+      - ^server/locktable/(lockstate|merge|promotion|queue|release|reply|request|session|shard|snapshot)\.go$
       - ^server/locktable/(standby|stats)\.go$
-      - ^server/locktable/(bench|copies|cputime_linux|cputime_other|finished|list|merge|model|norace|observer)_test\.go$
+      - ^server/locktable/(bench|copies|cputime_linux|cputime_other|list|merge|model|norace|observer)_test\.go$
       - ^server/locktable/(promotion|race|rapid|rig|roles|roles_script|scale|script|since)_test\.go$
-      - ^server/node/(addresses|clock_linux|clock_other|commit|conn|counts|doc|environment|history|inspect|listen)\.go$
-      - ^server/node/(node|oldest|outbound|proxy|quorum|quorumlog|request|runtime|secure|shard|sockopt_linux)\.go$
+      - ^server/node/(addresses|commit|conn|counts|doc|history|inspect|listen)\.go$
+      - ^server/node/(node|outbound|proxy|quorum|quorumlog|request|runtime|secure|shard|sockopt_linux)\.go$
       - ^server/node/(sockopt_other|trywrite)\.go$
-      - ^server/node/(addresses|alloc|bench|clock|clock_linux|commit|history|hold|idle|inspect|lease|loop)_test\.go$
-      - ^server/node/(node|norace|oldest|pair|pause|peer|proxy|quorum|race|secure|settings|slow|transcript)_test\.go$
+      - ^server/node/(addresses|alloc|bench|clock|commit|hold|idle|inspect|lease)_test\.go$
+      - ^server/node/(node|norace|oldest|pair|pause|peer|proxy|race|secure|settings|slow|transcript)_test\.go$
       - ^server/node/(turn|vanished|with)_test\.go$
       - ^server/quorum/(clock|doc|election|founding|links|member|message|recovery|stall|status|storage|table)\.go$
-      - ^server/quorum/(member|recovery|sim|simclient|simfault|simnet|simnode|stall|storage)_test\.go$
+      - ^server/quorum/storage_test\.go$
       - ^server/quorum/wal/(dir|dir_test|wal|wal_test)\.go$
       - ^server/quorum/wal/waltest/disk\.go$
       - ^server/replication/(codec|doc|log|position|reader|source|stream)\.go$
