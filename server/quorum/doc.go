@@ -24,6 +24,7 @@
 // Answers and leases (quorum.md 2):
 //
 //   - table.go: the lock table as a product of the log
+//   - commit.go: proposing changes, and releasing their answers when a majority has them
 //   - mode.go: whether clients are served, redirected, held or refused
 //   - epoch.go: the epoch of the next tokens
 //   - clock.go: how much of a lease is left when a node reads an old entry

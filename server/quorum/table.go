@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"encoding/binary"
 	"errors"
 	"log/slog"
 	"math"
@@ -319,80 +318,4 @@ func (m *Member) demote() (lost bool) {
 // settled reports whether all changes are committed.
 func (t *table) settled() bool {
 	return len(t.pending) == 0 && len(t.sent) == 0 && t.reader.Pos() == t.log.Pos()
-}
-
-// propose proposes the changes of the table, and the next part of a snapshot.
-func (m *Member) propose() {
-	t := &m.table
-	if m.disk.busy && len(t.sent) > 0 {
-		// So the next entry has the changes of more clients. Waiting for the commit too would
-		// cost a round trip for each entry.
-		return
-	}
-	var rounds contract.Rounds
-	for t.serves() && m.engine.leads() && !m.handoffs.sent() {
-		if m.inLivelock(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
-			return
-		}
-		kind, last, pos := byte(entryRecords), uint64(math.MaxUint64), uint64(0)
-		s := m.nextRows()
-		if s != nil {
-			last = s.at
-		}
-		t.buf = append(t.buf[:0], entryRecords)
-		t.buf = binary.BigEndian.AppendUint64(t.buf, uint64(t.base+m.now-t.began))
-		var err error
-		if t.versionDue {
-			kind, t.buf, t.versionDue = entryVersion, binary.AppendUvarint(t.buf, uint64(t.version)), false
-		} else if t.buf, err = t.reader.Read(t.buf, maxEntry-entryHeader, last); err != nil {
-			m.env.Fail("the disk is too slow: more than 64 MiB of changes waited for it, and the oldest are lost; check the disk and start the node again")
-			return
-		}
-		pos = t.reader.Pos()
-		t.log.Done(pos)
-		if len(t.buf) == entryHeader {
-			if s == nil {
-				return
-			}
-			kind = m.takeRows(s)
-		}
-		t.buf[0], t.clockAt = kind, m.now+clockEvery
-		err = m.engine.Propose(append([]byte(nil), t.buf...))
-		t.pending = append(t.pending, pos)
-		if err != nil {
-			// The engine has lost the role, and says so next. These changes are lost: see demote.
-			return
-		}
-	}
-}
-
-// proposed learns the index of the entries that this node has proposed.
-func (t *table) proposed(term uint64, entries []*pb.Entry) {
-	if !t.serves() {
-		return
-	}
-	for _, e := range entries {
-		if e.GetTerm() != term {
-			continue
-		}
-		t.last = e.GetIndex()
-		if kindOf(e) != 0 {
-			t.sent = append(t.sent, sent{t.last, t.pending[0]})
-			t.pending = t.pending[1:]
-		}
-	}
-}
-
-// release sends the answers to changes that are committed.
-func (m *Member) release() {
-	t := &m.table
-	done := 0
-	for done < len(t.sent) && t.sent[done].index <= m.engine.commit {
-		done++
-	}
-	if done > 0 && t.serves() {
-		t.to.Committed(t.sent[done-1].pos)
-		t.reported = max(t.reported, t.sent[done-1].index)
-		t.sent = t.sent[:copy(t.sent, t.sent[done:])]
-	}
 }

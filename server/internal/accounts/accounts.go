@@ -2,6 +2,7 @@
 // much (SPEC.md 10.5).
 //
 //   - accounts.go: the accounts that are in force, and their rules
+//   - pause.go: how long an account pauses that is refused very often
 //   - file.go, yaml.go: parse the accounts file
 //   - secrets.go: which account gets a secret or a certificate
 //   - sharedkeys.go: the warning about accounts with the same keys
@@ -75,27 +76,6 @@ type Account struct {
 
 // Rules returns the present rules, nil if the file does not have the account.
 func (a *Account) Rules() *Rules { return a.rules.Load() }
-
-// Refusals cost the node as much as grants, and no quota limits them. So each read with refusals is
-// charged to its account, at some times its cost. A pause delays renewals too, so it is shorter than
-// the time after which clients give a connection up (SPEC.md 13.3).
-const (
-	perRead      = 500 * time.Microsecond
-	perRefusal   = 200 * time.Microsecond
-	burst        = 2 * time.Second
-	longestPause = 2 * time.Second
-)
-
-// Pause returns how long a connection of the account is not read after a read with so many refusals.
-func (a *Account) Pause(now time.Duration, refusals int) time.Duration {
-	for {
-		old := a.pacedTo.Load()
-		to := min(max(time.Duration(old), now)+perRead+time.Duration(refusals)*perRefusal, now+burst+longestPause)
-		if a.pacedTo.CompareAndSwap(old, int64(to)) {
-			return max(0, to-now-burst)
-		}
-	}
-}
 
 // Registry has the accounts of a node. It is safe for concurrent use. A nil Registry has none.
 type Registry struct {
