@@ -120,7 +120,7 @@ type Node struct {
 	advancing chan struct{}
 
 	// The connections.
-	slots     *slots
+	slots     slots
 	limits    *connlimit.Limits
 	conns     sync.WaitGroup
 	turn      chan struct{}   // has a value unless a connection has the node's turn

@@ -25,16 +25,12 @@ type departed struct {
 	client  Client
 }
 
-func newSlots(count int) *slots {
-	s := &slots{
-		conns:    make([]atomic.Pointer[conn], count),
-		departed: make([]atomic.Pointer[departed], count),
-		free:     make(chan uint32, count),
-	}
+func newSlots(count int) slots {
+	free := make(chan uint32, count)
 	for i := range count {
-		s.free <- uint32(i)
+		free <- uint32(i)
 	}
-	return s
+	return slots{conns: make([]atomic.Pointer[conn], count), departed: make([]atomic.Pointer[departed], count), free: free}
 }
 
 // newSession names the next connection in a slot. No two connections get the same name.
