@@ -125,8 +125,11 @@ func TestListingsThatAreNotContinuedAreForgotten(t *testing.T) {
 		c, _ := l.Page(t.Context(), Selection{}, 1)
 		for i := range 3 * maxContinued {
 			c.Next(fmt.Append(nil, i))
-			if len(l.index.continued) > maxContinued {
-				t.Fatalf("%d listings are remembered", len(l.index.continued))
+			l.index.mu.Lock()
+			remembered := len(l.index.continued)
+			l.index.mu.Unlock()
+			if remembered > maxContinued {
+				t.Fatalf("%d listings are remembered", remembered)
 			}
 		}
 	})
