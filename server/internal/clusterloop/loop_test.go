@@ -1,6 +1,7 @@
 package clusterloop
 
 import (
+	"sync/atomic"
 	"testing"
 	"time"
 )
@@ -48,10 +49,12 @@ func TestMessagesComeBeforeData(t *testing.T) {
 // another node may be active by now. The loop also runs functions that don't look at the clock, and these must not count.
 func TestOnlyTheMemberEndsAPause(t *testing.T) {
 	cfg := configOf(t, unreachablePeers)
+	var now atomic.Int64
+	now.Store(int64(time.Hour))
+	cfg.Clock = func() time.Duration { return time.Duration(now.Load()) }
 	l, n := start(t, cfg)
 	l.Close() // from here on the test is the loop
-	time.Sleep(time.Millisecond)
-	woke := l.cfg.Clock()
+	woke := time.Duration(now.Add(int64(time.Minute)))
 
 	l.pass(func(time.Duration) {})
 	if passed := time.Duration(n.passed.Load()); passed >= woke {
