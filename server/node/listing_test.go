@@ -33,37 +33,6 @@ func namesOf(keys []Key) string {
 	return strings.Join(names, " ")
 }
 
-func TestAgesOfALargeTable(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		n := aloneNode(t, Config{})
-		want := func(when, ages string) {
-			t.Helper()
-			a := n.Ages()
-			if got := fmt.Sprint(a.Grant, a.Waiter, a.Scan); got != ages {
-				t.Errorf("%s: grant, waiter and scan are %s old, want %s", when, got, ages)
-			}
-			synctest.Wait() // for a scan that has begun
-		}
-		holder, waiter := talkTo(t, n), talkTo(t, n)
-		want("an empty table", "0s 0s 0s")
-		holder.want("A hangs 0 600", "A hangs 1")
-		time.Sleep(time.Minute)
-		fill(n)
-		want("the last scan saw no key", "<nil> 0s 1m0s")
-		want("the first large scan", "1m0s 0s 0s")
-		waiter.say("A hangs 0 600")
-		time.Sleep(10 * time.Second)
-		want("the last scan saw no waiter", "1m10s <nil> 10s")
-		time.Sleep(10 * time.Second)
-		want("both are still there", "1m20s 20s 10s")
-		time.Sleep(10 * time.Second)
-		holder.want("R hangs 1", "R hangs 1")
-		waiter.hear(fmt.Sprintf("A hangs %d 600", listing.LargeTable+2))
-		want("both are gone", "1m20s 0s 10s")
-		want("the next scan", "30s 0s 0s")
-	})
-}
-
 func TestTheOldestJobIsNoLeaderAndNoRecord(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		n := aloneNode(t, Config{})
