@@ -101,7 +101,7 @@ func (c *conn) serve() {
 	c.base.Close()
 }
 
-// tellOfLimit is for a connection that is about to be closed.
+// tellOfLimit sends `limit` as the last answer, if the connection is closed because of a limit (SPEC.md 11.5).
 func (c *conn) tellOfLimit() {
 	if exceeded := c.limits.Reject(); exceeded != "" {
 		c.refuse(0, nil, protocol.CodeLimit, exceeded)

@@ -37,6 +37,7 @@ func (g gateway) Route() (active string, known bool, changed <-chan struct{}) {
 	return active, !sh.admit.Undecided(), sh.admissionChanged.next()
 }
 
+// Unready is only called by programs that import this package; see httplocks.Node.
 func (g gateway) Unready() protocol.Code {
 	if g.stopping.Load() {
 		return protocol.CodeStopping

@@ -59,8 +59,8 @@ func (n *Node) isPeer(first []byte) (peer, known bool) {
 	return n.cfg.Cluster.IsPeer(line), true
 }
 
-// strayPeers notes that nodes of a cluster dial a node that has none. That node grants locks independently of them,
-// so a lock can have two holders.
+// strayPeers records that members of a cluster dial this node although it has no --peers. This node grants locks
+// independently of that cluster, so a lock can have two holders.
 type strayPeers struct {
 	until atomic.Int64 // locktable.Time, until which they are reported
 	log   ratelog.Line

@@ -20,7 +20,7 @@ import (
 // maxPosted is how many calls can wait for the loop before post blocks.
 const maxPosted = 256
 
-// ErrStopped says that the loop has ended.
+// ErrStopped says that the loop has ended. Package node exports it, so its text names that package.
 var ErrStopped = errors.New("node: stopped")
 
 // Loop runs a member. Any goroutine may call its exported methods.

@@ -50,7 +50,7 @@ func (d diskEvents) ReadEnded()           { d.loop.post(d.loop.quorum.ReadEnded)
 func (d diskEvents) FilesLost()           { d.loop.post(d.loop.quorum.FilesLost) }
 func (d diskEvents) Failed(reason string) { d.loop.fail(reason) }
 
-// Measured tells the member how much room the log has, and refuses new locks if that is too little.
+// Measured tells the member how much disk space the log has, and refuses new locks if that is too little.
 func (d diskEvents) Measured(space raftlog.Space) {
 	l := d.loop
 	size := int(min(space.Log, math.MaxInt/2))

@@ -60,7 +60,8 @@ func (c *Conn) mayUse(key []byte) bool {
 // HasPostponed reports whether lines wait for the end of a pause.
 func (c *Conn) HasPostponed() bool { return c.state == Paused && len(c.kept) > 0 }
 
-// EndPause is for the state Paused. The reader waits until the time, and then handles the lines before any other.
+// EndPause takes a paused connection back to the state Placed. The reader must wait until the returned time, and then
+// handle the postponed lines before any new line.
 func (c *Conn) EndPause() (until locktable.Time, postponed [][]byte) {
 	postponed = c.kept
 	c.state, c.kept = Placed, nil

@@ -26,7 +26,8 @@ const (
 // lookEvery is how often the limits are checked again for a request that awaits a place.
 const lookEvery = 20 * time.Millisecond
 
-// restrict is for a connection that counts for nothing. One that is restricted already keeps its state and deadline.
+// restrict puts a connection without a place into the state Restricted. A connection that is over a limit already
+// keeps its state and its deadline, so that repeated hellos can't keep it open.
 func (c *Conn) restrict(now locktable.Time, exceeded string) {
 	if !c.OverLimit() {
 		c.state = Restricted
@@ -77,14 +78,14 @@ func (c *Conn) screenRestricted(now locktable.Time, line Line) Verdict {
 	if c.state == Placed {
 		return Serve
 	}
-	c.stayFor(now, patienceOf(line))
+	c.stayFor(now, timeToAwait(line))
 	// The next request of an HTTP caller can take over the place of the previous one this way.
 	c.state, c.kept = AwaitingPlace, [][]byte{bytes.Clone(line.Text)}
 	return Skip
 }
 
-// patienceOf returns how long a line may await a place.
-func patienceOf(line Line) time.Duration {
+// timeToAwait returns how long a line may await a place.
+func timeToAwait(line Line) time.Duration {
 	wait := line.Request.Wait
 	isTry := wait != 0 && wait < 2*afterAcquire
 	if line.Malformed || isTry {
@@ -106,9 +107,9 @@ func (c *Conn) LookForPlace(now locktable.Time) (serve [][]byte, readOn bool) {
 	return serve, true
 }
 
-// Reject is for a connection that is about to be closed in good order. It counts and returns the limit of which the
-// client must be told, or "". A client that was served all it asked for is not told: its connection is closed like an
-// idle one (SPEC.md 11.2), so that it just opens another.
+// Reject is called before an orderly close. It counts the rejection and returns the limit that the client must be told
+// of, or "". A client whose requests were all served is not told: its connection is closed like an idle connection
+// (SPEC.md 11.2), so the client just opens another.
 func (c *Conn) Reject() (exceeded string) {
 	servedAll := c.state == Restricted && c.changedLock
 	if !c.OverLimit() || servedAll {

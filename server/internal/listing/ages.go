@@ -18,7 +18,8 @@ func (o *oldest) replace(key []byte, since, now locktable.Time) {
 	o.since, o.seenAt = since, now
 }
 
-// Ages is node.Ages.
+// Ages has the ages of the oldest grant, waiter and job, and of the scan that has found them. It converts to
+// node.Ages, which describes the fields.
 type Ages struct{ Grant, Waiter, Scan, Job *time.Duration }
 
 // looksLikeJob reports whether a key's holder is expected to finish. The protocol does not mark leaders, but they

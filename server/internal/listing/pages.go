@@ -21,8 +21,8 @@ type Candidates struct {
 	index *index // that Keys come from, or nil
 }
 
-// Next returns the After of the next page, nil if there is none. full is the last key of a page that had no room for
-// a further one, or nil. So a page whose candidates were all released still leads to the next one.
+// Next returns the After of the next page, nil if there is none. full is the last key of a page that has reached its
+// limit, or nil. So a page whose candidates were all released still leads to the next one.
 func (c Candidates) Next(full []byte) []byte {
 	if full == nil {
 		return bytes.Clone(c.last)

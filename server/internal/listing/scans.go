@@ -29,10 +29,10 @@ const (
 	scanSlice = 2 * time.Millisecond
 )
 
-// Viewer is node.Viewer.
+// Viewer is who asks for the keys that a background scan has chosen. It converts from node.Viewer.
 type Viewer struct {
-	Account string
-	Wait    bool
+	Account string // "" for an operator; selections of one account must have the same Only
+	Wait    bool   // the caller waits for a scan if there is no recent one
 }
 
 // Scan tells how keys were chosen. It is zero for a small table, which is read for each caller.

@@ -16,7 +16,7 @@ type view struct {
 
 type viewName struct{ prefix, after string }
 
-// allKeys is the view that the metrics need, so there is always room for it.
+// allKeys is the view that the metrics need, so the limit on views never refuses it.
 var allKeys = viewName{}
 
 // views has the views of each account, so that no account can push out those of another.
@@ -40,8 +40,8 @@ func (vs *views) of(selection Selection, account string) *view {
 	if account == "" {
 		most = operatorViews
 	}
-	hasRoom := len(own) < most || name == allKeys
-	if !hasRoom && !dropIdleView(own) {
+	fits := len(own) < most || name == allKeys
+	if !fits && !dropIdleView(own) {
 		return nil
 	}
 	own[name] = &view{Selection: Selection{Prefix: []byte(name.prefix), After: []byte(name.after), Only: selection.Only}}

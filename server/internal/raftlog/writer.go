@@ -23,7 +23,7 @@ type Observer interface {
 	ReadEnded()
 	// FilesLost asks for a Rewrite.
 	FilesLost()
-	// Measured tells how much room the log has.
+	// Measured tells how much disk space the log has.
 	Measured(Space)
 	// Failed asks for the end of the process. The writer does nothing more.
 	Failed(reason string)
