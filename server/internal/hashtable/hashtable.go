@@ -4,12 +4,15 @@
 // The lock table uses it because it is faster than Go's maps, and never pauses to grow.
 package hashtable
 
-import "fmt"
+import (
+	"fmt"
+	"slices"
+)
 
 // Table is a hash table. R names a record: it is a pointer or a number, and its zero value is none.
 // Adding a record never allocates memory for that record.
 //
-// It grows and shrinks one bucket at a time (linear hashing), so that no call takes long,
+// It grows and shrinks by a few buckets at a time (linear hashing), so that no call takes long,
 // however many records there are. Bucket low+i was split off from bucket i.
 type Table[R comparable] struct {
 	records  Records[R]
@@ -132,7 +135,7 @@ func (t *Table[R]) Remove(r R, hash uint32, link *R) {
 	}
 }
 
-// split adds a bucket.
+// split adds the buckets up to the end of a segment.
 func (t *Table[R]) split() {
 	if t.buckets%perSegment == 0 {
 		t.segments = append(t.segments, new(segment[R]))
@@ -141,11 +144,16 @@ func (t *Table[R]) split() {
 		t.buckets, t.low = perSegment, perSegment
 		return
 	}
-	records := t.take(t.buckets - t.low)
-	if t.buckets++; t.buckets == 2*t.low {
+	var lists [perSegment]R
+	added := perSegment - t.buckets%perSegment
+	for i := range added {
+		lists[i] = t.take(t.buckets - t.low + i)
+	}
+	t.buckets += added
+	if t.buckets == 2*t.low {
 		t.low *= 2
 	}
-	t.putAll(records)
+	t.putAll(lists[:added])
 }
 
 // merge removes the last bucket.
@@ -153,7 +161,7 @@ func (t *Table[R]) merge() {
 	if t.buckets--; t.buckets < t.low {
 		t.low /= 2
 	}
-	t.putAll(t.take(t.buckets))
+	t.putAll([]R{t.take(t.buckets)})
 	if t.buckets%perSegment == 0 {
 		last := len(t.segments) - 1
 		t.segments[last] = nil
@@ -169,14 +177,24 @@ func (t *Table[R]) take(i uint32) (records R) {
 	return records
 }
 
-// putAll puts the records of a former bucket where they belong.
-func (t *Table[R]) putAll(v R) {
+// putAll puts the records of former buckets where they belong. In a large table, each record is a cache miss. So
+// putAll reads one record of each list before it puts any, and the processor waits for these misses together.
+func (t *Table[R]) putAll(lists []R) {
 	var none R
-	for v != none {
-		link := t.records.Link(v)
-		next := *link
-		t.put(v, t.records.Hash(v), link)
-		v = next
+	var hashes [perSegment]uint32
+	for {
+		lists = slices.DeleteFunc(lists, func(r R) bool { return r == none })
+		if len(lists) == 0 {
+			return
+		}
+		for i, r := range lists {
+			hashes[i] = t.records.Hash(r)
+		}
+		for i, r := range lists {
+			link := t.records.Link(r)
+			lists[i] = *link
+			t.put(r, hashes[i], link)
+		}
 	}
 }
 

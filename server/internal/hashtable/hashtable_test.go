@@ -110,7 +110,7 @@ func TestTableSteps(t *testing.T) {
 	for i := range records {
 		records[i].hash = mix(i)
 		before := f.buckets
-		if f.Add(&records[i], records[i].hash, &records[i].next); f.buckets > before+1 && before > 0 {
+		if f.Add(&records[i], records[i].hash, &records[i].next); f.buckets > before+perSegment {
 			t.Fatalf("%d buckets were added by one call", f.buckets-before)
 		}
 	}
