@@ -277,7 +277,7 @@ impl Locks {
         mut self,
         work: impl AsyncFnOnce(&Locks) -> Result<T, E>,
     ) -> Result<T, E> {
-        let result = until_lost(self.lost(), async { work(&self).await }).await;
+        let result = until_lost(&self.0, async { work(&self).await }).await;
         end_block(result, &mut self.0).await
     }
 }

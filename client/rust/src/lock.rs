@@ -211,9 +211,7 @@ where
         shared.call(|machine, call| locks.as_ref().iter().for_each(|&id| machine.watch(call, id)));
     poll_fn(move |cx| {
         // After a stall, this task may run before the driver has noticed the time.
-        let mut state = shared.lock_now();
-        let held = locks.as_ref().iter().try_for_each(|&id| state.machine.check(id));
-        drop(state);
+        let held = shared.check(locks.as_ref().iter().copied());
         match (Pin::new(&mut watch).poll(cx), held) {
             (Poll::Ready(Err(error)), _) | (_, Err(error)) => Poll::Ready(error),
             _ => Poll::Pending,

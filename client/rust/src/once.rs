@@ -1,5 +1,6 @@
 //! A job that runs on one machine per period (SPEC.md 13.23).
 
+use std::slice;
 use std::time::{Duration, SystemTime};
 
 use humantime::{format_rfc3339_millis, parse_rfc3339};
@@ -7,7 +8,8 @@ use humantime::{format_rfc3339_millis, parse_rfc3339};
 use crate::acquire::unless_busy;
 use crate::machine::DELIVER_FOR;
 use crate::period::{Span, earliest_start};
-use crate::scoped::{release_after, unless, until_lost};
+use crate::release::release_after;
+use crate::scoped::{unless, until_lost};
 use crate::{Acquire, Client, Error, ErrorKind, Lock, Period, Result, wire};
 
 /// Every server allows a lease of this length (SPEC.md 7.1).
@@ -180,10 +182,10 @@ impl Acquire {
         }
         let needed = client.time_until(span.until).min(span.longest);
         unless(lock.lost(), check_max_lease(&lock, needed, self.options.is_shared())).await??;
-        let output = match until_lost(lock.lost(), async { work(&lock).await }).await {
+        let output = match until_lost(slice::from_ref(&lock), async { work(&lock).await }).await {
             Ok(output) => output,
             Err(error) => {
-                return release_after(Err(error), client, &self.key, lock.release()).await;
+                return release_after(Err(error), &mut [lock]).await;
             }
         };
         let is_detached = client.shared().lock().machine.grant(lock.id).is_detached;
@@ -201,11 +203,11 @@ impl Acquire {
     async fn record(&self, lock: Lock, until: SystemTime, has_records: bool) -> Result<()> {
         let client = &self.client;
         if client.is_closed() {
-            return release_after(Err(Error::closed()), client, &self.key, lock.release()).await;
+            return release_after(Err(Error::closed()), &mut [lock]).await;
         }
         let rest = client.time_until(until);
         if rest.is_zero() {
-            return release_after(Ok(()), client, &self.key, lock.release()).await;
+            return release_after(Ok(()), &mut [lock]).await;
         }
         if has_records {
             let by = client.shared().lock().machine.name().into();

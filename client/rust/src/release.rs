@@ -2,11 +2,15 @@
 //! and 13.24). The releases of several locks share one write.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::machine::{Id, Machine};
-use crate::scoped::release_after;
+use crate::scoped::unless;
 use crate::shared::Call;
 use crate::{Error, Lock, Result};
+
+/// How long finished work waits for the confirmation of its release.
+const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
 fn register(locks: &mut [Lock], machine: &mut Machine) -> Vec<Id> {
     locks
@@ -55,15 +59,64 @@ pub(crate) async fn end_block<T, E: From<Error>>(
     result: Result<T, E>,
     locks: &mut [Lock],
 ) -> Result<T, E> {
-    let calls = if locks[0].client.shared().fast_release {
-        start_fast(locks, Machine::may_skip_answer)
-    } else {
-        start(locks)
-    };
+    if !locks[0].client.shared().fast_release {
+        return release_after(result, locks).await;
+    }
+    let calls = start_fast(locks, Machine::may_skip_answer);
     if calls.is_empty() {
         return result;
     }
-    release_after(result, &locks[0].client, locks[0].key(), confirmed(calls)).await
+    let limit = locks[0].client.shared().input(Limit::begin);
+    limit.wait(result, &locks[0], calls).await
+}
+
+/// Releases the locks and waits briefly, as the program may exit next. An error of the work wins.
+pub(crate) async fn release_after<T, E: From<Error>>(
+    result: Result<T, E>,
+    locks: &mut [Lock],
+) -> Result<T, E> {
+    let shared = Arc::clone(locks[0].client.shared());
+    let (calls, limit) = shared.input(|machine| (register(locks, machine), Limit::begin(machine)));
+    let calls = calls.into_iter().map(|call| shared.adopt(call)).collect();
+    limit.wait(result, &locks[0], calls).await
+}
+
+/// The time for which finished work waits for its releases.
+struct Limit {
+    sleep: Id,
+    was_closed: bool,
+}
+
+impl Limit {
+    fn begin(machine: &mut Machine) -> Self {
+        let sleep = machine.releasing_call(|machine, call| machine.sleep(call, RELEASE_WAIT));
+        Self { sleep, was_closed: machine.is_closed() }
+    }
+
+    /// Waits for the releases, of which `lock` is the first.
+    async fn wait<T, E: From<Error>>(
+        self,
+        result: Result<T, E>,
+        lock: &Lock,
+        releases: Vec<Call>,
+    ) -> Result<T, E> {
+        let (shared, key) = (lock.client.shared(), lock.key());
+        let released = match unless(confirmed(releases), shared.adopt(self.sleep)).await {
+            Err(released) => released.inspect_err(|_| shared.flush()),
+            Ok(_) if self.was_closed => Err(Error::closed().context("lock", key)),
+            Ok(Ok(())) => {
+                let problem =
+                    "no server confirmed it within a second: the client goes on sending it";
+                log::warn!(target: "stile_lock", "release {key:?}: {problem}");
+                Ok(())
+            }
+            // The client closes, and reports the release if that fails.
+            Ok(Err(_)) => Ok(()),
+        };
+        let output = result?;
+        released?;
+        Ok(output)
+    }
 }
 
 /// Releases the locks of a guard that is dropped, unless that has happened.
@@ -79,8 +132,7 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
         let calls = start_fast(locks, |_, _| true);
         if !calls.is_empty() {
             // The machine logs failures.
-            let Lock { client, key, .. } = &locks[0];
-            let wait = release_after(Result::<()>::Ok(()), client, key, confirmed(calls));
+            let wait = shared.input(Limit::begin).wait(Result::<()>::Ok(()), &locks[0], calls);
             _ = crate::blocking::block_on(Some(turns), wait);
         }
         if locks.iter().all(|lock| lock.released) {

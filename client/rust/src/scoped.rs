@@ -3,15 +3,15 @@
 use std::fmt::Display;
 use std::future::poll_fn;
 use std::pin::pin;
+use std::slice;
 use std::task::Poll;
 use std::time::Duration;
 
+use crate::lock::any_lost;
 use crate::machine::Options;
-use crate::release::end_block;
-use crate::{Acquire, Client, Error, ErrorKind, Lock, Result};
+use crate::release::{end_block, release_after};
+use crate::{Acquire, Error, ErrorKind, Lock, Result};
 
-/// How long finished work waits for the confirmation of its release.
-const RELEASE_WAIT: Duration = Duration::from_secs(1);
 const MIN_LEAD_PAUSE: Duration = Duration::from_millis(100);
 const MAX_LEAD_PAUSE: Duration = Duration::from_secs(30);
 /// A candidate that reaches no server retries as often as the client reconnects.
@@ -36,10 +36,11 @@ impl Acquire {
     ///
     /// # Work that outlives its future
     ///
-    /// The client releases the lock as soon as `work` is dropped: by `select!`, a timeout or the end
-    /// of `main`, by [`Client::close`], or at the loss of the lock. It can't know that `work` has
-    /// started something that goes on, such as `spawn_blocking`, a task or a child process. **That
-    /// then runs beside the next holder.** Acquire a guard instead, and move it into such work:
+    /// The client releases the lock as soon as `work` is dropped: by `select!`, a timeout or the
+    /// end of `main`, by [`Client::close`](crate::Client::close), or at the loss of the lock. It
+    /// can't know that `work` has started something that goes on, such as `spawn_blocking`, a task
+    /// or a child process. **That then runs beside the next holder.** Acquire a guard instead, and
+    /// move it into such work:
     ///
     /// ```no_run
     /// # fn write_report(token: u64) {}
@@ -105,8 +106,8 @@ impl Acquire {
     /// Runs `work` whenever this client is the leader, until the client is closed.
     ///
     /// All candidates use the same key. The holder leads, and its token is the number of its term.
-    /// Its [`value`](Self::value) tells those who [watch](Client::watch) the key where to find it.
-    /// Each term runs a clone of `work`, so let it borrow what is not `Clone`.
+    /// Its [`value`](Self::value) tells those who [watch](crate::Client::watch) the key where to
+    /// find it. Each term runs a clone of `work`, so let it borrow what is not `Clone`.
     ///
     /// If renewals fail, the lock counts as lost when a third of the lease is left (10 seconds at
     /// most). `work` is dropped then, before another leader can begin.
@@ -155,9 +156,7 @@ impl Acquire {
                     }
                     if self.client.is_closed() {
                         // The program may exit next. The loss of the lock is no error of a leader.
-                        let release = term.release();
-                        _ = release_after(Result::<()>::Ok(()), &self.client, &self.key, release)
-                            .await;
+                        _ = release_after(Result::<()>::Ok(()), &mut [term]).await;
                     }
                 }
                 Err(error) => match error.kind() {
@@ -189,8 +188,8 @@ impl Lock {
         mut self,
         work: impl AsyncFnOnce(&Lock) -> Result<T, E>,
     ) -> Result<T, E> {
-        let result = until_lost(self.lost(), async { work(&self).await }).await;
-        end_block(result, std::slice::from_mut(&mut self)).await
+        let result = until_lost(slice::from_ref(&self), async { work(&self).await }).await;
+        end_block(result, slice::from_mut(&mut self)).await
     }
 }
 
@@ -207,35 +206,18 @@ pub(crate) async fn unless<T, S>(
     .await
 }
 
-/// Runs `work`, or drops it and fails with the loss of its lock.
+/// Runs `work`, or drops it and fails with the loss of one of its locks.
 pub(crate) async fn until_lost<T, E: From<Error>>(
-    lost: impl Future<Output = Error>,
+    locks: &[Lock],
     work: impl Future<Output = Result<T, E>>,
 ) -> Result<T, E> {
-    unless(lost, work).await?
-}
-
-/// Waits briefly for the release, as the program may exit next. An error of the work wins.
-pub(crate) async fn release_after<T, E: From<Error>>(
-    result: Result<T, E>,
-    client: &Client,
-    key: &str,
-    release: impl Future<Output = Result<()>>,
-) -> Result<T, E> {
-    let was_closed = client.is_closed();
-    let limit = client.shared().releasing_call(|machine, call| machine.sleep(call, RELEASE_WAIT));
-    let released = match unless(release, limit).await {
-        Err(released) => released.inspect_err(|_| client.shared().flush()),
-        Ok(_) if was_closed => Err(Error::closed().context("lock", key)),
-        Ok(Ok(())) => {
-            let problem = "no server confirmed it within a second: the client goes on sending it";
-            log::warn!(target: "stile_lock", "release {key:?}: {problem}");
-            Ok(())
-        }
-        // The client closes, and reports the release if that fails.
-        Ok(Err(_)) => Ok(()),
-    };
-    let output = result?;
-    released?;
-    Ok(output)
+    let client = &locks[0].client;
+    let ids = || locks.iter().map(|lock| lock.id);
+    client.shared().check(ids())?;
+    // Only work that waits can be dropped, so other work needs no watch.
+    let mut work = pin!(work);
+    match poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await {
+        Poll::Ready(result) => result,
+        Poll::Pending => unless(any_lost(client, ids().collect::<Vec<_>>()), work).await?,
+    }
 }

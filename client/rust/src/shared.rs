@@ -98,6 +98,12 @@ impl Shared {
         state
     }
 
+    /// Checks by the clock that all these locks are still held.
+    pub fn check(&self, mut locks: impl Iterator<Item = Id>) -> Result<()> {
+        let mut state = self.lock_now();
+        locks.try_for_each(|id| state.machine.check(id))
+    }
+
     /// Gives the machine an input, and wakes the driver if that gives it work.
     pub fn input<T>(&self, input: impl FnOnce(&mut Machine) -> T) -> T {
         self.apply(false, input).0
