@@ -3,6 +3,7 @@ package listing
 import (
 	"bytes"
 	"context"
+	"sync/atomic"
 
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -25,6 +26,8 @@ type Lister struct {
 	table table
 	index index
 	scans scans
+
+	lastFirstPage atomic.Pointer[firstPage]
 }
 
 // New returns the lister of a table.
