@@ -1,6 +1,7 @@
 package locktable
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
@@ -10,6 +11,25 @@ func TestAStandbyExtendsAllLeases(t *testing.T) {
 	x.install(Change{Kind: GrantMade, Key: keyK, Token: 1, Lease: sec})
 	x.Apply(x.at(), &Change{Kind: LeasesExtended, Lease: 2 * sec})
 	x.wantLeft(3*sec + ms)
+}
+
+func TestApplyAllKeepsTheOrderOfTheChanges(t *testing.T) {
+	x := newTable(t)
+	x.install()
+	var changes []*Change
+	const last = 2 * readAheadFor
+	for token := uint64(1); token <= last; token++ {
+		changes = append(changes,
+			&Change{Kind: TokenSeen, Token: token},
+			&Change{Kind: GrantMade, Key: keyK, Token: token, Nonce: MakeNonce(fmt.Append(nil, "n", token)), Lease: sec},
+			&Change{Kind: GrantEnded, Key: keyK, Token: token},
+		)
+	}
+	now := x.at()
+	x.ApplyAll(now, changes[:len(changes)-1])
+	wantEqual(t, "the token of the holder", x.Holders(keyK, 1)[0].Token, last)
+	x.ApplyAll(now, changes[len(changes)-1:])
+	wantEqual(t, "the held keys", x.Held(), 0)
 }
 
 func TestTheGreaterAgeOfAGrantCounts(t *testing.T) {

@@ -25,7 +25,7 @@
 //
 // The rules for clusters:
 //
-//   - change.go, apply.go: how changes get to the standbys
+//   - change.go, apply.go, readahead.go: how changes get to the standbys
 //   - snapshot.go: the whole table, for a new standby
 //   - standby.go, promotion.go: a shard becomes a standby, or active
 //   - merge.go: merges the tables of two nodes that were active at the same time

@@ -23,7 +23,7 @@
 //
 // Answers and leases (quorum.md 2):
 //
-//   - table.go: the lock table as a product of the log
+//   - table.go, apply.go: the lock table as a product of the log; how the changes of an entry reach the shards
 //   - commit.go: proposing changes, and releasing their answers when a majority has them
 //   - mode.go: whether clients are served, redirected, held or refused
 //   - epoch.go: the epoch of the next tokens

@@ -1,7 +1,6 @@
 package quorum
 
 import (
-	"errors"
 	"log/slog"
 	"math"
 	"time"
@@ -55,6 +54,7 @@ type table struct {
 	complete bool          // all earlier entries, or a snapshot, are in it
 	clock    time.Duration // in the last committed entry: see clock.go
 	guess    guess
+	changes  entryChanges
 	made     uint64 // it has the changes up to this entry already, as this node has made them
 
 	// A node that steps down with uncommitted changes reads its log again. The history must get each end
@@ -212,38 +212,6 @@ func (m *Member) apply(e *pb.Entry) error {
 		m.space.table = t.estimate
 		m.compact()
 		m.disk.rewriteAt = m.applied // if a repair still waits, this snapshot was too early for it
-	}
-	return nil
-}
-
-var errEntry = errors.New("unknown kind")
-
-func (m *Member) applyRecords(e *pb.Entry) error {
-	t := &m.table
-	if kindOf(e) > entryEnd {
-		return errEntry
-	}
-	now, age := t.to.Now(), m.ageOf(e)
-	var rec replication.Record
-	apply := func(s *locktable.Shard) { s.Apply(now, &rec.Change) } // in the loop, it would be allocated for each record
-	for b := e.GetData()[entryHeader:]; len(b) > 0; {
-		var err error
-		if b, err = replication.DecodeRecord(b, &rec); err != nil {
-			return err
-		}
-		switch rec.Kind {
-		case replication.EpochTaken:
-			m.epochs.learn(rec.Epoch)
-		case replication.TableChange:
-			c := &rec.Change
-			backdate(c, age)
-			c.Reported, c.Own = e.GetIndex() <= t.reported, e.GetTerm() == t.doubtedTerm
-			hash := uint64(0)
-			if c.Kind != locktable.TokenSeen {
-				hash = c.KeyHash()
-			}
-			t.to.With(t.to.ShardOf(hash), apply)
-		}
 	}
 	return nil
 }
