@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"fmt"
 	"io"
+	"slices"
 	"unicode"
 	"unicode/utf16"
 )
@@ -16,7 +17,9 @@ func isInvisible(r rune) bool { return r > '~' && !unicode.IsPrint(r) }
 
 // Invisible returns the same JSON with escapes for invisible characters.
 func Invisible(text []byte) []byte {
-	if !bytes.ContainsFunc(text, isInvisible) {
+	// Most text is ASCII, which needs no decoding.
+	isASCII := !slices.ContainsFunc(text, func(b byte) bool { return b > '~' })
+	if isASCII || !bytes.ContainsFunc(text, isInvisible) {
 		return text
 	}
 	var escaped bytes.Buffer
