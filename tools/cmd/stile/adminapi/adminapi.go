@@ -23,6 +23,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	jsonv2 "github.com/go-json-experiment/json"
+	"github.com/go-json-experiment/json/jsontext"
+
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -48,6 +51,9 @@ type Client struct {
 }
 
 const defaultTimeout = 3 * time.Second
+
+// leastKeyJSON is fewer bytes than a key takes in a page.
+const leastKeyJSON = 100
 
 // maxBody limits the size of a response.
 const maxBody = 64 << 20
@@ -416,8 +422,15 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 	if q.atOnce {
 		header.Set("Prefer", "wait=0")
 	}
-	if err := c.doWith(ctx, header, http.MethodGet, addr, "/keys?"+v.Encode(), nil, &got); err != nil {
+	body, err := c.request(ctx, header, http.MethodGet, addr, "/keys?"+v.Encode(), nil)
+	if err != nil {
 		return p, err
+	}
+	// With encoding/json, decoding would take half of the time of a long listing.
+	got.Keys = make([]holdingJSON, 0, min(max(q.Limit, 0), len(body)/leastKeyJSON))
+	err = jsonv2.Unmarshal(body, &got, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
+	if err != nil {
+		return p, notOfNode(addr, err)
 	}
 	p.Keys = make([]Holding, len(got.Keys))
 	for i := range got.Keys {
@@ -552,6 +565,19 @@ func (c *Client) do(ctx context.Context, method, addr, path string, body []byte,
 
 // doWith is do with further fields of the request's header.
 func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, path string, body []byte, to any) error {
+	response, err := c.request(ctx, header, method, addr, path, body)
+	if err != nil {
+		return err
+	}
+	err = json.Unmarshal(response, to)
+	if err != nil {
+		return notOfNode(addr, err)
+	}
+	return nil
+}
+
+// request returns the body of a successful response.
+func (c *Client) request(ctx context.Context, header http.Header, method, addr, path string, body []byte) ([]byte, error) {
 	timeout := cmp.Or(c.Timeout, defaultTimeout)
 	if method == http.MethodPost {
 		timeout *= 3
@@ -562,11 +588,11 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 	defer cancel()
 	base, err := c.base(addr)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	req, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(body))
 	if err != nil {
-		return fmt.Errorf("--admin %q is not an address: want host:port", addr)
+		return nil, fmt.Errorf("--admin %q is not an address: want host:port", addr)
 	}
 	req.Header = header
 	if body != nil {
@@ -575,7 +601,7 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 	if c.Secret != "" {
 		// With an explicit http:// the user accepts clear text.
 		if base == "http://"+addr && !loopback(req.URL.Hostname()) {
-			return &SettingsError{addr, "was not asked, as the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://" + addr + " if the network is private"}
+			return nil, &SettingsError{addr, "was not asked, as the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://" + addr + " if the network is private"}
 		}
 		req.Header.Set("Authorization", "Bearer "+c.Secret)
 	}
@@ -589,12 +615,12 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 	})
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return shortError(ctx, addr, err, timeout)
+		return nil, shortError(ctx, addr, err, timeout)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return shortError(ctx, addr, err, timeout)
+		return nil, shortError(ctx, addr, err, timeout)
 	}
 	if resp.StatusCode != http.StatusOK {
 		e := &Error{Addr: addr, Status: resp.StatusCode}
@@ -606,14 +632,11 @@ func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, p
 		if json.Unmarshal(b, &f) == nil {
 			e.Code, e.Message, e.Token, e.Active = f.Error, f.Message, f.Token, f.Active
 		} else if bytes.Contains(b, []byte("HTTPS server")) {
-			return &SettingsError{addr, "expects HTTPS: give --tls or --tls-ca, and https:// before a loopback address"}
+			return nil, &SettingsError{addr, "expects HTTPS: give --tls or --tls-ca, and https:// before a loopback address"}
 		}
-		return e
+		return nil, e
 	}
-	if err := json.Unmarshal(b, to); err != nil {
-		return notOfNode(addr, err)
-	}
-	return nil
+	return b, nil
 }
 
 func notOfNode(addr string, err error) error {

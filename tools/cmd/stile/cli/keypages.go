@@ -3,6 +3,7 @@ package cli
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -14,7 +15,17 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
-// keyPrinter prints the pages of stile keys as they arrive, so that it needs memory for one page only.
+// requestPage asks for a page in the background, so that the node works while the page before is printed.
+func requestPage(ctx context.Context, api *adminapi.Client, addr string, q adminapi.Query) <-chan adminapi.Answer[adminapi.Page] {
+	answer := make(chan adminapi.Answer[adminapi.Page], 1)
+	go func() {
+		page, err := api.Keys(ctx, addr, q)
+		answer <- adminapi.Answer[adminapi.Page]{Addr: addr, Got: page, Err: err, At: time.Now()}
+	}()
+	return answer
+}
+
+// keyPrinter prints the pages of stile keys as they arrive, so that it needs memory for two pages only.
 type keyPrinter interface {
 	// print is called with each page and the time of its arrival. It reports false if the write has failed.
 	print(page *adminapi.Page, at time.Time, last bool) bool
@@ -28,10 +39,11 @@ type keyTable struct {
 	a       *app
 	columns optionalColumns
 	widest  []shown.Cell // of each column so far; nil: no header is printed yet
+	rows    []shown.Row  // of the last page, whose memory the next page uses
 }
 
 func (k *keyTable) print(page *adminapi.Page, at time.Time, last bool) bool {
-	out := bufio.NewWriter(k.a.Out)
+	out := bufio.NewWriterSize(k.a.Out, 64<<10)
 	if len(page.Keys) > 0 {
 		k.draw(out, page.Keys, at)
 	} else if last && k.widest == nil {
@@ -46,7 +58,9 @@ func (k *keyTable) draw(out *bufio.Writer, keys []adminapi.Holding, at time.Time
 		shares:   k.columns.shares || slices.ContainsFunc(keys, isShared),
 		values:   k.columns.values || slices.ContainsFunc(keys, hasValue),
 	}
-	t := tableOfKeys(keys, at, columns)
+	// A first row that is not drawn keeps the columns from getting narrower than on earlier pages.
+	t := tableOfKeys(append(k.rows[:0], shown.Row{}), keys, at, columns)
+	k.rows = t.Rows
 	skipHeader := k.widest != nil && columns == k.columns
 	if !skipHeader {
 		k.columns, k.widest = columns, make([]shown.Cell, len(t.Columns))
@@ -58,8 +72,7 @@ func (k *keyTable) draw(out *bufio.Writer, keys []adminapi.Holding, at time.Time
 			}
 		}
 	}
-	// A first row that is not drawn keeps the columns from getting narrower than on earlier pages.
-	t.Rows = slices.Insert(t.Rows, 0, shown.Row{Cells: k.widest})
+	t.Rows[0].Cells = k.widest
 	colour := k.a.colour()
 	t.Draw(widthOf(k.a.Out), 1, func(style lipgloss.Style, text string) {
 		if skipHeader {

@@ -297,22 +297,28 @@ func (k *keysCommand) Run(a *app) error {
 	if k.JSON {
 		out = &keyJSON{a: a}
 	}
+	ctx, cancel := context.WithCancel(a.ctx)
+	defer cancel()
 	page, at := b.Got, b.At
 	for listed := 0; ; {
 		listed += len(page.Keys)
 		last := !page.More() || listed >= k.Limit
+		var next <-chan adminapi.Answer[adminapi.Page]
+		if !last {
+			q.Limit = min(k.Limit-listed, maxPage)
+			next = requestPage(ctx, api, b.Addr, q.After(page))
+		}
 		if !out.print(page, at, last) {
 			return nil // Run reports the failed write, unless the reader has merely closed the pipe
 		}
 		if last {
 			break
 		}
-		q.Limit = min(k.Limit-listed, maxPage)
-		page, err = api.Keys(a.ctx, b.Addr, q.After(page))
-		if err != nil {
-			return failed(ExitFailure, "the listing broke off after key number %d, so the output is incomplete: %w; run the command again", listed, err)
+		answer := <-next
+		if answer.Err != nil {
+			return failed(ExitFailure, "the listing broke off after key number %d, so the output is incomplete: %w; run the command again", listed, answer.Err)
 		}
-		at = time.Now()
+		page, at = answer.Got, answer.At
 	}
 	if k.JSON {
 		return nil
@@ -370,8 +376,8 @@ func best(ctx context.Context, api *adminapi.Client, q adminapi.Query) (*adminap
 	return b, pages, nil
 }
 
-// tableOfKeys returns the table for a page of keys.
-func tableOfKeys(keys []adminapi.Holding, now time.Time, with optionalColumns) *shown.Table {
+// tableOfKeys returns the table for a page of keys. Its rows are appended to the given ones.
+func tableOfKeys(rows []shown.Row, keys []adminapi.Holding, now time.Time, with optionalColumns) *shown.Table {
 	columns := []string{"KEY", "TOKEN", "HOLDER", "ADDRESS", "HELD FOR", "ENDS IN", "WAITING"}
 	accounts, shares, values := with.accounts, with.shares, with.values
 	// optional appends the cells of the columns that only some listings have.
@@ -388,7 +394,7 @@ func tableOfKeys(keys []adminapi.Holding, now time.Time, with optionalColumns) *
 		return cells
 	}
 	t := newTable(optional(columns, "ACCOUNT", "SHARE", "VALUE")...)
-	t.Rows = make([]shown.Row, 0, len(keys)+1)
+	t.Rows = slices.Grow(rows, len(keys))
 	for _, h := range keys {
 		row := func(key, waiting string, g adminapi.Grant) {
 			endsIn := short(g.Until.Sub(now))

@@ -1,7 +1,8 @@
 package shown
 
 import (
-	"strings"
+	"bytes"
+	"slices"
 
 	"charm.land/lipgloss/v2"
 )
@@ -41,6 +42,7 @@ type Cell struct{ Text, End string }
 
 // Cells returns a cell for each text.
 func Cells(texts ...string) (list []Cell) {
+	list = slices.Grow(list, len(texts))
 	for _, t := range texts {
 		list = append(list, Cell{Text: t})
 	}
@@ -59,10 +61,11 @@ func (t *Table) layout(width int) []int {
 	widths := make([]int, len(t.Columns))
 	for i, c := range t.Columns {
 		widths[i] = Width(c.Name)
-		for _, r := range t.Rows {
-			if i < len(r.Cells) {
-				widths[i] = max(widths[i], Width(r.Cells[i].Text+r.Cells[i].End))
-			}
+	}
+	for row := range t.Rows { // by index, because a Row is large
+		cells := t.Rows[row].Cells
+		for i, c := range cells[:min(len(cells), len(widths))] {
+			widths[i] = max(widths[i], Width(c.Text+c.End))
 		}
 	}
 	// over returns the excess width, with all flexible columns cut or none.
@@ -122,31 +125,40 @@ func (t *Table) Draw(width, from int, line func(style lipgloss.Style, text strin
 	for i, c := range t.Columns {
 		names[i] = c.Name
 	}
-	line(lipgloss.NewStyle().Bold(true), t.text(widths, Row{Cells: Cells(names...)}))
-	for _, r := range t.Rows[min(from, len(t.Rows)):] {
-		if t.WholeFirst && Width(r.Cells[0].Text) > widths[0] {
-			line(r.Style, r.Cells[0].Text)
-			r.Cells = append([]Cell{{}}, r.Cells[1:]...)
+	line(lipgloss.NewStyle().Bold(true), t.text(widths, Cells(names...), ""))
+	for i := min(from, len(t.Rows)); i < len(t.Rows); i++ {
+		r := &t.Rows[i]
+		cells := r.Cells
+		if t.WholeFirst && Width(cells[0].Text) > widths[0] {
+			line(r.Style, cells[0].Text)
+			cells = append([]Cell{{}}, cells[1:]...)
 		}
-		line(r.Style, t.text(widths, r))
+		line(r.Style, t.text(widths, cells, r.Tail))
 	}
 }
 
-func (t *Table) text(widths []int, r Row) string {
-	var parts []string
-	for i, c := range r.Cells {
+func (t *Table) text(widths []int, cells []Cell, tail string) string {
+	line := make([]byte, 0, 256)
+	for i, c := range cells {
 		w := widths[i]
 		if w < 0 {
 			continue
 		}
 		text := Cut(c.Text, w-Width(c.End)) + c.End
-		fill := strings.Repeat(" ", w-Width(text))
+		fill := w - Width(text)
 		if t.Columns[i].Right {
-			text = fill + text
+			line = append(appendSpaces(line, fill), text...)
 		} else {
-			text += fill
+			line = appendSpaces(append(line, text...), fill)
 		}
-		parts = append(parts, text)
+		line = append(line, gap...)
 	}
-	return strings.TrimRight(strings.Join(append(parts, r.Tail), gap), " ")
+	return string(bytes.TrimRight(append(line, tail...), " "))
+}
+
+func appendSpaces(line []byte, count int) []byte {
+	for range count {
+		line = append(line, ' ')
+	}
+	return line
 }
