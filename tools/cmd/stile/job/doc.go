@@ -37,4 +37,24 @@
 //
 // None of the three helps against a daemon, or if the whole
 // machine is paused. Only the fencing token protects the resource then.
+//
+// # Processes that can be missed
+//
+// The guard lists the job's processes every second, and otherwise recognizes them by the
+// inherited variable. In these cases a process can keep running after the lock is released:
+//
+//   - If a signal ends a wrapper without passing through Run, the processes under the wrapper
+//     can look like a daemon. This happens if the wrapper had just started, or if the script
+//     goes on after the signal.
+//   - In a container without the capability SYS_PTRACE, Run can't see the pipes of other users.
+//     It then doesn't wait for a reader that su has left behind.
+//   - On macOS, Run can't see pipes at all, and gives all remaining processes one second before
+//     it ends them.
+//   - The guard can miss a daemon that has just started, if the daemon has cleared its
+//     environment or runs as another user.
+//   - If Run is killed with SIGKILL, the guard can miss a process that is less than a second old.
+//     This happens only if the process has cleared its environment, is in another process group,
+//     and has lost its parent.
+//   - On macOS, Run can miss a process whose environment is cleared or hidden. This happens only
+//     if the process is in another process group and its parent has exited.
 package job

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -43,13 +44,41 @@ func TestReference(t *testing.T) {
 	}
 }
 
+// guides has, for each command, a link to the page that explains it. The reference gives that link
+// in place of the command's long help, which would repeat the page. TestLinks checks the links.
+var guides = map[string]string{
+	"lock":        "[Run a command under a lock](command-line.md#run-a-command-under-a-lock)",
+	"once":        "[Cron jobs](cron-jobs.md)",
+	"lead":        "[Leader election](leader-election.md)",
+	"acquire":     scriptsGuide,
+	"keep":        scriptsGuide,
+	"release":     scriptsGuide,
+	"holder":      "[See who is in the way](command-line.md#see-who-is-in-the-way)",
+	"key-of":      "[Keys](clients.md#keys)",
+	"status":      "[The status](monitoring.md#the-status)",
+	"keys":        "[See holders and waiters](monitoring.md#see-holders-and-waiters)",
+	"history":     "[Who held it](accounts.md#who-held-it)",
+	"break":       "[Breaking a lock](stuck-locks.md#breaking-a-lock)",
+	"handoff":     "[Move the active role](cluster.md#move-the-active-role)",
+	"top":         "[Watch the cluster live](monitoring.md#watch-the-cluster-live)",
+	"bench":       "[Measure your own servers](performance.md#measure-your-own-servers)",
+	"accounts":    "[See the quotas](accounts.md#see-the-quotas)",
+	"old-secrets": "[Change an account's secret](accounts.md#change-an-accounts-secret)",
+}
+
+const scriptsGuide = "[Locks for scripts](command-line.md#locks-for-scripts)"
+
+// beyondGuide lists the commands whose long help has details that their guide leaves out.
+var beyondGuide = []string{"keys", "top", "bench"}
+
 // reference describes all commands and flags in Markdown.
 func reference(app *kong.Application) string {
-	page := markdown{literals: literalsOf(app)}
-	page.WriteString("\n| command | purpose |\n| --- | --- |\n")
+	page := markdown{literals: literalsOf(app), flagsOfLock: make(map[flagText]bool)}
+	var links []string
 	for _, n := range shelldoc.Commands(app) {
-		page.row(fmt.Sprintf("[`%s`](#stile-%[1]s)", n.Name), n.Help)
+		links = append(links, fmt.Sprintf("[`%s`](#stile-%[1]s)", n.Name))
 	}
+	page.WriteString("\nThe commands are " + strings.Join(links, ", ") + ".\n")
 	page.WriteString("\n## Global flags\n\nEvery command accepts these flags. A flag overrides its environment variable.\n\n")
 	page.parameters(app.Node)
 	for _, n := range shelldoc.Commands(app) {
@@ -71,8 +100,12 @@ func literalsOf(app *kong.Application) *regexp.Regexp {
 
 type markdown struct {
 	strings.Builder
-	literals *regexp.Regexp
+	literals    *regexp.Regexp
+	flagsOfLock map[flagText]bool
 }
+
+// A flagText is a flag's row in a table. Commands share a flag only if its whole row is the same.
+type flagText struct{ name, help string }
 
 func (m *markdown) prose(text string) string {
 	escaped := strings.NewReplacer("<", "&lt;", "*", `\*`, "~", `\~`).Replace(text)
@@ -85,9 +118,19 @@ func (m *markdown) row(name, help string) {
 }
 
 func (m *markdown) command(n *kong.Node) {
-	m.WriteString("## stile " + n.Name + "\n\n" + m.prose(n.Help) + "\n\n")
-	m.WriteString("```text\nstile " + n.Name + shelldoc.PlainSynopsis(n) + "\n```\n\n")
+	m.WriteString("## stile " + n.Name + "\n\n" + m.prose(n.Help))
+	guide, hasGuide := guides[n.Name]
+	if hasGuide {
+		m.WriteString(" Guide: " + guide + ".")
+	}
+	m.WriteString("\n\n```text\nstile " + n.Name + shelldoc.PlainSynopsis(n) + "\n```\n\n")
 	m.parameters(n)
+	if !hasGuide || slices.Contains(beyondGuide, n.Name) {
+		m.longHelp(n)
+	}
+}
+
+func (m *markdown) longHelp(n *kong.Node) {
 	for paragraph := range strings.SplitSeq(n.Detail, "\n\n") {
 		if strings.HasPrefix(paragraph, "    ") {
 			m.WriteString("```text" + strings.ReplaceAll("\n"+paragraph, "\n    ", "\n") + "\n```\n\n")
@@ -97,7 +140,8 @@ func (m *markdown) command(n *kong.Node) {
 	}
 }
 
-// parameters writes the table of a command's arguments and flags.
+// parameters writes the table of a command's arguments and flags. One row names all flags that
+// the table of stile lock has described already.
 func (m *markdown) parameters(n *kong.Node) {
 	flags := shelldoc.Flags(n)
 	if len(n.Positional)+len(flags) == 0 {
@@ -107,18 +151,34 @@ func (m *markdown) parameters(n *kong.Node) {
 	for _, v := range n.Positional {
 		m.row("`"+shelldoc.Argument(v)+"`", v.Help)
 	}
+	var shared []string
 	for _, f := range flags {
-		name, help := strings.Join(shelldoc.Names(f), "`, `"), f.Help
-		if !f.IsBool() {
-			name += " " + shelldoc.Placeholder(f)
+		text := textOf(f)
+		if m.flagsOfLock[text] {
+			shared = append(shared, "`--"+f.Name+"`")
+			continue
 		}
-		if f.Required {
-			help += " Required."
+		if n.Name == "lock" {
+			m.flagsOfLock[text] = true
 		}
-		for _, variable := range f.Envs {
-			help += " Environment variable: " + variable + "."
-		}
-		m.row("`"+name+"`", help)
+		m.row(text.name, text.help)
+	}
+	if len(shared) > 0 {
+		m.WriteString("| " + strings.Join(shared, ", ") + " | As for [`stile lock`](#stile-lock). |\n")
 	}
 	m.WriteString("\n")
+}
+
+func textOf(f *kong.Flag) flagText {
+	name, help := strings.Join(shelldoc.Names(f), "`, `"), f.Help
+	if !f.IsBool() {
+		name += " " + shelldoc.Placeholder(f)
+	}
+	if f.Required {
+		help += " Required."
+	}
+	for _, variable := range f.Envs {
+		help += " Environment variable: " + variable + "."
+	}
+	return flagText{"`" + name + "`", help}
 }
