@@ -13,12 +13,13 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-// kubernetesGuide is the text of the guide, with each command on one line.
+// kubernetesGuide is the text of the guide followed by the chart's README, with each command on one line.
 type kubernetesGuide string
 
 func readKubernetesGuide(t *testing.T) kubernetesGuide {
 	t.Helper()
-	return kubernetesGuide(strings.ReplaceAll(read(t, "../../docs/kubernetes.md"), "\\\n", ""))
+	text := read(t, "../../docs/kubernetes.md") + read(t, "helm/stile/README.md")
+	return kubernetesGuide(strings.ReplaceAll(text, "\\\n", ""))
 }
 
 // find returns the groups of each match. There must be a match.
@@ -26,7 +27,7 @@ func (g kubernetesGuide) find(t *testing.T, pattern string) [][]string {
 	t.Helper()
 	matches := regexp.MustCompile(pattern).FindAllStringSubmatch(string(g), -1)
 	if matches == nil {
-		t.Fatalf("nothing in docs/kubernetes.md matches %s", pattern)
+		t.Fatalf("nothing in docs/kubernetes.md or the chart's README matches %s", pattern)
 	}
 	return matches
 }
@@ -63,7 +64,7 @@ func TestKubernetesGuideUpgrades(t *testing.T) {
 		set := renderInstall(t, args).set.Spec
 		got = append(got, fmt.Sprintf("%d of %s", *set.Replicas, path.Base(set.Template.Spec.Containers[0].Image)))
 	}
-	want := []string{"3 of stile:1", "3 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
+	want := []string{"3 of stile:2", "5 of stile:2", "5 of stile:2", "5 of stile:2", "3 of stile:2", "3 of stile:2"}
 	if !slices.Equal(got, want) {
 		t.Errorf("the pods after each upgrade are %q, want %q", got, want)
 	}

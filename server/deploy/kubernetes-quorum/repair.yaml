@@ -14,7 +14,7 @@
 #
 #   kubectl scale statefulset stile --replicas=3
 #
-# With the Helm chart, don't use kubectl scale: "Repairs" in docs/kubernetes.md says how to stop and start the nodes.
+# With the Helm chart, don't use kubectl scale: "Repairs" in the chart's README says how to stop and start the nodes.
 apiVersion: v1
 kind: Pod
 metadata:

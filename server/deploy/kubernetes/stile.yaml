@@ -15,7 +15,7 @@
 #   stile-0.stile.NS.svc:5625,stile-1.stile.NS.svc:5625,stile-2.stile.NS.svc:5625
 #
 # A pod's IP address changes at each restart, so Java clients must not cache it: see
-# "Without Helm" in kubernetes.md of the manual.
+# "Without Helm" in ../helm/stile/README.md.
 #
 # Without TLS, lock names and secrets are sent in clear text. ../kubernetes-tls turns it
 # on.

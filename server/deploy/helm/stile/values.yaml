@@ -69,9 +69,11 @@ clusterDomain: cluster.local
 # The content of the accounts file, without secret-file. For example:
 #   billing: {keys: [billing/], max-held: 100000}
 #   search: {keys: [search/], certificate: search.example}
+# An account with a certificate needs tls.clientCertificates. A change of the accounts restarts the
+# pods only if it adds the first account or removes the last account.
 accounts: {}
 
-# Further settings of stiled, such as max-lease: 1h.
+# Further settings of stiled, such as max-lease: 1h. A change restarts the pods.
 settings:
   log-format: json
   # When a pod starts, its network may not work yet. Without a quorum, a node that reaches no peer
@@ -79,7 +81,7 @@ settings:
   startup-timeout: 30s
 
 # The volume of each node. Kubernetes can't change these values of an existing StatefulSet:
-# see "Enlarge the volumes" in the manual.
+# see "Enlarge the volumes" in the chart's README.
 storage:
   # In quorum mode, twice the memory limit is enough for as many locks as the memory holds.
   size: 2Gi
@@ -127,7 +129,7 @@ extraVolumeMounts: []
 extraVolumes: []
 extraContainers: []
 
-# Further labels for all objects of the chart, and for the pods.
+# Further labels for all objects of the chart, and for the pods. A change restarts the pods.
 commonLabels: {}
 
 # The nodes always reach each other. The lists have the form of `from` in a NetworkPolicy.

@@ -86,7 +86,7 @@ The arguments are the values, and the StatefulSet in the cluster, which may be e
 {{- $before := dig "metadata" "annotations" "stile-lock.github.io/cluster" "{}" $set | fromJson -}}
 {{- $oldPods := dig "spec" "replicas" 0 $set | int -}}
 {{- if and $before $oldPods -}}
-  {{- $stop := printf "first run `kubectl -n %s delete statefulset %s --cascade=foreground`, after reading \"Changes that need a stop\" in docs/kubernetes.md" $set.metadata.namespace $set.metadata.name -}}
+  {{- $stop := printf "first run `kubectl -n %s delete statefulset %s --cascade=foreground`, after reading \"Changes that need a stop\" in the chart's README" $set.metadata.namespace $set.metadata.name -}}
   {{- if ne $before.mode $values.mode -}}
     {{- fail (printf "the nodes run with mode=%s, and mode=%s needs a stop of all nodes: %s" $before.mode $values.mode $stop) -}}
   {{- end -}}
