@@ -44,7 +44,7 @@ var referenceRoutes = map[string]subject{
 	"GET /debug/pprof/":       {nil, []string{"serveProfile", "recordProfile"}},
 	"GET /events":             {nil, []string{"events"}},
 	"POST /break":             {broken{}, []string{"breakLock", "readBreak"}},
-	"POST /soft-break":        {}, // refers to POST /break
+	"POST /soft-break":        {broken{}, []string{"breakLock", "readBreak"}},
 	"POST /handoff":           {nil, []string{"handOff"}},
 	"POST /old-secrets/close": {oldSecrets{}, []string{"closeOldSecrets", "accountInQuery"}},
 }
@@ -77,6 +77,7 @@ var (
 	routeOnPage   = regexp.MustCompile("(?m)^\\| \\[`([^`]+)`\\]\\S+ \\| ([^|]+) \\|")
 	headingOnPage = regexp.MustCompile(`(?m)^### (.+)`)
 	nameOnPage    = regexp.MustCompile("`([^`]+)`")
+	sameAsOnPage  = regexp.MustCompile("(?m)^The (.+) are the same as for \\[`([^`]+)`\\]")
 )
 
 func TestReferenceRoutes(t *testing.T) {
@@ -164,10 +165,23 @@ func compareNames(t *testing.T, what string, onPage, inCode []string) {
 	}
 }
 
-// firstColumn returns the names in the table of a section whose first column has this title.
+// wordsForTables has the word by which a section says that it shares a table with another route.
+var wordsForTables = map[string]string{
+	"parameter":        "parameter",
+	"request field":    "request",
+	"field":            "response",
+	"status and error": "errors",
+}
+
+// firstColumn returns the names in the table of a section whose first column has this title. It follows a
+// sentence like "The errors are the same as for [`GET /accounts`]".
 func firstColumn(page, heading, title string) (names []string) {
 	_, section, _ := strings.Cut(page, "# "+heading+"\n")
 	section, _, _ = strings.Cut(section, "\n#")
+	sameAs := sameAsOnPage.FindStringSubmatch(section)
+	if sameAs != nil && strings.Contains(sameAs[1], wordsForTables[title]) {
+		return firstColumn(page, sameAs[2], title)
+	}
 	_, table, _ := strings.Cut(section, "\n| "+title+" |")
 	table, _, _ = strings.Cut(table, "\n\n")
 	for row := range strings.Lines(table) {
