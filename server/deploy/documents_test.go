@@ -109,7 +109,8 @@ func hasAnchor(text, anchor string) bool {
 // reader of the code. Those of the server are named from its folder on.
 func TestNamedFiles(t *testing.T) {
 	texts := documents(t)
-	for page, least := range map[string]int{"architecture.md": 10, "priority-failover.md": 10, "quorum.md": 10, "formats.md": 3} {
+	pages := map[string]int{"architecture.md": 10, "edge-cases.md": 10, "priority-failover.md": 10, "quorum.md": 10, "formats.md": 3}
+	for page, least := range pages {
 		path := "../../docs/internals/" + page
 		named := goFiles.FindAllStringSubmatch(texts[path], -1)
 		if len(named) < least {

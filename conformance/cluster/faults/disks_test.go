@@ -12,7 +12,8 @@ import (
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 )
 
-// The faults of slow, full and damaged disks. docs/recovery.md says how a node must react to each.
+// The faults of slow, full and damaged disks. docs/recovery.md and docs/internals/quorum.md say how a node
+// must react to each.
 
 // slowestSync is longer than a handoff may take, and far from what counts as a hung disk.
 const slowestSync = 800 * time.Millisecond
