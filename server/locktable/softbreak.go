@@ -6,8 +6,9 @@ import (
 	"github.com/stile-lock/stile/protocol/invariants"
 )
 
-// A soft break (SPEC.md 7.6) takes a lock away without a moment of two holders. The grant stays until it is released or its
-// lease ends, and only its renewals are refused. So the holder's own count of the lease stays true, and it stops in time.
+// A soft break (SPEC.md 7.6) takes a lock away without ending its lease early. The grant stays until it is released or its
+// lease ends, and only its renewals are refused. So the holder's own count of the lease stays true, and a holder that does not
+// hang stops in time.
 //
 // The exported names call a soft break Revoke. Older nodes can't read its change, so the caller checks the cluster version.
 

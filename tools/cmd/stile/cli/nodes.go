@@ -472,6 +472,8 @@ type breakCommand struct {
 func (*breakCommand) Help() string {
 	return `Prefer --soft, which gives the holder time to stop before KEY passes on. The holder learns of the loss at its next renewal. KEY passes on when the holder has released it, or when its lease has ended. The command does not wait for that.
 
+A soft break does not stop a program that hangs: when the lease ends, the next holder runs beside it. End that process first, unless stile lock, once or lead runs it.
+
 Without --soft, KEY is granted to the next waiter at once, as if the lease had expired. The old holder is not stopped: it learns of the loss when it next renews its lease, and until then only fencing tokens protect the resource. So make sure first that the old holder is dead.
 
 Exit status: 0 if the lock was broken; 1 if the lock was broken, but the standbys have not confirmed the break; 123 if KEY is not held with this token.
