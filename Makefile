@@ -40,7 +40,7 @@
 #
 #   make bench        benchmarks of the codec, the lock table and the client
 #   make bench-compare     Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
-#   make bench-page        every figure of docs/performance.md, as root: PARTS= (all) BENCH= BASELINE= (another stiled)
+#   make bench-page        every figure of the manual, as root: PARTS= (all) BENCH= BASELINE= (another stiled)
 #   make bench-peers       its first half: the clients beside Redis, PostgreSQL and etcd: PARTS= (all) BENCH=
 #   make failover-report   the outage for each kind of failure
 #   make clients-tables    the clients' tables in the manual: certificates and speed
@@ -350,14 +350,15 @@ SPEED := python typescript java rust
 bench-page: WHOLE = --parts
 bench-page bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
 	etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && bin/stile-bench-compare --peers --etcd "$$etcd/bin/etcd" \
-	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md \
+	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md --page docs/internals/benchmarks.md \
 	  $(WHOLE) $(if $(BASELINE),--baseline '$(BASELINE)') $(PARTS) $(BENCH)
 
-# The page's marks name the parts.
+# The pages' marks name the parts.
 bench-page-smoke: bin/stile-bench-compare
 	cp docs/performance.md bin/parts.md
-	bin/stile-bench-compare --peers --smoke --baseline bin/stiled --results bin/bench-page-smoke --page bin/parts.md --doubtful \
-	  $$(sed -n 's/^<!-- \(.*\): written by make bench-page -->$$/\1/p' docs/performance.md) >bin/bench-page-smoke.txt
+	cp docs/internals/benchmarks.md bin/more-parts.md
+	bin/stile-bench-compare --peers --smoke --baseline bin/stiled --results bin/bench-page-smoke --page bin/parts.md --page bin/more-parts.md --doubtful \
+	  $$(sed -n 's/^<!-- \(.*\): written by make bench-page -->$$/\1/p' bin/parts.md bin/more-parts.md) >bin/bench-page-smoke.txt
 	@! grep '^Not measured' bin/bench-page-smoke.txt || echo '*** LEFT OUT: the measurements above.'
 
 # After `make clients`, which builds the other speed programs. It takes the etcd of the PATH.

@@ -49,6 +49,9 @@ func (r *round) cell(row, column string, value float64) {
 // offPage are the figures that are printed, but not written into a block.
 var offPage = []string{busyFigure, baselineRate, againstBaseline}
 
+// ErrNoMarks says that a page has no place for a block.
+var ErrNoMarks = errors.New("lacks the marks")
+
 // WriteBlock writes the figures of one of the [Parts] between its marks in a Markdown page.
 func (w Workload) WriteBlock(file string, table *Table) error {
 	content, err := os.ReadFile(file)
@@ -69,7 +72,7 @@ func replaceBlock(text, name, target, block string) (string, error) {
 	before, rest, _ := strings.Cut(text, begin+"\n")
 	_, after, found := strings.Cut(rest, end)
 	if !found {
-		return "", errors.New("lacks the marks " + begin + " and " + end)
+		return "", fmt.Errorf("%w %s and %s", ErrNoMarks, begin, end)
 	}
 	return before + begin + "\n" + block + end + after, nil
 }

@@ -58,18 +58,22 @@ func TestWriteBlock(t *testing.T) {
 }
 
 func TestEachPartHasItsMarks(t *testing.T) {
-	manual, err := os.ReadFile("../../../docs/performance.md")
-	if err != nil {
-		t.Fatal(err)
+	var manual string
+	for _, page := range []string{"performance.md", "internals/benchmarks.md"} {
+		text, err := os.ReadFile("../../../docs/" + page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		manual += string(text)
 	}
 	for _, w := range Parts {
-		_, err := replaceBlock(string(manual), w.Name, "bench-page", "")
+		_, err := replaceBlock(manual, w.Name, "bench-page", "")
 		if err != nil {
-			t.Error("docs/performance.md", err)
+			t.Error("the manual", err)
 		}
 	}
-	marks := strings.Count(string(manual), "written by make bench-page")
+	marks := strings.Count(manual, "written by make bench-page")
 	if marks != len(Parts) {
-		t.Errorf("docs/performance.md has %d blocks for %d parts", marks, len(Parts))
+		t.Errorf("the manual has %d blocks for %d parts", marks, len(Parts))
 	}
 }

@@ -43,7 +43,7 @@ type flags struct {
 	RoundTrip time.Duration `group:"Peers" default:"600us" help:"Round trip of the relay in front of far servers (${default})."`
 	Busy      bool          `group:"Peers" help:"Measure although the machine is busy. The figures are marked."`
 	Results   string        `group:"Peers" placeholder:"DIR" help:"Keep each workload's figures here, as JSON."`
-	Page      string        `group:"Peers" placeholder:"FILE" help:"Write the kept figures into this page, and their chart beside it, if all are there and count."`
+	Page      []string      `group:"Peers" placeholder:"FILE" sep:"none" help:"Write the kept figures into this page, and their chart beside it, if all are there and count. If you repeat the flag, the later pages get the blocks whose marks the first page lacks."`
 	PageOnly  bool          `group:"Peers" help:"Only write the page."`
 	Doubtful  bool          `group:"Peers" help:"Also write figures that don't count. The page then says so."`
 	Postgres  string        `group:"Peers" placeholder:"FILE" help:"PostgreSQL's server (postgres, or Debian's)."`
@@ -95,7 +95,7 @@ func (f *flags) compare(ctx context.Context) error {
 		list, env.Size, f.Rounds = workload.Peers, workload.SmokeTurns, 1
 	case f.Peers:
 		list, env.Size = workload.Peers, workload.Turns
-	case f.Page != "" || f.PageOnly || f.Results != "":
+	case len(f.Page) > 0 || f.PageOnly || f.Results != "":
 		return errors.New("--page, --page-only and --results need --peers")
 	case f.Parts || f.Baseline != "":
 		return errors.New("--parts and --baseline need --peers")

@@ -16,16 +16,23 @@ func isPart(w workload.Workload) bool {
 	return slices.ContainsFunc(workload.Parts, func(part workload.Workload) bool { return part.Name == w.Name })
 }
 
-// writeBlock writes a part's figures into the page, or says why it leaves the block as it is.
+// writeBlock writes a part's figures into the first page that has its marks, or says why it leaves the block as it is.
 func (f *flags) writeBlock(w workload.Workload, table *workload.Table) error {
-	if f.Page == "" || !isPart(w) {
+	if len(f.Page) == 0 || !isPart(w) {
 		return nil
 	}
 	if len(table.Doubts) > 0 && !f.Doubtful {
 		fmt.Fprintf(os.Stderr, "the block %s is not written: %s\n", w.Name, strings.Join(table.Doubts, ", "))
 		return nil
 	}
-	return w.WriteBlock(f.Page, table)
+	var err error
+	for _, page := range f.Page {
+		err = w.WriteBlock(page, table)
+		if !errors.Is(err, workload.ErrNoMarks) {
+			break
+		}
+	}
+	return err
 }
 
 // writeKeptBlocks writes the blocks of the parts whose figures were kept.

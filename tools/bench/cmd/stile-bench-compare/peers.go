@@ -27,7 +27,7 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 	if f.JSON != "" {
 		return errors.New("--peers writes a JSON file for each workload: give --results instead of --json")
 	}
-	if f.Page != "" && f.Results == "" {
+	if len(f.Page) > 0 && f.Results == "" {
 		return errors.New("--page needs --results, where the figures are kept")
 	}
 	env.Postgres = f.Postgres
@@ -36,7 +36,7 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 	env.RoundTrip = f.RoundTrip
 	env.Stile, env.Baseline = f.Stile, f.Baseline
 	if f.PageOnly {
-		if f.Page == "" {
+		if len(f.Page) == 0 {
 			return errors.New("--page-only needs --page")
 		}
 		return errors.Join(f.writeKeptBlocks(workloads), f.writePage())
@@ -71,7 +71,7 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 		fmt.Fprintf(os.Stderr, "%s took %.0f s\n", w.Name, time.Since(start).Seconds())
 	}
 	onlyParts := !slices.ContainsFunc(workloads, func(w workload.Workload) bool { return !isPart(w) })
-	if peerFailed || onlyParts || f.Page == "" {
+	if peerFailed || onlyParts || len(f.Page) == 0 {
 		return failed
 	}
 	err := f.writePage()
@@ -119,9 +119,9 @@ func (f *flags) writePage() error {
 	if len(reasons) > 0 {
 		return fmt.Errorf("%w before these are measured: %s", errNotWritten, strings.Join(reasons, ", "))
 	}
-	if err := workload.WritePage(f.Page, tables); err != nil {
+	if err := workload.WritePage(f.Page[0], tables); err != nil {
 		return err
 	}
-	fmt.Fprintln(os.Stderr, "wrote", f.Page, "and its chart")
+	fmt.Fprintln(os.Stderr, "wrote", f.Page[0], "and its chart")
 	return nil
 }
