@@ -27,7 +27,7 @@ type Lister struct {
 	index index
 	scans scans
 
-	lastFirstPage atomic.Pointer[firstPage]
+	keptPage atomic.Pointer[keptPage]
 }
 
 // New returns the lister of a table.

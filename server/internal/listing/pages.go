@@ -4,15 +4,9 @@ import (
 	"bytes"
 	"context"
 	"iter"
-	"math"
 	"sort"
 	"strings"
-
-	"github.com/stile-lock/stile/server/locktable"
 )
-
-// spareKeys is how many more keys than its limit a first page collects, as some are released meanwhile.
-const spareKeys = 1000
 
 // Candidates are the keys from which a page is filled.
 type Candidates struct {
@@ -38,9 +32,8 @@ func (c Candidates) Next(full []byte) []byte {
 // Page returns the candidates for a page of up to limit keys. A key that is granted after the first page of a
 // listing was asked for may be missing.
 func (l *Lister) Page(ctx context.Context, of Selection, limit int) (Candidates, error) {
-	if !l.usesIndex(of) {
-		first := min(limit, math.MaxInt-spareKeys) + spareKeys
-		found, err := newSurvey(l.table, of, 0, first).run(ctx)
+	if len(of.After) == 0 && l.table.isLarge() {
+		found, err := l.firstKeys(ctx, of, limit)
 		return found.candidates(of), err
 	}
 	keys, err := l.index.sorted(ctx, of.After)
@@ -54,25 +47,6 @@ func (l *Lister) Page(ctx context.Context, of Selection, limit int) (Candidates,
 		}
 	}
 	return Candidates{Keys: of.filter(withPrefix), index: &l.index}, err
-}
-
-// firstPage is when the first page of a large table was asked for.
-type firstPage struct {
-	at        locktable.Time
-	additions uint64 // of the table
-}
-
-// usesIndex reports whether a page comes from the index. Most listings end with their first page, and choosing that
-// page costs less than sorting a large table. But an index also serves all later listings until a key is added. So
-// a first page uses the index if no key was added since the last first page.
-func (l *Lister) usesIndex(of Selection) bool {
-	if len(of.After) > 0 || !l.table.isLarge() {
-		return true
-	}
-	this := &firstPage{at: l.table.Now(), additions: l.table.additions()}
-	last := l.lastFirstPage.Swap(this)
-	isRepeated := last != nil && this.at-last.at < locktable.Time(indexFor)
-	return isRepeated && this.additions == last.additions
 }
 
 // RecentPage is Page for a viewer. In a large table a short page is chosen by a recent scan, so it lacks the keys

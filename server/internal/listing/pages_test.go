@@ -38,11 +38,8 @@ func TestAPageHasTheSelectedKeysInOrder(t *testing.T) {
 			{Selection{Prefix: []byte("b/"), Only: notTwo}, 9, "b/ b/1 b/3", ""},
 			{Selection{Prefix: []byte("d")}, 9, "", ""},
 		}
-		for _, size := range []string{"small", "large and busy", "large and quiet"} {
-			for i, c := range cases {
-				if size == "large and busy" {
-					table.hold(fmt.Sprint("z/busy", i))
-				}
+		for _, size := range []string{"small", "large"} {
+			for _, c := range cases {
 				keys, next := page(t, l, c.of, c.limit)
 				if keys != c.keys || string(next) != c.next {
 					t.Errorf("%s table, prefix %q, after %q: %q, then %q; want %q, then %q", size, c.of.Prefix, c.of.After, keys, next, c.keys, c.next)
@@ -147,62 +144,9 @@ func TestTheFirstPageOfALargeTableNeedsNoIndex(t *testing.T) {
 			t.Errorf("a first page has %q, then %q, with an index of %d", keys, next, len(l.index.keys))
 		}
 		// If all its candidates are gone, it leads to the keys behind them.
-		table.hold("a")
 		c, _ := l.Page(t.Context(), of, 2)
 		if next, want := c.Next(nil), fmt.Sprint("z/", 10_001+spareKeys); string(next) != want {
 			t.Errorf("an empty page leads to %q, want %q", next, want)
-		}
-	})
-}
-
-// While no key is added, the work for a first page does not depend on the size of the table.
-func TestRepeatedFirstPagesDoNotReadTheKeys(t *testing.T) {
-	for _, size := range []int{LargeTable, 3 * LargeTable} {
-		withTable(t, func(t *testing.T, table *testTable, l *Lister) {
-			for i := range size {
-				table.hold(fmt.Sprint("z/", 100_000+i))
-			}
-			readsFor := func(prefix, want string) int {
-				t.Helper()
-				before := table.reads
-				keys, _ := page(t, l, Selection{Prefix: []byte(prefix)}, 2)
-				if keys != want {
-					t.Errorf("a page of %d keys with the prefix %q has %q, want %q", size, prefix, keys, want)
-				}
-				return table.reads - before
-			}
-			readsFor("", "z/100000 z/100001")
-			readsFor("", "z/100000 z/100001")
-			for i := range 5 {
-				time.Sleep(indexFor - time.Second)
-				prefix := fmt.Sprint("z/1", i)
-				reads := readsFor(prefix, prefix+"0000 "+prefix+"0001")
-				if most := 3 * table.Shards(); reads > most {
-					t.Errorf("a repeated page of %d keys takes %d reads, want %d at most", size, reads, most)
-				}
-			}
-			table.hold("a")
-			readsFor("", "a z/100000")
-		})
-	}
-}
-
-// Sorting is wasted if the index is outdated or forgotten before the next first page.
-func TestFirstPagesSortNoTableInVain(t *testing.T) {
-	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
-		table.fill()
-		between := map[string]func(){
-			"a new key": func() { table.hold(fmt.Sprint("a", table.reads)) },
-			"a pause":   func() { time.Sleep(indexFor) },
-		}
-		for name, event := range between {
-			for range 3 {
-				event()
-				page(t, l, Selection{}, 2)
-				if l.index.keys != nil {
-					t.Fatalf("a first page after %s has sorted the table", name)
-				}
-			}
 		}
 	})
 }
