@@ -430,7 +430,7 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 	got.Keys = make([]holdingJSON, 0, min(max(q.Limit, 0), len(body)/leastKeyJSON))
 	err = jsonv2.Unmarshal(body, &got, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if err != nil {
-		return p, notOfNode(addr, err)
+		return p, notOfNode(addr, errors.New(shown.Text(err.Error()))) // the error quotes the response as it is
 	}
 	p.Keys = make([]Holding, len(got.Keys))
 	for i := range got.Keys {
