@@ -216,8 +216,10 @@ pub(crate) async fn until_lost<T, E: From<Error>>(
     client.shared().check(ids())?;
     // Only work that waits can be dropped, so other work needs no watch.
     let mut work = pin!(work);
-    match poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await {
-        Poll::Ready(result) => result,
-        Poll::Pending => unless(any_lost(client, ids().collect::<Vec<_>>()), work).await?,
+    if let Poll::Ready(result) = poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await {
+        return result;
     }
+    let ended = unless(any_lost(client, ids().collect::<Vec<_>>()), work).await;
+    // A client that has closed meanwhile refuses the watch, with an error that names no lock.
+    ended.map_err(|error| client.shared().check(ids()).err().unwrap_or(error))?
 }

@@ -46,6 +46,16 @@ async fn loss_stops_the_work() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn closing_before_the_work_first_waits_stops_it_and_names_the_lock() {
+    let (_cluster, client) = Cluster::start().await;
+    let run = client.acquire("door").run(async |_| {
+        client.close().await;
+        pending::<Result<()>>().await
+    });
+    assert_eq!(run.await.unwrap_err().to_string(), r#"lock "door": the client is closed"#);
+}
+
+#[tokio::test(start_paused = true)]
 async fn loss_that_only_the_release_reveals_is_reported() {
     let (cluster, client) = Cluster::start().await;
     let run = client.acquire("door").run(async |_| {
