@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"charm.land/lipgloss/v2"
@@ -15,14 +16,12 @@ import (
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
-// requestPage asks for a page in the background, so that the node works while the page before is printed.
-func requestPage(ctx context.Context, api *adminapi.Client, addr string, q adminapi.Query) <-chan adminapi.Answer[adminapi.Page] {
-	answer := make(chan adminapi.Answer[adminapi.Page], 1)
-	go func() {
+// pageRequest returns a function that asks for a page at its first call. Other calls wait for the same answer.
+func pageRequest(ctx context.Context, api *adminapi.Client, addr string, q adminapi.Query) func() adminapi.Answer[adminapi.Page] {
+	return sync.OnceValue(func() adminapi.Answer[adminapi.Page] {
 		page, err := api.Keys(ctx, addr, q)
-		answer <- adminapi.Answer[adminapi.Page]{Addr: addr, Got: page, Err: err, At: time.Now()}
-	}()
-	return answer
+		return adminapi.Answer[adminapi.Page]{Addr: addr, Got: page, Err: err, At: time.Now()}
+	})
 }
 
 // keyPrinter prints the pages of stile keys as they arrive, so that it needs memory for two pages only.

@@ -121,3 +121,15 @@ func TestAListingThatBreaksOff(t *testing.T) {
 		}
 	}
 }
+
+func TestALaterPageThatBreaksOffLosesNoEarlierPage(t *testing.T) {
+	n := pagedNode{pages: []string{longKey, shortKey, valuedKey, "broken"}}
+	status, out, said := n.keys()
+	isClear := status == ExitFailure && strings.Contains(said, "broke off after key number 3,")
+	if !isClear || !strings.Contains(out, "\nc ") {
+		t.Errorf("%d, %s%s", status, out, said)
+	}
+	if n.printed[3] <= n.printed[1] {
+		t.Errorf("the listing has asked for more than one page ahead, after %v bytes", n.printed)
+	}
+}

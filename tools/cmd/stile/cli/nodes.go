@@ -301,12 +301,15 @@ func (k *keysCommand) Run(a *app) error {
 	defer cancel()
 	page, at := b.Got, b.At
 	for listed := 0; ; {
+		hasPrinted := listed > 0
 		listed += len(page.Keys)
 		last := !page.More() || listed >= k.Limit
-		var next <-chan adminapi.Answer[adminapi.Page]
-		if !last {
-			q.Limit = min(k.Limit-listed, maxPage)
-			next = requestPage(ctx, api, b.Addr, q.After(page))
+		q.Limit = min(k.Limit-listed, maxPage)
+		next := pageRequest(ctx, api, b.Addr, q.After(page))
+		// The node works on the next page while this one is printed. But a second page makes the node sort
+		// its keys, so that request waits until the reader has taken the first page.
+		if hasPrinted && !last {
+			go next()
 		}
 		if !out.print(page, at, last) {
 			return nil // Run reports the failed write, unless the reader has merely closed the pipe
@@ -314,7 +317,7 @@ func (k *keysCommand) Run(a *app) error {
 		if last {
 			break
 		}
-		answer := <-next
+		answer := next()
 		if answer.Err != nil {
 			return failed(ExitFailure, "the listing broke off after key number %d, so the output is incomplete: %w; run the command again", listed, answer.Err)
 		}
