@@ -49,8 +49,9 @@ func TestAKeptPageServesOnlyEqualRequests(t *testing.T) {
 		want("a release and a grant", Selection{}, 2, "a c")
 		want("a change of the prefix", Selection{Prefix: []byte("c")}, 2, "c")
 		want("the next change of the prefix", Selection{}, 2, "a c")
-		onlyA := func(key []byte) bool { return string(key) == "a" }
-		want("a page for an operator", Selection{Only: onlyA}, 2, "a")
+		// The account's key is far behind the spare keys of the operator's page.
+		ofAccount := func(key []byte) bool { return string(key) == "z/40000" }
+		want("a page for an operator", Selection{Only: ofAccount}, 2, "z/40000")
 		want("a page for an account", Selection{}, 2, "a c")
 
 		c, _ := l.Page(t.Context(), Selection{}, 2*spareKeys)
