@@ -66,7 +66,7 @@ pub(crate) async fn end_block<T, E: From<Error>>(
     if calls.is_empty() {
         return result;
     }
-    let limit = locks[0].client.shared().input(Limit::begin);
+    let limit = locks[0].client.shared().input(TimeLimit::begin);
     limit.wait(result, &locks[0], calls).await
 }
 
@@ -76,18 +76,19 @@ pub(crate) async fn release_after<T, E: From<Error>>(
     locks: &mut [Lock],
 ) -> Result<T, E> {
     let shared = Arc::clone(locks[0].client.shared());
-    let (calls, limit) = shared.input(|machine| (register(locks, machine), Limit::begin(machine)));
+    let (calls, limit) =
+        shared.input(|machine| (register(locks, machine), TimeLimit::begin(machine)));
     let calls = calls.into_iter().map(|call| shared.adopt(call)).collect();
     limit.wait(result, &locks[0], calls).await
 }
 
 /// The time for which finished work waits for its releases.
-struct Limit {
+struct TimeLimit {
     sleep: Id,
     was_closed: bool,
 }
 
-impl Limit {
+impl TimeLimit {
     fn begin(machine: &mut Machine) -> Self {
         let sleep = machine.releasing_call(|machine, call| machine.sleep(call, RELEASE_WAIT));
         Self { sleep, was_closed: machine.is_closed() }
@@ -132,7 +133,7 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
         let calls = start_fast(locks, |_, _| true);
         if !calls.is_empty() {
             // The machine logs failures.
-            let wait = shared.input(Limit::begin).wait(Result::<()>::Ok(()), &locks[0], calls);
+            let wait = shared.input(TimeLimit::begin).wait(Result::<()>::Ok(()), &locks[0], calls);
             _ = crate::blocking::block_on(Some(turns), wait);
         }
         if locks.iter().all(|lock| lock.released) {

@@ -52,8 +52,8 @@ type Client struct {
 
 const defaultTimeout = 3 * time.Second
 
-// leastKeyJSON is fewer bytes than a key takes in a page.
-const leastKeyJSON = 100
+// minBytesPerKey is a lower bound for the JSON of one key in a page.
+const minBytesPerKey = 100
 
 // maxBody limits the size of a response.
 const maxBody = 64 << 20
@@ -426,8 +426,8 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 	if err != nil {
 		return p, err
 	}
+	got.Keys = make([]holdingJSON, 0, min(max(q.Limit, 0), len(body)/minBytesPerKey))
 	// With encoding/json, decoding would take half of the time of a long listing.
-	got.Keys = make([]holdingJSON, 0, min(max(q.Limit, 0), len(body)/leastKeyJSON))
 	err = jsonv2.Unmarshal(body, &got, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
 	if err != nil {
 		return p, notOfNode(addr, errors.New(shown.Text(err.Error()))) // the error quotes the response as it is
