@@ -64,7 +64,9 @@ case $tier in slow | all | "$certify")
     [[ " $* " != *" $flags "* ]] || go build $flags -o "$TEST_PROGRAMS/$flags/" ./server/cmd/stiled
   done
   # Built here, the releases take no processor from tests that depend on time.
-  [ "$tier" = "$certify" ] || { .ci/released && .ci/released 27520dbd && .ci/released aa8c2a8 && .ci/released 37bce33; } >/dev/null
+  if [ "$tier" != "$certify" ]; then
+    for release in 7eae1296 3ac54846 27520dbd aa8c2a8 37bce33; do .ci/released $release >/dev/null; done
+  fi
   ;;
 esac
 
