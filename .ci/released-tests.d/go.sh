@@ -11,7 +11,7 @@ released_go() {
     cp "$1/$package"/*_test.go "$tree/$package/"
     packages+=("./$package")
   done
-  skipped=$(sed -En "s/^(all|${1##*/}) //p" .ci/released-tests.d/go.txt | xargs | tr ' ' '|')
+  skipped=$(sed -En "s/^([0-9a-f]+,)*${1##*/}(,[0-9a-f]+)* //p" .ci/released-tests.d/go.txt | xargs | tr ' ' '|')
   cd "$tree" || return
   rm client/parts_test.go # the private parts, one by one
   perl -0pi -e 's/\bc\.slots\b/c.endpoints/g; s/\borigin\.slot\b/origin.endpoint/; s/^func TestRedirectPause\b.*?^}//ms' client/*_test.go
