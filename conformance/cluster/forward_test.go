@@ -209,18 +209,20 @@ func TestForwardingToTheThirdRelease(t *testing.T) {
 // During a rolling upgrade behind one address, each release forwards to the other.
 func TestForwardingBetweenTheLastReleaseAndThisOne(t *testing.T) {
 	t.Parallel()
-	for name, old := range map[string]int{"the active node is old": 1, "the standby is old": 2} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			forward := map[int]string{1: freeAddr(t, balancerIP), 2: freeAddr(t, balancerIP)}
-			c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: forward}
-			c.Node(old).Binary = released(t, lastRelease, "stiled")
-			c.start(1)
-			c.start(2)
-			c.settled(1)
-			answers(t, c.dialForward(2), "A k 0 600", "A k ")
-			answers(t, c.dial(1), "A k -1 600", "T k")
-		})
+	for _, release := range []string{fourthRelease, lastRelease} {
+		for name, old := range map[string]int{"the active node is old": 1, "the standby is old": 2} {
+			t.Run(release+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				forward := map[int]string{1: freeAddr(t, balancerIP), 2: freeAddr(t, balancerIP)}
+				c := &oneAddress{cluster: newCluster(t, 2, false, steady...), forward: forward}
+				c.Node(old).Binary = released(t, release, "stiled")
+				c.start(1)
+				c.start(2)
+				c.settled(1)
+				answers(t, c.dialForward(2), "A k 0 600", "A k ")
+				answers(t, c.dial(1), "A k -1 600", "T k")
+			})
+		}
 	}
 }
 

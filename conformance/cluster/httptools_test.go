@@ -114,7 +114,7 @@ func TestHTTPExamples(t *testing.T) {
 	for language := range recipeFiles {
 		running.Go(prepare(page, language, "orders/42", steps))
 		// Programs have copied the recipes of the releases.
-		for _, release := range []string{thirdRelease, lastRelease} {
+		for _, release := range []string{thirdRelease, fourthRelease, lastRelease} {
 			oldPage := filepath.Join(filepath.Dir(filepath.Dir(released(t, release, "stiled"))), "docs", "http.md")
 			running.Go(prepare(oldPage, language, "orders/"+release, steps))
 		}

@@ -26,12 +26,13 @@ const (
 	firstRelease  = "37bce33"
 	secondRelease = "aa8c2a8"
 	thirdRelease  = "27520dbd"
-	lastRelease   = "3ac54846"
+	fourthRelease = "3ac54846"
+	lastRelease   = "7eae1296"
 	newest        = 4
 )
 
 // versionOf has the cluster version of each release from which a cluster is upgraded node by node.
-var versionOf = map[string]int{secondRelease: 1, thirdRelease: 3, lastRelease: 4}
+var versionOf = map[string]int{secondRelease: 1, thirdRelease: 3, fourthRelease: 4, lastRelease: 4}
 
 // released returns the path of a program of a released commit.
 func released(t *testing.T, commit, program string) string {

@@ -57,16 +57,18 @@ func nodesOf(t *testing.T, program string, size int) []string {
 // Today's stile operates the nodes of each release, and the stile of each release today's nodes.
 func TestAcrossReleases(t *testing.T) {
 	first, second, third := programsOf(t, "37bce33"), programsOf(t, "aa8c2a8"), programsOf(t, "27520dbd")
-	fourth := programsOf(t, "3ac54846")
+	fourth, fifth := programsOf(t, "3ac54846"), programsOf(t, "7eae1296")
 	for _, c := range []struct{ name, stile, stiled, version string }{
 		{"nodes of 37bce33", stile, first + "/stiled", "unknown"},
 		{"nodes of aa8c2a8", stile, second + "/stiled", "1"},
 		{"nodes of 27520dbd", stile, third + "/stiled", "3"},
 		{"nodes of 3ac54846", stile, fourth + "/stiled", "4"},
+		{"nodes of 7eae1296", stile, fifth + "/stiled", "4"},
 		{"stile of 37bce33", first + "/stile", stiled, ""},
 		{"stile of aa8c2a8", second + "/stile", stiled, ""},
 		{"stile of 27520dbd", third + "/stile", stiled, `[1-9]\d*`},
 		{"stile of 3ac54846", fourth + "/stile", stiled, `[1-9]\d*`},
+		{"stile of 7eae1296", fifth + "/stile", stiled, `[1-9]\d*`},
 		{"today", stile, stiled, `[1-9]\d*`},
 	} {
 		for _, size := range []int{1, 2} {
