@@ -40,12 +40,16 @@ var stored = []struct {
 	{"3ac54846-priority-three", 3, 0, 269683582241341442},
 	{"3ac54846-quorum", 1, 269683590895763457, 269683590895763478},
 	{"3ac54846-quorum-three", 3, 269683603599261697, 269683603599261718},
+	{"7eae1296-lone", 1, 0, 270092166840451073},
+	{"7eae1296-priority-three", 3, 0, 270092175219097601},
+	{"7eae1296-quorum", 1, 270092179537920001, 270092179537920022},
+	{"7eae1296-quorum-three", 3, 270092183899209729, 270092183899209750},
 }
 
 // storedSince3 is what the directories have in addition from cluster version 3 on.
 var storedSince3 = map[string]string{"valued": "268685397442691073 =two words", "record": "268685397442691074 =done record"}
 
-// storedWithAccounts returns what the directories of 27520dbd and 3ac54846 have in addition.
+// storedWithAccounts returns what the directories of 27520dbd and later releases have in addition.
 func storedWithAccounts(first uint64) map[string]string {
 	return map[string]string{
 		"valued":        fmt.Sprint(first+14, " =two words"),
@@ -57,7 +61,7 @@ func storedWithAccounts(first uint64) map[string]string {
 // brokenOffset is the distance from the first token to that of the key "broken".
 const brokenOffset = 20
 
-// storedWithMarks returns what the directories of 3ac54846 have in addition: the keys of markGrants.
+// storedWithMarks returns what the directories of 3ac54846 and 7eae1296 have in addition: the keys of markGrants.
 func storedWithMarks(first uint64) map[string]string {
 	return map[string]string{
 		"tied":   fmt.Sprint(first + 18),
@@ -155,7 +159,7 @@ func TestUpgradeStored(t *testing.T) {
 			if s.name == "version3-quorum" || s.name == "version4-quorum" {
 				maps.Copy(want, storedSince3)
 			}
-			marks := strings.HasPrefix(s.name, "3ac54846-quorum")
+			marks := strings.HasPrefix(s.name, "3ac54846-quorum") || strings.HasPrefix(s.name, "7eae1296-quorum")
 			if marks {
 				maps.Copy(want, storedWithMarks(s.first))
 			}
