@@ -26,7 +26,7 @@ func releasedPages(t *testing.T, release string) []string {
 
 // Released programs, alerts and packages link to these pages.
 func TestReleasedPagesRemain(t *testing.T) {
-	for _, release := range []string{"27520dbd", "3ac54846"} {
+	for _, release := range []string{"27520dbd", "3ac54846", "7eae1296"} {
 		for _, page := range releasedPages(t, release) {
 			_, err := os.Stat("../../" + page)
 			if err != nil {
@@ -38,8 +38,14 @@ func TestReleasedPagesRemain(t *testing.T) {
 
 // Links also name the headings of these pages.
 func TestReleasedHeadingsRemain(t *testing.T) {
-	const release = "3ac54846"
 	texts := documents(t)
+	for _, release := range []string{"3ac54846", "7eae1296"} {
+		wantHeadingsOf(t, release, texts)
+	}
+}
+
+func wantHeadingsOf(t *testing.T, release string, texts map[string]string) {
+	t.Helper()
 	for _, page := range releasedPages(t, release) {
 		if page == "CHANGELOG.md" {
 			continue // a release renames the heading "Unreleased"

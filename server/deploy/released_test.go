@@ -37,7 +37,9 @@ func TestReleasedDeployments(t *testing.T) {
 		}
 	}
 	t.Run("today's Kubernetes", func(t *testing.T) { kubernetes(t, read(t, "kubernetes/stile.yaml")) })
-	for _, at := range []string{"37bce33:packaging/", "aa8c2a8:server/deploy/", "27520dbd:server/deploy/", "3ac54846:server/deploy/"} {
+	for _, at := range []string{
+		"37bce33:packaging/", "aa8c2a8:server/deploy/", "27520dbd:server/deploy/", "3ac54846:server/deploy/", "7eae1296:server/deploy/",
+	} {
 		t.Run(at+"kubernetes", func(t *testing.T) { kubernetes(t, released(t, at+"kubernetes/stile.yaml")) })
 		t.Run(at+"docker", func(t *testing.T) {
 			var compose struct {
@@ -70,7 +72,9 @@ func TestReleasedDeployments(t *testing.T) {
 
 // The chart's schema refuses an unknown value, and users keep copies of a release's values.
 func TestReleasedChartValues(t *testing.T) {
-	dir := t.TempDir()
-	writeFiles(t, dir, map[string]string{"values.yaml": released(t, "3ac54846:server/deploy/helm/stile/values.yaml")})
-	output(t, "helm", "template", "stile", chartDir, "--kube-version=1.30.0", "--values="+filepath.Join(dir, "values.yaml"))
+	for _, release := range []string{"3ac54846", "7eae1296"} {
+		dir := t.TempDir()
+		writeFiles(t, dir, map[string]string{"values.yaml": released(t, release+":server/deploy/helm/stile/values.yaml")})
+		output(t, "helm", "template", "stile", chartDir, "--kube-version=1.30.0", "--values="+filepath.Join(dir, "values.yaml"))
+	}
 }
