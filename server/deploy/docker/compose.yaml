@@ -36,7 +36,7 @@ x-node: &node
     test: [CMD, /stiled, --check, readyz]
     interval: 5s
     timeout: 5s
-    start_period: 30s # more than STILE_STARTUP_TIMEOUT
+    start_period: 60s # more than STILE_STARTUP_TIMEOUT
   ulimits:
     nofile: 20000 # twice --max-connections
 
@@ -45,7 +45,7 @@ x-environment: &environment
   STILE_PEERS: stile1:5625,stile2:5625,stile3:5625
   # The name of a container can't be resolved before it runs. A node without contact to
   # its peers waits this long before it becomes active.
-  STILE_STARTUP_TIMEOUT: 10s
+  STILE_STARTUP_TIMEOUT: 30s
   STILE_SECRET_FILE: /run/secrets/clients
   STILE_CLUSTER_SECRET_FILE: /run/secrets/cluster
   STILE_ADMIN: 0.0.0.0:5626
