@@ -110,6 +110,9 @@ func TestDockerRun(t *testing.T) {
 		t.Fatal("docs/install.md has no docker run")
 	}
 	c := settings(t, strings.Fields(line[2]), nil, strings.NewReplacer())
+	if c.Replication != "quorum" || !strings.Contains(line[1], "-v stile:/var/lib/stile") {
+		t.Errorf("a restart of the container frees its locks: %s", line[0])
+	}
 	for _, addr := range []string{c.Listen, c.Admin} {
 		port, reachable := strings.CutPrefix(addr, "0.0.0.0:")
 		if !reachable || !strings.Contains(line[1], "-p 127.0.0.1:"+port+":"+port) {
@@ -180,6 +183,9 @@ func TestCompose(t *testing.T) {
 		// Names of containers come and go; the default counts on addresses.
 		if c.StartupTimeout < 5*time.Second {
 			t.Errorf("at a start of all %s serves alone after %v", name, c.StartupTimeout)
+		}
+		if !strings.Contains(read(t, "helm/stile/values.yaml"), fmt.Sprintf("\n  startup-timeout: %v\n", c.StartupTimeout)) {
+			t.Errorf("%s has the startup timeout %v, and the chart has another", name, c.StartupTimeout)
 		}
 	}
 	head := read(t, "docker/compose.yaml")
