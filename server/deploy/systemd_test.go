@@ -58,6 +58,15 @@ func TestExampleSettings(t *testing.T) {
 		t.Errorf("as it is, the example is %+v", c)
 	}
 
+	if c.Replication != "async" {
+		t.Errorf("the example changes the default mode to %s", c.Replication)
+	}
+	durable := strings.Replace(example, "\n#replication:", "\nreplication:", 1)
+	c = settings(t, []string{"--config", write(durable)}, nil, strings.NewReplacer())
+	if c.Replication != "quorum" || len(c.Warnings) > 0 {
+		t.Errorf("with its line for quorum mode, the example is %+v", c)
+	}
+
 	// Enable the settings that are commented out: the lines that begin with # and no
 	// space.
 	all := regexp.MustCompile(`(?m)^listen: .*\n`).ReplaceAllString(example, "")
@@ -76,6 +85,9 @@ func TestExampleSettings(t *testing.T) {
 	member(t, c, 0)
 	if c.Accounts.BySecret([]byte("secret-of-billing")) == nil || c.AuditLog != dir+"/audit.jsonl" || len(c.AuditPrefixes) != 1 {
 		t.Errorf("it lacks the account or the audit log: %+v", c)
+	}
+	if c.StartupTimeout.Seconds() != 30 {
+		t.Errorf("the startup timeout is %v", c.StartupTimeout)
 	}
 	if c.TLS == nil {
 		t.Error("no TLS is spoken")

@@ -18,6 +18,12 @@ listen: 127.0.0.1:5625
 admin: 127.0.0.1:5626
 state-dir: /var/lib/stile
 
+# By default, a restart of a single node frees all locks. In quorum mode, the node keeps
+# them in `state-dir`. The restart that changes the mode frees them one last time. In a
+# cluster, all nodes need the same mode: stop all of them before you change it.
+#
+#replication: quorum
+
 # For clients on other machines: an address that they reach, and a secret that they must
 # give. Files in /etc/stile/secrets are readable by root and the group stile:
 #
@@ -92,6 +98,12 @@ state-dir: /var/lib/stile
 #  - 10.0.0.2:5625
 #  - 10.0.0.3:5625
 #cluster-secret-file: /etc/stile/secrets/cluster
+
+# For a cluster that is not in quorum mode: a starting node that hears from no peer becomes
+# active after this time, with no locks. The default is 1s. Allow for the time that the
+# network needs after a reboot.
+#
+#startup-timeout: 30s
 
 # TLS, for clients, nodes and the admin port beyond this machine: the certificate of this
 # node, followed by its intermediates; its key; the authority of clients' and nodes'
