@@ -42,6 +42,7 @@
 // The other parts of a node have packages of their own:
 //
 //   - runtime.go, table.go: [Runtime] joins a [Node] with the loop of package clusterloop, which uses the [Table]
+//   - stopwarning.go: the warning of a node that stops with locks and without a successor
 //   - quorumlog.go: the exported names of package raftlog
 //
 // Locks are taken in this order: that of package listing, or of a stream in package cluster; of one shard, and of a

@@ -174,6 +174,7 @@ func (rt *Runtime) Shutdown(ctx context.Context) error {
 	rt.loop.Leave(ctx)
 	rt.node.forwarder.Linger(ctx)
 	err := rt.node.Shutdown(ctx)
+	rt.warnOfHeldLocks()
 	rt.Close()
 	return err
 }
