@@ -6,6 +6,7 @@
 //   - environment.go: what a member calls
 //   - mode.go, status.go: what a member decides, and what operators see of it
 //   - rounds.go: the bound of a member's loops
+//   - backoff.go: how long to wait after repeated failures
 //   - peers.go: the list of peers (priority-failover.md 11)
 //
 // Other modules have these names from package cluster.
