@@ -259,7 +259,7 @@ func (m *Member) changed(s raft.SoftState) {
 		for _, p := range m.peers {
 			p.acked, p.upToDate = m.now, m.now
 			p.match = 0
-			p.failback = failback{tries: p.failback.tries, tryAfter: p.failback.tryAfter, pace: pace{entry: m.engine.commit}}
+			m.restartFailback(p)
 		}
 	case deposed:
 		m.stepDown()

@@ -3,6 +3,8 @@ package quorum
 import (
 	"fmt"
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // Clients wait during a handoff, and for half a second if it fails. So the active node gives up its role unasked
@@ -36,6 +38,9 @@ type failback struct {
 
 	tries    int // since it was last active
 	tryAfter Time
+
+	// lost counts how often it has failed soon after it got the role. Each time costs an election, in which clients wait.
+	lost contract.Backoff
 }
 
 // measurePace takes what the peer has confirmed by now.
@@ -69,8 +74,10 @@ func (m *Member) failbackDelay(p *peer) time.Duration {
 		return m.cfg.FailureTimeout // a snapshot may free enough meanwhile
 	case p.rank > m.rank || m.handoffs.chosen:
 		return -1
+	case m.cfg.FailbackDelay < 0:
+		return -1
 	}
-	return m.cfg.FailbackDelay
+	return contract.Doubled(m.cfg.FailbackDelay, p.failback.lost.Failures(m.now))
 }
 
 // watchStandbys notes since when the standbys could take the role unasked.
@@ -123,7 +130,17 @@ func (m *Member) postponeFailback(p *peer) {
 	f := &p.failback
 	pause := min(m.cfg.FailureTimeout<<min(f.tries, 16), max(maxFailbackPause, m.cfg.FailureTimeout))
 	f.tries++
+	f.lost.BeginTrial(m.now)
 	f.tryAfter = m.now + handoffTimeout + pause
+}
+
+// restartFailback is called when this node is elected. A peer that hands the role off, as at a stop, has just been heard.
+// A peer that was not has failed.
+func (m *Member) restartFailback(p *peer) {
+	f := &p.failback
+	silent := !m.live(p) || m.now-p.heard > m.cfg.Heartbeat*5/2
+	f.lost.EndTrial(m.now, silent)
+	*f = failback{tries: f.tries, tryAfter: f.tryAfter, lost: f.lost, pace: pace{entry: m.engine.commit}}
 }
 
 // failbackProblem says why the peer does not get the role, if an operator should know.
@@ -131,7 +148,11 @@ func (m *Member) failbackProblem(p *peer) string {
 	const hint = "check its disk and its network"
 	f := &p.failback
 	switch {
-	case !m.table.serves() || !m.live(p) || m.failbackDelay(p) < 0:
+	case !m.table.serves() || m.failbackDelay(p) < 0:
+		return ""
+	case f.lost.Failures(m.now) >= contract.ReportedFailures:
+		return contract.FailbackProblem(p.id, f.lost.Failures(m.now), m.failbackDelay(p))
+	case !m.live(p):
 		return ""
 	case f.behindSince != 0 && m.stuckSince(f.behindSince):
 		return fmt.Sprintf("node %d does not get the active role, because it confirms changes %.1f s late: %s", p.id, m.lateness(p).Seconds(), hint)
