@@ -118,7 +118,7 @@ func (s *Shard) Exit(now Time, tie Tie, deadline Time, applies func(o *Owner, ke
 		switch g, r := s.grantOf(id), s.requestOf(id); {
 		case r != nil && applies(r.owner, s.key(r.lock)):
 			waitedFor = append(waitedFor, r.lock)
-			s.cancelWaiter(r)
+			s.cancelWaiter(r, false) // at another active node it may be a record by now, or be untied
 		case g != nil && !g.record && applies(s.ownerOfGrant(g), s.keyOfGrant(g)):
 			if s.ends(g) > deadline {
 				s.extend(g, deadline)

@@ -248,16 +248,17 @@ func (s *Shard) Cancel(now Time, key []byte, nonce Nonce) {
 			s.endGrant(g, Cancelled, nil)
 		}
 	case s.isWaiterFor(id, lock) && s.matches(id, &nonce):
-		s.cancelWaiter(s.requestOf(id))
+		s.cancelWaiter(s.requestOf(id), true)
 		s.grantNext(lock) // removing the first waiter may unblock the next
 	}
 }
 
-// cancelWaiter ends a waiter that has a nonce. The caller calls grantNext.
-func (s *Shard) cancelWaiter(r *request) {
+// cancelWaiter ends a waiter that has a nonce. Unless its client has asked for that, a merge keeps a grant that another
+// active node has made for the request. The caller calls grantNext.
+func (s *Shard) cancelWaiter(r *request, byClient bool) {
 	id := r.id
 	r.id = nil
-	s.finishRequestID(id, r.lock, false)
+	s.finishRequestID(id, r.lock, !byClient)
 	if r.state == queued {
 		s.stats.TimedOut[ByCancel]++
 	}
