@@ -24,6 +24,8 @@ var newMessage = [...]func() Message{
 	// From cluster version 2 on.
 	10: func() Message { return new(agreed) },
 	11: func() Message { return new(keep) },
+	// For nodes that offer their table, at any cluster version.
+	12: func() Message { return new(descends) },
 }
 
 // Append appends the encoded message: its type, its fields in their order and of fixed

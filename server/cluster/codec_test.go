@@ -40,6 +40,7 @@ var samples = []struct {
 	{&Fetch{From: 2, To: 1, Offer: 3, Parts: 200, Done: true, Stalled: true}, "09 02010300000000000000c80000000101"},
 	{&agreed{2}, "0a 02000000"},
 	{&keep{4}, "0b 0400000000000000"},
+	{&descends{}, "0c"},
 }
 
 func TestEncoding(t *testing.T) {
@@ -152,6 +153,8 @@ func genMessage(t *rapid.T) Message {
 		return &Prepared{rapid.Uint64().Draw(t, "id"), genEpoch(t, "epoch")}
 	case *Fetch:
 		return &Fetch{id("from"), id("to"), rapid.Uint64().Draw(t, "offer"), rapid.Uint32().Draw(t, "parts"), rapid.Bool().Draw(t, "done"), rapid.Bool().Draw(t, "stalled")}
+	case *descends:
+		return &descends{}
 	case *keep:
 		return &keep{rapid.Uint64().Draw(t, "id")}
 	case *agreed:

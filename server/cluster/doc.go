@@ -7,7 +7,7 @@
 // A [Member] applies the rules of docs/internals/priority-failover.md. Each
 // section has its file:
 //
-//   - election.go, start.go: which node becomes active (priority-failover.md 1)
+//   - election.go, start.go, takeover.go: which node becomes active (priority-failover.md 1)
 //   - failure.go, heartbeat.go: which peers are reachable (priority-failover.md 2)
 //   - pause.go: what a node does after it was paused (priority-failover.md 3)
 //   - uncertain.go: whether another node may be active too, which makes the history uncertain
@@ -16,7 +16,9 @@
 //   - handoff.go, eligibility.go: the handoff of the role (priority-failover.md 6)
 //   - stop.go, failback.go: the handoff at a stop, and to a node of higher priority
 //   - handoffrequest.go: the handoff that an operator asks for
-//   - splitbrain.go, merge.go: two active nodes that meet (priority-failover.md 7)
+//   - splitbrain.go, fetch.go, offer.go, merge.go: the merge of two tables (priority-failover.md 7)
+//   - common.go: whether a merge needs all grants, or only the latest changes
+//   - included.go: which standbys have changes that this node lacks
 //   - standbys.go: which standbys are sent changes (priority-failover.md 8)
 //   - insync.go: which standbys must have applied a change before it is
 //     answered (priority-failover.md 9)

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -12,7 +13,10 @@ const pullFor = 500 * time.Millisecond
 
 // election is how a node that knows no active node finds out which one is next.
 type election struct {
-	lastActive Time // when an active node was last heard
+	lastActive  Time             // when this node or a witness last heard an active node
+	predecessor *peer            // that was active last, as far as this node knows
+	needless    contract.Backoff // takeovers beside a healthy active node
+	distrusted  bool             // the silence of that node; see distrustsSilence
 
 	deciding     bool
 	question     uint64
@@ -92,8 +96,10 @@ func (m *Member) standbyRules() {
 		m.election.end()
 		m.finishJoining()
 		m.followActive(p)
+		m.offerAsStandby()
 		return
 	}
+	m.split.merging = nil
 	if m.follow != nil && !m.follow.pull {
 		m.follow = nil
 	}
@@ -157,10 +163,17 @@ func (m *Member) pull(p *peer, fromDonor bool) {
 		peer: p.id, stream: m.streams, term: p.state.Position.Term,
 		pull: fromDonor, since: m.now, target: p.state.Position,
 	}
+	m.split.merging = nil
 	m.do().Follow(p.id, m.streams)
 	at := m.Position()
+	if at != (replication.Position{}) {
+		// The peer decides by the heartbeat whether its stream may replace this table.
+		p.answerNow = true
+		m.sendHeartbeats()
+	}
+	// Only a snapshot can replace a diverged table.
 	if m.actions.Diverged() {
-		at = replication.Position{} // only a snapshot can replace a diverged table
+		at = replication.Position{}
 	}
 	m.send(p.id, &Join{m.streams, at})
 }
@@ -225,6 +238,7 @@ func (m *Member) decide() {
 		}
 	default:
 		m.becomeActive(c.epoch, c.start, false, "no other node was active, and this one was next")
+		m.resolveSplitBrain() // a standby may have other changes, so no client is served before
 	}
 }
 
@@ -292,6 +306,11 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 		at := p.state.Position
 		if !p.usable() || at.Term != term || m.election.failedDonors&bit(p.id) != 0 ||
 			mine.Term == term && at.Pos <= mine.Pos || at == (replication.Position{}) {
+			continue
+		}
+		// The stream would replace this node's table. If that has other changes, the two are merged after the promotion.
+		hasOthers := m.actions.Diverged() || (mine.Term != term && mine != replication.Position{})
+		if p.state.Diverged || (hasOthers && p.offersTable()) {
 			continue
 		}
 		if donor == nil || at.Pos > donor.state.Position.Pos {

@@ -60,9 +60,10 @@ type actions interface {
 	// were merged and how many keys both nodes had granted. gap is as for Promote.
 	BeginMerge()
 	EndMerge(gap time.Duration) (rows, conflicts int)
-	// SendOffer sends another active node what has changed here since all nodes
-	// had the same table, through the peer via. It replaces an earlier offer.
-	SendOffer(via uint8, first Part)
+	// SendOffer sends an active node what has changed here since all nodes had the
+	// same table, or with all the older grants too, through the peer via. It replaces
+	// an earlier offer. Follow and Promote end it.
+	SendOffer(via uint8, first Part, all bool)
 	// MergePart merges a part of an offer, and reports whether it could be read.
 	MergePart(*Offer) bool
 	// Relay passes a part on to its receiver. It travels as data, and so delays no heartbeat.

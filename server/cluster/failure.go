@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -26,12 +27,16 @@ type peer struct {
 	clockAhead          int64     // seconds by which its clock was ahead of this node's in that heartbeat
 	speaks, toldVersion int       // see version.go
 
-	heard     Time // when the last message or data came
-	echo      Time // when this node sent the latest heartbeat that the peer has echoed
-	theirBeat uint64
-	theirAsk  uint64
-	answerNow bool
-	beatAt    Time // when the next heartbeat is due
+	heard       Time // when the last message or data came
+	silentSince Time // see silence
+	pausedAt    Time // when it last said that it was paused
+	echo        Time // when this node sent the latest heartbeat that the peer has echoed
+	beatHeard   Time // when its last heartbeat came
+	backAt      Time // when one last came after a gap
+	theirBeat   uint64
+	theirAsk    uint64
+	answerNow   bool
+	beatAt      Time // when the next heartbeat is due
 
 	refused            bool // it refused the last dial
 	ended              bool // its kernel closed a link, and none has come up since
@@ -59,8 +64,17 @@ type peer struct {
 	// See insync.go and handoff.go.
 	behind     Time // since when it has lacked the record at target, 0 if it lacks none
 	target     uint64
-	eligible   Time   // since when a failback to it is possible
-	renewedFor uint64 // the incarnation without an epoch file that an epoch was taken for
+	troubledAt Time             // when it last lagged for a sync timeout, or was out of reach
+	drops      contract.Backoff // how often it has ceased to be in sync
+	eligible   Time             // since when a failback to it is possible
+	renewedFor uint64           // the incarnation without an epoch file that an epoch was taken for
+	failbacks  contract.Backoff // how often it has failed soon after this node gave it the role
+
+	descends, toldDescent bool // see common.go
+
+	apartSince Time             // since when this active node has seen it with another table; 0: it does not
+	merged     bool             // it is diverged, and this node has merged its table
+	merges     contract.Backoff // how often that has failed
 }
 
 // duplicate is a second process with the id of a peer. The first one may be dead.
@@ -188,6 +202,7 @@ func (m *Member) unlink(p *peer) {
 	m.stopStream(p)
 	p.join = nil
 	p.eligible = 0
+	p.merged, p.toldDescent = false, false
 	if m.follow != nil && m.follow.peer == p.id {
 		m.follow = nil
 	}
@@ -298,7 +313,7 @@ func (m *Member) newIncarnation(p *peer, incarnation uint64) {
 	*p = peer{
 		id: p.id, rank: p.rank, out: p.out, in: p.in, dialing: p.dialing, dialed: p.dialed,
 		incarnation: incarnation, before: p.incarnation, began: m.now, reached: p.reached, linked: p.linked,
-		joinWait: p.joinWait, renewedFor: p.renewedFor, speaks: p.speaks,
+		joinWait: p.joinWait, renewedFor: p.renewedFor, speaks: p.speaks, failbacks: p.failbacks,
 	}
 	m.election.forgive(p.id)
 	m.election.failedDonors &^= bit(p.id)

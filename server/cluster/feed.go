@@ -163,11 +163,11 @@ func (o *offer) next(most int, buf []byte) []byte {
 	return buf
 }
 
-func (r *replica) SendOffer(via uint8, first Part) {
+func (r *replica) SendOffer(via uint8, first Part, all bool) {
 	r.feeds.dropOffer()
-	since := r.shared.until
+	at, since := r.merge.frozenAt, r.shared.until
 	src := replication.NewSource(r.table.Shards(), r.table.With, nil, r.table.Now,
-		func(s *locktable.Shard) *locktable.Snapshot { return s.SnapshotSince(since) })
+		func(s *locktable.Shard) *locktable.Snapshot { return s.SnapshotForMerge(at, since, all) })
 	f := &r.feeds.each[via]
 	f.mu.Lock()
 	f.offer = &offer{Offer: Offer{Part: first}, rows: src, frozenAt: r.merge.frozenAt}

@@ -251,7 +251,7 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 		m.log(slog.LevelWarn, "rejected stale handoff", slog.Int("peer", int(p.id)))
 		return
 	}
-	m.election.lastActive = m.now
+	m.election.noteActive(m.now)
 	p.state.Role = Standby // as its next heartbeat will say
 	m.becomeActive(s.epoch, s.start, true, "the active node handed off its role")
 	if m.handoffs.keepsRole = s.keep; s.keep {

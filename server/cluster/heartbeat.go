@@ -53,7 +53,8 @@ func (m *Member) heartbeat() Heartbeat {
 		Incarnation: m.cfg.Incarnation, Role: m.role, Position: m.Position(), Known: m.epochs.known,
 		Stopping: m.stop.begun, CannotPersist: m.epochs.cannotPersist, NoSavedEpoch: m.epochs.noneSaved,
 		Diverged: m.actions.Diverged(), Paused: m.term.unconfirmed, Sync: m.cfg.Sync,
-		Ask: m.election.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
+		Reach: bit(m.cfg.Self), // see offersTable
+		Ask:   m.election.question, FailureTimeout: uint64(m.cfg.FailureTimeout),
 	}
 	if m.role == Active {
 		s.Epoch = m.epochs.tokens.top()
@@ -94,7 +95,11 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	if p.known && p.state.Role != s.Role {
 		m.election.forgive(p.id)
 	}
+	p.merged = p.merged && s.Diverged
 	p.known, p.state, p.theirBeat = true, *s, s.Beat
+	if s.Paused {
+		p.pausedAt = m.now
+	}
 	m.compareClocks(p)
 	if s.Echo <= m.beat && Time(s.Echo) > m.startedAt {
 		p.echo = max(p.echo, min(Time(s.Echo), m.now))
@@ -108,7 +113,8 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 		p.theirAsk, p.answerNow = s.Ask, true
 	}
 	if s.Role == Active {
-		m.election.lastActive = m.now
+		m.election.noteActive(m.now)
+		m.election.predecessor = p
 	}
 	if first {
 		m.checkList(p)

@@ -85,6 +85,10 @@ type Member struct {
 	stop     stop
 	answers  answers
 
+	included included
+	descends bool // its table descends from the common one
+	upToDate Time // when this node last had all that the active node had told of
+
 	follow  *following
 	streams uint64 // how many this node has asked for
 
@@ -280,6 +284,8 @@ func (m *Member) receive(now Time, id uint8, msg Message) {
 		if s := m.handoffs.prepared; s != nil && s.id == msg.ID && s.from == p.id {
 			s.keep = true
 		}
+	case *descends:
+		p.descends = true
 	case *agreed:
 		m.raiseVersion(int(msg.Version))
 	}
@@ -293,7 +299,7 @@ func (m *Member) streamed(now Time, id uint8, epoch replication.Epoch, err error
 	if p := m.byID[id]; p != nil {
 		p.heard = m.now
 		if p.known && p.state.Role == Active {
-			m.election.lastActive = m.now
+			m.election.noteActive(m.now)
 		}
 	}
 	m.learn(epoch)
@@ -332,7 +338,9 @@ func (m *Member) step() {
 }
 
 func (m *Member) applyRules() {
+	m.included.add(m.Position())
 	m.checkLinks()
+	m.shareDescent()
 	m.storeKnown()
 	m.confirmRole()
 	if m.role == Active {

@@ -32,7 +32,7 @@ type Heartbeat struct {
 	Paused        bool // it was paused, and waits for answers from all peers
 	Sync          bool // as active, it answers what the standbys in sync have applied
 
-	Reach uint16 // ids of the nodes that it has a live link to, as bits
+	Reach uint16 // ids of the nodes that it has a live link to, as bits; for its own id see peer.offersTable
 	Sees  uint16 // ids of the active nodes that it has heard from lately
 
 	// Beat is the sender's clock when it sent this. Echo is the latest Beat that
@@ -124,6 +124,9 @@ type agreed struct{ Version uint32 }
 // keep follows the Prepare with its ID, if an operator has asked for the handoff: the successor is to keep the role.
 type keep struct{ ID uint64 }
 
+// descends says that the sender's table descends from the common one; see common.go. It is for nodes that offer their table.
+type descends struct{}
+
 func (m *Heartbeat) layout() (byte, any, []*[]byte) { return 1, m, nil }
 func (m *Hello) layout() (byte, any, []*[]byte) {
 	return 2, &m.Heartbeat, []*[]byte{&m.Advertise, &m.Peers}
@@ -137,3 +140,4 @@ func (m *Offer) layout() (byte, any, []*[]byte)    { return 8, &m.Part, []*[]byt
 func (m *Fetch) layout() (byte, any, []*[]byte)    { return 9, m, nil }
 func (m *agreed) layout() (byte, any, []*[]byte)   { return 10, m, nil }
 func (m *keep) layout() (byte, any, []*[]byte)     { return 11, m, nil }
+func (m *descends) layout() (byte, any, []*[]byte) { return 12, m, nil }

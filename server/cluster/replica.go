@@ -76,6 +76,7 @@ func (r *replica) Cut(peer uint8) {
 }
 
 func (r *replica) Promote(term replication.Epoch, start uint32, forkPoint replication.Position, gap time.Duration) {
+	r.feeds.dropOffer()
 	r.log = replication.NewLogAt(Start(term, start), forkPoint, r.keepLog)
 	r.receiver, r.from, r.staged, r.ackDue, r.diverged = nil, -1, nil, false, false
 	r.table.UseTokens(term, start, false)
@@ -117,6 +118,7 @@ func (r *replica) SetMode(mode Mode, active uint8) {
 }
 
 func (r *replica) Follow(peer uint8, stream uint64) {
+	r.feeds.dropOffer()
 	r.from, r.stream, r.frames = int(peer), stream, 0
 	r.acked = replication.Position{}
 	r.receiver.Expect(stream)

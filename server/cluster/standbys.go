@@ -14,6 +14,9 @@ func (m *Member) startStreams() {
 			m.split.merging != nil && m.split.merging.with == p { // its table stays until this one has all of it
 			continue
 		}
+		if m.hasOtherChanges(p) {
+			continue
+		}
 		j := p.join
 		p.join, p.feeding, p.acked, p.behind, p.fedSince = nil, j.Stream, replication.Position{}, 0, m.now
 		m.do().Feed(p.id, j.Stream, j.Position)
@@ -58,16 +61,6 @@ func (m *Member) receiveAck(p *peer, a *Ack) {
 		m.log(slog.LevelInfo, "standby has the lock table", slog.Int("peer", int(p.id)))
 	}
 	p.acked = a.Position
-}
-
-// everywhere reports whether every peer has the changes up to the position.
-func (m *Member) everywhere(at replication.Position) bool {
-	for _, p := range m.peers {
-		if !p.usable() || p.state.Diverged || p.state.Position.Term != at.Term || p.state.Position.Pos < at.Pos {
-			return false
-		}
-	}
-	return true
 }
 
 // noteStarved logs once that a standby is live and receives no data. Heartbeats are

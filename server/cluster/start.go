@@ -33,5 +33,5 @@ func (m *Member) heardWithTable(p *peer) bool {
 // first one of a new cluster, whose other nodes may be started only when it is ready.
 func (m *Member) startsIsolated() bool {
 	restarted := m.cfg.Known.N > 0
-	return restarted && len(m.cfg.Peers) > 1 && m.hasNoTable() && m.reachable() == bit(m.cfg.Self)
+	return restarted && len(m.cfg.Peers) > 1 && m.hasNoTable() && m.alone()
 }

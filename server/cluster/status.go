@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"slices"
 	"time"
 )
 
@@ -60,6 +61,7 @@ func (m *Member) Status() Status {
 		}
 	}
 	for _, p := range m.peers {
+		v.Problems = slices.Concat(v.Problems, m.mergeProblems(p))
 		pv := PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: p.reached == live, Mismatch: p.mismatch, Replicating: p.feeding != 0,
 			Incompatible: m.incompatiblePeer(p) && (p.loggedIncompatible || !p.out.up)}
 		if p.reached == live {

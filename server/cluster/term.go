@@ -8,10 +8,13 @@ import (
 
 // term is the time in which a node is active.
 type term struct {
-	epoch       replication.Epoch    // that it began with
-	forkPoint   replication.Position // that it began from
-	unconfirmed bool                 // another node may have taken over during a pause: see pause.go
-	isolated    bool                 // see startsIsolated; it ends when a standby has the table
+	began            Time
+	epoch            replication.Epoch    // that it began with
+	forkPoint        replication.Position // that it began from
+	unconfirmed      bool                 // another node may have taken over during a pause: see pause.go
+	beganAlone       bool                 // it reached no peer then
+	paused, wasAlone bool                 // since the last merge: see noteReplaced
+	isolated         bool                 // see startsIsolated; it ends when a standby has the table
 }
 
 // Start is the first log position of a term whose tokens come after start. It
@@ -26,7 +29,7 @@ func Start(term replication.Epoch, start uint32) replication.Position {
 func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, why string) {
 	m.counts.promotions++
 	// The term is made from the state of a standby, so the role changes after it.
-	m.term = term{epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
+	m.term = term{began: m.now, beganAlone: m.alone(), epoch: e, forkPoint: m.Position(), isolated: m.startsIsolated()}
 	m.role, m.why = Active, why
 	if m.actions.Diverged() {
 		m.term.forkPoint = replication.Position{}
@@ -37,7 +40,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.split, m.follow = split{}, nil
 	m.do().Promote(e, start, m.term.forkPoint, m.now-m.election.lastActive)
 	for _, p := range m.peers {
-		p.eligible, p.behind = 0, 0
+		p.eligible, p.behind, p.apartSince = 0, 0, 0
 		p.acked = replication.Position{}
 		m.stopStream(p)
 		if p.reached == live {
@@ -58,8 +61,8 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 		m.log(slog.LevelWarn, "no peer was reached since the start: this node serves with an empty lock table, and is not ready")
 	}
 	for _, p := range m.peers {
-		if !p.mismatch && m.term.forkPoint.Term.Less(p.state.Position.Term) {
-			m.log(slog.LevelWarn, "an unreachable node had a newer lock table: its latest locks are lost", slog.Int("peer", int(p.id)),
+		if !p.mismatch && !m.hasOtherChanges(p) && m.term.forkPoint.Term.Less(p.state.Position.Term) {
+			m.log(slog.LevelWarn, "an unreachable node had a newer lock table: its latest locks are missing while it is away", slog.Int("peer", int(p.id)),
 				slog.Uint64("its_term", uint64(p.state.Position.Term.N)))
 		}
 	}
@@ -78,7 +81,9 @@ func (m *Member) stepDown(level slog.Level, at replication.Position, why string,
 		m.counts.handoffs++
 	}
 	m.why = why
-	m.election.lastActive = m.now
+	m.election.noteActive(m.now)
+	m.upToDate = m.now
+	m.included.add(m.Position())
 	m.inSync = 0
 	if at != m.Position() {
 		// The table has diverged, so no standby may follow it.

@@ -233,9 +233,9 @@ func (n *node) Position() replication.Position { return n.position }
 func (n *node) Diverged() bool                 { return n.diverged }
 func (n *node) Syncing() bool                  { return false }
 
-func (n *node) Kick(uint8)                                 {}
-func (n *node) NoteShared(func(replication.Position) bool) {}
-func (n *node) Follow(peer uint8, stream uint64)           { n.from, n.stream = int(peer), stream }
+func (n *node) Kick(uint8)                                            {}
+func (n *node) NoteShared(everywhere func(replication.Position) bool) { everywhere(n.position) }
+func (n *node) Follow(peer uint8, stream uint64)                      { n.from, n.stream = int(peer), stream }
 
 func (n *node) Feed(peer uint8, stream uint64, from replication.Position) {
 	n.show("feed", "feed %d from %v on", peer, from)
@@ -291,8 +291,12 @@ func (n *node) SetMode(mode Mode, active uint8) {
 	n.printf("mode %s", n.showMode())
 }
 
-func (n *node) SendOffer(via uint8, part Part) {
-	n.printf("send the changes to %d by way of %d", part.To, via)
+func (n *node) SendOffer(via uint8, part Part, all bool) {
+	what := "the changes"
+	if all {
+		what = "all grants"
+	}
+	n.printf("send %s to %d by way of %d", what, part.To, via)
 	n.Send(via, Append(nil, &Offer{Part: part}))
 	part.Seq, part.Last = 1, true
 	n.Send(via, Append(nil, &Offer{Part: part}))
@@ -332,7 +336,7 @@ func (n *node) Send(peer uint8, payload []byte) {
 		w.fatalf("%x is no message", payload)
 	}
 	n.sent[peer] = msg
-	if kind, text := describe(msg); kind != "" {
+	if kind, text := describe(uint8(n.id), msg); kind != "" {
 		n.show(kind, "> %d %s", to, text)
 	}
 	for _, c := range w.conns {
@@ -342,10 +346,10 @@ func (n *node) Send(peer uint8, payload []byte) {
 	}
 }
 
-func describe(msg Message) (kind, text string) {
+func describe(from uint8, msg Message) (kind, text string) {
 	switch m := msg.(type) {
 	case *Heartbeat:
-		return "status", describeStatus(m)
+		return "status", describeStatus(from, m)
 	case *Join:
 		if m.Stream == 0 {
 			return "join", "the stream has ended"
@@ -377,7 +381,7 @@ func describe(msg Message) (kind, text string) {
 	return "", fmt.Sprintf("%T", msg)
 }
 
-func describeStatus(s *Heartbeat) string {
+func describeStatus(from uint8, s *Heartbeat) string {
 	text := fmt.Sprintf("status: %v at %v known %v", s.Role, s.Position, s.Known)
 	if s.Role == Active {
 		text += fmt.Sprintf(" epoch %v", s.Epoch)
@@ -390,7 +394,7 @@ func describeStatus(s *Heartbeat) string {
 			text += " " + f.name
 		}
 	}
-	text += " reach " + ids(s.Reach)
+	text += " reach " + ids(s.Reach&^bit(from))
 	if s.Sees != 0 {
 		text += " sees " + ids(s.Sees)
 	}

@@ -45,7 +45,7 @@ func mergeWaiters(ours, theirs []Change) (merged []Change) {
 }
 
 // Merge merges a row from another node that was active at the same time; see
-// [Shard.SnapshotSince]. The shard is a standby meanwhile, so that nothing is granted
+// [Shard.SnapshotForMerge]. The shard is a standby meanwhile, so that nothing is granted
 // between two rows. [Shard.EndMerge] follows the last row. The changes are recorded.
 //
 // Merge reports whether a holder loses its lock: both sides had granted the key.

@@ -29,3 +29,8 @@ func waitRefusal(overQuota, mayWait bool) protocol.Code {
 	}
 	return 0
 }
+
+// SnapshotSince is SnapshotForMerge without the older grants, as of the moment when the shard became a standby.
+func (s *Shard) SnapshotSince(since Time) *Snapshot {
+	return s.SnapshotForMerge(s.standbySince, since, false)
+}

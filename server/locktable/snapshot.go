@@ -18,8 +18,11 @@ type Snapshot struct {
 	s       *Shard
 	store   *store
 	started bool
-	partial bool // only what changed after since
-	since   Time
+
+	// For a merge: the table stood still at `at`, and all nodes had the changes before `since`.
+	merge     bool
+	at, since Time
+	partial   bool // the reader still has them
 
 	locks, furtherGrants, waiters slab.Cursor
 
@@ -37,15 +40,16 @@ func (s *Shard) Snapshot() *Snapshot {
 	}
 }
 
-// SnapshotSince starts a snapshot for another node that was active at the same time and has
-// every change made before `since`; see [Shard.Merge]. It has the requests that clients
-// ended since then, the grants that were made or renewed, and all waiters.
+// SnapshotForMerge starts a snapshot for an active node that has other changes; see [Shard.Merge]. All nodes
+// have had every change made before `since`. The snapshot has the requests that clients ended since then, the
+// grants that were made or renewed, and all waiters. With `all` it has the older grants too, for a reader that
+// may have lost them in a restart.
 //
-// The shard is a standby and does not change meanwhile. Leases and the ages of waiters are
-// as of the moment when it became one.
-func (s *Shard) SnapshotSince(since Time) *Snapshot {
+// The shard is a standby and does not change meanwhile. Leases and the ages of waiters are as of the time `at`.
+func (s *Shard) SnapshotForMerge(at, since Time, all bool) *Snapshot {
 	n := s.Snapshot()
-	n.partial, n.since = true, since
+	n.merge, n.partial = true, !all
+	n.at, n.since = at, since
 	return n
 }
 
@@ -56,15 +60,15 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 	n.s.begin(now)
 	s, rows := n.s.reading(n.store), buf[:0]
 	at := s.now
-	if n.partial {
-		at = s.standbySince
+	if n.merge {
+		at = n.at
 	}
 	for ; most > 0; most-- {
 		switch {
 		case !n.started:
 			n.started = true
 			rows = append(rows, Change{Kind: TokenSeen, Token: s.highestToken})
-			if n.partial {
+			if n.merge {
 				n.startFinished()
 			}
 		case n.nextFinished < n.endFinished:
@@ -72,7 +76,7 @@ func (n *Snapshot) Next(now Time, most int, buf []Change) (rows []Change, more b
 			if n.nextFinished >= n.endFinished {
 				break
 			}
-			if sp := s.finished.at(n.nextFinished); !sp.forgotten && !(n.partial && (sp.expired || sp.at < n.since)) {
+			if sp := s.finished.at(n.nextFinished); !sp.forgotten && !(n.merge && (sp.expired || sp.at < n.since)) {
 				rows = append(rows, Change{Kind: FinishedEarlier, Pair: encodeFingerprint(sp.fp), Age: time.Duration(s.now - sp.at), Expired: sp.expired})
 			}
 			n.nextFinished++
@@ -99,7 +103,7 @@ func (n *Snapshot) appendGrant(rows []Change, s *Shard, g *grant, at Time) []Cha
 		return rows
 	}
 	unchanged := second(s.now)-g.updatedAt > second(s.now)-second(n.since)
-	if n.partial && (s.ends(g) <= at || unchanged) {
+	if (n.merge && s.ends(g) <= at) || (n.partial && unchanged) {
 		return rows
 	}
 	rows = append(rows, s.grantChange(g, at))

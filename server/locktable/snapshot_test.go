@@ -31,3 +31,16 @@ func TestASnapshotForAMergeHasOnlyWhatEndedSinceTheSplit(t *testing.T) {
 		t.Errorf("the rows are %+v", rows)
 	}
 }
+
+func TestASnapshotForAMergeHasOldGrantsOnlyOnRequest(t *testing.T) {
+	x := newTable(t)
+	x.mergeRows(theirGrant(7, "", 0)) // for a minute, of which a second passes
+	x.pass(19 * sec)
+	since := x.at()
+	rows, _ := x.SnapshotForMerge(x.at(), since, false).Next(x.at(), 10, nil)
+	wantEqual(t, "rows without the old grants", len(rows), 1)
+	rows, _ = x.SnapshotForMerge(x.at(), since, true).Next(x.at(), 10, nil)
+	if len(rows) != 2 || rows[1].Token != 7 || rows[1].Lease.Truncate(sec) != 40*sec {
+		t.Errorf("the rows are %+v", rows)
+	}
+}
