@@ -8,7 +8,7 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// pullFor is how long a donor has to send a candidate the changes it lacks.
+// pullFor is how long a donor that can't take over has to send a candidate the changes it lacks.
 const pullFor = 500 * time.Millisecond
 
 // election is how a node that knows no active node finds out which one is next.
@@ -285,14 +285,15 @@ func (m *Member) await(id uint8) {
 }
 
 // pullMissing fetches the changes of the term that this node lacks. It reports
-// whether that is under way.
+// whether that is under way. It never gives up a donor that can take over: if the fetch takes
+// too long, the donor skips this node and becomes active with its better table.
 func (m *Member) pullMissing(term replication.Epoch) bool {
 	mine := m.Position()
 	if f := m.follow; f != nil && f.pull {
 		switch {
 		case mine.Term == f.target.Term && mine.Pos >= f.target.Pos:
 			m.follow = nil
-		case m.now-f.since > pullFor:
+		case m.now-f.since > pullFor && !m.canTakeOver(m.byID[f.peer]):
 			m.election.failedDonors |= bit(f.peer)
 			m.follow = nil
 			m.election.ask(m.now)
@@ -323,6 +324,10 @@ func (m *Member) pullMissing(term replication.Epoch) bool {
 	m.log(slog.LevelInfo, "fetching the changes that this node lacks before it becomes active", slog.Int("peer", int(donor.id)))
 	m.pull(donor, true)
 	return true
+}
+
+func (m *Member) canTakeOver(p *peer) bool {
+	return m.ineligible(p) == "" && m.election.skipped&bit(p.id) == 0
 }
 
 func (m *Member) candidateStored(e replication.Epoch, start uint32, err error) {
