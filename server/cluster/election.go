@@ -97,6 +97,10 @@ func (m *Member) standbyRules() {
 		m.finishJoining()
 		m.followActive(p)
 		m.offerAsStandby()
+		if m.election.distrusted {
+			m.election.distrusted = false
+			m.election.needless.BeginTrial(m.now) // it was right to wait, so the network is still bad
+		}
 		return
 	}
 	m.split.merging = nil
@@ -223,6 +227,10 @@ func (m *Member) decide() {
 		return
 	}
 	if m.pullMissing(term) {
+		return
+	}
+	if m.election.candidacy == nil && m.distrustsSilence() {
+		m.election.distrusted = true
 		return
 	}
 	switch c := m.election.candidacy; {

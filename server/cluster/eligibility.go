@@ -76,10 +76,10 @@ func (m *Member) awaited(p *peer) string {
 	switch b := m.notReady(p, m.reachable()); {
 	case b != "":
 		return b
-	case p.eligible != 0 && m.now-p.eligible >= m.handoffs.failbackWait:
+	case p.eligible != 0 && m.now-p.eligible >= m.failbackWait(p):
 		return "is about to become active"
-	case m.handoffs.failbackWait > m.cfg.FailbackDelay:
-		return fmt.Sprintf("becomes active when it has been ready for %v: it failed soon after the last failback", m.handoffs.failbackWait)
+	case m.failbackWait(p) > m.cfg.FailbackDelay:
+		return fmt.Sprintf("becomes active when it has been ready for %v: it failed soon after the last failback", m.failbackWait(p))
 	}
-	return fmt.Sprintf("becomes active when it has been ready for %v", m.handoffs.failbackWait)
+	return fmt.Sprintf("becomes active when it has been ready for %v", m.failbackWait(p))
 }

@@ -2,31 +2,47 @@ package cluster
 
 import (
 	"time"
+
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
-const (
-	// If the node fails within failbackTrial of a failback, the next failback
-	// waits longer.
-	failbackTrial    = 10 * time.Second
-	minFailbackWait  = time.Second
-	maxFailbackWait  = time.Minute
-	failbackForgiven = 5 * time.Minute
-)
+// failbackWait is for how long the peer must be ready before it gets the role. Each failure of an active node costs
+// an outage, so the time doubles whenever the peer fails soon after it got the role.
+func (m *Member) failbackWait(p *peer) time.Duration {
+	return contract.Doubled(m.cfg.FailbackDelay, p.failbacks.Failures(m.now))
+}
 
-// dampFailback is called when this node becomes active without a handoff. If it
-// handed off its role in a failback a moment ago, the other node has failed, and the
-// next failback waits longer.
-func (h *handoffs) dampFailback(now Time, delay time.Duration) {
-	if h.failbackGo == 0 {
+// noteReplaced is called when this node begins to merge the table of another active node. It wins that merge by its
+// priority, and so has the role back without any wait, even if it was the one that failed: it was paused, or it reached
+// no peer while the others reached each other. If this happens again, the node returns the role to its stand-in, whose
+// failbackWait then applies.
+func (m *Member) noteReplaced(by *peer) {
+	h := &m.handoffs
+	paused := m.term.paused && m.now-m.resumedAt <= 2*m.cfg.FailureTimeout
+	cutOff := m.term.wasAlone && by.state.Reach&^(bit(by.id)|bit(m.cfg.Self)) != 0
+	if !paused && !cutOff {
 		return
 	}
-	switch since := now - h.failbackGo; {
-	case since < failbackTrial:
-		h.failbackWait = min(max(2*h.failbackWait, minFailbackWait), max(maxFailbackWait, delay))
-	case since > failbackForgiven:
-		h.failbackWait = delay
+	m.term.paused, m.term.wasAlone = false, false // an interrupted merge counts once
+	h.replaced.Fail(m.now)
+	if h.replaced.Failures(m.now) >= 2 {
+		h.standIn = by
 	}
-	h.failbackGo = 0
+}
+
+// standInReady reports whether this node keeps failing, and the node that took over last can have the role back.
+func (m *Member) standInReady() bool {
+	p := m.handoffs.standIn
+	return p != nil && m.handoffs.replaced.Failures(m.now) > 0 && m.ineligible(p) == "" && m.closeBehind(p)
+}
+
+func (m *Member) failbackProblems(p *peer) []string {
+	failures := p.failbacks.Failures(m.now)
+	waits := m.role == Active && p.rank < m.rank && m.cfg.FailbackDelay >= 0 && !m.handoffs.keepsRole
+	if !waits || failures < contract.ReportedFailures {
+		return nil
+	}
+	return []string{contract.FailbackProblem(p.id, failures, m.failbackWait(p))}
 }
 
 // failbackSuccessor is the node of highest priority, if it has been ready for long
@@ -41,7 +57,7 @@ func (m *Member) failbackSuccessor() *peer {
 		}
 	}
 	p := m.best(func(p *peer) bool { return p.rank < m.rank })
-	if p == nil || p.eligible == 0 || m.now-p.eligible < m.handoffs.failbackWait {
+	if p == nil || p.eligible == 0 || m.now-p.eligible < m.failbackWait(p) {
 		return nil
 	}
 	return p

@@ -4,6 +4,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/stile-lock/stile/server/internal/contract"
 	"github.com/stile-lock/stile/server/replication"
 )
 
@@ -25,8 +26,7 @@ type handoffs struct {
 	prepared *prepared
 	lastID   uint64
 
-	failbackGo   Time // when this node last gave the role back
-	failbackWait time.Duration
+	replaced contract.Backoff // how often another node has taken over while this one was paused or cut off
 }
 
 // giver is the part of handoffs that lasts for one term.
@@ -36,7 +36,8 @@ type giver struct {
 	pause     time.Duration
 	handedTo  int // id of the successor, -1 if there is none
 	request   *request
-	keepsRole bool // an operator has chosen this node
+	keepsRole bool  // an operator has chosen this node
+	standIn   *peer // gets the role back, because this node keeps failing; see noteReplaced
 }
 
 // begin is called when this node becomes active.
@@ -141,8 +142,9 @@ func (m *Member) sendGo(h *handoff, p *peer) {
 	at := m.Position()
 	m.send(p.id, &Go{h.id, at})
 	m.handoffs.handedTo = int(p.id)
+	m.election.predecessor = p
 	if h.failback {
-		m.handoffs.failbackGo = m.now
+		p.failbacks.BeginTrial(m.now)
 	}
 	m.stepDown(slog.LevelInfo, at, h.why, slog.Int("successor", int(p.id)))
 }
@@ -168,6 +170,8 @@ func (m *Member) successor() (p *peer, why string, failback bool) {
 		return nil, "", false // requests would be on hold in vain, and a failback would go against the operator
 	case m.requested() != nil:
 		return m.requested(), "an operator asked for it", false
+	case m.standInReady():
+		return m.handoffs.standIn, "it keeps stalling or losing its links", false
 	case m.cfg.FailbackDelay >= 0 && !m.handoffs.keepsRole:
 		return m.failbackSuccessor(), "a node of higher priority is back", true
 	}

@@ -2,6 +2,8 @@ package cluster
 
 import (
 	"log/slog"
+
+	"github.com/stile-lock/stile/server/internal/contract"
 )
 
 // awaitStandbys counts all live standbys as in sync, if none is. It is called when they
@@ -84,9 +86,7 @@ func (m *Member) noteBehind() (keepUp uint16) {
 // keepInSync drops standbys that lag for longer than the sync timeout, and adds
 // those that keep up.
 //
-// A standby that was dropped is added as soon as it keeps up. If it hangs again,
-// answers are delayed by one more sync timeout. Waiting longer would be worse: after
-// a fault of all standbys none would be in sync.
+// A standby that was dropped is added as soon as it keeps up, unless it is onProbation.
 func (m *Member) keepInSync(keepUp uint16) {
 	if !m.cfg.Sync || m.term.unconfirmed {
 		return
@@ -95,10 +95,16 @@ func (m *Member) keepInSync(keepUp uint16) {
 	for _, p := range m.peers {
 		ok := p.usable() && !p.state.Stopping
 		lags := p.behind != 0 && m.now-p.behind > m.cfg.SyncTimeout
+		if lags || !ok {
+			p.troubledAt = m.now
+			p.drops.BeginTrial(m.now)
+		}
 		switch in := members&bit(p.id) != 0; {
 		case in && (lags || p.reached == gone || p.state.Stopping):
 			members &^= bit(p.id)
+			p.drops.Fail(m.now)
 			m.log(slog.LevelWarn, "standby no longer in sync", slog.Int("peer", int(p.id)))
+		case members != 0 && m.onProbation(p):
 		case !in && ok && keepUp&bit(p.id) != 0:
 			members |= bit(p.id)
 			m.log(slog.LevelInfo, "standby in sync", slog.Int("peer", int(p.id)))
@@ -108,4 +114,12 @@ func (m *Member) keepInSync(keepUp uint16) {
 		m.inSync = members
 		m.logNone()
 	}
+}
+
+// onProbation reports whether the standby has hung so often that it must keep up for longer before it is in sync again.
+// Each hang of a standby in sync delays the answers by a sync timeout. This applies only while another standby is in
+// sync, because a delay is better than a change that only one node has.
+func (m *Member) onProbation(p *peer) bool {
+	failures := p.drops.Failures(m.now) + p.failbacks.Failures(m.now)
+	return failures >= 2 && m.now-p.troubledAt < contract.Doubled(m.cfg.FailureTimeout, failures-1)
 }

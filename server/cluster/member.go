@@ -112,7 +112,7 @@ func newMember(cfg Config, a actions, now Time) *Member {
 		cfg: cfg, list: cfg.Peers.String(), actions: a, now: now, startedAt: now, resumedAt: now, startupEnds: now + cfg.StartupTimeout,
 		epochs:    epochs{known: cfg.Known, stored: cfg.Known, tried: cfg.Known.N, noneSaved: cfg.Known.N == 0},
 		election:  election{lastActive: now},
-		handoffs:  handoffs{giver: giver{handedTo: -1}, failbackWait: cfg.FailbackDelay},
+		handoffs:  handoffs{giver: giver{handedTo: -1}},
 		answers:   answers{lastUseful: now},
 		committed: 1<<64 - 1, version: max(cfg.Version, versions.Oldest),
 	}
@@ -360,6 +360,7 @@ func (m *Member) applyRules() {
 
 // activeRules applies the rules of an active node.
 func (m *Member) activeRules() {
+	m.term.wasAlone = m.term.wasAlone || m.alone()
 	m.resolveSplitBrain()
 	if m.role != Active {
 		return

@@ -68,6 +68,8 @@ func (m *Member) offerChanges(g *merging) {
 
 // yield makes this node a standby of the other active node.
 func (m *Member) yield(to *peer, level slog.Level, why string) {
+	m.noteNeedlessTakeover(to)
+	to.failbacks.BeginTrial(m.now)
 	m.stepDown(level, m.term.forkPoint, why, slog.Int("active", int(to.id)))
 }
 

@@ -27,7 +27,7 @@ func (m *Member) advanceClock(now Time) {
 		p.nextDial, p.oneWay, p.refused = m.now, false, false
 	}
 	if m.role == Active {
-		m.term.unconfirmed = true
+		m.term.unconfirmed, m.term.paused = true, true
 		m.election.ask(m.now)
 	}
 	m.election.interrupt()

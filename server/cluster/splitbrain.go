@@ -109,6 +109,7 @@ func (m *Member) beginMerge() {
 		if p.reached == live {
 			m.split.merging.covers = replication.Position{Term: p.state.Position.Term, Pos: 1<<64 - 1}
 		}
+		m.noteReplaced(p)
 		return
 	}
 	for _, p := range m.peers {

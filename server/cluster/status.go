@@ -60,8 +60,9 @@ func (m *Member) Status() Status {
 			v.Reason += "; " + back
 		}
 	}
+	v.Problems = m.takeoverProblems()
 	for _, p := range m.peers {
-		v.Problems = slices.Concat(v.Problems, m.mergeProblems(p))
+		v.Problems = slices.Concat(v.Problems, m.failbackProblems(p), m.mergeProblems(p))
 		pv := PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: p.reached == live, Mismatch: p.mismatch, Replicating: p.feeding != 0,
 			Incompatible: m.incompatiblePeer(p) && (p.loggedIncompatible || !p.out.up)}
 		if p.reached == live {

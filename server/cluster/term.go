@@ -41,6 +41,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.do().Promote(e, start, m.term.forkPoint, m.now-m.election.lastActive)
 	for _, p := range m.peers {
 		p.eligible, p.behind, p.apartSince = 0, 0, 0
+		p.failbacks.EndTrial(m.now, !handed && p == m.election.predecessor)
 		p.acked = replication.Position{}
 		m.stopStream(p)
 		if p.reached == live {
@@ -48,9 +49,6 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 		}
 	}
 	m.awaitStandbys()
-	if !handed {
-		m.handoffs.dampFailback(m.now, m.cfg.FailbackDelay)
-	}
 	level := slog.LevelWarn
 	if handed || m.term.forkPoint == (replication.Position{}) {
 		level = slog.LevelInfo // a handoff, or the first term of the cluster
