@@ -154,6 +154,9 @@ func (m *Member) Other() (id uint8, term replication.Epoch, ok bool) {
 // followActive asks the active node for its stream, unless that comes already.
 func (m *Member) followActive(p *peer) {
 	if f := m.follow; f != nil && f.peer == p.id && !f.pull && f.term == p.state.Position.Term {
+		if m.Position().Term == f.term && m.Position().Pos >= p.state.Position.Pos {
+			m.upToDate = p.heard
+		}
 		return
 	}
 	m.pull(p, false)
@@ -175,8 +178,10 @@ func (m *Member) pull(p *peer, fromDonor bool) {
 		p.answerNow = true
 		m.sendHeartbeats()
 	}
-	// Only a snapshot can replace a diverged table.
-	if m.actions.Diverged() {
+	// Only a snapshot can replace a diverged table. And a lease in the log counts from its arrival, so after a long
+	// absence it would end late by that time. A snapshot has what is left of each lease.
+	longAbsent := m.now-m.upToDate > 2*m.cfg.FailureTimeout && at != p.state.Position
+	if m.actions.Diverged() || longAbsent {
 		at = replication.Position{}
 	}
 	m.send(p.id, &Join{m.streams, at})

@@ -115,6 +115,8 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	if s.Role == Active {
 		m.election.noteActive(m.now)
 		m.election.predecessor = p
+	} else if m.seesOther(s) {
+		m.election.noteActive(m.now - m.witnessFor())
 	}
 	if first {
 		m.checkList(p)

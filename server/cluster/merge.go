@@ -61,8 +61,13 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 			r.Log(slog.LevelError, "can't read another active node's lock table", []slog.Attr{slog.Int("peer", int(o.From)), slog.Any("error", err)})
 			return false
 		}
+		// The row has its times as of frozenAt. That is never earlier than the truth, so no lease gets too short.
+		frozenFor := time.Duration(r.table.Now() - r.merge.frozenAt)
 		if rec.Change.Kind == locktable.WaiterQueued {
-			rec.Change.Age += time.Duration(r.table.Now() - r.merge.frozenAt) // the row has its age at that time
+			rec.Change.Age += frozenFor
+		}
+		if rec.Change.Kind == locktable.GrantMade {
+			rec.Change.Lease = max(0, rec.Change.Lease-frozenFor)
 		}
 		r.table.With(r.shardOf(&rec.Change), func(s *locktable.Shard) {
 			if s.Merge(r.table.Now(), &rec.Change) {
@@ -78,6 +83,7 @@ func (r *replica) MergePart(o *Offer) (ok bool) {
 func (r *replica) EndMerge(gap time.Duration) (rows, conflicts int) {
 	r.feeds.dropOffer()
 	now := r.table.Now()
+	gap = min(gap, time.Duration(now-r.merge.frozenAt)) // until then the other node has served
 	rows, conflicts, r.merge = r.merge.rows, r.merge.conflicts, merge{}
 	r.each(func(s *locktable.Shard) { conflicts += s.EndMerge(now) })
 	r.each(func(s *locktable.Shard) { s.Promote(now, gap) })

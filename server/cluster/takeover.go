@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/stile-lock/stile/server/internal/contract"
 )
@@ -38,6 +39,13 @@ func (m *Member) distrustsSilence() bool {
 
 // noteActive notes that some node was active at a time.
 func (e *election) noteActive(at Time) { e.lastActive = max(e.lastActive, at) }
+
+// outage is the time by which a takeover extends the leases. It is at most what a silent failure costs. If this node has
+// heard of no active node for longer, one may have served all the same, out of its reach or during its pause. A shorter
+// extension is always safe, because no holder counts on one.
+func (m *Member) outage() time.Duration {
+	return min(m.now-m.election.lastActive, m.cfg.FailureTimeout*3/2)
+}
 
 func (m *Member) takeoverProblems() []string {
 	failures := m.election.needless.Failures(m.now)

@@ -38,7 +38,7 @@ func (m *Member) becomeActive(e replication.Epoch, start uint32, handed bool, wh
 	m.election.end()
 	m.handoffs.begin()
 	m.split, m.follow = split{}, nil
-	m.do().Promote(e, start, m.term.forkPoint, m.now-m.election.lastActive)
+	m.do().Promote(e, start, m.term.forkPoint, m.outage())
 	for _, p := range m.peers {
 		p.eligible, p.behind, p.apartSince = 0, 0, 0
 		p.failbacks.EndTrial(m.now, !handed && p == m.election.predecessor)
