@@ -116,8 +116,7 @@ func (m *Member) reach(p *peer) reach {
 	if p.oneWay {
 		return gone
 	}
-	// Silence counts only while this node runs, so from the end of a pause on.
-	since, limit := max(p.echo, m.resumedAt, p.began, p.upAt), m.cfg.FailureTimeout
+	limit := m.cfg.FailureTimeout
 	if !p.known {
 		// Nothing was heard of it since this node started.
 		switch {
@@ -129,10 +128,15 @@ func (m *Member) reach(p *peer) reach {
 			limit = min(limit, m.cfg.StartupTimeout) // a long startup timeout must not delay a failover
 		}
 	}
-	if m.now-since > limit {
+	if p.silence(m.now) > limit {
 		return gone
 	}
 	return undecided
+}
+
+// silence is for how long this node has run without a sign of the peer. A pause moves silentSince forward.
+func (p *peer) silence(now Time) time.Duration {
+	return now - max(p.echo, p.began, p.upAt, p.silentSince)
 }
 
 // usable reports whether the peer is live and has a compatible list of peers.

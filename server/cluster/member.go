@@ -127,7 +127,7 @@ func newMember(cfg Config, a actions, now Time) *Member {
 }
 
 func (m *Member) addPeer(id uint8, rank int) *peer {
-	p := &peer{id: id, rank: rank}
+	p := &peer{id: id, rank: rank, silentSince: m.now}
 	m.peers = append(m.peers, p)
 	m.byID[id] = p
 	return p

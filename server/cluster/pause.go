@@ -17,20 +17,34 @@ func (m *Member) advanceClock(now Time) {
 	if m.now-gap < m.startupEnds {
 		m.startupEnds += gap
 	}
-	// Each peer has a full failure timeout from now on to be heard.
 	m.resumedAt = m.now
 	m.log(slog.LevelWarn, "this node was paused", slog.Duration("for", gap))
 	m.abortHandoff("this node was paused")
 	m.handoffs.prepared = nil
 	m.withdraw("this node was paused")
 	for _, p := range m.peers {
-		p.nextDial, p.oneWay, p.refused = m.now, false, false
+		m.discountPause(p, gap)
+		p.nextDial, p.refused = m.now, false
+	}
+	if g := m.split.merging; g != nil {
+		g.heard = min(g.heard+gap, m.now) // the silence of a merge adds up too
 	}
 	if m.role == Active {
 		m.term.unconfirmed, m.term.paused = true, true
 		m.election.ask(m.now)
 	}
 	m.election.interrupt()
+}
+
+// discountPause keeps a pause from counting as silence of the peer. The silence before it still counts: with a new failure
+// timeout after each pause, a node that stalls often would wait for ever for a peer that is long gone. But the count begins
+// again if the peer may have taken over meanwhile: the pause was long enough for that, or the peer may have restarted.
+func (m *Member) discountPause(p *peer, gap time.Duration) {
+	if gap > m.cfg.FailureTimeout || p.died() {
+		p.silentSince, p.oneWay = m.now, false
+		return
+	}
+	p.silentSince = m.now - p.silence(m.now-gap)
 }
 
 // pauseLimit is a heartbeat, or the shortest failure timeout of any node.
@@ -45,8 +59,7 @@ func (m *Member) pauseLimit() time.Duration {
 }
 
 // confirmRole lets an active node go on after a pause when every peer has answered a
-// question asked after it, has refused a connection since, or was silent for a
-// failure timeout.
+// question asked after it, or is gone; see discountPause.
 func (m *Member) confirmRole() {
 	if !m.term.unconfirmed {
 		return
@@ -59,10 +72,6 @@ func (m *Member) confirmRole() {
 			}
 		case undecided:
 			return
-		case gone:
-			if m.now-m.resumedAt <= m.cfg.FailureTimeout && !(p.refused && p.refusedAt >= m.resumedAt) {
-				return
-			}
 		}
 	}
 	m.term.unconfirmed = false
