@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/stile-lock/stile/server/internal/contract"
@@ -251,7 +252,7 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 	m.handoffs.prepared = nil
 	if s == nil || s.id != msg.ID || s.from != p.id || s.epoch.N == 0 || m.role != Standby || m.stop.begun ||
 		m.follow == nil || m.follow.peer != p.id ||
-		m.reach(p) != live || m.Position() != msg.Position || s.epoch.Less(m.epochs.known) {
+		m.reach(p) != live || m.Position() != msg.Position || s.epoch.Less(m.epochs.known) || m.hasRival(p) {
 		m.log(slog.LevelWarn, "rejected stale handoff", slog.Int("peer", int(p.id)))
 		return
 	}
@@ -261,4 +262,12 @@ func (m *Member) receiveGo(p *peer, msg *Go) {
 	if m.handoffs.keepsRole = s.keep; s.keep {
 		m.why = "an operator chose this node"
 	}
+}
+
+// hasRival reports whether a third node is about to take the role that the giver has just left. That node has asked this one
+// before Go arrived, and was told that this one is a standby.
+func (m *Member) hasRival(giver *peer) bool {
+	return slices.ContainsFunc(m.peers, func(p *peer) bool {
+		return p != giver && p.usable() && (p.state.Role == Candidate || p.state.Role == Active)
+	})
 }
