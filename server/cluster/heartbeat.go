@@ -97,6 +97,7 @@ func (m *Member) receiveHeartbeat(p *peer, s *Heartbeat) {
 	}
 	p.merged = p.merged && s.Diverged
 	p.known, p.state, p.theirBeat = true, *s, s.Beat
+	p.noteBeat(m.now, m.witnessFor())
 	if s.Paused {
 		p.pausedAt = m.now
 	}

@@ -1,5 +1,7 @@
 package cluster
 
+import "time"
+
 // MayBeSplit reports whether two nodes may be active at the moment, as far as this node can tell: some
 // peer is silent without having ended, several nodes say that they are active, or this node has reached none
 // since its restart. What the node records meanwhile may be contradicted by the other side.
@@ -12,7 +14,7 @@ func (m *Member) MayBeSplit() bool {
 		mayBeActive++
 	}
 	for _, p := range m.peers {
-		heard := p.usable() && m.now-p.echo <= recently
+		heard := p.usable() && m.now-p.echo <= recently && m.now-p.backAt > m.cfg.Heartbeat
 		ended := p.reached == gone && p.died() && m.now-p.refusedAt <= recently
 		saysActive := heard && p.state.Role == Active
 		unknown := !heard && !ended
@@ -22,4 +24,13 @@ func (m *Member) MayBeSplit() bool {
 	}
 	servesIsolated := m.role == Active && m.term.isolated
 	return mayBeActive > 1 || servesIsolated
+}
+
+// noteBeat notes a heartbeat of the peer. The first ones after a gap prove nothing: this node could echo none meanwhile,
+// so the peer may take over before the next echo reaches it.
+func (p *peer) noteBeat(now Time, gap time.Duration) {
+	if p.beatHeard != 0 && now-p.beatHeard > gap {
+		p.backAt = now
+	}
+	p.beatHeard = now
 }
