@@ -27,6 +27,12 @@ type checks struct {
 	terms   []*term
 	byEpoch map[replication.Epoch][]*term // a node that loses its disk can use an epoch twice
 
+	fates      fates
+	allowance  Time // by which leases may have been extended since the run began
+	tookOverAt Time
+	sleepers   []string
+	standstill standstill
+
 	ages     ages
 	promises promises
 	values   values
@@ -85,6 +91,7 @@ func (s *Sim) initChecks() {
 	s.holds = make(map[string][]*hold)
 	s.owners = make(map[string]string)
 	s.history = historyChecks{audited: make(map[ending]history.Grant), standing: make(map[uint64]*process), enders: make(map[uint64][]*process)}
+	s.fates = newFates()
 	s.ages.init()
 	s.initPromises()
 	s.values = values{of: make(map[uint64]string), records: make(map[uint64]answer)}
@@ -100,12 +107,14 @@ func (s *Sim) initChecks() {
 func (s *Sim) shake(id int) { s.disturb(1<<id, false) }
 
 func (s *Sim) disturb(nodes uint, cut bool) {
+	s.standstill.faultAt = s.now
 	s.disturbed = append(s.disturbed, disturbance{s.now, s.now, nodes, cut})
 }
 
 // disturbFor notes a fault of a node until a moment. cut: its links may be silent,
 // though all processes run.
 func (s *Sim) disturbFor(id int, until Time, cut bool) {
+	s.standstill.faultAt = s.now
 	s.disturbed = append(s.disturbed, disturbance{s.now, until, 1 << id, cut})
 }
 
@@ -257,6 +266,11 @@ func (s *Sim) checkTerm(p *process, l *replication.Log) {
 	}
 	if old := s.termAt(r.base); old != nil && !p.diverged {
 		s.compare(p, old, r.base.Pos, "at its promotion")
+	}
+	handedOff := p.member.Status().RoleReason == "the active node handed off its role"
+	s.allowTakeover(handedOff)
+	if !handedOff {
+		s.noteTakeover(p)
 	}
 	s.checkWitness(p)
 	s.noteSuccessor(l.ForkPoint())
@@ -438,7 +452,8 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 		}
 		return
 	}
-	if h.a.kind == protocol.OpAcquire || h.a.kind == protocol.OpKeep || h.a.kind == protocol.OpFinish {
+	hasLease := h.a.kind == protocol.OpAcquire || h.a.kind == protocol.OpKeep || h.a.kind == protocol.OpFinish
+	if hasLease && !isSleeper(h.r.key) {
 		s.longest = max(s.longest, h.a.lease)
 	}
 	if !s.plan.sync || h.a.kind == protocol.OpError || h.a.kind == protocol.OpMoved {
@@ -451,6 +466,7 @@ func (s *Sim) checkReleased(p *process, h *heldAnswer) {
 	if members == 0 {
 		return
 	}
+	s.noteConfirmed(p, &h.a, members)
 	r := p.term
 	s.checkApplied(p, r, h, members)
 	if n := len(r.answered); n > 0 && r.answered[n-1].pos == h.pos {
@@ -488,6 +504,7 @@ func (s *Sim) checkChanges(p *process, sh *shard, changes []locktable.Change) {
 		if !sh.admit.Table.Standby() {
 			s.checkAdmitted(p, c)
 			s.noteEnder(p, c)
+			s.noteFate(p, c)
 		}
 		if c.Record && !sh.admit.Table.Standby() {
 			continue // a finish, which makes no grant
@@ -709,9 +726,11 @@ const monitorEvery = 100 * time.Millisecond
 func (s *Sim) monitor() {
 	s.after(monitorEvery, s.monitor)
 	s.checkService()
+	s.checkSickness()
 	if s.plan.quorum {
 		return
 	}
+	s.checkStandstill()
 	for i, n := range s.nodes {
 		for _, o := range s.nodes[i+1:] {
 			s.checkPair(n, o)
@@ -738,7 +757,11 @@ func (s *Sim) checkService() {
 	if lacks == "" || !s.well() {
 		s.lackSince = s.now
 	}
-	if s.now-s.lackSince > wellFor {
+	limit := wellFor
+	if a := s.active(); a != nil {
+		limit += a.proc.mergeBackoff()
+	}
+	if s.now-s.lackSince > limit {
 		s.fail("all nodes have been well and linked since %v, and %s", s.lackSince, lacks)
 	}
 }
@@ -802,7 +825,15 @@ func (s *Sim) checkPair(n, o *node) {
 	if s.cuts[i] > 0 || s.cuts[j] > 0 || s.plan.slowWrites > 0.1 || s.plan.failedWrites > 0.1 {
 		return
 	}
-	if s.now-from > 3*failureTimeout+500*time.Millisecond {
+	if s.now-from > 3*failureTimeout+500*time.Millisecond+min(p.mergeBackoff(), 2*failureTimeout) {
 		s.fail("n%d and n%d reach each other, and both have been active since %v", n.id, o.id, *since)
 	}
+}
+
+// mergeBackoff is how long the process puts off a merge after those that have failed (priority-failover.md 7).
+func (p *process) mergeBackoff() Time {
+	if p.failedMerges == 0 {
+		return 0
+	}
+	return contract.Doubled(failureTimeout, p.failedMerges-1)
 }

@@ -15,6 +15,7 @@
 //   - admission.go, accounts.go: limits, the cluster version, handoffs; accounts and their reload
 //   - client.go: clients
 //   - faults.go, quorumfaults.go: what goes wrong
+//   - sickness.go: faults that last, such as repeated stalls and lost packets
 //   - start.go, clock.go: a network that comes up late, and a clock that is slow at the start
 //   - check.go, order.go, ages.go: what must hold all the time
 //   - admissioncheck.go: which requests must be refused, which must not, and whose each grant is
@@ -22,7 +23,10 @@
 //   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts
-//   - partition.go: what must hold without a quorum where nothing fails but links
+//   - copies.go, sleepers.go: when a node without a quorum may drop a grant; locks that nobody renews
+//   - confirmed.go: what a new active node must have in sync mode
+//   - lateness.go, standstill.go: how late a lease may end, and for how long clients may stand still
+//   - partition.go: what must hold in addition where nothing fails but links
 //   - settle.go: what must hold in the end
 //   - mutant.go: rules broken on purpose, to prove that the checks notice
 //

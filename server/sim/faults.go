@@ -49,6 +49,10 @@ func init() {
 		{"slow-clock", (*Sim).faultSlowClock},
 		{"exit", (*Sim).faultExit},
 		{"soft-break", (*Sim).faultSoftBreak},
+		{"absence", (*Sim).faultAbsence},
+		{"short-stalls", (*Sim).faultShortStalls},
+		{"long-stalls", (*Sim).faultLongStalls},
+		{"packet-loss", (*Sim).faultPacketLoss},
 	}
 	faults = append(faults, quorumFaults...)
 }
@@ -74,6 +78,7 @@ func (s *Sim) chaos() {
 			gap = s.between(0, 400*time.Millisecond)
 		}
 		s.run(min(gap, max(0, s.plan.chaos-s.now)))
+		s.run(max(0, s.noFaultsUntil-s.now))
 	}
 }
 
@@ -91,7 +96,7 @@ func (s *Sim) rush() {
 // disturbMerge may let something go wrong during a merge that begins. The tables here are so
 // small that chance alone would hardly ever hit one.
 func (s *Sim) disturbMerge() {
-	if s.chance(0.5) {
+	if s.now >= s.noFaultsUntil && s.chance(0.5) {
 		s.later(s.between(0, 6*s.plan.latency), s.oneFault)
 	}
 }
@@ -597,10 +602,15 @@ func (s *Sim) faultBreak() {
 	if s.chance(0.1) {
 		h.Token--
 	}
+	s.breakLock(sh, h.Key, h.Token)
+}
+
+func (s *Sim) breakLock(sh *shard, key []byte, token uint64) {
+	p := sh.p
 	p.deliver(func() {
-		holder, next, ok := sh.admit.Break(p.Now(), h.Key, h.Token, "")
-		if ok && holder == h.Token {
-			s.logf("n%d: %s is broken, %d after %d", n.id, h.Key, next, holder)
+		holder, next, ok := sh.admit.Break(p.Now(), key, token, "")
+		if ok && holder == token {
+			s.logf("n%d: %s is broken, %d after %d", p.n.id, key, next, holder)
 			s.count("locks broken")
 			s.broken[holder] = true
 		}

@@ -9,6 +9,8 @@ import (
 
 // historyChecks is the state of the checks of the history and the audit log.
 type historyChecks struct {
+	overdueAt Time // when a packet between nodes was last so late that a peer may seem not to respond
+
 	audited  map[ending]history.Grant // the line of each in the audit logs, in quorum mode
 	standing map[uint64]*process      // by token, without a quorum: who has audited its end, if nobody has renewed it since
 	enders   map[uint64][]*process    // by token: those that have ended the grant in their table
@@ -46,7 +48,7 @@ func (p *process) audit(key []byte, g *history.Grant) {
 // grant that has ended before.
 func (s *Sim) checkMarked(p *process, g *history.Grant) {
 	// A process that has died may have taken its last changes with it.
-	if first := s.history.standing[g.Token]; first != nil && !first.dead && g.How == locktable.Expired && !g.Uncertain {
+	if first := s.history.standing[g.Token]; first != nil && !first.dead && g.How == locktable.Expired && !g.Uncertain && !s.hidden(first, p) {
 		s.fail("n%d records the expiry of %d as certain, and n%d has recorded its end before", p.n.id, g.Token, first.n.id)
 	}
 	if !g.Finished {
@@ -54,7 +56,9 @@ func (s *Sim) checkMarked(p *process, g *history.Grant) {
 	}
 	if g.Uncertain {
 		s.count("endings marked as uncertain")
-		if _, _, calm := s.single(s.now - Time(g.Until-g.Since) - 2*failureTimeout); calm && s.well() && s.sides() == 1 {
+		since := s.now - Time(g.Until-g.Since) - 2*failureTimeout
+		_, _, calm := s.single(since)
+		if calm && s.history.overdueAt <= max(since, 0) && s.well() && s.sides() == 1 {
 			s.fail("n%d marks the end of %d as uncertain, and there was no fault", p.n.id, g.Token)
 		}
 		return
@@ -62,9 +66,7 @@ func (s *Sim) checkMarked(p *process, g *history.Grant) {
 	for _, n := range s.alive() {
 		q := n.proc
 		deposed := q != p && q.active() && q.term.number > p.term.number
-		// Nobody can tell a process that has ended from one that has started again behind a firewall.
-		hidden := s.now-q.begun < 2*failureTimeout || max(s.refused[s.way(p.n.id, n.id)], s.refused[s.way(n.id, p.n.id)]) > s.now-2*failureTimeout
-		if deposed && !hidden {
+		if deposed && !s.hidden(q, p) {
 			s.fail("n%d records the end of %d as certain, and n%d has taken its role", p.n.id, g.Token, n.id)
 		}
 	}
@@ -111,4 +113,13 @@ func (s *Sim) checkHistories() {
 			}
 		}
 	}
+}
+
+// hidden reports whether p can't know that q is active (edge-cases.md). Nobody can tell a process that has ended from
+// one that has started again behind a firewall. And where packets are lost, q may miss the answers that p has just sent.
+func (s *Sim) hidden(q, p *process) bool {
+	lately := s.now - 2*failureTimeout
+	firewall := max(s.refused[s.way(p.n.id, q.n.id)], s.refused[s.way(q.n.id, p.n.id)]) > lately
+	losesPackets := max(p.n.lossUntil, q.n.lossUntil) > s.now && s.now-q.term.began < failureTimeout/2
+	return q != p && (q.begun > lately || firewall || losesPackets)
 }

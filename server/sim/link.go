@@ -28,6 +28,7 @@ type link struct {
 	kicked   bool
 	writing  bool // a frame is going out
 	inFlight int  // bytes that the dialer has not read
+	dueSince Time // when the writer last had nothing to do
 }
 
 // dial begins a connection. An earlier one is reset.
@@ -303,13 +304,23 @@ func (s *Sim) countFrame(frame []byte) {
 	}
 }
 
+// catchesUp reports whether the frame begins a stream with records that the standby has missed.
+func catchesUp(frame []byte) bool {
+	return replication.IsFrame(frame) && frame[0]&0x0F == 0 && replication.Mode(frame[13]) != replication.Snapshot
+}
+
 func (l *link) sendData(frame []byte) {
 	s := l.s
 	size := len(frame)
 	l.inFlight += size
 	s.sent(l.to, l.from, frame)
 	frame = s.twist(frame)
+	if catchesUp(frame) {
+		l.dueSince -= longestCatchUp
+	}
+	due := l.dueSince
 	l.sendBack(func() {
+		l.a.copies.delay = max(l.a.copies.delay, s.now-due)
 		full := l.inFlight >= s.plan.window
 		l.inFlight -= size
 		l.a.receive(l.to, frame)
@@ -332,6 +343,9 @@ func (p *process) receive(from *node, payload []byte) {
 	clear(s.payload)
 	if frame {
 		s.checkCopy(p, before, fork)
+		if p.copies.delay > heartbeat {
+			s.checkCopies(p) // before the late leases are passed on
+		}
 	}
 }
 

@@ -40,6 +40,9 @@ type node struct {
 	failureTimeout time.Duration
 	peers          contract.List // nil: all nodes
 	mute           uint          // no data is written to these nodes, as bits
+
+	lossRate  float64 // the part of its packets that is lost
+	lossUntil Time
 }
 
 // process is one life of a node. It is the Environment and the Table of its
@@ -57,6 +60,8 @@ type process struct {
 	told         bool // the member was told to stop
 	paused       bool
 	pausedAt     Time
+	wokeAt       Time
+	pausedAgain  bool // the pause is one of a series, which counts as one fault
 	ticking      bool // the next tick is scheduled
 	backlog      []func()
 
@@ -180,16 +185,27 @@ func (p *process) wantEpoch() {
 
 // pause stops the process for a time, as a debugger or a suspended machine
 // does.
-func (p *process) pause(d Time) {
+func (p *process) pause(d Time) { p.stall(d, false) }
+
+func (p *process) stall(d Time, again bool) {
 	s := p.s
 	if p.dead || p.paused {
 		return
 	}
 	s.logf("n%d: paused for %v", p.n.id, d)
 	p.paused, p.pausedAt = true, s.now
+	p.pausedAgain = again
 	s.ages.delayed(s.now + d)
-	s.shake(p.n.id)
+	p.shakeByPause()
 	s.after(d, p.wake)
+}
+
+func (p *process) shakeByPause() {
+	faultAt := p.s.standstill.faultAt
+	p.s.shake(p.n.id)
+	if p.pausedAgain {
+		p.s.standstill.faultAt = faultAt
+	}
 }
 
 func (p *process) wake() {
@@ -197,8 +213,8 @@ func (p *process) wake() {
 		return
 	}
 	p.s.logf("n%d: wakes, %d events wait", p.n.id, len(p.backlog))
-	p.paused = false
-	p.s.shake(p.n.id)
+	p.paused, p.wokeAt = false, p.s.now
+	p.shakeByPause()
 	if p.s.breaks(pauseUnnoticed) {
 		for at := p.clock() - (p.s.now - p.pausedAt); at < p.clock() && !p.dead; at += heartbeat / 4 {
 			p.member.Tick(at)
@@ -298,7 +314,7 @@ func (p *process) Send(peer uint8, payload []byte) {
 
 func (p *process) Kick(peer uint8) {
 	if l := p.ins[peer]; l != nil && l.bUp && !l.kicked {
-		l.kicked = true
+		l.kicked, l.dueSince = true, p.s.now
 		// Later, as the member must not be called back.
 		p.s.after(0, func() { l.b.deliver(l.pump) })
 	}
@@ -351,8 +367,18 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 	p.s.count(text)
 	p.s.checkProgress(p)
 	switch text {
-	case "another node is active too: merging its lock table":
+	case "another node is active too: merging its lock table", "a standby may have locks that this node lacks: merging its lock table":
+		p.mergeBegan = p.s.now
 		p.s.disturbMerge()
+	case "another node is active too: sending it the changes of this one":
+		p.mergeBegan = p.s.now
+	case "merged another active node's lock table", "merged a standby's lock table", "merge interrupted":
+		p.s.allowTakeover(false)
+		p.s.allowance += p.s.now - max(p.mergeBegan, p.wokeAt) // the table was on its way
+		other := p.s.nodes[attrs[0].Value.Int64()].proc
+		if text == "merge interrupted" || other == nil || !p.s.linked(p, other) {
+			p.failedMerges++
+		}
 	case "log replaced by that of the active node":
 		p.logReplaced = p.term != nil
 	case "discarded an outdated log":

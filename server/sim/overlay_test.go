@@ -31,6 +31,10 @@ func TestSimulationNoticesPatches(t *testing.T) {
 	filter := "-test.run=^" + t.Name() + "$"
 	for _, m := range slices.Sorted(maps.Keys(patches)) {
 		t.Run(string(m), func(t *testing.T) {
+			if test := scriptedFor[m]; test != "" {
+				mustFail(t, program, test, m)
+				return
+			}
 			cmd := exec.CommandContext(t.Context(), program, filter, "-test.v", "-test.timeout=10m")
 			cmd.Env = append(os.Environ(), mutantVariable+"="+string(m))
 			out, err := cmd.CombinedOutput()
@@ -39,6 +43,17 @@ func TestSimulationNoticesPatches(t *testing.T) {
 				t.Errorf("the patched simulator has named no seed that shows the bug: %v", err)
 			}
 		})
+	}
+}
+
+// mustFail runs one test of the patched build, which the mutant must fail.
+func mustFail(t *testing.T, program, test string, m mutant) {
+	cmd := exec.CommandContext(t.Context(), program, "-test.run=^"+test+"$", "-test.timeout=10m")
+	cmd.Env = append(os.Environ(), mutantVariable+"="+string(m))
+	out, err := cmd.CombinedOutput()
+	t.Logf("%s", out)
+	if err == nil || !strings.Contains(string(out), "--- FAIL: "+test) {
+		t.Errorf("%s does not show the bug: %v", test, err)
 	}
 }
 

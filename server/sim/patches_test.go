@@ -41,6 +41,26 @@ const (
 	// A grant is renewed after a soft break, or beyond the max-hold of its account.
 	softBrokenIsRenewed mutant = "soft-broken-is-renewed"
 	maxHoldIgnored      mutant = "max-hold-ignored"
+	// A merge never has the old grants, or always has them.
+	partialOffer mutant = "partial-offer"
+	fullOffer    mutant = "full-offer"
+	// A restarted node never learns that its table has them.
+	descentNotShared mutant = "descent-not-shared"
+	// An active node replaces the table of a standby that has other changes.
+	standbyNotMerged mutant = "standby-not-merged"
+	// A node serves once before it merges the table of such a standby.
+	servesBeforeMerge mutant = "serves-before-merge"
+	// A candidate gives up a donor that could take over.
+	donorGivenUp mutant = "donor-given-up"
+	// Each pause gives every peer a new failure timeout.
+	silenceForgotten mutant = "silence-forgotten"
+	// A standby adds its time without a link to the active node to all leases, or to those that it has missed.
+	absenceExtends mutant = "absence-extends"
+	staleTail      mutant = "stale-tail"
+	// A node that keeps stalling gets the role back each time.
+	failbackUndamped mutant = "failback-undamped"
+	// A node that loses packets takes over each time.
+	takeoverUndamped mutant = "takeover-undamped"
 )
 
 // A patch plants a bug in the node.
@@ -53,7 +73,75 @@ type patch struct {
 // build, so the new text must behave like the old unless mutated is true.
 type edit struct{ file, old, new string }
 
+// scriptedFor names the test that notices a patch, where random runs would need hundreds of seeds.
+var scriptedFor = map[mutant]string{
+	servesBeforeMerge: "TestStandbyOfTheLoser",
+	fullOffer:         "TestOldCopiesChangeNothing",
+	descentNotShared:  "TestOldTableBringsNothingBack",
+	donorGivenUp:      "TestSlowDonorTakesOver",
+	failbackUndamped:  "TestFirstNodeKeepsStalling",
+	takeoverUndamped:  "TestNeedlessTakeovers",
+}
+
 var patches = map[mutant]patch{
+	partialOffer: {"priority", []edit{
+		{"cluster/common.go",
+			`return !p.descends || p.reached != live`,
+			`return (!p.descends || p.reached != live) && !mutated`},
+	}},
+	fullOffer: {"priority", []edit{
+		{"cluster/offer.go",
+			`g.with.needsAllGrants()`,
+			`g.with.needsAllGrants() || mutated`},
+	}},
+	descentNotShared: {"priority", []edit{
+		{"cluster/common.go",
+			`&& sameTable {`,
+			`&& sameTable && !mutated {`},
+	}},
+	standbyNotMerged: {"priority", []edit{
+		{"cluster/included.go",
+			`return !m.included.has(at)`,
+			`return !m.included.has(at) && !mutated`},
+	}},
+	servesBeforeMerge: {"sync", []edit{
+		{"cluster/election.go",
+			`m.resolveSplitBrain()`,
+			`if !mutated { m.resolveSplitBrain() }`},
+	}},
+	donorGivenUp: {"priority", []edit{
+		{"cluster/election.go",
+			`!m.canTakeOver(m.byID[f.peer])`,
+			`(mutated || !m.canTakeOver(m.byID[f.peer]))`},
+	}},
+	silenceForgotten: {"priority", []edit{
+		{"cluster/pause.go",
+			`p.nextDial, p.refused = m.now, false`,
+			`if mutated { p.silentSince = m.now }; p.nextDial, p.refused = m.now, false`},
+	}},
+	absenceExtends: {"priority", []edit{
+		{"cluster/heartbeat.go",
+			`else if m.seesOther(s) {`,
+			`else if m.seesOther(s) && !mutated {`},
+		{"cluster/takeover.go",
+			`return min(m.now-m.election.lastActive,`,
+			`if mutated { return m.now - m.election.lastActive }; return min(m.now-m.election.lastActive,`},
+	}},
+	staleTail: {"priority", []edit{
+		{"cluster/election.go",
+			`|| longAbsent {`,
+			`|| longAbsent && !mutated {`},
+	}},
+	failbackUndamped: {"", []edit{
+		{"internal/contract/backoff.go",
+			`if cutShort && failed {`,
+			`if cutShort && failed && !mutated {`},
+	}},
+	takeoverUndamped: {"priority", []edit{
+		{"cluster/takeover.go",
+			`if failures < 2 || !m.alone() {`,
+			`if failures < 2 || !m.alone() || mutated {`},
+	}},
 	giverResumes: {"priority", []edit{
 		{"cluster/handoff.go",
 			`m.stepDown(slog.LevelInfo, at, h.why,`,
@@ -75,8 +163,8 @@ var patches = map[mutant]patch{
 	}},
 	wokenPromotes: {"priority", []edit{
 		{"cluster/pause.go",
-			`m.resumedAt = m.now`,
-			`if !mutated { m.resumedAt = m.now }`},
+			`m.discountPause(p, gap)`,
+			`if !mutated { m.discountPause(p, gap) }`},
 	}},
 	endedReturns: {"priority", []edit{
 		{"cluster/merge.go",

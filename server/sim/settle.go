@@ -55,6 +55,7 @@ func (s *Sim) settle() {
 		}
 	}
 	s.awaitRest()
+	s.await(settleSoon, s.breakSleepers)
 	s.draining = true
 	s.await(20*time.Second, s.undrained)
 	s.await(settleSoon, s.disagreement)

@@ -105,6 +105,8 @@ type Sim struct {
 	refused  []Time // until when a firewall refuses connections
 	lossy    []Time // until when large frames are lost
 
+	noFaultsUntil Time // a lasting fault has the cluster to itself
+
 	quiet    bool // the faults are over, or rest
 	draining bool // clients begin nothing
 
@@ -170,6 +172,9 @@ func (s *Sim) build() {
 	if s.plan.patient {
 		s.nodes[0].failureTimeout *= 3
 	}
+	if !s.plan.quorum {
+		s.monitorCopies()
+	}
 }
 
 // begin starts the nodes, the clients and the checks.
@@ -187,6 +192,7 @@ func (s *Sim) begin() {
 		s.clients = append(s.clients, s.newClient(i, i == s.plan.clients))
 	}
 	s.after(monitorEvery, s.monitor)
+	s.addSleepers()
 }
 
 // step lets the next event happen, and reports whether one was due by the time.
@@ -259,8 +265,11 @@ func (s *Sim) latency(from, to int) Time {
 	d := s.between(s.plan.latency/2, s.plan.latency*3/2)
 	if s.chance(s.plan.late) {
 		d += s.between(0, s.plan.latest)
+		if d > heartbeat/2 && max(from, to) < len(s.nodes) {
+			s.history.overdueAt = s.now
+		}
 	}
-	return d
+	return d + s.resendTime(from, to)
 }
 
 // timeToSend is how long data between two nodes takes. A slow link is fast again when its fault ends.

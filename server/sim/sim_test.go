@@ -42,7 +42,9 @@ func TestSimulation(t *testing.T) {
 		"took an epoch: a higher one was known",
 		"took an epoch: to have one ahead of need",
 		"took an epoch: a node came without an epoch file",
-		"merged another active node's lock table", "merge interrupted",
+		"merged another active node's lock table", "merge interrupted", "merged a standby's lock table",
+		"this node is no longer active: it keeps stalling or losing its links", "outages by a sick node",
+		"sleepers", "confirmed grants checked", "copies dropped: the other side granted the key",
 		"streams, from the fork point", "streams, tail", "streams, snapshot",
 		"fetching the changes that this node lacks before it becomes active",
 		"standby no longer in sync",
@@ -178,12 +180,19 @@ var focus = map[mutant]Options{
 	exitEndsRecord:      {Faults: []string{"exit"}},
 	exitForgotten:       {Faults: []string{"exit", "crash"}},
 	untieNotReplicated:  {Faults: []string{"exit"}},
+	partialOffer:        {Faults: []string{"late-network"}},
+	standbyNotMerged:    {Faults: []string{"late-network", "pause"}},
+	silenceForgotten:    {Faults: []string{"short-stalls"}, Nodes: 3},
+	absenceExtends:      {Faults: []string{"absence"}, Nodes: 3},
+	staleTail:           {Faults: []string{"absence"}, Nodes: 3},
 	softBrokenIsRenewed: {Faults: []string{"soft-break"}},
 }
 
 const (
-	lostLock  = "has too many holders|before the end of its lease"
-	lostOwner = "has lost its owner"
+	lostLock    = "has too many holders|before the end of its lease"
+	lostOwner   = "has lost its owner"
+	droppedCopy = "No client has ended it"
+	lateLease   = "later than outages and takeovers explain"
 )
 
 // harm is what some rules prevent. Their mutants must cause that, and not just any failure.
@@ -207,6 +216,10 @@ var harm = map[mutant]string{
 	untieNotReplicated:  "is not that of its active",
 	softBrokenIsRenewed: "after a soft break",
 	maxHoldIgnored:      "beyond max-hold",
+
+	partialOffer: droppedCopy, standbyNotMerged: droppedCopy,
+	silenceForgotten: "no node has served",
+	absenceExtends:   lateLease, staleTail: lateLease,
 }
 
 // TestSimulationNotices breaks one rule after the other from outside the node. Each must be noticed.

@@ -55,8 +55,12 @@ func (s *Sim) refuse(from, to *node, d Time) {
 
 // watchLateStart checks a process for as long as it can dial no peer (priority-failover.md 1).
 func (s *Sim) watchLateStart(p *process, until Time, restarted bool) {
-	way := s.way(p.n.id, (p.n.id+1)%len(s.nodes))
-	if p.dead || s.now >= min(until, s.refused[way]) {
+	for _, o := range s.nodes {
+		if o != p.n {
+			until = min(until, s.refused[s.way(p.n.id, o.id)]) // the end of a firewall may come first
+		}
+	}
+	if p.dead || s.now >= until {
 		return
 	}
 	if p.member.Role() == contract.Active {

@@ -47,6 +47,10 @@ type table struct {
 	diverged  bool      // the table has diverged from its position, until a stream replaces it
 	apart     bool      // it handed off its role, and no node has taken it yet
 	view      queueView // for the checks
+	copies    copies
+
+	mergeBegan   Time
+	failedMerges int
 }
 
 type shard struct {
@@ -88,6 +92,7 @@ func (p *process) initTable() {
 		p.shards[i] = sh
 	}
 	p.view.init()
+	p.copies.freed = make(map[uint64]bool)
 }
 
 // Shards, ShardOf and so on make process a contract.Table.
@@ -196,6 +201,7 @@ func (p *process) SetMode(mode contract.Mode, active string) {
 	p.s.count("mode " + mode.String())
 	p.mode, p.redirect = mode, active
 	p.s.checkMode(p)
+	p.s.checkConfirmed(p)
 	p.release()
 	if mode == contract.Serve && p.promoted > 0 {
 		p.s.checkPromises(p)
