@@ -65,8 +65,10 @@ func (r *run) start(ids ...int) {
 // stop stops nodes gracefully, one after the other.
 func (r *run) stop(ids ...int) {
 	for _, id := range ids {
+		began := time.Now()
 		r.Node(id).Terminate()
 		status := r.awaitEnd(id)
+		r.happened(judge.Stop, began, id)
 		if status != 0 {
 			r.giveUp(judge.NodeFailed, "node %d has ended with the status %d after SIGTERM", id, status)
 		}

@@ -14,8 +14,9 @@ import (
 // A canary is a lock that is held through a fault. The callers' other locks last milliseconds, so
 // a node could lose its whole table without their noticing.
 
-// holdCanaries acquires new keys, the first one over HTTP, and waits until every node has them.
-func (r *run) holdCanaries(count int) (canaries []*judge.Grant) {
+// holdCanaries acquires new keys, the first one over HTTP, and waits until the nodes list them. That tells the
+// checker that these nodes also have every earlier change.
+func (r *run) holdCanaries(count int, nodes ...int) (canaries []*judge.Grant) {
 	for len(canaries) < count {
 		hold := r.wire.Hold
 		if len(canaries) == 0 {
@@ -30,11 +31,11 @@ func (r *run) holdCanaries(count int) (canaries []*judge.Grant) {
 			return nil
 		})
 	}
-	for _, id := range r.ids() {
-		r.until("every node has the new locks", func() error { return r.checkListed(id, canaries) })
-	}
-	for _, g := range canaries {
-		g.Replicated = true
+	for _, id := range nodes {
+		r.until("the nodes have the new locks", func() error { return r.checkListed(id, canaries) })
+		for _, g := range canaries {
+			r.record.AddCopy(judge.Copy{Node: id, Grant: g, Seen: time.Now()})
+		}
 	}
 	r.target.SetCanary(canaries[0].Key)
 	return canaries

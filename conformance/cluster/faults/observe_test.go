@@ -5,15 +5,36 @@ package faults
 import (
 	"bytes"
 	"encoding/json"
-	"fmt"
 	"io"
 	"os"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 )
+
+// nodeStatus is what the test needs of /status, beyond rig.Status.
+type nodeStatus struct {
+	Version int `json:"cluster_version"`
+	Cluster struct {
+		InSync []int `json:"in_sync"`
+	}
+}
+
+// readStatus asks the active node, and records which standbys are in sync.
+func (r *run) readStatus(active int) (status nodeStatus, err error) {
+	asked := time.Now()
+	err = r.get(active, "/status", &status)
+	if err != nil || r.Mode != judge.Sync || len(status.Cluster.InSync) == 0 {
+		return status, err
+	}
+	nodes := []int{active}
+	for _, peer := range status.Cluster.InSync {
+		nodes = append(nodes, peer+1) // the nodes count from 0
+	}
+	r.happened(judge.InSync, asked, nodes...)
+	return status, nil
+}
 
 // keyList is what /keys and stile keys --json have.
 type keyList struct{ Keys []listedKey }
@@ -102,61 +123,4 @@ func follow(file io.Reader, done <-chan struct{}, each func(line []byte)) {
 			each(line)
 		}
 	}
-}
-
-// recordLogs learns from the nodes' logs what the test has not planned. On a busy machine a node can
-// take over at any time, and without a quorum that may lose locks.
-func (r *run) recordLogs(logs string) {
-	for _, bad := range []string{"panic:", "fatal error:", "DATA RACE"} {
-		_, rest, found := strings.Cut(logs, bad)
-		if found {
-			r.record.Report(judge.NodeFailed, "", r.began, "a node wrote %s%.2000s", bad, rest)
-		}
-	}
-	for _, process := range strings.Split(logs, "== node ") {
-		const flood = 4000 // lines; package rig keeps 5,000
-		if strings.Count(process, "\n") > flood {
-			r.record.Report(judge.NodeFailed, "", r.began, "node %.1s wrote more than %d lines, at last: %s", process, flood, lastLine(process))
-		}
-	}
-	for line := range strings.Lines(logs) {
-		stamp, _, _ := strings.Cut(strings.TrimPrefix(line, "time="), " ")
-		at, err := time.Parse(time.RFC3339, stamp)
-		if err == nil {
-			r.recordLogLine(at, line)
-		}
-	}
-}
-
-func lastLine(log string) string {
-	_, last, _ := strings.Cut(log[strings.LastIndex(log, "\ntime=")+1:], " ")
-	return fmt.Sprintf("%.200s", strings.TrimSpace(last))
-}
-
-func (r *run) recordLogLine(at time.Time, line string) {
-	if strings.Contains(line, `"this node is active"`) || strings.Contains(line, `"this node is no longer active"`) {
-		r.record.AddWindow(judge.Window{Event: judge.RoleChange, From: at, To: at.Add(time.Millisecond)})
-	}
-	merges := strings.Contains(line, "another node is active too")
-	elected := strings.Contains(line, "no other node was active")
-	i := r.roundAt(at)
-	round := r.rounds[i]
-	planned := i == 0 && elected || round.splits || elected && !round.firstCrash.IsZero() && !at.Before(round.firstCrash.Truncate(time.Millisecond))
-	if r.Mode == judge.Quorum || planned || !merges && !elected {
-		return
-	}
-	// The two active nodes have met by the end of the next round at the latest.
-	r.note("unplanned: %s", strings.TrimSpace(line))
-	to := r.rounds[min(i+1, len(r.rounds)-1)].to
-	r.record.AddWindow(judge.Window{Event: judge.Split | judge.Unreplicated, From: round.from.Add(-2 * failureTimeout), To: to, Nodes: r.ids()})
-}
-
-// roundAt returns the index of the round that a time belongs to.
-func (r *run) roundAt(at time.Time) (index int) {
-	for i, round := range r.rounds {
-		if !round.from.After(at) {
-			index = i
-		}
-	}
-	return index
 }

@@ -26,9 +26,12 @@ func (r *run) report() {
 	r.note("judged %s; the machine stalled %d times", r.record.Summary(), stalls)
 
 	counts := map[string]int{}
+	var allowed strings.Builder
 	for _, f := range verdict.Allowed {
-		counts["allowed at the time: "+string(f.Rule)]++
+		counts[fmt.Sprintf("allowed (%s): %s", f.Cause, f.Rule)]++
+		fmt.Fprintf(&allowed, "%s: %v [in the round %s]\n", f.Cause, f, r.rounds[r.roundAt(f.To)].fault)
 	}
+	r.write(r.t, "allowed.log", allowed.String())
 	var all strings.Builder
 	for _, f := range verdict.Findings {
 		text := fmt.Sprintf("%v [in the round %s]\n", f, r.rounds[r.roundAt(f.To)].fault)

@@ -59,7 +59,7 @@ func runPlan(t *testing.T, p plan) {
 	languages := slices.Sorted(maps.Keys(p.Testees))
 	accounts := append([]string{callers.WireCaller, callers.HTTPCaller, callers.CommandCaller, callers.ResumeCaller, callers.StuckCaller, callers.ProbeCaller, loadCaller}, languages...)
 	r := &run{plan: p, t: t, cluster: newCluster(t, p, accounts), began: time.Now()}
-	r.record = &judge.Record{Mode: p.Mode, Clients: map[string]string{
+	r.record = &judge.Record{Mode: p.Mode, Nodes: p.Nodes, Clients: map[string]string{
 		callers.WireCaller: callers.WireCaller, callers.CommandCaller: callers.CommandCaller, callers.HTTPCaller: callers.HTTPSource,
 	}}
 	r.stalls = watchStalls(r.record)
@@ -79,7 +79,7 @@ func runPlan(t *testing.T, p plan) {
 	r.beginRound("start")
 	r.start(r.ids()...)
 	r.settle()
-	lasting := r.holdCanaries(50)
+	lasting := r.holdCanaries(50, r.ids()...)
 	if p.LongLog {
 		r.holdBallast()
 	}
@@ -127,7 +127,7 @@ func (r *run) note(format string, args ...any) {
 // cause runs the round of one fault.
 func (r *run) cause(fault string) {
 	r.beginRound(fault)
-	r.canaries = r.holdCanaries(3)
+	r.canaries = r.holdCanaries(3, r.ids()...)
 	r.settle()
 	began := time.Now()
 	healthySince := began
@@ -136,9 +136,6 @@ func (r *run) cause(fault string) {
 		healthySince = time.Now()
 	}
 	r.settle()
-	if r.splits {
-		r.happened(judge.Split, began)
-	}
 	r.happened(judge.HealthyMajority, healthySince)
 	if r.LongLog {
 		r.checkBallast()
@@ -212,13 +209,7 @@ const valuesVersion = 3
 
 // checkComplete checks what the guarantees of the next round need, beyond rig's idea of a settled cluster.
 func (r *run) checkComplete() error {
-	var status struct {
-		Version int `json:"cluster_version"`
-		Cluster struct {
-			InSync []int `json:"in_sync"`
-		}
-	}
-	err := r.get(r.active, "/status", &status)
+	status, err := r.readStatus(r.active)
 	switch {
 	case err != nil:
 		return err

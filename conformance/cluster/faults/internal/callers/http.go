@@ -168,6 +168,7 @@ func (h *HTTP) lock(ctx context.Context, random *rand.Rand) bool {
 	r = h.ask(ctx, http.MethodPut, "%s&token=%d&lease=%g", g.Key, g.Token, lease.Seconds())
 	switch r.status {
 	case http.StatusOK:
+		g.Renewed = r.done
 		g.LeaseEnd = r.leaseEnd()
 	case http.StatusGone:
 		g.Refused = r.done

@@ -156,6 +156,7 @@ func (l *Library) lock(ctx context.Context, random *rand.Rand) bool {
 	r = l.call(ctx, testee.Request{Do: "keep", Lock: acquired.ID, LeaseMS: testee.Milliseconds(lease)})
 	switch {
 	case r.OK:
+		g.Renewed = r.done
 		g.LeaseEnd = r.leaseEnd()
 	case r.Error == "not_held":
 		g.Refused = r.done

@@ -180,6 +180,7 @@ func (w *Wire) lock(ctx context.Context, random *rand.Rand) bool {
 	a := w.ask(ctx, 0, "K %s %d %g", g.Key, g.Token, lease.Seconds())
 	switch {
 	case a.is("K"):
+		g.Renewed = a.done
 		g.LeaseEnd = a.leaseEnd()
 	case a.refused("not-held"):
 		g.Refused = a.done

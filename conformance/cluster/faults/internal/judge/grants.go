@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -30,13 +31,24 @@ func (c *checker) checkHolders(grants []*Grant) {
 		holders = slices.DeleteFunc(holders, func(h *Grant) bool { return !h.until().After(g.Got) })
 		if len(holders) >= max(g.Permits, 1) {
 			f := about(ruleAgainstRivals(holders[0]), g, g.Got, "%v beside %v", g, holders)
+			var cause Cause
 			for _, h := range holders {
 				f.From = earlier(f.From, h.Asked)
+				cause = cmp.Or(cause, c.causeOfTwoHolders(h, g))
 			}
-			c.find(f, c.losses())
+			c.findUnless(f, cause)
 		}
 		holders = append(holders, g)
 	}
+}
+
+// causeOfTwoHolders tries both orders, because the grant that was answered first may have been made second.
+func (c *checker) causeOfTwoHolders(first, second *Grant) Cause {
+	cause := c.causeOfLoss(first.granting(), Span{second.Asked, second.Got})
+	if cause == "" && second.Asked.Before(first.Got) {
+		return c.causeOfLoss(second.granting(), Span{first.Asked, first.Got})
+	}
+	return cause
 }
 
 // ruleAgainstRivals names the promise that a further holder breaks (SPEC.md 4.10, 7.6).
@@ -62,7 +74,8 @@ func (c *checker) checkLateGrants(grants []*Grant) {
 		}
 		next := slices.IndexFunc(grants[:i], func(n *Grant) bool { return n.Token > g.Token })
 		if next >= 0 && g.Got.Sub(grants[next].Got) > lateAfter {
-			c.find(about(LateGrant, g, g.Got, "%v after %v", g, grants[next]), c.losses()|Pause|Stall)
+			f := about(LateGrant, g, g.Got, "%v after %v", g, grants[next])
+			c.findUnless(f, cmp.Or(c.causeOfWrongOrder(g), c.causeAmong(Pause|Stall, f.span())))
 		}
 	}
 }
@@ -77,8 +90,11 @@ func (c *checker) checkRefusal(g *Grant) {
 		rule = KeepRefused
 	}
 	f := about(rule, g, g.Refused, "%v is not held at %s, and its lease lasts until %s", g, Clock(g.Refused), Clock(g.LeaseEnd))
-	c.find(f, c.lossesOf(g))
+	c.findUnless(f, c.causeOfLoss(g.granting(), g.refusal()))
 }
+
+// refusal is the time of the request that was refused. A renewal is sent straight after the grant.
+func (g *Grant) refusal() Span { return Span{later(g.Got, g.ReleaseSent), g.Refused} }
 
 // checkTokens demands that tokens are unique, and rise over all keys (SPEC.md 8.1).
 func (c *checker) checkTokens() {
@@ -104,7 +120,7 @@ func (c *checker) checkTokens() {
 		}
 		if highest.Token > g.Token {
 			// Only a second active node can cause this. A restart of all nodes must not.
-			c.find(about(TokenFalls, g, g.Got, "%v after %v", g, highest), c.withoutQuorum(Split|Stall))
+			c.findUnless(about(TokenFalls, g, g.Got, "%v after %v", g, highest), c.causeOfWrongOrder(g))
 		}
 	}
 }

@@ -60,14 +60,17 @@ type Finding struct {
 	Caller   string    // if it concerns one
 	From, To time.Time // of the calls that show it
 	Text     string
+	Cause    Cause // why it is allowed; empty if it is not
 }
+
+func (f Finding) span() Span { return Span{f.From, f.To} }
 
 func (f Finding) String() string { return fmt.Sprintf("%s: %s", f.Rule, f.Text) }
 
 // Verdict is the result of Judge.
 type Verdict struct {
 	Findings []Finding
-	// Allowed would be findings, but the mode allows them in what happened at the time.
+	// Allowed would be findings, but each has a cause that allows it.
 	Allowed []Finding
 }
 
@@ -82,6 +85,8 @@ type checker struct {
 // Judge applies all rules. The callers must have ended.
 func (r *Record) Judge() Verdict {
 	c := &checker{Record: r, byToken: map[uint64]*Grant{}, byKey: map[string][]*Grant{}}
+	r.closeTerms()
+	r.findSplits()
 	slices.SortStableFunc(r.grants, func(a, b *Grant) int { return a.Got.Compare(b.Got) })
 	for _, g := range r.grants {
 		c.byKey[g.Key] = append(c.byKey[g.Key], g)
@@ -97,18 +102,25 @@ func (r *Record) Judge() Verdict {
 	c.checkOwners()
 	c.checkLiveness()
 	for _, f := range r.reported {
-		c.find(f, c.excusesOfReported(f.Rule))
+		c.findUnless(f, c.causeOfReported(f))
 	}
 	slices.SortStableFunc(c.Findings, func(a, b Finding) int { return a.To.Compare(b.To) })
 	return c.Verdict
 }
 
+func (c *checker) causeOfReported(f Finding) Cause {
+	switch f.Rule {
+	case OwnLockInTheWay, NewKeySpent, NewKeyRefused, BrokenRenewed:
+		// The caller has made the change and got the answer within the time of the finding.
+		return c.causeOfLoss(change{Span: f.span()}, f.span())
+	}
+	return c.causeAmong(c.excusesOfReported(f.Rule), f.span())
+}
+
 func (c *checker) excusesOfReported(rule Rule) Event {
 	switch rule {
-	case OwnLockInTheWay, NewKeySpent, NewKeyRefused, BrokenRenewed:
-		return c.losses()
 	case NotInHistory:
-		return c.losses() | RoleChange | Stall
+		return c.withoutQuorum(Split) | RoleChange | Stall
 	case MinorityServes, ReadyAlone:
 		return Stall
 	case ReadyButFails:
@@ -122,8 +134,12 @@ func (c *checker) excusesOfReported(rule Rule) Event {
 }
 
 // find adds a finding, unless one of the excuses happened in its time.
-func (c *checker) find(f Finding, excuses Event) {
-	if c.happened(excuses, f.From, f.To) {
+func (c *checker) find(f Finding, excuses Event) { c.findUnless(f, c.causeAmong(excuses, f.span())) }
+
+// findUnless adds a finding, unless there is a cause that allows it.
+func (c *checker) findUnless(f Finding, cause Cause) {
+	if cause != "" {
+		f.Cause = cause
 		c.Allowed = append(c.Allowed, f)
 		return
 	}

@@ -21,7 +21,7 @@ type story struct {
 }
 
 func newStory(mode Mode) story {
-	s := story{Record: &Record{Mode: mode, Clients: map[string]string{"ann": "ann@"}}}
+	s := story{Record: &Record{Mode: mode, Nodes: 3, Clients: map[string]string{"ann": "ann@"}}}
 	s.ann = s.grant("ann", 1, 10)
 	s.bob = s.grant("bob", 2, 13)
 	s.AddLine(ending(s.ann, "released", 12.1))
@@ -147,10 +147,6 @@ var cases = []storyCase{
 	{"a killed holder loses its lock", Quorum, func(s story) { s.ann.Tied = true }, ""},
 	{"two holders after a soft break", Quorum, with(annHoldsOn, func(s story) { s.ann.SoftlyBroken = true }), SoftBreakFrees},
 	{"two holders in any fault", Quorum, with(annHoldsOn, throughout(^0)), TooManyHolders},
-	{"two holders in a split", Sync, with(annHoldsOn, throughout(Split)), ""},
-	{"two holders long after a split", Sync, with(annHoldsOn, func(s story) { s.event(Split, 1, 2) }), TooManyHolders},
-	{"two holders in a crash, sync", Sync, with(annHoldsOn, throughout(Crash)), TooManyHolders},
-	{"two holders in a crash, async", Async, with(annHoldsOn, throughout(Crash)), ""},
 	{"two holders in a handoff", Async, with(annHoldsOn, throughout(RoleChange)), TooManyHolders},
 	{"the first holder's lease has ended", Quorum, with(annHoldsOn, func(s story) { s.ann.LeaseEnd = at(13) }), ""},
 	{"two holders without tokens", Quorum, with(annHoldsOn, func(s story) { s.ann.Token = 0 }), TooManyHolders},
@@ -169,9 +165,6 @@ var cases = []storyCase{
 	{"a refused release", Quorum, refuseAnn, ReleaseRefused},
 	{"a refused renewal", Quorum, with(refuseAnn, func(s story) { s.ann.ReleaseSent = time.Time{} }), KeepRefused},
 	{"a refusal after the lease", Quorum, with(refuseAnn, func(s story) { s.ann.LeaseEnd = at(12) }), ""},
-	{"a refusal in a split", Async, with(refuseAnn, throughout(Split)), ""},
-	{"a replicated lock is lost in a split", Async, with(refuseAnn, throughout(Split), func(s story) { s.ann.Replicated = true }), ReleaseRefused},
-	{"a replicated lock is lost in an outage", Async, with(refuseAnn, throughout(Outage), func(s story) { s.ann.Replicated = true }), ""},
 	{"a late grant", Quorum, lateGrant, LateGrant},
 	{"a late grant on a busy machine", Quorum, with(lateGrant, throughout(Stall)), ""},
 
@@ -195,7 +188,6 @@ var cases = []storyCase{
 	{"a lock is resumed after a detach", Quorum, func(s story) { s.resume(9, 42.1, 43) }, ""},
 	{"another lock is resumed", Quorum, func(s story) { s.resume(10, 41, 43) }, ""},
 	{"a lock is resumed twice without a fault", Async, func(s story) { s.resume(9, 41, 43) }, ResumedTwice},
-	{"a crash loses a claim", Async, with(throughout(Crash), func(s story) { s.resume(9, 41, 43) }), ""},
 
 	{"an ending before the release", Quorum, func(s story) { s.lines[0].Seen = at(11) }, EarlyEnding},
 	{"the ending of a grant that nobody can have had", Quorum, func(s story) {

@@ -10,6 +10,9 @@ import (
 // stalls: a change waits for replication, and a line for its writer and for the test's reader.
 const justThen = 750 * time.Millisecond
 
+// EndingUnreplicated is why two nodes may each record the end of one grant (docs/accounts.md).
+const EndingUnreplicated Cause = "the first ending may have reached no other node"
+
 // checkLines compares the audit logs and the history with what the callers saw (docs/accounts.md).
 func (c *checker) checkLines() {
 	recordKeys := map[string]bool{}
@@ -63,7 +66,8 @@ func (c *checker) checkEnding(l Line, mayBeRecord bool) {
 	for _, held := range c.byKey[l.Key] {
 		endsIt := held.Token == l.Token || held.Permits == 0 && held.Token != 0 && held.Token < l.Token
 		if endsIt && held.until().After(l.Seen) {
-			c.find(about(EarlyEnding, held, l.Seen, "%v, in spite of %v", l, held), c.lossesOf(held))
+			f := about(EarlyEnding, held, l.Seen, "%v, in spite of %v", l, held)
+			c.findUnless(f, c.causeOfLoss(held.granting(), f.span()))
 			return
 		}
 	}
@@ -71,9 +75,14 @@ func (c *checker) checkEnding(l Line, mayBeRecord bool) {
 	case g == nil:
 	case g.Cancelled && (l.Ended == "cancelled" || l.Ended == "expired"):
 	case !g.Released.IsZero() && l.Ended != "released":
-		c.find(about(WrongEnding, g, later(l.Seen, g.Released), "%v, but the release of %v was confirmed", l, g), c.losses())
+		f := about(WrongEnding, g, later(l.Seen, g.Released), "%v, but the release of %v was confirmed", l, g)
+		// What was lost is the release, or the ending that the line tells of.
+		ending := g.releasing()
+		ending.From = earlier(ending.From, l.Seen.Add(-justThen))
+		c.findUnless(f, c.causeOfLoss(ending, f.span()))
 	case g.Abandoned && l.Ended != "expired":
-		c.find(about(WrongEnding, g, l.Seen, "%v, but nobody released %v", l, g), c.losses())
+		f := about(WrongEnding, g, l.Seen, "%v, but nobody released %v", l, g)
+		c.findUnless(f, c.causeOfLoss(g.granting(), f.span()))
 	}
 }
 
@@ -96,9 +105,9 @@ func (c *checker) checkOneEnding(lines []Line) {
 		case l.Source == History:
 			// An entry is read long after it was made, so any earlier loss may have caused it.
 			f.From = time.Time{}
-			c.find(f, c.losses()|Crash)
+			c.find(f, Split|Outage|Crash|Stall)
 		case c.unreplicated(first), c.unreplicated(l) && l.Seen.Sub(first.Seen) < justThen: // either may be the older one
-			c.Allowed = append(c.Allowed, f)
+			c.findUnless(f, EndingUnreplicated)
 		default:
 			c.find(f, Stall)
 		}
@@ -130,7 +139,7 @@ func (c *checker) checkMissingLines() {
 		if !g.Released.IsZero() && !events["grant"][g.Token] {
 			f := about(NoEnding, g, g.Released.Add(justThen), "%v was released by %s", g, Clock(g.Released))
 			f.From = g.ReleaseSent.Add(-justThen)
-			c.find(f, c.losses()|Crash|RoleChange|Stall)
+			c.find(f, c.withoutQuorum(Split|Outage)|Crash|RoleChange|Stall)
 		}
 	}
 }

@@ -18,8 +18,12 @@ const (
 	hungDiskNoticed = 5 * time.Second
 	// mostStandstills allows for a failover, a failback, and a few failed tries with a back-off.
 	mostStandstills = 5
-	// mostLateness is how late a lease may end, beyond the time in which no node was active.
+	// mostLateness is how late a lease may end in quorum mode, beyond the time in which no node was active.
 	mostLateness = 4 * time.Second
+	// replicationDelay is far more than a change needs to reach a standby, whose copy of a lease ends that much later.
+	replicationDelay = time.Second
+	// takeoverMargin is what each takeover and each merge may add to a lease: two failure timeouts.
+	takeoverMargin = 2 * time.Second
 )
 
 // Span is a stretch of time.
@@ -28,6 +32,10 @@ type Span struct{ From, To time.Time }
 func (s Span) String() string { return fmt.Sprintf("%s to %s", Clock(s.From), Clock(s.To)) }
 
 func (s Span) length() time.Duration { return s.To.Sub(s.From) }
+
+func (s Span) has(t time.Time) bool { return !t.Before(s.From) && t.Before(s.To) }
+
+func (s Span) overlaps(other Span) bool { return !s.From.After(other.To) && !s.To.Before(other.From) }
 
 // within returns the part of a span that is in another one. Its length is negative if there is none.
 func (s Span) within(other Span) Span {
@@ -56,10 +64,8 @@ func (r *Record) AddWait(wait Span) {
 
 // spansOf returns the times of events.
 func (r *Record) spansOf(events Event) (spans []Span) {
-	for _, w := range r.windows {
-		if w.Event&events != 0 {
-			spans = append(spans, Span{w.From, w.To})
-		}
+	for _, w := range r.windowsOf(events) {
+		spans = append(spans, w.span())
 	}
 	return spans
 }
@@ -76,18 +82,30 @@ func (c *checker) checkLiveness() {
 
 // checkLongStandstills demands that a healthy majority serves its clients, whatever the other nodes do.
 func (c *checker) checkLongStandstills(healthy Span) {
-	stalls := c.spansOf(Stall)
+	excused := append(c.spansOf(Stall), c.slowMerges()...)
 	for _, whole := range c.standstills {
 		s := whole.within(healthy)
 		limit := longestStandstill
 		if c.happened(HungDisk, s.From, s.To) {
 			limit += hungDiskNoticed
 		}
-		if s.without(stalls) > limit {
+		if s.without(excused) > limit {
 			text := fmt.Sprintf("a client has waited from %v, which is more than %v", s, limit)
 			c.find(Finding{Rule: LongStandstill, From: s.From, To: s.To, Text: text}, Overload)
 		}
 	}
+}
+
+// slowMerges returns the times in which a merge has waited for a table to cross a slow link.
+func (c *checker) slowMerges() (spans []Span) {
+	for _, merge := range c.spansOf(Merge) {
+		for _, slow := range c.spansOf(SlowLink) {
+			if merge.overlaps(slow) {
+				spans = append(spans, merge.within(slow))
+			}
+		}
+	}
+	return spans
 }
 
 // checkRepeatedStandstills finds a retry that holds all calls and never backs off. Under load a single slow call
@@ -116,11 +134,46 @@ func (c *checker) checkLateLeases() {
 		if g == nil || !g.Abandoned || found[g.Token] {
 			continue
 		}
-		late := Span{g.Got, l.Sent}.without(unserved) - g.Lease
-		if late > mostLateness {
+		held := Span{g.Got, l.Sent}
+		late := held.without(unserved) - g.Lease
+		margin := c.marginOfLease(Span{g.Asked, l.Done})
+		if late > margin {
 			found[g.Token] = true
-			f := about(LateLease, g, l.Done, "%v, although %v has ended %v earlier, not counting outages", l, g, late.Round(time.Millisecond))
-			c.find(f, c.losses())
+			f := about(LateLease, g, l.Done, "%v, although %v has ended %v earlier, not counting outages; the margin is %v",
+				l, g, late.Round(time.Millisecond), margin.Round(time.Millisecond))
+			c.find(f, 0)
 		}
 	}
+}
+
+// marginOfLease returns how late a lease may end, beyond the time in which no node was active.
+func (c *checker) marginOfLease(held Span) time.Duration {
+	if c.Mode == Quorum {
+		return mostLateness
+	}
+	margin := replicationDelay
+	if c.happened(Overload, held.From, held.To) {
+		margin = mostLateness
+	}
+	changes := 0
+	for _, term := range c.terms {
+		if held.has(term.From) {
+			changes++
+		}
+	}
+	for _, merge := range c.spansOf(Merge) {
+		if merge.overlaps(held) {
+			changes++
+		}
+	}
+	if changes == 0 {
+		return margin
+	}
+	// Only now does it matter how late the grant has reached a standby.
+	for _, slow := range c.spansOf(SlowLink) {
+		if slow.has(held.From) {
+			margin += slow.within(held).length()
+		}
+	}
+	return margin + time.Duration(changes)*takeoverMargin
 }

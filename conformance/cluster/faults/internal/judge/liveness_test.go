@@ -44,6 +44,9 @@ func TestLiveness(t *testing.T) {
 		{"a standstill on an overloaded machine", Quorum, with(healthy, throughout(Overload), waits(50, 60)), ""},
 		{"a hung disk is noticed in time", Quorum, with(healthy, throughout(HungDisk), waits(50, 57)), ""},
 		{"a hung disk is noticed late", Quorum, with(healthy, throughout(HungDisk), waits(50, 61)), LongStandstill},
+		{"a merge waits for a slow link", Async, with(healthy, throughout(SlowLink), during(Merge, 51, 57), waits(50, 58)), ""},
+		{"a merge is slow on a good link", Async, with(healthy, during(Merge, 51, 57), waits(50, 58)), LongStandstill},
+		{"a slow link without a merge", Async, with(healthy, throughout(SlowLink), waits(50, 58)), LongStandstill},
 
 		{"a few short standstills", Quorum, with(quiet, waitsOften(5, 0.5)), ""},
 		{"many short standstills", Quorum, with(quiet, waitsOften(6, 0.5)), ManyStandstills},
@@ -60,6 +63,16 @@ func TestLiveness(t *testing.T) {
 		{"a lease is late by an outage", Quorum, with(waits(52, 62), abandoned(7, 77)), ""},
 		{"a lease is later than an outage explains", Quorum, with(waits(52, 54), abandoned(7, 77)), LateLease},
 		{"an outage before the grant explains nothing", Quorum, with(waits(30, 49), abandoned(7, 77)), LateLease},
-		{"a merge brings a lease back", Sync, with(throughout(Split), abandoned(7, 77)), ""},
+		{"a split explains no late lease", Sync, with(throughout(Split), abandoned(7, 77)), LateLease},
+		{"a lease is late without a takeover", Async, abandoned(7, 67.5), LateLease},
+		{"a lease is late by its replication", Async, abandoned(7, 66.5), ""},
+		{"replication is slow on an overloaded machine", Async, with(throughout(Overload), abandoned(7, 69)), ""},
+		{"a takeover adds its margin", Async, with(active(2, 55, 100), abandoned(7, 68.5)), ""},
+		{"a takeover adds more than its margin", Async, with(active(2, 55, 100), abandoned(7, 69.5)), LateLease},
+		{"a takeover before the grant adds nothing", Async, with(active(2, 45, 100), abandoned(7, 68.5)), LateLease},
+		{"a merge adds its margin too", Async, with(active(2, 55, 100), during(Merge, 57, 57.1), abandoned(7, 70.5)), ""},
+		{"a grant crosses a slow link before a takeover", Async, with(during(SlowLink, 45, 54), active(2, 55, 100), abandoned(7, 72)), ""},
+		{"a slow link without a takeover", Async, with(during(SlowLink, 45, 54), abandoned(7, 69)), LateLease},
+		{"a link is slow after the grant", Async, with(during(SlowLink, 52, 60), active(2, 61, 100), abandoned(7, 72)), LateLease},
 	})
 }

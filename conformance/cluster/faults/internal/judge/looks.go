@@ -18,7 +18,8 @@ func (c *checker) checkShownGrant(l Look) {
 	case g.Key != l.Key || g.Value != l.Value:
 		c.find(about(WrongValue, g, l.Done, "%v with the value %q, but that is %v with %q", l, l.Value, g, g.Value), 0)
 	case !g.Released.IsZero() && g.Released.Before(l.Sent):
-		c.find(about(WrongLook, g, l.Done, "%v, but %v was released by %s", l, g, Clock(g.Released)), c.losses())
+		f := about(WrongLook, g, l.Done, "%v, but %v was released by %s", l, g, Clock(g.Released))
+		c.findUnless(f, c.causeOfLoss(g.releasing(), l.span()))
 	}
 }
 
@@ -33,8 +34,10 @@ func (c *checker) checkMissedGrants(l Look) {
 		showsEarlier := l.Token != 0 && l.Token < g.Token && g.Permits == 0
 		heldThroughout := g.until().After(l.Done)
 		if showsEarlier || showsNoneOrLater && heldThroughout {
-			c.find(about(WrongLook, g, l.Done, "%v, in spite of %v", l, g), c.lossesOf(g))
+			c.findUnless(about(WrongLook, g, l.Done, "%v, in spite of %v", l, g), c.causeOfLoss(g.granting(), l.span()))
 			return
 		}
 	}
 }
+
+func (l Look) span() Span { return Span{l.Sent, l.Done} }

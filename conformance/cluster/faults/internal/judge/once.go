@@ -1,6 +1,7 @@
 package judge
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -36,10 +37,19 @@ func (c *checker) checkTwoCalls(a, b Once) {
 	if b.took() > a.took() {
 		a, b = b, a
 	}
-	c.find(Finding{
+	f := Finding{
 		Rule: OnceTwice, Caller: a.Caller,
 		From: earlier(a.Asked, b.Asked), To: later(a.Done, b.Done), Text: fmt.Sprintf("%v and %v", a, b),
-	}, c.losses())
+	}
+	c.findUnless(f, cmp.Or(c.causeOfLostRecord(a, b), c.causeOfLostRecord(b, a)))
+}
+
+// causeOfLostRecord returns why the second call may have missed the lock or the record of the first.
+func (c *checker) causeOfLostRecord(first, second Once) Cause {
+	if second.Done.Before(first.Asked) {
+		return ""
+	}
+	return c.causeOfLoss(change{Span: Span{first.Asked, first.Done}, key: first.Key}, Span{second.Asked, second.Done})
 }
 
 func (o Once) took() time.Duration { return o.Done.Sub(o.Asked) }

@@ -26,7 +26,8 @@ const (
 
 // Record is all that was observed in one run. Its methods may be called concurrently, except Judge.
 type Record struct {
-	Mode Mode
+	Mode  Mode
+	Nodes int // how many the cluster has
 	// Clients has, for some callers, a text that their client name must contain. The names of the
 	// other callers must only be the same each time, and no other caller's.
 	Clients map[string]string
@@ -42,6 +43,8 @@ type Record struct {
 	listings [][]Line
 	holders  []Holder
 	windows  []Window
+	terms    []Term
+	copies   []Copy
 	reported []Finding
 
 	standstills []Span
@@ -58,6 +61,7 @@ type Grant struct {
 
 	Asked       time.Time // before the first request
 	Got         time.Time // after the answer
+	Renewed     time.Time // after the answer to the last renewal, or to the request that made it a record
 	LeaseEnd    time.Time // the earliest end of the lease
 	ReleaseSent time.Time // before the first copy of the release
 	Released    time.Time // after an answer that confirms the release
@@ -66,7 +70,6 @@ type Grant struct {
 	Cancelled   bool // its release is a cancel, which also succeeds after the lease
 	Abandoned   bool // nothing will release it
 	Uncounted   bool // the caller can't count the lease, and relies on the answer being recent
-	Replicated  bool // every node has listed it
 	HeldAtAStop bool // all nodes were stopped gracefully while it was held
 
 	Tied         bool // its holder has free_after_exit; ReleaseSent is before the holder is killed

@@ -35,7 +35,9 @@ func (c *checker) checkResumes() {
 			bothFrom := later(r.Got, other.Got)
 			if earlier(r.Until, other.Until).After(bothFrom) {
 				text := fmt.Sprintf("%v beside %v", r, other)
-				c.find(Finding{Rule: ResumedTwice, Caller: r.Caller, From: earlier(r.Asked, other.Asked), To: bothFrom, Text: text}, c.losses())
+				f := Finding{Rule: ResumedTwice, Caller: r.Caller, From: earlier(r.Asked, other.Asked), To: bothFrom, Text: text}
+				// Both claims, and each renewal that matters, are within the time of the finding.
+				c.findUnless(f, c.causeOfLoss(change{Span: f.span()}, f.span()))
 			}
 		}
 		byToken[r.Token] = append(byToken[r.Token], r)
