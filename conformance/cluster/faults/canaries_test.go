@@ -69,6 +69,15 @@ func (r *run) releaseCanaries(canaries []*judge.Grant) {
 	r.checkInHistory(canaries[0])
 }
 
+// holdUnrenewed takes a lock that no standby is known to have, unless that standby is in sync.
+func (r *run) holdUnrenewed() {
+	r.until("a new key is granted", func() error { return r.unrenewed.TakeRecent(r.t.Context()) })
+}
+
+func (r *run) checkUnrenewed() {
+	r.until("the locks that nobody renews are checked", func() error { return r.unrenewed.Check(r.t.Context()) })
+}
+
 // checkInHistory demands that a release appears in the history of a node.
 func (r *run) checkInHistory(g *judge.Grant) {
 	if g.Released.IsZero() {

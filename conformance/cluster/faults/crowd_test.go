@@ -52,7 +52,7 @@ func (r *run) openCallers(languages []string) []callers.Worker {
 		r.t.Cleanup(library.Close)
 		workers = append(workers, library.Workers()...)
 	}
-	return append(workers, callers.Leases(r.target))
+	return append(workers, callers.Leases(r.target), r.unrenewed.Worker())
 }
 
 // startLoad is only for quorum mode, because the model of package history has no lost grants.

@@ -25,13 +25,14 @@ type run struct {
 	stalls *stalls
 	began  time.Time
 
-	target  *callers.Target
-	wire    *callers.Wire // for the canaries, as is http
-	http    *callers.HTTP
-	crowd   *callers.Crowd
-	probe   *callers.Probe
-	load    *rig.Load        // nil unless it runs
-	ballast *callers.Ballast // nil without a long log
+	target    *callers.Target
+	wire      *callers.Wire // for the canaries, as is http
+	http      *callers.HTTP
+	unrenewed *callers.Unrenewed
+	crowd     *callers.Crowd
+	probe     *callers.Probe
+	load      *rig.Load        // nil unless it runs
+	ballast   *callers.Ballast // nil without a long log
 
 	rounds []*round
 	*round     // the present one
@@ -71,6 +72,7 @@ func runPlan(t *testing.T, p plan) {
 	}
 	r.wire = callers.NewWire(r.target)
 	r.http = callers.NewHTTP(r.target)
+	r.unrenewed = callers.NewUnrenewed(r.target)
 
 	// A step that gives up ends this function. What was seen until then is still judged.
 	defer r.report()
@@ -80,6 +82,7 @@ func runPlan(t *testing.T, p plan) {
 	r.start(r.ids()...)
 	r.settle()
 	lasting := r.holdCanaries(50, r.ids()...)
+	r.checkUnrenewed()
 	if p.LongLog {
 		r.holdBallast()
 	}
@@ -129,6 +132,7 @@ func (r *run) cause(fault string) {
 	r.beginRound(fault)
 	r.canaries = r.holdCanaries(3, r.ids()...)
 	r.settle()
+	r.holdUnrenewed()
 	began := time.Now()
 	healthySince := began
 	faults[fault].cause(r)
@@ -143,7 +147,9 @@ func (r *run) cause(fault string) {
 	r.readHolders()
 	r.releaseCanaries(r.canaries)
 	r.readHistories()
-	time.Sleep(300 * time.Millisecond) // so that the callers also meet a healthy cluster
+	healthyUntil := time.Now().Add(300 * time.Millisecond) // so that the callers also meet a healthy cluster
+	r.checkUnrenewed()
+	time.Sleep(time.Until(healthyUntil))
 	r.endRound()
 }
 

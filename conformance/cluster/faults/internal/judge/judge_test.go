@@ -119,6 +119,8 @@ func reports(rule Rule) func(story) {
 	return func(s story) { s.Report(rule, "", origin, "node 1") }
 }
 
+func annLeavesRecord(s story) { s.ann.Record = true }
+
 func refuseAnn(s story) {
 	s.ann.Released = time.Time{}
 	s.ann.Refused = at(12.1)
@@ -204,6 +206,10 @@ var cases = []storyCase{
 	{"the claim of a resumed lock is called done", Quorum, endsAsDone("export#resumed-9"), ""},
 	{"the claim of a lock that nobody resumed is called done", Quorum, endsAsDone("export#resumed-8"), WrongEnding},
 	{"a resumed lock is called done", Quorum, endsAsDone("export"), WrongEnding},
+	{"a record is called done while it is held", Quorum, with(annLeavesRecord, func(s story) { s.lines[0] = ending(s.ann, "done", 10.5) }), ""},
+	{"a record is called expired while it is held", Quorum, with(annLeavesRecord, func(s story) { s.lines[0] = ending(s.ann, "expired", 10.5) }), EarlyEnding},
+	{"a record looks free", Quorum, with(annLeavesRecord, func(s story) { s.look(0, "", 11) }), WrongLook},
+	{"the release of a record has no line", Quorum, with(annLeavesRecord, func(s story) { s.lines = s.lines[1:] }), ""},
 	{"a lock is called done", Async, with(throughout(^0), func(s story) { s.lines[0].Ended = "done" }), WrongEnding},
 	{"an expiry is called released", Quorum, func(s story) {
 		*s.ann = Grant{Caller: "ann", Key: "door", Token: 1, Value: "ann", Asked: at(9), Got: at(10), LeaseEnd: at(12), Abandoned: true, Lease: 3 * time.Second}

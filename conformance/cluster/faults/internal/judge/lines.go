@@ -23,6 +23,11 @@ func (c *checker) checkLines() {
 	for _, r := range c.resumes {
 		recordKeys[r.claimKey()] = true
 	}
+	for _, g := range c.grants {
+		if g.Record {
+			recordKeys[g.Key] = true
+		}
+	}
 	// Each answer of /history repeats earlier ones, so an entry is judged when it is first seen.
 	judged := map[Line]bool{}
 	for _, l := range c.allLines() {
@@ -57,7 +62,9 @@ func (c *checker) checkEnding(l Line, mayBeRecord bool) {
 		c.find(Finding{Rule: WrongEnding, From: l.Seen, To: l.Seen, Text: fmt.Sprintf("%v, uncertain: %v", l, l.Uncertain)}, 0)
 		return
 	}
-	if l.Uncertain {
+	// A record holds its key after the line that ends its lock.
+	becameRecord := g != nil && g.Record && l.Ended == "done"
+	if l.Uncertain || becameRecord {
 		return
 	}
 
@@ -136,7 +143,8 @@ func (c *checker) checkMissingLines() {
 		if g.HeldAtAStop && !events["held"][g.Token] {
 			c.find(about(NoHeldLine, g, g.until(), "%v", g), Stall)
 		}
-		if !g.Released.IsZero() && !events["grant"][g.Token] {
+		// The line of a record was written long before its release.
+		if !g.Released.IsZero() && !g.Record && !events["grant"][g.Token] {
 			f := about(NoEnding, g, g.Released.Add(justThen), "%v was released by %s", g, Clock(g.Released))
 			f.From = g.ReleaseSent.Add(-justThen)
 			c.find(f, c.withoutQuorum(Split|Outage)|Crash|RoleChange|Stall)

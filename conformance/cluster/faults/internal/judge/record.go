@@ -67,6 +67,7 @@ type Grant struct {
 	Released    time.Time // after an answer that confirms the release
 	Refused     time.Time // after a not-held that no earlier copy of a release explains
 
+	Record      bool // its holder makes it a record
 	Cancelled   bool // its release is a cancel, which also succeeds after the lease
 	Abandoned   bool // nothing will release it
 	Uncounted   bool // the caller can't count the lease, and relies on the answer being recent
