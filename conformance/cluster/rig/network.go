@@ -95,6 +95,14 @@ func (n *Network) Partition(one, other []int) {
 	})
 }
 
+// Mend removes the faults between two nodes, except those of Silence.
+func (n *Network) Mend(a, b int) {
+	n.change(func() {
+		delete(n.links, [2]int{a, b})
+		delete(n.links, [2]int{b, a})
+	})
+}
+
 // Heal removes all faults, except those of Silence.
 func (n *Network) Heal() { n.change(func() { clear(n.links) }) }
 
