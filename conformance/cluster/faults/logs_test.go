@@ -73,8 +73,11 @@ func (r *run) recordProcess(log string) {
 	r.recordMerges(lines)
 	for _, line := range lines {
 		r.recordUnplanned(line)
-		if line.says("standby no longer in sync") {
+		switch {
+		case line.says("standby no longer in sync"):
 			r.logged(judge.OutOfSync, line, line, line.node("peer"))
+		case line.says("no standby in sync"): // a node limits the rate of its lines about one peer, but never of this line
+			r.logged(judge.OutOfSync, line, line, r.except(node)...)
 		}
 	}
 }
@@ -117,6 +120,7 @@ func (r *run) recordMerges(lines []logLine) {
 			began = line
 		case ends && !began.at.IsZero():
 			r.logged(judge.Merge, began, line)
+			began = logLine{}
 		}
 	}
 }

@@ -155,17 +155,7 @@ func (c *checker) marginOfLease(held Span) time.Duration {
 	if c.happened(Overload, held.From, held.To) {
 		margin = mostLateness
 	}
-	changes := 0
-	for _, term := range c.terms {
-		if held.has(term.From) {
-			changes++
-		}
-	}
-	for _, merge := range c.spansOf(Merge) {
-		if merge.overlaps(held) {
-			changes++
-		}
-	}
+	changes := c.takeoversAndMerges(held)
 	if changes == 0 {
 		return margin
 	}
@@ -176,4 +166,24 @@ func (c *checker) marginOfLease(held Span) time.Duration {
 		}
 	}
 	return margin + time.Duration(changes)*takeoverMargin
+}
+
+func (c *checker) takeoversAndMerges(during Span) int {
+	takeovers := 0
+	for _, term := range c.terms {
+		if during.has(term.From) {
+			takeovers++
+		}
+	}
+	// A node that merges often leaves lines out of its log, but each split ends with a merge.
+	return takeovers + max(c.count(Merge, during), c.count(Split, during))
+}
+
+func (c *checker) count(event Event, during Span) (count int) {
+	for _, s := range c.spansOf(event) {
+		if s.overlaps(during) {
+			count++
+		}
+	}
+	return count
 }

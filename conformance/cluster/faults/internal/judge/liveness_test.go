@@ -71,6 +71,7 @@ func TestLiveness(t *testing.T) {
 		{"a takeover adds more than its margin", Async, with(active(2, 55, 100), abandoned(7, 69.5)), LateLease},
 		{"a takeover before the grant adds nothing", Async, with(active(2, 45, 100), abandoned(7, 68.5)), LateLease},
 		{"a merge adds its margin too", Async, with(active(2, 55, 100), during(Merge, 57, 57.1), abandoned(7, 70.5)), ""},
+		{"a split ends with a merge that no log has", Async, with(active(1, 0, 100), active(2, 55, 57), abandoned(7, 70.5)), ""},
 		{"a grant crosses a slow link before a takeover", Async, with(during(SlowLink, 45, 54), active(2, 55, 100), abandoned(7, 72)), ""},
 		{"a slow link without a takeover", Async, with(during(SlowLink, 45, 54), abandoned(7, 69)), LateLease},
 		{"a link is slow after the grant", Async, with(during(SlowLink, 52, 60), active(2, 61, 100), abandoned(7, 72)), LateLease},

@@ -60,9 +60,10 @@ func (c *checker) endsEveryCopy(end Window, ch change) bool {
 	return true
 }
 
-// bothSidesHad reports whether a change had reached both nodes before they lost each other.
+// bothSidesHad reports whether a change had reached both nodes before they lost each other. That they were in sync
+// proves nothing here: the active node goes on without a silent standby at about the time when that standby takes over.
 func (c *checker) bothSidesHad(split Window, ch change) bool {
-	lacks := func(node int) bool { return !c.had(node, ch, split.From) }
+	lacks := func(node int) bool { return !c.hasListed(node, ch, split.From) }
 	return ch.To.Before(split.From) && !slices.ContainsFunc(split.Nodes, lacks)
 }
 

@@ -191,8 +191,7 @@ func TestSplitBrain(t *testing.T) {
 		{"a refusal after the merge", Sync, with(split, gateIsRefused(60)), ReleaseRefused, ""},
 		{"the terms of a handoff overlap", Sync, with(handoff, gateIsFree(54)), WrongLook, ""},
 		{"both sides have listed the lock", Async, with(split, gateIsListed(1, 2), gateIsFree(54)), WrongLook, ""},
-		{"both sides were in sync", Sync, with(split, happens(InSync, 45, 1, 2), gateIsFree(54)), WrongLook, ""},
-		{"only one side has the renewal", Sync, with(split, happens(InSync, 45, 1, 2), gateIsRenewed(53), gateIsFree(54)), WrongLook, AnsweredBeforeMerge},
+		{"only one side has the renewal", Sync, with(split, gateIsListed(1, 2), gateIsRenewed(53), gateIsFree(54)), WrongLook, AnsweredBeforeMerge},
 
 		{"a restarted node answers alone", Sync, with(restarted, gateIsFree(54)), WrongLook, AnsweredBeforeMerge},
 		{"the merge with a restarted node drops a lock", Sync, with(restarted, gateIsFree(60)), WrongLook, ""},
