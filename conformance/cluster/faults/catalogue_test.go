@@ -50,6 +50,7 @@ var faults = map[string]fault{
 	"refused-connections": {cause: (*run).refusedConnections},
 	"failing-lookups":     {cause: (*run).failingLookups},
 	"slow-lookups":        {cause: (*run).slowLookups},
+	"late-network":        {cause: (*run).lateNetwork},
 
 	"cut-off-standby":   {cause: (*run).cutOffStandby, needs: layout.hasQuorum},
 	"kill-standbys":     {cause: (*run).killStandbys, needs: layout.forwardsLifelines},
@@ -59,6 +60,15 @@ var faults = map[string]fault{
 	"long-absence":   {cause: (*run).longAbsence, long: true},
 	"two-at-once":    {cause: (*run).twoAtOnce, needs: layout.hasFaultyLog, long: true},
 	"change-members": {cause: (*run).changeMembers, needs: layout.hasQuorum, long: true},
+
+	"short-stalls":       {cause: (*run).shortStalls, long: true},
+	"stalling-preferred": {cause: (*run).stallingPreferred, long: true},
+	"lossy-standby":      {cause: (*run).lossyStandby, long: true},
+
+	"late-network-paused-standby": {cause: (*run).lateNetworkPausedStandby, needs: layout.hasNoQuorum, long: true},
+	"stale-standby-slow-fetch":    {cause: (*run).staleStandbySlowFetch, needs: layout.hasNoQuorum, long: true},
+	"stale-standby-after-merge":   {cause: (*run).staleStandbyAfterMerge, needs: layout.hasNoQuorum, long: true},
+	"cut-off-successor":           {cause: (*run).cutOffSuccessor, needs: layout.hasNoQuorum, long: true},
 
 	"slow-disk":              {cause: (*run).slowDisk, needs: layout.hasFaultyLog, long: true},
 	"slow-preferred-standby": {cause: (*run).slowPreferredStandby, needs: layout.hasFaultyLog, long: true},

@@ -3,6 +3,7 @@
 package faults
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"net"
@@ -22,9 +23,10 @@ import (
 )
 
 const (
-	// failureTimeout is the nodes' default.
-	failureTimeout = time.Second
-	// startupTimeout outlasts every fault. So a node that starts never has the right to serve alone.
+	// failureTimeout and defaultStartupTimeout are the nodes' defaults.
+	failureTimeout        = time.Second
+	defaultStartupTimeout = time.Second
+	// startupTimeout outlasts every fault. So a node that starts has no right to serve alone, unless a fault wants that.
 	startupTimeout = time.Minute
 )
 
@@ -37,6 +39,8 @@ type cluster struct {
 	dir       string
 	disks     map[int]disk.Disk
 	resolvers map[int]*names.Server
+
+	startupTimeouts map[int]time.Duration // for the nodes that don't start with startupTimeout
 }
 
 func nodeIP(id int) string { return fmt.Sprint("127.0.1.", id) }
@@ -53,13 +57,13 @@ func resolverSettings(id int) string { return "nameserver " + resolverIP(id) + "
 // newCluster prepares a cluster with an account for each caller. It starts no node.
 func newCluster(t *testing.T, p plan, accounts []string) *cluster {
 	t.Helper()
-	c := &cluster{dir: p.Dir, disks: map[int]disk.Disk{}, resolvers: map[int]*names.Server{}}
+	c := &cluster{dir: p.Dir, disks: map[int]disk.Disk{}, resolvers: map[int]*names.Server{}, startupTimeouts: map[int]time.Duration{}}
 	var list strings.Builder
 	for _, name := range accounts {
 		fmt.Fprintf(&list, "%s: {secret-file: %s, keys: [%s, %s]}\n", name, c.secretFile(t, name), strings.Join(callers.Prefixes, ", "), callers.BallastPrefix)
 	}
 	flags := []string{
-		"--replication=" + string(p.Mode), fmt.Sprint("--startup-timeout=", startupTimeout), "--failback-delay=500ms",
+		"--replication=" + string(p.Mode), "--failback-delay=500ms",
 		"--accounts-file=" + c.write(t, "accounts.yaml", list.String()),
 		"--admin-secret-file=" + c.secretFile(t, "admin"), "--cluster-secret-file=" + c.secretFile(t, "cluster"),
 	}
@@ -124,6 +128,7 @@ func (c *cluster) command(p plan, n *rig.Node) []string {
 	const script = `mount --bind "$0" /etc/resolv.conf && exec "$@"`
 	settings := filepath.Join(c.dir, fmt.Sprintf("node%d.resolv.conf", n.ID))
 	args := n.Args("--state-dir", c.stateDir(n.ID), "--http", httpAddr(n.ID), "--audit-log", c.auditLog(n.ID))
+	args = append(args, fmt.Sprint("--startup-timeout=", cmp.Or(c.startupTimeouts[n.ID], startupTimeout)))
 	if p.OneAddress {
 		args = append(args, "--listen-forward", forwardAddr(n.ID))
 	}

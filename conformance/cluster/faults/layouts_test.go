@@ -70,6 +70,8 @@ func (l layout) diskSize() int {
 
 func (l layout) hasQuorum() bool { return l.Mode == judge.Quorum }
 
+func (l layout) hasNoQuorum() bool { return !l.hasQuorum() }
+
 func (l layout) forwards() bool { return l.OneAddress }
 
 func (l layout) forwardsLifelines() bool { return l.OneAddress && l.NoRelays }

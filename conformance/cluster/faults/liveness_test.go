@@ -116,24 +116,34 @@ func (r *run) longAbsence() {
 	)
 	r.makeActive(preferred)
 	r.quietly(func() {
-		var g *judge.Grant
-		r.until("a new key is granted", func() error {
-			g = r.wire.Abandon(r.t.Context(), lease)
-			if g == nil {
-				return errors.New("it is not")
-			}
-			return nil
-		})
+		g := r.abandon(lease)
 		time.Sleep(failureTimeout)
 		r.stop(preferred)
 		time.Sleep(absence)
 		r.start(preferred)
 		r.makeActive(preferred)
-		r.until("a lease ends", func() error {
-			if !r.wire.Ended(r.t.Context(), g) {
-				return fmt.Errorf("%v goes on", g)
-			}
-			return nil
-		})
+		r.awaitEndOfLease(g)
+	})
+}
+
+// abandon acquires a new key, and leaves it to its lease.
+func (r *run) abandon(lease time.Duration) (g *judge.Grant) {
+	r.until("a new key is granted", func() error {
+		g = r.wire.Abandon(r.t.Context(), lease)
+		if g == nil {
+			return errors.New("it is not")
+		}
+		return nil
+	})
+	return g
+}
+
+// awaitEndOfLease asks for the holder of a key again and again, so that the checker sees when the lease ends.
+func (r *run) awaitEndOfLease(g *judge.Grant) {
+	r.until("a lease ends", func() error {
+		if !r.wire.Ended(r.t.Context(), g) {
+			return fmt.Errorf("%v goes on", g)
+		}
+		return nil
 	})
 }

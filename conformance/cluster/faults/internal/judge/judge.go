@@ -33,6 +33,7 @@ const (
 	WrongOwner      Rule = "a grant is shown with the wrong client or account"
 	LongStandstill  Rule = "clients stand still for long beside a healthy majority"
 	ManyStandstills Rule = "clients stand still again and again"
+	ManyTakeovers   Rule = "a node with a bad link takes over again and again"
 	LateLease       Rule = "a lease ends much too late"
 )
 
@@ -50,6 +51,7 @@ const (
 	SlowRefusal     Rule = "a node that is not ready is slow to refuse a request"
 	PortsOccupied   Rule = "ended connections occupy a standby's ports"
 	NoSpace         Rule = "a lock is refused for lack of space"
+	NotReported     Rule = "no node's problems name a node that fails again and again"
 	NoProgress      Rule = "the cluster or a caller does not recover"
 	NodeFailed      Rule = "a node ends, crashes or floods its log"
 )
@@ -127,6 +129,8 @@ func (c *checker) excusesOfReported(rule Rule) Event {
 		return Stall | RoleChange
 	case SlowRefusal:
 		return Stall | Overload | RoleChange
+	case NotReported:
+		return Stall | Overload
 	case NoSpace:
 		return FullDisk
 	}

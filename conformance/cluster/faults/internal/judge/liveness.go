@@ -18,6 +18,8 @@ const (
 	hungDiskNoticed = 5 * time.Second
 	// mostStandstills allows for a failover, a failback, and a few failed tries with a back-off.
 	mostStandstills = 5
+	// mostTakeovers allows for the takeovers after which a node distrusts its own network, and a few with a back-off.
+	mostTakeovers = 4
 	// mostLateness is how late a lease may end in quorum mode, beyond the time in which no node was active.
 	mostLateness = 4 * time.Second
 	// replicationDelay is far more than a change needs to reach a standby, whose copy of a lease ends that much later.
@@ -77,6 +79,9 @@ func (c *checker) checkLiveness() {
 	for _, quiet := range c.spansOf(Quiet) {
 		c.checkRepeatedStandstills(quiet)
 	}
+	for _, slow := range c.windowsOf(SlowLink) {
+		c.checkTakeovers(slow)
+	}
 	c.checkLateLeases()
 }
 
@@ -121,6 +126,20 @@ func (c *checker) checkRepeatedStandstills(quiet Span) {
 	if len(counted) > mostStandstills {
 		text := fmt.Sprintf("a client has waited %d times from %v: %v", len(counted), quiet, counted)
 		c.find(Finding{Rule: ManyStandstills, From: quiet.From, To: quiet.To, Text: text}, Overload)
+	}
+}
+
+// checkTakeovers finds a node that never learns that its own link is at fault. Each of its takeovers is a split brain.
+func (c *checker) checkTakeovers(slow Window) {
+	var takeovers []string
+	for _, term := range c.terms {
+		if term.Elected && slow.has(term.Node) && slow.span().has(term.From) {
+			takeovers = append(takeovers, Clock(term.From))
+		}
+	}
+	if len(takeovers) > mostTakeovers {
+		text := fmt.Sprintf("the nodes %v have taken over %d times from %v: %v", slow.Nodes, len(takeovers), slow.span(), takeovers)
+		c.find(Finding{Rule: ManyTakeovers, From: slow.From, To: slow.To, Text: text}, Overload)
 	}
 }
 

@@ -20,6 +20,17 @@ func during(event Event, from, to float64) func(story) {
 	return func(s story) { s.event(event, from, to) }
 }
 
+// takesOver lets a node with a bad link become active in every 3 s, from second 50 on.
+func takesOver(times int) func(story) {
+	return func(s story) {
+		s.event(SlowLink, 49, 75, 3)
+		for i := range times {
+			from := 50 + 3*float64(i)
+			active(3, from, from+1)(s)
+		}
+	}
+}
+
 // abandoned adds a grant whose lease ends at second 66, and a look that shows a holder of its key.
 func abandoned(shown uint64, seen float64) func(story) {
 	return func(s story) {
@@ -54,6 +65,12 @@ func TestLiveness(t *testing.T) {
 		{"many short standstills under load", Quorum, with(healthy, waitsOften(20, 0.5)), ""},
 		{"stalls explain some short standstills", Quorum, with(quiet, during(Stall, 50, 53), waitsOften(7, 0.5)), ""},
 		{"stalls explain too few", Quorum, with(quiet, during(Stall, 50, 53), waitsOften(8, 0.5)), ManyStandstills},
+
+		{"a few takeovers over a bad link", Async, takesOver(4), ""},
+		{"many takeovers over a bad link", Async, takesOver(5), ManyTakeovers},
+		{"many takeovers on an overloaded machine", Async, with(takesOver(5), throughout(Overload)), ""},
+		{"a sick node is not reported", Async, reports(NotReported), NotReported},
+		{"a sick node is not told from a stalled machine", Async, with(throughout(Stall), reports(NotReported)), ""},
 
 		{"a lease ends in time", Quorum, abandoned(0, 66), ""},
 		{"a lease ends early", Quorum, abandoned(0, 65), WrongLook},
