@@ -86,6 +86,7 @@ const preferred = 1
 
 // makeActive hands the role to a node, unless a failback has done that.
 func (r *run) makeActive(id int) {
+	r.settle() // which may take longer than the next step may
 	r.until("the chosen node is active", func() error {
 		r.settle()
 		if r.active == id {

@@ -160,19 +160,27 @@ func (r *run) happened(event judge.Event, since time.Time, nodes ...int) {
 
 const (
 	// patience is how long anything may take that must happen. It is far more than any step needs.
-	patience  = 40 * time.Second
-	pollEvery = 100 * time.Millisecond
+	patience = 40 * time.Second
+	// longestBackoff is how long a node may put off a merge, or keep a standby out of sync, after repeated failures.
+	longestBackoff = time.Minute
+	pollEvery      = 100 * time.Millisecond
 )
 
 // until waits for a condition, and ends the run if it doesn't come about. If a busy machine may be
 // to blame, the wait is repeated.
 func (r *run) until(what string, condition func() error) {
 	r.t.Helper()
+	r.within(patience, what, condition)
+}
+
+// within is until with another limit.
+func (r *run) within(limit time.Duration, what string, condition func() error) {
+	r.t.Helper()
 	var err error
 	for range 4 {
 		began := time.Now()
 		err = condition()
-		for err != nil && time.Since(began) < patience {
+		for err != nil && time.Since(began) < limit {
 			time.Sleep(pollEvery)
 			err = condition()
 		}
@@ -180,7 +188,7 @@ func (r *run) until(what string, condition func() error) {
 			return
 		}
 		if !r.stalls.since(began) && !overloaded() {
-			r.giveUp(judge.NoProgress, "not within %v: %s: %v", patience, what, err)
+			r.giveUp(judge.NoProgress, "not within %v: %s: %v", limit, what, err)
 		}
 	}
 	r.t.Fatalf("no verdict: the machine was too busy, four times, to wait until %s: %v", what, err)
@@ -192,36 +200,56 @@ func (r *run) giveUp(rule judge.Rule, format string, args ...any) {
 	r.t.FailNow()
 }
 
-// settle waits until one node serves, and all others follow it and have its table.
+// settle waits until one node serves, and all others follow it and have its table. In sync mode they are in sync.
 func (r *run) settle() {
 	r.t.Helper()
-	r.until("the cluster settles", func() error {
-		r.checkRunning(r.ids()...)
-		serving := r.serving()
-		if len(serving) != 1 {
-			return fmt.Errorf("the nodes %v serve", serving)
-		}
-		r.active = serving[0]
-		_, err := r.WaitSettled(r.active, 0)
+	status := r.awaitOneTable(patience)
+	if r.checkInSync(status) == nil {
+		return
+	}
+	r.within(longestBackoff+patience, "all standbys are in sync", func() error {
+		status, err := r.checkSettled()
 		if err != nil {
 			return err
 		}
-		return r.checkComplete()
+		return r.checkInSync(status)
 	})
+}
+
+// awaitOneTable is settle, except that a standby need not be in sync. It returns the status of the active node.
+func (r *run) awaitOneTable(limit time.Duration) (status nodeStatus) {
+	r.t.Helper()
+	r.within(limit, "the cluster settles", func() (err error) {
+		status, err = r.checkSettled()
+		return err
+	})
+	return status
 }
 
 // valuesVersion is the cluster version that has values, watches and the names of holders.
 const valuesVersion = 3
 
-// checkComplete checks what the guarantees of the next round need, beyond rig's idea of a settled cluster.
-func (r *run) checkComplete() error {
-	status, err := r.readStatus(r.active)
-	switch {
-	case err != nil:
-		return err
-	case status.Version < valuesVersion:
-		return fmt.Errorf("the cluster version is %d", status.Version)
-	case r.Mode == judge.Sync && len(status.Cluster.InSync) < r.plan.Nodes-1:
+// checkSettled returns the status of the active node.
+func (r *run) checkSettled() (status nodeStatus, err error) {
+	r.checkRunning(r.ids()...)
+	serving := r.serving()
+	if len(serving) != 1 {
+		return status, fmt.Errorf("the nodes %v serve", serving)
+	}
+	r.active = serving[0]
+	_, err = r.WaitSettled(r.active, 0)
+	if err != nil {
+		return status, err
+	}
+	status, err = r.readStatus(r.active)
+	if err == nil && status.Version < valuesVersion {
+		return status, fmt.Errorf("the cluster version is %d", status.Version)
+	}
+	return status, err
+}
+
+func (r *run) checkInSync(status nodeStatus) error {
+	if r.Mode == judge.Sync && len(status.Cluster.InSync) < r.plan.Nodes-1 {
 		return fmt.Errorf("only %v are in sync", status.Cluster.InSync)
 	}
 	return nil

@@ -66,8 +66,8 @@ func (r *run) lossyStandby() {
 		ok(r.t, setFirewall(rules...))
 		time.Sleep(lasts)
 		ok(r.t, setFirewall())
-		r.settle()
 		r.happened(judge.SlowLink, began, id)
+		r.awaitOneTable(longestBackoff + patience)
 		r.happened(judge.Unreplicated, began, r.ids()...) // each lost link is a new cut
 
 		// Chance decides how often the standby takes over. One takeover may be an accident, and is no problem.
