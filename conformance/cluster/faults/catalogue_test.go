@@ -50,7 +50,7 @@ var faults = map[string]fault{
 	"refused-connections": {cause: (*run).refusedConnections},
 	"failing-lookups":     {cause: (*run).failingLookups},
 	"slow-lookups":        {cause: (*run).slowLookups},
-	"late-network":        {cause: (*run).lateNetwork},
+	"late-network":        {cause: (*run).lateNetwork, needs: layout.hasNoQuorum},
 
 	"cut-off-standby":   {cause: (*run).cutOffStandby, needs: layout.hasQuorum},
 	"kill-standbys":     {cause: (*run).killStandbys, needs: layout.forwardsLifelines},
@@ -61,9 +61,10 @@ var faults = map[string]fault{
 	"two-at-once":    {cause: (*run).twoAtOnce, needs: layout.hasFaultyLog, long: true},
 	"change-members": {cause: (*run).changeMembers, needs: layout.hasQuorum, long: true},
 
-	"short-stalls":       {cause: (*run).shortStalls, long: true},
-	"stalling-preferred": {cause: (*run).stallingPreferred, long: true},
-	"lossy-standby":      {cause: (*run).lossyStandby, long: true},
+	"late-network-in-quorum": {cause: (*run).lateNetwork, needs: layout.hasQuorum, long: true},
+	"short-stalls":           {cause: (*run).shortStalls, long: true},
+	"stalling-preferred":     {cause: (*run).stallingPreferred, long: true},
+	"lossy-standby":          {cause: (*run).lossyStandby, long: true},
 
 	"late-network-paused-standby": {cause: (*run).lateNetworkPausedStandby, needs: layout.hasNoQuorum, long: true},
 	"stale-standby-slow-fetch":    {cause: (*run).staleStandbySlowFetch, needs: layout.hasNoQuorum, long: true},
