@@ -65,6 +65,7 @@ var faults = map[string]fault{
 	"short-stalls":           {cause: (*run).shortStalls, long: true},
 	"stalling-preferred":     {cause: (*run).stallingPreferred, long: true},
 	"lossy-standby":          {cause: (*run).lossyStandby, long: true},
+	"lossy-standby-one-way":  {cause: (*run).lossyStandbyOneWay, long: true},
 
 	"late-network-paused-standby": {cause: (*run).lateNetworkPausedStandby, needs: layout.hasNoQuorum, long: true},
 	"stale-standby-slow-fetch":    {cause: (*run).staleStandbySlowFetch, needs: layout.hasNoQuorum, long: true},

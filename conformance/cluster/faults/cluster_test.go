@@ -43,6 +43,9 @@ type cluster struct {
 	startupTimeouts map[int]time.Duration // for the nodes that don't start with startupTimeout
 }
 
+// nodeNetwork has the address of every node, and of no caller.
+const nodeNetwork = "127.0.1.0/24"
+
 func nodeIP(id int) string { return fmt.Sprint("127.0.1.", id) }
 
 func nodeName(id int) string { return fmt.Sprintf("node%d.stile.test", id) }

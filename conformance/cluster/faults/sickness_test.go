@@ -49,16 +49,21 @@ func (r *run) stallingPreferred() {
 	})
 }
 
-// lossyStandby loses packets in both directions between a standby and its peers. TCP sends them again, so the standby
-// hears the active node now and then.
-func (r *run) lossyStandby() {
+// lossyStandby loses packets in both directions. TCP sends them again, so the standby hears the active node now and then.
+func (r *run) lossyStandby() { r.losePackets("daddr", "saddr") }
+
+// lossyStandbyOneWay loses only the packets to the standby, which then mostly stays connected, and is late.
+func (r *run) lossyStandbyOneWay() { r.losePackets("daddr") }
+
+// losePackets drops 40% of the packets between the nodes that have a standby's address in one of the fields.
+func (r *run) losePackets(fields ...string) {
 	const lasts = 25 * time.Second
 	r.makeActive(preferred)
 	id := r.standby()
 	var rules []string
-	for _, other := range r.except(id) {
-		const rule = "ip saddr %s ip daddr %s numgen random mod 100 < 40 drop"
-		rules = append(rules, fmt.Sprintf(rule, nodeIP(id), nodeIP(other)), fmt.Sprintf(rule, nodeIP(other), nodeIP(id)))
+	for _, field := range fields {
+		const rule = "ip saddr %[1]s ip daddr %[1]s ip %[2]s %[3]s numgen random mod 100 < 40 drop"
+		rules = append(rules, fmt.Sprintf(rule, nodeNetwork, field, nodeIP(id)))
 	}
 	r.quietly(func() {
 		before := r.Node(id).Count(electedReason)

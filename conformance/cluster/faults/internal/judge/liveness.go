@@ -18,6 +18,8 @@ const (
 	hungDiskNoticed = 5 * time.Second
 	// mostStandstills allows for a failover, a failback, and a few failed tries with a back-off.
 	mostStandstills = 5
+	// syncTimeout is how long the active node waits for a standby in sync.
+	syncTimeout = time.Second
 	// mostTakeovers allows for the takeovers after which a node distrusts its own network, and a few with a back-off.
 	mostTakeovers = 4
 	// mostLateness is how late a lease may end in quorum mode, beyond the time in which no node was active.
@@ -123,10 +125,25 @@ func (c *checker) checkRepeatedStandstills(quiet Span) {
 			counted = append(counted, s)
 		}
 	}
-	if len(counted) > mostStandstills {
-		text := fmt.Sprintf("a client has waited %d times from %v: %v", len(counted), quiet, counted)
-		c.find(Finding{Rule: ManyStandstills, From: quiet.From, To: quiet.To, Text: text}, Overload)
+	if len(counted) <= mostStandstills {
+		return
 	}
+	text := fmt.Sprintf("a client has waited %d times from %v: %v", len(counted), quiet, counted)
+	f := Finding{Rule: ManyStandstills, From: quiet.From, To: quiet.To, Text: text}
+	unexplained := slices.DeleteFunc(counted, c.waitsForSlowStandby)
+	if len(unexplained) <= mostStandstills {
+		c.findUnless(f, SlowStandbyInSync)
+		return
+	}
+	c.find(f, Overload)
+}
+
+// SlowStandbyInSync is why each answer in sync mode may be late by up to the sync timeout (docs/guarantees.md).
+const SlowStandbyInSync Cause = "a standby in sync had a slow link"
+
+func (c *checker) waitsForSlowStandby(s Span) bool {
+	short := s.length() < syncTimeout+shortestStandstill
+	return c.Mode == Sync && short && c.happened(SlowLink, s.From, s.To) && !c.happened(Merge, s.From, s.To)
 }
 
 // checkTakeovers finds a node that never learns that its own link is at fault. Each of its takeovers is a split brain.

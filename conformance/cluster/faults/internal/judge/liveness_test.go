@@ -61,6 +61,11 @@ func TestLiveness(t *testing.T) {
 
 		{"a few short standstills", Quorum, with(quiet, waitsOften(5, 0.5)), ""},
 		{"many short standstills", Quorum, with(quiet, waitsOften(6, 0.5)), ManyStandstills},
+		{"a standby in sync has a slow link", Sync, with(quiet, throughout(SlowLink), waitsOften(9, 1)), ""},
+		{"a standby has a slow link in async mode", Async, with(quiet, throughout(SlowLink), waitsOften(9, 1)), ManyStandstills},
+		{"standstills outlast the sync timeout", Sync, with(quiet, throughout(SlowLink), waitsOften(9, 1.4)), ManyStandstills},
+		{"many merges over a slow link", Sync, with(quiet, throughout(SlowLink|Merge), waitsOften(9, 1)), ManyStandstills},
+		{"many standstills in sync mode on good links", Sync, with(quiet, waitsOften(9, 1)), ManyStandstills},
 		{"many slow calls", Quorum, with(quiet, waitsOften(20, 0.2)), ""},
 		{"many short standstills under load", Quorum, with(healthy, waitsOften(20, 0.5)), ""},
 		{"stalls explain some short standstills", Quorum, with(quiet, during(Stall, 50, 53), waitsOften(7, 0.5)), ""},
