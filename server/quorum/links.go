@@ -29,6 +29,7 @@ type peer struct {
 	process    uint64 // incarnation of the process that this node dialed
 	suspect    uint64 // that of another one that has connected since
 	duplicates int    // how often it has
+	suspectAt  Time   // when it last has
 
 	heard        Time // when the last message came
 	said         heartbeat
@@ -94,7 +95,18 @@ func (m *Member) links() {
 			m.log(slog.LevelWarn, "peer unreachable", slog.Int("peer", int(p.id)), slog.Bool("refused", false))
 			m.cut(p) // nothing that is old then arrives on it
 		}
+		if m.dialedEarlierProcess(p) {
+			m.cut(p)
+		}
 	}
+}
+
+// dialedEarlierProcess reports whether the connection that this node has dialed leads to a process that has been replaced.
+// After a power cut nothing may close it. The new process keeps the link from being silent, but gets no message, so it
+// could never take the role. If the dialed process still ran, it would have connected again by now.
+func (m *Member) dialedEarlierProcess(p *peer) bool {
+	replaced := p.said.Incarnation == p.suspect && p.suspect != p.process
+	return p.out.up && p.in.up && replaced && m.now-p.suspectAt >= m.cfg.FailureTimeout
 }
 
 func (m *Member) cut(p *peer) {
@@ -149,6 +161,7 @@ func (m *Member) LinkUp(now Time, id uint8, out bool, gen uint64, hello []byte) 
 		if p.suspect != said.Incarnation {
 			p.suspect, p.duplicates = said.Incarnation, 0
 		}
+		p.suspectAt = m.now
 		switch p.duplicates++; p.duplicates {
 		case 2: // after a power cut that connection may never be closed, so only a new dial tells who is at the address
 			m.cut(p)

@@ -231,3 +231,20 @@ func TestVersionIsInTheLog(t *testing.T) {
 	c.start()
 	want("a node has a new disk", versions.Newest, a, b, c)
 }
+
+// The first node returns from a power cut, and nothing ever closes the connection that the active node has to its
+// earlier process. Its changes arrive over the other connection, so there is no silence.
+func TestFailbackAfterAPowerCutWithoutReset(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	first := w.nodes[0]
+	first.proc.stop()
+	w.until("the first node has ended", func() bool { return first.proc == nil })
+	first.start()
+	w.run(heartbeat)
+	w.nodes[1].proc.outs[0].fwd.stalled = true
+	first.proc.end("the power is off", func() bool { return true })
+	first.start()
+	w.try("k") // so that there are changes all the time
+	w.run(5 * time.Second)
+	w.roles(0)
+}
