@@ -18,7 +18,7 @@ func TestReadersFinishUnderTheLock(t *testing.T) {
 		"exec":         {line: `exec > >(sleep 0.3; tee $OUT); echo done`},
 		"closed-input": {line: `echo done > >(read -r line; exec <&-; sleep 0.3; echo $line >$OUT)`},
 		"past-grace": {
-			line:    `echo done > >(SECONDS=0; while ((SECONDS < 4)); do :; done; cat >$OUT)`,
+			line:    `echo done > >(SECONDS=0; while ((SECONDS < 5)); do :; done; cat >$OUT)`,
 			warning: "has finished its input",
 		},
 		"a-loop-has-inherited-a-pipe": {
