@@ -60,6 +60,9 @@ func (r *run) staleStandbySlowFetch() {
 // staleStandbyAfterMerge leaves one standby with the table of the node that has lost a merge, whose term began later
 // than that of the winner.
 func (r *run) staleStandbyAfterMerge() {
+	// A node that remembers an earlier failure of its own would hand the role back after the merge.
+	r.stop(preferred)
+	r.start(preferred)
 	r.makeActive(preferred)
 	r.cutLinks(func() {
 		r.Net.Partition([]int{preferred}, r.except(preferred))
