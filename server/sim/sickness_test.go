@@ -172,3 +172,19 @@ func TestStandbyInSyncKeepsStalling(t *testing.T) {
 		t.Errorf("the nodes %v are in sync, and node 1 is the last standby", got)
 	}
 }
+
+// The heartbeats of a standby return after a gap. It may still take over, because no echo has reached it meanwhile.
+func TestUncertainAfterAGapInTheHeartbeats(t *testing.T) {
+	w := startCluster(t, 1, 2)
+	active := w.nodes[0]
+	w.cut(1, 0, 550*time.Millisecond)
+	w.run(540 * time.Millisecond)
+	w.until("the heartbeats return", func() bool { return *active.status().Peers[0].SilentSeconds < 0.5 })
+	if !active.proc.priority.MayBeSplit() {
+		t.Error("the first heartbeat after the gap makes the node certain")
+	}
+	w.run(5 * failureTimeout)
+	if active.proc.priority.MayBeSplit() {
+		t.Error("the node stays uncertain")
+	}
+}
