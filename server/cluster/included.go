@@ -11,7 +11,8 @@ import (
 // (priority-failover.md 7). It follows that a node's table includes every table that the node has had.
 //
 // A node may not know that it includes a table. That costs a needless merge of the standby's last changes (common.go).
-// It brings no released lock back, because the ends of grants are remembered until every node in the list has them.
+// A released lock stays released, because its end is remembered until every node in the list has it, or until
+// locktable.Config.MaxFinished later ends have displaced it.
 
 // mostIncluded is how many terms a node remembers.
 const mostIncluded = 32
@@ -60,7 +61,7 @@ func (m *Member) hasOtherChanges(p *peer) bool {
 	return !m.included.has(at)
 }
 
-// noteMerged is called when all changes of the peer have arrived.
+// noteMerged records that this table now includes the peer's. It is called when the whole offer has arrived.
 func (m *Member) noteMerged(g *merging) {
 	p := g.with
 	if !p.usable() || p.state.Role == Active || !p.offersTable() {

@@ -34,7 +34,7 @@ type merging struct {
 	stalled Time                 // when it last reported a stall
 	relayed bool                 // there was no direct link when it began
 	standby bool                 // the other node is one
-	covers  replication.Position // the tables up to which the other node's includes
+	covers  replication.Position // the other node's table has all changes up to here
 
 	// Of the node that offers.
 	via       uint8     // the peer that the last Fetch came from
