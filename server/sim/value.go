@@ -68,6 +68,9 @@ func (c *client) finished(f *free, r *request, a *answer) {
 		s.checkLease(h, a)
 		h.over = true
 	}
+	if a.code == protocol.CodeUnknownOp {
+		f.done = true // no client repeats a call that the cluster lacks
+	}
 	if a.kind != protocol.OpFinish || f.done {
 		return
 	}
