@@ -142,9 +142,6 @@ func (m *Member) turn() (wait Time) {
 			wait += electionStep
 		}
 	}
-	if m.space.short {
-		wait += m.allTurns() // after all that have room
-	}
 	if m.standsAside() {
 		wait += m.cfg.FailureTimeout // it is better than no active node
 	}
@@ -167,11 +164,14 @@ func (m *Member) refusedVote(p *peer) {
 }
 
 // majority reports whether f is true for a majority of the members, this one included.
-func (m *Member) majority(f func(p *peer) bool) bool {
+func (m *Member) majority(f func(p *peer) bool) bool { return m.majorityWith(true, f) }
+
+// majorityWith is majority if self is true. Otherwise this member does not count.
+func (m *Member) majorityWith(self bool, f func(p *peer) bool) bool {
 	most := func(voters []uint64) bool {
 		count := 0
 		for _, id := range voters {
-			if p := m.peerOf(id); id == m.id || p != nil && f(p) {
+			if p := m.peerOf(id); id == m.id && self || p != nil && f(p) {
 				count++
 			}
 		}

@@ -70,8 +70,10 @@ func (m *Member) behind(p *peer) bool { return m.lateness(p) > maxLateness+m.wri
 // failbackDelay is for how long the peer must be ready to get the role unasked. It is negative if the peer never does.
 func (m *Member) failbackDelay(p *peer) time.Duration {
 	switch {
-	case m.space.short:
-		return m.cfg.FailureTimeout // a snapshot may free enough meanwhile
+	case m.saysShort(p):
+		return -1 // it would pass the role on, so the role would never rest
+	case m.ShortOfSpace():
+		return 0 // this node goes on granting while a majority has room, and a handoff costs less than its end
 	case p.rank > m.rank || m.handoffs.chosen:
 		return -1
 	case m.cfg.FailbackDelay < 0:

@@ -200,7 +200,7 @@ func (m *Member) successor() (to *peer, why string) {
 	if m.stop.begun() {
 		return m.best(m.eligible), "this node stops"
 	}
-	if m.space.short {
+	if m.ShortOfSpace() {
 		return m.best(m.failbackDue), "its disk is too full"
 	}
 	return m.best(m.failbackDue), "a node of higher priority is back"

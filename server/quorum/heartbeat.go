@@ -56,7 +56,7 @@ func (m *Member) couldLead() bool {
 	// A learner must say so to get its vote. And renewals and releases are better than no active node.
 	leaderStops := l != nil && l.said.Stopping
 	anyDisk := !m.members.counts(m.id) || leaderStops
-	return (anyDisk || !m.space.short) && m.hasTable() && !m.cannotLead() && !m.standsAside() && m.hasMajority()
+	return (anyDisk || !m.ShortOfSpace()) && m.hasTable() && !m.cannotLead() && !m.standsAside() && m.hasMajority()
 }
 
 func (m *Member) heartbeat() heartbeat {
@@ -64,6 +64,6 @@ func (m *Member) heartbeat() heartbeat {
 		ID: m.id, Empty: m.empty(), Eligible: m.couldLead(), Stalled: m.health.failed(),
 		Stopping: m.stop.begun(), Role: m.Role(), Term: m.engine.term,
 		Leader: m.engine.leader, Lost: m.engine.lostTerm, Applied: m.table.at, Epoch: uint64(m.epochs.known.N)<<4 | uint64(m.epochs.known.Node), Timeout: uint64(m.cfg.FailureTimeout),
-		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list,
+		Clock: uint64(m.table.clock / time.Second), Incarnation: m.cfg.Incarnation, Peers: m.list, Volume: m.space.volume,
 	}
 }

@@ -34,14 +34,18 @@ type heartbeat struct {
 	Applied     uint64 // index of the last entry in its table
 	Clock       uint64 // in the last committed entry, in whole seconds
 	Epoch       uint64 // the highest that it knows: its number, and the node in the lowest four bits
+	Volume      volume // of its log. It is sent above the bits of Epoch, where older releases don't look.
 	Clients     [2]uint64
 	Timeout     uint64 // its failure timeout in ns
 	Incarnation uint64 // a random number of its process
 	Peers       string // its list of peers
 }
 
-func (h *heartbeat) numbers() []*uint64 {
-	return []*uint64{&h.ID, &h.Term, &h.Leader, &h.Lost, &h.Applied, &h.Clock, &h.Epoch, &h.Clients[0], &h.Clients[1], &h.Timeout, &h.Incarnation}
+// epochBits is the width of heartbeat.Epoch.
+const epochBits = 32 + 4
+
+func (h *heartbeat) numbers(epochAndVolume *uint64) []*uint64 {
+	return []*uint64{&h.ID, &h.Term, &h.Leader, &h.Lost, &h.Applied, &h.Clock, epochAndVolume, &h.Clients[0], &h.Clients[1], &h.Timeout, &h.Incarnation}
 }
 
 func (h *heartbeat) epoch() replication.Epoch {
@@ -56,7 +60,8 @@ func (h *heartbeat) append(buf []byte) []byte {
 		}
 	}
 	buf = append(buf, payloadHeartbeat, flags)
-	for _, v := range h.numbers() {
+	epochAndVolume := h.Volume.pack()<<epochBits | h.Epoch
+	for _, v := range h.numbers(&epochAndVolume) {
 		buf = binary.AppendUvarint(buf, *v)
 	}
 	return append(buf, h.Peers...)
@@ -77,13 +82,16 @@ func decodeHeartbeat(b []byte) (h heartbeat, err error) {
 	h.Empty, h.Eligible, h.Stopping, h.Stalled = b[1]&1 != 0, b[1]&2 != 0, b[1]&4 != 0, b[1]&8 != 0
 	h.Role = contract.Role(b[1] >> 4)
 	b = b[2:]
-	for _, v := range h.numbers() {
+	var epochAndVolume uint64
+	for _, v := range h.numbers(&epochAndVolume) {
 		n := 0
 		if *v, n = binary.Uvarint(b); n <= 0 {
 			return h, errMessage
 		}
 		b = b[n:]
 	}
+	h.Epoch = epochAndVolume % (1 << epochBits)
+	h.Volume = unpackVolume(epochAndVolume >> epochBits)
 	h.Peers = string(b)
 	return h, nil
 }

@@ -52,6 +52,9 @@ func (m *Member) Status() contract.Status {
 	if text := m.progressProblem(); text != "" {
 		s.Problems = append(s.Problems, text)
 	}
+	if text := m.spaceProblem(); text != "" {
+		s.Problems = append(s.Problems, text)
+	}
 	for _, p := range m.peers {
 		v := contract.PeerStatus{ID: p.id, Rank: p.rank, Addr: m.Addr(p.id), Role: "unknown", Reachable: m.live(p), Incompatible: m.incompatiblePeer(p)}
 		if v.Reachable {

@@ -71,7 +71,7 @@ type table struct {
 	size     int                  // length of the last snapshot
 	estimate int                  // what tableBytes said when that snapshot ended
 	asked    uint64               // a member needs one that begins after this entry: see askForSnapshot
-	row      int                  // bytes of a lock or a waiter in the latest snapshots, 0 if they had none
+	row      rowLength
 
 	// Of the active node.
 	log     *replication.Log // nil: this node is not active
@@ -187,12 +187,13 @@ func (m *Member) apply(e *pb.Entry) error {
 	switch kind {
 	case entryBegin:
 		t.begun, t.before, t.size = t.at, t.bytes, 0
+		t.row.beginSnapshot()
 		if !t.complete {
 			t.clear()
 		}
 	case entryRows:
 		t.size += size
-		t.sampleRow(e)
+		t.row.add(e.GetData()[entryHeader:])
 	}
 	t.bytes += size
 	if kind == entryVersion {
@@ -208,6 +209,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	t.reported = max(t.reported, t.at)
 	if kind == entryEnd {
 		t.complete, t.snap = true, nil
+		t.row.endSnapshot()
 		t.estimate = m.tableBytes()
 		m.space.table = t.estimate
 		m.compact()

@@ -131,26 +131,12 @@ func (s *Sim) faultFull() {
 		return
 	}
 	full := pick(s, &p.admit.DiskFull, &p.admit.MemoryFull)
-	full.Store(true)
-	p.reportSpace()
-	s.after(s.between(200*time.Millisecond, 3*time.Second), func() {
-		full.Store(false)
-		p.reportSpace()
-	})
-}
-
-// reportSpace tells a member of quorum mode whether its disk is full.
-func (p *process) reportSpace() {
-	if p.quorum == nil {
+	if p.quorum != nil && full == &p.admit.DiskFull {
+		s.faultCrowdedVolumes()
 		return
 	}
-	p.deliver(func() {
-		free := 1 << 30
-		if p.admit.DiskFull.Load() {
-			free = 1 << 10
-		}
-		p.quorum.SetSpace(p.clock(), 1<<20, free)
-	})
+	full.Store(true)
+	s.after(s.between(200*time.Millisecond, 3*time.Second), func() { full.Store(false) })
 }
 
 // liftLimits lets the last acquires of a run all hold their keys at once.

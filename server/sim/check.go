@@ -728,6 +728,7 @@ func (s *Sim) monitor() {
 	s.checkService()
 	s.checkSickness()
 	if s.plan.quorum {
+		s.checkSpace()
 		return
 	}
 	s.checkStandstill()

@@ -25,6 +25,7 @@ type disk struct {
 	pending   []*diskWrite
 
 	files                *waltest.Disk
+	volume               volume
 	epochHangs, logHangs Time // a write that begins earlier ends only then
 	slowLog              Time // is added to each write of the log
 	backup               *waltest.Disk

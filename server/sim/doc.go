@@ -20,6 +20,7 @@
 //   - check.go, order.go, ages.go: what must hold all the time
 //   - admissioncheck.go: which requests must be refused, which must not, and whose each grant is
 //   - quorumcheck.go: what must hold in quorum mode, whatever fails
+//   - volumes.go: volumes of different sizes, what fills them, and when new locks must be refused
 //   - history.go: what must hold for the history and the audit log
 //   - value.go: clients that watch and finish, and what must hold for values and records
 //   - lifeline.go, renewal.go: clients that exit; soft breaks, and the max-hold of accounts

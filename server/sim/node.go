@@ -116,6 +116,9 @@ func (n *node) start() {
 		p.priority = cluster.New(cfg, p, p, p.clock())
 		p.member = introducing{p.priority, p}
 	}
+	if n.disk.volume.size > 0 {
+		p.measureRegularly()
+	}
 	p.passed()
 	p.tick()
 }
@@ -158,6 +161,8 @@ func (p *process) passed() {
 	p.noteVersion()
 	if p.priority != nil {
 		p.history.NoteSplit(p.Now(), p.priority.MayBeSplit())
+	} else {
+		p.admit.DiskFull.Store(p.quorum.MajorityLacksSpace())
 	}
 }
 

@@ -18,6 +18,11 @@ const (
 	hastyFounding mutant = "hasty-founding"
 	// A node whose disk is full takes new locks.
 	diskFullIgnored mutant = "disk-full-ignored"
+	// The active node looks only at its own volume, or refuses new locks for that one too.
+	ownVolumeOnly    mutant = "own-volume-only"
+	ownVolumeRefuses mutant = "own-volume-refuses"
+	// A volume counts for the majority although its node stores nothing.
+	absentVolumeCounts mutant = "absent-volume-counts"
 	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
 	returningOverQuota mutant = "returning-waiter-over-quota"
 	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
@@ -81,6 +86,9 @@ var scriptedFor = map[mutant]string{
 	donorGivenUp:      "TestSlowDonorTakesOver",
 	failbackUndamped:  "TestFirstNodeKeepsStalling",
 	takeoverUndamped:  "TestNeedlessTakeovers",
+
+	ownVolumeRefuses:   "TestActiveNodeWithAFullDiskRefusesNothing",
+	absentVolumeCounts: "TestVolumeThatStoresNothingDoesNotCount",
 }
 
 var patches = map[mutant]patch{
@@ -190,6 +198,21 @@ var patches = map[mutant]patch{
 		{"internal/admit/limits.go",
 			`|| n.DiskFull.Load()`,
 			`|| n.DiskFull.Load() && !mutated`},
+	}},
+	ownVolumeOnly: {"quorum", []edit{
+		{"quorum/diskspace.go",
+			`if m.majorityWith(ownPasses, storesAndPasses) {`,
+			`if m.majorityWith(ownPasses, storesAndPasses) || ownPasses && mutated {`},
+	}},
+	ownVolumeRefuses: {"quorum", []edit{
+		{"quorum/diskspace.go",
+			`ownPasses := passes(m.space.volume)`,
+			`ownPasses := passes(m.space.volume); if mutated && !ownPasses { return true }`},
+	}},
+	absentVolumeCounts: {"quorum", []edit{
+		{"quorum/diskspace.go",
+			`m.stores(p) && passes(`,
+			`(m.stores(p) || mutated) && passes(`},
 	}},
 	returningOverQuota: {"", []edit{
 		{"internal/admit/request.go",

@@ -134,7 +134,13 @@ func (p *process) writeLog(fails float64, write func() error) {
 		if p.quorum.Version() >= versions.LogOnDisk && !p.wal.WritesAhead() && !p.filesLost && !p.wal.Lost() {
 			p.n.must(p.wal.WriteAhead(writeAhead))
 		}
-		p.deliver(func() { p.quorum.Written(p.clock()) })
+		if p.overflows() {
+			return
+		}
+		p.deliver(func() {
+			p.quorum.Written(p.clock())
+			p.measureIfOutdated()
+		})
 	})
 }
 

@@ -19,7 +19,9 @@ type agreed struct {
 	votes map[uint64]vote // by identity: the last one that the member has sent
 	ended map[string]Time // by nonce or token: when it was cancelled or released
 
-	furthest contract.Engine // of the node that has applied the most, so it has the latest members
+	furthest  contract.Engine // of the node that has applied the most, so it has the latest members
+	unwellAt  Time            // see checkSpace
+	leakUntil Time            // no other leak begins before
 }
 
 type vote struct{ term, to uint64 }

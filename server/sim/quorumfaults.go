@@ -17,6 +17,7 @@ var quorumFaults = []fault{
 	{"backup", (*Sim).faultBackup},
 	{"lost-end", (*Sim).faultLostEnd},
 	{"lost-files", (*Sim).faultLostFiles},
+	{"leak", (*Sim).faultLeak},
 }
 
 // mishap may kill a process at a delicate moment, in a run that may have any fault.

@@ -137,8 +137,9 @@ func (n *node) setSpace(used, free int) { n.proc.quorum.SetSpace(n.proc.clock(),
 
 func TestRoleLeavesAFullDisk(t *testing.T) {
 	w := startCluster(t, 1, 3, majority)
-	w.nodes[0].setSpace(1<<20, 1000)
 	w.nodes[1].setSpace(1<<20, 1000)
+	w.run(moment)
+	w.nodes[0].setSpace(1<<20, 1000)
 	if w.run(3 * failureTimeout); w.serving() != w.nodes[2] {
 		t.Fatal("the node with room is not active")
 	}
@@ -147,11 +148,14 @@ func TestRoleLeavesAFullDisk(t *testing.T) {
 		t.Fatal("the role moves among full disks")
 	}
 	w.nodes[2].proc.member.Stop(w.nodes[2].proc.clock())
-	if w.run(5 * moment); w.serving() != w.nodes[0] {
+	w.run(5 * moment)
+	successor := w.serving()
+	if successor == nil || successor.id == 2 {
 		t.Fatal("a full disk does not take over from a node that stops")
 	}
-	w.nodes[1].setSpace(1<<20, 1<<30)
-	if w.run(3 * failureTimeout); w.serving() != w.nodes[1] {
+	other := w.nodes[1-successor.id]
+	other.setSpace(1<<20, 1<<30)
+	if w.run(3 * failureTimeout); w.serving() != other {
 		t.Error("the node that has room again is not active")
 	}
 }
@@ -200,14 +204,18 @@ func TestSnapshotWaitsUntilItFits(t *testing.T) {
 	}
 }
 
-// A standby that asks for a snapshot does not know the disk of the active node.
+// The standbys ask for a snapshot, and are too short of space to take the role.
 func TestAskedSnapshotMustFit(t *testing.T) {
 	w := startCluster(t, 1, 3, majority, noSnapshots)
 	w.hold(1000, 200)
 	n := w.serving()
+	w.nodes[1].setSpace(1<<20, 1000)
+	w.nodes[2].setSpace(1<<20, 1000)
+	w.run(moment)
 	before := n.proc.wal.Size()
 	n.setSpace(int(before), 20<<10)
-	w.nodes[1].setSpace(0, 1<<20)
+	w.nodes[1].setSpace(0, 512<<10)
+	w.nodes[2].setSpace(0, 512<<10)
 	for end := w.now + failureTimeout/2; w.step(end); {
 		if grown := n.proc.wal.Size() - before; grown > 20<<10 {
 			t.Fatalf("the log of the active node has grown by %d bytes, and 20 KiB were free", grown)

@@ -166,7 +166,7 @@ func (s *Sim) build() {
 	s.initChecks()
 	for i := range s.plan.nodes {
 		n := &node{s: s, id: i, wantUp: true, old: s.plan.upgrading, clockOffset: s.drawOffset(), failureTimeout: failureTimeout}
-		n.disk = disk{s: s, files: waltest.New()}
+		n.disk = disk{s: s, files: waltest.New(), volume: s.drawVolume()}
 		s.nodes = append(s.nodes, n)
 	}
 	if s.plan.patient {

@@ -69,7 +69,7 @@ func TestSimulationOfQuorum(t *testing.T) {
 		"sessions reset for lack of a majority", "grants undone whose answer was held", "tokens run out: next epoch wanted",
 		"shares checked in quorum mode", "acquires cancelled", "turns checked", "locks broken",
 		"values checked after a promotion or merge", "keeps of a record refused", "holders seen by a watcher",
-		"endings audited after a step-down",
+		"endings audited after a step-down", "refusals for lack of space checked",
 	)
 }
 
@@ -169,6 +169,7 @@ var focus = map[mutant]Options{
 	incompatibleAreGone: {Faults: []string{"incompatible"}},
 	endedReturns:        {Partitions: true},
 	diskFullIgnored:     {Faults: []string{"full"}, Mode: "priority"},
+	ownVolumeOnly:       {Faults: []string{"leak"}, Nodes: 3},
 	returningAtMaxHeld:  {Faults: []string{"stop", "client-reset"}, Mode: "priority"},
 	ownerLostAtUndo:     {Faults: []string{"client-reset", "hiccup", "slow-link"}, Mode: "sync"},
 	reloadDuringHandoff: {Faults: []string{"reload"}, Mode: "priority"},
@@ -204,6 +205,7 @@ var harm = map[mutant]string{
 	recordShortened: "which is a record",
 
 	diskFullIgnored:    "which it must refuse",
+	ownVolumeOnly:      "overflows its volume|although no majority has room",
 	returningOverQuota: "over-quota, and .* had a place already",
 	returningAtMaxHeld: "no-room, and .* had a place already",
 	ownerLostAtUndo:    lostOwner, ownerLostAtStepDown: lostOwner, ownerLostOnHold: lostOwner,

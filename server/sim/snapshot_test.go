@@ -20,13 +20,12 @@ func (w *world) hold(count, keyLength int) (all []*request) {
 	return all
 }
 
-// beginSnapshot lets the active node find its log too long.
+// beginSnapshot lets a node find its log too long. That is a standby if there is one: an active node would give up its role.
 func (w *world) beginSnapshot() {
-	n := w.serving()
+	active := w.serving()
+	n := w.nodes[(active.id+1)%len(w.nodes)]
 	n.setSpace(0, 1<<20)
-	if !n.status().Compacting {
-		w.t.Fatal("no snapshot begins")
-	}
+	w.until("a snapshot begins", func() bool { return active.status().Compacting })
 	n.setSpace(0, 1<<30)
 }
 

@@ -50,10 +50,23 @@ func New(cfg Config) *Node {
 	return n
 }
 
-// SetDiskFull sets DiskFull. Refusals say what fills the disk.
+// SetDiskFull sets DiskFull. Refusals say what fills this node's disk. The filler is empty if only other nodes lack space.
+// One goroutine may call it, and as often as it likes: only a change writes what each acquire reads.
 func (n *Node) SetDiskFull(full bool, filler string) {
-	n.diskFiller.Store(&filler)
-	n.DiskFull.Store(full)
+	if filler != n.filler() {
+		n.diskFiller.Store(new(filler))
+	}
+	if full != n.DiskFull.Load() {
+		n.DiskFull.Store(full)
+	}
+}
+
+func (n *Node) filler() string {
+	filler := n.diskFiller.Load()
+	if filler == nil {
+		return ""
+	}
+	return *filler
 }
 
 // AtMaxHeld reports whether MaxHeld locks are held.

@@ -2,8 +2,10 @@ package admit
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/locktable"
 )
 
@@ -113,4 +115,19 @@ func TestTheLastTenthOfMaxWatchersIsReserved(t *testing.T) {
 	}
 	g.want(99, "W k 0 0", "queue-full")
 	g.want(99, "W k", "not-held") // it need not wait
+}
+
+func TestRefusalSaysWhoseDiskIsFull(t *testing.T) {
+	n := New(Config{Shards: 1})
+	for filler, want := range map[string]string{"other files": "the disk of the active node", "": "the disks of the standbys"} {
+		n.SetDiskFull(true, filler)
+		got := n.Explain(nil, protocol.CodeNoRoom, 0)
+		if !strings.HasPrefix(got, want) {
+			t.Errorf("with the filler %q the text is %q", filler, got)
+		}
+		allocations := testing.AllocsPerRun(10, func() { n.SetDiskFull(true, filler) })
+		if allocations > 0 {
+			t.Errorf("a call that changes nothing allocates %v times", allocations)
+		}
+	}
 }

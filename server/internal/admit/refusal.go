@@ -52,12 +52,14 @@ func TagOf(answer uint64) uint64 { return answer & (1<<reasonShift - 1) }
 // that of the answer.
 func (n *Node) Explain(a *accounts.Account, code protocol.Code, tag uint64) string {
 	why := reason(tag >> reasonShift)
-	filler := n.diskFiller.Load()
+	filler := n.filler()
 	atLimitOfNode := code == protocol.CodeNoRoom || code == protocol.CodeQueueFull
 	concernsAccount := code == protocol.CodeForbidden || code == protocol.CodeOverQuota
 	switch {
-	case atLimitOfNode && n.DiskFull.Load() && filler != nil:
-		return "the disk of the active node is too full, as " + *filler + " fill it: see the problems in stile status"
+	case atLimitOfNode && n.DiskFull.Load() && filler != "":
+		return "the disk of the active node is too full, as " + filler + " fill it: see the problems in stile status"
+	case atLimitOfNode && n.DiskFull.Load():
+		return "the disks of the standbys are too full: see the problems in stile status"
 	case code == protocol.CodeNoRoom:
 		return "too many locks are held: see the problems in stile status"
 	case code == protocol.CodeNoActive && why == awaitsVersion:

@@ -50,13 +50,25 @@ func (d diskEvents) ReadEnded()           { d.loop.post(d.loop.quorum.ReadEnded)
 func (d diskEvents) FilesLost()           { d.loop.post(d.loop.quorum.FilesLost) }
 func (d diskEvents) Failed(reason string) { d.loop.fail(reason) }
 
-// Measured tells the member how much disk space the log has, and refuses new locks if that is too little.
+// Measured tells the member how much disk space the log has.
 func (d diskEvents) Measured(space raftlog.Space) {
 	l := d.loop
 	size := int(min(space.Log, math.MaxInt/2))
 	free := int(min(space.Free, math.MaxInt/2))
-	l.post(func(now time.Duration) {
-		l.quorum.SetSpace(now, size, free)
-		l.admission.SetDiskFull(l.quorum.ShortOfSpace(), space.Filler())
-	})
+	l.post(func(now time.Duration) { l.quorum.SetSpace(now, size, free) })
+}
+
+// passOnSpace has new locks refused while no majority has disk space for them.
+func (l *Loop) passOnSpace() {
+	if l.quorum == nil {
+		return
+	}
+	switch {
+	case !l.quorum.MajorityLacksSpace():
+		l.admission.SetDiskFull(false, "")
+	case l.quorum.ShortOfSpace():
+		l.admission.SetDiskFull(true, l.writer.Space().Filler())
+	default:
+		l.admission.SetDiskFull(true, "")
+	}
 }

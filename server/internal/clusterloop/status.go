@@ -31,7 +31,7 @@ func (l *Loop) problems(knownEpoch uint32) []string {
 		all = append(all, problem)
 	}
 	if l.writer != nil {
-		all = append(all, l.writer.Problems(l.admission.DiskFull.Load(), l.quorum.Fill())...)
+		all = append(all, l.writer.Problems(l.quorum.ShortOfSpace(), l.quorum.Fill())...)
 	}
 	return append(all, l.clockProblems(knownEpoch)...)
 }

@@ -34,7 +34,7 @@ func (s Space) problems(stateDir string, full bool, fill float64) []string {
 		s.Free>>20, stateDir, s.Log>>20, s.Filler(), s.Volume>>20)
 	switch {
 	case full:
-		return []string{"the disk is too full for new locks, so this node refuses them when it is active: " + sizes +
+		return []string{"the disk is too full for new locks, which are refused unless a majority of the nodes has space: " + sizes +
 			"; enlarge the volume, remove other files, or release locks"}
 	case fill > warnFill || s.Free < min(lowSpace, s.Volume/2):
 		return []string{"the disk is filling up: " + sizes + "; enlarge the volume before new locks are refused"}

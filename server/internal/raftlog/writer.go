@@ -169,8 +169,8 @@ func (w *Writer) syncMark(quit <-chan struct{}) {
 // AddWritesTo adds how long each write took, with its sync.
 func (w *Writer) AddWritesTo(counts *histogram.Counts) { w.took.AddTo(counts) }
 
-// Problems returns what operators should know of the disk. full says that the node refuses new locks for lack of
-// space, and fill how much the log has of what the disk is enough for.
+// Problems returns what operators should know of the disk. full says that the disk has no room for new
+// locks, and fill how much the log has of what the disk is enough for.
 func (w *Writer) Problems(full bool, fill float64) []string {
 	return append(w.repair.problems(), w.Space().problems(w.files.stateDir, full, fill)...)
 }

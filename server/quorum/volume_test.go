@@ -1,0 +1,53 @@
+package quorum
+
+import (
+	"encoding/binary"
+	"math"
+	"math/rand/v2"
+	"testing"
+)
+
+func TestSizesAreRoundedDown(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 10_000 {
+		size := random.IntN(math.MaxInt) >> random.IntN(64)
+		sent := volume{room: size, free: size / 3}
+		got := unpackVolume(sent.pack())
+		if got.room > size || got.room < size-size/128 || got.free > sent.free || got.free < sent.free-sent.free/128 {
+			t.Fatalf("%+v arrives as %+v", sent, got)
+		}
+	}
+}
+
+// Each release reads the seventh number of a heartbeat in this way.
+func TestVolumeLeavesTheEpochForOlderReleases(t *testing.T) {
+	const epoch, node = math.MaxUint32, 9
+	h := heartbeat{Epoch: epoch<<4 | node, Volume: volume{room: math.MaxInt, free: math.MaxInt}}
+	rest := h.append(nil)[2:]
+	var number uint64
+	for range 7 {
+		var length int
+		number, length = binary.Uvarint(rest)
+		rest = rest[length:]
+	}
+	if uint32(number>>4) != epoch || number&15 != node {
+		t.Errorf("the number is %x", number)
+	}
+}
+
+func FuzzHeartbeat(f *testing.F) {
+	f.Add((&heartbeat{ID: 17, Eligible: true, Epoch: 33, Volume: volume{room: 1 << 30, free: 1 << 20}, Peers: "a:1"}).append(nil))
+	f.Fuzz(func(t *testing.T, payload []byte) {
+		first, err := decodeHeartbeat(payload)
+		if err != nil {
+			return
+		}
+		if first.Volume.room < 0 || first.Volume.free < 0 {
+			t.Fatalf("the volume is %+v", first.Volume)
+		}
+		second, err := decodeHeartbeat(first.append(nil))
+		if err != nil || second != first {
+			t.Fatalf("%+v is read as %+v: %v", first, second, err)
+		}
+	})
+}

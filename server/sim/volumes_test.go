@@ -1,0 +1,201 @@
+package sim
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// onVolumes returns a cluster at rest whose nodes have volumes of these sizes.
+func onVolumes(t *testing.T, sizes ...int) *world {
+	w := newWorld(t, 1, len(sizes), majority, func(p *plan) { p.snapshotAfter, p.tail = 32<<20, 1<<20 })
+	for id, size := range sizes {
+		w.nodes[id].disk.volume.size = size
+	}
+	w.startAll()
+	w.calm()
+	return w
+}
+
+// take acquires a new key of a length. It returns nil if the cluster has no room for it.
+func (w *world) take(keyLength int) *request {
+	w.t.Helper()
+	key, nonce := fmt.Sprintf("%0*d", keyLength, len(w.requests)), fmt.Sprint("n", len(w.requests))
+	for {
+		w.until("a node serves", func() bool { return w.serving() != nil })
+		r := w.serving().ask(request{op: protocol.OpAcquire, key: key, nonce: nonce, wait: protocol.NoQueue, lease: time.Hour})
+		w.until("the acquire ends", func() bool { return r.answer != nil || !r.session.nodeOpen })
+		switch {
+		case r.answer == nil:
+		case r.answer.kind == protocol.OpAcquire:
+			return r
+		case r.answer.code == protocol.CodeNoRoom:
+			return nil
+		}
+	}
+}
+
+// leak takes locks until one is refused.
+func (w *world) leak(most, keyLength int) (held []*request) {
+	w.t.Helper()
+	for len(held) < most {
+		r := w.take(keyLength)
+		if r == nil {
+			break
+		}
+		held = append(held, r)
+	}
+	return held
+}
+
+// confirmAll renews or releases each lock.
+func (w *world) confirmAll(op protocol.Op, held []*request) {
+	w.t.Helper()
+	for _, r := range held {
+		a := w.persist(request{op: op, key: r.key, token: r.answer.token, lease: time.Hour})
+		if a.kind != op {
+			w.t.Fatalf("%c is answered with %c", op, a.kind)
+		}
+	}
+}
+
+// A leak ends at the room of the best majority, wherever the role is. An overflow of such a volume fails the run.
+func TestLeakOnDifferentVolumes(t *testing.T) {
+	const small, medium, large, row = 384 << 10, 1 << 20, 1 << 30, 280
+	for _, c := range []struct {
+		sizes []int
+		room  int
+	}{
+		{[]int{small}, small},
+		{[]int{small, large}, small},
+		{[]int{small, small, small}, small},
+		{[]int{small, small, large}, small},
+		{[]int{large, small, small}, small},
+		{[]int{small, medium, large}, medium},
+		{[]int{small, medium, medium, small, large}, medium},
+	} {
+		t.Run(fmt.Sprint(c.sizes), func(t *testing.T) {
+			w := onVolumes(t, c.sizes...)
+			fit := c.room / 8 / row
+			held := w.leak(3*fit, 250)
+			if len(held) < fit*9/10 || len(held) > fit*3/2 {
+				t.Fatalf("%d locks were granted, and %d fit", len(held), fit)
+			}
+			for before := w.counts["compactions"]; w.counts["compactions"] < before+2*len(c.sizes); {
+				w.confirmAll(protocol.OpKeep, held)
+			}
+			w.confirmAll(protocol.OpRelease, held)
+			w.run(rememberFinished + noticeWithin)
+			if w.take(250) == nil {
+				t.Error("new locks are still refused")
+			}
+		})
+	}
+}
+
+// The oldest locks are short, and come first in each snapshot.
+func TestLeakOfLongRowsAfterShortOnes(t *testing.T) {
+	const room = 2 << 20
+	w := onVolumes(t, room)
+	held := w.leak(1500, 5)
+	for range 8 {
+		w.confirmAll(protocol.OpKeep, held)
+	}
+	if w.counts["compactions"] == 0 {
+		t.Fatal("no snapshot has shown the short rows")
+	}
+	leaked := w.leak(room/250, 250)
+	if len(leaked) > room/4/250 {
+		t.Errorf("%d long locks were granted", len(leaked))
+	}
+	w.run(noticeWithin)
+	if w.take(250) != nil {
+		t.Error("the leak goes on")
+	}
+	for range 4 {
+		w.confirmAll(protocol.OpKeep, leaked)
+	}
+}
+
+func TestActiveNodeWithAFullDiskRefusesNothing(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	w.nodes[1].setSpace(0, 1<<30)
+	w.nodes[2].setSpace(0, 1<<30)
+	w.try("held")
+	w.nodes[0].setSpace(1<<20, 1000)
+	for end := w.now + heartbeat; w.now < end; {
+		if w.take(5) == nil {
+			t.Fatal("a lock is refused")
+		}
+	}
+	if w.serving() != w.nodes[1] {
+		t.Error("the role has not moved")
+	}
+}
+
+// Standbys that were never measured tell no volume, like those of an older release. Theirs may be as full as this one.
+func TestStandbysOfAnOlderRelease(t *testing.T) {
+	w := startCluster(t, 1, 3, majority)
+	w.try("held")
+	n := w.nodes[0]
+	n.setSpace(1<<20, 1000)
+	if !n.proc.quorum.MajorityLacksSpace() || !strings.Contains(n.problems(), "node 2 runs an older release") {
+		t.Errorf("the node counts on volumes that it does not know, or has these problems: %s", n.problems())
+	}
+	w.run(heartbeat)
+	if w.serving() != w.nodes[1] {
+		t.Error("the role has not moved")
+	}
+}
+
+// Changes would commit on the small volume alone, and fill it.
+func TestVolumeThatStoresNothingDoesNotCount(t *testing.T) {
+	for name, fail := range map[string]func(w *world){
+		"down":      func(w *world) { w.nodes[1].kill() },
+		"hung disk": func(w *world) { w.nodes[1].disk.logHangs = forever },
+		"no data":   func(w *world) { w.nodes[0].muteTo(1, true) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := startCluster(t, 1, 3, majority)
+			w.nodes[0].setSpace(0, 1<<30)
+			w.nodes[1].setSpace(0, 1<<30)
+			w.nodes[2].setSpace(1<<20, 1000)
+			w.run(heartbeat)
+			if w.take(5) == nil || w.nodes[0].problems() != "" {
+				t.Fatalf("a majority has room, and a lock is refused or there are problems: %s", w.nodes[0].problems())
+			}
+			fail(w)
+			w.run(4 * failureTimeout)
+			if w.take(5) != nil {
+				t.Error("a lock is granted")
+			}
+			got := w.nodes[0].problems()
+			if !strings.Contains(got, "node 1 counts for no majority; node 2 is short of space") {
+				t.Errorf("the problems are: %s", got)
+			}
+		})
+	}
+}
+
+// Other programs have filled the volumes of both standbys. A snapshot would end them.
+func TestSnapshotMustFitAMajority(t *testing.T) {
+	w := startCluster(t, 1, 3, majority, noSnapshots)
+	w.hold(1000, 200)
+	for _, n := range w.nodes[1:] {
+		n.setSpace(int(n.proc.wal.Size()), 20<<10)
+	}
+	w.run(moment)
+	w.nodes[0].setSpace(0, 1<<20)
+	w.run(time.Second)
+	if w.counts["compactions"] > 0 {
+		t.Fatal("a snapshot was written")
+	}
+	w.nodes[2].setSpace(0, 1<<30)
+	w.run(time.Second)
+	if w.counts["compactions"] == 0 {
+		t.Error("no snapshot was written")
+	}
+}
