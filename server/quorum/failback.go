@@ -70,6 +70,8 @@ func (m *Member) behind(p *peer) bool { return m.lateness(p) > maxLateness+m.wri
 // failbackDelay is for how long the peer must be ready to get the role unasked. It is negative if the peer never does.
 func (m *Member) failbackDelay(p *peer) time.Duration {
 	switch {
+	case !m.members.isVoter(p.said.ID):
+		return -1 // it gets no changes or no vote, so its pace says nothing about its disk
 	case m.saysShort(p):
 		return -1 // it would pass the role on, so the role would never rest
 	case m.ShortOfSpace():

@@ -95,17 +95,24 @@ func TestRestoredDisk(t *testing.T) {
 
 // The log of a member that was replaced looks like that of another cluster, so only an operator discards it.
 func TestReplacedMember(t *testing.T) {
-	w := startCluster(t, 1, 3, majority)
-	n := w.nodes[2]
-	old := n.disk.files.Clone()
-	w.replaceDisk(n.id)
-	w.recover()
-	n.kill()
-	n.disk.files, n.disk.damaged = old, true
-	n.start()
-	w.run(5 * time.Second)
-	if p := w.serving().status().Peers[1]; p.Replicating || !strings.Contains(p.Problem, "--discard-log") {
-		t.Errorf("the active node says of it: %+v", p)
+	for id, place := range map[int]int{0: 0, 2: 1} {
+		w := startCluster(t, 1, 3, majority)
+		n := w.nodes[id]
+		old := n.disk.files.Clone()
+		w.replaceDisk(n.id)
+		w.recover()
+		n.kill()
+		n.disk.files, n.disk.damaged = old, true
+		n.start()
+		w.try("held")
+		w.run(10 * time.Second)
+		status := w.serving().status()
+		if p := status.Peers[place]; p.Replicating || !strings.Contains(p.Problem, "--discard-log") {
+			t.Errorf("the active node says of it: %+v", p)
+		}
+		if len(status.Problems) > 0 {
+			t.Errorf("the active node blames something else too: %q", status.Problems)
+		}
 	}
 }
 
