@@ -9,6 +9,9 @@ import (
 
 // Clients wait during a handoff, and for half a second if it fails. So the active node gives up its role unasked
 // only to a standby that keeps up, and ever more rarely to one that has failed to take it (quorum.md 1).
+//
+// These rules decide only when a handoff begins, so a wrong measurement costs time and never a lock. The handoff is an
+// election of Raft, in which a majority votes only for a log that has every committed change.
 
 const (
 	// maxLateness is how long after the commit a successor may confirm a change. The time of this node's own write is added.
@@ -43,7 +46,8 @@ type failback struct {
 	lost contract.Backoff
 }
 
-// measurePace takes what the peer has confirmed by now.
+// measurePace takes what the peer has confirmed by now. It counts from the commit and not from the proposal, so a
+// cluster whose disks are all slow still has its failback.
 func (m *Member) measurePace(p *peer) {
 	pace := &p.failback.pace
 	if pace.since == 0 && m.engine.commit > pace.entry {
@@ -120,7 +124,8 @@ func (m *Member) awaitsFailback() bool {
 	return false
 }
 
-// failbackDue reports whether the peer is to get the role now.
+// failbackDue reports whether the peer is to get the role now. Only the end of the delay demands a steady pace: else a
+// long delay would need a disk without any hiccup, and the role would never return.
 func (m *Member) failbackDue(p *peer) bool {
 	f := &p.failback
 	delay := m.failbackDelay(p)
@@ -129,7 +134,8 @@ func (m *Member) failbackDue(p *peer) bool {
 	return ready && keepsUp && m.now >= f.tryAfter
 }
 
-// postponeFailback puts off the next attempt, unless the peer becomes active.
+// postponeFailback puts off the next attempt, unless the peer becomes active. It is called when an attempt begins, so
+// the pause follows every kind of failure, and clients are served between two attempts.
 func (m *Member) postponeFailback(p *peer) {
 	f := &p.failback
 	pause := min(m.cfg.FailureTimeout<<min(f.tries, 16), max(maxFailbackPause, m.cfg.FailureTimeout))

@@ -4,6 +4,9 @@ import "github.com/stile-lock/stile/server/internal/versions"
 
 // The disk has one period of the log and the next snapshot, and a period has changes and a snapshot. Each node
 // sizes the periods by the room on its own disk (quorum.md 6).
+//
+// The length of a period is never a matter of safety: a node removes its old files only when a complete snapshot is
+// committed and on its own disk. A period is at least twice its snapshot, so that each snapshot frees some space.
 
 // minPeriod keeps a full disk from causing one snapshot after the other.
 const minPeriod = 64 << 10
