@@ -78,6 +78,7 @@ var faults = map[string]fault{
 	"hung-disk":              {cause: (*run).hungDisk, needs: layout.hasFaultyLog, long: true},
 	"failing-disk":           {cause: (*run).failingDisk, needs: layout.hasFaultyLog, long: true},
 	"nearly-full-disk":       {cause: (*run).nearlyFullDisk, needs: layout.hasLongLog, long: true},
+	"leak":                   {cause: (*run).leak, needs: layout.hasDifferentDisks, long: true},
 	"full-disk":              {cause: (*run).fullDisk, needs: layout.hasFaultyLog, long: true},
 	"damaged-log":            {cause: (*run).damagedLog, needs: layout.hasQuorum, long: true},
 	"removed-log":            {cause: (*run).removedLog, needs: layout.hasQuorum, long: true},

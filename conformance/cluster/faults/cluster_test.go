@@ -93,7 +93,7 @@ func newCluster(t *testing.T, p plan, accounts []string) *cluster {
 		hosts[name] = netip.MustParseAddr(nodeIP(n.ID))
 		n.Advertise = net.JoinHostPort(name, port(n))
 		c.write(t, fmt.Sprintf("node%d.resolv.conf", n.ID), resolverSettings(n.ID))
-		d, err := disk.Mount(p.Disk, n.StateDir(), p.diskSize())
+		d, err := disk.Mount(p.Disk, n.StateDir(), p.diskSizeOf(n.ID))
 		ok(t, err)
 		c.disks[n.ID] = d
 		t.Cleanup(func() { ok(t, d.Unmount()) })

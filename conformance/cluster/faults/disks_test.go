@@ -5,9 +5,11 @@ package faults
 import (
 	"errors"
 	"path/filepath"
+	"slices"
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/cluster/faults/internal/callers"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/disk"
 	"github.com/stile-lock/stile/conformance/cluster/faults/internal/judge"
 )
@@ -78,13 +80,42 @@ func (r *run) fillDisks(ids []int, except int) {
 	began := time.Now()
 	r.withDisks(ids, func(d disk.Faulty) { d.Fill(except) }, func() { time.Sleep(outlasting) })
 	time.Sleep(2 * failureTimeout) // a node measures the space once a second
-	r.happened(judge.FullDisk, began)
+	r.happened(judge.FullDisk, began, ids...)
 	for _, id := range ids {
 		if r.endedSaying(id, "no space left on device") {
 			r.crashed(began, []int{id})
 			r.start(id)
 		}
 	}
+}
+
+// leak takes locks until the small disks have no room for more. Their nodes are the majority, so all must go on
+// running, also when the node with a large disk has got the role.
+func (r *run) leak() {
+	r.losesMajority = true // no new lock is granted meanwhile
+	began := time.Now()
+	small := slices.DeleteFunc(r.ids(), func(id int) bool { return r.diskSizeOf(id) > r.diskSize() })
+	defer r.happened(judge.FullDisk, began, small...)
+
+	fit := r.diskSize() / 8 / callers.LeakRow
+	leak := callers.NewLeak(r.target)
+	mustSucceed := func(err error) {
+		r.checkRunning(r.ids()...)
+		if err != nil {
+			r.giveUp(judge.NoProgress, "during a leak: %v", err)
+		}
+	}
+	for range 4 {
+		held, err := leak.Fill(r.t.Context(), 3*fit)
+		r.note("  %d locks are leaked, and about %d fit", held, fit)
+		mustSucceed(err)
+		if held >= 3*fit || held < fit/4 {
+			r.giveUp(judge.WrongRoom, "%d locks were granted, and about %d fit", held, fit)
+		}
+		mustSucceed(leak.Renew(r.t.Context()))
+	}
+	mustSucceed(leak.Release(r.t.Context()))
+	time.Sleep(2 * failureTimeout) // a node measures the space once a second
 }
 
 // endedSaying reports whether a node has ended for a reason that the fault explains. The node can then be started again.

@@ -58,7 +58,15 @@ const (
 	largeDisk = 96 << 20
 )
 
-// diskSize is the free space of an empty disk.
+// diskSizeOf gives the last minority of the nodes larger disks, as when an operator has begun to enlarge them.
+func (l layout) diskSizeOf(id int) int {
+	if l.hasDifferentDisks() && id > l.Nodes/2+1 {
+		return largeDisk
+	}
+	return l.diskSize()
+}
+
+// diskSize is the free space of a majority's empty disks.
 func (l layout) diskSize() int {
 	if l.LongLog {
 		return largeDisk
@@ -77,5 +85,7 @@ func (l layout) forwards() bool { return l.OneAddress }
 func (l layout) forwardsLifelines() bool { return l.OneAddress && l.NoRelays }
 
 func (l layout) hasFaultyLog() bool { return l.hasQuorum() && l.Disk == disk.Model }
+
+func (l layout) hasDifferentDisks() bool { return l.hasFaultyLog() && !l.LongLog }
 
 func (l layout) hasLongLog() bool { return l.LongLog }

@@ -51,6 +51,7 @@ const (
 	SlowRefusal     Rule = "a node that is not ready is slow to refuse a request"
 	PortsOccupied   Rule = "ended connections occupy a standby's ports"
 	NoSpace         Rule = "a lock is refused for lack of space"
+	WrongRoom       Rule = "a leak is stopped long before or after a majority's disks are full"
 	NotReported     Rule = "no node's problems name a node that fails again and again"
 	NoProgress      Rule = "the cluster or a caller does not recover"
 	NodeFailed      Rule = "a node ends, crashes or floods its log"
@@ -115,8 +116,25 @@ func (c *checker) causeOfReported(f Finding) Cause {
 	case OwnLockInTheWay, NewKeySpent, NewKeyRefused, BrokenRenewed:
 		// The caller has made the change and got the answer within the time of the finding.
 		return c.causeOfLoss(change{Span: f.span()}, f.span())
+	case NoSpace:
+		return c.causeOfNoSpace(f.span())
 	}
 	return c.causeAmong(c.excusesOfReported(f.Rule), f.span())
+}
+
+// causeOfNoSpace allows a refusal only if no majority had room. On a stalled machine, a node with room may seem to be away.
+func (c *checker) causeOfNoSpace(s Span) Cause {
+	for _, w := range c.windowsOf(FullDisk) {
+		leavesMajority := c.Nodes-len(w.Nodes) > c.Nodes/2
+		switch {
+		case !w.span().overlaps(s):
+		case !leavesMajority:
+			return "no majority had disk space"
+		case c.happened(Stall, s.From, s.To):
+			return eventCauses[Stall]
+		}
+	}
+	return ""
 }
 
 func (c *checker) excusesOfReported(rule Rule) Event {
@@ -131,8 +149,6 @@ func (c *checker) excusesOfReported(rule Rule) Event {
 		return Stall | Overload | RoleChange
 	case NotReported:
 		return Stall | Overload
-	case NoSpace:
-		return FullDisk
 	}
 	return 0
 }

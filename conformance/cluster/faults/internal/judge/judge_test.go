@@ -115,6 +115,10 @@ func with(changes ...func(story)) func(story) {
 // throughout adds an event that lasts for the whole story.
 func throughout(event Event) func(story) { return func(s story) { s.event(event, 0, 100) } }
 
+func fullDisks(nodes ...int) func(story) {
+	return func(s story) { s.event(FullDisk, 0, 100, nodes...) }
+}
+
 func reports(rule Rule) func(story) {
 	return func(s story) { s.Report(rule, "", origin, "node 1") }
 }
@@ -249,7 +253,9 @@ var cases = []storyCase{
 	{"a node refuses slowly", Quorum, reports(SlowRefusal), SlowRefusal},
 	{"ports stay occupied", Quorum, with(throughout(^0), reports(PortsOccupied)), PortsOccupied},
 	{"no space on a disk that has space", Quorum, reports(NoSpace), NoSpace},
-	{"no space on a full disk", Quorum, with(throughout(FullDisk), reports(NoSpace)), ""},
+	{"no space on one full disk", Quorum, with(fullDisks(1), reports(NoSpace)), NoSpace},
+	{"no space on one full disk of a stalled machine", Quorum, with(fullDisks(1), throughout(Stall), reports(NoSpace)), ""},
+	{"no space on a majority's full disks", Quorum, with(fullDisks(1, 2), reports(NoSpace)), ""},
 	{"a node is ready alone", Async, func(s story) { s.Report(ReadyAlone, "", origin, "node 1") }, ReadyAlone},
 	{"a node is ready alone on a busy machine", Async, with(throughout(Stall), func(s story) { s.Report(ReadyAlone, "", origin, "node 1") }), ""},
 }

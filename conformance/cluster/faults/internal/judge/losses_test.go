@@ -213,7 +213,7 @@ func TestSplitBrain(t *testing.T) {
 
 func TestOtherCauses(t *testing.T) {
 	runLossCases(t, []lossCase{
-		{"a full disk", Quorum, with(throughout(FullDisk|Pause), reports(NoSpace)), NoSpace, "a disk was full"},
+		{"full disks", Quorum, with(fullDisks(2, 3), throughout(Pause), reports(NoSpace)), NoSpace, "no majority had disk space"},
 		{"a second ending", Async, with(endedAgain, happens(Unreplicated, 12.2, 1)), TwoEndings, EndingUnreplicated},
 		{"a new key is refused in a split", Async, with(active(1, -9, 0), active(2, -5, 1000), reports(NewKeyRefused)), NewKeyRefused, AnsweredBeforeMerge},
 		{"a new key is refused on a stalled machine", Async, with(throughout(Stall), reports(NewKeyRefused)), NewKeyRefused, ""},

@@ -25,7 +25,7 @@ const (
 	Quiet                             // all callers pause, except the one that measures standstills
 	SlowLink                          // the links of the window's node are slow, or lose packets
 	HungDisk                          // a node's syncs don't return
-	FullDisk                          // a node's disk has little or no free space
+	FullDisk                          // the disks of the window's nodes have no room for new locks
 	Overload                          // many programs have waited for each CPU
 )
 
@@ -37,7 +37,6 @@ var eventCauses = map[Event]Cause{
 	Pause:      "a node was paused",
 	Stall:      "the machine stalled",
 	RoleChange: "the active node changed",
-	FullDisk:   "a disk was full",
 	Overload:   "the machine was overloaded",
 }
 
