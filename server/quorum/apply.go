@@ -39,11 +39,26 @@ func (m *Member) applyRecords(e *pb.Entry) error {
 			c := &rec.Change
 			backdate(c, age)
 			c.Reported, c.Own = e.GetIndex() <= t.reported, e.GetTerm() == t.doubtedTerm
-			t.changes.all = append(t.changes.all, *c)
+			t.addChange(c, kindOf(e), now)
 		}
+	}
+	if kindOf(e) == entryRows {
+		t.recent.endPart()
 	}
 	t.changes.applyTo(t.to, now)
 	return nil
+}
+
+// addChange adds a change or a row to those of the entry. Only a table that is being restored gets rows.
+func (t *table) addChange(c *locktable.Change, entryKind byte, now locktable.Time) {
+	if entryKind == entryRows {
+		t.changes.all = t.recent.appendRow(t.changes.all, c, now)
+		return
+	}
+	if !t.complete {
+		t.recent.note(c, now)
+	}
+	t.changes.all = append(t.changes.all, *c)
 }
 
 // applyTo gives each shard all its changes at once. Only the order within a shard matters.

@@ -46,6 +46,7 @@
 //   - snapshot.go, room.go: snapshots of the table within the log; how often the room on the disk needs one
 //   - diskspace.go: when the cluster has no room for new locks
 //   - volume.go, tablesize.go: when a volume is short of space; how much of it the table needs
+//   - overtaken.go: rows that an earlier release has written behind later changes
 //   - tail.go, readback.go, enginelog.go: the part of the log that is in memory, and how the rest is read
 //
 // Like cluster it is pure: it does no I/O, reads no clock and starts no goroutine.

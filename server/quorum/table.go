@@ -72,6 +72,7 @@ type table struct {
 	estimate int                  // what tableBytes said when that snapshot ended
 	asked    uint64               // a member needs one that begins after this entry: see askForSnapshot
 	row      rowLength
+	recent   recentChanges // while the table is not complete
 
 	// Of the active node.
 	log     *replication.Log // nil: this node is not active
@@ -126,6 +127,7 @@ func (m *Member) restart() {
 
 // clear empties the table.
 func (t *table) clear() {
+	t.recent = recentChanges{}
 	now := t.to.Now()
 	for i := range t.to.Shards() {
 		fresh := t.to.NewShard(i)
@@ -210,6 +212,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	if kind == entryEnd {
 		t.complete, t.snap = true, nil
 		t.row.endSnapshot()
+		t.recent = recentChanges{}
 		t.estimate = m.tableBytes()
 		m.space.table = t.estimate
 		m.compact()
