@@ -2,6 +2,7 @@ package quorum
 
 import (
 	"encoding/binary"
+	"log/slog"
 	"math"
 
 	pb "go.etcd.io/raft/v3/raftpb"
@@ -58,15 +59,20 @@ func (m *Member) propose() {
 }
 
 // proposed learns the index of the entries that this node has proposed.
-func (t *table) proposed(term uint64, entries []*pb.Entry) {
+func (m *Member) proposed(entries []*pb.Entry) {
+	t := &m.table
 	if !t.serves() {
 		return
 	}
 	for _, e := range entries {
-		if e.GetTerm() != term {
+		if e.GetTerm() != m.engine.term {
 			continue
 		}
 		t.last = e.GetIndex()
+		if kindOf(e) == entryEnd {
+			m.log(slog.LevelDebug, "snapshot written",
+				slog.Uint64("index", t.last), slog.Uint64("term", e.GetTerm()), slog.Uint64("position", t.pending[0]))
+		}
 		if kindOf(e) != 0 {
 			t.sent = append(t.sent, sent{t.last, t.pending[0]})
 			t.pending = t.pending[1:]

@@ -332,7 +332,7 @@ func (m *Member) ready(rd raft.Ready) {
 	if rd.SoftState != nil {
 		m.changed(*rd.SoftState)
 	}
-	m.table.proposed(m.engine.term, rd.Entries)
+	m.proposed(rd.Entries)
 	for _, msg := range rd.Messages {
 		m.route(msg)
 	}

@@ -1,6 +1,7 @@
 package quorum
 
 import (
+	"log/slog"
 	"math"
 	"slices"
 	"time"
@@ -125,10 +126,15 @@ func (m *Member) dueSnapshot() *snapshot {
 	if continues {
 		s.begun, s.earlier = true, map[row]struct{}{}
 		s.read, s.readTo = t.begins.GetIndex(), t.at
-		t.versionDue = t.version >= versions.Agreed // the earlier term may have ended before that entry
+		t.repeatVersion() // the earlier term may have ended between the first entry and that of the version
 	}
+	m.log(slog.LevelDebug, "writing a snapshot", slog.Bool("continued", continues))
 	return s
 }
+
+// repeatVersion has the cluster version proposed next. Each snapshot needs that entry, because the entry that has
+// raised the version is removed with the log before the snapshot.
+func (t *table) repeatVersion() { t.versionDue = t.version >= versions.Agreed }
 
 // nextRows returns the snapshot if it has something to propose now.
 func (m *Member) nextRows() *snapshot {
@@ -208,7 +214,8 @@ func (m *Member) takeRows(s *snapshot) (kind byte) {
 	t := &m.table
 	switch {
 	case !s.begun:
-		s.begun, t.versionDue = true, t.version >= versions.Agreed
+		s.begun = true
+		t.repeatVersion()
 		// Rows don't have the epoch.
 		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epochs.known})
 		return entryBegin

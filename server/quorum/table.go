@@ -210,6 +210,9 @@ func (m *Member) apply(e *pb.Entry) error {
 	}
 	t.reported = max(t.reported, t.at)
 	if kind == entryEnd {
+		if !t.complete {
+			m.log(slog.LevelDebug, "lock table restored from a snapshot", slog.Uint64("index", t.at), slog.Uint64("term", t.term))
+		}
 		t.complete, t.snap = true, nil
 		t.row.endSnapshot()
 		t.recent = recentChanges{}
