@@ -40,6 +40,10 @@ type checks struct {
 	agreed   agreed
 	owners   map[string]string // by nonce, as in a digest; "": standbys may not know it
 
+	originals  map[entryID]original // by the last entry of their snapshot
+	spentSince map[[16]byte]Time    // see noteSpent
+	rows       []locktable.Change   // a buffer
+
 	disturbed []disturbance
 	cuts      []int // open ones, by from*nodes+to
 
@@ -83,6 +87,8 @@ type disturbance struct {
 }
 
 func (s *Sim) initChecks() {
+	s.originals = make(map[entryID]original)
+	s.spentSince = make(map[[16]byte]Time)
 	s.tokens = make(map[uint64]int)
 	s.resources = make(map[string]uint64)
 	s.adopted = make(map[string]Time)

@@ -386,6 +386,12 @@ func (p *process) Log(level slog.Level, text string, attrs []slog.Attr) {
 		}
 	case "log replaced by that of the active node":
 		p.logReplaced = p.term != nil
+	case "writing a snapshot":
+		p.beginsSnapshot(attrs[0].Value.Bool())
+	case "snapshot written":
+		p.endsSnapshot(attrs)
+	case "lock table restored from a snapshot":
+		p.checkRestored(attrs)
 	case "discarded an outdated log":
 		p.s.checkDamaged(p.n, "discards")
 	case "joining again with an empty log":

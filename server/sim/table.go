@@ -48,6 +48,7 @@ type table struct {
 	apart     bool      // it handed off its role, and no node has taken it yet
 	view      queueView // for the checks
 	copies    copies
+	writer    snapshotWriter
 
 	mergeBegan   Time
 	failedMerges int
@@ -343,6 +344,9 @@ func (sh *shard) Settle() {
 		}
 		if p.log != nil && len(changes) > 0 && p.priority != nil && !p.s.plan.scripted {
 			p.s.checkTable(p)
+		}
+		if len(changes) > 0 {
+			p.noteImage()
 		}
 		last := len(sh.undo) - 1
 		if last < 0 {
