@@ -66,6 +66,14 @@ const (
 	failbackUndamped mutant = "failback-undamped"
 	// A node that loses packets takes over each time.
 	takeoverUndamped mutant = "takeover-undamped"
+	// A node continues a snapshot whose rows were in files that it has lost, before or after it took over.
+	continuesLostRows mutant = "continues-lost-rows"
+	awaitsLostRows    mutant = "awaits-lost-rows"
+	// A node that continues a snapshot does not write the cluster version again.
+	versionNotRepeated mutant = "version-not-repeated"
+	// It takes all rows of a grant for one row, or the rows of all waiters.
+	rowKindIgnored   mutant = "row-kind-ignored"
+	waitersAreOneRow mutant = "waiters-are-one-row"
 )
 
 // A patch plants a bug in the node.
@@ -89,6 +97,11 @@ var scriptedFor = map[mutant]string{
 
 	ownVolumeRefuses:   "TestActiveNodeWithAFullDiskRefusesNothing",
 	absentVolumeCounts: "TestVolumeThatStoresNothingDoesNotCount",
+
+	continuesLostRows:  "TestSnapshotWithRowsInLostFiles",
+	awaitsLostRows:     "TestSnapshotWithRowsInLostFiles",
+	versionNotRepeated: "TestContinuedSnapshotIsWhole",
+	rowKindIgnored:     "TestContinuedSnapshotIsWhole",
 }
 
 var patches = map[mutant]patch{
@@ -193,6 +206,31 @@ var patches = map[mutant]patch{
 		{"quorum/founding.go",
 			`if !m.live(p) || !p.said.Empty`,
 			`if mutated && !m.live(p) && m.now-m.startedAt >= m.cfg.StartupTimeout { continue }; if !m.live(p) || !p.said.Empty`},
+	}},
+	continuesLostRows: {"quorum", []edit{
+		{"quorum/snapshot.go",
+			`t.open && !m.awaitsSnapshot()`,
+			`t.open && (!m.awaitsSnapshot() || mutated)`},
+	}},
+	awaitsLostRows: {"quorum", []edit{
+		{"quorum/snapshot.go",
+			`if s == nil || earlierRowsLost {`,
+			`if s == nil || earlierRowsLost && !mutated {`},
+	}},
+	versionNotRepeated: {"quorum", []edit{
+		{"quorum/snapshot.go",
+			`t.repeatVersion() // the earlier`,
+			`if !mutated { t.repeatVersion() } // the earlier`},
+	}},
+	rowKindIgnored: {"quorum", []edit{
+		{"quorum/snapshot.go",
+			`f(row{rec.Change.Kind, rec.Change.Subject()},`,
+			`kind := rec.Change.Kind; if mutated { kind = 0 }; f(row{kind, rec.Change.Subject()},`},
+	}},
+	waitersAreOneRow: {"quorum", []edit{
+		{"locktable/change.go",
+			`return encodeFingerprint(fingerprintOf(c.Key, &c.Nonce))`,
+			`if mutated { return [16]byte{} }; return encodeFingerprint(fingerprintOf(c.Key, &c.Nonce))`},
 	}},
 	diskFullIgnored: {"", []edit{
 		{"internal/admit/limits.go",

@@ -70,6 +70,8 @@ func TestSimulationOfQuorum(t *testing.T) {
 		"shares checked in quorum mode", "acquires cancelled", "turns checked", "locks broken",
 		"values checked after a promotion or merge", "keeps of a record refused", "holders seen by a watcher",
 		"endings audited after a step-down", "refusals for lack of space checked",
+		"restored tables compared, of a continued snapshot with waiters", "restored tables compared, of a continued snapshot with shares",
+		"restored tables compared, of a continued snapshot with records", "restored tables compared, of a continued snapshot with owners",
 	)
 }
 
@@ -218,6 +220,7 @@ var harm = map[mutant]string{
 	untieNotReplicated:  "is not that of its active",
 	softBrokenIsRenewed: "after a soft break",
 	maxHoldIgnored:      "beyond max-hold",
+	waitersAreOneRow:    "has restored another table",
 
 	partialOffer: droppedCopy, standbyNotMerged: droppedCopy,
 	silenceForgotten: "no node has served",
