@@ -1,6 +1,7 @@
 package cluster
 
 import (
+	"archive/zip"
 	"encoding/hex"
 	"encoding/json"
 	"fmt"
@@ -105,7 +106,7 @@ func (c *cluster) table() map[string]string {
 			Waiting int
 		}
 	}
-	_, body := get(c.t, c.Node(1), "/keys")
+	_, body := get(c.t, c.Node(1), "/keys?limit=10000")
 	ok(c.t, json.Unmarshal(body, &listing))
 	table := map[string]string{}
 	for _, k := range listing.Keys {
@@ -223,6 +224,43 @@ func TestUpgradeStored(t *testing.T) {
 				wantMarks(t, dial, s.first+brokenOffset)
 			}
 		})
+	}
+}
+
+// In this log, changes have overtaken rows of the snapshot. The node must have the table that the writer had.
+func TestUpgradeOvertakenRows(t *testing.T) {
+	t.Parallel()
+	archive, err := zip.OpenReader("testdata/stored/3ac54846-overtaken.zip")
+	ok(t, err)
+	defer func() { ok(t, archive.Close()) }()
+	written, err := fs.ReadFile(archive, "table.json")
+	ok(t, err)
+	var want map[string]string
+	ok(t, json.Unmarshal(written, &want))
+	state, err := fs.Sub(archive, "state")
+	ok(t, err)
+
+	c := withoutPeers(t, stiled, "--replication=quorum", "--max-lease=8760h", "--reattach-grace=1h")
+	ok(t, os.CopyFS(c.Node(1).StateDir(), state))
+	ok(t, c.StartAll())
+	c.settled(1)
+	if diff := cmp.Diff(want, c.table()); diff != "" {
+		t.Errorf("the table (-want +got):\n%s", diff)
+	}
+
+	// A renewal or a finish has made each lease of an hour a year long.
+	var listing struct {
+		Keys []struct {
+			Key   string
+			Until time.Time
+		}
+	}
+	_, body := get(t, c.Node(1), "/keys?limit=10000")
+	ok(t, json.Unmarshal(body, &listing))
+	for _, k := range listing.Keys {
+		if left := time.Until(k.Until); left < 364*24*time.Hour {
+			t.Errorf("the lease of %.20s… ends in %v", k.Key, left)
+		}
 	}
 }
 
