@@ -17,7 +17,9 @@ type entryChanges struct {
 	byShard [][]*locktable.Change
 }
 
-// applyRecords gives the records of a committed entry to the table.
+// applyRecords gives the records of a committed entry to the table. A table that is being restored also gets the
+// changes between the rows. It ignores a change of a grant that it lacks, and that loses nothing: the grant has ended,
+// or its row is still to come. See overtaken.go for a row that is older than the change.
 func (m *Member) applyRecords(e *pb.Entry) error {
 	t := &m.table
 	if kindOf(e) > entryEnd {
@@ -61,7 +63,8 @@ func (t *table) addChange(c *locktable.Change, entryKind byte, now locktable.Tim
 	t.changes.all = append(t.changes.all, *c)
 }
 
-// applyTo gives each shard all its changes at once. Only the order within a shard matters.
+// applyTo gives each shard all its changes at once. Only the order within a shard matters, because all changes of a
+// key go to one shard. The highest token has no key, and any shard may keep it.
 func (ec *entryChanges) applyTo(to Table, now locktable.Time) {
 	if ec.byShard == nil {
 		ec.byShard = make([][]*locktable.Change, to.Shards())

@@ -26,7 +26,9 @@ const whatADiscardCosts = "after stiled --discard-log the other nodes send this 
 func (d *disk) repairs() bool { return d.rewrite || d.rewriting }
 
 // awaitsSnapshot reports whether the log is to be written again, and some of it was only in the lost files. A
-// snapshot that begins after disk.rewriteAt makes that part needless. Meanwhile nothing leaves the tail.
+// snapshot that begins after disk.rewriteAt makes that part needless. Meanwhile nothing leaves the tail, so all of that
+// snapshot is in memory when it ends. A log that was written again any earlier would have a gap, and the node could not
+// restore its table from it.
 func (m *Member) awaitsSnapshot() bool { return m.disk.rewrite && !m.storage.older.empty() }
 
 // askForSnapshot asks for one that replaces lost files, or that frees a disk with less room than that of the active
@@ -47,7 +49,9 @@ func (m *Member) askForSnapshot() {
 	}
 }
 
-// askedForSnapshot takes such a message.
+// askedForSnapshot takes such a message. A repeated or late one causes no further snapshot, because the log then begins
+// after its index. An index beyond the committed entries is ignored, or else one snapshot would follow the other until
+// the log reaches that index.
 func (m *Member) askedForSnapshot(payload []byte) error {
 	index, n := binary.Uvarint(payload[1:])
 	if n <= 0 {

@@ -13,8 +13,17 @@ import (
 	"github.com/stile-lock/stile/server/replication"
 )
 
-// A snapshot belongs to the log, and not to the node that has begun it. The next active node adds the rows that
-// are missing. So the log has each row once, however often the role moves (quorum.md 6).
+// The table changes while its snapshot is written, so the rows are of different moments. Two rules make the restored
+// table right nevertheless (quorum.md 6):
+//
+//   - A row stands in the log where it was true: after the changes that it includes, and before all others. So the
+//     later changes find the row's grant or waiter, and keep it up to date.
+//   - Whatever is in the table from the first entry of the snapshot to the last one gets a row. All else was added by
+//     a change after the first entry, or is gone at the last one.
+//
+// Neither rule depends on which node writes a row, because each active node begins with the table that the committed
+// entries yield. So a snapshot belongs to the log, and not to the node that has begun it. The next active node adds
+// the rows that are missing, and the log has each row once, however often the role moves.
 
 const (
 	// maxParts is how many parts of a snapshot are under way, so that changes don't wait behind
@@ -44,7 +53,8 @@ type snapshot struct {
 	read, readTo uint64 // the last entry whose rows are in earlier, and the last one of those terms
 }
 
-// row identifies a row of a snapshot.
+// row identifies a row of a snapshot. The subject alone would not: a grant, its untie and its soft break have the same
+// one, and a term can end between their rows.
 type row struct {
 	kind    locktable.ChangeKind
 	subject [16]byte
@@ -77,7 +87,8 @@ func lengthOfPart(rows []byte) (length int) {
 	return length
 }
 
-// noteSnapshot takes a committed entry.
+// noteSnapshot takes a committed entry. Only a committed beginning may be continued: the next active node could lack
+// any other one. The members are noted now, as they may change before the log is cut here.
 func (m *Member) noteSnapshot(e *pb.Entry) {
 	t := &m.table
 	switch kindOf(e) {
@@ -89,11 +100,13 @@ func (m *Member) noteSnapshot(e *pb.Entry) {
 	}
 }
 
-// compact removes the log before the last snapshot, which is complete now.
+// compact removes the log before the last snapshot, which is complete now. The snapshot's last entry is committed and
+// on this node's disk, so no later active node replaces it, and the node can restore its table after a crash. A member
+// that lacks removed entries gets the log from the snapshot's first entry on.
 func (m *Member) compact() {
 	t := &m.table
 	if t.begins.GetIndex()+1 != t.begun {
-		return // the next snapshot has begun already
+		return // the next snapshot has begun already, and a cut there would leave no complete one
 	}
 	m.storage.compact(t.begins.GetIndex(), t.begins.GetConfState())
 	t.bytes -= t.before
@@ -114,7 +127,9 @@ func (m *Member) newLearner() bool {
 // dueSnapshot returns the snapshot that the active node is to write now, nil if there is none.
 func (m *Member) dueSnapshot() *snapshot {
 	t := &m.table
-	continues := t.open && !m.awaitsSnapshot() // the rows may be in lost files
+	// Rows in lost files can't be read back. And only a snapshot that begins after the loss makes those files needless.
+	// Beginning again is always safe: the log keeps the last complete snapshot until the new one has ended.
+	continues := t.open && !m.awaitsSnapshot()
 	due := m.exceedsPeriod() || m.newLearner() || t.asked > m.storage.base.GetIndex()
 	if !continues && (!due || !m.snapshotFits()) {
 		return nil
@@ -124,6 +139,8 @@ func (m *Member) dueSnapshot() *snapshot {
 		at:   t.log.Pos(), next: m.now, more: true,
 	}
 	if continues {
+		// The node became active only when it had applied all entries of earlier terms. So t.at is beyond each of their
+		// rows, and it has noted no row that a later active node could replace.
 		s.begun, s.earlier = true, map[row]struct{}{}
 		s.read, s.readTo = t.begins.GetIndex(), t.at
 		t.repeatVersion() // the earlier term may have ended between the first entry and that of the version
@@ -136,12 +153,13 @@ func (m *Member) dueSnapshot() *snapshot {
 // raised the version is removed with the log before the snapshot.
 func (t *table) repeatVersion() { t.versionDue = t.version >= versions.Agreed }
 
-// nextRows returns the snapshot if it has something to propose now.
+// nextRows returns the snapshot if it has something to propose now. The caller then proposes the changes up to s.at,
+// and no later ones.
 func (m *Member) nextRows() *snapshot {
 	t := &m.table
 	s := t.snap
 	if s != nil && (len(s.buf) > 0 || !s.begun) {
-		return s
+		return s // without a pause, in which a change could overtake the rows that were read
 	}
 	if m.handoffs.underWay() {
 		return nil // the successor goes on with it
@@ -189,7 +207,8 @@ func (m *Member) readEarlierRows(s *snapshot) bool {
 	return len(entries) > 0
 }
 
-// readTable puts the next rows into buf, except those that the log has.
+// readTable puts the next rows into buf, except those that the log has. The table may differ from such a row by now,
+// but each difference is a change that follows the row in the log.
 func (s *snapshot) readTable() {
 	// All that was true at one position: a change must not overtake any of these rows.
 	s.buf, s.at, s.more = s.rows.Rows(math.MaxInt, s.buf)
@@ -216,7 +235,7 @@ func (m *Member) takeRows(s *snapshot) (kind byte) {
 	case !s.begun:
 		s.begun = true
 		t.repeatVersion()
-		// Rows don't have the epoch.
+		// Rows don't have the epoch. Without it, a node that has only this snapshot could grant lower tokens.
 		t.buf = replication.AppendRecord(t.buf, &replication.Record{Kind: replication.EpochTaken, Epoch: m.epochs.known})
 		return entryBegin
 	case len(s.buf) > 0:

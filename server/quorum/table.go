@@ -191,6 +191,7 @@ func (m *Member) apply(e *pb.Entry) error {
 		t.begun, t.before, t.size = t.at, t.bytes, 0
 		t.row.beginSnapshot()
 		if !t.complete {
+			// The snapshot before this one was given up. This one has all that the table needs.
 			t.clear()
 		}
 	case entryRows:
@@ -203,6 +204,7 @@ func (m *Member) apply(e *pb.Entry) error {
 	}
 	ofThisTerm := t.serves() && e.GetTerm() == m.engine.ledTerm
 	own := ofThisTerm || t.at <= t.made
+	// Rows only repeat what the changes before them have yielded. A complete table has had all those changes.
 	if known := own || kind == entryRows && t.complete; !known {
 		if err := m.applyRecords(e); err != nil {
 			return err
