@@ -83,7 +83,6 @@ func TestContinuedSnapshotIsWhole(t *testing.T) {
 	for entries := 1; ; entries++ {
 		w := startCluster(t, 1, 3, majority, noSnapshots, entryByEntry)
 		w.holdAllKinds()
-		written := w.counts["snapshot written"]
 		if !w.crashInSnapshot(entries) {
 			const withoutRows = 3 // the beginning, the cluster version and the end
 			if entries <= withoutRows+shardCount {
@@ -91,6 +90,7 @@ func TestContinuedSnapshotIsWhole(t *testing.T) {
 			}
 			return
 		}
+		written := w.counts["snapshot written"]
 		w.until("the successor has ended the snapshot", func() bool { return w.counts["snapshot written"] > written })
 		w.run(10 * moment)
 		w.restoreAt(w.nodes[2])
