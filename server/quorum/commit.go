@@ -19,8 +19,9 @@ func (m *Member) propose() {
 		return
 	}
 	var rounds contract.Rounds
+	var parts uint64 // an urgent snapshot can have many at once, and the table has only so many
 	for t.serves() && m.engine.leads() && !m.handoffs.sent() {
-		if m.inLivelock(&rounds, t.reader.Pos(), "the proposals of quorum mode") {
+		if m.inLivelock(&rounds, t.reader.Pos()+parts, "the proposals of quorum mode") {
 			return
 		}
 		kind := byte(entryRecords)
@@ -42,11 +43,15 @@ func (m *Member) propose() {
 		}
 		pos := t.reader.Pos()
 		t.log.Done(pos)
+		m.paceSnapshot(len(t.buf) - entryHeader)
 		if len(t.buf) == entryHeader {
 			if s == nil {
 				return
 			}
 			kind = m.takeRows(s)
+		}
+		if kind == entryRows {
+			parts++
 		}
 		t.buf[0], t.clockAt = kind, m.now+clockEvery
 		err = m.engine.Propose(append([]byte(nil), t.buf...))

@@ -2,11 +2,11 @@ package quorum
 
 import "github.com/stile-lock/stile/server/internal/versions"
 
-// The disk has one period of the log and the next snapshot, and a period has changes and a snapshot. Each node
-// sizes the periods by the room on its own disk (quorum.md 6).
+// The disk has one period of the log and the next snapshot, and a period has changes and a snapshot. All nodes
+// have the same log, so the smallest room sizes the periods (quorum.md 6).
 //
 // The length of a period is never a matter of safety: a node removes its old files only when a complete snapshot is
-// committed and on its own disk. A period is at least twice its snapshot, so that each snapshot frees some space.
+// committed and on its own disk. A period is longer than its snapshot, so that each snapshot frees some space.
 
 // minPeriod keeps a full disk from causing one snapshot after the other.
 const minPeriod = 64 << 10
@@ -22,12 +22,35 @@ func (m *Member) period() int {
 	if m.cfg.Read != nil && m.version >= versions.LogOnDisk {
 		inMemory = 0
 	}
-	for _, limit := range []int{m.space.room / 6, inMemory} {
-		if limit > 0 {
-			period = min(period, max(limit, 2*m.nextSize()+minPeriod))
-		}
+	next := m.nextSize()
+	if inMemory > 0 {
+		period = min(period, max(inMemory, 2*next+minPeriod))
+	}
+	if room := m.smallestRoom(); room > 0 {
+		// A burst of acquires can take the table beyond its part of the room. Its changes then get no more than that part.
+		changes := min(next, room/tablesPerRoom) + minPeriod
+		period = min(period, max(room/6, next+changes))
 	}
 	return period
+}
+
+// smallestRoom is that of this node, or of a peer that a snapshot would help. It is 0 if none is known.
+func (m *Member) smallestRoom() int {
+	room := m.space.room
+	for _, p := range m.peers {
+		v := p.said.Volume
+		smaller := v.room > 0 && (room == 0 || v.room < room)
+		if smaller && v.fits(m.space.table) && m.stores(p) {
+			room = v.room
+		}
+	}
+	return room
+}
+
+// snapshotIsUrgent reports whether the changes could fill a volume while a snapshot keeps its usual pace.
+func (m *Member) snapshotIsUrgent() bool {
+	room := m.smallestRoom()
+	return room > 0 && m.table.bytes > room/6
 }
 
 // nextSize is the length of the last snapshot, less the share by which the table has shrunk since.

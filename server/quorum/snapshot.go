@@ -36,6 +36,10 @@ const (
 
 	// skipFaster is how much faster a snapshot passes rows that the log has already.
 	skipFaster = 16
+
+	// rowsPerChange is how many bytes of rows an urgent snapshot writes for each byte of changes. So the changes
+	// during a snapshot take about half of its length at most, however fast they come.
+	rowsPerChange = 2
 )
 
 // snapshot is one that this node is writing into the log.
@@ -44,6 +48,7 @@ type snapshot struct {
 	buf   []byte // rows that are not proposed yet
 	at    uint64 // the position in the log of changes at which they were true
 	next  Time   // when the next part is due
+	owed  int    // bytes of rows that are due before that time, because of the changes: see rowsPerChange
 	more  bool
 	begun bool // its first entry is proposed
 	ended bool // and its last one
@@ -172,8 +177,12 @@ func (m *Member) nextRows() *snapshot {
 	if s == nil || !s.begun {
 		return s
 	}
-	if s.ended || len(t.pending)+len(t.sent) >= maxParts {
+	hurries := s.owed > 0
+	if s.ended || !hurries && len(t.pending)+len(t.sent) >= maxParts {
 		return nil
+	}
+	if hurries {
+		s.next = min(s.next, m.now)
 	}
 	s.next = max(s.next, m.now-maxParts*partEvery)
 	s.at = t.reader.Pos()
@@ -189,6 +198,14 @@ func (m *Member) nextRows() *snapshot {
 		}
 	}
 	return s
+}
+
+// paceSnapshot takes the length of changes that are proposed.
+func (m *Member) paceSnapshot(bytes int) {
+	s := m.table.snap
+	if s != nil && s.begun && m.snapshotIsUrgent() {
+		s.owed += rowsPerChange * bytes
+	}
 }
 
 // readEarlierRows notes the rows in the next entries of earlier terms. It reports false if those are not in memory.
@@ -242,6 +259,7 @@ func (m *Member) takeRows(s *snapshot) (kind byte) {
 		length := lengthOfPart(s.buf)
 		t.buf = append(t.buf, s.buf[:length]...)
 		s.buf = slices.Delete(s.buf, 0, length)
+		s.owed = max(0, s.owed-length)
 		return entryRows
 	}
 	s.ended = true

@@ -23,6 +23,8 @@ const (
 	ownVolumeRefuses mutant = "own-volume-refuses"
 	// A volume counts for the majority although its node stores nothing.
 	absentVolumeCounts mutant = "absent-volume-counts"
+	// A snapshot keeps its usual pace while changes fill the volumes.
+	snapshotNeverUrgent mutant = "snapshot-never-urgent"
 	// A waiter that reconnects is refused at the quota of its account, or at the node's max-held.
 	returningOverQuota mutant = "returning-waiter-over-quota"
 	returningAtMaxHeld mutant = "returning-waiter-at-max-held"
@@ -95,8 +97,9 @@ var scriptedFor = map[mutant]string{
 	failbackUndamped:  "TestFirstNodeKeepsStalling",
 	takeoverUndamped:  "TestNeedlessTakeovers",
 
-	ownVolumeRefuses:   "TestActiveNodeWithAFullDiskRefusesNothing",
-	absentVolumeCounts: "TestVolumeThatStoresNothingDoesNotCount",
+	ownVolumeRefuses:    "TestActiveNodeWithAFullDiskRefusesNothing",
+	snapshotNeverUrgent: "TestBurstsOfRenewals",
+	absentVolumeCounts:  "TestVolumeThatStoresNothingDoesNotCount",
 
 	continuesLostRows:  "TestSnapshotWithRowsInLostFiles",
 	awaitsLostRows:     "TestSnapshotWithRowsInLostFiles",
@@ -246,6 +249,11 @@ var patches = map[mutant]patch{
 		{"quorum/diskspace.go",
 			`ownPasses := passes(m.space.volume)`,
 			`ownPasses := passes(m.space.volume); if mutated && !ownPasses { return true }`},
+	}},
+	snapshotNeverUrgent: {"quorum", []edit{
+		{"quorum/snapshot.go",
+			`&& m.snapshotIsUrgent() {`,
+			`&& m.snapshotIsUrgent() && !mutated {`},
 	}},
 	absentVolumeCounts: {"quorum", []edit{
 		{"quorum/diskspace.go",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/server/locktable"
 )
 
 // onVolumes returns a cluster at rest whose nodes have volumes of these sizes.
@@ -93,6 +94,30 @@ func TestLeakOnDifferentVolumes(t *testing.T) {
 				t.Error("new locks are still refused")
 			}
 		})
+	}
+}
+
+// All locks are renewed at once, again and again. A snapshot at its usual pace would never end before the small
+// volumes are full.
+func TestBurstsOfRenewals(t *testing.T) {
+	const small = 12 << 20
+	w := onVolumes(t, 1<<30, small, small)
+	n := w.nodes[0]
+	held := w.hold(5000, 250)
+	// Renewals of simulated clients would make the test slow, so the changes go straight into the log.
+	var renewals []locktable.Change
+	for _, r := range held {
+		renewals = append(renewals, locktable.Change{Kind: locktable.GrantKept, Key: []byte(r.key), Token: r.answer.token, Lease: time.Hour})
+	}
+	for range 12 {
+		before := n.proc.log.Pos()
+		n.proc.log.AppendChanges(renewals)
+		n.proc.Wake(0)
+		w.until("the earlier renewals are committed", func() bool { return n.proc.committed >= before })
+	}
+	w.run(time.Second)
+	if w.counts["compactions"] == 0 {
+		t.Error("no snapshot has ended")
 	}
 }
 
