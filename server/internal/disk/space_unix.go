@@ -12,7 +12,12 @@ func space(dir string) (free, size int64, err error) {
 	if err := syscall.Statfs(dir, &s); err != nil {
 		return 0, 0, err
 	}
-	return int64(s.Bavail) * int64(s.Bsize), int64(s.Blocks) * int64(s.Bsize), nil
+	free, size = spaceOf(&s)
+	return free, size, nil
+}
+
+func spaceOf(s *syscall.Statfs_t) (free, size int64) {
+	return int64(s.Bavail) * blockSize(s), int64(s.Blocks) * blockSize(s)
 }
 
 func giveUp(to os.FileInfo) error {
