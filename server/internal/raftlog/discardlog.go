@@ -17,6 +17,10 @@ const discarded = "discarded-"
 
 // Discard moves the log of a stopped node into a new directory, and returns that directory.
 func Discard(stateDir string) (kept string, err error) {
+	err = checkVolume(stateDir)
+	if err != nil {
+		return "", err
+	}
 	for _, at := range locations {
 		aside, err := setAside(filepath.Join(stateDir, at.dir), at.suffix)
 		if err != nil {

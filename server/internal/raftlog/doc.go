@@ -5,6 +5,7 @@
 //   - newlog.go: how a new log is told from one that has lost its data
 //   - files.go: where the files are
 //   - migration.go: moving them from where release aa8c2a8 has them
+//   - volume.go: moving them to a volume of their own
 //   - writer.go: the goroutine that writes and reads the log
 //   - lostfiles.go: files that are removed or cut while the node runs
 //   - diskspace.go: watching the free space

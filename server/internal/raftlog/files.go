@@ -22,6 +22,7 @@ var locations = []struct{ dir, suffix string }{{oldDir, oldSuffix}, {oldDir, new
 type files struct {
 	stateDir string
 	paths    map[string]string // of the segments, by their names
+	copies   []string          // the paths of files on the log's volume that equal a segment in log
 	// Where the next segment goes.
 	dir, suffix string
 
@@ -56,12 +57,29 @@ func (f *files) addSegments(dir, suffix string) error {
 		}
 		path := filepath.Join(dir, e.Name())
 		if other := f.paths[name]; other != "" {
-			return fmt.Errorf("there are two logs, as an older release has begun one of its own: %s and %s; "+
-				"move the files of the one whose locks are outdated out of the state directory", other, path)
+			err = f.addCopy(other, path)
+			if err != nil {
+				return err
+			}
+			continue
 		}
 		f.paths[name] = path
 		f.dir, f.suffix = dir, suffix
 	}
+	return nil
+}
+
+// addCopy takes a second file of a segment. Only an interrupted copyToVolume excuses that.
+func (f *files) addCopy(original, path string) error {
+	same, err := haveSameContent(original, path)
+	if err != nil {
+		return err
+	}
+	if !same || !hasVolume(f.stateDir) {
+		return fmt.Errorf("there are two logs, as an older release has begun one of its own: %s and %s; "+
+			"move the files of the one whose locks are outdated out of the state directory", original, path)
+	}
+	f.copies = append(f.copies, path)
 	return nil
 }
 

@@ -35,6 +35,7 @@ func (w *Writer) migrate() error {
 		if err != nil {
 			return err
 		}
+		w.dir.Store(new(w.files.dir))
 		w.logger.Info("moved the log", slog.String("dir", w.files.dir))
 	}
 	if version >= versions.LogOnDisk && !w.wal.WritesAhead() {
@@ -60,6 +61,9 @@ func (f *files) move() error {
 	if err != nil {
 		return err
 	}
+	if hasVolume(f.stateDir) {
+		return f.copyToVolume()
+	}
 	wanted := filepath.Join(f.stateDir, newDir)
 	info, err := os.Stat(wanted)
 	if err == nil && !info.IsDir() {
@@ -76,6 +80,9 @@ func (f *files) move() error {
 	return f.moveTo(old, old) // no file could be moved: the directory is on another disk
 }
 
+// newName returns the name of a segment's file after the move.
+func newName(segment string) string { return strings.TrimSuffix(segment, oldSuffix) + newSuffix }
+
 func putUpSignpost(dir string) error {
 	return errors.Join(makeDir(dir), os.WriteFile(filepath.Join(dir, "README"), []byte(signpostText), 0o600))
 }
@@ -87,7 +94,7 @@ func (f *files) moveTo(dir, old string) error {
 		return err
 	}
 	for name, from := range f.paths {
-		to := filepath.Join(f.dir, strings.TrimSuffix(name, oldSuffix)+newSuffix)
+		to := filepath.Join(f.dir, newName(name))
 		err = os.Rename(from, to)
 		if err != nil {
 			return err

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
-	"slices"
 
 	"github.com/stile-lock/stile/server/fencing"
 	"github.com/stile-lock/stile/server/internal/contract"
@@ -51,20 +50,19 @@ func (l *Log) TakeState() quorum.State {
 // Exists reports whether the state directory has a log, or has had one that was not discarded.
 func Exists(stateDir string) bool {
 	f, err := findFiles(stateDir)
-	if err != nil {
-		return !errors.As(err, new(*fs.PathError)) // a directory that the node can't read is somebody else's
-	}
-	return len(f.paths) > 0 || exists(f.path(wal.MarkName)) || exists(filepath.Join(stateDir, oldDir, signpost))
+	hasSegments := err == nil && len(f.paths) > 0
+	hasTwoLogs := err != nil && !errors.As(err, new(*fs.PathError)) // a directory that the node can't read may be somebody else's
+	return hasSegments || hasTwoLogs || exists(filepath.Join(stateDir, wal.MarkName)) || exists(filepath.Join(stateDir, oldDir, signpost))
 }
 
 // Existed is Exists, but also true if a directory of the log is empty. Release aa8c2a8 leaves no other trace of
-// files that were removed.
+// files that were removed. An empty volume at wal is no such trace: an operator has put it there.
 func Existed(stateDir string) bool {
 	isEmpty := func(dir string) bool {
 		entries, err := os.ReadDir(filepath.Join(stateDir, dir))
 		return err == nil && len(entries) == 0
 	}
-	return Exists(stateDir) || slices.ContainsFunc([]string{oldDir, newDir}, isEmpty)
+	return Exists(stateDir) || isEmpty(oldDir) || isEmpty(newDir) && !hasVolume(stateDir)
 }
 
 // Open opens the log in a state directory. An empty directory gets a new log, and with it the node a new identity.
@@ -97,7 +95,7 @@ func Open(cfg Config) (*Log, error) {
 
 // remedy says how a node with a damaged log comes back.
 func (cfg Config) remedy() string {
-	const discard = "check the disk, run stiled --discard-log and start the node again: "
+	const discard = "check the disk and that it is mounted, run stiled --discard-log and start the node again: "
 	if len(cfg.Peers) == 1 {
 		return discard + "that frees all locks"
 	}
@@ -150,9 +148,16 @@ func lostData(stateDir string, how error, remedy string) error {
 
 // read opens the files. If they are damaged, the error ends with the remedy.
 func read(stateDir, remedy string) (*Log, error) {
+	err := checkVolume(stateDir)
+	if err != nil {
+		return nil, err
+	}
 	l := new(Log)
-	var err, unreadable error
+	var unreadable error
 	l.files, err = findFiles(stateDir)
+	if err == nil {
+		err = l.files.dropCopies()
+	}
 	if err == nil {
 		err = l.files.dropStaleMark()
 	}

@@ -42,6 +42,7 @@ type Writer struct {
 	version        atomic.Int32 // of the cluster
 	versionChanged chan struct{}
 
+	dir    atomic.Pointer[string] // where the log is, for other goroutines
 	took   histogram.Shared
 	space  spaceWatch
 	repair repair
@@ -49,10 +50,12 @@ type Writer struct {
 
 // NewWriter returns the writer of the log, which does nothing before Run.
 func (l *Log) NewWriter(observer Observer, logger *slog.Logger) *Writer {
-	return &Writer{
+	w := &Writer{
 		wal: l.wal, files: l.files, observer: observer, logger: logger,
 		writes: make(chan func() error, 1), reads: make(chan func() error, 1), versionChanged: make(chan struct{}, 1),
 	}
+	w.dir.Store(new(l.files.dir))
+	return w
 }
 
 // Append appends a batch whose last entry has the index.
@@ -114,7 +117,7 @@ func (w *Writer) Run(quit <-chan struct{}) {
 			return
 		}
 	}
-	w.observer.Failed("the log can't be written: " + err.Error() + "; check the disk of the state directory, and its free space")
+	w.observer.Failed("the log can't be written: " + err.Error() + "; check the disk of that file, and its free space")
 	_ = w.wal.Close() // the first error counts
 }
 
@@ -172,5 +175,5 @@ func (w *Writer) AddWritesTo(counts *histogram.Counts) { w.took.AddTo(counts) }
 // Problems returns what operators should know of the disk. full says that the disk has no room for new
 // locks, and fill how much the log has of what the disk is enough for.
 func (w *Writer) Problems(full bool, fill float64) []string {
-	return append(w.repair.problems(), w.Space().problems(w.files.stateDir, full, fill)...)
+	return append(w.repair.problems(), w.Space().problems(*w.dir.Load(), full, fill)...)
 }
