@@ -108,7 +108,7 @@ func New(cfg Config) *Server {
 	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
 		ConnContext:       withConn,
-		ReadHeaderTimeout: 5 * time.Second,
+		ReadHeaderTimeout: proxyproto.HeaderTimeout, // that header is read under this deadline too
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),

@@ -27,7 +27,7 @@ func StartingBehindProxy(l *net.TCPListener, tlsConfig *tls.Config) (started fun
 
 func starting(l *net.TCPListener, accepts net.Listener, tlsConfig *tls.Config) (started func()) {
 	srv := &http.Server{
-		ReadHeaderTimeout: 5 * time.Second, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
+		ReadHeaderTimeout: proxyproto.HeaderTimeout, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/healthz" {
 				http.Error(w, "not ready: the node starts, and reads its state directory", http.StatusServiceUnavailable)

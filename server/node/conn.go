@@ -108,12 +108,13 @@ func (c *conn) tellOfLimit() {
 	}
 }
 
-// patience is how long the client may take for its part of a handshake.
-func (c *conn) patience() time.Duration {
+// patience is how long the client may take for its part of a handshake. A connection over a limit gets less than
+// the usual time, because it can't be evicted from its slot yet.
+func (c *conn) patience(usual time.Duration) time.Duration {
 	if c.limits.OverLimit() {
 		return lingerFor
 	}
-	return c.n.cfg.HandshakeTimeout
+	return usual
 }
 
 // refuse answers the line that is being handled with an error.

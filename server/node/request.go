@@ -21,8 +21,9 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 	case code != 0 && r.Op == protocol.OpWho && r.Key != nil:
 		return c.watch(now, code)
 	case code != 0 && r.Op == 0 && isProxyHeader(line):
-		c.n.logs.badProxy.Log(c.n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", proxyHint), slog.String("remote", transport.Remote(c.nc)))
-		c.refuse(0, nil, code, proxyHint)
+		hint := c.n.proxyHint()
+		c.n.logs.badProxy.Log(c.n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", hint), slog.String("remote", transport.Remote(c.nc)))
+		c.refuse(0, nil, code, hint)
 		return false
 	case code != 0:
 		c.noteStrayPeer(now, line)

@@ -16,7 +16,7 @@ import (
 // handshake does the TLS handshake. If that fails, it closes the connection and reports
 // false.
 func (c *conn) handshake() bool {
-	c.deadline(time.Now().Add(c.patience()))
+	c.deadline(time.Now().Add(c.patience(c.n.cfg.HandshakeTimeout)))
 	err := c.tls.Handshake()
 	c.deadline(time.Time{})
 	if err == nil {
@@ -34,8 +34,8 @@ func (n *Node) handshakeFailed(base net.Conn, err error) {
 	case errors.As(err, &plain) && plain.Conn != nil:
 		text := "this node speaks TLS"
 		if isProxyHeader(plain.RecordHeader[:]) {
-			text = proxyHint
-			n.logs.badProxy.Log(n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", proxyHint), slog.String("remote", transport.Remote(base)))
+			text = n.proxyHint()
+			n.logs.badProxy.Log(n.cfg.Log, slog.LevelWarn, "client refused", slog.String("error", text), slog.String("remote", transport.Remote(base)))
 		}
 		base.SetWriteDeadline(time.Now().Add(lingerFor))
 		base.Write(protocol.AppendError(nil, 0, nil, protocol.CodeBadRequest, text))

@@ -112,7 +112,7 @@ func (s *Server) Serve(l net.Listener) {
 
 func (s *Server) serve(client *proxyproto.Conn) {
 	if s.cfg.ProxyProtocol {
-		_ = client.SetReadDeadline(time.Now().Add(reachWithin)) // a proxy sends its header at once
+		_ = client.SetReadDeadline(time.Now().Add(proxyproto.HeaderTimeout))
 		err := client.ReadHeader()
 		if err != nil {
 			s.badHeader.Log(s.cfg.Log, slog.LevelWarn, "client refused", slog.Any("error", err), slog.String("remote", transport.Remote(client)))

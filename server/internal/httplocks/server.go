@@ -33,6 +33,7 @@ import (
 
 	"github.com/stile-lock/stile/protocol"
 	"github.com/stile-lock/stile/server/internal/httplimit"
+	"github.com/stile-lock/stile/server/internal/proxyproto"
 )
 
 // Backend is what the server needs of its node.
@@ -94,8 +95,9 @@ const (
 	readyPath    = "/readyz"
 	openAPIPath  = "/v1/openapi.json"
 
-	// readFor is how long a client may take for the header of a request, and again for its body.
-	readFor   = 5 * time.Second
+	// readFor is how long a client may take for the header of a request, and again for its body. A proxy's
+	// header is read under the first of these deadlines.
+	readFor   = proxyproto.HeaderTimeout
 	maxHeader = 16 << 10
 	// spareConnections beyond MaxConnections are accepted: for releases and renewals, and to tell others
 	// of the limit.

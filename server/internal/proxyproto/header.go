@@ -11,6 +11,7 @@ import (
 	"strconv"
 	"strings"
 	"sync/atomic"
+	"time"
 )
 
 // Conn is a connection that may come through a proxy. Then it begins with a header of
@@ -62,6 +63,10 @@ func (p *Conn) RemoteAddr() net.Addr {
 
 // NetConn is the connection below.
 func (p *Conn) NetConn() net.Conn { return p.TCPConn }
+
+// HeaderTimeout is how long every listener waits for the header. The specification asks for 3 s at least, so that a
+// lost packet can be sent again.
+const HeaderTimeout = 5 * time.Second
 
 // maxProxyHeader is more than the addresses and few extensions that proxies send.
 const maxProxyHeader = 4096
