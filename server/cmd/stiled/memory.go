@@ -19,6 +19,9 @@ func limitMemory(log *slog.Logger, maxHeld int) int64 {
 	if machine, err := memlimit.FromSystem(); err == nil { // an error says that it is unknown
 		system = int64(min(uint64(system), machine))
 	}
+	space := addressSpace()
+	mayCrash := space < system
+	system = min(system, space)
 	limit := min(own, system)
 	if limit == math.MaxInt64 {
 		return 0
@@ -27,6 +30,12 @@ func limitMemory(log *slog.Logger, maxHeld int) int64 {
 		debug.SetMemoryLimit(system / 10 * 8)
 	}
 	attrs := []any{slog.Int64("limit_mib", limit>>20)}
+	if mayCrash {
+		attrs = append(attrs, slog.String("hint", "under ulimit -v the node can crash before it refuses new locks: "+
+			"remove that limit, and use a cgroup's memory limit or GOMEMLIMIT"))
+		log.Warn("address space is limited", attrs...)
+		return limit
+	}
 	locks := limit / bytesPerLock
 	tooSmall := locks < int64(maxHeld)
 	if tooSmall {
