@@ -21,7 +21,8 @@ const (
 
 // A Peer is a node of the cluster.
 type Peer struct {
-	// ID goes into the node's tokens and never moves to another address.
+	// ID goes into the node's tokens, so that two active nodes never give the same token. Another address gets it
+	// only when no running node lists it any more.
 	ID uint8
 	// Addr is where clients and the other nodes reach the node, as written.
 	Addr string
@@ -247,7 +248,7 @@ func Compatible(mine, theirs List) error {
 			return fmt.Errorf("%s has the id %d in this node's list and %d in the other's: write the same ids in both", addr, m.ID, theirs[i].ID)
 		}
 		if i, ok := theirs.Index(m.ID); ok && Canonical(theirs[i].Addr) != addr {
-			return fmt.Errorf("the id %d is %s in this node's list and %s in the other's: an id never moves to another address", m.ID, addr, Canonical(theirs[i].Addr))
+			return fmt.Errorf("the id %d is %s in this node's list and %s in the other's: give a new address a free id, or stop all nodes to change their addresses", m.ID, addr, Canonical(theirs[i].Addr))
 		}
 	}
 	above, at := "", -1 // the last address in both, and where it is in theirs
