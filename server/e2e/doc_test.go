@@ -16,6 +16,9 @@
 //   - limits_test.go: floods, strangers, and those who do not read
 //   - room_test.go: limits on locks, waiters and memory
 //   - quorum_test.go, disk_test.go: quorum mode, and logs that lose data
+//   - volume_linux_test.go: a log on a volume of its own
+//   - addressspace_linux_test.go: a node under ulimit -v
+//   - proxytimeout_test.go: a PROXY header that comes late
 //   - admin_test.go, check_test.go, proxy_test.go: the admin port and its probes
 //   - recipe_test.go: the lines of docs/security.md that make secrets and certificates
 //   - log_test.go: a log that nobody reads
