@@ -9,8 +9,8 @@ require (
 	github.com/stile-lock/stile/conformance v0.1.0
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
 	github.com/stile-lock/stile/tools v0.1.0
-	golang.org/x/net v0.61.0
-	golang.org/x/sys v0.50.0
+	golang.org/x/net v0.65.0
+	golang.org/x/sys v0.51.0
 )
 
 require (
