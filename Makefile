@@ -25,6 +25,7 @@
 #   make fuzz         each fuzz target of each module for FUZZTIME (60s)
 #   make mutants      every scenario against every wrong server, client and node, on real TCP; rewrites their fails.txt
 #   make released-tests    each release's own tests of its clients against today's clients
+#   make vulnerabilities   govulncheck on all Go modules; it needs the internet
 #   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
@@ -106,7 +107,7 @@ LDFLAGS := -X $(INFO).commit=$(COMMIT) -X $(INFO).built=$(BUILT) $(if $(VERSION)
 .DEFAULT_GOAL := build
 .PHONY: help build demo spec fence-demo run test test-alloc test-all test-slow test-seeds test-model test-deps race verify fmt tidy generate fuzz bench sim failover-report conformance mutants \
 	bench-smoke bench-compare stiled dist-extras packages snapshot snapshot-test image image-release release release-version release-verify release-tag release-build \
-	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
+	publish-pypi publish-npm publish-maven publish-crates lint api installs released-tests vulnerabilities stilevet certify-all clients clients-tables $(CLIENTS:%=client-%)
 
 help:
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "make %-10s %s\n", $$1, $$2 }' Makefile
@@ -287,7 +288,7 @@ verify: stilevet ## check the format, go vet, stilevet, the go.mod files and the
 
 # Cargo would look for the job server in MAKEFLAGS, which only other makes inherit.
 released-tests: build
-api installs released-tests:
+api installs released-tests vulnerabilities:
 	MAKEFLAGS= .ci/$@
 
 lint: ## run the linters of all languages on the newer files

@@ -52,6 +52,8 @@ tool_mdbook() {
   fi
 }
 
+tool_govulncheck() { cached tools/govulncheck-1.11.0 from_go golang.org/x/vuln/cmd/govulncheck@v1.11.0; }
+
 tool_kind() { cached tools/kind-0.33.0 from_go sigs.k8s.io/kind@v0.33.0; }
 
 # ruff, mypy, and the packages that the Python client's programs import.

@@ -1,4 +1,4 @@
-# Fuzzing, the long matrices, Kubernetes, the tests of the releases, and many seeds of the simulator and of the fault test.
+# Fuzzing, the long matrices, Kubernetes, the tests of the releases, known vulnerabilities, and many seeds of the simulator and of the fault test.
 name: nightly
 on:
   schedule:
@@ -29,6 +29,18 @@ jobs:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
       - run: make mutants
+  vulnerabilities:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+          check-latest: true # or the check reports what the newest Go has fixed
+          cache-dependency-path: "**/go.sum"
+      - run: make vulnerabilities
   sim:
     runs-on: ubuntu-latest
     steps:
