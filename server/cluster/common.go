@@ -9,8 +9,9 @@ import "github.com/stile-lock/stile/server/replication"
 // A process's table includes every table that the process has had (included.go). So only a restart ends the descent, and a
 // node that knows nothing of a peer's present process offers it all grants.
 
-// everywhere reports whether every peer has the changes up to the position. That is the common table from then on.
-func (m *Member) everywhere(at replication.Position) bool {
+// makeCommon makes the table at the position the common one, if every peer has the changes up to there. It reports
+// whether it has done so.
+func (m *Member) makeCommon(at replication.Position) bool {
 	for _, p := range m.peers {
 		if !p.usable() || p.state.Diverged || p.state.Position.Term != at.Term || p.state.Position.Pos < at.Pos {
 			return false

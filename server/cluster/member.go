@@ -174,7 +174,7 @@ func (m *Member) LastLook() Time { return m.now }
 func (m *Member) Tick(now Time) {
 	m.advanceClock(now)
 	m.step()
-	m.actions.NoteShared(m.everywhere)
+	m.actions.NoteShared(m.makeCommon)
 }
 
 // Stop makes the node hand off its role; Environment.Done follows.
