@@ -721,6 +721,7 @@ func (s *Sim) checkMode(p *process) {
 
 // checkEnd is called with a process that is about to end.
 func (s *Sim) checkEnd(p *process) {
+	s.noteEndOfSplit(p)
 	for i := range s.together {
 		s.together[p.n.id][i], s.together[i][p.n.id] = 0, 0
 	}

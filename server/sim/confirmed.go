@@ -68,12 +68,28 @@ func (s *Sim) checkConfirmed(p *process) {
 }
 
 // followsAnother reports whether q may be on the other side of a split: a node other than p is active, and has q's table
-// or a link to q.
+// or a link to q. Or such a node has just ended, which q can't know yet.
 func (s *Sim) followsAnother(q, p *process) bool {
+	if s.now < q.inSplitUntil {
+		return true
+	}
 	return slices.ContainsFunc(s.alive(), func(n *node) bool {
 		o := n.proc
 		return o != p && o.active() && (o.position().Term == q.position().Term || s.linked(q, o))
 	})
+}
+
+// noteEndOfSplit is called when a process ends. If it was one of two active nodes, its standbys may still name it.
+func (s *Sim) noteEndOfSplit(p *process) {
+	isRival := func(n *node) bool { return n.proc != p && n.proc.active() }
+	if !p.active() || !slices.ContainsFunc(s.alive(), isRival) {
+		return
+	}
+	for _, n := range s.alive() {
+		if n.proc != p && s.linked(n.proc, p) {
+			n.proc.inSplitUntil = s.now + failureTimeout
+		}
+	}
 }
 
 // reaches reports whether the link between two processes has worked for a failure timeout, however slowly.

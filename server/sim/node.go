@@ -64,6 +64,7 @@ type process struct {
 	pausedAgain  bool // the pause is one of a series, which counts as one fault
 	ticking      bool // the next tick is scheduled
 	backlog      []func()
+	inSplitUntil Time // see noteEndOfSplit
 
 	member   contract.Member
 	priority *cluster.Member // the member, without a quorum

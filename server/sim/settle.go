@@ -141,7 +141,7 @@ func (s *Sim) unrest() (problem string, late bool) {
 			return address(n.id) + " does not follow " + address(active.n.id), true
 		}
 		if p.mode != contract.Redirect || p.redirect != address(active.n.id) {
-			return address(n.id) + " does not redirect to " + address(active.n.id), false
+			return address(n.id) + " does not redirect to " + address(active.n.id), n == first && p.mode == contract.Hold // a failback may come late
 		}
 	}
 	if active.n != first && s.plan.failback >= 0 && !active.n.chosen {
