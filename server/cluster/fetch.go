@@ -79,6 +79,10 @@ func (m *Member) receiveOffer(o *Offer) {
 		return
 	}
 	g.heard = m.now
+	if m.epochs.tokens.epoch.Less(o.Epoch) {
+		// Even if that is this node's epoch in reserve: it hides the sender's own, which may be above the one in use.
+		m.epochs.tokens.overtaken = true
+	}
 	if o.Seq == 0 && o.ID > g.offer {
 		if g.offer != 0 {
 			m.do().BeginMerge()

@@ -225,3 +225,26 @@ func TestMergeOnAStutteringLine(t *testing.T) {
 	b.muteTo(0, false)
 	wantMerged(t, w)
 }
+
+// The other side has heard of the epoch that the first node has in reserve, so its offer names that epoch. Its own
+// tokens are below that one, and above those in use.
+func TestMergeBesideAnEpochInReserve(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	first, other, between := w.nodes[0], w.nodes[1], w.nodes[2]
+	between.kill()
+	w.split(0, 1)
+	w.run(2 * time.Second)
+	theirs := other.acquire("theirs", "n")
+	w.run(2 * time.Second)
+	first.proc.member.WantEpoch(first.proc.clock())
+	w.run(moment)
+	w.split(1, 2)
+	between.start()
+	w.run(2 * time.Second)
+	other.disk.epochHangs = forever // or it would take a higher epoch, and tell of that
+	w.heal(1, 2)
+	w.until("the tables are merged", func() bool { return !other.proc.active() && w.serving() == first })
+	if ours := first.acquire("ours", "n"); ours <= theirs {
+		t.Errorf("the token %d follows %d", ours, theirs)
+	}
+}
