@@ -10,6 +10,10 @@ import (
 // fetchChanges asks for the other node's changes for as long as that one is active. It may be
 // merging the table of a third node first.
 func (m *Member) fetchChanges(g *merging) {
+	if g.with.reached != live || m.resumedAt > g.since {
+		// The other node may have given the merge up and served again, so its offer may lack the end of its term.
+		g.covers = replication.Position{}
+	}
 	switch via := m.pathToActive(g.with); {
 	case via != nil:
 		m.sendFetch(g, via)

@@ -248,3 +248,27 @@ func TestMergeBesideAnEpochInReserve(t *testing.T) {
 		t.Errorf("the token %d follows %d", ours, theirs)
 	}
 }
+
+// An offer waits for a paused node, while its sender serves again and then gives up its role.
+func TestOutdatedOfferDoesNotCoverItsTerm(t *testing.T) {
+	w := startCluster(t, 1, 3)
+	first, sender := w.nodes[0], w.nodes[1]
+	w.split(0, 1)
+	w.split(0, 2)
+	w.run(2 * time.Second)
+	w.healAll()
+	w.offered()
+	first.proc.pause(3 * time.Second)
+	w.run(2700 * time.Millisecond)
+	sender.acquire("late", "n")
+	w.nodes[2].muteTo(1, true)
+	_, err := sender.proc.member.HandOff(sender.proc.clock(), 2)
+	sender.must(err)
+	w.until("the third node is active", w.nodes[2].proc.active)
+	w.split(2, 0)
+	w.split(2, 1)
+	w.run(5 * time.Second)
+	if !strings.Contains(first.table(), "late") {
+		t.Errorf("the table lacks the sender's last lock:\n%s", first.table())
+	}
+}
