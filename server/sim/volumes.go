@@ -142,7 +142,8 @@ func (s *Sim) noteTightVolumes(p *process) {
 func (s *Sim) checkSpace() {
 	active := s.active()
 	everTight := slices.ContainsFunc(s.nodes, func(n *node) bool { return n.disk.volume.tightUntil > 0 })
-	if active == nil || s.plan.scripted || everTight && !(s.well() && s.whole()) {
+	mayMissANode := everTight && (!s.well() || !s.whole())
+	if active == nil || s.plan.scripted || mayMissANode {
 		s.agreed.unwellAt = s.now
 		return
 	}

@@ -98,7 +98,8 @@ func (l *leaker) release(ctx context.Context) error {
 	defer l.wire.Close()
 	for key, token := range l.tokens {
 		a := l.wire.ask(ctx, 0, "R %s %d", key, token)
-		if !a.is("R") && !(a.repeated && a.refused("not-held")) {
+		releasedBefore := a.repeated && a.refused("not-held")
+		if !a.is("R") && !releasedBefore {
 			return fmt.Errorf("a release is answered with %q", a.fields)
 		}
 		delete(l.tokens, key)
