@@ -1,27 +1,23 @@
 package quorum
 
 import (
-	"cmp"
-
 	"github.com/stile-lock/stile/server/locktable"
 	"github.com/stile-lock/stile/server/replication"
 )
 
 // The table counts its rows, but not their bytes, which would slow each acquire. So the last snapshot says how long
-// a row is. Longer rows can take only one period of the log before the next snapshot shows them, and the room has a
-// margin for that.
+// its rows are. Further rows count as no longer than usual, or else a few long ones would make a node refuse many
+// short ones. Longer rows can take only one period of the log before the next snapshot shows them, and the room has
+// a margin for that.
 
 // The bytes in a snapshot of a lock or a waiter, before any snapshot has shown them; and of a finished request.
 const usualRow, finishedRow = 128, 26
 
-// rowLength is the average length of a lock or a waiter in a snapshot.
-type rowLength struct {
-	last        int // in the last complete snapshot that had any, 0 if there was none
-	rows, bytes int // of the snapshot under way
-}
+// rowCount counts the locks and the waiters in a snapshot.
+type rowCount struct{ rows, bytes int }
 
-// add counts a part of a snapshot. A sample would not do: the oldest locks come first, and a leak has the newest.
-func (l *rowLength) add(part []byte) {
+// add counts a part of the snapshot. A sample would not do: the oldest locks come first, and a leak has the newest.
+func (c *rowCount) add(part []byte) {
 	var rec replication.Record
 	for len(part) > 0 {
 		rest, err := replication.DecodeRecord(part, &rec)
@@ -29,30 +25,29 @@ func (l *rowLength) add(part []byte) {
 			return // a node that needs these rows reports that
 		}
 		if kind := rec.Change.Kind; kind == locktable.GrantMade || kind == locktable.WaiterQueued {
-			l.rows++
-			l.bytes += len(part) - len(rest)
+			c.rows++
+			c.bytes += len(part) - len(rest)
 		}
 		part = rest
 	}
 }
 
-func (l *rowLength) beginSnapshot() { l.rows, l.bytes = 0, 0 }
-
-func (l *rowLength) endSnapshot() { l.last = cmp.Or(l.soFar(), l.last) }
-
-func (l *rowLength) soFar() int {
-	if l.rows == 0 {
-		return 0
+// bytesOf estimates the length of so many rows.
+func (c rowCount) bytesOf(rows int) int {
+	if c.rows == 0 {
+		return rows * usualRow
 	}
-	return (l.bytes + l.rows - 1) / l.rows
+	average := (c.bytes + c.rows - 1) / c.rows
+	shown := min(rows, c.rows)
+	return shown*average + (rows-shown)*min(average, usualRow)
 }
 
-// average lets a snapshot under way count only if its rows are longer.
-func (l *rowLength) average() int { return max(cmp.Or(l.last, usualRow), l.soFar()) }
-
 // tableBytes is about the length of a snapshot.
-func (m *Member) tableBytes() (bytes int) {
-	row := m.table.row.average()
-	m.table.each(func(s *locktable.Shard) { bytes += (s.Grants()+s.Waiting())*row + s.Finished()*finishedRow })
-	return bytes
+func (m *Member) tableBytes() int {
+	rows, finished := 0, 0
+	m.table.each(func(s *locktable.Shard) {
+		rows += s.Grants() + s.Waiting()
+		finished += s.Finished()
+	})
+	return m.table.lastRows.bytesOf(rows) + finished*finishedRow
 }

@@ -145,6 +145,22 @@ func TestLeakOfLongRowsAfterShortOnes(t *testing.T) {
 	}
 }
 
+// The oldest locks are long. Neither the last snapshot nor the beginning of the next one speaks for the short ones.
+func TestShortRowsAfterLongOnes(t *testing.T) {
+	const room, short = 2 << 20, 1500
+	w := onVolumes(t, room)
+	long := w.leak(20, 250)
+	for w.counts["compactions"] == 0 {
+		w.confirmAll(protocol.OpKeep, long)
+	}
+	for range short {
+		if w.take(5) == nil {
+			t.Fatalf("a lock is refused, and the log has %d of %d bytes", w.nodes[0].proc.wal.Size(), room)
+		}
+		w.confirmAll(protocol.OpKeep, long[:1])
+	}
+}
+
 func TestActiveNodeWithAFullDiskRefusesNothing(t *testing.T) {
 	w := startCluster(t, 1, 3, majority)
 	w.nodes[1].setSpace(0, 1<<30)
