@@ -108,7 +108,7 @@ func New(cfg Config) *Server {
 	s.old.listeners = make(chan struct{}, maxListeners)
 	s.http = &http.Server{
 		ConnContext:       withConn,
-		ReadHeaderTimeout: proxyproto.HeaderTimeout, // that header is read under this deadline too
+		ReadHeaderTimeout: proxyproto.Patience(cfg.ProxyProtocol, 5*time.Second),
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    16 << 10,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),

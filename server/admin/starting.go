@@ -17,17 +17,17 @@ import (
 // process that leaves /healthz unanswered. Everything else gets 503. The listener is free for Serve when
 // the returned function has returned.
 func Starting(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
-	return starting(l, keptOpen{l}, tlsConfig)
+	return starting(l, keptOpen{l}, 5*time.Second, tlsConfig)
 }
 
 // StartingBehindProxy is Starting for a server with Config.ProxyProtocol.
 func StartingBehindProxy(l *net.TCPListener, tlsConfig *tls.Config) (started func()) {
-	return starting(l, proxyproto.Skip(keptOpen{l}), tlsConfig)
+	return starting(l, proxyproto.Skip(keptOpen{l}), proxyproto.HeaderTimeout, tlsConfig)
 }
 
-func starting(l *net.TCPListener, accepts net.Listener, tlsConfig *tls.Config) (started func()) {
+func starting(l *net.TCPListener, accepts net.Listener, patience time.Duration, tlsConfig *tls.Config) (started func()) {
 	srv := &http.Server{
-		ReadHeaderTimeout: proxyproto.HeaderTimeout, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
+		ReadHeaderTimeout: patience, MaxHeaderBytes: 16 << 10, ErrorLog: log.New(io.Discard, "", 0),
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path != "/healthz" {
 				http.Error(w, "not ready: the node starts, and reads its state directory", http.StatusServiceUnavailable)

@@ -4,10 +4,10 @@ import (
 	"bufio"
 	"crypto/tls"
 	"encoding/json"
-	"fmt"
 	"io"
 	"net"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -59,10 +59,12 @@ func firstAnswer(addr string, delay time.Duration, secure *tls.Config, request s
 	return bufio.NewReader(conn).ReadString('\n')
 }
 
-// The specification of the PROXY protocol asks a receiver to wait 3 s at least.
+// The specification of the PROXY protocol asks a receiver to wait 3 s at least. The delay here is also longer than
+// the time that an HTTP client has for its own header.
 func TestEveryListenerWaitsForAProxyHeader(t *testing.T) {
 	t.Parallel()
 	const probe = "GET /readyz HTTP/1.0\r\n\r\n"
+	var all sync.WaitGroup
 	for _, secure := range []bool{false, true} {
 		b := startBehindProxy(t, secure)
 		for _, c := range []struct {
@@ -75,15 +77,15 @@ func TestEveryListenerWaitsForAProxyHeader(t *testing.T) {
 			{"http", b.HTTP, b.tls, probe, "HTTP/1.0 200 "},
 			{"admin", b.Admin, nil, probe, "HTTP/1.0 200 "}, // on loopback it has no TLS
 		} {
-			t.Run(fmt.Sprintf("%s,tls=%t", c.flag, secure), func(t *testing.T) {
-				t.Parallel()
-				got, err := firstAnswer(c.addr, 3*time.Second, c.tls, c.request)
+			all.Go(func() {
+				got, err := firstAnswer(c.addr, 6*time.Second, c.tls, c.request)
 				if err != nil || !strings.HasPrefix(got, c.want) {
-					t.Errorf("got %q, %v, want %q", got, err, c.want)
+					t.Errorf("%s, tls=%t: got %q, %v, want %q", c.flag, secure, got, err, c.want)
 				}
 			})
 		}
 	}
+	all.Wait()
 }
 
 // A second header meets the same code as a late one, without the wait.

@@ -28,7 +28,7 @@ func (n *Node) proxyHint() string {
 // readProxyHeader reads the header, if there is one, and counts the connection for the
 // client's address. It reports false if the connection must be closed.
 func (c *conn) readProxyHeader(p *proxied) bool {
-	c.deadline(time.Now().Add(c.patience(proxyproto.HeaderTimeout)))
+	c.deadline(time.Now().Add(c.patience(proxyproto.Patience(true, c.n.cfg.HandshakeTimeout))))
 	err := p.ReadHeader()
 	c.deadline(time.Time{})
 	if err != nil {

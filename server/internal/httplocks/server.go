@@ -76,9 +76,10 @@ type Table interface {
 	Ended(key []byte, token uint64) bool
 }
 
-// Config has the settings of a Server. All but TrustedProxies are required.
+// Config has the settings of a Server. All but TrustedProxies and ProxyProtocol are required.
 type Config struct {
 	Node           Backend
+	ProxyProtocol  bool // a connection may begin with a proxy's header
 	MaxConnections int
 	// Unready returns why a load balancer is to send the node no requests, or 0.
 	Unready func() (code protocol.Code, detail string)
@@ -95,9 +96,8 @@ const (
 	readyPath    = "/readyz"
 	openAPIPath  = "/v1/openapi.json"
 
-	// readFor is how long a client may take for the header of a request, and again for its body. A proxy's
-	// header is read under the first of these deadlines.
-	readFor   = proxyproto.HeaderTimeout
+	// readFor is how long a client may take for the header of a request, and again for its body.
+	readFor   = 5 * time.Second
 	maxHeader = 16 << 10
 	// spareConnections beyond MaxConnections are accepted: for releases and renewals, and to tell others
 	// of the limit.
@@ -128,7 +128,7 @@ func New(cfg Config) *Server {
 	s := &Server{cfg: cfg, conns: httplimit.NewWaiting(cfg.MaxConnections + spareConnections), pool: newPool(running, cfg.Node), stop: stop}
 	s.http = &http.Server{
 		Handler:           s,
-		ReadHeaderTimeout: readFor,
+		ReadHeaderTimeout: proxyproto.Patience(cfg.ProxyProtocol, readFor),
 		IdleTimeout:       2 * time.Minute,
 		MaxHeaderBytes:    maxHeader,
 		ErrorLog:          slog.NewLogLogger(cfg.Log.Handler(), slog.LevelDebug),

@@ -65,8 +65,16 @@ func (p *Conn) RemoteAddr() net.Addr {
 func (p *Conn) NetConn() net.Conn { return p.TCPConn }
 
 // HeaderTimeout is how long every listener waits for the header. The specification asks for 3 s at least, so that a
-// lost packet can be sent again.
-const HeaderTimeout = 5 * time.Second
+// lost packet can be sent again. Some proxies send the header only with the client's first bytes.
+const HeaderTimeout = 10 * time.Second
+
+// Patience returns how long a listener waits for the beginning of a connection, given its usual time.
+func Patience(expectsHeader bool, usual time.Duration) time.Duration {
+	if expectsHeader {
+		return max(usual, HeaderTimeout)
+	}
+	return usual
+}
 
 // maxProxyHeader is more than the addresses and few extensions that proxies send.
 const maxProxyHeader = 4096

@@ -22,6 +22,7 @@ func serveHTTP(cfg *config.Config, n *node.Runtime, probes *admin.Server, l net.
 	srv := httplocks.New(httplocks.Config{
 		Node: n.Gateway().(httplocks.Backend), Unready: unreadyOf(probes, n.Node()),
 		MaxConnections: cfg.MaxConnections, Named: ownNames(cfg), TrustedProxies: cfg.TrustedProxies, Log: log,
+		ProxyProtocol: cfg.ProxyProtocol,
 	})
 	if cfg.ProxyProtocol {
 		l = proxyproto.Follow(l)
