@@ -150,7 +150,7 @@ func TestLogWhoseVolumeIsMissing(t *testing.T) {
 	n.waitFor("moved the log")
 	n.dial().acquire("kept", "3600")
 	n.kill()
-	refusesToStart(t, stiled, unmounted, 1, []string{"--replication=quorum"}, "missing or empty", "that it is mounted")
+	refusesToStart(t, stiled, unmounted, 1, []string{"--replication=quorum"}, "missing or empty", "mount it and start the node again")
 	c := startIn(t, dir, "--replication=quorum").dial()
 	c.send("A kept -1 60")
 	c.want("T kept")

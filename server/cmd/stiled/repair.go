@@ -53,7 +53,7 @@ func repair(cfg *config.Config) (string, error) {
 	if cfg.DiscardLog {
 		kept, err := node.DiscardQuorumLog(cfg.StateDir)
 		if kept == "" {
-			return fmt.Sprintf(discarded, "No file of the log was left."), err
+			return fmt.Sprintf(discarded, "No file of the log was left. If the log is on a volume that is not mounted, empty that volume before you mount it again."), err
 		}
 		return fmt.Sprintf(discarded, "Moved the log to "+kept+". You can delete that directory."), err
 	}

@@ -95,7 +95,8 @@ func Open(cfg Config) (*Log, error) {
 
 // remedy says how a node with a damaged log comes back.
 func (cfg Config) remedy() string {
-	const discard = "check the disk and that it is mounted, run stiled --discard-log and start the node again: "
+	const discard = "if a volume is not mounted, mount it and start the node again; " +
+		"otherwise check the disk, run stiled --discard-log and start the node again: "
 	if len(cfg.Peers) == 1 {
 		return discard + "that frees all locks"
 	}
