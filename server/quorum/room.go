@@ -34,12 +34,12 @@ func (m *Member) period() int {
 	return period
 }
 
-// smallestRoom is that of this node, or of a peer that a snapshot would help. It is 0 if none is known.
+// smallestRoom is that of this node, or of a peer that a snapshot would help. It is 0 before the first SetSpace.
 func (m *Member) smallestRoom() int {
 	room := m.space.room
 	for _, p := range m.peers {
 		v := p.said.Volume
-		smaller := v.room > 0 && (room == 0 || v.room < room)
+		smaller := 0 < v.room && v.room < room
 		if smaller && v.fits(m.space.table) && m.stores(p) {
 			room = v.room
 		}
