@@ -32,22 +32,30 @@ func (c *rowCount) add(part []byte) {
 	}
 }
 
+func (c rowCount) average() int { return (c.bytes + c.rows - 1) / c.rows }
+
 // bytesOf estimates the length of so many rows.
 func (c rowCount) bytesOf(rows int) int {
 	if c.rows == 0 {
 		return rows * usualRow
 	}
-	average := (c.bytes + c.rows - 1) / c.rows
 	shown := min(rows, c.rows)
-	return shown*average + (rows-shown)*min(average, usualRow)
+	return shown*c.average() + (rows-shown)*min(c.average(), usualRow)
 }
 
 // tableBytes is about the length of a snapshot.
 func (m *Member) tableBytes() int {
+	t := &m.table
 	rows, finished := 0, 0
-	m.table.each(func(s *locktable.Shard) {
+	t.each(func(s *locktable.Shard) {
 		rows += s.Grants() + s.Waiting()
 		finished += s.Finished()
 	})
-	return m.table.lastRows.bytesOf(rows) + finished*finishedRow
+	bytes := t.lastRows.bytesOf(rows)
+	if t.nextRows.bytes > t.lastRows.bytes {
+		// The snapshot under way has outgrown the last one, and a leak must not go on until its end. Before that
+		// it would mislead, because its first rows are the oldest.
+		bytes = max(bytes, rows*t.nextRows.average())
+	}
+	return bytes + finished*finishedRow
 }
