@@ -150,6 +150,7 @@ var pure = map[string]map[string][]string{
 			"Attr", "Any", "Bool", "Duration", "Int", "String", "Uint64",
 			"Level", "LevelDebug", "LevelInfo", "LevelWarn", "LevelError",
 		},
+		"maps":      {"DeleteFunc"},
 		"math":      nil,
 		"math/bits": nil,
 		"slices":    nil,
