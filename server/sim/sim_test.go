@@ -171,7 +171,7 @@ var focus = map[mutant]Options{
 	incompatibleAreGone: {Faults: []string{"incompatible"}},
 	endedReturns:        {Partitions: true},
 	diskFullIgnored:     {Faults: []string{"full"}, Mode: "priority"},
-	ownVolumeOnly:       {Faults: []string{"leak"}, Nodes: 3},
+	ownVolumeOnly:       {Faults: []string{"full"}, Nodes: 3},
 	returningAtMaxHeld:  {Faults: []string{"stop", "client-reset"}, Mode: "priority"},
 	ownerLostAtUndo:     {Faults: []string{"client-reset", "hiccup", "slow-link"}, Mode: "sync"},
 	reloadDuringHandoff: {Faults: []string{"reload"}, Mode: "priority"},
@@ -207,7 +207,7 @@ var harm = map[mutant]string{
 	recordShortened: "which is a record",
 
 	diskFullIgnored:    "which it must refuse",
-	ownVolumeOnly:      "overflows its volume|although no majority has room",
+	ownVolumeOnly:      "although no majority has room",
 	returningOverQuota: "over-quota, and .* had a place already",
 	returningAtMaxHeld: "no-room, and .* had a place already",
 	ownerLostAtUndo:    lostOwner, ownerLostAtStepDown: lostOwner, ownerLostOnHold: lostOwner,

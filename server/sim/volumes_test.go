@@ -167,6 +167,9 @@ func TestActiveNodeWithAFullDiskRefusesNothing(t *testing.T) {
 	w.nodes[2].setSpace(0, 1<<30)
 	w.try("held")
 	w.nodes[0].setSpace(1<<20, 1000)
+	if w.nodes[0].proc.quorum.MajorityLacksSpace() {
+		t.Error("the node would refuse locks if its handoff failed")
+	}
 	for end := w.now + heartbeat; w.now < end; {
 		if w.take(5) == nil {
 			t.Fatal("a lock is refused")
