@@ -32,7 +32,7 @@ func (m *Member) ShortOfSpace() bool { return m.space.isShort(m.space.table) }
 
 // MajorityLacksSpace reports whether the node must refuse new locks while it is active.
 func (m *Member) MajorityLacksSpace() bool {
-	// Each volume is held against this node's table. That of a standby may lag, or be empty after a restart.
+	// Each volume is compared with this node's table. That of a standby may lag, or be empty after a restart.
 	return m.lacksMajority(func(v volume) bool { return !v.isShort(m.space.table) })
 }
 
