@@ -76,18 +76,12 @@ func judgeHTTP(t *testing.T, turn sync.Locker, suite, testee string, ids []strin
 	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
 	defer cancel()
 	file := filepath.Join(t.TempDir(), "results.json")
-	var tags []string // which choose all examples of an outline
-	for _, id := range ids {
-		tag, _, _ := strings.Cut(id, "/")
-		tags = append(tags, "@"+tag)
-	}
-	out, _ := exec.CommandContext(ctx, suite, "client", "--testee", testee, "--certificate", file, "--tags", strings.Join(slices.Compact(tags), ",")).CombinedOutput()
+	out, _ := exec.CommandContext(ctx, suite, "client", "--testee", testee, "--certificate", file, "--tags", strings.Join(ids, ",")).CombinedOutput()
 	var got report.Certificate
 	text, err := os.ReadFile(file)
 	if err == nil {
 		err = json.Unmarshal(text, &got)
 	}
-	got.Results = slices.DeleteFunc(got.Results, func(r report.Result) bool { return !slices.Contains(ids, r.ID) })
 	if err != nil || len(got.Results) != len(ids) {
 		t.Fatalf("%d results for %d scenarios: %v\n%s", len(got.Results), len(ids), err, out)
 	}

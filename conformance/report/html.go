@@ -80,6 +80,5 @@ func HTML(w io.Writer, run *Run) error {
 	}
 	return page.Execute(w, map[string]any{
 		"Run": run, "NotRun": notRun(run), "Groups": groups, "Profiles": NewCertificate(run).Profiles, "Verdict": run.Verdict().String(),
-		"Command": strings.Join([]string{"stile-conformance", run.Half, "--seed", fmt.Sprint(run.Seed)}, " "),
 	})
 }

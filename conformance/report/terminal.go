@@ -37,7 +37,7 @@ func (t *Terminal) Begin(run *Run) {
 	if run.Target.Note != "" {
 		fmt.Fprintf(t.w, "note: %s\n", Printable(run.Target.Note))
 	}
-	fmt.Fprintf(t.w, "profiles: %s; %d scenarios; suite %s; --seed %d\n\n", strings.Join(run.Profiles, ", "), t.total, run.Suite, run.Seed)
+	fmt.Fprintf(t.w, "profiles: %s; %d scenarios; suite %s; --seed %d\n\n", strings.Join(run.Profiles, ","), t.total, run.Suite, run.Seed)
 }
 
 // Done prints a scenario's outcome: a dot if it passed.
@@ -154,7 +154,7 @@ func (t *Terminal) End(run *Run) {
 		fmt.Fprintf(t.w, "%d failed as the list of known failures says.\n", n)
 	}
 	if failed := run.failed(); !t.verbose && len(failed) > 0 {
-		fmt.Fprintf(t.w, "\nfailed: %s\n", strings.Join(failed, ", "))
+		fmt.Fprintf(t.w, "\nfailed: %s\n", strings.Join(failed, ","))
 	}
 	verdict := run.Verdict().String()
 	if n := run.Count(KnownFailure); n > 0 && run.Verdict() == Conformant {
@@ -190,7 +190,7 @@ func notRun(run *Run) (list []string) {
 	}
 	for _, reason := range slices.Sorted(maps.Keys(why)) {
 		slices.Sort(why[reason])
-		list = append(list, fmt.Sprintf("  %d: %s: %s", len(why[reason]), reason, strings.Join(why[reason], ", ")))
+		list = append(list, fmt.Sprintf("  %d: %s: %s", len(why[reason]), reason, strings.Join(why[reason], ",")))
 		total += len(why[reason])
 	}
 	if total > 0 {

@@ -134,7 +134,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 			run.LeftOut[s.ID] = why
 			continue
 		}
-		if !Selected(config.Tags, s.Tags) {
+		if !s.Selected(config.Tags) {
 			continue
 		}
 		res := s.result()
@@ -215,6 +215,11 @@ func Selected(expression string, tags []string) bool {
 		}
 	}
 	return false
+}
+
+// Selected reports whether the scenario matches the expression, by its tags or by its id.
+func (s *Scenario) Selected(expression string) bool {
+	return Selected(expression, append([]string{s.ID}, s.Tags...))
 }
 
 func (s *Scenario) result() *report.Scenario {

@@ -38,7 +38,7 @@ func (c *listCommand) Run() error {
 			return err
 		}
 		for _, s := range list {
-			if !suite.Selected(c.Tags, s.Tags) {
+			if !s.Selected(c.Tags) {
 				continue
 			}
 			var tags []string
