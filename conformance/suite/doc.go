@@ -42,7 +42,7 @@
 // the id of a row is S-5.2-refused/no-key. Lint checks all this, and that no
 // two scenarios have the same name. Further tags:
 //
-//	@timed       judges moments: counts only where this machine kept the time
+//	@timed       judges moments: fails only where this machine kept the time
 //	@alone       does not run beside other scenarios
 //	@wall-clock  waits up to a minute for a time of day: starts first, and has
 //	             that minute in addition to the half's TimeLimit
@@ -80,10 +80,10 @@
 // # Time
 //
 // Beside each scenario the suite sleeps in steps of 5 ms and notes how late it
-// wakes up. If that is ever more than SleepOff beside a @timed scenario, its
-// result counts for nothing, be it good or bad. It runs again after all others:
-// side by side for Half.Rounds rounds, then alone up to 3 times. After that it
-// is "not judged".
+// wakes up. If that is ever more than SleepOff beside a @timed scenario, a failure
+// counts for nothing. A pass counts, unless a step has called ChecksEarliness.
+// The scenario runs again after all others: side by side for Half.Rounds rounds,
+// then alone up to 3 times. After that it is "not judged".
 //
 // Nothing tells whether the target got its turn. So a @timed scenario that
 // fails runs again, too, and the best of three counts.

@@ -446,14 +446,14 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 		}
 		p.result.Took = w.Now()
 		p.result.Events = w.Transcript()
-		r.verdict(p, err, off)
+		r.verdict(p, err, off, w.checksEarliness.Load())
 		return gctx, nil
 	})
 	r.half.Register(sc, w)
 }
 
 // verdict decides what an attempt means.
-func (r *runner) verdict(p *place, err error, off time.Duration) {
+func (r *runner) verdict(p *place, err error, off time.Duration, checkedEarliness bool) {
 	res := p.result
 	res.Outcome, res.Failure, res.Reason = report.Passed, nil, ""
 	var failure *report.Failure
@@ -481,11 +481,15 @@ func (r *runner) verdict(p *place, err error, off time.Duration) {
 		res.Attempts = append(res.Attempts, fmt.Sprintf("failed while the machine stalled for %d ms: %v", off.Milliseconds(), failure))
 		p.again = true
 	case !p.scenario.Has("timed") || res.Outcome == report.NotJudged:
-	case off > r.config.SleepOff:
-		res.Attempts = append(res.Attempts, fmt.Sprintf(
-			"%s, but the suite's own sleeps were up to %d ms late meanwhile, more than %d", res.Outcome, off.Milliseconds(), r.config.SleepOff.Milliseconds()))
+	case off > r.config.SleepOff && (res.Outcome == report.Failed || checkedEarliness):
+		attempt := fmt.Sprintf(
+			"%s, but the suite's own sleeps were up to %d ms late meanwhile, more than %d", res.Outcome, off.Milliseconds(), r.config.SleepOff.Milliseconds())
+		if res.Failure != nil {
+			attempt += ":\n" + res.Failure.Error()
+		}
+		res.Attempts = append(res.Attempts, attempt)
 		res.Outcome, res.Failure = report.NotJudged, nil
-		res.Reason = fmt.Sprintf("this machine was too busy to measure time in %d attempts", p.attempt)
+		res.Reason = fmt.Sprintf("this machine was too busy to measure time in %d attempts; the last one %s", p.attempt, attempt)
 		p.again = left
 		if p.attempt-p.rounds > 1 {
 			r.late++

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/report"
@@ -29,6 +30,8 @@ type World struct {
 	ctx   context.Context
 	start time.Time
 	late  func(time.Duration) // for tests of the suite: as if a sleep had been late
+
+	checksEarliness atomic.Bool
 
 	mu       sync.Mutex
 	events   []report.Event
@@ -70,6 +73,10 @@ func (w *World) Stopped() error {
 }
 
 var errTimeLimit = errors.New("its time was over")
+
+// ChecksEarliness says that a step checks that something did not come too early. A stalled suite sees events
+// late, which can hide such a fault. So a pass of this @timed scenario counts only if the machine kept the time.
+func (w *World) ChecksEarliness() { w.checksEarliness.Store(true) }
 
 // Key makes the real key of a name that a feature file uses.
 func (w *World) Key(name string) string { return w.Prefix + name }

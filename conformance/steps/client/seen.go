@@ -570,6 +570,7 @@ func (s *scenario) beats(server, times int) error {
 func (s *scenario) beatGap(gap time.Duration, expected string) error {
 	const three = 3 * time.Second
 	off := suite.BeatJitter + suite.BeatOff
+	s.w.ChecksEarliness()
 	return s.w.Expect(gap >= three-off && gap <= three+off, expected, "after "+span(gap))
 }
 
@@ -759,6 +760,7 @@ func (s *scenario) copies(pattern string) error {
 	if err := s.w.SleepUntil(first + suite.CopiesOver + time.Second); err != nil {
 		return err
 	}
+	s.w.ChecksEarliness()
 	list := find()
 	for i := 1; i < len(list); i++ {
 		gap := list[i].At - list[i-1].At

@@ -1,0 +1,54 @@
+package suite
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/cucumber/godog"
+
+	"github.com/stile-lock/stile/conformance/report"
+)
+
+// onBusyMachine runs one @timed scenario whose every attempt is late, and returns what the terminal shows of it.
+func onBusyMachine(t *testing.T, step func(*World) error) (result *report.Scenario, attempts int, shown string) {
+	t.Helper()
+	const feature = `Feature: x
+  Rule: 1.1 One
+    @S-1.1-busy @core @must @timed
+    Scenario: busy
+      Then the step
+`
+	half := small(feature, func(sc *godog.ScenarioContext, w *World) {
+		sc.Step(`^the step$`, func() error {
+			attempts++
+			w.late(2 * time.Hour)
+			return step(w)
+		})
+	})
+	var out strings.Builder
+	run, err := Run(t.Context(), half, Config{SleepOff: time.Hour, Done: report.NewTerminal(&out, false).Done})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return run.Scenarios[0], attempts, out.String()
+}
+
+func TestAPassCountsOnABusyMachine(t *testing.T) {
+	result, attempts, _ := onBusyMachine(t, func(*World) error { return nil })
+	if result.Outcome != report.Passed || attempts != 1 {
+		t.Errorf("%s after %d attempts", result.Outcome, attempts)
+	}
+}
+
+func TestADiscardedFailureShowsWhatWasSeen(t *testing.T) {
+	result, _, shown := onBusyMachine(t, func(w *World) error { return w.Fail("a grant", "a timeout") })
+	if result.Outcome != report.NotJudged {
+		t.Error(result.Outcome)
+	}
+	for _, want := range []string{"at   Then the step", "too busy", "expected a grant", "seen a timeout"} {
+		if !strings.Contains(shown, want) {
+			t.Errorf("the report lacks %q:\n%s", want, shown)
+		}
+	}
+}
