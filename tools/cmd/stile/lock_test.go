@@ -89,6 +89,13 @@ func TestLockRuns(t *testing.T) {
 		}
 		run(t, n.env(), "lock", "k", "--").want(t, 125, "no command")
 	})
+	t.Run("a script without #!", func(t *testing.T) {
+		file := filepath.Join(t.TempDir(), "script")
+		noError(t, os.WriteFile(file, []byte(`echo "$0|$1|$STILE_KEY"; exit 45`), 0o700))
+		run(t, n.env(), "lock", "k", "--", file, "a b").want(t, 45, file+"|a b|k")
+		noError(t, os.WriteFile(file, []byte("\x7fELF\x00\x00"), 0o700))
+		run(t, n.env(), "lock", "k", "--", file).want(t, 126, "exec format error")
+	})
 	t.Run("bad key", func(t *testing.T) { run(t, n.env(), "lock", "?", "true").want(t, 125, "bad key") })
 	if held, waiting, _ := n.count(t); held != 0 || waiting != 0 {
 		t.Errorf("%d held, %d waiting at the end", held, waiting)

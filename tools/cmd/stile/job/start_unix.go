@@ -3,11 +3,13 @@
 package job
 
 import (
+	"bufio"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -125,12 +127,29 @@ func Start(args []string) error {
 		}
 	}
 	err := syscall.Exec(args[3], args[4:], os.Environ())
+	if err == syscall.ENOEXEC && isText(args[3]) {
+		// A script without #! is for the shell, as in execvp(3).
+		_ = syscall.Exec(shell, append([]string{shell, "--", args[3]}, args[5:]...), os.Environ()) // the first error says more
+	}
 	var errno syscall.Errno
 	if errors.As(err, &errno) {
 		fmt.Fprint(files[1], int(errno))
 	}
 	os.Exit(1)
 	return nil
+}
+
+const shell = "/bin/sh"
+
+// isText reports whether a file's first line has no NUL. A program for another CPU has one.
+func isText(path string) bool {
+	file, err := os.Open(path)
+	if err != nil {
+		return false
+	}
+	defer file.Close()
+	line, _ := bufio.NewReader(file).ReadSlice('\n') // a part of the line is enough
+	return !slices.Contains(line, 0)
 }
 
 // ownProgram is the path of this program.
