@@ -59,15 +59,17 @@ func TestJobInAnotherGroup(t *testing.T) {
 		command, line, first string
 		end                  func(*testing.T, *process, string)
 	}{
-		"signal":         {"lock", underTimeout, "", send(syscall.SIGTERM)},
-		"handled-signal": {"lock", "trap : TERM; " + underTimeout, "", send(syscall.SIGTERM)},
-		"lead":           {"lead", underTimeout, "", send(syscall.SIGTERM)},
-		"needs-sigkill":  {"lock", underTimeout, deaf, send(syscall.SIGTERM)},
-		"stile-killed":   {"lock", underTimeout, deaf, send(syscall.SIGKILL)},
-		"stile-stopped":  {"lock", "(env -i timeout 1h sh %s &); sleep 60", deaf, send(syscall.SIGSTOP)},
-		"hidden-orphan":  {"lock", "(env -i timeout 1h sh %s &); sleep 60", deaf, killLater},
-		"lock-lost":      {"lock", underTimeout, "", takeAway},
-		"leftover":       {"lock", "set -m; sh %s & until [ -s %[1]s.pid ]; do sleep 0.01; done", "", nil},
+		"signal":          {"lock", underTimeout, "", send(syscall.SIGTERM)},
+		"handled-signal":  {"lock", "trap : TERM; " + underTimeout, "", send(syscall.SIGTERM)},
+		"lead":            {"lead", underTimeout, "", send(syscall.SIGTERM)},
+		"needs-sigkill":   {"lock", underTimeout, deaf, send(syscall.SIGTERM)},
+		"stile-killed":    {"lock", underTimeout, deaf, send(syscall.SIGKILL)},
+		"stile-stopped":   {"lock", "(env -i timeout 1h sh %s &); sleep 60", deaf, send(syscall.SIGSTOP)},
+		"hidden-orphan":   {"lock", "(env -i timeout 1h sh %s &); sleep 60", deaf, killLater},
+		"awaited-session": {"lock", "setsid sh %s & wait", deaf, send(syscall.SIGTERM)},
+		"later-command":   {"lock", "setsid sh %s & sleep 60; wait", deaf, killLater},
+		"lock-lost":       {"lock", underTimeout, "", takeAway},
+		"leftover":        {"lock", "set -m; sh %s & until [ -s %[1]s.pid ]; do sleep 0.01; done", "", nil},
 	} {
 		t.Run(key, func(t *testing.T) {
 			t.Parallel()

@@ -163,10 +163,9 @@ func TestDaemonsStayOutsideTheJob(t *testing.T) {
 	n := startNode(t)
 	for name, line := range map[string]string{
 		"setsid-f":                "setsid -f sh %s",
-		"in-the-background":       "setsid sh %s &",
+		"from-a-subshell":         "(setsid sh %s &)",
 		"double-fork":             "setsid sh -c 'sh %s &'",
 		"double-fork-with-a-pipe": "echo settings | setsid bash -c 'sh %s <&0 &'",
-		"before-an-exec":          "setsid sh %s &\nexec \\",
 		"with-a-pipe":             "echo settings | setsid -f sh %s",
 		"inner-stile":             stile + " lock $STILE_KEY/inner -c 'setsid -f sh %s; sleep 60; :' &",
 	} {

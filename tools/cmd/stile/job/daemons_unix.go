@@ -5,7 +5,6 @@ package job
 import (
 	"maps"
 	"slices"
-	"syscall"
 	"time"
 )
 
@@ -35,7 +34,7 @@ func (m *members) sessionsOfJob() map[int]bool {
 	for count := -1; count != len(kept); {
 		count = len(kept)
 		for _, p := range members {
-			if p.pid == p.session && kept[m.known[p.parent].session] && m.isAwaited(p) {
+			if p.pid == p.session && m.hasParentInJob(p, kept) {
 				kept[p.session] = true
 			}
 		}
@@ -43,36 +42,20 @@ func (m *members) sessionsOfJob() map[int]bool {
 	return kept
 }
 
-// isAwaited reports whether the parent of a session's leader seems to wait for it, as su, sudo and
-// script do. A parent that has put it into the background does not, and neither does one that has
-// started another command since then. An inner stile only adopts orphans.
-func (m *members) isAwaited(leader process) bool {
-	parent, lives := m.known[leader.parent]
-	if !lives || isInBackground(leader, parent) {
+// hasParentInJob reports whether a process of the given sessions has started this one, and still runs.
+// An inner stile doesn't count, because it adopts the daemons of its own job.
+func (m *members) hasParentInJob(child process, sessions map[int]bool) bool {
+	parent, lives := m.known[child.parent]
+	if !lives || !sessions[parent.session] {
 		return false
 	}
 	for _, p := range m.known {
-		isLaterCommand := p.session == parent.session && leader.olderThan(p)
-		if p.parent == parent.pid && (p.isGuard || isLaterCommand) {
+		if p.parent == parent.pid && p.isGuard {
 			return false
 		}
 	}
 	return true
 }
-
-// isInBackground reports whether the parent has started its child with the & of a script, which makes
-// the child ignore SIGINT and SIGQUIT. A wrapper that is in the background itself passes that state on,
-// but the wrapper then ignores SIGINT too, or handles SIGQUIT.
-func isInBackground(child, parent process) bool {
-	isMarked := child.ignores.has(syscall.SIGINT) && child.ignores.has(syscall.SIGQUIT)
-	mayBeInherited := parent.ignores.has(syscall.SIGINT) || parent.handles.has(syscall.SIGQUIT)
-	return isMarked && !mayBeInherited
-}
-
-// signalSet has a bit for each signal, beginning with 1.
-type signalSet uint64
-
-func (set signalSet) has(s syscall.Signal) bool { return set&(1<<(s-1)) != 0 }
 
 // pin keeps the sessions in the job for good that were in it at or after a time, and returns all pinned ones.
 // A signal may end su before the processes under it, which would then look like a daemon.

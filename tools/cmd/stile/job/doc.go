@@ -11,7 +11,7 @@
 //     macOS, and after that process has died, they are recognized by a variable
 //     that they inherit in their environment.
 //
-// A daemon is a session for whose leader no process of the job waits. A signal can
+// A daemon is a session whose leader has no parent in the job. A signal can
 // make any session look like that, so the sessions of the job are pinned before it
 // is sent.
 //

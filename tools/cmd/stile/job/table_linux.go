@@ -65,20 +65,15 @@ func readStat(pid int) (process, error) {
 	}
 	// The program's name comes before these fields, and may contain any byte.
 	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:]))
-	const state, parent, group, threads, started, blocked, ignored, caught, exitCode = 0, 1, 2, 17, 19, 29, 30, 31, 49
+	const state, parent, group, threads, started, exitCode = 0, 1, 2, 17, 19, 49
 	if len(fields) <= exitCode {
 		return process{}, fmt.Errorf("%s has too few fields", name)
 	}
 	// The state is that of the first thread, which may end before the others.
 	p := process{pid: pid, zombie: fields[state] == "Z" && fields[threads] == "1"}
 	p.busy = fields[state] == "R" || fields[state] == "D"
-	number := func(field int) uint64 {
-		n, _ := strconv.ParseUint(fields[field], 10, 64) // 0 tells nothing
-		return n
-	}
-	p.ignores = signalSet(number(ignored))
-	p.handles = signalSet(number(blocked) | number(caught))
-	p.signalled = syscall.WaitStatus(number(exitCode)).Signaled()
+	status, _ := strconv.ParseUint(fields[exitCode], 10, 32) // 0 tells nothing
+	p.signalled = syscall.WaitStatus(status).Signaled()
 	_, err = fmt.Sscan(fields[parent]+" "+fields[group]+" "+fields[started], &p.parent, &p.group, &p.started)
 	return p, err
 }
