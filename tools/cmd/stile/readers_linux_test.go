@@ -1,6 +1,7 @@
 package main
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -21,14 +22,6 @@ func TestReadersFinishUnderTheLock(t *testing.T) {
 			line:    `echo done > >(SECONDS=0; while ((SECONDS < 5)); do :; done; cat >$OUT)`,
 			warning: "has finished its input",
 		},
-		"a-loop-has-inherited-a-pipe": {
-			line:    `echo done >$OUT; echo a | while read -r line; do (while :; do sleep 1; done) & done`,
-			warning: "were idle for 2s",
-		},
-		"a-daemon-writes-to-the-pipe": {
-			line:    `echo done >$OUT; exec > >(cat >/dev/null); setsid -f sh -c 'while echo tick; do sleep 1; done'`,
-			warning: "were idle for 2s",
-		},
 		"a-writer-is-left": {
 			line:    `exec > >(sort >$OUT); echo done; sleep 60 &`,
 			warning: "sending them SIGTERM",
@@ -36,10 +29,6 @@ func TestReadersFinishUnderTheLock(t *testing.T) {
 		"a-deaf-writer-is-left": {
 			line:    `exec > >(sort >$OUT); echo done; trap '' TERM; sleep 60 &`,
 			warning: "sending them SIGTERM",
-		},
-		"a-server-reads-a-pipe": {
-			line:    `echo done >$OUT; echo settings > >(exec sleep 60)`,
-			warning: "were idle for 2s",
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -51,6 +40,34 @@ func TestReadersFinishUnderTheLock(t *testing.T) {
 			text, _ := os.ReadFile(file)
 			if string(text) != "done\n" || c.warning == "" && r.stderr != "" {
 				t.Errorf("the output is %q\n%s", text, r.stderr)
+			}
+		})
+	}
+}
+
+// An idle reader gets no signal, so a daemon can go on writing to it. The other leftovers are ended.
+func TestAnIdleReaderStays(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	for name, other := range map[string]string{"alone": "", "beside-a-leftover": "</dev/null", "beside-a-closed-input": "<&-"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			daemon, daemonFile := jobScript(t, "exec 3>&1")
+			leftover, leftoverFile := jobScript(t, "trap '' TERM")
+			readerFile := filepath.Join(t.TempDir(), "reader")
+			line := fmt.Sprintf("exec 2>/dev/null > >(echo $BASHPID >%s; exec cat >/dev/null); setsid -f sh %s", readerFile, daemon)
+			if other != "" {
+				line += fmt.Sprintf("; sh %s %s & until [ -s %s ]; do sleep 0.01; done", leftover, other, leftoverFile)
+			}
+			p := begin(t, n.env(), "lock", name, "--grace", "300ms", "--", "bash", "-c", line)
+			awaitJob(t, daemonFile)
+			reader := awaitJob(t, readerFile)
+			p.end(t, 20*time.Second).result().want(t, 0, "keeps running without the lock")
+			if !alive(reader) {
+				t.Errorf("the reader was ended\n%s", p.stderr())
+			}
+			if other != "" && alive(awaitJob(t, leftoverFile)) {
+				t.Errorf("the leftover runs without the lock\n%s", p.stderr())
 			}
 		})
 	}

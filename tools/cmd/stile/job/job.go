@@ -29,7 +29,7 @@ type Leftover string
 
 // The choices. Whatever was chosen, a lost lease ends them all.
 const (
-	EndThem   Leftover = "end"   // SIGTERM, and SIGKILL after the grace; readers of a pipe finish first
+	EndThem   Leftover = "end"   // SIGTERM, and SIGKILL after the grace; readers of a pipe finish their work, or stay
 	AwaitThem Leftover = "wait"  // the lock is held until they have ended, too
 	LeaveThem Leftover = "leave" // they keep running without the lock
 )

@@ -3,6 +3,7 @@
 package job
 
 import (
+	"fmt"
 	"slices"
 	"syscall"
 	"time"
@@ -20,6 +21,7 @@ type leftovers struct {
 	killAt time.Time // of those that are no readers; zero until they have had SIGTERM
 
 	readers progress
+	idle    bool // the readers have stopped working, and stay
 	// awaitsDaemons: only the readers in the sessions of daemons are left. skipsDaemons: that wait is over.
 	awaitsDaemons, skipsDaemons bool
 }
@@ -66,18 +68,19 @@ func (r *run) settle() bool {
 	return true
 }
 
-// endLeftovers is polled for EndThem. Readers get to finish their input, which ends when the other
-// leftovers have ended.
-func (r *run) endLeftovers() {
+const leftBehind = "the command has ended and left processes behind: sending them SIGTERM, see --leftover"
+
+// endLeftovers is polled for EndThem, and reports whether only idle readers are left. Readers get to
+// finish their input, which ends when the other leftovers have ended.
+func (r *run) endLeftovers() bool {
 	now, left := time.Now(), &r.left
 	if r.hadSIGTERM {
 		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
 		r.o.Warn("the command has ended and left processes behind, which have had SIGTERM: SIGKILL follows in %v", r.killAt.Sub(now).Round(time.Millisecond))
 		r.terminate()
-		return
+		return false
 	}
-	readers, others := r.job.splitReaders()
-	const leftBehind = "the command has ended and left processes behind: sending them SIGTERM, see --leftover"
+	readers, others := r.job.splitReaders(left.isReader())
 	switch {
 	case len(readers) == 0 && left.sparesReaders():
 		r.killAt = left.killAt
@@ -88,22 +91,52 @@ func (r *run) endLeftovers() {
 		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
 		r.terminate()
 	case len(others) > 0 && !left.sparesReaders():
-		r.o.Warn(leftBehind)
-		left.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-		if r.stop.take() {
-			signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
-		}
-		signalEach(others, syscall.SIGCONT)
+		r.askToEnd(others, r.stop.take())
 	case len(others) > 0 && now.Before(left.killAt):
 		left.readers = progress{} // they may be waiting for the others
-	default:
+	case len(others) > 0:
 		signalEach(others, syscall.SIGKILL)
-		if r.readersWork(readers) {
-			return
+		if now.Sub(left.killAt) > time.Second {
+			r.warnOnce(fmt.Sprintf("the command has ended, and the lock is held until process %d has ended, which can't be killed", others[0].pid))
 		}
-		r.o.Warn("the command has left processes behind that read from a pipe, and were idle for %v: sending them SIGTERM, see --leftover and --grace", r.o.Grace)
-		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
-		r.terminate()
+	case left.idle:
+		r.warnOnce(fmt.Sprintf("the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[0].pid, r.o.Grace))
+		return true
+	case !r.readersWork(readers):
+		left.idle = true
+		left.readers = progress{}
+		_, others = r.job.splitReaders(left.isReader())
+		if len(others) > 0 {
+			r.stop.take()
+			r.askToEnd(others, true) // they have counted as readers, and so have had no signal
+		}
+	}
+	return false
+}
+
+// isReader returns the test for a reader. A process whose input is closed may have read all of it, so
+// it gets to finish its work. But only the reader of a pipe may stay.
+func (l *leftovers) isReader() func(pid int) bool {
+	if l.idle {
+		return readsPipe
+	}
+	return func(pid int) bool { return inputOf(pid) != otherInput }
+}
+
+// askToEnd begins the grace period of the leftovers that are no readers.
+func (r *run) askToEnd(others []process, needSIGTERM bool) {
+	r.o.Warn(leftBehind)
+	r.left.killAt = killAfter(time.Now(), r.lease.Expires(), r.o.Grace)
+	if needSIGTERM {
+		signalEach(r.job.withoutInnerJobs(others), syscall.SIGTERM)
+	}
+	signalEach(others, syscall.SIGCONT)
+}
+
+func (r *run) warnOnce(text string) {
+	if text != r.said {
+		r.said = text
+		r.o.Warn("%s", text)
 	}
 }
 

@@ -8,7 +8,7 @@ import (
 )
 
 // A reader is a leftover that may only be finishing its input, such as the gzip of >(gzip). It gets to
-// finish for as long as it works. A server or a loop that has merely inherited a pipe is nearly idle.
+// finish for as long as it works. Then it stays, because a daemon may be writing to it, as to a tee.
 
 // Readers work if they reach one of these in a grace period.
 const (
@@ -51,12 +51,10 @@ func (p *progress) isOver(readers []process, now time.Time, period time.Duration
 }
 
 // splitReaders searches, and returns the readers among the members, and the other members.
-func (m *members) splitReaders() (readers, others []process) {
+func (m *members) splitReaders(reads func(pid int) bool) (readers, others []process) {
 	m.search()
-	// A process that has closed its input may have read all of it.
-	mayRead := func(pid int) bool { return inputOf(pid) != otherInput }
 	for _, p := range m.members() {
-		if m.isReader(p, mayRead) {
+		if m.isReader(p, reads) {
 			readers = append(readers, p)
 		} else {
 			others = append(others, p)
@@ -68,7 +66,6 @@ func (m *members) splitReaders() (readers, others []process) {
 // daemonReaders returns the sessions of the latest search that have no leader, and only readers. The shell of su -c
 // leaves its >(gzip) so. A daemon can look the same, so these processes get no signal.
 func (m *members) daemonReaders() []process {
-	readsPipe := func(pid int) bool { return inputOf(pid) == pipeInput }
 	var readers []process
 	hasOthers := map[int]bool{}
 	for _, p := range m.known {
@@ -97,6 +94,8 @@ func (m *members) isReader(p process, reads func(pid int) bool) bool {
 	}
 	return false
 }
+
+func readsPipe(pid int) bool { return inputOf(pid) == pipeInput }
 
 // input is the kind of a process's standard input.
 type input int

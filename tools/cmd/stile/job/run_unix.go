@@ -385,7 +385,7 @@ func (r *run) terminate() {
 	case r.stop.take():
 		_ = r.job.ask(syscall.SIGTERM) // the callers report a job of another user
 	case r.left.sparesReaders() && !r.hadSIGTERM:
-		readers, _ := r.job.splitReaders()
+		readers, _ := r.job.splitReaders(r.left.isReader())
 		signalEach(r.job.withoutInnerJobs(readers), syscall.SIGTERM)
 	}
 	r.hadSIGTERM = true
@@ -421,7 +421,7 @@ func (r *run) over() bool {
 	case r.o.Leftover == LeaveThem:
 		return true
 	case r.o.Leftover == EndThem:
-		r.endLeftovers()
+		return r.endLeftovers() && !r.awaitsDaemons()
 	}
 	return false
 }
