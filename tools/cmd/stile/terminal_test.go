@@ -251,8 +251,7 @@ func TestBackground(t *testing.T) {
 	s.expect("ready> ")
 }
 
-// In a pipeline the terminal stays with the others; a command that asks for
-// it gets it.
+// In a pipeline the command can read the terminal, and Ctrl+C ends it.
 func TestPipeline(t *testing.T) {
 	n := startNode(t)
 	s := startShell(t, n.env())

@@ -208,8 +208,10 @@ func Run(args []string, s Streams) int {
 		status = ExitFailure
 	}
 	var e *exitError
-	if errors.As(err, &e) && e.interrupted {
-		job.Interrupt(e.ofTerminal)
+	interrupted := errors.As(err, &e) && e.interrupted
+	if interrupted || job.GotControlC() {
+		job.Interrupt(interrupted && e.ofTerminal)
+		return job.Status(os.Interrupt)
 	}
 	return status
 }

@@ -66,10 +66,12 @@ func (k *leadCommand) Run(a *app) error {
 	switch s := signals.got(); {
 	case signals.ctx.Err() == nil:
 		return err
+	case out.Interrupted:
+		return endedAs(out)
 	case ended && out.Status == 0, s == syscall.SIGTERM && (!ended || out.Status == job.Status(s)):
 		return nil // as service managers expect it of a stop
 	case ended:
-		return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: true}
+		return endedAs(out)
 	case s == nil:
 		return notStarted(runErr)
 	default:

@@ -268,10 +268,15 @@ func (k *lockCommand) Run(a *app) error {
 	if out.TimeUp {
 		return &exitError{status: ExitTimeUp}
 	}
-	if out.Status != 0 {
-		return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: true}
+	if out.Status != 0 || out.Interrupted {
+		return endedAs(out)
 	}
 	return nil
+}
+
+// endedAs is the error that makes stile end as its command did, or by Ctrl+C.
+func endedAs(out job.Outcome) error {
+	return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: out.CallerMissedIt}
 }
 
 // sayWhyNotRenewed prints the last refusal, or the state of each server. It gets them

@@ -86,7 +86,7 @@ func (k *onceCommand) Run(a *app) error {
 		if !ran || runErr != nil || out.Status != 0 || out.Lost || out.TimeUp {
 			return errors.New("the command failed") // so that the next machine tries
 		}
-		if signals.stoppedBy() != nil {
+		if signals.stoppedBy() != nil || out.Interrupted {
 			signals.end() // so that the client doesn't count the job as done
 			return nil
 		}
@@ -121,11 +121,11 @@ func (k *onceCommand) Run(a *app) error {
 	case out.TimeUp:
 		return withStatus(ExitTimeUp)
 	case out.Status != 0:
-		return &exitError{status: out.Status, interrupted: out.Interrupted, ofTerminal: true}
+		return endedAs(out)
 	case errors.Is(err, context.Canceled):
-		by := cmp.Or(signals.stoppedBy(), signals.got())
+		by := cmp.Or(signals.stoppedBy(), signals.got(), os.Interrupt)
 		a.warn("the command has exited with 0 after a signal (%v), so it does not count as done: the next machine that asks runs it", by)
-		return interrupted(by)
+		return &exitError{status: job.Status(by), interrupted: by == os.Interrupt, ofTerminal: out.CallerMissedIt}
 	case err != nil:
 		a.warn("the command is done and its period is over, but the lock could not be released: %v", err)
 	}

@@ -34,7 +34,7 @@ func (m *members) sessionsOfJob() map[int]bool {
 	for count := -1; count != len(kept); {
 		count = len(kept)
 		for _, p := range members {
-			if p.pid == p.session && m.hasParentInJob(p, kept) {
+			if p.pid == p.session && (m.isCommand(p) || m.hasParentInJob(p, kept)) {
 				kept[p.session] = true
 			}
 		}

@@ -18,11 +18,11 @@ func (m *members) running() bool {
 		if !p.zombie {
 			return true
 		}
-		ended[p.group] = true
+		ended[m.targetOf(p)] = true
 	}
 	// The process table may hide the processes of other users.
-	return slices.ContainsFunc(m.groups(), func(group int) bool {
-		return !ended[group] && syscall.Kill(-group, 0) != syscall.ESRCH
+	return slices.ContainsFunc(m.targets(wholeJob), func(target int) bool {
+		return !ended[target] && syscall.Kill(target, 0) != syscall.ESRCH
 	})
 }
 

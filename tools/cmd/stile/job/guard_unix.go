@@ -274,7 +274,7 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			job.pinPresent()
 			if stop.take() {
 				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: sending SIGTERM to the command\n", cause)
-				_ = job.ask(syscall.SIGTERM) // a job of another user is reported below
+				_ = job.ask(wholeJob, syscall.SIGTERM) // a job of another user is reported below
 			} else {
 				_, _ = fmt.Fprintf(stderr, "stile: the stile process %s: the command has had SIGTERM, and SIGKILL follows\n", cause)
 			}
@@ -286,10 +286,9 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 		}
 		if ending && now >= killAt {
 			job.pinPresent()
-			if job.signal(syscall.SIGKILL) == nil {
+			if job.kill() == nil {
 				acted = acted || dead
 			}
-			_ = job.signal(syscall.SIGKILL) // a process may have made a new group meanwhile
 			if dead {
 				release.after(job, stderr)
 				return status()

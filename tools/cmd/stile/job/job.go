@@ -64,9 +64,10 @@ type Outcome struct {
 	Lost   bool // the lease was lost, or about to be; the command was ended for it
 	TimeUp bool // it ran until Options.EndAt, and was told to end
 
-	// Interrupted means that SIGINT ended the command while it had the terminal
-	// (Ctrl+C).
+	// Interrupted means that the command got Ctrl+C, whatever it made of that.
 	Interrupted bool
+	// CallerMissedIt means that the command had the terminal to itself at the time.
+	CallerMissedIt bool
 }
 
 // ErrTooLate is the error of Run when so little is left of the lease that the

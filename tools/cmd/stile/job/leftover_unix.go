@@ -35,15 +35,21 @@ var stopStatuses = []int{
 }
 
 // commandEnded is called once, when the command itself has exited.
-func (r *run) commandEnded(status int) {
+func (r *run) commandEnded(ws syscall.WaitStatus) {
+	r.noteControlC(ws)
 	r.exited = true
-	r.out.Status = status
+	r.out.Status = ws.ExitStatus()
+	if ws.Signaled() {
+		r.out.Status = Status(ws.Signal())
+	}
 	r.left.since = time.Now()
-	if slices.Contains(stopStatuses, status) && !r.askedToStop {
-		// The signal came by another way, such as Ctrl+C, and has ended the wrappers of that moment.
-		r.guard.pin(r.job.pin(r.left.since.Add(-2 * r.searchEvery())))
+	if slices.Contains(stopStatuses, r.out.Status) && !r.askedToStop {
+		r.pinRecent()
 	}
 }
+
+// pinRecent follows a signal that came by another way than Run, such as Ctrl+C. It may have ended the wrappers of that moment.
+func (r *run) pinRecent() { r.guard.pin(r.job.pin(time.Now().Add(-2 * r.searchEvery()))) }
 
 // searchEvery is how often Run looks for the sessions of the job. Ctrl+C reaches the job without Run.
 func (r *run) searchEvery() time.Duration {

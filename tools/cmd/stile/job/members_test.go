@@ -42,3 +42,37 @@ func TestMembersAmong(t *testing.T) {
 		}
 	}
 }
+
+func TestMembersInTheCallersGroup(t *testing.T) {
+	const caller, stile, command, marked = 5, 10, 20, 41
+	table := []process{
+		{pid: caller, parent: 1, group: caller, started: 1},
+		{pid: stile, parent: caller, group: caller, started: 2},
+		{pid: 12, parent: stile, group: caller, started: 3}, // the witness
+		{pid: command, parent: stile, group: caller, started: 3},
+		{pid: 21, parent: caller, group: caller, started: 4}, // the rest of the pipeline
+		{pid: 22, parent: 1, group: caller, started: 4},      // an orphan of that
+		{pid: 30, parent: command, group: caller, started: 4},
+		{pid: 31, parent: 30, group: 31, started: 4},            // timeout
+		{pid: 40, parent: stile, group: caller, started: 4},     // an adopted orphan
+		{pid: marked, parent: stile, group: caller, started: 4}, // such an orphan with the mark
+	}
+	for name, test := range map[string]struct {
+		members members
+		want    []int
+	}{
+		"stile adopts orphans":     {members{adopter: stile}, []int{command, 30, -31, 40, marked}},
+		"stile had other children": {members{adopter: stile, inherits: true}, []int{command, 30, -31, marked}},
+		"stile has died":           {members{}, []int{command, 30, -31, marked}},
+	} {
+		m := test.members
+		m.command = process{pid: command, started: 3}
+		m.shared = caller
+		m.groupEnded = true
+		m.known = m.among(table, func(pid int) bool { return pid == marked || pid == 12 })
+		got := m.targets(wholeJob)
+		if !slices.Equal(got, test.want) {
+			t.Errorf("%s: the targets are %v, want %v", name, got, test.want)
+		}
+	}
+}

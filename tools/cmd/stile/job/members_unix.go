@@ -9,8 +9,6 @@ import (
 	"maps"
 	"os"
 	"slices"
-	"strconv"
-	"strings"
 	"syscall"
 	"time"
 
@@ -35,8 +33,12 @@ func (p process) olderThan(q process) bool {
 
 // members finds and signals the processes of a job. See the package's documentation.
 type members struct {
-	command process // its pid is also its group
+	command process // its pid is also its group, unless shared is set
 	session int
+	// shared is the caller's process group if the command was started in it, or 0.
+	shared int
+	// inherits means that the adopter had children in that group before the command, so an orphan there may be theirs.
+	inherits bool
 	// adopter is the process that becomes the parent of the job's orphans, or 0.
 	adopter int
 	// mark is an entry of the command's environment. Without an adopter, it
@@ -67,36 +69,35 @@ func newMark() string {
 	return fmt.Sprintf("%s%d=%d", markPrefix, os.Getpid(), time.Now().UnixNano())
 }
 
-// membersOf returns the members of a command that this process has just started.
-// After an error they are still usable, and cover the command's process group.
-func membersOf(pid int, mark string, adopts bool) (*members, error) {
-	m := newMembers()
+// begin takes note of the command, which this process has just started.
+// After an error the members are still usable, and cover the command's process group.
+func (m *members) begin(pid int) error {
 	m.command.pid = pid
-	m.mark = mark
 	command, err := readProcess(pid)
 	if err != nil {
-		return m, err
+		return err
 	}
 	session, err := unix.Getsid(0)
 	if err != nil {
-		return m, err
+		return err
 	}
 	m.command.started, m.session = command.started, session
-	if adopts {
-		m.adopter = os.Getpid()
-	}
-	return m, nil
+	return nil
 }
 
 // encode returns what the guard needs to find the same processes.
 func (m *members) encode() string {
-	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.adopter, m.mark)
+	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.inherits, m.adopter, m.mark)
 }
 
 // decode reads the text of encode.
 func (m *members) decode(text string) error {
-	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.adopter, &m.mark)
+	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.inherits, &m.adopter, &m.mark)
 	return err
+}
+
+func (m *members) isCommand(p process) bool {
+	return p.pid == m.command.pid && p.started == m.command.started
 }
 
 // search reads the process table, and remembers the descendants.
@@ -162,12 +163,12 @@ func (m *members) members() []process {
 	return members
 }
 
-// olderGroups returns the groups with an older process than the command, which are not the job's.
+// olderGroups returns the groups with an older process than the command, which are not the job's, except the shared one.
 // The adopter may have such children: bash starts the tee of `stile lock … > >(tee log)` before stile.
 func (m *members) olderGroups(table []process) map[int]bool {
 	older := map[int]bool{}
 	for _, p := range table {
-		if p.olderThan(m.command) && p.group != m.command.pid {
+		if p.olderThan(m.command) && p.group != m.command.pid && !m.isShared(p) {
 			older[p.group] = true
 		}
 	}
@@ -188,8 +189,14 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 		switch {
 		case p.pid == os.Getpid():
 			return false // the guard
-		case isChild, groups[p.group], p.session != m.session && sessions[p.session], wasMember && before.started == p.started:
+		case isChild, m.shared != 0 && m.isCommand(p):
 			return true
+		case m.isShared(p) && p.olderThan(m.command):
+			return false
+		case groups[p.group], p.session != m.session && sessions[p.session], wasMember && before.started == p.started:
+			return true
+		case m.isShared(p) && m.inherits:
+			return hasMark(p.pid)
 		case m.adopter != 0:
 			return p.parent == m.adopter
 		}
@@ -200,7 +207,7 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 		for _, p := range table {
 			_, isFound := found[p.pid]
 			if !isFound && !older[p.group] && belongs(p) {
-				found[p.pid], groups[p.group] = p, true
+				found[p.pid], groups[p.group] = p, !m.isShared(p)
 				sessions[p.session] = true
 			}
 		}
@@ -208,52 +215,11 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 	return found
 }
 
+// isShared reports whether a process is in the caller's group, which has other processes than those of the job.
+func (m *members) isShared(p process) bool { return m.shared != 0 && p.group == m.shared }
+
 func (m *members) hasMark(pid int) bool {
 	return bytes.Contains(environOf(pid), []byte(m.mark+"\x00"))
-}
-
-// groups returns the process groups of the latest search.
-func (m *members) groups() []int {
-	groups := map[int]bool{}
-	if !m.groupEnded {
-		groups[m.command.pid] = true
-	}
-	for _, p := range m.members() {
-		// kill(2) would take 0 for the caller's group, and -1 for all processes.
-		if p.group > 1 {
-			groups[p.group] = true
-		}
-	}
-	return slices.Sorted(maps.Keys(groups))
-}
-
-// signal sends a signal to all members. It addresses their groups, so that a
-// process that is forked meanwhile gets the signal too. Like kill(2) for one group,
-// it returns nil if any process got the signal, and otherwise EPERM or ESRCH.
-func (m *members) signal(s syscall.Signal) error {
-	m.search()
-	return signalGroups(m.groups(), s)
-}
-
-func signalGroups(groups []int, s syscall.Signal) error {
-	var result error = syscall.ESRCH
-	for _, group := range groups {
-		err := syscall.Kill(-group, s)
-		if result != nil && err != syscall.ESRCH {
-			result = err
-		}
-	}
-	return result
-}
-
-// stopOthers stops the groups that a terminal's Ctrl+Z doesn't reach.
-func (m *members) stopOthers() {
-	m.search()
-	for _, group := range m.groups() {
-		if group != m.command.pid {
-			_ = syscall.Kill(-group, syscall.SIGTSTP) // the guard ends a process that runs on
-		}
-	}
 }
 
 // probe is signal(0). It is polled, so it doesn't search while a known member runs.
@@ -277,12 +243,3 @@ func (m *members) live() bool { return m.probe() != syscall.ESRCH }
 // foreign reports whether the whole job belongs to another user, as with sudo:
 // then this process may send it no signal.
 func (m *members) foreign() bool { return m.probe() == syscall.EPERM }
-
-// killArgs returns the groups of the latest search as arguments of kill(1).
-func (m *members) killArgs() string {
-	var args []string
-	for _, group := range m.groups() {
-		args = append(args, strconv.Itoa(-group))
-	}
-	return strings.Join(args, " ")
-}

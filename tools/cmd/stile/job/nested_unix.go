@@ -12,23 +12,23 @@ import (
 // ask is signal for a request to the job, such as SIGTERM. It leaves out the job of a
 // stile that runs inside this job, because that stile passes the signal on. Many programs
 // take a second signal as the order to stop at once.
-func (m *members) ask(s syscall.Signal) error {
+func (m *members) ask(to reach, s syscall.Signal) error {
 	m.search()
-	inner := m.innerGroups()
-	return signalGroups(slices.DeleteFunc(m.groups(), func(group int) bool { return inner[group] }), s)
+	inner := m.innerTargets()
+	return signalTargets(slices.DeleteFunc(m.targets(to), func(target int) bool { return inner[target] }), s)
 }
 
 // withoutInnerJobs leaves out the processes that ask would leave out.
 func (m *members) withoutInnerJobs(processes []process) []process {
-	inner := m.innerGroups()
-	return slices.DeleteFunc(slices.Clone(processes), func(p process) bool { return inner[p.group] })
+	inner := m.innerTargets()
+	return slices.DeleteFunc(slices.Clone(processes), func(p process) bool { return inner[m.targetOf(p)] })
 }
 
-func (m *members) innerGroups() map[int]bool {
+func (m *members) innerTargets() map[int]bool {
 	inner := map[int]bool{}
 	for _, p := range m.members() {
-		if !inner[p.group] && m.hasInnerMark(p.pid) {
-			inner[p.group] = true
+		if !inner[m.targetOf(p)] && m.hasInnerMark(p.pid) {
+			inner[m.targetOf(p)] = true
 		}
 	}
 	return inner
@@ -44,7 +44,7 @@ func (m *members) hasInnerMark(pid int) bool {
 		digits, _, _ := bytes.Cut(rest, []byte("="))
 		stile, err := strconv.Atoi(string(digits))
 		supervisor, isMember := m.known[stile]
-		if err == nil && isMember && supervisor.group != m.known[pid].group {
+		if err == nil && isMember && m.targetOf(supervisor) != m.targetOf(m.known[pid]) {
 			return true
 		}
 	}

@@ -20,6 +20,9 @@ func Catch(to chan os.Signal) { signal.Notify(to, os.Interrupt) }
 // Ends reports whether a signal terminates a process by default.
 func Ends(os.Signal) bool { return true }
 
+// GotControlC is false here.
+func GotControlC() bool { return false }
+
 // Interrupt does nothing here.
 func Interrupt(bool) {}
 

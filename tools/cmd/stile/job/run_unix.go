@@ -23,11 +23,16 @@ const Supported = true
 // process must have no other children, because Run reaps them all.
 func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	r := &run{lease: lease, o: o, held: lease.Context(), tty: openTerminal(), child: -1, continued: make(chan os.Signal, 1)}
+	r.passedAt = map[syscall.Signal]time.Time{}
 	defer r.tty.close()
 	if !time.Now().Before(scheduleOf(lease.Expires(), o.Grace).term) || r.held.Err() != nil {
 		return r.out, ErrTooLate
 	}
-	adopts := becomeSubreaper()
+	r.job = newMembers()
+	r.job.mark = newMark()
+	if becomeSubreaper() {
+		r.job.adopter = os.Getpid()
+	}
 	children := make(chan os.Signal, 1)
 	signal.Notify(children, syscall.SIGCHLD)
 	defer signal.Stop(children)
@@ -42,11 +47,11 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	}
 	defer r.guard.kill()
 
-	foreground := r.tty.interactive()
+	r.shareGroup()
+	defer func() { r.witness.close() }()
 	defer r.tty.take()
-	mark := newMark()
-	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), mark), Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setpgid: true}}
-	if foreground {
+	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), r.job.mark), Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setpgid: !r.sharesGroup()}}
+	if !r.sharesGroup() && r.tty.interactive() {
 		attr.Sys.Foreground, attr.Sys.Ctty = true, r.tty.fd
 	}
 	child, starter, err := startWaiting(c, attr)
@@ -54,11 +59,14 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 		return r.out, &StartError{c.Path, err}
 	}
 	r.child = child
-	r.job, err = membersOf(child, mark, adopts)
+	if r.tty != nil && !r.sharesGroup() {
+		r.witness = startWitness(child, r.job.mark)
+	}
+	err = r.job.begin(child)
 	if err != nil && !errors.Is(err, errors.ErrUnsupported) {
 		o.Warn("warning: only the command's own process group is supervised, because the process table can't be read: %v", err)
 	}
-	err = r.stop.signalAtClose(child)
+	err = r.stop.signalAtClose(r.job.commandTarget())
 	if err != nil {
 		o.Warn("warning: nothing ends the command if both stile and its watchdog are killed: %v", err)
 	}
@@ -74,6 +82,7 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 	notify(o.Signals, syscall.SIGTSTP, syscall.SIGWINCH)
 	signal.Notify(r.continued, syscall.SIGCONT)
 	defer signal.Stop(r.continued)
+	r.passEarlySignals()
 	executed := starter.goOn()
 	r.loop(children)
 	if r.guard.finish() {
@@ -103,9 +112,30 @@ func Catch(to chan os.Signal) {
 		}
 	}
 	notify(to, syscall.SIGHUP, syscall.SIGINT)
+	notify(interrupts, syscall.SIGINT)
 	for _, s := range hidden {
 		notify(to, s)
 	}
+}
+
+// interrupts keeps a SIGINT for GotControlC.
+var interrupts = make(chan os.Signal, 1)
+
+func forgetInterrupt() {
+	select {
+	case <-interrupts:
+	default:
+	}
+}
+
+// GotControlC reports whether this process was in a terminal's foreground for a SIGINT, at any time after Catch.
+func GotControlC() bool {
+	if len(interrupts) == 0 {
+		return false
+	}
+	tty := openTerminal()
+	defer tty.close()
+	return tty.mine()
 }
 
 // hidden lists the signals whose inherited state Go's runtime doesn't report.
@@ -122,8 +152,11 @@ func Ends(s os.Signal) bool {
 
 // Interrupt ends this process, or its whole group, with SIGINT. A calling script
 // then stops, which an exit status would not achieve. Interrupt returns if SIGINT
-// is ignored.
+// is ignored, or in the first process of a container, which no signal of its own can end.
 func Interrupt(group bool) {
+	if os.Getpid() == 1 {
+		return
+	}
 	signal.Reset(syscall.SIGINT)
 	to := os.Getpid()
 	if group {
@@ -143,11 +176,13 @@ type run struct {
 	o     Options
 	tty   *terminal
 	guard *guard
-	child int // the process, and its group
+	child int // the command
 	job   *members
 	stop  *stopRight
 	left  leftovers
 	out   Outcome
+
+	witness *witness // nil without a terminal
 
 	// continued is the only channel for SIGCONT, so the command is resumed exactly
 	// once. A second resume could undo the user's next Ctrl+Z.
@@ -175,7 +210,6 @@ func (r *run) loop(children <-chan os.Signal) {
 	defer timer.Stop()
 	held := r.held.Done()
 	r.lookedAt = time.Now()
-	r.passedAt = map[syscall.Signal]time.Time{}
 	searches := time.NewTicker(r.searchEvery())
 	defer searches.Stop()
 	for {
@@ -214,7 +248,7 @@ func (r *run) loop(children <-chan os.Signal) {
 		}
 		switch {
 		case got != nil:
-			r.pass(got.(syscall.Signal))
+			r.receive(got.(syscall.Signal))
 		case continued:
 			r.resume()
 		case lost && time.Now().Before(r.lease.Expires()):
@@ -246,7 +280,7 @@ func (r *run) look() time.Duration {
 	case r.killed:
 	case r.ending && !now.Before(r.killAt):
 		r.pinJob()
-		r.signal(syscall.SIGKILL)
+		r.job.kill()
 		r.killed = true
 	case r.ending:
 	case !r.lost && now.Before(s.term):
@@ -256,7 +290,7 @@ func (r *run) look() time.Duration {
 		if !r.o.EndAt.IsZero() && !now.Before(r.o.EndAt) && !r.out.TimeUp {
 			r.timeUp(now)
 		}
-	case !r.exited && r.job.foreign():
+	case !r.exited && r.foreign():
 		r.letRun("the lease could not be renewed")
 		return every
 	case !now.Before(s.kill):
@@ -264,7 +298,7 @@ func (r *run) look() time.Duration {
 		r.o.Warn("the lease has ended and could not be renewed: the command is killed")
 		r.ending, r.killed, r.killAt = true, true, now
 		r.pinJob()
-		r.signal(syscall.SIGKILL)
+		r.job.kill()
 		r.o.NotRenewed()
 	default:
 		r.end("the lease could not be renewed")
@@ -285,7 +319,7 @@ func (r *run) look() time.Duration {
 // timeUp ends a command that has run until EndAt.
 func (r *run) timeUp(now time.Time) {
 	r.out.TimeUp = true
-	if r.job.foreign() {
+	if r.foreign() {
 		r.o.Warn("--max-hold is over, and the command can't be ended, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -- %s", r.job.killArgs())
 		return
 	}
@@ -296,7 +330,7 @@ func (r *run) timeUp(now time.Time) {
 
 // end makes the job end, because the lock is lost or about to be.
 func (r *run) end(why string) {
-	if !r.ending && !r.exited && r.job.foreign() {
+	if !r.ending && !r.exited && r.foreign() {
 		r.letRun(why)
 		return
 	}
@@ -348,9 +382,9 @@ func (r *run) letRun(why string) {
 const sameSignal = 100 * time.Millisecond
 
 // pass hands a signal on to the job.
-func (r *run) pass(s syscall.Signal) {
+func (r *run) pass(s syscall.Signal, to reach) {
 	if !Ends(s) {
-		_ = r.signal(s) // only a signal that should end the job is worth a warning
+		_ = r.job.signalIn(to, s) // only a signal that should end the job is worth a warning
 		return
 	}
 	isStop := s == syscall.SIGTERM || s == syscall.SIGINT
@@ -364,12 +398,20 @@ func (r *run) pass(s syscall.Signal) {
 		r.stop.take()
 		r.hadSIGTERM = true
 	}
-	err := r.job.ask(s)
+	err := r.job.ask(to, s)
 	r.passedAt[s] = time.Now()
-	if err == syscall.EPERM {
+	if to == wholeJob && (err == syscall.EPERM || r.foreign()) {
 		name := unix.SignalName(s)
 		r.o.Warn("%s can't be passed on to the command, as it runs as another user (by sudo?): it keeps running and holds the lock. To end it: sudo kill -s %s -- %s", name, strings.TrimPrefix(name, "SIG"), r.job.killArgs())
 	}
+}
+
+// foreign is members.foreign, but disregards a witness in the command's own group.
+func (r *run) foreign() bool {
+	if r.witness != nil && !r.sharesGroup() {
+		return syscall.Kill(r.child, 0) == syscall.EPERM
+	}
+	return r.job.foreign()
 }
 
 // pinJob comes before a signal that may end the job.
@@ -383,7 +425,7 @@ func (r *run) terminate() {
 	r.guard.ending(r.killAt)
 	switch {
 	case r.stop.take():
-		_ = r.job.ask(syscall.SIGTERM) // the callers report a job of another user
+		_ = r.job.ask(wholeJob, syscall.SIGTERM) // the callers report a job of another user
 	case r.left.sparesReaders() && !r.hadSIGTERM:
 		readers, _ := r.job.splitReaders(r.left.isReader())
 		signalEach(r.job.withoutInnerJobs(readers), syscall.SIGTERM)
@@ -401,7 +443,7 @@ func (r *run) over() bool {
 	switch {
 	case !r.job.live():
 		return !r.awaitsDaemons()
-	case (r.ending || r.o.Leftover != LeaveThem) && r.job.foreign():
+	case (r.ending || r.o.Leftover != LeaveThem) && r.foreign():
 		text := "the lock is held until they have ended"
 		if r.lost {
 			text = "they keep running WITHOUT the lock"
@@ -447,11 +489,8 @@ func (r *run) reap() {
 		case pid != r.child: // an orphaned child of the command
 		case ws.Stopped():
 			r.stopped(ws.StopSignal())
-		case ws.Signaled():
-			r.commandEnded(Status(ws.Signal()))
-			r.out.Interrupted = ws.Signal() == syscall.SIGINT && r.tty.has(r.child)
 		default:
-			r.commandEnded(ws.ExitStatus())
+			r.commandEnded(ws)
 		}
 	}
 }
@@ -466,6 +505,8 @@ func (r *run) stopped(s syscall.Signal) {
 	}
 	wants := s == syscall.SIGTTIN || s == syscall.SIGTTOU
 	switch {
+	case r.sharesGroup() && s != syscall.SIGTSTP:
+		return // this process doesn't catch the others, so it stops if they were sent to the group
 	case wants && r.tty.mine():
 		r.tty.give(r.child)
 		syscall.Kill(-r.child, syscall.SIGCONT)
@@ -473,15 +514,29 @@ func (r *run) stopped(s syscall.Signal) {
 	case s == syscall.SIGSTOP && r.tty.group() != r.child:
 		return // only the command was stopped, so keep the lock
 	}
+	r.stopWithJob(s)
+}
+
+// stopWithJob stops the rest of the job and this process, and returns when they go on.
+func (r *run) stopWithJob(s syscall.Signal) {
 	r.job.stopOthers()
 	r.tty.take()
-	stopSelf(s, r.continued)
+	target := 0 // the caller's group
+	if r.sharesGroup() {
+		r.catchUp()
+		target = os.Getpid() // the terminal has told the others
+	}
+	stopSelf(target, s, r.continued)
 	r.resume()
 }
 
 // resume goes on after a stop, if the lock is still held.
 func (r *run) resume() {
-	if r.exited || r.ending {
+	to := wholeJob
+	if r.reachedGroup(syscall.SIGCONT) {
+		to = otherGroups
+	}
+	if r.ending {
 		return
 	}
 	r.renew()
@@ -489,10 +544,10 @@ func (r *run) resume() {
 		r.look()
 		return
 	}
-	if r.tty.interactive() {
+	if !r.sharesGroup() && r.tty.interactive() {
 		r.tty.give(r.child)
 	}
-	r.signal(syscall.SIGCONT)
+	r.job.signalIn(to, syscall.SIGCONT)
 }
 
 // renew renews the lease now, if there is still time.

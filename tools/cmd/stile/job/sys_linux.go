@@ -11,11 +11,11 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// signalAtClose has the kernel send SIGTERM to a process group when no process holds the sockets any
+// signalAtClose has the kernel send SIGTERM to a target of kill(2) when no process holds the sockets any
 // more. The socket that closes first wakes the other one, see O_ASYNC in fcntl(2).
-func (s *stopRight) signalAtClose(group int) error {
+func (s *stopRight) signalAtClose(target int) error {
 	settings := []struct{ command, value int }{
-		{unix.F_SETOWN, -group}, {unix.F_SETSIG, int(syscall.SIGTERM)}, {unix.F_SETFL, unix.O_ASYNC},
+		{unix.F_SETOWN, target}, {unix.F_SETSIG, int(syscall.SIGTERM)}, {unix.F_SETFL, unix.O_ASYNC},
 	}
 	for _, fd := range s.ends {
 		for _, set := range settings {

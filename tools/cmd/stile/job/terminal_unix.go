@@ -12,8 +12,8 @@ import (
 	"golang.org/x/term"
 )
 
-// terminal is the controlling terminal. On nil, all methods do nothing or return
-// false.
+// terminal is the controlling terminal, which Run hands to a command that has its own
+// process group. On nil, all methods do nothing or return false.
 type terminal struct {
 	fd    int
 	given bool // to the command's group
@@ -91,10 +91,10 @@ func (t *terminal) set(group int) {
 // notStopped is how long stopSelf waits for an effect.
 const notStopped = 200 * time.Millisecond
 
-// stopSelf stops this process group with the signal that stopped the command, and
+// stopSelf stops this process, or its group, with the signal that stopped the command, and
 // returns after it has consumed SIGCONT. It returns early for an orphaned group,
 // which the kernel doesn't stop.
-func stopSelf(by syscall.Signal, continued <-chan os.Signal) {
+func stopSelf(target int, by syscall.Signal, continued <-chan os.Signal) {
 	select {
 	case <-continued: // discard an old signal
 	default:
@@ -107,7 +107,7 @@ func stopSelf(by syscall.Signal, continued <-chan os.Signal) {
 			s = syscall.SIGTSTP
 		}
 	}
-	syscall.Kill(0, s)
+	syscall.Kill(target, s)
 	for {
 		began := time.Now()
 		select {

@@ -1,0 +1,127 @@
+//go:build unix
+
+package job
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"strconv"
+	"syscall"
+	"time"
+)
+
+// witness is an idle process in the command's process group. It tells Run which signals that whole group
+// has received, from the terminal or from `kill %1`, because a Go program can't see who has sent a signal.
+//
+// It is a shell, which runs its traps before it answers a question. Another stile process could
+// answer first, and `kill $(pidof stile)` would reach it. A nil witness has seen nothing.
+type witness struct {
+	pid       int
+	questions *os.File
+	answers   *os.File
+	lines     *bufio.Reader
+	owed      int // answers
+
+	unmatched map[syscall.Signal]bool // see explains
+	matchedAt map[syscall.Signal]time.Time
+}
+
+// witnessScript prints the number of each signal, and answers each line of its input with an empty line.
+// A signal makes read fail, as the end of the input does.
+const witnessScript = `trap '' TTIN TTOU
+for s; do trap "echo $s; trapped=1" "$s"; done
+while :; do trapped=; if read -r line; then echo; elif [ -z "$trapped" ]; then exit; fi; done`
+
+// witnessed are the signals that Run catches.
+var witnessed = append([]syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTSTP, syscall.SIGCONT, syscall.SIGWINCH}, hidden...)
+
+// startWitness starts a witness in a process group. It returns nil if it can't, as in a container without a shell.
+func startWitness(group int, mark string) *witness {
+	input, questions, err := os.Pipe()
+	if err != nil {
+		return nil
+	}
+	defer closeAll(input)
+	answers, output, err := os.Pipe()
+	if err != nil {
+		closeAll(questions)
+		return nil
+	}
+	defer closeAll(output)
+	args := []string{"sh", "-c", witnessScript, "witness"}
+	for _, s := range witnessed {
+		args = append(args, strconv.Itoa(int(s)))
+	}
+	pid, err := syscall.ForkExec(shell, args, &syscall.ProcAttr{
+		Dir:   "/",
+		Env:   []string{mark}, // an outer stile signals the witness only if it signals the job too
+		Files: []uintptr{input.Fd(), output.Fd()},
+		Sys:   &syscall.SysProcAttr{Setpgid: group != syscall.Getpgrp(), Pgid: group},
+	})
+	if err != nil {
+		closeAll(questions, answers)
+		return nil
+	}
+	return &witness{
+		pid: pid, questions: questions, answers: answers, lines: bufio.NewReader(answers),
+		unmatched: map[syscall.Signal]bool{}, matchedAt: map[syscall.Signal]time.Time{},
+	}
+}
+
+// news returns the signals that the group has received since the previous call. A witness that
+// is dead or stopped has none, so Run then passes all signals on.
+func (w *witness) news() []syscall.Signal {
+	if w == nil {
+		return nil
+	}
+	_, err := fmt.Fprintln(w.questions)
+	if err != nil {
+		return nil
+	}
+	w.owed++
+	_ = w.answers.SetReadDeadline(time.Now().Add(time.Second)) // a pipe supports it
+	var signals []syscall.Signal
+	for w.owed > 0 {
+		line, _, err := w.lines.ReadLine()
+		if err != nil {
+			break
+		}
+		number, err := strconv.Atoi(string(line))
+		if err != nil {
+			w.owed--
+			continue
+		}
+		signals = append(signals, syscall.Signal(number))
+		w.unmatched[syscall.Signal(number)] = true
+	}
+	return signals
+}
+
+// explains reports whether a signal that Run has received was in the news, and so was sent to the whole group.
+func (w *witness) explains(s syscall.Signal) bool {
+	if w.unmatched[s] {
+		delete(w.unmatched, s)
+		w.matchedAt[s] = time.Now()
+	}
+	return time.Since(w.matchedAt[s]) < sameSignal
+}
+
+// close ends the witness.
+func (w *witness) close() {
+	if w == nil {
+		return
+	}
+	closeAll(w.questions, w.answers)
+	pid, err := syscall.Wait4(w.pid, nil, syscall.WNOHANG, nil)
+	if pid == 0 && err == nil { // otherwise it has been reaped, and the pid may be reused
+		_ = syscall.Kill(w.pid, syscall.SIGKILL)
+		_, _ = syscall.Wait4(w.pid, nil, 0, nil)
+	}
+}
+
+func closeAll(files ...*os.File) {
+	for _, file := range files {
+		_ = file.Close() // nothing can be lost
+	}
+}
