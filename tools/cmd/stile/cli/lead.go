@@ -26,7 +26,7 @@ A machine whose command has ended joins the queue again after a pause. If the co
 
 When a leader's machine dies, the next machine takes over when the --lease expires. If only stile is killed, the next machine takes over as soon as the command has ended. A leader that is cut off from the servers ends its command before the lease expires. Each new leader gets a greater STILE_TOKEN. The protected resource should refuse a token lower than the highest it has seen, because a paused leader doesn't know that it was replaced. Unless the servers run with --replication quorum, each side of a network partition can have a leader, too.
 
-Exit status: stile lead runs until a signal stops it. The status is 0 after SIGTERM, or if the command stops with status 0. Otherwise it is 128+N after signal N. If the command fails while it stops, stile exits with the command's status instead. 125 means that stile itself failed, 126 that the command can't be started, and 127 that it was not found.`
+Exit status: stile lead runs until a signal stops it. The status is 0 after SIGTERM, or if the command stops with status 0. Otherwise it is 128+N after signal N. If the command fails while it stops, stile exits with the command's status instead. After Ctrl+C the status is always 130. 125 means that stile itself failed, 126 that the command can't be started, and 127 that it was not found.`
 }
 
 func (k *leadCommand) Run(a *app) error {

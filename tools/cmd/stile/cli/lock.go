@@ -52,9 +52,13 @@ func (*lockCommand) Help() string {
     stile lock backup -- tar cf /backup/new.tar /data
     stile lock backup --no-wait -c 'tar cf - /data | ssh other dd of=new.tar'
 
-The job is the command and all its descendants, also those that timeout(1), su(1) or a shell puts into another process group or session. stile passes signals to the whole job and gives the command the terminal, so Ctrl+C and Ctrl+Z work. Signals that stile inherited as ignored (nohup, trap) stay ignored. After Ctrl+Z the lease is not renewed, and fg resumes the command only if the lock is still held. If only the command is stopped (kill -STOP), stile keeps the lock.
+The lock covers the command and every process that it starts, which together are the job. To start a daemon that keeps running without the lock, use setsid -f.
 
-If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is stopped or killed, a watchdog process does this. After a kill, the watchdog releases KEY as soon as no process of the job is left. Neither stile nor its watchdog can help if a process leaves the job as a daemon, or the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
+Ctrl+C interrupts the job. When the job has exited, stile releases KEY and stops the calling script too, even if the command handled the signal. Ctrl+Z suspends the job and stile, so the lease is not renewed. Type fg soon, because the job is ended before the lease expires.
+
+If you send a signal to stile, it passes the signal on to the whole job. A signal that was ignored when stile started, as under nohup, stays ignored. If you suspend only the command (kill -STOP), stile keeps the lock.
+
+If stile can't renew the lease, it sends the job SIGTERM, and SIGKILL after --grace, both before the lease expires. If stile itself is suspended or killed, a watchdog process does this. After a kill, the watchdog also releases KEY as soon as the job has exited. Nothing can stop the job in time if the whole machine is paused, so the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
 stile can't send signals to a command that runs as another user, as with sudo. If a signal fails, stile warns and holds KEY until the command exits. Run stile under sudo instead: sudo stile lock KEY -- COMMAND.
 
@@ -70,7 +74,7 @@ With --also, stile acquires several keys in sorted order, as all clients do, so 
 
 If five machines run stile lock, the command runs five times, one after the other. To run it on one machine only, see stile once and stile lead.
 
-Exit status: the command's, or 128+N if signal N ended it (Ctrl+C also ends stile and the calling script); 121 the lock was busy, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
+Exit status: the command's, or 128+N if signal N ended it; 130 after Ctrl+C, 121 the lock was busy, 122 no server, 123 the lock was lost, 124 ended by --max-hold, 125 stile itself failed, 126 the command can't be started, 127 it was not found.`
 }
 
 func (k *lockCommand) check(a *app) (command job.Command, err error) {

@@ -41,7 +41,7 @@ If the servers or stile are of an older release, KEY stays locked for the period
 
 The command can still run twice: servers without --replication quorum forget their locks if they all restart together, and grant KEY on both sides of a network partition. A paused machine may resume while another machine runs the command. If that would do harm, the protected resource should refuse a STILE_TOKEN lower than the highest it has seen.
 
-Signals, the lease and leftover processes work as in stile lock. If stile forwards SIGTERM, SIGINT, SIGQUIT or SIGHUP to the command, the run doesn't count, even if the command exits with 0. Another machine can then run the command, and stile exits with 128+N. Ctrl+C goes from the terminal straight to the command, so there the command's own status decides.
+Signals, the lease and leftover processes work as in stile lock. If you press Ctrl+C, or stile gets SIGTERM, SIGINT, SIGQUIT or SIGHUP, the run doesn't count, even if the command exits with 0. Another machine can then run the command, and stile exits with 128+N.
 
 If no server is available when the command ends, stile keeps trying to store the record until the lease ends. If that fails, stile says "the job ran, but that is not recorded".
 

@@ -1,11 +1,12 @@
 // Package job runs a command while a lock is held, for `stile lock`.
 //
-// The job is the command and all its descendants, except daemons. The command runs in
-// its own process group, but timeout(1) and shells with job control create further
-// groups, and su, sudo and script create further sessions. So the descendants are
-// looked up in the process table. A descendant is a process that
+// The job is the command and all its descendants, except daemons. timeout(1) and shells
+// with job control create further process groups, and su, sudo and script create further
+// sessions. So the descendants are looked up in the process table. A descendant is a
+// process that
 //
-//   - is in the group or the new session of a descendant, or is a descendant's child;
+//   - is a descendant's child, or is in a descendant's group or session, unless that is
+//     also the caller's;
 //   - was a descendant at the previous search; or
 //   - is an orphan of the job. On Linux the process of Run adopts these orphans. On
 //     macOS, and after that process has died, they are recognized by a variable
@@ -17,6 +18,13 @@
 //
 // On other systems than these two, the job is the command's process group.
 //
+// On a Linux terminal the command stays in the caller's process group, as under flock(1).
+// The job's processes in that group are signalled one by one, and a witness tells Run which
+// signals the whole group has received already. Everywhere else the command gets its own
+// group, which is safer: a signal reaches all of a group at once, and the group identifies
+// orphans without the process table. Run then hands the terminal to that group, if there
+// is one. That includes a Linux without /bin/sh, or without its own /proc.
+//
 // Three mechanisms end the job, and only the first that acts sends SIGTERM:
 //
 //   - Run passes signals on and follows the terminal's job control. When the
@@ -26,7 +34,7 @@
 //     lease ends. It does the same, a little later, if Run does not: because
 //     it was stopped (SIGSTOP), or killed.
 //   - On Linux the kernel sends SIGTERM to the command's group when both
-//     processes have died.
+//     processes have died. In the caller's group, only the command gets it.
 //
 // After the death of Run, the guard releases the lock as soon as the job is gone.
 // Run ends the guard before it returns, so the guard can't release a record that
@@ -53,8 +61,11 @@
 //   - The guard can miss a daemon that has just started, if the daemon has cleared its
 //     environment or runs as another user.
 //   - If Run is killed with SIGKILL, the guard can miss a process that is less than a second old.
-//     This happens only if the process has cleared its environment, is in another process group,
-//     and has lost its parent.
+//     This happens only if the process has cleared its environment, is outside the command's own
+//     process group, and has lost its parent.
+//   - In the caller's group, Run can miss an orphan that has cleared its environment, if stile has
+//     inherited a child, as in `stile lock … > >(tee log)`. It also misses the processes of other
+//     users if /proc hides them (hidepid).
 //   - On macOS, Run can miss a process whose environment is cleared or hidden. This happens only
 //     if the process is in another process group and its parent has exited.
 package job
