@@ -154,3 +154,16 @@ func TestTheCallersProcessesStay(t *testing.T) {
 		}
 	})
 }
+
+// `kill -9 %1` ends stile and the job's wrappers together, so what ran under a wrapper looks like a daemon.
+func TestTheCallersGroupIsKilled(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	script, pidFile := jobScript(t, "")
+	s := startShell(t, n.env())
+	s.send(fmt.Sprintf("$STILE lock k -c 'setsid --wait sh %s; :' &\n", script))
+	job := awaitJob(t, pidFile)
+	time.Sleep(2 * time.Second) // the watchdog looks for sessions once a second
+	s.send("kill -9 %1\n")
+	within(t, 10*time.Second, "the job has ended", func() bool { return !alive(job) })
+}

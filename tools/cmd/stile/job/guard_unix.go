@@ -249,6 +249,10 @@ func guardJob(in io.Reader, stderr io.Writer, release *guardRelease) int {
 			case !more:
 				lines, dead = nil, true
 				job.adopter = 0
+				if job.shared != 0 {
+					// A signal to the caller's group may have killed the job's wrappers together with Run.
+					job.pin(time.Now().Add(-2 * time.Second))
+				}
 				if !ending {
 					termAt = 0
 					killAt = min(killAt, int64(machineClock())+gce)
