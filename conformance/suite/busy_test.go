@@ -35,9 +35,14 @@ func onBusyMachine(t *testing.T, step func(*World) error) (result *report.Scenar
 }
 
 func TestAPassCountsOnABusyMachine(t *testing.T) {
-	result, attempts, _ := onBusyMachine(t, func(*World) error { return nil })
-	if result.Outcome != report.Passed || attempts != 1 {
-		t.Errorf("%s after %d attempts", result.Outcome, attempts)
+	for name, step := range map[string]func(*World) error{
+		"time is not its subject":   func(*World) error { return nil },
+		"it had more time to spare": func(w *World) error { w.NotEarlyBy(3 * time.Hour); return nil },
+	} {
+		result, attempts, _ := onBusyMachine(t, step)
+		if result.Outcome != report.Passed || attempts != 1 {
+			t.Errorf("%s: %s after %d attempts", name, result.Outcome, attempts)
+		}
 	}
 }
 

@@ -81,9 +81,10 @@
 //
 // Beside each scenario the suite sleeps in steps of 5 ms and notes how late it
 // wakes up. If that is ever more than SleepOff beside a @timed scenario, a failure
-// counts for nothing. A pass counts, unless a step has called ChecksEarliness.
-// The scenario runs again after all others: side by side for Half.Rounds rounds,
-// then alone up to 3 times. After that it is "not judged".
+// counts for nothing. A pass counts, unless the stall could have hidden that
+// something came too early: see World.NotEarlyBy. The scenario runs again after all
+// others: side by side for Half.Rounds rounds, then alone up to 3 times. After
+// that it is "not judged".
 //
 // Nothing tells whether the target got its turn. So a @timed scenario that
 // fails runs again, too, and the best of three counts.

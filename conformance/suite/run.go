@@ -446,14 +446,14 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 		}
 		p.result.Took = w.Now()
 		p.result.Events = w.Transcript()
-		r.verdict(p, err, off, w.checksEarliness.Load())
+		r.verdict(p, err, off, w.couldHideAFault(off))
 		return gctx, nil
 	})
 	r.half.Register(sc, w)
 }
 
 // verdict decides what an attempt means.
-func (r *runner) verdict(p *place, err error, off time.Duration, checkedEarliness bool) {
+func (r *runner) verdict(p *place, err error, off time.Duration, couldHideAFault bool) {
 	res := p.result
 	res.Outcome, res.Failure, res.Reason = report.Passed, nil, ""
 	var failure *report.Failure
@@ -481,7 +481,7 @@ func (r *runner) verdict(p *place, err error, off time.Duration, checkedEarlines
 		res.Attempts = append(res.Attempts, fmt.Sprintf("failed while the machine stalled for %d ms: %v", off.Milliseconds(), failure))
 		p.again = true
 	case !p.scenario.Has("timed") || res.Outcome == report.NotJudged:
-	case off > r.config.SleepOff && (res.Outcome == report.Failed || checkedEarliness):
+	case off > r.config.SleepOff && (res.Outcome == report.Failed || couldHideAFault):
 		attempt := fmt.Sprintf(
 			"%s, but the suite's own sleeps were up to %d ms late meanwhile, more than %d", res.Outcome, off.Milliseconds(), r.config.SleepOff.Milliseconds())
 		if res.Failure != nil {

@@ -314,7 +314,7 @@ func TestTimedAgain(t *testing.T) {
 	runs := map[string]*atomic.Int32{"S-1.1-never": {}, "S-1.1-twice": {}, "S-1.1-untimed": {}}
 	half := small(feature, func(sc *godog.ScenarioContext, w *World) {
 		sc.Step(`^late times (\d+)$`, func(n int) error {
-			w.ChecksEarliness()
+			w.NotEarlyBy(0)
 			if int(runs[w.Scenario.ID].Add(1)) <= n {
 				w.late(2 * SleepOff)
 			}
@@ -348,7 +348,7 @@ func TestTimedHopeless(t *testing.T) {
 	feature += "    @S-1.1-untimed @core @must\n    Scenario: untimed\n      Given a late machine\n"
 	var runs atomic.Int32
 	half := small(feature, func(sc *godog.ScenarioContext, w *World) {
-		sc.Step(`^a late machine$`, func() { runs.Add(1); w.ChecksEarliness(); w.late(2 * SleepOff) })
+		sc.Step(`^a late machine$`, func() { runs.Add(1); w.NotEarlyBy(0); w.late(2 * SleepOff) })
 	})
 	run, err := Run(t.Context(), half, Config{})
 	if err != nil {
@@ -390,7 +390,7 @@ func TestTimedFails(t *testing.T) {
 			n := runs[w.Scenario.ID]
 			runs[w.Scenario.ID]++
 			if n < len(fails) && fails[n] == 'L' {
-				w.ChecksEarliness()
+				w.NotEarlyBy(0)
 				w.late(2 * time.Hour)
 			}
 			return w.Expect(n < len(fails) && fails[n] != 'F', "right", "wrong")

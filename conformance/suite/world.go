@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/report"
@@ -31,12 +30,11 @@ type World struct {
 	start time.Time
 	late  func(time.Duration) // for tests of the suite: as if a sleep had been late
 
-	checksEarliness atomic.Bool
-
 	mu       sync.Mutex
 	events   []report.Event
 	cleanups []func(context.Context)
-	fault    error // from a goroutine; fails the scenario at its next step
+	spares   []time.Duration // see NotEarlyBy
+	fault    error           // from a goroutine; fails the scenario at its next step
 }
 
 // Context ends when the run is interrupted or the scenario's time is over.
@@ -74,9 +72,20 @@ func (w *World) Stopped() error {
 
 var errTimeLimit = errors.New("its time was over")
 
-// ChecksEarliness says that a step checks that something did not come too early. A stalled suite sees events
-// late, which can hide such a fault. So a pass of this @timed scenario counts only if the machine kept the time.
-func (w *World) ChecksEarliness() { w.checksEarliness.Store(true) }
+// NotEarlyBy notes that a step has checked that something did not come too early, and how much time was to spare.
+// A stalled suite sees events late, so a longer stall could hide a fault. A pass of a @timed scenario doesn't count then.
+func (w *World) NotEarlyBy(spare time.Duration) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.spares = append(w.spares, spare)
+}
+
+// couldHideAFault reports whether a stall of this length could have made a step pass.
+func (w *World) couldHideAFault(stall time.Duration) bool {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return len(w.spares) > 0 && slices.Min(w.spares) < stall
+}
 
 // Key makes the real key of a name that a feature file uses.
 func (w *World) Key(name string) string { return w.Prefix + name }

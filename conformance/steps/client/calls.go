@@ -442,7 +442,7 @@ func (s *scenario) endsWell(name, what, text string) error {
 
 func (s *scenario) inTime(m when, at time.Duration, expected, seen string) error {
 	if m.least > 0 {
-		s.w.ChecksEarliness()
+		s.w.NotEarlyBy(at - s.mark - m.least)
 	}
 	since := at - s.mark
 	return s.w.Expect(m.text == "" || since >= m.least && since <= m.most, expected, fmt.Sprintf("%s after %s", seen, span(since)))
@@ -564,7 +564,7 @@ func (s *scenario) notToldBefore(name, d string) error {
 	}
 	at, _, _ := s.session.Lost(s.caller(name).lock)
 	since := s.at(at) - read
-	s.w.ChecksEarliness()
+	s.w.NotEarlyBy(since - seconds(d))
 	return s.w.Expect(since >= seconds(d), "the lock to be held for at least "+d+" s", "told that it was lost after "+span(since))
 }
 
@@ -627,7 +627,7 @@ func (s *scenario) endsNoSooner(name, d string) error {
 	if err != nil {
 		return err
 	}
-	s.w.ChecksEarliness()
+	s.w.NotEarlyBy(end - s.answer - seconds(d))
 	return s.w.Expect(end >= s.answer+seconds(d),
 		fmt.Sprintf("the client to know the start of the lease to within about a second, and to count on at least %s s", d),
 		fmt.Sprintf("it counts on %s", span(end-s.answer)))

@@ -570,7 +570,7 @@ func (s *scenario) beats(server, times int) error {
 func (s *scenario) beatGap(gap time.Duration, expected string) error {
 	const three = 3 * time.Second
 	off := suite.BeatJitter + suite.BeatOff
-	s.w.ChecksEarliness()
+	s.w.NotEarlyBy(gap - (three - off))
 	return s.w.Expect(gap >= three-off && gap <= three+off, expected, "after "+span(gap))
 }
 
@@ -760,10 +760,10 @@ func (s *scenario) copies(pattern string) error {
 	if err := s.w.SleepUntil(first + suite.CopiesOver + time.Second); err != nil {
 		return err
 	}
-	s.w.ChecksEarliness()
 	list := find()
 	for i := 1; i < len(list); i++ {
 		gap := list[i].At - list[i-1].At
+		s.w.NotEarlyBy(gap - suite.CopiesApart)
 		if gap < suite.CopiesApart || gap > suite.CopiesApartMost {
 			return s.w.Fail("copies 0.2 s apart", fmt.Sprintf("copy %d %s after the one before, at %s", i+1, span(gap), span(list[i].At-first)))
 		}

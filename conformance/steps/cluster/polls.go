@@ -369,7 +369,7 @@ func (s *scenario) answeredAtStart() error {
 			failure = s.w.Fail(expected, fmt.Sprintf("%s after %d ms", r.a.Text, r.took.Milliseconds()))
 		case r.a.Op == 'A', r.a.Op == 'M':
 		case r.a.Code == protocol.CodeNoActive.String() && r.took >= suite.HeldLeast:
-			s.w.ChecksEarliness()
+			s.w.NotEarlyBy(r.took - suite.HeldLeast)
 		default:
 			failure = s.w.Fail(expected, fmt.Sprintf("%s after %d ms", r.a.Text, r.took.Milliseconds()))
 		}

@@ -219,7 +219,7 @@ func (s *scenario) limit(who, key, wait, where string) error {
 	seen := fmt.Sprintf("%s after %d ms", a.Text, (a.At - asked.before).Milliseconds())
 	switch a.Op {
 	case 'T':
-		s.w.ChecksEarliness()
+		s.w.NotEarlyBy(a.At - asked.before - d)
 		return s.w.Expect(a.At >= asked.before+d-suite.Early && a.At <= asked.after+d+suite.Late, expected, seen)
 	case 'A', 'M':
 		return s.w.Expect(a.At <= asked.after+d+suite.Late, expected, seen)
@@ -240,7 +240,7 @@ func (s *scenario) grantedAtEnd(who, key, holder string) error {
 		return err
 	}
 	first, last := before.earliest+before.lease, before.read+before.lease+late
-	s.w.ChecksEarliness()
+	s.w.NotEarlyBy(a.At - first)
 	return s.w.Expect(a.At >= first && a.At <= last,
 		fmt.Sprintf("%s to be granted %s between %.3f s, when the lease ends, and %.3f s, later by the %d ms in which nobody served and %d ms", who, key, first.Seconds(), last.Seconds(), s.outage.Milliseconds(), suite.Late.Milliseconds()),
 		fmt.Sprintf("it was at %.3f s", a.At.Seconds()))

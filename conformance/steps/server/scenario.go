@@ -122,7 +122,7 @@ func (s *scenario) notLater(what string, at, due, tolerance time.Duration) error
 }
 
 func (s *scenario) notEarlier(what string, at, due time.Duration) error {
-	s.w.ChecksEarliness()
+	s.w.NotEarlyBy(at - due)
 	return s.w.Expect(at >= due-suite.Early,
 		fmt.Sprintf("%s not before %s", what, clock(due)),
 		fmt.Sprintf("it at %s, %d ms too early", clock(at), (due-at).Milliseconds()))

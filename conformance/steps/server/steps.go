@@ -610,7 +610,7 @@ func (s *scenario) toldAgain(conn, key, holder string) error {
 	most := before.read + before.lease - s.asks[place{conn, s.w.Key(key)}].before
 	least := before.earliest + before.lease - a.At - time.Millisecond
 	s.grants[place{conn, s.w.Key(key)}] = before
-	s.w.ChecksEarliness()
+	s.w.NotEarlyBy(min(most-a.Lease, a.Lease-least))
 	return s.w.Expect(a.Lease <= most && a.Lease >= least,
 		fmt.Sprintf("between %.3f and %.3f s left of the lease", max(least, 0).Seconds(), most.Seconds()), a.Text)
 }
