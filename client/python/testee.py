@@ -57,7 +57,6 @@ class Testee:
         return {"ok": True, "token": str(lock.token), "expires_in_ms": left(lock)}
 
     def entered(self, number: int, lock: Any) -> None:
-        self.watchers.add(asyncio.create_task(self.watch(number, lock.lost)))
         if hasattr(lock, "token"):
             self.say(id=number, ok=True, token=str(lock.token), expires_in_ms=left(lock))
         else:
@@ -179,8 +178,13 @@ class Testee:
                 self.entered(number, lock)
                 try:
                     await asyncio.shield(leave)
+                except asyncio.CancelledError:  # which is how the work learns of the loss
+                    self.say(event="lost", lock=number)
+                    raise
                 finally:
                     await leave  # like work that takes its time to stop, after a loss or close has cancelled it
+                if leave.result().get("fail"):
+                    raise JobFailed
         finally:
             if entered:
                 request.update(await leave)
@@ -218,7 +222,7 @@ class Testee:
 
     async def run(self) -> None:
         profiles = ["core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits"]
-        profiles += ["fork", "block", "forget", "fast_release", "exit"]
+        profiles += ["fork", "block", "forget", "fast_release", "exit", "renew", "enter"]
         self.say(stile_testee=1, client=self.name, version=version("stile-lock"), profiles=profiles)
         reader = asyncio.StreamReader(limit=1 << 20)
         await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(reader), sys.stdin)

@@ -97,6 +97,8 @@ class Testee(testee.Testee):
                 with testee.block_of(client.real, request, wait, lease) as lock:
                     loop.call_soon_threadsafe(self.entered, number, lock)
                     request.update(leave.result())
+                    if request.get("fail"):
+                        raise testee.JobFailed
             finally:
                 if request.get("exit"):
                     os._exit(0)
@@ -104,6 +106,10 @@ class Testee(testee.Testee):
 
         lock = await call(stay)
         return self.acquired(request["id"], lock) if lock else {"ok": True}
+
+    def entered(self, number: int, lock: Any) -> None:
+        self.watchers.add(asyncio.create_task(self.watch(number, lock.lost)))
+        super().entered(number, lock)
 
     async def watch(self, number: int, lost: Any) -> None:
         await call(lost.wait)

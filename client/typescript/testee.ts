@@ -90,9 +90,13 @@ function granted(id: number, held: stile.Lock | stile.LockSet): object {
 function enter(asked: Asked, options: stile.AllOptions): Promise<object> {
 	return new Promise((entered, failed) => {
 		const work = (held: stile.Lock | stile.LockSet) =>
-			new Promise<Asked>((end) => {
+			new Promise<Asked>((end, fail) => {
 				blocks.set(asked.id, (leave) => {
-					end(leave);
+					if (leave.fail) {
+						fail(new Error("the work failed"));
+					} else {
+						end(leave);
+					}
 					return block;
 				});
 				entered(granted(asked.id, held));
@@ -253,6 +257,8 @@ say({
 		"forget",
 		"fast_release",
 		"exit",
+		"renew",
+		"enter",
 	],
 });
 createInterface({ input: process.stdin })

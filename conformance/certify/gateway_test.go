@@ -34,9 +34,9 @@ var notForHTTP = map[string]string{
 		13.6-own-clock* 13.7-goes-on 13.7-gives-up 13.7-all-refuse 13.7-never-beyond-the-limit 13.7-wait-over 13.7-retry-* 13.7-held-is-not-queued
 		13.8-wait-over 13.12-still-owed 13.13-misfit/limit 13.20-node-lags`,
 	"the first copies come sooner than 200 ms, as a standby learns of a failover at once": `13.6-cancel-pace 13.12-pace`,
-	"it settles the nonce by a request without a wait, which needs no cancel":             `13.6-cancel-after-timeout`,
-	"the node remembers no renewal, so the caller always renews with the same lease":      `13.11-shorter-keep 13.11-unanswered-*`,
-	"it is left to the caller": `13.11-keep-too-late 13.15-secret 13.18-* 13.20-watch* 13.20-not-yet 13.21-* 13.22-* 13.23-*`,
+	"it settles the nonce by a request without a wait, which needs no cancel":             `13.6-cancel-after-timeout 13.6-lost-request`,
+	"the node remembers no renewal, so the caller always renews with the same lease":      `13.11-shorter-keep 13.11-unanswered-* 13.11-capped 13.11-two-keeps`,
+	"it is left to the caller": `13.11-keep-too-late 13.11-released 13.15-secret 13.18-* 13.20-watch* 13.20-not-yet 13.21-* 13.22-* 13.23-* 13.31-*`,
 }
 
 // scenariosForHTTP returns the ids of the scenarios that apply.
@@ -47,7 +47,7 @@ func scenariosForHTTP(t *testing.T) (ids []string) {
 		t.Fatal(err)
 	}
 	all = slices.DeleteFunc(all, func(s *suite.Scenario) bool {
-		return slices.ContainsFunc([]string{"fast_release", "exit", "limits", "fork", "block", "forget"}, s.Has)
+		return slices.ContainsFunc([]string{"fast_release", "exit", "limits", "fork", "block", "forget", "needs-renew", "needs-enter"}, s.Has)
 	})
 	for _, s := range all {
 		ids = append(ids, s.ID)

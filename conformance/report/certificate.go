@@ -20,8 +20,12 @@ type Certificate struct {
 	Date     time.Time `json:"date"`
 	Seed     int64     `json:"seed"`
 	Features string    `json:"features"` // digest of the feature files
-	Profiles []Profile `json:"profiles"`
-	Results  []Result  `json:"results"`
+	// Safety is "passed", "failed" or "not checked" for a client: see Safe.
+	Safety string `json:"safety,omitempty"`
+	// CheckByHand lists what a safe client must do beyond its scenarios.
+	CheckByHand []string  `json:"check_by_hand,omitempty"`
+	Profiles    []Profile `json:"profiles"`
+	Results     []Result  `json:"results"`
 	// LeftOut are scenarios of these profiles that do not apply.
 	LeftOut map[string]string `json:"left_out,omitempty"`
 	// NotTried are the profiles that were not judged, with the numbers of their
@@ -72,6 +76,7 @@ type Result struct {
 	ID      string  `json:"id"`
 	Profile string  `json:"profile"`
 	Must    bool    `json:"must"`
+	Safe    bool    `json:"safe,omitempty"` // it belongs to the profile Safe, too
 	Outcome Outcome `json:"outcome"`
 	Text    string  `json:"text,omitempty"` // why it did not pass
 }
@@ -84,7 +89,7 @@ func NewCertificate(run *Run) *Certificate {
 		Date: run.Started.UTC().Truncate(time.Second), Seed: run.Seed, Features: run.Digest, LeftOut: run.LeftOut, NotTried: run.NotTried,
 	}
 	for _, s := range run.Scenarios {
-		r := Result{ID: s.ID, Profile: s.Profile, Must: s.Must, Outcome: s.Outcome, Text: s.Reason}
+		r := Result{ID: s.ID, Profile: s.Profile, Must: s.Must, Safe: slices.Contains(s.Tags, Safe), Outcome: s.Outcome, Text: s.Reason}
 		if s.Failure != nil {
 			r.Text = s.Failure.Error()
 		}
@@ -95,13 +100,20 @@ func NewCertificate(run *Run) *Certificate {
 		p.Passed = p.Passed && run.Complete && !run.Interrupted
 		c.Profiles = append(c.Profiles, p)
 	}
+	c.Safety = string(c.safety())
+	if c.safety() == safetyPassed {
+		c.CheckByHand = slices.Clone(byHand)
+	}
 	return c
 }
+
+// belongs reports whether a scenario counts for the profile of that name.
+func belongs(name, profile string, safe bool) bool { return profile == name || safe && name == Safe }
 
 func sum(name string, results []Result) Profile {
 	p := Profile{Name: name}
 	for _, r := range results {
-		if r.Profile != name {
+		if !belongs(name, r.Profile, r.Safe) {
 			continue
 		}
 		counts := &p.Should
@@ -157,6 +169,8 @@ type Known struct {
 	Must    bool
 	// Optional: it does not apply to every target, and may be left out.
 	Optional bool
+	// Safe: it belongs to the profile Safe, too.
+	Safe bool
 }
 
 // Verify returns the inconsistencies of the certificate: a wrong digest, unknown
@@ -167,13 +181,16 @@ func (c *Certificate) Verify(digest string, known map[string]Known) (problems []
 	if c.Features != digest {
 		complain("the feature files differ: the certificate names %s, this suite has %s", c.Features, digest)
 	}
+	if c.Safety != "" && c.Safety != string(c.safety()) {
+		complain("safety is marked as %q, but the results say %q", c.Safety, c.safety())
+	}
 	seen := map[string]bool{}
 	for _, r := range c.Results {
 		k, ok := known[r.ID]
 		switch {
 		case !ok:
 			complain("%s: there is no such scenario", r.ID)
-		case k.Profile != r.Profile || k.Must != r.Must:
+		case k.Profile != r.Profile || k.Must != r.Must || k.Safe != r.Safe:
 			complain("%s: the certificate has the wrong profile or level (must, should)", r.ID)
 		case seen[r.ID]:
 			complain("%s: it has two results", r.ID)
@@ -197,7 +214,7 @@ func (c *Certificate) Verify(digest string, known map[string]Known) (problems []
 			complain("profile %s is marked as passed, but its results say otherwise", p.Name)
 		}
 		for _, id := range slices.Sorted(maps.Keys(known)) {
-			if known[id].Profile == p.Name && !seen[id] && c.LeftOut[id] == "" {
+			if belongs(p.Name, known[id].Profile, known[id].Safe) && !seen[id] && c.LeftOut[id] == "" {
 				complain("profile %s is marked as passed, but has no result for %s", p.Name, id)
 			}
 		}
@@ -208,9 +225,15 @@ func (c *Certificate) Verify(digest string, known map[string]Known) (problems []
 // Badge writes a small picture for a README: what was certified, and the
 // profiles that passed.
 func Badge(w io.Writer, run *Run) error {
-	left, right, colour := "stile "+run.Half, strings.Join(NewCertificate(run).Passed(), " · "), "#2e7d32"
-	if right == "" {
+	c := NewCertificate(run)
+	left, right, colour := "stile "+run.Half, strings.Join(c.Passed(), " · "), "#2e7d32"
+	switch {
+	case c.safety() == safetyFailed:
+		right, colour = "not safe", "#b3261e"
+	case right == "":
 		right, colour = "not certified", "#b3261e"
+	case c.safety() == safetyUnchecked:
+		right, colour = right+" · safety not checked", "#8a5a00"
 	}
 	software := ""
 	if run.Target.Software != "" {

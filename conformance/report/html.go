@@ -79,6 +79,6 @@ func HTML(w io.Writer, run *Run) error {
 		r.Scenarios = append(r.Scenarios, s)
 	}
 	return page.Execute(w, map[string]any{
-		"Run": run, "NotRun": notRun(run), "Groups": groups, "Profiles": NewCertificate(run).Profiles, "Verdict": run.Verdict().String(),
+		"Run": run, "NotRun": notRun(run), "Groups": groups, "Certificate": NewCertificate(run), "Verdict": run.Verdict().String(),
 	})
 }

@@ -119,7 +119,8 @@ func (t *Terminal) End(run *Run) {
 		t.newline()
 	}
 	fmt.Fprintln(t.w)
-	for _, p := range NewCertificate(run).Profiles {
+	certificate := NewCertificate(run)
+	for _, p := range certificate.Profiles {
 		word := "not passed"
 		switch {
 		case p.Passed:
@@ -155,6 +156,12 @@ func (t *Terminal) End(run *Run) {
 	}
 	if failed := run.failed(); !t.verbose && len(failed) > 0 {
 		fmt.Fprintf(t.w, "\nfailed: %s\n", strings.Join(failed, ","))
+	}
+	if note := certificate.SafetyNote(); note != "" {
+		fmt.Fprintf(t.w, "\n%s\n", note)
+	}
+	if len(certificate.CheckByHand) > 0 {
+		fmt.Fprintf(t.w, "No run can see the following, so check these by hand:\n  - %s\n", strings.Join(certificate.CheckByHand, "\n  - "))
 	}
 	verdict := run.Verdict().String()
 	if n := run.Count(KnownFailure); n > 0 && run.Verdict() == Conformant {

@@ -130,7 +130,7 @@ func (s *Server) Silence() { s.locked(func() { s.silent = true }) }
 // HangUp makes the server reset each new connection at once, or no more.
 func (s *Server) HangUp(on bool) { s.locked(func() { s.hangUp = on }) }
 
-// Delay sets the latency of all answers.
+// Delay sets the latency of all answers but those to hellos, for which a client has only 1 s (SPEC.md 13.2).
 func (s *Server) Delay(d time.Duration) { s.locked(func() { s.delay = d }) }
 
 func (s *Server) locked(f func()) {
@@ -258,12 +258,16 @@ func (c *Conn) read() {
 			return
 		}
 		text = strings.TrimSuffix(text, "\n")
+		text = strings.TrimSuffix(text, "\r")
+		if text == "" {
+			continue
+		}
 		line := &Entry{Kind: Line, Conn: c, Text: text, Fields: strings.Split(text, " ")}
 		n := c.Server.n
 		n.W.Received(c.Name, text)
 		n.add(line)
 		var r protocol.Request
-		if code := protocol.ParseRequest([]byte(strings.TrimSuffix(text, "\r")), &r); code != 0 && text != "" {
+		if code := protocol.ParseRequest([]byte(text), &r); code != 0 {
 			n.W.Fault(n.W.Fail("lines that follow the grammar of SPEC.md 2.4", fmt.Sprintf("%s received %q, which is %s", c.Name, text, code)))
 		}
 		c.act(line)
@@ -337,7 +341,12 @@ func (c *Conn) Answer(line *Entry, template string) {
 	c.Server.n.mu.Lock()
 	line.answered = true
 	c.Server.n.mu.Unlock()
-	c.Send(c.fill(line, template))
+	text := c.fill(line, template)
+	if line.Op() == "H" {
+		c.sendAfter(0, []byte(text+"\n"), text)
+		return
+	}
+	c.Send(text)
 }
 
 // Answered reports whether a line was answered.
@@ -359,10 +368,9 @@ func (c *Conn) fill(line *Entry, template string) string {
 		case word == "TOKEN", word == "NONCE":
 			word = line.Field(2)
 		case word == "LEASE":
-			if word = line.Field(3); word == "0" {
+			if word = shortest(line.Field(3)); word == "0" {
 				word = "30"
 			}
-			word = shortest(word)
 		case word == "NEW":
 			word = strconv.FormatUint(n.NextToken(), 10)
 		case word == "SELF":
@@ -396,6 +404,10 @@ func (c *Conn) Send(line string) { c.SendBytes([]byte(line+"\n"), line) }
 func (c *Conn) SendBytes(b []byte, shown string) {
 	var delay time.Duration
 	c.Server.locked(func() { delay = c.Server.delay })
+	c.sendAfter(delay, b, shown)
+}
+
+func (c *Conn) sendAfter(delay time.Duration, b []byte, shown string) {
 	c.mu.Lock()
 	c.out = append(c.out, outgoing{time.Now().Add(delay), b, shown})
 	c.mu.Unlock()

@@ -23,7 +23,7 @@ import (
 const Version = "1.6.0"
 
 // CurrentVersion returns the version of the suite. Every change of a feature file needs a new one.
-func CurrentVersion() string { return "1.8.0" }
+func CurrentVersion() string { return "1.9.0" }
 
 // Config says what to run and how.
 type Config struct {
@@ -96,7 +96,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 	} else {
 		// This half may have no scenario of a profile that the target has.
 		for _, p := range target.Judged {
-			if slices.ContainsFunc(all, func(s *Scenario) bool { return s.Profile == p }) {
+			if slices.ContainsFunc(all, func(s *Scenario) bool { return s.belongsTo(p) }) {
 				judged = append(judged, p)
 			}
 		}
@@ -126,7 +126,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 		starting: make(chan struct{}, max(1, runtime.GOMAXPROCS(0)/2)),
 	}
 	for i, s := range all {
-		if !slices.Contains(target.Judged, s.Profile) {
+		if !slices.ContainsFunc(target.Judged, s.belongsTo) {
 			run.NotTried[s.Profile]++
 			continue
 		}
@@ -142,7 +142,7 @@ func Run(ctx context.Context, half Half, config Config) (*report.Run, error) {
 		r.places[at(s.File, s.Line)] = &place{scenario: s, result: res, number: i + 1}
 	}
 	if len(target.Judged) == 0 {
-		return nil, errors.New("the target lists no profile that is judged here: choose one with --profile, and begin with --profile basic for a new client")
+		return nil, errors.New("the target lists no profile that is judged here: choose one with --profile, such as --profile safe or --profile basic for a new client")
 	}
 	if len(run.Scenarios) == 0 {
 		return nil, fmt.Errorf("there is nothing to judge: no scenario of the profiles %s has the tags %q and applies to this target; "+
@@ -170,7 +170,9 @@ func leftOut(s *Scenario, t Target) string {
 		if t.Absent[x] != "" {
 			return t.Absent[x]
 		}
-		if t.Missing[x] == "" && slices.Contains(Profiles, x) && !slices.Contains(t.Judged, x) {
+		// The profile safe is judged alone, and must still try all that the target has.
+		listed := s.Has(report.Safe) && slices.Contains(t.Profiles, x)
+		if t.Missing[x] == "" && slices.Contains(Profiles, x) && !slices.Contains(t.Judged, x) && !listed {
 			return "the profile " + x + " is not judged"
 		}
 	}

@@ -21,8 +21,8 @@ import (
 // Profiles are the profile tags. basic is the first step for a client, see
 // features/stile.feature. The nine after it are those of SPEC.md 10.1; http, accounts, secret and
 // limits are certified on their own, because a target may well be without them,
-// and because judging them takes options of the run.
-var Profiles = []string{"basic", "core", "cluster", "quorum", "keep", "ping", "hello", "resume", "share", "value", "http", "accounts", "secret", "limits", "fast_release", "fork", "block", "forget", "exit"}
+// and because judging them takes options of the run. safe has no scenarios of its own: see [report.Safe].
+var Profiles = []string{"basic", "core", "cluster", "quorum", "keep", "ping", "hello", "resume", "share", "value", "http", "accounts", "secret", "limits", "fast_release", "fork", "block", "forget", "exit", report.Safe}
 
 // Scenario is a parsed scenario, or one row of an outline.
 type Scenario struct {
@@ -43,6 +43,11 @@ type Scenario struct {
 
 // Has reports whether the scenario has the tag, given without the @.
 func (s *Scenario) Has(tag string) bool { return slices.Contains(s.Tags, tag) }
+
+// belongsTo reports whether the scenario counts for a profile.
+func (s *Scenario) belongsTo(profile string) bool {
+	return s.Profile == profile || profile == report.Safe && s.Has(report.Safe)
+}
 
 // Needs lists the X of its tags @needs-X.
 func (s *Scenario) Needs() []string { return s.with("needs-") }
@@ -167,7 +172,7 @@ func scenario(doc *messages.GherkinDocument, p *messages.Pickle, o origin, steps
 			}
 			s.ID = t
 		}
-		if slices.Contains(Profiles, t) {
+		if slices.Contains(Profiles, t) && t != report.Safe {
 			profiles = append(profiles, t)
 		}
 	}

@@ -132,8 +132,8 @@ func parseHello(line string) (h Hello, err error) {
 	case h.Client == "":
 		return h, fmt.Errorf("the handshake %s does not name the client", quote(line))
 	}
-	if !slices.Contains(h.Profiles, "basic") && !slices.Contains(h.Profiles, "core") {
-		return h, fmt.Errorf("the handshake %s does not have the profile core (or basic, for a first client), without which there is nothing to judge", quote(line))
+	if !slices.Contains(h.Profiles, "safe") && !slices.Contains(h.Profiles, "basic") && !slices.Contains(h.Profiles, "core") {
+		return h, fmt.Errorf("the handshake %s does not have the profile core (or safe or basic, for a first client), without which there is nothing to judge", quote(line))
 	}
 	return h, nil
 }

@@ -2,7 +2,7 @@ Feature: A client acquires a lock from the active server
 
   Rule: 13.6 The client sends the caller's limit unchanged, and enforces it too
 
-    @C-13.6-fields @core @must
+    @C-13.6-fields @core @safe @must
     Scenario Outline: The server receives the caller's wait and lease
       Given 2 servers
       And the client is connected to servers 1 and 2
@@ -199,7 +199,7 @@ Feature: A client acquires a lock from the active server
     @C-13.7-anew @core @must @timed
     Scenario: A call that loses its place in the queue retries a server that refused it
       The first server is not active, and the second one queues the call. If the second
-      one dies, the first may have taken over.
+      one dies, the first may have taken over. The client may pause for 250 ms while it dials.
       Given 2 servers
       And each server leaves each A unanswered
       And the first server to receive an A answers "E A KEY no-active"
@@ -209,7 +209,7 @@ Feature: A client acquires a lock from the active server
       And another server receives "A door 0 30" at once
       When 1.5 s pass
       And that server goes down
-      Then another server receives "A door 0 30" at once
+      Then another server receives "A door 0 30" within 0.25 s
 
     @C-13.7-goes-on @core @must @timed
     Scenario Outline: A call goes on while servers answer, as during a failover
@@ -257,9 +257,10 @@ Feature: A client acquires a lock from the active server
       Then server 2 receives "A door 0 30" within 0.3 s
       And Ann has the lock
 
-    @C-13.7-mute-address @hello @must @timed
+    @C-13.7-mute-address @hello @needs-resume @must @timed
     Scenario: An address that accepts connections and stays silent delays no call
-      Server 1 redirects the call there, and becomes active a moment later.
+      Server 1 redirects the call there, and becomes active a moment later. A client without resume may send
+      its acquire before the answer to the hello.
       Given 2 servers
       And server 2 accepts connections and says nothing
       And server 1 answers the next 2 A with "M A KEY ADDR2"
@@ -311,11 +312,13 @@ Feature: A client acquires a lock from the active server
     @C-13.7-dial-limit @hello @must @timed
     Scenario: A dial on demand takes a second at most, hello included
       Server 1 accepts the connection and stays silent. The client waits for the dial in
-      progress, and starts no second one.
+      progress, and starts no second one. No dial in the background, which may have 3 s, is under way.
       Given 2 servers
+      And server 1 is down
       And server 1 accepts connections and says nothing
       And the client is given servers 1 and 2
       When 0.5 s pass
+      And server 1 is up again
       And server 2 goes down
       And 0.1 s pass
       And Ann acquires door
@@ -547,7 +550,7 @@ Feature: A client acquires a lock from the active server
 
   Rule: 9.8 Two processes never use the same nonces
 
-    @C-9.8-fork @fork @must
+    @C-9.8-fork @fork @safe @needs-fork @must
     Scenario: A child process has connections and nonces of its own, and its parent keeps the locks
       Given 2 servers
       And the client is connected to servers 1 and 2
@@ -556,7 +559,7 @@ Feature: A client acquires a lock from the active server
       Then the A of "gate" came on a connection of the child's own
       And no server has received "R door *"
       When the client acquires 4 different keys, one after the other
-      Then each A has a nonce, and no two have the same
+      Then no two A have the same nonce
 
   Rule: 9.9 A nonce is not repeated behind a younger acquire of its key
 

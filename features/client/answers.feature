@@ -134,14 +134,15 @@ Feature: A client matches answers to its requests
 
   Rule: 14.2 Answers may grow
 
-    @C-14.2-extra-fields @core @must
+    @C-14.2-extra-fields @core @safe @must
     Scenario: Extra fields at the end of an answer are ignored
       Given 2 servers
       And each server answers each H with "H 1 SELF PROFILES later 7"
-      And each server answers each A with "A KEY NEW LEASE 12 more"
+      And each server answers each A with "A KEY NEW LEASE 120 more 600"
       And each server answers each R with "R KEY TOKEN and more"
       And the client is connected to servers 1 and 2
-      And Ann holds door
+      When Ann holds door
+      Then Ann counts on the lock for no more than 30 s
       When Ann releases the lock
       Then Ann's release succeeds
       And that connection is open
@@ -170,7 +171,7 @@ Feature: A client matches answers to its requests
 
   Rule: 2.1 Both directions are streams of bytes
 
-    @C-2.1-in-pieces @core @must
+    @C-2.1-in-pieces @core @safe @must
     Scenario: An answer arrives byte by byte
       Given 2 servers
       And server 2 is down
@@ -197,7 +198,7 @@ Feature: A client matches answers to its requests
 
   Rule: 2.2 A CR before the LF is dropped, an empty line is ignored
 
-    @C-2.2-line-ends @core @must
+    @C-2.2-line-ends @core @safe @must
     Scenario: Lines that end with CR LF, and empty ones between
       Given 2 servers
       And server 2 is down
@@ -211,7 +212,7 @@ Feature: A client matches answers to its requests
 
   Rule: 8.4 A token is an unsigned number of 64 bits
 
-    @C-8.4-token @core @must
+    @C-8.4-token @core @safe @must
     Scenario Outline: The client reports and releases a token unchanged
       Given 2 servers
       And each server answers each A with "A KEY <token> LEASE"

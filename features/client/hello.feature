@@ -41,7 +41,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
       And 0.5 s pass
       Then no A has a nonce, and there is no K and no C
 
-    @C-10.2-no-keep @keep @must
+    @C-10.2-no-keep @keep @needs-hello @must
     Scenario: No K for a server that does not list keep
       Given 2 servers
       And each server lists the profiles "ping,hello,resume"
@@ -68,7 +68,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
 
   Rule: 13.15 The client refuses arguments that the wire can't carry
 
-    @C-13.15-key @core @must @timed
+    @C-13.15-key @core @safe @must @timed
     Scenario Outline: A key that the wire can't carry is refused before anything is sent
       Given 2 servers
       And the client is connected to servers 1 and 2
@@ -85,8 +85,10 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
         | delete        | "do\u007for"        |
         | question-mark | "?"                 |
         | too-long      | 256 times "k"       |
+        | final-lf      | "door\u000a"        |
+        | many-bytes    | 128 times "é"       |
 
-    @C-13.15-good-keys @core @must
+    @C-13.15-good-keys @core @safe @must
     Scenario Outline: A key that the wire can carry is sent as it is
       Given 2 servers
       And the client is connected to servers 1 and 2
@@ -98,6 +100,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
         | name        | key           |
         | longest     | 255 times "k" |
         | not-ascii   | "tür/é"       |
+        | not-normal  | "Tu\u0308r\u00a0" |
         | two-marks   | "??"          |
         | punctuation | "a:b/c#d\"e"  |
 
@@ -150,7 +153,7 @@ Feature: A client uses what the server offers, and refuses what the wire can't c
       Given 2 servers
       And server 2 is down
       And each server leaves each A unanswered
-      And all that each server sends takes 0.3 s on its way
+      And each server answers each H with "H 1 SELF PROFILES" after 0.3 s
       And the client is given servers 1 and 2
       When 1100 callers acquire different keys
       And 2 s pass

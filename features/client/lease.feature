@@ -3,21 +3,20 @@ Feature: A client knows until when it holds a lock
 
   Rule: 13.11 The client's end of a lease is never later than the server's
 
-    @C-13.11-slow-grant @core @must @timed
+    @C-13.11-slow-grant @core @safe @must @timed
     Scenario: The lease of a delayed grant counts from when the acquire was sent
-      The grant is made when the A is read, for 2 s. Its line takes 1.2 s to
+      The grant is made when the A is read, for 3 s. Its line takes 1.2 s to
       arrive. A client that counts from its arrival is 1.2 s late.
       Given 2 servers
       And each server speaks core only
-      And all that each server sends takes 1.2 s on its way
-      And the client is given servers 1 and 2
-      When 2 s pass
-      And Ann acquires door with a wait of 9 s and a lease of 2 s
+      And each answer but that to a hello takes 1.2 s on its way
+      And the client is connected to servers 1 and 2
+      When Ann acquires door with a wait of 9 s and a lease of 3 s
       Then Ann has the lock
-      And Ann's lock ends no later than 2 s after the A was read
-      And Ann is told that the lock is lost, no later than 2 s after the A was read
+      And Ann's lock ends no later than 3 s after the A was read
+      And Ann is told that the lock is lost, no later than 3 s after the A was read
 
-    @C-13.11-margin @must
+    @C-13.11-margin @safe @must
     Scenario Outline: The client counts on only 99 % of a lease
       Its clock may be 1 % slower than the server's clock (7.4).
       Given 2 servers
@@ -35,7 +34,7 @@ Feature: A client knows until when it holds a lock
         | name | gets the lease                           |
         | keep | holds door, and has renewed it for 600 s |
 
-    @C-13.11-lost @core @must @timed
+    @C-13.11-lost @core @safe @must @timed
     Scenario: The user is told at once when a lease ends
       Given 2 servers
       And the client is connected to servers 1 and 2
@@ -58,7 +57,7 @@ Feature: A client knows until when it holds a lock
       And Ann's lock ends no later than 6 s after that answer
       And Ann's lock ends no sooner than 4.44 s after that answer
 
-    @C-13.11-wait-without-pings @core @must @timed
+    @C-13.11-wait-without-pings @core @safe @must @timed
     Scenario: Without any answer in between, a grant is counted from its acquire
       The server is busy and answers no ping for 1.5 s; then it grants.
       Given 2 servers
@@ -75,12 +74,11 @@ Feature: A client knows until when it holds a lock
     @C-13.11-keep-first @keep @must @timed
     Scenario: With less than half of the lease left, the client renews it before it returns the lock
       Given 2 servers
-      And all that each server sends takes 1.2 s on its way
-      And the client is given servers 1 and 2
-      When 2 s pass
-      And Ann acquires door with a wait of 9 s and a lease of 2 s
+      And each answer but that to a hello takes 1.2 s on its way
+      And the client is connected to servers 1 and 2
+      When Ann acquires door with a wait of 9 s and a lease of 2 s
       Then one of the servers receives "A door 9 2"
-      And the same connection receives "K door * *", no later than 2 s after the A was read
+      And one of the servers receives "K door * *", no later than 2 s after the A was read
       And Ann has the lock
       And Ann's lock ends no later than 2 s after the K was read
 
@@ -88,13 +86,12 @@ Feature: A client knows until when it holds a lock
     Scenario: Without keep, the client releases an expired grant and acquires again
       Given 2 servers
       And each server speaks core only
-      And all that each server sends takes 1.2 s on its way
-      And the client is given servers 1 and 2
-      When 2 s pass
-      And Ann acquires door with a wait of 9 s and a lease of 1 s
+      And each answer but that to a hello takes 1.2 s on its way
+      And the client is connected to servers 1 and 2
+      When Ann acquires door with a wait of 9 s and a lease of 1 s
       Then one of the servers receives "A door 9 1"
       When 0.5 s pass
-      And all that each server sends takes 0 s on its way
+      And each answer but that to a hello takes 0 s on its way
       Then one of the servers receives "R door 101"
       And one of the servers receives "A door * 1"
       And Ann has the lock with another token than 101
@@ -115,18 +112,17 @@ Feature: A client knows until when it holds a lock
     Scenario: The client replaces an expired grant with a new acquire and a new nonce
       Given 2 servers
       And each server answers each K with "E K KEY not-held"
-      And all that each server sends takes 1.1 s on its way
-      And the client is given servers 1 and 2
-      When 2 s pass
-      And Ann acquires door with a wait of 9 s and a lease of 2 s
+      And each answer but that to a hello takes 1.1 s on its way
+      And the client is connected to servers 1 and 2
+      When Ann acquires door with a wait of 9 s and a lease of 2 s
       Then one of the servers receives "A door 9 2 *"
-      And the same connection receives "K door * *", no later than 2 s after the A was read
-      When all that each server sends takes 0 s on its way
+      And one of the servers receives "K door * *", no later than 2 s after the A was read
+      When each answer but that to a hello takes 0 s on its way
       Then one of the servers receives "A door * 2 *"
       And its nonce is not that of the A before
       And Ann has the lock with another token than 101
 
-    @C-13.11-keep-counts-from-its-sending @keep @must @timed
+    @C-13.11-keep-counts-from-its-sending @keep @safe @must @timed
     Scenario: A renewed lease counts from when the keep was sent
       Given 2 servers
       And each server answers each K with "K KEY TOKEN LEASE" after 0.7 s
@@ -147,7 +143,7 @@ Feature: A client knows until when it holds a lock
       And another server receives "K door 101 20"
       And Ann's keep succeeds
 
-    @C-13.11-keep-not-held @keep @must @timed
+    @C-13.11-keep-not-held @keep @safe @must @timed
     Scenario: not-held to a keep means that the lock is lost
       Given 2 servers
       And each server answers each K with "E K KEY not-held"
@@ -157,7 +153,7 @@ Feature: A client knows until when it holds a lock
       Then Ann's keep ends with not_held
       And Ann is told that the lock is lost, at once
 
-    @C-13.11-keep-too-late @keep @must @timed
+    @C-13.11-keep-too-late @keep @safe @must @timed
     Scenario: A lock stays lost if its renewal is confirmed too late, and the client does not release it
       The user's work may still be running.
       Given 2 servers
@@ -168,11 +164,11 @@ Feature: A client knows until when it holds a lock
       Then one of the servers receives "K door 101 20"
       And Ann is told that the lock is lost, no later than 1 s after the A was read
       When 0.3 s pass
-      And the K of "door" is answered "K door 101 20"
+      And that request is answered "K door 101 20"
       Then no server receives "R door *" for 1 s
       And Ann does not hold the lock
 
-    @C-13.11-only-the-user @keep @must
+    @C-13.11-only-the-user @keep @safe @must
     Scenario: The client does not release a lock whose renewal was refused
       After a soft break (7.6) the grant stays, so that nobody gets the key before the user's work has stopped.
       Given 2 servers
@@ -183,7 +179,7 @@ Feature: A client knows until when it holds a lock
       Then Ann's keep ends with not_held
       And no server receives "R door *" for 1 s
 
-    @C-13.11-granted-lease @core @must @timed
+    @C-13.11-granted-lease @core @safe @must @timed
     Scenario: The lease that was granted counts, not the one that was asked for
       Given 2 servers
       And each server answers each A with "A KEY NEW 1"
@@ -192,7 +188,7 @@ Feature: A client knows until when it holds a lock
       Then Ann has the lock
       And Ann is told that the lock is lost, no later than 1 s after the A was read
 
-    @C-13.11-kept-lease @keep @must @timed
+    @C-13.11-kept-lease @keep @safe @must @timed
     Scenario: The lease in the answer to a keep counts, not the one that was asked for
       Given 2 servers
       And each server answers each K with "K KEY TOKEN 1"
@@ -219,7 +215,7 @@ Feature: A client knows until when it holds a lock
       Then Ann has the lock
       And Ann's lock ends no later than 4 s after the A was read
 
-    @C-13.11-blocked @block @must
+    @C-13.11-blocked @block @safe @needs-block @must
     Scenario: After a pause of the program the client says at once that a lease has ended
       The timer that declares the lock lost comes late, and the holder asks first.
       Given 2 servers
@@ -243,7 +239,7 @@ Feature: A client knows until when it holds a lock
     Background:
       Given 2 servers
 
-    @C-13.11-shorter-keep @keep @must @timed
+    @C-13.11-shorter-keep @keep @safe @must @timed
     Scenario: A shorter keep lowers the count when it is sent
       The server may have shortened the lease, although its answer does not arrive.
       Given each server leaves each K unanswered

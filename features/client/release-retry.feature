@@ -53,7 +53,7 @@ Feature: A client sends a release every 200 ms until it is answered
       And one of the servers receives "R door 101" within 0.2 s
       And one of the servers receives "R door 101" within 0.2 s
 
-    @C-13.12-not-held @core @must
+    @C-13.12-not-held @core @safe @must
     Scenario: not-held to the only copy is the error "not held"
       Given 2 servers
       And each server answers each R with "E R KEY not-held"

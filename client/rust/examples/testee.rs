@@ -32,7 +32,7 @@ async fn main() {
         "version": env!("CARGO_PKG_VERSION"),
         "profiles": [
             "core", "keep", "ping", "hello", "resume", "share", "value", "secret",
-            "limits", "block", "forget", "fast_release", "exit"
+            "limits", "block", "forget", "fast_release", "exit", "renew", "enter"
         ],
     });
     println!("{handshake}");
@@ -152,26 +152,30 @@ impl Testee {
     async fn enter(&self, request: &Value) -> Result<Value> {
         let (sender, mut receiver) = oneshot::channel();
         let (id, mut leave) = (&request["id"], None);
+        // `None` is the failure of the work.
         let block = async |lock: &Lock| {
             self.blocks.borrow_mut().insert(id.clone(), sender);
             let mut reply = describe_lock(Some(lock));
             reply["id"] = id.clone();
             println!("{reply}");
             leave = (&mut receiver).await.ok();
-            Result::<()>::Ok(())
+            let fails = leave.as_ref().is_some_and(|leave: &Value| leave["fail"] == true);
+            if fails { Err(None::<Error>) } else { Ok(()) }
         };
         let result = if request["keys"].is_array() {
             self.prepare_all(request).run(async |locks| block(&locks[0]).await).await
         } else {
             self.prepare(request).run(block).await
         };
-        let leave = match leave {
-            Some(leave) => leave,
+        let leave = match (leave, &result) {
+            (Some(leave), _) => leave,
             // The loss of the lock has ended the block early.
-            None => match receiver.await {
-                Ok(leave) => leave,
-                Err(_) => return result.map(|()| Value::Null),
-            },
+            (None, _) if self.blocks.borrow().contains_key(id) => {
+                println!("{}", json!({"event": "lost", "lock": id}));
+                receiver.await.expect("the suite leaves each block")
+            }
+            (None, Err(Some(error))) if receiver.is_empty() => return Ok(describe(error)),
+            (None, _) => receiver.await.expect("the leave has come"),
         };
         if leave["exit"] == true {
             process::exit(0);
@@ -183,7 +187,9 @@ impl Testee {
                     json!({"id": leave["id"], "key": key, "wait_ms": -1, "lease_ms": 30000});
                 self.acquire(&again).await
             }
-            result => result.map(|()| json!({"ok": true})),
+            Ok(()) => Ok(json!({"ok": true})),
+            Err(None) => Ok(json!({"error": "other", "outcome": "yes", "text": "the work failed"})),
+            Err(Some(error)) => Err(error),
         };
         let mut reply = result.unwrap_or_else(|error| describe(&error));
         reply["id"] = leave["id"].clone();

@@ -3,7 +3,9 @@ package main
 import (
 	"fmt"
 	"io/fs"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -70,29 +72,11 @@ func (c *verifyCommand) Run() error {
 	if err != nil {
 		return err
 	}
-	files, ok := halves()[cert.Half]
-	if !ok && cert.Suite != suite.CurrentVersion() {
-		return otherSuite(cert)
-	}
-	if !ok {
-		return fmt.Errorf("the certificate is for a target of the unknown kind %q", cert.Half)
-	}
-	digest, err := suite.Digest(files)
+	scenarios, digest, err := labelsOf(cert)
 	if err != nil {
 		return err
 	}
-	// An older suite may have had the same scenarios for this kind of target.
-	if cert.Suite != suite.CurrentVersion() && (cert.Features != digest || !older(cert.Suite, suite.CurrentVersion())) {
-		return otherSuite(cert)
-	}
-	list, err := suite.Scenarios(files)
-	if err != nil {
-		return err
-	}
-	known := map[string]report.Known{}
-	for _, s := range list {
-		known[s.ID] = report.Known{Profile: s.Profile, Must: s.Must, Optional: s.Conditional()}
-	}
+	known := scenarios.known()
 	if problems := cert.Verify(digest, known); len(problems) > 0 {
 		fmt.Printf("invalid: %s, issued %s\n", cert.Target, cert.Date.Format("2006-01-02"))
 		for _, p := range problems[:min(len(problems), shownProblems)] {
@@ -104,11 +88,22 @@ func (c *verifyCommand) Run() error {
 		return verdict(report.NotConformant)
 	}
 	fmt.Printf("valid: %s, issued %s\n", cert.Target, cert.Date.Format("2006-01-02"))
+	if cert.Suite != suite.CurrentVersion() {
+		fmt.Printf("It is for the scenarios of the earlier suite %s.\n", report.Printable(cert.Suite))
+	}
+	if note := cert.SafetyNote(); note != "" {
+		fmt.Println(note)
+	}
+	for _, id := range slices.Sorted(maps.Keys(cert.LeftOut)) {
+		if known[id].Safe {
+			fmt.Printf("  left out: %s, because %s\n", id, report.Printable(cert.LeftOut[id]))
+		}
+	}
 	if len(cert.Passed()) == 0 {
 		fmt.Println("It certifies no profile: some scenarios failed or were not judged, or not all were run.")
 		return verdict(report.NotConformant)
 	}
-	fmt.Printf("profiles: %s\n", strings.Join(cert.Passed(), ", "))
+	fmt.Printf("profiles: %s\n", strings.Join(cert.Passed(), ","))
 	fmt.Println("Certificates are not signed: to be sure, run the suite again.")
 	return nil
 }

@@ -23,7 +23,8 @@ type clientCommand struct {
 // Help is printed below the flags.
 func (*clientCommand) Help() string {
 	return "The suite starts a new testee for each scenario and controls it over stdin and stdout. It plays the servers itself, on 127.0.0.1.\n\n" +
-		"Begin with --profile basic: 13 scenarios in plain words, with a cluster of three real servers, in half a minute."
+		"Begin with --profile safe: it checks in under a minute that a client with one connection never gives a lock two holders. " +
+		"--profile basic tries failovers with three real servers, and does not check safety."
 }
 
 func (c *clientCommand) Run(ctx context.Context) error {

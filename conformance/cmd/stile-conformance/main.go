@@ -27,7 +27,7 @@ type cli struct {
 	Server serverCommand `cmd:"" help:"Certify a server, or a cluster of them."`
 	Client clientCommand `cmd:"" help:"Certify a client."`
 
-	Verify verifyCommand `cmd:"" help:"Check that a certificate is consistent and matches this suite."`
+	Verify verifyCommand `cmd:"" help:"Check that a certificate is consistent and matches its version of the suite."`
 	List   listCommand   `cmd:"" help:"List the scenarios, with their ids and tags."`
 
 	Version kong.VersionFlag `help:"Print the versions of the program and the suite, and exit."`

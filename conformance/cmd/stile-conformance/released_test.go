@@ -24,6 +24,7 @@ var digests = map[string]string{
 	"1.6.0": "93e4c479bc3f7212de883a3e1a1e48ce3b6be982213617d93a1b1c9ee48ea2e5",
 	"1.7.0": "ac9bcad3086072290b46e93eb50b2b071d74bc0509cbcef5f078773293298fc9",
 	"1.8.0": "86fd4ba1b02f446a3c5f7fb6cccae890e14c034e060d3811e0653ae288cef0a9",
+	"1.9.0": "f0ee7c6eaa9b606cac47c11bc8a62b08543202b7c05bec9bd03cb8f65ef377d5",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
@@ -48,28 +49,27 @@ func TestChangedScenariosHaveANewVersion(t *testing.T) {
 // The certificates in testdata were made by the released programs.
 func TestCertificatesOfOtherSuites(t *testing.T) {
 	for _, c := range []struct {
-		commit, suite string
-		code          int
-		says          string
+		file, old, new string
+		code           int
+		says           string
 	}{
-		{"37bce33", "1.0.0", 2, "from an older suite"},
-		{"37bce33", "99.0.0", 2, "from a newer suite"},
-		{"37bce33", suite.CurrentVersion(), 1, "invalid: "},
-		{"37bce33", "one", 2, "unknown suite"},
-		{"aa8c2a8", "1.0.0", -1, ""},
+		{"37bce33", "", "", 1, "earlier suite 1.0.0.\nIt certifies no profile"},
+		{"37bce33", "1.0.0", "99.0.0", 2, "from a newer suite"},
+		{"37bce33", "1.0.0", suite.CurrentVersion(), 1, "invalid: "},
+		{"37bce33", "1.0.0", "one", 2, "unknown suite"},
+		{"37bce33", "sha256:", "sha256:0", 2, "from an older suite"},
+		{"aa8c2a8", "", "", 0, "earlier suite 1.0.0.\nprofiles: core"},
+		{"7eae1296-basic", "", "", 0, "Safety was NOT checked"},
+		{"7eae1296-client", "", "", 0, "Safety was NOT checked"},
+		{"7eae1296-client", `"name": "hello"`, `"name": "safe"`, 1, "invalid: "},
+		{"7eae1296-client", `"C-10.2-hello-first"`, `"C-13.31-held"`, 1, "C-13.31-held: there is no such scenario"},
 	} {
-		text, err := os.ReadFile("testdata/certificate-" + c.commit + ".json")
+		text, err := os.ReadFile("testdata/certificate-" + c.file + ".json")
 		if err != nil {
 			t.Fatal(err)
 		}
-		if c.code < 0 { // it stays valid for as long as its scenarios stay the same
-			c.code, c.says = 2, "from an older suite"
-			if digest, err := suite.Digest(halves()["server"]); err == nil && strings.Contains(string(text), digest) {
-				c.code, c.says = 0, "profiles: core"
-			}
-		}
 		file := filepath.Join(t.TempDir(), "certificate.json")
-		if err := os.WriteFile(file, []byte(strings.Replace(string(text), `"suite": "1.0.0"`, `"suite": "`+c.suite+`"`, 1)), 0o600); err != nil {
+		if err := os.WriteFile(file, []byte(strings.Replace(string(text), c.old, c.new, 1)), 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if out, code := program(t, "verify", file); code != c.code || !strings.Contains(out, c.says) || code != 1 && strings.Contains(out, "invalid") {

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"time"
@@ -19,6 +20,9 @@ func (t *testee) enter(ctx context.Context, c *client.Client, r request, opts []
 		t.mu.Unlock()
 		t.reply(r, answer)
 		leave = <-leaves
+		if leave.Fail {
+			return errors.New("the work failed")
+		}
 		return nil
 	}
 	var err error
@@ -26,7 +30,7 @@ func (t *testee) enter(ctx context.Context, c *client.Client, r request, opts []
 		r.Key = r.Keys[0]
 		err = c.DoAll(ctx, r.Keys, func(context.Context, *client.Locks) error { return inside(reply{"ok": true}) }, opts...)
 	} else {
-		err = c.Do(ctx, r.Key, func(_ context.Context, lock *client.Lock) error { return inside(t.granted(r, lock)) }, opts...)
+		err = c.Do(ctx, r.Key, func(work context.Context, lock *client.Lock) error { return inside(t.granted(work, r, lock)) }, opts...)
 	}
 	switch {
 	case leave.ID == 0:

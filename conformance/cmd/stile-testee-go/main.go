@@ -41,6 +41,7 @@ type request struct {
 	Period     string   `json:"period"`
 	Token      uint64   `json:"token,string"`
 	Fail       bool     `json:"fail"`
+	Renew      bool     `json:"renew"`
 
 	FreeAfterExitMS *int64 `json:"free_after_exit_ms"`
 
@@ -77,7 +78,7 @@ func run(stdin io.Reader, stdout io.Writer) {
 	t := &testee{out: json.NewEncoder(stdout), calls: map[int]context.CancelFunc{}, locks: map[int]*client.Lock{}, sets: map[int]*client.Locks{}, blocks: map[int]chan request{}}
 	t.write(reply{
 		"stile_testee": 1, "client": "stile-go", "version": version(),
-		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fast_release", "exit"},
+		"profiles": []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fast_release", "exit", "renew", "enter"},
 	})
 	in := bufio.NewScanner(stdin)
 	in.Buffer(nil, 1<<20)
@@ -134,6 +135,9 @@ func (t *testee) do(ctx context.Context, r request) reply {
 	} else if r.Share != nil {
 		opts = append(opts, client.Share(*r.Share))
 	}
+	if r.Renew {
+		opts = append(opts, client.Renewed())
+	}
 	switch r.Do {
 	case "dial":
 		var opts []client.Option
@@ -167,7 +171,7 @@ func (t *testee) do(ctx context.Context, r request) reply {
 		if err != nil {
 			return failed(err)
 		}
-		return t.granted(r, lock)
+		return t.granted(lock.Context(), r, lock)
 	case "enter":
 		return t.enter(ctx, c, r, opts)
 	case "leave":
@@ -251,16 +255,16 @@ func (t *testee) acquire(ctx context.Context, c *client.Client, r request, opts 
 	if err != nil {
 		return failed(err)
 	}
-	return t.granted(r, lock)
+	return t.granted(lock.Context(), r, lock)
 }
 
-// granted remembers a lock, and reports its loss.
-func (t *testee) granted(r request, lock *client.Lock) reply {
+// granted remembers a lock, and reports its loss when held, the context of its work, ends.
+func (t *testee) granted(held context.Context, r request, lock *client.Lock) reply {
 	t.mu.Lock()
 	t.locks[r.ID] = lock
 	t.mu.Unlock()
-	context.AfterFunc(lock.Context(), func() {
-		if errors.Is(context.Cause(lock.Context()), client.ErrLeaseLost) {
+	context.AfterFunc(held, func() {
+		if errors.Is(context.Cause(held), client.ErrLeaseLost) {
 			t.write(reply{"event": "lost", "lock": r.ID})
 		}
 	})

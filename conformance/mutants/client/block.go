@@ -6,6 +6,25 @@ import (
 	"time"
 )
 
+// endBlock returns the result of a block whose work has ended (SPEC.md 13.32).
+func (l *lock) endBlock(ctx context.Context, failed bool) *failure {
+	c := l.c
+	c.mu.Lock()
+	lost := l.lost
+	c.mu.Unlock()
+	var result *failure
+	if !failed || !c.f.FailedWorkKeepsLock {
+		result = l.leave(ctx)
+	}
+	switch {
+	case failed:
+		return fail("other", "yes", "the work failed")
+	case lost && !c.f.BlockHidesTheLoss:
+		return fail("not_held", "no", "")
+	}
+	return result
+}
+
 // leave ends a block, and waits for the answers to its releases unless SPEC.md 13.24 allows otherwise.
 func (l *lock) leave(ctx context.Context) *failure {
 	c, all := l.c, append([]*lock{l}, l.others...)

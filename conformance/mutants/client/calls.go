@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/conformance/mutants/internal/durable"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -27,7 +28,9 @@ type lock struct {
 	others     []*lock       // of the same call
 	ceiling    time.Duration // the shortest lease that an unanswered keep asked for; 0 without one
 	detached   bool
-	claim      *lock // of a resumed lock
+	seemsHeld  bool          // for a fault
+	claim      *lock         // of a resumed lock
+	keeping    durable.Mutex // a lock has one keep at a time
 
 	losses, redirects int             // the client's at the grant
 	grantedAt         time.Time       // when the grant was read
@@ -64,6 +67,7 @@ type acquire struct {
 	caller      context.Context
 	sent        bool     // a request has been sent
 	behind      bool     // the request is behind another one for its key
+	dialled     bool     // since the last pause
 	dialling    bool     // it waits for a dial
 	unconfirmed string   // the token whose first keep was lost
 	released    []string // the tokens of late grants
@@ -93,6 +97,10 @@ func (c *Client) acquire(ctx context.Context, key string, wait, lease time.Durat
 	now := time.Now()
 	a := &acquire{c: c, key: key, value: value, wait: wait, lease: lease, share: share, start: now, unserved: now, caller: ctx}
 	c.mu.Lock()
+	if i := slices.IndexFunc(c.locks, func(l *lock) bool { return c.f.Reentrant && l.key == key && !l.released && !l.lost }); i >= 0 {
+		defer c.mu.Unlock()
+		return c.locks[i], nil
+	}
 	c.calls[key] = append(c.calls[key], a)
 	a.round()
 	c.mu.Unlock()
@@ -159,6 +167,7 @@ func (a *acquire) leaveNothing(cancel bool) {
 // again.
 func (a *acquire) round() {
 	a.tried, a.tries, a.began, a.again = map[*conn]bool{}, map[*slot]int{}, time.Now(), time.Time{}
+	a.dialled = false
 	for _, s := range a.c.slots {
 		a.tries[s] = s.tries
 	}
@@ -289,6 +298,8 @@ func (a *acquire) unservedBy() (time.Time, *failure) {
 			connected = true
 			crowded = crowded || !a.tried[n] && len(n.order) >= crowd
 		case c.f.NoDemand:
+		case c.f.WaitsOutDials && s.dialing:
+			dialling = true
 		case s.tries == a.tries[s] && now.Sub(a.began) < time.Second:
 			s.ask()
 			dialling = true
@@ -299,7 +310,8 @@ func (a *acquire) unservedBy() (time.Time, *failure) {
 		return now.Add(50 * time.Millisecond), nil
 	}
 	p := pause(a.rounds)
-	if connected && dialling {
+	a.dialled = a.dialled || dialling
+	if connected && (dialling || a.dialled && c.f.LongPauses) {
 		p = 250 * time.Millisecond
 		if c.f.WaitsForDials {
 			p = time.Second
@@ -320,6 +332,8 @@ func (a *acquire) unservedBy() (time.Time, *failure) {
 	case !late && (connected || c.retry > 0 && !dialling):
 		a.again = now.Add(p)
 		return a.again, nil
+	case dialling && c.f.WaitsOutDials:
+		return now.Add(time.Second), nil
 	case dialling:
 		return a.began.Add(time.Second), nil
 	case connected && !c.f.LastReasonWins:
@@ -509,6 +523,8 @@ func (a *acquire) answered(ctx context.Context, r *request, x answer, last bool)
 	switch {
 	case op == "A":
 		return a.granted(ctx, r, x)
+	case op != "" && op != "T" && c.f.AnyAnswerGrants:
+		return &lock{c: c, key: a.key, token: x.field(2), expires: r.sent.Add(a.lease), origin: r.c}, nil
 	case op == "T" && !c.f.TimeoutMovesOn:
 		a.unsure = a.unsure && !c.f.TimeoutSettles
 		return nil, fail("timeout", a.outcome(), "")
@@ -601,6 +617,9 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 	lease := duration(x.field(3))
 	if c.f.CountsAsAsked && a.lease > 0 {
 		lease = a.lease
+	}
+	if c.f.RoundsLeaseUp {
+		lease = (lease + time.Second - 1).Truncate(time.Second)
 	}
 	from := r.sent
 	if a.wait >= 0 && !c.f.CountsFromAcquire {
@@ -717,6 +736,7 @@ func (l *lock) releaseGrant(ctx context.Context) *failure {
 	c := l.c
 	c.mu.Lock()
 	l.released = !l.lost
+	l.seemsHeld = c.f.HeldUntilAnswered
 	if l.timer != nil {
 		l.timer.Stop()
 	}
@@ -729,6 +749,9 @@ func (l *lock) releaseGrant(ctx context.Context) *failure {
 	go func() {
 		d := &delivery{op: "R", key: l.key, arg: l.token, origin: l.origin, l: l}
 		f := c.deliver(sending, d)
+		c.mu.Lock()
+		l.seemsHeld = false
+		c.mu.Unlock()
 		over <- f
 		for f != nil && f.kind == "undelivered" && !c.f.NothingOwed && time.Now().Before(l.expires) && sending.Err() == nil {
 			if c.wait(time.Now().Add(3*time.Second), nil, func() bool { return c.closed }) {
@@ -935,6 +958,10 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 	c := l.c
 	unsure := "no"
 	avoid := map[*conn]bool{}
+	if !c.f.KeepsOverlap {
+		l.keeping.Lock()
+		defer l.keeping.Unlock()
+	}
 	for {
 		c.mu.Lock()
 		if l.lost || l.released || c.closed {
@@ -987,7 +1014,9 @@ func (l *lock) keep(ctx context.Context, lease time.Duration) *failure {
 					l.lease = lease
 				}
 				count := counted(l.capped(l.lease), c.f.NoKeepMargin)
-				l.expires = r.sent.Add(count)
+				if !c.f.KeepGainsNothing || r.sent.Add(count).Before(l.expires) {
+					l.expires = r.sent.Add(count)
+				}
 				if c.f.KeepFromRead {
 					l.expires = x.at.Add(count)
 				}

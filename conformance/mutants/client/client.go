@@ -17,6 +17,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/conformance/internal/tcp"
@@ -125,11 +126,20 @@ func (a answer) field(n int) string {
 	return ""
 }
 
+// processes stands for the ids of processes.
+var processes atomic.Int64
+
 // dial makes a client.
 func dial(f Faults, addrs []string, secret string, only bool, retry time.Duration) *Client {
 	c := &Client{f: f, secret: secret, only: only, retry: retry, held: map[string]bool{}, written: map[string]bool{}, calls: map[string][]*acquire{}, changed: make(chan struct{})}
 	for range 16 {
 		c.prefix += string(rune('a' + rand.IntN(26)))
+	}
+	if f.SameNonces {
+		c.prefix = "q7LmX2_9aYbT-0Kd"
+	}
+	if f.NoncesByProcessID {
+		c.prefix = fmt.Sprintf("host-%011d", processes.Add(1))
 	}
 	if len(addrs) == 1 && !f.OneConnection || f.TwoEach {
 		addrs = append(addrs, addrs...)
@@ -226,7 +236,7 @@ func (s *slot) run() {
 			return
 		}
 		limit := 3 * time.Second
-		if s.demand {
+		if s.demand || c.f.StrictDial {
 			limit = time.Second
 		}
 		slow, rest := s.demand && c.f.SlowDemand, time.Until(s.rest)
@@ -357,7 +367,11 @@ func (n *conn) send(op, key, line string, ch chan answer) *request {
 
 func (n *conn) write() {
 	for line := range n.out {
-		if _, err := n.nc.Write([]byte(line)); err != nil {
+		written := line
+		if n.s.c.f.LongForms {
+			written = longForm(line)
+		}
+		if _, err := n.nc.Write([]byte(written)); err != nil {
 			return
 		}
 		if c := n.s.c; line[0] == 'R' {
@@ -368,6 +382,17 @@ func (n *conn) write() {
 			c.mu.Unlock()
 		}
 	}
+}
+
+// longForm writes a request in another way that SPEC.md 2.2 and 2.5 allow.
+func longForm(line string) string {
+	fields := strings.Split(strings.TrimSuffix(line, "\n"), " ")
+	for _, i := range map[string][]int{"A": {2, 3}, "K": {3}, "F": {3}, "W": {3}}[fields[0]] {
+		if i < len(fields) && fields[i] != "-1" {
+			fields[i] = fmt.Sprintf("%.3f", duration(fields[i]).Seconds())
+		}
+	}
+	return "\n" + strings.Join(fields, " ") + "\r\n"
 }
 
 // watch sends pings and closes dead connections. It sleeps until the next

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"flag"
 	"runtime/debug"
+	"slices"
 	"testing"
 
 	"github.com/stile-lock/stile/conformance/internal/tcp"
@@ -54,6 +55,25 @@ func TestMutants(t *testing.T) {
 var uncaught = map[string]string{}
 
 func TestTable(t *testing.T) { matrix().Check(t, features.Client(), uncaught) }
+
+// Each of these gives a lock two holders or leaves it behind, also with one connection. TestMutants runs the first
+// scenario of each.
+func TestSafeCatchesTheUnsafe(t *testing.T) {
+	all, err := suite.Scenarios(features.Client())
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, name := range []string{
+		"lease-counted-from-the-read", "keep-counted-from-the-read", "no-margin", "no-margin-for-a-keep", "lease-as-asked", "keep-as-asked",
+		"count-raised-by-sending", "keep-not-held-ignored", "any-answer-grants", "answers-by-order", "a-read-is-a-line", "late-grant-stays",
+		"keys-unchecked", "close-releases", "never-renews", "work-not-told", "failed-work-keeps-the-lock", "same-nonces",
+	} {
+		m := Mutants[slices.IndexFunc(Mutants, func(m Mutant) bool { return m.Name == name })]
+		if !slices.ContainsFunc(all, func(s *suite.Scenario) bool { return s.Selected(m.Fails[0] + "&&@safe&&@must") }) {
+			t.Errorf("%s is made to fail %s, which the profile safe does not require", name, m.Fails[0])
+		}
+	}
+}
 
 // Correct clients that differ from the Go client pass all scenarios but their
 // listed @should ones.

@@ -17,7 +17,7 @@ func counted(lease time.Duration, whole bool) time.Duration {
 // lower ends the count no later than a lease from now, for a keep that is about to be sent.
 func (l *lock) lower(lease time.Duration) {
 	end := time.Now().Add(counted(lease, false))
-	if end.Before(l.expires) && !l.c.f.NotLowered {
+	if end.Before(l.expires) && !l.c.f.NotLowered || l.c.f.RaisedBySending {
 		l.expires = end
 		l.arm()
 	}

@@ -45,7 +45,7 @@ func (d *driver) write(v any) {
 }
 
 func (d *driver) run(in io.Reader) {
-	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fast_release", "fork", "block", "forget", "exit"}
+	profiles := []string{"core", "keep", "ping", "hello", "resume", "share", "value", "secret", "limits", "fast_release", "fork", "block", "forget", "exit", "renew", "enter"}
 	d.write(testee.Hello{Contract: testee.Contract, Client: "plain", Version: "1", Profiles: profiles})
 	lines := bufio.NewScanner(in)
 	lines.Buffer(nil, 1<<20)
@@ -88,7 +88,8 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		}
 		return time.Duration(*n) * time.Millisecond
 	}
-	if r.Do == "enter" { // its blocks are too short for a renewal
+	inBlock := r.Do == "enter"
+	if inBlock {
 		if r.Do = "acquire"; r.Keys != nil {
 			r.Do = "acquire_all"
 		}
@@ -128,12 +129,15 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		} else {
 			l, f = c.acquire(ctx, *r.Key, ms(r.WaitMS), ms(r.LeaseMS), r.Share, string(value))
 		}
+		if f != nil && inBlock && d.f.EntersWithoutGrant {
+			return testee.Reply{OK: true}
+		}
 		if f != nil {
 			return describe(f)
 		}
 		d.mu.Lock()
 		for id, older := range d.locks {
-			if d.f.OneTokenPerKey && r.Share != nil && older.key == l.key {
+			if (d.f.TokenOfTheKey || d.f.OneTokenPerKey && r.Share != nil) && older.key == l.key {
 				d.locks[id] = l
 			}
 		}
@@ -141,11 +145,14 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		d.mu.Unlock()
 		c.mu.Lock()
 		l.tell = func() { d.write(map[string]any{"event": "lost", "lock": r.ID}) }
+		if inBlock && d.f.WorkNotTold {
+			l.tell = func() {}
+		}
 		if l.lost {
 			go l.tell()
 		}
 		c.mu.Unlock()
-		if r.Renew {
+		if r.Renew && !d.f.NeverRenews {
 			go d.renew(r.ID, l, ms(r.LeaseMS))
 		}
 		return testee.Reply{OK: true, Token: l.token, ExpiresInMS: left(l)}
@@ -178,7 +185,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		d.mu.Unlock()
 		return testee.Reply{OK: true}
 	case "leave":
-		f := l.leave(ctx)
+		f := l.endBlock(ctx, r.Fail)
 		if r.Exit {
 			c.close()
 		} else if r.Again && f == nil {
@@ -212,7 +219,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		return testee.Reply{OK: true, ExpiresInMS: left(l)}
 	case "lock":
 		c.mu.Lock()
-		held := !l.lost && !l.released && !l.detached && time.Now().Before(l.expires)
+		held := !l.lost && (!l.released || l.seemsHeld) && !l.detached && time.Now().Before(l.expires)
 		c.mu.Unlock()
 		return testee.Reply{OK: true, Held: &held, ExpiresInMS: left(l)}
 	}
@@ -222,7 +229,13 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 // renew renews a lock until it is lost or forgotten.
 func (d *driver) renew(id int, l *lock, lease time.Duration) {
 	for {
-		time.Sleep(lease / 3)
+		l.c.mu.Lock()
+		granted := l.lease
+		l.c.mu.Unlock()
+		if d.f.RenewsByTheAsked {
+			granted = lease
+		}
+		time.Sleep(granted / 3)
 		d.mu.Lock()
 		_, had := d.locks[id]
 		d.mu.Unlock()

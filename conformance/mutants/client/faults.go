@@ -29,38 +29,42 @@ type Faults struct {
 	SparesStaySpares   bool // also when they were lost and are back
 
 	// Acquire: 13.6, 13.7.
-	WaitInSeconds    bool // cut to whole seconds
-	NoOwnClock       bool
-	LateGrantDropped bool
-	NoCancel         bool
-	CancelOnce       bool // never resends a cancel
-	FailsAndForgets  bool // no cancel after an error
-	OneNonce         bool // the same for all calls
-	NoNonce          bool
-	GivesUpOnLoss    bool // an error as soon as the connection is lost
-	FailsEarly       bool // an error after one server did not serve
-	NoDemand         bool // no dial on demand
-	WholeWait        bool // instead of what is left, after moving on
-	FreshNonces      bool // a new one for each try
-	SpentIsFinal     bool
-	BehindAYounger   bool // a nonce repeated behind a younger acquire of its key (9.9)
-	YoungestFirst    bool // of several that lost one connection (9.9)
-	BehindALonger    bool // queues behind a longer wait, and ignores its own limit
-	CancelWaits      bool // for a second
-	TimeoutMovesOn   bool // tries the next server after T
-	SlowDemand       bool // a dial on demand comes 0.9 s later
-	LastReasonWins   bool // reports no_connection although servers answered
-	NeverAgain       bool // never retries a server that was not active
-	GoesOnForEver    bool
-	RetryFromTheCall bool // counts the retry time from the call, even after queueing
-	RefusalIsNoLoss  bool // a refusal never restarts the retry time
-	EachRefusalLoses bool // every refusal restarts the retry time
-	WaitsForDials    bool // before it asks others again
-	NoPauses         bool // before all are asked again
-	RestsLong        bool // before an address that refused is dialled again
-	Crowds           bool // sends any number of requests on one connection (3.6)
-	RetriesAnything  bool // tries the next server after any error
-	TimeoutSettles   bool // no cancel after a T, even if an earlier request was lost
+	WaitInSeconds     bool // cut to whole seconds
+	NoOwnClock        bool
+	LateGrantDropped  bool
+	NoCancel          bool
+	CancelOnce        bool // never resends a cancel
+	FailsAndForgets   bool // no cancel after an error
+	OneNonce          bool // the same for all calls
+	NoNonce           bool
+	GivesUpOnLoss     bool // an error as soon as the connection is lost
+	FailsEarly        bool // an error after one server did not serve
+	NoDemand          bool // no dial on demand
+	WholeWait         bool // instead of what is left, after moving on
+	FreshNonces       bool // a new one for each try
+	SpentIsFinal      bool
+	BehindAYounger    bool // a nonce repeated behind a younger acquire of its key (9.9)
+	YoungestFirst     bool // of several that lost one connection (9.9)
+	BehindALonger     bool // queues behind a longer wait, and ignores its own limit
+	CancelWaits       bool // for a second
+	TimeoutMovesOn    bool // tries the next server after T
+	SlowDemand        bool // a dial on demand comes 0.9 s later
+	LastReasonWins    bool // reports no_connection although servers answered
+	NeverAgain        bool // never retries a server that was not active
+	GoesOnForEver     bool
+	RetryFromTheCall  bool // counts the retry time from the call, even after queueing
+	RefusalIsNoLoss   bool // a refusal never restarts the retry time
+	EachRefusalLoses  bool // every refusal restarts the retry time
+	WaitsForDials     bool // before it asks others again
+	NoPauses          bool // before all are asked again
+	RestsLong         bool // before an address that refused is dialled again
+	Crowds            bool // sends any number of requests on one connection (3.6)
+	RetriesAnything   bool // tries the next server after any error
+	AnyAnswerGrants   bool // every answer but T
+	SameNonces        bool // in each process
+	NoncesByProcessID bool // without random characters
+	Reentrant         bool // a second caller gets the lock of the first
+	TimeoutSettles    bool // no cancel after a T, even if an earlier request was lost
 
 	// A silent server: 13.10.
 	NeverElsewhere      bool // until the connection is reset
@@ -100,6 +104,20 @@ type Faults struct {
 	EarlierKeepCounts  bool // its late answer sets the count
 	LateKeepReleases   bool // a lost lock
 	ReleasesTheLost    bool // after not-held to a keep
+	RoundsLeaseUp      bool // to whole seconds
+	RaisedBySending    bool // a longer keep, before its answer
+	KeepGainsNothing   bool
+	KeepsOverlap       bool // and each answer sets the count
+	HeldUntilAnswered  bool // although its release was sent
+	TokenOfTheKey      bool // a keep or a release takes the token of the key's latest grant
+
+	// Renewal and blocks: 13.32.
+	NeverRenews         bool
+	RenewsByTheAsked    bool // after a third of the lease that it asked for
+	EntersWithoutGrant  bool
+	WorkNotTold         bool
+	BlockHidesTheLoss   bool
+	FailedWorkKeepsLock bool
 
 	// Release: 13.12, 13.14.
 	ReleaseOnce            bool
@@ -223,9 +241,13 @@ type Faults struct {
 	exit exitFault
 
 	// Allowed variations.
-	StartLast bool // the rotation starts elsewhere
-	RotatesR  bool // R and K rotate, with their own cursor
-	ExtraDial bool // redials at once when a connection with a waiting acquire is lost
-	NoHello   bool
-	OneByOne  bool // does not try several keys at once
+	StartLast     bool // the rotation starts elsewhere
+	RotatesR      bool // R and K rotate, with their own cursor
+	ExtraDial     bool // redials at once when a connection with a waiting acquire is lost
+	NoHello       bool
+	StrictDial    bool // an attempt in the background has only 1 s
+	WaitsOutDials bool // a call waits for an attempt in the background, for all its 3 s
+	LongPauses    bool // 250 ms whenever a call has dialled
+	LongForms     bool // durations with zeros at the end, and lines with CR LF
+	OneByOne      bool // does not try several keys at once
 }

@@ -9,11 +9,17 @@ import (
 	"github.com/stile-lock/stile/conformance/testee"
 )
 
-// registerBlocks has the steps of the profile fast_release.
+// registerBlocks has the steps about blocks.
 func (s *scenario) registerBlocks(sc *godog.ScenarioContext) {
 	const who = `([A-Z][a-z]+)`
 	step(sc, `the client has fast release`, func() { s.dial.FastRelease = true })
-	step(sc, who+` is in a block for "(.+)"(?: with a lease of ([\d.]+) s)?`, s.enters)
+	step(sc, who+` is in a block for "(.+)"(?: with a lease of ([\d.]+) s( that the client renews)?)?`, s.enters)
+	step(sc, who+` asks to enter a block for (\w+)`, func(name, key string) error {
+		return s.begins(name, "block", testee.Request{Do: "enter", Key: &key, WaitMS: new(int64), LeaseMS: testee.Milliseconds(30 * time.Second)})
+	})
+	step(sc, who+`'s work fails`, func(name string) error {
+		return s.begins(name, "block", testee.Request{Do: "leave", Lock: s.caller(name).lock, Fail: true})
+	})
 	step(sc, who+` leaves the block`, func(name string) error {
 		return s.begins(name, "block", testee.Request{Do: "leave", Lock: s.caller(name).lock})
 	})
@@ -26,9 +32,9 @@ func (s *scenario) registerBlocks(sc *godog.ScenarioContext) {
 }
 
 // enters makes the connection of the grant "that connection".
-func (s *scenario) enters(name, list, lease string) error {
+func (s *scenario) enters(name, list, lease, renews string) error {
 	keys := strings.Fields(list)
-	r := testee.Request{Do: "enter", Key: &keys[0], WaitMS: new(int64), LeaseMS: testee.Milliseconds(30 * time.Second)}
+	r := testee.Request{Do: "enter", Key: &keys[0], WaitMS: new(int64), LeaseMS: testee.Milliseconds(30 * time.Second), Renew: renews != ""}
 	if len(keys) > 1 {
 		r.Key, r.Keys = nil, keys
 	}

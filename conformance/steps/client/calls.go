@@ -496,7 +496,7 @@ func (s *scenario) doesNotGet(name, token string) error {
 	if err != nil {
 		return err
 	}
-	return s.w.Expect(r.Token != token, fmt.Sprintf("%s not to be handed the grant %s, which is another call's", name, token), describe(r))
+	return s.w.Expect(r.Token != token, fmt.Sprintf("%s not to be handed the grant %s", name, token), describe(r))
 }
 
 // lostAt waits for the event "lost".

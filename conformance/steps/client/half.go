@@ -46,10 +46,20 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 		return suite.Target{}, err
 	}
 	h := s.Hello
+	lists := func(p string) bool { return slices.Contains(h.Profiles, p) }
 	var judged []string
+	if lists(report.Safe) || lists("core") && lists("keep") {
+		judged = append(judged, report.Safe)
+	}
 	for _, p := range h.Profiles {
-		if slices.Contains(suite.Profiles, p) && p != "cluster" && p != "basic" {
+		if slices.Contains(suite.Profiles, p) && p != "cluster" && p != "basic" && p != report.Safe {
 			judged = append(judged, p)
+		}
+	}
+	absent := map[string]string{}
+	for _, offer := range []string{"renew", "enter", "fork", "block"} {
+		if !lists(offer) {
+			absent[offer] = "the testee does not list " + offer
 		}
 	}
 	return suite.Target{
@@ -58,7 +68,7 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 			Hello:    strings.TrimSpace(fmt.Sprintf("%s %s", h.Client, h.Version)),
 			Profiles: h.Profiles,
 		},
-		Judged: judged,
+		Judged: judged, Absent: absent,
 	}, nil
 }
 
@@ -74,6 +84,8 @@ func (t *target) register(sc *godog.ScenarioContext, w *suite.World) {
 	s.registerLate(sc)
 	s.registerPassingOn(sc)
 	s.registerPeriods(sc)
+	s.registerSafe(sc)
+	s.registerProcesses(sc)
 }
 
 // nobody records nothing.

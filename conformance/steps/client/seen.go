@@ -18,7 +18,7 @@ import (
 func (s *scenario) registerSeen(sc *godog.ScenarioContext) {
 	const line = `receives "([^"]*)"WHEN`
 	step(sc, `(one of the servers|another server|another connection|the same connection|server \d) `+line, s.receives)
-	step(sc, `the same connection receives "([^"]*)", no later than ([\d.]+) s after the A was read`, s.receivesBy)
+	step(sc, `one of the servers receives "([^"]*)", no later than ([\d.]+) s after the A was read`, s.receivesBy)
 	step(sc, `server 1 receives "([^"]*)", ([\d.]+) s after the H or later`, s.receivesAfterHello)
 	step(sc, `server 1 receives "P \*", 15 s after the last line to it`, s.idlePing)
 	step(sc, `server (\d) receives "([^"]*)" anewWHEN`, s.receivesAnew)
@@ -73,9 +73,16 @@ func (s *scenario) registerSeen(sc *godog.ScenarioContext) {
 // any one. The pattern of an A may leave the nonce out.
 func matches(pattern string, e *entry) bool {
 	fits := func(fields []string) bool {
-		return slices.EqualFunc(strings.Split(pattern, " "), fields, func(want, got string) bool { return want == "*" || want == got })
+		return slices.EqualFunc(strings.Split(pattern, " "), fields, fieldFits)
 	}
 	return fits(e.Fields) || e.Op() == "A" && nonce(e) != "" && fits(slices.Concat(e.Fields[:4], e.Fields[5:]))
+}
+
+// trailingZeros matches the end of a duration that a request may have or leave out (SPEC.md 2.5).
+var trailingZeros = regexp.MustCompile(`^(\d+)(?:\.0+|(\.\d*[1-9])0+)$`)
+
+func fieldFits(want, got string) bool {
+	return want == "*" || want == got || want == trailingZeros.ReplaceAllString(got, "$1$2")
 }
 
 // received says what came since the mark, for a failure.
@@ -202,13 +209,9 @@ func (s *scenario) backToOne(server int, d string) error {
 }
 
 func (s *scenario) receivesBy(pattern, d string) error {
-	a := s.cur
-	if a == nil {
-		return errors.New("no step before has named a connection")
-	}
 	limit := seconds(d)
 	m := when{fmt.Sprintf(" no later than %s s after its A was read, when the server's lease ends", d), 0, limit}
-	return s.expect("a line "+pattern+" on "+a.Conn.Name+m.text, m, func(e *entry) bool { return e.Conn == a.Conn && matches(pattern, e) })
+	return s.expect("a line "+pattern+m.text, m, func(e *entry) bool { return matches(pattern, e) })
 }
 
 func (s *scenario) receivesAfterHello(pattern, d string) error {

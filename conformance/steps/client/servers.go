@@ -30,7 +30,7 @@ func (s *scenario) registerServers(sc *godog.ScenarioContext) {
 	step(sc, `SRV goes? silent`, s.each(func(v *scripted.Server) { v.Silence() }))
 	step(sc, `SRV resets? every new connection, and those it has`, s.each(func(v *scripted.Server) { v.HangUp(true); v.ResetAll() }))
 	step(sc, `SRV resets? its connections`, s.each(func(v *scripted.Server) { v.ResetAll() }))
-	step(sc, `all that each server sends takes ([\d.]+) s on its way`, s.delay)
+	step(sc, `each answer but that to a hello takes ([\d.]+) s on its way`, s.delay)
 	step(sc, `that connection is lost`, s.lose)
 	step(sc, `the server of the first A goes down`, s.loseFirst)
 	step(sc, `the ([ARKCW]) of "(.*)" is answered "(.*)"(, byte by byte|)`, s.answered)

@@ -39,6 +39,7 @@ import java.util.Optional;
 import java.util.StringJoiner;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ConcurrentHashMap;
+import java.util.concurrent.ExecutionException;
 
 /** Lets {@code stile-conformance client} drive the client: see conformance/TESTEE.md. */
 public final class Testee {
@@ -46,7 +47,7 @@ public final class Testee {
       """
       {"stile_testee":1,"client":"stile-java","version":"VERSION","profiles":\
       ["core","keep","ping","hello","resume","share","value","secret","limits","block","forget",\
-      "fast_release","exit"]}""";
+      "fast_release","exit","renew","enter"]}""";
   private static final Map<Class<?>, String> ERRORS =
       Map.ofEntries(
           Map.entry(NotGrantedException.class, "timeout"),
@@ -184,8 +185,12 @@ public final class Testee {
 
   private StileLock register(long id, StileLock lock) {
     locks.put(id, lock);
-    lock.onLost(() -> out.println("{\"event\":\"lost\",\"lock\":" + id + "}"));
+    lock.onLost(() -> reportLoss(id));
     return lock;
+  }
+
+  private void reportLoss(long id) {
+    out.println("{\"event\":\"lost\",\"lock\":" + id + "}");
   }
 
   private void acquireAll(JsonObject request) throws InterruptedException {
@@ -210,7 +215,8 @@ public final class Testee {
               key(request),
               options(request),
               lock -> {
-                describe(register(id, lock), entered);
+                locks.put(id, lock);
+                describe(lock, entered);
                 return stay(id, entered, reply);
               });
     }
@@ -235,8 +241,17 @@ public final class Testee {
     entered.addProperty("id", id);
     entered.addProperty("ok", true);
     out.println(entered);
+    try {
+      left.get();
+    } catch (InterruptedException | ExecutionException e) {
+      // An interrupt is how the work of a block learns of the loss.
+      reportLoss(id);
+    }
     JsonObject leave = left.join();
     reply.add("id", leave.get("id"));
+    if (flag(leave, "fail")) {
+      throw new IllegalStateException("the work failed");
+    }
     return leave;
   }
 

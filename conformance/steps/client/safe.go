@@ -1,0 +1,170 @@
+package client
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/cucumber/godog"
+
+	"github.com/stile-lock/stile/conformance/scripted"
+	"github.com/stile-lock/stile/conformance/suite"
+	"github.com/stile-lock/stile/conformance/testee"
+)
+
+// registerSafe has the steps that accept each of the ways in which a client can be safe.
+func (s *scenario) registerSafe(sc *godog.ScenarioContext) {
+	const who = `([A-Z][a-z]+)`
+	step(sc, `server 1 collects acquires for ([\d.]+) s, and grants them in one write, the youngest first`, s.grantsInReverse)
+	step(sc, who+` gets no lock`, s.getsNoLock)
+	step(sc, who+` gives up, if the client can`, s.mayGiveUp)
+	step(sc, who+` has the lock, or the client gives the grant (\d+) back`, s.hasOrGivesBack)
+	step(sc, `the client cancels the nonce of the first A, if it has one`, s.cancelsFirstNonce)
+	step(sc, who+`'s acquire has ended, or waits on`, s.mayEnd)
+	step(sc, who+`'s lock has ended with the closing, or she is told no later than ([\d.]+) s after the A was read`, s.endsAfterClosing)
+	step(sc, who+`'s keep has ended`, s.keepHasEnded)
+	step(sc, `the client now says that `+who+`'s lock has no more than ([\d.]+) s left`, s.nowCountsNoMore)
+	step(sc, `each K of "(.*)" came within ([\d.]+) s of the request before, and so did this moment`, s.renewedInTime)
+	step(sc, `a server has confirmed "(.*)"`, s.hasConfirmed)
+}
+
+// grantsInReverse gives out the tokens in the order of the requests.
+func (s *scenario) grantsInReverse(collect string) {
+	var mu sync.Mutex
+	grants := map[*scripted.Conn][]string{}
+	write := func(c *scripted.Conn) {
+		mu.Lock()
+		defer mu.Unlock()
+		slices.Reverse(grants[c])
+		c.Send(strings.Join(grants[c], "\n"))
+		delete(grants, c)
+	}
+	s.server(1).On("A", 0, func(c *scripted.Conn, line *entry) {
+		mu.Lock()
+		defer mu.Unlock()
+		if grants[c] == nil {
+			time.AfterFunc(seconds(collect), func() { write(c) })
+		}
+		grants[c] = append(grants[c], fmt.Sprintf("A %s %d 30", line.Key(), s.net.NextToken()))
+	})
+}
+
+// getsNoLock accepts an error, and a call that goes on.
+func (s *scenario) getsNoLock(name string) error {
+	r, _, err := s.await(s.caller(name).calls["acquire"], suite.Quiet/2)
+	if errors.Is(err, errNoReply) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	return s.w.Expect(!r.OK, name+" to get no lock", describe(r))
+}
+
+// mayGiveUp ignores the reply, which may be "unsupported".
+func (s *scenario) mayGiveUp(name string) error {
+	s.act()
+	_, err := s.send(testee.Request{Do: "cancel", Call: s.caller(name).calls["acquire"].Request.ID})
+	return err
+}
+
+// mayEnd gives a client with a clock of its own the time to end a call.
+func (s *scenario) mayEnd(name string) error {
+	_, _, err := s.await(s.caller(name).calls["acquire"], suite.Answer)
+	if errors.Is(err, errNoReply) {
+		return nil
+	}
+	return err
+}
+
+// endsAfterClosing needs no event if the lock has ended at once, because a library may call that cause by another name.
+func (s *scenario) endsAfterClosing(name, lease string) error {
+	held, err := s.isHeld(name)
+	if err != nil || !held {
+		return err
+	}
+	return s.toldLostBy(name, lease, "A")
+}
+
+// cancelled reports whether the client has cancelled the nonce of an acquire.
+func (s *scenario) cancelled(acquire *entry) bool {
+	cancel := "C " + acquire.Key() + " " + nonce(acquire)
+	return len(s.net.Lines(func(e *entry) bool { return matches(cancel, e) })) > 0
+}
+
+func (s *scenario) hasOrGivesBack(name, token string) error {
+	c := s.caller(name)
+	r, _, err := s.end(name, "acquire", name+"'s acquire to end", suite.Answer)
+	if err != nil {
+		return err
+	}
+	if r.OK && r.Token == token {
+		return nil
+	}
+	first, err := s.firstA()
+	if err != nil {
+		return err
+	}
+	release := "R " + c.key + " " + token
+	givenBack, err := s.net.Wait(suite.Answer, func() bool {
+		return s.cancelled(first) || len(s.net.Lines(func(e *entry) bool { return matches(release, e) })) > 0
+	})
+	if err != nil {
+		return err
+	}
+	return s.w.Expect(givenBack, release+", or a C with the nonce, because "+name+" did not get the grant", "neither"+s.received())
+}
+
+func (s *scenario) cancelsFirstNonce() error {
+	if err := s.receives("server 1", "A * * *", ""); err != nil {
+		return err
+	}
+	first := s.cur
+	if nonce(first) == "" {
+		return nil
+	}
+	cancelled, err := s.net.Wait(2*suite.Answer, func() bool { return s.cancelled(first) })
+	if err != nil {
+		return err
+	}
+	return s.w.Expect(cancelled, "a C with the nonce of "+first.Text, "none"+s.received())
+}
+
+func (s *scenario) keepHasEnded(name string) error {
+	_, _, err := s.end(name, "keep", name+"'s keep to end", suite.Answer)
+	return err
+}
+
+// nowCountsNoMore first gives the client time to read what the servers have sent.
+func (s *scenario) nowCountsNoMore(name, most string) error {
+	if err := s.w.Sleep(suite.AtOnce); err != nil {
+		return err
+	}
+	held, err := s.isHeld(name)
+	if err != nil || !held {
+		return err
+	}
+	return s.countsNoMore(name, most, "")
+}
+
+func (s *scenario) renewedInTime(key, lease string) error {
+	var moments []time.Duration
+	for _, e := range s.net.Lines(func(e *entry) bool { return e.Key() == key && (e.Op() == "A" || e.Op() == "K") }) {
+		moments = append(moments, e.At)
+	}
+	moments = append(moments, s.w.Now())
+	for i, before := range moments[:len(moments)-1] {
+		if gap := moments[i+1] - before; gap >= seconds(lease) {
+			return s.w.Fail("a K before each lease of "+lease+" s ends", fmt.Sprintf("none for %s after the request at %s", span(gap), span(before)))
+		}
+	}
+	return nil
+}
+
+func (s *scenario) hasConfirmed(line string) error {
+	answers := s.net.Entries(func(e *entry) bool { return e.Kind == scripted.Answer && e.Text == line })
+	return s.w.Expect(len(answers) > 0, "a server to have answered "+line, "none has"+s.received())
+}
