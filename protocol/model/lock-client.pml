@@ -59,10 +59,12 @@ inline endWithoutGrant(mustCancel) {
 /* ---- The count (13.11). A caller of the gateway keeps none of the rules for shorter keeps. ---- */
 
 #define MARGIN   (HAS(F_drift) && RULE(R_margin) -> 1 : 0)
-#define COUNT(r) (MIN(r.granted, ME.cap) - MARGIN - (RULE(R_from_sending) -> r.age : 0))
+#define LEASE(r) (RULE(R_granted_lease) -> r.granted : r.asked)
+#define COUNT(r) (MIN(LEASE(r), ME.cap) - MARGIN - (RULE(R_from_sending) -> r.age : 0))
 
 inline keep(length) {
   send(AWAITED, K, 0, ME.token, length);
+  WHEN(ME.state == Held && !RULE(R_only_answers)) ME.count = AWAITED.asked - MARGIN END;
   WHEN(ME.state == Held && !HAS(F_http) && RULE(R_shorter_keep))
     ME.count = MIN(ME.count, AWAITED.asked - MARGIN);
     WHEN(ME.count == 0) lose() END
@@ -160,6 +162,7 @@ inline read(r, isAwaited) {
   if
   :: r.stage == Granted -> readGrant(r, isAwaited)
   :: r.stage == Kept && r.token == ME.token -> readKept(r, isAwaited)
+  :: r.stage == Timeout && IS_OF_THE_CALL(r) && !RULE(R_only_a_grant) -> ME.state = Held
   :: r.stage == Timeout && IS_OF_THE_CALL(r) -> endWithoutGrant((ME.unsettled && RULE(R_cancel_after_t)))
   :: r.stage == Spent && IS_OF_THE_CALL(r) && isAwaited -> becomeIdle()
   :: r.stage == Done && r.op == C && ME.state == Cancelling && r.nonce == ME.nonce -> endWithoutGrant(false)

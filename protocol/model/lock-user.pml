@@ -16,7 +16,7 @@ inline beginCall(next, length) {
 
 inline beginAcquire(length) {
   beginCall(Acquiring, length);
-  ME.nonce = 2 * c + ME.callsMade
+  ME.nonce = (RULE(R_own_nonces) -> 2 * c : 0) + ME.callsMade
 }
 
 active [3] proctype User() {

@@ -65,6 +65,11 @@
 #define R_claim_last      36 /* 13.22 the claim is released after the answer to that release */
 #define R_after_finish    37 /* 13.23 no release follows an F */
 #define R_linger          38 /* 13.29 an exit proves nothing while a U is owed */
+#define R_own_nonces      39 /* 9.8   two clients never have the same nonce */
+#define R_only_a_grant    40 /* 4.1   no other answer grants an acquire */
+#define R_granted_lease   41 /* 13.11 the lease in the answer counts, and not the one that was asked for */
+#define R_only_answers    42 /* 13.11 a keep raises the count only when it is answered */
+#define R_tell_the_work   43 /* 13.32 the work is told when the count ends */
 
 mtype = {
   A, K, R, C, F,
@@ -206,7 +211,7 @@ inline growOlder(r) {
 inline tickAtClients() {
   for (c : 0 .. 2) {
     WHEN(ME.count > 0) ME.count-- END;
-    WHEN(ME.count == 0 && BELIEVES(c)) lose() END;
+    WHEN(ME.count == 0 && BELIEVES(c) && RULE(R_tell_the_work)) lose() END;
     growOlder(AWAITED);
     growOlder(STRAY)
   };
