@@ -196,7 +196,7 @@ func TestCertify(t *testing.T) {
 	for language, command := range testees {
 		t.Run("client in "+language, func(t *testing.T) {
 			t.Parallel()
-			certify(t, suite, "client-"+language, append(all, "share", "value", "secret", "limits"), "client", "--testee", command)
+			certify(t, suite, "client-"+language, append(all, "safe", "share", "value", "secret", "limits"), "client", "--testee", command)
 		})
 	}
 	t.Run("node", func(t *testing.T) {
@@ -245,7 +245,7 @@ func TestCertify(t *testing.T) {
 	})
 	t.Run("client", func(t *testing.T) {
 		t.Parallel()
-		certify(t, suite, "client-go", append(all, "share", "value", "secret", "limits"), "client", "--testee", testee)
+		certify(t, suite, "client-go", append(all, "safe", "share", "value", "secret", "limits"), "client", "--testee", testee)
 	})
 	t.Run("HTTP as a client", func(t *testing.T) {
 		t.Parallel()
@@ -254,6 +254,15 @@ func TestCertify(t *testing.T) {
 	t.Run("client and cluster in plain words", func(t *testing.T) {
 		t.Parallel()
 		certify(t, suite, "client-go-basic", []string{"basic"}, "client", "--profile", "basic", "--stiled", stiled, "--testee", testee)
+	})
+	t.Run("python client", func(t *testing.T) {
+		if noPython != nil {
+			t.Fatalf("the example in Python needs python3, which `make test-deps` installs: %v", noPython)
+		}
+		t.Parallel()
+		example := python + " -B conformance/examples/testee.py"
+		certify(t, suite, "client-example", []string{"safe"}, "client", "--testee", example)
+		certify(t, suite, "client-example-basic", []string{"basic"}, "client", "--profile", "basic", "--stiled", stiled, "--testee", example)
 	})
 	t.Run("python server", func(t *testing.T) {
 		if noPython != nil {
