@@ -102,7 +102,7 @@ func hasAnchor(text, anchor string) bool {
 			return true
 		}
 	}
-	return false
+	return strings.Contains(text, `<a id="`+anchor+`"></a>`)
 }
 
 // TestNamedFiles checks that the files exist through which the documents lead a
