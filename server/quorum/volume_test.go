@@ -21,17 +21,19 @@ func TestSizesAreRoundedDown(t *testing.T) {
 
 // Each release reads the seventh number of a heartbeat in this way.
 func TestVolumeLeavesTheEpochForOlderReleases(t *testing.T) {
-	const epoch, node = math.MaxUint32, 9
-	h := heartbeat{Epoch: epoch<<4 | node, Volume: volume{room: math.MaxInt, free: math.MaxInt}}
-	rest := h.append(nil)[2:]
-	var number uint64
-	for range 7 {
-		var length int
-		number, length = binary.Uvarint(rest)
-		rest = rest[length:]
-	}
-	if uint32(number>>4) != epoch || number&15 != node {
-		t.Errorf("the number is %x", number)
+	const node = 9
+	for _, epoch := range []uint64{1, math.MaxUint32} {
+		h := heartbeat{Epoch: epoch<<4 | node, Volume: volume{room: math.MaxInt, free: math.MaxInt}}
+		rest := h.append(nil)[2:]
+		var number uint64
+		for range 7 {
+			var length int
+			number, length = binary.Uvarint(rest)
+			rest = rest[length:]
+		}
+		if uint32(number>>4) != uint32(epoch) || number&15 != node {
+			t.Errorf("the number of epoch %d is %x", epoch, number)
+		}
 	}
 }
 

@@ -157,7 +157,17 @@ func TestShortRowsAfterLongOnes(t *testing.T) {
 		if w.take(5) == nil {
 			t.Fatalf("a lock is refused, and the log has %d of %d bytes", w.nodes[0].proc.wal.Size(), room)
 		}
-		w.confirmAll(protocol.OpKeep, long[:1])
+	}
+}
+
+// No node would serve better than the first, so a handoff would only cost time.
+func TestRoleStaysWhenAllVolumesAreShort(t *testing.T) {
+	const room = 384 << 10
+	w := onVolumes(t, room, room, room)
+	w.leak(1000, 250)
+	w.run(5 * time.Second)
+	if n := w.counts["this node is active"]; n != 1 {
+		t.Errorf("a node became active %d times", n)
 	}
 }
 
