@@ -114,8 +114,10 @@ func (c *Client) Release(ctx context.Context, key string, token uint64) error {
 		return l.Release(ctx)
 	}
 	d := &delivery{c: c, op: opR, key: key, token: token, notify: make(chan struct{})}
+	d.callers.Add(1)
+	defer d.callers.Add(-1)
 	if c.closed {
-		d.end(ErrClosed, DidNotHappen)
+		go c.afterClose.deliver(d)
 	} else {
 		c.due.add(d, time.Now())
 	}

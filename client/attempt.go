@@ -382,7 +382,7 @@ func (a *attempts) outcome() Outcome {
 type abandoned Client
 
 func (x *abandoned) answered(r *request, a *protocol.Answer, now time.Time) {
-	if c := (*Client)(x); a.Op == opA && !c.closed && a.Token != r.token && !c.known(r.key, a.Token) {
+	if c := (*Client)(x); a.Op == opA && !c.disconnected && a.Token != r.token && !c.known(r.key, a.Token) {
 		c.giveBack(r.key, a.Token, r.conn, now)
 	}
 }

@@ -30,7 +30,7 @@ const (
 	helloFresh   = 3 * time.Second  // for so long a list of profiles is believed
 	leastMaximum = 60 * time.Second // every server's maximum lease is at least this
 
-	closeRelease = 600 * time.Millisecond // for the unawaited releases that a Close finds
+	closeRelease = 600 * time.Millisecond // for the releases that a Close finds
 	closeFlush   = 250 * time.Millisecond // for the last lines of a Close
 	closeBound   = 900 * time.Millisecond // for all of a Close
 	dialWait     = time.Second            // Dial's wait for a first connection
@@ -52,11 +52,14 @@ const callsTop = 100_000
 // documentation.
 type Client struct {
 	cfg    config
-	ctx    context.Context // ended by Close: stops every dial
+	ctx    context.Context // ended by Close: stops every pause
 	cancel context.CancelFunc
 	wg     sync.WaitGroup // endpoints and flushers
 	calls  freeAcquires
 	asking sharedCredentials
+
+	dialCtx     context.Context // ends with the connections
+	cancelDials context.CancelFunc
 
 	// mu is the only lock of this package (a *Lock has none of its own), so
 	// there is no order of locks to keep. It guards every field below and
@@ -103,10 +106,11 @@ type Client struct {
 
 	ready     chan struct{} // closed at the first live connection, or when all first tries have failed
 	readyDone bool
-	untried   int  // listed endpoints whose first try has not ended
-	closing   bool // Close waits for unawaited releases, and acquires are refused
+	untried   int // listed endpoints whose first try has not ended
 	closed    bool
 	closeDone chan struct{} // closed when every goroutine has ended
+
+	disconnected bool // the client is closed, and its last release has ended
 }
 
 // grantID is what ownership belongs to.
@@ -168,6 +172,7 @@ func newClient(cfg config, list []address) *Client {
 		closeDone: make(chan struct{}),
 	}
 	c.ctx, c.cancel = context.WithCancel(context.Background())
+	c.dialCtx, c.cancelDials = context.WithCancel(context.Background())
 	c.due.init(c)
 	c.lifelines = newLifelines(c)
 	c.afterClose = newLateReleases(cfg, slices.Clip(list))
@@ -242,7 +247,7 @@ func (c *Client) acquire(ctx context.Context, key string, p params) (*Lock, erro
 	a := c.newAcquire(key, p)
 	now := time.Now()
 	c.lockToWrite()
-	if c.closing {
+	if c.closed {
 		c.unlockAndWrite()
 		return refuse(ErrClosed)
 	}

@@ -7,22 +7,23 @@ import (
 	"time"
 )
 
-// Close ends every pending call with [ErrClosed], closes the connections and returns within a
-// second. It cancels what waits in a queue, as far as the last lines can still be delivered.
-// Closing again, also at the same time, only waits for the first. The error is always nil.
+// Close ends every pending call but a release with [ErrClosed], and returns within a second. It
+// cancels what waits in a queue, as far as the last lines can still be delivered. Closing again,
+// also at the same time, only waits for the first. The error is always nil.
+//
+// Stop the work first, and call Close afterwards. Close stops the renewal of every lock, so
+// work that goes on for longer than the rest of its lease runs beside the next holder.
 //
 // Close releases no held lock, because its work may still be going on. The lock's context ends with
-// ErrClosed, and its lease is not renewed any more. The end of [Client.Do] and [Lock.Release]
-// still release the lock, and report ErrClosed. If the process ends before that, [FreeAfterExit]
-// frees the lock, or else its lease runs out. A lock from [Client.Resume] is detached, so that
-// another client can resume it.
+// ErrClosed. The end of [Client.Do] and [Lock.Release] still release the lock, and report
+// ErrClosed. If the process ends before that, [FreeAfterExit] frees the lock, or else its lease
+// runs out. A lock from [Client.Resume] is detached, so that another client can resume it.
 //
-// Close waits up to 0.6 seconds for the answer to a [FastRelease], or to the release
-// of a claim of Resume.
+// Close waits up to 0.6 seconds for the releases that are under way. After that, a release for which
+// a caller still waits keeps its five seconds, and the connections are closed when it has ended.
 func (c *Client) Close() error {
 	timer := time.NewTimer(closeBound)
 	defer timer.Stop()
-	c.settleReleases()
 	c.mu.Lock()
 	if !c.closed {
 		c.shutDown()
@@ -30,34 +31,27 @@ func (c *Client) Close() error {
 	c.mu.Unlock()
 	select {
 	case <-c.closeDone:
-	case <-timer.C: // a Dialer that does not return
+	case <-timer.C: // a release that takes longer, or a Dialer that does not return
 	}
 	return nil
 }
 
-// endAcquires ends every acquire, and refuses new ones.
-func (c *Client) endAcquires() {
-	c.closing = true
+func (c *Client) shutDown() {
 	for a := c.active.head; a != nil; a = c.active.head {
 		a.giveUp(ErrClosed) // leaves its C behind, if there is a way for it
 	}
-}
-
-func (c *Client) shutDown() {
-	now := time.Now()
-	c.endAcquires()
+	c.releaseClaims(time.Now())
 	c.closed = true
 	for _, d := range c.due.releases() {
 		c.lifelines.addOutstanding(d.lock)
 	}
-	c.due.closeAll()
 	for k := range c.keeps {
 		k.finish(ErrClosed, MayHaveHappened)
 	}
 	for _, l := range c.held {
 		l.revoke(ErrClosed)
 	}
-	lifelinesEnd := c.lifelines.endIfUnneeded()
+	c.lifelines.endIfUnneeded()
 	if c.sweep.timer != nil {
 		c.sweep.timer.Stop()
 	}
@@ -66,6 +60,47 @@ func (c *Client) shutDown() {
 	}
 	c.cancel()
 	c.markReady()
+	go c.disconnectAfterReleases()
+}
+
+// disconnectAfterReleases keeps the connections of a closed client for the releases that are under
+// way (SPEC.md 13.31). No goroutine outlasts both Close and the program's calls, because that would
+// fail a test that looks for leaks, as testing/synctest does. It locks Client.mu itself.
+func (c *Client) disconnectAfterReleases() {
+	timer := time.NewTimer(closeRelease)
+	defer timer.Stop()
+	c.awaitDeliveries((*delivery).isRelease, timer.C)
+	c.awaitDeliveries((*delivery).hasCaller, nil)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.disconnect()
+}
+
+// awaitDeliveries returns when no chosen delivery is left, or at the limit. It locks Client.mu itself.
+func (c *Client) awaitDeliveries(chosen func(*delivery) bool, limit <-chan time.Time) {
+	for {
+		c.mu.Lock()
+		ends := c.endsOf(chosen)
+		c.mu.Unlock()
+		if len(ends) == 0 {
+			return
+		}
+		for _, end := range ends {
+			select {
+			case <-end:
+			case <-limit:
+				return
+			}
+		}
+	}
+}
+
+func (c *Client) disconnect() {
+	now := time.Now()
+	c.disconnected = true
+	c.due.closeAll()
+	c.cancelDials()
+	lifelinesEnd := c.lifelines.endIfUnneeded()
 	all := slices.Concat(c.endpoints, c.further)
 	for _, s := range all {
 		s.stopTimers()

@@ -37,8 +37,9 @@ func TestCloseEndsEverything(t *testing.T) {
 			})
 		}
 		ended("acquire", func() error { _, err := c.Acquire(bg, "k"); return err })
-		ended("keep", func() error { return l.Keep(bg, time.Second) })
-		ended("release", func() error { return l2.Release(bg) })
+		ended("keep", func() error { return l.Keep(bg, 10*time.Second) })
+		released := make(chan error)
+		go func() { released <- l2.Release(bg) }()
 		time.Sleep(500 * time.Millisecond)
 		for range 3 {
 			wg.Go(func() { c.Close() })
@@ -55,6 +56,7 @@ func TestCloseEndsEverything(t *testing.T) {
 		wantErr(t, err, ErrClosed, DidNotHappen)
 		wantErr(t, l.Keep(bg, time.Second), ErrClosed, DidNotHappen)
 		wantErr(t, l.Release(bg), ErrClosed, MayHaveHappened) // it is sent, and this server answers no release
+		wantErr(t, <-released, ErrClosed, MayHaveHappened)
 		if n := len(s.seen("C")); n != 1 {
 			t.Errorf("%d cancels; want that of the waiting acquire", n)
 		}

@@ -15,11 +15,11 @@ import (
 // connection ends. The credentials and the lookup have limits of their own (SPEC.md 13.2).
 func (s *endpoint) try() {
 	c := s.c
-	creds := c.asking.get(c.ctx, c)
+	creds := c.asking.get(c.dialCtx, c)
 	var targets []string
 	err := creds.err
 	if err == nil {
-		targets, err = s.lookUp(c.ctx)
+		targets, err = s.lookUp(c.dialCtx)
 	}
 	for i, target := range targets {
 		failure := s.connect(target, creds, i == len(targets)-1)
@@ -70,7 +70,7 @@ func (s *endpoint) lookUp(ctx context.Context) ([]string, error) {
 // answered in time.
 func (s *endpoint) connect(target string, creds *credentials, last bool) error {
 	c := s.c
-	ctx, cancel := context.WithCancel(c.ctx)
+	ctx, cancel := context.WithCancel(c.dialCtx)
 	defer cancel()
 	c.mu.Lock()
 	limit := c.cfg.connectTimeout

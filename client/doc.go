@@ -4,7 +4,7 @@
 //	if err != nil {
 //		return err
 //	}
-//	defer c.Close()
+//	defer c.Close() // after the work
 //
 //	err = c.Do(ctx, "orders/42", func(ctx context.Context, lock *client.Lock) error {
 //		return store.Write(ctx, lock.Token(), order) // the store refuses a lower token

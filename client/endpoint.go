@@ -87,7 +87,7 @@ func (s *endpoint) await() bool {
 	defer timer.Stop()
 	for {
 		s.c.mu.Lock()
-		if s.c.closed || s.removed {
+		if s.c.disconnected || s.removed {
 			s.c.mu.Unlock()
 			return false
 		}
@@ -141,7 +141,7 @@ func (s *endpoint) tryFailed(err error, now time.Time) {
 	s.lastErr = err
 	s.tryEnded()
 	s.fails(now)
-	if !s.c.closed {
+	if !s.c.disconnected {
 		s.c.cfg.log.Debug("stile: cannot connect", "addr", s.addr.text, "reason", err)
 	}
 	if s.isFurther() {
@@ -176,7 +176,7 @@ func (s *endpoint) stopTimers() {
 		s.tryTimer = nil
 		s.tryStop()
 	}
-	if s.c.closed && s.retire != nil {
+	if s.c.disconnected && s.retire != nil {
 		s.retire.Stop()
 	}
 }
@@ -217,7 +217,7 @@ func (s *endpoint) lost(n *conn, reason error, now time.Time) {
 	if n.silence.everRead {
 		s.beatAt = now.Add(s.c.cfg.jitter(beatEvery))
 	}
-	if n.wasLive && !s.c.closed && !s.removed {
+	if n.wasLive && !s.c.disconnected && !s.removed {
 		s.c.troubles++
 		s.lostAt = now
 		s.c.cfg.log.Info("stile: connection lost", "addr", s.addr.text, "reason", reason)

@@ -62,7 +62,7 @@ func (l *Lock) endBlock(fast bool) error {
 
 func (l *Lock) mayReleaseFast(now time.Time) bool {
 	calm := l.troubles == l.c.troubles && now.Sub(l.granted)-l.confirmed <= fastReleaseAge
-	return calm && l.state == lockHeld && l.expires.Sub(now) >= fastReleaseLease && !l.c.closing
+	return calm && l.state == lockHeld && l.expires.Sub(now) >= fastReleaseLease && !l.c.closed
 }
 
 // releaseForBlock is startRelease for a block, which then calls waitInBlock.

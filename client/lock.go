@@ -257,6 +257,8 @@ func (l *Lock) giveBack(now time.Time) {
 //
 // Releasing again does nothing and returns the outcome of the first release.
 func (l *Lock) Release(ctx context.Context) error {
+	l.rel.callers.Add(1)
+	defer l.rel.callers.Add(-1)
 	now := time.Now()
 	l.c.lockToWrite()
 	d := l.startRelease(now)
@@ -288,13 +290,13 @@ func (l *Lock) startRelease(now time.Time) *delivery {
 		switch {
 		case c.closed && mayStand && !l.resumed() && !l.passedOn:
 			go c.afterClose.deliver(d)
-		case c.closed, l.cause == ErrClosed:
+		case c.disconnected, l.cause == ErrClosed:
 			d.end(ErrClosed, DidNotHappen)
 		case l.mayBeAnothers(now):
 			d.end(ErrLeaseLost, DidNotHappen)
 		case l.resumed():
 			d.recordsClaim = true
-			c.unawaited.add(d) // so that Close waits for all its steps
+			c.unawaited.add(d) // the next acquire can't follow its R
 			c.due.add(d, now)
 		default:
 			c.due.add(d, now)

@@ -96,7 +96,8 @@ func Name(name string) Option {
 // Logger receives what goes wrong in the background: lost connections, and
 // answers that fit no request. Without this option, warnings and errors go to
 // [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
-// nonce is ever logged.
+// nonce is ever logged. The handler runs while the client is locked, so it must not
+// call the client.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {

@@ -136,7 +136,7 @@ func (c *Client) roomForUnlisted() bool {
 // ceases takes note that an unlisted address does not serve any more, and
 // drops it in a while unless it serves again.
 func (s *endpoint) ceases(now time.Time) {
-	if s.listed || !s.ceased.IsZero() || s.c.closed {
+	if s.listed || !s.ceased.IsZero() || s.c.disconnected {
 		return
 	}
 	s.ceased = now
@@ -147,7 +147,7 @@ func (s *endpoint) ceases(now time.Time) {
 	s.retire = time.AfterFunc(unlistedKeep, func() {
 		s.c.mu.Lock()
 		defer s.c.mu.Unlock()
-		if s.removed || s.c.closed || s.ceased.IsZero() {
+		if s.removed || s.c.disconnected || s.ceased.IsZero() {
 			return
 		}
 		if left := unlistedKeep - time.Since(s.ceased); left > 0 || s.trying {

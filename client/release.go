@@ -3,6 +3,7 @@ package client
 import (
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/stile-lock/stile/protocol"
@@ -49,6 +50,8 @@ type delivery struct {
 	err    error
 	notify chan struct{} // closed at the end, if anybody waits
 	block  blockWait
+
+	callers atomic.Int32 // the calls of Release that wait for it
 
 	prev, next *delivery
 	listed     bool
@@ -137,8 +140,7 @@ func (q *deliveries) tick() {
 	for d := q.head; d != nil && !d.nextDue.After(now); d = q.head {
 		q.remove(d)
 		if now.Sub(d.start) >= resendFor {
-			d.end(ErrUndelivered, MayHaveHappened)
-			q.owe(d)
+			q.timeOut(d)
 			continue
 		}
 		q.push(d, now, resendEvery)
@@ -149,6 +151,16 @@ func (q *deliveries) tick() {
 	if q.head != nil {
 		q.arm(q.head.nextDue, now)
 	}
+}
+
+// timeOut ends a delivery whose 5 s are over. A closed client owes no release.
+func (q *deliveries) timeOut(d *delivery) {
+	if q.c.closed {
+		d.end(ErrClosed, MayHaveHappened)
+		return
+	}
+	d.end(ErrUndelivered, MayHaveHappened)
+	q.owe(d)
 }
 
 // connected offers a connection that just became live to deliveries that
@@ -234,6 +246,12 @@ func (q *deliveries) closeAll() {
 }
 
 func (d *delivery) undelivered() bool { return d.owing == 0 || d.last.silence.silent }
+
+func (d *delivery) isRelease() bool { return d.op == opR }
+
+func (d *delivery) hasCaller() bool {
+	return d.callers.Load() > 0 || d.block.state.Load() == blockWaits
+}
 
 func (d *delivery) frees() bool { return d.op == opR || d.ofTry }
 
@@ -334,7 +352,7 @@ func (d *delivery) answered(r *request, a *protocol.Answer, now time.Time) {
 	switch {
 	case a.Op == d.op:
 		d.end(nil, Happened)
-	case d.c.closed && (a.Op != protocol.OpError || a.Code != protocol.CodeNotHeld):
+	case d.c.disconnected && (a.Op != protocol.OpError || a.Code != protocol.CodeNotHeld):
 		d.end(ErrClosed, MayHaveHappened)
 	case a.Op == opF, r.op == opF && a.Code == protocol.CodeUnknownOp:
 		d.endFirstStep()
@@ -402,7 +420,7 @@ func (d *delivery) moved(n *conn, addr []byte, now time.Time) {
 // asks each node once, and then rests.
 func (d *delivery) soon(now time.Time) {
 	if d.owed {
-		if d.hurried++; d.hurried < len(d.c.endpoints) && !d.c.closed {
+		if d.hurried++; d.hurried < len(d.c.endpoints) && !d.c.disconnected {
 			d.write(now)
 		}
 		return
@@ -421,7 +439,7 @@ func (d *delivery) dropped(r *request, _ error, now time.Time) {
 	if d.owing--; d.done || d.owing > 0 {
 		return
 	}
-	if d.c.closed {
+	if d.c.disconnected {
 		d.end(ErrClosed, MayHaveHappened)
 		return
 	}

@@ -101,7 +101,7 @@ func (c *Client) enterResumed(key string, token uint64, p params, proof *Lock) (
 	old := c.held[grantID{key, token}]
 	var refusal error
 	switch {
-	case c.closing:
+	case c.closed:
 		refusal = ErrClosed
 	case proof.state != lockHeld:
 		refusal = proof.cause

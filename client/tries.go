@@ -40,7 +40,7 @@ func (c *Client) tryAll(keys []string, p params, now time.Time) *tries {
 // pickForAll chooses the connection for the tries of calls like a: that of the keys' unanswered
 // releases, or else the next in the rotation.
 func (c *Client) pickForAll(keys []string, a *acquire) *conn {
-	if c.closing || c.active.len+len(keys) > callsTop {
+	if c.closed || c.active.len+len(keys) > callsTop {
 		return nil
 	}
 	suits := func(n *conn) bool {
@@ -87,7 +87,7 @@ func (t *tries) goesOn(a *acquire, now time.Time) bool {
 // keepOnly releases or cancels all but the first n tries.
 func (t *tries) keepOnly(n int, now time.Time) {
 	for _, a := range t.all[min(n, t.kept):t.kept] {
-		if a.giveUp(errNotTried); a.lock != nil && !a.c.closed {
+		if a.giveUp(errNotTried); a.lock != nil && !a.c.disconnected {
 			a.lock.giveBack(now)
 		}
 	}

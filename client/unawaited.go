@@ -10,7 +10,7 @@ import (
 )
 
 // Nobody waits for the answer to a fast release, or to the release of a claim. So the client's next
-// acquire of the key and Close must allow for one that has yet to reach the active node (SPEC.md 13.24).
+// acquire of the key must allow for one that has yet to reach the active node (SPEC.md 13.24).
 
 // unawaited has the releases of that kind that have not ended, by key. Guarded by Client.mu.
 type unawaited map[string]keyReleases
@@ -83,7 +83,7 @@ func (a *acquire) tryAfterReleases(ctx context.Context, timedOut error) (*Lock, 
 	c.mu.Lock()
 	var ends []chan struct{}
 	if own.only == nil {
-		ends = c.endsOfUnawaited(func(d *delivery) bool { return d.key == a.key && !d.start.After(own.began) })
+		ends = c.endsOf(func(d *delivery) bool { return d.unawaited && d.key == a.key && !d.start.After(own.began) })
 	} else if !own.only.done {
 		ends = append(ends, own.only.ending())
 	}
@@ -120,10 +120,10 @@ func (a *acquire) tryAfterReleases(ctx context.Context, timedOut error) (*Lock, 
 	return l, err
 }
 
-// endsOfUnawaited returns a channel for each chosen release, which is closed at its end.
-func (c *Client) endsOfUnawaited(chosen func(*delivery) bool) (ends []chan struct{}) {
+// endsOf returns a channel for each chosen delivery, which is closed at its end.
+func (c *Client) endsOf(chosen func(*delivery) bool) (ends []chan struct{}) {
 	for d := c.due.head; d != nil; d = d.next {
-		if d.unawaited && chosen(d) {
+		if chosen(d) {
 			ends = append(ends, d.ending())
 		}
 	}
@@ -136,28 +136,4 @@ func (d *delivery) ending() chan struct{} {
 		d.notify = make(chan struct{})
 	}
 	return d.notify
-}
-
-// settleReleases lets the unawaited releases reach the active node before the client
-// closes. It locks Client.mu itself.
-func (c *Client) settleReleases() {
-	timer := time.NewTimer(closeRelease)
-	defer timer.Stop()
-	for {
-		c.mu.Lock()
-		c.endAcquires() // or a release would pass its key to a call of this client
-		c.releaseClaims(time.Now())
-		ends := c.endsOfUnawaited(func(*delivery) bool { return true })
-		c.mu.Unlock()
-		if len(ends) == 0 {
-			return
-		}
-		for _, end := range ends {
-			select {
-			case <-end:
-			case <-timer.C:
-				return
-			}
-		}
-	}
 }

@@ -15,6 +15,8 @@ released_go() {
   cd "$tree" || return
   rm client/parts_test.go # the private parts, one by one
   perl -0pi -e 's/\bc\.slots\b/c.endpoints/g; s/\borigin\.slot\b/origin.endpoint/; s/^func TestRedirectPause\b.*?^}//ms' client/*_test.go
+  # Some tests don't wait for a goroutine whose release outlasts Close (SPEC.md 13.31).
+  perl -pi -e 's/w\.t\.Cleanup\(func\(\) \{ c\.Close\(\)\K/; time.Sleep(resendFor)/' client/harness_test.go
   printf 'package client\n\nimport "errors"\n\nfunc isBusy(err error) bool { return errors.Is(err, ErrBusy) }\n' >client/busy_test.go
   echo "LEFT OUT, where the release has them: ${skipped//|/ }"
   go test -vet=off -timeout 20m -skip "^($skipped)\$" "${packages[@]}"
