@@ -37,7 +37,7 @@ from ._base import (
 )
 from ._call import Call, Pause
 from ._cancels import Cancellable
-from ._driver import Driver
+from ._driver import CLOSE_BACKSTOP, Driver
 from ._ear import ask
 from ._errors import Closed, NotGranted, StileError, for_caller
 from ._handle import BaseBlock, BaseHold, BaseLock, BaseLockSet, held_by_transaction
@@ -49,7 +49,7 @@ from ._loan import Acquiring, Releasing
 from ._loss import Loss
 from ._once import OnceResult
 from ._resume import Resume
-from ._runtime import in_own_thread, monotonic
+from ._runtime import monotonic
 from ._several import AcquireAll
 from ._skip import UNTIL_SERVED, SkipIfBusy, skipping_wait
 from ._work import FUTURES, check_coroutine, check_not_generator, check_result
@@ -719,10 +719,14 @@ class AsyncClient(BaseClient):
         That cancels each block, whose end then releases its lock. A thread or a child process that the block was
         awaiting goes on without the lock, unless the block waits for it in a `finally`.
         """
-        if in_own_thread():
-            self._close()
-        else:
-            await asyncio.get_running_loop().run_in_executor(None, self._close)
+        driver = self._stop()
+        if driver is None:
+            return
+        driver.close(wait=False)
+        if driver.may_await_close():
+            waiter = Waiter()
+            driver.when_closed(waiter.notify)
+            await waiter.wait(CLOSE_BACKSTOP)
 
     async def __aenter__(self) -> Self:
         return self

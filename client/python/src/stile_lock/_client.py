@@ -771,10 +771,14 @@ class Client(BaseClient):
     def close(self) -> None:
         """Fails pending and later calls with Closed, and reports the locks as lost (SPEC.md 13.31).
 
+        Stop the work first. Work that goes on for longer than the rest of its lease runs beside the next holder.
+
         A leader first gets 5 seconds to stop and release its lock. Other locks are not released, because their work
         may still be running. They are no longer renewed, but the end of a block and release() still free the key, and
         then raise LeaseLost. The client keeps its connections until no such lock is left. That does not keep the
         process from exiting.
+
+        The call waits up to 1 second for the releases under way, except in the hub of gevent or eventlet.
         """
         self._close()
 

@@ -26,7 +26,7 @@ from ._lifeline import Lifelines
 from ._lifeline_socket import LifelineSocket, LifelineSockets
 from ._loan import TERM, Attempt, Loan
 from ._machine import Machine
-from ._runtime import LONGEST_SLEEP, in_own_thread, may_poll, monotonic, start_thread
+from ._runtime import LONGEST_SLEEP, in_hub, in_own_thread, may_poll, monotonic, start_thread
 from ._settings import Settings, default_name
 from ._timers import NEVER
 
@@ -34,7 +34,8 @@ log = logging.getLogger("stile_lock")
 
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
 CLOSE_WITHIN = 0.25  # how long close() waits for the last writes
-FLUSH_WITHIN = 1.0  # how long the end of the program waits for releases, and close() for fast ones
+FLUSH_WITHIN = 1.0  # how long close() and the end of the program wait for releases and cancels
+CLOSE_BACKSTOP = RESIGN_WITHIN + FLUSH_WITHIN + 1  # how long a caller waits for all of that
 STALL, AFTER_STALL = 0.1, 0.05
 BATCH = 500  # posted actions between two reads
 
@@ -66,6 +67,7 @@ class Driver:
         self._close_by = NEVER  # the end of the present phase of closing
         self._resigned = False  # closing no longer waits for leaders
         self._lingers = False  # close() has done its part, and the thread stays for outstanding locks
+        self._closers: deque[Callable[[], None]] = deque()  # they wait until close() has done its part
         self._sockets: dict[Conn, socket.socket] = {}
         self.loan: Loan | None = None
         self._lent: Loan | None = None  # the loan, also while the I/O thread takes it back
@@ -169,8 +171,24 @@ class Driver:
     def close(self, wait: bool) -> None:
         """Closes the client, and waits for that if asked to. The connections stay while a lock is outstanding."""
         self.post(self._start_close)
-        if wait and not sys.is_finalizing():
-            self._wait_for(lambda: self._gone or self._lingers, RESIGN_WITHIN + FLUSH_WITHIN + 1)
+        if wait and self.may_await_close() and not in_hub():
+            self._wait_for(lambda: self._gone or self._lingers, CLOSE_BACKSTOP)
+
+    def may_await_close(self) -> bool:
+        return not (sys.is_finalizing() or self.ident == threading.get_ident())
+
+    def when_closed(self, notify: Callable[[], None]) -> None:
+        """Has notify called when a blocking close would return."""
+        self._closers.append(notify)
+        if self._gone or self._lingers:
+            self._tell_closers()
+
+    def _tell_closers(self) -> None:
+        with contextlib.suppress(IndexError):  # another thread may take the last one
+            while True:
+                notify = self._closers.popleft()
+                with contextlib.suppress(RuntimeError):  # its event loop is closed
+                    notify()
 
     def wind_down(self) -> None:
         """Ends the calls and the leaders when the program exits, and lets their releases go out.
@@ -336,6 +354,7 @@ class Driver:
         self._waker.close()
         self._woken.close()
         self._gone = True
+        self._tell_closers()
 
     def _take_posted(self, most: int = sys.maxsize) -> None:
         for _ in range(min(len(self._posted), most)):  # busy callers must not keep the thread from renewing
@@ -428,7 +447,7 @@ class Driver:
                 grant.notify_lost()
 
     def _continue_close(self, now: float) -> bool:
-        """Waits for leaders, fast releases, outstanding locks, and the servers' hang-up. Returns True at the end."""
+        """Waits for leaders, releases, outstanding locks, and the servers' hang-up. Returns True at the end."""
         machine = self.machine
         if not machine.closed:
             if not self._resigned:
@@ -442,6 +461,7 @@ class Driver:
             if machine.has_outstanding(now):
                 self._lingers = True
                 self._close_by = NEVER
+                self._tell_closers()
                 return False
             machine.close(now)
             self._close_by = now + CLOSE_WITHIN

@@ -218,16 +218,18 @@ class Machine:
 
     @property
     def flushing(self) -> bool:
-        """Whether closing should wait for an answer that no caller waits for: to a fast release, or to an untie."""
+        """Whether closing should wait for the answer to a release, a cancel or an untie. The process may exit next."""
         if self.lifelines and self.lifelines.untying:
             return True
-        return any(delivery.hurried and not delivery.owed for delivery in self.deliveries)
+        return any(not delivery.owed for delivery in self.deliveries)
 
     def has_outstanding(self, now: float) -> bool:
         """Whether a release or the end of the process can still free a lock before its lease does (SPEC.md 13.31)."""
-        if self.grants or any(now < delivery.expires for delivery in self.deliveries):
+        # A cancel counts too: a server may have granted its acquire.
+        if self.grants or any(not delivery.owed or now < delivery.expires for delivery in self.deliveries):
             return True
-        return any(self.lifelines or not grant.dropped for grant in self.lost if not grant.released)
+        # A grant that is marked as released may belong to a caller that has yet to post its release.
+        return any(self.lifelines or grant.released or not grant.dropped for grant in self.lost)
 
     def close(self, now: float) -> None:
         """Fails every call. The driver should still flush the connections."""

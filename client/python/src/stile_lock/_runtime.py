@@ -62,6 +62,17 @@ def in_own_thread() -> bool:
     return ident in _own_threads and _own_threads[ident] == os.getpid()
 
 
+def in_hub() -> bool:
+    """Whether this is the hub of gevent or eventlet, which runs signal handlers and must never wait."""
+    hubs = sys.modules.get("gevent.hub")
+    if hubs and isinstance(hubs.getcurrent(), hubs.Hub):
+        return True
+    patcher = sys.modules.get("eventlet.patcher")
+    if patcher and patcher.is_monkey_patched("time"):
+        return sys.modules["greenlet"].getcurrent() is sys.modules["eventlet.hubs"].get_hub().greenlet
+    return False
+
+
 def sleep_in_place(seconds: float) -> None:
     """Sleeps without letting gevent run other greenlets of this thread."""
     gevent = _gevent()
