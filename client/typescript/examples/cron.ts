@@ -4,15 +4,24 @@
  *     node cron.js 127.0.0.1:5625 a & node cron.js 127.0.0.1:5625 b &
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "stile-lock";
+import { connect, type Lock } from "stile-lock";
 
 const [, , address = "127.0.0.1:5625", replica = "a"] = process.argv;
-const locks = connect(address);
-process.once("SIGTERM", () => locks.close()); // ends lead() and releases the lock, so the next replica takes over at once
+await using locks = connect(address); // closes the client after the work
+const stop = new AbortController();
+process.once("SIGTERM", () => stop.abort()); // ends lead(), which releases the lock, so the next replica takes over at once
 
-await locks.lead("cron/report", async (lock) => {
+async function makeReports(lock: Lock): Promise<void> {
 	for (;;) {
 		console.log(`${replica} makes the report, term ${lock.token}`);
 		await sleep(5_000, undefined, { signal: lock.signal });
 	}
-});
+}
+
+try {
+	await locks.lead("cron/report", makeReports, { signal: stop.signal });
+} catch (error) {
+	if (error !== stop.signal.reason) {
+		throw error;
+	}
+}

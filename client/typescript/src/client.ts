@@ -710,6 +710,8 @@ export class Client implements AsyncDisposable {
 	/**
 	 * Fails pending and later calls with ClosedError, and waits up to a second for releases under way (SPEC.md 13.31).
 	 *
+	 * Stop the work first. Work that goes on for longer than the rest of its lease runs beside the next holder.
+	 *
 	 * A leader first gets 5 seconds to stop. The call releases no other lock, because its work may still be running. Each lock
 	 * counts as lost and is not renewed any more, but `release` or the end of its block still releases it. A resumed lock is
 	 * detached instead. The connections and lifelines stay until the last lock is released or its lease has ended.

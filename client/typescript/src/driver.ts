@@ -8,6 +8,7 @@ import { clearInterval, clearTimeout, monotonic, nextTick, setImmediate, setInte
 import type { Conn, Level } from "./conn.js";
 import type { Dial, Endpoint, Target } from "./endpoint.js";
 import { messageOf } from "./foreign.js";
+import { HangingDials } from "./hanging-dials.js";
 import { Lifelines } from "./lifeline.js";
 import { LifelineSocket } from "./lifeline-socket.js";
 import { Machine, type Settings } from "./machine.js";
@@ -16,7 +17,6 @@ import { Timer } from "./timers.js";
 
 const CLOSE_WITHIN = 1000; // how long close() waits for pending releases
 const LINGER = 250; // how long close() waits for the last writes
-const IDLE_DIAL = 1000; // how long a dial may keep the process of a closed client alive
 const BLOCKED = 50; // a timer that is this late shows that the event loop was blocked
 const PREPARE_WITHIN = 30_000; // for the lookup of a name, and for the secret
 const LONGEST_SLEEP = 3_600_000;
@@ -41,6 +41,7 @@ export class Driver {
 	readonly machine: Machine;
 	/** The locks whose work is running. They are not garbage-collected, and they keep the process of an open client alive. */
 	readonly working = new Set<object>();
+	readonly hangingDials = new HangingDials(() => this.allowedForDials());
 	private readonly links = new Map<Conn, Link>();
 	private readonly dialling = new Map<Endpoint, Link>();
 	/** The lookups, by name, and the reading of the secret that are under way. Dials share them. */
@@ -86,14 +87,16 @@ export class Driver {
 		return result;
 	}
 
-	/** Ends all calls. Releases under way get a moment. The connections end with the last outstanding lock (SPEC.md 13.31). */
+	/** Ends all calls but the releases, and waits a moment for these. The connections end with the last outstanding lock. */
 	close(): Promise<void> {
-		this.closing ??= this.closeOnce();
+		if (!this.machine.closed) {
+			this.act((machine, now) => machine.close(now)); // a listener or the hook may call close() from here
+		}
+		this.closing ??= this.finishClosing();
 		return this.closing;
 	}
 
-	private async closeOnce(): Promise<void> {
-		this.act((machine, now) => machine.close(now));
+	private async finishClosing(): Promise<void> {
 		const deliveries = [...this.machine.deliveries];
 		if (this.machine.unreleased.size > 0) {
 			// Work that stops at once releases its lock first, because the process may exit next.
@@ -276,6 +279,11 @@ export class Driver {
 		if (attempt !== endpoint.attempt || this.isStopped) {
 			return;
 		}
+		const { pause } = this.hangingDials;
+		if (pause) {
+			void pause.then(() => this.dial({ endpoint, attempt, target }));
+			return;
+		}
 		if (target) {
 			void this.connect(endpoint, attempt, target);
 			return;
@@ -336,18 +344,12 @@ export class Driver {
 		}
 	}
 
-	/**
-	 * A socket keeps the process alive until it has connected, even if it is unref'd. So a closed client ends a dial that hangs,
-	 * unless a release needs it (SPEC.md 13.31).
-	 */
-	watchDial(plain: net.Socket): void {
-		const timer = setInterval(() => {
-			if (this.machine.closed && !this.machine.isBusy) {
-				plain.destroy(new Error("no connection in time"));
-			}
-		}, IDLE_DIAL).unref();
-		const stop = () => clearInterval(timer);
-		plain.once("connect", stop).once("close", stop);
+	/** A call or its work keeps the process alive anyway. Otherwise an open client needs the time of one attempt. */
+	private allowedForDials(): number {
+		if (this.isAlive) {
+			return Number.POSITIVE_INFINITY;
+		}
+		return this.machine.closed ? 0 : this.machine.connectTimeoutMs;
 	}
 
 	/** Connects, and completes the TLS handshake. The endpoint's next dial aborts one that hangs. */
@@ -359,7 +361,7 @@ export class Driver {
 	): Promise<Link> {
 		const { host, port } = endpoint.address;
 		const plain = net.connect({ host: ip, port, noDelay: true, ...(this.tls ? {} : readDirectly(received)) }).unref();
-		this.watchDial(plain);
+		this.hangingDials.watch(plain);
 		const link = { plain, socket: plain };
 		reset(this.dialling.get(endpoint));
 		this.dialling.set(endpoint, link);

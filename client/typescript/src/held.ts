@@ -3,6 +3,7 @@
 import type { Conn, Level, Owner, Request } from "./conn.js";
 import { pauseAfter, RECONNECT_EVERY } from "./endpoint.js";
 import {
+	ClosedError,
 	ForbiddenError,
 	LeaseLostError,
 	OverQuotaError,
@@ -484,7 +485,8 @@ export class Delivery extends Call implements Owner {
 			this.remind(now);
 		} else if (now >= this.ends) {
 			const why = `not confirmed within 5 seconds (${this.machine.pool.reasons()})`;
-			this.giveUp(new UndeliveredError(`${this.name}: ${why}`, true), now);
+			const Kind = this.machine.closed ? ClosedError : UndeliveredError;
+			this.giveUp(new Kind(`${this.name}: ${why}`, true), now);
 		} else if (this.isUndelivered) {
 			this.write(now);
 		} else {
@@ -492,8 +494,15 @@ export class Delivery extends Call implements Owner {
 		}
 	}
 
+	/** The closing has waited in vain. The process may exit before the release has failed, so the log must hear of it now. */
+	warnAtClose(): void {
+		if (!this.done && this.notify) {
+			this.machine.log("warn", `${this.name}: not confirmed before the client closed: it is sent for up to 5 seconds`);
+		}
+	}
+
 	/** Ends the call. A release is still owed. */
-	giveUp(error: StileError, now: number): void {
+	private giveUp(error: StileError, now: number): void {
 		if (!this.done) {
 			this.end(error);
 			this.machine.owed.add(this);

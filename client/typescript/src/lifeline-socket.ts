@@ -7,6 +7,7 @@ import type { Address } from "./address.js";
 import { clearTimeout, nextTick, setImmediate, setTimeout } from "./clock.js";
 import type { Target } from "./endpoint.js";
 import { messageOf } from "./foreign.js";
+import type { HangingDials } from "./hanging-dials.js";
 import type { Lifeline, Link } from "./lifeline.js";
 
 /** The oldest versions that were seen to reset a connection. In Bun 1.3, resetAndDestroy closes it in order. */
@@ -27,8 +28,8 @@ export function whyNoLifelines(versions: NodeJS.Dict<string> = process.versions)
 /** What the socket needs of the driver. */
 export interface SocketHost {
 	readonly tls: (() => tls.ConnectionOptions) | undefined;
+	readonly hangingDials: HangingDials;
 	targetsOf(address: Address, listed: boolean): Promise<Target[]>;
-	watchDial(plain: net.Socket): void;
 	act(what: (machine: unknown, now: number) => void): void;
 }
 
@@ -85,6 +86,11 @@ export class LifelineSocket implements Link {
 			return;
 		}
 		this.hangUp();
+		const { pause } = this.host.hangingDials;
+		if (pause) {
+			void pause.then(() => this.moveOn(why));
+			return;
+		}
 		const target = this.targets.shift();
 		if (target) {
 			this.connect(target);
@@ -97,7 +103,7 @@ export class LifelineSocket implements Link {
 		// Without allowHalfOpen, Node answers the end of input with a FIN. With localAddress, it binds before it connects.
 		const options = { allowHalfOpen: true, localAddress: net.isIPv6(ip) ? "::" : "0.0.0.0", noDelay: true };
 		const plain = net.connect({ host: ip, port: this.line.address.port, ...options }).unref();
-		this.host.watchDial(plain);
+		this.host.hangingDials.watch(plain);
 		const fail = (error: unknown) => this.plain === plain && this.moveOn(messageOf(error));
 		const closed = () => fail(new Error("closed by the server"));
 		this.plain = plain.on("error", fail).on("end", closed);

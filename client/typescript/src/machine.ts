@@ -285,10 +285,10 @@ export class Machine implements ConnHost, EndpointHost, AcquireHost {
 		this.closeLocks(renewals, now);
 	}
 
-	/** Ends the calls that the closing has waited for in vain: these releases and cancels, and all records. */
+	/** The closing has waited in vain. Records end, but these releases keep their 5 seconds (SPEC.md 13.31). */
 	abandon(deliveries: readonly Delivery[], now: number): void {
 		for (const delivery of deliveries) {
-			delivery.giveUp(new ClosedError("the client was closed before a server confirmed the release", true), now);
+			delivery.warnAtClose();
 		}
 		this.closeLocks([...this.keeps], now);
 	}

@@ -406,7 +406,7 @@ test("close, or the signal of lead, stops the leader and releases its lock", asy
 	}
 });
 
-test("close ends a release that no server confirms", async () => {
+test("a release that no server confirms reports that the client was closed", async () => {
 	await using world = await start();
 	const lock = await world.locks.acquire("door");
 	await world.server.close();

@@ -2,12 +2,13 @@
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import * as net from "node:net";
 import { createInterface } from "node:readline";
 import { describe, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
-import { connect, LeaseLostError } from "../src/index.js";
+import { connect, LeaseLostError, NotGrantedError } from "../src/index.js";
 import { startRealServer, startTestServer } from "../src/testing.js";
 
 const skip = process.platform !== "linux" && "only a server on Linux offers the profile exit";
@@ -50,13 +51,13 @@ async function deafAddress(t: TestContext): Promise<string> {
 	return `127.0.0.1:${port}`;
 }
 
-async function start(t: TestContext, freeAfterExitMs: number | undefined) {
+async function start(t: TestContext, freeAfterExitMs: number | undefined, connectTimeoutMs = PATIENT.connectTimeoutMs) {
 	const server = await startRealServer({ flags: ["--default-lease=10m"] });
 	const other = connect(server.addresses, PATIENT);
 	t.after(() => Promise.all([other.close(), server.close()]));
 	const run = (code: string, ...moreAddresses: string[]) => {
 		const addresses = [...server.addresses, ...moreAddresses].join();
-		const env = { ADDRESSES: addresses, OPTIONS: JSON.stringify({ ...PATIENT, freeAfterExitMs }) };
+		const env = { ADDRESSES: addresses, OPTIONS: JSON.stringify({ ...PATIENT, connectTimeoutMs, freeAfterExitMs }) };
 		const child = spawn(process.execPath, ["--input-type=module", "-e", PRELUDE + code], {
 			env,
 			stdio: ["pipe", "pipe", "inherit"],
@@ -143,7 +144,78 @@ describe("after SIGTERM and close", { concurrency: true, skip }, () => {
 			child.stdin.end();
 			await exits();
 		});
+
+		// With this timeout, each dial begins when the one before it ends.
+		test(`${mode}, dials that hang do not keep a program alive that never closes its client`, {
+			timeout: 60_000,
+		}, async (t) => {
+			const { run } = await start(t, freeAfterExitMs, 3000);
+			const { child, exits } = run(`await locks.lock("door", () => {});`, await deafAddress(t), await deafAddress(t));
+			child.stdin.end();
+			await exits();
+		});
 	}
+
+	test("the README's worker keeps its lock for work that outlasts the lease", async (t) => {
+		await using server = await startRealServer({ flags: ["--default-lease=2s"] });
+		await using rival = connect(server.addresses, PATIENT);
+		const readme = readFileSync(new URL("../../README.md", import.meta.url), "utf8");
+		const importer = `import { once } from "node:events";
+			const importNextBatch = () => { console.log("working"); return once(process.stdin.resume(), "end"); };`;
+		const code = (/### Shutting down.*?```js\n(.*?)```/s.exec(readme)?.[1] ?? "")
+			.replace(/import .*importer.*/, importer)
+			.replace("stile-lock", new URL("../src/index.js", import.meta.url).href);
+		const env = { STILE_ADDRS: server.addresses.join(), STILE_RETRY_FOR: "60s" };
+		const child = spawn(process.execPath, ["--input-type=module", "-e", code], { env, stdio: ["pipe", "pipe", "inherit"] });
+		t.after(() => void child.kill("SIGKILL"));
+		const exited = once(child, "exit");
+		assert.equal(String(await Promise.race([once(child.stdout, "data"), exited])), "working\n");
+		child.kill("SIGTERM");
+		await assert.rejects(rival.acquire("import", { waitMs: 2500 }), NotGrantedError);
+		child.stdin.end();
+		assert.deepEqual(await exited, [0, null]);
+		assert.equal(await server.isHeld("import"), false);
+	});
+
+	test("a release that began before the closing outlasts an outage, and the process waits for it", async (t) => {
+		const { run, assertPassOn } = await start(t, undefined);
+		const { child, says, exits } = run(`
+			const lock = await locks.acquire("door");
+			await inputEnded;
+			let isDown = true;
+			subscribe("net.client.socket", ({ socket }) => isDown && process.nextTick(() => socket.destroy(new Error("down"))));
+			for (const socket of sockets) socket.destroy();
+			const released = lock.release();
+			await locks.close();
+			isDown = false;
+			await released;
+			console.log("released");`);
+		child.stdin.end();
+		await says("released");
+		await exits();
+		await assertPassOn("door");
+	});
+
+	test("the hook, a listener and the work all close the client, and a failed detach leaves the release", async (t) => {
+		const { run, assertPassOn } = await start(t, undefined);
+		const { child, says, exits } = run(`
+			const closings = [];
+			const own = connect(process.env.ADDRESSES, { ...options, onEvent: ({ kind }) => kind === "wait" || close() });
+			const close = () => void closings.push(own.close());
+			const block = own.lock("door", async (lock) => {
+				lock.signal.addEventListener("abort", close);
+				await own.close();
+				lock.detach();
+			});
+			await block.catch(({ name }) => console.log(name));
+			await Promise.all(closings);
+			console.log(closings.length > 1 ? "closed" : "nobody else has closed");`);
+		child.stdin.end();
+		await says("LeaseLostError");
+		await says("closed");
+		await exits();
+		await assertPassOn("door");
+	});
 
 	test("a release is delivered before Node exits, even if it needs a new connection", async (t) => {
 		const { run, assertPassOn } = await start(t, undefined);
