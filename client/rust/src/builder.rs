@@ -221,7 +221,8 @@ impl Builder {
     ///
     /// A wait, and a hold that the program ends, are reported on the caller's thread. The other
     /// events may come from the thread that renews the leases. So the hook must be quick, and must
-    /// not wait for the client. A panic in it is logged, and has no other effect.
+    /// not wait for the client, although it may close it. A panic in it is logged, and has no other
+    /// effect.
     pub fn on_event(mut self, hook: impl Fn(&Event) + Send + Sync + 'static) -> Self {
         self.hook = Some(Arc::new(hook));
         self

@@ -3,6 +3,7 @@ use std::sync::Arc;
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
+use crate::driver::is_in_driver;
 use crate::machine::{DELIVER_FOR, Time};
 use crate::shared::{Call, Shared};
 use crate::{Acquire, Builder, Result};
@@ -63,6 +64,9 @@ impl Client {
 
     /// Closes the client and all its clones. Waits up to a second for pending releases.
     ///
+    /// Stop the work first. Work that goes on for longer than the rest of its lease runs beside the
+    /// next holder.
+    ///
     /// Waiting calls fail with [`Closed`](crate::ErrorKind::Closed). The call releases no held lock,
     /// because its work may still be running. Each lock counts as lost and is not renewed any more,
     /// but releasing or dropping its guard still releases it. The connections and lifelines stay
@@ -77,7 +81,9 @@ impl Client {
     /// After the first poll, the client closes even if the future is dropped.
     pub async fn close(&self) {
         self.shared().input(|machine| machine.close(CLOSE_GRACE));
-        self.shared().closed.wait().await;
+        if !is_in_driver() {
+            self.shared().closed.wait().await;
+        }
     }
 
     pub(crate) fn new(shared: Arc<Shared>, thread: Option<JoinHandle<()>>) -> Self {

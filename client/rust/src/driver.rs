@@ -1,5 +1,6 @@
 //! The one task that gives the machine its sockets and its timer.
 
+use std::cell::Cell;
 use std::future::poll_fn;
 use std::io;
 use std::pin::{Pin, pin};
@@ -22,6 +23,24 @@ const READ_BUFFER: usize = 16 * 1024;
 const MAX_SLEEP: Duration = Duration::from_secs(60);
 /// A caller that is alone writes a release and its next acquire without waking the driver.
 const OWN_WRITES: u8 = 2;
+
+thread_local! {
+    static IS_IN_DRIVER: Cell<bool> = const { Cell::new(false) };
+}
+
+/// Whether a driver has called the hook or the logger that asks. That driver stands still meanwhile.
+pub(crate) fn is_in_driver() -> bool {
+    IS_IN_DRIVER.get()
+}
+
+/// Marks this thread until it is dropped, also by a panic of the logger. It has the earlier mark.
+struct InDriver(bool);
+
+impl Drop for InDriver {
+    fn drop(&mut self) {
+        IS_IN_DRIVER.set(self.0);
+    }
+}
 
 pub(crate) struct Link {
     id: ConnId,
@@ -236,6 +255,7 @@ impl Driver {
     }
 
     fn apply_effects(&mut self, cx: &Context<'_>) {
+        let _mark = InDriver(IS_IN_DRIVER.replace(true));
         self.shared.report(self.events.drain(..));
         for effect in self.effects.drain(..) {
             match effect {

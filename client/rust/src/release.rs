@@ -90,7 +90,8 @@ struct TimeLimit {
 
 impl TimeLimit {
     fn begin(machine: &mut Machine) -> Self {
-        let sleep = machine.releasing_call(|machine, call| machine.sleep(call, RELEASE_WAIT));
+        let sleep =
+            machine.releasing_call(|machine, call| machine.limit_release(call, RELEASE_WAIT));
         Self { sleep, was_closed: machine.is_closed() }
     }
 
@@ -111,7 +112,7 @@ impl TimeLimit {
                 log::warn!(target: "stile_lock", "release {key:?}: {problem}");
                 Ok(())
             }
-            // The client closes, and reports the release if that fails.
+            // The driver has ended.
             Ok(Err(_)) => Ok(()),
         };
         let output = result?;

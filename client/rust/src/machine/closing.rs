@@ -52,7 +52,9 @@ impl Machine {
             }
         }
         for id in sorted_ids(&self.sleeps) {
-            self.finish(id, Err(Error::closed()));
+            if !self.sleeps[&id].outlasts_close {
+                self.finish(id, Err(Error::closed()));
+            }
         }
     }
 

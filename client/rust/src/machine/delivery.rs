@@ -344,10 +344,11 @@ impl Delivery {
         }
     }
 
-    /// Logs the release unless a caller waits for it, who hears that the client is closed. A release
-    /// that began after the closing has its own 5 seconds, as long as the client exists.
+    /// Logs a release that no caller waits for, because the process may exit next. A release that has
+    /// a caller or began after the closing keeps its 5 seconds, as long as the client exists.
     pub fn end_grace(&mut self, m: &mut Machine) {
-        if self.is_owed || (self.loss.is_some() && !m.is_dropped) {
+        let goes_on = self.loss.is_some() || self.is_awaited(m);
+        if self.is_owed || (goes_on && !m.is_dropped) {
             return;
         }
         if self.is_unattended(m) {

@@ -117,7 +117,7 @@ pub(crate) struct Machine {
     acquires: IdMap<Acquire>,
     grants: IdMap<Grant>,
     deliveries: IdMap<Delivery>,
-    sleeps: IdMap<Time>,
+    sleeps: IdMap<Sleep>,
     awaiting_connection: BTreeSet<Owner>,
     /// These wait for answers that come at once.
     awaiting_capacity: BTreeSet<Owner>,
@@ -229,13 +229,22 @@ impl Machine {
     }
 
     pub fn sleep(&mut self, call: Id, duration: Duration) {
+        self.start_sleep(call, duration, false);
+    }
+
+    /// Limits the wait for a release. Like the release, it goes on when the client closes.
+    pub fn limit_release(&mut self, call: Id, duration: Duration) {
+        self.start_sleep(call, duration, true);
+    }
+
+    fn start_sleep(&mut self, call: Id, duration: Duration, outlasts_close: bool) {
         let until = self.now.saturating_add(duration);
-        self.sleeps.insert(call, until);
+        self.sleeps.insert(call, Sleep { until, outlasts_close });
         self.timers.reschedule(Owner::Sleep(call), NEVER, until);
     }
 
     fn end_sleep(&mut self, call: Id) {
-        if let Some(until) = self.sleeps.remove(&call) {
+        if let Some(Sleep { until, .. }) = self.sleeps.remove(&call) {
             self.timers.reschedule(Owner::Sleep(call), until, NEVER);
             self.finish(call, Ok(()));
         }
@@ -384,6 +393,11 @@ impl Machine {
 
 fn released() -> Error {
     Error::new(ErrorKind::LeaseLost, "the lock was released")
+}
+
+struct Sleep {
+    until: Time,
+    outlasts_close: bool,
 }
 
 fn detached() -> Error {

@@ -103,3 +103,51 @@ async fn record_that_is_on_its_way_is_still_made() {
     let (ran, ()) = tokio::join!(client.acquire("job").once(ms(60_000), job), close);
     assert_eq!((ran.unwrap(), &*cluster.ops()), (Some(()), "WAF"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn release_that_began_before_the_close_outlasts_an_outage() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").await.unwrap();
+    cluster.kill_all();
+    let close = async {
+        sleep(ms(100)).await;
+        tokio::join!(client.close(), client.close());
+        sleep(ms(2000)).await;
+        cluster.state().down.clear();
+        cluster.hand_off(2);
+    };
+    let (released, ()) = tokio::join!(lock.release(), close);
+    released.unwrap();
+    assert_eq!(cluster.holder("door"), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn close_does_not_cut_short_the_wait_of_a_block_for_its_release() {
+    let (cluster, client) = Cluster::start().await;
+    let work = async |_: &Lock| {
+        cluster.state().active = None;
+        Result::<()>::Ok(())
+    };
+    let block = async {
+        client.acquire("door").run(work).await.unwrap();
+        assert_eq!(cluster.holder("door"), None);
+    };
+    let failover = async {
+        sleep(ms(500)).await;
+        cluster.hand_off(2);
+    };
+    let close = async {
+        sleep(ms(100)).await;
+        client.close().await;
+    };
+    tokio::join!(block, failover, close);
+}
+
+#[tokio::test(start_paused = true)]
+async fn detach_that_fails_leaves_the_release() {
+    let (cluster, client) = Cluster::start().await;
+    let lock = client.acquire("door").await.unwrap();
+    client.close().await;
+    assert_eq!(kind(lock.detach()), ErrorKind::Closed);
+    assert_eq!((kind(lock.release().await), cluster.holder("door")), (ErrorKind::Closed, None));
+}

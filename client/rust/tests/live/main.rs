@@ -3,6 +3,7 @@
 mod behaviours;
 mod blocking;
 mod children;
+mod closing;
 mod exit;
 mod fence;
 mod programs;

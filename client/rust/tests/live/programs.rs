@@ -6,6 +6,8 @@ use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 use std::{fs, thread};
 
+use stile_lock::ErrorKind;
+
 use crate::support::{Dir, Node, PATIENCE, run};
 
 const PACKAGE: &str = concat!("stile-lock-", env!("CARGO_PKG_VERSION"));
@@ -36,9 +38,8 @@ fn packaged_crate_runs_the_readme_and_the_example() {
     };
     fs::write(src.join("main.rs"), program("src/main.rs")).unwrap();
     fs::create_dir(src.join("bin")).unwrap();
-    let shutdown = program("src/bin/shutdown.rs");
-    fs::write(src.join("bin/shutdown.rs"), shutdown).unwrap();
-    fs::write(src.join("bin/variants.rs"), with_switches(shutdown)).unwrap();
+    fs::write(src.join("bin/shutdown.rs"), program("src/bin/shutdown.rs")).unwrap();
+    fs::write(src.join("bin/hasty.rs"), include_str!("../programs/hasty.rs")).unwrap();
     fs::copy(package.join("examples/orders.rs"), src.join("bin/orders.rs")).unwrap();
     run(&mut cargo("build"));
 
@@ -51,26 +52,12 @@ fn packaged_crate_runs_the_readme_and_the_example() {
         thread::scope(|scope| [(); 3].map(|()| scope.spawn(worker)).map(|w| w.join().unwrap()));
     assert_eq!(outputs.concat().lines().count(), 10, "{outputs:?}");
 
-    let variants =
-        [("shutdown", ""), ("variants", "close"), ("variants", "exit"), ("variants", "exit close")];
     thread::scope(|scope| {
-        scope.spawn(|| check_renewal_after_sigterm(&target.join("debug/shutdown")));
-        for (name, args) in variants {
-            let program = target.join("debug").join(name);
-            scope.spawn(move || check_shutdown(&program, args));
+        scope.spawn(|| check_work_that_outlasts_its_lease(&target.join("debug/shutdown")));
+        for args in ["", "close", "exit", "exit close"] {
+            scope.spawn(move || check_shutdown(&target.join("debug/hasty"), args));
         }
     });
-}
-
-/// The argument `exit` turns on `free_after_exit`. With `close`, `main` closes the client.
-fn with_switches(program: &str) -> String {
-    let (builder, end) = ("stile_lock::Builder::from_env()", "Ok(()) //");
-    assert!(program.contains(builder) && program.contains(end));
-    let has = |word: &str| format!("std::env::args().any(|arg| arg == {word:?})");
-    let tied = format!("{builder}.free_after_exit(std::time::Duration::ZERO)");
-    program
-        .replace(builder, &format!("(if {} {{ {tied} }} else {{ {builder} }})", has("exit")))
-        .replace(end, &format!("if {} {{ locks.close().await; }} {end}", has("close")))
 }
 
 struct Worker(Child);
@@ -124,23 +111,19 @@ fn check_shutdown(program: &Path, args: &str) {
     }
 }
 
-/// The work may take longer than a lease, so the program must go on renewing its lock.
-fn check_renewal_after_sigterm(program: &Path) {
-    let node = Node::start_in(Dir::new(), "--default-lease=6s");
-    run(&mut node.dir.command("mkfifo", "report.txt"));
-    let (worker, locks) = (Worker::start(&node, program, ""), node.client());
-    let _pipe = open_when_read(&node.dir.0.join("report.txt"));
+/// The batch goes on until the end of its input, so the program must go on renewing its lock.
+fn check_work_that_outlasts_its_lease(program: &Path) {
+    let node = Node::start_in(Dir::new(), "--default-lease=2s");
+    fs::write(node.dir.0.join("import-next-batch.sh"), "echo working; cat").unwrap();
+    let (mut worker, rival) = (Worker::start(&node, program, ""), node.client());
+    let mut lines = BufReader::new(worker.0.stdout.take().unwrap()).lines();
+    assert_eq!(lines.next().unwrap().unwrap(), "working");
     worker.terminate();
-    let mut last = Duration::MAX;
-    loop {
-        let left = locks.holder("report").unwrap().expect("the lease has ended").lease;
-        if left > last {
-            break;
-        }
-        last = left;
-        thread::sleep(Duration::from_millis(50));
-    }
-    drop(worker); // The work would go on when the pipe closes.
+    let refusal = rival.acquire("import").wait(Duration::from_millis(2500)).lock().unwrap_err();
+    assert_eq!(refusal.kind(), ErrorKind::NotGranted);
+    drop(worker.0.stdin.take());
+    assert!(worker.0.wait().unwrap().success());
+    assert!(!node.server.is_held("import").unwrap());
 }
 
 /// Opens a named pipe for writing, which blocks until the program reads it.
