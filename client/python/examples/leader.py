@@ -30,11 +30,15 @@ async def make_reports(lock: stile.AsyncLock) -> None:
 
 @contextlib.asynccontextmanager
 async def lifespan(_app: object) -> AsyncIterator[None]:
-    # Closing the client ends lead() and releases the lock, so the next replica takes over at once.
     async with stile.AsyncClient(os.environ["STILE_ADDRS"]) as locks:
         leading = asyncio.create_task(locks.lead("leader/reports", make_reports))
-        yield
-    await leading
+        try:
+            yield
+        finally:
+            # Stop the work before the client closes. lead() then releases the lock, and the next replica takes over.
+            leading.cancel()
+            with contextlib.suppress(asyncio.CancelledError):
+                await leading
 
 
 async def app(scope: dict[str, Any], receive: Any, send: Any) -> None:

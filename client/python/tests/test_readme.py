@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import contextlib
 import re
+import signal
 import socket
 import sqlite3
 import subprocess
@@ -93,3 +94,57 @@ def test_a_block_outlasts_its_thread_although_it_is_cancelled_twice(node: Server
     finally:
         finish.set()
     until(lambda: not node.is_held("report"))
+
+
+# The work needs as long to stop as the test wants: until the end of its input.
+IMPORTER = """
+import asyncio, os, time
+def say(): os.write(1, b"working\\n")
+def import_next_batch():
+    say()
+    os.read(0, 1)
+async def import_batches():
+    try:
+        say()
+        await asyncio.sleep(600)
+    finally:
+        os.read(0, 1)
+def run_due_tasks(token):
+    try:
+        say()
+        while True: time.sleep(0.01)
+    finally:
+        os.read(0, 1)
+"""
+
+
+def leader_of_the_manual() -> str:
+    page = (Path(__file__).parents[3] / "docs" / "leader-election.md").read_text()
+    (code,) = re.findall(r"```python\n(.*?)```", page, re.DOTALL)
+    return f"import signal, sys, stile_lock\nfrom importer import run_due_tasks\n{code}"
+
+
+def test_the_shutdowns_keep_the_lock_for_work_that_outlasts_its_lease(tmp_path: Path) -> None:
+    def shut_down(code: str, key: str) -> None:
+        with Server(flags=[f"--default-lease={lease}s"]) as node, stile.Client(node.addresses, retry_for=60) as rival:
+            environment = ENVIRONMENT | {"STILE_ADDRS": node.addresses, "STILE_RETRY_FOR": "60s"}
+            command, pipe = [sys.executable, "-c", code], subprocess.PIPE
+            with subprocess.Popen(command, cwd=tmp_path, env=environment, stdin=pipe, stdout=pipe) as worker:
+                assert worker.stdin
+                assert worker.stdout
+                try:
+                    assert worker.stdout.readline() == b"working\n"
+                    worker.send_signal(signal.SIGTERM)
+                    with pytest.raises(stile.NotGranted):
+                        rival.acquire(key, wait=lease + 0.5)
+                    worker.stdin.close()
+                    assert worker.wait(60) == 0
+                    assert not node.is_held(key)
+                finally:
+                    worker.kill()
+
+    lease = 2
+    (tmp_path / "importer.py").write_text(IMPORTER)
+    programs = [example("# worker.py"), example("# async_worker.py"), leader_of_the_manual()]
+    with ThreadPoolExecutor(len(programs)) as pool:
+        list(pool.map(shut_down, programs, ["import", "import", "scheduler"]))
