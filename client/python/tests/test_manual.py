@@ -3,6 +3,7 @@
 import re
 import threading
 from pathlib import Path
+from unittest import mock
 
 import pytest
 
@@ -45,7 +46,9 @@ def test_patterns(stile_node: str, capsys: pytest.CaptureFixture[str]) -> None:
         exec(several, names | {"transfer": tokens.update})
         assert tokens["accounts/1"] < tokens["accounts/2"]
 
-        leader = threading.Thread(target=exec, args=[lead, dict(names)])
+        # test_readme.py runs it as a process with a real signal. Here it gets this test's client.
+        modules = {"signal": mock.Mock(), "stile_lock": mock.Mock(**{"Client.from_env.return_value": locks})}
+        leader = threading.Thread(target=exec, args=[lead, names | modules])
         leader.start()
         with pytest.raises(Routed, match=r"^10\.0\.0\.7:8080$"):
             exec(watch, dict(names))
