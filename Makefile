@@ -27,6 +27,7 @@
 #   make released-tests    each release's own tests of its clients against today's clients
 #   make vulnerabilities   govulncheck on all Go modules; it needs the internet
 #   make python-versions   the Python client with its oldest and newest Python, Django and SQLAlchemy
+#   make java-versions     the Java client, built and tested with its oldest and newest JDK
 #   make sim          the simulator, without and with a quorum: SEED= (0) RUNS= (2000)
 #   make faults       the fault test, with real nodes and every client: SEED= (0) SEEDS= (20), some 7 minutes each;
 #                     LONG= (true; false takes 2 minutes) CLUSTERS= (all) FAULTS= (all) PROGRAM= (the stiled of this checkout)
@@ -168,6 +169,10 @@ client-python: build
 .PHONY: python-versions
 python-versions: build
 	client/python/check-versions
+
+.PHONY: java-versions
+java-versions: build
+	client/java/check-versions
 
 client-typescript: build
 	cd client/typescript && npm ci --no-audit --no-fund && STILED=../../bin/stiled npm run check
@@ -377,7 +382,7 @@ speed-typescript:
 	cd client/typescript && npm ci --silent --ignore-scripts && npm run --silent build && node_modules/.bin/tsc
 
 speed-java:
-	mvn --quiet --batch-mode -f client/java --projects tools --also-make -DskipTests -Dmaven.javadoc.skip package
+	mvn --quiet --batch-mode -f client/java --projects tools --also-make -DskipTests package
 
 speed-rust:
 	cd client/rust && MAKEFLAGS= cargo build -q --release -p speed --target-dir '$(RUST_TARGET)'
