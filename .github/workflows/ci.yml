@@ -34,8 +34,21 @@ jobs:
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: "20"
+      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
+        with:
+          distribution: temurin
+          # The last is the default. The first runs the tests on virtual threads.
+          java-version: |
+            25
+            17
+      - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
+        with:
+          toolchain: "1.95.0"
+          components: clippy, rustfmt
       - uses: actions/cache@55cc8345863c7cc4c66a329aec7e433d2d1c52a9 # v6.1.0
         with:
           path: ~/.cache/stile
           key: tools-${{ hashFiles('.ci/**') }}
       - run: make test-all
+        env:
+          NEWER_JDK: ${{ env.JAVA_HOME_25_X64 }}

@@ -74,6 +74,13 @@ jobs:
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: "20"
+      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
+        with:
+          distribution: temurin
+          java-version: "17"
+      - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
+        with:
+          toolchain: "1.95.0"
       - run: make test-deps
       - run: make faults SEED=${{github.run_number}}00 SEEDS=${{matrix.seeds}} LONG=${{matrix.long}}
       - if: failure()
@@ -97,6 +104,13 @@ jobs:
       - uses: actions/setup-node@820762786026740c76f36085b0efc47a31fe5020 # v7.0.0
         with:
           node-version: "20"
+      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
+        with:
+          distribution: temurin
+          java-version: "17"
+      - uses: dtolnay/rust-toolchain@e97e2d8cc328f1b50210efc529dca0028893a2d9 # v1
+        with:
+          toolchain: "1.95.0"
       - run: make test-deps
       - run: make released-tests
   # The Python client relies on private parts of CPython, Django and SQLAlchemy.
@@ -110,8 +124,23 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.11"
       - run: make test-deps
       - run: make python-versions
+  # The target gets its JDKs from conda-forge.
+  java-versions:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with:
+          fetch-depth: 0
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with:
+          go-version: "1.26"
+          cache-dependency-path: "**/go.sum"
+      - run: make java-versions
   # Only root can mount ext4 and xfs, so the job above skips these clusters.
   file-systems:
     runs-on: ubuntu-latest
@@ -123,6 +152,9 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with:
+          python-version: "3.11"
       - run: make test-deps
       - run: make faults-on-disks SEED=${{github.run_number}}000 SEEDS=200
       - if: failure()
@@ -130,7 +162,7 @@ jobs:
         with:
           name: file-system-logs
           path: /tmp/stile-faults-*
-  # The runner has Docker, kubectl, a JDK and Maven.
+  # The runner has Docker, kubectl and Maven.
   kubernetes:
     runs-on: ubuntu-latest
     steps:
@@ -141,4 +173,8 @@ jobs:
         with:
           go-version: "1.26"
           cache-dependency-path: "**/go.sum"
+      - uses: actions/setup-java@de7274f081f381c8f8158605e0321c36c376e2e6 # v6.0.1
+        with:
+          distribution: temurin
+          java-version: "17"
       - run: make test-kind
