@@ -270,14 +270,15 @@ public final class StileLock implements AutoCloseable {
    * {@linkplain Stile#resume resume} the lock within its lease. Closing it afterwards does nothing.
    *
    * @return the token, which {@code resume} needs with the key
-   * @throws LeaseLostException if the lock was lost
+   * @throws LeaseLostException if the lock was lost; close it then, like any lost lock
    * @throws IllegalStateException if it was released or detached before
    */
   public long detach() {
-    if (released.getAndSet(true)) {
+    if (released.get()) {
       throw new IllegalStateException(grant + " was released or detached before");
     }
     Futures.getUninterruptibly(endHold(() -> driver.detach(grant)));
+    released.set(true); // Not earlier: the release of a lost lock must still be possible.
     return token();
   }
 

@@ -535,14 +535,13 @@ public final class Grant {
     release(release, now);
   }
 
-  /** Leaves the lock to another client: SPEC.md 13.22. */
+  /** Leaves the lock to another client. A lost lock stays for its release: SPEC.md 13.22. */
   void detach(CompletableFuture<@Nullable Void> result, long now) {
     if (isHeld(now)) {
       handOn(now);
       machine.completions.add(() -> result.complete(null));
     } else {
       machine.completions.add(() -> result.completeExceptionally(notHeld(false)));
-      forget(); // The caller may have passed the token on already.
     }
   }
 
