@@ -130,6 +130,7 @@ public final class LockGroup implements AutoCloseable {
         return value;
       }
       end.cancel();
+      locks.values().forEach(StileLock::blockReturnedFuture);
       return AsyncBlock.closeAfter(value, driver, this::closeAsync);
     } catch (InterruptedException e) {
       throw interrupter.explain(e, lost);

@@ -124,9 +124,8 @@ public final class LockOptions {
     return renews;
   }
 
-  Terms renewedTerms(String key) {
-    return new Terms(
-        Wire.key(key), waitMillis, leaseMillis, share, true, false, value, maxHoldMillis);
+  Terms renewedTerms(String key, boolean inBlock) {
+    return terms(key, true, inBlock);
   }
 
   LockOptions withoutWaitLimit() {
@@ -149,8 +148,25 @@ public final class LockOptions {
   }
 
   Terms terms(String key) {
+    return terms(key, renews, false);
+  }
+
+  Terms blockTerms(String key) {
+    return terms(key, renews, true);
+  }
+
+  private Terms terms(String key, boolean renewed, boolean inBlock) {
     return new Terms(
-        Wire.key(key), waitMillis, leaseMillis, share, renews, false, value, maxHoldMillis);
+        Wire.key(key),
+        waitMillis,
+        leaseMillis,
+        share,
+        renewed,
+        false,
+        value,
+        maxHoldMillis,
+        false,
+        inBlock);
   }
 
   Terms leaderTerms(String key) {

@@ -384,7 +384,7 @@ public final class Stile implements AutoCloseable {
   public <T extends @Nullable Object, E extends Exception> T callLocked(
       String key, LockOptions options, LockedCallable<T, E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
-    return acquire(key, options).callAndClose(work);
+    return acquire(key, options.blockTerms(key)).callAndClose(work);
   }
 
   /** Calls {@link #callLockedAsync(String, LockOptions, Function)} with the default options. */
@@ -419,7 +419,7 @@ public final class Stile implements AutoCloseable {
   public <E extends Exception> void runLocked(
       String key, LockOptions options, LockedRunnable<E> work) throws E, InterruptedException {
     requireNonNull(work, "work");
-    acquire(key, options).runAndClose(work);
+    acquire(key, options.blockTerms(key)).runAndClose(work);
   }
 
   /** Calls {@link #runIfFree(String, LockOptions, LockedRunnable)} with the default options. */
@@ -450,7 +450,7 @@ public final class Stile implements AutoCloseable {
 
   private Optional<StileLock> acquireIfFree(String key, LockOptions options)
       throws InterruptedException {
-    Terms terms = options.terms(key);
+    Terms terms = options.blockTerms(key);
     try {
       return Optional.of(acquire(key, terms.waitMillis() > 0 ? terms : terms.ifFree()));
     } catch (NotGrantedException e) {
@@ -495,8 +495,9 @@ public final class Stile implements AutoCloseable {
    * and joins the queue again after a pause, which grows from 0.1 to 30 seconds while terms are
    * short. A wait in the options is ignored.
    *
-   * <p>To stop leading, {@linkplain #close close} the client. An interrupt works too, unless it
-   * coincides with the interrupt for a lost lock.
+   * <p>To stop leading, interrupt the thread. The lock is renewed until the work has stopped. If
+   * that interrupt coincides with the interrupt for a lost lock, the call goes on, so limit your
+   * wait for the thread and then {@linkplain #close close} the client.
    *
    * @throws InterruptedException if someone else interrupts the thread; the lock is released
    * @throws UnsupportedException if the servers cannot grant the requested share, or a single
@@ -610,7 +611,7 @@ public final class Stile implements AutoCloseable {
     requireNonNull(work, "work");
     options.checkLimitsHolders("once");
     Once once =
-        driver.once(options.terms(key), every.period, new RealTime(closed, driver.logger()));
+        driver.once(options.blockTerms(key), every.period, new RealTime(closed, driver.logger()));
     long start = startOfWait();
     OnceResult notHere;
     try {
@@ -668,6 +669,11 @@ public final class Stile implements AutoCloseable {
    */
   public LockGroup acquireAll(Collection<String> keys, LockOptions options)
       throws InterruptedException {
+    return acquireAll(keys, options, /* inBlock= */ false);
+  }
+
+  private LockGroup acquireAll(Collection<String> keys, LockOptions options, boolean inBlock)
+      throws InterruptedException {
     var byBytes = new TreeMap<String, String>();
     keys.forEach(key -> byBytes.put(Wire.key(key), key));
     if (byBytes.isEmpty() || byBytes.size() > MAX_KEYS) {
@@ -677,7 +683,7 @@ public final class Stile implements AutoCloseable {
     long start = driver.now();
     var group = new LockGroup(driver);
     try {
-      List<Acquire> tried = ordered.size() > 1 ? tryAll(ordered, options) : List.of();
+      List<Acquire> tried = ordered.size() > 1 ? tryAll(ordered, options, inBlock) : List.of();
       for (String key : ordered) {
         int i = group.locks().size();
         Grant grant;
@@ -687,7 +693,7 @@ public final class Stile implements AutoCloseable {
           grant = awaitUnless(group.lost, tried.get(i));
         } else {
           checkInterrupt();
-          Terms terms = options.renewedTerms(key);
+          Terms terms = options.renewedTerms(key, inBlock);
           grant = awaitUnless(group.lost, driver.acquire(i == 0 ? terms : rest(terms, start)));
         }
         group.add(new StileLock(driver, grant, key, options.share(), setup.fastRelease()));
@@ -711,9 +717,11 @@ public final class Stile implements AutoCloseable {
     return group;
   }
 
-  private List<Acquire> tryAll(List<String> keys, LockOptions options) throws InterruptedException {
+  private List<Acquire> tryAll(List<String> keys, LockOptions options, boolean inBlock)
+      throws InterruptedException {
     checkInterrupt();
-    Batch batch = driver.tryAll(keys.stream().map(options::renewedTerms).toList());
+    Batch batch =
+        driver.tryAll(keys.stream().map(key -> options.renewedTerms(key, inBlock)).toList());
     try {
       return Futures.get(batch.result());
     } catch (InterruptedException e) {
@@ -753,7 +761,7 @@ public final class Stile implements AutoCloseable {
       Collection<String> keys, LockOptions options, LockGroup.Work<T, E> work)
       throws E, InterruptedException {
     requireNonNull(work, "work");
-    return acquireAll(keys, options).callAndClose(work);
+    return acquireAll(keys, options, /* inBlock= */ true).callAndClose(work);
   }
 
   private Duration since(long start) {
@@ -795,9 +803,12 @@ public final class Stile implements AutoCloseable {
   }
 
   /**
-   * Ends all calls with a {@link ClientClosedException}, and stops all renewals. Releases under way
-   * get one second, and so do {@linkplain #lead leaders} to stop and resign, and the holders of
-   * {@linkplain #asLock views} to unlock. The call does not wait for other work.
+   * Ends all calls with a {@link ClientClosedException}, and stops all renewals. <b>Stop the work
+   * first, and close the client afterwards:</b> work that goes on beyond its lease runs beside the
+   * next holder.
+   *
+   * <p>The call waits up to one second for releases under way, for the blocks that it interrupts,
+   * and for the holders of {@linkplain #asLock views} to unlock. It does not wait for other work.
    *
    * <p>Closing releases no lock, since its work may be running. Each held lock counts as lost,
    * which interrupts a block such as {@link #runLocked}. The end of the block, or {@link

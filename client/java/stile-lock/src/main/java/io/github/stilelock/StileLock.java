@@ -324,6 +324,10 @@ public final class StileLock implements AutoCloseable {
     }
   }
 
+  void blockReturnedFuture() {
+    grant.blockReturnedFuture();
+  }
+
   void ownedBy(Thread owner) {
     grant.renewWhileAlive(owner);
   }
@@ -356,6 +360,7 @@ public final class StileLock implements AutoCloseable {
         return value;
       }
       end.cancel();
+      blockReturnedFuture();
       // The server may still hold a lost lock, so its release waits for the work too: SPEC.md
       // 13.28.
       boolean lost = isLost();

@@ -10,7 +10,10 @@ import java.util.List;
 import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Semaphore;
+import java.util.concurrent.atomic.AtomicReference;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
 
 /** Locks that end after their client was closed: SPEC.md 13.31. */
 class ClosingTest extends WithServer {
@@ -145,5 +148,108 @@ class ClosingTest extends WithServer {
       assertThatThrownBy(last::release).isInstanceOf(LeaseLostException.class);
       assertThat(fake.lifelineWasReset).succeedsWithin(PATIENCE).isEqualTo(true);
     }
+  }
+
+  /** Needs a moment to stop after the interrupt, as a rollback does. */
+  private Void workUntilInterrupted() throws InterruptedException {
+    working.release();
+    try {
+      Thread.sleep(HOUR.toMillis());
+    } catch (InterruptedException e) {
+      Thread.sleep(50);
+      workEnds.complete(null);
+    }
+    return null;
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"call", "run", "free", "group", "once"})
+  void closingWaitsForABlockThatItInterrupts(String form) throws Exception {
+    LockedRunnable<RuntimeException> work = lock -> workUntilInterrupted();
+    var block =
+        Threads.start(
+            () ->
+                switch (form) {
+                  case "call" -> locks.callLocked("door", LONG, lock -> workUntilInterrupted());
+                  case "free" -> locks.runIfFree("door", LONG, work);
+                  case "group" ->
+                      locks.callAllLocked(
+                          List.of("a", "door"), LONG, all -> workUntilInterrupted());
+                  case "once" -> locks.runOnce("door", Every.of(HOUR), LONG, work);
+                  default -> {
+                    locks.runLocked("door", LONG, work);
+                    yield null;
+                  }
+                });
+    working.acquire();
+    long start = System.nanoTime();
+    locks.close();
+    // A busy machine can use up the second.
+    boolean gaveUp = System.nanoTime() - start >= Duration.ofSeconds(1).toNanos();
+    assertThat(gaveUp || (workEnds.isDone() && !node.isHeld("door"))).isTrue();
+    assertThat(block.failure()).isInstanceOf(LeaseLostException.class);
+    awaitFree("door");
+  }
+
+  @Test
+  void lockWhoseDetachHasFailedIsStillReleased() throws Exception {
+    StileLock lock = locks.acquire("door", LONG);
+    locks.close();
+    assertThatThrownBy(lock::detach).isInstanceOf(LeaseLostException.class);
+    assertThat(node.isHeld("door")).isTrue();
+    assertThatThrownBy(lock::close).isInstanceOf(LeaseLostException.class);
+    awaitFree("door");
+  }
+
+  /** Holds a key with a client of its own. The key says from where the client is closed. */
+  private Void closeFrom(String key) throws InterruptedException {
+    var client = new AtomicReference<Stile>();
+    var closed = new CompletableFuture<Void>();
+    Runnable close =
+        () -> {
+          client.get().close();
+          closed.complete(null);
+        };
+    StileBuilder builder = Stile.builder(node.addresses()).retryFor(HOUR);
+    builder.onEvent(
+        event -> {
+          if (event.kind().name().equals(key)) {
+            close.run();
+          }
+        });
+    client.set(builder.connect());
+    boolean lostFirst = key.equals("onLost") || key.equals("LOSS");
+    LockOptions options = lostFirst ? LONG.withMaxHold(Duration.ofMillis(50)) : LONG;
+    StileLock lock = client.get().acquire(key, options);
+    switch (key) {
+      case "onLost" -> lock.onLost(close);
+      case "stage" -> lock.keepAsync(HOUR).thenRun(close);
+      case "interrupted" -> {
+        Thread.currentThread().interrupt();
+        close.run();
+        assertThat(Thread.interrupted()).isTrue();
+      }
+      case "block" ->
+          assertThatThrownBy(() -> client.get().runLocked("inner", LONG, inner -> close.run()))
+              .isInstanceOf(LeaseLostException.class);
+      default -> {}
+    }
+    assertThat(closed).succeedsWithin(PATIENCE);
+    assertThatThrownBy(lock::close).isInstanceOf(LeaseLostException.class);
+    client.get().close();
+    return null;
+  }
+
+  @Test
+  void clientMayBeClosedFromItsOwnCallbacksAndBlocks() throws Exception {
+    var calls = new LinkedHashMap<String, Threads.Task<?>>();
+    for (String key : List.of("WAIT", "LOSS", "onLost", "stage", "interrupted", "block")) {
+      calls.put(key, Threads.start(() -> closeFrom(key)));
+    }
+    for (var call : calls.entrySet()) {
+      assertThat(call.getValue().failure()).as(call.getKey()).isNull();
+      awaitFree(call.getKey());
+    }
+    awaitFree("inner");
   }
 }

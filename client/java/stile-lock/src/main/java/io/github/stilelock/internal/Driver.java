@@ -240,8 +240,8 @@ public final class Driver {
   }
 
   /**
-   * Ends all calls, and gives releases and leaders a second. The I/O thread and the connections
-   * stay until no lock is outstanding: SPEC.md 13.31.
+   * Ends all calls, and gives releases and blocks a second. The I/O thread and the connections stay
+   * until no lock is outstanding: SPEC.md 13.31.
    */
   public void close() {
     execute(

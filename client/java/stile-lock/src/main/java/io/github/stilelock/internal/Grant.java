@@ -51,6 +51,7 @@ public final class Grant {
   private volatile @Nullable String endReason;
 
   private volatile boolean lossAnnounced;
+  private volatile boolean blockReturnedFuture;
 
   /** Null unless the lock was resumed. */
   private volatile @Nullable Claim claim;
@@ -286,8 +287,13 @@ public final class Grant {
   }
 
   /** Whether closing waits for the release. Leader elections such as Spring's hold a view. */
-  boolean mayLead() {
-    return terms.leads() || owner != null;
+  boolean delaysClosing() {
+    return (terms.inBlock() && !blockReturnedFuture) || owner != null;
+  }
+
+  /** Nothing interrupts the work behind a future, so closing does not wait for that work. */
+  public void blockReturnedFuture() {
+    blockReturnedFuture = true;
   }
 
   /** Asks the work to stop, and leaves the release to the holder: SPEC.md 13.31. */

@@ -181,7 +181,7 @@ final class Machine {
     return closed
         && calls.isEmpty()
         && !exitListener.awaitsUntie()
-        && unreleased.stream().noneMatch(Grant::mayLead);
+        && unreleased.stream().noneMatch(Grant::delaysClosing);
   }
 
   /** Whether a closed client has nothing left to release. */

@@ -14,6 +14,8 @@ package io.github.stilelock.internal;
  * @param maxHoldMillis the longest hold, {@link Wire#NO_LIMIT} or {@link #CLIENTS_MAX_HOLD}
  * @param awaitsNode whether a call that does not queue looks for a node as long as any other call
  *     does: SPEC.md 13.7
+ * @param inBlock whether a loss interrupts the holder's work, so that closing waits for its
+ *     release: SPEC.md 13.31
  */
 public record Terms(
     String key,
@@ -24,7 +26,8 @@ public record Terms(
     boolean leads,
     String value,
     long maxHoldMillis,
-    boolean awaitsNode) {
+    boolean awaitsNode,
+    boolean inBlock) {
   public static final long CLIENTS_MAX_HOLD = -1;
 
   public Terms(
@@ -36,7 +39,7 @@ public record Terms(
       boolean leads,
       String value,
       long maxHoldMillis) {
-    this(key, waitMillis, leaseMillis, share, renews, leads, value, maxHoldMillis, false);
+    this(key, waitMillis, leaseMillis, share, renews, leads, value, maxHoldMillis, false, leads);
   }
 
   Terms(
@@ -56,12 +59,12 @@ public record Terms(
 
   public Terms withWait(long millis) {
     return new Terms(
-        key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis, awaitsNode);
+        key, millis, leaseMillis, share, renews, leads, value, maxHoldMillis, awaitsNode, inBlock);
   }
 
   /** Returns the terms of a block that is skipped if its key is busy. */
   public Terms ifFree() {
     return new Terms(
-        key, Wire.NO_QUEUE, leaseMillis, share, renews, leads, value, maxHoldMillis, true);
+        key, Wire.NO_QUEUE, leaseMillis, share, renews, leads, value, maxHoldMillis, true, inBlock);
   }
 }

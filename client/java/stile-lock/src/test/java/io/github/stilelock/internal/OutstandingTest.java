@@ -36,6 +36,17 @@ class OutstandingTest {
   }
 
   @Test
+  void closingWaitsForABlockButNotForTheFutureThatItReturns() {
+    var inBlock = new Terms("door", 0, 30_000, 1, true, false, "", Wire.NO_LIMIT, false, true);
+    Acquire acquire = world.start(inBlock);
+    world.run(10);
+    machine.close(world.now);
+    assertThat(machine.mayEndClosing()).isFalse();
+    acquire.result.join().blockReturnedFuture();
+    assertThat(machine.mayEndClosing()).isTrue();
+  }
+
+  @Test
   void lockThatWasLostBeforeTheCloseIsStillReleased() {
     Grant grant = hold();
     world.run(MAX_HOLD + 10);
@@ -105,5 +116,20 @@ class OutstandingTest {
     world.run(10);
     assertThat(failure(record.result)).isInstanceOf(LeaseLostException.class);
     assertThat(server.received("FR")).containsExactly("R door 101");
+  }
+
+  @Test
+  void releaseThatBeganBeforeTheCloseOutlastsAnOutage() {
+    Grant grant = hold();
+    server.crash();
+    CompletableFuture<Void> release = world.release(grant);
+    world.run(100);
+    machine.close(world.now);
+    world.run(3000);
+    server.recover();
+    world.run(1000);
+    assertThat(server.received("R")).containsExactly("R door 101");
+    assertThat(release).isCompleted();
+    assertThat(machine.isDrained()).isTrue();
   }
 }
