@@ -36,6 +36,10 @@ final class LockedMethod {
       ClassUtils.isPresent(
           "org.springframework.transaction.support.TransactionSynchronizationManager",
           LockedMethod.class.getClassLoader());
+  private static final String STALE_ENTITIES =
+      "was called with an open JPA persistence context, which returns entities as they were before"
+          + " the lock, so updates can be lost: set spring.jpa.open-in-view=false, or call"
+          + " EntityManager.refresh in the method";
 
   private final String name;
   private final KeyExpression key;
@@ -113,6 +117,8 @@ final class LockedMethod {
       warnOnce(
           "was called in an open transaction, which will end after the lock is released: put the"
               + " annotation on the method that begins the transaction");
+    } else if (!warnings.contains(STALE_ENTITIES) && PersistenceContexts.isAnyBound()) {
+      warnOnce(STALE_ENTITIES);
     }
     try {
       return skipIfBusy

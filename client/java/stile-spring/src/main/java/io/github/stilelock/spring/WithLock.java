@@ -24,6 +24,10 @@ import java.lang.annotation.Target;
  * rollback. A transaction that the <em>caller</em> has open ends after the release, so the first
  * such call of a method logs a warning: move the annotation to where the transaction begins.
  *
+ * <p>A JPA persistence context that is open before the call, as with {@code
+ * spring.jpa.open-in-view}, returns entities as they were before the lock. The first such call of a
+ * method logs a warning too.
+ *
  * <p>If the lock is lost, the thread is interrupted and the call throws {@link LeaseLostException}.
  * Every transaction that the thread tries to commit within the method is then rolled back, if its
  * manager is a bean. The client may learn of a loss only after the commit, so only the token keeps

@@ -10,6 +10,7 @@ import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
 import io.github.stilelock.testing.StileTest;
 import io.github.stilelock.testing.TestServer;
+import jakarta.persistence.EntityManager;
 import java.io.IOException;
 import java.time.Duration;
 import java.util.ArrayList;
@@ -27,10 +28,12 @@ import java.util.function.Supplier;
 import java.util.stream.IntStream;
 import java.util.stream.Stream;
 import javax.sql.DataSource;
+import org.aopalliance.intercept.MethodInterceptor;
 import org.assertj.core.api.ThrowableAssert.ThrowingCallable;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.BeforeEach;
 import org.junit.jupiter.api.Test;
+import org.springframework.aop.framework.ProxyFactory;
 import org.springframework.beans.factory.annotation.Autowired;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.SpringBootTest;
@@ -42,6 +45,7 @@ import org.springframework.http.ResponseEntity;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.datasource.DataSourceTransactionManager;
 import org.springframework.jdbc.datasource.DriverManagerDataSource;
+import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.scheduling.annotation.Async;
 import org.springframework.scheduling.annotation.EnableAsync;
 import org.springframework.transaction.PlatformTransactionManager;
@@ -88,6 +92,10 @@ class WithLockTest {
 
     @WithLock(key = "'door'", waitFor = "50ms")
     public void impatient() {}
+
+    @WithLock(key = "'account'")
+    @Transactional
+    public void deposit() {}
 
     @WithLock(key = "'hang'")
     @MaxHold("20ms")
@@ -434,5 +442,26 @@ class WithLockTest {
         .singleElement()
         .asString()
         .contains("Shop.withKey", "open transaction");
+  }
+
+  @Test
+  void persistenceContextOfARequestIsReportedOnce() {
+    shop.deposit();
+    assertThat(warnings.lines).isEmpty();
+
+    // As OpenEntityManagerInViewInterceptor does, which would need a servlet container.
+    MethodInterceptor unused = call -> null;
+    var holder = new EntityManagerHolder(ProxyFactory.getProxy(EntityManager.class, unused));
+    TransactionSynchronizationManager.bindResource("factory", holder);
+    try {
+      shop.deposit();
+      shop.deposit();
+    } finally {
+      TransactionSynchronizationManager.unbindResource("factory");
+    }
+    assertThat(warnings.lines)
+        .singleElement()
+        .asString()
+        .contains("Shop.deposit", "spring.jpa.open-in-view=false");
   }
 }
