@@ -6,7 +6,10 @@ import io.github.stilelock.Stile;
 import java.lang.reflect.Method;
 import java.lang.reflect.Modifier;
 import java.lang.reflect.Proxy;
+import java.util.ArrayList;
+import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.ConcurrentHashMap;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.aopalliance.intercept.MethodInvocation;
@@ -20,6 +23,7 @@ import org.springframework.beans.factory.BeanFactory;
 import org.springframework.beans.factory.BeanFactoryUtils;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.beans.factory.support.AbstractBeanDefinition;
 import org.springframework.core.annotation.AnnotationUtils;
 import org.springframework.util.Assert;
 import org.springframework.util.ClassUtils;
@@ -34,7 +38,8 @@ import org.springframework.util.function.SingletonSupplier;
 public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisingPostProcessor
     implements SmartInitializingSingleton {
   private final Map<Method, LockedMethod> methods = new ConcurrentHashMap<>();
-  private final Map<Class<?>, Boolean> checked = new ConcurrentHashMap<>();
+  private final Map<Class<?>, List<Method>> checked = new ConcurrentHashMap<>();
+  private final Set<String> lockingBeans = ConcurrentHashMap.newKeySet();
   private ConfigurableListableBeanFactory beans;
   private SingletonSupplier<Stile> client;
 
@@ -66,41 +71,85 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     }
   }
 
+  /** Refuses a locked init method before Spring has run it. */
+  @Override
+  public Object postProcessBeforeInitialization(Object bean, String beanName) {
+    for (Method method : lockedMethodsOf(targetClassOf(bean))) {
+      if (LifecycleMethods.includes(method, bean, definitionOf(beanName))) {
+        throw new IllegalStateException(
+            LockedMethod.describe(method, findMergedAnnotation(method, WithLock.class))
+                + ": Spring calls an init or destroy method without the proxy, and so without the"
+                + " lock: use Stile.runLocked in the method, or move the work to another bean");
+      }
+    }
+    return bean;
+  }
+
+  private static Class<?> targetClassOf(Object bean) {
+    return ClassUtils.getUserClass(AopProxyUtils.ultimateTargetClass(bean));
+  }
+
+  private @Nullable AbstractBeanDefinition definitionOf(String beanName) {
+    return beans.containsBeanDefinition(beanName)
+            && beans.getMergedBeanDefinition(beanName) instanceof AbstractBeanDefinition definition
+        ? definition
+        : null;
+  }
+
   @Override
   public Object postProcessAfterInitialization(Object bean, String beanName) {
     if (LockedMethod.HAS_TRANSACTIONS) {
       CommitCheck.addTo(bean);
     }
-    check(ClassUtils.getUserClass(AopProxyUtils.ultimateTargetClass(bean)));
+    check(targetClassOf(bean), beanName);
     if (Proxy.isProxyClass(bean.getClass())) {
       for (Class<?> type : bean.getClass().getInterfaces()) {
-        check(type);
+        check(type, beanName);
       }
     }
     return super.postProcessAfterInitialization(bean, beanName);
   }
 
-  private void check(Class<?> type) {
-    if (!checked.containsKey(type)
-        && !Proxy.isProxyClass(type)
-        && AnnotationUtils.isCandidateClass(type, WithLock.class)) {
-      for (Method method :
-          ReflectionUtils.getUniqueDeclaredMethods(type, ReflectionUtils.USER_DECLARED_METHODS)) {
-        WithLock settings = findMergedAnnotation(method, WithLock.class);
-        if (settings != null) {
-          check(type, method, LockedMethod.describe(method, settings));
-        } else if (findMergedAnnotation(method, MaxHold.class) != null) {
-          throw new IllegalStateException(
-              "@MaxHold on %s has no lock to limit: add @WithLock"
-                  .formatted(ClassUtils.getQualifiedMethodName(method)));
-        } else if (findMergedAnnotation(method, SkipIfBusy.class) != null) {
-          throw new IllegalStateException(
-              "@SkipIfBusy on %s has no lock to try: add @WithLock"
-                  .formatted(ClassUtils.getQualifiedMethodName(method)));
-        }
+  /**
+   * Checks a type of a bean. If it has locked methods, Spring must destroy the bean, and so the
+   * beans that depend on it, before the client.
+   */
+  private void check(Class<?> type, String beanName) {
+    if (!lockedMethodsOf(type).isEmpty() && lockingBeans.add(beanName)) {
+      for (String clientName : beans.getBeanNamesForType(Stile.class, true, false)) {
+        beans.registerDependentBean(clientName, beanName);
       }
-      checked.put(type, true);
     }
+  }
+
+  /** Checks the methods of a type, once, and returns those that have the annotation. */
+  private List<Method> lockedMethodsOf(Class<?> type) {
+    if (Proxy.isProxyClass(type) || !AnnotationUtils.isCandidateClass(type, WithLock.class)) {
+      return List.of();
+    }
+    List<Method> known = checked.get(type);
+    if (known != null) {
+      return known;
+    }
+    var found = new ArrayList<Method>();
+    for (Method method :
+        ReflectionUtils.getUniqueDeclaredMethods(type, ReflectionUtils.USER_DECLARED_METHODS)) {
+      WithLock settings = findMergedAnnotation(method, WithLock.class);
+      if (settings != null) {
+        check(type, method, LockedMethod.describe(method, settings));
+        found.add(method);
+      } else if (findMergedAnnotation(method, MaxHold.class) != null) {
+        throw new IllegalStateException(
+            "@MaxHold on %s has no lock to limit: add @WithLock"
+                .formatted(ClassUtils.getQualifiedMethodName(method)));
+      } else if (findMergedAnnotation(method, SkipIfBusy.class) != null) {
+        throw new IllegalStateException(
+            "@SkipIfBusy on %s has no lock to try: add @WithLock"
+                .formatted(ClassUtils.getQualifiedMethodName(method)));
+      }
+    }
+    checked.put(type, found);
+    return found;
   }
 
   private void check(Class<?> type, Method method, String name) {

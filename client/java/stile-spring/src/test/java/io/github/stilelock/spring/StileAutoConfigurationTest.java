@@ -9,6 +9,7 @@ import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
 import io.github.stilelock.testing.TestCertificate;
 import io.github.stilelock.testing.TestServer;
+import jakarta.annotation.PreDestroy;
 import java.nio.file.Files;
 import java.nio.file.Path;
 import java.time.Duration;
@@ -246,5 +247,33 @@ class StileAutoConfigurationTest {
         .run(context -> client.set(context.getBean(Stile.class)));
     assertThat(closedFirst).isCompletedWithValue(false);
     assertThat(client.get().isClosed()).isTrue();
+  }
+
+  static class Store {
+    @WithLock(key = "'flush'")
+    public String flush() {
+      return CurrentLock.get().key();
+    }
+  }
+
+  record Buffer(Store store, CompletableFuture<String> flushed) {
+    @PreDestroy
+    void flushTheRest() {
+      flushed.complete(store.flush());
+    }
+  }
+
+  @Test
+  void clientOutlivesTheCallersOfLockedMethods() {
+    var flushed = new CompletableFuture<String>();
+    try (var node = new TestServer()) {
+      unconfigured
+          .withPropertyValues("stile.addresses=" + node.addresses(), "stile.retry-for=60s")
+          .withUserConfiguration(WithLockPostProcessor.class, Store.class, Buffer.class)
+          .withInitializer(
+              context -> context.getBeanFactory().registerSingleton("flushed", flushed))
+          .run(context -> assertThat(context).hasNotFailed());
+    }
+    assertThat(flushed).isCompletedWithValue("flush");
   }
 }

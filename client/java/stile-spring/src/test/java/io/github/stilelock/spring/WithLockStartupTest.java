@@ -6,10 +6,13 @@ import static org.assertj.core.api.Assertions.assertThatThrownBy;
 import io.github.stilelock.Stile;
 import io.github.stilelock.testing.StileTest;
 import io.github.stilelock.testing.TestServer;
+import jakarta.annotation.PostConstruct;
+import jakarta.annotation.PreDestroy;
 import java.lang.reflect.Method;
 import java.time.LocalDate;
 import java.util.List;
 import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.atomic.AtomicBoolean;
 import java.util.function.Function;
 import org.aopalliance.intercept.MethodInterceptor;
 import org.junit.jupiter.api.AutoClose;
@@ -19,9 +22,12 @@ import org.junit.jupiter.params.ParameterizedTest;
 import org.junit.jupiter.params.provider.CsvSource;
 import org.junit.jupiter.params.provider.ValueSource;
 import org.springframework.aop.framework.ProxyFactory;
+import org.springframework.beans.factory.DisposableBean;
+import org.springframework.beans.factory.InitializingBean;
 import org.springframework.beans.factory.support.DefaultListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.annotation.Bean;
 import org.springframework.http.ResponseEntity;
 import org.springframework.web.context.request.async.DeferredResult;
 import reactor.core.publisher.Mono;
@@ -136,6 +142,88 @@ class WithLockStartupTest {
     runner
         .withBean(type)
         .run(context -> assertThat(context).getFailure().hasMessageContaining("cannot override"));
+  }
+
+  private static final AtomicBoolean RAN_UNLOCKED = new AtomicBoolean();
+
+  static class Constructs {
+    @PostConstruct
+    @WithLock(key = "'k'")
+    public void migrate() {
+      RAN_UNLOCKED.set(true);
+    }
+  }
+
+  static class Destroys {
+    @PreDestroy
+    @WithLock(key = "'k'")
+    public void flush() {}
+  }
+
+  static class Initializing implements InitializingBean {
+    @Override
+    @WithLock(key = "'k'")
+    public void afterPropertiesSet() {
+      RAN_UNLOCKED.set(true);
+    }
+  }
+
+  static class Disposable implements DisposableBean {
+    @Override
+    @WithLock(key = "'k'")
+    public void destroy() {}
+  }
+
+  static class Ledger {
+    @WithLock(key = "'k'")
+    public void close() {}
+  }
+
+  static class CloseableLedger extends Ledger implements AutoCloseable {}
+
+  static class NamesInitMethod {
+    @Bean(initMethod = "close", destroyMethod = "")
+    Ledger ledger() {
+      return new Ledger();
+    }
+  }
+
+  static class InfersDestroyMethod {
+    @Bean
+    Ledger ledger() {
+      return new Ledger();
+    }
+  }
+
+  static class HasNoDestroyMethod {
+    @Bean(destroyMethod = "")
+    Ledger ledger() {
+      return new CloseableLedger();
+    }
+  }
+
+  @ParameterizedTest
+  @ValueSource(
+      classes = {
+        Constructs.class,
+        Destroys.class,
+        Initializing.class,
+        Disposable.class,
+        CloseableLedger.class,
+        NamesInitMethod.class,
+        InfersDestroyMethod.class
+      })
+  void initOrDestroyMethodStopsTheStartBeforeItRuns(Class<?> type) {
+    runner
+        .withUserConfiguration(type)
+        .run(context -> assertThat(context).getFailure().hasMessageContaining("init or destroy"));
+    assertThat(RAN_UNLOCKED).isFalse();
+  }
+
+  @ParameterizedTest
+  @ValueSource(classes = {Ledger.class, HasNoDestroyMethod.class})
+  void closeMethodThatSpringDoesNotCallMayBeLocked(Class<?> type) {
+    runner.withUserConfiguration(type).run(context -> assertThat(context).hasNotFailed());
   }
 
   static class ReturnsFuture {
