@@ -1,5 +1,7 @@
 import io.github.stilelock.Stile;
 import io.github.stilelock.StileLock;
+import java.util.concurrent.CompletableFuture;
+import java.util.concurrent.TimeUnit;
 
 /**
  * Elects one leader among all processes that run this program. Start several, and stop the one that
@@ -8,11 +10,22 @@ import io.github.stilelock.StileLock;
  * <pre>java -cp stile-lock-VERSION.jar Leader.java 127.0.0.1:5625</pre>
  */
 public class Leader {
-  public static void main(String[] args) throws InterruptedException {
-    var locks = Stile.connect(args[0]);
-    // Closing lets the next process lead at once. After a crash it waits for the end of the lease.
-    Runtime.getRuntime().addShutdownHook(new Thread(locks::close));
-    locks.lead("scheduler", Leader::schedule);
+  public static void main(String[] args) {
+    var candidate = Thread.currentThread();
+    var closed = new CompletableFuture<Void>();
+    Runnable stop =
+        () -> {
+          candidate.interrupt(); // The lock is renewed until the work has stopped.
+          closed.completeOnTimeout(null, 20, TimeUnit.SECONDS).join();
+        };
+    Runtime.getRuntime().addShutdownHook(new Thread(stop));
+    try (var locks = Stile.connect(args[0])) {
+      locks.lead("scheduler", Leader::schedule);
+    } catch (InterruptedException stopped) {
+      // The next process leads at once. After a crash it waits for the end of the lease.
+    } finally {
+      closed.complete(null);
+    }
   }
 
   private static void schedule(StileLock term) throws InterruptedException {

@@ -12,6 +12,9 @@ import java.lang.annotation.Target;
  * active server as long as other calls do, which {@code stile.retry-for} sets. If no active server
  * answers in time, the call throws (SPEC.md 13.25).
  *
+ * <p>This prevents overlapping runs, not repeated ones. With a cron schedule, use {@link
+ * io.github.stilelock.Stile#runOnce}.
+ *
  * <p>A skipped call returns null, or an empty {@code Optional} if that is its return type. The bean
  * fails to start if the method has a primitive result, or lacks {@code @WithLock}.
  */

@@ -3,13 +3,16 @@ package io.github.stilelock.tools;
 import static java.nio.charset.StandardCharsets.UTF_8;
 import static org.assertj.core.api.Assertions.assertThat;
 
+import io.github.stilelock.Stile;
 import io.github.stilelock.testing.TestServer;
 import java.io.File;
 import java.io.IOException;
 import java.nio.file.Files;
 import java.nio.file.Path;
+import java.time.Duration;
 import java.util.List;
 import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.stream.Stream;
 import org.junit.jupiter.api.AfterEach;
 import org.junit.jupiter.api.AutoClose;
 import org.junit.jupiter.api.Test;
@@ -24,9 +27,10 @@ class InstallIT {
   private static final Path JAR = ROOT.resolve("stile-lock/target/stile-lock-" + VERSION + ".jar");
   private static final String JAVA = System.getProperty("java.home") + "/bin/java";
   private static final String QUICK_START = "-XX:TieredStopAtLevel=1";
+  private static final Duration LEASE = Duration.ofSeconds(2);
 
   @TempDir Path project;
-  @AutoClose private final TestServer node = new TestServer();
+  @AutoClose private TestServer node = new TestServer();
   private final List<Process> processes = new CopyOnWriteArrayList<>();
 
   @AfterEach
@@ -73,6 +77,43 @@ class InstallIT {
     first.destroy();
     first.waitFor();
     assertThat(awaitTerm(second)).isGreaterThan(term);
+  }
+
+  @Test
+  void readmeShutdownKeepsTheLockUntilTheWorkHasStopped() throws Exception {
+    node.close();
+    node = new TestServer("--default-lease=" + LEASE.toSeconds() + "s");
+    String worker =
+        Stream.of(Files.readString(ROOT.resolve("README.md")).split("```(java)?"))
+            .filter(block -> block.contains("class Worker"))
+            .findFirst()
+            .orElseThrow();
+    write("Worker.java", worker + resource("Reports.java"));
+    Process process = start(JAVA, QUICK_START, "-cp", JAR.toString(), "Worker.java");
+    assertThat(process.inputReader().readLine()).isEqualTo("working");
+    process.toHandle().destroy(); // Process.destroy would also close the input.
+    assertThat(process.inputReader().readLine()).isEqualTo("stopping");
+
+    try (Stile rival = Stile.builder(node.addresses()).retryFor(Duration.ofMinutes(1)).connect()) {
+      assertThat(rival.tryAcquire("reports", LEASE.plusMillis(500))).isEmpty();
+    }
+    process.getOutputStream().close();
+    assertThat(process.inputReader().lines()).containsExactly("stopped");
+    process.waitFor();
+    assertThat(node.isHeld("reports")).isFalse();
+  }
+
+  @Test
+  void programEndsWithoutClosingItsClient() throws Exception {
+    write("Forgetful.java", resource("Forgetful.java"));
+    // Nothing listens at the address of a node that has ended.
+    String down;
+    try (var ended = new TestServer()) {
+      down = ended.addresses();
+    }
+    String addresses = down + "," + node.addresses();
+    assertThat(run(JAVA, QUICK_START, "-cp", JAR.toString(), "Forgetful.java", addresses))
+        .contains("finished");
   }
 
   private static long awaitTerm(Process leader) {
