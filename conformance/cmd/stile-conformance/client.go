@@ -28,8 +28,11 @@ func (*clientCommand) Help() string {
 }
 
 func (c *clientCommand) Run(ctx context.Context) error {
-	if !slices.Equal(c.Profile, []string{"basic"}) {
+	if !slices.Contains(c.Profile, "basic") {
 		return c.run(ctx, clientsteps.Half(testee.Command(c.Testee)))
+	}
+	if len(c.Profile) > 1 {
+		return errors.New("the profile basic has real servers, and so a run of its own: run once with --profile basic, and once with the other profiles")
 	}
 	stiled, err := c.stiled()
 	if err != nil {

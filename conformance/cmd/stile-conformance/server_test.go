@@ -306,6 +306,7 @@ func TestExitCodes(t *testing.T) {
 		{"server --launch {listen}{peers}{port}", 2, "{port}, which is not a placeholder"},
 		{"server --launch /nowhere/stiled{listen}{peers}", 2, "can't be started"},
 		{"server --launch {listen}{peers} --limits connections=5", 2, "use them with --addr"},
+		{"client --testee true --profile safe,basic", 2, "a run of its own"},
 		{"server --launch " + stiled + "_--no-such={listen}{peers}", 2, "no-such"},
 		{"server --addr " + addr + " --tags @S-4.1-free", 0, "conformant"},
 		{"server --addr " + addr + " --tags @S-10.4-accepted --profile secret", 2, "no --secret-file"},
