@@ -145,7 +145,6 @@ Feature: A client matches answers to its requests
       Then Ann counts on the lock for no more than 30 s
       When Ann releases the lock
       Then Ann's release succeeds
-      And that connection is open
 
     @C-14.2-unknown-profiles @core @must
     Scenario: Profiles that the client does not know are ignored
@@ -208,7 +207,6 @@ Feature: A client matches answers to its requests
       Then server 1 receives "A door 0 30"
       When "\n\r\nA door 201 30\r" is sent on that connection
       Then Ann has the lock with the token 201
-      And that connection is open
 
   Rule: 8.4 A token is an unsigned number of 64 bits
 

@@ -11,7 +11,7 @@ Feature: A client follows redirects
       Then server 2 has granted them all
       And that was not without a redirect
 
-    @C-13.8-unlisted @core @must
+    @C-13.8-unlisted @core @must @timed
     Scenario: An address that was not listed gets one connection, and serves
       Given 2 servers
       And server 1 answers each A with "M A KEY ADDR2"

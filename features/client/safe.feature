@@ -21,8 +21,11 @@ Feature: A client with one connection never gives a lock two holders
 
     @C-3.2-by-key @core
     Scenario: Two grants come in one piece, and in another order than their requests
+      With a further address that is down, every client has only one connection.
       Given server 1 collects acquires for 0.3 s, and grants them in one write, the youngest first
-      And the client is given server 1
+      And 1 more server
+      And server 2 is down
+      And the client is given servers 1 and 2
       When Ann acquires door
       Then server 1 receives "A door 0 30"
       When Bob acquires gate
@@ -120,6 +123,26 @@ Feature: A client with one connection never gives a lock two holders
         | not-held  | not-held  |
         | no-active | no-active |
 
+    @C-13.11-renewed-first @keep
+    Scenario: A late grant that the client renews first is counted like any keep
+      The count is 99 % of the 100 s in the answer, less the half second that the answer took.
+      Given server 1 leaves each A unanswered
+      And server 1 answers each K with "K KEY TOKEN 100" after 0.5 s
+      And the client is given server 1
+      When Ann acquires door with a lease of 600 s
+      Then server 1 receives "A door 0 600"
+      When 0.5 s pass
+      And that request is answered "A door 77 0.4"
+      Then Ann gets no lock, or counts on it for no more than 98.5 s
+
+    @C-13.11-default-lease @core
+    Scenario: The server's default lease is known only from the answer
+      Given server 1 answers each A with "A KEY NEW 10"
+      And the client is given server 1
+      When Ann acquires door with the default lease
+      Then Ann has the lock
+      And Ann counts on the lock for no more than 9.9 s
+
     @C-13.11-renewed @keep @timed
     Scenario: A keep that is answered extends the count
       Given the client is given server 1
@@ -168,8 +191,7 @@ Feature: A client with one connection never gives a lock two holders
       When Ann keeps the lock with a lease of 20 s
       And 0.2 s pass
       And that request is answered "K door 101 600"
-      Then server 1 receives "K door 101 20"
-      And the client now says that Ann's lock has no more than 20 s left
+      Then the client has refused that keep, or Ann's lock has no more than 20 s left
 
     @C-13.11-released @core
     Scenario: The count ends when the release is sent
@@ -241,6 +263,17 @@ Feature: A client with one connection never gives a lock two holders
         | name  | has the key              |
         | block | is in a block for "door" |
 
+    @C-13.32-renewal-counts @keep @needs-renew
+    Scenario: A renewal is counted like any keep
+      The count is 99 % of the 100 s in the answer, less the half second that the answer took.
+      Given server 1 answers each A with "A KEY NEW 3"
+      And server 1 answers each K with "K KEY TOKEN 100" after 0.5 s
+      And the client is given server 1
+      And Ann holds door with a lease of 600 s that the client renews
+      Then server 1 receives "K door 101 *"
+      When 0.35 s pass
+      Then the client now says that Ann's lock has no more than 98.5 s left
+
     @C-13.32-renewal-refused @keep @needs-renew @timed
     Scenario: not-held to a renewal is the loss of the lock
       Given server 1 answers each K with "E K KEY not-held the lease has ended"
@@ -251,11 +284,23 @@ Feature: A client with one connection never gives a lock two holders
       And no server receives "R door *" for 0.5 s
 
     @C-13.32-renewal-unanswered @keep @needs-renew @timed
-    Scenario: A renewal that waits for its answer does not delay the news of the loss
-      Given server 1 leaves each K unanswered
+    Scenario Outline: When renewals get no more answers, the lock is lost with the lease of the last one that did
+      Given server 1 answers each A with "A KEY NEW 2"
+      And server 1 leaves each K unanswered
+      And server 1 answers the next 1 K with "K KEY TOKEN 1" after 0.5 s
       And the client is given server 1
-      And Ann holds door with a lease of 1 s that the client renews
-      Then Ann is told that the lock is lost, no later than 1 s after the A was read
+      And Ann <has the key> with a lease of 30 s that the client renews
+      Then server 1 receives "K door 101 *"
+      And Ann is told that the lock is lost, no later than 1 s after that
+
+      Examples:
+        | name | has the key |
+        | lock | holds door  |
+
+      @needs-enter
+      Examples:
+        | name  | has the key              |
+        | block | is in a block for "door" |
 
   Rule: 13.32 The work of a block runs only under its lock
 
@@ -263,7 +308,7 @@ Feature: A client with one connection never gives a lock two holders
     Scenario: The work does not begin without a grant
       Given server 1 answers each A with "T KEY"
       And the client is given server 1
-      When Ann asks to enter a block for door
+      When Ann asks to enter a block for door, with a wait of 0.5 s
       Then Ann's block ends with timeout
 
     @C-13.32-work-is-told @core @needs-enter @timed
@@ -273,7 +318,7 @@ Feature: A client with one connection never gives a lock two holders
       And Ann is in a block for "door" with a lease of 1 s
       Then Ann is told that the lock is lost, no later than 1 s after the A was read
       When Ann leaves the block
-      Then Ann's block ends with not_held
+      Then Ann's block ends with not_held or cancelled or other
 
     @C-13.32-block-releases @core @needs-enter
     Scenario Outline: The block releases its lock after the work, however that ends

@@ -24,7 +24,7 @@ var digests = map[string]string{
 	"1.6.0": "93e4c479bc3f7212de883a3e1a1e48ce3b6be982213617d93a1b1c9ee48ea2e5",
 	"1.7.0": "ac9bcad3086072290b46e93eb50b2b071d74bc0509cbcef5f078773293298fc9",
 	"1.8.0": "86fd4ba1b02f446a3c5f7fb6cccae890e14c034e060d3811e0653ae288cef0a9",
-	"1.9.0": "f0ee7c6eaa9b606cac47c11bc8a62b08543202b7c05bec9bd03cb8f65ef377d5",
+	"1.9.0": "fd70e8bde3c5f77754b528783d60d92cea4ef637bebe2a91b74754517ed81a63",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {

@@ -618,6 +618,9 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 	if c.f.CountsAsAsked && a.lease > 0 {
 		lease = a.lease
 	}
+	if c.f.AssumesTheDefault && a.lease == 0 {
+		lease = 30 * time.Second
+	}
 	if c.f.RoundsLeaseUp {
 		lease = (lease + time.Second - 1).Truncate(time.Second)
 	}
@@ -669,6 +672,9 @@ func (a *acquire) granted(ctx context.Context, r *request, x answer) (*lock, *fa
 			return back()
 		}
 		l.lease = duration(y.field(3))
+		if c.f.FirstKeepAsAsked {
+			l.lease = a.lease
+		}
 		l.expires = y.from.sent.Add(counted(l.capped(l.lease), c.f.NoMargin))
 		left = time.Until(l.expires)
 	}

@@ -153,7 +153,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 		}
 		c.mu.Unlock()
 		if r.Renew && !d.f.NeverRenews {
-			go d.renew(r.ID, l, ms(r.LeaseMS))
+			go d.renew(ctx, r.ID, l, ms(r.LeaseMS))
 		}
 		return testee.Reply{OK: true, Token: l.token, ExpiresInMS: left(l)}
 	case "cancel":
@@ -227,7 +227,7 @@ func (d *driver) do(ctx context.Context, r testee.Request) testee.Reply {
 }
 
 // renew renews a lock until it is lost or forgotten.
-func (d *driver) renew(id int, l *lock, lease time.Duration) {
+func (d *driver) renew(ctx context.Context, id int, l *lock, lease time.Duration) {
 	for {
 		l.c.mu.Lock()
 		granted := l.lease
@@ -235,7 +235,11 @@ func (d *driver) renew(id int, l *lock, lease time.Duration) {
 		if d.f.RenewsByTheAsked {
 			granted = lease
 		}
-		time.Sleep(granted / 3)
+		select {
+		case <-time.After(granted / 3):
+		case <-ctx.Done():
+			return
+		}
 		d.mu.Lock()
 		_, had := d.locks[id]
 		d.mu.Unlock()

@@ -106,6 +106,8 @@ type Faults struct {
 	ReleasesTheLost    bool // after not-held to a keep
 	RoundsLeaseUp      bool // to whole seconds
 	RaisedBySending    bool // a longer keep, before its answer
+	FirstKeepAsAsked   bool // the keep before the lock is handed out counts for the lease that it asked for
+	AssumesTheDefault  bool // of 30 s
 	KeepGainsNothing   bool
 	KeepsOverlap       bool // and each answer sets the count
 	HeldUntilAnswered  bool // although its release was sent

@@ -249,6 +249,8 @@ var Mutants = []Mutant{
 	{Name: "late-grant-stays", Clause: "13.6", Faults: Faults{LateGrantDropped: true, NoCancel: true}, Fails: []string{"C-13.6-given-back"}},
 	{Name: "lease-rounded-up", Clause: "2.5", Faults: Faults{RoundsLeaseUp: true}, Fails: []string{"C-2.5-fraction"}},
 	{Name: "count-raised-by-sending", Clause: "13.11", Faults: Faults{RaisedBySending: true}, Fails: []string{"C-13.11-unconfirmed"}},
+	{Name: "first-keep-as-asked", Clause: "13.11", Faults: Faults{FirstKeepAsAsked: true}, Fails: []string{"C-13.11-renewed-first"}},
+	{Name: "assumes-the-default", Clause: "13.11", Faults: Faults{AssumesTheDefault: true}, Fails: []string{"C-13.11-default-lease"}},
 	{Name: "keep-gains-nothing", Clause: "13.11", Faults: Faults{KeepGainsNothing: true}, Fails: []string{"C-13.11-renewed"}},
 	{Name: "keeps-overlap", Clause: "13.11", Faults: Faults{KeepsOverlap: true}, Fails: []string{"C-13.11-two-keeps"}},
 	{Name: "held-until-answered", Clause: "13.11", Faults: Faults{HeldUntilAnswered: true}, Fails: []string{"C-13.11-released"}},

@@ -14,8 +14,8 @@ func (s *scenario) registerBlocks(sc *godog.ScenarioContext) {
 	const who = `([A-Z][a-z]+)`
 	step(sc, `the client has fast release`, func() { s.dial.FastRelease = true })
 	step(sc, who+` is in a block for "(.+)"(?: with a lease of ([\d.]+) s( that the client renews)?)?`, s.enters)
-	step(sc, who+` asks to enter a block for (\w+)`, func(name, key string) error {
-		return s.begins(name, "block", testee.Request{Do: "enter", Key: &key, WaitMS: new(int64), LeaseMS: testee.Milliseconds(30 * time.Second)})
+	step(sc, who+` asks to enter a block for (\w+), with a wait of ([\d.]+) s`, func(name, key, wait string) error {
+		return s.begins(name, "block", testee.Request{Do: "enter", Key: &key, WaitMS: testee.Milliseconds(seconds(wait)), LeaseMS: testee.Milliseconds(30 * time.Second)})
 	})
 	step(sc, who+`'s work fails`, func(name string) error {
 		return s.begins(name, "block", testee.Request{Do: "leave", Lock: s.caller(name).lock, Fail: true})

@@ -62,6 +62,9 @@ func (t *target) prepare(ctx context.Context) (suite.Target, error) {
 			absent[offer] = "the testee does not list " + offer
 		}
 	}
+	if lists("forget") { // which needs renewal in the background
+		delete(absent, "renew")
+	}
 	return suite.Target{
 		Target: report.Target{
 			Name:     t.program.String(),

@@ -20,6 +20,9 @@ func (s *scenario) registerSafe(sc *godog.ScenarioContext) {
 	const who = `([A-Z][a-z]+)`
 	step(sc, `server 1 collects acquires for ([\d.]+) s, and grants them in one write, the youngest first`, s.grantsInReverse)
 	step(sc, who+` gets no lock`, s.getsNoLock)
+	step(sc, who+` gets no lock, or counts on it for no more than ([\d.]+) s`, s.getsNoMore)
+	step(sc, `the client has refused that keep, or `+who+`'s lock has no more than ([\d.]+) s left`, s.refusedOrLowered)
+	step(sc, who+` is told that the lock is lost, no later than ([\d.]+) s after that`, s.toldLostAfter)
 	step(sc, who+` gives up, if the client can`, s.mayGiveUp)
 	step(sc, who+` has the lock, or the client gives the grant (\d+) back`, s.hasOrGivesBack)
 	step(sc, `the client cancels the nonce of the first A, if it has one`, s.cancelsFirstNonce)
@@ -62,6 +65,18 @@ func (s *scenario) getsNoLock(name string) error {
 		return err
 	}
 	return s.w.Expect(!r.OK, name+" to get no lock", describe(r))
+}
+
+func (s *scenario) getsNoMore(name, most string) error {
+	r, at, err := s.await(s.caller(name).calls["acquire"], 2*suite.Quiet)
+	if errors.Is(err, errNoReply) {
+		return nil
+	}
+	if err != nil || !r.OK {
+		return err
+	}
+	s.note(s.caller(name), r, at)
+	return s.countsNoMore(name, most, "")
 }
 
 // mayGiveUp ignores the reply, which may be "unsupported".
@@ -148,6 +163,34 @@ func (s *scenario) nowCountsNoMore(name, most string) error {
 		return err
 	}
 	return s.countsNoMore(name, most, "")
+}
+
+// refusedOrLowered is for a keep that began while another was under way. The client may send it at once, later, or never.
+func (s *scenario) refusedOrLowered(name, lease string) error {
+	c := s.caller(name)
+	r, _, err := s.await(c.calls["keep"], suite.AtOnce)
+	if err != nil && !errors.Is(err, errNoReply) {
+		return err
+	}
+	keep := "K " + c.key + " " + c.token + " " + lease
+	sent := func() bool { return len(s.net.Lines(func(e *entry) bool { return matches(keep, e) })) > 0 }
+	if r.Error != "" && !sent() {
+		return nil
+	}
+	if err := s.receives("server 1", keep, ""); err != nil {
+		return err
+	}
+	return s.nowCountsNoMore(name, lease)
+}
+
+func (s *scenario) toldLostAfter(name, lease string) error {
+	expected := fmt.Sprintf("%s to be told that the lock is lost no later than %s s after %s was read: the server's lease ends then", name, lease, s.cur.Text)
+	end := s.cur.At + seconds(lease)
+	at, err := s.lostAt(name, expected, end)
+	if err != nil {
+		return err
+	}
+	return s.w.Expect(at <= end+suite.Told, expected, "told after "+span(at-s.cur.At))
 }
 
 func (s *scenario) renewedInTime(key, lease string) error {

@@ -14,7 +14,7 @@ import (
 )
 
 func (s *scenario) registerServers(sc *godog.ScenarioContext) {
-	step(sc, `(\d+) servers?`, s.servers)
+	step(sc, `(\d+) (?:more )?servers?`, s.servers)
 	step(sc, `SRV (?:lists?|list) the profiles "(.*)"`, s.profiles)
 	step(sc, `SRV speaks? core only`, s.each(func(v *scripted.Server) { v.Core() }))
 	step(sc, `SRV answers? (each|the next \d+) ([ARKCPHWFUX]) with "(.*)"`, s.answers)
