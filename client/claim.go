@@ -78,6 +78,19 @@ func (cl *claim) release(now time.Time) *delivery {
 	return d
 }
 
+// copyFor returns a copy of a lost lock and its claim, which c can only release. It locks Client.mu itself.
+func (cl *claim) copyFor(c *Client) *Lock {
+	cl.lock.c.mu.Lock()
+	defer cl.lock.c.mu.Unlock()
+	twin := &claim{}
+	copyOf := func(l *Lock) *Lock {
+		return &Lock{c: c, key: l.key, token: l.token, lease: l.lease, expires: l.expires, state: l.state, cause: l.cause, claim: twin}
+	}
+	twin.lock = copyOf(cl.lock)
+	twin.proof = copyOf(cl.proof)
+	return twin.lock
+}
+
 // detach is [Lock.Detach] of a resumed lock. The program may exit next, so the release
 // of the claim is waited for like a fast release. It locks Client.mu itself.
 func (cl *claim) detach() {

@@ -24,14 +24,21 @@ import (
 func (c *Client) Close() error {
 	timer := time.NewTimer(closeBound)
 	defer timer.Stop()
-	c.mu.Lock()
-	if !c.closed {
-		c.shutDown()
-	}
-	c.mu.Unlock()
-	select {
-	case <-c.closeDone:
-	case <-timer.C: // a release that takes longer, or a Dialer that does not return
+	done := make(chan struct{})
+	go func() { // the caller may be a log handler, which runs while Client.mu is locked
+		defer close(done)
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		if !c.closed {
+			c.shutDown()
+		}
+	}()
+	for _, step := range []chan struct{}{done, c.closeDone} {
+		select {
+		case <-step:
+		case <-timer.C: // a release that takes longer, or a handler or a Dialer that does not return
+			return nil
+		}
 	}
 	return nil
 }
@@ -147,7 +154,7 @@ func newLateReleases(cfg config, addrs []address) *lateReleases {
 
 // deliver sends the release of a closed client, and ends it. It locks Client.mu itself.
 func (r *lateReleases) deliver(d *delivery) {
-	err := r.begin().Release(context.Background(), d.key, d.token)
+	err := r.begin().releaseFor(d)
 	r.end()
 	d.c.mu.Lock()
 	defer d.c.mu.Unlock()
@@ -156,6 +163,14 @@ func (r *lateReleases) deliver(d *delivery) {
 		d.c.lifelines.removeOutstanding(d.lock)
 	}
 	d.end(ErrClosed, outcome)
+}
+
+// releaseFor makes the release d of another client.
+func (c *Client) releaseFor(d *delivery) error {
+	if d.lock != nil && d.lock.resumed() {
+		return d.lock.claim.copyFor(c).Release(context.Background())
+	}
+	return c.Release(context.Background(), d.key, d.token)
 }
 
 func (r *lateReleases) begin() *Client {

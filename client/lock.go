@@ -288,7 +288,7 @@ func (l *Lock) startRelease(now time.Time) *delivery {
 		c.past.add(l.key, l.token)
 		mayStand := l.revoked && now.Before(l.expires)
 		switch {
-		case c.closed && mayStand && !l.resumed() && !l.passedOn:
+		case c.closed && mayStand && !l.mayBeAnothers(now):
 			go c.afterClose.deliver(d)
 		case c.disconnected, l.cause == ErrClosed:
 			d.end(ErrClosed, DidNotHappen)

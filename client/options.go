@@ -96,8 +96,8 @@ func Name(name string) Option {
 // Logger receives what goes wrong in the background: lost connections, and
 // answers that fit no request. Without this option, warnings and errors go to
 // [slog.Default]; for silence, pass slog.New(slog.DiscardHandler). No secret and no
-// nonce is ever logged. The handler runs while the client is locked, so it must not
-// call the client.
+// nonce is ever logged. The handler runs while the client is locked, so [Client.Close]
+// is the only call that it may make on the client or its locks.
 func Logger(log *slog.Logger) Option {
 	return func(c *config) {
 		if log != nil {

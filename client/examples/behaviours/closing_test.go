@@ -139,6 +139,31 @@ func TestTheReleaseOfAResumedLockOutlastsClose(t *testing.T) {
 	})
 }
 
+// Close detaches a resumed lock that is held. One that has reached its MaxHold stays for its release.
+func TestAResumedLockAtItsMaxHoldIsReleasedAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{server: stiletest.NewCluster(t)}
+		c := n.client(t)
+		lock, err := c.Acquire(t.Context(), "job")
+		check(t, err)
+		key, token := lock.Detach()
+		lock, err = c.Resume(t.Context(), key, token, client.MaxHold(time.Second))
+		check(t, err)
+		<-lock.Context().Done()
+		closeInTime(t, c)
+		n.server.Failover()
+		err = lock.Release(t.Context())
+		if !errors.Is(err, client.ErrClosed) || client.OutcomeOf(err) != client.Happened {
+			t.Errorf("the release has ended with %v", err)
+		}
+		for _, key := range []string{key, fmt.Sprintf("%s#resumed-%d", key, token)} {
+			if n.server.Held(key) {
+				t.Errorf("%s is still held", key)
+			}
+		}
+	})
+}
+
 // The bubble fails the test if a goroutine of the client is left.
 func TestCloseLeavesNoGoroutineForAReleaseWithoutACaller(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -184,6 +209,32 @@ func TestCloseFromTheHookAndFromTheWork(t *testing.T) {
 			})
 		}
 	}
+}
+
+// closingWriter closes a client for each line of its log.
+type closingWriter struct{ close func() }
+
+func (w closingWriter) Write(line []byte) (int, error) {
+	w.close()
+	return len(line), nil
+}
+
+// The handler runs while the client is locked. A bubble's clock stands still while a goroutine waits for a mutex.
+func TestCloseFromTheLogHandler(t *testing.T) {
+	t.Parallel()
+	server := stiletest.NewServer(t)
+	var c *client.Client
+	log := slog.New(slog.NewTextHandler(closingWriter{func() { _ = c.Close() }}, nil))
+	c, err := client.Dial(t.Context(), server.Addr, client.Dialer(server.Dial), client.Logger(log))
+	check(t, err)
+	err = c.Do(t.Context(), "job", func(ctx context.Context, _ *client.Lock) error {
+		<-ctx.Done()
+		return nil
+	}, client.MaxHold(time.Millisecond))
+	if !errors.Is(err, client.ErrLeaseLost) && !errors.Is(err, client.ErrClosed) || server.Held("job") {
+		t.Errorf("the key was not released: %v", err)
+	}
+	check(t, c.Close())
 }
 
 func closeInTime(t *testing.T, c *client.Client) {
