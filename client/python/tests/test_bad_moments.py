@@ -8,6 +8,7 @@ import itertools
 import socket
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 
@@ -64,6 +65,24 @@ with contextlib.suppress(stile_lock.LeaseLost), locks.lock("door", lease=600) as
     assert lock.lost.wait(30)
 """
     run(program, node.addresses)
+    assert not node.is_held("door")
+
+
+def test_closing_gives_up_on_a_thread_that_its_caller_blocks(node: Server, monkeypatch: pytest.MonkeyPatch) -> None:
+    def wait_as_if_interrupted(timeout: float | None) -> bool:
+        locks.close()  # like a signal handler, while Event.wait holds the mutex that Event.set needs
+        return True
+
+    monkeypatch.setattr("stile_lock._driver.FLUSH_WITHIN", 0.01)
+    monkeypatch.setattr("stile_lock._driver.CLOSE_BACKSTOP", 40)
+    locks = stile.Client(node.addresses, retry_for=60)
+    with pytest.raises(stile.LeaseLost), locks.lock("door") as lock:
+        monkeypatch.setattr(vars(lock.lost)["_cond"], "wait", wait_as_if_interrupted)
+        began = time.monotonic()
+        lock.lost.wait()
+        took = time.monotonic() - began
+        until(lock.lost.is_set)
+    assert took < 30
     assert not node.is_held("door")
 
 

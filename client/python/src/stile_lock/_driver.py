@@ -35,7 +35,8 @@ log = logging.getLogger("stile_lock")
 RESIGN_WITHIN = 5.0  # how long close() waits for the work of a leader to return
 CLOSE_WITHIN = 0.25  # how long close() waits for the last writes
 FLUSH_WITHIN = 1.0  # how long close() and the end of the program wait for releases and cancels
-CLOSE_BACKSTOP = RESIGN_WITHIN + FLUSH_WITHIN + 1  # how long a caller waits for all of that
+OVERDUE = 1.0  # how much longer than the thread a caller waits for a phase of closing
+CLOSE_BACKSTOP = RESIGN_WITHIN + FLUSH_WITHIN + OVERDUE  # how long a caller waits for all of that
 STALL, AFTER_STALL = 0.1, 0.05
 BATCH = 500  # posted actions between two reads
 
@@ -172,7 +173,13 @@ class Driver:
         """Closes the client, and waits for that if asked to. The connections stay while a lock is outstanding."""
         self.post(self._start_close)
         if wait and self.may_await_close() and not in_hub():
-            self._wait_for(lambda: self._gone or self._lingers, CLOSE_BACKSTOP)
+            began = monotonic()
+            self._wait_for(lambda: self._gone or self._lingers or self._is_overdue(began), CLOSE_BACKSTOP)
+
+    def _is_overdue(self, began: float) -> bool:
+        """Whether the thread is stuck in closing. A signal handler may have interrupted logging or an event's wait."""
+        due = self._close_by if self._closing else began + FLUSH_WITHIN
+        return monotonic() > due + OVERDUE
 
     def may_await_close(self) -> bool:
         return not (sys.is_finalizing() or self.ident == threading.get_ident())
