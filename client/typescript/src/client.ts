@@ -715,6 +715,8 @@ export class Client implements AsyncDisposable {
 	 * A leader first gets 5 seconds to stop. The call releases no other lock, because its work may still be running. Each lock
 	 * counts as lost and is not renewed any more, but `release` or the end of its block still releases it. A resumed lock is
 	 * detached instead. The connections and lifelines stay until the last lock is released or its lease has ended.
+	 *
+	 * In a leader's own work, don't await the call. It would wait the full 5 seconds for that work.
 	 */
 	async close(): Promise<void> {
 		this.#closing.abort(new ClosedError("the client was closed"));
