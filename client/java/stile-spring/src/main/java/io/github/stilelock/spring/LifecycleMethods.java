@@ -2,7 +2,6 @@ package io.github.stilelock.spring;
 
 import java.lang.reflect.Method;
 import java.util.List;
-import java.util.stream.Stream;
 import org.jspecify.annotations.Nullable;
 import org.springframework.beans.factory.DisposableBean;
 import org.springframework.beans.factory.InitializingBean;
@@ -24,7 +23,8 @@ final class LifecycleMethods {
 
   private LifecycleMethods() {}
 
-  static boolean includes(Method method, Object bean, @Nullable AbstractBeanDefinition definition) {
+  static boolean isDeclared(
+      Method method, Object bean, @Nullable AbstractBeanDefinition definition) {
     if (method.getParameterCount() > 0) {
       return false;
     }
@@ -33,27 +33,27 @@ final class LifecycleMethods {
     return ANNOTATIONS.stream().anyMatch(annotations::isPresent)
         || (bean instanceof InitializingBean && name.equals("afterPropertiesSet"))
         || (bean instanceof DisposableBean && name.equals("destroy"))
-        || (definition != null && isNamedBy(definition, bean, name));
+        || (definition != null && isNamedBy(definition, name));
   }
 
-  private static boolean isNamedBy(AbstractBeanDefinition definition, Object bean, String name) {
+  private static boolean isNamedBy(AbstractBeanDefinition definition, String name) {
     return ObjectUtils.containsElement(definition.getInitMethodNames(), name)
-        || (!definition.isPrototype() && destroyMethods(definition, bean).contains(name));
+        || (!definition.isPrototype()
+            && ObjectUtils.containsElement(definition.getDestroyMethodNames(), name));
   }
 
   /** Follows the rules by which Spring infers a destroy method. */
-  private static List<String> destroyMethods(AbstractBeanDefinition definition, Object bean) {
+  static boolean isInferred(
+      Method method, Object bean, @Nullable AbstractBeanDefinition definition) {
+    if (definition == null || definition.isPrototype() || bean instanceof DisposableBean) {
+      return false;
+    }
     String[] names = definition.getDestroyMethodNames();
-    boolean inferred = ObjectUtils.containsElement(names, AbstractBeanDefinition.INFER_METHOD);
-    if (names != null && !inferred) {
-      return List.of(names);
-    }
-    if (bean instanceof DisposableBean || !(inferred || bean instanceof AutoCloseable)) {
-      return List.of();
-    }
-    return Stream.of("close", "shutdown")
-        .filter(name -> ClassUtils.hasMethod(bean.getClass(), name))
-        .limit(1)
-        .toList();
+    boolean infers =
+        names == null
+            ? bean instanceof AutoCloseable
+            : ObjectUtils.containsElement(names, AbstractBeanDefinition.INFER_METHOD);
+    String name = ClassUtils.hasMethod(bean.getClass(), "close") ? "close" : "shutdown";
+    return infers && method.getParameterCount() == 0 && method.getName().equals(name);
   }
 }

@@ -178,7 +178,7 @@ final class LockedMethod {
     }
   }
 
-  private void warnOnce(String warning) {
+  void warnOnce(String warning) {
     if (warnings.add(warning)) {
       LOG.log(Level.WARNING, name + " " + warning);
     }

@@ -40,7 +40,7 @@ import java.lang.annotation.Target;
  * bypasses the annotation</b>.
  *
  * <p>The bean fails to start if the expression is malformed or names an unknown argument, if the
- * method is private, static or final, if Spring calls it as an init or destroy method, as with
+ * method is private, static or final, if it is declared as an init or destroy method, as with
  * {@code @PostConstruct}, or if its signature shows work that would outlast the lock: a future, a
  * {@code Callable}, a reactive type, Kotlin's {@code suspend}, {@code Flow} or {@code Sequence}, or
  * an asynchronous result of Spring MVC such as {@code DeferredResult}. An {@code @Async} method may

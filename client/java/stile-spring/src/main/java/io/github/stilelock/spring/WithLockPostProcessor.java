@@ -71,15 +71,24 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     }
   }
 
-  /** Refuses a locked init method before Spring has run it. */
+  /**
+   * Refuses a locked init or destroy method before Spring has run it. A destroy method that Spring
+   * only infers gets a warning, because the application may have written it for its own calls.
+   */
   @Override
   public Object postProcessBeforeInitialization(Object bean, String beanName) {
     for (Method method : lockedMethodsOf(targetClassOf(bean))) {
-      if (LifecycleMethods.includes(method, bean, definitionOf(beanName))) {
+      if (LifecycleMethods.isDeclared(method, bean, definitionOf(beanName))) {
         throw new IllegalStateException(
             LockedMethod.describe(method, findMergedAnnotation(method, WithLock.class))
                 + ": Spring calls an init or destroy method without the proxy, and so without the"
                 + " lock: use Stile.runLocked in the method, or move the work to another bean");
+      }
+      if (LifecycleMethods.isInferred(method, bean, definitionOf(beanName))) {
+        locked(method)
+            .warnOnce(
+                "is also called by Spring when it destroys the bean, and then without the lock:"
+                    + " rename the method, or declare the bean with @Bean(destroyMethod = \"\")");
       }
     }
     return bean;
@@ -101,6 +110,9 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
     if (LockedMethod.HAS_TRANSACTIONS) {
       CommitCheck.addTo(bean);
     }
+    if (bean instanceof Stile) {
+      lockingBeans.forEach(lockingBean -> beans.registerDependentBean(beanName, lockingBean));
+    }
     check(targetClassOf(bean), beanName);
     if (Proxy.isProxyClass(bean.getClass())) {
       for (Class<?> type : bean.getClass().getInterfaces()) {
@@ -117,7 +129,10 @@ public final class WithLockPostProcessor extends AbstractBeanFactoryAwareAdvisin
   private void check(Class<?> type, String beanName) {
     if (!lockedMethodsOf(type).isEmpty() && lockingBeans.add(beanName)) {
       for (String clientName : beans.getBeanNamesForType(Stile.class, true, false)) {
-        beans.registerDependentBean(clientName, beanName);
+        // Any sooner, Spring would take a @DependsOn of the client for a cycle.
+        if (beans.containsSingleton(clientName)) {
+          beans.registerDependentBean(clientName, beanName);
+        }
       }
     }
   }

@@ -22,6 +22,8 @@ import org.springframework.boot.autoconfigure.AutoConfigurations;
 import org.springframework.boot.autoconfigure.EnableAutoConfiguration;
 import org.springframework.boot.test.context.FilteredClassLoader;
 import org.springframework.boot.test.context.runner.ApplicationContextRunner;
+import org.springframework.context.annotation.Bean;
+import org.springframework.context.annotation.DependsOn;
 import org.springframework.dao.CannotAcquireLockException;
 import org.springframework.integration.support.locks.DefaultLockRegistry;
 import org.springframework.integration.support.locks.ExpirableLockRegistry;
@@ -275,5 +277,25 @@ class StileAutoConfigurationTest {
           .run(context -> assertThat(context).hasNotFailed());
     }
     assertThat(flushed).isCompletedWithValue("flush");
+  }
+
+  static class ClientAfterStore {
+    @Bean
+    Store store() {
+      return new Store();
+    }
+
+    @Bean
+    @DependsOn("store")
+    Stile client() {
+      return Stile.connect("127.0.0.1:1");
+    }
+  }
+
+  @Test
+  void clientMayDependOnABeanWithLockedMethods() {
+    new ApplicationContextRunner()
+        .withUserConfiguration(WithLockPostProcessor.class, ClientAfterStore.class)
+        .run(context -> assertThat(context).hasNotFailed());
   }
 }

@@ -188,6 +188,13 @@ class WithLockStartupTest {
     }
   }
 
+  static class NamesDestroyMethod {
+    @Bean(destroyMethod = "close")
+    Ledger ledger() {
+      return new Ledger();
+    }
+  }
+
   static class InfersDestroyMethod {
     @Bean
     Ledger ledger() {
@@ -209,9 +216,8 @@ class WithLockStartupTest {
         Destroys.class,
         Initializing.class,
         Disposable.class,
-        CloseableLedger.class,
         NamesInitMethod.class,
-        InfersDestroyMethod.class
+        NamesDestroyMethod.class
       })
   void initOrDestroyMethodStopsTheStartBeforeItRuns(Class<?> type) {
     runner
@@ -223,7 +229,23 @@ class WithLockStartupTest {
   @ParameterizedTest
   @ValueSource(classes = {Ledger.class, HasNoDestroyMethod.class})
   void closeMethodThatSpringDoesNotCallMayBeLocked(Class<?> type) {
-    runner.withUserConfiguration(type).run(context -> assertThat(context).hasNotFailed());
+    assertThat(warningsOfClosingTheLedger(type)).isEmpty();
+  }
+
+  @ParameterizedTest
+  @ValueSource(classes = {CloseableLedger.class, InfersDestroyMethod.class})
+  void inferredDestroyMethodIsLockedForTheApplicationWithAWarning(Class<?> type) {
+    assertThat(warningsOfClosingTheLedger(type))
+        .singleElement()
+        .asString()
+        .contains("destroyMethod");
+  }
+
+  private List<String> warningsOfClosingTheLedger(Class<?> type) {
+    try (var warnings = new Warnings()) {
+      runner.withUserConfiguration(type).run(context -> context.getBean(Ledger.class).close());
+      return warnings.lines.stream().filter(line -> line.contains("Ledger")).toList();
+    }
   }
 
   static class ReturnsFuture {
