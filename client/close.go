@@ -21,6 +21,7 @@ import (
 //
 // Close waits up to 0.6 seconds for the releases that are under way. After that, a release for which
 // a caller still waits keeps its five seconds, and the connections are closed when it has ended.
+// [Client.RunOnce] gets 0.6 seconds to record a job that was done before the closing.
 func (c *Client) Close() error {
 	timer := time.NewTimer(closeBound)
 	defer timer.Stop()
@@ -163,6 +164,16 @@ func (r *lateReleases) deliver(d *delivery) {
 		d.c.lifelines.removeOutstanding(d.lock)
 	}
 	d.end(ErrClosed, outcome)
+}
+
+// record sends the record of a job that was done when the client closed, and reports whether a server
+// has confirmed it. Without it the key would stay held for its lease, and the job would run again.
+func (r *lateReleases) record(l *Lock, k *keep) bool {
+	ctx, cancel := context.WithTimeout(context.Background(), closeRelease)
+	defer cancel()
+	final := &Lock{c: r.begin(), key: l.key, token: l.token, expires: l.Expires()}
+	defer r.end()
+	return final.send(ctx, k) == nil
 }
 
 // releaseFor makes the release d of another client.

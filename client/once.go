@@ -264,10 +264,16 @@ func (l *Lock) record(ctx context.Context, until time.Time) error {
 	c.mu.Lock()
 	l.check(now)
 	final := &Lock{c: c, key: l.key, token: l.token, origin: l.origin, expires: l.expires, state: l.state, cause: l.cause}
+	stands := l.state == lockHeld || l.cause == ErrClosed
 	l.end(ErrDetached)
 	c.mu.Unlock()
 	value := fmt.Sprintf("once until=%s at=%s by=%s", until.UTC().Format(recordTime), now.UTC().Format(recordTime), c.cfg.name)
-	return final.send(ctx, &keep{record: protocol.AppendEscaped(nil, value), until: until})
+	record := protocol.AppendEscaped(nil, value)
+	err := final.send(ctx, &keep{record: record, until: until})
+	if stands && errors.Is(err, ErrClosed) && c.afterClose.record(final, &keep{record: record, until: until}) {
+		return nil
+	}
+	return err
 }
 
 // checkLongest refuses a period that is longer than the servers' longest lease.

@@ -211,6 +211,25 @@ func TestCloseFromTheHookAndFromTheWork(t *testing.T) {
 	}
 }
 
+// The hook hears of the end of the hold after the job is done, and before its record is sent.
+func TestAJobThatIsDoneIsRecordedAlthoughTheClientCloses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		n := &network{server: stiletest.NewServer(t)}
+		var c *client.Client
+		c = n.client(t, client.OnEvent(func(_ context.Context, e client.Event) {
+			if e.Kind == client.EventHold {
+				closeInTime(t, c)
+			}
+		}))
+		_, err := c.RunOnce(t.Context(), "job", client.Every(2*time.Second), func(context.Context, *client.Lock) error { return nil })
+		check(t, err)
+		time.Sleep(3 * time.Second)
+		if n.server.Held("job") {
+			t.Error("the key is held beyond the period")
+		}
+	})
+}
+
 // closingWriter closes a client for each line of its log.
 type closingWriter struct{ close func() }
 
