@@ -33,7 +33,6 @@ func TestAcquireFollowsItsRelease(t *testing.T) {
 		if a := s.seen("A"); a[1].conn != a[0].conn || a[2].conn == a[0].conn {
 			t.Errorf("the second acquire must follow the release, and leave the cursor: %v", a)
 		}
-		_ = l.Release(bg) // waits for the end of the release, which outlasts Close
 	})
 }
 

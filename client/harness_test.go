@@ -57,7 +57,13 @@ func (w *world) client(addrs string, opts ...Option) *Client {
 	if err != nil {
 		w.t.Fatalf("Dial(%q): %v", addrs, err)
 	}
-	w.t.Cleanup(func() { c.Close() })
+	w.t.Cleanup(func() {
+		c.Close()
+		select {
+		case <-c.closeDone:
+		case <-time.After(resendFor): // the servers have stopped, so a release under way takes all its time
+		}
+	})
 	return c
 }
 

@@ -83,8 +83,6 @@ func TestLeaderStopsInTime(t *testing.T) {
 		if held, _ := d.left(); held != 1 || len(ended) != 0 {
 			t.Error("it does not lead again")
 		}
-		stop()
-		time.Sleep(time.Second) // for the release, which would outlast Close
 	})
 }
 
