@@ -167,3 +167,21 @@ func TestTheCallersGroupIsKilled(t *testing.T) {
 	s.send("kill -9 %1\n")
 	within(t, 10*time.Second, "the job has ended", func() bool { return !alive(job) })
 }
+
+// A shell in the job takes the terminal. The calling script gets it back when that shell has been ended.
+func TestTheCallerGetsTheTerminalBack(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	job, pidFile := jobScript(t, "")
+	script := filepath.Join(t.TempDir(), "script")
+	text := fmt.Sprintf(`$STILE lock k -- bash -c 'echo $PPID >$0.stile; set -m; sh $0; :' %s
+		echo "ended with $?"; read -r answer; echo "read $answer"`, job)
+	noError(t, os.WriteFile(script, []byte(text), 0o600))
+	s := startShell(t, n.env())
+	s.send("sh " + script + "\n")
+	awaitJob(t, pidFile)
+	signalTo(t, pids(t, job+".stile", 1)[0], syscall.SIGTERM)
+	s.expect("ended with 143")
+	s.send("true\n")
+	s.expect("read true")
+}

@@ -49,6 +49,9 @@ func Run(c Command, lease Lease, o Options) (Outcome, error) {
 
 	r.shareGroup()
 	defer func() { r.witness.close() }()
+	if r.tty.mine() {
+		defer r.tty.reclaim()
+	}
 	defer r.tty.take()
 	attr := &syscall.ProcAttr{Env: append(slices.Clip(c.Env), r.job.mark), Files: []uintptr{0, 1, 2}, Sys: &syscall.SysProcAttr{Setpgid: !r.sharesGroup()}}
 	if !r.sharesGroup() && r.tty.interactive() {

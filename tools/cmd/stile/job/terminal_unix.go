@@ -81,6 +81,15 @@ func (t *terminal) take() {
 	t.set(syscall.Getpgrp())
 }
 
+// reclaim puts this process's group into the foreground if the group that is there has ended. A shell
+// with job control takes the terminal by itself, and doesn't return it if it is killed.
+func (t *terminal) reclaim() {
+	group := t.group()
+	if group > 1 && syscall.Kill(-group, 0) == syscall.ESRCH {
+		t.set(syscall.Getpgrp())
+	}
+}
+
 func (t *terminal) set(group int) {
 	// SIGTTOU would stop a background process here. Go can't restore the signal, but
 	// no process is started later that could inherit it.
