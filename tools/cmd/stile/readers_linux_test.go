@@ -73,6 +73,31 @@ func TestAnIdleReaderStays(t *testing.T) {
 	}
 }
 
+// The end of an interrupted pipeline reads from a pipe too, but it must not work beside the next holder.
+func TestAReaderOfAStoppedJobIsEnded(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	type test struct {
+		victim string
+		signal syscall.Signal
+		status int
+	}
+	atOnce(t, map[string]test{
+		"stile-interrupted": {victim: "$PPID", signal: syscall.SIGINT, status: 1},
+		"command-killed":    {victim: "$$", signal: syscall.SIGKILL, status: 137},
+	}, func(t *testing.T, name string, c test) {
+		script, pidFile := jobScript(t, "trap '' INT")
+		line := fmt.Sprintf("trap 'exit 1' INT; echo %s >$0.victim; echo | sh $0 & wait", c.victim)
+		p := begin(t, n.env(), "lock", name, "--grace", "300ms", "--", "sh", "-c", line, script)
+		reader := awaitJob(t, pidFile)
+		signalTo(t, pids(t, script+".victim", 1)[0], c.signal)
+		p.end(t, 20*time.Second).result().want(t, c.status)
+		if alive(reader) {
+			t.Errorf("the reader runs without the lock\n%s", p.stderr())
+		}
+	})
+}
+
 // Every leftover inherits the input of stile, which makes no reader of it.
 func TestAnInheritedPipeMakesNoReader(t *testing.T) {
 	n := startNode(t)

@@ -105,6 +105,10 @@ func (r *run) endLeftovers() bool {
 		if now.Sub(left.killAt) > time.Second {
 			r.warnOnce(fmt.Sprintf("the command has ended, and the lock is held until process %d has ended, which can't be killed", others[0].pid))
 		}
+	case left.idle && r.wasStopped():
+		r.o.Warn(leftBehind)
+		r.killAt = killAfter(now, r.lease.Expires(), r.o.Grace)
+		r.terminate()
 	case left.idle:
 		r.warnOnce(fmt.Sprintf("the command has left process %d behind, which reads from a pipe and was idle for %v: it keeps running without the lock, see --leftover", readers[0].pid, r.o.Grace))
 		return true
@@ -119,6 +123,9 @@ func (r *run) endLeftovers() bool {
 	}
 	return false
 }
+
+// wasStopped reports whether the job was interrupted. A reader may then be the work itself, as in `find | xargs work`.
+func (r *run) wasStopped() bool { return r.askedToStop || slices.Contains(stopStatuses, r.out.Status) }
 
 // isReader returns the test for a reader. A process whose input is closed may have read all of it, so
 // it gets to finish its work. But only the reader of a pipe may stay.
