@@ -185,3 +185,23 @@ func TestTheCallerGetsTheTerminalBack(t *testing.T) {
 	s.send("true\n")
 	s.expect("read true")
 }
+
+// stile adopts the orphans of a child that it has inherited, too. It ends only those of the job.
+func TestAnInheritedChildHidesNoOrphan(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	orphan, orphanFile := jobScript(t, "")
+	other, otherFile := jobScript(t, "")
+	script := filepath.Join(t.TempDir(), "script")
+	text := fmt.Sprintf(`(until [ -s %[1]s.pid ]; do sleep 0.01; done; sh %[2]s &) &
+		exec $STILE lock k -c '(env -i sh %[1]s &); read -r line'`, orphan, other)
+	noError(t, os.WriteFile(script, []byte(text), 0o600))
+	s := startShell(t, n.env())
+	s.send("sh " + script + "\n")
+	ofJob, ofCaller := awaitJob(t, orphanFile), awaitJob(t, otherFile)
+	s.send("\n")
+	s.expect("ready> ")
+	if alive(ofJob) || !alive(ofCaller) {
+		t.Errorf("the job's orphan runs: %v, the caller's: %v\n%s", alive(ofJob), alive(ofCaller), s.all())
+	}
+}

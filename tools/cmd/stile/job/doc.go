@@ -23,7 +23,8 @@
 // signals the whole group has received already. Everywhere else the command gets its own
 // group, which is safer: a signal reaches all of a group at once, and the group identifies
 // orphans without the process table. Run then hands the terminal to that group, if there
-// is one. That includes a Linux without /bin/sh, or without its own /proc.
+// is one. That includes a Linux without /bin/sh or without its own /proc, and a stile that
+// has inherited a child in the caller's group.
 //
 // Three mechanisms end the job, and only the first that acts sends SIGTERM:
 //
@@ -63,9 +64,7 @@
 //   - If Run is killed with SIGKILL, the guard can miss a process that is less than a second old.
 //     This happens only if the process has cleared its environment, is outside the command's own
 //     process group, and has lost its parent.
-//   - In the caller's group, Run can miss an orphan that has cleared its environment, if stile has
-//     inherited a child, as in `stile lock … > >(tee log)`. It also misses the processes of other
-//     users if /proc hides them (hidepid).
+//   - In the caller's group, Run misses the processes of other users if /proc hides them (hidepid).
 //   - On macOS, Run can miss a process whose environment is cleared or hidden. This happens only
 //     if the process is in another process group and its parent has exited.
 package job

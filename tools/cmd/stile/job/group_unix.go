@@ -28,12 +28,15 @@ func (r *run) shareGroup() {
 	if err != nil {
 		return
 	}
+	// The orphans of an inherited child, such as the tee of `stile lock … > >(tee log)`, would look like those of the job.
+	if slices.ContainsFunc(table, func(p process) bool { return p.parent == os.Getpid() && p.group == group }) {
+		return
+	}
 	r.witness = startWitness(group, r.job.mark)
 	if r.witness == nil {
 		return
 	}
 	r.job.shared = group
-	r.job.inherits = slices.ContainsFunc(table, func(p process) bool { return p.parent == os.Getpid() && p.group == group })
 }
 
 // sharesGroup reports whether the command was started in the caller's group.

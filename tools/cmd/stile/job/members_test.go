@@ -61,9 +61,8 @@ func TestMembersInTheCallersGroup(t *testing.T) {
 		members members
 		want    []int
 	}{
-		"stile adopts orphans":     {members{adopter: stile}, []int{command, 30, -31, 40, marked}},
-		"stile had other children": {members{adopter: stile, inherits: true}, []int{command, 30, -31, marked}},
-		"stile has died":           {members{}, []int{command, 30, -31, marked}},
+		"stile adopts orphans": {members{adopter: stile}, []int{command, 30, -31, 40, marked}},
+		"stile has died":       {members{}, []int{command, 30, -31, marked}},
 	} {
 		m := test.members
 		m.command = process{pid: command, started: 3}

@@ -37,8 +37,6 @@ type members struct {
 	session int
 	// shared is the caller's process group if the command was started in it, or 0.
 	shared int
-	// inherits means that the adopter had children in that group before the command, so an orphan there may be theirs.
-	inherits bool
 	// adopter is the process that becomes the parent of the job's orphans, or 0.
 	adopter int
 	// mark is an entry of the command's environment. Without an adopter, it
@@ -87,12 +85,12 @@ func (m *members) begin(pid int) error {
 
 // encode returns what the guard needs to find the same processes.
 func (m *members) encode() string {
-	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.inherits, m.adopter, m.mark)
+	return fmt.Sprintln(m.command.pid, m.command.started, m.session, m.shared, m.adopter, m.mark)
 }
 
 // decode reads the text of encode.
 func (m *members) decode(text string) error {
-	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.inherits, &m.adopter, &m.mark)
+	_, err := fmt.Sscan(text, &m.command.pid, &m.command.started, &m.session, &m.shared, &m.adopter, &m.mark)
 	return err
 }
 
@@ -195,8 +193,6 @@ func (m *members) among(table []process, hasMark func(pid int) bool) map[int]pro
 			return false
 		case groups[p.group], p.session != m.session && sessions[p.session], wasMember && before.started == p.started:
 			return true
-		case m.isShared(p) && m.inherits:
-			return hasMark(p.pid)
 		case m.adopter != 0:
 			return p.parent == m.adopter
 		}
