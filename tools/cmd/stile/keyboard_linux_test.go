@@ -45,6 +45,8 @@ func TestSignalsOnATerminal(t *testing.T) {
 		goesOn       bool
 	}
 	const lock, job = "$STILE lock $0 -- ", "sh $0.job"
+	// This job reads Ctrl+C as a byte and then dies of SIGINT, as sudo does.
+	const rawJob = `sh -c 'stty raw; echo $PPID >$0.parent; echo $$ >$0.pid; head -c1; stty sane; echo INT >$0.signals; kill -INT $$' $0.job`
 	atOnce(t, map[string]test{
 		"bash":           {caller: "bash", line: lock + job, keys: "\x03", want: "INT"},
 		"sh":             {caller: "sh", line: lock + job, keys: "\x03", want: "INT"},
@@ -52,6 +54,7 @@ func TestSignalsOnATerminal(t *testing.T) {
 		"lead":           {caller: "bash", line: "$STILE lead $0 -- " + job, keys: "\x03", want: "INT"},
 		"nested":         {caller: "bash", line: lock + "$STILE lock $0/inner -- " + job, keys: "\x03", want: "INT"},
 		"new-session":    {caller: "bash", line: lock + "setsid " + job, keys: "\x03", want: "INT"},
+		"raw-terminal":   {caller: "bash", line: lock + rawJob, keys: "\x03", want: "INT"},
 		"no-table":       {caller: withoutProcessTable + "bash", line: lock + job, keys: "\x03", want: "INT"},
 		"quit":           {caller: "bash", line: lock + job, keys: "\x1c", want: "QUIT", goesOn: true},
 		"to-stile-alone": {caller: "bash", line: lock + job, signal: syscall.SIGINT, want: "INT", goesOn: true},

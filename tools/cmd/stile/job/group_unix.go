@@ -120,6 +120,8 @@ func (r *run) noteControlC(ws syscall.WaitStatus) {
 	if r.sharesGroup() {
 		r.out.Interrupted = r.out.Interrupted || diedOfIt && r.tty.mine()
 		r.followGroup()
+		// sudo reads Ctrl+C as a byte for a terminal of its own, so the group gets no signal.
+		r.out.CallerMissedIt = diedOfIt && r.passedAt[syscall.SIGINT].IsZero() && r.tty.interactive()
 		return
 	}
 	// The witness is in the command's own group, which it would keep alive.
