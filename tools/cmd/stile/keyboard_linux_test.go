@@ -208,3 +208,19 @@ func TestAnInheritedChildHidesNoOrphan(t *testing.T) {
 		t.Errorf("the job's orphan runs: %v, the caller's: %v\n%s", alive(ofJob), alive(ofCaller), s.all())
 	}
 }
+
+// Under ssh -t, stile leads the session, so the group in the foreground gets SIGHUP when it exits.
+func TestALeftoverOutlivesTheSession(t *testing.T) {
+	t.Parallel()
+	n := startNode(t)
+	script, pidFile := jobScript(t, "")
+	s := startShell(t, n.env())
+	s.send(fmt.Sprintf("exec $STILE lock k --leftover leave -c 'sh %s & read -r line'\n", script))
+	leftover := awaitJob(t, pidFile)
+	s.send("\n")
+	within(t, 10*time.Second, "stile has exited", func() bool { return !alive(s.cmd.Process.Pid) })
+	time.Sleep(300 * time.Millisecond) // for a signal that must not come
+	if !alive(leftover) {
+		t.Errorf("the leftover was ended\n%s", s.all())
+	}
+}

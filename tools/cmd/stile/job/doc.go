@@ -24,7 +24,7 @@
 // group, which is safer: a signal reaches all of a group at once, and the group identifies
 // orphans without the process table. Run then hands the terminal to that group, if there
 // is one. That includes a Linux without /bin/sh or without its own /proc, and a stile that
-// has inherited a child in the caller's group.
+// leads its session or has inherited a child in the caller's group.
 //
 // Three mechanisms end the job, and only the first that acts sends SIGTERM:
 //

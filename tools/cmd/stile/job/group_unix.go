@@ -7,6 +7,8 @@ import (
 	"slices"
 	"syscall"
 	"time"
+
+	"golang.org/x/sys/unix"
 )
 
 // On a terminal the command stays in the caller's process group, as under flock(1). It can then use the
@@ -20,7 +22,12 @@ func (r *run) shareGroup() {
 	if r.tty == nil || r.job.adopter == 0 || group == 0 {
 		return
 	}
-	_, err := readProcess(os.Getpid())
+	// A session's leader has no caller in its group, and its exit would send SIGHUP to the leftovers there.
+	session, err := unix.Getsid(0)
+	if err != nil || session == os.Getpid() {
+		return
+	}
+	_, err = readProcess(os.Getpid())
 	if err != nil {
 		return
 	}
