@@ -32,7 +32,7 @@ def certificates() -> str:
         table += row(
             language,
             f"{outcomes.count('passed')} of {len(outcomes)}",
-            ", ".join(certificate.get("not_tried", {})),
+            ", ".join(p for p in ("block", "forget", "fork") if p not in certificate["target"]["profiles"]),
         )
     return table
 

@@ -6,9 +6,12 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 )
 
@@ -69,5 +72,29 @@ func TestScenariosAreRecorded(t *testing.T) {
 		writeHistory(t, editions)
 	} else if len(editions) > recorded {
 		t.Errorf("scenarios.json lacks the %s scenarios: raise suite.CurrentVersion, and run this test with -rewrite", editions[recorded].Half)
+	}
+}
+
+func TestVerifySaysWhatSafeHasLeftOut(t *testing.T) {
+	all, digest, err := currentLabels(halves()["client"])
+	if err != nil {
+		t.Fatal(err)
+	}
+	run := &report.Run{
+		Suite: suite.CurrentVersion(), Half: "client", Digest: digest, Complete: true, Profiles: []string{report.Safe},
+		LeftOut: map[string]string{"C-9.8-fork": "it has no fork"},
+	}
+	for id, k := range all.known() {
+		if k.Safe && run.LeftOut[id] == "" {
+			run.Scenarios = append(run.Scenarios, &report.Scenario{ID: id, Profile: k.Profile, Must: true, Tags: []string{report.Safe}, Outcome: report.Passed})
+		}
+	}
+	file := filepath.Join(t.TempDir(), "certificate.json")
+	if err := write(file, run, report.WriteCertificate); err != nil {
+		t.Fatal(err)
+	}
+	out, code := program(t, "verify", file)
+	if code != 0 || !strings.Contains(out, "passed the profile safe.\n  left out: C-9.8-fork, because it has no fork\n") {
+		t.Errorf("exit %d:\n%s", code, out)
 	}
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"os"
@@ -9,6 +10,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stile-lock/stile/conformance/report"
 	"github.com/stile-lock/stile/conformance/suite"
 	"github.com/stile-lock/stile/conformance/testee"
 	"github.com/stile-lock/stile/features"
@@ -49,13 +51,38 @@ func TestATesteeThatAcquiresAndRenewsIsJudgedForSafety(t *testing.T) {
 	for listed, want := range map[string]string{
 		`"safe","basic","renew"`: "safe", `"keep","core","safe"`: "safe keep core", `"core","keep"`: "safe core keep", `"core"`: "core", `"basic"`: "",
 	} {
-		program := testee.Func{Run: func(in io.Reader, out io.Writer) {
-			fmt.Fprintf(out, `{"stile_testee":1,"client":"x","profiles":[%s]}`+"\n", listed)
-			_, _ = io.Copy(io.Discard, in)
-		}}
-		target, err := Half(program).Prepare(t.Context())
+		target, err := Half(listing(listed)).Prepare(t.Context())
 		if got := strings.Join(target.Judged, " "); err != nil || got != want {
 			t.Errorf("%s: judged %q, want %q: %v", listed, got, want, err)
 		}
 	}
+}
+
+func TestSafeAloneTriesWhatTheTesteeLists(t *testing.T) {
+	for listed, want := range map[string]string{
+		`"safe"`:                         "C-13.11-blocked C-13.32-not-granted C-13.32-renewal-refused C-9.8-fork",
+		`"safe","block","enter","renew"`: "C-9.8-fork",
+		`"safe","fork","forget"`:         "C-13.11-blocked C-13.32-not-granted",
+	} {
+		// A run that is interrupted at its beginning has chosen its scenarios.
+		ctx, interrupt := context.WithCancel(t.Context())
+		run, err := suite.Run(ctx, Half(listing(listed)), suite.Config{Profiles: []string{"safe"}, Begin: func(*report.Run) { interrupt() }})
+		interrupt()
+		if err != nil {
+			t.Fatal(err)
+		}
+		leftOut := []string{"C-13.11-blocked", "C-13.32-not-granted", "C-13.32-renewal-refused", "C-9.8-fork"}
+		leftOut = slices.DeleteFunc(leftOut, func(id string) bool { return run.LeftOut[id] == "" })
+		if got := strings.Join(leftOut, " "); got != want {
+			t.Errorf("%s: left out %q, want %q", listed, got, want)
+		}
+	}
+}
+
+// listing is a testee that only lists these profiles.
+func listing(profiles string) testee.Program {
+	return testee.Func{Run: func(in io.Reader, out io.Writer) {
+		_, _ = fmt.Fprintf(out, `{"stile_testee":1,"client":"x","profiles":[%s]}`+"\n", profiles)
+		_, _ = io.Copy(io.Discard, in)
+	}}
 }
