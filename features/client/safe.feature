@@ -194,7 +194,7 @@ Feature: A client with one connection never gives a lock two holders
       Then the client has refused that keep, or Ann's lock has no more than 20 s left
 
     @C-13.11-released @core
-    Scenario: The count ends when the release is sent
+    Scenario: A lock is no longer held once its release is sent
       The next holder may be at work before the answer arrives.
       Given server 1 leaves each R unanswered
       And the client is given server 1

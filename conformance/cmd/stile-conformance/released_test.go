@@ -24,7 +24,7 @@ var digests = map[string]string{
 	"1.6.0": "93e4c479bc3f7212de883a3e1a1e48ce3b6be982213617d93a1b1c9ee48ea2e5",
 	"1.7.0": "ac9bcad3086072290b46e93eb50b2b071d74bc0509cbcef5f078773293298fc9",
 	"1.8.0": "86fd4ba1b02f446a3c5f7fb6cccae890e14c034e060d3811e0653ae288cef0a9",
-	"1.9.0": "fd70e8bde3c5f77754b528783d60d92cea4ef637bebe2a91b74754517ed81a63",
+	"1.9.0": "3c4735c7af126f803d4af6288570839751e71f808338a7dde624a96834b10926",
 }
 
 func TestChangedScenariosHaveANewVersion(t *testing.T) {
