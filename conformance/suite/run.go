@@ -440,11 +440,18 @@ func (r *runner) scenario(ctx context.Context, sc *godog.ScenarioContext, chosen
 			return gctx, nil
 		}
 		off := r.watch.end(late) // before the cleanup, which is not judged
+		var interrupted error
+		if ctx.Err() != nil {
+			interrupted = w.Stopped()
+		}
 		w.Started()
 		w.cleanup()
 		cancel()
 		if fault := w.faulted(); fault != nil {
 			err = fault
+		}
+		if err != nil && interrupted != nil {
+			err = interrupted // a step may have blamed the target for a dial that the interrupt cancelled
 		}
 		p.result.Took = w.Now()
 		p.result.Events = w.Transcript()
