@@ -84,8 +84,8 @@ TESTEE_java       = client/java/tools/testee
 TESTEE_rust       = "$(RUST_TARGET)/debug/examples/testee"
 TESTEES = $(foreach c,$(patsubst python,python python-threads,$(CLIENTS)),-testee '$(c)=$(TESTEE_$(c))')
 
-# A certificate mostly waits, so three run side by side. More would delay each other's timers on two cores.
-CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 3 -certificates ../../bin/conformance
+# A certificate mostly waits, so four run side by side. More would delay each other's timers on two cores.
+CERTIFY = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/certify -parallel 4 -certificates ../../bin/conformance
 
 FAULT_TEST = GOTESTSUM_FORMAT=standard-verbose tools/test.sh ./conformance/cluster/faults -tags invariants $(TESTEES)
 
