@@ -358,14 +358,11 @@ func (s *scenario) waitLeft(total string) error {
 }
 
 func (s *scenario) nonces() error {
-	had := map[string]bool{}
-	for _, e := range s.net.Lines(func(e *entry) bool { return e.Op() == "A" }) {
-		if n := nonce(e); n == "" || had[n] {
-			return s.w.Fail("a nonce of its own for each acquire", fmt.Sprintf("%s received %q", e.Conn.Name, e.Text))
-		}
-		had[nonce(e)] = true
+	without := s.net.Lines(func(e *entry) bool { return e.Op() == "A" && nonce(e) == "" })
+	if len(without) > 0 {
+		return s.w.Fail("a nonce of its own for each acquire", fmt.Sprintf("%s received %q", without[0].Conn.Name, without[0].Text))
 	}
-	return nil
+	return s.noNonceTwice()
 }
 
 // ownConnection must directly follow the fork.
