@@ -45,6 +45,6 @@ func (c *Certificate) SafetyNote() string {
 	return map[safety]string{
 		safetyPassed:    "Safety was checked: the client passed the profile safe.",
 		safetyFailed:    "Safety was checked, and the client is NOT safe: it failed a scenario of the profile safe.",
-		safetyUnchecked: "Safety was NOT checked, so this client may give a lock two holders. Only a whole run of the profile safe checks it.",
+		safetyUnchecked: "Safety was NOT checked, so this client may let two programs hold one lock. To check it, run the suite with --profile safe and without --tags.",
 	}[c.safety()]
 }

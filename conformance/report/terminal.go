@@ -161,7 +161,7 @@ func (t *Terminal) End(run *Run) {
 		fmt.Fprintf(t.w, "\n%s\n", note)
 	}
 	if len(certificate.CheckByHand) > 0 {
-		fmt.Fprintf(t.w, "No run can see the following, so check these by hand:\n  - %s\n", strings.Join(certificate.CheckByHand, "\n  - "))
+		fmt.Fprintf(t.w, "The suite can't test the following, so check these by hand:\n  - %s\n", strings.Join(certificate.CheckByHand, "\n  - "))
 	}
 	verdict := run.Verdict().String()
 	if n := run.Count(KnownFailure); n > 0 && run.Verdict() == Conformant {

@@ -23,7 +23,7 @@ type clientCommand struct {
 // Help is printed below the flags.
 func (*clientCommand) Help() string {
 	return "The suite starts a new testee for each scenario and controls it over stdin and stdout. It plays the servers itself, on 127.0.0.1.\n\n" +
-		"Begin with --profile safe: it checks in under a minute that a client with one connection never gives a lock two holders. " +
+		"Begin with --profile safe: in under a minute, it checks the rules that keep two programs from holding one lock. " +
 		"--profile basic tries failovers with three real servers, and does not check safety."
 }
 
