@@ -350,12 +350,16 @@ bench-smoke: bin/stile-bench-compare
 bench-compare: bin/stile-bench-compare
 	bin/stile-bench-compare --json bin/bench-compare.json $(BENCH)
 
+# Sets the shell variable valkey to the server.
+VALKEY = valkey=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_valkey')/bin/valkey-server
+
 # A part's name begins with its language.
 SPEED := python typescript java rust
 .PHONY: bench-page bench-page-smoke bench-peers bench-peers-smoke $(SPEED:%=speed-%)
 bench-page: WHOLE = --parts
 bench-page bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SPEED),$(subst -, ,$(or $(PARTS),$(SPEED)))))
-	etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && bin/stile-bench-compare --peers --etcd "$$etcd/bin/etcd" \
+	$(VALKEY) && etcd=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_etcd') && \
+	  bin/stile-bench-compare --peers --valkey "$$valkey" --etcd "$$etcd/bin/etcd" \
 	  --rust '$(RUST_TARGET)/release/speed' --results bin/bench-peers --page docs/performance.md --page docs/internals/benchmarks.md \
 	  $(WHOLE) $(if $(BASELINE),--baseline '$(BASELINE)') $(PARTS) $(BENCH)
 
@@ -371,7 +375,7 @@ bench-page-smoke: bin/stile-bench-compare
 bench-peers-smoke: bin/stile-bench-compare
 	cd client/rust && MAKEFLAGS= cargo build -q -p speed --target-dir '$(RUST_TARGET)'
 	cp docs/performance.md bin/
-	JDK_JAVA_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' bin/stile-bench-compare --peers --smoke \
+	$(VALKEY) && JDK_JAVA_OPTIONS='-XX:TieredStopAtLevel=1 -XX:+UseSerialGC' bin/stile-bench-compare --peers --smoke --valkey "$$valkey" \
 	  --rust '$(RUST_TARGET)/debug/speed' --results bin/bench-peers-smoke --page bin/performance.md --doubtful >bin/bench-peers-smoke.txt
 
 speed-python:

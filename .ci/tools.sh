@@ -2,7 +2,7 @@
 # The tools of the checks, and their versions. Each function tool_NAME prints a directory of
 # the cache, and installs the tool there first if it is missing.
 
-from_conda() { micromamba create -qy -p "$PWD/env" --override-channels -c conda-forge "$1" && ln -s env/bin bin; }
+from_conda() { "${2:-micromamba}" create -qy -p "$PWD/env" --override-channels -c conda-forge "$1" && ln -s env/bin bin; }
 from_go() { GOWORK=off GOBIN=$PWD/bin go install "$1"; }
 
 tool_golangci_lint() {
@@ -131,6 +131,20 @@ from_cargo() {
 
 # For `make bench-peers`. Debian and conda-forge have only 3.4, and `go install` refuses the module's replace directives.
 tool_etcd() { cached tools/etcd-3.6.16 from_go_module etcd go.etcd.io/etcd/server/v3@v3.6.16; }
+
+# For the benchmarks, which need DELIFEQ. Debian and Ubuntu have no Valkey 9. GitHub's runners have conda.
+tool_valkey() {
+  local version=9.1.0
+  if has micromamba; then
+    cached tools/valkey-$version from_conda valkey-server=$version
+  elif has conda; then
+    cached tools/valkey-$version from_conda valkey-server=$version conda
+  elif [[ $(valkey-server --version 2>/dev/null) =~ v=(9|[1-9][0-9])\. ]]; then
+    dirname "$(dirname "$(command -v valkey-server)")"
+  else
+    die 'The benchmarks need valkey-server 9 or later, or micromamba or conda to install it. On macOS, try: brew install valkey'
+  fi
+}
 
 from_go_module() {
   export GOWORK=off

@@ -19,6 +19,7 @@ require (
 	github.com/stile-lock/stile/client v0.0.0-20261229114536-bc93ab6571f1
 	github.com/stile-lock/stile/conformance v0.1.0
 	github.com/stile-lock/stile/protocol v0.0.0-20261227170900-e6da07e58818
+	github.com/valkey-io/valkey-go v1.0.80
 	go.etcd.io/etcd/client/v3 v3.6.16
 	go.uber.org/zap v1.28.0
 	golang.org/x/sys v0.51.0

@@ -21,6 +21,10 @@ func (c comparison) ratio(s situation, rival side) string {
 	return c.client + ", " + s.name + ": against " + rival.name
 }
 
+func (c comparison) cpu(s situation) string {
+	return c.client + ", " + s.name + ": the client's CPU time per pair"
+}
+
 func compareAll(comparisons ...comparison) func(*round) {
 	return watched(func(r *round) {
 		// Only the relays run in this process. On one thread they cost the least.
@@ -62,38 +66,52 @@ func (r *round) measureRelay() error {
 
 // compare gives each side a turn, one straight after the other.
 func (r *round) compare(c comparison, in cell) {
-	rates := map[side]float64{}
+	results := map[side]turnResult{}
 	for _, s := range append([]side{c.stile, c.stile.fast()}, c.rivals...) {
 		r.step(c.client+", "+in.name+", "+s.name, func() error {
-			rate, worst, err := r.turn(c, in.situation, s)
-			rates[s] = rate
-			r.report(c.rate(in.situation), way{name: s.name}, rate, Aim{})
+			result, err := r.turn(c, in.situation, s)
+			results[s] = result
+			r.report(c.rate(in.situation), way{name: s.name}, result.rate, Aim{})
 			if in.hot {
-				r.report(c.worst(in.situation), way{name: s.name}, worst, Aim{})
+				r.report(c.worst(in.situation), way{name: s.name}, result.worst, Aim{})
+			}
+			if in.cpu > 0 {
+				r.report(c.cpu(in.situation)+", µs", way{name: s.name}, result.cpu, Aim{})
 			}
 			return err
 		})
 	}
 	r.run()
 	for _, rival := range c.rivals {
-		r.report(c.ratio(in.situation, rival), byDefault, rates[c.stile]/rates[rival], atLeast(in.byDefault))
-		r.report(c.ratio(in.situation, rival), withOption, rates[c.stile.fast()]/rates[rival], atLeast(in.withOption))
+		r.report(c.ratio(in.situation, rival), byDefault, results[c.stile].rate/results[rival].rate, atLeast(in.byDefault))
+		r.report(c.ratio(in.situation, rival), withOption, results[c.stile.fast()].rate/results[rival].rate, atLeast(in.withOption))
 		in.byDefault, in.withOption = 0, 0
+	}
+	if in.cpu > 0 {
+		rival := c.rivals[0]
+		r.report(c.cpu(in.situation)+" against "+rival.name, byDefault, results[c.stile].cpu/results[rival].cpu, atMost(in.cpu))
 	}
 }
 
+// turnResult has the figures of one turn.
+type turnResult struct {
+	rate  float64 // pairs per second
+	worst float64 // wait, in milliseconds
+	cpu   float64 // microseconds of the speed program per pair
+}
+
 // turn warms a side up, and measures it.
-func (r *round) turn(c comparison, in situation, s side) (rate, worst float64, err error) {
+func (r *round) turn(c comparison, in situation, s side) (result turnResult, err error) {
 	p, err := r.stage.program(c.program.command(r.Env))
 	if err != nil {
-		return 0, 0, err
+		return result, err
 	}
 	t := turn{style: cmp.Or(s.style, c.style), library: s.library, callers: in.callers}
 	if in.hot {
 		t.style = "hot"
 	}
 	if t.addr, err = r.stage.address(s.servers, services[s.servers](r)); err != nil {
-		return 0, 0, err
+		return result, err
 	}
 	warmup := r.Warmup
 	if r.first {
@@ -106,25 +124,28 @@ func (r *round) turn(c comparison, in situation, s side) (rate, worst float64, e
 	if in.far {
 		relay, err := r.stage.relayTo(t.addr)
 		if err != nil {
-			return 0, 0, err
+			return result, err
 		}
 		t.addr, relayed = relay.Addr, relay.Requests.Load
 	}
 	if _, _, err := p.take(t, warmup); err != nil {
-		return 0, 0, err
+		return result, err
 	}
 	before := relayed()
-	rate, worst, err = p.take(t, r.Duration)
+	cpuBefore := processorTime(p.cmd.Process.Pid)
+	result.rate, result.worst, err = p.take(t, r.Duration)
+	pairs := result.rate * r.Duration.Seconds()
+	result.cpu = (processorTime(p.cmd.Process.Pid) - cpuBefore) / pairs
 	// Each acquire has at least the bytes of its key.
-	if err == nil && in.far && float64(relayed()-before) < rate*r.Duration.Seconds()*float64(len("speed/0")) {
+	if err == nil && in.far && float64(relayed()-before) < pairs*float64(len("speed/0")) {
 		err = errors.New("the client went around the relay")
 	}
-	return rate, worst, err
+	return result, err
 }
 
 func (r *round) noteVersionsOf(s side, p *program) {
 	postgres, _ := r.postgresProgram() // if this side needs it, it has started
-	if program, ok := map[string]string{"Redis": r.Redis, "etcd": r.Etcd, "PostgreSQL": postgres}[s.servers]; ok {
+	if program, ok := map[string]string{"Redis": r.Redis, "Valkey": r.Valkey, "etcd": r.Etcd, "PostgreSQL": postgres}[s.servers]; ok {
 		r.noteVersion(s.servers, program)
 	}
 	r.table.Versions = union(r.table.Versions, p.versions)

@@ -6,7 +6,8 @@ import "time"
 // libraries. They run at the root of the repository.
 var Peers = []Workload{
 	{"go", "Go beside Redis and PostgreSQL: one caller, 64 callers, a contended key", compareAll(goAlone), 0},
-	{"go-quorum", "the same in quorum mode, beside three members of etcd", compareAll(goQuorum), 0},
+	{"go-valkey", "Go against valkey-go on loopback: one caller with its CPU time, and 64 callers", compareAll(goValkey), 0},
+	{"go-quorum", "Go in quorum mode, beside three members of etcd", compareAll(goQuorum), 0},
 	{"go-keys", "eight keys in one call against eight calls", compareAll(goKeys), 0},
 	{"python", "threads and tasks against redis-py", compareAll(pythonThreads, pythonTasks), 0},
 	{"python-hot", "a contended key against PostgreSQL's advisory locks", compareAll(pythonHot), 0},
@@ -39,6 +40,10 @@ type situation struct {
 	callers int
 	far     bool // behind the relay
 	hot     bool // all want one key
+
+	// cpu is the greatest ratio of the clients' CPU times for a pair; with 0 they are not measured.
+	// The threads of the speed program must outlive a turn, as those of Go do.
+	cpu float64
 }
 
 // cell is a situation with the least ratios by default and with fast release; 0 is no aim.
@@ -62,10 +67,13 @@ var (
 	hotNear = situation{name: "8 callers on one key, near", callers: 8, hot: true}
 	hotFar  = situation{name: "8 callers on one key, far", callers: 8, hot: true, far: true}
 
+	nearWithCPU = situation{name: near.name, callers: 1, cpu: 1.2}
+
 	services = map[string]func(*round) server{
 		"Stile":      func(r *round) server { return r.stile(1) },
 		"quorum":     func(r *round) server { return r.stile(3, "--replication", "quorum") },
 		"Redis":      (*round).redis,
+		"Valkey":     (*round).valkey,
 		"PostgreSQL": (*round).postgres,
 		"etcd":       func(r *round) server { return r.etcd(3) },
 
@@ -76,6 +84,7 @@ var (
 	viaStile    = side{name: stileAlone, library: "stile", servers: "Stile"}
 	viaQuorum   = side{name: stileQuorum, library: "stile", servers: "quorum"}
 	viaRedis    = redisWith("Redis")
+	viaValkey   = side{name: "Valkey", library: "valkey", servers: "Valkey"}
 	viaPostgres = side{name: "PostgreSQL", library: "postgres", servers: "PostgreSQL"}
 	viaEtcd     = side{name: "etcd", library: "etcd", servers: "etcd"}
 
@@ -94,6 +103,7 @@ var (
 
 	goAlone = comparison{"Go", inGo, "tasks", viaStile, []side{viaRedis, viaPostgres},
 		[]cell{{many, 4, 4.5}, {near, 0, 0}, {far, 0.9, 1.6}, {hotFar, 0, 0}}}
+	goValkey = comparison{"Go on loopback", inGo, "tasks", viaStile, []side{viaValkey}, []cell{{many, 1.8, 0}, {nearWithCPU, 0.9, 0}}}
 	goQuorum = comparison{"Go, quorum mode", inGo, "tasks", viaQuorum, []side{viaEtcd},
 		[]cell{{many, 5.2, 8}, {near, 0, 0}, {far, 1.7, 2.5}, {hotFar, 0, 0}}}
 	goKeys = comparison{"Go, eight keys in one call", inGo, "set", viaStile,

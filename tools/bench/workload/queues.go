@@ -48,13 +48,13 @@ func (t *trial) herd(w way, waiters, releases int) error {
 	if err := enqueue(queue, 1); err != nil {
 		return err
 	}
-	latencies, before := load.NewHistogram(), t.processorTime()
+	latencies, before := load.NewHistogram(), processorTime(t.node.Pid())
 	for i := range releases {
 		if err := holder.releaseTo(queue[i/batch], latencies); err != nil {
 			return err
 		}
 	}
-	t.cpu = (t.processorTime() - before) / float64(releases)
+	t.cpu = (processorTime(t.node.Pid()) - before) / float64(releases)
 	t.setLatency(latencies.Latency())
 	for _, s := range queue {
 		if err := s.expectGrants(0); err != nil {

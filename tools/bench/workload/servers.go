@@ -121,9 +121,12 @@ func (r *round) stile(nodes int, flags ...string) server {
 	}}
 }
 
-// redis writes nothing to the disk, like Stile.
-func (r *round) redis() server {
-	return server{program: r.Redis, nodes: 1, foreign: true, args: func(_ *rig.Cluster, n *rig.Node) []string {
+func (r *round) redis() server  { return keyValueServer(r.Redis) }
+func (r *round) valkey() server { return keyValueServer(r.Valkey) }
+
+// keyValueServer is Redis or Valkey. It writes nothing to the disk, like Stile.
+func keyValueServer(program string) server {
+	return server{program: program, nodes: 1, foreign: true, args: func(_ *rig.Cluster, n *rig.Node) []string {
 		host, port, _ := net.SplitHostPort(n.Listen)
 		return []string{"--bind", host, "--port", port, "--dir", filepath.Dir(n.StateDir()), "--save", "", "--appendonly", "no"}
 	}}

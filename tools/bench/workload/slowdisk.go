@@ -32,8 +32,9 @@ func onSlowDisk(r *round) {
 	for _, in := range []situation{{name: "one caller", callers: 1}, {name: "64 callers", callers: 64}} {
 		rates := map[side]float64{}
 		for _, s := range sides {
-			r.step(in.name+", "+s.name, func() (err error) {
-				rates[s], _, err = r.turn(goQuorum, in, s)
+			r.step(in.name+", "+s.name, func() error {
+				result, err := r.turn(goQuorum, in, s)
+				rates[s] = result.rate
 				return err
 			})
 		}

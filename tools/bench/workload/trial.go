@@ -37,12 +37,12 @@ func (t *trial) run(ctx context.Context, s server, measure func(*trial) error) e
 // load measures throughput, processor time and latency. The latency is that of hand-overs
 // with one hot key; else that of acquires or of releases, whichever has the greater p99.
 func (t *trial) load(d driver, p load.Plan) error {
-	before := t.processorTime()
+	before := processorTime(t.node.Pid())
 	res, err := d(t).Run(t.ctx, p)
 	if err != nil {
 		return err
 	}
-	t.rate, t.cpu = res.PairsPerSec, (t.processorTime()-before)/float64(res.AllPairs)
+	t.rate, t.cpu = res.PairsPerSec, (processorTime(t.node.Pid())-before)/float64(res.AllPairs)
 	t.failed += res.Failed + res.Lost + res.ConnectionsLost
 	switch {
 	case p.HotKeys == 1:
@@ -58,9 +58,9 @@ func (t *trial) load(d driver, p load.Plan) error {
 	return nil
 }
 
-// processorTime returns the microseconds that the node has run, in user and kernel mode.
-func (t *trial) processorTime() (sum float64) {
-	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", t.node.Pid()))
+// processorTime returns the microseconds that the present threads of a process have run, in user and kernel mode.
+func processorTime(pid int) (sum float64) {
+	threads, _ := filepath.Glob(fmt.Sprintf("/proc/%d/task/*/schedstat", pid))
 	if len(threads) == 0 {
 		return math.NaN()
 	}

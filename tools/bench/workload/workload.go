@@ -84,6 +84,7 @@ type Env struct {
 	Size
 	Stiled, Echo string // programs; see ServeEcho
 	Redis, Etcd  string // programs; empty to leave them out
+	Valkey       string // likewise; version 9 or later
 	Progress     io.Writer
 
 	// Only for [Peers].

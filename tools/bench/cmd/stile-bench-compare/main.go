@@ -36,6 +36,7 @@ type flags struct {
 
 	Stiled string `default:"bin/stiled" placeholder:"FILE" help:"The node (${default})."`
 	Redis  string `default:"redis-server" placeholder:"FILE" help:"Redis; empty to leave it out (${default})."`
+	Valkey string `default:"valkey-server" placeholder:"FILE" help:"Valkey 9 or later; empty to leave it out (${default})."`
 	Etcd   string `default:"etcd" placeholder:"FILE" help:"etcd; empty to leave it out (${default})."`
 	Echo   string `hidden:"" help:"Be the echo server at this address."`
 
@@ -88,7 +89,7 @@ func main() {
 }
 
 func (f *flags) compare(ctx context.Context) error {
-	env := workload.Env{Size: workload.Full, Redis: f.Redis, Etcd: f.Etcd, Progress: os.Stderr}
+	env := workload.Env{Size: workload.Full, Redis: f.Redis, Valkey: f.Valkey, Etcd: f.Etcd, Progress: os.Stderr}
 	list := workload.All
 	switch {
 	case f.Peers && f.Smoke:

@@ -21,8 +21,8 @@ func (f *flags) comparePeers(ctx context.Context, env workload.Env, workloads []
 	if f.RoundTrip <= 0 {
 		return fmt.Errorf("--round-trip %v: give a positive time, such as 600us", f.RoundTrip)
 	}
-	if f.Redis == "" || f.Etcd == "" {
-		return errors.New("--peers can't leave out Redis or etcd: name only the workloads that you want")
+	if f.Redis == "" || f.Valkey == "" || f.Etcd == "" {
+		return errors.New("--peers can't leave out Redis, Valkey or etcd: name only the workloads that you want")
 	}
 	if f.JSON != "" {
 		return errors.New("--peers writes a JSON file for each workload: give --results instead of --json")

@@ -10,6 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/redis/go-redis/v9"
+	"github.com/valkey-io/valkey-go"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.uber.org/zap"
@@ -36,6 +37,8 @@ func Dial(ctx context.Context, library, addrs string) (Client, error) {
 		return stile(ctx, addrs, client.FastRelease())
 	case "stile-exit":
 		return stile(ctx, addrs, client.FreeAfterExit(0))
+	case "valkey":
+		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}})
 	case "redis":
 		return redisLock(ctx, redis.NewClient(&redis.Options{Addr: addrs, PoolSize: pool})), nil
 	case "sentinel":

@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"path"
 	"runtime"
 	"runtime/debug"
 	"slices"
@@ -39,7 +38,8 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 		if _, err := fmt.Sscan(lines.Text(), &style, &library, &addr, &callers, &ms); err != nil {
 			return fmt.Errorf("the line %q: %w", lines.Text(), err)
 		}
-		name := fmt.Sprintln(style, library, addr)
+		// A client of valkey-go that has once pipelined stays slower for a lone caller, so that caller gets its own client.
+		name := fmt.Sprintln(style, library, addr, callers)
 		if groups[name] == nil {
 			groups[name] = &group{style: style, dial: func() (Client, error) { return Dial(ctx, library, addr) }}
 		}
@@ -54,11 +54,19 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 	return lines.Err()
 }
 
+// libraries has the names of the modules whose versions are printed.
+var libraries = map[string]string{
+	"github.com/jackc/pgx/v5":        "pgx",
+	"github.com/redis/go-redis/v9":   "go-redis",
+	"github.com/valkey-io/valkey-go": "valkey-go",
+}
+
 func versions() string {
 	list := []string{"Go " + strings.TrimPrefix(runtime.Version(), "go")}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, module := range info.Deps {
-			if name := path.Base(path.Dir(module.Path)); name == "go-redis" || name == "pgx" {
+			name := libraries[module.Path]
+			if name != "" {
 				list = append(list, name+" "+strings.TrimPrefix(module.Version, "v"))
 			}
 		}
@@ -66,7 +74,7 @@ func versions() string {
 	return strings.Join(list, ", ")
 }
 
-// group has the callers of one style, library and address. They stay connected between turns.
+// group has the callers of one style, library, address and number. They stay connected between turns.
 type group struct {
 	style   string
 	dial    func() (Client, error)
