@@ -4,7 +4,7 @@
 // package only chooses: its caller looks each key up again, so what is told of a key is current.
 //
 //   - lister.go: the interface, and reading the table
-//   - pages.go, firstpage.go, index.go: the keys in order, page by page
+//   - pages.go, index.go: the keys in order, page by page
 //   - top.go: the keys with the most waiters, and those that are held longest
 //   - ages.go: the oldest grant, job and waiter, for the metrics
 //   - survey.go, ranking.go: what is collected while all keys are read

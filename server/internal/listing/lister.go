@@ -3,7 +3,6 @@ package listing
 import (
 	"bytes"
 	"context"
-	"sync/atomic"
 
 	"github.com/stile-lock/stile/server/locktable"
 )
@@ -26,8 +25,6 @@ type Lister struct {
 	table table
 	index index
 	scans scans
-
-	keptPage atomic.Pointer[keptPage]
 }
 
 // New returns the lister of a table.

@@ -4,9 +4,13 @@ import (
 	"bytes"
 	"context"
 	"iter"
+	"math"
 	"sort"
 	"strings"
 )
+
+// spareKeys is how many more keys than its limit a first page collects, as some are released meanwhile.
+const spareKeys = 1000
 
 // Candidates are the keys from which a page is filled.
 type Candidates struct {
@@ -33,7 +37,9 @@ func (c Candidates) Next(full []byte) []byte {
 // listing was asked for may be missing.
 func (l *Lister) Page(ctx context.Context, of Selection, limit int) (Candidates, error) {
 	if len(of.After) == 0 && l.table.isLarge() {
-		found, err := l.firstKeys(ctx, of, limit)
+		// Most listings end with their first page, which needs no index.
+		first := min(limit, math.MaxInt-spareKeys) + spareKeys
+		found, err := newSurvey(l.table, of, 0, first).run(ctx)
 		return found.candidates(of), err
 	}
 	keys, err := l.index.sorted(ctx, of.After)

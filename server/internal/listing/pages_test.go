@@ -160,3 +160,27 @@ func BenchmarkSortedKeys(b *testing.B) {
 		l.table.sortedKeys()
 	}
 }
+
+// A client waits for the lock of its shard, so a scan must give that lock back after each portion.
+func TestTheScanForAFirstPageLocksAShardForFewKeysAtATime(t *testing.T) {
+	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
+		table.fill()
+		keysOfRead := map[int]int{}
+		count := func([]byte) bool {
+			keysOfRead[table.reads]++
+			return true
+		}
+		_, err := l.Page(t.Context(), Selection{Only: count}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		scanned, most := 0, 0
+		for _, keys := range keysOfRead {
+			scanned += keys
+			most = max(most, keys)
+		}
+		if scanned != LargeTable || most > 256 {
+			t.Errorf("the scan has read %d of %d keys, and %d of them under one lock", scanned, LargeTable, most)
+		}
+	})
+}
