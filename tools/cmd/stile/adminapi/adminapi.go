@@ -23,9 +23,6 @@ import (
 	"time"
 	"unicode/utf8"
 
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
-
 	"github.com/stile-lock/stile/tools/cmd/stile/shown"
 )
 
@@ -51,9 +48,6 @@ type Client struct {
 }
 
 const defaultTimeout = 3 * time.Second
-
-// minBytesPerKey is a lower bound for the JSON of one key in a page.
-const minBytesPerKey = 100
 
 // maxBody limits the size of a response.
 const maxBody = 64 << 20
@@ -422,15 +416,8 @@ func (c *Client) Keys(ctx context.Context, addr string, q Query) (*Page, error) 
 	if q.atOnce {
 		header.Set("Prefer", "wait=0")
 	}
-	body, err := c.request(ctx, header, http.MethodGet, addr, "/keys?"+v.Encode(), nil)
-	if err != nil {
+	if err := c.doWith(ctx, header, http.MethodGet, addr, "/keys?"+v.Encode(), nil, &got); err != nil {
 		return p, err
-	}
-	got.Keys = make([]holdingJSON, 0, min(max(q.Limit, 0), len(body)/minBytesPerKey))
-	// With encoding/json, decoding would take half of the time of a long listing.
-	err = jsonv2.Unmarshal(body, &got, jsontext.AllowDuplicateNames(true), jsontext.AllowInvalidUTF8(true))
-	if err != nil {
-		return p, notOfNode(addr, errors.New(shown.Text(err.Error()))) // the error quotes the response as it is
 	}
 	p.Keys = make([]Holding, len(got.Keys))
 	for i := range got.Keys {
@@ -565,19 +552,6 @@ func (c *Client) do(ctx context.Context, method, addr, path string, body []byte,
 
 // doWith is do with further fields of the request's header.
 func (c *Client) doWith(ctx context.Context, header http.Header, method, addr, path string, body []byte, to any) error {
-	response, err := c.request(ctx, header, method, addr, path, body)
-	if err != nil {
-		return err
-	}
-	err = json.Unmarshal(response, to)
-	if err != nil {
-		return notOfNode(addr, err)
-	}
-	return nil
-}
-
-// request returns the body of a successful response.
-func (c *Client) request(ctx context.Context, header http.Header, method, addr, path string, body []byte) ([]byte, error) {
 	timeout := cmp.Or(c.Timeout, defaultTimeout)
 	if method == http.MethodPost {
 		timeout *= 3
@@ -588,11 +562,11 @@ func (c *Client) request(ctx context.Context, header http.Header, method, addr, 
 	defer cancel()
 	base, err := c.base(addr)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	req, err := http.NewRequestWithContext(ctx, method, base+path, bytes.NewReader(body))
 	if err != nil {
-		return nil, fmt.Errorf("--admin %q is not an address: want host:port", addr)
+		return fmt.Errorf("--admin %q is not an address: want host:port", addr)
 	}
 	req.Header = header
 	if body != nil {
@@ -601,7 +575,7 @@ func (c *Client) request(ctx context.Context, header http.Header, method, addr, 
 	if c.Secret != "" {
 		// With an explicit http:// the user accepts clear text.
 		if base == "http://"+addr && !loopback(req.URL.Hostname()) {
-			return nil, &SettingsError{addr, "was not asked, as the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://" + addr + " if the network is private"}
+			return &SettingsError{addr, "was not asked, as the admin secret is not sent in clear text: give --tls or --tls-ca, use a tunnel, or write http://" + addr + " if the network is private"}
 		}
 		req.Header.Set("Authorization", "Bearer "+c.Secret)
 	}
@@ -615,12 +589,12 @@ func (c *Client) request(ctx context.Context, header http.Header, method, addr, 
 	})
 	resp, err := c.http.Do(req)
 	if err != nil {
-		return nil, shortError(ctx, addr, err, timeout)
+		return shortError(ctx, addr, err, timeout)
 	}
 	defer resp.Body.Close()
 	b, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return nil, shortError(ctx, addr, err, timeout)
+		return shortError(ctx, addr, err, timeout)
 	}
 	if resp.StatusCode != http.StatusOK {
 		e := &Error{Addr: addr, Status: resp.StatusCode}
@@ -632,11 +606,14 @@ func (c *Client) request(ctx context.Context, header http.Header, method, addr, 
 		if json.Unmarshal(b, &f) == nil {
 			e.Code, e.Message, e.Token, e.Active = f.Error, f.Message, f.Token, f.Active
 		} else if bytes.Contains(b, []byte("HTTPS server")) {
-			return nil, &SettingsError{addr, "expects HTTPS: give --tls or --tls-ca, and https:// before a loopback address"}
+			return &SettingsError{addr, "expects HTTPS: give --tls or --tls-ca, and https:// before a loopback address"}
 		}
-		return nil, e
+		return e
 	}
-	return b, nil
+	if err := json.Unmarshal(b, to); err != nil {
+		return notOfNode(addr, err)
+	}
+	return nil
 }
 
 func notOfNode(addr string, err error) error {
