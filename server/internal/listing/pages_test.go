@@ -184,3 +184,21 @@ func TestTheScanForAFirstPageLocksAShardForFewKeysAtATime(t *testing.T) {
 		}
 	})
 }
+
+// Without its rests, a scan would keep clients from the only processor of a small machine.
+func TestTheScanForAFirstPageRestsForHalfOfItsTime(t *testing.T) {
+	withTable(t, func(t *testing.T, table *testTable, l *Lister) {
+		table.fill()
+		table.perRead = scanSlice
+		began := time.Now()
+		_, err := l.Page(t.Context(), Selection{}, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		took := time.Since(began)
+		worked := time.Duration(table.reads) * table.perRead
+		if worked > took*6/10 {
+			t.Errorf("the scan has worked for %v of %v", worked, took)
+		}
+	})
+}

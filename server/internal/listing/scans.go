@@ -120,7 +120,7 @@ func (s *scans) run() {
 	for again := true; again; {
 		time.Sleep(s.leastPause())
 		surveys := s.begin()
-		work := s.table.scanSlowly(slices.Collect(maps.Values(surveys)))
+		work, _ := s.table.scanSlowly(context.Background(), slices.Collect(maps.Values(surveys))) // only its context fails it
 		again = s.end(surveys, work)
 	}
 }
@@ -165,7 +165,7 @@ func (s *scans) end(surveys map[*view]*survey, work time.Duration) (again bool) 
 }
 
 // scanSlowly gives all keys to the surveys, and returns how long it has worked.
-func (t table) scanSlowly(surveys []*survey) (work time.Duration) {
+func (t table) scanSlowly(ctx context.Context, surveys []*survey) (work time.Duration, err error) {
 	add := func(h *locktable.Holding) {
 		for _, s := range surveys {
 			s.add(h)
@@ -179,12 +179,12 @@ func (t table) scanSlowly(surveys []*survey) (work time.Duration) {
 			work += worked
 			woke = time.Now()
 		}
-		return nil
+		return ctx.Err()
 	}
 	// A shard's lock is held about equally long for any number of views.
 	portion := max(1, readAtOnce/max(1, len(surveys)))
-	_ = t.eachBy(portion, rest, add) // rest does not fail
-	return work + time.Since(woke)
+	err = t.eachBy(portion, rest, add)
+	return work + time.Since(woke), err
 }
 
 // forMetrics returns the latest findings about all keys, or nil. It starts a scan if one is due.

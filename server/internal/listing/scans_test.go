@@ -150,7 +150,7 @@ func TestAShardIsLockedEquallyLongForManyViews(t *testing.T) {
 		for range views {
 			surveys = append(surveys, newSurvey(l.table, Selection{}, 0, 0))
 		}
-		l.table.scanSlowly(surveys)
+		_, _ = l.table.scanSlowly(t.Context(), surveys)
 		if table.reads < keys*views/readAtOnce {
 			t.Errorf("%d keys were read for %d views in %d portions", keys, views, table.reads)
 		}

@@ -66,8 +66,8 @@ func (s *survey) finish() *findings {
 	return &f
 }
 
-// run reads all keys at once, for this survey alone.
+// run reads all keys, for this survey alone.
 func (s *survey) run(ctx context.Context) (*findings, error) {
-	err := s.table.each(ctx, s.add)
+	_, err := s.table.scanSlowly(ctx, []*survey{s})
 	return s.finish(), err
 }
