@@ -41,9 +41,9 @@
 # Measurements:
 #
 #   make bench        benchmarks of the codec, the lock table and the client
-#   make bench-compare     Stile beside an echo server, Redis and etcd: BENCH= (--rounds 5 …)
+#   make bench-compare     Stile beside an echo server, Valkey and etcd: BENCH= (--rounds 5 …)
 #   make bench-page        every figure of the manual, as root: PARTS= (all) BENCH= BASELINE= (another stiled)
-#   make bench-peers       its first half: the clients beside Redis, PostgreSQL and etcd: PARTS= (all) BENCH=
+#   make bench-peers       its first half: the clients beside Valkey, PostgreSQL and etcd: PARTS= (all) BENCH=
 #   make failover-report   the outage for each kind of failure
 #   make clients-tables    the clients' tables in the manual: certificates and speed
 #   make fence-demo   updates lost to paused holders, without a guard and with one: ROUNDS= (200), some 4 s each
@@ -347,11 +347,11 @@ bench-smoke: bin/stile-bench-compare
 	  grep -q not_measured bin/bench-smoke.json || exit 0; \
 	done; echo 'No verdict: in three runs some workloads were not measured.'; exit 1
 
-bench-compare: bin/stile-bench-compare
-	bin/stile-bench-compare --json bin/bench-compare.json $(BENCH)
-
 # Sets the shell variable valkey to the server.
 VALKEY = valkey=$$(bash -c '. .ci/lib.sh; . .ci/tools.sh; tool_valkey')/bin/valkey-server
+
+bench-compare: bin/stile-bench-compare
+	$(VALKEY) && bin/stile-bench-compare --valkey "$$valkey" --json bin/bench-compare.json $(BENCH)
 
 # A part's name begins with its language.
 SPEED := python typescript java rust
@@ -367,7 +367,8 @@ bench-page bench-peers: bin/stile-bench-compare $(addprefix speed-,$(filter $(SP
 bench-page-smoke: bin/stile-bench-compare
 	cp docs/performance.md bin/parts.md
 	cp docs/internals/benchmarks.md bin/more-parts.md
-	bin/stile-bench-compare --peers --smoke --baseline bin/stiled --results bin/bench-page-smoke --page bin/parts.md --page bin/more-parts.md --doubtful \
+	$(VALKEY) && bin/stile-bench-compare --peers --smoke --valkey "$$valkey" --baseline bin/stiled \
+	  --results bin/bench-page-smoke --page bin/parts.md --page bin/more-parts.md --doubtful \
 	  $$(sed -n 's/^<!-- \(.*\): written by make bench-page -->$$/\1/p' bin/parts.md bin/more-parts.md) >bin/bench-page-smoke.txt
 	@! grep '^Not measured' bin/bench-page-smoke.txt || echo '*** LEFT OUT: the measurements above.'
 

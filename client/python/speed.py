@@ -1,21 +1,24 @@
-"""The speed program of Python: this client, redis-py's Lock, and PostgreSQL's advisory locks through psycopg.
+"""The speed program of Python: this client, a lock on Valkey 9, redis-py's Lock, and PostgreSQL's advisory locks.
 
 `make bench-peers` runs it. docs/internals/benchmarks.md describes its input and output.
 """
 
 import asyncio
 import functools
+import importlib.metadata
 import multiprocessing
 import os
 import platform
 import sys
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractAsyncContextManager, AbstractContextManager
 from multiprocessing.connection import Connection
 
+import glide
+import glide_sync
 import psycopg
 import redis
 import redis.asyncio
@@ -23,12 +26,15 @@ import redis.asyncio
 import stile_lock as stile
 
 LEASE = 30
+PATIENCE_MS = 30_000  # by default, GLIDE gives up a command after 250 ms
 HOLD = 20e-6  # of the hot key: in an empty block two holders would hardly meet
 
 FORK = multiprocessing.get_context("fork")
 HOLDER = FORK.RawValue("i")  # the process that entered the hot key's block last
 
 Blocks = Callable[[str], AbstractContextManager[object]]
+AsyncBlocks = Callable[[str], AbstractAsyncContextManager[object]]
+Command = list[glide.TEncodable]
 
 
 class AdvisoryLock:
@@ -40,6 +46,74 @@ class AdvisoryLock:
 
     def __exit__(self, *_: object) -> None:
         self.cursor.execute("select pg_advisory_unlock(hashtext(%s))", [self.key], prepare=True)
+
+
+class ValkeyLock:
+    """The fastest correct lock on Valkey 9: SET with NX and PX, and DELIFEQ."""
+
+    def __init__(self, send: Callable[[Command], object], key: str) -> None:
+        self.send = send
+        self.acquire, self.release = valkey_commands(key)
+
+    def __enter__(self) -> None:
+        check(self.send(self.acquire))
+
+    def __exit__(self, *_: object) -> None:
+        check(self.send(self.release))
+
+
+class AsyncValkeyLock:
+    def __init__(self, send: Callable[[Command], Awaitable[object]], key: str) -> None:
+        self.send = send
+        self.acquire, self.release = valkey_commands(key)
+
+    async def __aenter__(self) -> None:
+        check(await self.send(self.acquire))
+
+    async def __aexit__(self, *_: object) -> None:
+        check(await self.send(self.release))
+
+
+def valkey_commands(key: str) -> tuple[Command, Command]:
+    value = os.urandom(16).hex()
+    return ["SET", key, value, "NX", "PX", str(LEASE * 1000)], ["DELIFEQ", key, value]
+
+
+def check(succeeded: object) -> None:
+    if not succeeded:
+        raise RuntimeError("another program holds the key")
+
+
+@functools.cache
+def valkey_blocks(address: str, callers: int) -> Blocks:
+    """redis-py lets a lone caller read its own answers. GLIDE pipelines the commands of many callers."""
+    host, port = address.rsplit(":", 1)
+    if callers == 1:
+        direct = redis.Redis(host, int(port), single_connection_client=True)
+        execute: Callable[..., object] = direct.execute_command
+        return functools.partial(ValkeyLock, lambda command: execute(*command))
+    options = glide_sync.GlideClientConfiguration(
+        [glide_sync.NodeAddress(host, int(port))], request_timeout=PATIENCE_MS
+    )
+    return functools.partial(ValkeyLock, glide_sync.GlideClient.create(options).custom_command)
+
+
+glide_clients: dict[str, glide.GlideClient] = {}
+direct_clients: dict[str, redis.asyncio.Redis] = {}
+
+
+async def async_valkey_blocks(address: str, callers: int) -> AsyncBlocks:
+    """Chooses the library as valkey_blocks does."""
+    host, port = address.rsplit(":", 1)
+    if callers == 1:
+        if address not in direct_clients:
+            direct_clients[address] = redis.asyncio.Redis(host=host, port=int(port), single_connection_client=True)
+        execute: Callable[..., Awaitable[object]] = direct_clients[address].execute_command
+        return functools.partial(AsyncValkeyLock, lambda command: execute(*command))
+    if address not in glide_clients:
+        options = glide.GlideClientConfiguration([glide.NodeAddress(host, int(port))], request_timeout=PATIENCE_MS)
+        glide_clients[address] = await glide.GlideClient.create(options)
+    return functools.partial(AsyncValkeyLock, glide_clients[address].custom_command)
 
 
 @functools.cache
@@ -55,7 +129,7 @@ def blocks(library: str, address: str) -> Blocks:
 
 
 @functools.cache
-def async_blocks(library: str, address: str) -> Callable[[str], AbstractAsyncContextManager[object]]:
+def async_blocks(library: str, address: str) -> AsyncBlocks:
     if library == "redis":
         theirs = redis.asyncio.from_url(f"redis://{address}")
         return lambda key: theirs.lock(key, timeout=LEASE)
@@ -80,7 +154,8 @@ def with_threads(lock: Blocks, callers: int, seconds: float) -> float:
 
 
 async def with_tasks(library: str, address: str, callers: int, seconds: float) -> float:
-    lock, start = async_blocks(library, address), time.monotonic()
+    lock = await async_valkey_blocks(address, callers) if library == "valkey" else async_blocks(library, address)
+    start = time.monotonic()
 
     async def call(key: str) -> int:
         count, end = 0, start + seconds
@@ -141,7 +216,8 @@ def answer(line: str) -> None:
 
 
 def main() -> None:
-    answer(f"Python {platform.python_version()}, redis-py {redis.__version__}, psycopg {psycopg.__version__}")
+    libraries = f"redis-py {redis.__version__}, GLIDE {importlib.metadata.version('valkey-glide')}"
+    answer(f"Python {platform.python_version()}, {libraries}, psycopg {psycopg.__version__}")
     with asyncio.Runner() as loop:
         for line in sys.stdin:
             style, library, address, count, ms = line.split()
@@ -150,9 +226,13 @@ def main() -> None:
                 rate, worst = with_processes(library, address, callers, seconds)
             elif style == "tasks":
                 rate = loop.run(with_tasks(library, address, callers, seconds))
+            elif library == "valkey":
+                rate = with_threads(valkey_blocks(address, callers), callers, seconds)
             else:
                 rate = with_threads(blocks(library, address), callers, seconds)
             answer(f"{rate} {worst * 1000}")
+        for client in direct_clients.values():
+            loop.run(client.aclose())
 
 
 if __name__ == "__main__":

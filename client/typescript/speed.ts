@@ -1,30 +1,29 @@
 /**
- * The speed program of TypeScript: this client, and ioredis with the script that Redis documents.
+ * The speed program of TypeScript: this client, and node-redis with SET and DELIFEQ on Valkey 9.
  *
  * `make bench-peers` runs it. docs/internals/benchmarks.md describes its input and output.
  */
 import { randomUUID } from "node:crypto";
 import { createRequire } from "node:module";
 import { createInterface } from "node:readline";
-import { Redis } from "ioredis";
+import { createClient } from "@redis/client";
 import { connect } from "stile-lock";
 
 const LEASE_MS = 30_000;
-const RELEASE = 'if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) else return 0 end';
 
 type Block = (key: string) => Promise<unknown>;
 
 async function open(library: string, address: string): Promise<Block> {
-	if (library !== "redis") {
+	if (library !== "valkey") {
 		const locks = connect(address, { fastRelease: library === "stile-fast" });
 		return (key) => locks.lock(key, async () => {}, { leaseMs: LEASE_MS });
 	}
-	const redis = new Redis(`redis://${address}`);
-	const script = String(await redis.script("LOAD", RELEASE));
+	// node-redis pipelines by itself. Its default time limit would cost a timer for each command.
+	const valkey = await createClient({ url: `redis://${address}`, commandOptions: { timeout: 0 } }).connect();
 	return async (key) => {
 		const value = randomUUID();
-		const acquired = await redis.set(key, value, "PX", LEASE_MS, "NX");
-		const released = await redis.evalsha(script, 1, key, value);
+		const acquired = await valkey.sendCommand<unknown>(["SET", key, value, "NX", "PX", String(LEASE_MS)]);
+		const released = await valkey.sendCommand<unknown>(["DELIFEQ", key, value]);
 		if (acquired !== "OK" || released !== 1) throw new Error(`another program holds ${key}`);
 	};
 }
@@ -42,8 +41,8 @@ async function blocksPerSecond(block: Block, callers: number, ms: number): Promi
 	return (1000 * count) / (performance.now() - start);
 }
 
-const ioredis: { version: string } = createRequire(import.meta.url)("ioredis/package.json");
-console.log(`Node ${process.versions.node}, ioredis ${ioredis.version}`);
+const nodeRedis: { version: string } = createRequire(import.meta.url)("@redis/client/package.json");
+console.log(`Node ${process.versions.node}, node-redis ${nodeRedis.version}`);
 
 const blocks = new Map<string, Block>();
 for await (const line of createInterface({ input: process.stdin })) {
@@ -52,4 +51,4 @@ for await (const line of createInterface({ input: process.stdin })) {
 	blocks.set(`${library} ${address}`, block);
 	console.log(`${await blocksPerSecond(block, Number(callers), Number(ms))} 0`);
 }
-process.exit(); // the connections to Redis would keep the process alive
+process.exit(); // the connections to Valkey would keep the process alive

@@ -8,7 +8,7 @@ import (
 	"github.com/stile-lock/stile/protocol"
 )
 
-// Wire is a protocol: [Stile], [Echo] or [Redis].
+// Wire is a protocol: [Stile], [Echo], [Redis] or [Valkey].
 type Wire interface {
 	// Greet prepares a new connection.
 	Greet(*Conn) error

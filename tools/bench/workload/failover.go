@@ -7,8 +7,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/redis/go-redis/v9/logging"
-
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/tools/bench/internal/speed"
 )
@@ -22,14 +20,13 @@ const (
 
 // failover kills the active node of three. PostgreSQL has no failover of its own.
 func failover(r *round) {
-	logging.Disable() // go-redis logs each refused connection
 	for _, system := range []struct {
 		name, library string
 		server        server
 	}{
 		{stileAlone, "stile", r.stile(3)},
 		{stileQuorum, "stile", r.stile(3, "--replication", "quorum")},
-		{viaRedis.name, "sentinel", r.sentinel()},
+		{viaValkey.name, "sentinel", r.sentinel()},
 		{viaEtcd.name, "etcd", r.etcd(3)},
 	} {
 		r.step(system.name, func() error {
@@ -40,7 +37,7 @@ func failover(r *round) {
 			})
 		})
 	}
-	r.noteVersion("Redis", r.Redis)
+	r.noteVersion("Valkey", r.Valkey)
 	r.noteVersion("etcd", r.Etcd)
 	r.run()
 }

@@ -43,8 +43,8 @@ func memoryOfEach(r *round) {
 	keys := r.queue("held keys", r.stile(1), func(t *trial) error {
 		return t.memoryPer(r.held, func() error { return t.fill(nonces, r.held, forever) })
 	})
-	redis := r.queue("keys of Redis", r.redis(), func(t *trial) error {
-		return t.memoryPer(r.held, func() error { return t.fillRedis(r.held) })
+	valkey := r.queue("keys of Valkey", r.valkey(), func(t *trial) error {
+		return t.memoryPer(r.held, func() error { return t.fillValkey(r.held) })
 	})
 	waiters := r.queue("waiters", r.stile(1), func(t *trial) error { return t.memoryPerWaiter(nonces, r.waiters) })
 	overHTTP := r.queue("waiters over HTTP", r.stile(1, "--http", httpAddr), func(t *trial) error {
@@ -56,14 +56,14 @@ func memoryOfEach(r *round) {
 	})
 	r.run()
 	r.cell("a held lock with a 24-byte key", "bytes", keys.each)
-	r.cell("the same lock in Redis", "bytes", redis.each)
+	r.cell("the same lock in Valkey", "bytes", valkey.each)
 	r.cell("a waiting request", "bytes", waiters.each)
 	r.cell("a request that waits over HTTP", "bytes", overHTTP.each)
 	r.cell("an idle connection", "bytes", idle.each)
 }
 
-// fillRedis sets the keys of fill as a lock does: with an expiry, and a random value of 16 bytes.
-func (t *trial) fillRedis(keys int) error {
+// fillValkey sets the keys of fill as a lock does: with an expiry, and a random value of 16 bytes.
+func (t *trial) fillValkey(keys int) error {
 	c, err := load.Dial(t.ctx, t.node.Listen)
 	if err != nil {
 		return err

@@ -126,7 +126,7 @@ func (p *page) systems() (table, svg string) {
 			table += tableRow(cells...)
 		}
 	}
-	return table, chart.SVG("Stile beside Redis, PostgreSQL and etcd", []chart.Column{
+	return table, chart.SVG("Stile beside Valkey, PostgreSQL and etcd", []chart.Column{
 		{Title: "One caller", Unit: "pairs/s, network"},
 		{Title: "64 callers", Unit: "pairs/s, loopback"},
 		{Title: "Contended key", Unit: "pairs/s, network"},
@@ -135,9 +135,18 @@ func (p *page) systems() (table, svg string) {
 	}, rows)
 }
 
-var listed = []comparison{goAlone, pythonThreads, pythonTasks, typescript, java, rustTasks, rustThreads, pythonHot, goQuorum, goKeys}
+// listed are the rows of the ratios. A lock on Redis is listed only if it is that of a popular library.
+var listed = []struct {
+	comparison
+	rival side
+}{
+	{goAlone, viaValkey}, {pythonThreads, viaValkey}, {pythonTasks, viaValkey}, {typescript, viaValkey}, {java, viaValkey},
+	{rustTasks, viaValkey}, {rustThreads, viaValkey},
+	{pythonThreads, redisPyLock}, {pythonTasks, redisPyLock}, {java, redissonLock},
+	{pythonHot, viaPostgres}, {goQuorum, viaEtcd}, {goKeys, goKeys.rivals[0]},
+}
 
-// ratios returns each comparison's ratios to its first rival, in a table for each way to release.
+// ratios returns the listed ratios, in a table for each way to release.
 func (p *page) ratios() string {
 	return p.ratiosOf(byDefault, "client") + "\n" + p.ratiosOf(withOption, "client, with fast release")
 }
@@ -145,11 +154,11 @@ func (p *page) ratios() string {
 func (p *page) ratiosOf(release way, heading string) string {
 	table := tableHead(heading, "compared with", "loopback", "network", "64 callers, loopback")
 	for _, c := range listed {
-		cells := []string{c.client, c.rivals[0].name}
-		for _, choices := range [][]situation{{near, hotNear}, {far, hotFar}, {many}} {
+		cells := []string{c.client, c.rival.name}
+		for _, choices := range [][]situation{{near, nearWithCPU, hotNear}, {far, hotFar}, {many}} {
 			text := ""
 			if i := slices.IndexFunc(c.cells, func(in cell) bool { return slices.Contains(choices, in.situation) }); i >= 0 {
-				name := c.ratio(c.cells[i].situation, c.rivals[0])
+				name := c.ratio(c.cells[i].situation, c.rival)
 				text = rounded(p.median(name, release.name))
 			}
 			cells = append(cells, text)

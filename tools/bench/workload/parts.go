@@ -14,13 +14,13 @@ var Parts = []Workload{
 	part("outages", "a client's time without a lock when the active node is stopped, cut off or paused", 5, outages),
 	part("holders", "the time until the next waiter has the lock of a holder that fails, beside PostgreSQL and etcd", 3, failingHolders),
 	part("slow-disk", "quorum mode and etcd on ext4 with 1 ms per write; needs root", 5, onSlowDisk),
-	part("node", "throughput and CPU time of one node, beside Redis and an echo server", 5, oneNode),
+	part("node", "throughput and CPU time of one node, beside Valkey and an echo server", 5, oneNode),
 	part("history", "the same with and without the history", 5, costOfHistory),
 	part("quorum", "throughput and latency of quorum mode, beside sync mode", 3, besideSync),
 	part("forward", "the extra hop through a standby's --listen-forward", 5, extraHop),
 	part("http", "locks over HTTP in quorum mode, beside etcd's gateway", 3, besideGateway),
 	part("accounts", "latency of one account while another floods the cluster", 3, calmAccount),
-	part("memory", "bytes for a held key, also in Redis, for a waiter and for a connection", 3, memoryOfEach),
+	part("memory", "bytes for a held key, also in Valkey, for a waiter and for a connection", 3, memoryOfEach),
 	part("looking", "a scrape with one and with ten million locks, and stile keys", 1, looking),
 	part("million", "quorum mode with a million locks: memory after use, and latency during a snapshot", 1, millionInQuorum),
 	part("ten-million", "quorum mode with ten million locks: filling, a standby's restart, and a failover", 1, tenMillionInQuorum),
@@ -47,7 +47,7 @@ func (r *round) cell(row, column string, value float64) {
 }
 
 // offPage are the figures that are printed, but not written into a block.
-var offPage = []string{busyFigure, baselineRate, againstBaseline}
+var offPage = []string{busyFigure, baselineRate, againstBaseline, cpuAgainstValkey, plainAgainstValkey, plainCPUAgainstValkey}
 
 // ErrNoMarks says that a page has no place for a block.
 var ErrNoMarks = errors.New("lacks the marks")

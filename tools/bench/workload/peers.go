@@ -5,16 +5,15 @@ import "time"
 // Peers lists the workloads that compare Stile with other lock services, through each one's
 // libraries. They run at the root of the repository.
 var Peers = []Workload{
-	{"go", "Go beside Redis and PostgreSQL: one caller, 64 callers, a contended key", compareAll(goAlone), 0},
-	{"go-valkey", "Go against valkey-go on loopback: one caller with its CPU time, and 64 callers", compareAll(goValkey), 0},
-	{"go-quorum", "Go in quorum mode, beside three members of etcd", compareAll(goQuorum), 0},
+	{"go", "Go beside Valkey and PostgreSQL: one caller, 64 callers, a contended key", compareAll(goAlone), 0},
+	{"go-quorum", "the same in quorum mode, beside three members of etcd", compareAll(goQuorum), 0},
 	{"go-keys", "eight keys in one call against eight calls", compareAll(goKeys), 0},
-	{"python", "threads and tasks against redis-py", compareAll(pythonThreads, pythonTasks), 0},
+	{"python", "threads and tasks against Valkey, and redis-py's Lock", compareAll(pythonThreads, pythonTasks), 0},
 	{"python-hot", "a contended key against PostgreSQL's advisory locks", compareAll(pythonHot), 0},
-	{"typescript", "against ioredis", compareAll(typescript), 0},
-	{"java", "against Redisson", compareAll(java), 0},
-	{"rust", "async and blocking against the redis crate", compareAll(rustTasks, rustThreads), 0},
-	{"failover", "from kill -9 to a client's next lock, beside etcd and Redis with Sentinel", watched(failover), 0},
+	{"typescript", "against Valkey", compareAll(typescript), 0},
+	{"java", "against Valkey, and Redisson's RLock", compareAll(java), 0},
+	{"rust", "async and blocking against Valkey; async also against a script on Redis", compareAll(rustTasks, rustThreads), 0},
+	{"failover", "from kill -9 to a client's next lock, beside etcd and Valkey with Sentinel", watched(failover), 0},
 }
 
 // comparison is one client of Stile, by default and with fast release, against its rivals.
@@ -83,10 +82,13 @@ var (
 	}
 	viaStile    = side{name: stileAlone, library: "stile", servers: "Stile"}
 	viaQuorum   = side{name: stileQuorum, library: "stile", servers: "quorum"}
-	viaRedis    = redisWith("Redis")
 	viaValkey   = side{name: "Valkey", library: "valkey", servers: "Valkey"}
 	viaPostgres = side{name: "PostgreSQL", library: "postgres", servers: "PostgreSQL"}
 	viaEtcd     = side{name: "etcd", library: "etcd", servers: "etcd"}
+
+	redisPyLock   = redisWith("redis-py's Lock")
+	redissonLock  = redisWith("Redisson's RLock")
+	redisRsScript = redisWith("redis-rs with a script")
 
 	inGo     = language{command: func(e Env) []string { return []string{e.Echo, "--speed"} }}
 	inPython = language{command: func(e Env) []string { return []string{e.Python, "client/python/speed.py"} }}
@@ -98,23 +100,23 @@ var (
 	}}
 
 	// 64 callers come first, because they warm a JIT compiler fastest.
-	usualCells  = []cell{{many, 0, 0}, {near, 0, 0}, {far, 0.9, 1.6}}
-	pythonCells = []cell{{many, 0, 0}, {near, 2, 2.5}, {far, 1.1, 1.8}}
+	usualCells    = []cell{{many, 0, 0}, {near, 0, 0}, {far, 0.9, 1.6}}
+	pythonCells   = []cell{{many, 0, 0}, {near, 2, 2.5}, {far, 1.1, 1.8}}
+	rustTaskCells = []cell{{many, 0.85, 0}, {near, 0, 0}, {far, 0.9, 1.6}}
 
-	goAlone = comparison{"Go", inGo, "tasks", viaStile, []side{viaRedis, viaPostgres},
-		[]cell{{many, 4, 4.5}, {near, 0, 0}, {far, 0.9, 1.6}, {hotFar, 0, 0}}}
-	goValkey = comparison{"Go on loopback", inGo, "tasks", viaStile, []side{viaValkey}, []cell{{many, 1.8, 0}, {nearWithCPU, 0.9, 0}}}
+	goAlone = comparison{"Go", inGo, "tasks", viaStile, []side{viaValkey, viaPostgres},
+		[]cell{{many, 1.8, 0}, {nearWithCPU, 0.9, 0}, {far, 0.9, 1.6}, {hotFar, 0, 0}}}
 	goQuorum = comparison{"Go, quorum mode", inGo, "tasks", viaQuorum, []side{viaEtcd},
 		[]cell{{many, 5.2, 8}, {near, 0, 0}, {far, 1.7, 2.5}, {hotFar, 0, 0}}}
 	goKeys = comparison{"Go, eight keys in one call", inGo, "set", viaStile,
 		[]side{{name: "eight calls", library: "stile", servers: "Stile", style: "nested"}}, []cell{{far, 6, 0}}}
-	pythonThreads = comparison{"Python, threads", inPython, "threads", viaStile, []side{redisWith("redis-py")}, pythonCells}
-	pythonTasks   = comparison{"Python, asyncio", inPython, "tasks", viaStile, []side{redisWith("redis-py")}, pythonCells}
+	pythonThreads = comparison{"Python, threads", inPython, "threads", viaStile, []side{redisPyLock, viaValkey}, pythonCells}
+	pythonTasks   = comparison{"Python, asyncio", inPython, "tasks", viaStile, []side{redisPyLock, viaValkey}, pythonCells}
 	pythonHot     = comparison{"Python, contended key", inPython, "hot", viaStile, []side{viaPostgres}, []cell{{hotNear, 0, 1.3}, {hotFar, 0, 1.3}}}
-	typescript    = comparison{"TypeScript", inNode, "tasks", viaStile, []side{redisWith("ioredis")}, usualCells}
-	java          = comparison{"Java", inJava, "threads", viaStile, []side{redisWith("Redisson")}, usualCells}
-	rustTasks     = comparison{"Rust, async", inRust, "tasks", viaStile, []side{redisWith("redis-rs")}, usualCells}
-	rustThreads   = comparison{"Rust, blocking", inRust, "threads", viaStile, []side{redisWith("redis-rs")}, usualCells}
+	typescript    = comparison{"TypeScript", inNode, "tasks", viaStile, []side{viaValkey}, usualCells}
+	java          = comparison{"Java", inJava, "threads", viaStile, []side{viaValkey, redissonLock}, usualCells}
+	rustTasks     = comparison{"Rust, async", inRust, "tasks", viaStile, []side{redisRsScript, viaValkey}, rustTaskCells}
+	rustThreads   = comparison{"Rust, blocking", inRust, "threads", viaStile, []side{viaValkey}, usualCells}
 )
 
 func redisWith(library string) side { return side{name: library, library: "redis", servers: "Redis"} }

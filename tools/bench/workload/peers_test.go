@@ -95,7 +95,7 @@ func TestRounded(t *testing.T) {
 
 // allFigures gives the sides of each comparison the rates 1000, 2000, … and the waits 1, 2, ….
 func allFigures() *Table {
-	r := &round{table: &Table{About: []string{"a machine"}, Versions: []string{"Redis 7"}}}
+	r := &round{table: &Table{About: []string{"a machine"}, Versions: []string{"Valkey 9"}}}
 	r.report(relayFigure, plain, 0.61, Aim{})
 	for _, c := range listed {
 		for _, in := range c.cells {
@@ -103,11 +103,11 @@ func allFigures() *Table {
 				r.report(c.rate(in.situation), way{name: s.name}, float64(1000*(i+1)+in.callers*10), Aim{})
 				r.report(c.worst(in.situation), way{name: s.name}, float64(i+1), Aim{})
 			}
-			r.report(c.ratio(in.situation, c.rivals[0]), byDefault, float64(in.callers), Aim{})
-			r.report(c.ratio(in.situation, c.rivals[0]), withOption, float64(in.callers+1), Aim{})
+			r.report(c.ratio(in.situation, c.rival), byDefault, float64(in.callers), Aim{})
+			r.report(c.ratio(in.situation, c.rival), withOption, float64(in.callers+1), Aim{})
 		}
 	}
-	for i, name := range []string{stileAlone, stileQuorum, "Redis", "etcd"} {
+	for i, name := range []string{stileAlone, stileQuorum, "Valkey", "etcd"} {
 		r.report(failoverTime, way{name: name}, float64(10*(i+1)), Aim{})
 	}
 	return r.table
@@ -138,13 +138,14 @@ func TestWritePage(t *testing.T) {
 	}
 	for _, want := range []string{
 		"](performance.svg)",
-		"| Redis | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms | none |\n",
+		"| Valkey | 3,010 | 3,010 | 3,640 | 3,080 | 3.0 ms | 30 ms |\n| PostgreSQL | 4,010 | 4,010 | 4,640 | 4,080 | 4.0 ms | none |\n",
 		"| Stile, quorum mode, with fast release | 2,010 |",
-		"| Java | Redisson | 1.0 | 1.0 | 64 |\n",
+		"| Java | Valkey | 1.0 | 1.0 | 64 |\n",
+		"| Java | Redisson's RLock | 1.0 | 1.0 | 64 |\n",
 		"| Python, contended key | PostgreSQL | 8.0 | 8.0 |  |\n",
-		"| client, with fast release | compared with | loopback | network | 64 callers, loopback |\n|---|---|---|---|---|\n| Go | Redis | 2.0 | 2.0 | 65 |\n",
+		"| client, with fast release | compared with | loopback | network | 64 callers, loopback |\n|---|---|---|---|---|\n| Go | Valkey | 2.0 | 2.0 | 65 |\n",
 		"| Python, contended key | PostgreSQL | 9.0 | 9.0 |  |\n",
-		"Measured on a machine, with a simulated network round trip of 0.61 to 0.61 ms.\nRedis 7.\n**These figures don't count: the machine was busy.**\n<!-- end -->",
+		"Measured on a machine, with a simulated network round trip of 0.61 to 0.61 ms.\nValkey 9.\n**These figures don't count: the machine was busy.**\n<!-- end -->",
 		manual[strings.LastIndex(manual, "<!-- end -->"):],
 	} {
 		if !strings.Contains(read(file), want) {

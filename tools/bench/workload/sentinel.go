@@ -8,18 +8,18 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/redis/go-redis/v9"
+	"github.com/valkey-io/valkey-go"
 
 	"github.com/stile-lock/stile/conformance/cluster/rig"
 	"github.com/stile-lock/stile/tools/bench/internal/speed"
 )
 
-// sentinel is Redis as node 1, two replicas, and three sentinels. These wait 1 s for the master,
+// sentinel is Valkey as node 1, two replicas, and three sentinels. These wait 1 s for the master,
 // as long as Stile and etcd wait by default; their own default is 30 s.
 func (r *round) sentinel() server {
-	config := func(n *rig.Node) string { return filepath.Join(n.StateDir(), "redis.conf") }
+	config := func(n *rig.Node) string { return filepath.Join(n.StateDir(), "valkey.conf") }
 	return server{
-		program: r.Redis, nodes: 6, foreign: true, ready: sentinelsAreReady,
+		program: r.Valkey, nodes: 6, foreign: true, ready: sentinelsAreReady,
 		prepare: func(_ string, c *rig.Cluster) error {
 			for _, n := range c.Nodes() {
 				if err := os.Mkdir(n.StateDir(), 0o700); err != nil {
@@ -65,12 +65,30 @@ func sentinels(c *rig.Cluster) []*rig.Node { return c.Nodes()[3:] }
 // sentinelsAreReady reports whether each sentinel knows the other two, and that both replicas follow the master.
 func sentinelsAreReady(ctx context.Context, c *rig.Cluster) bool {
 	for _, n := range sentinels(c) {
-		s := redis.NewSentinelClient(&redis.Options{Addr: n.Listen})
-		others, replicas := s.Sentinels(ctx, speed.SentinelMaster).Val(), s.Replicas(ctx, speed.SentinelMaster).Val()
-		if s.Close() != nil || len(others) != 2 || len(replicas) != 2 {
+		if !sentinelIsReady(ctx, n.Listen) {
 			return false
 		}
-		if replicas[0]["master-link-status"] != "ok" || replicas[1]["master-link-status"] != "ok" {
+	}
+	return true
+}
+
+func sentinelIsReady(ctx context.Context, addr string) bool {
+	s, err := valkey.NewClient(valkey.ClientOption{InitAddress: []string{addr}, ForceSingleClient: true, DisableCache: true})
+	if err != nil {
+		return false
+	}
+	defer s.Close()
+	others, err := s.Do(ctx, s.B().SentinelSentinels().Master(speed.SentinelMaster).Build()).ToArray()
+	if err != nil || len(others) != 2 {
+		return false
+	}
+	replicas, err := s.Do(ctx, s.B().SentinelReplicas().Master(speed.SentinelMaster).Build()).ToArray()
+	if err != nil || len(replicas) != 2 {
+		return false
+	}
+	for _, replica := range replicas {
+		fields, err := replica.AsStrMap()
+		if err != nil || fields["master-link-status"] != "ok" {
 			return false
 		}
 	}

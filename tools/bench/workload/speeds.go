@@ -8,19 +8,30 @@ import (
 
 // The parts of the page that load nodes with the bare protocol, on 64 connections and with nonces.
 
+// These figures of oneNode are only printed.
+const (
+	cpuAgainstValkey      = "CPU time per pair relative to Valkey"
+	plainAgainstValkey    = "throughput relative to Valkey, without nonces"
+	plainCPUAgainstValkey = "CPU time per pair relative to Valkey, without nonces"
+)
+
 func oneNode(r *round) {
 	for _, depth := range []int{1, 64} {
 		column := fmt.Sprint("depth ", depth)
 		p := r.plan(nonces, 64, depth)
 		echo := r.load(column+": echo", r.echo(), raw(load.Echo{}), p)
 		stile := r.load(column+": Stile", r.stile(1), nonces.raw(), p)
-		redis := r.load(column+": Redis", r.redis(), raw(load.Redis{}), p)
+		valkey := r.load(column+": Valkey", r.valkey(), raw(load.Valkey{}), p)
+		withoutNonces := r.load(column+": Stile without nonces", r.stile(1), plain.raw(), r.plan(plain, 64, depth))
 		r.run()
 		r.cell("pairs/s", column, stile.rate)
-		r.cell("throughput relative to Redis", column, stile.rate/redis.rate)
+		r.cell("throughput relative to Valkey", column, stile.rate/valkey.rate)
 		r.cell("throughput relative to an echo server", column, stile.rate/echo.rate)
 		r.cell("CPU time per pair, µs", column, stile.cpu)
-		r.cell("CPU time per pair in Redis, µs", column, redis.cpu)
+		r.cell("CPU time per pair in Valkey, µs", column, valkey.cpu)
+		r.cell(cpuAgainstValkey, column, stile.cpu/valkey.cpu)
+		r.cell(plainAgainstValkey, column, withoutNonces.rate/valkey.rate)
+		r.cell(plainCPUAgainstValkey, column, withoutNonces.cpu/valkey.cpu)
 	}
 }
 

@@ -16,37 +16,37 @@ func (r *round) rival(name string, s server, d driver, depth int) map[way]*sampl
 func uncontended(r *round) {
 	etcd := r.rival("etcd", r.etcd(1), throughEtcd, 1)
 	client := r.load("Go client", r.stile(1), throughClient, r.plan(nonces, 64, 1))
-	stile := r.atDepth(1, atLeast(0.93), atLeast(1.3), atMost(25.6))
+	stile := r.atDepth(1, atLeast(0.93), atLeast(1), atMost(25.6))
 	const toEtcd = "64 workers: throughput against etcd's Mutex"
 	for _, w := range ways {
 		r.report(toEtcd, w, stile[w].rate/etcd[w].rate, w.withoutWaits(atLeast(15)))
 	}
 	r.report(toEtcd, way{name: "Go client"}, client.rate/etcd[nonces].rate, atLeast(15))
 
-	stile = r.atDepth(64, atLeast(0.5), atLeast(6), atMost(1.1))
+	stile = r.atDepth(64, atLeast(0.5), atLeast(2), atMost(1.1))
 	for _, w := range []way{nonces, cancelled} {
 		r.report("depth 64: throughput against plain", w, stile[w].rate/stile[plain].rate, w.withoutWaits(atLeast(0.95)))
 	}
 }
 
-// atDepth compares a node with the echo server and Redis, on 64 connections.
-func (r *round) atDepth(depth int, toEcho, toRedis, cpu Aim) (stile map[way]*sample) {
+// atDepth compares a node with the echo server and Valkey, on 64 connections.
+func (r *round) atDepth(depth int, toEcho, toValkey, cpu Aim) (stile map[way]*sample) {
 	at := fmt.Sprintf("depth %d: ", depth)
 	echo := r.load(at+"echo", r.echo(), raw(load.Echo{}), r.plan(plain, 64, depth))
 	stile = map[way]*sample{}
 	for _, w := range ways {
 		stile[w] = r.load(at+w.name, r.stile(1), w.raw(), r.plan(w, 64, depth))
 	}
-	redis := r.rival(at+"Redis", r.redis(), raw(load.Redis{}), depth)
+	valkey := r.rival(at+"Valkey", r.valkey(), raw(load.Valkey{}), depth)
 	r.run()
 	perPair := at + "processor time of the server per pair, µs"
 	for _, w := range ways {
 		r.report(at+"throughput against the echo server", w, stile[w].rate/echo.rate, w.withoutWaits(toEcho))
-		r.report(at+"throughput against Redis", w, stile[w].rate/redis[w].rate, w.withoutWaits(toRedis))
+		r.report(at+"throughput against Valkey", w, stile[w].rate/valkey[w].rate, w.withoutWaits(toValkey))
 		r.report(perPair, w, stile[w].cpu, w.withoutWaits(cpu))
 	}
 	r.report(perPair, way{name: "echo server"}, echo.cpu, Aim{})
-	r.report(perPair, way{name: "Redis"}, redis[plain].cpu, Aim{})
+	r.report(perPair, way{name: "Valkey"}, valkey[plain].cpu, Aim{})
 	return stile
 }
 

@@ -28,7 +28,7 @@ type Workload struct {
 
 // All lists the workloads.
 var All = []Workload{
-	{"uncontended", "throughput and processor time, against an echo server, Redis and etcd", uncontended, 0},
+	{"uncontended", "throughput and processor time, against an echo server, Valkey and etcd", uncontended, 0},
 	{"client", "the Go client against the raw driver", goClient, 0},
 	{"hand-over", "the time from a release to the next waiter's grant", handOver, 0},
 	{"herd", "100,000 waiters for one key", herd, 0},

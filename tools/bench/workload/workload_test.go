@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"math"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -90,13 +91,27 @@ func TestFill(t *testing.T) {
 	}
 }
 
+func TestValkeyMustHaveDELIFEQ(t *testing.T) {
+	old := keyValueServer(need.Program(t, "valkey-server"))
+	usual := old.args
+	old.args = func(c *rig.Cluster, n *rig.Node) []string {
+		return append(usual(c, n), "--rename-command", "DELIFEQ", "")
+	}
+	err := new(trial).run(t.Context(), old, func(running *trial) error {
+		return running.load(raw(load.Valkey{}), load.Plan{Connections: 1, Depth: 1, Duration: time.Millisecond})
+	})
+	if err == nil || !strings.Contains(err.Error(), "use Valkey 9 or later") {
+		t.Errorf("a server without DELIFEQ gives the error %v", err)
+	}
+}
+
 func TestRedisAndEtcd(t *testing.T) {
-	r := round{Env: Env{Redis: "redis-server", Etcd: "etcd"}}
+	r := round{Env: Env{Redis: "redis-server", Valkey: need.Program(t, "valkey-server"), Etcd: "etcd"}}
 	for _, c := range []struct {
 		server
 		driver
-	}{{r.redis(), raw(load.Redis{})}, {r.etcd(1), throughEtcd}} {
-		t.Run(c.program, func(t *testing.T) {
+	}{{r.redis(), raw(load.Redis{})}, {r.valkey(), raw(load.Valkey{})}, {r.etcd(1), throughEtcd}} {
+		t.Run(filepath.Base(c.program), func(t *testing.T) {
 			need.InPath(t, c.program)
 			p := load.Plan{Connections: 2, Depth: 2, Contended: 0.5, HotKeys: 1, Cancel: 0.5, Hold: 5 * time.Millisecond}
 			err := new(trial).run(t.Context(), c.server, func(running *trial) error {

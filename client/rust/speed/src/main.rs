@@ -1,14 +1,15 @@
-//! The speed program of Rust: this client, and the `redis` crate with the usual script.
+//! The speed program of Rust: this client, and the `redis` crate on Valkey 9 or with a script.
 //!
 //! `make bench-peers` runs it. `docs/internals/benchmarks.md` describes its input and output.
 
 use std::collections::HashMap;
+use std::hash::{BuildHasher, RandomState};
 use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use redis::aio::MultiplexedConnection;
 use redis::{Cmd, Script};
-use tokio::runtime::Runtime;
+use tokio::runtime::{Handle, Runtime};
 
 const LEASE: Duration = Duration::from_secs(30);
 
@@ -20,8 +21,19 @@ type Result<T> = std::result::Result<T, Box<dyn std::error::Error + Send + Sync>
 
 fn set(key: &str, owner: u64) -> Cmd {
     let mut set = redis::cmd("SET");
-    set.arg(key).arg(owner).arg("NX").arg("EX").arg(LEASE.as_secs());
+    set.arg(key).arg(owner).arg("NX").arg("PX").arg(LEASE.as_secs() * 1000);
     set
+}
+
+fn delete_if_equal(key: &str, owner: u64) -> Cmd {
+    let mut delete = redis::cmd("DELIFEQ");
+    delete.arg(key).arg(owner);
+    delete
+}
+
+/// A value that no other holder of the key has.
+fn new_owner() -> u64 {
+    RandomState::new().hash_one(())
 }
 
 /// What tasks share, on Tokio's default runtime.
@@ -29,15 +41,17 @@ fn set(key: &str, owner: u64) -> Cmd {
 enum Shared {
     Stile(stile_lock::Client),
     Redis(MultiplexedConnection),
+    Valkey(MultiplexedConnection),
 }
 
 impl Shared {
     async fn open(library: &str, address: &str) -> Result<Self> {
-        if library == "redis" {
-            let redis = redis::Client::open(format!("redis://{address}"))?;
-            return Ok(Self::Redis(redis.get_multiplexed_async_connection().await?));
-        }
-        Ok(Self::Stile(builder(library, address).connect().await?))
+        let redis = redis::Client::open(format!("redis://{address}"))?;
+        Ok(match library {
+            "redis" => Self::Redis(redis.get_multiplexed_async_connection().await?),
+            "valkey" => Self::Valkey(redis.get_multiplexed_async_connection().await?),
+            _ => Self::Stile(builder(library, address).connect().await?),
+        })
     }
 
     async fn repeat(mut self, key: String, until: Instant) -> Result<u64> {
@@ -49,8 +63,15 @@ impl Shared {
                     client.acquire(&key).lease(LEASE).run(work).await?;
                 }
                 Self::Redis(conn) => {
-                    let acquired: bool = set(&key, count).query_async(conn).await?;
-                    let released: bool = UNLOCK.key(&key).arg(count).invoke_async(conn).await?;
+                    let owner = new_owner();
+                    let acquired: bool = set(&key, owner).query_async(conn).await?;
+                    let released: bool = UNLOCK.key(&key).arg(owner).invoke_async(conn).await?;
+                    assert!(acquired && released, "another program holds {key}");
+                }
+                Self::Valkey(conn) => {
+                    let owner = new_owner();
+                    let acquired: bool = set(&key, owner).query_async(conn).await?;
+                    let released: bool = delete_if_equal(&key, owner).query_async(conn).await?;
                     assert!(acquired && released, "another program holds {key}");
                 }
             }
@@ -60,21 +81,26 @@ impl Shared {
     }
 }
 
-/// What a thread uses. The threads share Stile's client; each has a connection to Redis.
+/// What a thread uses. The threads share Stile's client, or a connection that pipelines. A lone
+/// thread is faster if it reads its own answers.
 enum Own {
     Stile(stile_lock::blocking::Client),
-    Redis(redis::Connection),
+    Direct(redis::Connection),
+    Pipelined(MultiplexedConnection, Handle),
 }
 
 impl Own {
-    fn open(library: &str, address: &str, other: Option<&Self>) -> Result<Self> {
-        Ok(match other {
-            Some(Self::Stile(client)) => Self::Stile(client.clone()),
-            _ if library == "redis" => {
-                Self::Redis(redis::Client::open(format!("redis://{address}"))?.get_connection()?)
-            }
-            _ => Self::Stile(builder(library, address).connect_blocking()?),
-        })
+    fn open(library: &str, address: &str, callers: usize, runtime: &Handle) -> Result<Vec<Self>> {
+        if library != "valkey" {
+            let client = builder(library, address).connect_blocking()?;
+            return Ok((0..callers).map(|_| Self::Stile(client.clone())).collect());
+        }
+        let valkey = redis::Client::open(format!("redis://{address}"))?;
+        if callers == 1 {
+            return Ok(vec![Self::Direct(valkey.get_connection()?)]);
+        }
+        let conn = runtime.block_on(valkey.get_multiplexed_async_connection())?;
+        Ok((0..callers).map(|_| Self::Pipelined(conn.clone(), runtime.clone())).collect())
     }
 
     fn repeat(&mut self, key: &str, until: Instant) -> Result<u64> {
@@ -84,9 +110,17 @@ impl Own {
                 Self::Stile(client) => {
                     client.acquire(key).lease(LEASE).run(|_| Ok::<_, stile_lock::Error>(()))?;
                 }
-                Self::Redis(conn) => {
-                    let acquired: bool = set(key, count).query(conn)?;
-                    let released: bool = UNLOCK.key(key).arg(count).invoke(conn)?;
+                Self::Direct(conn) => {
+                    let owner = new_owner();
+                    let acquired: bool = set(key, owner).query(conn)?;
+                    let released: bool = delete_if_equal(key, owner).query(conn)?;
+                    assert!(acquired && released, "another program holds {key}");
+                }
+                Self::Pipelined(conn, runtime) => {
+                    let owner = new_owner();
+                    let acquired: bool = runtime.block_on(set(key, owner).query_async(conn))?;
+                    let release = delete_if_equal(key, owner);
+                    let released: bool = runtime.block_on(release.query_async(conn))?;
                     assert!(acquired && released, "another program holds {key}");
                 }
             }
@@ -130,7 +164,7 @@ fn main() -> Result<()> {
         let [style, library, address, callers, ms] = line.split(' ').collect::<Vec<_>>()[..] else {
             return Err(format!("the line {line:?} does not have five words").into());
         };
-        let (name, callers) = (format!("{library} {address}"), callers.parse()?);
+        let (name, callers) = (format!("{library} {address} {callers}"), callers.parse()?);
         let duration = Duration::from_millis(ms.parse()?);
         let start;
         let count = if style == "tasks" {
@@ -141,11 +175,11 @@ fn main() -> Result<()> {
             with_tasks(&runtime, &shared[&name], callers, start + duration)?
         } else {
             let own = own.entry(name).or_default();
-            while own.len() < callers {
-                own.push(Own::open(library, address, own.first())?);
+            if own.is_empty() {
+                *own = Own::open(library, address, callers, runtime.handle())?;
             }
             start = Instant::now();
-            with_threads(&mut own[..callers], start + duration)?
+            with_threads(own, start + duration)?
         };
         println!("{} 0", count as f64 / start.elapsed().as_secs_f64());
     }

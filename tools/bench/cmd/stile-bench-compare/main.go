@@ -1,4 +1,4 @@
-// Stile-bench-compare measures Stile beside an echo server, Redis and etcd, and prints each
+// Stile-bench-compare measures Stile beside an echo server, Valkey and etcd, and prints each
 // figure with its aim. With --peers it compares the clients with those of other lock services.
 // It starts all servers itself, on loopback, and stops them.
 package main
@@ -29,13 +29,13 @@ type flags struct {
 	Workload []string `arg:"" optional:"" help:"Workloads to measure (all)."`
 
 	Rounds   int           `default:"5" help:"How often to measure each workload (${default})."`
-	Smoke    bool          `help:"One short round, without Redis and etcd unless with --peers. It checks the answers; its figures mean little."`
+	Smoke    bool          `help:"One short round, without Valkey and etcd unless with --peers. It checks the answers; its figures mean little."`
 	Duration time.Duration `help:"How long to measure each load (4s)."`
 	Warmup   time.Duration `help:"How long to load before measuring (1s)."`
 	JSON     string        `type:"path" placeholder:"FILE" help:"Also write the figures as JSON."`
 
 	Stiled string `default:"bin/stiled" placeholder:"FILE" help:"The node (${default})."`
-	Redis  string `default:"redis-server" placeholder:"FILE" help:"Redis; empty to leave it out (${default})."`
+	Redis  string `default:"redis-server" placeholder:"FILE" help:"Redis, for the popular lock libraries of --peers (${default})."`
 	Valkey string `default:"valkey-server" placeholder:"FILE" help:"Valkey 9 or later; empty to leave it out (${default})."`
 	Etcd   string `default:"etcd" placeholder:"FILE" help:"etcd; empty to leave it out (${default})."`
 	Echo   string `hidden:"" help:"Be the echo server at this address."`
@@ -48,7 +48,7 @@ type flags struct {
 	PageOnly  bool          `group:"Peers" help:"Only write the page."`
 	Doubtful  bool          `group:"Peers" help:"Also write figures that don't count. The page then says so."`
 	Postgres  string        `group:"Peers" placeholder:"FILE" help:"PostgreSQL's server (postgres, or Debian's)."`
-	Python    string        `group:"Peers" default:"bin/python/bin/python" placeholder:"FILE" help:"Python, with redis-py and psycopg (${default})."`
+	Python    string        `group:"Peers" default:"bin/python/bin/python" placeholder:"FILE" help:"Python, with the packages of requirements-dev.txt (${default})."`
 	Rust      string        `group:"Peers" default:"client/rust/target/release/speed" placeholder:"FILE" help:"Rust's speed program (${default})."`
 	Parts     bool          `group:"Peers" help:"With --peers: also measure the third list, and so the whole page. Its workloads can be named without this flag."`
 	Stile     string        `group:"Peers" default:"bin/stile" placeholder:"FILE" help:"The command-line program (${default})."`
@@ -58,7 +58,7 @@ type flags struct {
 }
 
 func main() {
-	help := "Measures Stile beside an echo server, Redis and etcd. A wrong answer ends it with status 1; a missed aim does not.\n\nWorkloads:\n\n"
+	help := "Measures Stile beside an echo server, Valkey and etcd. A wrong answer ends it with status 1; a missed aim does not.\n\nWorkloads:\n\n"
 	for _, w := range workload.All {
 		help += fmt.Sprintf("  %-12s %s\n", w.Name, w.Help)
 	}
@@ -101,7 +101,7 @@ func (f *flags) compare(ctx context.Context) error {
 	case f.Parts || f.Baseline != "":
 		return errors.New("--parts and --baseline need --peers")
 	case f.Smoke:
-		env.Size, env.Redis, env.Etcd, f.Rounds = workload.Smoke, "", "", 1
+		env.Size, env.Valkey, env.Etcd, f.Rounds = workload.Smoke, "", "", 1
 	}
 	if f.Peers && (f.Parts || len(f.Workload) > 0) {
 		list = slices.Concat(workload.Peers, workload.Parts)
@@ -127,7 +127,7 @@ func (f *flags) compare(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	table.About = about(ctx, env.Stiled, env.Redis, env.Etcd)
+	table.About = about(ctx, env.Stiled, env.Valkey, env.Etcd)
 	table.Print(os.Stdout)
 	if f.JSON == "" {
 		return nil

@@ -2,14 +2,12 @@ package speed
 
 import (
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/redis/go-redis/v9"
 	"github.com/valkey-io/valkey-go"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
@@ -28,8 +26,6 @@ type Client func() (Block, error)
 
 // Dial returns a client of a library. Its connections end with ctx.
 func Dial(ctx context.Context, library, addrs string) (Client, error) {
-	// Each caller gets a connection, so that none waits for the pool.
-	const pool = 64
 	switch library {
 	case "stile":
 		return stile(ctx, addrs)
@@ -39,12 +35,10 @@ func Dial(ctx context.Context, library, addrs string) (Client, error) {
 		return stile(ctx, addrs, client.FreeAfterExit(0))
 	case "valkey":
 		return valkeyLock(ctx, valkey.ClientOption{InitAddress: []string{addrs}})
-	case "redis":
-		return redisLock(ctx, redis.NewClient(&redis.Options{Addr: addrs, PoolSize: pool})), nil
 	case "sentinel":
-		return redisLock(ctx, redis.NewFailoverClient(&redis.FailoverOptions{
-			MasterName: SentinelMaster, SentinelAddrs: strings.Split(addrs, ","), PoolSize: pool, ContextTimeoutEnabled: true,
-		})), nil
+		return valkeyLock(ctx, valkey.ClientOption{
+			InitAddress: strings.Split(addrs, ","), Sentinel: valkey.SentinelOption{MasterSet: SentinelMaster},
+		})
 	case "postgres":
 		return func() (Block, error) { return postgres(ctx, addrs) }, nil
 	case "etcd":
@@ -69,36 +63,10 @@ func stile(ctx context.Context, addrs string, options ...client.Option) (Client,
 	return func() (Block, error) { return block, nil }, nil
 }
 
-// SentinelMaster is the name under which the sentinels know Redis.
+// SentinelMaster is the name under which the sentinels know Valkey.
 const SentinelMaster = "locks"
 
-var redisRelease = redis.NewScript(`if redis.call("get", KEYS[1]) == ARGV[1] then return redis.call("del", KEYS[1]) end return 0`)
-
 var errNotHeld = errors.New("the key was not held at its release")
-
-// redisLock is the lock that Redis documents. Redis has no queue, so it tries a held key again after 1 ms.
-func redisLock(ctx context.Context, c *redis.Client) Client {
-	context.AfterFunc(ctx, func() { _ = c.Close() })
-	block := func(ctx context.Context, keys []string, work func()) error {
-		value := rand.Text()
-		for {
-			err := c.SetArgs(ctx, keys[0], value, redis.SetArgs{Mode: "NX", TTL: lease}).Err()
-			if err == nil {
-				break
-			} else if !errors.Is(err, redis.Nil) {
-				return err
-			}
-			time.Sleep(time.Millisecond)
-		}
-		work()
-		deleted, err := redisRelease.Run(ctx, c, keys, value).Int()
-		if err == nil && deleted != 1 {
-			return errNotHeld
-		}
-		return err
-	}
-	return func() (Block, error) { return block, nil }
-}
 
 // PostgresURL is the address of a server as pgx takes it.
 func PostgresURL(addr string) string {

@@ -57,7 +57,6 @@ func Serve(ctx context.Context, in io.Reader, out io.Writer) error {
 // libraries has the names of the modules whose versions are printed.
 var libraries = map[string]string{
 	"github.com/jackc/pgx/v5":        "pgx",
-	"github.com/redis/go-redis/v9":   "go-redis",
 	"github.com/valkey-io/valkey-go": "valkey-go",
 }
 

@@ -19,8 +19,8 @@ import org.redisson.api.RedissonClient;
 import org.redisson.config.Config;
 
 /**
- * The speed program of Java: this client, and Redisson's RLock. {@code make bench-peers} runs it.
- * docs/internals/benchmarks.md describes its input and output.
+ * The speed program of Java: this client, {@link ValkeyLock}, and Redisson's RLock. {@code make
+ * bench-peers} runs it. docs/internals/benchmarks.md describes its input and output.
  */
 public final class Speed {
   private static final Duration LEASE = Duration.ofSeconds(30);
@@ -44,28 +44,39 @@ public final class Speed {
 
   private static void serve() throws Exception {
     System.out.println(
-        "Java " + System.getProperty("java.version") + ", Redisson " + redissonVersion());
+        String.join(
+            ", ",
+            "Java " + System.getProperty("java.version"),
+            "Jedis " + version("redis.clients/jedis"),
+            "Lettuce " + version("io.lettuce/lettuce-core"),
+            "Redisson " + version("org.redisson/redisson")));
     var blocks = new HashMap<String, Block>();
     var in = new BufferedReader(new InputStreamReader(System.in, StandardCharsets.UTF_8));
     for (String line = in.readLine(); line != null; line = in.readLine()) {
       String[] words = line.split(" ", -1);
-      Block block = blocks.computeIfAbsent(words[1] + words[2], name -> open(words[1], words[2]));
+      int callers = Integer.parseInt(words[3]);
+      String name = String.join(" ", words[1], words[2], words[3]);
+      Block block = blocks.computeIfAbsent(name, unused -> open(words[1], words[2], callers));
       long nanos = TimeUnit.MILLISECONDS.toNanos(Long.parseLong(words[4]));
-      System.out.println(blocksPerSecond(block, Integer.parseInt(words[3]), nanos) + " 0");
+      System.out.println(blocksPerSecond(block, callers, nanos) + " 0");
     }
   }
 
-  private static String redissonVersion() throws IOException {
+  private static String version(String artifact) throws IOException {
     var properties = new Properties();
     try (var in =
-        Redisson.class.getResourceAsStream(
-            "/META-INF/maven/org.redisson/redisson/pom.properties")) {
+        Speed.class.getResourceAsStream("/META-INF/maven/" + artifact + "/pom.properties")) {
       properties.load(in);
     }
     return properties.getProperty("version");
   }
 
-  private static Block open(String library, String address) {
+  private static Block open(String library, String address, int callers) {
+    if (library.equals("valkey")) {
+      return callers == 1
+          ? ValkeyLock.forOneCaller(address, LEASE)::accept
+          : ValkeyLock.forManyCallers(address, LEASE)::accept;
+    }
     if (!library.equals("redis")) {
       Stile stile = Stile.builder(address).fastRelease(library.equals("stile-fast")).connect();
       var options = LockOptions.defaults().withLease(LEASE);
