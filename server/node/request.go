@@ -52,7 +52,7 @@ func (c *conn) handle(now locktable.Time, line []byte) bool {
 		c.becomeLifeline()
 		return true
 	}
-	c.change(now)
+	c.change(now, line)
 	return true
 }
 
@@ -91,10 +91,10 @@ func (c *conn) acquire(now locktable.Time, malformed protocol.Code) bool {
 }
 
 // change does a release, keep, cancel, finish or untie, and answers it.
-func (c *conn) change(now locktable.Time) {
+func (c *conn) change(now locktable.Time, line []byte) {
 	r, sh := &c.req, c.n.shardOfKey(c.req.Key)
 	now = c.lockShard(sh, now)
-	c.changeIn(sh, now)
+	c.changeIn(sh, now, line)
 	mayBeResumed := r.Op == protocol.OpKeep && sh.table.MayBeResumed(r.Token)
 	sh.unlock()
 	if mayBeResumed {
@@ -103,7 +103,7 @@ func (c *conn) change(now locktable.Time) {
 }
 
 // changeIn is change while the shard is locked.
-func (c *conn) changeIn(sh *shard, now locktable.Time) {
+func (c *conn) changeIn(sh *shard, now locktable.Time, line []byte) {
 	r := &c.req
 	changed := sh.admit.Change(now, r)
 	if changed.Moved {
@@ -121,8 +121,6 @@ func (c *conn) changeIn(sh *shard, now locktable.Time) {
 	case code != 0:
 		sh.refused(c, r.Op, r.Key, code)
 		buf = protocol.AppendError(buf, r.Op, r.Key, code, c.explain(code, changed.Tag))
-	case r.Op == protocol.OpRelease: // the table counts releases
-		buf = protocol.AppendRelease(buf, r.Key, r.Token)
 	case r.Op == protocol.OpKeep:
 		sh.counts.renewals++
 		c.out.granted = true
@@ -130,11 +128,11 @@ func (c *conn) changeIn(sh *shard, now locktable.Time) {
 	case r.Op == protocol.OpFinish:
 		c.out.granted = true
 		buf = protocol.AppendFinish(buf, r.Key, r.Token, lease, nil)
-	case r.Op == protocol.OpUntie:
-		buf = protocol.AppendUntie(buf, r.Key, r.Token)
-	case r.Op == protocol.OpCancel:
-		sh.counts.cancels++
-		buf = protocol.AppendCancel(buf, r.Key, r.Nonce)
+	default: // the answer to a release, untie or cancel is the request
+		if r.Op == protocol.OpCancel {
+			sh.counts.cancels++
+		}
+		buf = append(append(buf, line...), '\n')
 	}
 	c.out.close(buf, &c.toFlush)
 }
