@@ -21,7 +21,6 @@ const advanceAtOnce = 256
 type shard struct {
 	n  *Node
 	mu sync.Mutex // guards all below
-	_  [48]byte   // the next shard's lock is on another cache line
 
 	table            *locktable.Shard
 	admit            *admit.Shard // of table
