@@ -18,9 +18,9 @@ import (
 // commit, because a line must not tell of what a later active node never learns.
 
 // auditEnd is history.Config.Audit. It is called with the lock of the key's shard held.
-func (n *Node) auditEnd(key []byte, g *history.Grant) {
+func (n *Node) auditEnd(key []byte, g history.Grant) {
 	if n.cfg.Audit.Wants(key) {
-		entry := entryOf(g, n.wall())
+		entry := entryOf(&g, n.wall())
 		n.cfg.Audit.Add(key, &entry)
 	}
 }

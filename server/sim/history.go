@@ -23,11 +23,11 @@ type ending struct {
 }
 
 // audit takes a line of the audit log.
-func (p *process) audit(key []byte, g *history.Grant) {
+func (p *process) audit(key []byte, g history.Grant) {
 	s := p.s
 	s.logf("n%d: audit: %s as %d is %v, finished %v, uncertain %v", p.n.id, key, g.Token, g.How, g.Finished, g.Uncertain)
 	if !s.plan.quorum {
-		s.checkMarked(p, g)
+		s.checkMarked(p, &g)
 		return
 	}
 	s.count("endings audited")
@@ -38,7 +38,7 @@ func (p *process) audit(key []byte, g *history.Grant) {
 	if first, again := s.history.audited[end]; again {
 		s.fail("the audit logs have two endings of %d: %v, and %v at n%d", g.Token, first.How, g.How, p.n.id)
 	}
-	s.history.audited[end] = *g
+	s.history.audited[end] = g
 	if _, known := s.agreed.ended[tokenName(g.Token)]; !known && !g.Finished {
 		s.agreed.ended[tokenName(g.Token)] = s.now // checkAgreed fails if a later answer has the grant
 	}

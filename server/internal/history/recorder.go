@@ -10,9 +10,9 @@ import (
 type Config struct {
 	// Quorum: a change of the active node counts only when it is committed.
 	Quorum bool
-	// Audit is called with each grant that this node has ended, once that counts. It must not keep its
-	// arguments. It is nil without an audit log.
-	Audit func(key []byte, g *Grant)
+	// Audit is called with each grant that this node has ended, once that counts. It must not keep the
+	// key. It is nil without an audit log.
+	Audit func(key []byte, g Grant)
 	// NoHistory leaves the tables of the recorders empty.
 	NoHistory bool
 
@@ -52,7 +52,6 @@ type Recorder struct {
 	waiting         []uncommitted
 	first, unplaced int
 	keys            []byte // of all in waiting
-	ending          uncommitted
 }
 
 type uncommitted struct {
@@ -74,7 +73,7 @@ func (r *Recorder) Watch(shard *locktable.Shard, cfg *Config) {
 }
 
 func (r *Recorder) ended(e *locktable.Ending) {
-	u := &r.ending // on the stack, it would escape to Audit
+	var u uncommitted
 	u.set(e)
 	u.hash = e.Hash
 	switch {
@@ -83,10 +82,10 @@ func (r *Recorder) ended(e *locktable.Ending) {
 		u.Uncertain = merges || r.cfg.uncertain(e)
 	case !r.shard.Standby(): // a standby applies only what is committed
 		u.keyFrom, u.keyTo = len(r.keys), len(r.keys)+len(e.Key)
-		r.keys, r.waiting = append(r.keys, e.Key...), append(r.waiting, *u)
+		r.keys, r.waiting = append(r.keys, e.Key...), append(r.waiting, u)
 		return
 	}
-	r.record(e.Key, u)
+	r.record(e.Key, &u)
 }
 
 func (r *Recorder) record(key []byte, u *uncommitted) {
@@ -94,7 +93,7 @@ func (r *Recorder) record(key []byte, u *uncommitted) {
 		r.Add(key, u.hash, &u.Grant)
 	}
 	if !u.Copied && r.cfg.Audit != nil {
-		r.cfg.Audit(key, &u.Grant)
+		r.cfg.Audit(key, u.Grant)
 	}
 }
 
