@@ -78,7 +78,8 @@ impl Acquire {
             self.state = State::Asking(hedged.remove(index));
             return;
         }
-        if self.calls(m).is_some_and(|calls| calls.holds_back(self.id)) {
+        let calls = self.calls(m);
+        if calls.is_some_and(|calls| calls.holds_back(self.id)) {
             return;
         }
         if self.redirect(m).is_some_and(|target| !self.is_supported_by(target)) {
@@ -88,13 +89,13 @@ impl Acquire {
             }
             return self.fail(self.unsupported(m), m);
         }
-        if self.is_behind_release_on_full_connection(m) {
+        if calls.is_some_and(|calls| self.is_behind_release_on_full_connection(calls, m)) {
             // The end of the release resumes the call. The timer covers a server that falls silent.
             self.round.ends = self.round.ends.min(m.now + MAX_BACKOFF);
             m.awaiting_connection.insert(self.owner());
             return;
         }
-        match self.choose(m) {
+        match self.choose(calls, m) {
             Some(Choice::Ask { conn, by_rotation }) => self.ask(conn, by_rotation, m),
             Some(Choice::Extend(conn, fit)) => self.extend(conn, fit, m),
             None => self.round_exhausted(m),
@@ -110,18 +111,18 @@ impl Acquire {
     }
 
     /// Returns the connection of the key's release or cancel, if an acquire may follow it there.
-    fn delivery<'a>(&self, m: &'a Machine) -> Option<&'a Conn> {
-        let conn = m.deliveries.get(&self.calls(m)?.delivery()?)?.conn?;
+    fn delivery<'a>(calls: &Calls, m: &'a Machine) -> Option<&'a Conn> {
+        let conn = m.deliveries.get(&calls.delivery()?)?.conn?;
         m.pool.rotation(false).find(|other| other.id == conn).or_else(|| m.pool.further(conn))
     }
 
-    fn is_behind_release_on_full_connection(&self, m: &Machine) -> bool {
-        self.calls(m).is_some_and(|calls| calls.is_releasing() && calls.ahead_of(self.id).is_none())
-            && self.delivery(m).is_some_and(|conn| conn.is_full() && self.may_ask(conn))
+    fn is_behind_release_on_full_connection(&self, calls: &Calls, m: &Machine) -> bool {
+        calls.is_releasing()
+            && calls.ahead_of(self.id).is_none()
+            && Self::delivery(calls, m).is_some_and(|conn| conn.is_full() && self.may_ask(conn))
     }
 
-    fn choose(&self, m: &Machine) -> Option<Choice> {
-        let calls = self.calls(m);
+    fn choose(&self, calls: Option<&Calls>, m: &Machine) -> Option<Choice> {
         let usable = |id| m.pool.usable(id).filter(|conn| self.is_supported_by(conn));
         let is_untried = |conn: &&Conn| self.may_ask(conn);
         // The earlier call sets the pace, so following it never becomes a hot loop.
@@ -130,7 +131,7 @@ impl Acquire {
             ahead.filter(|conn| is_untried(conn) || self.fit(conn) <= Fit::BehindShorterWait);
         let given = self.redirect(m).filter(is_untried).or(match ahead {
             Some(_) => ahead.filter(|_| self.has_asked),
-            None => self.delivery(m).filter(is_untried),
+            None => calls.and_then(|calls| Self::delivery(calls, m)).filter(is_untried),
         });
         let rotated = || {
             [false, true].into_iter().find_map(|spares| {
