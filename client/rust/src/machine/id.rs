@@ -1,4 +1,4 @@
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasherDefault, Hasher};
 
 /// Names a call. A grant keeps the id of the call that acquired it.
@@ -6,14 +6,16 @@ use std::hash::{BuildHasherDefault, Hasher};
 pub(crate) struct Id(pub(super) u64);
 
 pub(crate) type IdMap<T> = HashMap<Id, T, BuildHasherDefault<IdHasher>>;
+pub(super) type TokenSet = HashSet<u64, BuildHasherDefault<IdHasher>>;
 
-/// Ids come from a counter, so they need none of the default hasher's defence against attackers.
+/// Ids come from a counter and tokens from the servers, so no user's input chooses them. They need
+/// none of the default hasher's defence against attackers.
 #[derive(Default)]
 pub(crate) struct IdHasher(u64);
 
 impl Hasher for IdHasher {
     fn write(&mut self, _: &[u8]) {
-        unreachable!("an id is hashed as a u64");
+        unreachable!("an id or a token is hashed as a u64");
     }
 
     fn write_u64(&mut self, id: u64) {

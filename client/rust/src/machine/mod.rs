@@ -20,7 +20,7 @@ mod order;
 mod pool;
 mod timers;
 
-use std::collections::{BTreeSet, HashSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(crate) use self::delivery::DELIVER_FOR;
 use self::delivery::Delivery;
 pub(crate) use self::endpoint::Plan;
 use self::grant::Grant;
+use self::id::TokenSet;
 pub(crate) use self::id::{Id, IdMap};
 use self::operation::{Event, Operation, Owner};
 use self::order::Order;
@@ -128,7 +129,7 @@ pub(crate) struct Machine {
     /// The call that waits for the first connection.
     connecting: Option<Id>,
     /// The tokens of current and recent grants. None is handed out twice (SPEC.md 13.13).
-    tokens: HashSet<u64>,
+    tokens: TokenSet,
     past_tokens: VecDeque<u64>,
     stage: Stage,
     /// The program has no client and no guard any more.
@@ -159,7 +160,7 @@ impl Machine {
             order: Order::default(),
             long_waits: LongWaits::new(),
             connecting: None,
-            tokens: HashSet::new(),
+            tokens: TokenSet::default(),
             past_tokens: VecDeque::new(),
             stage: Stage::Open,
             is_dropped: false,
