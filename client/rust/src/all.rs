@@ -10,6 +10,7 @@ use std::time::Duration;
 use crate::acquire::unless_busy;
 use crate::event::Wait;
 use crate::lock::any_lost;
+use crate::machine::NEVER;
 use crate::release::{self, end_block};
 use crate::scoped::{unless, until_lost};
 use crate::shared::Call;
@@ -270,7 +271,7 @@ impl Locks {
     ///
     /// The error has the kind of the first failure, and the messages of all.
     pub async fn release(mut self) -> Result<()> {
-        release::confirmed(release::start(&mut self.0)).await
+        release::confirmed(release::start(&mut self.0, NEVER)).await
     }
 
     async fn run<T, E: From<Error>>(

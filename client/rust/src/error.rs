@@ -19,6 +19,8 @@ pub struct Error {
     may_have_happened: bool,
     /// A cluster lacks values, and may gain them (SPEC.md 13.20).
     pub(crate) awaits_values: bool,
+    /// The caller's wait for a release is over, and the release goes on.
+    pub(crate) is_overdue: bool,
     is_already_resumed: bool,
     pub(crate) holding: Option<Box<Holding>>,
 }
@@ -116,6 +118,7 @@ impl Error {
             may_have_happened: false,
             holding: None,
             awaits_values: false,
+            is_overdue: false,
             is_already_resumed: false,
         }
     }
@@ -155,6 +158,10 @@ impl Error {
         Self::new(ErrorKind::Closed, "the client is closed")
     }
 
+    pub(crate) fn overdue(self) -> Self {
+        Self { is_overdue: true, ..self }
+    }
+
     pub(crate) fn refused(refusal: Refusal<'_>) -> Self {
         Self {
             kind: ErrorKind::Refused,
@@ -163,6 +170,7 @@ impl Error {
             may_have_happened: !refusal.had_no_effect(),
             holding: None,
             awaits_values: false,
+            is_overdue: false,
             is_already_resumed: false,
         }
     }

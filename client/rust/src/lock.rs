@@ -6,7 +6,7 @@ use std::task::Poll;
 use std::time::{Duration, Instant};
 
 use crate::acquire::validate_duration;
-use crate::machine::{Id, Machine};
+use crate::machine::{Id, Machine, NEVER};
 use crate::{Client, Error, Result, release};
 
 /// A lock that this program holds. The client renews its lease in the background.
@@ -150,13 +150,13 @@ impl Lock {
     #[doc(alias = "unlock")]
     pub async fn release(mut self) -> Result<()> {
         let shared = Arc::clone(self.client.shared());
-        let released = shared.releasing_call(|machine, call| self.release_as(call, machine)).await;
-        released.inspect_err(|_| shared.flush())
+        let released = shared.releasing_call(|machine, call| self.release_as(call, NEVER, machine));
+        released.await.inspect_err(|_| shared.flush())
     }
 
-    pub(crate) fn release_as(&mut self, call: Id, machine: &mut Machine) {
+    pub(crate) fn release_as(&mut self, call: Id, wait: Duration, machine: &mut Machine) {
         self.released = true;
-        machine.release(self.id, Some(call));
+        machine.release_as(call, self.id, wait);
     }
 
     /// Gives the lock up without a release, and returns the key and the token with which another

@@ -5,24 +5,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::machine::{Id, Machine};
-use crate::scoped::unless;
 use crate::shared::Call;
-use crate::{Error, Lock, Result};
+use crate::{Error, ErrorKind, Lock, Result};
 
 /// How long finished work waits for the confirmation of its release.
 const RELEASE_WAIT: Duration = Duration::from_secs(1);
 
-fn register(locks: &mut [Lock], machine: &mut Machine) -> Vec<Id> {
+fn register(locks: &mut [Lock], wait: Duration, machine: &mut Machine) -> Vec<Id> {
     locks
         .iter_mut()
-        .map(|lock| machine.releasing_call(|machine, call| lock.release_as(call, machine)))
+        .map(|lock| machine.releasing_call(|machine, call| lock.release_as(call, wait, machine)))
         .collect()
 }
 
 /// Starts the releases of at least one lock.
-pub(crate) fn start(locks: &mut [Lock]) -> Vec<Call> {
+pub(crate) fn start(locks: &mut [Lock], wait: Duration) -> Vec<Call> {
     let shared = Arc::clone(locks[0].client.shared());
-    let calls = shared.input(|machine| register(locks, machine));
+    let calls = shared.input(|machine| register(locks, wait, machine));
     calls.into_iter().map(|call| shared.adopt(call)).collect()
 }
 
@@ -32,7 +31,7 @@ fn start_fast(locks: &mut [Lock], may_go: fn(&mut Machine, Id) -> bool) -> Vec<C
     let shared = Arc::clone(locks[0].client.shared());
     let ((calls, is_sent, troubles), is_written) = shared.last_input(|machine| {
         let may_go = locks.iter().all(|lock| may_go(machine, lock.id));
-        let calls = register(locks, machine);
+        let calls = register(locks, RELEASE_WAIT, machine);
         // This is settled before an answer can come, so that a quick `not-held` is logged, too.
         let is_sent = may_go && calls.iter().fold(true, |all, &call| machine.let_go(call) & all);
         (calls, is_sent, machine.troubles)
@@ -49,7 +48,10 @@ fn start_fast(locks: &mut [Lock], may_go: fn(&mut Machine, Id) -> bool) -> Vec<C
 pub(crate) async fn confirmed(calls: Vec<Call>) -> Result<()> {
     let mut errors = Vec::new();
     for call in calls {
-        errors.extend(call.await.err());
+        match call.await {
+            Err(error) if error.is_overdue => return Err(error),
+            released => errors.extend(released.err()),
+        }
     }
     errors.into_iter().reduce(Error::and).map_or(Ok(()), Err)
 }
@@ -63,11 +65,7 @@ pub(crate) async fn end_block<T, E: From<Error>>(
         return release_after(result, locks).await;
     }
     let calls = start_fast(locks, Machine::may_skip_answer);
-    if calls.is_empty() {
-        return result;
-    }
-    let limit = locks[0].client.shared().input(TimeLimit::begin);
-    limit.wait(result, &locks[0], calls).await
+    wait_briefly(result, &locks[0], calls).await
 }
 
 /// Releases the locks and waits briefly, as the program may exit next. An error of the work wins.
@@ -75,50 +73,26 @@ pub(crate) async fn release_after<T, E: From<Error>>(
     result: Result<T, E>,
     locks: &mut [Lock],
 ) -> Result<T, E> {
-    let shared = Arc::clone(locks[0].client.shared());
-    let (calls, limit) =
-        shared.input(|machine| (register(locks, machine), TimeLimit::begin(machine)));
-    let calls = calls.into_iter().map(|call| shared.adopt(call)).collect();
-    limit.wait(result, &locks[0], calls).await
+    let calls = start(locks, RELEASE_WAIT);
+    wait_briefly(result, &locks[0], calls).await
 }
 
-/// The time for which finished work waits for its releases.
-struct TimeLimit {
-    sleep: Id,
-    was_closed: bool,
-}
-
-impl TimeLimit {
-    fn begin(machine: &mut Machine) -> Self {
-        let sleep =
-            machine.releasing_call(|machine, call| machine.limit_release(call, RELEASE_WAIT));
-        Self { sleep, was_closed: machine.is_closed() }
-    }
-
-    /// Waits for the releases, of which `lock` is the first.
-    async fn wait<T, E: From<Error>>(
-        self,
-        result: Result<T, E>,
-        lock: &Lock,
-        releases: Vec<Call>,
-    ) -> Result<T, E> {
-        let (shared, key) = (lock.client.shared(), lock.key());
-        let released = match unless(confirmed(releases), shared.adopt(self.sleep)).await {
-            Err(released) => released.inspect_err(|_| shared.flush()),
-            Ok(_) if self.was_closed => Err(Error::closed().context("lock", key)),
-            Ok(Ok(())) => {
-                let problem =
-                    "no server confirmed it within a second: the client goes on sending it";
-                log::warn!(target: "stile_lock", "release {key:?}: {problem}");
-                Ok(())
-            }
-            // The driver has ended.
-            Ok(Err(_)) => Ok(()),
-        };
-        let output = result?;
-        released?;
-        Ok(output)
-    }
+/// Waits for the releases of finished work, until they are overdue.
+async fn wait_briefly<T, E: From<Error>>(
+    result: Result<T, E>,
+    lock: &Lock,
+    releases: Vec<Call>,
+) -> Result<T, E> {
+    let released = match confirmed(releases).await {
+        Err(error) if error.is_overdue && error.kind() == ErrorKind::Undelivered => {
+            log::warn!(target: "stile_lock", "{error}");
+            Ok(())
+        }
+        released => released.inspect_err(|_| lock.client.shared().flush()),
+    };
+    let output = result?;
+    released?;
+    Ok(output)
 }
 
 /// Releases the locks of a guard that is dropped, unless that has happened.
@@ -134,7 +108,7 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
         let calls = start_fast(locks, |_, _| true);
         if !calls.is_empty() {
             // The machine logs failures.
-            let wait = shared.input(TimeLimit::begin).wait(Result::<()>::Ok(()), &locks[0], calls);
+            let wait = wait_briefly(Result::<()>::Ok(()), &locks[0], calls);
             _ = crate::blocking::block_on(Some(turns), wait);
         }
         if locks.iter().all(|lock| lock.released) {
@@ -144,7 +118,7 @@ pub(crate) fn dropped(locks: &mut [Lock]) {
     shared.last_input(|machine| {
         for lock in locks.iter_mut().filter(|lock| !lock.released) {
             lock.released = true;
-            machine.release(lock.id, None);
+            machine.release(lock.id);
         }
     });
 }

@@ -45,16 +45,14 @@ impl Machine {
             if let Some(result) = self.calls.get_mut(&id) {
                 // The caller has not seen this grant yet, so no work runs under it.
                 *result = Some(Err(Error::closed()));
-                self.release(id, None);
+                self.release(id);
             }
             if self.grants.get(&id).is_some_and(|grant| !grant.is_recording()) {
                 self.update(id, Grant::close);
             }
         }
         for id in sorted_ids(&self.sleeps) {
-            if !self.sleeps[&id].outlasts_close {
-                self.finish(id, Err(Error::closed()));
-            }
+            self.finish(id, Err(Error::closed()));
         }
     }
 

@@ -9,7 +9,7 @@ use super::claim::{Claim, RELEASED};
 use super::conn::{ConnId, Position, Request};
 use super::pool::{Route, Unavailable};
 use super::timers::backoff;
-use super::{Event, Id, IdMap, Machine, Operation, Owner, Time};
+use super::{Event, Id, IdMap, Machine, NEVER, Operation, Owner, Time};
 use crate::address::Address;
 use crate::error::{Error, ErrorKind, Result};
 use crate::wire::{Command, Nonce, Profiles, Refusal, Reply};
@@ -27,6 +27,8 @@ pub(super) struct Delivery {
     pub is_quiet: bool,
     /// For a release after the closing: what the caller hears, whatever the answer (SPEC.md 13.31).
     pub loss: Option<Error>,
+    /// When the caller stops waiting, if it has a limit of its own.
+    pub overdue_at: Time,
     /// For a resumed lock: its claim, which becomes a record before it and is released after it.
     claim: Option<Box<Claim>>,
     /// For a cancel: the acquire that hears of its end.
@@ -123,6 +125,7 @@ impl Delivery {
             is_observed: false,
             is_quiet: false,
             loss: None,
+            overdue_at: NEVER,
             claim: None,
             acquire: None,
             id,
@@ -322,6 +325,13 @@ impl Delivery {
         }
     }
 
+    fn end_wait(&mut self, m: &mut Machine) {
+        self.overdue_at = NEVER;
+        let problem = "no server confirmed it within a second: the client goes on sending it";
+        let unconfirmed = Error::new(ErrorKind::Undelivered, problem).context("release", &self.key);
+        m.finish(self.id, Err(self.loss.clone().unwrap_or(unconfirmed).overdue()));
+    }
+
     fn time_out(&mut self, m: &mut Machine) {
         let servers = m.pool.describe(&BTreeMap::new());
         let limit = if self.claim.is_some() { "in time" } else { "within 5 seconds" };
@@ -409,6 +419,7 @@ impl Operation for Delivery {
     fn handle(&mut self, event: Event<'_>, m: &mut Machine) {
         match event {
             Event::Timer if m.now >= self.deadline => self.time_out(m),
+            Event::Timer if m.now >= self.overdue_at => self.end_wait(m),
             Event::Resume if self.has_lost_claim(m) => self.time_out(m),
             Event::Resume | Event::Timer => self.send(m),
             Event::Answered(request, reply) => {
@@ -429,7 +440,7 @@ impl Operation for Delivery {
     }
 
     fn due(&self) -> Time {
-        self.resend_at.min(self.deadline)
+        self.resend_at.min(self.deadline).min(self.overdue_at)
     }
 
     fn is_done(&self) -> bool {

@@ -353,7 +353,7 @@ impl Grant {
         self.watchers.push(call);
     }
 
-    pub(super) fn release(&mut self, call: Option<Id>, m: &mut Machine) {
+    pub(super) fn release(&mut self, call: Option<Id>, overdue_at: Time, m: &mut Machine) {
         let held = self.check(m);
         let closed = m.is_closed().then(|| Error::closed().context("lock", &self.key));
         let was_observed = self.is_observed;
@@ -378,6 +378,7 @@ impl Grant {
         if held.is_ok() || (closed.is_some() && m.now < self.expires) {
             let mut delivery = Delivery::new(call, &self.key, command, origin, self.expires, m);
             delivery.loss = closed;
+            delivery.overdue_at = overdue_at;
             delivery.is_observed = was_observed;
             delivery.is_quiet = self.options.is_claim;
             m.start(delivery.under_claim(claim));

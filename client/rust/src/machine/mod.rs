@@ -118,7 +118,7 @@ pub(crate) struct Machine {
     acquires: IdMap<Acquire>,
     grants: IdMap<Grant>,
     deliveries: IdMap<Delivery>,
-    sleeps: IdMap<Sleep>,
+    sleeps: IdMap<Time>,
     awaiting_connection: BTreeSet<Owner>,
     /// These wait for answers that come at once.
     awaiting_capacity: BTreeSet<Owner>,
@@ -179,7 +179,7 @@ impl Machine {
         self.call_if(!self.is_closed(), start)
     }
 
-    /// Does the same for a release or for its time limit, which a closed client still serves.
+    /// Does the same for a release, which a closed client still serves.
     pub fn releasing_call(&mut self, start: impl FnOnce(&mut Self, Id)) -> Id {
         self.call_if(self.can_release(), start)
     }
@@ -205,7 +205,7 @@ impl Machine {
     pub fn abandon(&mut self, call: Id) {
         self.forget(call);
         self.update(call, Acquire::abort);
-        self.release(call, None);
+        self.release(call);
         self.resume_ready();
     }
 
@@ -230,22 +230,13 @@ impl Machine {
     }
 
     pub fn sleep(&mut self, call: Id, duration: Duration) {
-        self.start_sleep(call, duration, false);
-    }
-
-    /// Limits the wait for a release. Like the release, it goes on when the client closes.
-    pub fn limit_release(&mut self, call: Id, duration: Duration) {
-        self.start_sleep(call, duration, true);
-    }
-
-    fn start_sleep(&mut self, call: Id, duration: Duration, outlasts_close: bool) {
         let until = self.now.saturating_add(duration);
-        self.sleeps.insert(call, Sleep { until, outlasts_close });
+        self.sleeps.insert(call, until);
         self.timers.reschedule(Owner::Sleep(call), NEVER, until);
     }
 
     fn end_sleep(&mut self, call: Id) {
-        if let Some(Sleep { until, .. }) = self.sleeps.remove(&call) {
+        if let Some(until) = self.sleeps.remove(&call) {
             self.timers.reschedule(Owner::Sleep(call), until, NEVER);
             self.finish(call, Ok(()));
         }
@@ -317,8 +308,15 @@ impl Machine {
         }
     }
 
-    pub fn release(&mut self, grant: Id, call: Option<Id>) {
-        self.update(grant, |grant: &mut Grant, machine| grant.release(call, machine));
+    /// Starts a release that no caller waits for.
+    pub fn release(&mut self, grant: Id) {
+        self.update(grant, |grant: &mut Grant, machine| grant.release(None, NEVER, machine));
+    }
+
+    /// Starts a release. After `wait` its call is overdue, and the release goes on.
+    pub fn release_as(&mut self, call: Id, grant: Id, wait: Duration) {
+        let until = self.now.saturating_add(wait);
+        self.update(grant, |grant: &mut Grant, machine| grant.release(Some(call), until, machine));
     }
 
     /// Whether nothing suggests that the lock could have ended at the servers (SPEC.md 13.24).
@@ -347,9 +345,12 @@ impl Machine {
         &self.settings.name
     }
 
-    /// Gives a call its result, unless it has one or its caller is gone.
+    /// Gives a call its result, unless it has one or its caller is gone. The end of an overdue
+    /// release still counts, so that a caller that has stalled hears of a lost lock.
     fn finish(&mut self, call: Id, result: Result<()>) {
-        if let Some(slot @ None) = self.calls.get_mut(&call) {
+        if let Some(slot) = self.calls.get_mut(&call)
+            && slot.as_ref().is_none_or(|old| old.as_ref().is_err_and(|error| error.is_overdue))
+        {
             *slot = Some(result);
             self.finished.push(call);
         }
@@ -394,11 +395,6 @@ impl Machine {
 
 fn released() -> Error {
     Error::new(ErrorKind::LeaseLost, "the lock was released")
-}
-
-struct Sleep {
-    until: Time,
-    outlasts_close: bool,
 }
 
 fn detached() -> Error {

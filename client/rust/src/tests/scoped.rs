@@ -3,11 +3,13 @@
 use std::cell::RefCell;
 use std::error::Error;
 use std::future::pending;
+use std::pin::pin;
 
 use tokio::sync::mpsc;
 use tokio::time::{Instant, advance, sleep, timeout};
 
 use super::cluster::{ADDRESSES, Cluster};
+use super::warnings::warnings;
 use super::{kind, ms, takes};
 use crate::{Client, ErrorKind, Lock, Result};
 
@@ -90,6 +92,32 @@ async fn dead_servers_neither_hide_the_result_nor_stall() {
         token(lock).await
     });
     assert_eq!(takes(1000, run).await.unwrap(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn unconfirmed_releases_of_a_block_take_one_second_and_one_warning() {
+    let (cluster, client) = Cluster::start().await;
+    cluster.state().ignored = "R";
+    warnings();
+    let run = client.acquire_all(["a", "b"]).run(async |_| Result::<()>::Ok(()));
+    takes(1000, run).await.unwrap();
+    let problem = "no server confirmed it within a second: the client goes on sending it";
+    assert_eq!(warnings(), [format!(r#"release "a": {problem}"#)]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn block_that_stalls_at_its_end_hears_a_late_answer_to_its_release() {
+    let (cluster, client) = Cluster::start().await;
+    let mut run = pin!(client.acquire("door").run(async |lock| {
+        cluster.state().table.break_lock("door");
+        cluster.state().active = None;
+        token(lock).await
+    }));
+    timeout(ms(500), &mut run).await.unwrap_err();
+    sleep(ms(1000)).await;
+    cluster.state().active = Some(1);
+    sleep(ms(1000)).await;
+    assert_eq!(kind(run.await), ErrorKind::LeaseLost);
 }
 
 #[tokio::test(start_paused = true)]

@@ -33,7 +33,7 @@ impl Acquire {
         let Some(set) = self.set.take_if(|set| !set.later.is_empty()) else { return false };
         for call in set.later {
             m.update(call, Self::abort);
-            m.release(call, None);
+            m.release(call);
             m.calls.entry(call).and_modify(|result| *result = Some(Err(given_back())));
         }
         (self.options.wait, self.deadline) = (set.wait, set.deadline);
