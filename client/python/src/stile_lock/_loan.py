@@ -248,6 +248,7 @@ class Loan:
                 self._wake()
             now = monotonic()
             if now > self._looked + LOOK_AFTER:
+                self._looked = now
                 self._read(self._poll.poll(0))
             if not (self.open and (line := attempt.prepare(self, now)) and (link := attempt.link)):
                 return False
@@ -304,19 +305,19 @@ class Loan:
                 if is_interrupt(error):
                     raise
                 data = b""  # the I/O thread reads the end again
-            link.read_at = now = monotonic()
+            link.read_at = self._looked = now = monotonic()
             while True:
-                end = data.find(b"\n") + 1
-                if not (end and self._expected(link, data[:end], now)):
+                line, newline, rest = data.partition(b"\n")
+                if not (newline and self._expected(link, line + newline, now)):
                     link.unread, self.open = data, False
                     return
-                if not (data := data[end:]):
+                if not (data := rest):
                     break
-        self._looked = monotonic()
 
     def _expected(self, link: Link, line: bytes, now: float) -> bool:
-        if line.startswith(b"R "):
-            key = line[2 : line.find(b" ", 2)]
+        op, _, fields = line.partition(b" ")
+        if op == b"R":
+            key = fields.partition(b" ")[0]
             release = self.releases.get(key)
             if not (release and release.line == line and release.link is link):
                 return False
