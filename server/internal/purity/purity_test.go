@@ -22,6 +22,27 @@ import (
 // pure has the packages, each with the import paths that it may use, and the names that it may
 // use from these; nil: all.
 var pure = map[string]map[string][]string{
+	"../client/internal/machine": {
+		"cmp":             nil,
+		"container/heap":  nil,
+		"encoding/base64": nil,
+		"errors":          nil,
+		"fmt":             {"Sprintf", "Errorf"},
+		"iter":            {"Seq"},
+		"log/slog":        {"Level", "LevelDebug", "LevelInfo", "LevelWarn"},
+		"maps":            {"DeleteFunc", "Values"},
+		"math":            {"MaxInt64"},
+		"net":             {"SplitHostPort"},
+		"net/netip":       {"Addr", "ParseAddr"},
+		"slices":          nil,
+		"strconv":         nil,
+		"strings":         nil,
+		"time":            {"Duration", "Millisecond", "Second", "Hour"},
+		"unicode":         {"IsPrint"},
+		"unicode/utf8":    nil,
+
+		"github.com/stile-lock/stile/protocol": nil,
+	},
 	"admission": {
 		"time": {"Duration"},
 

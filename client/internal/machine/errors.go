@@ -1,0 +1,142 @@
+package machine
+
+import (
+	"errors"
+	"fmt"
+	"strconv"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// The reasons for which the machine fails a call. Package client exports and explains them.
+var (
+	ErrTimeout        = errors.New("not granted within the limit on waiting")
+	ErrNotHeld        = errors.New("not held")
+	ErrLeaseLost      = error(&notHeld{"lease lost"})
+	ErrAlreadyResumed = error(&notHeld{"already resumed: another caller has this lock, probably because its job was delivered twice; " +
+		"try again later, in case that caller has died"})
+	ErrReleased     = errors.New("released")
+	ErrDetached     = errors.New("detached")
+	ErrNoConnection = errors.New("no connection to any server")
+	ErrNoActive     = errors.New("no active server known")
+	ErrUndelivered  = errors.New("not confirmed by any server within 5 seconds")
+	ErrClosed       = errors.New("client is closed")
+	ErrTooManyCalls = errors.New("100,000 calls are waiting in this client, which is its limit: make fewer at once")
+	ErrInvalid      = errors.New("invalid argument")
+)
+
+// ErrNoValuesYet is the only lack of a profile that may pass (SPEC.md 13.20).
+var ErrNoValuesYet = fmt.Errorf("%w: the cluster does not support values yet: "+
+	"a node is down, is starting, runs an older release or has max-cluster-version; see stile status", errors.ErrUnsupported)
+
+var (
+	errNoShares = fmt.Errorf("%w: the servers know only locks, not shares: upgrade them", errors.ErrUnsupported)
+	errNoValues = fmt.Errorf("%w: the servers keep no values, and don't tell who holds a key: upgrade all of them", errors.ErrUnsupported)
+	errNoKeep   = fmt.Errorf("%w: the server does not speak keep", errors.ErrUnsupported)
+)
+
+// notHeld is a kind of ErrNotHeld.
+type notHeld struct{ text string }
+
+func (e *notHeld) Error() string      { return e.text }
+func (*notHeld) Is(target error) bool { return target == ErrNotHeld }
+
+// Outcome tells what became of a request (SPEC.md 13.14).
+type Outcome uint8
+
+// The outcomes have the same numbers as those of package client.
+const (
+	MayHaveHappened Outcome = iota
+	DidNotHappen
+	Happened
+)
+
+func outcomeOfCode(code protocol.Code) Outcome {
+	if code.NoEffect() {
+		return DidNotHappen
+	}
+	return MayHaveHappened
+}
+
+// Failure is why a call has failed. Its fields are those of client.Error.
+type Failure struct {
+	Op, Key  string
+	Outcome  Outcome
+	Reason   error
+	Unserved bool
+	Addrs    []AddrError
+	Holding  *protocol.Holding // nil unless the server has told of the holder
+
+	err error // the result of Settings.NewError
+}
+
+// AddrError is one server's part in a Failure.
+type AddrError struct {
+	Addr   string
+	Reason string
+	Err    error
+}
+
+// errorOf returns the error that users see. It is the same one each time.
+func (m *Machine) errorOf(f *Failure) error {
+	if f.err != nil {
+		return f.err
+	}
+	shown := *f
+	r, isRefusal := f.Reason.(*refusal)
+	if isRefusal {
+		shown.Reason = r.error
+	}
+	f.err = m.settings.NewError(&shown)
+	return f.err
+}
+
+// refusal is an error that a server has answered, with its code beside the error of the API.
+type refusal struct {
+	error
+	code protocol.Code
+}
+
+func (r *refusal) Unwrap() error { return r.error }
+
+func (m *Machine) refusalOf(ans *answer) *refusal {
+	return &refusal{m.settings.NewServerError(&ans.Answer), ans.Code}
+}
+
+func hasRefusal(err error) bool {
+	_, found := errors.AsType[*refusal](err)
+	return found
+}
+
+func isUnauthorized(err error) bool {
+	r, found := errors.AsType[*refusal](err)
+	return found && r.code == protocol.CodeUnauthorized
+}
+
+// MaxShown is how many bytes of a server's text an error shows.
+const MaxShown = 256
+
+// Shown returns a server's text for people. It cuts a long text, and escapes what is not UTF-8 or could
+// move a cursor.
+func Shown(text string) string {
+	isCut := len(text) > MaxShown
+	if isCut {
+		end := MaxShown
+		for end > MaxShown-utf8.UTFMax && !utf8.RuneStart(text[end]) {
+			end--
+		}
+		text = text[:end]
+	}
+	for _, r := range text {
+		if r == utf8.RuneError || !unicode.IsPrint(r) {
+			text = strconv.Quote(text)
+			break
+		}
+	}
+	if isCut {
+		text += "…"
+	}
+	return text
+}

@@ -1,0 +1,187 @@
+package machine
+
+import (
+	"iter"
+	"slices"
+)
+
+// pool has the endpoints, and chooses among their connections (SPEC.md 13.1, 13.4 and 13.5).
+type pool struct {
+	m *Machine
+
+	endpoints []*endpoint // the rotation: the listed ones in the caller's order, then those of redirects
+	further   []*endpoint // outside the rotation, while its connections are full
+	cursor    int         // where in the rotation the next acquire begins to look
+
+	troubles     uint64 // how many connections were lost, fell silent or redirected
+	attempts     uint64 // how many attempts to connect have ended
+	lastRedirect redirect
+}
+
+// open dials the listed addresses. A single address gets two connections, so that a call has somewhere
+// to go when one dies.
+func (p *pool) open() {
+	p.endpoints = nil
+	p.cursor = 0
+	addresses := p.m.settings.Addresses
+	if len(addresses) == 1 {
+		addresses = []Address{addresses[0], addresses[0]}
+	}
+	for _, address := range addresses {
+		e := p.add(address, true)
+		e.isTrying = true
+		e.schedule()
+	}
+}
+
+func (p *pool) add(address Address, isListed bool) *endpoint {
+	e := newEndpoint(p.m, address, isListed)
+	p.endpoints = append(p.endpoints, e)
+	return e
+}
+
+// close ends all endpoints. A live connection still writes its last lines.
+func (p *pool) close() {
+	all := slices.Concat(p.endpoints, p.further)
+	p.further = nil
+	for _, e := range all {
+		e.stop()
+	}
+	for _, e := range all {
+		e.hangUp()
+	}
+}
+
+// Connected returns nil while some connection can take requests.
+func (m *Machine) Connected() error {
+	failure := &Failure{Op: "dial", Outcome: DidNotHappen, Reason: ErrClosed}
+	if m.isClosed() {
+		return m.errorOf(failure)
+	}
+	if slices.ContainsFunc(m.pool.endpoints, (*endpoint).isUsable) {
+		return nil
+	}
+	failure.Reason = ErrNoConnection
+	failure.Addrs = m.Addrs()
+	return m.errorOf(failure)
+}
+
+// Addrs says what is known of each address.
+func (m *Machine) Addrs() []AddrError { return m.pool.describe(nil) }
+
+// describe adds the other addresses to those of which a call has its own experience.
+func (p *pool) describe(own []AddrError) []AddrError {
+	all := slices.Clone(own)
+	for _, e := range p.endpoints {
+		if indexOfAddr(all, e.address.Text) < 0 {
+			all = append(all, e.describe())
+		}
+	}
+	p.explainRedirect(all)
+	return all
+}
+
+func indexOfAddr(all []AddrError, addr string) int {
+	return slices.IndexFunc(all, func(a AddrError) bool { return a.Addr == addr })
+}
+
+// at returns the endpoint that lies so many steps after the cursor.
+func (p *pool) at(steps int) *endpoint { return p.endpoints[(p.cursor+steps)%len(p.endpoints)] }
+
+// rotation yields each endpoint once, from the cursor on.
+func (p *pool) rotation() iter.Seq[*endpoint] {
+	return func(yield func(*endpoint) bool) {
+		for steps := range p.endpoints {
+			if !yield(p.at(steps)) {
+				return
+			}
+		}
+	}
+}
+
+// passCursor moves the cursor behind e. Only acquires do that.
+func (p *pool) passCursor(e *endpoint) {
+	i := slices.Index(p.endpoints, e)
+	if i >= 0 {
+		p.cursor = (i + 1) % len(p.endpoints)
+	}
+}
+
+// connSet is a small set of connections.
+type connSet []*Conn
+
+func (s connSet) has(n *Conn) bool { return slices.Contains(s, n) }
+
+func (s *connSet) add(n *Conn) {
+	if !s.has(n) {
+		*s = append(*s, n)
+	}
+}
+
+func (s *connSet) clear() {
+	clear(*s)
+	*s = (*s)[:0]
+}
+
+// pick chooses the connection for a request that is no acquire: origin while that is live, else the
+// next in the rotation, else a spare. It returns nil if none has the profiles.
+func (p *pool) pick(origin *Conn, avoid connSet, needs profiles) *Conn {
+	suits := func(n *Conn) bool {
+		return n.isUsable() && n.Pending() < MaxPending && n.speaks(needs) && !avoid.has(n)
+	}
+	if suits(origin) {
+		return origin
+	}
+	var spare *Conn
+	for e := range p.rotation() {
+		switch {
+		case !suits(e.conn):
+		case !e.isSpare:
+			return e.conn
+		case spare == nil:
+			spare = e.conn
+		}
+	}
+	return spare
+}
+
+// pickInTurn is pick for a release, a keep or a cancel that the connections in failed have not served.
+//
+// Every node gets its turn before one is asked again, and then the addresses that are down are dialled.
+// Otherwise a holder could go back and forth between two nodes of a minority, and lose its lock while the
+// majority serves.
+func (p *pool) pickInTurn(origin *Conn, failed *connSet, needs profiles) *Conn {
+	n := p.pick(origin, *failed, needs)
+	if n != nil || len(*failed) == 0 {
+		return n
+	}
+	failed.clear()
+	n = p.pick(origin, nil, needs)
+	if n == nil {
+		return nil
+	}
+	for _, e := range p.endpoints {
+		if e.conn == nil {
+			e.demand()
+		}
+	}
+	return n
+}
+
+// dialInTurn dials one more address that is down. dials is the caller's place among the addresses.
+func (p *pool) dialInTurn(dials *int) {
+	for range p.endpoints {
+		e := p.at(*dials)
+		*dials++
+		if e.isResting() {
+			e.demand()
+			return
+		}
+	}
+}
+
+// refusesSecret reports whether every server has refused the client's secret. Showing it again soon would
+// change nothing, and servers count wrong secrets.
+func (p *pool) refusesSecret() bool {
+	return !slices.ContainsFunc(p.endpoints, func(e *endpoint) bool { return !isUnauthorized(e.lastErr) })
+}

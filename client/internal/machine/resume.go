@@ -1,0 +1,110 @@
+package machine
+
+import "time"
+
+// Detach passes a lock on, so that the client sends nothing more for it (SPEC.md 13.22). For a resumed lock, the call
+// waits for the release of the claim as for a fast release, because the program may exit next.
+func (m *Machine) Detach(call *Call, g *Grant) {
+	g.untie()
+	if g.isResumed() {
+		g.check()
+	}
+	hasClaim := g.isResumed() && g.state == grantHeld
+	isFast := hasClaim && g.claim.isSure()
+	// The grant of a lost lock may still stand, so another process may resume that lock too.
+	g.isPassedOn = g.isPassedOn || !g.hasRelease()
+	g.end(ErrDetached)
+	if !hasClaim {
+		m.finish(call, nil)
+		return
+	}
+	m.awaitRelease(call, g.claim.releaseClaim(), isFast)
+}
+
+// Resume finishes with the [Grant] of a lock that another process has detached, and renews it. The caller has
+// acquired claim, which is released if the call fails.
+func (m *Machine) Resume(call *Call, key string, token uint64, options *Options, claim *Grant) {
+	claim.check()
+	old := m.lines.of[key].find(token)
+	var refusal error
+	switch {
+	case m.isClosed():
+		refusal = ErrClosed
+	case claim.state != grantHeld:
+		refusal = claim.cause
+	case old != nil && (old.isResumed() || old.isClaim()):
+		refusal = ErrAlreadyResumed // the server has forgotten that claim, and its holder doesn't know yet
+	}
+	if refusal != nil {
+		claim.releaseClaim()
+		m.finish(call, &Failure{Op: "resume", Key: key, Outcome: DidNotHappen, Reason: refusal})
+		return
+	}
+	if old != nil {
+		old.end(ErrDetached)
+	}
+	g := m.newUnconfirmed(key, token, options)
+	g.claim = claim
+	claim.resumed = g
+	g.isShared = options.Share != 0
+	g.origin = claim.origin
+	first := m.delegate(call, func(first *Call) {
+		if first.failure != nil {
+			g.failUnconfirmed(first.failure)
+			claim.releaseClaim()
+		} else {
+			m.StartRenewal(g)
+			call.Grant = g
+		}
+		m.finish(call, first.failure)
+	})
+	g.keepFor(first, options.Lease)
+}
+
+// Adopt is Resume without a claim and without renewal. If the client holds the grant itself, Adopt keeps that one.
+func (m *Machine) Adopt(call *Call, key string, token uint64, options *Options) (isNew bool) {
+	g := m.lines.of[key].find(token)
+	isNew = g == nil
+	if isNew {
+		g = m.newUnconfirmed(key, token, options)
+	}
+	first := m.delegate(call, func(first *Call) {
+		if first.failure != nil {
+			g.failUnconfirmed(first.failure)
+		} else {
+			call.Grant = g
+		}
+		m.finish(call, first.failure)
+	})
+	m.Keep(first, g, options.Lease)
+	return isNew
+}
+
+// newUnconfirmed makes the grant for a token that no server has confirmed yet.
+func (m *Machine) newUnconfirmed(key string, token uint64, options *Options) *Grant {
+	g := m.newGrant(key, token)
+	g.isUnconfirmed = true
+	g.asked = options.Lease.Truncate(time.Millisecond)
+	g.expires = m.now + DeliverFor
+	g.maxHold = options.MaxHold
+	g.enter(m.lines.use(key))
+	g.schedule()
+	return g
+}
+
+// failUnconfirmed ends a grant whose first keep has failed, and corrects the reason, since it had no lease to lose.
+func (g *Grant) failUnconfirmed(failure *Failure) {
+	if !g.isUnconfirmed {
+		return
+	}
+	g.check()
+	wasUnanswered := g.cause == ErrLeaseLost && g.m.now >= g.expires
+	if failure.Reason == ErrLeaseLost && !wasUnanswered {
+		failure.Reason = ErrNotHeld
+	}
+	if wasUnanswered {
+		failure.Reason = ErrUndelivered
+		failure.Addrs = g.m.Addrs()
+	}
+	g.end(ErrLeaseLost) // the grant at the server stays as it is
+}

@@ -1,0 +1,148 @@
+package machine
+
+import (
+	"errors"
+	"slices"
+
+	"github.com/stile-lock/stile/protocol"
+)
+
+// No caller waits for the answer to a fast release, or to the release of a claim. The next acquire of the key
+// follows such a release, but its first copy may be lost, redirected or refused. So an acquire that then times
+// out waits for the release, and tries once more (SPEC.md 13.24).
+
+// addUnawaited enters a release of that kind in the line of its key, until it ends.
+func (d *delivery) addUnawaited() {
+	if !d.isDone && !d.isUnawaited {
+		d.isUnawaited = true
+		d.m.lines.use(d.key).unawaited.push(&d.lineLink, d)
+	}
+}
+
+func (d *delivery) removeUnawaited() {
+	if d.isUnawaited {
+		d.lineLink.unlink()
+		d.m.lines.touch(d.m.lines.of[d.key])
+	}
+}
+
+// owesUnawaited reports whether an unawaited release of the key was undelivered for its 5 s, and still is.
+func (q *deliveries) owesUnawaited(key string) bool {
+	return slices.ContainsFunc(q.owed, func(d *delivery) bool {
+		return d.key == key && !d.isDone && d.grant.release.isUnawaited && q.m.now < d.grant.expires
+	})
+}
+
+// ownReleases are the unawaited releases of its key that an acquire has found at its start.
+type ownReleases struct {
+	count     int
+	only      *delivery // nil if there are several, as for a share
+	refusedOn *Conn     // where the acquire was answered T
+	cancel    *delivery // of its nonce, if a server may have granted that
+}
+
+func (own *ownReleases) find(a *acquire) {
+	own.count = a.line.unawaited.len
+	if a.m.deliveries.owesUnawaited(a.key) {
+		own.count++
+	} else if own.count == 1 {
+		own.only = a.line.unawaited.head.item
+	}
+}
+
+// cameFirst reports whether the release certainly took effect before the acquire was refused. The R of a resumed
+// lock waits for the record of its claim, so the acquire may have passed that one.
+func (own *ownReleases) cameFirst() bool {
+	d := own.only
+	if d == nil || d.grant.isResumed() || !d.isDone {
+		return false
+	}
+	wasAnswered := d.failure == nil || errors.Is(d.failure.Reason, ErrNotHeld)
+	return wasAnswered && d.copies == 1 && d.lastConn == own.refusedOn
+}
+
+func (a *acquire) mayHaveMetOwnLock(failure *Failure) bool {
+	return a.own.count > 0 && failure.Reason == ErrTimeout
+}
+
+// secondTry waits for the releases that a first acquire has found, and for the cancel of its nonce.
+type secondTry struct {
+	m       *Machine
+	call    *Call
+	first   *acquire
+	timeout *Failure // of first
+	timer   timer
+}
+
+// trySecond makes call wait for the second try of an acquire that has timed out.
+func (m *Machine) trySecond(call *Call, first *acquire, timeout *Failure) {
+	s := &secondTry{m: m, call: call, first: first, timeout: timeout}
+	call.operation = s
+	m.soon(&s.timer, s)
+}
+
+// awaited returns a delivery that has yet to end, or nil.
+func (s *secondTry) awaited() *delivery {
+	l := s.m.lines.of[s.first.key]
+	cancel := s.first.own.cancel
+	switch {
+	case l != nil && l.unawaited.len > 0 && l.unawaited.head.item.began <= s.first.began:
+		return l.unawaited.head.item
+	case cancel != nil && !cancel.isDone:
+		return cancel
+	}
+	return nil
+}
+
+func (s *secondTry) onTimer() {
+	if s.call == nil {
+		return
+	}
+	d := s.awaited()
+	if d != nil {
+		d.secondTries = append(d.secondTries, s)
+		return
+	}
+	m := s.m
+	own := &s.first.own
+	firstMayHold := own.cancel != nil && own.cancel.failure != nil && !m.isClosed()
+	switch {
+	case firstMayHold || m.deliveries.owesUnawaited(s.first.key):
+		// The client itself may still be in the way, so the timeout says nothing about others.
+		failure := s.failure(ErrTimeout)
+		failure.Unserved = true
+		failure.Addrs = m.Addrs()
+		m.finish(s.call, failure)
+	case own.cameFirst():
+		m.finish(s.call, s.timeout)
+	default:
+		s.ask()
+	}
+}
+
+func (s *secondTry) ask() {
+	m := s.m
+	second := m.delegate(s.call, func(second *Call) {
+		if second.failure != nil && s.timeout.Outcome == MayHaveHappened {
+			second.failure.Outcome = MayHaveHappened
+		}
+		s.call.Grant = second.Grant
+		m.finish(s.call, second.failure)
+	})
+	options := s.first.Options
+	options.Wait = protocol.NoQueue
+	a := m.newAcquire(second, s.first.key, &options, nil)
+	if a != nil {
+		a.own.count = 0 // there is no third try
+		a.route()
+	}
+}
+
+func (s *secondTry) abandon(call *Call, reason error) {
+	s.call = nil
+	s.m.finish(call, s.failure(reason))
+}
+
+func (s *secondTry) failure(reason error) *Failure {
+	return &Failure{Op: "acquire", Key: s.first.key, Outcome: s.timeout.Outcome, Reason: reason}
+}
