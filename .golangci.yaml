@@ -17,8 +17,7 @@ linters:
       - (^|/)testdata/
       # The files of `git ls-tree -r --name-only aa8c2a8` that still exist. Never add to this list. The option
       # new-from-rev can't replace it, because that would also lint the changed lines of these files.
-      - ^client/(acquire|addr|adopt|client|conn|do|doc|endpoint|errors|keep|lead|lease|lists|lock|nonce|once)\.go$
-      - ^client/(options|pending|redirect|release|rotation|silence)\.go$
+      - ^client/(addr|doc|errors|lead|once|options)\.go$
       - ^client/(acquire|adopt|bench|close|conn|credentials|example|failover|harness|imports|lead|lease|node)_test\.go$
       - ^client/(once|parts|redirect|release|rotation|share|tls)_test\.go$
       - ^client/examples/(database_test|doc|examples_test)\.go$

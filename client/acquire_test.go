@@ -667,11 +667,7 @@ func TestMoreCallsThanAConnectionCarries(t *testing.T) {
 			})
 		}
 		synctest.Wait()
-		c.mu.Lock()
-		for _, s := range c.endpoints {
-			most = max(most, s.conn.pend.count)
-		}
-		c.mu.Unlock()
+		most = s.mostAcquiresOnAConnection()
 		if most > 1000 {
 			t.Errorf("a connection owes %d answers", most)
 		}

@@ -1,22 +1,23 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/stile-lock/stile/protocol"
+	"github.com/stile-lock/stile/client/internal/machine"
 )
 
-const keysTop = 1000
+const maxKeys = 1000
 
 // Locks are the locks of one [Client.AcquireAll]. Its methods are safe for use by
 // many goroutines.
 type Locks struct {
 	c      *Client
-	all    []*Lock // ascending by key
+	grants []*machine.Grant // ascending by key
 	ctx    context.Context
 	cancel context.CancelCauseFunc
 }
@@ -32,113 +33,53 @@ type Locks struct {
 // The errors are those of [Client.Acquire], and [ErrLeaseLost] if a key was lost
 // before the last one was granted. After an error all keys are released.
 func (c *Client) AcquireAll(ctx context.Context, keys []string, opts ...AcquireOption) (*Locks, error) {
-	if c.cfg.onEvent == nil {
-		return c.acquireAll(ctx, keys, c.paramsOf(opts))
-	}
 	began := time.Now()
 	ls, err := c.acquireAll(ctx, keys, c.paramsOf(opts))
+	if c.cfg.onEvent == nil {
+		return ls, err
+	}
 	took := time.Since(began)
-	if e, ok := errors.AsType[*Error](err); ok {
-		c.traceWait(ctx, e.Key, nil, err, took)
+	e, failed := errors.AsType[*Error](err)
+	if failed {
+		c.reportWait(ctx, e.Key, nil, err, took)
 		return nil, err
 	}
-	for _, l := range ls.all {
-		c.traceWait(ctx, l.key, l, nil, took)
+	for _, g := range ls.grants {
+		c.reportWait(ctx, g.Key(), lockOf(g), nil, took)
 	}
 	return ls, nil
 }
 
 func (c *Client) acquireAll(ctx context.Context, keys []string, p params) (*Locks, error) {
 	keys = slices.Compact(slices.Sorted(slices.Values(keys)))
-	if len(keys) == 0 || len(keys) > keysTop {
-		return nil, &Error{Op: "acquire", Outcome: DidNotHappen, Err: fmt.Errorf("%w: %d keys: it takes 1 to %d", ErrInvalid, len(keys), keysTop)}
+	if len(keys) == 0 || len(keys) > maxKeys {
+		return nil, notDone("acquire", "", fmt.Errorf("%w: %d keys: it takes 1 to %d", ErrInvalid, len(keys), maxKeys))
 	}
 	for _, key := range keys {
-		if !protocol.ValidKey([]byte(key)) {
-			return nil, &Error{Op: "acquire", Key: key, Outcome: DidNotHappen, Err: ErrBadKey}
+		if checkKey(key) != nil {
+			return nil, notDone("acquire", key, ErrBadKey)
 		}
 	}
-	if err := p.check(); err != nil {
-		return nil, &Error{Op: "acquire", Key: keys[0], Outcome: DidNotHappen, Err: err}
-	}
-	ls := &Locks{c: c, all: make([]*Lock, 0, len(keys))}
-	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
-	waiting, stop := withEndOf(ctx, ls.ctx)
-	defer stop()
-	began, renew := time.Now(), p.renew
-	p.renew = false // add does
-	deadline := began.Add(p.wait)
-	asked, err := ls.try(waiting, keys, p, began)
-	for err == nil && len(ls.all) < len(keys) {
-		if p.wait > 0 && asked {
-			if p.wait = time.Until(deadline); p.wait < time.Millisecond {
-				p.wait = protocol.NoQueue
-			}
-		}
-		var l *Lock
-		if l, err = c.acquire(waiting, keys[len(ls.all)], p); err == nil {
-			ls.add(l)
-		}
-		asked = true
-	}
-	for _, l := range ls.all {
-		if cause := l.ended(); cause != nil {
-			err = &Error{Op: "acquire", Key: l.key, Outcome: MayHaveHappened, Err: cause}
-		}
-	}
+	err := cmp.Or(p.check(), contextError(ctx))
 	if err != nil {
-		_ = ls.Release(ctx) // what can't be delivered stays owed
-		return nil, err
+		return nil, notDone("acquire", keys[0], err)
 	}
-	for _, l := range ls.all {
-		if !renew {
-			l.stopRenewal()
-			l.Context() // its timer ends the context of the set
-		}
+	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.AcquireAll(call, keys, &p.Options) })
+	if result.Err != nil {
+		return nil, result.Err
 	}
+	ls := &Locks{c: c, grants: result.Grants}
+	ls.ctx, ls.cancel = context.WithCancelCause(context.Background())
+	ls.attach(ls.cancel)
 	return ls, nil
 }
 
-func (ls *Locks) add(l *Lock) {
-	ls.all = append(ls.all, l)
-	l.attach(ls.cancel)
-}
-
-// try asks for all keys at once, if it can, and adds those before the first that is not granted.
-func (ls *Locks) try(ctx context.Context, keys []string, p params, now time.Time) (asked bool, err error) {
-	c := ls.c
-	if ctx.Err() != nil {
-		return false, nil // the first acquire reports it
+func (ls *Locks) attach(endWork func(cause error)) {
+	ls.c.driver.Lock()
+	defer ls.c.driver.Unlock()
+	for _, g := range ls.grants {
+		lockOf(g).attach(endWork)
 	}
-	t := c.tryAll(keys, p, now)
-	if t == nil {
-		return false, nil
-	}
-	for i, a := range t.all {
-		l, err := a.await(ctx)
-		if err == nil {
-			ls.add(l)
-		}
-		if err != nil || a.tries == nil {
-			c.mu.Lock()
-			t.keepOnly(i+1, time.Now())
-			c.mu.Unlock()
-			if a.mayBeOwnLock(err) {
-				l, err = a.tryAfterReleases(ctx, err)
-				if err == nil {
-					ls.add(l)
-				}
-			}
-			if a.mayGetLater(err) {
-				err = nil
-			}
-			return true, err
-		}
-	}
-	for _, a := range t.all {
-		c.calls.putAcquire(a)
-	}
-	return true, nil
 }
 
 // DoAll is [Client.Do] for the keys of an [Client.AcquireAll]. The context that fn
@@ -148,27 +89,25 @@ func (c *Client) DoAll(ctx context.Context, keys []string, fn func(ctx context.C
 	if err != nil {
 		return err
 	}
-	inner, stop := context.WithCancelCause(ctx)
-	defer stop(ErrReleased)
+	work, endWork := context.WithCancelCause(ctx)
+	defer endWork(ErrReleased)
 	// Both contexts end with the lock, so fn finds its context ended when a Keep reports the loss.
-	endWork := func(cause error) {
+	ls.attach(func(cause error) {
 		ls.cancel(cause)
-		stop(context.Cause(ls.ctx))
-	}
-	for _, l := range ls.all {
-		l.attach(endWork)
-	}
-	defer func() { err = joined(err, ls.endBlock()) }()
-	return fn(inner, ls)
+		endWork(context.Cause(ls.ctx))
+	})
+	defer func() { err = joined(err, ls.release(context.Background(), c.cfg.fastRelease)) }()
+	return fn(work, ls)
 }
 
 // Lock returns the lock of one key, which has its token; nil for a key that is not
 // among them.
 func (ls *Locks) Lock(key string) *Lock {
-	if i := slices.IndexFunc(ls.all, func(l *Lock) bool { return l.key == key }); i >= 0 {
-		return ls.all[i]
+	i := slices.IndexFunc(ls.grants, func(g *machine.Grant) bool { return g.Key() == key })
+	if i < 0 {
+		return nil
 	}
-	return nil
+	return lockOf(ls.grants[i])
 }
 
 // Context returns a context that ends when that of any lock does, with its cause.
@@ -176,13 +115,17 @@ func (ls *Locks) Context() context.Context { return ls.ctx }
 
 // Expires returns when the first of the leases ends.
 func (ls *Locks) Expires() time.Time {
-	return slices.MinFunc(ls.all, func(a, b *Lock) int { return a.Expires().Compare(b.Expires()) }).Expires()
+	ls.c.driver.Lock()
+	first := slices.MinFunc(ls.grants, func(a, b *machine.Grant) int { return cmp.Compare(a.Expires(), b.Expires()) })
+	ls.c.driver.Unlock()
+	return lockOf(first).Expires()
 }
 
 // Keep is [Lock.Keep] for one lock after the other, until one fails.
 func (ls *Locks) Keep(ctx context.Context, lease time.Duration) error {
-	for _, l := range ls.all {
-		if err := l.Keep(ctx, lease); err != nil {
+	for _, g := range ls.grants {
+		err := lockOf(g).Keep(ctx, lease)
+		if err != nil {
 			return err
 		}
 	}
@@ -190,35 +133,9 @@ func (ls *Locks) Keep(ctx context.Context, lease time.Duration) error {
 }
 
 // Release is [Lock.Release] for all locks at once. It returns their errors, joined.
-func (ls *Locks) Release(ctx context.Context) error {
-	ls.cancel(ErrReleased)
-	c, now := ls.c, time.Now()
-	c.lockToWrite()
-	for _, l := range ls.all {
-		l.startRelease(now)
-	}
-	c.unlockAndWrite()
-	var errs []error
-	for _, l := range ls.all {
-		errs = append(errs, l.Release(ctx))
-	}
-	return errors.Join(errs...)
-}
+func (ls *Locks) Release(ctx context.Context) error { return ls.release(ctx, false) }
 
-// endBlock is [Lock.endBlock] for all locks at once.
-func (ls *Locks) endBlock() error {
+func (ls *Locks) release(ctx context.Context, mayBeFast bool) error {
 	ls.cancel(ErrReleased)
-	c, now := ls.c, time.Now()
-	releases := make([]*delivery, len(ls.all))
-	c.lockToWrite()
-	fast := c.cfg.fastRelease && !slices.ContainsFunc(ls.all, func(l *Lock) bool { return !l.mayReleaseFast(now) })
-	for i, l := range ls.all {
-		releases[i] = l.releaseForBlock(fast, now)
-	}
-	c.unlockAndWrite()
-	var errs []error
-	for _, d := range releases {
-		errs = append(errs, d.waitInBlock())
-	}
-	return errors.Join(errs...)
+	return ls.c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.ReleaseAll(call, ls.grants, mayBeFast) }).Err
 }

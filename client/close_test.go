@@ -13,8 +13,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/stile-lock/stile/client/internal/memnet"
 )
 
 func TestCloseEndsEverything(t *testing.T) {
@@ -76,9 +74,7 @@ func TestCloseIsBounded(t *testing.T) {
 		c := w.client("n0:5625,n1:5625")
 		go c.Acquire(bg, "k")
 		time.Sleep(100 * time.Millisecond)
-		c.mu.Lock()
-		c.endpoints[0].conn.nc.(*memnet.Conn).Stall(true)
-		c.mu.Unlock()
+		w.servers[0].last().Peer().Stall(true)
 		begun := w.ms()
 		c.Close()
 		if took := w.ms() - begun; took > 400 {

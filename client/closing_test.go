@@ -92,6 +92,10 @@ func TestLifelinesOutlastCloseWhileALockIsOutstanding(t *testing.T) {
 		"the release": {after: func(l *Lock) { _ = l.Release(bg) }, ms: 2000},
 		"the detach":  {after: func(l *Lock) { l.Detach() }, ms: 2000},
 		"the count":   {ms: 9900},
+		"the count after a late release of unknown outcome": {ms: 9900,
+			before: func(w *exitWorld, _ *Lock) { w.s.script(silent) },
+			after:  func(l *Lock) { _ = l.Release(bg) },
+		},
 		"the count of an unanswered release": {ms: 9900, before: func(w *exitWorld, l *Lock) {
 			w.s.script(silent)
 			go func() { _ = l.Release(bg) }() // Close ends it
@@ -119,6 +123,22 @@ func TestLifelinesOutlastCloseWhileALockIsOutstanding(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestAClosedClientOpensNoLifeline(t *testing.T) {
+	withLifelines(t, func(w *exitWorld) {
+		w.accept()
+		released := w.must(w.c, "released")
+		w.must(w.c, "outstanding")
+		_ = w.c.Close()
+		w.server("b:1", obliging)
+		w.s.script(redirecting("b:1"))
+		wantErr(t, released.Release(bg), ErrClosed, Happened)
+		synctest.Wait()
+		if len(w.dialed) > 0 {
+			t.Errorf("a lifeline to %s", (<-w.dialed).addr)
+		}
+	})
 }
 
 func TestCloseUntiesAResumedLock(t *testing.T) {

@@ -136,12 +136,7 @@ func TestBlackHole(t *testing.T) {
 		b := w.server("n1:5625", hole, mutePing)
 		c := w.client("n0:5625,n1:5625")
 		time.Sleep(10 * time.Second)
-		c.mu.Lock()
 		first, second := a, b
-		if c.cursor%2 == 1 {
-			first, second = b, a
-		}
-		c.mu.Unlock()
 		second.script(obliging)
 		w.must(c, "k")
 		w.wantMs("granted", 11200)
@@ -158,9 +153,7 @@ func TestStalledWrite(t *testing.T) {
 		w.server("n1:5625", obliging)
 		c := w.client("n0:5625,n1:5625")
 		time.Sleep(time.Second)
-		c.mu.Lock()
-		c.endpoints[c.cursor].conn.nc.(interface{ Stall(bool) }).Stall(true)
-		c.mu.Unlock()
+		w.nextConn(c).Stall(true)
 		w.must(c, "k")
 		w.wantMs("granted", 2200)
 	})
@@ -173,9 +166,7 @@ func TestGivenUpMeansReset(t *testing.T) {
 		s := w.server("n0:5625", obliging)
 		c := w.client("n0:5625")
 		time.Sleep(time.Second)
-		c.mu.Lock()
-		c.endpoints[c.cursor].conn.nc.(interface{ Delay(time.Duration) }).Delay(10 * time.Second)
-		c.mu.Unlock()
+		w.nextConn(c).Delay(10 * time.Second)
 		w.must(c, "k")
 		w.wantMs("granted", 2200)
 		time.Sleep(time.Minute)

@@ -252,7 +252,7 @@ func resumed(w *world, script func(*sconn, request4)) (s *server, l *Lock, recor
 	s = w.server("n0:5625", script, values)
 	l, err := w.client("n0:5625").Resume(bg, "k", 5, Lease(30*time.Second))
 	check(w.t, err)
-	return s, l, fmt.Sprintf("F k#resumed-5 %d 60 =released", l.claim.proof.token)
+	return s, l, fmt.Sprintf("F k#resumed-5 %d 60 =released", lastToken())
 }
 
 func recorded(c *sconn, r request4) { c.send("F %s %d 60", r.key, r.token) }
@@ -286,7 +286,7 @@ func TestReleaseOfAResumedLock(t *testing.T) {
 					wantErr(t, <-result, ErrLeaseLost, DidNotHappen)
 				}
 				synctest.Wait()
-				want = append(want, fmt.Sprintf("R k#resumed-5 %d", l.claim.proof.token))
+				want = append(want, fmt.Sprintf("R k#resumed-5 %d", lastToken()))
 				if diff := cmp.Diff(want, texts(s.seen("FR"))); diff != "" {
 					t.Error(diff)
 				}

@@ -105,7 +105,7 @@ func FuzzAddresses(f *testing.F) {
 	f.Fuzz(func(t *testing.T, text string) {
 		list, _ := parseAddresses(text)
 		for _, a := range list {
-			if host, port, err := net.SplitHostPort(a.text); err != nil || host != a.host || port != a.port {
+			if host, port, err := net.SplitHostPort(a.Text); err != nil || host != a.Host || port != a.Port {
 				t.Errorf("%+v: %v", a, err)
 			}
 		}

@@ -5,12 +5,11 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
-	"unicode"
-	"unicode/utf8"
 
+	"github.com/stile-lock/stile/client/internal/driver"
+	"github.com/stile-lock/stile/client/internal/machine"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -19,44 +18,44 @@ import (
 // [errors.ErrUnsupported], or the error of the context.
 var (
 	// ErrTimeout: the key was not granted within the limit on waiting.
-	ErrTimeout = errors.New("not granted within the limit on waiting")
+	ErrTimeout = machine.ErrTimeout
 
 	// ErrBusy matches an [ErrTimeout] for a key that others hold or wait for. It does not
 	// match if no server has answered in time, which says nothing about the key.
 	ErrBusy = errors.New("the key is busy")
 
 	// ErrNotHeld: the server knows no such grant, or its lease has ended.
-	ErrNotHeld = errors.New("not held")
+	ErrNotHeld = machine.ErrNotHeld
 
 	// ErrLeaseLost: the lease ended, or may have ended, while the lock was
 	// held. An error that wraps it matches ErrNotHeld too.
-	ErrLeaseLost error = leaseLost{}
+	ErrLeaseLost = machine.ErrLeaseLost
 
 	// ErrAlreadyResumed: another caller has the lock by [Client.Resume]. An error
 	// that wraps it matches ErrNotHeld too.
-	ErrAlreadyResumed error = alreadyResumed{}
+	ErrAlreadyResumed = machine.ErrAlreadyResumed
 
 	// ErrNotRecorded: the job of [Client.RunOnce] is done, but no server has confirmed
 	// its record, so another machine may repeat it. The error also wraps the reason.
 	ErrNotRecorded = errors.New("the job ran, but that is not recorded")
 
 	// ErrReleased is the cause of a lock's context after its release.
-	ErrReleased = errors.New("released")
+	ErrReleased = machine.ErrReleased
 
 	// ErrDetached is the cause of a lock's context after [Lock.Detach].
-	ErrDetached = errors.New("detached")
+	ErrDetached = machine.ErrDetached
 
 	// ErrNoConnection: no server could be reached. The message lists every
 	// address with its reason.
-	ErrNoConnection = errors.New("no connection to any server")
+	ErrNoConnection = machine.ErrNoConnection
 
 	// ErrNoActive: servers answered, but none of them serves at the moment
 	// or knows one that does. The message lists every address with its reason.
-	ErrNoActive = errors.New("no active server known")
+	ErrNoActive = machine.ErrNoActive
 
 	// ErrUndelivered: no server confirmed the release within five seconds.
 	// It may have happened; if not, the lease ends the lock.
-	ErrUndelivered = errors.New("not confirmed by any server within 5 seconds")
+	ErrUndelivered = machine.ErrUndelivered
 
 	// ErrForbidden matches the [*ServerError] for a key or a request that the client's
 	// account may not use.
@@ -67,29 +66,17 @@ var (
 	ErrOverQuota = errors.New("over the account's quota")
 
 	// ErrClosed: the client was closed.
-	ErrClosed = errors.New("client is closed")
+	ErrClosed = machine.ErrClosed
 
 	// ErrBadKey: the key is one that the protocol cannot carry.
 	ErrBadKey = errors.New("bad key: a key is 1 to 255 bytes, each above 0x20 and not 0x7F, and not the single byte \"?\"; KeyOf makes one from any text")
 
 	// ErrTooManyCalls: 100,000 calls of this client are waiting already.
-	ErrTooManyCalls = errors.New("100,000 calls are waiting in this client, which is its limit: make fewer at once")
+	ErrTooManyCalls = machine.ErrTooManyCalls
 
 	// ErrInvalid: an argument or an option is outside what is allowed.
-	ErrInvalid = errors.New("invalid argument")
+	ErrInvalid = machine.ErrInvalid
 )
-
-type leaseLost struct{}
-
-func (leaseLost) Error() string        { return "lease lost" }
-func (leaseLost) Is(target error) bool { return target == ErrNotHeld }
-
-type alreadyResumed struct{}
-
-func (alreadyResumed) Error() string {
-	return "already resumed: another caller has this lock, probably because its job was delivered twice; try again later, in case that caller has died"
-}
-func (alreadyResumed) Is(target error) bool { return target == ErrNotHeld }
 
 // Outcome tells what became of a request. See [OutcomeOf].
 type Outcome uint8
@@ -239,9 +226,9 @@ type ServerError struct {
 // show.
 func (e *ServerError) Error() string {
 	if e.Text == "" {
-		return "server answered " + shown(e.Name)
+		return "server answered " + machine.Shown(e.Name)
 	}
-	return "server answered " + shown(e.Name) + ": " + shown(e.Text)
+	return "server answered " + machine.Shown(e.Name) + ": " + machine.Shown(e.Text)
 }
 
 // Is matches [ErrForbidden] and [ErrOverQuota] to their codes.
@@ -249,47 +236,46 @@ func (e *ServerError) Is(target error) bool {
 	return target == ErrForbidden && e.Code == protocol.CodeForbidden || target == ErrOverQuota && e.Code == protocol.CodeOverQuota
 }
 
-// shownTop is how many bytes of a server's text an error shows.
-const shownTop = 256
-
-// shown is a text of the server's for people: what could move a cursor or is
-// not UTF-8 is escaped, and a long one is cut.
-func shown(text string) string {
-	cut := len(text) > shownTop
-	if cut {
-		n := shownTop
-		for n > shownTop-utf8.UTFMax && !utf8.RuneStart(text[n]) {
-			n--
-		}
-		text = text[:n]
-	}
-	for _, r := range text {
-		if r == utf8.RuneError || !unicode.IsPrint(r) {
-			text = strconv.Quote(text)
-			break
-		}
-	}
-	if cut {
-		text += "…"
-	}
-	return text
-}
-
-func serverError(a *protocol.Answer) *ServerError {
+func newServerError(a *protocol.Answer) error {
 	return &ServerError{Code: a.Code, Name: string(a.CodeName), Text: string(a.Text)}
 }
 
-func outcomeOfCode(c protocol.Code) Outcome {
-	if c.NoEffect() {
-		return DidNotHappen
+func newError(f *machine.Failure) error {
+	e := &Error{Op: f.Op, Key: f.Key, Outcome: Outcome(f.Outcome), Err: f.Reason, Unserved: f.Unserved, Addrs: addrErrorsOf(f.Addrs)}
+	if f.Holding != nil {
+		e.Held = true
+		e.By = f.Holding.By
+		e.HeldFor = f.Holding.HeldFor
+		e.Waiting = f.Holding.Waiting
 	}
-	return MayHaveHappened
+	return e
+}
+
+func addrErrorsOf(all []machine.AddrError) []AddrError {
+	var converted []AddrError
+	for _, a := range all {
+		converted = append(converted, AddrError(a))
+	}
+	return converted
+}
+
+// notDone returns the error of a call for which nothing was sent.
+func notDone(op, key string, reason error) error {
+	return &Error{Op: op, Key: key, Outcome: DidNotHappen, Err: reason}
+}
+
+// renamed makes the error of one step of a call that of the call.
+func renamed(err error, op, key string) error {
+	e := err.(*Error)
+	e.Op = op
+	e.Key = key
+	return e
 }
 
 // lasting reports whether no later try can mend err.
 func lasting(err error) bool {
 	return errors.Is(err, ErrClosed) || errors.Is(err, ErrBadKey) || errors.Is(err, ErrInvalid) ||
-		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, errNoValuesYet)
+		errors.Is(err, ErrForbidden) || errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, machine.ErrNoValuesYet)
 }
 
 // valuesWarning lets a call that lasts warn only once of a cluster that has no values yet.
@@ -297,7 +283,7 @@ type valuesWarning struct{ given bool }
 
 // repeats reports whether err needs no warning, because it had one.
 func (w *valuesWarning) repeats(err error) bool {
-	if !errors.Is(err, errNoValuesYet) {
+	if !errors.Is(err, machine.ErrNoValuesYet) {
 		return false
 	}
 	given := w.given
@@ -313,9 +299,5 @@ func joined(a, b error) error {
 	return errors.Join(a, b)
 }
 
-func contextError(ctx context.Context) error {
-	if cause := context.Cause(ctx); cause != nil && cause != ctx.Err() {
-		return fmt.Errorf("%w: %w", ctx.Err(), cause)
-	}
-	return ctx.Err()
-}
+// contextError returns nil while ctx has not ended.
+func contextError(ctx context.Context) error { return driver.ContextError(ctx) }

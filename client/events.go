@@ -3,8 +3,9 @@ package client
 import (
 	"context"
 	"strconv"
-	"sync"
 	"time"
+
+	"github.com/stile-lock/stile/client/internal/machine"
 )
 
 // EventKind says what an [Event] tells of.
@@ -53,55 +54,21 @@ func OnEvent(f func(ctx context.Context, e Event)) Option {
 	return func(c *config) { c.onEvent = f }
 }
 
-// trace has the events of one lock on their way to the hook. Guarded by Client.mu.
-type trace struct {
-	c       *Client
-	ctx     context.Context
-	events  []Event
-	telling bool // a goroutine calls the hook for them, or will when it unlocks
-
-	lost, ended bool // was reported
+// events has the events of one lock on their way to the hook.
+type events struct {
+	ctx       context.Context
+	queue     []Event
+	isTelling bool // a goroutine calls the hook for them, or will when its step has ended
 }
 
-// mutex is Client.mu. Whoever has caused events calls the hook for them once it has unlocked.
-type mutex struct {
-	sync.Mutex
-	traces []*trace
-}
-
-func (m *mutex) Unlock() {
-	if m.traces == nil {
-		m.Mutex.Unlock()
+// tell calls the hook, if there is one. The machine is not locked.
+func (c *Client) tell(ctx context.Context, e Event) {
+	if c.cfg.onEvent == nil {
 		return
 	}
-	traces := m.traces
-	m.traces = nil
-	for _, t := range traces {
-		for t.events != nil {
-			events := t.events
-			t.events = nil
-			m.Mutex.Unlock()
-			for _, e := range events {
-				t.c.tell(t.ctx, e)
-			}
-			m.Lock()
-		}
-		t.telling = false
-	}
-	m.Mutex.Unlock()
-}
-
-func (t *trace) add(e Event) {
-	if t.events = append(t.events, e); !t.telling {
-		t.telling = true
-		t.c.mu.traces = append(t.c.mu.traces, t)
-	}
-}
-
-// tell calls the hook. Client.mu is not locked.
-func (c *Client) tell(ctx context.Context, e Event) {
 	defer func() {
-		if reason := recover(); reason != nil {
+		reason := recover()
+		if reason != nil {
 			c.cfg.log.Error("stile: the function of OnEvent has panicked", "event", e.Kind, "reason", reason)
 		}
 	}()
@@ -115,53 +82,55 @@ func (c *Client) acquireTraced(ctx context.Context, key string, p params) (*Lock
 	}
 	began := time.Now()
 	l, err := c.acquire(ctx, key, p)
-	c.traceWait(ctx, key, l, err, time.Since(began))
+	c.reportWait(ctx, key, l, err, time.Since(began))
 	return l, err
 }
 
-// traceWait reports the end of a call, and from now on what becomes of its lock.
-func (c *Client) traceWait(ctx context.Context, key string, l *Lock, err error, took time.Duration) {
+// reportWait reports the end of a call, and from now on what becomes of its lock.
+func (c *Client) reportWait(ctx context.Context, key string, l *Lock, err error, took time.Duration) {
 	e := Event{Kind: EventWait, Key: key, Duration: took, Err: err}
 	if l != nil {
-		e.Token = l.token
-		defer l.startTrace(ctx)
+		e.Token = l.Token()
+		defer l.observe(ctx)
 	}
 	c.tell(ctx, e)
 }
 
-// startTrace locks Client.mu itself.
-func (l *Lock) startTrace(ctx context.Context) {
-	l.Context() // its timer notices the end of the lease
-	l.c.mu.Lock()
-	defer l.c.mu.Unlock()
-	if l.trace = (&trace{c: l.c, ctx: ctx}); l.state != lockHeld {
-		l.traceEnd()
-	}
-}
-
-// traceEnd reports that the program has the lock no longer.
-func (l *Lock) traceEnd() {
-	if l.trace == nil || l.trace.ended {
+// observe has the hook hear what becomes of the lock, if there is a hook.
+func (l *Lock) observe(ctx context.Context) {
+	if l.c.cfg.onEvent == nil {
 		return
 	}
-	if l.state == lockLost && l.cause != ErrClosed {
-		l.traceLoss(l.cause)
-	}
-	l.trace.ended = true
-	l.trace.add(Event{Kind: EventHold, Key: l.key, Token: l.token, Duration: time.Since(l.granted)})
+	l.c.step(func(m *machine.Machine) {
+		l.viewed().events.ctx = ctx
+		m.Observe(&l.grant)
+	})
 }
 
-func (l *Lock) traceLoss(err error) {
-	if l.trace != nil && !l.trace.lost {
-		l.trace.lost = true
-		l.trace.add(Event{Kind: EventLoss, Key: l.key, Token: l.token, Err: err})
+// report queues an event within a step. One goroutine at a time tells those of a lock, which keeps their order.
+func (l *Lock) report(e Event) {
+	e.Key = l.Key()
+	e.Token = l.Token()
+	events := &l.view.events
+	events.queue = append(events.queue, e)
+	if !events.isTelling {
+		events.isTelling = true
+		l.c.driver.Later(func() { l.c.tellAll(events) })
 	}
 }
 
-// traceReconnect is called when an endpoint has a live connection.
-func (s *endpoint) traceReconnect(now time.Time) {
-	if s.c.cfg.onEvent != nil && !s.lostAt.IsZero() {
-		t := &trace{c: s.c, ctx: context.Background()}
-		t.add(Event{Kind: EventReconnect, Addr: s.addr.text, Duration: now.Sub(s.lostAt)})
+func (c *Client) tellAll(events *events) {
+	for {
+		c.driver.Lock()
+		queue := events.queue
+		events.queue = nil
+		events.isTelling = queue != nil
+		c.driver.Unlock()
+		if queue == nil {
+			return
+		}
+		for _, e := range queue {
+			c.tell(events.ctx, e)
+		}
 	}
 }

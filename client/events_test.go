@@ -18,7 +18,7 @@ func TestEvents(t *testing.T) {
 		s        *server
 	}
 	broken := func(x scene) func(context.Context, *Lock) error {
-		return func(_ context.Context, l *Lock) error { return x.other.Release(bg, l.key, l.token) }
+		return func(_ context.Context, l *Lock) error { return x.other.Release(bg, l.Key(), l.Token()) }
 	}
 	for name, test := range map[string]struct {
 		run  func(x scene)

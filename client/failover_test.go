@@ -186,11 +186,7 @@ func pair(w *world, second func(c *sconn, r request4), opts ...Option) (c *Clien
 	a = w.server("n0:5625", silent, mutePing)
 	b = w.server("n1:5625", second)
 	time.Sleep(4 * time.Second)
-	c.mu.Lock()
-	for c.endpoints[c.cursor].addr.text != "n0:5625" {
-		c.cursor++
-	}
-	c.mu.Unlock()
+	synctest.Wait()
 	w.start = time.Now()
 	return c, a, b
 }
@@ -326,21 +322,18 @@ func TestSilentActiveAndAYoungerAcquire(t *testing.T) {
 				obliging(c, r)
 			}
 		}
-		c, a, b := pair(w, only)
+		c, a, b := w.firstIsSilent("n0:5625,n1:5625,n2:5625", only)
 		a.script(only) // for the barrier of the younger one
 		go c.Acquire(bg, "k", Wait(4*time.Second))
 		synctest.Wait()
 		go c.Acquire(bg, "k", Wait(4*time.Second)) // the younger one, at the other server
 		synctest.Wait()
-		c.mu.Lock()
-		third := c.addEndpoint(address{text: "n2:5625", host: "n2", port: "5625"}, true)
-		c.mu.Unlock()
 		s := w.server("n2:5625", redirecting("n1:5625"))
 		time.Sleep(2 * time.Second)
 		if got := append(a.seen("C")[1:], b.seen("C")...); len(got) != 0 {
 			t.Errorf("given up: %v", got)
 		}
-		if len(s.seen("A")) == 0 || third.removed {
+		if len(s.seen("A")) == 0 {
 			t.Error("it was not asked elsewhere")
 		}
 	})

@@ -11,8 +11,6 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
-
-	"github.com/stile-lock/stile/client/internal/memnet"
 )
 
 func noWork(context.Context, *Lock) error { return nil }
@@ -45,8 +43,8 @@ func TestFastReleaseWaitsOnlyWhenItMust(t *testing.T) {
 			s.conns[2-s.seen("A")[0].conn].Reset()
 			synctest.Wait()
 		}, 100},
-		"a full socket": {0, func(_ *server, l *Lock) {
-			nc := l.origin.nc.(*memnet.Conn)
+		"a full socket": {0, func(s *server, _ *Lock) {
+			nc := s.conns[s.seen("A")[0].conn-1].Peer()
 			nc.Stall(true)
 			time.AfterFunc(40*time.Millisecond, func() { nc.Stall(false) })
 		}, 40},

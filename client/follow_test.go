@@ -64,7 +64,7 @@ func TestFollowerWaitsForTheReleaseOnAFullConnection(t *testing.T) {
 			s.mu.Unlock()
 			switch end {
 			case "answer":
-				conn.send("R k %d", l.token)
+				conn.send("R k %d", l.Token())
 			case "reset":
 				conn.Reset()
 			case "silence":

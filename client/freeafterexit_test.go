@@ -89,9 +89,7 @@ func withLifelines(t *testing.T, f func(w *exitWorld), opts ...Option) {
 		}
 		w.c = w.client("a:1", append(opts, FreeAfterExit(2*time.Second), Name("me"), w.log.option(), func(c *config) { c.dialLifeline = dial })...)
 		f(w)
-		w.c.mu.Lock()
-		defer w.c.mu.Unlock()
-		w.c.lifelines.end() // they would outlast Close for the locks that the test has left
+		endLifelines(w.c) // they would outlast Close for the locks that the test has left
 	})
 }
 
@@ -99,7 +97,7 @@ func withLifelines(t *testing.T, f func(w *exitWorld), opts ...Option) {
 func (w *exitWorld) answerProbe(line string) *lifelineEnds {
 	e := <-w.dialed
 	text := e.expect("\nX client:1 " + protocol.TieMark)
-	if strings.Contains(text, string(w.c.nonces.prefix)) {
+	if strings.Contains(text, string(w.c.cfg.noncePrefix)) {
 		w.t.Errorf("the probe has the client's tie: %q", text)
 	}
 	e.send("H 1 a:1 core,exit\n" + line)
@@ -113,7 +111,7 @@ func (w *exitWorld) answerProbe(line string) *lifelineEnds {
 func (w *exitWorld) answer(line string) *lifelineEnds {
 	w.answerProbe("X client:1 direct")
 	e := <-w.dialed
-	e.expect("\nX client:1 " + string(w.c.nonces.prefix) + " 2\n")
+	e.expect("\nX client:1 " + string(w.c.cfg.noncePrefix) + " 2\n")
 	e.send("H 1 a:1 core,exit\n" + line)
 	return e
 }
@@ -152,7 +150,7 @@ func TestLifelineTiesNonces(t *testing.T) {
 		w.must(w.c, "k")
 		w.wantMs("the grant", 0)
 		e := w.accept()
-		if got := w.s.seen("A")[0].text; !strings.Contains(got, " "+string(w.c.nonces.prefix)) || !protocol.Tied(w.c.nonces.prefix) {
+		if got := w.s.seen("A")[0].text; !strings.Contains(got, " "+string(w.c.cfg.noncePrefix)) || !protocol.Tied(w.c.cfg.noncePrefix) {
 			t.Errorf("%q is not tied", got)
 		}
 		if len(w.dialed) > 0 || !e.exitProves() {
@@ -311,7 +309,7 @@ func TestLifelinesAreGivenUp(t *testing.T) {
 	withLifelines(t, func(w *exitWorld) {
 		e := w.accept()
 		for token := range uint64(untiesTop + 2) {
-			w.c.lifelines.untie(&Lock{key: "k", token: token + 1})
+			untie(w.c, "k", token+1)
 		}
 		time.Sleep(2 * time.Minute)
 		if e.endsInOrder() || len(w.dialed) > 0 {

@@ -59,8 +59,11 @@ func (w *world) client(addrs string, opts ...Option) *Client {
 	}
 	w.t.Cleanup(func() {
 		c.Close()
+		c.driver.Lock()
+		idle := c.driver.Idle()
+		c.driver.Unlock()
 		select {
-		case <-c.closeDone:
+		case <-idle:
 		case <-time.After(resendFor): // the servers have stopped, so a release under way takes all its time
 		}
 	})

@@ -1,11 +1,13 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"iter"
 	"time"
 
+	"github.com/stile-lock/stile/client/internal/machine"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -38,7 +40,8 @@ type Holder struct {
 // It looks for a server as [Client.Acquire] does, and has the same errors but
 // [ErrTimeout]. Servers without the profile "value" give [errors.ErrUnsupported].
 func (c *Client) Holder(ctx context.Context, key string) (*Holder, error) {
-	return c.who(ctx, key, &question{wait: protocol.NoQueue})
+	holder, _, err := c.who(ctx, key, 0, protocol.NoQueue)
+	return holder, err
 }
 
 // Watch yields the present holder of key, and then each change: nil stands for a
@@ -56,10 +59,11 @@ func (c *Client) Holder(ctx context.Context, key string) (*Holder, error) {
 // refused secret caused.
 func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error] {
 	return func(yield func(*Holder, error) bool) {
-		q := question{wait: protocol.NoQueue}
+		var after uint64
+		wait := protocol.NoQueue
 		var warning valuesWarning
 		for failures := 0; ; {
-			h, err := c.who(ctx, key, &q)
+			h, _, err := c.who(ctx, key, after, wait)
 			if err != nil && (ctx.Err() != nil || lasting(err) || refusesSecret(err)) {
 				yield(nil, err)
 				return
@@ -68,18 +72,21 @@ func (c *Client) Watch(ctx context.Context, key string) iter.Seq2[*Holder, error
 				if !warning.repeats(err) {
 					c.cfg.log.Warn("stile: cannot watch, will try again", "key", key, "reason", err)
 				}
-				c.pause(ctx, min(leadPauseMin<<min(failures, 5), beatEvery))
+				c.pause(ctx, min(leadPauseMin<<min(failures, 5), machine.ReconnectEvery))
 				failures++
 				continue
 			}
+			failures = 0
 			var token uint64
-			if failures = 0; h != nil {
+			if h != nil {
 				token = h.Token
 			}
-			if (q.wait < 0 || token != q.after) && !yield(h, nil) {
+			isNews := wait < 0 || token != after
+			if isNews && !yield(h, nil) {
 				return
 			}
-			q = question{after: token, wait: watchWait}
+			after = token
+			wait = watchWait
 		}
 	}
 }
@@ -99,36 +106,17 @@ func refusesSecret(err error) bool {
 	return len(e.Addrs) > 0 || refused(err)
 }
 
-// question makes a call a W. That looks for a server like an acquire without a limit, but
-// has no nonce and no order (SPEC.md 13.20).
-type question struct {
-	after  uint64
-	wait   time.Duration
-	holder *Holder // the answer
-	named  bool    // the answer has the fields of SPEC.md 4.9
-}
-
-func (c *Client) who(ctx context.Context, key string, q *question) (*Holder, error) {
-	_, err := c.acquire(ctx, key, params{question: q})
-	if e, ok := errors.AsType[*Error](err); ok {
-		e.Op, e.Outcome = "holder", DidNotHappen
+// who is [machine.Machine.Who]. isNamed says that the server has told By, HeldFor and Waiting.
+func (c *Client) who(ctx context.Context, key string, after uint64, wait time.Duration) (holder *Holder, isNamed bool, err error) {
+	err = cmp.Or(checkKey(key), contextError(ctx))
+	if err != nil {
+		return nil, false, notDone("holder", key, err)
 	}
-	return q.holder, err
-}
-
-func (a *acquire) sendQuestion(n *conn, now time.Time) {
-	a.req = a.c.free.request()
-	a.req.op = opW
-	a.req.key = a.key
-	a.req.owner = a
-	n.out = protocol.AppendWho(n.out, []byte(a.key), a.question.after, a.question.wait)
-	n.sent(a.req, now)
-}
-
-func holderOf(ans *protocol.Answer, line []byte) (_ *Holder, named bool) {
-	h, named := protocol.ParseHolding(line)
-	return &Holder{
-		Token: ans.Token, Value: string(protocol.AppendUnescaped(nil, ans.Value)), Left: ans.Lease, Holders: ans.Holders,
-		By: h.By, HeldFor: h.HeldFor, Waiting: h.Waiting,
-	}, named
+	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Who(call, key, after, wait, 0) })
+	e, failed := errors.AsType[*Error](result.Err)
+	if failed {
+		e.Op = "holder"
+		e.Outcome = DidNotHappen
+	}
+	return (*Holder)(result.Holder), result.IsNamed, result.Err
 }

@@ -3,6 +3,8 @@ package client
 import (
 	"context"
 	"time"
+
+	"github.com/stile-lock/stile/client/internal/machine"
 )
 
 // The pause before Lead joins the queue again doubles with each short term in a
@@ -37,18 +39,18 @@ const (
 // with [Client.Watch]. If a cluster has no values yet, Lead waits until it has them.
 func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Context, term *Lock) error, opts ...AcquireOption) error {
 	p := newParams(opts)
-	p.wait, p.quiet = 0, true
+	p.Wait, p.IsQuiet = 0, true
 	var warning valuesWarning
 	for pause := leadPauseMin; ; pause *= 2 {
 		var began time.Time
-		err := c.do(ctx, key, func(ctx context.Context, term *Lock) error {
+		_, err := c.do(ctx, key, func(ctx context.Context, term *Lock) error {
 			if ctx.Err() != nil {
 				return ctx.Err() // it was granted just when ctx ended
 			}
 			began = time.Now()
 			ctx, cancel := context.WithCancelCause(ctx)
 			defer cancel(nil)
-			go term.endInTime(ctx, cancel)
+			c.step(func(m *machine.Machine) { m.GiveNotice(&term.grant, cancel) })
 			return fn(ctx, term)
 		}, p, false)
 		longest := leadPauseMax
@@ -58,7 +60,7 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 		case began.IsZero() && lasting(err):
 			return err
 		case began.IsZero():
-			longest = beatEvery // as often as the client tries to connect
+			longest = machine.ReconnectEvery // as often as the client tries to connect
 		case time.Since(began) > leadPauseMax:
 			pause = leadPauseMin
 		}
@@ -67,42 +69,5 @@ func (c *Client) Lead(ctx context.Context, key string, fn func(ctx context.Conte
 			c.cfg.log.Warn("stile: not leading, will join the queue again", "key", key, "reason", err, "pause", pause)
 		}
 		c.pause(ctx, pause)
-	}
-}
-
-// pause sleeps for d, or until ctx ends or the client is closed.
-func (c *Client) pause(ctx context.Context, d time.Duration) {
-	if d <= 0 {
-		return // in testing/synctest, a timer that is due at once can crash the race detector of Go 1.26
-	}
-	select {
-	case <-time.After(d):
-	case <-ctx.Done():
-	case <-c.ctx.Done():
-	}
-}
-
-// endInTime calls cancel when the lease is about to end, so that work under it
-// can stop before the next holder begins.
-func (l *Lock) endInTime(ctx context.Context, cancel context.CancelCauseFunc) {
-	var lease time.Duration
-	for {
-		l.c.mu.Lock()
-		// Under an account's max-hold the leases shrink, and the time to stop must not shrink with them.
-		lease = max(lease, l.lease)
-		if l.asked > 0 {
-			lease = min(lease, l.asked)
-		}
-		left := time.Until(l.expires) - min(lease/3, 10*time.Second)
-		l.c.mu.Unlock()
-		if left <= 0 {
-			cancel(ErrLeaseLost)
-			return
-		}
-		select {
-		case <-time.After(left):
-		case <-ctx.Done():
-			return
-		}
 	}
 }

@@ -32,46 +32,8 @@ func checkMaxHold(option string, d time.Duration) error {
 // paramsOf is newParams with the client's defaults.
 func (c *Client) paramsOf(opts []AcquireOption) params {
 	p := newParams(opts)
-	if p.maxHold == 0 {
-		p.maxHold = c.cfg.maxHold
+	if p.MaxHold == 0 {
+		p.MaxHold = c.cfg.maxHold
 	}
 	return p
-}
-
-// holdLimit is the MaxHold of one lock (SPEC.md 13.28). Guarded by Client.mu.
-type holdLimit struct {
-	after time.Duration // from the grant
-	timer *time.Timer
-}
-
-// limitHold has the lock lost d after its grant; 0 is no limit.
-func (l *Lock) limitHold(d time.Duration) {
-	if d > 0 {
-		l.limit = &holdLimit{after: d, timer: time.AfterFunc(d-time.Since(l.granted), func() { _ = l.ended() })}
-	}
-}
-
-// checkLimit declares a lock with a limit lost, if the limit has passed.
-func (l *Lock) checkLimit(now time.Time) {
-	d := l.limit.after
-	if now.Sub(l.granted) >= d {
-		l.c.cfg.log.Warn("stile: lock lost: it has reached its MaxHold, and is not renewed any more", "key", l.key, "max_hold", d)
-		l.revoke(fmt.Errorf("%w: the lock has reached its MaxHold of %v", ErrLeaseLost, d))
-	}
-}
-
-func (l *Lock) removeLimit() {
-	if l.limit != nil {
-		l.limit.timer.Stop()
-		l.limit = nil
-	}
-}
-
-// revoke declares a lock lost whose grant may last until the end of its lease. Only the user may
-// release that grant, because only the user knows when the work has stopped.
-func (l *Lock) revoke(cause error) {
-	if l.state == lockHeld {
-		l.revoked = true
-		l.end(cause)
-	}
 }

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/client/internal/machine"
 	"github.com/stile-lock/stile/protocol"
 )
 
@@ -19,6 +20,9 @@ const onceWait = 5 * time.Second
 
 // farOff is by how much a record may disagree with the servers' clock without a warning.
 const farOff = 30 * time.Second
+
+// leastMaximum is the least that any server has as its longest lease.
+const leastMaximum = 60 * time.Second
 
 // OnceResult tells what [Client.RunOnce] did. Without an error, exactly one of Ran,
 // Skipped and Busy is set.
@@ -93,15 +97,15 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	called := time.Now()
 	o := once{c: c, key: key, called: called, start: called, until: period.End(called)}
 	o.params = c.paramsOf(slices.Concat([]AcquireOption{Wait(onceWait)}, opts))
-	o.exact = o.share == 0 // a record would stop the other holders of a share
+	o.exact = o.Share == 0 // a record would stop the other holders of a share
 	err = cmp.Or(period.check(), o.check())
 	if err != nil {
 		return result, &Error{Op: "once", Key: key, Outcome: DidNotHappen, Err: err}
 	}
-	if half := o.until.Sub(called) / 2; o.wait == 0 || o.wait > half {
-		o.wait = half
+	if half := o.until.Sub(called) / 2; o.Wait == 0 || o.Wait > half {
+		o.Wait = half
 	}
-	o.waitEnds = called.Add(max(o.wait, 0))
+	o.waitEnds = called.Add(max(o.Wait, 0))
 	if o.horizon = o.waitEnds; period.aligned() {
 		o.horizon = called.Add(clocksAgree)
 	}
@@ -109,26 +113,8 @@ func (c *Client) RunOnce(ctx context.Context, key string, period Period, fn func
 	if l == nil {
 		return result, err
 	}
-	o.planPeriod(period, l.granted)
-	done := false
-	err = l.hold(ctx, func(held context.Context, l *Lock) error {
-		err := c.checkLongest(held, key, period.needs(time.Until(o.until)), o.share != 0)
-		if err != nil {
-			return err
-		}
-		result.Ran = true
-		err = fn(held, l)
-		if err == nil && ctx.Err() != nil {
-			err = o.stopped(ctx)
-		}
-		done = err == nil
-		return err
-	}, func() error {
-		if !done {
-			return l.endBlock(false)
-		}
-		return o.complete(l)
-	})
+	o.planPeriod(period, c.driver.TimeOf(l.grant.GrantedAt()))
+	result.Ran, err = o.run(ctx, l, period, fn)
 	return result, err
 }
 
@@ -185,13 +171,13 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 				return nil, result, nil
 			}
 		}
-		switch o.wait = time.Until(o.waitEnds); {
-		case o.wait < time.Millisecond && unserved:
-			o.wait = onceWait // the 200 ms of a try were too short
-		case o.wait < time.Millisecond:
-			o.wait = protocol.NoQueue
+		switch o.Wait = time.Until(o.waitEnds); {
+		case o.Wait < time.Millisecond && unserved:
+			o.Wait = onceWait // the 200 ms of a try were too short
+		case o.Wait < time.Millisecond:
+			o.Wait = protocol.NoQueue
 		case o.exact:
-			o.wait = min(o.wait, onceWait)
+			o.Wait = min(o.Wait, onceWait)
 		}
 		l, err := o.c.acquireTraced(ctx, o.key, o.params)
 		e, _ := errors.AsType[*Error](err)
@@ -202,7 +188,7 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 		case o.exact:
 		case unserved && time.Since(o.waitEnds) >= o.c.cfg.retryFor:
 			return nil, OnceResult{}, err
-		case !unserved && (o.wait < 0 || o.wait > heldTop && len(e.Addrs) == 0 && !time.Now().Before(o.waitEnds)):
+		case !unserved && (o.Wait < 0 || o.Wait > machine.MaxHeld && len(e.Addrs) == 0 && !time.Now().Before(o.waitEnds)):
 			// Any other T may be that of a node that only holds requests (SPEC.md 12.3).
 			return nil, OnceResult{Busy: true}, nil
 		}
@@ -213,18 +199,17 @@ func (o *once) decide(ctx context.Context) (*Lock, OnceResult, error) {
 // the record of an earlier period, whose lease an outage may have extended.
 func (o *once) look(ctx context.Context) (OnceResult, error) {
 	for {
-		q := question{wait: protocol.NoQueue}
-		h, err := o.c.who(ctx, o.key, &q)
+		h, named, err := o.c.who(ctx, o.key, 0, protocol.NoQueue)
 		if h == nil {
 			return OnceResult{}, err
 		}
 		record, ok := parseRecord(h.Value)
 		if !ok {
 			// Its acquires are too short to count as a long wait.
-			waitsLong := time.Since(o.called) >= longWait && time.Now().Before(o.waitEnds)
-			if waitsLong && q.named && !o.logged {
+			waitsLong := time.Since(o.called) >= machine.LongWait && time.Now().Before(o.waitEnds)
+			if waitsLong && named && !o.logged {
 				o.logged = true
-				o.c.logWait(o.key, h)
+				o.c.step(func(m *machine.Machine) { m.WarnOfWait(o.key, (*machine.Holder)(h)) })
 			}
 			return OnceResult{Busy: true}, nil
 		}
@@ -257,25 +242,6 @@ func parseRecord(value string) (OnceResult, bool) {
 	return OnceResult{Skipped: true, By: fields["by"], At: at, Until: until}, ok && err == nil
 }
 
-// record turns the grant into a record. The F is sent for a copy of the lock that nobody
-// else has, so that no release and no keep can follow it.
-func (l *Lock) record(ctx context.Context, until time.Time) error {
-	c, now := l.c, time.Now()
-	c.mu.Lock()
-	l.check(now)
-	final := &Lock{c: c, key: l.key, token: l.token, origin: l.origin, expires: l.expires, state: l.state, cause: l.cause}
-	stands := l.state == lockHeld || l.cause == ErrClosed
-	l.end(ErrDetached)
-	c.mu.Unlock()
-	value := fmt.Sprintf("once until=%s at=%s by=%s", until.UTC().Format(recordTime), now.UTC().Format(recordTime), c.cfg.name)
-	record := protocol.AppendEscaped(nil, value)
-	err := final.send(ctx, &keep{record: record, until: until})
-	if stands && errors.Is(err, ErrClosed) && c.afterClose.record(final, &keep{record: record, until: until}) {
-		return nil
-	}
-	return err
-}
-
 // checkLongest refuses a period that is longer than the servers' longest lease.
 // Their answer to an acquire tells it. That is a reader's, of another key: a
 // program that died right after it must not be in anybody's way.
@@ -289,21 +255,26 @@ func (c *Client) checkLongest(ctx context.Context, key string, period time.Durat
 	}
 	beside := func(suffix string) string { return key[:min(len(key), protocol.MaxKey-len(suffix))] + suffix }
 	began, wait := time.Now(), max(c.cfg.retryFor, onceWait)
-	l, err := c.acquire(ctx, beside(probe), params{wait: wait, lease: period, share: protocol.AnyShare})
+	l, err := c.acquire(ctx, beside(probe), params{Options: machine.Options{Wait: wait, Lease: period, Share: protocol.AnyShare}})
 	if errors.Is(err, errors.ErrUnsupported) {
-		l, err = c.acquire(ctx, beside("#max"+rand.Text()), params{wait: wait, lease: period})
+		l, err = c.acquire(ctx, beside("#max"+rand.Text()), params{Options: machine.Options{Wait: wait, Lease: period}})
 	}
 	if err != nil {
 		return err
 	}
-	c.mu.Lock()
-	l.giveBack(time.Now())
-	longest := l.lease
-	c.mu.Unlock()
+	c.step(func(m *machine.Machine) { m.Discard(&l.grant) })
+	longest := l.Lease()
 	// An answer tells what was left of the lease when it was sent.
 	if longest+time.Since(began) < period-time.Millisecond {
 		return &Error{Op: "once", Key: key, Outcome: DidNotHappen,
 			Err: fmt.Errorf("%w: the period is %v, but the servers let a key be held for %v at most: raise their --max-lease or the account's %s", ErrInvalid, period, longest, limits)}
 	}
 	return nil
+}
+
+func later(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

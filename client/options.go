@@ -14,10 +14,11 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stile-lock/stile/client/internal/lifeline"
+	"github.com/stile-lock/stile/client/internal/machine"
+	"github.com/stile-lock/stile/client/internal/transport"
 	"github.com/stile-lock/stile/protocol"
 )
-
-type dialFunc func(ctx context.Context, network, addr string) (net.Conn, error)
 
 type config struct {
 	tls              *tls.Config
@@ -36,11 +37,12 @@ type config struct {
 	freeAfterExit    bool
 	maxHold          time.Duration
 	exitDelay        time.Duration
-	dial             dialFunc
-	dialLifeline     dialFunc                                                 // nil with a Dialer
+	dial             transport.DialFunc
+	dialLifeline     transport.DialFunc                                       // nil with a Dialer
 	lookUp           func(ctx context.Context, host string) ([]string, error) // nil if dial takes names
 	connectTimeout   time.Duration
 	jitter           func(time.Duration) time.Duration
+	noncePrefix      []byte
 	err              error
 }
 
@@ -180,7 +182,7 @@ func newConfig(opts []Option) config {
 		retryFor:       10 * time.Second,
 		log:            slog.New(defaultLog{}),
 		dial:           (&net.Dialer{}).DialContext,
-		dialLifeline:   dialBound,
+		dialLifeline:   lifeline.DialBound,
 		jitter:         jitter,
 	}
 	for _, o := range opts {
@@ -291,58 +293,43 @@ func Value(value string) AcquireOption { return AcquireOption{kind: optValue, va
 
 // params is what the options of an acquire say.
 type params struct {
-	wait, lease time.Duration
-	share       uint16 // as in [protocol.Request]
-	value       string
-	question    *question     // not nil: it asks who holds the key, and takes nothing
-	maxHold     time.Duration // 0 for none
-	quiet       bool          // a long wait is normal, and not logged
-	renew       bool
-	lastTry     bool // it follows a call that has waited for the client's own releases
-	// awaitsServer: it does not queue, and its 200 ms don't end it while no server has served it (SPEC.md 13.7).
-	awaitsServer bool
-	invalid      error
+	machine.Options
+	invalid error
 }
 
 func newParams(opts []AcquireOption) (p params) {
 	for _, o := range opts {
 		switch o.kind {
 		case optWait:
-			p.wait = o.d
+			p.Wait = o.d
 		case optLease:
-			p.lease = o.d
+			p.Lease = o.d
 		case optValue:
-			if p.value = o.value; len(o.value) > protocol.MaxValue {
+			if p.Value = o.value; len(o.value) > protocol.MaxValue {
 				p.invalid = fmt.Errorf("%w: the value has %d bytes, it can have at most %d", ErrInvalid, len(o.value), protocol.MaxValue)
 			}
 		case optMaxHold:
-			p.maxHold = o.d
+			p.MaxHold = o.d
 			p.invalid = cmp.Or(p.invalid, checkMaxHold("MaxHold", o.d))
 		case optRenewed:
-			p.renew = true
+			p.Renews = true
 		case optShared:
-			p.share = protocol.AnyShare
+			p.Share = protocol.AnyShare
 		case optShare:
 			if o.d < 1 || o.d > protocol.MaxShare {
 				p.invalid = fmt.Errorf("%w: Share(%d): it is 1 to %d", ErrInvalid, o.d, protocol.MaxShare)
 			}
-			p.share = uint16(o.d)
+			p.Share = uint16(o.d)
 		}
 	}
-	if p.share == 1 {
-		p.share = 0 // a lock
+	if p.Share == 1 {
+		p.Share = 0 // a lock
 	}
 	return p
 }
 
 func (p *params) check() error {
-	return cmp.Or(p.invalid, checkDuration("Lease", p.lease), checkDuration("Wait", max(p.wait, 0)))
-}
-
-// roundUp rounds up to milliseconds, so that a wait is never shorter than
-// the caller's.
-func roundUp(d time.Duration) time.Duration {
-	return (d + time.Millisecond - 1).Truncate(time.Millisecond)
+	return cmp.Or(p.invalid, checkDuration("Lease", p.Lease), checkDuration("Wait", max(p.Wait, 0)))
 }
 
 // checkDuration refuses what the wire can't carry, and what nobody means: a

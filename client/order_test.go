@@ -200,17 +200,3 @@ func TestNoFurtherConnection(t *testing.T) {
 		}
 	})
 }
-
-func TestTooManyCalls(t *testing.T) {
-	virtual(t, func(w *world) {
-		c := w.client("n0:5625", RetryFor(time.Hour))
-		c.mu.Lock()
-		for range callsTop { // without their goroutines, which would take a gigabyte
-			c.begin(&acquire{c: c, key: "k", done: make(chan struct{}, 1)}, time.Now())
-		}
-		c.mu.Unlock()
-		_, err := c.Acquire(bg, "other")
-		wantErr(t, err, ErrTooManyCalls, DidNotHappen)
-		w.wantMs("refused", 0)
-	})
-}

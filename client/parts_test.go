@@ -11,7 +11,6 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
-	"github.com/stile-lock/stile/protocol"
 )
 
 // Only protocol and the standard library.
@@ -22,29 +21,11 @@ func TestImports(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, path := range p.Imports {
-			if first, _, _ := strings.Cut(path, "/"); strings.Contains(first, ".") && path != "github.com/stile-lock/stile/protocol" {
+			if first, _, _ := strings.Cut(path, "/"); strings.Contains(first, ".") && path != "github.com/stile-lock/stile/protocol" &&
+				!strings.HasPrefix(path, "github.com/stile-lock/stile/client/internal/") {
 				t.Errorf("%s imports %s", p.Name, path)
 			}
 		}
-	}
-}
-
-func TestNonces(t *testing.T) {
-	a, b := newNonces(false), newNonces(false)
-	if string(a.prefix) == string(b.prefix) {
-		t.Error("two clients with the same 16 characters")
-	}
-	seen := make(map[nonce]bool)
-	for range 10000 {
-		x := a.next()
-		if seen[x] || !protocol.ValidNonce(x.bytes()) || len(x.bytes()) < 17 {
-			t.Fatalf("nonce %s", x.bytes())
-		}
-		seen[x] = true
-	}
-	a.count = 1<<64 - 2
-	if x := a.next(); !protocol.ValidNonce(x.bytes()) {
-		t.Errorf("the last nonce: %s", x.bytes())
 	}
 }
 
@@ -55,87 +36,10 @@ func TestAddresses(t *testing.T) {
 	}
 	var got []string
 	for _, a := range list {
-		got = append(got, a.text)
+		got = append(got, a.Text)
 	}
 	if d := cmp.Diff([]string{"b:1", "a:2", "[::1]:3", "10.0.0.1:4", "c:5625", "10.0.0.2:5625", "[::1]:5625", "[::2]:5625"}, got); d != "" {
 		t.Error(d)
-	}
-}
-
-func TestPendingOrder(t *testing.T) {
-	var p pending
-	push := func(op protocol.Op, key string, token uint64) *request {
-		r := &request{op: op, key: key, token: token}
-		p.push(r)
-		return r
-	}
-	a1, b1, a2, r1 := push(opA, "a", 1), push(opA, "b", 2), push(opA, "a", 3), push(opR, "a", 4)
-	for _, want := range []*request{a1, r1, a2} {
-		got := p.oldest(want.op, []byte(want.key))
-		if got != want {
-			t.Fatalf("oldest %v %s is %+v; want %+v", want.op, want.key, got, want)
-		}
-		p.pop(got)
-	}
-	if p.oldest(opA, []byte("a")) != nil || p.count != 1 {
-		t.Errorf("left: %d", p.count)
-	}
-	a3 := push(opA, "a", 5)
-	if first := p.takeAll(); first != b1 || first.next != a3 || p.count != 0 || p.oldest(opA, []byte("a")) != nil {
-		t.Error("takeAll is not in order")
-	}
-}
-
-// Answers for different keys may come in any order, also those to releases.
-func TestPendingAnsweredOutOfOrder(t *testing.T) {
-	for _, order := range []string{"abc", "acb", "bac", "bca", "cab", "cba"} {
-		var p pending
-		for _, key := range "abc" {
-			p.push(&request{op: opR, key: string(key)})
-		}
-		for _, op := range []protocol.Op{opR, opK} {
-			for _, key := range order {
-				r := p.oldest(op, []byte{byte(key)})
-				if r == nil || r.op != op || r.key != string(key) {
-					t.Fatalf("%s: the oldest %v %c is %+v", order, op, key, r)
-				}
-				p.pop(r)
-				p.push(&request{op: opK, key: string(key)})
-			}
-		}
-		if p.count != 3 || p.oldest(opR, []byte("a")) != nil {
-			t.Errorf("%s: %d are left", order, p.count)
-		}
-	}
-}
-
-func TestClashes(t *testing.T) {
-	pendingFrom := func(moves ...[2]uint64) *pendingQueue {
-		var p pending
-		for _, m := range moves {
-			p.push(&request{op: opA, key: "k", from: m[0], fromOrder: m[1]})
-		}
-		return p.acquires["k"]
-	}
-	for _, test := range []struct {
-		q    *pendingQueue
-		want bool
-	}{
-		{pendingFrom([2]uint64{7, 1}, [2]uint64{7, 3}), false},
-		{pendingFrom([2]uint64{7, 1}, [2]uint64{7, 6}), true}, // it stood behind
-		{pendingFrom([2]uint64{8, 1}), true},
-		{pendingFrom([2]uint64{0, 0}), true}, // no moved one
-		{pendingFrom([2]uint64{7, 1}, [2]uint64{0, 0}), true},
-		{pendingFrom([2]uint64{0, 0}, [2]uint64{7, 1}), true},
-	} {
-		a := &identity{known: true, from: 7, fromOrder: 5}
-		if got := a.clashes(test.q); got != test.want {
-			t.Errorf("behind %+v: %v", test.q, got)
-		}
-		a.known = false
-		if a.clashes(test.q) {
-			t.Error("a nonce that no server knows clashes with nothing")
-		}
 	}
 }
 

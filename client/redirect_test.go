@@ -300,9 +300,7 @@ func TestUnlistedAddressIsDropped(t *testing.T) {
 		w.must(c, "k3") // now it has ceased to
 		ceased := time.Now()
 		endpoints := func() int {
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			return len(c.endpoints)
+			return 1 + addressCount(c)
 		}
 		time.Sleep(29900*time.Millisecond - time.Since(ceased))
 		if n := endpoints(); n != 3 {
@@ -344,9 +342,7 @@ func TestUnlistedAddressesAreBounded(t *testing.T) {
 		for range 100 {
 			c.Acquire(bg, "k")
 		}
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		if n := len(c.endpoints); n > 2+unlistedTop {
+		if n := 1 + addressCount(c); n > 2+unlistedTop {
 			t.Errorf("%d endpoints", n)
 		}
 	})
@@ -365,14 +361,4 @@ func TestSecretGoesToListedAddressesOnly(t *testing.T) {
 			t.Errorf("the unlisted address read %q", got)
 		}
 	})
-}
-
-func TestRetryPause(t *testing.T) {
-	var got []time.Duration
-	for i := range 8 {
-		got = append(got, retryPause(i)/time.Millisecond)
-	}
-	if d := cmp.Diff([]time.Duration{5, 10, 20, 40, 80, 160, 250, 250}, got); d != "" {
-		t.Error(d)
-	}
 }

@@ -302,7 +302,7 @@ func TestLateCopiesHarmNothing(t *testing.T) {
 		c := w.client("n0:5625,n1:5625")
 		time.Sleep(time.Second)
 		first := w.must(c, "k", Lease(time.Minute))
-		if first.origin.endpoint.addr.text != "n0:5625" {
+		if len(w.servers[0].seen("A")) == 0 {
 			first.Release(bg)
 			first = w.must(c, "k", Lease(time.Minute))
 		}

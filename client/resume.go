@@ -4,10 +4,27 @@ import (
 	"context"
 	"errors"
 	"time"
+
+	"github.com/stile-lock/stile/client/internal/machine"
 )
 
 // claimWait lets the release of an earlier claim arrive (SPEC.md 13.22).
 const claimWait = time.Second
+
+// Detach passes the lock on: this client stops renewing it and forgets it, without a
+// release. Another one takes it over by [Client.Resume], with the key and the token
+// that Detach returns, before the lease ends. The lock's context ends with
+// [ErrDetached], and [Lock.Release] and the end of [Client.Do] then do nothing.
+// Detach does not tell whether the lock was still held; Resume does. If the lock was
+// lost before, a release still reports that loss, but sends nothing.
+//
+// For a lock that was itself resumed, Detach releases the claim, and waits for that as
+// [Client.Do] does with [FastRelease].
+func (l *Lock) Detach() (key string, token uint64) {
+	// If the release of a claim fails, the claim ends with its lease.
+	l.c.call(context.Background(), func(m *machine.Machine, call *machine.Call) { m.Detach(call, &l.grant) })
+	return l.Key(), l.Token()
+}
 
 // Resume takes over a lock that another process has detached, and renews it until
 // the caller releases or detaches it. ctx limits only the call.
@@ -30,97 +47,75 @@ const claimWait = time.Second
 // [ErrInvalid], [ErrClosed], a [*ServerError], or the context's error. After
 // those whose outcome is [MayHaveHappened] the lease may have been changed.
 func (c *Client) Resume(ctx context.Context, key string, token uint64, opts ...AcquireOption) (*Lock, error) {
-	l, err := c.resume(ctx, key, token, c.paramsOf(opts))
-	e, failed := errors.AsType[*Error](err)
-	if failed {
-		e.Op, e.Key = "resume", key
-	}
-	return l, err
-}
-
-func (c *Client) resume(ctx context.Context, key string, token uint64, p params) (*Lock, error) {
+	p := c.paramsOf(opts)
 	err := joined(checkGrant(key, token), p.check())
 	if err != nil {
-		return nil, &Error{Outcome: DidNotHappen, Err: err}
+		return nil, notDone("resume", key, err)
 	}
-	proof, err := c.acquireClaim(ctx, claimKey(key, token), p.lease)
+	claim, err := c.acquireClaim(ctx, machine.ClaimKey(key, token), p.Lease)
 	if err != nil {
-		return nil, err
+		return nil, renamed(err, "resume", key)
 	}
-	l, err := c.enterResumed(key, token, p, proof)
-	if err != nil {
-		return nil, err
+	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { m.Resume(call, key, token, &p.Options, &claim.grant) })
+	if result.Err != nil {
+		return nil, renamed(result.Err, "resume", key)
 	}
-	err = l.send(ctx, &keep{lease: p.lease})
-	if err != nil {
-		l.failAdoption(err, l.granted)
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		l.claim.release(time.Now())
-		return nil, err
-	}
-	if c.cfg.onEvent != nil {
-		l.startTrace(ctx)
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	l.renewLater()
+	l := lockOf(result.Grant)
+	l.observe(ctx)
 	return l, nil
 }
 
-// acquireClaim asks until a server has served the wait, for as long as [Client.Adopt] tries.
+// acquireClaim asks until a server has served the wait, for as long as a release is tried.
 func (c *Client) acquireClaim(ctx context.Context, key string, lease time.Duration) (*Lock, error) {
-	giveUp := time.Now().Add(resendFor)
+	giveUpAt := time.Now().Add(machine.DeliverFor)
 	for {
-		proof, err := c.acquire(ctx, key, params{wait: claimWait, lease: lease, renew: true})
+		claim, err := c.acquire(ctx, key, params{Options: machine.Options{Wait: claimWait, Lease: lease, Renews: true}})
 		e, failed := errors.AsType[*Error](err)
 		if !failed {
-			return proof, nil
+			return claim, nil
 		}
 		e.Outcome = DidNotHappen // nothing was sent for the lock
-		unserved := e.Unserved || errors.Is(err, ErrNoConnection) || errors.Is(err, ErrNoActive)
+		isUnserved := e.Unserved || errors.Is(err, ErrNoConnection) || errors.Is(err, ErrNoActive)
 		switch {
 		case errors.Is(err, ErrBusy):
 			return nil, &Error{Outcome: DidNotHappen, Err: ErrAlreadyResumed}
-		case !unserved:
+		case !isUnserved:
 			return nil, err
 		}
-		c.pause(ctx, min(resendEvery, time.Until(giveUp)))
-		if !time.Now().Before(giveUp) {
+		c.pause(ctx, min(machine.ResendEvery, time.Until(giveUpAt)))
+		if !time.Now().Before(giveUpAt) {
 			return nil, &Error{Outcome: DidNotHappen, Err: ErrUndelivered, Addrs: e.Addrs}
 		}
 	}
 }
 
-// enterResumed makes the lock, before any server has confirmed it. It locks Client.mu itself.
-func (c *Client) enterResumed(key string, token uint64, p params, proof *Lock) (*Lock, error) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	now := time.Now()
-	proof.check(now)
-	old := c.held[grantID{key, token}]
-	var refusal error
-	switch {
-	case c.closed:
-		refusal = ErrClosed
-	case proof.state != lockHeld:
-		refusal = proof.cause
-	case old != nil && old.claim != nil:
-		refusal = ErrAlreadyResumed // the server has forgotten that claim, and its holder doesn't know yet
+// Adopt takes a grant over of which only key and token are known, such as one
+// that another process was given, and returns its lock: it is a [Lock.Keep]
+// by that process's successor. The lease ends after lease from now; 0 asks
+// for the server's default, and the server may grant less. The token is all
+// that a server asks for. Nothing tells the process that had the grant before:
+// that one should [Lock.Detach] it, or its own keeps may shorten the lease.
+//
+// Adopt does not renew the lock, and does not protect against a second taker: if two
+// callers adopt one grant, both hold it with one token. The errors are those of
+// [Client.Resume], except [ErrAlreadyResumed].
+//
+// Deprecated: Call [Client.Resume], which renews the lock and lets only one caller have it.
+func (c *Client) Adopt(ctx context.Context, key string, token uint64, lease time.Duration) (*Lock, error) {
+	err := checkGrant(key, token)
+	if err != nil {
+		return nil, notDone("keep", key, err)
 	}
-	cl := &claim{proof: proof}
-	proof.claim = cl
-	if refusal != nil {
-		cl.release(now)
-		return nil, &Error{Outcome: DidNotHappen, Err: refusal}
+	err = c.checkKeep(ctx, key, nil, lease)
+	if err != nil {
+		return nil, err
 	}
-	if old != nil {
-		old.end(ErrDetached)
+	options := machine.Options{Lease: lease, MaxHold: c.cfg.maxHold}
+	isNew := false
+	result := c.call(ctx, func(m *machine.Machine, call *machine.Call) { isNew = m.Adopt(call, key, token, &options) })
+	l := lockOf(result.Grant)
+	if l != nil && isNew {
+		l.observe(ctx)
 	}
-	cl.lock = c.enterAdopted(key, token, p.lease, now)
-	cl.lock.claim = cl
-	cl.lock.shared = p.share != 0
-	cl.lock.origin = proof.origin
-	cl.lock.limitHold(p.maxHold)
-	return cl.lock, nil
+	return l, result.Err
 }

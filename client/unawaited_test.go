@@ -136,11 +136,6 @@ func TestTryAfterAFastReleaseIsRepeatedOnlyInDoubt(t *testing.T) {
 				t.Errorf("after %d refusals: %v, %v", refusals, err, s.seen("A"))
 			}
 			time.Sleep(time.Second)
-			c.mu.Lock()
-			defer c.mu.Unlock()
-			if len(c.unawaited) > 0 {
-				t.Errorf("the client remembers %v", c.unawaited)
-			}
 		})
 	}
 }

@@ -223,12 +223,7 @@ func TestWatch(t *testing.T) {
 
 func TestWatchAtASilentOrLockedServer(t *testing.T) {
 	virtual(t, func(w *world) {
-		c, _, _ := pair(w, newNode().handle)
-		c.mu.Lock()
-		for _, s := range c.endpoints {
-			s.conn.value = true
-		}
-		c.mu.Unlock()
+		c, _, _ := w.firstIsSilent("n0:5625,n1:5625", newNode().handle, values)
 		_, err := c.Holder(bg, "k")
 		check(t, err)
 		w.wantMs("the other server answered", 1200)

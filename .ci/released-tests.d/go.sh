@@ -14,7 +14,8 @@ released_go() {
   skipped=$(sed -En "s/^([0-9a-f]+,)*${1##*/}(,[0-9a-f]+)* //p" .ci/released-tests.d/go.txt | xargs | tr ' ' '|')
   cd "$tree" || return
   rm client/parts_test.go # the private parts, one by one
-  perl -0pi -e 's/\bc\.slots\b/c.endpoints/g; s/\borigin\.slot\b/origin.endpoint/; s/^func TestRedirectPause\b.*?^}//ms' client/*_test.go
+  perl -0pi .ci/released-tests.d/go.pl client/*_test.go
+  cp "$OLDPWD/client/inside_test.go" client/
   # Some tests don't wait for a goroutine whose release outlasts Close (SPEC.md 13.31).
   perl -pi -e 's/w\.t\.Cleanup\(func\(\) \{ c\.Close\(\)\K/; time.Sleep(resendFor)/' client/harness_test.go
   printf 'package client\n\nimport "errors"\n\nfunc isBusy(err error) bool { return errors.Is(err, ErrBusy) }\n' >client/busy_test.go

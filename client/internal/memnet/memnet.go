@@ -186,6 +186,9 @@ func (p *pipe) set(f func()) {
 	p.change()
 }
 
+// Peer returns the other end.
+func (c *Conn) Peer() *Conn { return c.peer }
+
 // Delay makes every byte written from now on arrive d later.
 func (c *Conn) Delay(d time.Duration) { c.out.set(func() { c.out.delay = d }) }
 
