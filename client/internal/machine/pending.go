@@ -27,7 +27,7 @@ type request struct {
 	movedFrom position
 	barrier   barrierResult
 
-	line        *line // of an acquire, a query, and a request that the next acquire of its key follows (order.go)
+	line        *line // of an A, a W, and a request that the next acquire of its key follows (order.go)
 	lineLink    link[request]
 	hasFollower bool
 

@@ -1,0 +1,32 @@
+package machine
+
+import (
+	"testing"
+	"time"
+)
+
+// holdingClient returns a client that holds the key a. It has two connections to the active node.
+func holdingClient(t *testing.T) (c *client, g *Grant) {
+	w := newWorld(t, 1)
+	c = w.client("n0:1")
+	w.run(time.Second)
+	c.call(func(call *Call) { c.m.Acquire(call, "a", &Options{Lease: time.Minute}) }, func(r Result) { g = r.Grant })
+	w.run(time.Second)
+	return c, g
+}
+
+// A check and a query are both a W, so their answers come in their order.
+func TestACheckIsAnsweredBeforeALaterQuery(t *testing.T) {
+	c, g := holdingClient(t)
+	m := c.m
+	n := g.origin
+	m.Acquire(new(Call), "b", &Options{})
+	m.Acquire(new(Call), "c", &Options{}) // now each connection has an older request
+	check := g.newKeep(new(Call), keepCheck)
+	m.Settle()
+	m.pool.endpoints = []*endpoint{n.endpoint}
+	m.Who(new(Call), "a", g.token, time.Minute, 0)
+	if n.oldestPending(check.request.op, []byte("a")) != check.request {
+		t.Error("the query would get the answer to the check")
+	}
+}
