@@ -1,6 +1,7 @@
 package machine
 
 import (
+	"strings"
 	"testing"
 	"time"
 )
@@ -28,5 +29,24 @@ func TestACheckIsAnsweredBeforeALaterQuery(t *testing.T) {
 	m.Who(new(Call), "a", g.token, time.Minute, 0)
 	if n.oldestPending(check.request.op, []byte("a")) != check.request {
 		t.Error("the query would get the answer to the check")
+	}
+}
+
+func TestAnUrgentRenewalIsNotRepeatedAfterARefusal(t *testing.T) {
+	c, g := holdingClient(t)
+	keeps := 0
+	c.w.onRequest = func(x *wire, line string) {
+		if strings.HasPrefix(line, "K") {
+			keeps++
+			x.send("E K a forbidden")
+			x.isClosed = true // so that the cluster does not answer too
+			c.w.after(100*time.Millisecond, func() { x.isClosed = false })
+		}
+	}
+	c.step(func() { c.m.StartRenewal(g) })
+	g.origin.Socket.(*wire).cut()
+	c.w.run(15 * time.Second)
+	if keeps != 1 {
+		t.Errorf("%d keeps within the first third of the lease; want 1", keeps)
 	}
 }

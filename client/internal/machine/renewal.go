@@ -98,6 +98,7 @@ func (g *Grant) restFromRenewal(pause time.Duration) {
 
 func (g *Grant) renew() {
 	g.isWatched = true
+	g.renewal.isUrgent = false
 	call := new(Call)
 	call.then = func() {
 		if call.failure != nil {
