@@ -50,3 +50,15 @@ func TestAnUrgentRenewalIsNotRepeatedAfterARefusal(t *testing.T) {
 		t.Errorf("%d keeps within the first third of the lease; want 1", keeps)
 	}
 }
+
+func TestClosingSendsAnUnansweredRecordOnAnotherConnection(t *testing.T) {
+	c, g := holdingClient(t)
+	g.origin.Socket.(*wire).isClosed = true
+	err := errGone
+	c.call(func(call *Call) { c.m.Record(call, g, "done", time.Hour) }, func(r Result) { err = r.Err })
+	c.step(c.m.Close)
+	c.w.run(time.Second)
+	if err != nil {
+		t.Error(err)
+	}
+}

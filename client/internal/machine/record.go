@@ -61,6 +61,10 @@ func (k *keep) outlastClose() {
 	k.record.closesAt = k.m.now + closeGrace
 	k.call.IsLate = true
 	k.m.closing.reconnect()
+	if k.request != nil { // there is no time to learn whether its connection is silent
+		k.failed.add(k.request.conn)
+		k.dropped(k.request, ErrClosed)
+	}
 	k.sentAt = 0
 	k.wake()
 }
