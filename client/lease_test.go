@@ -556,3 +556,24 @@ func TestMovedCallsDoNotBlockEachOther(t *testing.T) {
 		})
 	}
 }
+
+func TestGrantIsGivenBackIfItsCallerLeavesBeforeTheKeep(t *testing.T) {
+	virtual(t, func(w *world) {
+		s := w.server("n0:5625", func(c *sconn, r request4) {
+			switch r.op {
+			case opA:
+				c.send("A k 5 0")
+			case opR:
+				obliging(c, r)
+			}
+		})
+		ctx, cancel := context.WithTimeout(bg, 100*time.Millisecond)
+		defer cancel()
+		_, err := w.client("n0:5625").Acquire(ctx, "k")
+		wantErr(t, err, context.DeadlineExceeded, MayHaveHappened)
+		synctest.Wait()
+		if d := cmp.Diff([]string{"K k 5 0.001", "R k 5"}, texts(s.seen("KRC"))); d != "" {
+			t.Error(d)
+		}
+	})
+}
