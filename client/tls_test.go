@@ -1,6 +1,7 @@
 package client
 
 import (
+	"context"
 	"crypto/ecdsa"
 	"crypto/elliptic"
 	"crypto/rand"
@@ -8,6 +9,7 @@ import (
 	"crypto/x509"
 	"crypto/x509/pkix"
 	"math/big"
+	"net"
 	"strings"
 	"testing"
 	"time"
@@ -116,6 +118,26 @@ func TestTLSVerifiesTheRedirectsHost(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestTheTLSOfADialerCountsForTheSecret(t *testing.T) {
+	cert, pool := certificate(t, "cluster.test")
+	virtual(t, func(w *world) {
+		hellos := make(chan string, 16)
+		defer w.tlsServer("n0:5625", cert, "M A k n9:5625", make(chan string, 16)).Close()
+		defer w.tlsServer("n9:5625", cert, "A k 1 30", hellos).Close()
+		cfg := &tls.Config{RootCAs: pool, ServerName: "cluster.test", Time: func() time.Time { return x509Now }}
+		c := w.client("n0:5625", Secret("s3cret"), Dialer(func(ctx context.Context, network, addr string) (net.Conn, error) {
+			nc, err := w.net.DialContext(ctx, network, addr)
+			return tls.Client(nc, cfg), err
+		}))
+		defer c.Close()
+		w.must(c, "k")
+		got := <-hellos
+		if !strings.HasSuffix(got, " s3cret") {
+			t.Errorf("the redirect's target read %q; want the secret too", got)
+		}
+	})
 }
 
 // x509Now is the real time: the virtual one starts in the year 2000.

@@ -109,16 +109,30 @@ func (p *Planner) targets(ctx context.Context, address machine.Address) ([]strin
 // Dial connects to one target of a plan, with the handshake of TLS if the plan has that.
 func Dial(ctx context.Context, dial DialFunc, plan *machine.Plan, target string) (net.Conn, error) {
 	nc, err := dial(ctx, "tcp", target)
-	if err != nil || plan.TLS == nil {
-		return nc, err
+	if err != nil {
+		return nil, err
 	}
-	secure := tls.Client(nc, plan.TLS.(*tls.Config))
+	cfg, needsHandshake := plan.TLS.(*tls.Config)
+	if !needsHandshake {
+		plan.TLS = ownTLS(nc)
+		return nc, nil
+	}
+	secure := tls.Client(nc, cfg)
 	err = secure.HandshakeContext(ctx)
 	if err != nil {
 		Reset(nc)
 		return nil, fmt.Errorf("TLS: %w", err)
 	}
 	return secure, nil
+}
+
+// ownTLS is not nil if a user's Dialer has brought TLS, which protects the secret as well.
+func ownTLS(nc net.Conn) any {
+	secure, isTLS := nc.(*tls.Conn)
+	if isTLS {
+		return secure
+	}
+	return nil
 }
 
 // Carrier returns the connection under TLS, or nc itself.
