@@ -58,9 +58,11 @@ func New(m *machine.Machine, settings Settings) *Driver {
 // Lock begins a step, and returns the machine.
 func (d *Driver) Lock() *machine.Machine {
 	d.mu.Lock()
-	d.machine.SetTime(machine.Start + time.Since(d.start))
+	d.machine.SetTime(d.now())
 	return d.machine
 }
+
+func (d *Driver) now() machine.Time { return machine.Start + time.Since(d.start) }
 
 // Unlock ends a step.
 func (d *Driver) Unlock() {
@@ -147,7 +149,8 @@ func (d *Driver) setTimer() {
 	switch {
 	case deadline < d.timerAt:
 		d.timerAt = deadline
-		d.timer.Reset(deadline - d.machine.Now())
+		// A log handler may have taken its time in this step. A timer of 0 can crash testing/synctest under -race.
+		d.timer.Reset(max(deadline-d.now(), time.Nanosecond))
 	case deadline == machine.Never:
 		d.timerAt = deadline
 		d.timer.Stop()
